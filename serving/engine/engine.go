@@ -1,5 +1,5 @@
-// Package engine computes ONNX models with gorun's own operators, on one thread and without
-// any library: what `gorun serve` answers with unless it is told otherwise.
+// Package engine runs ONNX models with gorun's own operators, on one thread and without external libraries. It is
+// the default inference engine of `gorun serve`. Start with [Open] or [Load].
 package engine
 
 import (
@@ -12,18 +12,19 @@ import (
 	"github.com/gorun-ml/gorun/worker/op"
 )
 
-// Engine is a model that is ready to compute. One goroutine uses it; Clone makes more of
-// them, which share the weights.
+// An Engine is a loaded model that is ready for inference. It must be used by one goroutine at a time. Clone
+// creates additional engines that share the weights.
 type Engine struct {
 	model    *loaded
-	compiled map[string]*compiled // by the shapes of the inputs
+	compiled map[string]*compiled // keyed by input shapes
 	last     *compiled
 }
 
-// Opener makes an engine, this one or another library's, of a model's file.
+// An Opener creates an engine from the contents of a model file, using this package or another runtime.
 type Opener func(file []byte) (serving.Engine, error)
 
-// Open is the Opener of this one. A search for neighbours is answered by the graph that its model carries.
+// Open is the Opener for the built-in engine. A nearest-neighbor model is served from the search graph embedded in
+// it.
 func Open(file []byte) (serving.Engine, error) {
 	m, err := onnx.Parse(file)
 	if err != nil {
@@ -41,7 +42,7 @@ func Open(file []byte) (serving.Engine, error) {
 	return e, nil
 }
 
-// Load checks that all of m is known here.
+// Load returns an engine for m, or an error if m uses an unsupported feature.
 func Load(m *onnx.Model) (*Engine, error) {
 	l, err := load(m)
 	if err != nil {
@@ -50,36 +51,36 @@ func Load(m *onnx.Model) (*Engine, error) {
 	return &Engine{model: l, compiled: make(map[string]*compiled)}, nil
 }
 
-// Clone is another engine for the same model.
+// Clone returns another engine for the same model.
 func (e *Engine) Clone() serving.Engine {
 	return &Engine{model: e.model, compiled: make(map[string]*compiled)}
 }
 
-// Inputs are what the model takes.
+// Inputs returns the specs of the model's inputs.
 func (e *Engine) Inputs() []serving.Spec { return e.model.inputs }
 
-// Outputs are what it answers.
+// Outputs returns the specs of the model's outputs.
 func (e *Engine) Outputs() []serving.Spec { return e.model.outputs }
 
-// Mixes reports whether the answer to a row may depend on the others of its batch, which then has
-// to be one client's.
+// Mixes reports whether the output for one row may depend on other rows in the batch. If so, requests from
+// different clients must not be batched together.
 func (e *Engine) Mixes() bool { return e.model.mixes() }
 
-// Run computes a batch. The result is in new memory.
+// Run runs the model on a batch. The result is newly allocated.
 func (e *Engine) Run(in []serving.Tensor) ([]serving.Tensor, error) {
-	switch e.model.way {
-	case whole, asked:
+	switch e.model.mode {
+	case whole, perRequest:
 		return e.run(in, 0, 0)
 	case single:
-		return e.each(in)
+		return e.runRowByRow(in)
 	}
-	// A power of two of rows has the fewest sizes to compile. What fills up is left out of the answer.
+	// Pad the batch to a power of two, so that few sizes need compiling. The padding is dropped from the output.
 	rows := in[0].Rows()
 	return e.run(in, rows, 1<<bits.Len(uint(rows-1)))
 }
 
-// each computes row after row.
-func (e *Engine) each(in []serving.Tensor) (out []serving.Tensor, err error) {
+// runRowByRow runs the model on each row separately.
+func (e *Engine) runRowByRow(in []serving.Tensor) (out []serving.Tensor, err error) {
 	rows := in[0].Rows()
 	one := make([]serving.Tensor, len(in))
 	for r := range rows {
@@ -102,7 +103,8 @@ func (e *Engine) each(in []serving.Tensor) (out []serving.Tensor, err error) {
 	return out, nil
 }
 
-// run computes rows rows by the program for padded ones. Without rows, the tensors are as they are.
+// run computes rows rows with the program compiled for padded rows. If rows is 0, the tensors are used without
+// padding.
 func (e *Engine) run(in []serving.Tensor, rows, padded int) ([]serving.Tensor, error) {
 	texts := texts{known: e.model.constants}
 	c, err := e.prepare(in, padded, &texts)
@@ -117,24 +119,24 @@ func (e *Engine) run(in []serving.Tensor, rows, padded int) ([]serving.Tensor, e
 	}
 	out := make([]serving.Tensor, len(e.model.outputs))
 	for i, s := range e.model.outputs {
-		out[i] = c.answer(i, s, rows, &texts)
+		out[i] = c.output(i, s, rows, &texts)
 	}
 	return out, nil
 }
 
-// Mixes reports whether the answer to a row of a model may depend on the others of its batch. It does
-// so too where this engine can't tell.
+// Mixes reports whether m's output for one row may depend on other rows in the batch. It also returns true if this
+// engine cannot load m.
 func Mixes(m *onnx.Model) bool {
 	l, err := load(m)
 	return err != nil || l.mixes()
 }
 
-func (l *loaded) mixes() bool { return l.way == whole || l.way == asked }
+func (l *loaded) mixes() bool { return l.mode == whole || l.mode == perRequest }
 
-// prepare is the program for a request, which it has the numbers of.
+// prepare returns the compiled program for a request, with the request's data copied into its inputs.
 func (e *Engine) prepare(in []serving.Tensor, rows int, texts *texts) (*compiled, error) {
-	if e.model.way == asked {
-		c, err := e.ask(in, texts)
+	if e.model.mode == perRequest {
+		c, err := e.compileForRequest(in, texts)
 		if err != nil {
 			return nil, &serving.BadRequest{Err: err}
 		}

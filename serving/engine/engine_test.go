@@ -35,7 +35,7 @@ func TestWhatTheEngineCanNotRunIsNamed(t *testing.T) {
 	for want, m := range map[string]*onnx.Model{
 		"node n (Bernoulli): the operator Bernoulli is not supported":   model("Bernoulli", nil, "x"),
 		"node n (Reshape): input 1 is missing":                          model("Reshape", nil, "x"),
-		"node n (Add): shapes [[2 2] [3]] don't fit":                    model("Add", []onnx.Tensor{{Name: "b", Type: onnx.Float32, Shape: []int{3}, Data: make([]byte, 12)}}, "x", "b"),
+		"node n (Add): shapes [[2 2] [3]] cannot be broadcast together": model("Add", []onnx.Tensor{{Name: "b", Type: onnx.Float32, Shape: []int{3}, Data: make([]byte, 12)}}, "x", "b"),
 		"node n (Gemm): linear of [[2 2] [3 1]]: want rows × in, in × ": model("Gemm", []onnx.Tensor{{Name: "w", Type: onnx.Float32, Shape: []int{3, 1}, Data: make([]byte, 12)}}, "x", "w"),
 	} {
 		if _, err := Load(m); err == nil || !strings.Contains(err.Error(), want) {
@@ -43,8 +43,8 @@ func TestWhatTheEngineCanNotRunIsNamed(t *testing.T) {
 		}
 	}
 	for want, spoil := range map[string]func(m *onnx.Model){
-		"input x has the shape [2 1099511627776 1099511627776]": func(m *onnx.Model) { m.Inputs[0].Shape = []onnx.Dim{{Name: "rows"}, {Size: 1 << 40}, {Size: 1 << 40}} },
-		"node n (Conv): the result has the shape [2 1 2097156 2097156]": func(m *onnx.Model) {
+		"input x has shape [2 1099511627776 1099511627776]": func(m *onnx.Model) { m.Inputs[0].Shape = []onnx.Dim{{Name: "rows"}, {Size: 1 << 40}, {Size: 1 << 40}} },
+		"node n (Conv): the result has shape [2 1 2097156 2097156]": func(m *onnx.Model) {
 			m.Inputs[0].Shape = []onnx.Dim{{Name: "rows"}, {Size: 1}, {Size: 4}, {Size: 4}}
 			m.Tensors = []onnx.Tensor{{Name: "w", Type: onnx.Float32, Shape: []int{1, 1, 1, 1}, Data: make([]byte, 4)}}
 			m.Nodes[0].Op, m.Nodes[0].In = "Conv", []string{"x", "w"}

@@ -131,7 +131,7 @@ func TestWeightsInAnotherFileAreRefusedWithTheRemedy(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	if _, err := Open(file); err == nil || !strings.Contains(err.Error(), "tensor w lies in another file") || !strings.Contains(err.Error(), "gorun bundle add") {
+	if _, err := Open(file); err == nil || !strings.Contains(err.Error(), "tensor w is stored in an external file") || !strings.Contains(err.Error(), "gorun bundle add") {
 		t.Errorf("%v", err)
 	}
 }

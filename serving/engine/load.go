@@ -12,26 +12,26 @@ import (
 	"github.com/gorun-ml/gorun/worker/translate"
 )
 
-// loaded is what the clones of an engine share.
+// loaded holds the state that all clones of an engine share.
 type loaded struct {
 	onnx      *onnx.Model
 	constants *translate.Constants
 	inputs    []serving.Spec
 	outputs   []serving.Spec
-	way       way
+	mode      batchMode
 
 	mu       sync.Mutex
-	programs map[string]*translate.Program // by the shapes of the inputs
+	programs map[string]*translate.Program // keyed by input shapes
 }
 
-// way is how a model takes the rows of a batch.
-type way uint8
+// batchMode describes how a model processes the rows of a batch.
+type batchMode uint8
 
 const (
-	batched way = iota // all at once, from any number of clients
-	single             // one after the other: the graph is for one
-	whole              // as they come: they hang from each other, or are no rows
-	asked              // like whole, where numbers of the request say what shapes there are
+	batched    batchMode = iota // all rows together, from any number of clients
+	single                      // one row at a time, because the graph takes only one
+	whole                       // as received, because rows depend on each other or there is no batch dimension
+	perRequest                  // like whole, but the shapes depend on the request's values
 )
 
 func load(m *onnx.Model) (*loaded, error) {
@@ -46,18 +46,18 @@ func load(m *onnx.Model) (*loaded, error) {
 		return nil, err
 	}
 	if len(declared) == 0 {
-		return nil, errors.New("the model takes no input, so that it has nothing to answer")
+		return nil, errors.New("the model has no inputs, so it cannot be served")
 	}
 	for _, open := range openSizes(declared) {
-		if err = l.learn(declared, open); err == nil {
+		if err = l.analyze(declared, open); err == nil {
 			return l, nil
 		}
 	}
 	return nil, err
 }
 
-// openSizes are pairs of sizes to try for open dimensions beyond the rows. Windows and positions bound
-// what a model takes, so that no pair is right for all.
+// openSizes returns pairs of sizes to try for dynamic dimensions other than the batch dimension. Window sizes and
+// position limits restrict the sizes that a model accepts, so no single pair works for all models.
 func openSizes(declared []onnx.Value) [][2]int {
 	for _, v := range declared {
 		for i, d := range v.Shape {
@@ -69,30 +69,30 @@ func openSizes(declared []onnx.Value) [][2]int {
 	return [][2]int{{1, 1}}
 }
 
-// learn finds the way in which the model takes rows, and the shapes of its outputs.
-func (l *loaded) learn(declared []onnx.Value, open [2]int) error {
+// analyze determines the model's batch mode and output shapes.
+func (l *loaded) analyze(declared []onnx.Value, open [2]int) error {
 	if rows := rowsOf(declared); rows != 0 {
 		two, err := l.translate(declared, 2, open[0])
 		if err == nil && two.Apart {
 			three, err := l.translate(declared, 3, open[0])
 			if err == nil && three.Apart && three.SameRows(two) {
-				l.way = batched
+				l.mode = batched
 				return l.declare(declared, two, open)
 			}
 		}
 		if rows == 1 || err != nil && rows == serving.Open {
 			one, err := l.translate(declared, 1, open[0])
 			if err == nil && !slices.ContainsFunc(one.Out, func(v translate.Value) bool { return len(v.Shape) == 0 || v.Shape[0] != 1 }) {
-				l.way = single
+				l.mode = single
 				return l.declare(declared, one, open)
 			}
 		}
 	}
-	l.way = whole
+	l.mode = whole
 	p, err := l.translate(declared, 0, open[0])
 	if errors.As(err, new(*translate.UnknownError)) {
-		l.way = asked
-		return l.trust(declared)
+		l.mode = perRequest
+		return l.useDeclaredShapes(declared)
 	}
 	if err != nil {
 		return err
@@ -100,7 +100,7 @@ func (l *loaded) learn(declared []onnx.Value, open [2]int) error {
 	return l.declare(declared, p, open)
 }
 
-// rowsOf is the first dimension that all inputs share, Open where it is so for one, or 0.
+// rowsOf returns the first dimension that all inputs share, which may be Open. It returns 0 if they share none.
 func rowsOf(declared []onnx.Value) int {
 	rows := 0
 	for i, v := range declared {
@@ -119,8 +119,8 @@ func rowsOf(declared []onnx.Value) int {
 	return rows
 }
 
-// translate makes a program for so many rows, or for those that are declared, where 2 stand for open
-// ones.
+// translate builds a program for the given number of rows. If rows is 0, it uses the declared first dimension, or 2
+// if that is dynamic.
 func (l *loaded) translate(declared []onnx.Value, rows, open int) (*translate.Program, error) {
 	return translate.Translate(l.onnx, l.constants, sized(declared, rows, open), rows)
 }
@@ -145,14 +145,14 @@ func sized(declared []onnx.Value, rows, open int) []translate.Input {
 	return in
 }
 
-// declare says what the model takes and answers. A second program shows which dimensions of the
-// outputs follow open ones.
+// declare sets the input and output specs. It translates the model again with other sizes to find the output
+// dimensions that depend on dynamic input dimensions.
 func (l *loaded) declare(declared []onnx.Value, p *translate.Program, open [2]int) error {
-	l.inputs, l.outputs = specs(declared, l.way != whole), nil
+	l.inputs, l.outputs = specs(declared, l.mode != whole), nil
 	other := p
-	if l.way == whole && rowsOf(declared) == serving.Open || open[0] != open[1] {
-		rows := map[way]int{batched: 2, single: 1, whole: 0}[l.way]
-		if l.way == whole && rowsOf(declared) == serving.Open {
+	if l.mode == whole && rowsOf(declared) == serving.Open || open[0] != open[1] {
+		rows := map[batchMode]int{batched: 2, single: 1, whole: 0}[l.mode]
+		if l.mode == whole && rowsOf(declared) == serving.Open {
 			rows = 3
 		}
 		var err error
@@ -168,7 +168,7 @@ func (l *loaded) declare(declared []onnx.Value, p *translate.Program, open [2]in
 		}
 		s := serving.Spec{Name: o.Name, Type: typ, Shape: append([]int{}, v.Shape...)}
 		for k := range s.Shape {
-			if k == 0 && l.way != whole || len(t.Shape) != len(v.Shape) || t.Shape[k] != v.Shape[k] {
+			if k == 0 && l.mode != whole || len(t.Shape) != len(v.Shape) || t.Shape[k] != v.Shape[k] {
 				s.Shape[k] = serving.Open
 			}
 		}
@@ -177,7 +177,7 @@ func (l *loaded) declare(declared []onnx.Value, p *translate.Program, open [2]in
 	return nil
 }
 
-// specs are what the model takes, with the first dimension open where it is rows.
+// specs converts declared values to specs. If rows is true, the first dimension becomes Open.
 func specs(declared []onnx.Value, rows bool) (list []serving.Spec) {
 	for _, v := range declared {
 		s := serving.Spec{Name: v.Name, Type: types[v.Type], Shape: []int{}}
@@ -193,8 +193,9 @@ func specs(declared []onnx.Value, rows bool) (list []serving.Spec) {
 	return list
 }
 
-// trust takes what the model declares of its outputs, which only a request shows.
-func (l *loaded) trust(declared []onnx.Value) error {
+// useDeclaredShapes takes the output shapes from the model's declaration, because they cannot be inferred without a
+// request.
+func (l *loaded) useDeclaredShapes(declared []onnx.Value) error {
 	known := translate.Known()
 	for _, n := range l.onnx.Nodes {
 		if _, ok := slices.BinarySearch(known, n.Op); !ok {

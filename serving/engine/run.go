@@ -11,22 +11,22 @@ import (
 	"github.com/gorun-ml/gorun/worker/translate"
 )
 
-// compiled is the model for inputs of some shapes, with memory to compute in.
+// compiled is the model compiled for specific input shapes, together with its working memory.
 type compiled struct {
 	*translate.Program
 	rows   int
-	shapes [][]int // of the inputs
+	shapes [][]int // input shapes
 	step   program.Step
 	in     [][]float32
 }
 
-// most is how many shapes are kept ready, by each engine and by all clones together.
+// The maximum number of cached programs, per engine and shared among all clones.
 const (
-	most       = 16
-	mostShared = 64
+	maxCompiled = 16
+	maxShared   = 64
 )
 
-// program is what computes in. With rows, the first dimension is that many.
+// program returns the compiled program for the shapes of in. If rows > 0, it replaces the first dimension.
 func (e *Engine) program(in []serving.Tensor, rows int) (*compiled, error) {
 	if c := e.last; c != nil && c.takes(in, rows) {
 		return c, nil
@@ -59,12 +59,12 @@ func (e *Engine) program(in []serving.Tensor, rows int) (*compiled, error) {
 		c.in[i] = inputs[i].Memory()
 		c.step.Bind(v.Program(), c.in[i])
 	}
-	drop(e.compiled, most)
+	evict(e.compiled, maxCompiled)
 	e.compiled[key], e.last = c, c
 	return c, nil
 }
 
-// takes reports whether c is for such inputs. With rows, their first dimension doesn't matter.
+// takes reports whether c was compiled for the shapes of in. If rows > 0, their first dimension is ignored.
 func (c *compiled) takes(in []serving.Tensor, rows int) bool {
 	for i, t := range in {
 		if from := min(rows, 1); len(t.Shape) != len(c.shapes[i]) || !slices.Equal(t.Shape[from:], c.shapes[i][from:]) {
@@ -74,11 +74,11 @@ func (c *compiled) takes(in []serving.Tensor, rows int) bool {
 	return c.rows == rows
 }
 
-// program translates the model, or takes what a clone has translated. It sets the inputs' types.
+// program translates the model, or returns a translation that a clone has cached. It sets the types of inputs.
 func (l *loaded) program(key string, inputs []translate.Input, rows int) (*translate.Program, error) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	for i := range inputs { // whose memory hangs from it, too
+	for i := range inputs { // the type also determines an input's buffer size
 		at := slices.IndexFunc(l.onnx.Inputs, func(v onnx.Value) bool { return v.Name == inputs[i].Name })
 		inputs[i].Type = l.onnx.Inputs[at].Type
 	}
@@ -89,13 +89,13 @@ func (l *loaded) program(key string, inputs []translate.Input, rows int) (*trans
 	if err != nil {
 		return nil, &serving.BadRequest{Err: fmt.Errorf("the model doesn't take inputs of these shapes: %w", err)}
 	}
-	drop(l.programs, mostShared)
+	evict(l.programs, maxShared)
 	l.programs[key] = p
 	return p, nil
 }
 
-// drop makes room for one more.
-func drop[T any](all map[string]T, most int) {
+// evict removes arbitrary entries until there is room for one more.
+func evict[T any](all map[string]T, most int) {
 	for key := range all {
 		if len(all) < most {
 			return
@@ -104,8 +104,8 @@ func drop[T any](all map[string]T, most int) {
 	}
 }
 
-// ask has the model translated for this request alone.
-func (e *Engine) ask(in []serving.Tensor, texts *texts) (*compiled, error) {
+// compileForRequest translates the model for the values of a single request.
+func (e *Engine) compileForRequest(in []serving.Tensor, texts *texts) (*compiled, error) {
 	inputs := make([]translate.Input, len(in))
 	for i, t := range in {
 		at := slices.IndexFunc(e.model.onnx.Inputs, func(v onnx.Value) bool { return v.Name == t.Name })
@@ -123,8 +123,8 @@ func (e *Engine) ask(in []serving.Tensor, texts *texts) (*compiled, error) {
 	return &compiled{Program: p, step: step}, err
 }
 
-// fill puts a request's tensor into memory for numbers of a type. Beyond it come the same rows again,
-// as a model may refuse others: it has no category 0.
+// fill copies a request's tensor into memory that holds elements of type typ. It pads by repeating the rows,
+// because a model may reject other values. For example, it may have no category 0.
 func fill(memory []float32, typ onnx.Type, t serving.Tensor, texts *texts) error {
 	if t.Type == serving.BYTES {
 		n, err := texts.read(memory, t.Data)
@@ -137,15 +137,15 @@ func fill(memory []float32, typ onnx.Type, t serving.Tensor, texts *texts) error
 	return err
 }
 
-// repeat fills memory with its first n numbers.
+// repeat fills memory by repeating its first n elements.
 func repeat(memory []float32, n int) {
 	for n > 0 && n < len(memory) {
 		n += copy(memory[n:], memory[:n])
 	}
 }
 
-// answer is output i: its first rows, if it has any.
-func (c *compiled) answer(i int, s serving.Spec, rows int, texts *texts) serving.Tensor {
+// output returns output i. If rows > 0, it returns only that many rows.
+func (c *compiled) output(i int, s serving.Spec, rows int, texts *texts) serving.Tensor {
 	v := c.Out[i]
 	memory := c.step.Read(v.Program())
 	t := serving.Tensor{Name: s.Name, Type: s.Type, Shape: append([]int{}, v.Shape...)}

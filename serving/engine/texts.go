@@ -5,18 +5,18 @@ import (
 	"github.com/gorun-ml/gorun/worker/translate"
 )
 
-// texts are a run's: programs compute with numbers that stand for them. Those that the model hasn't
-// are forgotten afterwards.
+// texts maps strings to the integer IDs that programs compute with. Strings that the model does not contain get
+// temporary IDs, which last for one run.
 type texts struct {
 	known  *translate.Constants
 	others []string
 	number map[string]int64
 }
 
-// beyond is the number of the first string that the model hasn't.
-const beyond = 1 << 40
+// firstTempID is the first ID for strings that the model does not contain.
+const firstTempID = 1 << 40
 
-// read puts the numbers of strings into memory, and tells how much of it they take.
+// read writes the IDs of the strings in data to memory and returns the number of float32 elements used.
 func (s *texts) read(memory []float32, data []byte) (n int, err error) {
 	list, err := serving.Strings(data)
 	if err != nil {
@@ -30,7 +30,7 @@ func (s *texts) read(memory []float32, data []byte) (n int, err error) {
 				if s.number == nil {
 					s.number = make(map[string]int64)
 				}
-				k = beyond + int64(len(s.others))
+				k = firstTempID + int64(len(s.others))
 				s.number[text] = k
 				s.others = append(s.others, text)
 			}
@@ -43,8 +43,8 @@ func (s *texts) read(memory []float32, data []byte) (n int, err error) {
 func (s *texts) write(memory []float32) (data []byte) {
 	for _, k := range translate.Numbers64(memory) {
 		text, ok := s.known.String(k)
-		if !ok && k >= beyond {
-			text = s.others[k-beyond]
+		if !ok && k >= firstTempID {
+			text = s.others[k-firstTempID]
 		}
 		data = serving.AppendString(data, text)
 	}

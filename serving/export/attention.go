@@ -9,10 +9,10 @@ import (
 	"github.com/gorun-ml/gorun/worker/op"
 )
 
-// hidden is added to a score that must not count: its exponential is 0.
+// hidden is added to masked attention scores. Its exponential is 0.
 const hidden = -1e30
 
-// attention is what op.Attention does, in parts. T is the number of places:
+// attention expands op.Attention into basic ONNX operators. T is the sequence length:
 //
 //	rows × T × 3D ── q, k, v: rows × heads × T × d ── softmax(q·kᵀ/√d + mask)·v ── rows × T × D
 func attention(o op.Attention) write {
@@ -21,7 +21,7 @@ func attention(o op.Attention) write {
 		places, size := s[1], s[2]/(o.Heads+2*groups)
 		part := func(first, heads int, perm ...int64) string {
 			x := w.slice(in[0], op.Slice{Axis: 2, Start: first * size, End: (first + heads) * size, Step: 1})
-			if heads < o.Heads { // each of the group's heads gets a copy
+			if heads < o.Heads { // repeat for each head in the group
 				x = w.add("Expand", []string{w.reshape(x, 0, 0, heads, 1, size), w.integers(1, 1, 1, o.Heads/heads, 1)}, "")
 			}
 			return w.add("Transpose", []string{w.reshape(x, 0, 0, o.Heads, size)}, "", onnx.Attribute{Name: "perm", Value: perm})
@@ -45,7 +45,7 @@ func attention(o op.Attention) write {
 			scores = w.add("Add", []string{scores, mask}, "")
 		}
 		y := w.add("MatMul", []string{w.add("Softmax", []string{scores}, "", onnx.Attribute{Name: "axis", Value: int64(-1)}), v}, "")
-		if o.Masked { // a place that sees none gets zeros
+		if o.Masked { // a fully masked position outputs zeros
 			best := w.add("ReduceMax", []string{mask}, "", onnx.Attribute{Name: "axes", Value: []int64{-1}})
 			y = w.add("Mul", []string{y, comparison("Equal", false)(w, []string{best, w.number(0)}, nil)}, "")
 		}
@@ -54,7 +54,7 @@ func attention(o op.Attention) write {
 	}
 }
 
-// causal is added to scores: it hides what comes later, and what a window has left behind.
+// causal returns the additive mask that hides future positions and positions outside the sliding window.
 func (w *writer) causal(places, window int) string {
 	x := make([]float32, places*places)
 	for i := range places {
@@ -67,8 +67,8 @@ func (w *writer) causal(places, window int) string {
 	return w.constant("mask", x, places, places)
 }
 
-// rotary is x·cos + partner·sin, where a number's partner is the other one of its pair. The first
-// of a pair has the negative frequency, and what is not turned has 0.
+// rotary writes RoPE as x·cos + partner·sin, where an element's partner is the other element of its pair. The first
+// element of a pair has the negative frequency, and elements that are not rotated have frequency 0.
 func rotary(o op.Rotary) write {
 	return func(w *writer, in []string, operands []nn.Value) string {
 		n, half := operands[0].Shape[2], o.Size/2

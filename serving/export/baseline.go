@@ -10,15 +10,16 @@ import (
 	"github.com/gorun-ml/gorun/serving/engine"
 )
 
-// likeness returns the distributions of d's inputs and outputs, over a thousand samples from all over the set.
-func (t *Trained) likeness(d *draft) ([]baseline.Distribution, error) {
+// measureBaseline returns the distributions of d's inputs and outputs over up to 1,000 samples spread across the
+// data set.
+func (t *Trained) measureBaseline(d *skeleton) ([]baseline.Distribution, error) {
 	s := t.Samples
 	if s == nil || d.foreignInputs() {
 		return nil, nil
 	}
 	e, err := engine.Load(d.Model)
 	if err != nil || !slices.Contains(e.Inputs()[0].Shape, serving.Open) {
-		return nil, nil // another runtime may know the operator; to save the model matters more
+		return nil, nil // save without a baseline; another runtime may support the model
 	}
 	const most, batch = 1000, 100
 	n := min(s.Len(), most)
@@ -56,7 +57,7 @@ func (t *Trained) likeness(d *draft) ([]baseline.Distribution, error) {
 }
 
 // checkSamples returns an error if the samples have no column of the right width for an input of d.
-func (t *Trained) checkSamples(d *draft) error {
+func (t *Trained) checkSamples(d *skeleton) error {
 	if t.Samples == nil || d.foreignInputs() {
 		return nil
 	}
@@ -66,10 +67,10 @@ func (t *Trained) checkSamples(d *draft) error {
 		switch {
 		case p.Column < len(widths) && widths[p.Column] == want:
 		case p.Column == 0:
-			return fmt.Errorf("the samples have %v numbers, of which the first column must be the network's input: want %d",
+			return fmt.Errorf("the samples have column widths %v, but the first column is the network's input: want %d",
 				widths, want)
 		default:
-			return fmt.Errorf("the samples have %v numbers, of which column %d must be the input %s: want %d",
+			return fmt.Errorf("the samples have column widths %v, but column %d is the input %s: want %d",
 				widths, p.Column, d.Inputs[i].Name, want)
 		}
 	}

@@ -4,9 +4,10 @@ import (
 	"github.com/gorun-ml/gorun/serving/bundle"
 )
 
-// Check returns a function for worker.State.CheckOutput, which refuses a job before its first step if
-// FromSession(s, dir, t) would fail after the last: dir can't take a bundle, or the network has no form in
-// ONNX. t needs no Tensors or Metrics. If it has no Net, only dir is checked. An empty dir passes.
+// Check returns a function for worker.State.CheckOutput that fails a job before its first step if FromSession(s,
+// dir, t) would fail after the last. It checks that a bundle can be written to dir and that the network can be
+// converted to ONNX. t needs no Tensors or Metrics. If t has no Net, only dir is checked. If dir is empty, nothing
+// is checked.
 func Check(dir string, t Trained) func() error {
 	return func() error {
 		if dir == "" {
@@ -24,7 +25,7 @@ func (t Trained) checkNetwork() error {
 	if t.Net == nil {
 		return nil
 	}
-	if net, ok := t.adapted(); ok { // as merge will make it
+	if net, ok := t.adapted(); ok { // the network as merge will produce it
 		net.Base, net.Adapters = nil, nil
 		t.Net = net
 	}
@@ -38,11 +39,11 @@ func (t Trained) checkNetwork() error {
 	return t.checkSamples(m)
 }
 
-// refusal is a failure that would recur if the rank were restarted. The job ends with status 64.
-type refusal struct{ error }
+// permanentError is a failure that would recur if the rank were restarted. The job exits with status 64.
+type permanentError struct{ error }
 
-// Unwrap returns the reason.
-func (r refusal) Unwrap() error { return r.error }
+// Unwrap returns the underlying error.
+func (r permanentError) Unwrap() error { return r.error }
 
 // BadInput tells package worker not to restart the rank.
-func (refusal) BadInput() bool { return true }
+func (permanentError) BadInput() bool { return true }

@@ -23,9 +23,9 @@ func TestCheckRefusesWhatFromSessionWould(t *testing.T) {
 		net  nn.Net
 		want string
 	}{
-		{"models/pair", odd, "has no form in ONNX"},
-		{"used", good, "the folder has other files"},
-		{"models/7", good, "the folder's name is the model's"},
+		{"models/pair", odd, "cannot be exported to ONNX"},
+		{"used", good, "the directory has other files"},
+		{"models/7", good, "the directory name is used as the model name"},
 	} {
 		trained := export.Trained{Net: c.net}
 		if err := export.Check(c.dir, trained)(); err == nil || !strings.Contains(err.Error(), c.want) {

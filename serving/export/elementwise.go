@@ -106,7 +106,8 @@ func longAxes(s nn.Shape) []int {
 	return slices.DeleteFunc(span(0, len(s)), func(axis int) bool { return s[axis] == 1 })
 }
 
-// comparison is 1 where an operator holds, or with not where it doesn't, and 0 elsewhere.
+// comparison writes a comparison that yields 1 where operator holds and 0 elsewhere. If not is set, the result is
+// inverted.
 func comparison(operator string, not bool) write {
 	return func(w *writer, in []string, _ []nn.Value) string {
 		holds := w.apply(operator, in...)

@@ -1,5 +1,5 @@
-// Package export writes networks down as ONNX models: the same description that is trained,
-// read for inference.
+// Package export converts trained networks to ONNX models and saves them as bundles. It builds the inference graph
+// from the same network definition that was trained. Training programs usually call [FromSession].
 package export
 
 import (
@@ -13,7 +13,7 @@ import (
 	"github.com/gorun-ml/gorun/worker/op"
 )
 
-// Names of a model's input, if it has only one, and of its output, unless the program names it.
+// The default names of a model's input and output. Input is always used for a model with a single input.
 const (
 	Input  = "input"
 	Output = "output"
@@ -25,8 +25,8 @@ type Source interface {
 	Build(to nn.Backend, rows int) (nn.Built, error)
 }
 
-// Network describes n without its loss: its output for its input. weight is the numbers of
-// the parameter or state of that name. What trains only, as Dropout, is left out.
+// Network converts n, without its loss, to an ONNX model. weight returns the values of the named parameter or state
+// tensor. Training-only layers such as Dropout are omitted.
 func Network(n Source, name string, weight func(name string) ([]float32, error)) (*onnx.Model, error) {
 	d, err := outline(n)
 	if err != nil {
@@ -36,7 +36,7 @@ func Network(n Source, name string, weight func(name string) ([]float32, error))
 	return d.Model, fill(d.Model, weight)
 }
 
-// fill gives the weights their numbers.
+// fill sets the values of m's weights.
 func fill(m *onnx.Model, weight func(name string) ([]float32, error)) error {
 	for i := range m.Tensors {
 		t := &m.Tensors[i]
@@ -48,7 +48,7 @@ func fill(m *onnx.Model, weight func(name string) ([]float32, error)) error {
 			return fmt.Errorf("export: %w", err)
 		}
 		if want := op.Shape(t.Shape).Size(); len(x) != want {
-			return fmt.Errorf("export: parameter %s has %d numbers, the network wants %d: is it another model's?", t.Name, len(x), want)
+			return fmt.Errorf("export: parameter %s has %d elements, but the network needs %d: is it from a different model?", t.Name, len(x), want)
 		}
 		t.Data = floats(x)
 	}

@@ -169,7 +169,7 @@ func TestTheEngineAnswersWhatWasTrained(t *testing.T) {
 func TestWhatCanNotBeExportedIsNamed(t *testing.T) {
 	n := nn.Net{Input: nn.Shape{4}, Loss: nn.SquaredError{}, Layer: nn.Sequential{nn.Linear{Out: 2}}}
 	_, err := export.Network(n, "net", func(string) ([]float32, error) { return make([]float32, 3), nil })
-	if err == nil || !strings.Contains(err.Error(), "parameter 0.weight has 3 numbers, the network wants 8") {
+	if err == nil || !strings.Contains(err.Error(), "parameter 0.weight has 3 elements, but the network needs 8") {
 		t.Error(err)
 	}
 }

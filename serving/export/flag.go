@@ -8,14 +8,14 @@ import (
 	"github.com/gorun-ml/gorun/worker/nn"
 )
 
-// Flag declares a flag that names the folder of a bundle. A name that no model can have, and a folder that
-// holds something else, is refused when the command line is read, not when everything has been trained.
-// The folder may be an address of an object store. It is the platform's place for the model, unless the flag is given.
+// Flag defines a flag for a bundle's directory or object store URL. It defaults to the platform's model output
+// location. An invalid model name, or a directory that holds something other than a bundle, is rejected when flags
+// are parsed rather than after training.
 //
-// If the flag names a folder and worker.State.CheckOutput is nil, the job checks that folder before its first
+// If the flag names a directory and worker.State.CheckOutput is nil, the job checks that directory before its first
 // step, and warns if State.Model can't be exported.
 func Flag(name, usage string) *string {
-	places, _ := platform.OwnPlaces() // gorun refuses a job for what is wrong with them
+	places, _ := platform.OwnPlaces() // gorun has already rejected the job if these are invalid
 	f := &folderFlag{places.Model}
 	flag.Var(f, name, usage)
 	return &f.dir
@@ -24,10 +24,10 @@ func Flag(name, usage string) *string {
 // folderFlag is the value of a Flag.
 type folderFlag struct{ dir string }
 
-// String returns nothing, so that the usage shows no default.
+// String returns "", so that the usage message shows no default.
 func (*folderFlag) String() string { return "" }
 
-// Set checks the folder.
+// Set stores and validates the directory.
 func (f *folderFlag) Set(text string) error {
 	f.dir = text
 	if text == "" {
@@ -39,8 +39,8 @@ func (f *folderFlag) Set(text string) error {
 	return bundle.CheckFolder(text)
 }
 
-// OutputChecks returns the checks of the folder and of a worker.Model, or nil if the flag names no folder.
-// Package worker looks for this method among the flags, because neither package imports the other.
+// OutputChecks returns checks for the directory and for a worker.Model, or nil if the flag is empty. Package worker
+// looks for this method among the flags, because neither package imports the other.
 func (f *folderFlag) OutputChecks(model any) (folder, network func() error) {
 	if f.dir == "" {
 		return nil, nil

@@ -6,7 +6,7 @@ import (
 	"github.com/gorun-ml/gorun/worker/op"
 )
 
-// writeImageOp is how an operator on images is written.
+// writeImageOp returns the function that writes an image operator, and reports whether o is one.
 func writeImageOp(o op.Op) (write, bool) {
 	switch o := o.(type) {
 	case op.Conv2D:
@@ -53,7 +53,7 @@ func writeImageOp(o op.Op) (write, bool) {
 			if eps == 0 {
 				eps = 1e-5
 			}
-			// x, gain, offset, mean and variance: mask and moments are for training.
+			// The inputs are x, gain, offset, mean and variance. The mask and moments are used only in training.
 			return w.add("BatchNormalization", []string{in[0], in[3], in[4], in[5], in[6]}, "", onnx.Attribute{Name: "epsilon", Value: eps})
 		}), true
 	}
@@ -90,7 +90,8 @@ func (w *writer) selectors(m op.Im2Col, channels int) string {
 	return w.constant("selectors", x, channels*size, 1, m.Kernel[0], m.Kernel[1])
 }
 
-// convTranspose writes o for x of shape s. ONNX takes the size of the result as padding beyond the smallest one.
+// convTranspose writes o for x of shape s. ONNX expresses the output size as padding added to the smallest possible
+// size.
 func (w *writer) convTranspose(o op.ConvTranspose2D, x, filters string, s nn.Shape, kernel [2]int) string {
 	stride, dilation, extra := ones(o.Stride), ones(o.Dilation), [2]int{o.Height, o.Width}
 	for i := range extra {
@@ -100,7 +101,7 @@ func (w *writer) convTranspose(o op.ConvTranspose2D, x, filters string, s nn.Sha
 		ints("kernel_shape", kernel), ints("output_padding", extra), pads(o.Padding), ints("strides", stride))
 }
 
-// then appends a Relu where relu is set.
+// then wraps first so that a Relu follows it if relu is set.
 func then(relu bool, first write) write {
 	if !relu {
 		return first
@@ -124,7 +125,7 @@ func ints(name string, v [2]int) onnx.Attribute {
 	return onnx.Attribute{Name: name, Value: []int64{int64(v[0]), int64(v[1])}}
 }
 
-// pads is padding at the beginnings, then at the ends.
+// pads returns ONNX's pads attribute: the leading padding of each axis, then the trailing padding.
 func pads(p [2]int) onnx.Attribute {
 	return onnx.Attribute{Name: "pads", Value: []int64{int64(p[0]), int64(p[1]), int64(p[0]), int64(p[1])}}
 }

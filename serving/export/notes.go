@@ -16,24 +16,24 @@ import (
 	"github.com/gorun-ml/gorun/worker/checkpoint"
 )
 
-// What a checkpoint notes of the network, so that a bundle can be made of it without the
+// Keys of the checkpoint notes that describe the network, so that a checkpoint can be exported without the training
 // program.
 const (
-	noteNetwork       = "export.network"       // the ONNX model in base64, its weights as further inputs
+	noteNetwork       = "export.network"       // base64 ONNX model, with its weights declared as extra inputs
 	notePreprocessing = "export.preprocessing" // JSON
 	noteProvenance    = "export.provenance"    // JSON
-	noteInputs        = "export.inputs"        // how many of the model's inputs are not weights, if not 1
+	noteInputs        = "export.inputs"        // number of inputs that are not weights; omitted if 1
 
-	noteFailure = checkpoint.ExportFailureNote // why there is no network
+	noteFailure = checkpoint.ExportFailureNote // why the network could not be described
 )
 
-// mostNetwork bounds a description, of which every manifest has a copy.
-const mostNetwork = 1 << 20
+// maxNetworkBytes limits the size of the network description, because every checkpoint manifest contains a copy.
+const maxNetworkBytes = 1 << 20
 
-// Notes are what a worker.State's Notes must be for its checkpoints to be exported by
-// Checkpoint: t's network, how data is prepared, and where it comes from. A network that can't
-// be exported is trained all the same, after a warning; Check refuses it. The notes are
-// computed on the first call, so that a restarted rank does not delay the others.
+// Notes returns the value for worker.State.Notes that lets Checkpoint export a job's checkpoints. The notes record
+// t's network, preprocessing and provenance. A network that can't be exported is still trained, after a warning;
+// use Check to reject it instead. The notes are computed on the first call, so that a restarted rank does not delay
+// the other ranks.
 func Notes(t Trained) func() map[string]string {
 	return sync.OnceValue(func() map[string]string { return notes(t) })
 }
@@ -61,7 +61,7 @@ func notes(t Trained) map[string]string {
 
 func encode(t *Trained) (note string, inputs int, err error) {
 	if _, ok := t.Net.(weighted); ok {
-		return "", 0, errors.New("a checkpoint can't be exported for a graph.Between: have the program save a bundle")
+		return "", 0, errors.New("a checkpoint can't be exported for a graph.Between: save a bundle from the program instead")
 	}
 	m, err := outline(t.Net)
 	if err != nil {
@@ -88,18 +88,20 @@ func encode(t *Trained) (note string, inputs int, err error) {
 	if err != nil {
 		return "", 0, err
 	}
-	if len(file) > mostNetwork {
-		return "", 0, fmt.Errorf("the network's description has %d bytes, and checkpoints note at most %d: have the program save a bundle",
-			len(file), mostNetwork)
+	if len(file) > maxNetworkBytes {
+		return "", 0, fmt.Errorf("the network's description has %d bytes, but a checkpoint can store at most %d: save a bundle from the program instead",
+			len(file), maxNetworkBytes)
 	}
 	return base64.StdEncoding.EncodeToString(file), inputs, nil
 }
 
-// ErrNoNetwork is returned for a checkpoint that doesn't say what network its numbers are of.
-var ErrNoNetwork = errors.New("the checkpoint does not describe its network: set worker.State's Notes to export.Notes and go on with --resume, or have the program save a bundle")
+// ErrNoNetwork is returned for a checkpoint that does not describe the network that its weights belong to.
+var ErrNoNetwork = errors.New("the checkpoint does not describe its network: " +
+	"set worker.State's Notes to export.Notes and continue with --resume, or save a bundle from the program")
 
-// Checkpoint adds what a checkpoint holds to the bundle dir, or makes one. The same checkpoint
-// gives the same bytes, and no second version after its own.
+// Checkpoint exports a checkpoint as a new version of the bundle dir, creating the bundle if needed. The same
+// checkpoint always produces the same bytes. If the newest version already came from this checkpoint, no version is
+// added.
 func Checkpoint(dir string, meta checkpoint.Meta, tensors []checkpoint.Tensor) (version int, added bool, err error) {
 	if why := meta.Extra[noteFailure]; why != "" {
 		return 0, false, errors.New(why)
@@ -161,11 +163,11 @@ func decode(notes map[string]string) (*onnx.Model, error) {
 	return m, nil
 }
 
-// provenance is what a checkpoint says of itself, under the names that sessions use.
+// provenance returns a checkpoint's provenance, under the same keys that sessions use.
 func provenance(meta checkpoint.Meta) map[string]string {
 	p := map[string]string{
 		"job": meta.Job, "run": meta.Run, "steps": strconv.Itoa(meta.Step), "seed": strconv.FormatUint(meta.Seed, 10),
-		"generations": fmt.Sprintf("%d: %d ranks", meta.Generation, meta.Ranks), // that took the checkpoint
+		"generations": fmt.Sprintf("%d: %d ranks", meta.Generation, meta.Ranks), // the generation that wrote the checkpoint
 	}
 	for _, key := range []string{"samples", "batch"} {
 		if v := meta.Extra[key]; v != "" {

@@ -95,7 +95,7 @@ func TestACheckpointThatCanNotBeExportedSaysWhy(t *testing.T) {
 		t.Errorf("without notes: %v", err)
 	}
 	odd := nn.Net{Input: nn.Shape{4}, Loss: nn.SquaredError{}, Layer: apply(custom{})}
-	if _, _, err := export.Checkpoint(dir, checkpoint.Meta{Extra: export.Notes(export.Trained{Net: odd})()}, nil); err == nil || !strings.Contains(err.Error(), "has no form in ONNX") {
+	if _, _, err := export.Checkpoint(dir, checkpoint.Meta{Extra: export.Notes(export.Trained{Net: odd})()}, nil); err == nil || !strings.Contains(err.Error(), "cannot be exported to ONNX") {
 		t.Errorf("with an operator that ONNX lacks: %v", err)
 	}
 	net := nn.Net{Input: nn.Shape{4}, Loss: nn.SquaredError{}, Layer: nn.Linear{Out: 1}}

@@ -8,10 +8,10 @@ import (
 	"github.com/gorun-ml/gorun/worker/op"
 )
 
-// write appends the nodes of an operator and returns its result.
+// A write function appends the ONNX nodes for an operator and returns the name of the result.
 type write func(w *writer, in []string, operands []nn.Value) string
 
-// writeOp is how an operator is written.
+// writeOp returns the function that writes o, and reports whether o can be exported.
 func writeOp(o op.Op) (write, bool) {
 	node := func(operator string, attributes ...onnx.Attribute) (write, bool) {
 		return func(w *writer, in []string, _ []nn.Value) string { return w.add(operator, in, "", attributes...) }, true
@@ -29,7 +29,7 @@ func writeOp(o op.Op) (write, bool) {
 		return pointwise(o.F)
 	case op.Pairwise:
 		return pairwise(o.F)
-	case op.Copy, op.AllSum: // which sums only in training
+	case op.Copy, op.AllSum: // AllSum reduces across ranks only in training
 		return func(_ *writer, in []string, _ []nn.Value) string { return in[0] }, true
 	case op.Slice:
 		return func(w *writer, in []string, _ []nn.Value) string { return w.slice(in[0], o) }, true
@@ -67,7 +67,7 @@ func writeOp(o op.Op) (write, bool) {
 	return nil, false
 }
 
-// product is MatMul, or Conv where gorgonia has spelled out a convolution.
+// product writes a MatMul, or a Conv if gorgonia has lowered a convolution to a matrix multiplication.
 func product(o op.Product) write {
 	return func(w *writer, in []string, operands []nn.Value) string {
 		if y, ok := w.convolution(o, operands); ok {
@@ -125,11 +125,11 @@ func insert(o op.Insert) write {
 	}
 }
 
-// linear is one Gemm for a matrix; of more dimensions ONNX has only the parts.
+// linear writes a single Gemm for a 2-D input with a bias. Otherwise it writes MatMul and Add separately.
 func linear(o op.Linear) write {
 	return func(w *writer, in []string, operands []nn.Value) string {
 		var y string
-		if o.TransB { // which runtimes do once, as they load
+		if o.TransB { // runtimes fold this transpose at load time
 			in[1] = w.add("Transpose", []string{in[1]}, "", onnx.Attribute{Name: "perm", Value: []int64{1, 0}})
 		}
 		if len(operands[0].Shape) == 2 && o.Bias {

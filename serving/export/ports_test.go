@@ -58,7 +58,7 @@ func TestSeveralInputsAndOutputs(t *testing.T) {
 		t.Errorf("the baseline has the means %v for gate, want those of the raw samples, [2 3]", means)
 	}
 	trained.Samples = must(data.New(column, column))
-	if err := export.Check(saved, trained)(); err == nil || !strings.Contains(err.Error(), "column 2 must be the input gate") {
+	if err := export.Check(saved, trained)(); err == nil || !strings.Contains(err.Error(), "column 2 is the input gate") {
 		t.Errorf("with a column missing: %v", err)
 	}
 }

@@ -12,14 +12,14 @@ import (
 	"github.com/gorun-ml/gorun/worker/op"
 )
 
-// scaled is Samples that know how raw numbers became theirs, as *data.Set does.
+// scaled is implemented by Samples that record how their raw values were scaled, such as *data.Set.
 type scaled interface {
 	Scalings(column int) []data.Scaling
 }
 
 // scalings returns the steps that scale the raw values of input i. They come from the samples, or else,
 // for the first input, from the Preprocessing.
-func (t *Trained) scalings(d *draft, i int) []data.Scaling {
+func (t *Trained) scalings(d *skeleton, i int) []data.Scaling {
 	if s, ok := t.Samples.(scaled); ok && d.ports[i].Column < len(t.Samples.Widths()) {
 		if list := s.Scalings(d.ports[i].Column); list != nil {
 			return list
@@ -31,9 +31,9 @@ func (t *Trained) scalings(d *draft, i int) []data.Scaling {
 	return nil
 }
 
-// prepare puts the scalings in front of the network, so that the model takes raw numbers. It says so in
-// what it returns, and how the columns of the samples are called.
-func (t *Trained) prepare(d *draft) (*bundle.Preprocessing, error) {
+// prepare inserts the scaling steps in front of the network, so that the model takes raw values. The returned
+// Preprocessing records this, along with the samples' column names.
+func (t *Trained) prepare(d *skeleton) (*bundle.Preprocessing, error) {
 	var columns []string
 	if s, ok := t.Samples.(interface{ Names(column int) []string }); ok && len(d.ports) == 1 {
 		if at := d.ports[0].Column; at < len(t.Samples.Widths()) {
@@ -48,7 +48,7 @@ func (t *Trained) prepare(d *draft) (*bundle.Preprocessing, error) {
 			continue
 		case d.foreignInputs():
 			return nil, errors.New("export: the samples are scaled, and the ONNX file in the network " +
-				"takes several inputs or whole numbers: scale them in the file")
+				"takes several inputs or integers: scale them in the file")
 		case d.ports[i].Integer:
 			return nil, fmt.Errorf("export: input %s takes integers, but its samples are scaled: declare it as float32",
 				d.Inputs[i].Name)
@@ -121,14 +121,15 @@ func scale(m *onnx.Model, input int, steps []data.Scaling) error {
 	return nil
 }
 
-// perChannel is one number, or as many as a row has, where each holds for an equal part.
+// perChannel returns by as a scalar if it has one element. Otherwise it expands by to the shape of a row, with each
+// value covering an equal share of the row.
 func perChannel(row op.Shape, by []float32) (onnx.Tensor, error) {
 	if len(by) == 1 {
 		return onnx.Tensor{Type: onnx.Float32, Shape: []int{}, Data: floats(by)}, nil
 	}
 	size := row.Size()
 	if size%len(by) != 0 {
-		return onnx.Tensor{}, fmt.Errorf("export: %d scales for rows of %d numbers", len(by), size)
+		return onnx.Tensor{}, fmt.Errorf("export: %d scales for rows of %d elements", len(by), size)
 	}
 	all := make([]float32, size)
 	for i := range all {

@@ -6,8 +6,8 @@ import (
 	"github.com/gorun-ml/gorun/worker/op"
 )
 
-// writeReduction is how sums, maxima and losses are written. A graph may have a loss as an output: an
-// autoencoder's reconstruction error, for example.
+// writeReduction returns the function that writes a sum, maximum or loss. A graph may have a loss as an output,
+// such as an autoencoder's reconstruction error.
 func writeReduction(o op.Op) (write, bool) {
 	switch o := o.(type) {
 	case op.Sum:
@@ -60,7 +60,7 @@ func (w *writer) sum(x string, keep bool, axes ...int) string {
 // sumOfRow adds up each row of x.
 func (w *writer) sumOfRow(x string) string { return w.sum(w.reshape(x, 0, -1), false, 1) }
 
-// logLikelihood is Σ labels·log(softmax(logits)) for each row.
+// logLikelihood computes Σ labels·log(softmax(logits)) for each row.
 func (w *writer) logLikelihood(logits, labels string) string {
 	return w.sumOfRow(w.apply("Mul", labels, w.add("LogSoftmax", []string{logits}, "", integer("axis", -1))))
 }

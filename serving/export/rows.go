@@ -13,22 +13,22 @@ import (
 	"github.com/gorun-ml/gorun/worker/op"
 )
 
-// A gorgonia graph has its number of rows built in: in the shape of a Reshape, the bounds of a Slice, a
-// constant with the batch's shape. So the network is written for several numbers of rows. The drafts must
-// have the same nodes. Each constant that differs among them is solved for the number of rows, and replaced
-// by nodes that compute it from the shape of the first input.
+// A gorgonia graph has its batch size built in: in the shape of a Reshape, the bounds of a Slice, or a constant
+// with the batch's shape. To export it with a dynamic batch size, the network is built for several batch sizes. The
+// resulting skeletons must have the same nodes. Each constant that differs among them is solved as a function of
+// the batch size and replaced by nodes that compute it from the shape of the first input.
 
 var errRows = errors.New("the structure of the network depends on its number of rows")
 
-// rowCounts are tried in turn. Two drafts show that nothing differs, as in a network of layers. Of three,
-// two give a solution and the last checks it. A draft can differ by accident, if another dimension equals
-// its rows.
+// rowCounts are the sets of batch sizes to try, in order. Two sizes suffice to show that nothing differs, as in a
+// network of layers. With three, the first two give a solution and the third checks it. There are several sets
+// because a skeleton can differ by accident, if another dimension equals its batch size.
 var rowCounts = [][]int{{2, 3}, {7, 11, 67}, {13, 17, 71}}
 
-// anyRows returns a draft that takes any number of rows, or errRows.
-func anyRows(n Source) (*draft, error) {
+// anyRows returns a skeleton with a dynamic batch size, or errRows.
+func anyRows(n Source) (*skeleton, error) {
 	for _, counts := range rowCounts {
-		var all drafts
+		var all skeletons
 		for _, rows := range counts {
 			d, err := describe(n, rows)
 			if err != nil {
@@ -43,21 +43,21 @@ func anyRows(n Source) (*draft, error) {
 	return nil, errRows
 }
 
-// drafts are one network for increasing numbers of rows.
-type drafts []*draft
+// skeletons holds one network, built for increasing batch sizes.
+type skeletons []*skeleton
 
-// generalize rewrites the first draft for any number of rows, and reports whether that was possible.
-func (all drafts) generalize() bool {
+// generalize rewrites the first skeleton for a dynamic batch size, and reports whether that was possible.
+func (all skeletons) generalize() bool {
 	first := all[0]
 	for _, d := range all[1:] {
 		if !reflect.DeepEqual(first.Nodes, d.Nodes) || len(first.Tensors) != len(d.Tensors) {
 			return false
 		}
 	}
-	s := &solver{drafts: all, writer: first.writer, names: make(map[string]string)}
+	s := &solver{skeletons: all, writer: first.writer, names: make(map[string]string)}
 	written, declared := len(s.nodes), len(s.tensors)
 	for i, t := range first.Tensors {
-		versions := collect(all, func(d *draft) onnx.Tensor { return d.Tensors[i] })
+		versions := collect(all, func(d *skeleton) onnx.Tensor { return d.Tensors[i] })
 		differs := func(u onnx.Tensor) bool { return !slices.Equal(t.Shape, u.Shape) || !bytes.Equal(t.Data, u.Data) }
 		if !slices.ContainsFunc(versions, differs) {
 			continue
@@ -68,7 +68,7 @@ func (all drafts) generalize() bool {
 		}
 		s.names[t.Name] = name
 	}
-	if !all.open(func(d *draft) []onnx.Value { return d.Inputs }) || !all.open(func(d *draft) []onnx.Value { return d.Outputs }) {
+	if !all.open(func(d *skeleton) []onnx.Value { return d.Inputs }) || !all.open(func(d *skeleton) []onnx.Value { return d.Outputs }) {
 		return false
 	}
 	m := *first.Model
@@ -84,10 +84,10 @@ func (all drafts) generalize() bool {
 	return true
 }
 
-// open names the dimensions of the first draft's inputs or outputs that depend on the rows.
-func (all drafts) open(side func(*draft) []onnx.Value) bool {
+// open makes those dimensions of the first skeleton's inputs or outputs dynamic that depend on the batch size.
+func (all skeletons) open(side func(*skeleton) []onnx.Value) bool {
 	for i, v := range side(all[0]) {
-		sizes, ok := all.fitAll(collect(all, func(d *draft) []int {
+		sizes, ok := all.fitAll(collect(all, func(d *skeleton) []int {
 			return collect(side(d)[i].Shape, func(dim onnx.Dim) int { return dim.Size })
 		}))
 		if !ok {
@@ -102,7 +102,7 @@ func (all drafts) open(side func(*draft) []onnx.Value) bool {
 	return true
 }
 
-// size is perRow·rows + fixed.
+// size is a linear function of the batch size: perRow·rows + fixed.
 type size struct{ perRow, fixed int }
 
 func (s size) varies() bool { return s.perRow != 0 }
@@ -118,8 +118,8 @@ func (s size) String() string {
 	return fmt.Sprintf("%d*rows%+d", s.perRow, s.fixed)
 }
 
-// fitAll returns the sizes that give lists[i] for the rows of draft i.
-func (all drafts) fitAll(lists [][]int) ([]size, bool) {
+// fitAll returns the sizes that evaluate to lists[i] at the batch size of skeleton i.
+func (all skeletons) fitAll(lists [][]int) ([]size, bool) {
 	if slices.ContainsFunc(lists, func(list []int) bool { return len(list) != len(lists[0]) }) {
 		return nil, false
 	}
@@ -138,13 +138,13 @@ func (all drafts) fitAll(lists [][]int) ([]size, bool) {
 
 // solver writes the nodes that compute constants from the number of rows.
 type solver struct {
-	drafts
+	skeletons
 	*writer
-	names map[string]string // what replaces each constant
+	names map[string]string // the replacement for each constant
 	count string            // the number of rows, as a list of one integer
 }
 
-// solve returns a value that equals versions[i] for the rows of draft i.
+// solve returns a value that equals versions[i] at the batch size of skeleton i.
 func (s *solver) solve(versions []onnx.Tensor) (string, bool) {
 	shape, ok := s.fitAll(collect(versions, func(t onnx.Tensor) []int { return t.Shape }))
 	switch t := versions[0]; {
@@ -166,21 +166,21 @@ func (s *solver) solveList(name string, lists [][]int) (string, bool) {
 	}
 	reshapes := func(n onnx.Node) bool { return n.Op == "Reshape" && n.In[1] == name }
 	axis, only := onlyVarying(sizes)
-	if only && !slices.Contains(lists[0], -1) && slices.ContainsFunc(s.drafts[0].Nodes, reshapes) {
+	if only && !slices.Contains(lists[0], -1) && slices.ContainsFunc(s.skeletons[0].Nodes, reshapes) {
 		return s.integers(inferred(sizes, axis)...), true
 	}
 	return s.list(sizes...), true
 }
 
-// solveFloats solves a constant that is filled with one value, is a single value that follows the rows, or
-// has a part for each row.
+// solveFloats solves a constant that is filled with one value, is a scalar that depends on the batch size, or has a
+// slice for each row.
 func (s *solver) solveFloats(shape []size, values [][]float32) (string, bool) {
 	fill := values[0][0]
 	differs := func(x []float32) bool { return slices.ContainsFunc(x, func(v float32) bool { return v != fill }) }
 	if !slices.ContainsFunc(values, differs) {
 		return s.apply("Expand", s.number(fill), s.list(shape...)), true
 	}
-	if len(values[len(values)-1]) == 1 { // what gorgonia.SizeOf gives
+	if len(values[len(values)-1]) == 1 { // as gorgonia.SizeOf produces
 		sizes, ok := s.fitAll(collect(values, func(x []float32) []int { return []int{int(x[0])} }))
 		if !ok || slices.ContainsFunc(values, func(x []float32) bool { return x[0] != float32(int(x[0])) }) {
 			return "", false
@@ -207,17 +207,17 @@ func (s *solver) solveFloats(shape []size, values [][]float32) (string, bool) {
 // solveRows solves a constant of shape outer × rows × inner in which row r is base + r·step. The step is 0
 // where all rows are the same, and the width of a row for indices into a flattened batch.
 func (s *solver) solveRows(outer int, values [][]float32) (string, bool) {
-	rows := s.drafts[0].rows
+	rows := s.skeletons[0].rows
 	inner := len(values[0]) / outer / rows
 	base, step := make([]float32, outer*inner), make([]float32, outer*inner)
 	for k := range base {
 		at := k/inner*rows*inner + k%inner
 		base[k] = values[0][at]
-		if next := values[0][at+inner]; next != base[k] { // which may be infinite, in a mask
+		if next := values[0][at+inner]; next != base[k] { // values in a mask may be infinite
 			step[k] = next - base[k]
 		}
 	}
-	for i, d := range s.drafts {
+	for i, d := range s.skeletons {
 		for at, v := range values[i] {
 			k, r := at/inner/d.rows*inner+at%inner, at/inner%d.rows
 			if v != base[k]+float32(float32(r)*step[k]) {
@@ -243,7 +243,7 @@ func (s *solver) list(sizes ...size) string {
 // rowCount returns the number of rows of a request, as a list of one integer.
 func (s *solver) rowCount() string {
 	if s.count == "" {
-		inputs := s.drafts[0].Inputs
+		inputs := s.skeletons[0].Inputs
 		if s.inputs != nil {
 			inputs = s.inputs
 		}

@@ -10,24 +10,24 @@ import (
 	"github.com/gorun-ml/gorun/worker/nn"
 )
 
-// Trained is a network with what training has made of it.
+// Trained holds a network and the results of training it.
 type Trained struct {
 	Net        Source
-	Tensors    []checkpoint.Tensor // parameters and states; a *graph.Subgraph brings its own
-	Metrics    map[string]float64  // what was measured: {"accuracy": 0.98}
-	Provenance map[string]string   // where it comes from, beyond what sessions and builds know
-	// Digest identifies the data that it was trained with; nil where nobody knows.
+	Tensors    []checkpoint.Tensor // parameters and state; a *graph.Subgraph supplies its own
+	Metrics    map[string]float64  // evaluation metrics, such as {"accuracy": 0.98}
+	Provenance map[string]string   // added to the provenance from the session and the build
+	// Digest returns a digest of the training data. It may be nil.
 	Digest func() string
-	// Samples are what the model is asked, as it was trained with; with them the bundle says what
-	// inputs and answers are like. Their columns are the network's inputs. What data.Divide and
-	// data.Normalize have done to it becomes part of the model, which takes raw numbers.
+	// Samples are example inputs, in the form used for training, with one column per network input. If they are
+	// set, the bundle records a baseline of the input and output distributions. Any scaling by data.Divide or
+	// data.Normalize is built into the model, which then takes raw values.
 	Samples Samples
-	// Preprocessing is how raw data becomes its input; nil where it is taken as it is. Its Divide
-	// becomes part of the model where the samples don't say how they were scaled.
+	// Preprocessing describes how raw data is converted to the model's input, or is nil if no conversion is needed.
+	// Its Divide is built into the model unless the samples record their own scaling.
 	Preprocessing *bundle.Preprocessing
 }
 
-// Samples is a data set, as *data.Set is.
+// Samples is a data set, such as a *data.Set.
 type Samples interface {
 	Len() int
 	Widths() []int
@@ -39,7 +39,7 @@ type weighted interface {
 	Weights() ([]checkpoint.Tensor, error)
 }
 
-// Save adds the network to the bundle dir, or makes one, and returns the version's number.
+// Save adds the network to the bundle dir, creating the bundle if needed, and returns the new version number.
 func Save(dir string, t Trained) (version int, err error) {
 	if own, ok := t.Net.(weighted); ok {
 		if t.Tensors, err = own.Weights(); err != nil {
@@ -60,7 +60,7 @@ func Save(dir string, t Trained) (version int, err error) {
 	if err := errors.Join(fill(m.Model, among(t.Tensors)), t.checkSamples(m)); err != nil {
 		return 0, err
 	}
-	like, err := t.likeness(m)
+	like, err := t.measureBaseline(m)
 	if err != nil {
 		return 0, err
 	}
@@ -79,7 +79,7 @@ func (t *Trained) adapted() (nn.Net, bool) {
 	return net, ok && (net.Base != nil || len(net.Adapters) > 0)
 }
 
-// merge makes a plain network of one with frozen weights or adapters.
+// merge folds frozen weights and adapters into a plain network.
 func (t *Trained) merge() error {
 	net, ok := t.adapted()
 	if !ok {
@@ -102,7 +102,7 @@ func (t *Trained) merge() error {
 	return nil
 }
 
-// among finds weights by name.
+// among returns a function that looks up float32 weights by name.
 func among(tensors []checkpoint.Tensor) func(name string) ([]float32, error) {
 	return func(name string) ([]float32, error) {
 		for _, w := range tensors {
@@ -110,6 +110,6 @@ func among(tensors []checkpoint.Tensor) func(name string) ([]float32, error) {
 				return kernels.As[float32](w.Data), nil
 			}
 		}
-		return nil, fmt.Errorf("the network has the parameter %s, and nothing of that name was trained", name)
+		return nil, fmt.Errorf("the network has the parameter %s, but no trained tensor has that name", name)
 	}
 }

@@ -8,7 +8,7 @@ import (
 	"github.com/gorun-ml/gorun/worker/op"
 )
 
-// writeSequenceOp is how the operators of transformers are written.
+// writeSequenceOp returns the function that writes a transformer operator, and reports whether o is one.
 func writeSequenceOp(o op.Op) (write, bool) {
 	node := func(operator string, attributes ...onnx.Attribute) (write, bool) {
 		return func(w *writer, in []string, _ []nn.Value) string { return w.add(operator, in, "", attributes...) }, true
@@ -39,7 +39,7 @@ func writeSequenceOp(o op.Op) (write, bool) {
 	case op.RMSNorm:
 		return rmsNorm(o), true
 	case op.Dropout:
-		return func(_ *writer, in []string, _ []nn.Value) string { return in[0] }, true // trains only
+		return func(_ *writer, in []string, _ []nn.Value) string { return in[0] }, true // the identity at inference
 	case op.Embedding:
 		return func(w *writer, in []string, _ []nn.Value) string {
 			ids := w.add("Cast", in[1:], "", onnx.Attribute{Name: "to", Value: int64(onnx.Int64)})
@@ -90,7 +90,7 @@ func rmsNorm(o op.RMSNorm) write {
 func sumBefore(o op.SumBefore) write {
 	return func(w *writer, in []string, operands []nn.Value) string {
 		axis := w.integers(len(operands[0].Shape) - 1)
-		w.tensors[len(w.tensors)-1].Shape = []int{} // CumSum takes a single number
+		w.tensors[len(w.tensors)-1].Shape = []int{} // CumSum takes a scalar axis
 		reverse := int64(0)
 		if o.Reverse {
 			reverse = 1

@@ -17,7 +17,7 @@ import (
 	"github.com/gorun-ml/gorun/worker/checkpoint"
 )
 
-// Session is what is asked of a worker.Session that has trained a network.
+// Session is the subset of worker.Session that exporting needs.
 type Session interface {
 	Rank() int
 	Trained() []checkpoint.Tensor
@@ -25,10 +25,10 @@ type Session interface {
 	Summary(format string, args ...any)
 }
 
-// FromSession saves what s has trained, on rank 0 only, and tells the job's last line. t's
-// Tensors are the session's, and its Provenance is added to what the session and the program's
-// build know. If the world changes while it is saved, the ranks come here again: what this run
-// has saved already makes no second version.
+// FromSession saves the network that s has trained to the bundle dir and reports this in the job's summary line.
+// Only rank 0 writes. t.Tensors is replaced by the session's tensors, and t.Provenance is added to the provenance
+// from the session and the program's build. If membership changes during the save, the ranks call FromSession
+// again; a model that this run has already saved is not saved twice.
 func FromSession(s Session, dir string, t Trained) error {
 	if !exports(s) {
 		return nil
@@ -43,8 +43,8 @@ func FromSession(s Session, dir string, t Trained) error {
 	return once(s, dir, provenance, func() (int, error) { return Save(dir, t) })
 }
 
-// Finished is FromSession for a model that is a graph already. v's Provenance is added to what the
-// session and the program's build know.
+// Finished is like FromSession for a model that is already an ONNX graph. v.Provenance is added to the provenance
+// from the session and the program's build.
 func Finished(s Session, dir string, v bundle.Version) error {
 	if !exports(s) {
 		return nil
@@ -59,8 +59,8 @@ func Finished(s Session, dir string, v bundle.Version) error {
 	return once(s, dir, provenance, func() (int, error) { return bundle.Write(dir, v) })
 }
 
-// ended returns the error that has ended the session, if any. A stop or a resize ends a loop over Steps
-// early, and what it has trained by then must not be published.
+// ended returns the error that ended the session, if any. A stop or resize ends a loop over Steps early, and the
+// partially trained model must not be published.
 func ended(s Session) error {
 	if failed, ok := s.(interface{ Err() error }); ok {
 		return failed.Err()
@@ -68,8 +68,8 @@ func ended(s Session) error {
 	return nil
 }
 
-// exports reports whether this rank writes the bundle: rank 0, unless it repeats finished work or
-// the job is a benchmark.
+// exports reports whether this rank writes the bundle. Rank 0 does, unless it is replaying finished work or the job
+// is a benchmark.
 func exports(s Session) bool {
 	if job, ok := s.(interface{ Benchmark() bool }); ok && job.Benchmark() {
 		return false
@@ -78,7 +78,7 @@ func exports(s Session) bool {
 	return s.Rank() == 0 && !(ok && phase.Replaying())
 }
 
-// once calls write unless this run has saved the version already, and tells the job where it is.
+// once calls write unless this run has already saved the version, and reports the version's location to the job.
 func once(s Session, dir string, provenance map[string]string, write func() (int, error)) error {
 	version, done, err := saved(dir, provenance)
 	if err == nil && !done {
@@ -93,7 +93,7 @@ func once(s Session, dir string, provenance map[string]string, write func() (int
 		case onDisk:
 			err = &checkpoint.IOError{What: "bundle " + dir, Err: disk}
 		default:
-			err = refusal{err}
+			err = permanentError{err}
 		}
 		return fmt.Errorf("saving the model: %w", err)
 	}
@@ -101,7 +101,7 @@ func once(s Session, dir string, provenance map[string]string, write func() (int
 	return nil
 }
 
-// announce tells a session that wants to know it, as a worker.Session does, where a version is.
+// announce reports a version's location to the session if it has an Exported method, as worker.Session does.
 func announce(s Session, dir string, version int) error {
 	job, ok := s.(interface{ Exported(folder, sha256 string) })
 	if !ok {
@@ -121,8 +121,8 @@ func announce(s Session, dir string, version int) error {
 	return err
 }
 
-// saved is the newest version of dir if this very run has made it, even if the rank that did so
-// was killed before it had ended.
+// saved returns the newest version of dir and reports whether the same run saved it at the same step. It first
+// completes any write that a killed rank had fully staged.
 func saved(dir string, p map[string]string) (version int, ok bool, err error) {
 	if dir, err = mirror.Resolve(dir); err != nil {
 		return 0, false, fmt.Errorf("bundle %w", err)
@@ -144,8 +144,8 @@ func saved(dir string, p map[string]string) (version int, ok bool, err error) {
 	return version, p["run"] != "" && before["run"] == p["run"] && before["steps"] == p["steps"], err
 }
 
-// provenance is what the program knows: its data, the source it was built from, where git knew,
-// and what it says itself.
+// provenance returns the program's own provenance: the data digest, the build information with the git revision if
+// known, and t.Provenance.
 func (t *Trained) provenance() map[string]string {
 	p := make(map[string]string)
 	build(p)

@@ -12,20 +12,20 @@ import (
 	"github.com/gorun-ml/gorun/worker/nn"
 )
 
-// draft is a network as an ONNX graph whose weights have no values yet.
-type draft struct {
+// skeleton is a network's ONNX graph before its weights are filled in.
+type skeleton struct {
 	*onnx.Model
 	writer *writer
-	rows   int       // that it was built for
+	rows   int       // batch size that the graph was built for
 	ports  []nn.Port // the network's inputs
 }
 
 // foreignInputs reports whether d takes the inputs of an ONNX file in the network, not the network's own.
-func (d *draft) foreignInputs() bool { return d.writer.inputs != nil }
+func (d *skeleton) foreignInputs() bool { return d.writer.inputs != nil }
 
-// outline returns a draft for any number of rows. A network whose structure depends on that number, such
-// as one with a loop over its rows, is written for one row: servers compute such a model row by row.
-func outline(n Source) (*draft, error) {
+// outline returns a skeleton with a dynamic batch size. If the network's structure depends on the batch size, as
+// with a loop over rows, the skeleton is built for one row, and servers run the model row by row.
+func outline(n Source) (*skeleton, error) {
 	d, err := anyRows(n)
 	if errors.Is(err, errRows) {
 		if d, err = describe(n, 1); err != nil {
@@ -41,8 +41,8 @@ func outline(n Source) (*draft, error) {
 	return d, nil
 }
 
-// describe returns the draft for exactly that many rows.
-func describe(n Source, rows int) (*draft, error) {
+// describe returns the skeleton for a fixed number of rows.
+func describe(n Source, rows int) (*skeleton, error) {
 	w := &writer{made: make(map[string]step), unknown: make(map[string]error)}
 	built, err := n.Build(w, rows)
 	if err != nil {
@@ -64,7 +64,7 @@ func describe(n Source, rows int) (*draft, error) {
 			return nil, why
 		}
 	}
-	return &draft{Model: m, writer: w, rows: rows, ports: inputs}, nil
+	return &skeleton{Model: m, writer: w, rows: rows, ports: inputs}, nil
 }
 
 // connect returns the graph that computes the outputs from the inputs, which get their final names.
@@ -105,8 +105,9 @@ func (w *writer) connect(inputs, outputs []nn.Port) (*onnx.Model, error) {
 	return pruned(m.Renamed(func(name string) string { return cmp.Or(final[name], name) })), clash
 }
 
-// nameWeights removes weightPrefix from each weight whose name nothing else in the graph has.
-func (d *draft) nameWeights() error {
+// nameWeights removes weightPrefix from each weight's name, unless the result would clash with another name in the
+// graph.
+func (d *skeleton) nameWeights() error {
 	taken := make(map[string]int)
 	for _, v := range d.Inputs {
 		taken[v.Name]++

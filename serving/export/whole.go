@@ -10,15 +10,15 @@ import (
 	"github.com/gorun-ml/gorun/worker/nn"
 )
 
-// Whole writes a graph that came from an ONNX file as it is. Its inputs are the file's, for which the
-// first operand stands, and then the other operands.
+// Whole copies a graph that was imported from an ONNX file, unchanged. The first operand stands for the file's own
+// inputs, and the other operands supply the graph's remaining inputs.
 func (w *writer) Whole(piece any, operands []nn.Value) (any, error) {
 	m, ok := piece.(*onnx.Model)
 	if !ok {
-		return nil, fmt.Errorf("a layer of type %T has no form in ONNX that gorun writes", piece)
+		return nil, fmt.Errorf("a layer of type %T cannot be exported to ONNX", piece)
 	}
 	if w.foreign != nil && !slices.Equal(w.sets, m.Sets) {
-		return nil, errors.New("the network has ONNX files of different operator sets, which can't be one file: export them for the same")
+		return nil, errors.New("the network has ONNX files with different operator sets, which can't be merged: export them with the same set")
 	}
 	own := m.Inputs[:len(m.Inputs)-len(operands)+1]
 	outer := make(map[string]string)
@@ -29,8 +29,8 @@ func (w *writer) Whole(piece any, operands []nn.Value) (any, error) {
 	case len(own) == 1 && own[0].Type == onnx.Float32:
 		outer[own[0].Name] = x
 	case x != w.input:
-		return nil, errors.New("an ONNX file that takes several inputs or whole numbers can be exported only as the first layer")
-	default: // clients go on sending what the file takes
+		return nil, errors.New("an ONNX file that takes several inputs or integers can be exported only as the first layer")
+	default: // the exported model keeps the file's inputs
 		w.inputs = own
 		for _, v := range own {
 			outer[v.Name] = v.Name
@@ -54,7 +54,7 @@ func (w *writer) Whole(piece any, operands []nn.Value) (any, error) {
 		w.nodes, w.foreign[n.Name] = append(w.nodes, n), true
 	}
 	for _, t := range m.Tensors {
-		if t.Data == nil { // which would be a weight that waits for its numbers
+		if t.Data == nil { // nil Data would mark it as a weight to be filled in
 			t.Data = []byte{}
 		}
 		w.tensors = append(w.tensors, t)
@@ -63,7 +63,7 @@ func (w *writer) Whole(piece any, operands []nn.Value) (any, error) {
 	return w.add("Cast", []string{m.Outputs[0].Name}, "", onnx.Attribute{Name: "to", Value: int64(onnx.Float32)}), nil
 }
 
-// adopt gives m the inputs, the rows and the operator sets of the ONNX files in it.
+// adopt gives m the inputs, batch size and operator sets of the ONNX files embedded in it.
 func (w *writer) adopt(m *onnx.Model) error {
 	if w.foreign == nil {
 		return nil
@@ -71,7 +71,7 @@ func (w *writer) adopt(m *onnx.Model) error {
 	if w.inputs != nil {
 		takes := func(v onnx.Value) bool { return v.Name == Input }
 		if !slices.ContainsFunc(w.inputs, takes) && slices.ContainsFunc(m.Nodes, func(n onnx.Node) bool { return slices.Contains(n.In, Input) }) {
-			return errors.New("an ONNX file that takes several inputs or whole numbers can be exported only where no other layer reads the input")
+			return errors.New("an ONNX file that takes several inputs or integers can be exported only if no other layer reads the input")
 		}
 		m.Inputs = w.inputs
 	}
@@ -89,7 +89,8 @@ func (w *writer) adopt(m *onnx.Model) error {
 	return nil
 }
 
-// since is the operator set from which on a node means what is written here. For others it is 13.
+// since is the earliest operator set in which each operator has the semantics that this package relies on. The
+// default is 13.
 var since = map[string]int{
 	"Add": 7, "Sub": 7, "Mul": 7, "Div": 7, "Pow": 7, "Gemm": 7, "MatMul": 7, "Conv": 7, "Relu": 7, "Tanh": 7, "Sigmoid": 7, "Sqrt": 7,
 	"Exp": 7, "Log": 7, "Abs": 7, "Neg": 7, "Softplus": 7, "Identity": 7, "Cast": 7, "Reshape": 7, "Flatten": 7, "Transpose": 7, "Concat": 7,
@@ -98,7 +99,7 @@ var since = map[string]int{
 	"Erf":       9, "Slice": 10, "LayerNormalization": 17,
 }
 
-// restate has a node of gorun's own layers mean the same in m's operator set.
+// restate rewrites a node from gorun's own layers so that it has the same meaning in m's operator set.
 func restate(m *onnx.Model, n *onnx.Node) error {
 	set := m.Set("")
 	first, ok := since[n.Op]
@@ -110,7 +111,7 @@ func restate(m *onnx.Model, n *onnx.Node) error {
 	}
 	switch axes, _ := n.Attribute("axes").([]int64); {
 	case set < first:
-		return fmt.Errorf("a layer needs %s of operator set %d, and the ONNX file beside it has set %d: convert the file to a newer one", n.Op, first, set)
+		return fmt.Errorf("a layer needs %s from operator set %d, but the network's ONNX file uses set %d: convert the file to a newer set", n.Op, first, set)
 	case n.Op == "ReduceSum" && set < 13:
 		list := m.Tensor(n.In[1])
 		axes = make([]int64, list.Shape[0])

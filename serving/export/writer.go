@@ -11,7 +11,7 @@ import (
 	"github.com/gorun-ml/gorun/worker/op"
 )
 
-// writer is the nn.Backend that a network is written down with. Its values are names.
+// writer is an nn.Backend that records a network as ONNX nodes. Its values are ONNX value names.
 type writer struct {
 	nodes   []onnx.Node
 	tensors []onnx.Tensor
@@ -19,11 +19,11 @@ type writer struct {
 	made    map[string]step  // results of operators, by name
 	unknown map[string]error // results of operators that can't be written, by name
 
-	// What ONNX files among the layers have brought:
+	// State from ONNX files that are used as layers:
 	foreign map[string]bool // the names of their nodes
 	sets    []onnx.Set
-	inputs  []onnx.Value // nil where they take the network's
-	rows    *onnx.Dim    // nil where they are open
+	inputs  []onnx.Value // nil if they take the network's input
+	rows    *onnx.Dim    // fixed batch size; nil if dynamic
 }
 
 // step is an operator and its operands.
@@ -32,8 +32,8 @@ type step struct {
 	operands []nn.Value
 }
 
-// Prefixes keep the names that a program chooses apart from each other, and from generated ones. They are
-// removed when the graph is complete.
+// These prefixes keep the program's input and weight names from clashing with each other or with generated names.
+// They are removed when the graph is complete.
 const (
 	inputPrefix  = "input:"
 	weightPrefix = "weight:"
@@ -58,7 +58,7 @@ func (w *writer) Tensor(k nn.Kind, name string, shape nn.Shape, initial func([]f
 	return name, nil
 }
 
-// Places counts along each row, however many the input has.
+// Places returns the position IDs 0, 1, … for each row, for any batch size.
 func (w *writer) Places(s nn.Shape) (any, error) {
 	places := make([]float32, s[1])
 	for i := range places {
@@ -69,11 +69,11 @@ func (w *writer) Places(s nn.Shape) (any, error) {
 	return w.add("Expand", []string{w.constant("places", places, 1, s[1]), shape}, ""), nil
 }
 
-// Learn is nothing: a model that is served learns no more.
+// Learn does nothing, because an exported model is not trained.
 func (w *writer) Learn(nn.Value, []nn.Value, nn.Update) error { return nil }
 
-// Op writes the nodes of an operator. One that can't be written matters only if the output
-// needs it: losses don't have to.
+// Op writes the nodes for an operator. An operator that cannot be exported is an error only if an output depends on
+// it, so losses need not be exportable.
 func (w *writer) Op(o op.Op, _ nn.Shape, operands []nn.Value) (any, error) {
 	in := make([]string, len(operands))
 	for i, v := range operands {
@@ -88,10 +88,10 @@ func (w *writer) Op(o op.Op, _ nn.Shape, operands []nn.Value) (any, error) {
 	}
 	out := w.add("Unknown", in, "")
 	name := op.Name(o)
-	if call, ok := o.(fmt.Stringer); ok { // of gorgonia
+	if call, ok := o.(fmt.Stringer); ok { // a gorgonia operator
 		name = call.String()
 	}
-	w.unknown[out] = fmt.Errorf("operator %s has no form in ONNX: "+
+	w.unknown[out] = fmt.Errorf("operator %s cannot be exported to ONNX: "+
 		"compute the outputs with operators that docs/reference/operators.md lists as exportable", name)
 	return out, nil
 }
@@ -132,7 +132,7 @@ func (w *writer) transpose(x string, axes ...int) string {
 
 func integer(name string, v int) onnx.Attribute { return onnx.Attribute{Name: name, Value: int64(v)} }
 
-// add appends a node with one result, and returns that one's name.
+// add appends a node with one result and returns the result's name.
 func (w *writer) add(operator string, in []string, out string, attributes ...onnx.Attribute) string {
 	name := fmt.Sprintf("%s_%d", operator, len(w.nodes))
 	if out == "" {
@@ -142,17 +142,17 @@ func (w *writer) add(operator string, in []string, out string, attributes ...onn
 	return out
 }
 
-// slice is a part of x.
+// slice appends a Slice node.
 func (w *writer) slice(x string, s op.Slice) string {
 	return w.add("Slice", []string{x, w.integers(s.Start), w.integers(s.End), w.integers(s.Axis), w.integers(s.Step)}, "")
 }
 
-// reshape is x with other sizes, where 0 is the size that it has.
+// reshape appends a Reshape node. A size of 0 keeps that dimension of x.
 func (w *writer) reshape(x string, to ...int) string {
 	return w.add("Reshape", []string{x, w.integers(to...)}, "")
 }
 
-// integers is a constant list, as shapes are given.
+// integers adds a constant int64 vector, such as a shape.
 func (w *writer) integers(list ...int) string {
 	t := onnx.Tensor{Name: fmt.Sprintf("list_%d", len(w.tensors)), Type: onnx.Int64, Shape: []int{len(list)}, Data: []byte{}}
 	for _, v := range list {
@@ -162,7 +162,7 @@ func (w *writer) integers(list ...int) string {
 	return t.Name
 }
 
-// number is a constant.
+// number adds a scalar constant.
 func (w *writer) number(v float32) string { return w.constant("number", []float32{v}) }
 
 func (w *writer) constant(kind string, x []float32, shape ...int) string {

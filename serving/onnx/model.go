@@ -1,5 +1,5 @@
-// Package onnx writes and reads models in the Open Neural Network Exchange format, IR version
-// 8 and operator set 17: graphs of operators over dense tensors.
+// Package onnx reads and writes models in the Open Neural Network Exchange (ONNX) format: graphs of operators over
+// dense tensors. It writes IR version 8 and, by default, operator set 17. Start with [Parse] and [Model.Marshal].
 package onnx
 
 import (
@@ -10,27 +10,27 @@ import (
 	"github.com/gorun-ml/gorun/serving"
 )
 
-// Model is a graph and what is said about it.
+// A Model is an ONNX graph with its metadata.
 type Model struct {
 	Name     string
 	Producer string
-	Version  string // of the producer
+	Version  string // the producer's version
 	Metadata []Pair
-	Sets     []Set // of operators; none is ONNX's own set that is written here
+	Sets     []Set // operator sets; nil means the default domain at OperatorSet
 	Inputs   []Value
 	Outputs  []Value
-	Nodes    []Node // each after those that it needs
+	Nodes    []Node // in topological order
 	Tensors  []Tensor
 }
 
-// Set is the version of a domain's operators. ONNX's own domain has no name.
+// A Set identifies an operator set by domain and version. The default ONNX domain is "".
 type Set struct {
 	Domain  string
 	Version int
 }
 
-// Set is the version of a domain's operators that the model uses: the one that is written here where
-// it doesn't say.
+// Set returns the version of a domain's operator set that the model uses, or OperatorSet if the model does not
+// specify one.
 func (m *Model) Set(domain string) int {
 	for _, s := range m.Sets {
 		if s.Domain == domain {
@@ -40,7 +40,7 @@ func (m *Model) Set(domain string) int {
 	return OperatorSet
 }
 
-// Pair is a line of metadata.
+// A Pair is a metadata entry.
 type Pair struct{ Key, Value string }
 
 // Value declares an input or an output.
@@ -50,30 +50,31 @@ type Value struct {
 	Shape []Dim
 }
 
-// Dim is one dimension: a size, or a name where the size is open, as of the rows of a batch.
+// A Dim is one dimension of a shape. It has a Size if it is fixed, or a Name if it is dynamic, like a batch
+// dimension.
 type Dim struct {
 	Size int
 	Name string
 }
 
-// Node applies an operator. Those of other domains than ONNX's own have its name before theirs.
+// A Node applies an operator. Operators outside the default domain are prefixed with their domain.
 type Node struct {
-	Op         string // ONNX's name: Gemm, Conv, ai.onnx.ml.Scaler
+	Op         string // for example, Gemm, Conv or ai.onnx.ml.Scaler
 	Name       string
-	In         []string // an optional input that is left out is empty
+	In         []string // an omitted optional input is ""
 	Out        []string
 	Attributes []Attribute
 }
 
-// Attribute is an int64, float32, string, []int64, []float32, []string, Tensor or *Model with a name:
-// a Model is the graph that a node runs within its own, whose values it may read.
+// An Attribute is a named int64, float32, string, []int64, []float32, []string, Tensor or *Model. A *Model is a
+// subgraph, which may read values of the enclosing graph.
 type Attribute struct {
 	Name  string
 	Value any
 }
 
-// Tensor is constant: a weight, for one. Data is little-endian, row after row. Strings have their
-// length in 4 bytes before them, as the Open Inference Protocol writes them.
+// A Tensor is a constant, such as a weight. Data is little-endian and in row-major order. Each string is prefixed
+// with a 4-byte length, as in the Open Inference Protocol.
 type Tensor struct {
 	Name  string
 	Type  Type
@@ -81,10 +82,10 @@ type Tensor struct {
 	Data  []byte
 }
 
-// Type is the type of a tensor's elements, as ONNX numbers them.
+// A Type is a tensor's element type, with ONNX's numbering.
 type Type int32
 
-// The types that tensors have.
+// The supported element types.
 const (
 	Float32  Type = 1
 	Uint8    Type = 2
@@ -111,7 +112,7 @@ var types = map[Type]struct {
 	Float64: {"float64", 8}, Uint32: {"uint32", 4}, Uint64: {"uint64", 8}, BFloat16: {"bfloat16", 2},
 }
 
-// String is the type's usual name.
+// String returns the type's conventional name, such as "float32".
 func (t Type) String() string {
 	if known, ok := types[t]; ok {
 		return known.name
@@ -119,29 +120,29 @@ func (t Type) String() string {
 	return fmt.Sprintf("type %d", int32(t))
 }
 
-// Bytes is the size of an element; 0 for strings and for a type that is not known here.
+// Bytes returns the size of one element, or 0 for strings and unknown types.
 func (t Type) Bytes() int { return types[t].bytes }
 
-// Elements is the number of elements of a shape. It is an error where a dimension is
-// negative or the product doesn't fit.
+// Elements returns the number of elements in a shape. It returns an error if a dimension is negative or the product
+// is too large.
 func Elements(shape []int) (int, error) {
 	n := 1
 	for _, d := range shape {
 		if d < 0 {
 			return 0, fmt.Errorf("shape %v has a negative dimension", shape)
 		}
-		if d != 0 && n > mostElements/d {
-			return 0, fmt.Errorf("shape %v has more than %d elements", shape, mostElements)
+		if d != 0 && n > maxElements/d {
+			return 0, fmt.Errorf("shape %v has more than %d elements", shape, maxElements)
 		}
 		n *= d
 	}
 	return n, nil
 }
 
-// mostElements keeps sizes in bytes far from overflowing.
-const mostElements = 1 << 40
+// maxElements limits tensor sizes so that byte counts cannot overflow.
+const maxElements = 1 << 40
 
-// Attribute is the node's attribute of that name, or nil.
+// Attribute returns the value of the named attribute, or nil.
 func (n *Node) Attribute(name string) any {
 	for _, a := range n.Attributes {
 		if a.Name == name {
@@ -151,8 +152,8 @@ func (n *Node) Attribute(name string) any {
 	return nil
 }
 
-// Check says what is wrong with the graph: names that are used before they are made or made
-// twice, tensors whose data doesn't fit their shape.
+// Check validates the graph. It returns an error if a name is used before it is defined or is defined twice, or if
+// a tensor's data does not match its shape.
 func (m *Model) Check() error {
 	if len(m.Outputs) == 0 {
 		return errors.New("the graph has no output")
@@ -183,11 +184,11 @@ func (m *Model) Check() error {
 	}
 	for _, n := range m.Nodes {
 		if len(n.Out) == 0 {
-			return fmt.Errorf("node %s (%s) makes nothing", n.Name, n.Op)
+			return fmt.Errorf("node %s (%s) has no outputs", n.Name, n.Op)
 		}
 		for _, in := range n.In {
 			if in != "" && !made[in] {
-				return fmt.Errorf("node %s (%s) needs %s, which nothing before it makes", n.Name, n.Op, in)
+				return fmt.Errorf("node %s (%s) needs %s, which no earlier node produces", n.Name, n.Op, in)
 			}
 		}
 		for _, out := range n.Out {
@@ -201,7 +202,7 @@ func (m *Model) Check() error {
 	}
 	for _, v := range m.Outputs {
 		if !made[v.Name] {
-			return fmt.Errorf("nothing makes the output %s", v.Name)
+			return fmt.Errorf("no node produces the output %s", v.Name)
 		}
 	}
 	return nil
@@ -229,7 +230,7 @@ func (t *Tensor) check() error {
 	return nil
 }
 
-// Tensor is the constant of that name, or nil.
+// Tensor returns the named constant, or nil.
 func (m *Model) Tensor(name string) *Tensor {
 	i := slices.IndexFunc(m.Tensors, func(t Tensor) bool { return t.Name == name })
 	if i < 0 {

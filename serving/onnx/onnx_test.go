@@ -61,14 +61,14 @@ func TestModelsComeBackAsTheyWere(t *testing.T) {
 
 func TestCheckNamesWhatIsWrong(t *testing.T) {
 	for want, breakIt := range map[string]func(*Model){
-		"needs z, which nothing before it makes":             func(m *Model) { m.Nodes[0], m.Nodes[1] = m.Nodes[1], m.Nodes[0] },
+		"needs z, which no earlier node produces":            func(m *Model) { m.Nodes[0], m.Nodes[1] = m.Nodes[1], m.Nodes[0] },
 		"result w: the name is taken":                        func(m *Model) { m.Nodes[0].Out[0] = "w" },
-		"nothing makes the output q":                         func(m *Model) { m.Outputs[0].Name = "q" },
+		"no node produces the output q":                      func(m *Model) { m.Outputs[0].Name = "q" },
 		"tensor b: 12 bytes for float32 of [4], want 16":     func(m *Model) { m.Tensors[1].Shape[0] = 4 },
 		"tensor w is of type 77, which is not supported":     func(m *Model) { m.Tensors[0].Type = 77 },
 		"tensor w: shape [-2 3] has a negative dimension":    func(m *Model) { m.Tensors[0].Shape[0] = -2 },
 		"attribute alpha is a int: want":                     func(m *Model) { m.Nodes[0].Attributes[0].Value = 1 },
-		" makes nothing":                                     func(m *Model) { m.Nodes[0].Out = nil },
+		" has no outputs":                                    func(m *Model) { m.Nodes[0].Out = nil },
 		"the graph has no output":                            func(m *Model) { m.Outputs = nil },
 		"shape [1099511627776 1099511627776] has more than ": func(m *Model) { m.Tensors[0].Shape = []int{1 << 40, 1 << 40} },
 	} {
@@ -88,7 +88,7 @@ func TestAnAttributeWithoutItsTensorIsRefused(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	want := "attribute value is to be a tensor and has none"
+	want := "attribute value is declared as a tensor but has no value"
 	if _, err := Parse(file); err == nil || !strings.Contains(err.Error(), want) {
 		t.Errorf("error %v, want %q", err, want)
 	}

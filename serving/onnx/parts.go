@@ -2,7 +2,7 @@ package onnx
 
 import "slices"
 
-// Reads are the names that a node needs: its operands, and all that graphs within it read.
+// Reads returns the names that a node depends on: its inputs and every name that its subgraphs read.
 func (n *Node) Reads() []string {
 	names := slices.Clone(n.In)
 	for _, a := range n.Attributes {
@@ -18,8 +18,8 @@ func (n *Node) Reads() []string {
 	return names
 }
 
-// Until is m with one output, and only the nodes and tensors that it needs. They share their memory
-// with m's.
+// Until returns a model that computes only the given output, with just the nodes and tensors it needs. These share
+// memory with m.
 func (m *Model) Until(output Value) *Model {
 	part := *m
 	part.Outputs, part.Nodes = []Value{output}, nil
@@ -37,8 +37,8 @@ func (m *Model) Until(output Value) *Model {
 	return &part
 }
 
-// Renamed is m with other names for its values, also in graphs within nodes. The numbers of tensors
-// share their memory with m's.
+// Renamed returns a copy of m in which every value, including those in subgraphs, is renamed by to. Tensor data is
+// shared with m.
 func (m *Model) Renamed(to func(name string) string) *Model {
 	all := func(names []string) []string {
 		names = slices.Clone(names)

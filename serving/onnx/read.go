@@ -11,13 +11,13 @@ import (
 	"google.golang.org/protobuf/proto"
 )
 
-// The operator sets that are read.
+// The range of operator set versions that Parse accepts.
 const (
 	Oldest = 7
 	Newest = 29
 )
 
-// domain has one name for ONNX's own.
+// domain normalizes the default domain's name to "".
 func domain(name string) string {
 	if name == "ai.onnx" {
 		return ""
@@ -25,11 +25,11 @@ func domain(name string) string {
 	return name
 }
 
-// Parse reads a model. What it returns has passed Check; tensors keep no memory of file.
+// Parse decodes a model and validates it with Check. The result does not share memory with file.
 func Parse(file []byte) (*Model, error) {
 	var p onnxpb.ModelProto
 	if err := proto.Unmarshal(file, &p); err != nil {
-		return nil, fmt.Errorf("not an ONNX model, or one that is cut off (%w): export or download it again", err)
+		return nil, fmt.Errorf("not an ONNX model, or a truncated one (%w): export or download it again", err)
 	}
 	g := p.GetGraph()
 	if g == nil {
@@ -58,7 +58,7 @@ func Parse(file []byte) (*Model, error) {
 	return m, nil
 }
 
-// readGraph reads what nodes of a graph compute, and of what.
+// readGraph reads a graph's initializers, inputs, outputs and nodes into m.
 func (m *Model) readGraph(g *onnxpb.GraphProto) error {
 	for _, t := range g.GetInitializer() {
 		tensor, err := readTensor(t)
@@ -72,7 +72,7 @@ func (m *Model) readGraph(g *onnxpb.GraphProto) error {
 		weights[m.Tensors[i].Name] = true
 	}
 	for _, v := range g.GetInput() {
-		if !weights[v.GetName()] { // older exporters declare those as inputs too
+		if !weights[v.GetName()] { // older exporters also declare weights as inputs
 			m.Inputs = append(m.Inputs, readValue(v))
 		}
 	}
@@ -102,13 +102,13 @@ func (m *Model) readGraph(g *onnxpb.GraphProto) error {
 func readTensor(t *onnxpb.TensorProto) (Tensor, error) {
 	out := Tensor{Name: t.GetName(), Type: Type(t.GetDataType()), Shape: make([]int, len(t.GetDims()))}
 	for i, d := range t.GetDims() {
-		if d < 0 || d > mostElements {
+		if d < 0 || d > maxElements {
 			return out, fmt.Errorf("tensor %s has a dimension of %d", out.Name, d)
 		}
 		out.Shape[i] = int(d)
 	}
 	if t.GetDataLocation() != onnxpb.TensorProto_DEFAULT {
-		return out, fmt.Errorf("tensor %s lies in another file: gorun bundle add MODEL.onnx BUNDLE takes it in", out.Name)
+		return out, fmt.Errorf("tensor %s is stored in an external file: use gorun bundle add MODEL.onnx BUNDLE to embed it", out.Name)
 	}
 	switch {
 	case out.Type == String:
@@ -137,7 +137,7 @@ func readTensor(t *onnxpb.TensorProto) (Tensor, error) {
 				out.Data = binary.LittleEndian.AppendUint32(out.Data, uint32(v))
 			}
 		}
-	case len(t.GetInt32Data()) > 0: // holds all narrow types, one element a number
+	case len(t.GetInt32Data()) > 0: // used for all narrow types, with one element per int32
 		for _, v := range t.GetInt32Data() {
 			switch out.Type.Bytes() {
 			case 1:
@@ -157,7 +157,7 @@ func readValue(v *onnxpb.ValueInfoProto) Value {
 	for _, d := range v.GetType().GetTensorType().GetShape().GetDim() {
 		dim := Dim{Size: int(d.GetDimValue()), Name: d.GetDimParam()}
 		if dim.Size <= 0 && dim.Name == "" {
-			dim.Name = "?" // open, and nobody has named it
+			dim.Name = "?" // dynamic but unnamed
 		}
 		out.Shape = append(out.Shape, dim)
 	}
@@ -187,7 +187,7 @@ func (m *Model) readAttribute(a *onnxpb.AttributeProto) (any, error) {
 		return inner, inner.readGraph(a.GetG())
 	case onnxpb.AttributeProto_TENSOR:
 		if a.GetT() == nil {
-			return nil, fmt.Errorf("attribute %s is to be a tensor and has none", a.GetName())
+			return nil, fmt.Errorf("attribute %s is declared as a tensor but has no value", a.GetName())
 		}
 		return readTensor(a.GetT())
 	}

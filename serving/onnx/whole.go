@@ -14,11 +14,11 @@ import (
 	"google.golang.org/protobuf/proto"
 )
 
-// mostBytes is what a message of protocol buffers, and so a model's file, may have.
-const mostBytes = math.MaxInt32
+// maxFileBytes is the size limit of a protocol buffer message, and therefore of a model file.
+const maxFileBytes = math.MaxInt32
 
-// ReadWhole is a model's file with all its tensors in it: exporters leave large ones in files beside
-// it.
+// ReadWhole reads a model file and embeds its external data. Exporters store large tensors in separate files next
+// to the model.
 func ReadWhole(path string) ([]byte, error) {
 	file, err := os.ReadFile(path)
 	if err != nil {
@@ -29,9 +29,9 @@ func ReadWhole(path string) ([]byte, error) {
 	}
 	var p onnxpb.ModelProto
 	if proto.Unmarshal(file, &p) != nil {
-		return file, nil // Parse says what is wrong with it
+		return file, nil // Parse will report the error
 	}
-	w := whole{path: path, left: mostBytes - int64(len(file)), files: make(map[string]*os.File)}
+	w := inliner{path: path, left: maxFileBytes - int64(len(file)), files: make(map[string]*os.File)}
 	defer w.close()
 	if err := w.graph(p.GetGraph()); err != nil {
 		return nil, fmt.Errorf("%s: %w", path, err)
@@ -42,27 +42,27 @@ func ReadWhole(path string) ([]byte, error) {
 	return proto.MarshalOptions{Deterministic: true}.Marshal(&p)
 }
 
-// What a tensor says of the file that it lies in.
+// The keys of a tensor's external_data entries.
 const (
 	locationKey = "location"
 	offsetKey   = "offset"
 	lengthKey   = "length"
 )
 
-// whole brings tensors home.
-type whole struct {
-	path  string // of the model
-	left  int64  // bytes that it may still grow by
+// inliner embeds external tensor data in a model.
+type inliner struct {
+	path  string // the model file
+	left  int64  // bytes that can still be added
 	files map[string]*os.File
 }
 
-func (w *whole) close() {
+func (w *inliner) close() {
 	for _, f := range w.files {
-		_ = f.Close() // only read from
+		_ = f.Close() // read-only
 	}
 }
 
-func (w *whole) graph(g *onnxpb.GraphProto) error {
+func (w *inliner) graph(g *onnxpb.GraphProto) error {
 	for _, t := range g.GetInitializer() {
 		if err := w.tensor(t); err != nil {
 			return err
@@ -78,7 +78,7 @@ func (w *whole) graph(g *onnxpb.GraphProto) error {
 	return nil
 }
 
-func (w *whole) tensor(t *onnxpb.TensorProto) error {
+func (w *inliner) tensor(t *onnxpb.TensorProto) error {
 	if t.GetDataLocation() != onnxpb.TensorProto_EXTERNAL {
 		return nil
 	}
@@ -94,12 +94,12 @@ func (w *whole) tensor(t *onnxpb.TensorProto) error {
 			length, err = strconv.ParseInt(pair.GetValue(), 10, 64)
 		}
 		if err != nil || offset < 0 || length < -1 {
-			return fmt.Errorf("tensor %s: its %s in another file is %q", t.GetName(), pair.GetKey(), pair.GetValue())
+			return fmt.Errorf("tensor %s: invalid external data %s %q", t.GetName(), pair.GetKey(), pair.GetValue())
 		}
 	}
 	f, size, err := w.open(name)
 	if errors.Is(err, fs.ErrNotExist) {
-		return fmt.Errorf("tensor %s lies in %s, which is not there: copy it beside the model", t.GetName(), name)
+		return fmt.Errorf("tensor %s is stored in %s, which does not exist: copy it next to the model", t.GetName(), name)
 	}
 	if err != nil {
 		return fmt.Errorf("tensor %s: %w", t.GetName(), err)
@@ -108,11 +108,11 @@ func (w *whole) tensor(t *onnxpb.TensorProto) error {
 		length = size - offset
 	}
 	if offset > size || length > size-offset {
-		return fmt.Errorf("tensor %s lies beyond the end of %s, which has %d bytes: copy it anew", t.GetName(), name, size)
+		return fmt.Errorf("tensor %s extends past the end of %s, which has %d bytes: copy the file again", t.GetName(), name, size)
 	}
 	w.left -= length
 	if w.left < 0 {
-		return fmt.Errorf("the model has more than 2 GiB with what lies in %s, and no ONNX file can hold more", name)
+		return fmt.Errorf("the model exceeds 2 GiB, the limit for an ONNX file, with the data in %s", name)
 	}
 	data := make([]byte, length)
 	if _, err := f.ReadAt(data, offset); err != nil && length > 0 {
@@ -122,10 +122,10 @@ func (w *whole) tensor(t *onnxpb.TensorProto) error {
 	return nil
 }
 
-// open finds a file by the name that the model has for it.
-func (w *whole) open(name string) (f *os.File, size int64, err error) {
+// open opens an external data file, given its path relative to the model.
+func (w *inliner) open(name string) (f *os.File, size int64, err error) {
 	if !filepath.IsLocal(filepath.FromSlash(name)) {
-		return nil, 0, fmt.Errorf("%q is no file beside the model", name)
+		return nil, 0, fmt.Errorf("%q is not inside the model's directory", name)
 	}
 	if f = w.files[name]; f == nil {
 		if f, err = os.Open(filepath.Join(filepath.Dir(w.path), filepath.FromSlash(name))); err != nil {
@@ -138,7 +138,7 @@ func (w *whole) open(name string) (f *os.File, size int64, err error) {
 		return nil, 0, err
 	}
 	if !info.Mode().IsRegular() {
-		return nil, 0, fmt.Errorf("%s is no plain file", name)
+		return nil, 0, fmt.Errorf("%s is not a regular file", name)
 	}
 	return f, info.Size(), nil
 }

@@ -71,16 +71,16 @@ func TestWeightsBesideTheModel(t *testing.T) {
 
 func TestWeightsThatAreNotThere(t *testing.T) {
 	for want, pairs := range map[string][]string{
-		"tensor w lies in gone.bin, which is not there: copy it beside the model":                   {"location", "gone.bin"},
-		`tensor w: "../weights.bin" is no file beside the model`:                                    {"location", "../weights.bin"},
-		"tensor w lies in another file: gorun bundle add MODEL.onnx BUNDLE takes it in":             {"offset", "0"},
-		"tensor w: . is no plain file":                                                              {"location", "."},
-		`tensor w: its offset in another file is "-4"`:                                              {"location", "weights.bin", "offset", "-4"},
-		`tensor w: its length in another file is "many"`:                                            {"location", "weights.bin", "length", "many"},
-		"tensor w lies beyond the end of weights.bin, which has 44 bytes: copy it anew":             {"location", "weights.bin", "offset", "40", "length", "8"},
-		"tensor w lies beyond the end of weights.bin, which has 44 bytes: copy it anew\n":           {"location", "weights.bin", "offset", "45"},
-		"the model has more than 2 GiB with what lies in large.bin, and no ONNX file can hold more": {"location", "large.bin"},
-		"tensor w: 44 bytes for float32 of [2 3], want 24":                                          {"location", "weights.bin"},
+		"tensor w is stored in gone.bin, which does not exist: copy it next to the model":            {"location", "gone.bin"},
+		`tensor w: "../weights.bin" is not inside the model's directory`:                             {"location", "../weights.bin"},
+		"tensor w is stored in an external file: use gorun bundle add MODEL.onnx BUNDLE to embed it": {"offset", "0"},
+		"tensor w: . is not a regular file":                                                          {"location", "."},
+		`tensor w: invalid external data offset "-4"`:                                                {"location", "weights.bin", "offset", "-4"},
+		`tensor w: invalid external data length "many"`:                                              {"location", "weights.bin", "length", "many"},
+		"tensor w extends past the end of weights.bin, which has 44 bytes: copy the file again":      {"location", "weights.bin", "offset", "40", "length", "8"},
+		"tensor w extends past the end of weights.bin, which has 44 bytes: copy the file again\n":    {"location", "weights.bin", "offset", "45"},
+		"the model exceeds 2 GiB, the limit for an ONNX file, with the data in large.bin":            {"location", "large.bin"},
+		"tensor w: 44 bytes for float32 of [2 3], want 24":                                           {"location", "weights.bin"},
 	} {
 		path := filepath.Join(t.TempDir(), "model.onnx")
 		scattered(t, path, func(string, int, int) []string { return pairs })

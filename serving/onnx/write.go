@@ -9,13 +9,13 @@ import (
 	"google.golang.org/protobuf/proto"
 )
 
-// What is written, and the newest that is read.
+// The IR version and default operator set that Marshal writes.
 const (
 	IRVersion   = 8
 	OperatorSet = 17
 )
 
-// Marshal is the model as a file. The same model gives the same bytes.
+// Marshal encodes the model as an ONNX file. The encoding is deterministic.
 func (m *Model) Marshal() ([]byte, error) {
 	if err := m.Check(); err != nil {
 		return nil, fmt.Errorf("model %s: %w", m.Name, err)
@@ -79,7 +79,7 @@ func writeTensor(t Tensor) *onnxpb.TensorProto {
 		p.RawData = t.Data
 		return p
 	}
-	texts, _ := serving.Strings(t.Data) // Check has read them
+	texts, _ := serving.Strings(t.Data) // Check has validated them
 	for _, s := range texts {
 		p.StringData = append(p.StringData, []byte(s))
 	}

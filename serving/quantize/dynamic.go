@@ -4,11 +4,11 @@ import (
 	"github.com/gorun-ml/gorun/serving/onnx"
 )
 
-// dynamic has products and convolutions of whole numbers: DynamicQuantizeLinear brings x to 8
-// bits, MatMulInteger or ConvInteger multiplies it by whole weights, and the result times both
-// scales is what it was before, nearly.
+// dynamic rewrites matrix multiplications and convolutions to use integers. DynamicQuantizeLinear quantizes the
+// input to 8 bits, and MatMulInteger or ConvInteger multiplies it by the integer weights. Multiplying by both
+// scales then approximates the original result.
 func (e *editor) dynamic() {
-	small := make(map[string]string) // what was brought to 8 bits already
+	small := make(map[string]string) // inputs that are already quantized
 	for i := range e.from.Nodes {
 		n := &e.from.Nodes[i]
 		p, ok := e.productOf(n)
@@ -35,16 +35,15 @@ func (e *editor) dynamic() {
 		scale := e.node(n, "Mul", []string{x + "_scale", e.tensor(floats(p.weight.Name+"_scale", scales, shape...))})
 		e.finish(n, product, scale, shape)
 	}
-	e.copied()
+	e.copyUsedTensors()
 }
 
-// finish multiplies by the scale and adds the bias, if there is one, under the name of n's
-// result.
+// finish multiplies by the scale and adds the bias, if any. The result takes the name of n's output.
 func (e *editor) finish(n *onnx.Node, product, scale string, shape []int) {
 	last := &onnx.Node{Op: "Mul", Name: n.Name, In: []string{product, scale}, Out: n.Out}
 	if len(n.In) > 2 && n.In[2] != "" {
 		bias := n.In[2]
-		if t := e.from.Tensor(bias); t != nil && len(shape) > 1 { // one for each channel
+		if t := e.from.Tensor(bias); t != nil && len(shape) > 1 { // one value per channel
 			bias = e.tensor(onnx.Tensor{Name: t.Name + "_channels", Type: t.Type, Shape: shape, Data: t.Data})
 		}
 		scaled := e.node(n, "Mul", last.In)

@@ -16,30 +16,30 @@ import (
 	"github.com/gorun-ml/gorun/serving/predict"
 )
 
-// Measured is what is known of a variant.
+// Measured holds the size, accuracy and latency of a variant.
 type Measured struct {
-	Kind     string  `json:"kind"` // float32 for what it was made of
+	Kind     string  `json:"kind"` // "float32" for the original model
 	Bytes    int     `json:"bytes"`
-	Share    float64 `json:"share"`        // of the size of the first
-	Packed   int     `json:"packed_bytes"` // by gzip: weights that are 0 are sent and stored for nearly nothing
-	Accuracy float64 `json:"accuracy"`     // share of rows whose largest answer is the right one
-	One      float64 `json:"us_1"`         // median time of one row, in microseconds, on one core
-	Many     float64 `json:"us_32"`        // of 32 rows
+	Share    float64 `json:"share"`        // size relative to the first variant
+	Packed   int     `json:"packed_bytes"` // size after gzip, which makes zero weights nearly free
+	Accuracy float64 `json:"accuracy"`     // fraction of rows whose top class is correct
+	One      float64 `json:"us_1"`         // median latency for one row on one core, in microseconds
+	Many     float64 `json:"us_32"`        // the same for 32 rows
 }
 
-// Variant is a model that is compared with others.
+// A Variant is one of the models in a comparison.
 type Variant struct {
 	Kind  string
 	Model *onnx.Model
 }
 
-// Trial is what variants are tested with.
+// A Trial specifies the data and engine used to evaluate variants.
 type Trial struct {
-	Test         string        // file of rows
-	Columns      []string      // of a table's that go to the model
-	Labels       string        // file of the rows' classes, or "" for what the first variant answers
-	LabelColumns []string      // of that file, if it has more than one
-	Open         engine.Opener // the engine that answers
+	Test         string        // file of test rows
+	Columns      []string      // table columns that feed the model
+	Labels       string        // file of true classes, or "" to use the first variant's predictions
+	LabelColumns []string      // column of that file, if it has more than one
+	Open         engine.Opener // the inference engine
 }
 
 // Measure reads the files and compares the variants.
@@ -51,16 +51,15 @@ func (t *Trial) Measure(variants ...Variant) ([]Measured, error) {
 	return t.compare(variants, test, labels)
 }
 
-// MeasureBundles is Measure for variants whose bundles say how their input is prepared, as one that was
-// learnt from a table needs it.
+// MeasureBundles is like Measure but also takes each variant's preprocessing, which tabular models require.
 func (t *Trial) MeasureBundles(variants []Variant, prepared []*bundle.Preprocessing) ([]Measured, error) {
-	if slices.ContainsFunc(prepared, ofTable) {
+	if slices.ContainsFunc(prepared, isTabular) {
 		return t.tables(variants, prepared)
 	}
 	return t.Measure(variants...)
 }
 
-// read reads rows as m takes them, and their labels if there are any.
+// read reads the test rows as inputs for m, and their labels if there are any.
 func (t *Trial) read(m *onnx.Model) (test [][]serving.Tensor, labels []int, err error) {
 	specs, err := engine.Inputs(m)
 	if err != nil {
@@ -72,8 +71,8 @@ func (t *Trial) read(m *onnx.Model) (test [][]serving.Tensor, labels []int, err 
 	return test, labels, err
 }
 
-// compare runs the variants on batches of test rows. labels are the right answers, one a row;
-// without any, those of the first variant count as right.
+// compare runs the variants on batches of test rows. labels holds the true class of each row. If it is nil, the
+// first variant's predictions are used instead.
 func (t *Trial) compare(variants []Variant, test [][]serving.Tensor, labels []int) ([]Measured, error) {
 	if len(test) == 0 {
 		return nil, errors.New("no rows to test with")
@@ -91,7 +90,7 @@ func (t *Trial) compare(variants []Variant, test [][]serving.Tensor, labels []in
 		if _, _, err := serving.Arrange(run.Inputs(), test[0]); err != nil {
 			return nil, fmt.Errorf("%s can't be compared with %s: %w", v.Kind, variants[0].Kind, err)
 		}
-		classes, err := largest(run, test)
+		classes, err := argmax(run, test)
 		if err != nil {
 			return nil, err
 		}
@@ -120,25 +119,25 @@ func (t *Trial) compare(variants []Variant, test [][]serving.Tensor, labels []in
 	return all, nil
 }
 
-// packed is the size of a file as gzip leaves it.
+// packed returns the size of a file after gzip compression.
 func packed(file []byte) int {
-	var n counted
+	var n byteCounter
 	z := gzip.NewWriter(&n)
-	_, _ = z.Write(file) // counted takes all
+	_, _ = z.Write(file) // byteCounter never fails
 	_ = z.Close()
 	return int(n)
 }
 
-// counted is how many bytes were written to it.
-type counted int
+// byteCounter is a writer that counts bytes.
+type byteCounter int
 
-func (c *counted) Write(p []byte) (int, error) {
-	*c += counted(len(p))
+func (c *byteCounter) Write(p []byte) (int, error) {
+	*c += byteCounter(len(p))
 	return len(p), nil
 }
 
-// largest is, for each row, the place of the largest number of the first output.
-func largest(run serving.Model, test [][]serving.Tensor) (classes []int, err error) {
+// argmax returns the index of the largest value in each row of the first output.
+func argmax(run serving.Model, test [][]serving.Tensor) (classes []int, err error) {
 	for _, batch := range test {
 		out, err := run.Run(batch)
 		if err != nil {
@@ -159,14 +158,14 @@ func largest(run serving.Model, test [][]serving.Tensor) (classes []int, err err
 	return classes, nil
 }
 
-// Times are medians of so many runs, or of those that fit into a while.
+// Latency is the median of up to timedRuns runs, limited by timingBudget.
 const (
-	timed  = 50
-	within = 300 * time.Millisecond
+	timedRuns    = 50
+	timingBudget = 300 * time.Millisecond
 )
 
-// timeOf is how long some rows take, in microseconds; the first of the batch, again and again
-// where it has fewer.
+// timeOf returns the latency for the given number of rows, in microseconds. It uses the first rows of batch,
+// repeating them if there are too few.
 func timeOf(run serving.Model, batch []serving.Tensor, rows int) (float64, error) {
 	in := make([]serving.Tensor, len(batch))
 	for k, t := range batch {
@@ -178,14 +177,14 @@ func timeOf(run serving.Model, batch []serving.Tensor, rows int) (float64, error
 		}
 	}
 	var took []time.Duration
-	for began := time.Now(); len(took) < 2 || len(took) < timed && time.Since(began) < within; {
+	for began := time.Now(); len(took) < 2 || len(took) < timedRuns && time.Since(began) < timingBudget; {
 		start := time.Now()
 		if _, err := run.Run(in); err != nil {
 			return 0, err
 		}
 		took = append(took, time.Since(start))
 	}
-	took = took[1:] // the first compiles
+	took = took[1:] // the first run includes compilation
 	slices.Sort(took)
 	return float64(took[len(took)/2].Nanoseconds()) / 1e3, nil
 }

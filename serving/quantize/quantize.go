@@ -1,5 +1,6 @@
-// Package quantize makes smaller variants of a model, which the same runtimes take: weights of
-// 16 bits, or products and convolutions of 8.
+// Package quantize performs post-training quantization of ONNX models, to 16-bit weights or to 8-bit matrix
+// multiplications and convolutions. The quantized variants run on the same runtimes as the original. Start with
+// [Apply] or [Request.Make].
 package quantize
 
 import (
@@ -11,24 +12,24 @@ import (
 	"github.com/gorun-ml/gorun/serving/onnx"
 )
 
-// Kind is a way to make a model smaller.
+// A Kind is a quantization method.
 type Kind string
 
-// The kinds.
+// The quantization methods.
 const (
-	// Float16 keeps weights in 16 bits and computes in 32.
+	// Float16 stores weights in 16 bits and computes in 32.
 	Float16 Kind = "float16"
-	// Dynamic multiplies 8-bit weights by inputs that are brought to 8 bits as they come, each
-	// batch by its own range: answers hang, slightly, from what else is in the batch.
+	// Dynamic uses 8-bit weights and quantizes inputs to 8 bits at run time, using each batch's own range. A row's
+	// output therefore depends slightly on the other rows in its batch.
 	Dynamic Kind = "int8"
-	// Static does so by ranges that were measured before, on samples.
+	// Static is like Dynamic but uses input ranges calibrated in advance on samples.
 	Static Kind = "int8-static"
 )
 
-// Kinds lists them.
+// Kinds returns all quantization methods.
 func Kinds() []Kind { return []Kind{Float16, Dynamic, Static} }
 
-// Parse is the kind of that name.
+// Parse returns the Kind with the given name.
 func Parse(name string) (Kind, error) {
 	if slices.Contains(Kinds(), Kind(name)) {
 		return Kind(name), nil
@@ -37,10 +38,10 @@ func Parse(name string) (Kind, error) {
 	for _, k := range Kinds() {
 		names = append(names, string(k))
 	}
-	return "", fmt.Errorf("%q is no way to quantize: want one of %s", name, strings.Join(names, ", "))
+	return "", fmt.Errorf("%q is not a quantization method: want one of %s", name, strings.Join(names, ", "))
 }
 
-// Apply makes the variant of m, which stays as it is. Static needs batches of samples.
+// Apply returns a quantized variant of m, without modifying m. Static requires batches of calibration samples.
 func Apply(k Kind, m *onnx.Model, samples [][]serving.Tensor) (*onnx.Model, error) {
 	e := &editor{from: m, to: &onnx.Model{
 		Name: m.Name, Producer: m.Producer, Version: m.Version, Metadata: m.Metadata, Inputs: m.Inputs, Outputs: m.Outputs,
@@ -58,22 +59,23 @@ func Apply(k Kind, m *onnx.Model, samples [][]serving.Tensor) (*onnx.Model, erro
 		e.static(ranges)
 	}
 	if e.changed == 0 {
-		return nil, fmt.Errorf("the model has nothing that %s makes smaller: no float32 weights of %d numbers or more in products or convolutions", k, least)
+		return nil, fmt.Errorf("the model has nothing that %s makes smaller: "+
+			"no float32 weights of %d or more elements in matrix multiplications or convolutions", k, minElements)
 	}
 	return e.to, e.to.Check()
 }
 
-// least is how many numbers a weight has at least that is worth it.
-const least = 64
+// minElements is the size of the smallest weight worth quantizing.
+const minElements = 64
 
-// editor writes a model anew.
+// editor builds a rewritten copy of a model.
 type editor struct {
 	from, to *onnx.Model
 	changed  int
 }
 
-// copied takes over the tensors that are still used.
-func (e *editor) copied() {
+// copyUsedTensors copies the original tensors that the new nodes still use.
+func (e *editor) copyUsedTensors() {
 	made := make(map[string]bool)
 	for _, n := range e.to.Nodes {
 		for _, out := range n.Out {
@@ -88,7 +90,7 @@ func (e *editor) copied() {
 	}
 }
 
-// node appends one with results named after n's, and returns the first one's name.
+// node appends a node that is named after n, and returns the name of its result.
 func (e *editor) node(n *onnx.Node, operator string, in []string, attributes ...onnx.Attribute) string {
 	name := fmt.Sprintf("%s_%s_%d", n.Name, operator, len(e.to.Nodes))
 	e.to.Nodes = append(e.to.Nodes, onnx.Node{Op: operator, Name: name, In: in, Out: []string{name}, Attributes: attributes})
@@ -106,17 +108,17 @@ func (e *editor) tensor(t onnx.Tensor) string {
 // product is a node that multiplies by a weight.
 type product struct {
 	weight *onnx.Tensor
-	axis   int  // of the weight's outputs
-	conv   bool // else a product of matrices
+	axis   int  // the weight's output axis
+	conv   bool // a convolution rather than a matrix multiplication
 }
 
-// productOf recognises n, where it multiplies by a constant in a way that has a form in 8 bits.
+// productOf reports whether n multiplies by a constant weight in a way that has an 8-bit equivalent.
 func (e *editor) productOf(n *onnx.Node) (p product, ok bool) {
 	if len(n.In) < 2 {
 		return p, false
 	}
 	p.weight = e.from.Tensor(n.In[1])
-	if p.weight == nil || p.weight.Type != onnx.Float32 || len(p.weight.Data)/4 < least {
+	if p.weight == nil || p.weight.Type != onnx.Float32 || len(p.weight.Data)/4 < minElements {
 		return p, false
 	}
 	switch n.Op {
@@ -132,7 +134,7 @@ func (e *editor) productOf(n *onnx.Node) (p product, ok bool) {
 		for _, a := range n.Attributes {
 			switch v := a.Value.(type) {
 			case int64:
-				plain = plain && v == 0 // transposed, which gorun doesn't write
+				plain = plain && v == 0 // skip transposed operands, which gorun doesn't export
 			case float32:
 				plain = plain && v == 1
 			}

@@ -189,7 +189,7 @@ func TestWhatCanNotBeMadeSmallerIsSaid(t *testing.T) {
 	if _, err := Apply(Static, network(t), [][]serving.Tensor{spoilt}); err == nil || !strings.Contains(err.Error(), "NaN") {
 		t.Errorf("with NaN: %v", err)
 	}
-	if _, err := Parse("int4"); err == nil || !strings.Contains(err.Error(), `"int4" is no way to quantize: want one of float16, int8, int8-static`) {
+	if _, err := Parse("int4"); err == nil || !strings.Contains(err.Error(), `"int4" is not a quantization method: want one of float16, int8, int8-static`) {
 		t.Error(err)
 	}
 }

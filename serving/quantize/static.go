@@ -11,10 +11,10 @@ import (
 	"github.com/gorun-ml/gorun/serving/onnx"
 )
 
-// span is the smallest and largest number that was seen, 0 always among them.
+// span is the observed range of a value. It always includes 0.
 type span struct{ least, most float32 }
 
-// scale and zero bring a span to the whole numbers from 0 to 255.
+// scale and zero map a span to the integers 0 to 255.
 func (s span) scale() float32 {
 	if s.most == s.least {
 		return 1
@@ -26,7 +26,7 @@ func (s span) zero() byte {
 	return byte(max(0, min(255, math.RoundToEven(float64(-s.least/s.scale())))))
 }
 
-// calibrate runs m on samples and looks at what its products and convolutions get.
+// calibrate runs m on samples and records the input ranges of its matrix multiplications and convolutions.
 func calibrate(m *onnx.Model, samples [][]serving.Tensor) (map[string]span, error) {
 	if len(samples) == 0 {
 		return nil, errors.New("no samples to measure ranges with")
@@ -45,7 +45,7 @@ func calibrate(m *onnx.Model, samples [][]serving.Tensor) (map[string]span, erro
 			continue
 		}
 		seen[x] = span{}
-		// An Identity, because an input is no output.
+		// Add an Identity node, because a graph input cannot be an output.
 		out := fmt.Sprintf("seen_%d", len(open.Outputs))
 		open.Nodes = append(open.Nodes[:len(open.Nodes):len(open.Nodes)], onnx.Node{Op: "Identity", Name: out, In: []string{x}, Out: []string{out}})
 		open.Outputs = append(open.Outputs, onnx.Value{Name: out, Type: onnx.Float32})
@@ -71,7 +71,7 @@ func calibrate(m *onnx.Model, samples [][]serving.Tensor) (map[string]span, erro
 			for at := 0; at < len(t.Data); at += 4 {
 				v := math.Float32frombits(binary.LittleEndian.Uint32(t.Data[at:]))
 				if v != v || math.IsInf(float64(v), 0) {
-					return nil, fmt.Errorf("the model makes %v of a sample", v)
+					return nil, fmt.Errorf("the model produces %v for a sample", v)
 				}
 				s.least, s.most = min(s.least, v), max(s.most, v)
 			}
@@ -81,8 +81,8 @@ func calibrate(m *onnx.Model, samples [][]serving.Tensor) (map[string]span, erro
 	return seen, nil
 }
 
-// static has QuantizeLinear and DequantizeLinear around what products and convolutions get:
-// runtimes with 8-bit operators make those of them, others compute the same in 32 bits.
+// static inserts QuantizeLinear and DequantizeLinear before matrix multiplications and convolutions. Runtimes with
+// 8-bit kernels fuse this pattern, and other runtimes compute the same result in 32 bits.
 func (e *editor) static(ranges map[string]span) {
 	small := make(map[string]string)
 	for i := range e.from.Nodes {
@@ -94,7 +94,8 @@ func (e *editor) static(ranges map[string]span) {
 		}
 		e.changed++
 		whole, scales := integer8(p.weight, p.axis)
-		w := e.node(&n, "DequantizeLinear", []string{e.tensor(whole), e.tensor(floats(p.weight.Name+"_scale", scales, len(scales)))}, onnx.Attribute{Name: "axis", Value: int64(p.axis)})
+		w := e.node(&n, "DequantizeLinear", []string{e.tensor(whole), e.tensor(floats(p.weight.Name+"_scale", scales, len(scales)))},
+			onnx.Attribute{Name: "axis", Value: int64(p.axis)})
 		x := small[n.In[0]]
 		if x == "" {
 			s := ranges[n.In[0]]
@@ -106,5 +107,5 @@ func (e *editor) static(ranges map[string]span) {
 		n.In = append([]string{x, w}, n.In[2:]...)
 		e.to.Nodes = append(e.to.Nodes, n)
 	}
-	e.copied()
+	e.copyUsedTensors()
 }

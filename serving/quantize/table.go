@@ -14,17 +14,17 @@ import (
 	"github.com/gorun-ml/gorun/serving/tabular"
 )
 
-// ofTable says whether a bundle's model was learnt from a table.
-func ofTable(p *bundle.Preprocessing) bool { return p != nil && p.Table != nil }
+// isTabular reports whether a bundle's model was trained on a table.
+func isTabular(p *bundle.Preprocessing) bool { return p != nil && p.Table != nil }
 
-// tables compares the models of tables. Each reads the rows by its own columns and categories. A
-// classifier is right where it answers the row's target. Without one, the first variant counts as right.
+// tables compares tabular models. Each model reads the rows with its own columns and categories. A classifier is
+// correct if it predicts the row's target. Without a target, the first variant's predictions count as correct.
 func (t *Trial) tables(variants []Variant, prepared []*bundle.Preprocessing) ([]Measured, error) {
 	all := make([]Measured, len(variants))
 	var first []string
 	for i, v := range variants {
-		if !ofTable(prepared[i]) {
-			return nil, fmt.Errorf("%s was not learnt from a table, and can't be compared with a model that was", v.Kind)
+		if !isTabular(prepared[i]) {
+			return nil, fmt.Errorf("%s was not trained on a table, so it can't be compared with a model that was", v.Kind)
 		}
 		file, err := v.Model.Marshal()
 		if err != nil {
@@ -70,7 +70,7 @@ func (t *Trial) tables(variants []Variant, prepared []*bundle.Preprocessing) ([]
 	return all, nil
 }
 
-// answers is what a model makes of each row, and a batch of them to time it with.
+// answers returns the model's prediction for each row, and a sample batch for timing.
 func (t *Trial) answers(run serving.Model, p *bundle.Preprocessing) (answers []string, sample []serving.Tensor, err error) {
 	err = predict.Cells(t.Test, t.Columns, p, run.Inputs(), func(reader *tabular.Reader, rows *tabular.Rows) error {
 		batch := reader.Batch(32)
@@ -85,7 +85,7 @@ func (t *Trial) answers(run serving.Model, p *bundle.Preprocessing) (answers []s
 				return err
 			}
 			for r := range out[0].Rows() {
-				answers = append(answers, spelt(out[0].Part(r, r+1)))
+				answers = append(answers, predictionKey(out[0].Part(r, r+1)))
 			}
 		}
 		return nil
@@ -93,8 +93,9 @@ func (t *Trial) answers(run serving.Model, p *bundle.Preprocessing) (answers []s
 	return answers, sample, err
 }
 
-// spelt is an answer as a text that an equal one has too: a label, or numbers of four digits.
-func spelt(row serving.Tensor) string {
+// predictionKey formats a prediction so that it can be compared: as a label, or as numbers with four significant
+// digits.
+func predictionKey(row serving.Tensor) string {
 	switch row.Type {
 	case serving.BYTES:
 		return string(row.Data[4:])
@@ -108,12 +109,12 @@ func spelt(row serving.Tensor) string {
 	return string(row.Data)
 }
 
-// truth is the class of each row, as the model spells it; nil where no file says.
+// truth returns the true class of each row, spelled as the model spells it, or nil if no file has labels.
 func (t *Trial) truth(p *bundle.Preprocessing) ([]string, error) {
 	named := t.Labels != "" || len(t.LabelColumns) > 0
 	switch {
 	case len(p.Labels) == 0 && named:
-		return nil, errors.New("the model answers no classes: leave out --labels and --label-column")
+		return nil, errors.New("the model is not a classifier: omit --labels and --label-column")
 	case len(p.Labels) == 0:
 		return nil, nil
 	}
@@ -124,11 +125,12 @@ func (t *Trial) truth(p *bundle.Preprocessing) ([]string, error) {
 	classes, err := predict.Labels(cmp.Or(t.Labels, t.Test), column, p.Labels)
 	switch {
 	case err == nil && !slices.ContainsFunc(classes, func(class string) bool { return class != "" }):
-		return nil, fmt.Errorf("no label in %s is a class of the model, such as %.40q: name the right column with --label-column", cmp.Or(t.Labels, t.Test), p.Labels[0])
+		return nil, fmt.Errorf("no label in %s is a class of the model, such as %.40q: select the right column with --label-column",
+			cmp.Or(t.Labels, t.Test), p.Labels[0])
 	case !errors.As(err, new(*tabular.AbsentError)):
 		return classes, err
 	case named:
-		return nil, fmt.Errorf("%s has no column %q: name that of the classes with --label-column", cmp.Or(t.Labels, t.Test), column)
+		return nil, fmt.Errorf("%s has no column %q: select the class column with --label-column", cmp.Or(t.Labels, t.Test), column)
 	}
 	return nil, nil
 }

@@ -73,7 +73,7 @@ func TestTheModelsOfTables(t *testing.T) {
 	if _, err := bundle.Write(r.Bundle, bundle.Version{Model: larger, Preprocessing: about[0]}); err != nil {
 		t.Fatal(err)
 	}
-	if err := r.Make(nil); err == nil || !strings.Contains(err.Error(), "was learnt from a table, and only networks are quantized") {
+	if err := r.Make(nil); err == nil || !strings.Contains(err.Error(), "was trained on a table, and only networks are quantized") {
 		t.Errorf("quantizing: %v", err)
 	}
 }

@@ -10,26 +10,27 @@ import (
 	"github.com/gorun-ml/gorun/serving/onnx"
 )
 
-// Request is a variant that is asked for.
+// A Request specifies a quantized variant to create.
 type Request struct {
-	Bundle  string // which was verified
+	Bundle  string // must already be verified
 	Version int
 	Kind    Kind
 	Trial
 	Calibrate string  // file of samples, or "" for the rows of Test
-	Drop      float64 // of accuracy, at most
+	Drop      float64 // maximum allowed drop in accuracy
 	Output    string  // bundle that the variant is added to
 }
 
-// Make measures the variant beside the original, which it tells, and writes it unless it is
-// right too seldom.
+// Make quantizes the model, measures the variant and the original, and passes the results to tell. It writes the
+// variant unless accuracy drops by more than r.Drop.
 func (r *Request) Make(tell func([]Measured) error) error {
 	prepared, err := bundle.Prepared(r.Bundle, r.Version)
 	if err != nil {
 		return err
 	}
-	if ofTable(prepared) {
-		return fmt.Errorf("bundle %s, version %d, was learnt from a table, and only networks are quantized: for a smaller model, learn fewer trees or take fewer columns", r.Bundle, r.Version)
+	if isTabular(prepared) {
+		return fmt.Errorf("bundle %s, version %d, was trained on a table, and only networks are quantized: "+
+			"for a smaller model, train fewer trees or use fewer columns", r.Bundle, r.Version)
 	}
 	m, err := bundle.Load(r.Bundle, r.Version)
 	if err != nil {
@@ -58,9 +59,10 @@ func (r *Request) Make(tell func([]Measured) error) error {
 		return err
 	}
 	was, is := measured[0].Accuracy, measured[1].Accuracy
-	const rounding = 1e-9 // 1 − 0.7 is more than 0.3
+	const rounding = 1e-9 // in floating point, 1 − 0.7 > 0.3
 	if was-is > r.Drop+rounding {
-		return fmt.Errorf("%s is right in %.2f %% of the rows instead of %.2f %%: that is more than --max-accuracy-drop %v, and nothing was written", r.Kind, 100*is, 100*was, r.Drop)
+		return fmt.Errorf("%s has an accuracy of %.2f %%, down from %.2f %%: "+
+			"the drop exceeds --max-accuracy-drop %v, so nothing was written", r.Kind, 100*is, 100*was, r.Drop)
 	}
 	answers, err := engine.Load(small)
 	if err != nil {
@@ -73,7 +75,7 @@ func (r *Request) Make(tell func([]Measured) error) error {
 	return r.write(small, like, was, is)
 }
 
-// write adds the variant to its bundle, with what the original says of itself.
+// write adds the variant to the output bundle, with the original's metrics, provenance and preprocessing.
 func (r *Request) write(m *onnx.Model, like []baseline.Distribution, was, is float64) error {
 	d, err := bundle.Describe(r.Bundle, r.Version)
 	if err != nil {

@@ -8,7 +8,7 @@ import (
 	"github.com/gorun-ml/gorun/serving/onnx"
 )
 
-// numbers are a float32 tensor's.
+// numbers decodes a float32 tensor.
 func numbers(t *onnx.Tensor) []float32 {
 	x := make([]float32, len(t.Data)/4)
 	for i := range x {
@@ -25,13 +25,13 @@ func floats(name string, x []float32, shape ...int) onnx.Tensor {
 	return t
 }
 
-// largest8 is the largest whole number of a weight. Processors with AVX2 and without VNNI add two
-// products of an input's byte and a weight's in 16 bits, which 255·64·2 still fits into: with
-// larger weights, ONNX Runtime's answers are wrong there.
+// largest8 is the largest magnitude of a quantized weight. CPUs with AVX2 but without VNNI add two input-weight
+// products in 16 bits, and 255·64·2 still fits. With larger weights, ONNX Runtime computes wrong results on those
+// CPUs.
 const largest8 = 64
 
-// integer8 is a weight in 8 bits: each of the outputs along an axis is a scale times whole
-// numbers from -largest8 to largest8.
+// integer8 quantizes a weight to 8 bits with one scale per output channel along axis. The integers range from
+// -largest8 to largest8.
 func integer8(t *onnx.Tensor, axis int) (whole onnx.Tensor, scales []float32) {
 	x := numbers(t)
 	outputs, inner := t.Shape[axis], 1
@@ -57,12 +57,11 @@ func integer8(t *onnx.Tensor, axis int) (whole onnx.Tensor, scales []float32) {
 	return whole, scales
 }
 
-// float16 has weights in 16 bits, each followed by a Cast: runtimes do that once, when they
-// load the model.
+// float16 stores weights in 16 bits, each followed by a Cast that runtimes evaluate once at load time.
 func (e *editor) float16() {
 	for i := range e.from.Tensors {
 		t := &e.from.Tensors[i]
-		if t.Type != onnx.Float32 || len(t.Data)/4 < least {
+		if t.Type != onnx.Float32 || len(t.Data)/4 < minElements {
 			continue
 		}
 		half := onnx.Tensor{Name: t.Name + "_float16", Type: onnx.Float16, Shape: t.Shape, Data: make([]byte, len(t.Data)/2)}
@@ -75,5 +74,5 @@ func (e *editor) float16() {
 		e.changed++
 	}
 	e.to.Nodes = append(e.to.Nodes, e.from.Nodes...)
-	e.copied()
+	e.copyUsedTensors()
 }

@@ -8,22 +8,22 @@ import (
 	"github.com/ebitengine/purego"
 )
 
-// Supported says whether this program was built to open libraries.
+// Supported reports whether this program was built with support for loading shared libraries.
 const Supported = true
 
-// load opens a library and finds the function in it that leads to all others.
+// load opens the library and returns its entry point, OrtGetApiBase.
 func load(library string) (entry uintptr, err error) {
 	handle, err := purego.Dlopen(library, purego.RTLD_NOW|purego.RTLD_LOCAL)
 	if err != nil {
 		return 0, err
 	}
 	if entry, err = purego.Dlsym(handle, "OrtGetApiBase"); err != nil {
-		return 0, fmt.Errorf("%s is another library: it has no OrtGetApiBase", library)
+		return 0, fmt.Errorf("%s is not ONNX Runtime: it has no OrtGetApiBase", library)
 	}
 	return entry, nil
 }
 
-// invoke calls a function of C.
+// invoke calls a C function.
 func invoke(symbol uintptr, arguments ...uintptr) uintptr {
 	result, _, _ := purego.SyscallN(symbol, arguments...)
 	return result

@@ -1,8 +1,8 @@
-// Package onnxruntime computes models with ONNX Runtime, where its library is installed: it
-// knows all operators of ONNX, and multiplies 8-bit numbers faster than floats.
+// Package onnxruntime runs models with an installed ONNX Runtime library. ONNX Runtime supports all ONNX operators,
+// and its 8-bit matrix multiplication is faster than floating point.
 //
-// The library is opened when it is asked for, which takes a build with the tag onnxruntime (or
-// gpu) and neither a C compiler nor headers.
+// [Open] loads the library at run time. This requires the build tag onnxruntime (or gpu), but no C compiler or
+// headers.
 package onnxruntime
 
 import (
@@ -12,20 +12,20 @@ import (
 	"unsafe"
 )
 
-// Library is an open ONNX Runtime. It stays open until the process ends.
+// A Library is a loaded ONNX Runtime library. It stays loaded until the process exits.
 type Library struct {
 	Version string
 	api     *[functions]uintptr
 	env     uintptr
-	memory  uintptr // says that tensors lie in the processor's memory
+	memory  uintptr // OrtMemoryInfo for tensors in CPU memory
 	threads int
 }
 
-// version is that of the library's table of functions, which only grows: 1.12 was the first to
-// know operator set 17.
+// version is the requested C API version. Later versions only append to the function table. ONNX Runtime 1.12 was
+// the first release to support opset 17.
 const version = 12
 
-// Places in the table, OrtApi in onnxruntime_c_api.h.
+// Indexes into the function table, OrtApi in onnxruntime_c_api.h.
 const (
 	getErrorMessage                = 2
 	createEnv                      = 3
@@ -42,15 +42,15 @@ const (
 	functions                      = 101
 )
 
-// usual is what releases and packages call the library.
-var usual = []string{"libonnxruntime.so.1", "libonnxruntime.so"}
+// defaultNames are the library's file names in releases and system packages.
+var defaultNames = []string{"libonnxruntime.so.1", "libonnxruntime.so"}
 
-// Open loads the library of that path or, without one, the system's, by LD_LIBRARY_PATH and
-// where the system has libraries. A batch is computed by so many threads.
+// Open loads the library at path. If path is empty, it searches LD_LIBRARY_PATH and the system's library
+// directories. threads is the number of threads used per batch.
 func Open(path string, threads int) (*Library, error) { return open(path, threads, version) }
 
 func open(path string, threads int, version uintptr) (*Library, error) {
-	names := usual
+	names := defaultNames
 	if path != "" {
 		names = []string{path}
 	}
@@ -75,8 +75,8 @@ func open(path string, threads int, version uintptr) (*Library, error) {
 	return l, l.call(createCPUMemoryInfo, deviceAllocator, defaultMemory, uintptr(unsafe.Pointer(&l.memory)))
 }
 
-// call runs one of the functions that may fail. A pointer among its arguments is converted in
-// the list of arguments, which keeps what it points to in its place until the call returns.
+// call invokes an API function that returns a status. Convert pointers to uintptr directly in the argument list, so
+// that the memory they point to stays in place until the call returns.
 //
 //go:uintptrescapes
 func (l *Library) call(f int, arguments ...uintptr) error {
@@ -86,16 +86,16 @@ func (l *Library) call(f int, arguments ...uintptr) error {
 	}
 	defer l.release(releaseStatus, status)
 	why := text(invoke(l.api[getErrorMessage], status))
-	return errors.New("ONNX Runtime: " + strings.Join(strings.Fields(why), " ")) // it may take several lines
+	return errors.New("ONNX Runtime: " + strings.Join(strings.Fields(why), " ")) // the message may span several lines
 }
 
-// release frees what the library has made.
+// release frees an object that the library allocated.
 func (l *Library) release(f int, what uintptr) { invoke(l.api[f], what) }
 
-// pointer is one that a function of C returned.
+// pointer converts an address returned by a C function to a pointer.
 func pointer(p uintptr) unsafe.Pointer { return *(*unsafe.Pointer)(unsafe.Pointer(&p)) }
 
-// text copies a string of C's.
+// text copies a NUL-terminated C string.
 func text(p uintptr) string {
 	n := 0
 	for *(*byte)(unsafe.Add(pointer(p), n)) != 0 {

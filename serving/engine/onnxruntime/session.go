@@ -11,19 +11,19 @@ import (
 	"github.com/gorun-ml/gorun/serving/onnx"
 )
 
-// Session is a model that ONNX Runtime has loaded. Any number of goroutines may use it.
+// A Session is a model loaded into ONNX Runtime. It is safe for concurrent use.
 type Session struct {
 	library *Library
 	handle  uintptr
 	model   *onnx.Model
 	inputs  []serving.Spec
 	outputs []serving.Spec
-	names   []*byte // of inputs and outputs, as C has strings
-	single  bool    // the model takes one row
+	names   []*byte // input and output names, as C strings
+	single  bool    // the model takes exactly one row
 	closing sync.Once
 }
 
-// Load is an engine.Opener.
+// Load creates a Session from the contents of a model file. It is an engine.Opener.
 func (l *Library) Load(file []byte) (serving.Engine, error) {
 	m, err := onnx.Parse(file)
 	if err != nil {
@@ -51,7 +51,8 @@ func (l *Library) Load(file []byte) (serving.Engine, error) {
 	if err := l.call(setIntraOpNumThreads, options, uintptr(l.threads)); err != nil {
 		return nil, err
 	}
-	if err := l.call(createSessionFromArray, l.env, uintptr(unsafe.Pointer(&file[0])), uintptr(len(file)), options, uintptr(unsafe.Pointer(&s.handle))); err != nil {
+	if err := l.call(createSessionFromArray, l.env, uintptr(unsafe.Pointer(&file[0])), uintptr(len(file)),
+		options, uintptr(unsafe.Pointer(&s.handle))); err != nil {
 		return nil, err
 	}
 	for _, spec := range append(s.inputs[:len(s.inputs):len(s.inputs)], s.outputs...) {
@@ -60,24 +61,24 @@ func (l *Library) Load(file []byte) (serving.Engine, error) {
 	return s, nil
 }
 
-// Clone is the session itself: it computes for many at once.
+// Clone returns s itself, since a session is safe for concurrent use.
 func (s *Session) Clone() serving.Engine { return s }
 
-// Inputs are what the model takes.
+// Inputs returns the specs of the model's inputs.
 func (s *Session) Inputs() []serving.Spec { return s.inputs }
 
-// Outputs are what it answers.
+// Outputs returns the specs of the model's outputs.
 func (s *Session) Outputs() []serving.Spec { return s.outputs }
 
-// Mixes reports whether the answer to a row depends on the others of its batch.
+// Mixes reports whether the output for one row may depend on other rows in the batch.
 func (s *Session) Mixes() bool { return engine.Mixes(s.model) }
 
-// Close frees the model, which nobody may use any more.
+// Close frees the model. The session must not be used afterward.
 func (s *Session) Close() {
 	s.closing.Do(func() { s.library.release(releaseSession, s.handle) })
 }
 
-// Run computes a batch, row by row where the model takes one. The result is in new memory.
+// Run runs the model on a batch, row by row if the model takes only one row. The result is newly allocated.
 func (s *Session) Run(in []serving.Tensor) ([]serving.Tensor, error) {
 	rows := in[0].Rows()
 	if !s.single || rows == 1 {
@@ -113,7 +114,7 @@ func (s *Session) compute(in []serving.Tensor) ([]serving.Tensor, error) {
 		shape := append([]int{in[0].Rows()}, spec.Shape[1:]...)
 		out[i] = serving.Tensor{Name: spec.Name, Type: spec.Type, Shape: shape, Data: make([]byte, shape[0]*spec.Row()*spec.Type.Bytes())}
 	}
-	var pinned runtime.Pinner // the library knows addresses only
+	var pinned runtime.Pinner // the library holds raw addresses
 	defer pinned.Unpin()
 	values := make([]uintptr, 0, len(in)+len(out))
 	defer func() {
@@ -136,13 +137,13 @@ func (s *Session) compute(in []serving.Tensor) ([]serving.Tensor, error) {
 		uintptr(unsafe.Pointer(&s.names[n])), uintptr(len(out)), uintptr(unsafe.Pointer(&values[n])))
 }
 
-// types are ONNX's numbers for those of tensors.
+// types maps tensor types to ONNX element types.
 var types = map[serving.Type]onnx.Type{serving.FP32: onnx.Float32, serving.INT32: onnx.Int32, serving.INT64: onnx.Int64}
 
-// tensor shows t's memory to the library, until pinned is undone.
+// tensor wraps t's memory in an OrtValue, which is valid until pinned is unpinned.
 func (l *Library) tensor(t *serving.Tensor, pinned *runtime.Pinner) (value uintptr, err error) {
 	data := t.Data
-	if uintptr(unsafe.Pointer(&data[0]))%uintptr(t.Type.Bytes()) != 0 { // it lies anywhere in a request
+	if uintptr(unsafe.Pointer(&data[0]))%uintptr(t.Type.Bytes()) != 0 { // data within a request may be unaligned
 		data = append([]byte(nil), data...)
 	}
 	pinned.Pin(&data[0])

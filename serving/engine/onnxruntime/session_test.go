@@ -169,7 +169,7 @@ func TestWrongLibrariesAreNamed(t *testing.T) {
 	for file, want := range map[string]string{
 		text:           text + ": file too short",
 		text + ".gone": text + ".gone: cannot open shared object file",
-		"libm.so.6":    "libm.so.6 is another library: it has no OrtGetApiBase",
+		"libm.so.6":    "libm.so.6 is not ONNX Runtime: it has no OrtGetApiBase",
 	} {
 		if _, err := Open(file, 1); err == nil || !strings.HasPrefix(err.Error(), want) {
 			t.Errorf("%v, want %s", err, want)

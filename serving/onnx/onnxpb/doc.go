@@ -1,4 +1,4 @@
-// Package onnxpb is the messages of ONNX as Go types, generated from onnx.proto.
+// Package onnxpb contains the ONNX protocol buffer messages, generated from onnx.proto.
 package onnxpb
 
 //go:generate go run ../../../internal/protogen onnx.proto

@@ -13,28 +13,29 @@ import (
 	"github.com/gorun-ml/gorun/worker/translate"
 )
 
-// slopes is a program from a batch of rows to the gradients of one output with respect to them.
-type slopes struct {
+// gradientProgram computes the gradients of one output with respect to a batch of input rows.
+type gradientProgram struct {
 	program   *program.Program
-	rows      int // of a batch; it divides firstSteps
-	width     int // of a row of the output
+	rows      int // batch size; divides firstSteps
+	width     int // elements per output row
 	in        []program.Value
-	seed      program.Value // the gradient of the output: 1 for the explained number of each row
+	seed      program.Value // output gradient: 1 for the explained element of each row
 	gradients []program.Value
-	free      sync.Pool // of *walker
+	free      sync.Pool // of *gradientRunner
 }
 
-// walker is the memory in which one goroutine runs the program.
-type walker struct {
+// gradientRunner holds the buffers that one goroutine needs to run the program.
+type gradientRunner struct {
 	step program.Step
 	in   [][]float32
 	seed []float32
 }
 
-// largeRow is the number of inputs from which rows go alone, because a backward pass keeps all their results.
+// largeRow is the row size, in elements, from which rows are processed one at a time, because the backward pass
+// keeps the activations of the whole batch.
 const largeRow = 1 << 14
 
-func (e *Explainer) readSlopes() (*slopes, error) {
+func (e *Explainer) buildGradientProgram() (*gradientProgram, error) {
 	if t := e.about.Table; t != nil && len(t.Categories) > 0 {
 		return nil, errors.New("categories have no gradient")
 	}
@@ -66,7 +67,7 @@ func (e *Explainer) readSlopes() (*slopes, error) {
 	return differentiate(t, 1)
 }
 
-// instruction is an operator of a trace.
+// instruction is one operator call in a trace.
 type instruction struct {
 	op  op.Op
 	in  []program.Value
@@ -74,20 +75,20 @@ type instruction struct {
 }
 
 // differentiate adds the backward pass from a trace's output to its inputs.
-func differentiate(t *translate.Trace, rows int) (*slopes, error) {
-	varies := make(map[program.Value]bool) // with the inputs
+func differentiate(t *translate.Trace, rows int) (*gradientProgram, error) {
+	varies := make(map[program.Value]bool) // values that depend on the inputs
 	for _, v := range t.In {
 		varies[v] = true
 	}
 	var forward []instruction
-	_ = t.Steps(func(o op.Op, in []program.Value, out program.Value) error { // fails only where this does
+	_ = t.Steps(func(o op.Op, in []program.Value, out program.Value) error { // Steps fails only if the callback does
 		for i, by := range o.Backward(t.Shapes(in)).Of {
 			varies[out] = varies[out] || by != op.None && varies[in[i]]
 		}
 		forward = append(forward, instruction{o, in, out})
 		return nil
 	})
-	s := &slopes{rows: rows, width: t.Shape(t.Out).Size() / rows, in: t.In, seed: t.External("seed", t.Shape(t.Out))}
+	s := &gradientProgram{rows: rows, width: t.Shape(t.Out).Size() / rows, in: t.In, seed: t.External("seed", t.Shape(t.Out))}
 	gradient := map[program.Value]program.Value{t.Out: s.seed}
 	for _, c := range slices.Backward(forward) {
 		given, reached := gradient[c.out]
@@ -96,7 +97,7 @@ func differentiate(t *translate.Trace, rows int) (*slopes, error) {
 		}
 		terms, err := t.Gradients(c.op, c.out, given, c.in...)
 		if missing := (*translate.GradientError)(nil); errors.As(err, &missing) {
-			node, _, _ := strings.Cut(missing.Error(), " has no gradient") // its advice is for training
+			node, _, _ := strings.Cut(missing.Error(), " has no gradient") // drop the advice, which applies to training
 			return nil, fmt.Errorf("%s has no gradient", node)
 		} else if err != nil {
 			return nil, err
@@ -126,9 +127,9 @@ func differentiate(t *translate.Trace, rows int) (*slopes, error) {
 	return s, err
 }
 
-// walker is one that nobody uses. Its seed is 0.
-func (s *slopes) walker() (*walker, error) {
-	if w, ok := s.free.Get().(*walker); ok {
+// runner returns an idle runner whose seed is all zeros.
+func (s *gradientProgram) runner() (*gradientRunner, error) {
+	if w, ok := s.free.Get().(*gradientRunner); ok {
 		return w, nil
 	}
 	step, err := program.CPU{}.Load(s.program)
@@ -140,7 +141,7 @@ func (s *slopes) walker() (*walker, error) {
 		step.Bind(v, memory)
 		return memory
 	}
-	w := &walker{step: step, seed: bind(s.seed)}
+	w := &gradientRunner{step: step, seed: bind(s.seed)}
 	for _, v := range s.in {
 		w.in = append(w.in, bind(v))
 	}

@@ -1,10 +1,10 @@
-// Package explain says why a model has answered a row as it has: how much each part of the row
-// has added to one number of the answer.
+// Package explain computes feature attributions: how much each feature of an input row contributed to one value of
+// a model's output. Start with [New] and [Explainer.Explain].
 //
-//	method     models                     the attributions add up to
-//	treeshap   gorun's trees              the raw score less its expectation, exactly
-//	gradients  graphs that have them      the answer less that to a reference row, within 1 %
-//	occlusion  any                        nothing in particular
+//	method     models                  the attributions sum to
+//	treeshap   gorun's tree ensembles  the raw score minus its expectation, exactly
+//	gradients  differentiable graphs   the output minus that of a reference row, within 1%
+//	occlusion  any                     no particular value
 package explain
 
 import (
@@ -21,10 +21,10 @@ import (
 	"github.com/gorun-ml/gorun/serving/texts"
 )
 
-// Method is a way to explain.
+// A Method is an attribution method.
 type Method string
 
-// The methods. Auto stands for the first of the others that can explain a model.
+// The attribution methods. Auto selects the first of the other methods that supports the model.
 const (
 	Auto      Method = "auto"
 	TreeSHAP  Method = "treeshap"
@@ -32,67 +32,67 @@ const (
 	Occlusion Method = "occlusion"
 )
 
-// Model is what is known of the model to explain. All but its inputs and outputs may be missing.
+// Model describes the model to explain. Only Inputs and Outputs are required.
 type Model struct {
 	Inputs, Outputs []serving.Spec
-	Mixes           bool                   // the answer to a row may depend on the others of its batch
-	File            func() ([]byte, error) // of ONNX; it is read when a method first needs the graph
+	Mixes           bool                   // whether a row's output may depend on other rows in the batch
+	File            func() ([]byte, error) // returns the ONNX file; called when a method first needs the graph
 	Prepared        *bundle.Preprocessing
 	Baseline        []baseline.Distribution
 }
 
-// Of is what a model that is ready to answer says of itself.
+// Of returns the description of a loaded model.
 func Of(m serving.Model) Model {
 	mixer, ok := m.(interface{ Mixes() bool })
 	return Model{Inputs: m.Inputs(), Outputs: m.Outputs(), Mixes: ok && mixer.Mixes()}
 }
 
-// Run has the model answer rows, as serving.Model does.
+// A Run runs the model on a batch, like serving.Model.Run.
 type Run func(in []serving.Tensor) ([]serving.Tensor, error)
 
-// Options say what is explained, and how. The zero value leaves all to the model.
+// Options selects what to explain and how. The zero value uses the defaults for the model.
 type Options struct {
 	Method Method
-	// Class is the number of the answer that is explained, by its label or its place. Empty is the largest.
+	// Class selects the output value to explain, by label or index. If it is empty, the largest value is explained.
 	Class string
-	// Reference is the row that others are compared with. Nil takes it from the baseline.
+	// Reference is the row that inputs are compared with. If it is nil, it is derived from the baseline.
 	Reference []serving.Tensor
 }
 
-// Explainer explains the answers of one model. It is safe for concurrent use.
+// An Explainer explains the predictions of one model. It is safe for concurrent use.
 type Explainer struct {
-	model  Model
-	about  bundle.Preprocessing
-	texts  *texts.Reader // nil where the bundle knows of none
-	output int           // that is explained; -1 where none has fractions
-	trees  func() (*trees, error)
-	slopes func() (*slopes, error)
+	model    Model
+	about    bundle.Preprocessing
+	texts    *texts.Reader // nil unless the bundle describes text input
+	output   int           // index of the explained output; -1 if no output is floating point
+	trees    func() (*trees, error)
+	backward func() (*gradientProgram, error)
 }
 
-// New reads and computes nothing yet, so that a model which nobody asks for reasons costs no more.
+// New returns an Explainer for m. It defers all reading and computation until an explanation is requested.
 func New(m Model) *Explainer {
 	e := &Explainer{model: m, texts: texts.For(m.Prepared, m.Inputs)}
 	if m.Prepared != nil {
 		e.about = *m.Prepared
 	}
 	e.output = scored(m.Outputs, len(e.about.Labels))
-	e.trees, e.slopes = sync.OnceValues(e.readTrees), sync.OnceValues(e.readSlopes)
+	e.trees, e.backward = sync.OnceValues(e.readTrees), sync.OnceValues(e.buildGradientProgram)
 	return e
 }
 
-// graph reads the model's file, for a method that needs fractions on both sides.
+// graph reads the model's ONNX graph, for methods that need floating-point inputs and outputs.
 func (e *Explainer) graph() (*onnx.Model, error) {
 	if e.texts != nil {
 		return nil, errors.New("it takes tokens")
 	}
 	for _, s := range e.model.Inputs {
-		if s.Type != serving.FP32 || open(s) {
-			return nil, fmt.Errorf("its input %s is not a fixed number of FP32", s.Name)
+		if s.Type != serving.FP32 || isDynamic(s) {
+			return nil, fmt.Errorf("its input %s is not a fixed-size FP32 tensor", s.Name)
 		}
 	}
 	switch {
 	case e.output < 0:
-		return nil, errors.New("it has no output with fractions")
+		return nil, errors.New("it has no floating-point output")
 	case e.model.File == nil:
 		return nil, errors.New("its graph is unknown")
 	}
@@ -103,14 +103,14 @@ func (e *Explainer) graph() (*onnx.Model, error) {
 	return onnx.Parse(file)
 }
 
-// Choose is the method that o comes to, or a *serving.BadRequest that says what is wrong with o.
+// Choose returns the method that o selects, or a *serving.BadRequest if o is invalid for the model.
 func (e *Explainer) Choose(o Options) (Method, error) {
 	for _, s := range slices.Concat(e.model.Inputs, e.model.Outputs) {
 		if !s.Batched() {
-			return "", refuse("no method explains this model, because the first dimension of %s is not any number of rows", s.Name)
+			return "", badRequest("no method explains this model, because the first dimension of %s is not a dynamic batch dimension", s.Name)
 		}
 	}
-	if s := e.model.Outputs[max(e.output, 0)]; o.Class != "" && !open(s) {
+	if s := e.model.Outputs[max(e.output, 0)]; o.Class != "" && !isDynamic(s) {
 		if _, err := e.class(o.Class, s.Row()); err != nil {
 			return "", err
 		}
@@ -119,52 +119,52 @@ func (e *Explainer) Choose(o Options) (Method, error) {
 	case "", Auto:
 		return e.best(o), nil
 	case TreeSHAP, Gradients, Occlusion:
-		if err := e.lacks(o.Method, o); err != nil {
-			return "", refuse("%s can't explain this model: %v: ask for %s", o.Method, err, e.best(o))
+		if err := e.checkMethod(o.Method, o); err != nil {
+			return "", badRequest("%s can't explain this model: %v: use %s", o.Method, err, e.best(o))
 		}
 		return o.Method, nil
 	}
-	return "", refuse("there is no method %.40q: want auto, treeshap, gradients or occlusion", o.Method)
+	return "", badRequest("unknown method %.40q: want auto, treeshap, gradients or occlusion", o.Method)
 }
 
 func (e *Explainer) best(o Options) Method {
 	for _, m := range []Method{TreeSHAP, Gradients} {
-		if e.lacks(m, o) == nil {
+		if e.checkMethod(m, o) == nil {
 			return m
 		}
 	}
 	return Occlusion
 }
 
-// lacks says why a method can't be used, or is nil.
-func (e *Explainer) lacks(m Method, o Options) (err error) {
+// checkMethod returns an error if method m cannot be used.
+func (e *Explainer) checkMethod(m Method, o Options) (err error) {
 	switch m {
 	case TreeSHAP:
 		if _, err = e.trees(); err == nil && o.Reference != nil {
 			err = errors.New("it compares with the training rows, and takes no reference")
 		}
 	case Gradients:
-		_, err = e.slopes()
+		_, err = e.backward()
 	}
 	return err
 }
 
-// Explain explains the answer to one row: the model's inputs, in their order, or a text.
-// It looks at ctx between batches.
+// Explain explains the prediction for one row, given as the model's inputs in order or as a text. It checks ctx for
+// cancellation between batches.
 func (e *Explainer) Explain(ctx context.Context, run Run, row []serving.Tensor, o Options) (*Explanation, error) {
 	method, err := e.Choose(o)
 	if err != nil {
 		return nil, err
 	}
-	if n := elements(row); n > mostNumbers {
-		return nil, refuse("a row has %d numbers: at most %d are explained", n, mostNumbers)
+	if n := elements(row); n > maxElements {
+		return nil, badRequest("a row has %d values: at most %d can be explained", n, maxElements)
 	}
-	q := &question{Explainer: e, ctx: ctx, run: run, row: row, found: &Explanation{Method: method, name: e.namer(row)}}
-	if err := q.aim(o.Class); err != nil {
+	q := &request{Explainer: e, ctx: ctx, run: run, row: row, found: &Explanation{Method: method, name: e.namer(row)}}
+	if err := q.selectTarget(o.Class); err != nil {
 		return nil, err
 	}
 	if method != TreeSHAP {
-		if err := q.compare(o.Reference); err != nil {
+		if err := q.setReference(o.Reference); err != nil {
 			return nil, err
 		}
 	}
@@ -188,10 +188,10 @@ func (e *Explainer) Explain(ctx context.Context, run Run, row []serving.Tensor, 
 	return q.found, nil
 }
 
-// mostNumbers bounds a row, and with it the memory of an explanation.
-const mostNumbers = 1 << 22
+// maxElements limits the size of a row, and thus the memory that an explanation uses.
+const maxElements = 1 << 22
 
-// refuse is an error of whoever asked.
-func refuse(format string, args ...any) error {
+// badRequest returns a formatted *serving.BadRequest.
+func badRequest(format string, args ...any) error {
 	return &serving.BadRequest{Err: fmt.Errorf(format, args...)}
 }

@@ -113,7 +113,7 @@ func TestTheReferenceOfATable(t *testing.T) {
 			{Of: baseline.Number, At: 1, Mean: 5}, {Of: baseline.Number, At: 2, Mean: 1}, {Of: baseline.Number, At: 3, Mean: 1, Output: true},
 		}}},
 	})
-	got := must(filled([]serving.Tensor{rowOf(e.model.Inputs[0])}, e.usual()))[0]
+	got := must(filled([]serving.Tensor{rowOf(e.model.Inputs[0])}, e.neutralValue()))[0]
 	if !bytes.Equal(got.Data, floats(3, 5, math.NaN(), math.NaN())) {
 		t.Errorf("%v, want 3, 5 and two missing values", numbers(got))
 	}
@@ -181,10 +181,10 @@ func TestWordsAreLeftOut(t *testing.T) {
 			t.Errorf("%q: %+v, want %v", text, x, want)
 		}
 	}
-	if _, err := explain("a", Options{Method: Gradients}); err == nil || !strings.HasSuffix(err.Error(), "it takes tokens: ask for occlusion") {
+	if _, err := explain("a", Options{Method: Gradients}); err == nil || !strings.HasSuffix(err.Error(), "it takes tokens: use occlusion") {
 		t.Error(err)
 	}
-	if _, err := explain(strings.Repeat("a ", mostHidden+1), Options{}); err == nil || !strings.Contains(err.Error(), "too long") {
+	if _, err := explain(strings.Repeat("a ", maxHidden+1), Options{}); err == nil || !strings.Contains(err.Error(), "too long") {
 		t.Error(err)
 	}
 }
@@ -203,9 +203,9 @@ func TestRefusals(t *testing.T) {
 		subject
 		o Options
 	}{
-		"treeshap can't explain this model: the model has no trees: ask for gradients": {s, Options{Method: TreeSHAP}},
-		"node y (ai.onnx.ml.Normalizer) has no gradient: ask for occlusion":            {scaled, Options{Method: Gradients}},
-		`no method "lime"`:          {s, Options{Method: "lime"}},
+		"treeshap can't explain this model: the model has no trees: use gradients": {s, Options{Method: TreeSHAP}},
+		"node y (ai.onnx.ml.Normalizer) has no gradient: use occlusion":            {scaled, Options{Method: Gradients}},
+		`unknown method "lime"`:     {s, Options{Method: "lime"}},
 		`no class "2"`:              {s, Options{Class: "2"}},
 		"reference must be one row": {s, Options{Reference: []serving.Tensor{{Type: serving.FP32, Shape: []int{1, 2}}}}},
 	} {

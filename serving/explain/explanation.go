@@ -9,30 +9,30 @@ import (
 	"github.com/gorun-ml/gorun/serving"
 )
 
-// Explanation divides a number of an answer among the parts of a row:
+// An Explanation attributes one output value to the features of a row:
 //
 //	Value = Base + the sum of Attributions + Gap
 type Explanation struct {
 	Method Method
-	Output string // the model's, or "score" for the raw score of trees
-	Class  string // which of the output's numbers; empty where it has one
+	Output string // name of the model's output, or "score" for the raw score of trees
+	Class  string // the explained class; empty if the output has a single value
 	Value  float64
-	Base   float64 // the value of the reference row, or what trees expect of any row
+	Base   float64 // the value for the reference row, or the expected score of trees
 	Gap    float64
-	Steps  int // of integrated gradients
-	// Attributions are those of the row's numbers, input after input, or of a text's words.
+	Steps  int // number of integrated gradients steps
+	// Attributions has one entry per element of the row, in input order, or one per word of a text.
 	Attributions []float64
 
 	name   func(part int) string
-	frame  frame          // of a picture
-	pixels serving.Tensor // the row's own memory
+	frame  frame          // layout, if the row is an image
+	pixels serving.Tensor // shares the row's memory
 }
 
-// Name is that of an attribution: a column, a word, or an input and a place in it.
+// Name returns the name of an attribution: a column, a word, or an input name with an index.
 func (x *Explanation) Name(part int) string { return x.name(part) }
 
-// Strongest are the places of the n attributions that are furthest from 0, the strongest first.
-// Those that are 0 are left out.
+// Strongest returns the indexes of the n attributions with the largest magnitude, in descending order. It omits
+// attributions that are 0.
 func (x *Explanation) Strongest(n int) []int {
 	var places []int
 	for i, a := range x.Attributions {
@@ -46,17 +46,18 @@ func (x *Explanation) Strongest(n int) []int {
 	return places[:min(n, len(places))]
 }
 
-// Named reports whether the bundle has a name for each number of a row.
+// Named reports whether the bundle has a column name for each element of a row.
 func (e *Explainer) Named() bool {
 	in := e.model.Inputs
-	return len(in) == 1 && !open(in[0]) && e.about.Width() == in[0].Row()
+	return len(in) == 1 && !isDynamic(in[0]) && e.about.Width() == in[0].Row()
 }
 
-// Parts is how many attributions each row has, and what they are called. It is 0 where rows differ in that.
+// Parts returns the number of attributions per row and a function that names them. n is 0 if the number varies by
+// row.
 func (e *Explainer) Parts() (n int, name func(part int) string) {
 	var row []serving.Tensor
 	for _, s := range e.model.Inputs {
-		if open(s) {
+		if isDynamic(s) {
 			return 0, nil
 		}
 		row = append(row, rowOf(s))
@@ -67,7 +68,7 @@ func (e *Explainer) Parts() (n int, name func(part int) string) {
 	return elements(row), e.namer(row)
 }
 
-// namer names the numbers of a row as the columns of a table are called.
+// namer returns a function that gives the column name of each element of a row.
 func (e *Explainer) namer(row []serving.Tensor) func(part int) string {
 	if e.Named() {
 		return e.about.Column

@@ -8,26 +8,26 @@ import (
 	"github.com/gorun-ml/gorun/worker/op"
 )
 
-// Integrated gradients average the gradient along the straight path from the reference to the row, and
-// multiply it by their difference (Sundararajan, Taly and Yan, "Axiomatic Attribution for Deep Networks",
-// 2017). The points are the middles of equal steps. A third of the step keeps all points so far:
+// Integrated gradients averages the gradient along the straight path from the reference to the row, and multiplies
+// it by their difference (Sundararajan, Taly and Yan, "Axiomatic Attribution for Deep Networks", 2017). The
+// gradient is sampled at the midpoints of equal steps. Dividing each step by three reuses all earlier points:
 //
 //	|        x        |
 //	|  o  |  x  |  o  |
 const (
 	firstSteps = 16
-	mostSteps  = firstSteps * 3 * 3 * 3 * 3 * 3
-	tolerance  = 0.01 // of the difference that the attributions are to add up to
-	rounding   = 1e-6 // of a value: float32 tells no smaller difference
+	maxSteps   = firstSteps * 3 * 3 * 3 * 3 * 3
+	tolerance  = 0.01 // relative to the difference that the attributions should sum to
+	rounding   = 1e-6 // relative to the value; float32 cannot resolve smaller differences
 )
 
-// integrate takes more steps until the attributions add up, or there are mostSteps.
-func (q *question) integrate() error {
-	s, err := q.slopes()
+// integrate increases the number of steps until the attributions sum to within the tolerance, up to maxSteps.
+func (q *request) integrate() error {
+	s, err := q.backward()
 	if err != nil {
 		return err
 	}
-	w, err := s.walker()
+	w, err := s.runner()
 	if err != nil {
 		return err
 	}
@@ -62,14 +62,14 @@ func (q *question) integrate() error {
 		for i := range total {
 			x.Attributions[i] = total[i]/float64(x.Steps)*way[i] + 0 // never −0
 		}
-		if gap := math.Abs(x.Value - x.Base - sum(x.Attributions)); gap <= allowed || math.IsNaN(gap) || x.Steps == mostSteps {
+		if gap := math.Abs(x.Value - x.Base - sum(x.Attributions)); gap <= allowed || math.IsNaN(gap) || x.Steps == maxSteps {
 			return nil
 		}
 	}
 }
 
 // add adds the gradients at from + t·way to total, for each t of a batch.
-func (s *slopes) add(w *walker, total, from, way, points []float64) error {
+func (s *gradientProgram) add(w *gradientRunner, total, from, way, points []float64) error {
 	first := 0
 	for _, in := range w.in {
 		size := len(in) / s.rows
@@ -96,7 +96,7 @@ func (s *slopes) add(w *walker, total, from, way, points []float64) error {
 	return nil
 }
 
-// flat is the numbers of a row, input after input.
+// flat returns all elements of a row, in input order.
 func flat(row []serving.Tensor) (all []float64) {
 	for _, t := range row {
 		all = append(all, numbers(t)...)

@@ -11,21 +11,21 @@ import (
 	"github.com/gorun-ml/gorun/serving/v2"
 )
 
-func fractional(t serving.Type) bool {
+func isFloat(t serving.Type) bool {
 	return t == serving.FP32 || t == serving.FP64 || t == serving.FP16 || t == serving.BF16
 }
 
-// open reports whether rows may differ in their shape.
-func open(s serving.Spec) bool {
+// isDynamic reports whether the shape can vary from row to row.
+func isDynamic(s serving.Spec) bool {
 	return len(s.Shape) == 0 || slices.Contains(s.Shape[1:], serving.Open)
 }
 
-// rowOf is one row of an input, without data.
+// rowOf returns a tensor with the shape of one row of an input, and no data.
 func rowOf(s serving.Spec) serving.Tensor {
 	return serving.Tensor{Name: s.Name, Type: s.Type, Shape: append([]int{1}, s.Shape[1:]...)}
 }
 
-// elements counts those of all tensors, by their shapes.
+// elements returns the total number of elements in the tensors, according to their shapes.
 func elements(tensors []serving.Tensor) (all int) {
 	for _, t := range tensors {
 		n := 1
@@ -41,7 +41,8 @@ func isText(row []serving.Tensor) bool {
 	return len(row) == 1 && row[0].Type == serving.BYTES && elements(row) == 1
 }
 
-// numbers are those of a tensor. Of the rare types, all are NaN if one is not finite.
+// numbers decodes a tensor's elements. For types other than FP32 and FP64, all results are NaN if any element is
+// not finite.
 func numbers(t serving.Tensor) []float64 {
 	all := make([]float64, len(t.Data)/t.Type.Bytes())
 	switch t.Type {
@@ -62,7 +63,8 @@ func numbers(t serving.Tensor) []float64 {
 	return all
 }
 
-// appendNumber appends v as an element of a type. Whole numbers are rounded, and strings are empty.
+// appendNumber appends v as an element of type t. It rounds for integer types and appends an empty string for
+// BYTES.
 func appendNumber(data []byte, v float64, t serving.Type) ([]byte, error) {
 	switch {
 	case t == serving.FP32:
@@ -73,7 +75,7 @@ func appendNumber(data []byte, v float64, t serving.Type) ([]byte, error) {
 		return serving.AppendString(data, ""), nil
 	case t == serving.BOOL:
 		return v2.AppendNumber(data, strconv.FormatBool(v >= 0.5), t)
-	case fractional(t):
+	case isFloat(t):
 		return v2.AppendNumber(data, strconv.FormatFloat(v, 'f', -1, 64), t)
 	}
 	return v2.AppendNumber(data, strconv.FormatInt(int64(math.Round(v)), 10), t)

@@ -9,17 +9,17 @@ import (
 	"github.com/gorun-ml/gorun/serving"
 )
 
-// Occlusion hides one part of a row at a time. The part's attribution is what the value loses by that
-// (Zeiler and Fergus, "Visualizing and Understanding Convolutional Networks", 2014).
+// Occlusion hides one feature of a row at a time. The feature's attribution is the resulting drop in the output
+// value (Zeiler and Fergus, "Visualizing and Understanding Convolutional Networks", 2014).
 const (
-	mostHidden = 4096     // parts of a row; where it has more numbers, neighbours are hidden together
-	mostText   = 32 << 10 // bytes
+	maxHidden  = 4096     // features per row; in larger rows, neighbors are hidden together
+	maxText    = 32 << 10 // bytes
 	batchRows  = 32
 	batchBytes = 4 << 20
 )
 
-// hide is what the value loses in each of n variants of the row. add appends one to a batch.
-func (q *question) hide(n int, add func(batch []serving.Tensor, variant int)) ([]float64, error) {
+// hide returns the drop in the output value for each of n variants of the row. add appends a variant to a batch.
+func (q *request) hide(n int, add func(batch []serving.Tensor, variant int)) ([]float64, error) {
 	size := 1
 	for _, t := range q.row {
 		size += len(t.Data)
@@ -48,11 +48,11 @@ func (q *question) hide(n int, add func(batch []serving.Tensor, variant int)) ([
 	return lost, nil
 }
 
-// cells is the elements of a row, input after input.
+// cells holds the elements of a row, in input order.
 type cells struct {
 	data   []byte
-	starts []int // of each element in data, and then its end
-	inputs []int // the first element of each input, and then their number
+	starts []int // offset of each element in data, followed by len(data)
+	inputs []int // index of each input's first element, followed by the element count
 }
 
 func cellsOf(row []serving.Tensor) (c cells) {
@@ -62,7 +62,7 @@ func cellsOf(row []serving.Tensor) (c cells) {
 		c.data = append(c.data, t.Data...)
 		texts := []string(nil)
 		if t.Type == serving.BYTES {
-			texts, _ = serving.Strings(t.Data) // the model has read them
+			texts, _ = serving.Strings(t.Data) // the model has already parsed them
 		}
 		for i := range elements(row[k : k+1]) {
 			c.starts = append(c.starts, at)
@@ -78,9 +78,9 @@ func cellsOf(row []serving.Tensor) (c cells) {
 
 func (c *cells) span(from, to int) []byte { return c.data[c.starts[from]:c.starts[to]] }
 
-// hideCells puts the reference's numbers in place of a column, a token or a patch. Those that are the
-// reference's already cost nothing, and get 0. The numbers of a patch share its attribution.
-func (q *question) hideCells() error {
+// hideCells replaces one column, token or image patch at a time with the reference's values. Elements that already
+// equal the reference are skipped and get 0. The elements of a patch share its attribution equally.
+func (q *request) hideCells() error {
 	own, usual := cellsOf(q.row), cellsOf(q.reference)
 	q.found.Attributions = make([]float64, elements(q.row))
 	var differ []int
@@ -89,7 +89,7 @@ func (q *question) hideCells() error {
 			differ = append(differ, i)
 		}
 	}
-	parts := slices.Collect(slices.Chunk(differ, len(differ)/(mostHidden+1)+1))
+	parts := slices.Collect(slices.Chunk(differ, len(differ)/(maxHidden+1)+1))
 	if f, ok := q.frame(q.row[0].Shape[1:]); ok && len(q.row[0].Shape) > 2 {
 		parts = f.patches(differ)
 	}
@@ -111,18 +111,18 @@ func (q *question) hideCells() error {
 	return err
 }
 
-// word is one with the space before it.
+// word matches a word and the white space before it.
 var word = regexp.MustCompile(`\s*(\S+)`)
 
 // hideWords leaves out one word at a time.
-func (q *question) hideWords() (err error) {
+func (q *request) hideWords() (err error) {
 	text := string(q.row[0].Data[4:])
-	words := word.FindAllStringSubmatchIndex(text, mostHidden+1)
-	if len(text) > mostText || len(words) > mostHidden {
-		return refuse("the text is too long to explain: at most %d words in %d bytes are", mostHidden, mostText)
+	words := word.FindAllStringSubmatchIndex(text, maxHidden+1)
+	if len(text) > maxText || len(words) > maxHidden {
+		return badRequest("the text is too long to explain: the limit is %d words and %d bytes", maxHidden, maxText)
 	}
 	q.found.name = func(i int) string { return text[words[i][2]:words[i][3]] }
-	if len(words) == 1 { // not every model takes an empty text
+	if len(words) == 1 { // some models reject an empty text
 		q.found.Attributions = []float64{q.found.Value - q.found.Base}
 		return nil
 	}

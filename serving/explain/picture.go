@@ -12,22 +12,23 @@ import (
 	"github.com/gorun-ml/gorun/serving"
 )
 
-// frame says where the numbers of a row lie in a picture.
+// frame describes how the elements of a row are laid out as an image.
 type frame struct {
 	height, width, channels int
-	last                    bool // a pixel's channels lie side by side
+	last                    bool // channels-last layout
 }
 
 const (
-	leastSide   = 8   // pixels of what is taken for a picture
+	minSide     = 8   // minimum side, in pixels, for a row to count as an image
 	patchesSide = 14  // patches along the longer side
 	shownSide   = 224 // pixels to which a small heat map is enlarged
 )
 
-// frame takes a row for a picture by its shape: 1 or 3 channels first or last, none, or a flat square.
+// frame infers an image layout from a row's shape. It accepts 1 or 3 channels first or last, no channel axis, or a
+// flattened square.
 func (e *Explainer) frame(shape []int) (f frame, ok bool) {
 	in := e.model.Inputs
-	if len(in) != 1 || e.texts != nil || e.about.Table != nil || !fractional(in[0].Type) && in[0].Type != serving.UINT8 {
+	if len(in) != 1 || e.texts != nil || e.about.Table != nil || !isFloat(in[0].Type) && in[0].Type != serving.UINT8 {
 		return f, false
 	}
 	switch {
@@ -42,25 +43,25 @@ func (e *Explainer) frame(shape []int) (f frame, ok bool) {
 	case len(shape) == 3 && (shape[2] == 1 || shape[2] == 3):
 		f = frame{shape[0], shape[1], shape[2], true}
 	}
-	return f, min(f.height, f.width) >= leastSide
+	return f, min(f.height, f.width) >= minSide
 }
 
-// ErrNoPicture says that a heat map was asked of a model that takes something else.
-var ErrNoPicture = errors.New("the model takes no pictures, so there is no heat map: ask for the attributions")
+// ErrNoPicture is returned when a heat map is requested for a model that does not take images.
+var ErrNoPicture = errors.New("the model does not take images, so there is no heat map: request the attributions instead")
 
-// Pictures reports whether the model takes pictures, of which there are heat maps.
+// Pictures reports whether the model takes images, in which case heat maps are available.
 func (e *Explainer) Pictures() bool {
 	shape := slices.Clone(e.model.Inputs[0].Shape)
 	for i, d := range shape {
 		if d == serving.Open {
-			shape[i] = leastSide
+			shape[i] = minSide
 		}
 	}
 	_, ok := e.frame(shape[min(1, len(shape)):])
 	return ok
 }
 
-// pixel is the one that a number belongs to, counted line after line.
+// pixel returns the row-major index of the pixel that an element belongs to.
 func (f frame) pixel(number int) int {
 	if f.last {
 		return number / f.channels
@@ -68,7 +69,7 @@ func (f frame) pixel(number int) int {
 	return number % (f.height * f.width)
 }
 
-// patches sorts numbers into squares, in all channels. Their order stays.
+// patches groups element indexes into square patches that span all channels, preserving their order.
 func (f frame) patches(numbers []int) [][]int {
 	side := (max(f.height, f.width) + patchesSide - 1) / patchesSide
 	all := make([][]int, patchesSide*patchesSide)
@@ -80,8 +81,8 @@ func (f frame) patches(numbers []int) [][]int {
 	return slices.DeleteFunc(all, func(patch []int) bool { return patch == nil })
 }
 
-// HeatMap is a PNG of the picture in grey, with red where it speaks for the class and blue where against.
-// The row that was explained must still be as it was.
+// HeatMap returns a grayscale PNG of the image, tinted red where pixels support the class and blue where they count
+// against it. The explained row must not have been modified.
 func (x *Explanation) HeatMap() ([]byte, error) {
 	f := x.frame
 	if f.channels == 0 {
@@ -106,7 +107,7 @@ func (x *Explanation) HeatMap() ([]byte, error) {
 	return out.Bytes(), err
 }
 
-// share is part ÷ whole, or 0 where that is no number.
+// share returns part / whole, or 0 if that is NaN or outside [-1, 1].
 func share(part, whole float64) float64 {
 	if s := part / whole; math.Abs(s) <= 1 {
 		return s
@@ -114,7 +115,7 @@ func share(part, whole float64) float64 {
 	return 0
 }
 
-// shade is the colour of a pixel with a light of 0 to 1 and a heat of −1 to 1.
+// shade returns the color of a pixel with brightness light in [0, 1] and attribution heat in [-1, 1].
 func shade(light, heat float64) color.RGBA {
 	tint := [3]float64{255, 40, 20}
 	if heat < 0 {

@@ -9,14 +9,14 @@ import (
 	"github.com/gorun-ml/gorun/serving/baseline"
 )
 
-// Reference makes a reference row of one number for all its elements, or of one for each.
+// Reference builds a reference row from either a single value for all elements or one value per element.
 func (e *Explainer) Reference(values []float64) ([]serving.Tensor, error) {
 	n, _ := e.Parts()
 	if n == 0 {
-		return nil, refuse("the model takes texts, or rows of any length: leave out the reference")
+		return nil, badRequest("the model takes text or variable-length rows: omit the reference")
 	}
 	if len(values) != 1 && len(values) != n {
-		return nil, refuse("the reference has %d numbers: want 1, or %d", len(values), n)
+		return nil, badRequest("the reference has %d values: want 1 or %d", len(values), n)
 	}
 	var row []serving.Tensor
 	for _, s := range e.model.Inputs {
@@ -29,13 +29,13 @@ func (e *Explainer) Reference(values []float64) ([]serving.Tensor, error) {
 	})
 }
 
-// filled is a row of the same shapes with other numbers, which are asked for in order.
+// filled returns a row with the same shapes as like. It calls value for each element, in order.
 func filled(like []serving.Tensor, value func(t serving.Tensor, at int) float64) (row []serving.Tensor, err error) {
 	for _, t := range like {
 		t.Data = nil
 		for at := range elements([]serving.Tensor{t}) {
 			if t.Data, err = appendNumber(t.Data, value(t, at), t.Type); err != nil {
-				return nil, refuse("the reference of input %s: %w", t.Name, err)
+				return nil, badRequest("the reference of input %s: %w", t.Name, err)
 			}
 		}
 		row = append(row, t)
@@ -43,19 +43,19 @@ func filled(like []serving.Tensor, value func(t serving.Tensor, at int) float64)
 	return row, nil
 }
 
-// compare settles the reference row, and its value.
-func (q *question) compare(given []serving.Tensor) (err error) {
+// setReference chooses the reference row and computes its output value.
+func (q *request) setReference(given []serving.Tensor) (err error) {
 	like := q.row
 	if isText(like) && q.texts != nil {
 		like = []serving.Tensor{rowOf(q.model.Inputs[0])}
 	}
 	switch {
 	case given == nil:
-		q.reference, err = filled(like, q.usual())
+		q.reference, err = filled(like, q.neutralValue())
 	case isText(q.row):
-		err = refuse("a text is compared with an empty one: leave out the reference")
+		err = badRequest("text is always compared with an empty text: omit the reference")
 	case !slices.EqualFunc(given, like, func(a, b serving.Tensor) bool { return a.Type == b.Type && slices.Equal(a.Shape, b.Shape) }):
-		err = refuse("the reference must be one row, of the shape of those that are explained")
+		err = badRequest("the reference must be one row with the same shape as the explained rows")
 	default:
 		q.reference = given
 	}
@@ -69,16 +69,16 @@ func (q *question) compare(given []serving.Tensor) (err error) {
 	return err
 }
 
-// usual gives the number that says least about a row:
+// neutralValue returns a function that gives the least informative value for each element:
 //
-//	a token, or another whole number    padding, or 0
-//	a column that the baseline has      its mean
-//	another column of a table           a missing value if the model takes those; 0 if the table is sparse
-//	a pixel, or one of many numbers     the median of all, which is a picture's background
-func (e *Explainer) usual() func(t serving.Tensor, at int) float64 {
+//	a token or other integer          the padding token, or 0
+//	a column in the baseline          its mean
+//	any other table column            a missing value if the model accepts them; 0 if the table is sparse
+//	a pixel or other tensor element   the median of all elements, which is an image's background
+func (e *Explainer) neutralValue() func(t serving.Tensor, at int) float64 {
 	known := make(map[string]*baseline.Distribution)
-	means := make(map[int]float64)                        // of a table's columns, also where they are too many for a distribution each
-	for i, d := range slices.Backward(e.model.Baseline) { // inputs come first, and win over outputs of their names
+	means := make(map[int]float64)                        // column means; available even if there are too many columns for a distribution each
+	for i, d := range slices.Backward(e.model.Baseline) { // inputs come first and override outputs of the same name
 		known[d.Name] = &e.model.Baseline[i]
 		for _, c := range d.Columns {
 			if !c.Output && c.Of == baseline.Number {
@@ -91,7 +91,7 @@ func (e *Explainer) usual() func(t serving.Tensor, at int) float64 {
 		switch {
 		case e.about.Tokenizer != nil:
 			return float64(e.about.Tokenizer.Pad)
-		case e.texts != nil, !fractional(t.Type) && t.Type != serving.UINT8, table != nil && table.Sparse:
+		case e.texts != nil, !isFloat(t.Type) && t.Type != serving.UINT8, table != nil && table.Sparse:
 			return 0
 		case table != nil && e.Named():
 			name := e.about.Column(at)

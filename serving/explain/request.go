@@ -9,29 +9,30 @@ import (
 	"github.com/gorun-ml/gorun/serving"
 )
 
-// question is one row while it is explained.
-type question struct {
+// request holds the state for explaining one row.
+type request struct {
 	*Explainer
 	ctx       context.Context
 	run       Run
 	row       []serving.Tensor
 	reference []serving.Tensor
-	place     int            // of the explained number in a row of its output
-	answer    serving.Tensor // the row's own
+	place     int            // index of the explained value within an output row
+	answer    serving.Tensor // output for the unmodified row
 	found     *Explanation
 }
 
-// scored is the output that is explained: the first with a fraction for each class, or else with any.
+// scored returns the index of the output to explain: the first floating-point output with one value per class, or
+// else the first floating-point output.
 func scored(outputs []serving.Spec, classes int) int {
 	if i := slices.IndexFunc(outputs, func(s serving.Spec) bool {
-		return fractional(s.Type) && len(s.Shape) == 2 && s.Shape[1] == classes
+		return isFloat(s.Type) && len(s.Shape) == 2 && s.Shape[1] == classes
 	}); i >= 0 {
 		return i
 	}
-	return slices.IndexFunc(outputs, func(s serving.Spec) bool { return fractional(s.Type) })
+	return slices.IndexFunc(outputs, func(s serving.Spec) bool { return isFloat(s.Type) })
 }
 
-// labels are the names of an output's numbers, if it has so many.
+// labels returns the class labels if there are exactly width of them, and nil otherwise.
 func (e *Explainer) labels(width int) []string {
 	if len(e.about.Labels) != width {
 		return nil
@@ -39,10 +40,10 @@ func (e *Explainer) labels(width int) []string {
 	return e.about.Labels
 }
 
-// class is the place of a class among so many.
+// class resolves a label or index to an index less than width.
 func (e *Explainer) class(name string, width int) (int, error) {
 	if e.output < 0 {
-		return 0, refuse("the model has no number for each class: leave out the class")
+		return 0, badRequest("the model has no per-class scores: omit the class")
 	}
 	labels := e.labels(width)
 	if k := slices.Index(labels, name); k >= 0 {
@@ -52,13 +53,13 @@ func (e *Explainer) class(name string, width int) (int, error) {
 		return k, nil
 	}
 	if labels != nil {
-		return 0, refuse("the model has no class %.40q: want a label, such as %q, or 0 to %d", name, labels[0], width-1)
+		return 0, badRequest("the model has no class %.40q: want a label, such as %q, or 0 to %d", name, labels[0], width-1)
 	}
-	return 0, refuse("the model has no class %.40q: want 0 to %d", name, width-1)
+	return 0, badRequest("the model has no class %.40q: want 0 to %d", name, width-1)
 }
 
-// ask is the explained output for some rows.
-func (q *question) ask(in []serving.Tensor) (t serving.Tensor, err error) {
+// predict runs the model on a batch and returns the explained output.
+func (q *request) predict(in []serving.Tensor) (t serving.Tensor, err error) {
 	if err := context.Cause(q.ctx); err != nil {
 		return t, err
 	}
@@ -74,9 +75,9 @@ func (q *question) ask(in []serving.Tensor) (t serving.Tensor, err error) {
 	return out[max(q.output, 0)], nil
 }
 
-// aim finds the number that is explained, and its value.
-func (q *question) aim(class string) (err error) {
-	if q.answer, err = q.ask(q.row); err != nil {
+// selectTarget selects the output element to explain and records its value.
+func (q *request) selectTarget(class string) (err error) {
+	if q.answer, err = q.predict(q.row); err != nil {
 		return err
 	}
 	q.found.Output, q.found.Value = q.model.Outputs[max(q.output, 0)].Name, 1
@@ -86,7 +87,7 @@ func (q *question) aim(class string) (err error) {
 	}
 	values := numbers(q.answer)
 	if len(values) == 0 {
-		return refuse("output %s is empty for this row: there is nothing to explain", q.found.Output)
+		return badRequest("output %s is empty for this row: there is nothing to explain", q.found.Output)
 	}
 	q.place = max(slices.Index(values, slices.Max(values)), 0)
 	if class != "" {
@@ -103,10 +104,10 @@ func (q *question) aim(class string) (err error) {
 	return nil
 }
 
-// values is the explained number for other rows. Where the model answers no fractions, as k-means
-// does, it is 1 while the answer stays the same, and else 0.
-func (q *question) values(in []serving.Tensor) ([]float64, error) {
-	out, err := q.ask(in)
+// values returns the explained value for each row of in. If the model has no floating-point output, as with
+// k-means, the value is 1 if the prediction equals that for the original row, and 0 otherwise.
+func (q *request) values(in []serving.Tensor) ([]float64, error) {
+	out, err := q.predict(in)
 	if err != nil {
 		return nil, err
 	}
@@ -117,7 +118,7 @@ func (q *question) values(in []serving.Tensor) ([]float64, error) {
 			values[i] = 1
 		case q.output < 0:
 		case !slices.Equal(one.Shape, q.answer.Shape):
-			return nil, refuse("no method explains this model, because the shape of %s changes with the numbers of a row", q.found.Output)
+			return nil, badRequest("no method explains this model, because the shape of %s depends on the input values", q.found.Output)
 		default:
 			size := one.Type.Bytes()
 			values[i] = numbers(serving.Tensor{Type: one.Type, Shape: []int{1}, Data: one.Data[q.place*size:][:size]})[0]

@@ -13,14 +13,14 @@ import (
 	"github.com/gorun-ml/gorun/serving/onnx"
 )
 
-// trees is a forest, and how its columns come of the model's.
+// trees holds a forest and the mapping from its feature columns to the model's input columns.
 type trees struct {
 	forest  *forest.Forest
-	sources []int      // for each of its columns, the model's
-	prepare *sync.Pool // of engines that compute its columns; nil where they are the model's
+	sources []int      // the input column behind each of the forest's columns
+	prepare *sync.Pool // engines that compute the forest's columns; nil if it reads the input directly
 }
 
-// links are the operators that make answers of scores, and leave each score to its class.
+// links are the operators that convert scores to predictions while keeping each score tied to its class.
 var links = []string{"Identity", "Neg", "Concat", "Sigmoid", "Softmax", "Exp", "ArgMax", "Gather"}
 
 func (e *Explainer) readTrees() (*trees, error) {
@@ -35,16 +35,16 @@ func (e *Explainer) readTrees() (*trees, error) {
 	last := slices.IndexFunc(m.Nodes, func(n onnx.Node) bool { return n.Op == "ai.onnx.ml.TreeEnsembleRegressor" })
 	for _, n := range m.Nodes[last+1:] {
 		if !slices.Contains(links, n.Op) {
-			return nil, fmt.Errorf("node %s (%s) computes further with the trees' scores", n.Name, n.Op)
+			return nil, fmt.Errorf("node %s (%s) post-processes the trees' scores", n.Name, n.Op)
 		}
 	}
-	if s := e.model.Outputs[e.output]; open(s) || s.Row() != len(f.Base) && (s.Row() != 2 || len(f.Base) != 1) {
-		return nil, fmt.Errorf("output %s is not made of one score for each number", s.Name)
+	if s := e.model.Outputs[e.output]; isDynamic(s) || s.Row() != len(f.Base) && (s.Row() != 2 || len(f.Base) != 1) {
+		return nil, fmt.Errorf("output %s does not have one tree score per value", s.Name)
 	}
 	before, own := m.Until(input), e.model.Inputs[0]
 	t := &trees{forest: f, sources: sources(before, own)}
 	if len(e.model.Inputs) > 1 || len(t.sources) != f.Columns {
-		return nil, errors.New("a column that the trees see is made of several of its own, as by a PCA")
+		return nil, errors.New("a feature of the trees combines several input columns, as in PCA")
 	}
 	if input.Name != own.Name {
 		first, err := engine.Load(before)
@@ -56,8 +56,8 @@ func (e *Explainer) readTrees() (*trees, error) {
 	return t, nil
 }
 
-// sources follows the columns of an input through the nodes of an encoder. It is, for each column of m's
-// output, the one that it is made of. It is nil where a node may mix them.
+// sources traces input columns through an encoder's nodes. For each column of m's output, it returns the input
+// column that it derives from. It returns nil if a node may combine columns.
 func sources(m *onnx.Model, input serving.Spec) []int {
 	own := make([]int, input.Row())
 	for i := range own {
@@ -82,7 +82,7 @@ func sources(m *onnx.Model, input serving.Spec) []int {
 			}
 		case n.Op == "Gather" && len(n.In) == 2 && across:
 			made = chosen(from, m.Tensor(n.In[1]))
-		case n.Op == "Gather" && len(n.In) == 2 && len(of[n.In[1]]) == 1: // a category's row of a table
+		case n.Op == "Gather" && len(n.In) == 2 && len(of[n.In[1]]) == 1: // a category's row in a lookup table
 			if table := m.Tensor(n.In[0]); table != nil && len(table.Shape) == 2 {
 				made = slices.Repeat(of[n.In[1]], table.Shape[1])
 			}
@@ -95,7 +95,7 @@ func sources(m *onnx.Model, input serving.Spec) []int {
 	return of[m.Outputs[0].Name]
 }
 
-// chosen is the columns at some constant places; nil where these are anything else.
+// chosen returns the columns at the constant indexes in places, or nil if places does not hold valid indexes.
 func chosen(columns []int, places *onnx.Tensor) (some []int) {
 	if places == nil || places.Type != onnx.Int64 {
 		return nil
@@ -110,8 +110,8 @@ func chosen(columns []int, places *onnx.Tensor) (some []int) {
 	return some
 }
 
-// shapley gives each of the model's columns the SHAP values of all that are made of it.
-func (q *question) shapley() error {
+// shapley attributes to each input column the sum of the SHAP values of the features derived from it.
+func (q *request) shapley() error {
 	t, err := q.trees()
 	if err != nil {
 		return err
@@ -132,7 +132,7 @@ func (q *question) shapley() error {
 	values := make([]float64, len(f.Base)*(f.Columns+1))
 	f.SHAP(row, values)
 	score, sign := q.place, 1.0
-	if len(f.Base) == 1 && q.model.Outputs[q.output].Row() == 2 { // the one score is the logit of the second class
+	if len(f.Base) == 1 && q.model.Outputs[q.output].Row() == 2 { // the single score is the logit of the second class
 		score, sign = 0, float64(2*q.place-1)
 	}
 	values = values[score*(f.Columns+1):][:f.Columns+1]

@@ -11,23 +11,23 @@ import (
 	"github.com/gorun-ml/gorun/serving"
 )
 
-// Answers are what can be written of a model's answer to a row, beside its numbers as they are.
+// The kinds of prediction that can be written for each row.
 const (
-	Output        = "output"        // all numbers of all outputs
+	Output        = "output"        // all values of all outputs
 	Label         = "label"         // the name of the most likely class
-	Probability   = "probability"   // that it is right
-	Probabilities = "probabilities" // of each class
+	Probability   = "probability"   // the probability of that class
+	Probabilities = "probabilities" // the probability of each class
 )
 
-// answers are what a plan writes of outputs.
+// answers converts a model's outputs to the requested prediction columns.
 type answers struct {
 	list   []string
 	labels []string
-	of     int // the output that has a number for each class; -1 for none
-	own    int // the one in which the model itself names the class of each row; -1 for none
+	of     int // index of the output with per-class scores; -1 for none
+	own    int // index of the output that holds the model's own predicted label; -1 for none
 }
 
-// newAnswers checks that a model with these outputs has what is asked for.
+// newAnswers returns an error unless a model with these outputs can provide the predictions in list.
 func newAnswers(list, labels []string, outputs []serving.Spec) (*answers, error) {
 	a := &answers{list: list, labels: labels, of: -1, own: -1}
 	if len(list) == 0 {
@@ -45,10 +45,10 @@ func newAnswers(list, labels []string, outputs []serving.Spec) (*answers, error)
 	}
 	for _, name := range a.list {
 		if !slices.Contains([]string{Output, Label, Probability, Probabilities}, name) {
-			return nil, fmt.Errorf("there is no answer %q: want output, label, probability or probabilities", name)
+			return nil, fmt.Errorf("unknown answer %q: want output, label, probability or probabilities", name)
 		}
 		if name != Output && a.of < 0 && (name != Label || a.own < 0) {
-			return nil, fmt.Errorf("the model has no output with a number for each class, and so no %s", name)
+			return nil, fmt.Errorf("the model has no output with per-class scores, so it cannot provide %s", name)
 		}
 	}
 	if a.of >= 0 && len(a.labels) == 0 {
@@ -59,7 +59,7 @@ func newAnswers(list, labels []string, outputs []serving.Spec) (*answers, error)
 	return a, nil
 }
 
-// specs are the columns of what is written.
+// specs returns the specs of the prediction columns.
 func (a *answers) specs(outputs []serving.Spec) (list []serving.Spec) {
 	for _, name := range a.list {
 		switch name {
@@ -78,7 +78,7 @@ func (a *answers) specs(outputs []serving.Spec) (list []serving.Spec) {
 	return list
 }
 
-// make makes it of a batch's outputs.
+// make computes the prediction columns from a batch's outputs.
 func (a *answers) make(outputs []serving.Tensor) ([]serving.Tensor, error) {
 	if len(a.list) == 1 && a.list[0] == Output {
 		return outputs, nil
@@ -90,7 +90,7 @@ func (a *answers) make(outputs []serving.Tensor) ([]serving.Tensor, error) {
 		raw := false
 		chances, raw = distributions(outputs[a.of].Data, classes)
 		if raw && a.own >= 0 {
-			return nil, fmt.Errorf("the numbers of %s are no probabilities: ask for output or label", outputs[a.of].Name)
+			return nil, fmt.Errorf("the values of %s are not probabilities: request output or label", outputs[a.of].Name)
 		}
 	}
 	var list []serving.Tensor
@@ -129,18 +129,18 @@ func (a *answers) make(outputs []serving.Tensor) ([]serving.Tensor, error) {
 	return list, nil
 }
 
-// best is the class of each row by its name and its place: what the model says itself, else the most likely
-// one. A classifier may have its own way to choose, and k-means has the least distance.
+// best returns the name and index of each row's predicted class. It prefers the model's own label to the most
+// likely class, because a classifier may have its own decision rule, and k-means picks the smallest distance.
 func (a *answers) best(outputs []serving.Tensor, chances []float32) (names []string, places []int, err error) {
 	if a.own >= 0 {
 		names, err = elements(outputs[a.own])
 		for i, name := range names {
 			k := slices.Index(a.labels, name)
 			if n, bad := strconv.Atoi(name); k < 0 && bad == nil && n >= 0 && n < len(a.labels) {
-				k, names[i] = n, a.labels[n] // they were named later
+				k, names[i] = n, a.labels[n] // the model outputs indexes; the names were added later
 			}
 			if k < 0 && slices.Contains(a.list, Probability) {
-				return nil, nil, fmt.Errorf("the model answers %q, which is none of its classes %q", name, a.labels)
+				return nil, nil, fmt.Errorf("the model predicted %q, which is not one of its classes %q", name, a.labels)
 			}
 			places = append(places, k)
 		}
@@ -158,7 +158,7 @@ func (a *answers) best(outputs []serving.Tensor, chances []float32) (names []str
 	return names, places, nil
 }
 
-// elements are those of a tensor of INT64 or BYTES.
+// elements returns the elements of an INT64 or BYTES tensor as strings.
 func elements(t serving.Tensor) (list []string, err error) {
 	if t.Type == serving.BYTES {
 		return serving.Strings(t.Data)
@@ -169,8 +169,8 @@ func elements(t serving.Tensor) (list []string, err error) {
 	return list, nil
 }
 
-// distributions are the probabilities of so many classes in each row: the numbers as they are where
-// they add up to 1, else their softmax. raw says that some were no probabilities.
+// distributions returns the class probabilities of each row. A row is used as is if it is already a probability
+// distribution, and passed through softmax otherwise. raw reports whether any row needed softmax.
 func distributions(data []byte, classes int) (all []float32, raw bool) {
 	all = make([]float32, len(data)/4)
 	for i := range all {
@@ -197,7 +197,7 @@ func distributions(data []byte, classes int) (all []float32, raw bool) {
 	return all, raw
 }
 
-// AnswerNames are those that can be asked for, as a message lists them.
+// AnswerNames returns the kinds of prediction as a comma-separated list, for messages.
 func AnswerNames() string {
 	return strings.Join([]string{Output, Label, Probability, Probabilities}, ", ")
 }

@@ -83,7 +83,7 @@ func TestTheModelsOwnLabelCounts(t *testing.T) {
 		{[]string{Label}, nil, []float32{2.3, 1.4, 2.6, 0.1, 3, 4}, "1\n0\n", ""},
 		{[]string{Label}, []string{"a", "b", "c"}, []float32{2.3, 1.4, 2.6, 0.1, 3, 4}, "b\na\n", ""},
 		{[]string{Label, Probability}, nil, []float32{0.5, 0.25, 0.25, 1, 0, 0}, "1,0.25\n0,1\n", ""},
-		{[]string{Label, Probability}, nil, []float32{2.3, 1.4, 2.6, 0.1, 3, 4}, "", "the numbers of scores are no probabilities: ask for output or label"},
+		{[]string{Label, Probability}, nil, []float32{2.3, 1.4, 2.6, 0.1, 3, 4}, "", "the values of scores are not probabilities: request output or label"},
 		{[]string{Label, Probability}, []string{"0", "7", "8"}, []float32{0.5, 0.25, 0.25, 1, 0, 0}, "7,0.25\n0,1\n", ""},
 	} {
 		a, err := newAnswers(c.list, c.labels, specs)

@@ -15,13 +15,13 @@ import (
 	"github.com/gorun-ml/gorun/serving/tabular"
 )
 
-// cells is an input as the model of a table reads it: by the names of its columns.
+// cells is an input for a tabular model, which finds its columns by name.
 type cells interface {
 	// add adds the rows of a part.
 	add(part int, to *tabular.Rows) error
 }
 
-// adoptTable has the plan read its input as the table of a model, if the model is a table's.
+// adoptTable sets the plan up to read its input by column name if the model is tabular.
 func (p *Plan) adoptTable(prepared *bundle.Preprocessing, inputs []serving.Spec) error {
 	p.reader = tabular.For(prepared, inputs)
 	if p.Tabular = p.reader != nil; p.Tabular && len(p.Columns) > 0 {
@@ -30,7 +30,7 @@ func (p *Plan) adoptTable(prepared *bundle.Preprocessing, inputs []serving.Spec)
 	return nil
 }
 
-// openCells opens an input that has been surveyed.
+// openCells opens an input that has been scanned.
 func openCells(p *Plan) (cells, error) {
 	if p.cells != nil {
 		return p.cells, nil
@@ -58,19 +58,19 @@ func openCells(p *Plan) (cells, error) {
 func (p *Plan) countCells() error {
 	switch p.file.Format {
 	case tablefile.CSV:
-		return p.surveyCSV(nil)
+		return p.scanCSV(nil)
 	case tablefile.JSONL:
-		return p.surveyJSONL(nil)
+		return p.scanJSONL(nil)
 	case tablefile.Libsvm:
-		return p.surveyLines(func([]byte) error { return nil })
+		return p.scanLines(func([]byte) error { return nil })
 	}
 	p.Rows = p.head.Rows
 	return nil
 }
 
-// surveyCells counts the rows, and finds the columns that none has and the categories that training never saw.
-func (p *Plan) surveyCells() error {
-	if err := p.surveyFiles((*Plan).countCells); err != nil {
+// scanCells counts the rows, and finds missing columns and categories that were not seen in training.
+func (p *Plan) scanCells() error {
+	if err := p.scanFiles((*Plan).countCells); err != nil {
 		return err
 	}
 	in, err := openCells(p)
@@ -79,7 +79,7 @@ func (p *Plan) surveyCells() error {
 	}
 	p.cells, p.Notes = in, append(p.Notes, typeNotes(in)...)
 	all := p.reader.Survey()
-	all.Fill = p.filling()
+	all.Fill = p.fillValues()
 	for part := range p.Parts() {
 		if err := in.add(part, all); err != nil {
 			return err
@@ -95,22 +95,22 @@ func (p *Plan) surveyCells() error {
 	return nil
 }
 
-// planTable surveys the input of a table's model. strict refuses what training never saw.
+// planTable scans the input of a tabular model. If strict is set, a category not seen in training is an error.
 func (p *Plan) planTable(strict bool) error {
 	p.Batch = p.reader.Batch(p.Batch)
-	if err := p.surveyCells(); err != nil {
+	if err := p.scanCells(); err != nil {
 		return text.WithFlags(err)
 	}
 	for _, note := range p.assumed {
 		p.Notes = append(p.Notes, p.Input+", "+note)
 	}
 	if strict && len(p.Unseen) > 0 {
-		return fmt.Errorf("%s, %s: correct it, or leave out --strict", p.Input, p.Unseen[0].Where())
+		return fmt.Errorf("%s, %s: correct it, or omit --strict", p.Input, p.Unseen[0].Where())
 	}
 	return p.checkKeep(p.cells)
 }
 
-// absent says what to do about columns that the input lacks.
+// absent adds the input's name and a remedy to an error about missing columns.
 func (p *Plan) absent(err error) error {
 	switch {
 	case err == nil:
@@ -118,13 +118,13 @@ func (p *Plan) absent(err error) error {
 	case errors.As(err, new(*tabular.AbsentError)) && len(p.Columns) > 0:
 		return fmt.Errorf("%s %w: correct --columns", p.Input, err)
 	case errors.As(err, new(*tabular.AbsentError)):
-		return fmt.Errorf("%s %w: add or rename columns, or list all of the model's by --columns, as the file calls them", p.Input, err)
+		return fmt.Errorf("%s %w: add or rename columns, or use --columns to list the file's names for all model columns", p.Input, err)
 	}
 	return fmt.Errorf("%s %w", p.Input, err)
 }
 
-// filling is the numbers that stand for missing values, which checkMissing has passed.
-func (p *Plan) filling() (fill []float32) {
+// fillValues returns the replacements for missing values, which checkMissing has validated.
+func (p *Plan) fillValues() (fill []float32) {
 	for _, m := range p.Missing {
 		v, _ := strconv.ParseFloat(m, 32)
 		fill = append(fill, float32(v))
@@ -132,15 +132,15 @@ func (p *Plan) filling() (fill []float32) {
 	return fill
 }
 
-// collect is the rows of a part.
+// collect reads the rows of a part.
 func (p *Plan) collect(in cells, part int) (*tabular.Rows, error) {
 	rows := p.reader.Rows()
-	rows.Fill, rows.Spellings = p.filling(), p.Spellings
+	rows.Fill, rows.Spellings = p.fillValues(), p.Spellings
 	return rows, in.add(part, rows)
 }
 
-// split has a wide model multiply sparse rows as they are, if it begins with a product. Another engine
-// than gorun's own gets the whole model, because that is what the user has asked for.
+// split makes a wide model multiply sparse rows directly, if the model begins with a matrix multiplication. If the
+// user chose an engine other than gorun's own, that engine runs the whole model instead.
 func (w *Worker) split(open engine.Opener) error {
 	p := w.plan
 	if !p.reader.Wide() || p.Engine != "" || p.Reasons != nil {
@@ -163,7 +163,7 @@ func (w *Worker) split(open engine.Opener) error {
 	return err
 }
 
-// inRow is an error in a row of the input, from 0.
+// inRow adds the input's name and row number to an error. row is zero-based.
 func (p *Plan) inRow(row int, err error) error {
 	if strings.HasPrefix(err.Error(), "column ") {
 		return fmt.Errorf("%s, row %d, %w", p.Input, row+1, err)
@@ -179,32 +179,36 @@ func (s *jsonlSource) add(part int, to *tabular.Rows) error {
 	return s.plan.eachLine(part, func(line []byte) error { return to.JSON(s.plan.file.Flatten(line, s.plan.OwnKeys)) })
 }
 
-// Cells calls do for each part of a file, with its rows as the model of a table takes them. columns are
-// the file's names for the model's, if they differ.
+// Cells reads a file for a tabular model and calls do with the rows of each part. columns gives the file's names
+// for the model's columns, if they differ.
 func Cells(path string, columns []string, prepared *bundle.Preprocessing, inputs []serving.Spec, do func(*tabular.Reader, *tabular.Rows) error) error {
 	_, err := CellsAndUnseen(path, columns, prepared, inputs, do)
 	return err
 }
 
-// CellsAndUnseen is Cells, and also returns what the whole file has that training never saw.
-func CellsAndUnseen(path string, columns []string, prepared *bundle.Preprocessing, inputs []serving.Spec, do func(*tabular.Reader, *tabular.Rows) error) ([]*tabular.Unseen, error) {
+// CellsAndUnseen is like Cells, but also returns the file's categories that were not seen in training.
+func CellsAndUnseen(path string, columns []string, prepared *bundle.Preprocessing, inputs []serving.Spec,
+	do func(*tabular.Reader, *tabular.Rows) error,
+) ([]*tabular.Unseen, error) {
 	unseen, _, err := CellsAndNotes(path, columns, prepared, inputs, do)
 	return unseen, err
 }
 
-// CellsAndNotes is CellsAndUnseen, and also returns the notes on how the file was read, as in Plan.Notes.
-func CellsAndNotes(path string, columns []string, prepared *bundle.Preprocessing, inputs []serving.Spec, do func(*tabular.Reader, *tabular.Rows) error) ([]*tabular.Unseen, []string, error) {
+// CellsAndNotes is like CellsAndUnseen, but also returns notes on how the file was read, as in Plan.Notes.
+func CellsAndNotes(path string, columns []string, prepared *bundle.Preprocessing, inputs []serving.Spec,
+	do func(*tabular.Reader, *tabular.Rows) error,
+) ([]*tabular.Unseen, []string, error) {
 	p := &Plan{Input: path, Columns: columns}
 	if err := p.adoptTable(prepared, inputs); err != nil {
 		return nil, nil, err
 	}
 	if !p.Tabular {
-		return nil, nil, errors.New("the model was not learnt from a table")
+		return nil, nil, errors.New("the model was not trained on a table")
 	}
-	err := p.surveyCells()
-	if err == nil && len(p.assumed) > 0 { // a test must not rest on a guess
+	err := p.scanCells()
+	if err == nil && len(p.assumed) > 0 { // an evaluation must not depend on a guess
 		what, _, _ := strings.Cut(p.assumed[0], " is read as")
-		err = fmt.Errorf("%s, %s is ambiguous: write it as training's files did", path, what)
+		err = fmt.Errorf("%s, %s is ambiguous: use the format of the training files", path, what)
 	}
 	for part := 0; err == nil && part < p.Parts(); part++ {
 		var rows *tabular.Rows

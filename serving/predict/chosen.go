@@ -2,10 +2,11 @@ package predict
 
 import "github.com/gorun-ml/gorun/serving"
 
-// Chooser tells which class a classifier has answered, as the answer "label" does.
+// A Chooser extracts a classifier's predicted class from its outputs, in the same way as the Label prediction.
 type Chooser struct{ answers *answers }
 
-// NewChooser is that of a model with these outputs, or nil if it is no classifier. labels may be empty.
+// NewChooser returns a Chooser for a model with these outputs, or nil if the model is not a classifier. labels may
+// be empty.
 func NewChooser(labels []string, outputs []serving.Spec) *Chooser {
 	a, err := newAnswers([]string{Label}, labels, outputs)
 	if err != nil {
@@ -14,10 +15,10 @@ func NewChooser(labels []string, outputs []serving.Spec) *Chooser {
 	return &Chooser{a}
 }
 
-// Classes are the names of all classes; none where only the model knows them.
+// Classes returns the names of all classes, or nil if they are known only to the model.
 func (c *Chooser) Classes() []string { return c.answers.labels }
 
-// Choose names the class of each row of a model's outputs.
+// Choose returns the predicted class of each row of a model's outputs.
 func (c *Chooser) Choose(outputs []serving.Tensor) ([]string, error) {
 	chosen, err := c.answers.make(outputs)
 	if err != nil {
@@ -26,8 +27,8 @@ func (c *Chooser) Choose(outputs []serving.Tensor) ([]string, error) {
 	return serving.Strings(chosen[0].Data)
 }
 
-// Probabilities returns the probability of each of Classes for each row, as the answer "probabilities" does.
-// It returns nil for a model that has none.
+// Probabilities returns the probability of each of Classes for each row, in the same way as the Probabilities
+// prediction. It returns nil if the model does not output probabilities.
 func (c *Chooser) Probabilities(outputs []serving.Tensor) []float32 {
 	if c.answers.of < 0 {
 		return nil

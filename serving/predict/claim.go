@@ -6,8 +6,8 @@ import (
 	"syscall"
 )
 
-// Claim keeps others from the same output. It ends with its process too. Where the file system has
-// no locks nobody is kept from it: whoever does the same writes the same.
+// A Claim is an exclusive lock on an output. It is released by Close or when the process exits. On file systems
+// without locks it has no effect, which is safe because processes with the same plan write the same data.
 type Claim struct{ folder *os.File }
 
 func claim(dir string) (*Claim, error) {
@@ -17,10 +17,10 @@ func claim(dir string) (*Claim, error) {
 	}
 	if syscall.Flock(int(f.Fd()), syscall.LOCK_EX|syscall.LOCK_NB) == syscall.EWOULDBLOCK {
 		f.Close()
-		return nil, fmt.Errorf("%s is being worked on by another gorun predict", dir)
+		return nil, fmt.Errorf("%s is in use by another gorun predict", dir)
 	}
 	return &Claim{f}, nil
 }
 
-// Close lets others have it.
+// Close releases the lock.
 func (c *Claim) Close() error { return c.folder.Close() }

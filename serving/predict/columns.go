@@ -14,7 +14,7 @@ import (
 	"github.com/gorun-ml/gorun/worker/data/parquet"
 )
 
-// arrayCells is an array whose columns are the model's, in its order.
+// arrayCells reads an array whose columns are the model's columns, in order.
 type arrayCells struct {
 	plan  *Plan
 	array data.Column
@@ -30,7 +30,7 @@ func openArrayCells(p *Plan) (cells, error) {
 		return nil, err
 	}
 	if want := p.reader.Width(); array.Width() != want {
-		return nil, fmt.Errorf("%s has %d numbers a row (shape %v), the model takes %d columns", p.Input, array.Width(), array.Shape, want)
+		return nil, fmt.Errorf("%s has %d values per row (shape %v), the model takes %d columns", p.Input, array.Width(), array.Shape, want)
 	}
 	return arrayCells{p, array}, nil
 }
@@ -51,29 +51,29 @@ func (a arrayCells) add(part int, to *tabular.Rows) error {
 	return nil
 }
 
-// parquetCells is the columns of a Parquet file that go to the model. A list of numbers is a column for
-// each: x[0], x[1] and so on.
+// parquetCells reads a model's columns from a Parquet file. A list of numbers counts as one column per element:
+// x[0], x[1] and so on.
 type parquetCells struct {
 	plan      *Plan
 	columns   []parquetColumn
 	model     cursors
 	kept      cursors
 	path      string
-	partition []int // for each of the header's constants, its place in the model's input, or -1
-	keeps     []int // for each kept column, its place among the header's names
+	partition []int // index in the model's input of each of the header's constants, or -1
+	keeps     []int // index in the header's names of each kept column
 	notes     []string
 }
 
-// parquetColumn says where the values of one of the model's columns are.
+// parquetColumn locates the values of one of the model's columns.
 type parquetColumn struct {
-	at            int // in the model's input
-	selected      int // among the cursor's
-	offset, width int // in a list
+	at            int // index in the model's input
+	selected      int // index among the cursor's selected columns
+	offset, width int // position within a list column
 
-	percent string // % or ‰, if the file declares that its numbers are in it
+	percent string // % or ‰, if the file declares that unit
 }
 
-// set gives the last row a number of the column.
+// set sets this column of the last row to v.
 func (c parquetColumn) set(to *tabular.Rows, v float32) error {
 	if c.percent == "" || v != v {
 		return to.Number(c.at, v)
@@ -81,7 +81,8 @@ func (c parquetColumn) set(to *tabular.Rows, v float32) error {
 	return to.Literal(c.at, strconv.FormatFloat(float64(v), 'f', -1, 32)+c.percent)
 }
 
-// kinds are those of the model's columns that take a leaf's numbers as they are. Others read its texts.
+// kinds lists, for each Parquet type, the kinds of model column that take its values as numbers. Other kinds parse
+// the values as text.
 var kinds = map[tablefile.Type][]string{
 	tablefile.Number: {"", "clock"}, tablefile.Boolean: {"", "boolean"}, tablefile.Date: {"date"}, tablefile.Time: {"time"},
 }
@@ -127,7 +128,8 @@ func openParquetCells(p *Plan) (cells, error) {
 			texts := !e.List && (p.reader.Categorical(at) || !slices.Contains(kinds[t], p.reader.Kind(at)))
 			s.model.chosen = append(s.model.chosen, choice{e.Leaf, texts, declared})
 			if noun := undeclared[h.Types[k]]; noun != "" && t == tablefile.Number && !declared && !p.reader.Categorical(at) {
-				s.notes = append(s.notes, fmt.Sprintf("column %q has %s, but the model was trained on plain numbers there, so it gets the stored integers", h.Names[k], noun))
+				s.notes = append(s.notes, fmt.Sprintf("column %q has %s, but the model was trained on plain numbers there, "+
+					"so it gets the stored integers", h.Names[k], noun))
 			}
 		}
 		s.columns = append(s.columns, parquetColumn{at, len(s.model.chosen) - 1, e.Offset, e.Width, percents[h.Names[k]]})
@@ -139,7 +141,8 @@ func openParquetCells(p *Plan) (cells, error) {
 		}
 		s.keeps = append(s.keeps, k)
 		if k < h.Own() {
-			s.kept.chosen = append(s.kept.chosen, choice{h.Leaves[k].Leaf, true, h.Types[k] != tablefile.Duration}) // seconds would round nanoseconds
+			// Converting to seconds would round nanoseconds.
+			s.kept.chosen = append(s.kept.chosen, choice{h.Leaves[k].Leaf, true, h.Types[k] != tablefile.Duration})
 		}
 	}
 	return s, nil
@@ -149,7 +152,7 @@ func (s *parquetCells) add(part int, to *tabular.Rows) error {
 	lo, hi := s.plan.span(part)
 	return s.model.read(s.plan.Input, s.path, lo, hi, func(c *parquet.Cursor) (err error) {
 		for i := range hi - lo {
-			if err := to.Fields(s.partition, s.plan.head.Constants); err != nil { // which begins the row
+			if err := to.Fields(s.partition, s.plan.head.Constants); err != nil { // also starts the row
 				return s.plan.inRow(lo+i, err)
 			}
 			for _, column := range s.columns {
@@ -167,7 +170,7 @@ func (s *parquetCells) add(part int, to *tabular.Rows) error {
 	})
 }
 
-// keep keeps the columns of the plan's Keep.
+// keep reads the columns listed in the plan's Keep.
 func (s *parquetCells) keep(part int, columns []string) ([]serving.Tensor, error) {
 	lo, hi := s.plan.span(part)
 	list := textColumns(columns, hi-lo)

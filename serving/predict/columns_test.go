@@ -69,7 +69,7 @@ func TestKeptColumnsAreNoInput(t *testing.T) {
 	dir := double(t, 2)
 	for text, want := range map[string]string{
 		"label,a,b\nx,1,2\n": "label,y.0,y.1\nx,2,4\n",
-		"label,a\n7,1\n":     "has 1 columns, a row of the model's input x has 2 numbers",
+		"label,a\n7,1\n":     "has 1 columns, a row of the model's input x has 2 values",
 	} {
 		output := filepath.Join(t.TempDir(), "out.csv")
 		err := answer(predict.Request{Bundle: dir, Input: file(t, "in.csv", text), Output: output, Batch: 1, Keep: []string{"label"}})
@@ -84,7 +84,7 @@ func TestKeptColumnsAreNoInput(t *testing.T) {
 		}
 	}
 	err := answer(predict.Request{Bundle: dir, Input: file(t, "in.csv", "y.0,a,b\n1,2,3\n"), Output: filepath.Join(t.TempDir(), "o.csv"), Batch: 1, Keep: []string{"label", "label"}})
-	if err == nil || !strings.Contains(err.Error(), `two columns would be called "label"`) {
+	if err == nil || !strings.Contains(err.Error(), `two columns would be named "label"`) {
 		t.Errorf("one column twice: %v", err)
 	}
 }

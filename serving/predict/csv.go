@@ -12,16 +12,15 @@ import (
 	"github.com/gorun-ml/gorun/serving"
 )
 
-// csvSource reads text with a header and a row a line.
+// csvSource reads delimited text with a header and one row per line.
 type csvSource struct {
 	plan  *Plan
 	specs []serving.Spec
 	names []string
-	at    []int // of the columns that go to the model; for a table's model, where each column goes
+	at    []int // indexes of the model's columns; for a tabular model, the model index of each file column
 }
 
-// counted reports whether all names are numbers that only count the columns, as some tools name
-// them, from 0 or 1.
+// counted reports whether the names are just consecutive numbers from 0 or 1, as some tools write them.
 func counted(names []string) bool {
 	from0, from1 := true, true
 	for i, name := range names {
@@ -30,7 +29,7 @@ func counted(names []string) bool {
 	return from0 || from1
 }
 
-// headless reports whether the first row is one of data.
+// headless reports whether the first row is data rather than a header.
 func headless(names, second []string) bool {
 	numbers := !slices.ContainsFunc(names, func(name string) bool {
 		_, err := strconv.ParseFloat(name, 64)
@@ -39,7 +38,7 @@ func headless(names, second []string) bool {
 	return numbers && (!counted(names) || slices.Equal(names, second)) || !numbers && text.Headless(names, second)
 }
 
-func (p *Plan) surveyCSV(specs []serving.Spec) error {
+func (p *Plan) scanCSV(specs []serving.Spec) error {
 	names := p.head.Names
 	if len(names) == 0 {
 		return fmt.Errorf("%s is empty", p.Input)
@@ -52,10 +51,10 @@ func (p *Plan) surveyCSV(specs []serving.Spec) error {
 	if err := p.adopt(names, specs); err != nil {
 		return err
 	}
-	named := p.Tabular || len(p.Names) > 0 || len(p.Columns) > 0 || includes(names, called(specs))
+	named := p.Tabular || len(p.Names) > 0 || len(p.Columns) > 0 || includes(names, columnNames(specs))
 	var marks []text.Decimals
 	var at []int
-	empty := 0 // rows without any value since the last that has one
+	empty := 0 // number of trailing rows without any value
 	for {
 		fields, err := rows.Read()
 		if err != nil && !errors.Is(err, io.EOF) {
@@ -63,14 +62,14 @@ func (p *Plan) surveyCSV(specs []serving.Spec) error {
 		}
 		if p.Rows == 0 {
 			if !named && headless(names, fields) {
-				return fmt.Errorf("%s begins with a row of numbers: name the columns in a line above it", p.Input)
+				return fmt.Errorf("%s begins with a row of numbers: add a header line with the column names", p.Input)
 			}
 			if at, err = p.numeric(names, specs); err != nil {
 				return err
 			}
 			p.Counted = !named && counted(names)
 			if p.Counted && fields == nil {
-				return fmt.Errorf("%s begins with a row of numbers: name the columns in a line above it", p.Input)
+				return fmt.Errorf("%s begins with a row of numbers: add a header line with the column names", p.Input)
 			}
 			marks = make([]text.Decimals, len(at))
 		}
@@ -78,7 +77,7 @@ func (p *Plan) surveyCSV(specs []serving.Spec) error {
 			break
 		}
 		if p.Rows%PartRows == 0 {
-			p.begins(rows.Place())
+			p.addPartStart(rows.Place())
 		}
 		if !p.Table.Commas() {
 			for i, k := range at {
@@ -93,10 +92,10 @@ func (p *Plan) surveyCSV(specs []serving.Spec) error {
 		p.Rows++
 	}
 	if empty > 0 {
-		p.Notes = append(p.Notes, fmt.Sprintf("%s ends with rows that have no value (%d): each gets the answer for missing values", p.Input, empty))
+		p.Notes = append(p.Notes, fmt.Sprintf("%s ends with rows that have no value (%d): each gets the prediction for missing values", p.Input, empty))
 	}
 	if n := rows.Dropped(); n > 0 {
-		p.Notes = append(p.Notes, fmt.Sprintf("the empty lines at the end of %s (%d) are not taken for rows, and get no answer", p.Input, n))
+		p.Notes = append(p.Notes, fmt.Sprintf("the empty lines at the end of %s (%d) are not treated as rows and get no prediction", p.Input, n))
 	}
 	for i, m := range marks {
 		if err := m.Mixed(); err != nil {
@@ -109,7 +108,7 @@ func (p *Plan) surveyCSV(specs []serving.Spec) error {
 	return nil
 }
 
-// openCSV finds the columns that go to the model.
+// openCSV finds the model's input columns in a CSV file.
 func openCSV(p *Plan, specs []serving.Spec) (s *csvSource, err error) {
 	s = &csvSource{plan: p, specs: specs, names: p.head.Names}
 	if p.Tabular {
@@ -160,11 +159,11 @@ func (s *csvSource) read(part int) ([]serving.Tensor, error) {
 	})
 }
 
-// numeric are the places of a table's columns from which the model takes numbers.
+// numeric returns the indexes of the columns from which the model takes numbers.
 func (p *Plan) numeric(names []string, specs []serving.Spec) (at []int, err error) {
 	if !p.Tabular {
 		return choose(p.Input, names, p.Columns, specs)
 	}
 	_, err = p.reader.Find(names)
-	return nil, p.absent(err) // the survey of its cells settles their marks
+	return nil, p.absent(err) // scanCells determines the decimal marks
 }

@@ -8,28 +8,28 @@ import (
 	"github.com/gorun-ml/gorun/worker/data/parquet"
 )
 
-// cursors read the same columns of a Parquet file for several goroutines. A cursor goes on from its last
-// part, because to seek a row takes as long as to read its row group up to there.
+// cursors is a pool of cursors over the same columns of a Parquet file, shared by several goroutines. A cursor is
+// reused from where it stopped, because seeking to a row costs as much as reading its row group up to that row.
 type cursors struct {
 	chosen []choice
 
 	mu   sync.Mutex
-	idle []cursor // by their rows
+	idle []cursor // sorted by row
 }
 
-// choice is a leaf that is read, as texts or as numbers.
+// choice is a leaf column to read, as text or as numbers.
 type choice struct {
 	leaf     int
 	texts    bool
-	declared bool // as in Arrow's schema, not as stored
+	declared bool // use the type in the Arrow schema rather than the stored type
 }
 
 type cursor struct {
 	*parquet.Cursor
-	row int // the next one
+	row int // the next row to read
 }
 
-// read calls do with a cursor that has just read the rows from lo to before hi. Errors call the file name.
+// read calls do with a cursor that has just read rows [lo, hi). name is the file's name in errors.
 func (cs *cursors) read(name, path string, lo, hi int, do func(*parquet.Cursor) error) error {
 	c, err := cs.before(path, lo)
 	if err != nil {
@@ -42,7 +42,7 @@ func (cs *cursors) read(name, path string, lo, hi int, do func(*parquet.Cursor) 
 		}
 		var n int
 		if n, err = c.Read(rows); err == nil && n < rows {
-			err = fmt.Errorf("ends before row %d: it was changed meanwhile", hi)
+			err = fmt.Errorf("ends before row %d: it changed while being read", hi)
 		}
 		c.row += rows
 	}
@@ -52,7 +52,7 @@ func (cs *cursors) read(name, path string, lo, hi int, do func(*parquet.Cursor) 
 		err = do(c.Cursor)
 	}
 	if err != nil || hi == c.Rows {
-		c.Close() // it has only read
+		c.Close() // read-only
 		return err
 	}
 	cs.mu.Lock()
@@ -66,18 +66,18 @@ func (cs *cursors) release() {
 	cs.mu.Lock()
 	defer cs.mu.Unlock()
 	for _, c := range cs.idle {
-		c.Close() // it has only read
+		c.Close() // read-only
 	}
 	cs.idle = nil
 }
 
-// upTo counts the idle cursors that are not beyond a row.
+// upTo returns the number of idle cursors at or before row.
 func (cs *cursors) upTo(row int) int {
 	n, _ := slices.BinarySearchFunc(cs.idle, row+1, func(c cursor, row int) int { return c.row - row })
 	return n
 }
 
-// before is the idle cursor that stands nearest before a row, or a new one at it.
+// before returns the nearest idle cursor at or before row, or a new cursor positioned at row.
 func (cs *cursors) before(path string, row int) (c cursor, err error) {
 	cs.mu.Lock()
 	if n := cs.upTo(row); n > 0 {
@@ -94,7 +94,7 @@ func (cs *cursors) before(path string, row int) (c cursor, err error) {
 	_, err = c.Declared()
 	for _, chosen := range cs.chosen {
 		if err == nil && chosen.leaf >= len(c.Leaves) {
-			err = fmt.Errorf("has %d columns: it was changed meanwhile", len(c.Leaves))
+			err = fmt.Errorf("has %d columns: it changed while being read", len(c.Leaves))
 		}
 		if err == nil && chosen.declared {
 			_, err = c.SelectDeclared(chosen.leaf, chosen.texts)

@@ -14,7 +14,7 @@ import (
 	"github.com/gorun-ml/gorun/serving/tabular"
 )
 
-// fail names the input in an error.
+// fail prefixes an error with the input's name.
 func (p *Plan) fail(err error) error { return fmt.Errorf("%s: %w", p.Input, err) }
 
 // openFile opens the plan's file and reads its header.
@@ -28,15 +28,15 @@ func (p *Plan) openFile(f tablefile.File, encoding string) (err error) {
 		return p.fail(p.head.Explain(err))
 	}
 	if stored := p.file.Stored; len(p.Names) > 0 && stored != tablefile.CSV && stored != tablefile.XLSX {
-		return fmt.Errorf("%s is %s, and --names is for CSV and xlsx without a header: leave it out, or use --columns", p.Input, stored)
+		return fmt.Errorf("%s is %s, and --names is for CSV and xlsx without a header: omit it, or use --columns", p.Input, stored)
 	}
 	p.Table = p.head.Table
 	return nil
 }
 
-// surveyFiles has count survey each file of the input that has rows. count gets the plan itself for a single
-// file, and else one of its Files.
-func (p *Plan) surveyFiles(count func(*Plan) error) error {
+// scanFiles calls count for each non-empty file of the input. count receives the plan itself if the input is a
+// single file, and otherwise the file's entry in Files.
+func (p *Plan) scanFiles(count func(*Plan) error) error {
 	files, skipped, err := tablefile.List(p.Input)
 	if err != nil {
 		return err
@@ -46,9 +46,9 @@ func (p *Plan) surveyFiles(count func(*Plan) error) error {
 	}
 	path, _ := tablefile.CutSheet(p.Input)
 	if files[0].Name == path {
-		err = p.surveyFile(files[0], count)
+		err = p.scanFile(files[0], count)
 	} else {
-		err = p.surveyMany(files, count)
+		err = p.scanMany(files, count)
 	}
 	if err == nil && p.Rows == 0 {
 		err = fmt.Errorf("%s has no rows", p.Input)
@@ -56,7 +56,7 @@ func (p *Plan) surveyFiles(count func(*Plan) error) error {
 	return err
 }
 
-func (p *Plan) surveyFile(f tablefile.File, count func(*Plan) error) (err error) {
+func (p *Plan) scanFile(f tablefile.File, count func(*Plan) error) (err error) {
 	if err := p.openFile(f, p.encoding); err != nil {
 		return err
 	}
@@ -67,14 +67,14 @@ func (p *Plan) surveyFile(f tablefile.File, count func(*Plan) error) (err error)
 	return p.head.Explain(count(p))
 }
 
-func (p *Plan) surveyMany(files []tablefile.File, count func(*Plan) error) error {
+func (p *Plan) scanMany(files []tablefile.File, count func(*Plan) error) error {
 	like := *p
-	like.Labels, like.Answers, like.Notes = nil, nil, nil // which the plan of all files has
+	like.Labels, like.Answers, like.Notes = nil, nil, nil // only the top-level plan stores these
 	for _, listed := range files {
 		f := like
 		f.Input = listed.Name
-		if err := f.surveyFile(listed, func(f *Plan) error {
-			if f.head.Empty { // writers leave such parts
+		if err := f.scanFile(listed, func(f *Plan) error {
+			if f.head.Empty { // some writers produce empty part files
 				return nil
 			}
 			return count(f)
@@ -86,18 +86,18 @@ func (p *Plan) surveyMany(files []tablefile.File, count func(*Plan) error) error
 		}
 		p.Files, p.Rows, p.Notes = append(p.Files, &f), p.Rows+f.Rows, append(p.Notes, f.Notes...)
 		p.Counted = p.Counted || f.Counted
-		if f.Guessed != nil { // so that all files give the model its columns in one order
+		if f.Guessed != nil { // use the same column order for all files
 			p.Guessed, like.Columns = f.Guessed, f.Guessed
 		}
 		if first := p.Files[0]; !p.Tabular && len(f.Columns) == 0 && !slices.Equal(f.head.Names, first.head.Names) {
-			return fmt.Errorf("%s has other columns than %s, or in another order: choose them with --columns", f.Input, first.Input)
+			return fmt.Errorf("%s has different columns from %s, or a different column order: choose them with --columns", f.Input, first.Input)
 		}
 	}
 	p.number()
 	return nil
 }
 
-// number tells each of the Files which part and which row it begins with.
+// number sets the first part and first row of each of the Files.
 func (p *Plan) number() {
 	part, row := 0, 0
 	for _, f := range p.Files {
@@ -112,7 +112,7 @@ func (p *Plan) fileOf(part int) (file, local int) {
 	return file, part - p.Files[file].firstPart
 }
 
-// reopen opens the files of a plan that another process has surveyed.
+// reopen opens the files of a plan that another process has scanned.
 func (p *Plan) reopen() error {
 	plans := p.Files
 	if plans == nil {
@@ -142,7 +142,7 @@ func (p *Plan) reopen() error {
 	return nil
 }
 
-// joined reads the files of an input as one. It is a source, cells and a keeper if their readers are.
+// joined reads the files of an input as one. It implements source, cells and columnCopier if the files' readers do.
 type joined struct {
 	plan    *Plan
 	readers []any
@@ -160,7 +160,7 @@ func openJoined[T any](p *Plan, open func(*Plan) (T, error)) (*joined, error) {
 	return j, nil
 }
 
-// find is fileOf. Parts are read in ascending order, so it also closes what the previous files keep open.
+// find is like fileOf. Parts are read in ascending order, so it also releases the resources of earlier files.
 func (j *joined) find(part int) (file, local int) {
 	file, local = j.plan.fileOf(part)
 	for k := max(file-runtime.GOMAXPROCS(0), 0); k < file; k++ {
@@ -185,7 +185,7 @@ func (j *joined) add(part int, to *tabular.Rows) error {
 
 func (j *joined) keep(part int, columns []string) ([]serving.Tensor, error) {
 	file, part := j.find(part)
-	k, ok := j.readers[file].(keeper)
+	k, ok := j.readers[file].(columnCopier)
 	if !ok {
 		return nil, j.plan.Files[file].cannotKeep()
 	}

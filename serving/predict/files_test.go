@@ -114,7 +114,7 @@ func TestFilesWithOtherColumnsAreRefused(t *testing.T) {
 		t.Fatal(err)
 	}
 	r := predict.Request{Bundle: double(t, 2), Input: dir}
-	if _, _, err := answered(t, r, "out.csv"); err == nil || !strings.Contains(err.Error(), "b.csv has other columns than") {
+	if _, _, err := answered(t, r, "out.csv"); err == nil || !strings.Contains(err.Error(), "b.csv has different columns from") {
 		t.Errorf("without --columns: %v", err)
 	}
 	r.Columns = []string{"p", "q"}
@@ -125,7 +125,7 @@ func TestFilesWithOtherColumnsAreRefused(t *testing.T) {
 
 func TestEmptyRowsAtTheEndGetANote(t *testing.T) {
 	model := doubles(t, 1, &bundle.Preprocessing{Columns: []string{"a"}, Table: &bundle.Table{}})
-	for input, want := range map[string]string{"a,b\n,\n1,2\n": "[]", "a,b\n1,2\n,\n,\n": "no value (2)", "a\n1\n\n": "get no answer"} {
+	for input, want := range map[string]string{"a,b\n,\n1,2\n": "[]", "a,b\n1,2\n,\n,\n": "no value (2)", "a\n1\n\n": "get no prediction"} {
 		p, err := predict.New(predict.Request{Bundle: model, Input: file(t, "in.csv", input), Output: "out.csv", Batch: 1}, engine.Open)
 		if err != nil {
 			t.Fatal(err)

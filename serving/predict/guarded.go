@@ -11,8 +11,9 @@ import (
 	"github.com/gorun-ml/gorun/serving/rows"
 )
 
-// Guarded counts the fields of a finished CSV output that have an apostrophe before what a spreadsheet
-// would take for a formula. It reads the output, because other ranks or an earlier run may have written it.
+// Guarded counts the fields of a finished CSV output that were prefixed with an apostrophe so that a spreadsheet
+// does not evaluate them as formulas. It reads the output file, because other ranks or an earlier run may have
+// written it.
 func (w *Worker) Guarded() (int, error) {
 	o, ok := w.encode.(csvOutput)
 	if !ok || o.verbatim {

@@ -11,21 +11,21 @@ import (
 
 // source reads the rows of an input.
 type source interface {
-	// read is the model's inputs for the rows of a part, in order.
+	// read returns the model's inputs for the rows of a part, in order.
 	read(part int) ([]serving.Tensor, error)
 }
 
-// survey counts the rows of the input and finds where its parts begin. It reads all of it, so
-// that what can't be read is known before anything is computed.
-func (p *Plan) survey(specs []serving.Spec) error {
-	return p.surveyFiles(func(f *Plan) (err error) {
+// scan counts the input's rows and finds where its parts begin. It reads the whole input, so that unreadable data
+// is reported before any prediction is computed.
+func (p *Plan) scan(specs []serving.Spec) error {
+	return p.scanFiles(func(f *Plan) (err error) {
 		switch f.file.Format {
 		case tablefile.CSV:
-			return f.surveyCSV(specs)
+			return f.scanCSV(specs)
 		case tablefile.JSONL:
-			return f.surveyJSONL(specs)
+			return f.scanJSONL(specs)
 		case tablefile.Libsvm:
-			return fmt.Errorf("%s is libsvm, which only a model of gorun learn takes: give the rows as CSV, JSON Lines, Parquet or NPY", f.Input)
+			return fmt.Errorf("%s is libsvm, which only models from gorun learn accept: give the rows as CSV, JSON Lines, Parquet or NPY", f.Input)
 		}
 		if f.opened, err = openTable(f, specs); err == nil {
 			f.Rows = f.opened.rows
@@ -34,19 +34,19 @@ func (p *Plan) survey(specs []serving.Spec) error {
 	})
 }
 
-// Rows reads all rows of a file as a model takes them, in batches of at most PartRows.
+// Rows reads all rows of a file as model inputs, in batches of at most PartRows.
 func Rows(path string, columns []string, specs []serving.Spec) ([][]serving.Tensor, error) {
 	p := &Plan{Input: path, Columns: columns}
-	if err := p.survey(specs); err != nil {
+	if err := p.scan(specs); err != nil {
 		return nil, err
 	}
 	return p.batches(specs)
 }
 
-// batches reads all rows of an input that has been surveyed.
+// batches reads all rows of an input that has been scanned.
 func (p *Plan) batches(specs []serving.Spec) ([][]serving.Tensor, error) {
 	if len(p.Guessed) > 0 {
-		return nil, fmt.Errorf("%s names none of the model's inputs: say which of its columns go to the model, in its order", p.Input)
+		return nil, fmt.Errorf("%s names none of the model's inputs: specify the input columns, in the model's order", p.Input)
 	}
 	s, err := openInput(p, specs)
 	if err != nil {
@@ -80,8 +80,7 @@ func openInput(p *Plan, specs []serving.Spec) (source, error) {
 	return openTable(p, specs)
 }
 
-// widthError is a table with more or fewer columns than a row of the model's only input has
-// numbers.
+// widthError reports a table whose column count differs from the row size of the model's only input.
 type widthError struct {
 	path    string
 	columns int
@@ -89,13 +88,13 @@ type widthError struct {
 	numbers int
 }
 
-// Error says what to do.
+// Error describes the mismatch and the remedy.
 func (e *widthError) Error() string {
-	return fmt.Sprintf("%s has %d columns, a row of the model's input %s has %d numbers: choose them with --columns", e.path, e.columns, e.input, e.numbers)
+	return fmt.Sprintf("%s has %d columns, a row of the model's input %s has %d values: choose them with --columns", e.path, e.columns, e.input, e.numbers)
 }
 
-// called is what a table's columns are called for each number of a row: x or x.0, x.1 and so on.
-func called(specs []serving.Spec) (names []string) {
+// columnNames returns the default column name of each element of a row: x, or x.0, x.1 and so on.
+func columnNames(specs []serving.Spec) (names []string) {
 	for _, s := range specs {
 		if s.Row() == 1 {
 			names = append(names, s.Name)
@@ -108,21 +107,21 @@ func called(specs []serving.Spec) (names []string) {
 	return names
 }
 
-// includes reports whether all that are wanted are among the names.
+// includes reports whether names contains every wanted name.
 func includes(names, wanted []string) bool {
 	return !slices.ContainsFunc(wanted, func(name string) bool { return text.Find(names, name) < 0 })
 }
 
-// choose finds the columns of a table that go to the model, as many as its inputs have numbers
-// in a row: those that were asked for; or those that are called like the inputs, x or x.0, x.1
-// and so on; or all, of a model with one input.
+// choose selects one table column for each element of the model's input row. It uses the columns in asked, if any.
+// Otherwise it uses the columns named after the inputs (x, or x.0, x.1 and so on), or all columns if the model has
+// one input.
 func choose(path string, names, asked []string, specs []serving.Spec) (at []int, err error) {
 	for _, s := range specs {
 		if slices.Contains(s.Shape[1:], serving.Open) {
-			return nil, fmt.Errorf("input %s of the model has rows of any length: give the rows as .jsonl", s.Name)
+			return nil, fmt.Errorf("input %s of the model has variable-length rows: give the rows as .jsonl", s.Name)
 		}
 	}
-	called := called(specs)
+	called := columnNames(specs)
 	total := len(called)
 	if len(asked) == 0 {
 		there := func(name string) bool { return text.Find(names, name) >= 0 }
@@ -130,18 +129,18 @@ func choose(path string, names, asked []string, specs []serving.Spec) (at []int,
 		switch {
 		case missing < 0:
 			asked = called
-		case slices.ContainsFunc(called, there): // their order may be any
-			return nil, fmt.Errorf("%s has columns that are called like the model's inputs, but no %s: choose them with --columns", path, called[missing])
+		case slices.ContainsFunc(called, there): // the order cannot be assumed
+			return nil, fmt.Errorf("%s has columns named after the model's inputs, but no %s: choose them with --columns", path, called[missing])
 		case len(specs) == 1 && len(names) == total:
 			asked = names
 		case len(specs) == 1:
 			return nil, &widthError{path, len(names), specs[0].Name, total}
 		default:
-			return nil, fmt.Errorf("%s has no columns %s …, as the model's inputs are called: choose them with --columns", path, called[0])
+			return nil, fmt.Errorf("%s has no columns %s … named after the model's inputs: choose them with --columns", path, called[0])
 		}
 	}
 	if len(asked) != total {
-		return nil, fmt.Errorf("--columns names %d columns, a row of the model's inputs has %d numbers", len(asked), total)
+		return nil, fmt.Errorf("--columns names %d columns, a row of the model's inputs has %d values", len(asked), total)
 	}
 	for _, name := range asked {
 		k := text.Find(names, name)
@@ -153,7 +152,7 @@ func choose(path string, names, asked []string, specs []serving.Spec) (at []int,
 	return at, nil
 }
 
-// empty is tensors for so many rows, without data.
+// empty returns tensors shaped for the given number of rows, without data.
 func empty(specs []serving.Spec, rows int) []serving.Tensor {
 	in := make([]serving.Tensor, len(specs))
 	for k, s := range specs {
@@ -163,11 +162,11 @@ func empty(specs []serving.Spec, rows int) []serving.Tensor {
 	return in
 }
 
-// adopt takes the columns that the bundle names, in its order, if a table or an object has any of them:
-// those that it lacks are missed by name. Where the bundle names none, columns that are only kept don't go
-// to the model.
+// adopt selects the columns that the bundle names, in the bundle's order, if the table or object has any of them.
+// Any that it lacks are later reported by name. If the bundle names no columns, the kept columns are excluded from
+// the model's input.
 func (p *Plan) adopt(names []string, specs []serving.Spec) error {
-	if p.Tabular || len(p.Columns) > 0 || names == nil || includes(names, called(specs)) {
+	if p.Tabular || len(p.Columns) > 0 || names == nil || includes(names, columnNames(specs)) {
 		return nil
 	}
 	there := func(c string) bool { return text.Find(names, c) >= 0 }
@@ -175,7 +174,8 @@ func (p *Plan) adopt(names []string, specs []serving.Spec) error {
 	case slices.ContainsFunc(p.trained, there):
 		p.Columns = p.trained
 	case len(p.trained) > 0 && !counted(names):
-		return fmt.Errorf("%s has none of the columns that the model was trained with, %q …: call them so, or choose others with --columns", p.Input, p.trained[0])
+		return fmt.Errorf("%s has none of the columns that the model was trained with, %q …: "+
+			"rename the columns, or choose others with --columns", p.Input, p.trained[0])
 	case len(p.Keep) > 0 && len(specs) == 1:
 		rest := slices.DeleteFunc(slices.Clone(names), func(name string) bool { return text.Find(p.Keep, name) >= 0 })
 		if total := specs[0].Row(); len(rest) == total {

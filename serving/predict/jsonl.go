@@ -15,15 +15,15 @@ import (
 	"github.com/gorun-ml/gorun/serving/rows"
 )
 
-// jsonlSource reads text with a row of JSON a line: an array, an object of a model's inputs, or one
-// of columns that feed them.
+// jsonlSource reads JSON Lines. Each row is an array, an object keyed by input name, or an object keyed by column
+// name.
 type jsonlSource struct {
 	plan  *Plan
 	specs []serving.Spec
 }
 
-func (p *Plan) surveyJSONL(specs []serving.Spec) error {
-	return p.surveyLines(func(line []byte) error {
+func (p *Plan) scanJSONL(specs []serving.Spec) error {
+	return p.scanLines(func(line []byte) error {
 		if err := tablefile.CheckJSON(line); err != nil {
 			return fmt.Errorf("%s, row %d %w", p.Input, p.Rows+1, err)
 		}
@@ -35,15 +35,15 @@ func (p *Plan) surveyJSONL(specs []serving.Spec) error {
 	})
 }
 
-// chooseKeys finds the keys whose values go to the model, if the rows are objects and don't name its
-// inputs. Their order says nothing, as JSON has it.
+// chooseKeys selects the keys that feed the model if the rows are objects that are not keyed by input name. Key
+// order is not significant in JSON.
 func (p *Plan) chooseKeys(first []byte, specs []serving.Spec) error {
 	keys := keysOf(first)
 	if err := p.adopt(keys, specs); err != nil {
 		return err
 	}
 	if keys == nil && len(p.Columns) > 0 {
-		return errors.New("--columns is for tables: a line of JSON names the model's inputs itself")
+		return errors.New("--columns is for tables: a JSON line names the model's inputs itself")
 	}
 	inputs := make([]string, len(specs))
 	for k, s := range specs {
@@ -53,11 +53,11 @@ func (p *Plan) chooseKeys(first []byte, specs []serving.Spec) error {
 		return nil
 	}
 	asked := p.Columns
-	if len(asked) == 0 && !includes(keys, called(specs)) {
+	if len(asked) == 0 && !includes(keys, columnNames(specs)) {
 		asked = numbered(first, keys)
 		if len(specs) > 1 || slices.Contains(specs[0].Shape[1:], serving.Open) || len(asked) != specs[0].Row() {
 			missing := slices.IndexFunc(inputs, func(name string) bool { return !slices.Contains(keys, name) })
-			return fmt.Errorf("%s, row 1: has no %s: the row has %q, so say by --columns which go to the model, in its order", p.Input, inputs[missing], keys)
+			return fmt.Errorf("%s, row 1: has no %s: the row has %q, so list the input columns with --columns, in the model's order", p.Input, inputs[missing], keys)
 		}
 		p.Guessed = asked
 	}
@@ -68,7 +68,7 @@ func (p *Plan) chooseKeys(first []byte, specs []serving.Spec) error {
 	return err
 }
 
-// numbered are the keys of an object that have a number.
+// numbered returns the keys of an object whose values are numbers.
 func numbered(row []byte, keys []string) (found []string) {
 	var values map[string]any
 	if json.Unmarshal(row, &values) != nil {
@@ -82,7 +82,7 @@ func numbered(row []byte, keys []string) (found []string) {
 	return found
 }
 
-// keysOf are the keys of an object in their order, nil for other JSON.
+// keysOf returns the keys of a JSON object in order, or nil if line is not an object.
 func keysOf(line []byte) (keys []string) {
 	d := json.NewDecoder(bytes.NewReader(line))
 	if open, err := d.Token(); err != nil || open != json.Delim('{') {
@@ -121,35 +121,37 @@ func (s *jsonlSource) read(part int) ([]serving.Tensor, error) {
 	}
 	for k := 0; nulls && k < len(tensors); k++ {
 		if row := gap(&tensors[k]); row >= 0 {
-			return nil, fmt.Errorf("%s, row %d: %s has null: a number is missing, so fill it in, or say by --missing what it is", s.plan.Input, lo+row+1, tensors[k].Name)
+			return nil, fmt.Errorf("%s, row %d: %s has null: a value is missing: fill it in, or set a replacement with --missing",
+				s.plan.Input, lo+row+1, tensors[k].Name)
 		}
 	}
 	return tensors, err
 }
 
-// gap is the first row in which a number is missing, or -1.
+// gap returns the first row that has a missing value, or -1.
 func gap(t *serving.Tensor) int {
 	size := t.Type.Bytes()
 	if t.Type != serving.FP32 && t.Type != serving.FP64 {
 		return -1
 	}
 	for i := 0; i < len(t.Data); i += size {
-		if v := real(t.Type, t.Data[i:]); v != v {
+		if v := firstFloat(t.Type, t.Data[i:]); v != v {
 			return i / (len(t.Data) / t.Rows())
 		}
 	}
 	return -1
 }
 
-// real is the first number of data.
-func real(t serving.Type, data []byte) float64 {
+// firstFloat decodes the first element of FP32 or FP64 data.
+func firstFloat(t serving.Type, data []byte) float64 {
 	if t == serving.FP64 {
 		return math.Float64frombits(binary.LittleEndian.Uint64(data))
 	}
 	return float64(math.Float32frombits(binary.LittleEndian.Uint32(data)))
 }
 
-// readFields reads rows value by value: those of columns, or with some missing.
+// readFields reads rows one value at a time, which is needed if they are keyed by column or may have missing
+// values.
 func (s *jsonlSource) readFields(part int) ([]serving.Tensor, error) {
 	lo, hi := s.plan.span(part)
 	in := empty(s.specs, hi-lo)
@@ -175,7 +177,7 @@ func (s *jsonlSource) readFields(part int) ([]serving.Tensor, error) {
 	})
 }
 
-// fields are the values of a row that go to the model, "null" where there is none.
+// fields returns the values of a row that feed the model, with "null" for a missing value.
 func (s *jsonlSource) fields(line []byte) (fields []string, err error) {
 	var values map[string]json.RawMessage
 	if line[0] == '{' {
@@ -189,7 +191,7 @@ func (s *jsonlSource) fields(line []byte) (fields []string, err error) {
 			return nil, fmt.Errorf("has no %q", key)
 		}
 		field := string(value)
-		if len(value) > 0 && value[0] == '"' { // as some programs write numbers
+		if len(value) > 0 && value[0] == '"' { // some programs quote numbers
 			if err := json.Unmarshal(value, &field); err != nil {
 				return nil, err
 			}

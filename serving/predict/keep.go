@@ -10,18 +10,18 @@ import (
 	"github.com/gorun-ml/gorun/serving"
 )
 
-// keeper is a source whose columns can be written beside the answers, as they were.
-type keeper interface {
-	// keep is columns of a part's rows, as texts.
+// A columnCopier is a source whose columns can be copied unchanged to the output, next to the predictions.
+type columnCopier interface {
+	// keep returns the named columns of a part's rows as strings.
 	keep(part int, columns []string) ([]serving.Tensor, error)
 }
 
-// checkKeep refuses columns that can't be kept, before anything is computed.
+// checkKeep returns an error if the Keep columns cannot be copied. It runs before any prediction is computed.
 func (p *Plan) checkKeep(s any) error {
 	if len(p.Keep) == 0 {
 		return nil
 	}
-	k, ok := s.(keeper)
+	k, ok := s.(columnCopier)
 	if !ok {
 		return p.cannotKeep()
 	}
@@ -33,10 +33,11 @@ func (p *Plan) cannotKeep() error {
 	if p.Tabular {
 		return fmt.Errorf("%s: an array has no columns to keep", p.Input)
 	}
-	return fmt.Errorf("%s: columns are kept of .csv, .tsv and .jsonl files only", p.Input)
+	return fmt.Errorf("%s: columns can be kept only from .csv, .tsv and .jsonl files", p.Input)
 }
 
-// toKeep says in an error what a column was wanted for. Column reads one that nobody asked to keep.
+// toKeep returns the words that explain in an error why a column was needed. It is empty for Column, which reads a
+// column without keeping it.
 func (p *Plan) toKeep() string {
 	if len(p.Keep) == 0 {
 		return ""
@@ -44,7 +45,7 @@ func (p *Plan) toKeep() string {
 	return " to keep"
 }
 
-// kept are the specs of what is kept.
+// kept returns the specs of the kept columns.
 func (p *Plan) kept() (list []serving.Spec) {
 	for _, name := range p.Keep {
 		list = append(list, serving.Spec{Name: name, Type: serving.BYTES, Shape: []int{serving.Open}})
@@ -83,7 +84,7 @@ func (s *jsonlSource) keep(part int, columns []string) ([]serving.Tensor, error)
 	return list, s.plan.eachLine(part, func(line []byte) error {
 		var values map[string]json.RawMessage
 		if json.Unmarshal(s.plan.file.Flatten(line, s.plan.OwnKeys), &values) != nil {
-			return errors.New("it is no object, so that it has no columns to keep")
+			return errors.New("it is not an object, so it has no columns to keep")
 		}
 		for i, name := range columns {
 			value, there := values[name]

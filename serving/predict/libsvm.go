@@ -8,14 +8,14 @@ import (
 	"github.com/gorun-ml/gorun/serving/tabular"
 )
 
-// libsvmSource reads text with a sparse row a line: label index:value index:value …
+// libsvmSource reads text with one sparse row per line: label index:value index:value …
 type libsvmSource struct{ plan *Plan }
 
 func (s libsvmSource) add(part int, to *tabular.Rows) error {
 	return s.plan.eachLine(part, func(line []byte) error { return to.Libsvm(string(line)) })
 }
 
-// keep keeps a row's label, its qid, or what follows its #, as "comment".
+// keep returns the columns "label", "qid" or "comment". The comment is the text after a row's #.
 func (s libsvmSource) keep(part int, columns []string) ([]serving.Tensor, error) {
 	for _, name := range columns {
 		if name != "label" && name != "qid" && name != "comment" {

@@ -7,8 +7,8 @@ import (
 	"github.com/gorun-ml/gorun/internal/text"
 )
 
-// surveyLines counts the rows of JSON Lines or libsvm, and has each checked.
-func (p *Plan) surveyLines(check func(line []byte) error) error {
+// scanLines counts the rows of a JSON Lines or libsvm file and calls check on each.
+func (p *Plan) scanLines(check func(line []byte) error) error {
 	lines, err := p.file.Lines(p.head, text.Place{})
 	if err != nil {
 		return p.fail(err)
@@ -26,7 +26,7 @@ func (p *Plan) surveyLines(check func(line []byte) error) error {
 			return err
 		}
 		if p.Rows%PartRows == 0 {
-			p.begins(lines.Place())
+			p.addPartStart(lines.Place())
 		}
 		p.Rows++
 	}

@@ -15,15 +15,15 @@ import (
 	"github.com/gorun-ml/gorun/serving/v2"
 )
 
-// encoder writes answers. Parts have no head, so that they can be joined.
+// An encoder formats predictions. Parts are written without a header, so that they can be concatenated.
 type encoder interface {
-	// head is what comes before all rows.
+	// head returns the header that precedes all rows.
 	head(rows int) []byte
 	// appendRow appends row i of the model's outputs.
 	appendRow(out []byte, outputs []serving.Tensor, i int) ([]byte, error)
 }
 
-// encoder is what the plan writes of a model's outputs, and how.
+// encoder returns the prediction columns and the encoder for the plan's output.
 func (p *Plan) encoder(outputs []serving.Spec) (*answers, encoder, error) {
 	a, err := newAnswers(p.Answers, p.Labels, outputs)
 	if err != nil {
@@ -41,7 +41,7 @@ func (p *Plan) encoder(outputs []serving.Spec) (*answers, encoder, error) {
 	}
 	for i, s := range specs {
 		if slices.ContainsFunc(specs[:i], func(other serving.Spec) bool { return other.Name == s.Name }) {
-			return nil, nil, fmt.Errorf("two columns would be called %q: leave one out of --keep and --answers, or rename it in the input", s.Name)
+			return nil, nil, fmt.Errorf("two columns would be named %q: remove one from --keep and --answers, or rename it in the input", s.Name)
 		}
 	}
 	e, err := newEncoder(p.Output, specs)
@@ -54,7 +54,8 @@ func (p *Plan) encoder(outputs []serving.Spec) (*answers, encoder, error) {
 	return a, e, err
 }
 
-// answerName is what an answer is called beside the kept columns. A table's target is often called label.
+// answerName returns the output name of a prediction column, avoiding a clash with a kept column. A table's target
+// is often named label.
 func (p *Plan) answerName(name string) string {
 	if p.Tabular && slices.Contains(p.Keep, name) {
 		return "predicted_" + name
@@ -66,7 +67,7 @@ func newEncoder(path string, specs []serving.Spec) (encoder, error) {
 	ext := strings.ToLower(filepath.Ext(path))
 	for _, s := range specs {
 		if ext != ".jsonl" && slices.Contains(s.Shape[1:], serving.Open) {
-			return nil, fmt.Errorf("%s: output %s of the model has rows of any length: write .jsonl", path, s.Name)
+			return nil, fmt.Errorf("%s: output %s of the model has variable-length rows: write .jsonl", path, s.Name)
 		}
 	}
 	switch ext {
@@ -77,7 +78,7 @@ func newEncoder(path string, specs []serving.Spec) (encoder, error) {
 	case ".parquet":
 		for _, s := range specs {
 			if zero, _ := element(s.Type, make([]byte, 8)); zero == nil {
-				return nil, fmt.Errorf("%s: output %s is %s, which Parquet files don't hold here: write .csv or .jsonl", path, s.Name, s.Type)
+				return nil, fmt.Errorf("%s: output %s is %s, which gorun cannot write to Parquet: write .csv or .jsonl", path, s.Name, s.Type)
 			}
 		}
 		return parquetOutput(specs), nil
@@ -86,14 +87,14 @@ func newEncoder(path string, specs []serving.Spec) (encoder, error) {
 			return nil, fmt.Errorf("%s: an array holds one output and the model has %d: write .csv or .jsonl", path, len(specs))
 		}
 		if descriptions[specs[0].Type] == "" {
-			return nil, fmt.Errorf("%s: %s is %s, which arrays don't hold here: write .csv or .jsonl", path, specs[0].Name, specs[0].Type)
+			return nil, fmt.Errorf("%s: %s is %s, which gorun cannot write to an array: write .csv or .jsonl", path, specs[0].Name, specs[0].Type)
 		}
 		return npyOutput(specs[0]), nil
 	}
 	return nil, fmt.Errorf("%s: the output must be a .csv, .jsonl, .npy or .parquet file", path)
 }
 
-// csvOutput is a column for each number of a row, called like the outputs: y, or y.0, y.1, …
+// csvOutput writes one column per output element, named after the outputs: y, or y.0, y.1, …
 type csvOutput struct {
 	specs    []serving.Spec
 	verbatim bool
@@ -107,7 +108,7 @@ func (o csvOutput) head(int) []byte {
 	return []byte(strings.Join(names, ",") + "\n")
 }
 
-// names are those of the columns.
+// names returns the column names.
 func (o csvOutput) names() (names []string) {
 	for _, s := range o.specs {
 		if s.Row() == 1 {
@@ -125,7 +126,7 @@ func (o csvOutput) appendRow(out []byte, outputs []serving.Tensor, i int) ([]byt
 	return (&rows.CSV{Verbatim: o.verbatim}).Append(out, outputs, i)
 }
 
-// jsonlOutput is a line of JSON a row.
+// jsonlOutput writes one line of JSON per row.
 type jsonlOutput struct{}
 
 func (jsonlOutput) head(int) []byte { return nil }
@@ -138,7 +139,7 @@ func (jsonlOutput) appendRow(out []byte, outputs []serving.Tensor, i int) ([]byt
 	return append(out, '\n'), err
 }
 
-// objectOutput is a line of JSON a row, as a table has it: an object of plain values.
+// objectOutput writes one line of JSON per row for a tabular model, as an object of plain values.
 type objectOutput struct{ reader *tabular.Reader }
 
 func (objectOutput) head(int) []byte { return nil }
@@ -148,7 +149,7 @@ func (o objectOutput) appendRow(out []byte, outputs []serving.Tensor, i int) ([]
 	return append(out, '\n'), err
 }
 
-// npyOutput is numpy's array, version 1.0 of its format.
+// npyOutput writes a NumPy array in format version 1.0.
 type npyOutput serving.Spec
 
 var descriptions = map[serving.Type]string{

@@ -10,8 +10,8 @@ import (
 	"github.com/gorun-ml/gorun/worker/data/parquet"
 )
 
-// parquetOutput is a column for each number of a row, as in csvOutput. Parts have the rows' elements
-// one after the other, of which a file is made in the end.
+// parquetOutput writes one column per output element, like csvOutput. Parts hold the raw elements row by row, and
+// finish converts them to a Parquet file.
 type parquetOutput []serving.Spec
 
 func (parquetOutput) head(int) []byte { return nil }
@@ -23,7 +23,7 @@ func (parquetOutput) appendRow(out []byte, outputs []serving.Tensor, i int) ([]b
 	return out, nil
 }
 
-// finish makes the file of all parts.
+// finish writes the Parquet file from all parts.
 func (o parquetOutput) finish(f *os.File, p *Plan) error {
 	var columns []parquet.Column
 	names := csvOutput{specs: o}.names()
@@ -49,7 +49,7 @@ func (o parquetOutput) finish(f *os.File, p *Plan) error {
 				for range s.Row() {
 					var size int
 					if row[column], size = element(s.Type, data); size > len(data) {
-						return fmt.Errorf("%s is cut off: remove it, and give the same command again", p.partFile(part))
+						return fmt.Errorf("%s is truncated: remove it and rerun the command", p.partFile(part))
 					}
 					data = data[size:]
 					column++
@@ -63,7 +63,7 @@ func (o parquetOutput) finish(f *os.File, p *Plan) error {
 	return w.Close()
 }
 
-// element is the first of data, as a file has it, and how many bytes it takes.
+// element decodes the first element of data as a Parquet value, and returns it with its size in bytes.
 func element(t serving.Type, data []byte) (v any, size int) {
 	little := binary.LittleEndian
 	size = t.Bytes()

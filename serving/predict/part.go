@@ -36,33 +36,33 @@ func load(p *Plan, open engine.Opener) (serving.Engine, error) {
 		if err := p.adoptTable(prepared, m.Inputs()); err != nil || p.Tabular {
 			return m, err
 		}
-		return nil, fmt.Errorf("bundle %s, version %d, takes no table any more: begin anew", p.Bundle, p.Version)
+		return nil, fmt.Errorf("bundle %s, version %d, no longer takes a table: start over", p.Bundle, p.Version)
 	}
 	reader := texts.For(prepared, m.Inputs())
 	if reader == nil {
-		return nil, fmt.Errorf("bundle %s, version %d, takes no texts any more: begin anew", p.Bundle, p.Version)
+		return nil, fmt.Errorf("bundle %s, version %d, no longer takes text: start over", p.Bundle, p.Version)
 	}
 	return texts.Engine{Engine: m, Reader: reader}, nil
 }
 
-// Worker computes parts, one after the other.
+// A Worker computes parts of a plan, one at a time.
 type Worker struct {
 	plan    *Plan
 	model   serving.Engine
-	source  source // nil for the model of a table, which reads
+	source  source // nil for a tabular model, which uses cells
 	cells   cells
-	product *tabular.Product // what comes before model, if that is only the rest of one
+	product *tabular.Product // the sparse first stage, if split has removed it from model
 	encode  encoder
 	answers *answers
 }
 
-// NewWorker opens what the plan names, and its model with the plan's engine.
+// NewWorker opens the plan's input and loads its model with open, which must be the plan's engine.
 func NewWorker(p *Plan, open engine.Opener) (*Worker, error) {
 	m, err := load(p, open)
 	if err != nil {
 		return nil, err
 	}
-	if _, err := p.explaining(m); err != nil {
+	if _, err := p.initReasons(m); err != nil {
 		return nil, err
 	}
 	w := &Worker{plan: p, model: m}
@@ -80,27 +80,26 @@ func NewWorker(p *Plan, open engine.Opener) (*Worker, error) {
 	return w, err
 }
 
-// Clone works on the same plan beside w.
+// Clone returns a worker for the same plan that can run concurrently with w.
 func (w *Worker) Clone() *Worker {
 	c := *w
 	c.model = w.model.Clone()
 	return &c
 }
 
-// InputError says what is wrong with the input, or with what the model makes of it. Computing
-// it again is no help.
+// An InputError reports a problem with the input, or with the model's output for it. Retrying does not help.
 type InputError struct{ Err error }
 
-// Error is what is wrong.
+// Error returns the message of the underlying error.
 func (e *InputError) Error() string { return e.Err.Error() }
 
-// Unwrap is what is wrong.
+// Unwrap returns the underlying error.
 func (e *InputError) Unwrap() error { return e.Err }
 
-// Part computes a part. Whoever else does the same writes the same.
+// Part computes a part and writes its file. It is idempotent: every worker writes the same data for a part.
 func (w *Worker) Part(part int) error { return w.part(context.Background(), part) }
 
-// part is Part, whose explanations end with ctx: they may take minutes.
+// part is like Part, but ctx can cancel explanations, which may take minutes.
 func (w *Worker) part(ctx context.Context, part int) error {
 	answers, err := w.answer(ctx, part)
 	switch disk := (*diskError)(nil); {
@@ -114,7 +113,8 @@ func (w *Worker) part(ctx context.Context, part int) error {
 	return write(w.plan.partFile(part), answers)
 }
 
-// read reads a part, and returns what makes a batch of some of its rows, which is valid until the next one.
+// read reads a part and returns a function that builds a batch from a range of its rows. Each batch is valid until
+// the next call.
 func (w *Worker) read(part int) (func(from, to int) []serving.Tensor, error) {
 	var batch []serving.Tensor
 	if w.cells != nil {
@@ -137,7 +137,7 @@ func (w *Worker) read(part int) (func(from, to int) []serving.Tensor, error) {
 	}, err
 }
 
-// answer is the answers to a part's rows, as they are written.
+// answer returns the encoded predictions for a part's rows.
 func (w *Worker) answer(ctx context.Context, part int) (out []byte, err error) {
 	batch, err := w.read(part)
 	if err != nil {
@@ -146,9 +146,9 @@ func (w *Worker) answer(ctx context.Context, part int) (out []byte, err error) {
 	lo, hi := w.plan.span(part)
 	var kept []serving.Tensor
 	if len(w.plan.Keep) > 0 {
-		from, ok := w.cells.(keeper)
+		from, ok := w.cells.(columnCopier)
 		if !ok {
-			from = w.source.(keeper)
+			from = w.source.(columnCopier)
 		}
 		if kept, err = from.keep(part, w.plan.Keep); err != nil {
 			return nil, err
@@ -175,7 +175,7 @@ func (w *Worker) answer(ctx context.Context, part int) (out []byte, err error) {
 			outputs = append(beside, outputs...)
 		}
 		if r := w.plan.reasons; r != nil {
-			if outputs, err = r.beside(ctx, w.model, in, outputs, lo+at); err != nil {
+			if outputs, err = r.appendTo(ctx, w.model, in, outputs, lo+at); err != nil {
 				return nil, err
 			}
 		}
@@ -188,7 +188,7 @@ func (w *Worker) answer(ctx context.Context, part int) (out []byte, err error) {
 	return out, nil
 }
 
-// Finish joins the parts to the output, and removes them.
+// Finish joins the parts into the output file and removes them.
 func (w *Worker) Finish() error {
 	p := w.plan
 	err := create(p.Output, p.folder(), link, func(f *os.File) error {
@@ -208,7 +208,7 @@ func (w *Worker) Finish() error {
 		return nil
 	})
 	if errors.Is(err, fs.ErrExist) {
-		return p.exists()
+		return p.errOutputExists()
 	}
 	if err != nil {
 		return err
@@ -226,7 +226,7 @@ func join(to io.Writer, path string) error {
 	return err
 }
 
-// write writes a file whole or not at all.
+// write writes a file atomically.
 func write(path string, data []byte) error {
 	return create(path, filepath.Dir(path), os.Rename, func(f *os.File) error {
 		_, err := f.Write(data)
@@ -234,7 +234,7 @@ func write(path string, data []byte) error {
 	})
 }
 
-// link is os.Rename for a name that must be free.
+// link is like os.Rename but fails if to exists.
 func link(from, to string) error {
 	switch err := os.Link(from, to); {
 	case err == nil:
@@ -242,11 +242,11 @@ func link(from, to string) error {
 	case errors.Is(err, fs.ErrExist):
 		return err
 	}
-	return os.Rename(from, to) // a disk without links says first if there is such a file
+	return os.Rename(from, to) // a file system without hard links still reports an existing file first
 }
 
-// create makes a file whole or not at all, by way of another in a folder of the same disk, which
-// name gives its name.
+// create writes a file atomically. It fills a temporary file in folder, which must be on the same file system, and
+// calls name to move that file to path.
 func create(path, folder string, name func(from, to string) error, fill func(f *os.File) error) error {
 	f, err := os.CreateTemp(folder, newName)
 	if err != nil {
@@ -255,14 +255,15 @@ func create(path, folder string, name func(from, to string) error, fill func(f *
 	if err = fill(f); err == nil {
 		err = errors.Join(f.Chmod(0o644), f.Sync())
 	}
-	if closed := f.Close(); err == nil {
+	closed := f.Close()
+	if err == nil {
 		err = closed
 	}
 	if err == nil {
 		err = name(f.Name(), path)
 	}
 	if err != nil {
-		_ = os.Remove(f.Name()) // why it came to nothing matters more
+		_ = os.Remove(f.Name()) // the original error matters more
 	}
 	return err
 }

@@ -63,7 +63,7 @@ func TestGoesOn(t *testing.T) {
 	}
 	if p, err := predict.Read(output); err != nil {
 		t.Error(err)
-	} else if _, _, err := p.Begin(); err == nil || !strings.Contains(err.Error(), "is being worked on by another gorun predict") {
+	} else if _, _, err := p.Begin(); err == nil || !strings.Contains(err.Error(), "is in use by another gorun predict") {
 		t.Errorf("a second one at once: %v", err)
 	}
 	if err := claim.Close(); err != nil {
@@ -73,7 +73,7 @@ func TestGoesOn(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	if _, _, err := other.Begin(); err == nil || !strings.Contains(err.Error(), "holds parts of something else") {
+	if _, _, err := other.Begin(); err == nil || !strings.Contains(err.Error(), "holds parts from a different input") {
 		t.Errorf("another plan: %v", err)
 	}
 	w, done, claim = begin(t, dir, input, output)
@@ -208,7 +208,7 @@ func TestAFolderOfOthers(t *testing.T) {
 	}
 	for _, name := range []string{"part-00000000", "notes.txt"} {
 		path := put(name)
-		if err := all(dir, input, nil, output); err == nil || !strings.Contains(err.Error(), "out.csv.parts holds "+name+", and no plan.json") {
+		if err := all(dir, input, nil, output); err == nil || !strings.Contains(err.Error(), "out.csv.parts holds "+name+" but no plan.json") {
 			t.Errorf("beside %s: %v", name, err)
 		}
 		if text, err := os.ReadFile(path); err != nil || string(text) != "other" {

@@ -1,10 +1,11 @@
-// Package predict computes a model's answers to the rows of a file, in parts. A part is done
-// when its file is there, whole: so work that was interrupted goes on where it was, and any
-// number of processes share it without a row lost or twice.
+// Package predict runs batch inference over the rows of a file. The rows are divided into parts, and each part's
+// predictions are written atomically to a separate file. An interrupted run therefore resumes where it stopped, and
+// any number of processes can share the work without losing or duplicating rows. Start with [New], [NewWorker] and
+// [Run].
 //
-//	out.csv.parts/plan.json       what is computed, of which input, by which model
-//	out.csv.parts/part-00000003   the answers to rows 3·1024 to 4·1024−1
-//	out.csv                       all parts, one after the other, once they are there
+//	out.csv.parts/plan.json       the input, model and options
+//	out.csv.parts/part-00000003   predictions for rows 3·1024 to 4·1024−1
+//	out.csv                       all parts joined, once they are complete
 package predict
 
 import (
@@ -27,123 +28,122 @@ import (
 	"github.com/gorun-ml/gorun/serving/texts"
 )
 
-// PartRows is the number of rows of a part, but for the last one of each file.
+// PartRows is the number of rows per part. The last part of each file may have fewer.
 const PartRows = 1024
 
-// Plan is what is to be computed, the same for all who work on it.
+// A Plan describes a batch prediction job. All processes that work on the job use the same plan.
 type Plan struct {
 	Bundle  string   `json:"bundle"`
 	Version int      `json:"version"`
-	Model   string   `json:"model"` // the digest of its file
+	Model   string   `json:"model"` // digest of the model file
 	Input   string   `json:"input"`
-	Digest  string   `json:"digest"`            // of the input
-	Columns []string `json:"columns,omitempty"` // of a table that go to the model, in order
+	Digest  string   `json:"digest"`            // digest of the input
+	Columns []string `json:"columns,omitempty"` // table columns that feed the model, in order
 	Rows    int      `json:"rows"`
-	Offsets []int64  `json:"offsets,omitempty"` // of the parts in a text
+	Offsets []int64  `json:"offsets,omitempty"` // byte offset of each part in a text file
 	Output  string   `json:"output"`
-	Batch   int      `json:"batch"`             // rows that go through the model at once
-	Engine  string   `json:"engine,omitempty"`  // that computes; empty for gorun's own
-	Answers []string `json:"answers,omitempty"` // that are written: Label and so on; none are the outputs
-	Labels  []string `json:"labels,omitempty"`  // of the model's classes
-	Keep    []string `json:"keep,omitempty"`    // columns of the input that are written before the answers
+	Batch   int      `json:"batch"`             // batch size in rows
+	Engine  string   `json:"engine,omitempty"`  // inference engine; empty for gorun's own
+	Answers []string `json:"answers,omitempty"` // predictions to write, such as Label; empty means Output
+	Labels  []string `json:"labels,omitempty"`  // the model's class names
+	Keep    []string `json:"keep,omitempty"`    // input columns to copy before the predictions
 
-	Missing []string   `json:"missing,omitempty"` // numbers that stand for missing values: one, or one for each column
-	Table   text.Table `json:"table,omitzero"`    // how a text is written
-	Skips   []int64    `json:"skips,omitempty"`   // bytes of UTF-8 from the offsets of parts to their rows, in other encodings
-	Keys    []string   `json:"keys,omitempty"`    // of JSON objects, whose values go to the model, in order
-	Texts   bool       `json:"texts,omitempty"`   // the rows are texts, of which the bundle says how they are read
-	Tabular bool       `json:"tabular,omitempty"` // the model is a table's, and its bundle says how cells are read
+	Missing []string   `json:"missing,omitempty"` // replacements for missing values: one, or one per column
+	Table   text.Table `json:"table,omitzero"`    // format of a text file
+	Skips   []int64    `json:"skips,omitempty"`   // for other encodings, UTF-8 bytes to skip from each offset to the first row
+	Keys    []string   `json:"keys,omitempty"`    // JSON keys that feed the model, in order
+	Texts   bool       `json:"texts,omitempty"`   // rows are text, tokenized as the bundle describes
+	Tabular bool       `json:"tabular,omitempty"` // the model is tabular; the bundle describes how cells are parsed
 	Commas  bool       `json:"commas,omitempty"`  // Deprecated: Spellings has the decimal mark of each column.
 
-	// Spellings are the decimal marks and date orders of such a table's columns, where they differ from training's.
+	// Spellings holds the decimal marks and date orders of the columns in which they differ from the training data.
 	Spellings   map[int]text.Spelling `json:"spellings,omitempty"`
-	assumed     []string              // explains those of them that are likely but not certain
+	assumed     []string              // notes on the Spellings that are likely but not certain
 	conventions text.Conventions
 
 	Verbatim bool     `json:"verbatim,omitempty"` // as in Request
-	Names    []string `json:"names,omitempty"`    // of the columns of an input without a header
-	OwnKeys  []string `json:"own_keys,omitempty"` // columns of a partition that its JSON Lines have themselves
+	Names    []string `json:"names,omitempty"`    // column names for an input without a header
+	OwnKeys  []string `json:"own_keys,omitempty"` // partition columns that the JSON Lines rows also contain
 
-	// Files has a plan for each file of an input that is a folder or a pattern. No part has rows of two files.
+	// Files has a plan for each file if the input is a directory or a pattern. A part never spans two files.
 	Files               []*Plan `json:"files,omitempty"`
-	firstPart, firstRow int     // of one of those
+	firstPart, firstRow int     // set for an entry of Files
 
-	// Notes say what the input has that is left out, and how ambiguous cells are read.
+	// Notes tells the user what was skipped in the input and how ambiguous cells were interpreted.
 	Notes []string `json:"-"`
 
 	file  *tablefile.Reader
 	head  *tablefile.Header
-	empty text.Empty // which rows without any value count
+	empty text.Empty // which empty rows count as rows
 
-	Reasons *Reasons `json:"reasons,omitempty"` // that are written after the answers; nil for none
+	Reasons *Reasons `json:"reasons,omitempty"` // explanations to write after the predictions; nil for none
 	reasons *reasons
 
-	// Unseen is what the input has that the training of a table's model never saw.
+	// Unseen lists the input's categories that a tabular model did not see in training.
 	Unseen []*tabular.Unseen `json:"-"`
 
-	reader  *tabular.Reader // of a table's model
-	cells   cells           // by surveyCells, for a worker in the same process
+	reader  *tabular.Reader // set for a tabular model
+	cells   cells           // opened by scanCells, for a worker in the same process
 	trained []string        // columns that the bundle names
 
-	// Counted says that the input's header only counts the columns: it may be a row of numbers.
+	// Counted indicates that the input's header is just consecutive numbers, so it may really be a row of data.
 	Counted bool `json:"-"`
 
-	// Guessed are columns that go to the model in their order, though neither it nor the user names
-	// them.
+	// Guessed lists the columns that feed the model in file order because neither the model nor the user named any.
 	Guessed []string `json:"-"`
 
-	encoding string // of a text, as the user says
-	opened   *table // by survey, for a worker in the same process
+	encoding string // text encoding given by the user
+	opened   *table // opened by scan, for a worker in the same process
 }
 
-// Request is what is asked for: the answers of a bundle's model to the rows of a file.
+// A Request specifies a batch prediction job: a bundle's model, an input file and an output file.
 type Request struct {
 	Bundle  string
 	Version int            // 0 for the newest
-	Trusted signature.Keys // one must have signed the bundle, if there are any
+	Trusted signature.Keys // if not empty, one of these keys must have signed the bundle
 	Input   string
-	Columns []string // of a table that go to the model, in order; nil for all
+	Columns []string // table columns that feed the model, in order; nil for all
 	Output  string
 	Batch   int
-	Engine  string   // as ranks are to know it
-	Answers []string // to write: Output, Label, Probability or Probabilities; nil for the outputs
-	Keep    []string // columns of the input to write before them
-	// Missing are the numbers that stand for missing values: one, or one for each column. Without
-	// any, a missing value is an error.
+	Engine  string   // engine name to pass to the ranks
+	Answers []string // Output, Label, Probability or Probabilities; nil means Output
+	Keep    []string // input columns to copy before the predictions
+	// Missing holds the replacements for missing values: one for all columns, or one per column. If it is empty, a
+	// missing value is an error.
 	Missing  []string
-	Encoding string // of a text, where it isn't found out
-	// Names are those of the columns of an input without a header. "..." stands for any number of them.
+	Encoding string // text encoding; detected if empty
+	// Names gives the column names of an input without a header. "..." stands for any number of columns.
 	Names []string
-	// Decimal and DateOrder settle the cells that a table's model could read in two ways: "point" or
-	// "comma", and "dmy", "mdy" or "ymd".
+	// Decimal and DateOrder resolve ambiguous cells for a tabular model. Decimal is "point" or "comma", and
+	// DateOrder is "dmy", "mdy" or "ymd".
 	Decimal, DateOrder string
-	// Strict refuses a category that training never saw, which is a missing value otherwise.
+	// Strict makes a category that was not seen in training an error instead of a missing value.
 	Strict bool
-	// Verbatim writes texts to CSV as they are, even those that a spreadsheet would run as formulas.
+	// Verbatim writes strings to CSV unchanged, even if a spreadsheet would evaluate them as formulas.
 	Verbatim bool
-	// Reasons are written after the answers; nil for none.
+	// Reasons requests explanations, which are written after the predictions. It may be nil.
 	Reasons *Reasons
 }
 
-// New plans it. Open is the engine's.
+// New validates the request, scans the input and returns the plan. open loads the model with the chosen engine.
 func New(r Request, open engine.Opener) (*Plan, error) {
 	p, err := plan(r, open)
 	if err != nil || r.Reasons == nil {
 		return p, err
 	}
-	m, err := load(p, open) // only now is it known whether the rows are texts
+	m, err := load(p, open) // reload, now that it is known whether the rows are text
 	if err != nil {
 		return nil, err
 	}
 	p.Reasons = r.Reasons
-	if _, err := p.explaining(m); err != nil {
+	if _, err := p.initReasons(m); err != nil {
 		return nil, err
 	}
 	_, _, err = p.encoder(m.Outputs())
 	return p, err
 }
 
-// plan is New without the reasons.
+// plan implements New, except for explanations.
 func plan(r Request, open engine.Opener) (*Plan, error) {
 	dir, version := r.Bundle, r.Version
 	contents, err := signature.Verify(dir, r.Trusted)
@@ -160,7 +160,10 @@ func plan(r Request, open engine.Opener) (*Plan, error) {
 		}
 		version = numbers[len(numbers)-1]
 	}
-	p := &Plan{Version: version, Names: r.Names, Columns: r.Columns, Missing: r.Missing, encoding: r.Encoding, Batch: r.Batch, Engine: r.Engine, Model: contents[bundle.ModelFile(version)]}
+	p := &Plan{
+		Version: version, Names: r.Names, Columns: r.Columns, Missing: r.Missing, encoding: r.Encoding,
+		Batch: r.Batch, Engine: r.Engine, Model: contents[bundle.ModelFile(version)],
+	}
 	if p.Model == "" {
 		return nil, fmt.Errorf("bundle %s has no version %d", dir, version)
 	}
@@ -169,7 +172,7 @@ func plan(r Request, open engine.Opener) (*Plan, error) {
 		from string
 	}{{&p.Bundle, dir}, {&p.Input, r.Input}, {&p.Output, r.Output}} {
 		var err error
-		if *path.to, err = filepath.Abs(path.from); err != nil { // ranks have folders of their own
+		if *path.to, err = filepath.Abs(path.from); err != nil { // ranks have their own working directories
 			return nil, err
 		}
 	}
@@ -179,7 +182,8 @@ func plan(r Request, open engine.Opener) (*Plan, error) {
 	}
 	for _, s := range slices.Concat(m.Inputs(), m.Outputs()) {
 		if !s.Batched() {
-			return nil, fmt.Errorf("bundle %s, version %d: %s has the shape %v, whose first dimension is not any number of rows: ask gorun serve instead", dir, version, s.Name, s.Shape)
+			return nil, fmt.Errorf("bundle %s, version %d: %s has the shape %v, "+
+				"whose first dimension is not a dynamic batch dimension: use gorun serve instead", dir, version, s.Name, s.Shape)
 		}
 	}
 	prepared, err := bundle.Prepared(p.Bundle, p.Version)
@@ -194,10 +198,11 @@ func plan(r Request, open engine.Opener) (*Plan, error) {
 		return nil, err
 	}
 	if !p.Tabular && p.conventions != (text.Conventions{}) {
-		return nil, errors.New("--decimal and --date-order are for models of gorun learn: leave them out")
+		return nil, errors.New("--decimal and --date-order are for models from gorun learn: omit them")
 	}
 	p.Keep, p.Verbatim = r.Keep, r.Verbatim
-	// Empty rows below a table are answered too, unless that would refuse a spreadsheet's unused rows.
+	// Trailing empty rows get predictions too, but only if missing values are allowed. Otherwise a spreadsheet's
+	// unused rows would cause an error.
 	p.empty = text.InnerEmpty
 	if len(p.Missing) > 0 || p.Tabular && !prepared.Table.Complete {
 		p.empty = text.AllEmpty
@@ -212,7 +217,7 @@ func plan(r Request, open engine.Opener) (*Plan, error) {
 			p.Labels = prepared.Labels
 		}
 	}
-	if _, _, err := p.encoder(m.Outputs()); err != nil && r.Reasons == nil { // which change what is written
+	if _, _, err := p.encoder(m.Outputs()); err != nil && r.Reasons == nil { // Reasons change the output columns; New checks those
 		return nil, err
 	}
 	if err := checkMissing(p.Missing, m.Inputs()); err != nil {
@@ -221,7 +226,7 @@ func plan(r Request, open engine.Opener) (*Plan, error) {
 	if p.Tabular {
 		return p, p.planTable(r.Strict)
 	}
-	m, err = p.surveyFor(m, texts.For(prepared, m.Inputs()))
+	m, err = p.scanFor(m, texts.For(prepared, m.Inputs()))
 	if err != nil || len(p.Keep) == 0 {
 		return p, err
 	}
@@ -232,7 +237,7 @@ func plan(r Request, open engine.Opener) (*Plan, error) {
 	return p, p.checkKeep(s)
 }
 
-// place is where a part begins in a text.
+// place returns the position in a text file at which a part begins.
 func (p *Plan) place(part int) text.Place {
 	place := text.Place{File: p.Offsets[part]}
 	if len(p.Skips) > 0 {
@@ -241,15 +246,15 @@ func (p *Plan) place(part int) text.Place {
 	return place
 }
 
-// begins notes that a part does so at a place.
-func (p *Plan) begins(at text.Place) {
+// addPartStart records the position at which the next part begins.
+func (p *Plan) addPartStart(at text.Place) {
 	p.Offsets = append(p.Offsets, at.File)
 	if p.Table.Encoding != "" {
 		p.Skips = append(p.Skips, at.Skip)
 	}
 }
 
-// Parts is their number.
+// Parts returns the number of parts.
 func (p *Plan) Parts() int {
 	if n := len(p.Files); n > 0 {
 		return p.Files[n-1].firstPart + p.Files[n-1].Parts()
@@ -257,17 +262,18 @@ func (p *Plan) Parts() int {
 	return (p.Rows + PartRows - 1) / PartRows
 }
 
-// RowsDone counts the rows of those of the first so many parts that are done.
+// RowsDone returns the number of rows in the completed parts among parts [0, parts).
 func (p *Plan) RowsDone(parts int) (rows int) {
 	for part := range parts {
-		if lo, hi := p.span(part); p.Done(part) {
+		if p.Done(part) {
+			lo, hi := p.span(part)
 			rows += hi - lo
 		}
 	}
 	return rows
 }
 
-// span is the rows of a part.
+// span returns the row range [lo, hi) of a part.
 func (p *Plan) span(part int) (lo, hi int) {
 	if p.Files != nil {
 		file, local := p.fileOf(part)
@@ -280,15 +286,15 @@ func (p *Plan) span(part int) (lo, hi int) {
 
 func (p *Plan) folder() string { return p.Output + ".parts" }
 
-// What the folder of the parts holds.
+// File names in the parts directory.
 const (
 	planName = "plan.json"
-	partName = "part-" // begins the names of parts
-	newName  = ".new-" // begins those of files that are being written, or never were to the end
+	partName = "part-" // prefix of part files
+	newName  = ".new-" // prefix of temporary files, which may be incomplete
 )
 
-// ours says whether a file in that folder can be a plan's.
-func ours(name string) bool {
+// isPlanFile reports whether a file in the parts directory could have been written by this package.
+func isPlanFile(name string) bool {
 	return name == planName || strings.HasPrefix(name, partName) || strings.HasPrefix(name, newName)
 }
 
@@ -296,21 +302,21 @@ func (p *Plan) partFile(part int) string {
 	return filepath.Join(p.folder(), fmt.Sprintf("%s%08d", partName, part))
 }
 
-// Done says whether a part is there.
+// Done reports whether a part's file exists.
 func (p *Plan) Done(part int) bool {
 	_, err := os.Stat(p.partFile(part))
 	return err == nil
 }
 
-// Begin makes the folder of the parts, or takes the one that is there if it is of the same
-// plan, and says how many parts are done. Nobody else works on it until the claim is closed.
+// Begin creates the parts directory, or reuses an existing one that has the same plan. It returns the number of
+// completed parts and a lock that excludes other jobs until it is closed.
 func (p *Plan) Begin() (done int, c *Claim, err error) {
 	if err := location.CheckFile(p.Output); err != nil {
 		return 0, nil, err
 	}
 	if _, err := os.Stat(p.Output); !errors.Is(err, fs.ErrNotExist) {
 		if err == nil {
-			err = p.exists()
+			err = p.errOutputExists()
 		}
 		return 0, nil, err
 	}
@@ -323,19 +329,20 @@ func (p *Plan) Begin() (done int, c *Claim, err error) {
 	if c, err = claim(p.folder()); err != nil {
 		return 0, nil, err
 	}
-	if done, err = p.note(); err != nil {
+	if done, err = p.saveOrCompare(); err != nil {
 		return 0, nil, errors.Join(err, c.Close())
 	}
 	return done, c, nil
 }
 
-// exists says that the output does.
-func (p *Plan) exists() error {
-	return fmt.Errorf("%s exists: remove it, or name another output", p.Output)
+// errOutputExists returns the error for an output file that already exists.
+func (p *Plan) errOutputExists() error {
+	return fmt.Errorf("%s exists: remove it, or choose another output", p.Output)
 }
 
-// note leaves the plan in the folder of the parts, or compares it with the one that is there.
-func (p *Plan) note() (done int, err error) {
+// saveOrCompare writes the plan to the parts directory, or compares it with the plan already there. It returns the
+// number of completed parts.
+func (p *Plan) saveOrCompare() (done int, err error) {
 	now, err := json.MarshalIndent(p, "", "\t")
 	if err != nil {
 		return 0, err
@@ -344,16 +351,16 @@ func (p *Plan) note() (done int, err error) {
 	before, err := os.ReadFile(path)
 	switch {
 	case errors.Is(err, fs.ErrNotExist):
-		if err := p.unused(); err != nil {
+		if err := p.checkUnused(); err != nil {
 			return 0, err
 		}
 		return 0, write(path, now)
 	case err != nil:
 		return 0, err
-	case string(before) != string(now) && !p.begun(): // as of an input that has been mended since
+	case string(before) != string(now) && !p.begun(): // for example, the input has since been corrected
 		return 0, write(path, now)
 	case string(before) != string(now):
-		return 0, fmt.Errorf("%s holds parts of something else (another input, model or option): remove it, or name another output", p.folder())
+		return 0, fmt.Errorf("%s holds parts from a different input, model or option: remove it, or choose another output", p.folder())
 	}
 	for part := range p.Parts() {
 		if p.Done(part) {
@@ -363,31 +370,31 @@ func (p *Plan) note() (done int, err error) {
 	return done, nil
 }
 
-// unused refuses a folder without a plan that holds more than a plan which never came to be:
-// nobody knows what those files are, or whose.
-func (p *Plan) unused() error {
+// checkUnused returns an error if a parts directory without a plan holds anything but temporary files, since the
+// origin of such files is unknown.
+func (p *Plan) checkUnused() error {
 	files, err := os.ReadDir(p.folder())
 	if err != nil {
 		return err
 	}
 	for _, f := range files {
 		if !strings.HasPrefix(f.Name(), newName) {
-			return fmt.Errorf("%s holds %s, and no %s that says of what: remove the folder, or name another output", p.folder(), f.Name(), planName)
+			return fmt.Errorf("%s holds %s but no %s: remove the directory, or choose another output", p.folder(), f.Name(), planName)
 		}
 	}
 	return nil
 }
 
-// remove takes away what the plan has left, and the folder unless others keep files there. Parts
-// go before the plan, so that none is ever there without it.
+// remove deletes the plan's files, and also the directory unless it holds unrelated files. The parts are deleted
+// before the plan, so that a part never exists without its plan.
 func (p *Plan) remove() error {
-	files, err := os.ReadDir(p.folder()) // by name, of which the plan's is the last
+	files, err := os.ReadDir(p.folder()) // sorted by name, so the plan comes last
 	if err != nil {
 		return err
 	}
 	kept := false
 	for _, f := range files {
-		if !ours(f.Name()) {
+		if !isPlanFile(f.Name()) {
 			kept = true
 		} else if err := os.Remove(filepath.Join(p.folder(), f.Name())); err != nil {
 			return err
@@ -399,20 +406,20 @@ func (p *Plan) remove() error {
 	return os.Remove(p.folder())
 }
 
-// begun reports whether the folder holds parts, of whatever plan.
+// begun reports whether the directory holds parts from any plan.
 func (p *Plan) begun() bool {
 	files, err := os.ReadDir(p.folder())
 	return err != nil || slices.ContainsFunc(files, func(f fs.DirEntry) bool { return strings.HasPrefix(f.Name(), partName) })
 }
 
-// Read is the plan of an output that was begun.
+// Read reads the plan that Begin saved for an output.
 func Read(output string) (*Plan, error) {
 	path := filepath.Join(output+".parts", planName)
 	file, err := os.ReadFile(path)
 	if err != nil {
-		return nil, fmt.Errorf("%w: all hosts must see the output's folder", err)
+		return nil, fmt.Errorf("%w: all hosts must see the output's directory", err)
 	}
-	p := &Plan{empty: text.AllEmpty} // Rows says where the table ends
+	p := &Plan{empty: text.AllEmpty} // Rows determines where the table ends
 	if err := json.Unmarshal(file, p); err != nil {
 		return nil, fmt.Errorf("%s: %w", path, err)
 	}

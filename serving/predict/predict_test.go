@@ -204,16 +204,16 @@ func TestOrdinaryFiles(t *testing.T) {
 		{"in.jsonl", "[1,2]\n[null,4.5]\n", "", "3", ""},
 		{"in.jsonl", `{"x.1": 2, "x.0": 1}` + "\n" + `{"x.0": 3, "x.1": 4.5}`, "", "", ""},
 
-		{"in.csv", "x.0,x.1\n1,2\n,4.5\n", "", "", `row 2, column "x.0": "" is no number: it is missing, so fill it in, or say by --missing what it is`},
+		{"in.csv", "x.0,x.1\n1,2\n,4.5\n", "", "", `row 2, column "x.0": "" is no number: the value is missing: fill it in, or set a replacement with --missing`},
 		{"in.csv", "5.1,3.5,setosa\n4.9,3,setosa\n", "", "", "begins with a row of numbers"},
 		{"in.csv", "x.0;x.1\n1;1,234\n3;4,5\n", "", "", `"1,234" may be thousands or a fraction`},
 		{"in.csv", "x.0;x.1\n1;1.234\n3;4,5\n", "", "", `column "x.1": line 3 has a number with a decimal comma, line 2 one with a point`},
 		{"in.csv", "x.0;x.1\n2.000;0,5\n3;4\n", "", "", "line 2 has a number with a decimal comma, so that one with a point in line 2 may be one of thousands"},
-		{"in.jsonl", "[1,2]\n[null,4.5]\n", "", "", "row 2: x has null: a number is missing, so fill it in, or say by --missing what it is"},
-		{"in.csv", "x.0,x.1\n1,2\n", "", "1,2,3", "--missing has 3 numbers, a row of the model's inputs 2"},
-		{"in.csv", "x.0,x.1\n1,2\n", "", "mean", `--missing "mean" is no number`},
+		{"in.jsonl", "[1,2]\n[null,4.5]\n", "", "", "row 2: x has null: a value is missing: fill it in, or set a replacement with --missing"},
+		{"in.csv", "x.0,x.1\n1,2\n", "", "1,2,3", "--missing has 3 values, but an input row has 2"},
+		{"in.csv", "x.0,x.1\n1,2\n", "", "mean", `--missing "mean" is not a number`},
 		{"in.jsonl", `{"a": 1, "city": "Bonn", "b": 2}` + "\n" + `{"b": 4.5, "a": 3}`, "", "", ""}, // with a warning
-		{"in.jsonl", `{"b": 2, "a": 1, "c": 3}`, "", "", `row 1: has no x: the row has ["b" "a" "c"], so say by --columns`},
+		{"in.jsonl", `{"b": 2, "a": 1, "c": 3}`, "", "", `row 1: has no x: the row has ["b" "a" "c"], so list the input columns with --columns`},
 		{"in.jsonl", `{"b": 2, "a": 1}` + "\n" + `{"b": 2}`, "a,b", "", `row 2: has no "a"`},
 		{"in.jsonl", "[\n[1,2],\n[3,4]\n]", "", "", "row 1 is not JSON: want a row a line, not one array or object over several"},
 	} {
@@ -264,18 +264,18 @@ func TestPartsOfOtherEncodings(t *testing.T) {
 func TestBadInput(t *testing.T) {
 	dir := double(t, 2)
 	for _, x := range []struct{ name, text, columns, output, want string }{
-		{"in.txt", "1 1:2", "", "out.csv", "in.txt is libsvm, which only a model of gorun learn takes"},
+		{"in.txt", "1 1:2", "", "out.csv", "in.txt is libsvm, which only models from gorun learn accept"},
 		{"in.csv", "a,b\n1,2\n", "", "out.xls", "out.xls: the output must be a .csv, .jsonl, .npy or .parquet file"},
 		{"in.csv", "", "", "out.csv", "in.csv is empty"},
 		{"in.csv", "a,b\n", "", "out.csv", "in.csv has no rows"},
-		{"in.csv", "0,1.5\n1,2\n", "", "out.csv", "in.csv begins with a row of numbers: name the columns in a line above it"},
-		{"in.csv", "1,1\n1,2\n", "", "out.csv", "in.csv begins with a row of numbers: name the columns in a line above it"},
-		{"in.csv", "0,2\n1,2\n", "", "out.csv", "in.csv begins with a row of numbers: name the columns in a line above it"},
-		{"in.csv", "1,2\n1,2\n", "", "out.csv", "in.csv begins with a row of numbers: name the columns in a line above it"},
-		{"in.csv", "1,2\n", "", "out.csv", "in.csv begins with a row of numbers: name the columns in a line above it"},
-		{"in.csv", "x.1,a\n1,2\n", "", "out.csv", "in.csv has columns that are called like the model's inputs, but no x.0: choose them with --columns"},
-		{"in.csv", "a,b,c\n1,2,3\n", "", "out.csv", "in.csv has 3 columns, a row of the model's input x has 2 numbers: choose them with --columns"},
-		{"in.csv", "a,b,c\n1,2,3\n", "a", "out.csv", "--columns names 1 columns, a row of the model's inputs has 2 numbers"},
+		{"in.csv", "0,1.5\n1,2\n", "", "out.csv", "in.csv begins with a row of numbers: add a header line with the column names"},
+		{"in.csv", "1,1\n1,2\n", "", "out.csv", "in.csv begins with a row of numbers: add a header line with the column names"},
+		{"in.csv", "0,2\n1,2\n", "", "out.csv", "in.csv begins with a row of numbers: add a header line with the column names"},
+		{"in.csv", "1,2\n1,2\n", "", "out.csv", "in.csv begins with a row of numbers: add a header line with the column names"},
+		{"in.csv", "1,2\n", "", "out.csv", "in.csv begins with a row of numbers: add a header line with the column names"},
+		{"in.csv", "x.1,a\n1,2\n", "", "out.csv", "in.csv has columns named after the model's inputs, but no x.0: choose them with --columns"},
+		{"in.csv", "a,b,c\n1,2,3\n", "", "out.csv", "in.csv has 3 columns, a row of the model's input x has 2 values: choose them with --columns"},
+		{"in.csv", "a,b,c\n1,2,3\n", "a", "out.csv", "--columns names 1 columns, a row of the model's inputs has 2 values"},
 		{"in.csv", "a,b,c\n1,2,3\n", "a,d", "out.csv", `in.csv has no column "d", only ["a" "b" "c"]`},
 		{"in.csv", "a,b\n1,2\n3\n", "", "out.csv", "in.csv: line 3 has 1 fields, want 2"},
 		{"in.csv", "a,b\n1,2\n3,four\n", "", "out.csv", `in.csv, row 2, column "b": "four" is no number`},
@@ -283,7 +283,7 @@ func TestBadInput(t *testing.T) {
 		{"in.jsonl", "[1,2]\n\n[3]\n", "", "out.csv", "in.jsonl, row 2: x has 1 numbers, want 2"},
 		{"in.jsonl", `{"z":[1,2]}`, "", "out.csv", "in.jsonl, row 1: has no x"},
 		{"in.npy", "nonsense", "", "out.csv", "is not a .npy file"},
-		{"in.npy", npyHead("<f4", 1, 3) + "123412341234", "", "out.csv", "in.npy has 3 numbers a row (shape [1 3]), the model's input x takes 2"},
+		{"in.npy", npyHead("<f4", 1, 3) + "123412341234", "", "out.csv", "in.npy has 3 values per row (shape [1 3]), the model's input x takes 2"},
 		{"in.csv", "a,b\n1,2\ninf,4\n", "", "out.jsonl", "row 2: output y has +Inf, which JSON can't carry: write .csv or .npy"},
 	} {
 		var columns []string

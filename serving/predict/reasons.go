@@ -17,19 +17,20 @@ import (
 	"github.com/gorun-ml/gorun/serving/texts"
 )
 
-// Reasons says how the answers are explained.
+// Reasons configures the explanations that are written with the predictions.
 type Reasons struct {
-	Method    explain.Method `json:"method"` // in a plan, the one that was chosen
+	Method    explain.Method `json:"method"` // in a plan, the method that was chosen
 	Class     string         `json:"class,omitempty"`
-	Reference []string       `json:"reference,omitempty"` // numbers: one, or one for each column
-	Strongest int            `json:"strongest,omitempty"` // how many are written; 0 for all
-	HeatMaps  string         `json:"heat_maps,omitempty"` // a folder for one of each row
+	Reference []string       `json:"reference,omitempty"` // reference values: one, or one per column
+	Strongest int            `json:"strongest,omitempty"` // number of attributions to write; 0 for all
+	HeatMaps  string         `json:"heat_maps,omitempty"` // directory for one heat map per row
 }
 
-// Of texts, and of rows with over mostReasons numbers, only the fewReasons strongest are written by default.
+// For text, and for rows with more than maxReasons elements, only the fewReasons strongest attributions are written
+// by default.
 const (
-	mostReasons = 1024
-	fewReasons  = 5
+	maxReasons = 1024
+	fewReasons = 5
 )
 
 // reasons explains the rows of a plan.
@@ -37,12 +38,13 @@ type reasons struct {
 	Reasons
 	explainer *explain.Explainer
 	options   explain.Options
-	specs     []serving.Spec // of what is written
-	array     bool           // that is the attributions alone, without the answers
+	specs     []serving.Spec // the explanation columns
+	array     bool           // write only the attributions, without predictions
 }
 
-// explaining settles what the plan's Reasons leave open. It is nil for a plan without them.
-func (p *Plan) explaining(m serving.Engine) (*reasons, error) {
+// initReasons fills in the defaults of the plan's Reasons and returns the explainer state, or nil if the plan has
+// no Reasons.
+func (p *Plan) initReasons(m serving.Engine) (*reasons, error) {
 	if p.Reasons == nil || p.reasons != nil {
 		return p.reasons, nil
 	}
@@ -68,16 +70,21 @@ func (p *Plan) explaining(m serving.Engine) (*reasons, error) {
 	}
 	if !r.array {
 		r.columns(n, name)
-	} else if r.specs = []serving.Spec{{Name: "attribution", Type: serving.FP32, Shape: []int{serving.Open, n}}}; n == 0 || r.Strongest > 0 || len(p.Keep) > 0 {
-		return nil, fmt.Errorf("%s: an array holds attributions alone, equally many for all rows: write .csv, .jsonl or .parquet", p.Output)
-	} else if len(about.Inputs) == 1 {
-		r.specs[0].Shape = about.Inputs[0].Shape
+	} else {
+		r.specs = []serving.Spec{{Name: "attribution", Type: serving.FP32, Shape: []int{serving.Open, n}}}
+		if n == 0 || r.Strongest > 0 || len(p.Keep) > 0 {
+			return nil, fmt.Errorf("%s: an array holds only attributions, the same number for every row: "+
+				"write .csv, .jsonl or .parquet", p.Output)
+		}
+		if len(about.Inputs) == 1 {
+			r.specs[0].Shape = about.Inputs[0].Shape
+		}
 	}
 	p.Reasons, p.reasons = &r.Reasons, r
 	return r, nil
 }
 
-// choose checks what is asked for, and finds the method.
+// choose validates the options and selects the method.
 func (r *reasons) choose() (err error) {
 	r.options = explain.Options{Method: r.Method, Class: r.Class}
 	var values []float64
@@ -107,7 +114,7 @@ func (r *reasons) choose() (err error) {
 	return err
 }
 
-// columns declares what is written after an answer, for rows of n parts: 0 where that varies.
+// columns declares the explanation columns for rows with n features. n is 0 if the number varies.
 func (r *reasons) columns(n int, name func(part int) string) {
 	add := func(name string, t serving.Type) {
 		r.specs = append(r.specs, serving.Spec{Name: name, Type: t, Shape: []int{serving.Open}})
@@ -116,10 +123,10 @@ func (r *reasons) columns(n int, name func(part int) string) {
 	for _, name := range []string{"value", "base", "gap"} {
 		add("explained."+name, serving.FP32)
 	}
-	if r.Strongest == 0 && (n == 0 || n > mostReasons) {
+	if r.Strongest == 0 && (n == 0 || n > maxReasons) {
 		r.Strongest = fewReasons
 	}
-	r.Strongest = min(r.Strongest, mostReasons)
+	r.Strongest = min(r.Strongest, maxReasons)
 	if n > 0 {
 		r.Strongest = min(r.Strongest, n)
 	}
@@ -134,8 +141,9 @@ func (r *reasons) columns(n int, name func(part int) string) {
 	}
 }
 
-// beside is a batch's answers with their reasons. first is the place of its first row in the input.
-func (r *reasons) beside(ctx context.Context, m serving.Model, in, answers []serving.Tensor, first int) ([]serving.Tensor, error) {
+// appendTo appends the explanation columns to a batch's predictions. first is the index of the batch's first row in
+// the input.
+func (r *reasons) appendTo(ctx context.Context, m serving.Model, in, answers []serving.Tensor, first int) ([]serving.Tensor, error) {
 	rows, row := in[0].Rows(), make([]serving.Tensor, len(in))
 	columns := empty(r.specs, rows)
 	for i := range rows {
@@ -186,7 +194,7 @@ func (r *reasons) append(columns []serving.Tensor, x *explain.Explanation) {
 	}
 }
 
-// draw writes the heat map of a row, counted from 0. It is there before the row's part is.
+// draw writes the heat map for a zero-based row. It is written before the row's part.
 func (r *reasons) draw(x *explain.Explanation, row int) error {
 	picture, err := x.HeatMap()
 	if err != nil {
@@ -198,10 +206,10 @@ func (r *reasons) draw(x *explain.Explanation, row int) error {
 	return nil
 }
 
-// diskError is no fault of the input.
+// diskError marks a write failure, which is not an InputError.
 type diskError struct{ error }
 
-// makeHeatMaps makes their folder. Only work that goes on may find files there.
+// makeHeatMaps creates the heat map directory. It must be empty unless the job is being resumed.
 func (p *Plan) makeHeatMaps() error {
 	if p.Reasons == nil || p.Reasons.HeatMaps == "" {
 		return nil
@@ -209,7 +217,7 @@ func (p *Plan) makeHeatMaps() error {
 	dir := p.Reasons.HeatMaps
 	if before, err := Read(p.Output); err != nil || before.Reasons == nil || before.Reasons.HeatMaps != dir {
 		if drawn, _ := os.ReadDir(dir); len(drawn) > 0 {
-			return errors.New(dir + " is not empty: remove it, or name another folder for the heat maps")
+			return errors.New(dir + " is not empty: remove it, or choose another directory for the heat maps")
 		}
 	}
 	return os.MkdirAll(dir, 0o755)

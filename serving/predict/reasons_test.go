@@ -30,10 +30,10 @@ func TestReasonsInAllFormats(t *testing.T) {
 		{"out.jsonl", predict.Reasons{}, `"attribution.a":[10],"attribution.b":[0]}`},
 		{"out.parquet", predict.Reasons{}, "attribution.b"},
 		{"out.npy", predict.Reasons{}, "\n" + string(floats(0, 6, 10, 0))},
-		{"out.npy", predict.Reasons{Strongest: 1}, "an array holds attributions alone"},
-		{"out.csv", predict.Reasons{Method: "treeshap"}, "no trees: ask for gradients"},
-		{"out.csv", predict.Reasons{Reference: []string{"1", "2", "3"}}, "want 1, or 2"},
-		{"out.csv", predict.Reasons{HeatMaps: "maps"}, "takes no pictures"},
+		{"out.npy", predict.Reasons{Strongest: 1}, "an array holds only attributions"},
+		{"out.csv", predict.Reasons{Method: "treeshap"}, "no trees: use gradients"},
+		{"out.csv", predict.Reasons{Reference: []string{"1", "2", "3"}}, "want 1 or 2"},
+		{"out.csv", predict.Reasons{HeatMaps: "maps"}, "does not take images"},
 	} {
 		out := filepath.Join(t.TempDir(), c.output)
 		err := answer(predict.Request{Bundle: dir, Input: input, Output: out, Batch: 1, Reasons: &c.reasons})
@@ -74,7 +74,7 @@ func TestExplainingGoesOn(t *testing.T) {
 	}
 	plain := r
 	plain.Reasons = nil
-	if err := answer(plain); err == nil || !strings.Contains(err.Error(), "parts of something else") {
+	if err := answer(plain); err == nil || !strings.Contains(err.Error(), "parts from a different input") {
 		t.Errorf("without reasons: %v", err)
 	}
 	if err := answer(r); err != nil {

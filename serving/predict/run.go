@@ -6,8 +6,8 @@ import (
 	"sync/atomic"
 )
 
-// Run computes the parts that are missing, with so many workers at once. done is told the
-// rows of each part that has come to be, from any goroutine.
+// Run computes the missing parts with the given number of concurrent workers. It calls done with the row count of
+// each part that it completes, possibly from several goroutines at a time.
 func Run(ctx context.Context, w *Worker, workers int, done func(rows int)) error {
 	ctx, stop := context.WithCancelCause(ctx)
 	defer stop(nil)
@@ -42,13 +42,12 @@ func Run(ctx context.Context, w *Worker, workers int, done func(rows int)) error
 type Rank interface {
 	Rank() int
 	Size() int
-	// Barrier returns when all have called it, or with why they won't.
+	// Barrier blocks until all ranks have called it, or returns an error if they cannot.
 	Barrier() error
 }
 
-// Share computes this rank's part of each round of as many parts as there are ranks, and waits
-// for the others: who is lost is known then, and the next generation begins with what is
-// missing.
+// Share computes this rank's share of the parts. The ranks work in rounds of one part per rank, with a barrier
+// after each round. The barrier detects lost ranks, and the next generation then computes the missing parts.
 func Share(ctx context.Context, w *Worker, r Rank, done func(parts int)) error {
 	for first := 0; first < w.plan.Parts(); first += r.Size() {
 		if part := first + r.Rank(); part < w.plan.Parts() && !w.plan.Done(part) {

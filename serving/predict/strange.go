@@ -5,8 +5,9 @@ import (
 	"github.com/gorun-ml/gorun/serving/bundle"
 )
 
-// Strange says what about the first rows is far from what the model was trained with, if they are
-// still to be computed. It says nothing of a table, whose first rows are seldom like all: it may be sorted.
+// Strange describes how the first rows differ from the training data, if they differ greatly and have not been
+// computed yet. It returns "" for tabular models, because a table may be sorted, so its first rows are rarely
+// representative.
 func (w *Worker) Strange() (string, error) {
 	if w.plan.Tabular || w.plan.Rows == 0 || w.plan.Done(0) {
 		return "", nil
@@ -17,7 +18,7 @@ func (w *Worker) Strange() (string, error) {
 	}
 	in, err := w.source.read(0)
 	if err != nil {
-		return "", nil // the work itself says so, with the row
+		return "", nil // computing the part will report the error with its row
 	}
 	return baseline.Strange(before, in), nil
 }

@@ -14,7 +14,7 @@ import (
 	"github.com/gorun-ml/gorun/worker/data/parquet"
 )
 
-// table reads numbers by the row: an array whose first dimension is the rows, or columns.
+// table reads rows of numbers from Parquet columns or from an array whose first dimension is the rows.
 type table struct {
 	plan    *Plan
 	specs   []serving.Spec
@@ -61,10 +61,10 @@ func openTable(p *Plan, specs []serving.Spec) (*table, error) {
 		return nil, err
 	}
 	if len(p.Columns) > 0 || len(specs) != 1 {
-		return nil, fmt.Errorf("%s: an array goes to a model with one input, whole: give a .csv or .parquet file", p.Input)
+		return nil, fmt.Errorf("%s: an array can only be passed whole to a model with one input: give a .csv or .parquet file", p.Input)
 	}
 	if want := specs[0].Row(); array.Width() != want {
-		return nil, fmt.Errorf("%s has %d numbers a row (shape %v), the model's input %s takes %d", p.Input, array.Width(), array.Shape, specs[0].Name, want)
+		return nil, fmt.Errorf("%s has %d values per row (shape %v), the model's input %s takes %d", p.Input, array.Width(), array.Shape, specs[0].Name, want)
 	}
 	t.numbers, t.rows = array, array.Len()
 	return t, nil
@@ -104,11 +104,11 @@ func appendValue(out []byte, v float32, t serving.Type) ([]byte, error) {
 		return binary.LittleEndian.AppendUint64(out, math.Float64bits(float64(v))), nil
 	}
 	if v == 0 {
-		v = 0 // without a sign, which no whole number has
+		v = 0 // integers have no negative zero
 	}
 	more, err := v2.AppendNumber(out, strconv.FormatFloat(float64(v), 'f', -1, 32), t)
 	if err != nil {
-		return nil, fmt.Errorf("%v is no %s", v, t)
+		return nil, fmt.Errorf("%v is not a valid %s", v, t)
 	}
 	return more, nil
 }

@@ -8,11 +8,11 @@ import (
 	"github.com/gorun-ml/gorun/serving/texts"
 )
 
-// surveyFor is survey for a model that may take texts in place of its numbers. It returns the one that
-// takes what the input has.
-func (p *Plan) surveyFor(m serving.Engine, reader *texts.Reader) (serving.Engine, error) {
-	if reader == nil || m.Inputs()[0].Row() == 1 { // one number a row looks like a text
-		return m, p.survey(m.Inputs())
+// scanFor is like scan for a model that may accept text instead of numbers. It returns the engine that matches the
+// input.
+func (p *Plan) scanFor(m serving.Engine, reader *texts.Reader) (serving.Engine, error) {
+	if reader == nil || m.Inputs()[0].Row() == 1 { // one number per row is indistinguishable from a text
+		return m, p.scan(m.Inputs())
 	}
 	read := *p
 	read.Texts = true
@@ -21,20 +21,20 @@ func (p *Plan) surveyFor(m serving.Engine, reader *texts.Reader) (serving.Engine
 		*p = read
 		return texts.Engine{Engine: m, Reader: reader}, nil
 	}
-	err := p.survey(m.Inputs())
+	err := p.scan(m.Inputs())
 	width := (*widthError)(nil)
 	switch {
 	case err != nil && len(p.Columns) == 1:
 		err = none
 	case errors.As(err, &width):
-		err = fmt.Errorf("%s has %d columns: name that of the texts with --columns", p.Input, width.columns)
+		err = fmt.Errorf("%s has %d columns: select the text column with --columns", p.Input, width.columns)
 	}
 	return m, err
 }
 
-// hasTexts surveys the input as texts, and says why its first rows are none.
+// hasTexts scans the input as text and returns an error if its first rows are not text.
 func (p *Plan) hasTexts(reader *texts.Reader) error {
-	if err := p.survey(reader.Specs()); err != nil {
+	if err := p.scan(reader.Specs()); err != nil {
 		return err
 	}
 	s, err := openInput(p, reader.Specs())

@@ -23,7 +23,7 @@ func TestTexts(t *testing.T) {
 		{"in.jsonl", "\"abc\"\n\"ba\"\n", nil, "[0,2,4]\n[2,0,0]\n", ""},
 		{"in.jsonl", "{\"n\":1,\"mail\":\"abc\"}\n{\"n\":2,\"mail\":\"ba\"}\n", []string{"mail"}, "[0,2,4]\n[2,0,0]\n", ""},
 		{"in.jsonl", "[0,1,2]\n[1,0,0]\n", nil, "[0,2,4]\n[2,0,0]\n", ""},
-		{"in.csv", "n,mail\n1,abc\n2,ba\n", nil, "", "in.csv has 2 columns: name that of the texts with --columns"},
+		{"in.csv", "n,mail\n1,abc\n2,ba\n", nil, "", "in.csv has 2 columns: select the text column with --columns"},
 		{"in.csv", "n,mail\n1,abc\n2,ba\n", []string{"text"}, "", `in.csv has no column "text", only ["n" "mail"]`},
 		{"in.csv", "mail\nabc\nbaz\n", nil, "", "text 2: the model has no token for 'z'"},
 	} {

@@ -14,14 +14,14 @@ import (
 	"github.com/gorun-ml/gorun/serving/texts"
 )
 
-// RowsFor is Rows for a bundle's model, which may name its columns or take texts. It also returns the
-// engine that takes those rows.
+// RowsFor is like Rows for a bundle's model, which may name its columns or accept text. It also returns the engine
+// that takes those rows.
 func RowsFor(path string, columns []string, m serving.Engine, prepared *bundle.Preprocessing) (serving.Engine, [][]serving.Tensor, error) {
 	p := &Plan{Input: path, Columns: columns}
 	if prepared != nil {
 		p.trained = prepared.Columns
 	}
-	m, err := p.surveyFor(m, texts.For(prepared, m.Inputs()))
+	m, err := p.scanFor(m, texts.For(prepared, m.Inputs()))
 	if err != nil {
 		return nil, nil, err
 	}
@@ -29,18 +29,18 @@ func RowsFor(path string, columns []string, m serving.Engine, prepared *bundle.P
 	return m, batches, err
 }
 
-// Numbers reads a number of each row of a file: of the named column, or else of its only one. A missing
-// value of a named column is NaN.
+// Numbers reads one number per row from the named column of a file, or from its only column. A missing value in a
+// named column is NaN.
 func Numbers(path, column string) (numbers []float64, err error) {
 	return Targets(path, column, bundle.Spelling{})
 }
 
-// Targets is Numbers for a named column that is spelled as a model's target was, such as $1,200.
+// Targets is like Numbers for a column that uses the format of a model's training target, such as $1,200.
 func Targets(path, column string, spelling bundle.Spelling) (numbers []float64, err error) {
 	input := []serving.Spec{{Name: "label", Type: serving.FP32, Shape: []int{serving.Open, 1}}}
 	add := func(t serving.Tensor) {
 		for cell := range slices.Chunk(t.Data, 4) {
-			numbers = append(numbers, real(serving.FP32, cell))
+			numbers = append(numbers, firstFloat(serving.FP32, cell))
 		}
 	}
 	if column == "" && spelling.Unit == tablefile.Seconds {
@@ -56,7 +56,7 @@ func Targets(path, column string, spelling bundle.Spelling) (numbers []float64, 
 	}
 	batches, err := Rows(path, nil, input)
 	if e := (*widthError)(nil); errors.As(err, &e) {
-		return nil, fmt.Errorf("%s has %d columns: name that of the labels with --label-column", path, e.columns)
+		return nil, fmt.Errorf("%s has %d columns: select the label column with --label-column", path, e.columns)
 	}
 	for _, b := range batches {
 		add(b[0])
@@ -64,7 +64,7 @@ func Targets(path, column string, spelling bundle.Spelling) (numbers []float64, 
 	return numbers, err
 }
 
-// Column reads a cell of each row of a file as text: of the named column, or else of its only one.
+// Column reads one string per row from the named column of a file, or from its only column.
 func Column(path, column string) (found []string, err error) {
 	if column == "" {
 		return onlyColumn(path)
@@ -77,13 +77,13 @@ func Column(path, column string) (found []string, err error) {
 	if formatOf(path) == tablefile.NPY {
 		return nil, fmt.Errorf("%s is an array, and has no column %q", path, column)
 	}
-	if err := p.surveyCells(); errors.As(err, new(*tabular.AbsentError)) {
+	if err := p.scanCells(); errors.As(err, new(*tabular.AbsentError)) {
 		return nil, fmt.Errorf("%s has no column %q", path, column)
 	} else if err != nil {
 		return nil, err
 	}
-	p.Keep = nil // so that errors don't speak of keeping
-	k, ok := p.cells.(keeper)
+	p.Keep = nil // so that errors don't mention keeping
+	k, ok := p.cells.(columnCopier)
 	if !ok {
 		return nil, fmt.Errorf("%s has no column %q", path, column)
 	}
@@ -101,7 +101,7 @@ func Column(path, column string) (found []string, err error) {
 	return found, nil
 }
 
-// onlyColumn reads a file of one column: texts, or the numbers of an array or of Parquet.
+// onlyColumn reads a single-column file as strings. Numbers from an array or a Parquet file are formatted.
 func onlyColumn(path string) (found []string, err error) {
 	if format := formatOf(path); format == tablefile.NPY || format == tablefile.Parquet {
 		numbers, err := Numbers(path, "")
@@ -124,7 +124,7 @@ func onlyColumn(path string) (found []string, err error) {
 	return found, err
 }
 
-// formatOf returns the format of an input's first file. It is empty where reading the input will fail.
+// formatOf returns the format of an input's first file, or "" if the input cannot be read.
 func formatOf(path string) tablefile.Format {
 	files, _, err := tablefile.List(path)
 	if err != nil {
@@ -134,8 +134,8 @@ func formatOf(path string) tablefile.Format {
 	return r.Format
 }
 
-// DurationColumn returns the name of an input's column if the input declares it to have durations, and
-// otherwise "". An empty column stands for the only one.
+// DurationColumn returns the name of a column if the input declares it as a duration, and "" otherwise. If column
+// is empty, the input's only column is used.
 func DurationColumn(path, column string) string {
 	files, _, err := tablefile.List(path)
 	p := &Plan{}

@@ -9,22 +9,23 @@ import (
 	"github.com/gorun-ml/gorun/internal/text"
 )
 
-// examples are values of each kind, for messages.
+// examples has an example value of each kind, for error messages.
 var examples = map[text.Kind]string{text.Date: "2024-01-31", text.Time: "2024-01-31 18:30", text.Clock: "18:30", text.Boolean: "true"}
 
-// read returns the value of a field in a column without categories. It is NaN where it is missing.
+// read parses a field of a non-categorical column. A missing value is NaN.
 func (r *Reader) read(f text.Format, field string) (float32, text.Signs, error) {
 	v, signs, err := f.Read(field)
 	switch {
 	case errors.Is(err, text.ErrKind):
-		err = fmt.Errorf("%.40q is no %s: the model takes one like %s here, or an empty cell%s", text.Clean(field), f.Kind.Noun(), cmp.Or(examples[f.Kind], "1.5"), f.Kind.Advice(field))
+		err = fmt.Errorf("%.40q is not a %s: the model takes a value like %s here, or an empty cell%s",
+			text.Clean(field), f.Kind.Noun(), cmp.Or(examples[f.Kind], "1.5"), f.Kind.Advice(field))
 	case err == nil && math.IsInf(float64(v), 0) && !r.about.Table.Infinite:
-		err = fmt.Errorf("%.40q is no number that float32 has: correct it, or leave it empty", field)
+		err = fmt.Errorf("%.40q is not a finite float32 number: correct it, or leave it empty", field)
 	}
 	return v, signs, err
 }
 
-// format is how the collection reads a column.
+// format returns the format used to parse a column.
 func (b *Rows) format(column int) text.Format {
 	f := b.reader.formats[column]
 	if spelling, ok := b.Spellings[column]; ok {
@@ -35,8 +36,8 @@ func (b *Rows) format(column int) text.Format {
 	return f
 }
 
-// spelled sets a cell of a column without categories to what a field says.
-func (b *Rows) spelled(column int, field string) error {
+// setParsed parses a field and sets it as a cell of a non-categorical column.
+func (b *Rows) setParsed(column int, field string) error {
 	if b.survey {
 		b.observe(column, field)
 		return nil
@@ -50,7 +51,7 @@ func (b *Rows) spelled(column int, field string) error {
 		}
 		b.marks[column] |= signs
 		if b.marks[column] == text.Comma|text.PointOrThousands {
-			err = fmt.Errorf("%.40q stands among both decimal commas and points that may be thousands: write all the same way", field)
+			err = fmt.Errorf("%.40q is in a column with both decimal commas and points that may separate thousands: use one format", field)
 		}
 	}
 	if err != nil {
@@ -59,8 +60,8 @@ func (b *Rows) spelled(column int, field string) error {
 	return b.set(column, v)
 }
 
-// Literal sets a cell of the last row to a number as programs write it, such as one of JSON. Its point
-// is a decimal point, however training's files wrote numbers.
+// Literal sets a cell of the last row to a number in machine notation, as in JSON. A period is always a decimal
+// point, regardless of the format of the training files.
 func (b *Rows) Literal(column int, number string) error {
 	if !b.Wants(column) || b.reader.Categorical(column) {
 		return b.Text(column, number)
@@ -77,7 +78,7 @@ func (b *Rows) Literal(column int, number string) error {
 	return b.set(column, v)
 }
 
-// observe adds a field to a survey's evidence.
+// observe records a field as evidence of its column's format, during a survey.
 func (b *Rows) observe(column int, field string) {
 	if b.evidence == nil {
 		b.evidence = make([]text.Evidence, b.reader.Width())
@@ -92,9 +93,9 @@ func (b *Rows) observe(column int, field string) {
 	b.evidence[column].See(text.Parse(field), 0, b.rows)
 }
 
-// Settle decides the decimal marks and date orders of a surveyed file, starting from training's. It
-// returns the Spellings for the collections that read the file, and notes on what it has assumed. It
-// refuses a cell that can still be read in two ways, or that contradicts its column.
+// Settle determines the decimal marks and date orders of a surveyed file, starting from those of the training data.
+// It returns the Spellings to use for reading the file, and notes on its assumptions. It returns an error for a
+// cell that is still ambiguous or that contradicts its column.
 func (b *Rows) Settle(given text.Conventions) (spellings map[int]text.Spelling, notes []string, err error) {
 	formats := make([]text.Format, len(b.evidence))
 	for c := range formats {
@@ -103,8 +104,8 @@ func (b *Rows) Settle(given text.Conventions) (spellings map[int]text.Spelling, 
 	settled, assumptions := text.Settle(formats, b.evidence, given)
 	for c, f := range settled {
 		if units := b.evidence[c].Units(); f.Unit == "" && len(units) > 0 && !text.Percentage(units[0]) && f.Kind == text.Number {
-			f.Unit = units[0] // a percentage could stand for either of two numbers
-			notes = append(notes, fmt.Sprintf("column %q: a value in %s is read as its plain number, because training's had no unit", b.reader.Name(c), f.Unit))
+			f.Unit = units[0] // percentages are excluded because their scale is ambiguous
+			notes = append(notes, fmt.Sprintf("column %q: a value in %s is read as its plain number, because the training data had no unit", b.reader.Name(c), f.Unit))
 		}
 		if x, err := b.evidence[c].Check(f); err != nil {
 			return nil, nil, fmt.Errorf("row %d, column %q: %w", x.Line, b.reader.Name(c), err)

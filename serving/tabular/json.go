@@ -11,8 +11,8 @@ import (
 	"github.com/gorun-ml/gorun/serving/v2"
 )
 
-// JSON adds a row: an object of columns by their names, or an array of all in the model's order. A
-// column that an object lacks is missing, or 0 for a sparse model.
+// JSON adds a row, given as an object keyed by column name or as an array of all columns in the model's order. A
+// column that an object lacks is a missing value, or 0 for a sparse model.
 func (b *Rows) JSON(row []byte) error {
 	r := b.reader
 	if b.named == nil {
@@ -31,7 +31,7 @@ func (b *Rows) JSON(row []byte) error {
 		return err
 	}
 	b.Next()
-	b.noteStrays(keys, columns)
+	b.noteUnknownKeys(keys, columns)
 	set := 0
 	for k, c := range columns {
 		if c < 0 {
@@ -76,7 +76,7 @@ func (b *Rows) array(row []byte) error {
 	return nil
 }
 
-// value sets a cell to a value of JSON.
+// value sets a cell to a JSON value.
 func (b *Rows) value(column int, v json.RawMessage) error {
 	if !b.Wants(column) {
 		return nil
@@ -85,7 +85,7 @@ func (b *Rows) value(column int, v json.RawMessage) error {
 	case 'n':
 		return b.set(column, missing)
 	case '[', '{':
-		return fmt.Errorf("column %q: %.40s is no single value", b.reader.Name(column), v)
+		return fmt.Errorf("column %q: %.40s is not a single value", b.reader.Name(column), v)
 	case '"':
 		var field string
 		if err := json.Unmarshal(v, &field); err != nil {
@@ -96,8 +96,8 @@ func (b *Rows) value(column int, v json.RawMessage) error {
 	return b.Literal(column, string(v))
 }
 
-// Absent is an *AbsentError if there are columns that no row of JSON had. They are misspelt more
-// likely than missing.
+// Absent returns an *AbsentError if some columns appeared in no JSON row. Such columns are more likely misspelled
+// than missing.
 func (b *Rows) Absent() error {
 	if b.named == nil {
 		return nil
@@ -105,8 +105,8 @@ func (b *Rows) Absent() error {
 	return b.reader.lacks(slices.Collect(maps.Keys(b.named)))
 }
 
-// AppendJSON appends row i of a model's outputs as an object. An output with one element a row is a plain
-// value, and probabilities are an object of the classes' names.
+// AppendJSON appends row i of a model's outputs as a JSON object. An output with one element per row becomes a
+// plain value, and probabilities become an object keyed by class name.
 func (r *Reader) AppendJSON(out []byte, outputs []serving.Tensor, i int) ([]byte, error) {
 	out = append(out, '{')
 	for k := range outputs {
@@ -128,13 +128,13 @@ func (r *Reader) AppendJSON(out []byte, outputs []serving.Tensor, i int) ([]byte
 			out, err = v2.AppendNumbers(out, t)
 		}
 		if e := (*v2.NotFiniteError)(nil); errors.As(err, &e) {
-			return nil, &serving.BadRequest{Err: fmt.Errorf("the model answers %v, which JSON can't carry: ask for CSV", e.Value)}
+			return nil, &serving.BadRequest{Err: fmt.Errorf("the model returned %v, which JSON can't carry: request CSV", e.Value)}
 		}
 	}
 	return append(out, '}'), nil
 }
 
-// classes says whether an output has the probability of each class.
+// classes reports whether an output holds the probability of each class.
 func (r *Reader) classes(t serving.Tensor) bool {
 	return t.Name == "probabilities" && t.Type == serving.FP32 && len(t.Shape) == 2 && t.Shape[1] == len(r.about.Labels)
 }
@@ -153,7 +153,7 @@ func (r *Reader) appendClasses(out []byte, t serving.Tensor) (_ []byte, err erro
 }
 
 func appendKey(out []byte, key string) []byte {
-	quoted, _ := json.Marshal(key) // a string always has a form
+	quoted, _ := json.Marshal(key) // a string always marshals
 	return append(append(out, quoted...), ':')
 }
 

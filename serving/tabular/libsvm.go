@@ -7,11 +7,11 @@ import (
 	"strings"
 )
 
-// Libsvm adds a line of a libsvm file, whose label may be left out. An index is the name of its column.
-// One that the model has no column for is left out, and Unseen.
+// Libsvm adds a line of a libsvm file. The label is optional. Each index is used as a column name. An index that
+// matches no model column is ignored and reported by Unseen.
 func (b *Rows) Libsvm(line string) error {
 	r := b.reader
-	if r.Width() == 1 && r.Name(0) == r.Target() { // which reads the labels alone
+	if r.Width() == 1 && r.Name(0) == r.Target() { // the reader is only reading the labels
 		b.Next()
 		return b.Text(0, append(strings.Fields(line), "")[0])
 	}
@@ -24,7 +24,7 @@ func (b *Rows) Libsvm(line string) error {
 	var indices []uint64
 	for field := range strings.FieldsSeq(line) {
 		index, value, pair := strings.Cut(field, ":")
-		label := first && !pair && !strings.ContainsAny(field, ",;") // which a line of CSV has
+		label := first && !pair && !strings.ContainsAny(field, ",;") // a comma or semicolon indicates CSV
 		first = false
 		if label || index == "qid" {
 			continue
@@ -49,7 +49,7 @@ func (b *Rows) Libsvm(line string) error {
 	return nil
 }
 
-// prefix is what stands before the number in the names of numbered columns.
+// prefix returns the name prefix of numbered columns.
 func (r *Reader) prefix() string {
 	if n := r.about.Table.Numbered; n != nil {
 		return n.Prefix

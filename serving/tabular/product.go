@@ -9,30 +9,30 @@ import (
 	"github.com/gorun-ml/gorun/serving/onnx"
 )
 
-// A Product is the beginning of a graph, where that is an affine map: columns are chosen, filled in and
-// scaled, and then multiplied by a matrix. It takes time only for the values that a sparse row has.
+// A Product is an affine map at the start of a graph: column selection, imputation and scaling, followed by a
+// matrix multiplication. Its cost is proportional to the number of values that a sparse row sets.
 type Product struct {
 	output  string
-	place   []int // among terms of each column of the input; -1 where it is left out
+	place   []int // index in terms of each input column; -1 if the column is unused
 	terms   []term
-	weights []float32 // a row for each term
+	weights []float32 // one row per term
 	bias    []float64 // the result for a row of zeros
 }
 
-// term is what becomes of a column's value v: factor·v + offset, or fill where it is missing.
+// A term maps a column's value v to factor·v + offset, or to fill if v is missing.
 type term struct {
 	column               int
 	factor, offset, fill float64
 }
 
-// wide is the number of columns from which a Product saves more than it costs to make.
+// wide is the minimum number of columns for which a Product saves more than it costs to build.
 const wide = 1 << 12
 
-// Wide says whether rows are sparse, and of so many columns that Split is worth a try.
+// Wide reports whether rows are sparse and have enough columns to make Split worthwhile.
 func (r *Reader) Wide() bool { return r.about.Table.Sparse && r.Width() >= wide }
 
-// Split takes the Product from the beginning of the reader's model, and returns the graph that takes
-// its result. Both are nil where the model begins otherwise.
+// Split separates the Product at the start of the reader's model from the rest of the graph, which takes the
+// Product's result as input. Both results are nil if the model does not start with such a map.
 func (r *Reader) Split(m *onnx.Model) (*Product, *onnx.Model) {
 	p := &Product{terms: make([]term, r.Width())}
 	for c := range p.terms {
@@ -60,7 +60,7 @@ func (r *Reader) Split(m *onnx.Model) (*Product, *onnx.Model) {
 		rest.Tensors = slices.DeleteFunc(slices.Clone(m.Tensors), func(t onnx.Tensor) bool {
 			return !slices.ContainsFunc(rest.Nodes, func(n onnx.Node) bool { return slices.Contains(n.Reads(), t.Name) })
 		})
-		if rest.Check() != nil { // it reads something of the beginning
+		if rest.Check() != nil { // the rest reads an intermediate value of the Product
 			break
 		}
 		return p, &rest
@@ -68,7 +68,8 @@ func (r *Reader) Split(m *onnx.Model) (*Product, *onnx.Model) {
 	return nil, nil
 }
 
-// constant is operand k of a node, if the model holds it, with this type and so many dimensions.
+// constant returns input k of a node if it is a constant of the given type and number of dimensions, and nil
+// otherwise.
 func constant[T float32 | int64](m *onnx.Model, n *onnx.Node, k int, of onnx.Type, dimensions int) []T {
 	if k >= len(n.In) {
 		return nil
@@ -78,11 +79,11 @@ func constant[T float32 | int64](m *onnx.Model, n *onnx.Node, k int, of onnx.Typ
 		return nil
 	}
 	numbers := make([]T, len(t.Data)/of.Bytes())
-	_, _ = binary.Decode(t.Data, binary.LittleEndian, numbers) // they are as many as fit
+	_, _ = binary.Decode(t.Data, binary.LittleEndian, numbers) // numbers is sized to fit the data
 	return numbers
 }
 
-// fold applies a node to the terms, if it treats each column by itself.
+// fold applies a node to the terms. It reports false unless the node treats each column independently.
 func (p *Product) fold(m *onnx.Model, n *onnx.Node) bool {
 	each := func(numbers any, do func(t *term, v float64)) bool {
 		list, _ := numbers.([]float32)
@@ -137,7 +138,7 @@ func (p *Product) multiply(m *onnx.Model, n *onnx.Node) bool {
 	return true
 }
 
-// index finds the term of each column, if none has several.
+// index maps each column to its term. It reports false if a column has several terms.
 func (p *Product) index(columns int) bool {
 	p.place = slices.Repeat([]int{-1}, columns)
 	for j, t := range p.terms {
@@ -156,7 +157,7 @@ func (p *Product) add(sums []float64, j int, v float64) {
 	}
 }
 
-// Of is the input of the graph's rest, for the rows from one to before another.
+// Of computes the Product for rows [from, to). The result is the input for the rest of the graph.
 func (p *Product) Of(b *Rows, from, to int) []serving.Tensor {
 	t := serving.Tensor{Name: p.output, Type: serving.FP32, Shape: []int{to - from, len(p.bias)}}
 	sums := make([]float64, len(p.bias))

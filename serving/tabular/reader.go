@@ -1,5 +1,5 @@
-// Package tabular makes the input of a model that was learnt from a table: it finds columns by their
-// names, and reads numbers, categories and missing values as training did.
+// Package tabular converts table rows to the input of a model that was trained on tabular data. It matches columns
+// by name, and parses numbers, categories and missing values in the same way as training. Start with [For].
 package tabular
 
 import (
@@ -14,24 +14,24 @@ import (
 	"github.com/gorun-ml/gorun/serving/bundle"
 )
 
-// Reader reads the rows of one model. It is safe for concurrent use.
+// A Reader parses rows for one model. It is safe for concurrent use.
 type Reader struct {
-	// Say is told once for each column that a request had a category which training never saw. It
-	// may be nil.
+	// Say, if not nil, is called with a warning when a request has a category that was not seen in training. It is
+	// called at most once per column.
 	Say func(warning string)
 
 	input      serving.Spec
 	about      bundle.Preprocessing
-	exact      map[string]int // columns by their names
-	folded     map[string]int // by text.Fold of them; -1 where several have one
+	exact      map[string]int // column index by name
+	folded     map[string]int // column index by text.Fold of the name; -1 if ambiguous
 	categories map[int]*text.Categories
-	formats    map[int]text.Format // of the columns that don't hold plain numbers
-	said       sync.Map            // of columns
+	formats    map[int]text.Format // for columns that don't hold plain numbers
+	warned     sync.Map            // columns that Say was already called for
 
-	percentages bool // some column holds them
+	percentages bool // some column holds percentages
 }
 
-// For is the reader of a model whose bundle says that it was learnt from a table; nil for any other.
+// For returns a Reader for a model, or nil if its bundle does not describe a tabular model.
 func For(p *bundle.Preprocessing, inputs []serving.Spec) *Reader {
 	if p == nil || p.Table == nil || len(inputs) != 1 {
 		return nil
@@ -62,7 +62,7 @@ func (r *Reader) index() {
 	}
 }
 
-// enter notes what a key stands for, or -1 if it stands for something else already.
+// enter maps key to at, or to -1 if the key is already present.
 func enter(places map[string]int, key string, at int) {
 	if _, taken := places[key]; taken {
 		at = -1
@@ -70,7 +70,7 @@ func enter(places map[string]int, key string, at int) {
 	places[key] = at
 }
 
-// Rename has the columns called otherwise, in the model's order. Call it before anything is read.
+// Rename replaces the column names, which are given in the model's order. Call it before reading any rows.
 func (r *Reader) Rename(names []string) error {
 	if len(names) != r.Width() {
 		return fmt.Errorf("--columns names %d columns, the model takes %d", len(names), r.Width())
@@ -85,41 +85,41 @@ func (r *Reader) Rename(names []string) error {
 	return nil
 }
 
-// Width is the number of columns.
+// Width returns the number of columns.
 func (r *Reader) Width() int { return r.input.Row() }
 
-// Name is that of a column, by its place in the model's input.
+// Name returns the name of the column at an index in the model's input.
 func (r *Reader) Name(column int) string { return r.about.Column(column) }
 
-// Categorical says whether a column holds categories.
+// Categorical reports whether a column is categorical.
 func (r *Reader) Categorical(column int) bool { return r.categories[column] != nil }
 
-// Kind is what a column's numbers stand for, as bundle.Table names it; empty for plain ones.
+// Kind returns a column's kind, as in bundle.Table.Kinds, or "" for plain numbers.
 func (r *Reader) Kind(column int) string { return string(r.formats[column].Kind) }
 
-// Unit is what a column's numbers are in, such as $ or s; empty if training's had no unit.
+// Unit returns a column's unit, such as $ or s, or "" if the training data had none.
 func (r *Reader) Unit(column int) string { return r.formats[column].Unit }
 
-// Sparse says whether a column that a row doesn't name is 0.
+// Sparse reports whether a column omitted from a row is 0.
 func (r *Reader) Sparse() bool { return r.about.Table.Sparse }
 
-// Labels are the names of a classifier's classes.
+// Labels returns a classifier's class names.
 func (r *Reader) Labels() []string { return r.about.Labels }
 
-// Target is the column whose value the model answers, if any.
+// Target returns the column that the model predicts, if any.
 func (r *Reader) Target() string { return r.about.Table.Target }
 
-// batchCells bounds the input of a batch to 16 MiB.
+// batchCells limits the input of a batch to 16 MiB.
 const batchCells = 4 << 20
 
-// Batch is how many rows go through the model at once: so many, or fewer where they are wide.
+// Batch returns the batch size to use, which is most, or less if rows are wide.
 func (r *Reader) Batch(most int) int {
 	fit := max(batchCells/r.Width(), 1)
-	return min(most, 1<<(bits.Len(uint(fit))-1)) // engines fill a batch up to a power of two
+	return min(most, 1<<(bits.Len(uint(fit))-1)) // engines pad a batch to a power of two
 }
 
-// column is the place of a column in the model's input, or -1. It is inexact where the name differs in
-// case, spaces or underscores.
+// column returns a column's index in the model's input, or -1. exact is false if the name differs in case, spaces
+// or underscores.
 func (r *Reader) column(name string) (at int, exact bool) {
 	if n := r.about.Table.Numbered; n != nil {
 		digits, ok := strings.CutPrefix(name, n.Prefix)
@@ -138,7 +138,7 @@ func (r *Reader) column(name string) (at int, exact bool) {
 	return -1, false
 }
 
-// Match is, for each name of a header, the model's column that it is, or -1.
+// Match returns the index of the model column for each name in a header, or -1 for a name that matches none.
 func (r *Reader) Match(names []string) ([]int, error) {
 	columns, by := make([]int, len(names)), make(map[int]int, len(names))
 	for _, exactly := range []bool{true, false} {
@@ -163,7 +163,8 @@ func (r *Reader) Match(names []string) ([]int, error) {
 	return columns, nil
 }
 
-// Find is Match for a header that must have all columns. Of a sparse model one is enough.
+// Find is like Match but requires the header to have all of the model's columns. For a sparse model, one column is
+// enough.
 func (r *Reader) Find(names []string) ([]int, error) {
 	columns, err := r.Match(names)
 	if err != nil {
@@ -172,7 +173,7 @@ func (r *Reader) Find(names []string) ([]int, error) {
 	return columns, r.lacks(columns)
 }
 
-// lacks names the model's columns that are not among those found.
+// lacks returns an *AbsentError for the model's columns that are not in found.
 func (r *Reader) lacks(found []int) error {
 	there := make(map[int]bool, len(found))
 	for _, c := range found {
@@ -198,13 +199,13 @@ func (r *Reader) lacks(found []int) error {
 	return &AbsentError{list, absent}
 }
 
-// AbsentError names columns that the model takes and the rows don't have.
+// An AbsentError reports columns that the model requires but the rows lack.
 type AbsentError struct {
 	names string
 	count int
 }
 
-// Error names them.
+// Error lists the missing columns.
 func (e *AbsentError) Error() string {
 	if e.count == 1 {
 		return fmt.Sprintf("has no column %s, which the model was trained with", e.names)

@@ -14,20 +14,20 @@ import (
 	"github.com/gorun-ml/gorun/serving"
 )
 
-// A request may grow to 64 MiB when it is made dense, or to 4 bytes for each of its own.
+// The dense form of a request is limited to requestBytes or four times the request's size, whichever is larger.
 const requestBytes = 64 << 20
 
-// request begins the rows of a request, which remember the texts of unseen categories.
+// request returns an empty Rows for a request. Such Rows record the text of unseen categories.
 func (r *Reader) request() *Rows { return &Rows{reader: r, requested: true} }
 
-// UnseenCells are the cells of a request whose categories training never saw, by row and then in the order
-// of the request. The model's input has NaN for them.
+// UnseenCells returns the cells of a request whose categories were not seen in training, ordered by row and then as
+// in the request. They are NaN in the model's input.
 func (b *Rows) UnseenCells() []serving.Cell { return b.unseenCells }
 
 // Unnamed reports whether a request had a row without column names.
 func (b *Rows) Unnamed() bool { return b.unnamed }
 
-// remember keeps the text of an unseen category in the last row of a request.
+// remember records the text of an unseen category in the last row of a request.
 func (b *Rows) remember(column int, field string) {
 	if b.requested && column >= 0 {
 		field = strings.Clone(strings.ToValidUTF8(text.Clean(field), "\ufffd"))
@@ -35,21 +35,21 @@ func (b *Rows) remember(column int, field string) {
 	}
 }
 
-// fits refuses more rows than a request of so many bytes may grow to.
-func (r *Reader) fits(rows, bytes int) error {
+// checkSize returns an error if the dense form of the rows is too large for a request of the given size in bytes.
+func (r *Reader) checkSize(rows, bytes int) error {
 	if most := max(requestBytes, 4*int64(bytes)) / r.Bytes(1); int64(rows) > max(most, 1) {
-		return fmt.Errorf("the model has %d columns, so that a request takes %d rows at most: send fewer", r.Width(), max(most, 1))
+		return fmt.Errorf("the model has %d columns, so a request can have at most %d rows: send fewer", r.Width(), max(most, 1))
 	}
 	return nil
 }
 
-// Objects reads the rows of a request, each of which is valid JSON.
+// Objects parses the rows of a request. Each row must be valid JSON.
 func (r *Reader) Objects(rows []json.RawMessage) (*Rows, error) {
 	size := 0
 	for _, row := range rows {
 		size += len(row)
 	}
-	if err := r.fits(len(rows), size); err != nil {
+	if err := r.checkSize(len(rows), size); err != nil {
 		return nil, err
 	}
 	b := r.request()
@@ -61,12 +61,12 @@ func (r *Reader) Objects(rows []json.RawMessage) (*Rows, error) {
 	if err := b.Absent(); err != nil {
 		return nil, fmt.Errorf("the request %w: send null for a missing value", err)
 	}
-	r.tell(b)
+	r.warnUnseen(b)
 	return b, nil
 }
 
-// CSV reads the rows of a request. Its first line names the columns, as headed tells, or else all lines
-// have them in the model's order.
+// CSV parses the rows of a CSV request. headed reports whether the first line was a header. Without a header, the
+// columns must be in the model's order.
 func (r *Reader) CSV(body []byte) (b *Rows, headed bool, err error) {
 	form, err := text.SurveyTable(bytes.NewReader(body), "", 0)
 	if err != nil {
@@ -82,7 +82,7 @@ func (r *Reader) CSV(body []byte) (b *Rows, headed bool, err error) {
 		lines.Keep(text.InnerEmpty)
 	}
 	var columns []int
-	above := 0 // empty rows above the first line, which are rows unless that is a header
+	above := 0 // leading empty rows, which count as data unless a header follows
 	for {
 		fields, err := lines.Read()
 		if err == nil && columns == nil && strings.Join(fields, "") == "" {
@@ -95,7 +95,7 @@ func (r *Reader) CSV(body []byte) (b *Rows, headed bool, err error) {
 			fields, err, above = make([]string, r.Width()), nil, above-1
 		}
 		if errors.Is(err, io.EOF) && b.Len() > 0 {
-			r.tell(b)
+			r.warnUnseen(b)
 			b.unnamed = !headed
 			return b, headed, nil
 		}
@@ -110,7 +110,7 @@ func (r *Reader) CSV(body []byte) (b *Rows, headed bool, err error) {
 			}
 		}
 		if err == nil {
-			err = r.fits(b.Len()+above+1, len(body))
+			err = r.checkSize(b.Len()+above+1, len(body))
 		}
 		if err != nil {
 			return nil, false, err
@@ -127,14 +127,14 @@ func (r *Reader) CSV(body []byte) (b *Rows, headed bool, err error) {
 	}
 }
 
-// header finds the columns of a request by its first line, which may be a row.
+// header determines a request's columns from its first line, which may be a header or data.
 func (r *Reader) header(fields []string) (columns []int, headed bool, err error) {
 	names := make([]string, len(fields))
 	for k, field := range fields {
 		names[k] = text.Clean(field)
 	}
 	columns, err = r.Match(names)
-	if len(fields) == r.Width() && !r.named(columns, names) {
+	if len(fields) == r.Width() && !r.isHeader(columns, names) {
 		columns = make([]int, len(fields))
 		for k := range columns {
 			columns[k] = k
@@ -150,8 +150,9 @@ func (r *Reader) header(fields []string) (columns []int, headed bool, err error)
 	return columns, true, nil
 }
 
-// named says whether a line is a header: all of its fields are columns, or one is that can't be a value.
-func (r *Reader) named(columns []int, names []string) bool {
+// isHeader reports whether a line is a header. It is if every field names a column, or if some field names a column
+// and cannot be parsed as a value.
+func (r *Reader) isHeader(columns []int, names []string) bool {
 	for k, c := range columns {
 		if _, _, err := r.formats[k].Read(names[k]); c >= 0 && errors.Is(err, text.ErrKind) && !r.Categorical(k) {
 			return true
@@ -160,7 +161,7 @@ func (r *Reader) named(columns []int, names []string) bool {
 	return columns != nil && !slices.Contains(columns, -1)
 }
 
-// Fields adds a row. columns are those that Find has found for its header.
+// Fields adds a row. columns is the result of Find for the row's header.
 func (b *Rows) Fields(columns []int, fields []string) error {
 	b.Next()
 	for k, c := range columns {
@@ -171,16 +172,16 @@ func (b *Rows) Fields(columns []int, fields []string) error {
 	return nil
 }
 
-// tell says what a request had that training never saw, once for each column.
-func (r *Reader) tell(b *Rows) {
+// warnUnseen warns about a request's unseen categories, once per column.
+func (r *Reader) warnUnseen(b *Rows) {
 	for _, u := range b.Unseen() {
-		if _, said := r.said.LoadOrStore([2]any{u.at, u.key}, true); !said && r.Say != nil {
-			r.Say("a request's " + u.String() + "; this column is not told of again")
+		if _, said := r.warned.LoadOrStore([2]any{u.at, u.key}, true); !said && r.Say != nil {
+			r.Say("a request's " + u.String() + "; this warning is not repeated for the column")
 		}
 	}
 }
 
-// Header names the columns of outputs in a line of CSV, a class's probability by its name.
+// Header returns the CSV column names for outputs. Probability columns are named after their classes.
 func (r *Reader) Header(outputs []serving.Tensor) (names []string) {
 	for _, t := range outputs {
 		width := 1

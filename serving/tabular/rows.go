@@ -13,31 +13,31 @@ import (
 	"github.com/gorun-ml/gorun/serving"
 )
 
-// Rows collects rows, cell by cell. Those of a sparse model take memory only for the cells that are set.
+// Rows accumulates rows cell by cell. For a sparse model, only the cells that are set use memory.
 type Rows struct {
-	// Fill is what stands for a missing number: one for all columns, or one for each. It may be nil.
+	// Fill holds the replacements for missing numbers: one for all columns, or one per column. It may be nil.
 	Fill []float32
-	// Commas says that the input has decimal commas, so that 1,234 has one too.
+	// Commas indicates that the input uses decimal commas, so 1,234 is read as 1.234.
 	Commas bool
-	// Spellings replace training's for some columns, as Settle has decided for a file.
+	// Spellings overrides the training formats of some columns, as determined by Settle for a file.
 	Spellings map[int]text.Spelling
 
-	reader *Reader
-	survey bool
-	rows   int
-	dense  []byte
-	starts []int // of the rows in sparse
-	sparse []entry
-	named  map[int]bool // columns that a JSON object had
-	unseen []*Unseen
-	strays []stray
+	reader      *Reader
+	survey      bool
+	rows        int
+	dense       []byte
+	starts      []int // start of each row in sparse
+	sparse      []entry
+	named       map[int]bool // columns that a JSON object had
+	unseen      []*Unseen
+	unknownKeys []unknownKey
 
-	requested, unnamed bool // they are a request's; one of them had no column names
+	requested, unnamed bool // the rows come from a request; some row had no column names
 	unseenCells        []serving.Cell
 
-	marks    map[int]text.Signs // of columns whose decimal mark is open
-	evidence []text.Evidence    // of a survey's columns
-	passed   []text.Signs       // of the plain numbers in that evidence
+	marks    map[int]text.Signs // signs seen in columns whose decimal mark is undecided
+	evidence []text.Evidence    // per column, during a survey
+	passed   []text.Signs       // signs of the plain numbers already recorded in evidence
 }
 
 type entry struct {
@@ -45,18 +45,18 @@ type entry struct {
 	value  float32
 }
 
-// Rows begins an empty collection.
+// Rows returns an empty set of rows.
 func (r *Reader) Rows() *Rows { return &Rows{reader: r} }
 
-// Survey begins a collection that keeps no cells. It tells what is Unseen and Absent, and can Settle.
+// Survey returns a Rows that inspects cells without storing them. Use it to call Unseen, Absent and Settle.
 func (r *Reader) Survey() *Rows { return &Rows{reader: r, survey: true} }
 
-// Len is the number of rows.
+// Len returns the number of rows.
 func (b *Rows) Len() int { return b.rows }
 
 var missing = float32(math.NaN())
 
-// Next begins a row. Each cell of it is to be set, unless the model is sparse.
+// Next starts a new row. The caller must set every cell of the row, unless the model is sparse.
 func (b *Rows) Next() {
 	b.rows++
 	switch {
@@ -68,17 +68,17 @@ func (b *Rows) Next() {
 	}
 }
 
-// Wants says whether the collection looks at a column.
+// Wants reports whether a column index from Match refers to a column that the model uses.
 func (b *Rows) Wants(column int) bool { return column >= 0 }
 
-// Text sets a cell of the last row to what a field says. It keeps nothing of field.
+// Text parses field and sets it as a cell of the last row. It does not retain field.
 func (b *Rows) Text(column int, field string) error {
 	if !b.Wants(column) {
 		return nil
 	}
 	known := b.reader.categories[column]
 	if known == nil {
-		return b.spelled(column, field)
+		return b.setParsed(column, field)
 	}
 	at, unseen := known.Index(field)
 	v := float32(at)
@@ -94,8 +94,8 @@ func (b *Rows) Text(column int, field string) error {
 	return b.set(column, v)
 }
 
-// Number sets a cell of the last row to a number, which may be the name of a category. NaN is missing.
-// A column of percentages refuses any other number than 0: give Literal the number with its unit.
+// Number sets a cell of the last row to v, which may be the name of a category. NaN is a missing value. A
+// percentage column rejects any number other than 0; pass the number with its unit to Literal instead.
 func (b *Rows) Number(column int, v float32) error {
 	if b.reader.percentages {
 		if err := b.reader.formats[column].Stored(v); err != nil {
@@ -106,21 +106,21 @@ func (b *Rows) Number(column int, v float32) error {
 	case !b.Wants(column), b.survey && !b.reader.Categorical(column):
 		return nil
 	case math.IsInf(float64(v), 0) && !b.reader.about.Table.Infinite:
-		return fmt.Errorf("column %q: %v is no finite number", b.reader.Name(column), v)
+		return fmt.Errorf("column %q: %v is not a finite number", b.reader.Name(column), v)
 	case v == v && b.reader.Categorical(column):
 		return b.Text(column, strconv.FormatFloat(float64(v), 'f', -1, 32))
 	}
 	return b.set(column, v)
 }
 
-// ErrMissing is a missing value for a model that takes none.
+// ErrMissing is returned for a missing value if the model does not accept missing values.
 var ErrMissing = errors.New("the value is missing, and the model takes no missing values: fill it in")
 
 func (b *Rows) set(column int, v float32) error {
 	if v != v && len(b.Fill) > 0 && !b.reader.Categorical(column) {
 		v = b.Fill[column%len(b.Fill)]
 	}
-	if math.IsInf(float64(v), 0) { // callers refuse it unless the model takes it
+	if math.IsInf(float64(v), 0) { // callers reject infinity unless the model accepts it
 		v = float32(math.Copysign(math.MaxFloat32, float64(v)))
 	}
 	switch {
@@ -135,11 +135,11 @@ func (b *Rows) set(column int, v float32) error {
 	return nil
 }
 
-// Bytes is the size of the model's input for so many rows.
+// Bytes returns the size of the model's input for the given number of rows.
 func (r *Reader) Bytes(rows int) int64 { return 4 * int64(rows) * int64(r.Width()) }
 
-// Input is the model's input for the rows from one to before another. It lies in b's memory, or in
-// that of reuse, which is nil or what an earlier call returned.
+// Input returns the model's input for rows [from, to). The result shares memory with b or with reuse, which must be
+// nil or the result of an earlier call.
 func (b *Rows) Input(from, to int, reuse []serving.Tensor) []serving.Tensor {
 	row := 4 * b.reader.Width()
 	t := serving.Tensor{Name: b.reader.input.Name, Type: serving.FP32, Shape: []int{to - from, b.reader.Width()}}
@@ -160,7 +160,7 @@ func (b *Rows) Input(from, to int, reuse []serving.Tensor) []serving.Tensor {
 	return []serving.Tensor{t}
 }
 
-// entries are those of a sparse row.
+// entries returns the cells of a sparse row.
 func (b *Rows) entries(row int) []entry {
 	if row+1 < b.rows {
 		return b.sparse[b.starts[row]:b.starts[row+1]]
@@ -168,18 +168,18 @@ func (b *Rows) entries(row int) []entry {
 	return b.sparse[b.starts[row]:]
 }
 
-// Unseen tells of a column's categories that training never saw. They count as missing.
+// Unseen describes a column's categories that were not seen in training. They are treated as missing values.
 type Unseen struct {
-	Column string   // empty for the indices of a libsvm file that the model has no columns for
-	Values []string // the first few
-	Row    int      // of the first, from 1
-	Count  int      // of cells
+	Column string   // empty for libsvm indexes that match no model column
+	Values []string // the first few distinct values
+	Row    int      // one-based row of the first occurrence
+	Count  int      // number of cells
 
 	at  int
-	key bool // Values is a JSON key that rows have in place of the column
+	key bool // Values holds a JSON key that rows have instead of the column
 }
 
-// shown is how many unseen values of a column are named.
+// shown is the number of unseen values per column that messages list.
 const shown = 3
 
 func (b *Rows) note(column int, value string) {
@@ -198,11 +198,11 @@ func (b *Rows) note(column int, value string) {
 	}
 }
 
-// Unseen is what the rows had that training never saw, by column, in the order in which it came. JSON
-// keys that may be misspelt columns follow.
-func (b *Rows) Unseen() []*Unseen { return slices.Concat(b.unseen, b.misspelt()) }
+// Unseen returns the values that were not seen in training, grouped by column in order of first occurrence. They
+// are followed by JSON keys that may be misspelled column names.
+func (b *Rows) Unseen() []*Unseen { return slices.Concat(b.unseen, b.misspelled()) }
 
-// Where names the first of them.
+// Where describes the first occurrence.
 func (u *Unseen) Where() string {
 	if u.key {
 		return u.whereKey()
@@ -213,7 +213,7 @@ func (u *Unseen) Where() string {
 	return fmt.Sprintf("row %d, column %q: training never saw %.40q", u.Row, u.Column, u.Values[0])
 }
 
-// String says where they are, and what becomes of them.
+// String describes where the values occur and how they were handled.
 func (u *Unseen) String() string {
 	line := u.Where()
 	for _, v := range u.Values[1:min(len(u.Values), shown)] {

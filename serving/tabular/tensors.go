@@ -14,9 +14,9 @@ import (
 	"github.com/gorun-ml/gorun/serving/v2"
 )
 
-// Specs are the inputs that a server lists for the model. That is the model's own input if it has no
-// categories or percentages. Otherwise it is an input for each column, because a client can't guess their
-// indices or their scale.
+// Specs returns the inputs that a server advertises for the model. If the model has no categories or percentages,
+// that is its own input tensor. Otherwise there is one input per column, because a client cannot know the category
+// indexes or the scale.
 func (r *Reader) Specs() (specs []serving.Spec) {
 	if len(r.categories) == 0 && !r.percentages {
 		return []serving.Spec{r.input}
@@ -31,13 +31,13 @@ func (r *Reader) Specs() (specs []serving.Spec) {
 	return specs
 }
 
-// Encoded reports whether a request of the Open Inference Protocol has the model's own input, in which
-// a category is an index, and not a tensor for each column.
+// Encoded reports whether an Open Inference Protocol request holds the model's own input tensor, with categories as
+// indexes, rather than one tensor per column.
 func (r *Reader) Encoded(in []serving.Tensor) bool {
 	return len(in) == 0 || len(in) == 1 && in[0].Name == r.input.Name && (in[0].Type == serving.FP32 || r.Name(0) != r.input.Name)
 }
 
-// Indexed returns the name of the first column of categories, or "" if there is none.
+// Indexed returns the name of the first categorical column, or "" if there is none.
 func (r *Reader) Indexed() string {
 	if len(r.categories) == 0 {
 		return ""
@@ -45,7 +45,7 @@ func (r *Reader) Indexed() string {
 	return r.Name(slices.Min(slices.Collect(maps.Keys(r.categories))))
 }
 
-// Read makes the model's input of a request of the Open Inference Protocol. An Encoded one stays as it is.
+// Read converts an Open Inference Protocol request to the model's input. An Encoded request is returned unchanged.
 func (r *Reader) Read(in []serving.Tensor) ([]serving.Tensor, error) {
 	if r.Encoded(in) {
 		return in, r.checkIndices(in)
@@ -57,8 +57,8 @@ func (r *Reader) Read(in []serving.Tensor) ([]serving.Tensor, error) {
 	return b.Input(0, b.Len(), nil), nil
 }
 
-// checkIndices refuses a value of the model's own input that is no index of its column's categories. The
-// model would take it as missing.
+// checkIndices returns an error if an encoded input has an invalid category index, which the model would silently
+// treat as missing.
 func (r *Reader) checkIndices(in []serving.Tensor) error {
 	if len(r.categories) == 0 || len(in) == 0 || r.input.Check(&in[0]) != nil {
 		return nil // the caller checks types and shapes
@@ -70,14 +70,15 @@ func (r *Reader) checkIndices(in []serving.Tensor) error {
 	for at := range len(in[0].Data) / 4 {
 		c, v := at%len(counts), float64(math.Float32frombits(binary.LittleEndian.Uint32(in[0].Data[4*at:])))
 		if counts[c] > 0 && v == v && (v < 0 || v >= float64(counts[c]) || v != math.Trunc(v)) {
-			return fmt.Errorf("row %d, column %q: %s takes the index of a category, from 0 to %d, and %v is none: send an input for each column, with the categories themselves",
+			return fmt.Errorf("row %d, column %q: %s takes the index of a category, from 0 to %d, not %v: "+
+				"send an input for each column, with the categories themselves",
 				at/len(counts)+1, r.Name(c), r.input.Name, counts[c]-1, float32(v))
 		}
 	}
 	return nil
 }
 
-// Tensors reads a request of the Open Inference Protocol that has a tensor for each column, of texts or numbers.
+// Tensors parses an Open Inference Protocol request that has one string or numeric tensor per column.
 func (r *Reader) Tensors(in []serving.Tensor) (*Rows, error) {
 	names, size := make([]string, len(in)), 0
 	for k, t := range in {
@@ -88,7 +89,7 @@ func (r *Reader) Tensors(in []serving.Tensor) (*Rows, error) {
 		return nil, fmt.Errorf("the request %w: send an input for each column, or %s with all", err, r.input.Name)
 	}
 	rows := in[0].Rows()
-	if err := r.fits(rows, size); err != nil {
+	if err := r.checkSize(rows, size); err != nil {
 		return nil, err
 	}
 	for k, t := range in {
@@ -112,11 +113,11 @@ func (r *Reader) Tensors(in []serving.Tensor) (*Rows, error) {
 			}
 		}
 	}
-	r.tell(b)
+	r.warnUnseen(b)
 	return b, nil
 }
 
-// shift takes the first element out of t's data, which is whole, and spells it.
+// shift removes the first element from t's data, which must not be truncated, and returns it as text.
 func shift(t *serving.Tensor) string {
 	first := serving.Tensor{Type: t.Type, Shape: []int{1}, Data: t.Data}
 	if t.Type == serving.BYTES {

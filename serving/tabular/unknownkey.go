@@ -7,19 +7,19 @@ import (
 	"github.com/gorun-ml/gorun/internal/text/near"
 )
 
-// stray is a JSON key that names no column. It may be a misspelt one if there is a column that no row with
-// the key has. An id or a comment soon comes beside every column.
-type stray struct {
+// An unknownKey is a JSON key that matches no column. It may be a misspelling if some column never appears in the
+// same row. An unrelated key, such as an ID or comment, soon appears together with every column.
+type unknownKey struct {
 	key        string
-	row, count int   // the first row that has it, from 1, and how many do
+	row, count int   // the first row that has the key (one-based), and the number of such rows
 	without    []int // the columns that none of these rows has
 }
 
-// Bounds on the keys that are tracked, and on the length of names that are compared.
-const mostStrays, comparedBytes = 100, 100
+// Limits on the number of keys tracked and on the length of names compared.
+const maxUnknownKeys, comparedBytes = 100, 100
 
-// noteStrays tracks the keys of the last row that Match found no column for.
-func (b *Rows) noteStrays(keys []string, columns []int) {
+// noteUnknownKeys tracks the keys of the last row that Match found no column for.
+func (b *Rows) noteUnknownKeys(keys []string, columns []int) {
 	if b.reader.Sparse() || !slices.Contains(columns, -1) {
 		return
 	}
@@ -33,36 +33,36 @@ func (b *Rows) noteStrays(keys []string, columns []int) {
 		if columns[k] >= 0 {
 			continue
 		}
-		at := slices.IndexFunc(b.strays, func(s stray) bool { return s.key == key })
-		if at < 0 && len(b.strays) == mostStrays {
+		at := slices.IndexFunc(b.unknownKeys, func(s unknownKey) bool { return s.key == key })
+		if at < 0 && len(b.unknownKeys) == maxUnknownKeys {
 			continue
 		}
 		if at < 0 {
-			at, b.strays = len(b.strays), append(b.strays, stray{key: key, row: b.rows})
+			at, b.unknownKeys = len(b.unknownKeys), append(b.unknownKeys, unknownKey{key: key, row: b.rows})
 			for c := range has {
-				b.strays[at].without = append(b.strays[at].without, c)
+				b.unknownKeys[at].without = append(b.unknownKeys[at].without, c)
 			}
 		}
-		s := &b.strays[at]
+		s := &b.unknownKeys[at]
 		s.count++
 		s.without = slices.DeleteFunc(s.without, func(c int) bool { return has[c] })
 	}
 }
 
-// misspelt returns the keys that stand in the place of a column, each with the column that is most like it.
-func (b *Rows) misspelt() (list []*Unseen) {
+// misspelled returns the keys that appear to replace a column, each paired with the most similar such column.
+func (b *Rows) misspelled() (list []*Unseen) {
 	short := func(name string) string { return name[:min(len(name), comparedBytes)] }
-	for _, s := range b.strays {
+	for _, s := range b.unknownKeys {
 		if len(s.without) == 0 {
 			continue
 		}
 		mistakes := func(c int) int { return near.Mistakes(short(s.key), short(b.reader.Name(c))) }
-		c := slices.MinFunc(s.without[:min(len(s.without), mostStrays)], func(x, y int) int { return mistakes(x) - mistakes(y) })
+		c := slices.MinFunc(s.without[:min(len(s.without), maxUnknownKeys)], func(x, y int) int { return mistakes(x) - mistakes(y) })
 		list = append(list, &Unseen{Column: b.reader.Name(c), Values: []string{s.key}, Row: s.row, Count: s.count, at: c, key: true})
 	}
 	return list
 }
 
 func (u *Unseen) whereKey() string {
-	return fmt.Sprintf("row %d has no column %q, and its key %.40q is none of the model's", u.Row, u.Column, u.Values[0])
+	return fmt.Sprintf("row %d has no column %q, and its key %.40q is not a model column", u.Row, u.Column, u.Values[0])
 }

@@ -10,7 +10,7 @@ import (
 	"time"
 )
 
-// What is typed comes back as it was, whatever systemd takes its characters for.
+// Arguments survive the unit file unchanged, including characters that are special to systemd.
 func TestServiceOfAnAgent(t *testing.T) {
 	self, err := os.Executable()
 	if err != nil {
@@ -37,7 +37,7 @@ func TestServiceOfAnAgent(t *testing.T) {
 
 func TestWhoCantInstallAnAgentIsToldWhatToDo(t *testing.T) {
 	err := installError(errors.New("mkdir /nowhere: permission denied"), false).Error()
-	if err != "--install: mkdir /nowhere: permission denied: set HOME or XDG_CONFIG_HOME to a folder that you can write to, or run this as root for a service of the system" {
+	if err != "--install: mkdir /nowhere: permission denied: set HOME or XDG_CONFIG_HOME to a writable directory, or run as root to install a system service" {
 		t.Error(err)
 	}
 	if err := installError(errors.New("read-only file system"), true).Error(); strings.Contains(err, "as root") {

@@ -9,8 +9,8 @@ import (
 	"github.com/gorun-ml/gorun/internal/store/storetest"
 )
 
-// bucket N [SCHEME LOGIN] starts an object store, which fails with every Nth request, and points
-// the environment to it. With a scheme it is also killed twice.
+// bucket N [SCHEME LOGIN] starts an object store that fails every Nth request, and points the environment to it. If
+// a scheme is given, the store is also killed twice.
 func bucket(ts *testscript.TestScript, neg bool, args []string) {
 	if neg || len(args) != 1 && len(args) != 3 {
 		ts.Fatalf("usage: bucket N [SCHEME LOGIN]")

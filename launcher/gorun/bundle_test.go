@@ -14,7 +14,7 @@ import (
 	"github.com/gorun-ml/gorun/serving/signature"
 )
 
-// gorunHere runs a command in this process and says how it ends, and with which line.
+// gorunHere runs a command in this process and returns its exit status and error line.
 func gorunHere(args ...string) (status int, line string) {
 	c := &command{listen: func(...os.Signal) {}}
 	root := c.root()
@@ -30,8 +30,7 @@ func gorunHere(args ...string) (status int, line string) {
 	return c.status, ""
 }
 
-// TestWhatBundleCommandsRefuse names what is wrong in one line, with the status that says
-// whether to try again.
+// Each error is one line, and the exit status indicates whether a retry could help.
 func TestWhatBundleCommandsRefuse(t *testing.T) {
 	t.Chdir(t.TempDir())
 	for _, name := range []string{"signed", "damaged"} {
@@ -50,27 +49,27 @@ func TestWhatBundleCommandsRefuse(t *testing.T) {
 	if status, line := gorunHere("bundle", "sign", "--key", "release.key", "signed"); status != 0 {
 		t.Fatal(status, line)
 	}
-	const nowhere = "127.0.0.1:1" // where nobody listens
+	const nowhere = "127.0.0.1:1" // nothing listens here
 	for _, c := range []struct {
 		status     int
 		args, line string
 	}{
-		{64, "", "bundle: do what? gorun bundle {add|verify|show|"},
+		{64, "", "bundle: missing subcommand; usage: gorun bundle {add|verify|show|"},
 		{64, "mend signed", "bundle: mend: want one of add|verify|show|"},
-		{64, "add signed/1/model.onnx", "bundle add: what, to where? gorun bundle add MODEL.onnx BUNDLE"},
+		{64, "add signed/1/model.onnx", "bundle add: expected a model and a bundle; usage: gorun bundle add MODEL.onnx BUNDLE"},
 		{64, "add no.onnx new", "bundle add: open no.onnx: no such file or directory"},
 		{64, "add signed/README.md new", "bundle add: signed/README.md: not an ONNX model"},
 		{64, "add signed/1/model.onnx 3", "bundle add: bundle 3: the folder's name is the model's and must be letters"},
-		{64, "add --classes signed/README.md signed/1/model.onnx new", "bundle add: --classes: signed/README.md:2: a class has no name"},
-		{64, "add --classes release.pub signed/1/model.onnx new", "bundle add: --classes: release.pub has 4 names, and the model answers y float32[rows,1]"},
-		{64, "drop signed", "bundle drop: which version? gorun bundle drop BUNDLE:VERSION"},
+		{64, "add --classes signed/README.md signed/1/model.onnx new", "bundle add: --classes: signed/README.md:2: empty class name"},
+		{64, "add --classes release.pub signed/1/model.onnx new", "bundle add: --classes: release.pub has 4 names, but the model's outputs are y float32[rows,1]"},
+		{64, "drop signed", "bundle drop: missing version; usage: gorun bundle drop BUNDLE:VERSION"},
 		{64, "drop signed:1", "bundle drop: bundle signed has no version but 1: remove the folder"},
 		{64, "drop signed:2", "bundle drop: bundle signed has no version 2: it has [1]"},
-		{64, "keygen", "bundle keygen: called what? gorun bundle keygen NAME"},
-		{64, "keygen no/", "bundle keygen: called what? gorun bundle keygen NAME"},
+		{64, "keygen", "bundle keygen: expected a key name; usage: gorun bundle keygen NAME"},
+		{64, "keygen no/", "bundle keygen: expected a key name; usage: gorun bundle keygen NAME"},
 		{64, "keygen release", "bundle keygen: release.key exists: give another name"},
 		{64, "keygen no/release", "bundle keygen: open no/release.key: no such file or directory"},
-		{64, "sign signed", "bundle sign: what, with which key? gorun bundle sign --key NAME.key BUNDLE..."},
+		{64, "sign signed", "bundle sign: expected --key and a bundle; usage: gorun bundle sign --key NAME.key BUNDLE..."},
 		{64, "sign --key release.pub signed", "bundle sign: --key: release.pub holds no private EC key in PEM: gorun bundle keygen NAME makes one"},
 		{64, "sign --key release.key no", "bundle sign: no holds no bundle"},
 		{64, "sign --key release.key damaged", "bundle sign: bundle damaged: README.md has another digest"},
@@ -78,17 +77,17 @@ func TestWhatBundleCommandsRefuse(t *testing.T) {
 		{64, "verify --key no.pub signed", "bundle verify: --key: open no.pub: no such file or directory"},
 		{64, "verify --key release.key signed", "bundle verify: --key: release.key holds no public key in PEM"},
 		{64, "verify --key other.pub signed", "bundle verify: bundle signed: its signature: made by the key "},
-		{64, "push signed", "bundle push: what, to where? gorun bundle push BUNDLE HOST/NAME:TAG"},
+		{64, "push signed", "bundle push: expected a bundle and a destination; usage: gorun bundle push BUNDLE HOST/NAME:TAG"},
 		{64, "push signed times:1", `bundle push: "times:1": want HOST/NAME:TAG, as in ghcr.io/me/digits:1`},
 		{64, "push no " + nowhere + "/times:1", "bundle push: no holds no bundle"},
 		{64, "push damaged " + nowhere + "/times:1", "bundle push: bundle damaged: README.md has another digest"},
 		{64, "push --key other.pub signed " + nowhere + "/times:1", "bundle push: bundle signed: its signature: made by the key "},
-		{64, "pull", "bundle pull: which? gorun bundle pull HOST/NAME:TAG [-o FOLDER]"},
+		{64, "pull", "bundle pull: expected one reference; usage: gorun bundle pull HOST/NAME:TAG [-o DIR]"},
 		{64, "pull ghcr.io/times", `bundle pull: "ghcr.io/times": want HOST/NAME:TAG`},
 		{64, "pull --key no.pub " + nowhere + "/times:1", "bundle pull: --key: open no.pub: no such file or directory"},
 		{64, "pull " + nowhere + "/times:1 -o signed", "bundle pull: signed exists: name another folder with -o, or replace what is there with --replace"},
 		{64, "pull --replace " + nowhere + "/times:1 -o 3", "bundle pull: bundle 3: the folder's name is the model's and must be letters"},
-		{64, "image signed", "bundle image: of what, to where? gorun bundle image BUNDLE -o {FOLDER|HOST/NAME:TAG}"},
+		{64, "image signed", "bundle image: expected a bundle and -o; usage: gorun bundle image BUNDLE -o {DIR|HOST/NAME:TAG}"},
 		{64, "image signed -o signed", "bundle image: signed exists: remove it, or name another folder"},
 		{64, "image --gorun release.pub signed -o new", "bundle image: release.pub is no program for Linux (bad magic number"},
 		{64, "image --gorun no signed -o new", "bundle image: no is no program for Linux (open no: no such file"},
@@ -126,17 +125,19 @@ func TestAModelOfAnotherProgramIsTakenInAsItIs(t *testing.T) {
 		t.Errorf("%d bytes, %v; want the same %d", len(got), err, len(want))
 	}
 	d, err := bundle.Describe("taken", 2)
-	if err = errors.Join(err, bundle.Verify("taken")); err != nil || !slices.Equal(d.Preprocessing.Labels, []string{"three times"}) || d.Provenance["file"] != "model.onnx" {
+	err = errors.Join(err, bundle.Verify("taken"))
+	if err != nil || !slices.Equal(d.Preprocessing.Labels, []string{"three times"}) || d.Provenance["file"] != "model.onnx" {
 		t.Errorf("%+v, %v", d, err)
 	}
 }
 
-// TestModulesOfOtherPrograms are counted where a difference is shown, and not listed.
+// bundle diff counts the modules that only one version has, instead of listing them.
 func TestModulesOfOtherPrograms(t *testing.T) {
 	var text strings.Builder
-	err := showDifference(&text, bundle.Difference{Modules: []bundle.Fact{{Name: "a", From: "v1"}, {Name: "b", From: "v1", To: "v2"}, {Name: "c", To: "v1"}, {Name: "d", To: "v1"}}})
+	modules := []bundle.Fact{{Name: "a", From: "v1"}, {Name: "b", From: "v1", To: "v2"}, {Name: "c", To: "v1"}, {Name: "d", To: "v1"}}
+	err := showDifference(&text, bundle.Difference{Modules: modules})
 	_, list, _ := strings.Cut(text.String(), "\n")
-	want := "b        v1                 v2\nmodules  1 the other lacks  2 the other lacks\n"
+	want := "b        v1                      v2\nmodules  1 only in this version  2 only in this version\n"
 	if err != nil || list != want {
 		t.Errorf("%v\n%s\nwant\n%s", err, list, want)
 	}

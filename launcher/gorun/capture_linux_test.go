@@ -11,7 +11,7 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// mayCapture says whether this process may read what others send.
+// mayCapture reports whether this process may capture packets.
 func mayCapture() bool {
 	fd, err := packetSocket()
 	if err == nil {
@@ -30,7 +30,7 @@ func packetSocket() (int, error) {
 	if err != nil {
 		return -1, err
 	}
-	_ = unix.SetsockoptInt(fd, unix.SOL_SOCKET, unix.SO_RCVBUFFORCE, 16<<20) // it may lose some without
+	_ = unix.SetsockoptInt(fd, unix.SOL_SOCKET, unix.SO_RCVBUFFORCE, 16<<20) // a small buffer may drop packets
 	if err := unix.Bind(fd, &unix.SockaddrLinklayer{Protocol: network, Ifindex: lo.Index}); err != nil {
 		_ = unix.Close(fd)
 		return -1, err
@@ -38,9 +38,9 @@ func packetSocket() (int, error) {
 	return fd, nil
 }
 
-// heard TEXT COMMAND... runs a command, which must succeed, and checks that a packet with the
-// text has crossed loopback meanwhile; ! heard, that none has. Packets are not kept, so that
-// what others do there costs nothing.
+// heard TEXT COMMAND... runs a command, which must succeed, and checks that a loopback packet contained TEXT while
+// it ran. With !, it checks that no packet did. Packets are not stored, so unrelated loopback traffic uses no
+// memory.
 func heard(ts *testscript.TestScript, neg bool, args []string) {
 	if len(args) < 2 {
 		ts.Fatalf("usage: [!] heard TEXT COMMAND...")
@@ -48,7 +48,7 @@ func heard(ts *testscript.TestScript, neg bool, args []string) {
 	fd, err := packetSocket()
 	ts.Check(err)
 	defer func() { _ = unix.Close(fd) }()
-	// What is heard after this mark was sent after the command.
+	// The mark is sent after the command exits, and ends the capture.
 	mark := []byte(rand.Text())
 	marks, err := net.ListenPacket("udp", "127.0.0.1:0")
 	ts.Check(err)
@@ -77,7 +77,7 @@ func heard(ts *testscript.TestScript, neg bool, args []string) {
 		case err := <-ended:
 			ts.Check(err)
 			waiting = false
-		case <-time.After(50 * time.Millisecond): // it may be lost where much is sent
+		case <-time.After(50 * time.Millisecond): // heavy traffic may drop the mark
 		}
 	}
 	ts.Check(failed)

@@ -10,7 +10,7 @@ import (
 	"google.golang.org/protobuf/encoding/protowire"
 )
 
-// charted PATTERN FILE checks that TensorBoard's files have a loss for every step, up to the number in the file.
+// charted PATTERN FILE checks that the TensorBoard files have a loss for every step, up to the number in FILE.
 func charted(ts *testscript.TestScript, _ bool, args []string) {
 	last, err := strconv.Atoi(string(bytes.TrimSpace([]byte(ts.ReadFile(args[1])))))
 	ts.Check(err)
@@ -18,7 +18,7 @@ func charted(ts *testscript.TestScript, _ bool, args []string) {
 	for _, file := range matches(ts, args[0]) {
 		data, err := os.ReadFile(file)
 		ts.Check(err)
-		for len(data) >= 16 { // length, its sum, the event, its sum
+		for len(data) >= 16 { // length, checksum, event, checksum
 			end := 12 + int(binary.LittleEndian.Uint64(data))
 			if end+4 > len(data) {
 				break // its writer was killed
@@ -36,7 +36,7 @@ func charted(ts *testscript.TestScript, _ bool, args []string) {
 	}
 }
 
-// stepOf is field 2 of an event.
+// stepOf returns the step of an event, which is protobuf field 2.
 func stepOf(event []byte) (step uint64) {
 	for {
 		field, _, n := protowire.ConsumeField(event)

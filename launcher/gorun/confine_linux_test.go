@@ -10,10 +10,10 @@ import (
 	"github.com/rogpeppe/go-internal/testscript"
 )
 
-// confined is a cgroup that limits the memory of what is started in it.
+// confined is a cgroup with a memory limit.
 type confined struct{ dir string }
 
-// newConfined makes one below the root of the hierarchy, as an administrator would.
+// newConfined creates a cgroup directly below the root of the hierarchy.
 func newConfined(mib int) (confined, error) {
 	const v1, v2 = "/sys/fs/cgroup/memory", "/sys/fs/cgroup"
 	root, limit, swap := v1, "memory.limit_in_bytes", "memory.memsw.limit_in_bytes"
@@ -32,19 +32,19 @@ func newConfined(mib int) (confined, error) {
 	if root == v2 {
 		bytes = []byte("0")
 	}
-	_ = os.WriteFile(filepath.Join(dir, swap), bytes, 0) // where swap is counted
+	_ = os.WriteFile(filepath.Join(dir, swap), bytes, 0) // fails without swap accounting
 	return c, nil
 }
 
-// command is one that runs in the group, with all that it starts.
+// command returns a command line that runs args in the cgroup.
 func (c confined) command(args ...string) []string {
 	return append([]string{"sh", "-c", `echo $$ >"$0/cgroup.procs" && exec "$@"`, c.dir}, args...)
 }
 
-// remove fails where anything still runs in the group.
+// remove deletes the cgroup. It fails if a process is still in it.
 func (c confined) remove() error { return os.Remove(c.dir) }
 
-// mayConfine says whether such groups can be made here, and processes moved into them.
+// mayConfine reports whether this process can create cgroups and move processes into them.
 func mayConfine() bool {
 	c, err := newConfined(64)
 	if err != nil {
@@ -55,8 +55,7 @@ func mayConfine() bool {
 	return errors.Join(ran, c.remove()) == nil
 }
 
-// confine MIB STATUS COMMAND... runs a command with so much memory, which must end with the
-// status.
+// confine MIB STATUS COMMAND... runs a command with a memory limit and checks its exit status.
 func confine(ts *testscript.TestScript, neg bool, args []string) {
 	if neg || len(args) < 3 {
 		ts.Fatalf("usage: confine MIB STATUS COMMAND...")

@@ -10,7 +10,7 @@ import (
 	"github.com/rogpeppe/go-internal/testscript"
 )
 
-// tiny DIR writes a Llama with random weights and 128 places. Each of its tokens is one character.
+// tiny DIR writes a Llama model with random weights and a context of 128 tokens. Each token is one character.
 func tiny(ts *testscript.TestScript, neg bool, args []string) {
 	if neg || len(args) != 1 {
 		ts.Fatalf("usage: tiny DIR")
@@ -39,7 +39,7 @@ func TestAModelCannotSteerATerminal(t *testing.T) {
 	}
 }
 
-// quoted NAME FILE sets a variable to the line of a file, as a string in JSON.
+// quoted NAME FILE sets the variable NAME to the line in FILE, quoted as a JSON string.
 func quoted(ts *testscript.TestScript, neg bool, args []string) {
 	if neg || len(args) != 2 {
 		ts.Fatalf("usage: quoted NAME FILE")

@@ -14,16 +14,15 @@ import (
 	"github.com/gorun-ml/gorun/internal/rendezvous"
 )
 
-// joiner is a program for tests that joins its job and reports steps without training.
-// It speaks internal/control directly, and has no data plane: what the launcher sees of it
-// is what it sees of a worker.
+// joiner is a test program that joins its job and reports steps without training. It uses internal/control directly
+// and has no data plane. To the launcher it looks like a worker.
 func joiner() {
 	j := &joinerProgram{}
 	flag.IntVar(&j.steps, "steps", 10, "")
 	flag.IntVar(&j.slot, "slot", -1, "which slot misbehaves")
 	flag.IntVar(&j.at, "at", 5, "after which step")
 	flag.StringVar(&j.do, "do", "", "what it does: exit3 exit0 panic kill hang early mismatch lost error")
-	flag.BoolVar(&j.always, "always", false, "also when it was started anew")
+	flag.BoolVar(&j.always, "always", false, "misbehave after restarts too")
 	flag.StringVar(&j.tell, "tell", "", "fifo to write to when hanging")
 	flag.BoolVar(&j.deaf, "deaf", false, "hang even when told to stop")
 	flag.StringVar(&j.pids, "pids", "", "file to add the process number to")
@@ -101,7 +100,7 @@ func (j *joinerProgram) run() error {
 			}
 			j.gen, j.size = g, len(g.Members)
 			if j.rank, ok = g.Rank(env.Member); !ok {
-				continue // it was made before this one had registered
+				continue // the generation predates this member
 			}
 			if err := j.train(ctx); err != nil {
 				return err
@@ -114,7 +113,7 @@ func (j *joinerProgram) misbehaves() bool {
 	return j.env.Slot == j.slot && (j.always || strings.HasSuffix(j.env.Member, ".1"))
 }
 
-// train does the steps that are left, and says that it has finished.
+// train runs the remaining steps and reports that the rank has finished.
 func (j *joinerProgram) train(ctx context.Context) error {
 	for j.step < j.steps {
 		if j.step == j.at && j.misbehaves() {
@@ -160,7 +159,7 @@ func (j *joinerProgram) fail(ctx context.Context, k control.Kind, detail string,
 func (j *joinerProgram) misbehave(ctx context.Context) (hung bool, err error) {
 	switch j.do {
 	case "exit3":
-		j.client.Close() // so that the steps so far are reported
+		j.client.Close() // flushes the step reports
 		os.Exit(3)
 	case "exit0":
 		os.Exit(0)

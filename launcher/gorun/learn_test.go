@@ -43,14 +43,17 @@ func TestTheSizeOfFilesFoldersAndPatterns(t *testing.T) {
 
 func TestWhatWasLearntIsOneLineOfJSON(t *testing.T) {
 	var got strings.Builder
-	l := report{Kind: "trees", Bundle: "m", Rows: 3, Columns: 1, Metrics: map[string]float64{"loss": 1, "auc": math.NaN()}, Importance: []namedValue{{Name: "a\nb", Value: 1}}}
+	l := report{
+		Kind: "trees", Bundle: "m", Rows: 3, Columns: 1,
+		Metrics: map[string]float64{"loss": 1, "auc": math.NaN()}, Importance: []namedValue{{Name: "a\nb", Value: 1}},
+	}
 	want := `{"kind":"trees","bundle":"m","rows":3,"columns":1,"scaled":false,"metrics":{"loss":1},"importance":[{"name":"a\nb","value":1}]}` + "\n"
 	if err := l.writeJSON(&got); err != nil || got.String() != want {
 		t.Errorf("%v: %swant %s", err, &got, want)
 	}
 }
 
-// Ranks get the values that were typed, also names with commas and quotes.
+// Ranks get the flag values unchanged, including names with commas and quotes.
 func TestRanksGetTheFlagsOfALesson(t *testing.T) {
 	typed, got := newLearnOptions(kinds[0]), newLearnOptions(kinds[0])
 	if err := typed.flags.Parse([]string{"--target", "-a b", "--ignore", `"x,y","""z"`, "--ignore", "[w]", "--rate", "0.123456789", "--json"}); err != nil {
@@ -66,7 +69,7 @@ func TestRanksGetTheFlagsOfALesson(t *testing.T) {
 	})
 }
 
-// An option that a learner gains needs a flag.
+// Every option of a learner must have a flag.
 func TestEveryOptionOfALearnerHasAFlag(t *testing.T) {
 	for _, k := range kinds {
 		l := newLearnOptions(k)
@@ -81,7 +84,7 @@ func TestEveryOptionOfALearnerHasAFlag(t *testing.T) {
 		}
 		for _, options := range all {
 			for field, value := range options.Fields() {
-				if value.IsZero() && !slices.Contains([]string{"Seed", "Validation", "Methods"}, field.Name) { // which come by other flags
+				if value.IsZero() && !slices.Contains([]string{"Seed", "Validation", "Methods"}, field.Name) { // other flags set these
 					t.Errorf("no flag of %s sets %s.%s", k.name, options.Type(), field.Name)
 				}
 			}

@@ -9,8 +9,8 @@ import (
 	"github.com/rogpeppe/go-internal/testscript"
 )
 
-// preempts FILE starts a metadata server as Google's, which gives notice once the file exists, and
-// points the environment to it.
+// preempts FILE starts a fake Google Cloud metadata server and points the environment to it. The server reports a
+// preemption once FILE exists.
 func preempts(ts *testscript.TestScript, neg bool, args []string) {
 	if neg || len(args) != 1 {
 		ts.Fatalf("usage: preempts FILE")
@@ -21,7 +21,7 @@ func preempts(ts *testscript.TestScript, neg bool, args []string) {
 		if _, err := os.Stat(file); err == nil {
 			answer = "TRUE"
 		}
-		_, _ = io.WriteString(w, answer) // the job shows whether it has come
+		_, _ = io.WriteString(w, answer) // a failed write shows up in the script
 	}))
 	ts.Defer(server.Close)
 	ts.Setenv("GCE_METADATA_HOST", server.Listener.Addr().String())

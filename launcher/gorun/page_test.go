@@ -9,7 +9,8 @@ import (
 	"github.com/rogpeppe/go-internal/testscript"
 )
 
-// shows PATH PATTERN [TOKEN] asks the live page on $MASTER_PORT until its answer, or the first update of its stream, matches.
+// shows PATH PATTERN [TOKEN] polls the server on $MASTER_PORT until its response matches. For the path live, it
+// matches the first update of the stream.
 func shows(ts *testscript.TestScript, neg bool, args []string) {
 	if neg || len(args) < 2 || len(args) > 3 {
 		ts.Fatalf("usage: shows PATH PATTERN [TOKEN]")

@@ -14,7 +14,7 @@ func TestThePlatformChoosesThePort(t *testing.T) {
 		{nil, 8080, ""},
 		{map[string]string{"PORT": "9000"}, 9000, ""},
 		{map[string]string{"PORT": "9000", "AIP_HTTP_PORT": "7080"}, 7080, ""},
-		{map[string]string{"PORT": "http"}, 8080, `PORT is "http": want the number of a port`},
+		{map[string]string{"PORT": "http"}, 8080, `PORT is "http": want a port number`},
 		{map[string]string{"AIP_HTTP_PORT": "70000"}, 8080, `AIP_HTTP_PORT is "70000"`},
 	} {
 		o := serveFlags{port: 8080}

@@ -11,10 +11,10 @@ import (
 	"github.com/rogpeppe/go-internal/testscript"
 )
 
-// program builds a program of this module as users do, without cgo or the race detector. All tests
-// share it, and it goes with them.
+// program builds a program of this module as users do, without cgo or the race detector, and returns its path. All
+// tests share the binary, and it is removed when they finish.
 func program(pkg string) (string, error) {
-	gorun, err := exec.LookPath("gorun") // this program, as TestMain has put it there
+	gorun, err := exec.LookPath("gorun") // the copy of the test binary that TestMain installed
 	if err != nil {
 		return "", err
 	}
@@ -22,7 +22,7 @@ func program(pkg string) (string, error) {
 	if _, err := os.Stat(path); !errors.Is(err, fs.ErrNotExist) {
 		return path, err
 	}
-	// Tests that run at once may each build it. None sees half of it.
+	// Concurrent tests may each build the program. The rename keeps them from seeing a partial file.
 	dir, err := os.MkdirTemp(filepath.Dir(gorun), "build-")
 	if err != nil {
 		return "", err
@@ -41,7 +41,7 @@ func program(pkg string) (string, error) {
 	return path, os.Rename(built, path)
 }
 
-// provide PACKAGE... puts programs of this module into the script's folder.
+// provide PACKAGE... links programs of this module into the script's directory.
 func provide(ts *testscript.TestScript, neg bool, args []string) {
 	if neg || len(args) == 0 {
 		ts.Fatalf("usage: provide PACKAGE...")

@@ -9,7 +9,8 @@ import (
 	"github.com/rogpeppe/go-internal/testscript"
 )
 
-// refuser VARIABLE FILE starts a server that answers 503, and notes each request in a file.
+// refuser VARIABLE FILE starts a server that responds with 503 and logs each request to FILE. It sets VARIABLE to
+// the server's URL.
 func refuser(ts *testscript.TestScript, _ bool, args []string) {
 	notes, err := os.OpenFile(ts.MkAbs(args[1]), os.O_WRONLY|os.O_CREATE|os.O_APPEND, 0o600)
 	ts.Check(err)

@@ -21,8 +21,8 @@ import (
 	"github.com/rogpeppe/go-internal/testscript"
 )
 
-// ociRegistry starts a registry and puts its address into $REGISTRY. Blobs of repositories
-// below stuck/ never come; the file asked appears when the first is wanted.
+// ociRegistry starts a registry and sets $REGISTRY to its address. Blob downloads from repositories below stuck/
+// hang, and create the file "asked".
 func ociRegistry(ts *testscript.TestScript, neg bool, args []string) {
 	if neg || len(args) != 0 {
 		ts.Fatalf("usage: registry")
@@ -41,11 +41,10 @@ func ociRegistry(ts *testscript.TestScript, neg bool, args []string) {
 	ts.Setenv("REGISTRY", strings.TrimPrefix(server.URL, "http://"))
 }
 
-// unpacked FOLDER LAYOUT|HOST/NAME:TAG checks an image with another library, and lays its files
-// into a folder.
+// unpacked DIR LAYOUT|HOST/NAME:TAG validates an image with an independent library and extracts it into DIR.
 func unpacked(ts *testscript.TestScript, neg bool, args []string) {
 	if neg || len(args) != 2 {
-		ts.Fatalf("usage: unpacked FOLDER LAYOUT|HOST/NAME:TAG")
+		ts.Fatalf("usage: unpacked DIR LAYOUT|HOST/NAME:TAG")
 	}
 	var image v1.Image
 	if inRegistry(args[1]) {

@@ -11,8 +11,8 @@ import (
 	"github.com/spf13/pflag"
 )
 
-// Every command and flag of a release is there, and takes a value where it took one. The lists only
-// grow: testdata/released has one for each release.
+// Every command and flag of a release must still exist, and take a value if it took one then. testdata/released has
+// a list for each release.
 func TestReleasedFlags(t *testing.T) {
 	var now []string
 	var visit func(cmd *cobra.Command)

@@ -46,7 +46,7 @@ var (
 )
 
 func TestScript(t *testing.T) {
-	// Scripts build Go programs, with the cache of whoever runs the tests.
+	// Scripts build Go programs with the caller's build cache.
 	out, err := exec.Command("go", "env", "-json", "GOCACHE", "GOMODCACHE", "GOPROXY", "GOFLAGS").Output()
 	if err != nil {
 		t.Fatal(err)
@@ -55,7 +55,7 @@ func TestScript(t *testing.T) {
 	if err := json.Unmarshal(out, &goenv); err != nil {
 		t.Fatal(err)
 	}
-	gorun, err := exec.LookPath("gorun") // as TestMain has put it there
+	gorun, err := exec.LookPath("gorun") // installed by TestMain
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -88,11 +88,11 @@ func TestScript(t *testing.T) {
 			for name, value := range storetest.Nowhere() {
 				e.Setenv(name, value)
 			}
-			// What scripts build is built as all else is, and no gorun stays for a second at its end.
+			// Build without cgo, as elsewhere, and disable the race detector's one-second sleep at exit.
 			e.Setenv("CGO_ENABLED", "0")
 			e.Setenv("GORACE", os.Getenv("GORACE")+" atexit_sleep_ms=0")
 			e.Setenv("XDG_RUNTIME_DIR", filepath.Join(e.WorkDir, "run"))
-			// As a user's jobs, scripts find there what one of them has measured.
+			// Scripts share the cache of link measurements, as one user's jobs do.
 			e.Setenv("XDG_CACHE_HOME", filepath.Join(filepath.Dir(gorun), "cache"))
 			e.Setenv("XDG_STATE_HOME", filepath.Join(e.WorkDir, "state"))
 			return os.MkdirAll(filepath.Join(e.WorkDir, "run"), 0o700)
@@ -142,7 +142,7 @@ func TestScript(t *testing.T) {
 				return mountable, nil
 			case "confine":
 				return mayConfine(), nil
-			case "namespaces": // with a network and a name of their own
+			case "namespaces": // network, mount and UTS namespaces
 				return exec.Command("unshare", "-nmu", "ip", "link", "set", "lo", "up").Run() == nil, nil
 			case "capture":
 				return mayCapture(), nil
@@ -154,7 +154,7 @@ func TestScript(t *testing.T) {
 	})
 }
 
-// status N COMMAND... runs a command that must end with the status N.
+// status N COMMAND... runs a command that must exit with status N.
 func status(ts *testscript.TestScript, neg bool, args []string) {
 	if neg || len(args) < 2 {
 		ts.Fatalf("usage: status N COMMAND...")
@@ -173,7 +173,7 @@ func status(ts *testscript.TestScript, neg bool, args []string) {
 	}
 }
 
-// gone FILE checks that no process whose number is on a line of the file exists.
+// gone FILE checks that none of the PIDs in FILE is running.
 func gone(ts *testscript.TestScript, neg bool, args []string) {
 	if neg || len(args) != 1 {
 		ts.Fatalf("usage: gone FILE")
@@ -204,7 +204,7 @@ func screen(ts *testscript.TestScript, neg bool, args []string) {
 	}
 }
 
-// lines N FILE checks how many lines a text has.
+// lines N FILE checks that FILE has N lines.
 func lines(ts *testscript.TestScript, neg bool, args []string) {
 	want, err := strconv.Atoi(args[0])
 	ts.Check(err)
@@ -214,7 +214,7 @@ func lines(ts *testscript.TestScript, neg bool, args []string) {
 	}
 }
 
-// losses A B TOLERANCE checks that each step of metrics B has the loss that it has in A.
+// losses A B TOLERANCE checks that each step in the metrics file B has the same loss as in A.
 func losses(ts *testscript.TestScript, neg bool, args []string) {
 	if neg || len(args) != 3 {
 		ts.Fatalf("usage: losses A B TOLERANCE")
@@ -245,7 +245,7 @@ func lossOfSteps(ts *testscript.TestScript, file string) map[int]float64 {
 	return losses
 }
 
-// matches are the files of a pattern, in order.
+// matches returns the files that match a pattern, in sorted order.
 func matches(ts *testscript.TestScript, pattern string) []string {
 	found, err := filepath.Glob(ts.MkAbs(pattern))
 	ts.Check(err)
@@ -255,7 +255,7 @@ func matches(ts *testscript.TestScript, pattern string) []string {
 	return found
 }
 
-// flip FILE alters one bit in the last byte of a file, which a pattern may name.
+// flip PATTERN flips one bit in the last byte of the first matching file.
 func flip(ts *testscript.TestScript, neg bool, args []string) {
 	if neg || len(args) != 1 {
 		ts.Fatalf("usage: flip FILE")
@@ -267,8 +267,8 @@ func flip(ts *testscript.TestScript, neg bool, args []string) {
 	ts.Check(os.WriteFile(path, data, 0o600))
 }
 
-// parameters A B checks that two models hold the same bits, each in one file or those of a
-// pattern.
+// parameters A B checks that two models are bitwise identical. A and B are files, or patterns that match a model's
+// shards.
 func parameters(ts *testscript.TestScript, neg bool, args []string) {
 	if neg || len(args) != 2 {
 		ts.Fatalf("usage: parameters A B")
@@ -280,7 +280,7 @@ func parameters(ts *testscript.TestScript, neg bool, args []string) {
 		if len(text) < 8 {
 			ts.Fatalf("%s is no model", path)
 		}
-		header := 8 + binary.LittleEndian.Uint64([]byte(text)) // which names the job
+		header := 8 + binary.LittleEndian.Uint64([]byte(text)) // skipped, because it contains the job ID
 		if header >= uint64(len(text)) {
 			ts.Fatalf("%s holds no tensors", path)
 		}

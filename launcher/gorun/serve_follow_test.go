@@ -8,7 +8,7 @@ import (
 	"github.com/rogpeppe/go-internal/testscript"
 )
 
-// insist PATH BODY FILE asks the server on $MASTER_PORT until a file exists. No request may fail.
+// insist PATH BODY FILE sends requests to the server on $MASTER_PORT until FILE exists. No request may fail.
 func insist(ts *testscript.TestScript, neg bool, args []string) {
 	if neg || len(args) != 3 {
 		ts.Fatalf("usage: insist PATH BODY FILE")

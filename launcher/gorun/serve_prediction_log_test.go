@@ -12,12 +12,12 @@ import (
 func TestFlagsOfKeptRowsAreChecked(t *testing.T) {
 	t.Chdir(t.TempDir())
 	for line, want := range map[string]string{
-		"--keep 0.1":                       "add --keep-rows DIR",
+		"--keep 0.1":                       "require --keep-rows DIR",
 		"--keep-rows kept --keep 10":       "want a share above 0 and up to 1",
 		"--keep-rows kept --keep NaN":      "want a share above 0 and up to 1",
-		"--keep-rows kept --keep-for 0s":   "--keep-for must be above 0",
-		"--keep-rows kept --keep-bytes 10": "--keep-bytes 1048576 at least",
-		"--keep-rows s3://bucket/kept":     "want a folder of this machine",
+		"--keep-rows kept --keep-for 0s":   "--keep-for must be positive",
+		"--keep-rows kept --keep-bytes 10": "--keep-bytes at least 1048576",
+		"--keep-rows s3://bucket/kept":     "must be a local directory",
 	} {
 		var k predictionLogFlags
 		f := pflag.NewFlagSet("serve", pflag.ContinueOnError)

@@ -21,7 +21,7 @@ import (
 	"github.com/gorun-ml/gorun/serving/rpc/inferencepb"
 )
 
-// bundled DIR N adds a version to a bundle: it answers with its input times N.
+// bundled DIR N adds a version to a bundle. The model multiplies its input by N.
 func bundled(ts *testscript.TestScript, neg bool, args []string) {
 	if neg || len(args) != 2 {
 		ts.Fatalf("usage: bundled DIR N")
@@ -32,7 +32,7 @@ func bundled(ts *testscript.TestScript, neg bool, args []string) {
 	ts.Check(err)
 }
 
-// times adds a version to a bundle that answers with its input times a number.
+// times adds a version to a bundle. The model multiplies its input by a constant.
 func times(dir string, by byte) (version int, err error) {
 	value := []onnx.Dim{{Name: "rows"}, {Size: 1}}
 	return bundle.Write(dir, bundle.Version{Model: &onnx.Model{
@@ -44,8 +44,8 @@ func times(dir string, by byte) (version int, err error) {
 	}})
 }
 
-// matrix DIR adds a version to a bundle that multiplies rows of 8 by a matrix: where the largest
-// input is, there is the largest output; the smallest inputs are lost in 8 bits.
+// matrix DIR adds a version to a bundle. The model multiplies rows of 8 values by a near-identity matrix, so the
+// largest output is at the position of the largest input. The smallest inputs are lost in 8 bits.
 func matrix(ts *testscript.TestScript, neg bool, args []string) {
 	if neg || len(args) != 1 {
 		ts.Fatalf("usage: matrix DIR")
@@ -75,8 +75,8 @@ func matrix(ts *testscript.TestScript, neg bool, args []string) {
 	ts.Check(err)
 }
 
-// infer PORT MODEL X ANSWER [TOKEN] asks over gRPC, until the answer is so: a number, or the code
-// of an error.
+// infer PORT MODEL X ANSWER [TOKEN] repeats a gRPC request until the result is ANSWER, which is a number or a
+// status code.
 func infer(ts *testscript.TestScript, neg bool, args []string) {
 	if neg || len(args) < 4 || len(args) > 5 {
 		ts.Fatalf("usage: infer PORT MODEL X ANSWER [TOKEN]")
@@ -104,8 +104,8 @@ func infer(ts *testscript.TestScript, neg bool, args []string) {
 	})
 }
 
-// post PATH BODY ANSWER [TOKEN] asks the server on $MASTER_PORT until it answers so. A BODY of @FILE is
-// that file.
+// post PATH BODY ANSWER [TOKEN] repeats a request to the server on $MASTER_PORT until the status and body contain
+// ANSWER. A BODY of @FILE is read from FILE.
 func post(ts *testscript.TestScript, neg bool, args []string) {
 	if neg || len(args) < 3 || len(args) > 4 {
 		ts.Fatalf("usage: post PATH BODY ANSWER [TOKEN]")

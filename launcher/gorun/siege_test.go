@@ -18,8 +18,8 @@ import (
 	"github.com/gorun-ml/gorun/launcher/steer"
 )
 
-// besiege TIME sends strangers to every port that the only job has opened: those of gorun
-// and of its ranks.
+// besiege TIME floods every port of the only running job with unauthenticated connections. That includes the ports
+// of the launcher and of the ranks.
 func besiege(ts *testscript.TestScript, neg bool, args []string) {
 	if neg || len(args) != 1 {
 		ts.Fatalf("usage: besiege TIME")
@@ -27,7 +27,7 @@ func besiege(ts *testscript.TestScript, neg bool, args []string) {
 	bound, err := time.ParseDuration(args[0])
 	ts.Check(err)
 	var tcp, udp []string
-	again := time.NewTicker(20 * time.Millisecond) // a rank may just be replaced
+	again := time.NewTicker(20 * time.Millisecond) // a rank may be restarting
 	defer again.Stop()
 	for began := time.Now(); ; <-again.C {
 		jobs, err := steer.Jobs(steer.RuntimeFolder(func(name string) (string, bool) { return ts.Getenv(name), true }))
@@ -57,7 +57,7 @@ func besiege(ts *testscript.TestScript, neg bool, args []string) {
 	}
 }
 
-// parent is the process that has started another.
+// parent returns the PID of a process's parent.
 func parent(ts *testscript.TestScript, pid int) int {
 	stat := ts.ReadFile(fmt.Sprintf("/proc/%d/stat", pid))
 	fields := strings.Fields(stat[strings.LastIndexByte(stat, ')')+1:])
@@ -66,7 +66,7 @@ func parent(ts *testscript.TestScript, pid int) int {
 	return n
 }
 
-// listening are the addresses that processes listen on. One of UDP listens where it is bound.
+// listening returns the addresses that the processes listen on. For UDP, these are the bound addresses.
 func listening(ts *testscript.TestScript, network string, pids []int) (addrs []string) {
 	state := map[string]string{"tcp": "0A", "udp": "07"}[network]
 	table := ts.ReadFile("/proc/self/net/" + network)
@@ -77,7 +77,7 @@ func listening(ts *testscript.TestScript, network string, pids []int) (addrs []s
 			to, err := os.Readlink(link)
 			inode, socket := strings.CutPrefix(to, "socket:[")
 			if err != nil || !socket {
-				continue // it was closed meanwhile, or is something else
+				continue // closed in the meantime, or not a socket
 			}
 			inode = strings.TrimSuffix(inode, "]")
 			for line := range strings.Lines(table) {
@@ -91,7 +91,7 @@ func listening(ts *testscript.TestScript, network string, pids []int) (addrs []s
 	return addrs
 }
 
-// addressOf reads 0100007F:1F90, which is 127.0.0.1:8080.
+// addressOf converts an address in /proc/net format, such as 0100007F:1F90, to 127.0.0.1:8080.
 func addressOf(ts *testscript.TestScript, s string) string {
 	ip, port, _ := strings.Cut(s, ":")
 	b, err := hex.DecodeString(ip)

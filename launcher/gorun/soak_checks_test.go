@@ -18,7 +18,8 @@ import (
 	"github.com/gorun-ml/gorun/launcher/steer"
 )
 
-// checkSteps wants each step of the verdict in the metrics: once, in order, of 16 samples, within the job's time.
+// checkSteps checks that the metrics have each step of the verdict exactly once, in order, with 16 samples and a
+// timestamp within the job's lifetime.
 func (s *soaked) checkSteps() (v job.Verdict) {
 	s.Helper()
 	text, err := os.ReadFile(s.verdict)
@@ -61,7 +62,8 @@ func readMetrics(t *testing.T, path string) (all []journal.Metrics) {
 	return all
 }
 
-// checkAccounts wants each host to tell of the job what its verdict does, also when no keeper is left.
+// checkAccounts checks that gorun explain agrees with the verdict on every host, even after all coordinator
+// replicas have exited.
 func (c *soakedCluster) checkAccounts(v job.Verdict) {
 	c.Helper()
 	for _, h := range c.there() {
@@ -81,8 +83,8 @@ func (c *soakedCluster) checkAccounts(v job.Verdict) {
 	}
 }
 
-// checkLeft wants nothing left of the job once it has ended, and of its hosts once their agents have. What
-// processes were killed with goes with the next job.
+// checkLeft checks that the job and the stopped agents leave no processes, files or used slots behind. It first
+// runs another job, which removes the files of killed processes.
 func (c *soakedCluster) checkLeft() {
 	c.Helper()
 	for _, h := range c.there() {
@@ -108,7 +110,7 @@ func (c *soakedCluster) checkLeft() {
 			}
 			for _, f := range left {
 				if strings.HasSuffix(f.Name(), ".claims") {
-					continue // the lock of each agent of that name, with nothing in it
+					continue // an empty lock file, shared by all agents of that name
 				}
 				c.Errorf("%s/%s is left on %s", sub, f.Name(), h.name)
 			}
@@ -116,7 +118,7 @@ func (c *soakedCluster) checkLeft() {
 	}
 }
 
-// checkLosses wants the steps of a job to have the losses that they have in another.
+// checkLosses checks that each step has the same loss in two metrics files.
 func checkLosses(t *testing.T, metrics, alone string) {
 	t.Helper()
 	read := func(path string) map[int]float64 {

@@ -17,23 +17,23 @@ import (
 	"github.com/gorun-ml/gorun/launcher/steer"
 )
 
-// soakedCluster is hosts with folders of their own, and a job on them.
+// soakedCluster is a job on a cluster of simulated hosts, each with its own directories.
 type soakedCluster struct {
 	*soaked
 	r        *rand.Rand
 	hosts    []*soakedHost
-	other    string // another gorun
+	other    string // a different gorun binary
 	detached bool
-	size     int // that the job was asked to have
+	size     int // the requested number of ranks
 }
 
-// TestSoakCluster breaks a detached job at random, and maintains its cluster meanwhile: agents are restarted,
-// some as another gorun, hosts are drained, join and leave, the job is resized, keepers, ranks and whole
-// hosts are killed. Each step must be done once, with the losses of a job that nobody disturbed, and nothing
-// be left of it: no process, folder or slot. With an odd seed the job is elastic.
+// TestSoakCluster injects random faults and maintenance into a detached job. Agents restart, sometimes with a
+// different gorun binary. Hosts are drained, join and leave. The job is resized. Coordinator replicas, ranks and
+// whole hosts are killed. Each step must run once, with the losses of an undisturbed job, and no process, directory
+// or slot may be left. With an odd seed the job is elastic.
 func TestSoakCluster(t *testing.T) {
 	if *soakFaults < 10 {
-		t.Skip("keepers that get too little of a processor lose their leader: make soak")
+		t.Skip("coordinator replicas lose their leader when CPU is scarce: run make soak")
 	}
 	soakCluster(t, true)
 }
@@ -62,7 +62,7 @@ func soakCluster(t *testing.T, detached bool) {
 	c.settle()
 	c.suffer(c.fault)
 	if detached {
-		c.until("three living keepers", c.kept)
+		c.until("three live coordinator replicas", c.kept)
 		c.run(c.terminal(), "stop", c.name)
 		c.await("the verdict", func() bool { _, err := os.Stat(c.verdict); return err == nil })
 	} else {
@@ -78,7 +78,7 @@ func soakCluster(t *testing.T, detached bool) {
 	c.checkLeft()
 }
 
-// build makes another gorun: one byte more is enough.
+// build creates a different gorun binary by appending one byte.
 func (c *soakedCluster) build() {
 	c.Helper()
 	text, err := os.ReadFile(c.gorun)
@@ -111,14 +111,15 @@ func (c *soakedCluster) try(h *soakedHost, args ...string) (out string, err erro
 	return string(text), err
 }
 
-// terminal is where the job is listed. Other hosts can't ask for it here, where all listen on loopback.
+// terminal returns a host that lists the job. Other hosts can't query the job here, because everything listens on
+// loopback.
 func (c *soakedCluster) terminal() *soakedHost {
 	c.Helper()
 	if !c.detached {
 		return &soakedHost{name: "the launcher's host", env: c.env}
 	}
 	there, i := c.there(), 0
-	c.until("a host that keeps the job", func() bool {
+	c.until("a host with a coordinator replica", func() bool {
 		i = slices.IndexFunc(there, func(h *soakedHost) bool {
 			jobs, err := steer.FindHere(h.runtime())
 			return err == nil && len(jobs) == 1
@@ -128,13 +129,14 @@ func (c *soakedCluster) terminal() *soakedHost {
 	return there[i]
 }
 
-// settle waits until the job trains with all its ranks: three hosts always have room for them.
+// settle waits until the job trains with all its ranks. Three hosts always have enough slots.
 func (c *soakedCluster) settle() {
 	c.Helper()
 	c.advance(c.size, 2)
 }
 
-// kept says whether the job can lose a keeper: three vote, all of which live on hosts where they may stay.
+// kept reports whether the job can survive the loss of a coordinator replica: it has three live voters, none on a
+// drained host.
 func (c *soakedCluster) kept() bool {
 	if !c.ask(func(ctx context.Context, v *control.Visitor) (err error) { c.keepers, err = v.Keepers(ctx); return err }) {
 		return false

@@ -16,13 +16,13 @@ import (
 // An ending is a way in which a job ends early.
 type ending struct {
 	name string
-	// end starts a job and brings about its end. It reports false if the job was over too soon for that.
+	// end starts a job and ends it early. It returns false if the job finished first.
 	end        func(*ended) bool
-	killsRank  bool // so that other ranks must hold its state
-	losesSteps bool // those since the last periodic checkpoint
+	killsRank  bool // requires other ranks to hold the killed rank's state
+	losesSteps bool // loses the steps since the last periodic checkpoint
 }
 
-// endings are taken in turn, by seed.
+// endings are chosen round-robin by seed.
 var endings = []ending{
 	{name: "SIGTERM", end: bySignal(syscall.SIGTERM, 1)},
 	{name: "SIGHUP, repeated", end: bySignal(syscall.SIGHUP, 4)},
@@ -44,13 +44,13 @@ var endings = []ending{
 	{name: "the last save fails", end: (*ended).failLastSave, losesSteps: true},
 }
 
-// begin starts a job whose steps take long enough to end it between them. Most have periodic checkpoints.
+// begin starts a job whose steps are slow enough to interrupt it. Most jobs save periodic checkpoints.
 func (e *ended) begin(flags []string, args ...string) {
 	every := []string{"--checkpoint-every", []string{"0", "7", "25"}[e.random.IntN(3)]}
 	e.launch(append(every, flags...), append(args, "--each", (10*time.Millisecond*e.slowness).String())...)
 }
 
-// when waits for a condition, and reports whether it came before the job's end.
+// when waits for a condition, and reports whether it held before the job exited.
 func (e *ended) when(what string, seen func() bool) bool {
 	e.Helper()
 	e.await(what, func() bool { return e.isOver() || seen() })
@@ -66,13 +66,13 @@ func (e *ended) isOver() bool {
 	}
 }
 
-// moment waits for the job's random moment.
+// moment waits for the randomly chosen step at which the job is to be ended.
 func (e *ended) moment() bool {
 	e.Helper()
 	return e.when("the moment", func() bool { return e.stepsDone() >= e.at }) && e.pause(10*time.Millisecond)
 }
 
-// pause lets a random time pass, and reports whether the job still runs.
+// pause sleeps for a random time, and reports whether the job is still running.
 func (e *ended) pause(most time.Duration) bool {
 	select {
 	case <-time.After(time.Duration(e.random.Int64N(int64(most)))):
@@ -82,13 +82,13 @@ func (e *ended) pause(most time.Duration) bool {
 	}
 }
 
-// inTime waits for the job's end, and reports whether it has come before the last step.
+// inTime waits for the job to exit, and reports whether it did so before the last step.
 func (e *ended) inTime() bool {
 	e.wait()
 	return e.stepsDone() < endedSteps
 }
 
-// send signals a process, or a group by its negative ID, and notes the status that gorun then ends with.
+// send signals a process, or a process group if pid is negative, and records gorun's expected exit status.
 func (e *ended) send(pid int, what syscall.Signal) {
 	e.status = control.StatusTemporary
 	if what == syscall.SIGINT {
@@ -130,7 +130,7 @@ func (e *ended) signalGroup() bool {
 	return e.inTime()
 }
 
-// signalAll does as a scheduler, which signals each process of a job, in any order.
+// signalAll signals every process of the job in random order, as a scheduler does.
 func (e *ended) signalAll() bool {
 	e.begin(nil)
 	if !e.moment() {
@@ -204,7 +204,7 @@ func (e *ended) missStartTimeout() bool {
 	return e.loseRank(true, "--restarts", "1", "--start-timeout", (2*time.Second*e.slowness).String()) && e.inTime()
 }
 
-// byFault has a rank go wrong in one of some ways, each time that it comes to the job's moment.
+// byFault makes a rank fail with one of the given faults every time it reaches the chosen step.
 func byFault(faults ...string) func(*ended) bool {
 	return func(e *ended) bool {
 		e.begin([]string{"--restarts", strconv.Itoa(e.random.IntN(3))},
@@ -219,7 +219,7 @@ func (e *ended) killAll() bool {
 		return false
 	}
 	e.saved = e.newestCheckpoint()
-	e.signal(e.job.Process.Pid, syscall.SIGSTOP) // so that it does nothing about its ranks
+	e.signal(e.job.Process.Pid, syscall.SIGSTOP) // keeps the launcher from reacting
 	for _, pid := range e.living() {
 		e.signal(pid, syscall.SIGKILL)
 	}
@@ -227,8 +227,8 @@ func (e *ended) killAll() bool {
 	return e.inTime()
 }
 
-// failLastSave puts a file in the place of the checkpoint folder, since root can write to any folder.
-// The job then gets SIGTERM or trains to its end.
+// failLastSave replaces the checkpoint directory with a file, since root can write to any directory. The job then
+// gets SIGTERM or trains to its end.
 func (e *ended) failLastSave() bool {
 	kept := filepath.Join(e.folder, "kept")
 	lead := func(to string) {

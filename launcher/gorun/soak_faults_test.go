@@ -9,15 +9,15 @@ import (
 	"github.com/gorun-ml/gorun/launcher/job"
 )
 
-// mostKills bounds how often a job loses a host: each time it leaves that host alone for twice as long.
+// mostKills limits how often a host is killed, because the job's cooldown for that host doubles each time.
 const mostKills = 4
 
-// fault has the next thing happen, and returns its name: "" if it drew one that can't happen now.
+// fault injects a random fault and returns its name, or "" if the chosen fault is currently impossible.
 func (c *soakedCluster) fault() string {
 	c.Helper()
 	all := []struct {
 		name string
-		host bool // a keeper may go with it
+		host bool // may also kill a coordinator replica
 		f    func() bool
 	}{
 		{"rank killed", false, c.behead},
@@ -34,11 +34,11 @@ func (c *soakedCluster) fault() string {
 		{"drain", true, c.drain},
 		{"drain", true, c.drain},
 		{"host joins or leaves", true, c.comeOrGo},
-		{"keeper killed", true, c.orphan},
+		{"coordinator killed", true, c.orphan},
 	}
 	do := all[c.r.IntN(len(all))]
 	if do.host && c.detached && !c.kept() {
-		c.until("three living keepers on hosts that aren't drained", c.kept)
+		c.until("three live coordinator replicas on hosts that aren't drained", c.kept)
 		c.settle()
 	}
 	c.doing = do.name
@@ -49,10 +49,10 @@ func (c *soakedCluster) fault() string {
 	return do.name
 }
 
-// behead kills a rank, where others have the job's state.
+// behead kills a rank, provided that other ranks hold the job's state.
 func (c *soakedCluster) behead() bool { return c.strike(syscall.SIGKILL) }
 
-// halt stops one for good.
+// halt stops a rank permanently with SIGSTOP.
 func (c *soakedCluster) halt() bool { return c.strike(syscall.SIGSTOP) }
 
 func (c *soakedCluster) strike(s syscall.Signal) bool {
@@ -63,19 +63,19 @@ func (c *soakedCluster) strike(s syscall.Signal) bool {
 	return true
 }
 
-// any is a host that is there.
+// any returns a random host whose agent is running.
 func (c *soakedCluster) any() *soakedHost {
 	there := c.there()
 	return there[c.r.IntN(len(there))]
 }
 
 func (c *soakedCluster) resize() bool {
-	c.size = 1 + (c.size+c.r.IntN(4))%5 // another one of 1 to 5
+	c.size = 1 + (c.size+c.r.IntN(4))%5 // a different size from 1 to 5
 	c.run(c.terminal(), "resize", c.name, strconv.Itoa(c.size))
 	return true
 }
 
-// restart ends an agent by SIGTERM, and starts it anew.
+// restart stops an agent with SIGTERM and starts it again.
 func (c *soakedCluster) restart(gorun string) bool {
 	h := c.any()
 	c.end(h)
@@ -84,7 +84,7 @@ func (c *soakedCluster) restart(gorun string) bool {
 	return true
 }
 
-// kill ends all that runs on a host.
+// kill kills all processes of a host and then restarts its agent.
 func (c *soakedCluster) kill() bool {
 	h := c.any()
 	if !c.loses(h) {
@@ -96,7 +96,8 @@ func (c *soakedCluster) kill() bool {
 	return true
 }
 
-// loses counts the loss of a host's ranks, unless the job would begin anew without them or wait for long.
+// loses reports whether the job may lose h, and if so counts the loss. It may not if it would lose all its ranks or
+// face a long cooldown.
 func (c *soakedCluster) loses(h *soakedHost) bool {
 	if h.kills >= mostKills || !slices.ContainsFunc(c.ranks, func(r job.RankState) bool { return r.Host != h.name }) {
 		return false
@@ -105,7 +106,7 @@ func (c *soakedCluster) loses(h *soakedHost) bool {
 	return true
 }
 
-// crash ends the agent of a host alone. The ranks of an attached job go with it.
+// crash kills only the agent of a host. The ranks of an attached job exit with it.
 func (c *soakedCluster) crash() bool {
 	h := c.any()
 	if !c.detached && !c.loses(h) {
@@ -120,7 +121,7 @@ func (c *soakedCluster) crash() bool {
 	return true
 }
 
-// drain has ranks leave a host, or come back to one.
+// drain drains a host, or undoes an earlier drain.
 func (c *soakedCluster) drain() bool {
 	i := slices.IndexFunc(c.hosts, func(h *soakedHost) bool { return h.drained && !h.away })
 	if i >= 0 {
@@ -130,7 +131,7 @@ func (c *soakedCluster) drain() bool {
 	}
 	h := c.any()
 	out, err := c.try(c.terminal(), "drain", "--join", c.any().addr(), h.name)
-	if err != nil && !strings.Contains(out, ", which is not drained: ") { // hosts that were just lost are left alone
+	if err != nil && !strings.Contains(out, ", which is not drained: ") { // recently lost hosts are cooling down
 		c.Fatalf("drain %s: %v: %s", h.name, err, out)
 	}
 	if h.drained = err == nil; !h.drained {
@@ -140,7 +141,7 @@ func (c *soakedCluster) drain() bool {
 	return h.drained
 }
 
-// comeOrGo has a fifth host join, or leave for good.
+// comeOrGo adds or removes a fifth host.
 func (c *soakedCluster) comeOrGo() bool {
 	switch {
 	case len(c.hosts) < 5:
@@ -153,7 +154,7 @@ func (c *soakedCluster) comeOrGo() bool {
 	return true
 }
 
-// orphan kills a keeper: half of the time the one that leads.
+// orphan kills a coordinator replica. Half of the time it is the leader.
 func (c *soakedCluster) orphan() bool {
 	if !c.detached {
 		return false

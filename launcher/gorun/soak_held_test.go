@@ -8,19 +8,19 @@ import (
 	"strings"
 )
 
-// held is what must not grow: what gorun's process holds, and the most that a rank does.
+// held is the resource usage that must not grow: the launcher's, and the maximum over the ranks.
 type held struct {
 	gorun, rank holding
-	children    int // processes that gorun has started, zombies too
-	names       int // files in the system's folder for shared memory that are called as ours
+	children    int // child processes of the launcher, including zombies
+	names       int // gorun's files in /dev/shm
 }
 
-// holding is what a process holds.
+// holding is the resource usage of one process.
 type holding struct {
 	descriptors int
 	kB          int
-	maps        int // of shared memory
-	goroutines  int // of a rank
+	maps        int // shared memory mappings
+	goroutines  int // only for ranks
 }
 
 func (h held) String() string {
@@ -28,7 +28,7 @@ func (h held) String() string {
 		h.gorun.descriptors, h.gorun.kB, h.children, h.rank.descriptors, h.rank.kB, h.rank.maps, h.rank.goroutines, h.names)
 }
 
-// grew says whether h is more than before, beyond what comes and goes.
+// grew reports whether h exceeds before by more than normal fluctuation.
 func (h held) grew(before held) bool {
 	more := func(now, then holding) bool {
 		return now.descriptors > then.descriptors+16 || now.kB > 2*then.kB+64<<10 || now.maps > then.maps+8 || now.goroutines > then.goroutines+16
@@ -40,9 +40,9 @@ func (s *soaked) holds() held {
 	h := held{gorun: s.holding(s.job.Process.Pid)}
 	for _, r := range s.ranks {
 		p := s.holding(r.PID)
-		s.until("a rank's word how many goroutines it has", func() bool {
+		s.until("a rank's goroutine count", func() bool {
 			text, err := os.ReadFile(filepath.Join(s.dir, "goroutines-"+strconv.Itoa(r.PID)))
-			n, bad := strconv.Atoi(string(text)) // it may just be written
+			n, bad := strconv.Atoi(string(text)) // the file may be half written
 			p.goroutines = n
 			return err == nil && bad == nil
 		})
@@ -56,7 +56,7 @@ func (s *soaked) holds() held {
 		s.Fatal(err)
 	}
 	for _, list := range lists {
-		text, _ := os.ReadFile(list) // none where the thread has just ended
+		text, _ := os.ReadFile(list) // fails if the thread has just exited
 		h.children += len(strings.Fields(string(text)))
 	}
 	names, err := filepath.Glob("/dev/shm/*gorun*")
@@ -67,7 +67,7 @@ func (s *soaked) holds() held {
 	return h
 }
 
-// holding reads what a process holds, as far as it still is there.
+// holding returns the resource usage of a process. Values are zero if it has exited.
 func (s *soaked) holding(pid int) (h holding) {
 	proc := fmt.Sprintf("/proc/%d/", pid)
 	all, _ := os.ReadDir(proc + "fd")

@@ -15,7 +15,7 @@ import (
 	"github.com/gorun-ml/gorun/launcher/cluster"
 )
 
-// soakedHost is an address of this machine, with an agent that offers slots there.
+// soakedHost is a simulated host: a loopback address with its own agent.
 type soakedHost struct {
 	name, bind string
 	port       string // "0" before its first start
@@ -23,8 +23,8 @@ type soakedHost struct {
 	slots      int
 	gorun      string
 	env        []string
-	dir        string // its folders
-	away       bool   // it has no agent
+	dir        string // the root of its directories
+	away       bool   // its agent is not running
 	drained    bool
 	agent      *exec.Cmd
 	gone       chan struct{}
@@ -34,7 +34,7 @@ func (h *soakedHost) addr() string { return h.bind + ":" + h.port }
 
 func (h *soakedHost) runtime() string { return filepath.Join(h.dir, "run", "gorun") }
 
-// offer starts a host's agent, and waits until it has said where it listens.
+// offer starts a host's agent, and waits until the agent has printed its address.
 func (s *soaked) offer(h *soakedHost, others []*soakedHost) {
 	s.Helper()
 	args := []string{"agent", "--name", h.name, "--bind", h.bind, "--port", h.port, "--slots", strconv.Itoa(h.slots)}
@@ -52,17 +52,17 @@ func (s *soaked) offer(h *soakedHost, others []*soakedHost) {
 	defer log.Close()
 	h.agent, h.gone = exec.Command(h.gorun, args...), make(chan struct{})
 	h.agent.Env, h.agent.Stdout, h.agent.Stderr = h.env, log, log
-	h.agent.SysProcAttr = &syscall.SysProcAttr{Setsid: true} // as a service: Linux shares a busy machine out by sessions
+	h.agent.SysProcAttr = &syscall.SysProcAttr{Setsid: true} // like a service: Linux shares CPU time between sessions
 	if err := h.agent.Start(); err != nil {
 		s.Fatal(err)
 	}
 	agent, gone := h.agent, h.gone
 	go func() {
-		_ = agent.Wait() // it is killed mostly
+		_ = agent.Wait() // the agent is usually killed
 		close(gone)
 	}()
 	s.Cleanup(func() {
-		_ = agent.Process.Signal(syscall.SIGTERM) // fails where it has ended
+		_ = agent.Process.Signal(syscall.SIGTERM) // fails if it has already exited
 		select {
 		case <-gone:
 		case <-time.After(time.Minute):
@@ -86,13 +86,13 @@ func (s *soaked) offer(h *soakedHost, others []*soakedHost) {
 	})
 }
 
-// living are the processes of a host, whoever has started them.
+// living returns the PIDs of all processes of the host.
 func (h *soakedHost) living() (all []int) {
 	own := []byte("XDG_RUNTIME_DIR=" + h.dir + "/run\x00")
-	files, _ := filepath.Glob("/proc/[0-9]*/environ") // no bad pattern
+	files, _ := filepath.Glob("/proc/[0-9]*/environ") // the pattern is valid
 	for _, file := range files {
 		if text, err := os.ReadFile(file); err == nil && bytes.Contains(append(text, 0), own) {
-			pid, _ := strconv.Atoi(filepath.Base(filepath.Dir(file))) // a number
+			pid, _ := strconv.Atoi(filepath.Base(filepath.Dir(file))) // the pattern matches only PIDs
 			all = append(all, pid)
 		}
 	}
@@ -109,20 +109,21 @@ func (c *soakedCluster) join() {
 			c.Fatal(err)
 		}
 	}
-	h.env = append(slices.Clone(c.env), "XDG_RUNTIME_DIR="+h.dir+"/run", "XDG_CACHE_HOME="+h.dir+"/cache", "XDG_STATE_HOME="+h.dir+"/state", "TMPDIR="+h.dir+"/tmp")
+	h.env = append(slices.Clone(c.env), "XDG_RUNTIME_DIR="+h.dir+"/run", "XDG_CACHE_HOME="+h.dir+"/cache",
+		"XDG_STATE_HOME="+h.dir+"/state", "TMPDIR="+h.dir+"/tmp")
 	c.hosts, c.lists = append(c.hosts, h), append(c.lists, h.runtime())
 	c.Cleanup(func() { c.wipe(h) })
 	c.up(h)
 }
 
-// up starts the agent of a host, and waits until the others know it.
+// up starts the agent of a host, and waits until the other agents have discovered it.
 func (c *soakedCluster) up(h *soakedHost) {
 	c.offer(h, slices.DeleteFunc(slices.Clone(c.hosts), func(o *soakedHost) bool { return o.away }))
 	h.away, h.drained = false, false
 	c.known()
 }
 
-// known waits until all hosts that are there know all others.
+// known waits until all running agents have discovered each other.
 func (c *soakedCluster) known() {
 	c.Helper()
 	there := c.there()
@@ -131,12 +132,12 @@ func (c *soakedCluster) known() {
 	}
 }
 
-// there is the hosts that have an agent.
+// there returns the hosts whose agents are running.
 func (c *soakedCluster) there() []*soakedHost {
 	return slices.DeleteFunc(slices.Clone(c.hosts), func(h *soakedHost) bool { return h.away })
 }
 
-// look is what a host knows of all.
+// look returns h's view of the running hosts.
 func (c *soakedCluster) look(h *soakedHost) (all []cluster.HostInfo) {
 	found, err := findCluster(c.Context(), []string{h.addr()}, filepath.Join(c.dir, "gorun", "cluster.key"), "")
 	if err != nil {
@@ -148,7 +149,7 @@ func (c *soakedCluster) look(h *soakedHost) (all []cluster.HostInfo) {
 	})
 }
 
-// end has an agent end, with all that runs there.
+// end stops a host's agent, and with it everything that runs on the host.
 func (c *soakedCluster) end(h *soakedHost) {
 	c.Helper()
 	c.signal(h.agent.Process.Pid, syscall.SIGTERM)
@@ -160,7 +161,7 @@ func (c *soakedCluster) end(h *soakedHost) {
 	h.away = true
 }
 
-// wipe kills all that runs on a host.
+// wipe kills all processes of a host.
 func (c *soakedCluster) wipe(h *soakedHost) {
 	c.await("the end of all on "+h.name, func() bool {
 		all := h.living()

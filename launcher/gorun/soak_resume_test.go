@@ -17,8 +17,8 @@ import (
 )
 
 var (
-	endedJobs   = flag.Int("jobs", 6, "that TestEndings ends and resumes")
-	endedAtOnce = flag.Int("at-once", 6, "how many of them run at the same time")
+	endedJobs   = flag.Int("jobs", 6, "number of jobs that TestEndings ends and resumes")
+	endedAtOnce = flag.Int("at-once", 6, "number of TestEndings jobs that run concurrently")
 )
 
 // The length of each job of TestEndings.
@@ -27,7 +27,7 @@ const (
 	endedSteps  = 20 * endedEpochs
 )
 
-// An arrangement is a number of ranks, and a way in which they hold the state.
+// An arrangement is a number of ranks and a parallelism layout.
 type arrangement struct {
 	np        int
 	flags     string // of testdata/train
@@ -46,9 +46,9 @@ var arrangements = []arrangement{
 	{4, "--split 2", true},
 }
 
-// TestEndings ends real jobs early, each at a random moment and in one of the ways that jobs end, and
-// resumes them. Each must reach the weights of an undisturbed job, bit for bit, and must lose no step
-// while a rank that held it was alive. A job follows from its seed: -seed N -jobs 1 repeats it.
+// TestEndings ends real jobs early, each at a random moment and in one of several ways, and resumes them. Each must
+// reach the weights of an undisturbed job, bit for bit, and must lose no step while a rank that held it was alive.
+// The seed determines the job, so -seed N -jobs 1 repeats it.
 func TestEndings(t *testing.T) {
 	newSoaked(t) // builds the program once, or skips the test
 	undisturbed := map[arrangement]func() []byte{}
@@ -82,7 +82,7 @@ func endAndResume(t *testing.T, seed uint64, undisturbed map[arrangement]func() 
 	done, newest := first.stepsDone(), first.newestCheckpoint()
 	status := first.job.ProcessState.ExitCode()
 	t.Logf("%s, -np %d %s: status %d after %d steps, checkpoint of %d", way.name, l.np, l.flags, status, done, newest)
-	// Until there is a step to save, the status depends on how far the start has come.
+	// Before the first step, the exit status depends on how far startup had progressed.
 	if status == 0 || done > 0 && first.status != 0 && status != first.status {
 		t.Errorf("status %d, want %d (0 stands for any failure)", status, first.status)
 	}
@@ -103,8 +103,8 @@ func endAndResume(t *testing.T, seed uint64, undisturbed map[arrangement]func() 
 	}
 }
 
-// endEarly runs a job and ends it. On a busy machine a job may be over before its moment has come,
-// and is then run again more slowly.
+// endEarly runs a job and ends it early. On a busy machine the job may finish first. It is then run again with
+// slower steps.
 func endEarly(t *testing.T, way ending, l arrangement, seed uint64) *ended {
 	for slowness := time.Duration(1); slowness <= 16; slowness *= 2 {
 		e := newEnded(t, l, t.TempDir())
@@ -120,22 +120,22 @@ func endEarly(t *testing.T, way ending, l arrangement, seed uint64) *ended {
 	return nil
 }
 
-// ended is one start of a job of TestEndings.
+// ended is one launch of a job of TestEndings.
 type ended struct {
 	*soaked
 	arrangement
-	folder   string // that all starts of the job share
+	folder   string // shared by all launches of the job
 	random   *rand.Rand
-	slowness time.Duration // a factor for the time of a step
+	slowness time.Duration // multiplies the step time
 	at       int           // the step at which it is ended
 
-	status int // that it must end with; 0 for any but 0
+	status int // the expected exit status; 0 means any failure
 	saved  int // a checkpoint that was seen before the end
 }
 
 func newEnded(t *testing.T, l arrangement, folder string) *ended {
 	e := &ended{soaked: newSoaked(t), arrangement: l, folder: folder}
-	e.env = append(e.env, "TMPDIR="+e.dir) // a gorun that is killed leaves its folder
+	e.env = append(e.env, "TMPDIR="+e.dir) // a killed gorun leaves its temporary directory
 	if err := os.Mkdir(e.file("diary"), 0o700); err != nil {
 		t.Fatal(err)
 	}
@@ -147,7 +147,7 @@ func (e *ended) checkpoints() string     { return filepath.Join(e.folder, "check
 
 // launch starts the job, with further flags for gorun and for the program.
 func (e *ended) launch(flags []string, args ...string) {
-	e.Cleanup(func() { // runs after the one by which start ends the job
+	e.Cleanup(func() { // runs after start's cleanup has killed the job
 		if e.Failed() {
 			e.Logf("%s\n%s", strings.Join(e.job.Args, " "), e.said.String())
 		}
@@ -181,8 +181,8 @@ func (e *ended) complete(flags ...string) []byte {
 	return weights[8+binary.LittleEndian.Uint64(weights):] // without the header, which names the run
 }
 
-// diaries returns the steps that each process has completed, counted from 1, by its ID. The ranks note them
-// themselves, so they don't depend on what gorun reports.
+// diaries returns the steps that each process has completed, counted from 1, by PID. The ranks write these files
+// themselves, so the result doesn't depend on what gorun reports.
 func (e *ended) diaries() map[int][]int {
 	all := map[int][]int{}
 	files, _ := filepath.Glob(e.file("diary/*")) // the pattern is valid
@@ -227,10 +227,10 @@ func (e *ended) firstStep() int {
 	return first
 }
 
-// living returns the IDs of the ranks' processes that run, in ascending order.
+// living returns the PIDs of the running ranks, in ascending order.
 func (e *ended) living() (pids []int) {
 	for pid := range e.diaries() {
-		// Another job's process may have the ID by now.
+		// The PID may have been reused by another job.
 		if args, _ := os.ReadFile(fmt.Sprintf("/proc/%d/cmdline", pid)); bytes.Contains(args, []byte(e.file("diary"))) {
 			pids = append(pids, pid)
 		}

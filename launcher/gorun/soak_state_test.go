@@ -18,14 +18,14 @@ import (
 	"github.com/gorun-ml/gorun/launcher/steer"
 )
 
-// ask asks the job over a connection that lasts, and says whether it has answered.
+// ask sends a request to the job over a persistent connection, and reports whether it succeeded.
 func (s *soaked) ask(question func(context.Context, *control.Visitor) error) bool {
 	ctx, cancel := context.WithTimeout(s.Context(), time.Second)
 	defer cancel()
 	for i := 0; s.visitor == nil && i < len(s.lists); i++ {
 		if jobs, err := steer.FindHere(s.lists[i]); err == nil && len(jobs) == 1 {
 			s.name = jobs[0].Job
-			s.visitor, _ = jobs[0].Visit(ctx) // else by another list
+			s.visitor, _ = jobs[0].Visit(ctx) // on failure, try the next list
 		}
 	}
 	if s.visitor != nil && question(ctx, s.visitor) != nil {
@@ -41,7 +41,8 @@ func (s *soaked) hangUp() {
 	}
 }
 
-// advance waits for some more steps, the last of which is of the newest generation, with so many living ranks.
+// advance waits until the job has run more steps, and the last one ran in the current generation with size live
+// ranks.
 func (s *soaked) advance(size, steps int) {
 	s.Helper()
 	ps := func(ctx context.Context, v *control.Visitor) error {
@@ -61,7 +62,7 @@ func (s *soaked) advance(size, steps int) {
 	})
 }
 
-// newest is the last step in the metrics, if there is one.
+// newest returns the last step in the metrics, or the zero value if there is none.
 func (s *soaked) newest() (m journal.Metrics) {
 	f, err := os.Open(s.metrics)
 	if err != nil {
@@ -71,24 +72,24 @@ func (s *soaked) newest() (m journal.Metrics) {
 	_, _ = f.Seek(-1024, io.SeekEnd) // a shorter file is read whole
 	text, _ := io.ReadAll(f)
 	if all := bytes.Split(text, []byte("\n")); len(all) > 1 {
-		_ = json.Unmarshal(all[len(all)-2], &m) // checkSteps tells of bad lines
+		_ = json.Unmarshal(all[len(all)-2], &m) // checkSteps reports malformed lines
 	}
 	return m
 }
 
-// isRunning says whether a process is there, and no zombie.
+// isRunning reports whether a process exists and is not a zombie.
 func isRunning(pid int) bool {
 	_, err := os.Readlink(fmt.Sprintf("/proc/%d/exe", pid))
 	return err == nil
 }
 
-// tell says what is known of the job, if the test has failed.
+// tell logs the job's state and events if the test has failed.
 func (s *soaked) tell() {
 	if !s.Failed() {
 		return
 	}
-	s.ask(func(context.Context, *control.Visitor) error { return nil }) // for its name
-	s.Logf("seed %d, at or after %q: ranks %+v, keepers %+v", *soakSeed, s.doing, s.ranks, s.keepers)
+	s.ask(func(context.Context, *control.Visitor) error { return nil }) // sets s.name
+	s.Logf("seed %d, at or after %q: ranks %+v, coordinators %+v", *soakSeed, s.doing, s.ranks, s.keepers)
 	for _, list := range s.lists {
 		ask := exec.Command(s.gorun, "events", s.name)
 		ask.Env = append(slices.Clone(s.env), "XDG_RUNTIME_DIR="+filepath.Dir(list))
@@ -99,7 +100,7 @@ func (s *soaked) tell() {
 	}
 }
 
-// until is await while the job lives.
+// until is like await, but fails the test if the job ends.
 func (s *soaked) until(what string, seen func() bool) {
 	s.Helper()
 	s.await(what, func() bool {
@@ -115,7 +116,7 @@ func (s *soaked) until(what string, seen func() bool) {
 	})
 }
 
-// await waits for something that has to be so within two minutes.
+// await waits up to two minutes for a condition.
 func (s *soaked) await(what string, seen func() bool) {
 	s.Helper()
 	again := time.NewTicker(50 * time.Millisecond) // as often as ranks report

@@ -21,40 +21,39 @@ import (
 )
 
 var (
-	soakFaults = flag.Int("faults", 6, "of each soak")
-	soakSeed   = flag.Uint64("seed", 1, "of their faults")
-	soakEach   = flag.Duration("each", 0, "how long their steps take at least; 0: 20 ms in a cluster, else no time")
-	soakStall  = flag.Duration("stall", time.Second, "of their jobs: on an overloaded machine healthy ranks are silent for longer")
-	soakFor    = flag.Duration("for", 0, "after which they begin no further fault; 0: no bound")
-	soakTrain  = flag.String("train", "", "testdata/train, where it is built already")
+	soakFaults = flag.Int("faults", 6, "number of faults per soak test")
+	soakSeed   = flag.Uint64("seed", 1, "random seed of the faults")
+	soakEach   = flag.Duration("each", 0, "minimum step time (default: 20 ms in a cluster, otherwise none)")
+	soakStall  = flag.Duration("stall", time.Second, "--stall of the jobs; raise it on an overloaded machine")
+	soakFor    = flag.Duration("for", 0, "inject no more faults after this time; 0: no limit")
+	soakTrain  = flag.String("train", "", "path of a prebuilt testdata/train")
 )
 
-// soaked is a job that has to survive one fault after the other.
+// soaked is a job that must survive a series of faults.
 type soaked struct {
 	*testing.T
 	dir              string
 	env              []string
 	gorun, train     string
 	metrics, verdict string
-	lists            []string // runtime folders that may list the job
+	lists            []string // runtime directories that may list the job
 	doing            string   // the newest fault
 
-	// Of an attached job.
+	// Set only for an attached job.
 	job  *exec.Cmd
 	gone chan struct{}
-	said bytes.Buffer // to be read once it is gone
+	said bytes.Buffer // its output; read only after gone is closed
 
-	// What the job has told last.
+	// The job's most recently reported state.
 	visitor *control.Visitor
 	name    string
 	ranks   []job.RankState
 	keepers control.Keepers
 }
 
-// TestSoak breaks a job at random: ranks are killed, or stopped, for a while or for good, and
-// their number changes. Where there are five, none of them has all of the optimizer's memory.
-// Each step must be done, of all its samples, and what gorun's process and the ranks hold must not
-// grow.
+// TestSoak injects random faults into a job. Ranks are killed, paused or stopped permanently, and the job is
+// resized. With five ranks, no rank holds the whole optimizer state. Every step must run with all its samples, and
+// the resource usage of the launcher and the ranks must not grow.
 func TestSoak(t *testing.T) {
 	s := newSoaked(t)
 	defer s.tell()
@@ -70,7 +69,7 @@ func TestSoak(t *testing.T) {
 			s.finish(victim.PID, syscall.SIGKILL)
 		case "rank paused":
 			s.signal(victim.PID, syscall.SIGSTOP)
-			<-time.After(time.Duration(random.IntN(100)) * time.Millisecond) // how long it is stopped is the fault
+			<-time.After(time.Duration(random.IntN(100)) * time.Millisecond) // the pause is the fault
 			s.signal(victim.PID, syscall.SIGCONT)
 		case "rank stopped":
 			s.finish(victim.PID, syscall.SIGSTOP)
@@ -100,19 +99,20 @@ func TestSoak(t *testing.T) {
 	}
 }
 
-// newSoaked builds what is to train.
+// newSoaked sets up a soak test and builds its training program.
 func newSoaked(t *testing.T) *soaked {
 	t.Helper()
 	testsize.Long(t)
 	if runtime.GOOS != "linux" {
 		t.Skip("/proc, and addresses of this machine beside 127.0.0.1, need Linux")
 	}
-	gorun, err := exec.LookPath("gorun") // this program, as TestMain has put it there
+	gorun, err := exec.LookPath("gorun") // the copy of the test binary that TestMain installed
 	if err != nil {
 		t.Fatal(err)
 	}
 	s := &soaked{T: t, dir: t.TempDir(), gorun: gorun, gone: make(chan struct{})}
-	s.env = append(os.Environ(), "XDG_RUNTIME_DIR="+s.dir, "XDG_CONFIG_HOME="+s.dir, "XDG_STATE_HOME="+s.dir+"/state", "GORACE="+os.Getenv("GORACE")+" atexit_sleep_ms=0")
+	s.env = append(os.Environ(), "XDG_RUNTIME_DIR="+s.dir, "XDG_CONFIG_HOME="+s.dir, "XDG_STATE_HOME="+s.dir+"/state",
+		"GORACE="+os.Getenv("GORACE")+" atexit_sleep_ms=0")
 	s.metrics, s.verdict, s.lists = filepath.Join(s.dir, "m.jsonl"), filepath.Join(s.dir, "v.json"), []string{filepath.Join(s.dir, "gorun")}
 	t.Cleanup(s.hangUp)
 	if s.train = *soakTrain; s.train != "" {
@@ -124,12 +124,12 @@ func newSoaked(t *testing.T) *soaked {
 	return s
 }
 
-// flags are those of each job.
+// flags returns the gorun flags that all soak jobs use.
 func (s *soaked) flags() []string {
 	return []string{"-np", "4", "--restarts", "1000000", "--stall", soakStall.String(), "--metrics", s.metrics, "--verdict", s.verdict}
 }
 
-// suffer counts the faults that the job has recovered from. One without a name has not happened.
+// suffer injects faults until it reaches the limit of -faults or -for. fault returns "" if it injected nothing.
 func (s *soaked) suffer(fault func() (name string)) {
 	n, did, began := 0, map[string]int{}, time.Now()
 	defer func() { s.Logf("%d faults, seed %d: %v", n, *soakSeed, did) }()
@@ -152,11 +152,11 @@ func (s *soaked) start(args ...string) {
 		s.Fatal(err)
 	}
 	go func() {
-		_ = s.job.Wait() // its status is looked at once it is gone
+		_ = s.job.Wait() // the status is checked after gone is closed
 		close(s.gone)
 	}()
 	s.Cleanup(func() {
-		_ = s.job.Process.Kill() // its ranks go with it
+		_ = s.job.Process.Kill() // its ranks exit with it
 		<-s.gone
 	})
 }
@@ -171,7 +171,7 @@ func (s *soaked) signal(pid int, what syscall.Signal) {
 	}
 }
 
-// finish sends a signal after which a process ends, or is ended, and waits for that.
+// finish sends a signal and waits until the process exits or gorun kills it.
 func (s *soaked) finish(pid int, what syscall.Signal) {
 	s.Helper()
 	s.signal(pid, what)

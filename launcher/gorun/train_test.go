@@ -11,7 +11,7 @@ import (
 	"github.com/gorun-ml/gorun/internal/testsize"
 )
 
-// What make train builds runs ranks here, and names the binary that does what it can't.
+// The training-only binary of make train runs local ranks. For other commands, it points to the full binary.
 func TestABinaryThatOnlyTrains(t *testing.T) {
 	testsize.Long(t)
 	home := t.TempDir()
@@ -36,7 +36,7 @@ func TestABinaryThatOnlyTrains(t *testing.T) {
 	} {
 		cmd := exec.Command(binary, strings.Fields(c.args)...)
 		cmd.Env = append(os.Environ(), "HOME="+home, "XDG_CONFIG_HOME=", "XDG_STATE_HOME=", "XDG_RUNTIME_DIR="+home)
-		out, _ := cmd.CombinedOutput() // the status says it
+		out, _ := cmd.CombinedOutput() // the exit status is checked below
 		if status := cmd.ProcessState.ExitCode(); status != c.status || !strings.Contains(string(out), c.says) {
 			t.Errorf("gorun-train %s: status %d, want %d and %q:\n%s", c.args, status, c.status, c.says, out)
 		}

@@ -26,7 +26,7 @@ func TestNormalise(t *testing.T) {
 		"":                                 "",
 		"--checkpoint-every 5 -np 2 p -np": "--checkpoint-every 5 --np 2 p -np",
 
-		// A flag is no value of the one before it, unless "=" says so.
+		// A flag is not taken as the previous flag's value, unless "=" is used.
 		"--checkpoint --resume train.go":             "--checkpoint",
 		"-np 2 --checkpoint --checkpoint-every=5 x":  "--np 2 --checkpoint",
 		"--output --checkpoint_every 5 x":            "--output",
@@ -55,7 +55,7 @@ func TestNormalise(t *testing.T) {
 		"--standalone --rdzv_conf":           "",
 		"-nodes 2 x":                         "--nodes 2 x",
 		"-mca oob_tcp_if_include eth0 -np 2": "--mca oob_tcp_if_include eth0 -np 2",
-		"-quiet --quiet x":                   "--quiet x", // mpirun's hides nothing that ranks write
+		"-quiet --quiet x":                   "--quiet x", // mpirun's -quiet doesn't hide rank output
 		"-env A 1 x":                         "-env A 1 x",
 		"--env A=1 x":                        "--env A=1 x",
 		"ps --ntasks 4":                      "ps --ntasks 4",
@@ -75,7 +75,7 @@ func FuzzNormalise(f *testing.F) {
 	f.Add("-n")
 	f.Fuzz(func(t *testing.T, line string) {
 		root := (&command{}).root()
-		normalise(root, strings.Fields(line)) // returns, whatever it is
+		normalise(root, strings.Fields(line)) // must not hang or panic
 		for _, before := range []string{"--", "./program"} {
 			args := append([]string{before}, strings.Fields(line)...)
 			if got := normalise(root, slices.Concat([]string{"-np", "2"}, args)); !slices.Equal(got[2:], args) {
@@ -103,7 +103,7 @@ func TestMeant(t *testing.T) {
 		{"log", "logs", ""},
 		{"host", "hosts", ""},
 
-		// What people run.
+		// Programs that people commonly run.
 		{"hostname", "", ""},
 		{"python3", "", ""},
 		{"python", "", ""},
@@ -135,7 +135,8 @@ func TestMeant(t *testing.T) {
 
 func TestDuration(t *testing.T) {
 	for text, want := range map[string]time.Duration{
-		"5": 5 * time.Second, "0": 0, "0.5": 500 * time.Millisecond, "5s": 5 * time.Second, "1h30m": 90 * time.Minute, "-1": -time.Second, "300ms": 300 * time.Millisecond,
+		"5": 5 * time.Second, "0": 0, "0.5": 500 * time.Millisecond, "5s": 5 * time.Second,
+		"1h30m": 90 * time.Minute, "-1": -time.Second, "300ms": 300 * time.Millisecond,
 		"": -1, "five": -1, "5x": -1, "1h30": -1, "inf": -1, "NaN": -1, "1e3": -1, "9999999999999": -1, "5 s": -1,
 	} {
 		got := time.Duration(-1)

@@ -26,8 +26,8 @@ func TestAWaitingJobSaysWhatIsNew(t *testing.T) {
 	}
 }
 
-// Looking at the queue takes a connection to each host: who waits on a large cluster looks less often,
-// but often enough to keep its place.
+// Polling the queue needs a connection to each host. On a large cluster a queued job polls less often, but often
+// enough to keep its position.
 func TestLookingTakesLittle(t *testing.T) {
 	for hosts, want := range map[int]time.Duration{1: time.Second, 50: time.Second, 100: 2 * time.Second, 10000: 20 * time.Second} {
 		if got := pollInterval(hosts); got != want {

@@ -15,7 +15,7 @@ import (
 	"github.com/gorun-ml/gorun/launcher/steer"
 )
 
-// Bounds on looking again and again at what other processes do.
+// The interval and timeout for polling other processes.
 const (
 	lookEvery = 20 * time.Millisecond
 	lookFor   = 2 * time.Minute
@@ -36,8 +36,8 @@ func look(ts *testscript.TestScript, what string, bound time.Duration, seen func
 	}
 }
 
-// reach RANK LOW HIGH NAME waits until the rank of the only job has done a step that is
-// drawn between LOW and HIGH, and sets NAME to its process number.
+// reach RANK LOW HIGH NAME waits until the given rank of the only job has completed a random step between LOW and
+// HIGH, and sets NAME to the rank's PID.
 func await(ts *testscript.TestScript, neg bool, args []string) {
 	if neg || len(args) != 4 {
 		ts.Fatalf("usage: reach RANK LOW HIGH NAME")
@@ -54,7 +54,7 @@ func await(ts *testscript.TestScript, neg bool, args []string) {
 	look(ts, "step "+strconv.Itoa(step), lookFor, func() bool {
 		jobs, err := steer.Jobs(dir)
 		if err != nil {
-			ts.Logf("%v", err) // it may be about to begin, or have ended
+			ts.Logf("%v", err) // the job may be starting or exiting
 		}
 		if len(jobs) != 1 || len(jobs[0].Ranks) <= rank || jobs[0].Ranks[rank].Step < step {
 			return false
@@ -64,7 +64,7 @@ func await(ts *testscript.TestScript, neg bool, args []string) {
 	})
 }
 
-// leave FILE BOUND waits until no process whose number is on a line of the file exists.
+// leave FILE BOUND waits up to BOUND until none of the PIDs in FILE is running.
 func leave(ts *testscript.TestScript, neg bool, args []string) {
 	if neg || len(args) != 2 {
 		ts.Fatalf("usage: leave FILE BOUND")
@@ -82,7 +82,7 @@ func leave(ts *testscript.TestScript, neg bool, args []string) {
 	}
 }
 
-// clock notes the time. since BOUND fails if that was longer ago.
+// clock records the current time. since BOUND fails if more than BOUND has passed since then.
 func clock(ts *testscript.TestScript, _ bool, _ []string) {
 	ts.Setenv("CLOCK", strconv.FormatInt(time.Now().UnixNano(), 10))
 }
@@ -111,7 +111,7 @@ func port(ts *testscript.TestScript, _ bool, args []string) {
 	ts.Setenv(name, strconv.Itoa(free[0]))
 }
 
-// smalldisk DIR KIB [FILES] makes a folder on a disk with room for so many KiB, and files.
+// smalldisk DIR KIB [FILES] mounts a file system at DIR that holds at most KIB KiB and FILES files.
 func smalldisk(ts *testscript.TestScript, neg bool, args []string) {
 	if neg || len(args) < 2 || len(args) > 3 {
 		ts.Fatalf("usage: smalldisk DIR KIB [FILES]")
@@ -120,14 +120,14 @@ func smalldisk(ts *testscript.TestScript, neg bool, args []string) {
 	if len(args) > 2 {
 		n, err := strconv.Atoi(args[2])
 		ts.Check(err)
-		size += ",nr_inodes=" + strconv.Itoa(n+1) // the folder itself is one
+		size += ",nr_inodes=" + strconv.Itoa(n+1) // DIR itself uses one inode
 	}
 	ts.Check(ts.Exec("mkdir", dir))
 	ts.Check(mountSmall(dir, size))
 	ts.Defer(func() { ts.Check(unmountSmall(dir)) })
 }
 
-// mayMount says whether this user may mount a file system in dir.
+// mayMount reports whether this user may mount a file system in dir.
 func mayMount(dir string) bool {
 	if mountSmall(dir, "64k") != nil {
 		return false

@@ -1,5 +1,5 @@
-// Command phases pretrains a model and then fine-tunes it on two folds, each in a phase of its own. Its
-// last line depends on all of them. It can go wrong on demand, once.
+// Command phases pretrains a model and then fine-tunes it on two folds, each in its own phase. Its last line
+// depends on all phases. It can inject one fault.
 package main
 
 import (
@@ -20,7 +20,7 @@ import (
 
 var (
 	folds  = flag.Int("folds", 2, "phases after the first")
-	stages = flag.Int("stages", 1, "of the pipeline in those")
+	stages = flag.Int("stages", 1, "pipeline stages in the phases after the first")
 	reuse  = flag.Bool("reuse", false, "all phases have one State")
 	fault  = flag.String("fault", "", "kill, cancel or error")
 	at     = flag.String("at", "", "PHASE/STEP, PHASE/end or PHASE/between, at which one process has the fault")
@@ -31,7 +31,7 @@ var cancel context.CancelFunc
 
 func main() { worker.Main(train) }
 
-// strike has the fault if the program has come to its place, and no other process has had it.
+// strike injects the fault if the program has reached the point named by -at and no other process has injected it.
 func strike(phase int, place any) error {
 	if *at != fmt.Sprint(phase, "/", place) || os.Mkdir("struck", 0o700) != nil {
 		return nil

@@ -1,4 +1,4 @@
-// Command train is a small training program for the scripts, which can go wrong on demand.
+// Command train is a small training program for the test scripts. It can inject faults.
 package main
 
 import (
@@ -28,22 +28,23 @@ var (
 	epochs = flag.Int("epochs", 10, "")
 	hidden = flag.Int("hidden", 16, "")
 	rate   = flag.Float64("rate", 0.01, "")
-	fault  = flag.String("fault", "", "shape, panic, exit, kill, memory, stop, hang, slow, wait, nan, nan-once, nans, flip, alone, late, test, wide, infinite, error, error-after, evaluate or export")
-	always = flag.Bool("always", false, "it does in each generation, not only in the first")
-	gate   = flag.String("gate", "", "what to wait for: a FIFO that somebody writes to")
-	victim = flag.String("victim", "2", "RANK that goes wrong")
-	at     = flag.Int("at", 20, "step at which it does")
+	fault  = flag.String("fault", "", "shape, panic, exit, kill, memory, stop, hang, slow, wait, nan, nan-once, nans, "+
+		"flip, alone, late, test, wide, infinite, error, error-after, evaluate or export")
+	always = flag.Bool("always", false, "inject the fault in every generation, not only in the first")
+	gate   = flag.String("gate", "", "FIFO that a waiting rank reads")
+	victim = flag.String("victim", "2", "RANK that has the fault")
+	at     = flag.Int("at", 20, "step of the fault")
 	scale  = flag.Bool("scale", false, "the batch grows with the number of ranks")
-	shard  = flag.Bool("shard", false, "each rank has a part of the optimizer's memory")
-	each   = flag.Duration("each", 0, "how long a step takes at least, without a processor")
+	shard  = flag.Bool("shard", false, "shard the optimizer state")
+	each   = flag.Duration("each", 0, "time to sleep in each step")
 	save   = flag.String("save", "", "")
-	census = flag.String("census", "", "folder in which each rank notes how many goroutines it has")
-	diary  = flag.String("diary", "", "folder in which each process notes its steps: seconds, generation, ranks, step")
+	census = flag.String("census", "", "directory in which each rank records its goroutine count")
+	diary  = flag.String("diary", "", "directory in which each process records its steps: seconds, generation, ranks, step")
 
-	shardParameters = flag.Bool("shard-parameters", false, "each rank has a part of the parameters")
-	split           = flag.Int("split", 1, "ranks that share each layer")
-	stages          = flag.Int("stages", 1, "of a pipeline")
-	tested          = flag.Int("tested", samples, "samples that the fault evaluate reads, slowly, after it has made the file --gate")
+	shardParameters = flag.Bool("shard-parameters", false, "shard the parameters (FSDP)")
+	split           = flag.Int("split", 1, "tensor-parallel degree")
+	stages          = flag.Int("stages", 1, "number of pipeline stages")
+	tested          = flag.Int("tested", samples, "samples that the fault evaluate reads, slowly, after it has created the file --gate")
 	stuck           = flag.String("stuck", "", "a process that finds this file removes it, and never calls worker.Run")
 )
 
@@ -62,17 +63,17 @@ func row(sample int, rows ...[]float32) error {
 	return nil
 }
 
-// count notes how many goroutines this process has.
+// count writes this process's goroutine count to a file in dir.
 func count(dir string) error {
 	return os.WriteFile(filepath.Join(dir, "goroutines-"+strconv.Itoa(os.Getpid())), []byte(strconv.Itoa(runtime.NumGoroutine())), 0o600)
 }
 
-// layers is a network like the graph in train.
+// layers returns a network equivalent to the graph in train.
 func layers(units int) nn.Net {
 	return nn.Net{Input: nn.Shape{inputs}, Layer: nn.Sequential{nn.Linear{Out: units}, nn.ReLU{}, nn.Linear{Out: 1}}, Loss: nn.SquaredError{}, Seed: 1}
 }
 
-// evaluate is a slow evaluation, which makes the file gate once it is under way.
+// evaluate runs a slow evaluation, and creates the file gate once it has started.
 func evaluate(s *worker.Session) error {
 	begun := sync.OnceValue(func() error { return os.WriteFile(*gate, nil, 0o600) })
 	_, err := s.Evaluate(*tested, func(sample int, rows ...[]float32) error {
@@ -84,7 +85,7 @@ func evaluate(s *worker.Session) error {
 
 func train(ctx context.Context) error {
 	odd := os.Getenv("RANK") == *victim
-	if odd && *fault == "late" { // it reads data until there is no use for it any more
+	if odd && *fault == "late" { // simulates loading data until the job ends
 		<-ctx.Done()
 	}
 	if *stuck != "" && os.Remove(*stuck) == nil {
@@ -203,7 +204,7 @@ func train(ctx context.Context) error {
 			if _, err := s.Train(step, read); err != nil {
 				return err
 			}
-			if *fault == "infinite" { // from the step on, and for a rate of 0
+			if *fault == "infinite" { // infinite from step --at on, if the rate is 0
 				s.Report("inverse", 1/(*rate+float64(max(*at-step.Number, 0))))
 			}
 			if steps != nil && !step.Again {
@@ -215,12 +216,12 @@ func train(ctx context.Context) error {
 		if odd && *fault == "error-after" {
 			return errors.New("the flux capacitor is empty")
 		}
-		if *fault == "export" { // refused, since these are not the layers that were trained
+		if *fault == "export" { // fails, because these are not the trained layers
 			if err := export.FromSession(s, *save+".bundle", export.Trained{Net: layers(units + 1)}); err != nil {
 				return err
 			}
 		}
-		if odd && *fault == "alone" { // all ranks have to
+		if odd && *fault == "alone" { // a collective that only this rank calls
 			if _, err := s.Mean(1, 1); err != nil {
 				return err
 			}

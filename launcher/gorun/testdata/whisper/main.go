@@ -1,5 +1,4 @@
-// Command whisper sends a text to all ranks as if it were gradients, and another one to the
-// launcher.
+// Command whisper broadcasts one text to all ranks as if it were gradients, and sends another text to the launcher.
 package main
 
 import (

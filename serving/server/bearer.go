@@ -15,11 +15,11 @@ import (
 	"github.com/gorun-ml/gorun/serving/access"
 )
 
-// Issuer vouches for whoever asks, by tokens of OpenID Connect.
+// An Issuer authenticates callers by verifying their OpenID Connect tokens.
 type Issuer struct{ verifier *oidc.IDTokenVerifier }
 
-// NewIssuer asks the issuer at url where its keys are; they are fetched, and fetched anew when it
-// changes them, until ctx ends. Tokens must be for the audience.
+// NewIssuer runs OpenID Connect discovery against the issuer at url. The issuer's keys are fetched, and refreshed
+// when they rotate, until ctx is done. Tokens must be issued for audience.
 func NewIssuer(ctx context.Context, url, audience string) (*Issuer, error) {
 	provider, err := oidc.NewProvider(ctx, url)
 	if err != nil {
@@ -35,10 +35,11 @@ func (s *Server) SetToken(token string) {
 	}
 }
 
-var errBearer = errors.New("a bearer token is needed: Authorization: Bearer TOKEN")
+var errBearer = errors.New("a bearer token is required: Authorization: Bearer TOKEN")
 
-// bears is the caller that an authorization proves, or why it is not enough. Claims are read only if wanted.
-func (s *Server) bears(ctx context.Context, authorization string, claims bool) (c access.Caller, err error) {
+// authenticate returns the caller that an Authorization header identifies, or an error if the header is not
+// accepted. The token's claims are decoded only if claims is true.
+func (s *Server) authenticate(ctx context.Context, authorization string, claims bool) (c access.Caller, err error) {
 	shared := s.config.Token
 	if rotated := s.token.Load(); rotated != nil {
 		shared = *rotated
@@ -64,12 +65,12 @@ func (s *Server) bears(ctx context.Context, authorization string, claims bool) (
 		c.Claims, err = claimsOf(verified)
 	}
 	if err != nil {
-		return access.Caller{}, fmt.Errorf("the bearer token is not accepted: %w", err)
+		return access.Caller{}, fmt.Errorf("the bearer token was rejected: %w", err)
 	}
 	return c, nil
 }
 
-// claimsOf keeps numbers as they are written, because large identifiers have no exact float.
+// claimsOf decodes the token's claims. Numbers stay json.Number, because a float64 cannot hold large IDs exactly.
 func claimsOf(token *oidc.IDToken) (claims map[string]any, err error) {
 	var text json.RawMessage
 	if err := token.Claims(&text); err != nil {

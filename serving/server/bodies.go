@@ -9,46 +9,46 @@ import (
 	"sync/atomic"
 )
 
-// bodies is the memory that requests are read into. There is a bound for each request and one
-// for all: however many send at once, and over however many connections, the server lives.
+// bodies manages the buffers that request bodies are read into. It limits both the size of each request and the
+// total, so that no number of concurrent clients or connections can exhaust the server's memory.
 type bodies struct {
-	most int64 // of all
-	each int64 // of a request, when it is unpacked
+	most int64 // limit on the total, in bytes
+	each int64 // limit on one request after decompression, in bytes
 	held atomic.Int64
 	free sync.Pool // of *[]byte
 }
 
 const (
-	// promised is how many bytes are allocated because a header promises them.
-	promised = 64 << 10
-	// reused is how large a buffer is kept for another request.
-	reused = 1 << 20
+	// maxPrealloc is the most bytes that are allocated up front on the basis of Content-Length.
+	maxPrealloc = 64 << 10
+	// maxPooled is the capacity of the largest buffer that is returned to the pool.
+	maxPooled = 1 << 20
 )
 
-var errBodies = errors.New("too many bytes of requests are under way: try again later")
+var errBodies = errors.New("too much request data is in flight: try again later")
 
-// read reads a request's body, into memory that may be used until give is called. Until then its
-// client is attended.
+// read reads the body of r. The buffer is valid until give is called. Until then the client's connection is marked
+// busy, which protects it from eviction.
 func (b *bodies) read(r *http.Request) (body []byte, give func(), err error) {
 	return b.readUpTo(r, b.each)
 }
 
-// readUpTo is read with a bound of its own for the request; 0 for none.
+// readUpTo is like read, but limits the body to each bytes. Zero means no limit.
 func (b *bodies) readUpTo(r *http.Request, each int64) (body []byte, give func(), err error) {
 	encoding := r.Header.Get("Content-Encoding")
-	from, err := unpacked(encoding, r.Body)
+	from, err := decompress(encoding, r.Body)
 	if err != nil {
 		return nil, nil, err
 	}
 	p, _ := b.free.Get().(*[]byte)
-	if p == nil || b.held.Load()+int64(cap(*p)) > b.most { // there may be room for a small one
+	if p == nil || b.held.Load()+int64(cap(*p)) > b.most { // a smaller buffer may still fit
 		p = new([]byte)
-		*p = make([]byte, 0, min(max(r.ContentLength+1, 512), promised))
+		*p = make([]byte, 0, min(max(r.ContentLength+1, 512), maxPrealloc))
 	}
 	body = (*p)[:0]
 	held := int64(0)
 	give = func() {
-		if cap(body) <= reused {
+		if cap(body) <= maxPooled {
 			*p = body
 			b.free.Put(p)
 		}
@@ -77,7 +77,7 @@ func (b *bodies) readUpTo(r *http.Request, each int64) (body []byte, give func()
 			err = &http.MaxBytesError{Limit: each}
 		}
 		if errors.Is(err, io.EOF) {
-			done, err := met(r.Context()).attend()
+			done, err := connFrom(r.Context()).markBusy()
 			if err != nil {
 				give()
 				return nil, nil, err
@@ -90,7 +90,7 @@ func (b *bodies) readUpTo(r *http.Request, each int64) (body []byte, give func()
 		}
 		if err != nil {
 			give()
-			return nil, nil, notPacked(encoding, err)
+			return nil, nil, encodingError(encoding, err)
 		}
 	}
 }

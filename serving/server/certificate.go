@@ -11,12 +11,12 @@ import (
 	"github.com/gorun-ml/gorun/internal/text/bom"
 )
 
-// Certificate is the files of a server's certificate. They are read again when they change,
-// as they do before a certificate ends.
+// A Certificate names the files of a server's TLS certificate. The files are reloaded when they change, so the
+// certificate can be renewed without a restart.
 type Certificate struct {
 	Cert, Key string
-	ClientCA  string // clients must have a certificate of its; empty if they need none
-	// Say is told when changed files can't be used: those that were read before stay.
+	ClientCA  string // CA that must have signed client certificates; empty if none are required
+	// Say is called with a warning when changed files cannot be loaded. The previous certificate stays in use.
 	Say func(line string)
 
 	mu     sync.Mutex
@@ -24,13 +24,13 @@ type Certificate struct {
 	seen   [3]stamp
 }
 
-// stamp changes when a file does.
+// A stamp detects changes to a file.
 type stamp struct {
 	changed time.Time
 	size    int64
 }
 
-// Config reads the files.
+// Config loads the files and returns a TLS configuration that reloads them when they change.
 func (c *Certificate) Config() (*tls.Config, error) {
 	c.seen = c.stamps()
 	config, err := c.read()
@@ -45,15 +45,15 @@ func (c *Certificate) Config() (*tls.Config, error) {
 	}, nil
 }
 
-// current is for the next connection.
+// current returns the configuration for a new connection, reloading the files if they have changed.
 func (c *Certificate) current() *tls.Config {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	if now := c.stamps(); now != c.seen {
-		c.seen = now // also of bad ones, so that they are said once
+		c.seen = now // even if the files are invalid, so that the error is reported only once
 		config, err := c.read()
 		if err != nil {
-			c.Say("the certificate is not read again: " + err.Error())
+			c.Say("cannot reload the certificate: " + err.Error())
 		} else {
 			c.config = config
 		}
@@ -93,7 +93,7 @@ func (c *Certificate) read() (*tls.Config, error) {
 	}
 	config.ClientCAs = x509.NewCertPool()
 	if !config.ClientCAs.AppendCertsFromPEM(bom.Decode(roots)) {
-		return nil, fmt.Errorf("%s holds no certificate in PEM", c.ClientCA)
+		return nil, fmt.Errorf("%s contains no PEM certificate", c.ClientCA)
 	}
 	config.ClientAuth = tls.RequireAndVerifyClientCert
 	return config, nil

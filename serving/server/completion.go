@@ -19,30 +19,31 @@ import (
 	"github.com/gorun-ml/gorun/serving/repository"
 )
 
-// completion is a request for text while it is answered.
+// A completion is a text generation request in progress.
 type completion struct {
 	openai.Request
 	writer *Writer
 	answer openai.Answer
-	stream *stream // nil unless the answer is streamed
-	first  func()  // notes the time of the first token
+	stream *stream // nil unless the response is streamed
+	first  func()  // records the time to first token
 }
 
-// complete answers both routes for text.
+// complete handles the completions and chat completions routes.
 func (s *Server) complete(w http.ResponseWriter, r *http.Request) {
 	if len(s.writers) == 0 {
-		fail(w, http.StatusNotFound, fmt.Errorf("a model that writes text: %w: start gorun serve with one", repository.ErrUnknown))
+		fail(w, http.StatusNotFound, fmt.Errorf("text generation model: %w: start gorun serve with one", repository.ErrUnknown))
 		return
 	}
-	body, give, err := s.bodies.readUpTo(r, s.mostText())
+	body, give, err := s.bodies.readUpTo(r, s.maxGenerationBytes())
 	if err != nil {
-		fail(w, s.unread(err), err)
+		fail(w, s.readStatus(err), err)
 		return
 	}
 	defer give()
-	// The server's deadlines are for answers that take no time. The model's places bound this one.
+	// The server's usual deadlines assume a quick response. Generation is bounded by the model's context length
+	// instead.
 	out := newStream(w, s.config.Time)
-	defer out.hurry() // for what is left in buffers
+	defer out.startTimeout() // limits the time to flush buffered output
 	c, err := s.prepare(r.Context(), body, r.URL.Path == chatPath)
 	if err != nil {
 		out.fail(err)
@@ -51,7 +52,7 @@ func (s *Server) complete(w http.ResponseWriter, r *http.Request) {
 	if c.Stream {
 		c.stream = out
 	}
-	q, began := about(r.Context()), time.Now()
+	q, began := infoFrom(r.Context()), time.Now()
 	choices, err := c.write(r.Context(), &q.tokens)
 	q.rows, q.took = len(choices), time.Since(began)
 	switch {
@@ -62,12 +63,12 @@ func (s *Server) complete(w http.ResponseWriter, r *http.Request) {
 	case c.Stream:
 		q.why = out.send([]byte(openai.Done))
 	default:
-		out.hurry()
+		out.startTimeout()
 		send(w, r, "application/json", c.answer.Whole(choices, q.tokens))
 	}
 }
 
-// prepare reads a request, finds its model, and makes a prompt of a conversation.
+// prepare parses a request, looks up its model and, for a chat request, renders the messages into a prompt.
 func (s *Server) prepare(ctx context.Context, body []byte, chats bool) (*completion, error) {
 	parse := openai.ParseCompletion
 	if chats {
@@ -75,7 +76,7 @@ func (s *Server) prepare(ctx context.Context, body []byte, chats bool) (*complet
 	}
 	request, wrong := parse(body)
 	writer, err := s.writer(ctx, request.Model)
-	q := about(ctx)
+	q := infoFrom(ctx)
 	if err == nil {
 		q.model, q.version = writer.Name, writerVersion
 	}
@@ -98,7 +99,7 @@ func (s *Server) prepare(ctx context.Context, body []byte, chats bool) (*complet
 	}, nil
 }
 
-// prompt is the tokens of a conversation.
+// prompt applies the chat template to messages and returns the token IDs.
 func (w *Writer) prompt(ctx context.Context, messages []chat.Message) ([]int, error) {
 	if w.Chat == nil {
 		return nil, &openai.Error{Param: "model", Message: fmt.Sprintf("%s: %v: send a prompt to %s", w.Name, chat.ErrNone, completionsPath)}
@@ -110,11 +111,11 @@ func (w *Writer) prompt(ctx context.Context, messages []chat.Message) ([]int, er
 	return tokens, err
 }
 
-// choicesAtOnce is how many places of a model one request may take.
-const choicesAtOnce = 8
+// maxParallelChoices is the number of sequences that one request may generate concurrently.
+const maxParallelChoices = 8
 
-// write has the model write all choices, n for each prompt, and counts their tokens. The first that
-// fails ends the others.
+// write generates all choices, n per prompt, and adds their token counts to usage. The first failure cancels the
+// remaining choices.
 func (c *completion) write(ctx context.Context, usage *openai.Usage) ([]openai.Choice, error) {
 	seed := rand.Uint64()
 	if c.Seed != nil {
@@ -122,7 +123,7 @@ func (c *completion) write(ctx context.Context, usage *openai.Usage) ([]openai.C
 	}
 	results := make([]generate.Result, len(c.Prompts)*c.N)
 	group, ctx := errgroup.WithContext(ctx)
-	group.SetLimit(choicesAtOnce)
+	group.SetLimit(maxParallelChoices)
 	for i := range results {
 		group.Go(func() (err error) {
 			results[i], err = c.choose(ctx, i, seed+uint64(i%c.N))
@@ -141,7 +142,7 @@ func (c *completion) write(ctx context.Context, usage *openai.Usage) ([]openai.C
 	return choices, err
 }
 
-// choose writes choice i, and streams it if that is wanted.
+// choose generates choice i, and streams it if the client requested streaming.
 func (c *completion) choose(ctx context.Context, i int, seed uint64) (generate.Result, error) {
 	if ctx.Err() != nil {
 		return generate.Result{}, context.Cause(ctx)
@@ -165,7 +166,8 @@ func (c *completion) choose(ctx context.Context, i int, seed uint64) (generate.R
 	return result, tell(openai.Choice{Reason: result.Reason})
 }
 
-// settings returns the request's own settings, else the model's, else the protocol's defaults.
+// settings returns the sampling settings. The request's values take precedence over the model's defaults, which
+// take precedence over the protocol's.
 func (c *completion) settings() generate.Request {
 	r := generate.Request{Temperature: 1, TopP: 1}
 	if !c.answer.Chat {
@@ -174,7 +176,7 @@ func (c *completion) settings() generate.Request {
 	if c.writer.Defaults != nil {
 		r = c.writer.Defaults(r)
 	}
-	if r.Temperature == 0 && (c.TopK != nil || c.TopP != nil || c.MinP != nil) { // these ask for sampling
+	if r.Temperature == 0 && (c.TopK != nil || c.TopP != nil || c.MinP != nil) { // these options imply sampling
 		r.Temperature = 1
 	}
 	r.Temperature, r.RepetitionPenalty = *cmp.Or(c.Temperature, &r.Temperature), *cmp.Or(c.Penalty, &r.RepetitionPenalty)

@@ -17,10 +17,10 @@ func (s *Server) ShowDrift(m *drift.Monitor) {
 	s.Register(driftSeries{s.models, m})
 }
 
-// drifted answers with a report for each version of a model, or for the one in the path.
-func (s *Server) drifted(w http.ResponseWriter, r *http.Request) {
+// showDrift responds with a drift report for each version of a model, or only for the version in the path.
+func (s *Server) showDrift(w http.ResponseWriter, r *http.Request) {
 	if s.drift == nil {
-		fail(w, http.StatusNotFound, errors.New("this server doesn't watch for drift: start it with --drift"))
+		fail(w, http.StatusNotFound, errors.New("drift monitoring is off: start the server with --drift"))
 		return
 	}
 	named, err := s.models.Lookup(r.PathValue("model"), r.PathValue("version"))
@@ -37,10 +37,10 @@ func (s *Server) drifted(w http.ResponseWriter, r *http.Request) {
 	answer(w, map[string]any{"versions": reports})
 }
 
-// rangedColumns is how many columns of a version have series for their ranges too.
+// rangedColumns is the maximum number of columns per version that also get per-bin metrics.
 const rangedColumns = 64
 
-// driftSeries are those of the versions that are served now.
+// driftSeries collects the drift metrics of the versions that are currently served.
 type driftSeries struct {
 	models  *repository.Repository
 	monitor *drift.Monitor
@@ -55,20 +55,20 @@ var (
 	driftRows     = driftDesc("rows", "Rows in the window")
 	driftMoved    = driftDesc("moved", "1 while a column differs from its baseline", "name")
 	driftPSI      = driftDesc("psi", "Population stability index of a column in the window", "name")
-	driftKS       = driftDesc("ks", "Largest gap between a column's distribution in the window and in the baseline", "name")
-	driftShift    = driftDesc("shift", "How far a column's mean has moved, in deviations of the baseline", "name")
-	driftCounted  = driftDesc("counted_total", "Rows that were counted in a range of a column", "name", "range")
-	driftBaseline = driftDesc("baseline_share", "Share of a range of a column in the baseline", "name", "range")
+	driftKS       = driftDesc("ks", "Kolmogorov-Smirnov distance between a column's distribution in the window and in the baseline", "name")
+	driftShift    = driftDesc("shift", "Shift of a column's mean, in standard deviations of the baseline", "name")
+	driftCounted  = driftDesc("counted_total", "Rows counted in each bin of a column", "name", "range")
+	driftBaseline = driftDesc("baseline_share", "Fraction of the baseline in each bin of a column", "name", "range")
 )
 
-// Describe announces the metrics.
+// Describe implements prometheus.Collector.
 func (driftSeries) Describe(to chan<- *prometheus.Desc) {
 	for _, d := range []*prometheus.Desc{driftAlarm, driftRows, driftMoved, driftPSI, driftKS, driftShift, driftCounted, driftBaseline} {
 		to <- d
 	}
 }
 
-// Collect asks for each version's report.
+// Collect implements prometheus.Collector, using each version's drift report.
 func (d driftSeries) Collect(to chan<- prometheus.Metric) {
 	bit := map[bool]float64{true: 1}
 	for _, v := range d.models.List() {

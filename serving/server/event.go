@@ -12,8 +12,8 @@ import (
 	"unicode/utf8"
 )
 
-// event is what AWS Lambda hands over for a request: to a function's URL or through an HTTP API in
-// payload format 2.0, or through a load balancer, a REST API or an HTTP API in format 1.0.
+// An event is an HTTP request as AWS Lambda delivers it. Function URLs and HTTP APIs use payload format 2.0. Load
+// balancers, REST APIs and HTTP APIs configured for it use format 1.0.
 type event struct {
 	Path    string            `json:"rawPath"`
 	Query   string            `json:"rawQueryString"`
@@ -34,12 +34,12 @@ type event struct {
 	OldMethod string `json:"httpMethod"`
 	OldPath   string `json:"path"`
 
-	// Lists are the headers if a load balancer's target group is set to have several values of
-	// one. Then there are no others, and it takes no others back.
+	// Lists holds the headers if the load balancer's target group has multi-value headers enabled. In that case
+	// Headers is empty, and the reply must use multi-value headers too.
 	Lists http.Header `json:"multiValueHeaders"`
 }
 
-// reply is what it wants back.
+// A reply is an HTTP response in the format that AWS Lambda expects.
 type reply struct {
 	Status  int               `json:"statusCode"`
 	Headers map[string]string `json:"headers,omitempty"`
@@ -48,13 +48,13 @@ type reply struct {
 	Base64  bool              `json:"isBase64Encoded"`
 }
 
-// parseEvent reads an event, unless the payload is something else.
+// parseEvent decodes an event and reports whether the payload is an HTTP request.
 func parseEvent(payload []byte) (e event, web bool) {
 	err := json.Unmarshal(payload, &e)
 	return e, err == nil && e.Context.HTTP.Method+e.OldMethod != ""
 }
 
-// request is the one that the event tells of.
+// request converts the event to an HTTP request.
 func (e event) request(ctx context.Context) (*http.Request, error) {
 	var body io.Reader = strings.NewReader(e.Body)
 	if e.Base64 {
@@ -69,7 +69,7 @@ func (e event) request(ctx context.Context) (*http.Request, error) {
 		return nil, err
 	}
 	path := e.Path + e.OldPath
-	if plain, err := url.PathUnescape(path); err == nil { // some gateways have done that
+	if plain, err := url.PathUnescape(path); err == nil { // some gateways have already unescaped it
 		path = plain
 	}
 	r.URL = &url.URL{Path: path, RawQuery: e.Query}
@@ -87,8 +87,8 @@ func (e event) request(ctx context.Context) (*http.Request, error) {
 
 func (e event) listed() bool { return len(e.Headers) == 0 && len(e.Lists) > 0 }
 
-// reply is the answer in the form of the event.
-func (e event) reply(w *kept) reply {
+// reply converts a response to the format that matches the event.
+func (e event) reply(w *bufferedResponse) reply {
 	r := reply{Status: w.status, Body: w.body.String()}
 	if e.listed() {
 		r.Lists = w.header

@@ -21,23 +21,23 @@ import (
 	"github.com/gorun-ml/gorun/serving/tabular"
 )
 
-// An explanation costs hundreds of predictions. So one request is explained at a time, on one thread,
-// and its batches queue among those of predictions. Watchers see none of them.
+// An explanation costs hundreds of predictions, so only one request is explained at a time, on one thread. Its
+// batches share the queue with ordinary predictions, but are hidden from the repository's watchers.
 const (
 	explainRows    = 64
-	explainBytes   = 16 << 20 // of the model's input for all rows
-	explainWaiting = 8        // requests beside the one that is explained
+	explainBytes   = 16 << 20 // total size of the model's input
+	explainWaiting = 8        // requests that may wait behind the current one
 	explainTime    = 20 * time.Second
 )
 
-// turns lets one request be explained at a time. Its zero value is free.
+// turns lets one request be explained at a time. The zero value is ready to use.
 type turns struct {
 	once    sync.Once
 	held    chan struct{}
 	waiting atomic.Int32
 }
 
-// take waits for the turn, unless too many do.
+// take waits for the caller's turn. It fails if too many requests are already waiting.
 func (t *turns) take(ctx context.Context) (give func(), err error) {
 	t.once.Do(func() { t.held = make(chan struct{}, 1) })
 	defer t.waiting.Add(-1)
@@ -52,30 +52,30 @@ func (t *turns) take(ctx context.Context) (give func(), err error) {
 	}
 }
 
-// inquest is a request for reasons.
-type inquest struct {
+// explainRequest is the body of an :explain request.
+type explainRequest struct {
 	Instances []json.RawMessage `json:"instances"`
 	Version   json.Number       `json:"version"`
 	Method    explain.Method    `json:"method"`
-	Class     json.RawMessage   `json:"class"` // a label, or a place
+	Class     json.RawMessage   `json:"class"` // a label or a class index
 	Reference json.RawMessage   `json:"reference"`
 	Strongest int               `json:"strongest"`
 	HeatMap   bool              `json:"heat_map"`
 }
 
-func parseInquest(body []byte) (q inquest, o explain.Options, err error) {
+func parseExplainRequest(body []byte) (q explainRequest, o explain.Options, err error) {
 	err = json.Unmarshal(body, &q)
 	switch wrong := (*json.UnmarshalTypeError)(nil); {
 	case errors.As(err, &wrong) && wrong.Field != "" && wrong.Field != "instances":
-		return q, o, fmt.Errorf("the field %q can't be a JSON %s", wrong.Field, wrong.Value)
+		return q, o, fmt.Errorf("field %q cannot be a JSON %s", wrong.Field, wrong.Value)
 	case err != nil && wrong == nil:
 		return q, o, fmt.Errorf("not JSON: %w", err)
 	case len(q.Instances) == 0:
-		return q, o, errors.New(`want {"instances": [row, ...]} with one row at least`)
+		return q, o, errors.New(`want {"instances": [row, ...]} with at least one row`)
 	case len(q.Instances) > explainRows:
-		return q, o, fmt.Errorf("%d rows: at most %d are explained at once; gorun predict --explain takes any number", len(q.Instances), explainRows)
+		return q, o, fmt.Errorf("%d rows: at most %d can be explained per request; gorun predict --explain has no limit", len(q.Instances), explainRows)
 	case q.Strongest < 0:
-		return q, o, fmt.Errorf("strongest is %d: want 1 or more", q.Strongest)
+		return q, o, fmt.Errorf("strongest is %d: must be at least 1", q.Strongest)
 	}
 	o.Method = q.Method
 	if q.Class != nil && json.Unmarshal(q.Class, &o.Class) != nil {
@@ -84,17 +84,17 @@ func parseInquest(body []byte) (q inquest, o explain.Options, err error) {
 	return q, o, nil
 }
 
-// explain answers POST /v1/models/MODEL:explain.
+// explain handles POST /v1/models/MODEL:explain.
 func (s *Server) explain(w http.ResponseWriter, r *http.Request) {
 	name := r.PathValue("model")
 	if _, err := s.models.Lookup(name, ""); err != nil {
-		fail(w, status(err), err) // before a large body is read
+		fail(w, status(err), err) // before reading a possibly large body
 		return
 	}
-	about(r.Context()).model = name // without a version, because it counts as no inference
+	infoFrom(r.Context()).model = name // no version, so that it is not counted as an inference
 	body, give, err := s.bodies.read(r)
 	if err != nil {
-		fail(w, s.unread(err), err)
+		fail(w, s.readStatus(err), err)
 		return
 	}
 	defer give()
@@ -112,7 +112,8 @@ func (s *Server) explain(w http.ResponseWriter, r *http.Request) {
 
 const inPNG = "image/png"
 
-// inTurn explains a request when no other is, by a version's successor where it was replaced meanwhile.
+// inTurn waits until no other request is being explained, and then explains this one. If the version is replaced in
+// the meantime, inTurn retries with the new version.
 func (s *Server) inTurn(ctx context.Context, name string, body []byte, media string) ([]byte, error) {
 	give, err := s.explaining.take(ctx)
 	if err != nil {
@@ -120,16 +121,16 @@ func (s *Server) inTurn(ctx context.Context, name string, body []byte, media str
 	}
 	defer give()
 	ctx, cancel := context.WithTimeoutCause(ctx, explainTime,
-		fmt.Errorf("the explanation takes over %v: send fewer rows, or use gorun predict --explain: %w", explainTime, context.DeadlineExceeded))
+		fmt.Errorf("the explanation took longer than %v: send fewer rows, or use gorun predict --explain: %w", explainTime, context.DeadlineExceeded))
 	defer cancel()
-	q, o, err := parseInquest(body)
+	q, o, err := parseExplainRequest(body)
 	if err == nil && media == inPNG && len(q.Instances) > 1 {
-		err = errors.New(`a PNG shows one row: send one, or ask for JSON with "heat_map": true`)
+		err = errors.New(`a PNG can show only one row: send one, or request JSON with "heat_map": true`)
 	}
 	if err != nil {
 		return nil, &serving.BadRequest{Err: err}
 	}
-	about(ctx).rows = len(q.Instances)
+	infoFrom(ctx).rows = len(q.Instances)
 	for {
 		v, err := s.models.Lookup(name, q.Version.String())
 		if err != nil {
@@ -145,9 +146,9 @@ func (s *Server) inTurn(ctx context.Context, name string, body []byte, media str
 	}
 }
 
-func (s *Server) explainBy(ctx context.Context, v *repository.Version, q inquest, o explain.Options, media string) ([]byte, error) {
+func (s *Server) explainBy(ctx context.Context, v *repository.Version, q explainRequest, o explain.Options, media string) ([]byte, error) {
 	e := v.Explainer
-	if e == nil { // no bundle is behind it
+	if e == nil { // the version was not loaded from a bundle
 		e = explain.New(explain.Model{Inputs: v.Queue.Inputs(), Outputs: v.Queue.Outputs(), Mixes: true})
 	}
 	in, write, err := instancesFor(v, q.Instances)
@@ -170,7 +171,7 @@ func (s *Server) explainBy(ctx context.Context, v *repository.Version, q inquest
 		return nil, answered.Err
 	}
 	run := func(in []serving.Tensor) ([]serving.Tensor, error) { return v.Queue.Run(ctx, in) }
-	var reasons []reasoned
+	var reasons []explanation
 	for i := range q.Instances {
 		var row []serving.Tensor
 		for _, t := range in {
@@ -183,7 +184,7 @@ func (s *Server) explainBy(ctx context.Context, v *repository.Version, q inquest
 		if media == inPNG {
 			return x.HeatMap()
 		}
-		one, err := s.reasoned(x, q, e.Named() || len(row) > 1 || row[0].Type == serving.BYTES)
+		one, err := s.formatExplanation(x, q, e.Named() || len(row) > 1 || row[0].Type == serving.BYTES)
 		if err != nil {
 			return nil, &rows.Error{Row: i, Err: err}
 		}
@@ -197,9 +198,9 @@ func (s *Server) explainBy(ctx context.Context, v *repository.Version, q inquest
 	return fmt.Appendf(out[:len(out)-1], `,"version":%q,"explanations":%s}`, v.Name(), list), err
 }
 
-// instancesFor reads rows as :predict does, and returns how that writes their answers.
+// instancesFor parses rows as :predict does. It also returns the function that encodes their predictions.
 func instancesFor(v *repository.Version, list []json.RawMessage) (in []serving.Tensor, write func([]serving.Tensor) ([]byte, error), err error) {
-	large := fmt.Errorf("the rows are over %d MiB of numbers: send fewer", explainBytes>>20)
+	large := fmt.Errorf("the rows exceed %d MiB as tensors: send fewer", explainBytes>>20)
 	if reader, ok := v.Texts.(*tabular.Reader); ok {
 		if reader.Bytes(len(list)) > explainBytes {
 			return nil, nil, large

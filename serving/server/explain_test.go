@@ -35,11 +35,11 @@ func TestExplain(t *testing.T) {
 		{`{"instances":[[1,2]],"class":"cat"}`, 400, "no class"},
 		{`{"instances":[[1,2]],"reference":[1]}`, 400, "the reference: "},
 		{`{"instances":[[1,2]],"heat_map":true}`, 400, "takes no pictures"},
-		{`{"instances":[[1,2]],"strongest":"all"}`, 400, `\"strongest\" can't be a JSON string`},
+		{`{"instances":[[1,2]],"strongest":"all"}`, 400, `\"strongest\" cannot be a JSON string`},
 		{`{"instances":[[1,2]],"version":"7"}`, 404, "version 7"},
 		{`{"instances":[` + strings.Repeat("[1,2],", explainRows) + `[1,2]]}`, 400, "at most 64"},
 		{`{"instances":[[3e38,3e38]]}`, 422, "Inf"},
-		{`[]`, 400, "one row at least"},
+		{`[]`, 400, "at least one row"},
 	} {
 		if status, got := ask(t, "POST", h.URL+"/v1/models/sum:explain", c.body); status != c.status || !strings.Contains(got, c.want) {
 			t.Errorf("%.80s: %d %s, want %d %s", c.body, status, got, c.status, c.want)
@@ -71,7 +71,7 @@ func TestExplainAnswersAHeatMap(t *testing.T) {
 	if r, _, b, _ := picture.At(3*28, 0).RGBA(); r < 2*b || r == 0 {
 		t.Errorf("the stroke has red %d and blue %d", r, b)
 	}
-	var got struct{ Explanations []reasoned }
+	var got struct{ Explanations []explanation }
 	_, text := ask(t, "POST", h.URL+"/v1/models/bright:explain", body)
 	if err := json.Unmarshal([]byte(text), &got); err != nil || len(got.Explanations) != 1 || !bytes.Equal(got.Explanations[0].HeatMap, []byte(file)) {
 		t.Errorf("%v: %.200s, want the same picture", err, text)
@@ -91,7 +91,7 @@ func TestOneRequestIsExplainedAtATime(t *testing.T) {
 			}()
 		}
 		synctest.Wait()
-		if _, err := turns.take(ctx); !passing(err) {
+		if _, err := turns.take(ctx); !overloaded(err) {
 			t.Errorf("one too many gets %v", err)
 		}
 		leave()
@@ -120,7 +120,7 @@ func TestThePageSaysWhy(t *testing.T) {
 func FuzzInquest(f *testing.F) {
 	f.Add([]byte(`{"instances":[[1,2]],"class":"a","strongest":3,"version":2}`))
 	f.Fuzz(func(t *testing.T, body []byte) {
-		if q, _, err := parseInquest(body); err == nil && (len(q.Instances) < 1 || len(q.Instances) > explainRows || q.Strongest < 0) {
+		if q, _, err := parseExplainRequest(body); err == nil && (len(q.Instances) < 1 || len(q.Instances) > explainRows || q.Strongest < 0) {
 			t.Errorf("%+v passes", q)
 		}
 	})

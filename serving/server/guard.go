@@ -12,19 +12,19 @@ import (
 	"github.com/gorun-ml/gorun/serving/audit"
 )
 
-// refusal turns a caller away: who is unknown, lacks a role, or asks too often.
+// A refusal is the error for a caller that is unauthenticated, lacks a role or exceeds its rate limit.
 type refusal struct {
 	error
 	status int
-	wait   time.Duration // until the caller may ask again
+	wait   time.Duration // time until the caller may retry
 }
 
-// retryAfter is the wait in whole seconds, rounded up.
+// retryAfter returns the wait in seconds, rounded up.
 func (r *refusal) retryAfter() string {
 	return strconv.Itoa(int((r.wait + time.Second - 1) / time.Second))
 }
 
-// announce sets the headers that tell a client what to do.
+// announce sets the WWW-Authenticate or Retry-After header, depending on the status.
 func (r *refusal) announce(h http.Header) {
 	switch r.status {
 	case http.StatusUnauthorized:
@@ -34,9 +34,10 @@ func (r *refusal) announce(h http.Header) {
 	}
 }
 
-// guarded has h answer those who may do an action with the model of the path, or with all if it names none.
+// guarded restricts h to callers that may perform action on the model in the path. If the path has no model, the
+// caller needs permission for all models.
 func (s *Server) guarded(action access.Action, h http.HandlerFunc) http.HandlerFunc {
-	return s.guard(action, h, func(q *inquiry) error {
+	return s.guard(action, h, func(q *requestInfo) error {
 		if q.subject == "" && !q.roles.MayAll(action) {
 			return q.lacks(action, "all models")
 		}
@@ -44,17 +45,17 @@ func (s *Server) guarded(action access.Action, h http.HandlerFunc) http.HandlerF
 	})
 }
 
-// guardedSome has h answer those who may do an action with any model.
+// guardedSome restricts h to callers that may perform action on at least one model.
 func (s *Server) guardedSome(action access.Action, h http.HandlerFunc) http.HandlerFunc {
-	return s.guard(action, h, func(q *inquiry) error { return q.maySome(action) })
+	return s.guard(action, h, func(q *requestInfo) error { return q.maySome(action) })
 }
 
-func (s *Server) guard(action access.Action, h http.HandlerFunc, check func(*inquiry) error) http.HandlerFunc {
+func (s *Server) guard(action access.Action, h http.HandlerFunc, check func(*requestInfo) error) http.HandlerFunc {
 	if action == access.Open || s.config.Roles == nil && s.config.Audit == nil {
 		return h
 	}
 	return func(w http.ResponseWriter, r *http.Request) {
-		q := about(r.Context())
+		q := infoFrom(r.Context())
 		q.action, q.subject = action, r.PathValue("model")
 		if s.config.Roles != nil {
 			if err := check(q); err != nil {
@@ -66,46 +67,47 @@ func (s *Server) guard(action access.Action, h http.HandlerFunc, check func(*inq
 	}
 }
 
-// may says why the caller of a request may not do an action with a model, or nil.
+// may returns an error unless the caller may perform action on model.
 func (s *Server) may(ctx context.Context, action access.Action, model string) error {
 	if s.config.Roles == nil {
 		return nil
 	}
-	q := about(ctx)
+	q := infoFrom(ctx)
 	q.action, q.subject = action, model
 	return q.may(action, model)
 }
 
-// sees tells whether the caller of a request may observe a model.
+// sees reports whether the caller may observe model.
 func (s *Server) sees(ctx context.Context, model string) bool {
-	return s.config.Roles == nil || about(ctx).roles.May(access.Observe, model)
+	return s.config.Roles == nil || infoFrom(ctx).roles.May(access.Observe, model)
 }
 
-func (q *inquiry) may(action access.Action, model string) error {
+func (q *requestInfo) may(action access.Action, model string) error {
 	if q.roles.May(action, model) {
 		return nil
 	}
 	return q.lacks(action, fmt.Sprintf("the model %.100q", model))
 }
 
-func (q *inquiry) maySome(action access.Action) error {
+func (q *requestInfo) maySome(action access.Action) error {
 	if q.roles.MaySome(action) {
 		return nil
 	}
 	return q.lacks(action, "any model")
 }
 
-// lacks is the same whether a model exists or not, so that nobody finds out by asking.
-func (q *inquiry) lacks(action access.Action, models string) error {
+// lacks returns a 403 error. The error is the same whether or not the model exists, so that callers cannot probe
+// for model names.
+func (q *requestInfo) lacks(action access.Action, models string) error {
 	who := q.who
 	if who == "" {
-		who = "a caller without a name"
+		who = "an anonymous caller"
 	}
 	return &refusal{error: fmt.Errorf("%s has no role with the action %s for %s: ask for one", who, action, models), status: http.StatusForbidden}
 }
 
-// account writes a request to the audit log if it was refused, or was to explain or to promote.
-func (s *Server) account(q *inquiry, method, path, status string) {
+// audit writes a request to the audit log if it was refused, or if its action is explain or promote.
+func (s *Server) audit(q *requestInfo, method, path, status string) {
 	refused := errors.As(q.why, new(*refusal))
 	if !refused && q.action != access.Explain && q.action != access.Promote {
 		return
@@ -119,5 +121,5 @@ func (s *Server) account(q *inquiry, method, path, status string) {
 		s.config.Audit.Refuse(q.caller(), e)
 		return
 	}
-	s.config.Audit.Append(e) // without the error, which may quote the caller's rows
+	s.config.Audit.Append(e) // omits the error, which may quote the caller's data
 }

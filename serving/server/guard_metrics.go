@@ -12,10 +12,10 @@ import (
 	"github.com/gorun-ml/gorun/serving/access"
 )
 
-// countRefusals counts from 0 on what roles and limits refuse.
+// countRefusals initializes to zero the counters of requests refused by roles and rate limits.
 func (m *metrics) countRefusals() {
 	m.limited = prometheus.NewCounterVec(prometheus.CounterOpts{
-		Name: "gorun_rate_limited_total", Help: "Requests that were refused because their caller asked too often",
+		Name: "gorun_rate_limited_total", Help: "Requests refused because the caller exceeded its rate limit",
 	}, []string{"protocol"})
 	m.registry.MustRegister(m.limited)
 	m.limited.WithLabelValues("http")
@@ -25,11 +25,11 @@ func (m *metrics) countRefusals() {
 	m.answers.WithLabelValues("grpc", codes.PermissionDenied.String())
 }
 
-// showMetrics answers with the series of the models that the caller may observe. Those of the whole
-// server are for who may observe all.
+// showMetrics responds with the metrics of the models that the caller may observe. Server-wide metrics are shown
+// only to callers that may observe all models.
 func (s *Server) showMetrics(w http.ResponseWriter, r *http.Request) {
 	var shown prometheus.Gatherer = s.metrics.registry
-	if roles := about(r.Context()).roles; s.config.Roles != nil && !roles.MayAll(access.Observe) {
+	if roles := infoFrom(r.Context()).roles; s.config.Roles != nil && !roles.MayAll(access.Observe) {
 		shown = prometheus.GathererFunc(func() ([]*dto.MetricFamily, error) {
 			families, err := s.metrics.registry.Gather()
 			for _, f := range families {

@@ -17,7 +17,8 @@ import (
 	pb "github.com/gorun-ml/gorun/serving/rpc/inferencepb"
 )
 
-// actionsOfRPC are those of all methods but health. No role allows one that is missing here.
+// actionsOfRPC maps each gRPC method, except health checks, to the action that it requires. No role allows a method
+// that is missing here.
 var actionsOfRPC = map[string]access.Action{
 	pb.GRPCInferenceService_ServerMetadata_FullMethodName: access.Observe,
 	pb.GRPCInferenceService_ModelReady_FullMethodName:     access.Observe,
@@ -31,9 +32,9 @@ var codesOfRefusals = map[int]codes.Code{
 	http.StatusTooManyRequests: codes.ResourceExhausted,
 }
 
-// admit says why a request over gRPC may not be answered, or nil. Health is for everybody.
+// admit returns an error if a gRPC request must be refused. Health checks are always admitted.
 func (s *Server) admit(ctx context.Context, method string, request any) error {
-	q := about(ctx)
+	q := infoFrom(ctx)
 	var state *tls.ConnectionState
 	if p, ok := peer.FromContext(ctx); ok {
 		q.from = p.Addr.String()
@@ -44,25 +45,25 @@ func (s *Server) admit(ctx context.Context, method string, request any) error {
 	if isHealthRPC(method) {
 		return nil
 	}
-	r := s.identify(ctx, q, "grpc", first(ctx, "authorization"), state)
+	r := s.identify(ctx, q, "grpc", firstMetadata(ctx, "authorization"), state)
 	if r == nil && (s.config.Roles == nil || !errors.As(q.mayCall(method, request), &r)) {
 		return nil
 	}
 	code := codesOfRefusals[r.status]
 	if code != codes.Unauthenticated {
-		q.version = "" // it is no failure of the version
+		q.version = "" // don't count the refusal as a failure of the version
 	}
 	if r.wait > 0 {
-		_ = grpc.SetHeader(ctx, metadata.Pairs("retry-after", r.retryAfter())) // the message says it too
+		_ = grpc.SetHeader(ctx, metadata.Pairs("retry-after", r.retryAfter())) // the error message also has the delay
 	}
 	q.why = r
 	if s.config.Audit != nil {
-		s.account(q, "gRPC", method, code.String())
+		s.audit(q, "gRPC", method, code.String())
 	}
 	return grpcstatus.Error(code, r.Error())
 }
 
-func (q *inquiry) mayCall(method string, request any) error {
+func (q *requestInfo) mayCall(method string, request any) error {
 	q.action = actionsOfRPC[method]
 	switch r := request.(type) {
 	case interface{ GetModelName() string }:

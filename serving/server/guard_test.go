@@ -106,7 +106,7 @@ func TestEveryRouteNeedsItsAction(t *testing.T) {
 	routes := maps.Clone(s.mux.actions)
 	routes["POST /foretell"], routes["GET /healthy"] = access.Predict, access.Open
 	open := []string{"GET /{$}", "GET /v2/health/live", "GET /v2/health/ready", "GET /ping", "GET /healthy"}
-	delete(routes, elsewhere)
+	delete(routes, catchAll)
 	filled := strings.NewReplacer("{$}", "", "{owner}/{model}", "a/chatty", "{model}", "sum", "{version}", "100")
 	for pattern, action := range routes {
 		request, body := filled.Replace(pattern), `{"model":"a/chatty","prompt":"x"}`
@@ -208,7 +208,7 @@ func TestTheLogsSayWho(t *testing.T) {
 	var log bytes.Buffer
 	config.Log = slog.New(slog.NewJSONHandler(&log, nil))
 	s := summing(t, config)
-	s.verb("why", access.Explain, well)
+	s.verb("why", access.Explain, healthy)
 	call(s, "POST /v1/models/sum:predict", `{"instances":[[1,2]]}`, bearer("predict:sum"))
 	call(s, "POST /v1/models/sum:why", "", bearer("explain:sum"))
 	call(s, "GET /metrics", "", "")

@@ -12,17 +12,18 @@ import (
 	"github.com/gorun-ml/gorun/serving/access"
 )
 
-// identify notes who asks and with which roles, and counts the request against their rate. The state of
-// TLS is nil without it.
-func (s *Server) identify(ctx context.Context, q *inquiry, protocol, authorization string, state *tls.ConnectionState) *refusal {
+// identify authenticates the caller, records its name and roles in q, and applies its rate limit. state is nil if
+// the connection does not use TLS.
+func (s *Server) identify(ctx context.Context, q *requestInfo, protocol, authorization string, state *tls.ConnectionState) *refusal {
 	c := &s.config
 	named := c.Roles != nil || c.Audit != nil || c.Log != nil || c.Rate != access.Rate{}
-	caller, err := s.bears(ctx, authorization, named)
+	caller, err := s.authenticate(ctx, authorization, named)
 	if named {
 		caller.Certificate = namesIn(state)
 		q.who = caller.String()
 	}
-	// Roles say what a certificate is good for, so it needs no token beside it.
+	// With roles configured, a client certificate is enough without a token, because the roles limit what it
+	// allows.
 	if certified := c.Roles != nil && authorization == "" && len(caller.Certificate) > 0; err != nil && !certified {
 		return &refusal{error: err, status: http.StatusUnauthorized}
 	}
@@ -42,11 +43,11 @@ func (s *Server) identify(ctx context.Context, q *inquiry, protocol, authorizati
 	}
 	s.metrics.limited.WithLabelValues(protocol).Inc()
 	r := &refusal{status: http.StatusTooManyRequests, wait: wait}
-	r.error = fmt.Errorf("%s asks more often than %v: try again in %s s", q.caller(), rate, r.retryAfter())
+	r.error = fmt.Errorf("%s exceeded the rate limit of %v: try again in %s s", q.caller(), rate, r.retryAfter())
 	return r
 }
 
-// namesIn is those of a client's certificate, if an authority vouches for it. The common name comes first.
+// namesIn returns the names in a verified client certificate, starting with the common name.
 func namesIn(state *tls.ConnectionState) []string {
 	if state == nil || len(state.VerifiedChains) == 0 {
 		return nil
@@ -59,8 +60,9 @@ func namesIn(state *tls.ConnectionState) []string {
 	return slices.DeleteFunc(names, func(name string) bool { return name == "" })
 }
 
-// caller is who asks, or else from where. In IPv6 that is the /64, because one host may have all of it.
-func (q *inquiry) caller() string {
+// caller returns the caller's name or, if it has none, its IP address. An IPv6 address is reduced to its /64
+// prefix, because a single host may own the whole prefix.
+func (q *requestInfo) caller() string {
 	if q.who != "" {
 		return q.who
 	}

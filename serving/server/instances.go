@@ -7,7 +7,7 @@ import (
 	"strconv"
 )
 
-// listed is the rows of a request in JSON: KServe's instances, or a data frame as MLflow's clients send it.
+// listed returns the rows of a JSON request, which holds either KServe instances or an MLflow data frame.
 func listed(body []byte) ([]json.RawMessage, error) {
 	var request struct {
 		Instances json.RawMessage `json:"instances"`
@@ -32,20 +32,21 @@ func listed(body []byte) ([]json.RawMessage, error) {
 	case len(given) == 1 && json.Unmarshal(given[0], &instances) == nil && len(instances) > 0:
 		return instances, nil
 	case request.Records != nil:
-		return nil, errors.New(`want {"dataframe_records": [{"column": value, ...}, ...]} with one row at least`)
+		return nil, errors.New(`want {"dataframe_records": [{"column": value, ...}, ...]} with at least one row`)
 	}
-	return nil, errors.New(`want {"instances": [row, ...]} with one row at least`)
+	return nil, errors.New(`want {"instances": [row, ...]} with at least one row`)
 }
 
-// A data frame may grow to this many bytes, or to this many times its own, when each row gets the columns' names.
+// Adding the column names to every row may expand a data frame to frameBytes, or to frameGrowth times its original
+// size if that is more.
 const frameBytes, frameGrowth = 64 << 20, 16
 
-// splitFrame returns the rows of pandas' orientation "split" as objects. They stay arrays if the frame has no
-// column names, or only the numbers 0, 1, … that pandas gives in their place.
+// splitFrame converts a data frame in pandas' "split" orientation to one object per row. The rows stay arrays if
+// the frame has no column names, or only pandas' default names 0, 1, ….
 func splitFrame(frame []byte) ([]json.RawMessage, error) {
 	var f struct{ Columns, Data []json.RawMessage }
 	if json.Unmarshal(frame, &f) != nil || len(f.Data) == 0 {
-		return nil, errors.New(`want {"dataframe_split": {"columns": [name, ...], "data": [[value, ...], ...]}} with one row at least`)
+		return nil, errors.New(`want {"dataframe_split": {"columns": [name, ...], "data": [[value, ...], ...]}} with at least one row`)
 	}
 	named, size, seen := false, 0, make(map[string]bool)
 	for c, column := range f.Columns {
@@ -57,14 +58,14 @@ func splitFrame(frame []byte) ([]json.RawMessage, error) {
 		if seen[name] {
 			return nil, fmt.Errorf("dataframe_split has the column %.40q twice: remove one", name)
 		}
-		f.Columns[c], _ = json.Marshal(name) // strings always have a form
+		f.Columns[c], _ = json.Marshal(name) // marshaling a string cannot fail
 		seen[name], size = true, size+len(f.Columns[c])
 	}
 	if !named {
 		return f.Data, nil
 	}
 	if most := max(frameBytes, frameGrowth*int64(len(frame))) / int64(size); int64(len(f.Data)) > most {
-		return nil, fmt.Errorf("a dataframe_split with these columns takes %d rows at most: send fewer", most)
+		return nil, fmt.Errorf("a dataframe_split with these columns can have at most %d rows: send fewer", most)
 	}
 	for i, row := range f.Data {
 		var values []json.RawMessage

@@ -8,18 +8,18 @@ import (
 	"google.golang.org/grpc/stats"
 )
 
-// intake has what clients send over gRPC count among the bodies that are under way. The library
-// reads messages whole before anybody is asked, so it is counted where it comes in, by connection,
-// and a connection on which more comes than there is room for is cut off.
+// intake counts incoming gRPC data toward the server's limit on request memory. The gRPC library reads a whole
+// message before it calls any handler, so intake counts bytes as they are read from each connection, and cuts off a
+// connection that exceeds the limit.
 type intake struct {
 	net.Listener
 	bodies *bodies
-	ended  func(err error) // is told how each request ended
-	packed parcels
-	conns  sync.Map // *inbound by the client's address
+	ended  func(err error) // called with the result of each request
+	packed inflater
+	conns  sync.Map // client address → *inbound
 }
 
-// Accept counts what the connection brings.
+// Accept returns the next connection, wrapped so that its incoming bytes are counted.
 func (i *intake) Accept() (net.Conn, error) {
 	c, err := i.Listener.Accept()
 	if err != nil {
@@ -30,18 +30,18 @@ func (i *intake) Accept() (net.Conn, error) {
 	return in, nil
 }
 
-// inbound is a connection, and what it has brought for requests that have not ended.
+// inbound is a connection that counts the bytes received for unfinished requests.
 type inbound struct {
 	net.Conn
 	from *intake
 
 	mu     sync.Mutex
 	held   int64
-	busy   int // requests
+	busy   int // requests in progress
 	closed bool
 }
 
-// Read fails where there is no room.
+// Read reads from the connection. It fails if the memory limit is exceeded.
 func (c *inbound) Read(p []byte) (int, error) {
 	n, err := c.Conn.Read(p)
 	c.mu.Lock()
@@ -56,7 +56,7 @@ func (c *inbound) Read(p []byte) (int, error) {
 	return n, err
 }
 
-// Close forgets what the connection has brought.
+// Close closes the connection and releases the bytes counted for it.
 func (c *inbound) Close() error {
 	c.from.conns.CompareAndDelete(c.RemoteAddr().String(), c)
 	c.mu.Lock()
@@ -66,18 +66,18 @@ func (c *inbound) Close() error {
 	return c.Conn.Close()
 }
 
-// release is called with the connection locked.
+// release subtracts up to n bytes from the counts. c.mu must be held.
 func (c *inbound) release(n int64) {
 	n = min(n, c.held)
 	c.held -= n
 	c.from.bodies.held.Add(-n)
 }
 
-// message is what a request was on the wire.
+// A message records the wire size of a request.
 type message struct {
 	on     *inbound
 	bytes  int64
-	parcel *parcel // what it became; nil if it was not packed
+	parcel *inflated // nil unless the message was compressed
 }
 
 type (
@@ -85,16 +85,16 @@ type (
 	messageKey struct{}
 )
 
-// TagConn finds the connection.
+// TagConn stores the inbound connection in the context.
 func (i *intake) TagConn(ctx context.Context, info *stats.ConnTagInfo) context.Context {
 	c, _ := i.conns.Load(info.RemoteAddr.String())
 	return context.WithValue(ctx, inboundKey{}, c)
 }
 
-// HandleConn has nothing to do: connections are closed.
+// HandleConn does nothing, because inbound.Close does the cleanup.
 func (*intake) HandleConn(context.Context, stats.ConnStats) {}
 
-// TagRPC begins to count a request.
+// TagRPC starts counting the bytes of a request.
 func (*intake) TagRPC(ctx context.Context, _ *stats.RPCTagInfo) context.Context {
 	c, ok := ctx.Value(inboundKey{}).(*inbound)
 	if !ok {
@@ -103,29 +103,29 @@ func (*intake) TagRPC(ctx context.Context, _ *stats.RPCTagInfo) context.Context 
 	return context.WithValue(ctx, messageKey{}, &message{on: c})
 }
 
-// caller is whose connection a request has come on; nil if that is not known.
-func caller(ctx context.Context) *guest {
+// rpcConn returns the connection on which a gRPC request arrived, or nil if it is unknown.
+func rpcConn(ctx context.Context) *clientConn {
 	m, ok := ctx.Value(messageKey{}).(*message)
 	if !ok {
 		return nil
 	}
-	return guestOf(m.on.Conn)
+	return clientConnOf(m.on.Conn)
 }
 
-// unpackable says why a request's message could not be unpacked, or nil.
-func unpackable(ctx context.Context) error {
+// decompressionError returns the error, if any, from decompressing the request's message.
+func decompressionError(ctx context.Context) error {
 	if m, ok := ctx.Value(messageKey{}).(*message); ok && m.parcel != nil {
 		return m.parcel.err
 	}
 	return nil
 }
 
-// frames is at least what a request has on the wire beside its header and its message: so it is
-// never less that is given back than came.
+// frames is an upper bound on a request's framing overhead, beyond its header and message. It ensures that no fewer
+// bytes are released than were received.
 const frames = 64
 
-// HandleRPC gives back what a request has brought when it has ended. When none is left there is
-// nothing, whatever else came: pings, and frames of any size.
+// HandleRPC releases a request's bytes when the request ends. When the connection has no requests left, it releases
+// all remaining bytes, which covers pings and frames of any size.
 func (i *intake) HandleRPC(ctx context.Context, s stats.RPCStats) {
 	m, ok := ctx.Value(messageKey{}).(*message)
 	if !ok {
@@ -137,7 +137,7 @@ func (i *intake) HandleRPC(ctx context.Context, s stats.RPCStats) {
 	case *stats.InPayload:
 		m.bytes += int64(s.WireLength) + int64(s.WireLength)>>9
 		if all := i.packed.take(s.Payload); all != nil {
-			if m.parcel != nil { // of a stream
+			if m.parcel != nil { // an earlier message of the same stream
 				all.bytes += m.parcel.bytes
 			}
 			m.parcel = all

@@ -13,18 +13,18 @@ import (
 	"github.com/gorun-ml/gorun/serving/v2"
 )
 
-// Labeller joins labels with the rows that were answered earlier.
+// A Labeller joins ground-truth labels with previously logged rows.
 type Labeller interface {
-	// Label takes the body of a request, which is JSON or CSV, and returns the answer in JSON.
+	// Label processes a request body in JSON or CSV and returns the JSON response.
 	Label(ctx context.Context, model string, body []byte, csv bool) ([]byte, error)
 }
 
-// TakeLabels has labels go to l, and gives an id to each request that has none, which its answer
-// returns. It must be called before the first request.
+// TakeLabels sends incoming labels to l. It also makes the server assign an ID to each request that has none, and
+// return the ID in the response. It must be called before the first request.
 func (s *Server) TakeLabels(l Labeller) { s.labeller = l }
 
-// giveID gives a request an id if labels may arrive for it, and returns that. Else it returns "".
-func (s *Server) giveID(q *inquiry) string {
+// giveID returns the request's ID, assigning one if necessary. It returns "" if the server does not accept labels.
+func (s *Server) giveID(q *requestInfo) string {
 	if s.labeller == nil {
 		return ""
 	}
@@ -34,22 +34,23 @@ func (s *Server) giveID(q *inquiry) string {
 	return q.id
 }
 
-// mostID is the bytes of an id that a header returns. Rows with a longer one are not kept.
-const mostID = 256
+// maxIDBytes is the length of the longest ID that is returned in a header. Rows with a longer ID are not logged.
+const maxIDBytes = 256
 
-// returnID is giveID for a request over HTTP, whose answer names the id in a header. An id from a body may
-// be any text, and clients drop an answer whose header is too long or has control characters.
-func (s *Server) returnID(w http.ResponseWriter, q *inquiry) string {
+// returnID is like giveID, but also sets the X-Request-Id response header if the ID is suitable. An ID from a
+// request body can be any string, and clients reject a header that is too long or has control characters.
+func (s *Server) returnID(w http.ResponseWriter, q *requestInfo) string {
 	id := s.giveID(q)
-	if id != "" && len(id) <= mostID && !strings.ContainsFunc(id, unicode.IsControl) {
+	if id != "" && len(id) <= maxIDBytes && !strings.ContainsFunc(id, unicode.IsControl) {
 		w.Header().Set("X-Request-Id", id)
 	}
 	return id
 }
 
-// idIn is the id in a request of the first protocol: a text, or a number as it is written. Else it is "".
+// idIn returns the ID in a KServe V1 request, which is a string or the literal text of a number. It returns "" if
+// there is none.
 func idIn(body []byte) string {
-	if !bytes.Contains(body, []byte(`"id"`)) { // most requests are spared a second reading
+	if !bytes.Contains(body, []byte(`"id"`)) { // avoids parsing most requests twice
 		return ""
 	}
 	if short, _, ok := v2.Cut(body, "instances"); ok {
@@ -58,7 +59,7 @@ func idIn(body []byte) string {
 	var request struct {
 		ID json.RawMessage `json:"id"`
 	}
-	if json.Unmarshal(body, &request) != nil { // reading the rows says what is wrong
+	if json.Unmarshal(body, &request) != nil { // the error is reported when the rows are parsed
 		return ""
 	}
 	var text string
@@ -68,16 +69,16 @@ func idIn(body []byte) string {
 	return text
 }
 
-// withID adds an id to an answer, which is an object of JSON with a field at least.
+// withID adds an ID to a response, which must be a JSON object with at least one field.
 func withID(answer []byte, id string) []byte {
-	quoted, _ := json.Marshal(id) // strings always have a form
+	quoted, _ := json.Marshal(id) // marshaling a string cannot fail
 	return append(append(append(answer[:len(answer)-1], `,"id":`...), quoted...), '}')
 }
 
-// label answers POST /v2/models/M/labels.
+// label handles POST /v2/models/M/labels.
 func (s *Server) label(w http.ResponseWriter, r *http.Request) {
 	if s.labeller == nil {
-		fail(w, http.StatusNotFound, errors.New("no rows are kept for labels to join: start the server with --keep-rows DIR"))
+		fail(w, http.StatusNotFound, errors.New("there is no prediction log to join labels with: start the server with --keep-rows DIR"))
 		return
 	}
 	v, err := s.models.Lookup(r.PathValue("model"), "")
@@ -87,7 +88,7 @@ func (s *Server) label(w http.ResponseWriter, r *http.Request) {
 	}
 	body, give, err := s.bodies.read(r)
 	if err != nil {
-		fail(w, s.unread(err), err)
+		fail(w, s.readStatus(err), err)
 		return
 	}
 	defer give()

@@ -12,8 +12,8 @@ import (
 	"strings"
 )
 
-// ServeLambda answers invocations of an AWS Lambda function, one after the other, until ctx ends.
-// The address is that of the runtime API, which the platform gives in AWS_LAMBDA_RUNTIME_API.
+// ServeLambda handles invocations of an AWS Lambda function, one at a time, until ctx is done. address is the
+// runtime API's address, which Lambda provides in AWS_LAMBDA_RUNTIME_API.
 func (s *Server) ServeLambda(ctx context.Context, address string) error {
 	api := "http://" + address + "/2018-06-01/runtime/invocation/"
 	call := func(method, path string, body []byte) (*http.Response, error) {
@@ -38,7 +38,7 @@ func (s *Server) ServeLambda(ctx context.Context, address string) error {
 			err = errors.New(next.Status)
 		}
 		if err != nil {
-			return fmt.Errorf("AWS Lambda: the next invocation: %w", err)
+			return fmt.Errorf("AWS Lambda: fetching the next invocation: %w", err)
 		}
 		out, failure := s.invoke(ctx, payload)
 		path := id + "/response"
@@ -51,14 +51,14 @@ func (s *Server) ServeLambda(ctx context.Context, address string) error {
 			if ctx.Err() != nil {
 				return nil
 			}
-			return fmt.Errorf("AWS Lambda: answering: %w", err)
+			return fmt.Errorf("AWS Lambda: sending the response: %w", err)
 		}
-		taken.Body.Close() // an answer that is too large is the invocation's error there
+		taken.Body.Close() // if the response is too large, Lambda fails the invocation itself
 	}
 }
 
-// invoke has an invocation answered. One that is no HTTP request is the body of a prediction, and
-// gets the bare answer or an error.
+// invoke handles one invocation. A payload that is not an HTTP event is treated as the body of a prediction
+// request, and the result is the bare response body or an error.
 func (s *Server) invoke(ctx context.Context, payload []byte) ([]byte, error) {
 	e, web := parseEvent(payload)
 	if !web {
@@ -68,8 +68,8 @@ func (s *Server) invoke(ctx context.Context, payload []byte) ([]byte, error) {
 	if err != nil {
 		return nil, err
 	}
-	r.URL.Path = s.below(r, e.Context.Stage)
-	w := &kept{header: make(http.Header), status: http.StatusOK}
+	r.URL.Path = s.stripPrefix(r, e.Context.Stage)
+	w := &bufferedResponse{header: make(http.Header), status: http.StatusOK}
 	s.Handler().ServeHTTP(w, r)
 	if web {
 		return json.Marshal(e.reply(w))
@@ -80,16 +80,16 @@ func (s *Server) invoke(ctx context.Context, payload []byte) ([]byte, error) {
 	return w.body.Bytes(), nil
 }
 
-// below is a request's path without what gateways are called under: the name of an API's stage,
-// the base path of a domain, the prefix of a load balancer's rule. It is the longest end of the path
-// that the server has an answer for, or all of it.
-func (s *Server) below(r *http.Request, stage string) string {
+// stripPrefix returns the request's path without any prefix added by a gateway, such as an API stage name, a
+// domain's base path or the prefix of a load balancer rule. The result is the longest suffix of the path that
+// matches a route, or the whole path if no suffix matches.
+func (s *Server) stripPrefix(r *http.Request, stage string) string {
 	path := r.URL.Path
 	if strings.Trim(path, "/") == stage {
 		return "/"
 	}
 	for rest := path; len(rest) > 1; {
-		if s.mux.pattern(&http.Request{Method: r.Method, URL: &url.URL{Path: rest}}) != elsewhere {
+		if s.mux.pattern(&http.Request{Method: r.Method, URL: &url.URL{Path: rest}}) != catchAll {
 			return rest
 		}
 		next := strings.IndexByte(rest[1:], '/')
@@ -101,18 +101,18 @@ func (s *Server) below(r *http.Request, stage string) string {
 	return path
 }
 
-// kept is an answer that is kept until it is whole.
-type kept struct {
+// bufferedResponse is an http.ResponseWriter that stores the response in memory.
+type bufferedResponse struct {
 	header http.Header
 	status int
 	body   bytes.Buffer
 }
 
-// Header is the answer's.
-func (k *kept) Header() http.Header { return k.header }
+// Header returns the response headers.
+func (k *bufferedResponse) Header() http.Header { return k.header }
 
-// WriteHeader keeps the status.
-func (k *kept) WriteHeader(status int) { k.status = status }
+// WriteHeader records the status.
+func (k *bufferedResponse) WriteHeader(status int) { k.status = status }
 
-// Write keeps the body.
-func (k *kept) Write(p []byte) (int, error) { return k.body.Write(p) }
+// Write appends p to the body.
+func (k *bufferedResponse) Write(p []byte) (int, error) { return k.body.Write(p) }

@@ -21,8 +21,8 @@ func TestLambda(t *testing.T) {
 		{`{"version":"2.0","rawPath":"/v1/models/sum:predict","headers":{"authorization":"Bearer secret"},"requestContext":{"http":{"method":"POST"}},"body":"{\"instances\":[[1,2]]}"}`, "response", `{"predictions":[[203]]}`},
 		{`{"version":"2.0","rawPath":"/v1/models/sum:predict","headers":{"authorization":"Bearer secret"},"requestContext":{"http":{"method":"POST"}},"body":"eyJpbnN0YW5jZXMiOltbMSwyXV19","isBase64Encoded":true}`, "response", `{"predictions":[[203]]}`},
 		{`{"httpMethod":"GET","path":"/v2/health/ready","headers":{},"body":null}`, "response", ""},
-		{`{"httpMethod":"GET","path":"/v2","headers":{}}`, "response", `a bearer token is needed`},
-		{`{"instances":[[1,2]]}`, "error", `a bearer token is needed`},
+		{`{"httpMethod":"GET","path":"/v2","headers":{}}`, "response", `a bearer token is required`},
+		{`{"instances":[[1,2]]}`, "error", `a bearer token is required`},
 	}
 	answers := make(chan string, len(invocations))
 	at := 0

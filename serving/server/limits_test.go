@@ -117,7 +117,7 @@ func TestBytesUnderWayAreBounded(t *testing.T) {
 	for s.bodies.held.Load() < int64(len(large)) { // until it has all the memory that it needs
 		ask(t, "GET", "http://"+address+"/v2", "")
 	}
-	if status, got := ask(t, "POST", url, strings.Repeat(large, 2)); status != http.StatusServiceUnavailable || !strings.Contains(got, "too many bytes") {
+	if status, got := ask(t, "POST", url, strings.Repeat(large, 2)); status != http.StatusServiceUnavailable || !strings.Contains(got, "too much request data") {
 		t.Errorf("beyond the bound: %d %s", status, got)
 	}
 	if status, got := ask(t, "POST", url, two); status != http.StatusOK {

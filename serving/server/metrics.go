@@ -15,7 +15,7 @@ import (
 	"github.com/gorun-ml/gorun/serving/repository"
 )
 
-// metrics counts what has been answered, under the names that dashboards for Triton know.
+// metrics holds the server's Prometheus metrics. They use Triton's names, so that Triton dashboards work.
 type metrics struct {
 	registry   *prometheus.Registry
 	answers    *prometheus.CounterVec
@@ -30,7 +30,7 @@ type metrics struct {
 	read       *prometheus.CounterVec
 	written    *prometheus.CounterVec
 	firstToken *prometheus.HistogramVec
-	limited    *prometheus.CounterVec // nil where no rate can be set
+	limited    *prometheus.CounterVec // nil if no rate limit can apply
 }
 
 func newMetrics(models *repository.Repository) *metrics {
@@ -40,26 +40,28 @@ func newMetrics(models *repository.Repository) *metrics {
 	}
 	m := &metrics{
 		registry:   prometheus.NewRegistry(),
-		answers:    counter("gorun_responses_total", "Answers to all requests, by status", "protocol", "status"),
-		succeeded:  counter("nv_inference_request_success", "Requests that were answered", labels...),
+		answers:    counter("gorun_responses_total", "Responses to all requests, by status", "protocol", "status"),
+		succeeded:  counter("nv_inference_request_success", "Successful requests", labels...),
 		failed:     counter("nv_inference_request_failure", "Requests that failed, by reason", append(labels, "reason")...),
 		rows:       counter("nv_inference_count", "Rows that were computed", labels...),
 		executions: counter("nv_inference_exec_count", "Batches that were computed", labels...),
-		duration:   counter("nv_inference_request_duration_us", "Time of answered requests, waiting included, in microseconds", labels...),
+		duration:   counter("nv_inference_request_duration_us", "Duration of successful requests, including queueing, in microseconds", labels...),
 		waited:     counter("nv_inference_queue_duration_us", "Time that requests waited for a worker, in microseconds", labels...),
-		computed:   counter("nv_inference_compute_infer_duration_us", "Time that requests were computed, each for as long as its batch, in microseconds", labels...),
+		computed: counter("nv_inference_compute_infer_duration_us",
+			"Compute time of requests, each counted for the duration of its batch, in microseconds", labels...),
 		latency: prometheus.NewHistogramVec(prometheus.HistogramOpts{
-			Name: "gorun_request_seconds", Help: "Time of answered requests, waiting included",
+			Name: "gorun_request_seconds", Help: "Latency of successful requests, including queueing",
 			Buckets: prometheus.ExponentialBuckets(0.0001, 2, 18),
 		}, labels),
-		read:    counter("gorun_prompt_tokens_total", "Tokens of prompts that were read", labels...),
-		written: counter("gorun_completion_tokens_total", "Tokens that were written", labels...),
+		read:    counter("gorun_prompt_tokens_total", "Prompt tokens processed", labels...),
+		written: counter("gorun_completion_tokens_total", "Tokens generated", labels...),
 		firstToken: prometheus.NewHistogramVec(prometheus.HistogramOpts{
-			Name: "gorun_first_token_seconds", Help: "Time from a request for text until its first token, waiting included",
+			Name: "gorun_first_token_seconds", Help: "Time to first token, including queueing",
 			Buckets: prometheus.ExponentialBuckets(0.005, 2, 16),
 		}, labels),
 	}
-	m.registry.MustRegister(m.answers, m.succeeded, m.failed, m.rows, m.executions, m.duration, m.waited, m.computed, m.latency, m.read, m.written, m.firstToken, pending{models})
+	m.registry.MustRegister(m.answers, m.succeeded, m.failed, m.rows, m.executions, m.duration, m.waited, m.computed,
+		m.latency, m.read, m.written, m.firstToken, pending{models})
 	for _, code := range statuses {
 		m.answers.WithLabelValues("http", strconv.Itoa(code))
 	}
@@ -69,7 +71,7 @@ func newMetrics(models *repository.Repository) *metrics {
 	return m
 }
 
-// What the server answers with is counted from 0 on, so that an alarm knows the first failure for one.
+// The counters of these statuses are initialized to zero, so that alerts see the first failure as an increase.
 var (
 	statuses = []int{
 		http.StatusOK, http.StatusBadRequest, http.StatusUnauthorized, http.StatusNotFound, http.StatusMethodNotAllowed,
@@ -82,15 +84,15 @@ var (
 	}
 )
 
-// Register adds series to /metrics. It panics if their names are taken.
+// Register adds collectors to /metrics. It panics if a metric name is already registered.
 func (s *Server) Register(series ...prometheus.Collector) { s.metrics.registry.MustRegister(series...) }
 
-// request counts the answer to an inference.
-func (m *metrics) request(q *inquiry, failure reason) {
+// request records the outcome of an inference request.
+func (m *metrics) request(q *requestInfo, failure reason) {
 	if q.version == "" {
 		return
 	}
-	if q.tokens.Prompt > 0 { // also of a request that its client has left
+	if q.tokens.Prompt > 0 { // even if the client has disconnected
 		m.read.WithLabelValues(q.model, q.version).Add(float64(q.tokens.Prompt))
 		m.written.WithLabelValues(q.model, q.version).Add(float64(q.tokens.Completion))
 	}
@@ -104,22 +106,22 @@ func (m *metrics) request(q *inquiry, failure reason) {
 	m.latency.WithLabelValues(q.model, q.version).Observe(q.took.Seconds())
 }
 
-// answeredRPC counts what a request over gRPC ended with; nil if well.
+// answeredRPC counts the status of a gRPC request. err is nil on success.
 func (m *metrics) answeredRPC(err error) {
 	m.answers.WithLabelValues("grpc", grpcstatus.Code(err).String()).Inc()
 }
 
-// reason is why a request has failed, in Triton's words; empty if it hasn't.
+// A reason is Triton's label for why a request failed. It is empty on success.
 type reason string
 
 const (
-	rejected  reason = "REJECTED" // it is not right
+	rejected  reason = "REJECTED" // the request is invalid
 	full      reason = "QUEUE_FULL"
-	cancelled reason = "CANCELED" // by its client
+	cancelled reason = "CANCELED" // by the client
 	other     reason = "OTHER"
 )
 
-// reasonOf is why a request over HTTP has failed.
+// reasonOf returns the reason why an HTTP request failed.
 func reasonOf(code int, why error) reason {
 	switch {
 	case code < http.StatusBadRequest:
@@ -134,7 +136,7 @@ func reasonOf(code int, why error) reason {
 	return other
 }
 
-// reasonOfRPC is why a request over gRPC has failed.
+// reasonOfRPC returns the reason why a gRPC request failed.
 func reasonOfRPC(code codes.Code) reason {
 	switch code {
 	case codes.OK:
@@ -149,7 +151,7 @@ func reasonOfRPC(code codes.Code) reason {
 	return other
 }
 
-// begin counts a version's requests from 0 on.
+// begin initializes a version's request metrics to zero.
 func (m *metrics) begin(model, version string) {
 	for _, r := range []reason{rejected, full, cancelled, other} {
 		m.failed.WithLabelValues(model, version, string(r))
@@ -160,7 +162,7 @@ func (m *metrics) begin(model, version string) {
 	m.latency.WithLabelValues(model, version)
 }
 
-// writer counts a writer's requests and tokens from 0 on.
+// writer initializes a text generation model's request and token metrics to zero.
 func (m *metrics) writer(model, version string) {
 	m.begin(model, version)
 	m.read.WithLabelValues(model, version)
@@ -168,10 +170,12 @@ func (m *metrics) writer(model, version string) {
 	m.firstToken.WithLabelValues(model, version)
 }
 
-// batches counts what goes through a model at once.
+// batches returns a function that records the metrics of each batch of a version.
 func (m *metrics) batches(model, version string) func(queue.Work) {
 	m.begin(model, version)
-	executions, waited, computed := m.executions.WithLabelValues(model, version), m.waited.WithLabelValues(model, version), m.computed.WithLabelValues(model, version)
+	executions := m.executions.WithLabelValues(model, version)
+	waited := m.waited.WithLabelValues(model, version)
+	computed := m.computed.WithLabelValues(model, version)
 	return func(w queue.Work) {
 		executions.Inc()
 		waited.Add(float64(w.Waited.Microseconds()))
@@ -179,15 +183,15 @@ func (m *metrics) batches(model, version string) func(queue.Work) {
 	}
 }
 
-// pending tells how many requests wait at the moment.
+// pending collects the number of queued requests.
 type pending struct{ models *repository.Repository }
 
-var pendingRequests = prometheus.NewDesc("nv_inference_pending_request_count", "Requests that wait for a worker", []string{"model", "version"}, nil)
+var pendingRequests = prometheus.NewDesc("nv_inference_pending_request_count", "Requests waiting for a worker", []string{"model", "version"}, nil)
 
-// Describe announces the one metric.
+// Describe implements prometheus.Collector.
 func (pending) Describe(to chan<- *prometheus.Desc) { to <- pendingRequests }
 
-// Collect asks each version's queue.
+// Collect implements prometheus.Collector, using each version's queue length.
 func (p pending) Collect(to chan<- prometheus.Metric) {
 	for _, v := range p.models.List() {
 		to <- prometheus.MustNewConstMetric(pendingRequests, prometheus.GaugeValue, float64(v.Queue.Waiting()), v.Model, v.Name())

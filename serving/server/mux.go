@@ -10,7 +10,8 @@ import (
 	"github.com/gorun-ml/gorun/serving/access"
 )
 
-// mux takes routes only together with their action: by Server.route, Server.routeSome or Server.verb.
+// mux is a router in which every route has a required action. Add routes with Server.route, Server.routeSome or
+// Server.verb.
 type mux struct {
 	routes  *http.ServeMux
 	actions map[string]access.Action // by pattern
@@ -21,21 +22,21 @@ func newMux() *mux {
 	return &mux{http.NewServeMux(), make(map[string]access.Action), make(map[string]http.HandlerFunc)}
 }
 
-// pattern is that of the route that would answer a request.
+// pattern returns the pattern of the route that matches r.
 func (m *mux) pattern(r *http.Request) string {
 	_, pattern := m.routes.Handler(r)
 	return pattern
 }
 
-// route answers those who may do an action with the {model} of the path. If the pattern has none, they
-// must be allowed it with all models.
+// route registers h for callers that may perform action on the {model} in the path. If the pattern has no {model},
+// callers need permission for all models.
 func (s *Server) route(pattern string, action access.Action, h http.HandlerFunc) {
 	s.mux.actions[pattern] = action
 	s.mux.routes.HandleFunc(pattern, s.guarded(action, h))
 }
 
-// routeSome answers those who may do an action with any model. The handler narrows that down, by
-// Server.may or Server.sees.
+// routeSome registers h for callers that may perform action on at least one model. The handler must check the
+// specific model with Server.may or Server.sees.
 func (s *Server) routeSome(pattern string, action access.Action, h http.HandlerFunc) {
 	s.mux.actions[pattern] = action
 	s.mux.routes.HandleFunc(pattern, s.guardedSome(action, h))
@@ -44,7 +45,7 @@ func (s *Server) routeSome(pattern string, action access.Action, h http.HandlerF
 // verbs is the pattern of POST /v1/models/MODEL:VERB.
 const verbs = "POST /v1/models/{verb}"
 
-// verb is route for POST /v1/models/MODEL:VERB. The handler finds the model in the path value "model".
+// verb is like route, for POST /v1/models/MODEL:VERB. The model's name is in the path value "model".
 func (s *Server) verb(verb string, action access.Action, h http.HandlerFunc) {
 	if len(s.mux.verbs) == 0 {
 		s.mux.routes.HandleFunc(verbs, s.byVerb)

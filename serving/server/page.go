@@ -5,9 +5,8 @@ import (
 	"net/http"
 )
 
-// page shows models, traffic and latency, and lets a person try an input. It is one file, needs
-// nothing from elsewhere, and asks this server what any client may ask, with a token where one is
-// needed.
+// page is the web page that shows models, traffic and latency, and lets the user try an input. It is a single
+// self-contained file. It uses only the server's public API, with a token if the server requires one.
 //
 //go:embed page.html
 var page []byte
@@ -15,6 +14,7 @@ var page []byte
 func showPage(w http.ResponseWriter, _ *http.Request) {
 	h := w.Header()
 	h.Set("Content-Type", "text/html; charset=utf-8")
-	h.Set("Content-Security-Policy", "default-src 'none'; script-src 'unsafe-inline'; style-src 'unsafe-inline'; connect-src 'self'; frame-ancestors 'none'; base-uri 'none'; form-action 'none'")
+	h.Set("Content-Security-Policy", "default-src 'none'; script-src 'unsafe-inline'; style-src 'unsafe-inline'; "+
+		"connect-src 'self'; frame-ancestors 'none'; base-uri 'none'; form-action 'none'")
 	w.Write(page)
 }

@@ -110,7 +110,7 @@ func TestThePage(t *testing.T) {
 	b := browser.Open(t, h.URL)
 	b.Until(`!$('login').hidden`)
 	b.Do(`$('token').value = 'wrong', $('login').requestSubmit()`)
-	b.Until(`$('says').textContent.includes('a bearer token is needed')`)
+	b.Until(`$('says').textContent.includes('a bearer token is required')`)
 	b.Do(`$('token').value = 'secret', $('login').requestSubmit()`)
 	b.Until(`$('login').hidden && $('version').textContent === 'v7' && $('models').tBodies[0].rows.length === 3`)
 	b.Until(`$('which').textContent === 'sum, version 200' && $('row').value === '{"x":[0,0]}'`)

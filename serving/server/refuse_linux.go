@@ -6,17 +6,17 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// refuse has no further client begin a connection, while those that are being made are finished: the
-// listener no longer sees the first packet of one, SYN without ACK. Where that can't be, a client may
-// come in the moment between the last Accept and the end, and is cut off.
+// refuse blocks new connections but lets handshakes in progress complete. It attaches a socket filter that drops
+// initial packets (SYN without ACK). If the filter cannot be attached, a client that connects between the last
+// Accept and the closing of the listener is cut off.
 func refuse(l *net.TCPListener) {
-	const flags, syn, ack = 13, 0x02, 0x10 // flags' place in TCP's header (RFC 9293)
+	const flags, syn, ack = 13, 0x02, 0x10 // offset of the flags in the TCP header, and their bits (RFC 9293)
 	program := []unix.SockFilter{
 		{Code: unix.BPF_LD | unix.BPF_B | unix.BPF_ABS, K: flags},
 		{Code: unix.BPF_ALU | unix.BPF_AND | unix.BPF_K, K: syn | ack},
 		{Code: unix.BPF_JMP | unix.BPF_JEQ | unix.BPF_K, K: syn, Jf: 1},
-		{Code: unix.BPF_RET | unix.BPF_K, K: 0},         // drop it
-		{Code: unix.BPF_RET | unix.BPF_K, K: 1<<32 - 1}, // pass all of it on
+		{Code: unix.BPF_RET | unix.BPF_K, K: 0},         // drop the packet
+		{Code: unix.BPF_RET | unix.BPF_K, K: 1<<32 - 1}, // accept the whole packet
 	}
 	if raw, err := l.SyscallConn(); err == nil {
 		_ = raw.Control(func(fd uintptr) {
@@ -25,7 +25,7 @@ func refuse(l *net.TCPListener) {
 	}
 }
 
-// waiting tells whether Accept would have a connection.
+// waiting reports whether a connection is ready to be accepted.
 func waiting(l *net.TCPListener) (there bool) {
 	if raw, err := l.SyscallConn(); err == nil {
 		_ = raw.Control(func(fd uintptr) {

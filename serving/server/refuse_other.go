@@ -4,7 +4,7 @@ package server
 
 import "net"
 
-// refuse and waiting are known of Linux only.
+// refuse and waiting are implemented only on Linux.
 func refuse(*net.TCPListener) {}
 
 func waiting(*net.TCPListener) bool { return false }

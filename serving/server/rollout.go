@@ -11,21 +11,21 @@ import (
 	"github.com/gorun-ml/gorun/serving/canary"
 )
 
-// Rollouts shows how the models stand that follow a tag, in /metrics and on GET /v2/models/MODEL/rollout.
-// It is called once at most, before the first request.
+// Rollouts publishes the rollout status of the models that follow a registry tag, in /metrics and at GET
+// /v2/models/MODEL/rollout. It may be called at most once, before the first request.
 func (s *Server) Rollouts(byModel map[string]func() canary.Status) {
 	s.Register(rollouts(byModel))
 	s.route("GET /v2/models/{model}/rollout", access.Observe, func(w http.ResponseWriter, r *http.Request) {
 		status := byModel[r.PathValue("model")]
 		if status == nil {
-			fail(w, http.StatusNotFound, fmt.Errorf("model %s follows no tag in a registry", r.PathValue("model")))
+			fail(w, http.StatusNotFound, fmt.Errorf("model %s does not follow a registry tag", r.PathValue("model")))
 			return
 		}
 		answer(w, status())
 	})
 }
 
-// rollouts makes series of each model's status.
+// rollouts collects metrics from each model's rollout status.
 type rollouts map[string]func() canary.Status
 
 func rolloutSeries(name, help string, labels ...string) *prometheus.Desc {
@@ -33,22 +33,22 @@ func rolloutSeries(name, help string, labels ...string) *prometheus.Desc {
 }
 
 var (
-	rolloutWeight    = rolloutSeries("weight", "Share of the requests that a release gets, 0 to 1", "version", "digest", "role")
-	rolloutRollbacks = rolloutSeries("rollbacks_total", "Releases that were rolled back, also before a restart")
-	rolloutProblem   = rolloutSeries("problem", "1 while the tag is not followed: its registry is away, or its release is refused or rolled back")
-	rolloutCompared  = rolloutSeries("compared", "Requests of the present trial that a measure has looked at", "measure")
-	rolloutFound     = rolloutSeries("found", "Those of them that failed, were slower or disagreed", "measure")
-	rolloutFallbacks = rolloutSeries("fallbacks", "Requests of the present trial that the served version took over from the candidate")
+	rolloutWeight    = rolloutSeries("weight", "Fraction of requests routed to a release, 0 to 1", "version", "digest", "role")
+	rolloutRollbacks = rolloutSeries("rollbacks_total", "Releases that were rolled back, including before a restart")
+	rolloutProblem   = rolloutSeries("problem", "1 while the tag cannot be followed: the registry is unreachable, or the release was rejected or rolled back")
+	rolloutCompared  = rolloutSeries("compared", "Requests of the current canary trial that each measure evaluated", "measure")
+	rolloutFound     = rolloutSeries("found", "Evaluated requests that failed, were slower or disagreed", "measure")
+	rolloutFallbacks = rolloutSeries("fallbacks", "Requests of the current canary trial that fell back to the served version")
 )
 
-// Describe announces the series.
+// Describe implements prometheus.Collector.
 func (rollouts) Describe(to chan<- *prometheus.Desc) {
 	for _, d := range []*prometheus.Desc{rolloutWeight, rolloutRollbacks, rolloutProblem, rolloutCompared, rolloutFound, rolloutFallbacks} {
 		to <- d
 	}
 }
 
-// Collect asks for each status.
+// Collect implements prometheus.Collector, using each model's status.
 func (r rollouts) Collect(to chan<- prometheus.Metric) {
 	for model, status := range r {
 		gauge := func(d *prometheus.Desc, value float64, labels ...string) {

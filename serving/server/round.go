@@ -9,7 +9,8 @@ import (
 	"github.com/gorun-ml/gorun/serving"
 )
 
-// rounded is the tensors as callers may see them. It changes none, because watchers may still read them.
+// rounded returns the tensors rounded according to Config.Round. It rounds copies, because watchers may still be
+// reading the originals.
 func (s *Server) rounded(tensors []serving.Tensor) []serving.Tensor {
 	if s.config.Round == nil {
 		return tensors
@@ -39,7 +40,7 @@ func (s *Server) rounded(tensors []serving.Tensor) []serving.Tensor {
 	return tensors
 }
 
-// round is x as callers may see it.
+// round rounds x according to Config.Round.
 func (s *Server) round(x float64) float64 {
 	if s.config.Round == nil {
 		return x
@@ -48,9 +49,9 @@ func (s *Server) round(x float64) float64 {
 	whole := math.Round(x * scale)
 	switch {
 	case whole == 0:
-		return 0 // -0 would give the sign away
+		return 0 // -0 would reveal the sign
 	case math.Abs(whole) < 1<<53:
 		return whole / scale
 	}
-	return x // it has no such digits, or is not finite
+	return x // x is too large to have such digits, or is not finite
 }

@@ -11,25 +11,25 @@ import (
 
 func (s *Server) routes() {
 	s.route("GET /{$}", access.Open, showPage)
-	for _, path := range []string{"/v2", "/v2/{$}"} { // the protocol's text has the one, its OpenAPI the other
+	for _, path := range []string{"/v2", "/v2/{$}"} { // the protocol's text uses the first path, its OpenAPI spec the second
 		s.routeSome("GET "+path, access.Observe, func(w http.ResponseWriter, _ *http.Request) {
 			answer(w, map[string]any{"name": "gorun", "version": s.config.Version, "extensions": []string{"binary_tensor_data", "classification"}})
 		})
 	}
-	s.route("GET /v2/health/live", access.Open, well)
+	s.route("GET /v2/health/live", access.Open, healthy)
 	s.route("GET /v2/health/ready", access.Open, s.ready)
 	for _, model := range []string{"/v2/models/{model}", "/v2/models/{model}/versions/{version}"} {
 		s.route("GET "+model, access.Observe, s.metadata)
 		s.route("GET "+model+"/ready", access.Observe, s.modelReady)
 		s.route("GET "+model+"/preprocessing", access.Observe, s.preprocessing)
-		s.route("GET "+model+"/drift", access.Observe, s.drifted)
+		s.route("GET "+model+"/drift", access.Observe, s.showDrift)
 		s.route("POST "+model+"/infer", access.Predict, s.infer)
 	}
 	s.route("POST /v2/models/{model}/labels", access.Promote, s.label)
 	s.routeSome("POST /v2/repository/index", access.Observe, s.index)
 	s.routeSome("GET /metrics", access.Observe, s.showMetrics)
 
-	// KServe's first protocol.
+	// The KServe V1 protocol.
 	s.routeSome("GET /v1/models", access.Observe, s.list)
 	s.route("GET /v1/models/{model}", access.Observe, s.modelReadyV1)
 	s.verb("predict", access.Predict, s.predictV1)
@@ -42,17 +42,17 @@ func (s *Server) routes() {
 	s.routeSome("POST /invocations", access.Predict, s.predictDefault)
 	s.routeSome("POST /score", access.Predict, s.predictDefault)
 
-	s.route(elsewhere, access.Open, s.unknown)
+	s.route(catchAll, access.Open, s.unknown)
 }
 
-// elsewhere is the pattern of all that no other has.
-const elsewhere = "/"
+// catchAll is the pattern that matches when no other route does.
+const catchAll = "/"
 
-// unknown answers on all other paths, and by other methods.
+// unknown handles unknown paths and unsupported methods.
 func (s *Server) unknown(w http.ResponseWriter, r *http.Request) {
 	var allowed []string
 	for _, method := range []string{http.MethodGet, http.MethodPost} {
-		if s.mux.pattern(&http.Request{Method: method, URL: r.URL, Host: r.Host}) != elsewhere {
+		if s.mux.pattern(&http.Request{Method: method, URL: r.URL, Host: r.Host}) != catchAll {
 			allowed = append(allowed, method)
 		}
 	}
@@ -61,14 +61,14 @@ func (s *Server) unknown(w http.ResponseWriter, r *http.Request) {
 		w.Header().Set("Allow", strings.Join(allowed, ", "))
 		fail(w, http.StatusMethodNotAllowed, fmt.Errorf("%s takes %s, not %s", r.URL.Path, strings.Join(allowed, " or "), r.Method))
 	case strings.HasPrefix(r.URL.Path, "/v2/repository/"):
-		fail(w, http.StatusNotFound, fmt.Errorf("%s: models are loaded and unloaded as their folders change, and not by requests", r.URL.Path))
+		fail(w, http.StatusNotFound, fmt.Errorf("%s: models are loaded and unloaded when their directories change, not through the API", r.URL.Path))
 	default:
-		fail(w, http.StatusNotFound, fmt.Errorf("there is nothing at %s: GET /v2 and GET /v1/models tell what is served", r.URL.Path))
+		fail(w, http.StatusNotFound, fmt.Errorf("no route for %s: GET /v2 and GET /v1/models show what is served", r.URL.Path))
 	}
 }
 
-// handler is who answers a request: on a path that the platform has chosen, what it wants there,
-// whatever else that path would mean.
+// handler returns the handler for r. The paths chosen by the hosting platform take precedence over all other
+// routes.
 func (s *Server) handler(r *http.Request) http.Handler {
 	switch {
 	case r.URL.Path == s.config.Routes.Health && reads(r):
@@ -86,25 +86,25 @@ func (s *Server) ready(w http.ResponseWriter, _ *http.Request) {
 		fail(w, http.StatusServiceUnavailable, errors.New("the server is shutting down"))
 		return
 	}
-	well(w, nil)
+	healthy(w, nil)
 }
 
-// well is the answer to both questions for the server's health. The protocol's text has the field
-// live for either, and KServe's client reads ready.
-func well(w http.ResponseWriter, _ *http.Request) {
+// healthy responds to both liveness and readiness checks. The protocol's text specifies the field "live" for both,
+// but KServe's client reads "ready".
+func healthy(w http.ResponseWriter, _ *http.Request) {
 	answer(w, map[string]bool{"live": true, "ready": true})
 }
 
-// allowed says why a request may not be answered, or nil: see identify. Health is for
-// everybody, as those who ask for it seldom have one; so is the page, which says nothing without.
-func (s *Server) allowed(r *http.Request, q *inquiry) *refusal {
+// allowed returns a refusal if r must not be served; see identify. Health checks are exempt, because probes seldom
+// have a token. The web page is also exempt, because it shows no data without a token.
+func (s *Server) allowed(r *http.Request, q *requestInfo) *refusal {
 	if reads(r) && (r.URL.Path == "/" || s.isHealth(r.URL.Path)) {
 		return nil
 	}
 	return s.identify(r.Context(), q, "http", r.Header.Get("Authorization"), r.TLS)
 }
 
-// isHealth tells whether a path is for those who ask how the server is.
+// isHealth reports whether path is a health check.
 func (s *Server) isHealth(path string) bool {
 	switch path {
 	case "/v2/health/live", "/v2/health/ready", "/ping", s.config.Routes.Health:

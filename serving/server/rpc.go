@@ -25,25 +25,27 @@ import (
 )
 
 const (
-	// mostStreams is how many requests of a connection are under way at once.
-	mostStreams = 256
-	// connectionAge is after how long a client connects anew, which finds a balancer's new ways
-	// and ends connections on which nothing comes to an end.
+	// maxStreams is the maximum number of concurrent requests per connection.
+	maxStreams = 256
+	// connectionAge is the time after which a client must reconnect. Reconnecting picks up changes in load
+	// balancing, and clears connections whose requests never finish.
 	connectionAge = 30 * time.Minute
 )
 
-// ServeRPC is Serve over gRPC.
+// ServeRPC is like Serve, but for gRPC.
 func (s *Server) ServeRPC(ctx context.Context, l net.Listener, grace time.Duration) error {
-	clients := newCrowd(l, s.config.Connections)
-	in := &intake{Listener: clients, bodies: &s.bodies, ended: s.metrics.answeredRPC, packed: parcels{bodies: &s.bodies, most: s.config.Body}}
+	clients := newConnLimiter(l, s.config.Connections)
+	in := &intake{Listener: clients, bodies: &s.bodies, ended: s.metrics.answeredRPC, packed: inflater{bodies: &s.bodies, most: s.config.Body}}
 	codec := rpc.NewCodec()
 	codec.Unpacker = &in.packed
 	options := []grpc.ServerOption{
 		grpc.StatsHandler(in), grpc.ForceServerCodecV2(codec),
-		//lint:ignore SA1019 the newer way knows nothing of the server that it is for
+		//lint:ignore SA1019 the newer API is global and cannot be configured per server
 		grpc.RPCDecompressor(asIs{}),
-		grpc.MaxRecvMsgSize(int(s.config.Body)), grpc.MaxConcurrentStreams(mostStreams), grpc.ConnectionTimeout(10 * time.Second),
-		grpc.KeepaliveParams(keepalive.ServerParameters{MaxConnectionIdle: 2 * time.Minute, MaxConnectionAge: connectionAge, MaxConnectionAgeGrace: s.config.Time, Time: time.Minute}),
+		grpc.MaxRecvMsgSize(int(s.config.Body)), grpc.MaxConcurrentStreams(maxStreams), grpc.ConnectionTimeout(10 * time.Second),
+		grpc.KeepaliveParams(keepalive.ServerParameters{
+			MaxConnectionIdle: 2 * time.Minute, MaxConnectionAge: connectionAge, MaxConnectionAgeGrace: s.config.Time, Time: time.Minute,
+		}),
 		grpc.KeepaliveEnforcementPolicy(keepalive.EnforcementPolicy{MinTime: 10 * time.Second, PermitWithoutStream: true}),
 		grpc.UnaryInterceptor(s.intercept), grpc.StreamInterceptor(s.interceptStream),
 	}
@@ -53,8 +55,8 @@ func (s *Server) ServeRPC(ctx context.Context, l net.Listener, grace time.Durati
 	g := grpc.NewServer(options...)
 	pb.RegisterGRPCInferenceServiceServer(g, &rpc.Service{
 		Models: s.models, Version: s.config.Version, Run: s.run, Ready: func() bool { return !s.draining.Load() },
-		Exact:    func(ctx context.Context) []serving.Tensor { return about(ctx).exact },
-		Warnings: func(ctx context.Context) []string { return about(ctx).warnings },
+		Exact:    func(ctx context.Context) []serving.Tensor { return infoFrom(ctx).exact },
+		Warnings: func(ctx context.Context) []string { return infoFrom(ctx).warnings },
 	})
 	alive := health.NewServer()
 	alive.SetServingStatus(pb.GRPCInferenceService_ServiceDesc.ServiceName, healthpb.HealthCheckResponse_SERVING)
@@ -66,7 +68,7 @@ func (s *Server) ServeRPC(ctx context.Context, l net.Listener, grace time.Durati
 		return err
 	}
 	clients.end()
-	<-failed // all who have come are heard
+	<-failed // all established connections have been accepted
 	stopped := make(chan struct{})
 	go func() {
 		defer close(stopped)
@@ -78,29 +80,29 @@ func (s *Server) ServeRPC(ctx context.Context, l net.Listener, grace time.Durati
 	case <-s.after(grace):
 		g.Stop()
 		<-stopped
-		err = fmt.Errorf("requests over gRPC were still under way after %v: they were cut off", grace)
+		err = fmt.Errorf("gRPC requests were still in flight after %v and were cut off", grace)
 	}
 	return err
 }
 
-// intercept bounds a request's time, asks for its token, and logs it.
+// intercept applies the timeout to a unary request, authorizes it and logs it.
 func (s *Server) intercept(ctx context.Context, request any, info *grpc.UnaryServerInfo, handler grpc.UnaryHandler) (answer any, err error) {
 	ctx, cancel := context.WithTimeout(ctx, s.config.Time)
 	defer cancel()
-	traceparent := first(ctx, "traceparent")
+	traceparent := firstMetadata(ctx, "traceparent")
 	ctx, span := s.config.Traces.Serve(ctx, strings.TrimPrefix(info.FullMethod, "/"), traceparent)
-	ctx, q := inquire(ctx, first(ctx, "x-request-id"), traceparent)
+	ctx, q := withRequestInfo(ctx, firstMetadata(ctx, "x-request-id"), traceparent)
 	if r, infers := request.(*pb.ModelInferRequest); infers {
 		if v, err := s.models.Lookup(r.ModelName, r.ModelVersion); err == nil {
-			q.asks(v)
+			q.setVersion(v)
 		}
 		if r.Id != "" {
 			q.id = r.Id
 		}
 		r.Id = cmp.Or(r.Id, s.giveID(q))
 	}
-	if err = cmp.Or(s.admit(ctx, info.FullMethod, request), unpackable(ctx)); err == nil {
-		answer, err = attended(ctx, request, handler)
+	if err = cmp.Or(s.admit(ctx, info.FullMethod, request), decompressionError(ctx)); err == nil {
+		answer, err = handleBusy(ctx, request, handler)
 	}
 	why := ""
 	if err != nil {
@@ -114,10 +116,10 @@ func (s *Server) intercept(ctx context.Context, request any, info *grpc.UnarySer
 	return answer, err
 }
 
-// attended answers a request that has come whole; its client's connection stays meanwhile.
-func attended(ctx context.Context, request any, handler grpc.UnaryHandler) (answer any, err error) {
+// handleBusy calls handler. For an inference request, it protects the connection from eviction during the call.
+func handleBusy(ctx context.Context, request any, handler grpc.UnaryHandler) (answer any, err error) {
 	if _, infers := request.(*pb.ModelInferRequest); infers {
-		done, err := caller(ctx).attend()
+		done, err := rpcConn(ctx).markBusy()
 		if err != nil {
 			return nil, grpcstatus.Error(codes.Unavailable, err.Error())
 		}
@@ -126,9 +128,9 @@ func attended(ctx context.Context, request any, handler grpc.UnaryHandler) (answ
 	return handler(ctx, request)
 }
 
-// interceptStream does so for those who watch the server's health, but for the time.
+// interceptStream is like intercept, but has no timeout. The only streams are health watches.
 func (s *Server) interceptStream(server any, stream grpc.ServerStream, info *grpc.StreamServerInfo, handler grpc.StreamHandler) error {
-	ctx, q := inquire(stream.Context(), "", "")
+	ctx, q := withRequestInfo(stream.Context(), "", "")
 	err := s.admit(ctx, info.FullMethod, nil)
 	if err == nil {
 		err = handler(server, stream)
@@ -145,15 +147,15 @@ func isHealthRPC(method string) bool {
 	return strings.HasPrefix(method, "/"+healthpb.Health_ServiceDesc.ServiceName+"/")
 }
 
-// first is a request's metadata of that name, or empty.
-func first(ctx context.Context, name string) string {
+// firstMetadata returns the first value of the named request metadata, or "".
+func firstMetadata(ctx context.Context, name string) string {
 	if all := metadata.ValueFromIncomingContext(ctx, name); len(all) > 0 {
 		return all[0]
 	}
 	return ""
 }
 
-func (s *Server) logRPC(ctx context.Context, q *inquiry, method string, err error) {
+func (s *Server) logRPC(ctx context.Context, q *requestInfo, method string, err error) {
 	if s.config.Log == nil || err == nil && isHealthRPC(method) {
 		return
 	}

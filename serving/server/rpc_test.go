@@ -132,7 +132,7 @@ func TestWhatIsWrongOverRPC(t *testing.T) {
 		{codes.InvalidArgument, "input x: shape [-2 2] has a negative dimension", func(r *pb.ModelInferRequest) { r.Inputs[0].Shape[0] = -2 }},
 		{codes.InvalidArgument, "is too large", func(r *pb.ModelInferRequest) { r.Inputs[0].Shape = []int64{1 << 40, 1 << 40} }},
 		{codes.InvalidArgument, "2 raw inputs for 1 inputs", func(r *pb.ModelInferRequest) { r.RawInputContents = [][]byte{{1}, {2}} }},
-		{codes.InvalidArgument, "it has contents, and there are raw inputs", func(r *pb.ModelInferRequest) { r.RawInputContents = [][]byte{{1}} }},
+		{codes.InvalidArgument, "cannot have contents in a request with raw inputs", func(r *pb.ModelInferRequest) { r.RawInputContents = [][]byte{{1}} }},
 		{codes.InvalidArgument, "the model has no output z", func(r *pb.ModelInferRequest) {
 			r.Outputs = []*pb.ModelInferRequest_InferRequestedOutputTensor{{Name: "z"}}
 		}},

@@ -1,5 +1,6 @@
-// Package server answers inference requests over HTTP: the Open Inference Protocol, version 2,
-// what platforms speak, and OpenAI's routes for text, on one mux.
+// Package server serves inference requests over HTTP and gRPC. It implements the Open Inference Protocol (KServe
+// V2), the KServe V1 protocol, the routes that cloud platforms require, and OpenAI's text generation API. Create a
+// server with [New] and run it with [Server.Serve] or [Server.ServeRPC].
 package server
 
 import (
@@ -28,33 +29,33 @@ import (
 	"github.com/gorun-ml/gorun/serving/v2"
 )
 
-// Config is the limits of a server. Zero values mean the defaults.
+// Config configures a Server. Zero values select the defaults.
 type Config struct {
-	Version     string          // of gorun
-	Default     string          // the model of requests that name none
-	Body        int64           // bytes of a request; 64 MiB
-	Bodies      int64           // bytes of all requests that are under way; 1 GiB
-	Connections int             // at once; 1,024; for another one the most silent is closed
-	Time        time.Duration   // of a request, from its first byte until its answer begins; 60 s
-	Header      time.Duration   // of a request's header; 10 s
-	Notice      time.Duration   // between saying that the end is near and no longer listening
-	Token       string          // that requests must bear; none if empty
-	Issuer      *Issuer         // of further tokens that they may bear; nil for none
-	TLS         *tls.Config     // nil for none
-	Routes      Routes          // of Vertex AI
-	Log         *slog.Logger    // a line a request; nil for none
-	Traces      *trace.Exporter // nil for none
-	Audit       *audit.Log      // gets refusals, and requests that explain or promote; nil for none
-	Roles       *access.File    // nil lets all who are admitted do everything
-	Rate        access.Rate     // of a caller whose roles state none
-	Round       *int            // digits after the point of the floats in answers; nil for all
-	VerbatimCSV bool            // CSV answers don't guard texts that a spreadsheet would run as formulas
+	Version     string          // gorun's version
+	Default     string          // model for requests that do not name one
+	Body        int64           // maximum request size in bytes; default 64 MiB
+	Bodies      int64           // maximum total bytes of requests in flight; default 1 GiB
+	Connections int             // connection limit, at which the longest idle is closed; default 1,024
+	Time        time.Duration   // timeout from a request's first byte to the start of the response; default 60 s
+	Header      time.Duration   // timeout for reading a request's header; default 10 s
+	Notice      time.Duration   // delay between failing readiness checks and closing the listener
+	Token       string          // bearer token that requests must carry; empty for none
+	Issuer      *Issuer         // issuer whose tokens are also accepted; nil for none
+	TLS         *tls.Config     // nil disables TLS
+	Routes      Routes          // paths for Vertex AI
+	Log         *slog.Logger    // logs one line per request; nil for none
+	Traces      *trace.Exporter // nil disables tracing
+	Audit       *audit.Log      // records refusals, and explain and promote requests; nil for none
+	Roles       *access.File    // nil gives every authenticated caller full access
+	Rate        access.Rate     // rate limit for callers whose roles set none
+	Round       *int            // decimal places of floats in responses; nil disables rounding
+	VerbatimCSV bool            // don't escape CSV fields that a spreadsheet would run as formulas
 }
 
-// Routes are paths that a platform chooses.
+// Routes holds the health and prediction paths that a hosting platform requires.
 type Routes struct{ Health, Predict string }
 
-// Server answers for the models of a repository.
+// A Server serves the models of a repository.
 type Server struct {
 	config   Config
 	models   *repository.Repository
@@ -66,18 +67,18 @@ type Server struct {
 	bodies   bodies
 	began    time.Time
 	writers  []Writer
-	labeller Labeller       // nil where no rows are kept
+	labeller Labeller       // nil without a prediction log
 	drift    *drift.Monitor // nil for none
 	limiter  access.Limiter
 
 	explaining turns
 }
 
-// New makes a server for models.
+// New returns a server for models.
 func New(models *repository.Repository, c Config) *Server { return NewWriting(models, c) }
 
-// NewWriting is New for models that write text too. For these, Config.Time bounds only the reading of a
-// request, and each write.
+// NewWriting is like New, but also serves text generation models. For their requests, Config.Time limits only the
+// reading of the request and each individual write.
 func NewWriting(models *repository.Repository, c Config, writers ...Writer) *Server {
 	if c.Body == 0 {
 		c.Body = 64 << 20
@@ -106,12 +107,12 @@ func NewWriting(models *repository.Repository, c Config, writers ...Writer) *Ser
 	return s
 }
 
-// Observe is for the queues of the repository's versions.
+// Observe returns the callback with which a version's queue reports its batches to the server's metrics.
 func (s *Server) Observe(model, version string) func(queue.Work) {
 	return s.metrics.batches(model, version)
 }
 
-// Handler is the server's mux behind its limits.
+// Handler returns the server's HTTP handler, including authentication, limits, logging and metrics.
 func (s *Server) Handler() http.Handler {
 	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		if s.draining.Load() {
@@ -119,8 +120,8 @@ func (s *Server) Handler() http.Handler {
 		}
 		traceparent := r.Header.Get("traceparent")
 		ctx, span := s.config.Traces.Serve(r.Context(), r.Method, traceparent)
-		ctx, q := inquire(ctx, r.Header.Get("X-Request-Id"), traceparent)
-		seen := &recorder{ResponseWriter: w, status: http.StatusOK, about: q, writes: writes(r)}
+		ctx, q := withRequestInfo(ctx, r.Header.Get("X-Request-Id"), traceparent)
+		seen := &recorder{ResponseWriter: w, status: http.StatusOK, about: q, writes: isGeneration(r)}
 		q.from = r.RemoteAddr
 		if refused := s.allowed(r, q); refused == nil {
 			if !seen.writes {
@@ -136,9 +137,9 @@ func (s *Server) Handler() http.Handler {
 			fail(seen, refused.status, refused)
 		}
 		if s.config.Audit != nil {
-			s.account(q, r.Method, r.URL.Path, strconv.Itoa(seen.status))
+			s.audit(q, r.Method, r.URL.Path, strconv.Itoa(seen.status))
 		}
-		tell(span, r, seen.status)
+		endSpan(span, r, seen.status)
 		s.metrics.answers.WithLabelValues("http", strconv.Itoa(seen.status)).Inc()
 		s.metrics.request(q, reasonOf(seen.outcome(), q.why))
 		if s.config.Log != nil && (seen.status != http.StatusOK || !s.routine(r)) {
@@ -148,12 +149,12 @@ func (s *Server) Handler() http.Handler {
 	})
 }
 
-// tell ends the span of a request.
-func tell(span *trace.Span, r *http.Request, status int) {
+// endSpan finishes the trace span of a request.
+func endSpan(span *trace.Span, r *http.Request, status int) {
 	if span == nil {
 		return
 	}
-	span.Name = cmp.Or(r.Pattern, r.Method) // the path with the names left open
+	span.Name = cmp.Or(r.Pattern, r.Method) // the route pattern, with its placeholders
 	span.Text("http.request.method", r.Method)
 	span.Text("url.path", r.URL.Path)
 	span.Number("http.response.status_code", status)
@@ -164,20 +165,21 @@ func tell(span *trace.Span, r *http.Request, status int) {
 	span.Done(why)
 }
 
-// answering is the time for an answer, which may be that the request took too long.
-const answering = 10 * time.Second
+// responseTime is the extra time allowed for writing a response, so that a timeout error can still be sent.
+const responseTime = 10 * time.Second
 
-// Serve answers on l until ctx ends. Then it says so, by its health and by closing connections
-// after an answer, and goes on for Config.Notice, so that whoever sends requests here can
-// turn elsewhere before one fails. After that it takes no new connection, answers all who have one
-// and requests that are under way, at most for grace, and returns.
+// Serve serves HTTP on l until ctx is done, and then shuts down gracefully. First it fails readiness checks and
+// closes each connection after its response, but keeps serving for Config.Notice, so that load balancers can
+// redirect traffic before any request fails. Then it stops accepting connections, and waits up to grace for
+// connected clients and requests in flight to finish.
 func (s *Server) Serve(ctx context.Context, l net.Listener, grace time.Duration) error {
 	h := &http.Server{
-		Handler: s.Handler(), ReadHeaderTimeout: s.config.Header, ReadTimeout: s.config.Time, WriteTimeout: s.config.Time + answering, IdleTimeout: 2 * time.Minute,
-		MaxHeaderBytes: 64 << 10, ErrorLog: slog.NewLogLogger(slog.DiscardHandler, slog.LevelError), ConnContext: meet, ConnState: follow,
+		Handler: s.Handler(), ReadHeaderTimeout: s.config.Header, ReadTimeout: s.config.Time,
+		WriteTimeout: s.config.Time + responseTime, IdleTimeout: 2 * time.Minute,
+		MaxHeaderBytes: 64 << 10, ErrorLog: slog.NewLogLogger(slog.DiscardHandler, slog.LevelError), ConnContext: withConn, ConnState: trackState,
 	}
 	failed := make(chan error, 1)
-	clients := newCrowd(l, s.config.Connections)
+	clients := newConnLimiter(l, s.config.Connections)
 	go func() {
 		if s.config.TLS == nil {
 			failed <- h.Serve(clients)
@@ -190,19 +192,19 @@ func (s *Server) Serve(ctx context.Context, l net.Listener, grace time.Duration)
 		return err
 	}
 	clients.end()
-	<-failed // all who have come are heard
+	<-failed // all established connections have been accepted
 	end, cancel := context.WithTimeout(context.WithoutCancel(ctx), grace)
 	defer cancel()
 	clients.drain(end)
 	if err := h.Shutdown(end); err != nil {
 		h.Close()
-		return fmt.Errorf("requests were still under way after %v: they were cut off", grace)
+		return fmt.Errorf("requests were still in flight after %v and were cut off", grace)
 	}
 	return nil
 }
 
-// notice returns when the server is to end and those who balance the load have had time to see it,
-// or when it has failed.
+// notice waits until ctx is done and load balancers have had Config.Notice to react. It returns early if the server
+// fails.
 func (s *Server) notice(ctx context.Context, failed <-chan error) error {
 	select {
 	case err := <-failed:
@@ -220,7 +222,7 @@ func (s *Server) notice(ctx context.Context, failed <-chan error) error {
 	return nil
 }
 
-// status is the HTTP status of an error.
+// status returns the HTTP status for an error.
 func status(err error) int {
 	var bad *serving.BadRequest
 	var large *http.MaxBytesError
@@ -230,7 +232,7 @@ func status(err error) int {
 		return refused.status
 	case errors.As(err, &large):
 		return http.StatusRequestEntityTooLarge
-	case errors.Is(err, errPacked):
+	case errors.Is(err, errEncoding):
 		return http.StatusUnsupportedMediaType
 	case errors.As(err, &bad), errors.As(err, new(*v2.NoOutputError)), errors.As(err, new(*openai.Error)), errors.As(err, new(*generate.RequestError)):
 		return http.StatusBadRequest
@@ -238,31 +240,32 @@ func status(err error) int {
 		return http.StatusNotFound
 	case errors.As(err, new(*v2.NotFiniteError)):
 		return http.StatusUnprocessableEntity
-	case passing(err), errors.Is(err, queue.ErrClosed):
+	case overloaded(err), errors.Is(err, queue.ErrClosed):
 		return http.StatusServiceUnavailable
 	case errors.Is(err, context.DeadlineExceeded):
 		return http.StatusGatewayTimeout
 	case errors.Is(err, context.Canceled), errors.Is(err, io.ErrUnexpectedEOF):
-		return http.StatusBadRequest // nobody reads it: the client has gone
+		return http.StatusBadRequest // the client has disconnected and will not see it
 	}
 	return http.StatusInternalServerError
 }
 
-// passing tells whether an error is from more requests than there is room for.
-func passing(err error) bool {
-	return errors.Is(err, queue.ErrFull) || errors.Is(err, errBodies) || errors.Is(err, errCrowd) || errors.Is(err, generate.ErrBusy)
+// overloaded reports whether err is caused by temporary overload.
+func overloaded(err error) bool {
+	return errors.Is(err, queue.ErrFull) || errors.Is(err, errBodies) || errors.Is(err, errTooManyClients) || errors.Is(err, generate.ErrBusy)
 }
 
-// recorder remembers what was answered.
+// recorder is an http.ResponseWriter that records the status and size of the response.
 type recorder struct {
 	http.ResponseWriter
 	status int
 	bytes  int64
-	about  *inquiry
-	writes bool // the request is for text
+	about  *requestInfo
+	writes bool // whether this is a text generation request
 }
 
-// outcome is the status that was answered, or that a stream would have had, had it failed earlier.
+// outcome returns the response status. For a stream that failed midway, it returns the status that corresponds to
+// the error.
 func (r *recorder) outcome() int {
 	if r.status == http.StatusOK && r.about.why != nil {
 		return status(r.about.why)
@@ -270,18 +273,18 @@ func (r *recorder) outcome() int {
 	return r.status
 }
 
-// WriteHeader remembers the status.
+// WriteHeader records and sends the status.
 func (r *recorder) WriteHeader(status int) {
 	r.status = status
 	r.ResponseWriter.WriteHeader(status)
 }
 
-// Write counts.
+// Write writes p and counts the bytes.
 func (r *recorder) Write(p []byte) (int, error) {
 	n, err := r.ResponseWriter.Write(p)
 	r.bytes += int64(n)
 	return n, err
 }
 
-// Unwrap lets http.ResponseController through.
+// Unwrap returns the underlying writer, for http.ResponseController.
 func (r *recorder) Unwrap() http.ResponseWriter { return r.ResponseWriter }

@@ -108,9 +108,9 @@ func TestTheProtocols(t *testing.T) {
 		{"POST /v1/models/sum:predict", `{"instances":[[1,2],[3,4]]}`, 200, `{"predictions":[[203],[207]]}`},
 		{"POST /v1/models/sum:predict", `{"instances":[{"x":[1,2]}]}`, 200, `{"predictions":[[203]]}`},
 		{"POST /v1/models/sum:predict", `{"instances":[[1]]}`, 400, `row 0: x has 1 numbers, want 2`},
-		{"POST /v1/models/sum:predict", `{"instances":[]}`, 400, `one row at least`},
-		{"POST /v1/models/sum:predict", `[[1,2]]`, 400, `{"error":"want {\"instances\": [row, ...]} with one row at least"}`},
-		{"GET /v1/models/sum:predict", "", 405, `answers a POST`},
+		{"POST /v1/models/sum:predict", `{"instances":[]}`, 400, `at least one row`},
+		{"POST /v1/models/sum:predict", `[[1,2]]`, 400, `{"error":"want {\"instances\": [row, ...]} with at least one row"}`},
+		{"GET /v1/models/sum:predict", "", 405, `requires a POST`},
 		{"POST /v1/models/sum:guess", `{}`, 404, `MODEL:predict`},
 		{"GET /ping", "", 200, ""},
 		{"POST /invocations", `{"instances":[[1,2]]}`, 200, `203`},
@@ -118,9 +118,9 @@ func TestTheProtocols(t *testing.T) {
 		{"GET /healthy", "", 200, ""},
 		{"POST /foretell", `{"instances":[[1,2]]}`, 200, `203`},
 		{"GET /metrics", "", 200, `nv_inference_request_success{model="sum",version="100"} 1`},
-		{"GET /nothing", "", 404, `{"error":"there is nothing at /nothing`},
+		{"GET /nothing", "", 404, `{"error":"no route for /nothing`},
 		{"PUT /v2/models/sum/infer", "", 405, `{"error":"/v2/models/sum/infer takes POST, not PUT"}`},
-		{"POST /v2/repository/models/sum/unload", "", 404, `as their folders change`},
+		{"POST /v2/repository/models/sum/unload", "", 404, `when their directories change`},
 		{"POST /v2/models/sum/infer", strings.Replace(two, "{", `{"outputs":[{"name":"y","parameters":{"classification":1}}],`, 1), 200, `"datatype":"BYTES","shape":[2,1],"data":["203.000000:0","207.000000:0"]`},
 	} {
 		method, path, _ := strings.Cut(c.request, " ")
@@ -143,7 +143,7 @@ func TestRowsAsCSV(t *testing.T) {
 		{"1,2", csv, json, 200, `{"predictions":[[203]]}`},
 		{`{"instances":[[1,2]]}`, json, csv, 200, "203\n"},
 		{"1,2\n3", csv, "", 400, `{"error":"row 1: has 1 numbers, want 2"}`},
-		{"a,b\n1,2", csv, "", 400, `{"error":"row 0: \"a\" is no number"}`},
+		{"a,b\n1,2", csv, "", 400, `{"error":"row 0: \"a\" is not a number"}`},
 		{"", csv, "", 400, `{"error":"row 0: has 1 numbers, want 2"}`},
 	} {
 		status, got := ask(t, "POST", h.URL+"/invocations", c.body, "Content-Type", c.kind, "Accept", c.accept)

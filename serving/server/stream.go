@@ -11,31 +11,31 @@ import (
 	"github.com/gorun-ml/gorun/internal/openai"
 )
 
-// stream is an answer that may take long, and that may be streamed as server-sent events. Its
-// header goes with the first event, so that what fails earlier has a status of its own.
+// A stream is a long-running response that may be sent as server-sent events. The header is sent with the first
+// event, so an earlier error still gets its own HTTP status.
 type stream struct {
-	w        http.ResponseWriter
-	control  *http.ResponseController
-	patience time.Duration // with a client that doesn't read
+	w            http.ResponseWriter
+	control      *http.ResponseController
+	writeTimeout time.Duration // write timeout, for clients that stop reading
 
 	mu    sync.Mutex
 	begun bool
 }
 
-// newStream lifts the deadline of writing, for a request that has been read.
+// newStream returns a stream and clears the write deadline. The request must already have been read.
 func newStream(w http.ResponseWriter, patience time.Duration) *stream {
-	s := &stream{w: w, control: http.NewResponseController(w), patience: patience}
+	s := &stream{w: w, control: http.NewResponseController(w), writeTimeout: patience}
 	s.deadline(time.Time{})
 	return s
 }
 
-// deadline bounds writing. An invocation of Lambda has no connection, and so none.
+// deadline sets the write deadline. It has no effect on a Lambda invocation, which has no connection.
 func (s *stream) deadline(t time.Time) { _ = s.control.SetWriteDeadline(t) }
 
-// hurry bounds what is written from now on.
-func (s *stream) hurry() { s.deadline(time.Now().Add(s.patience)) }
+// startTimeout sets the write deadline for subsequent writes.
+func (s *stream) startTimeout() { s.deadline(time.Now().Add(s.writeTimeout)) }
 
-// send writes events, each of one line. Any number of goroutines may call it.
+// send writes events, each of which must be a single line. It is safe for concurrent use.
 func (s *stream) send(all ...[]byte) error {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -44,9 +44,9 @@ func (s *stream) send(all ...[]byte) error {
 		h := s.w.Header()
 		h.Set("Content-Type", "text/event-stream; charset=utf-8")
 		h.Set("Cache-Control", "no-cache")
-		h.Set("X-Accel-Buffering", "no") // or nginx holds the events back
+		h.Set("X-Accel-Buffering", "no") // otherwise nginx buffers the events
 	}
-	s.hurry()
+	s.startTimeout()
 	defer s.deadline(time.Time{}) // HTTP/2 resets a stream at its deadline, even between writes
 	var text []byte
 	for _, event := range all {
@@ -57,21 +57,21 @@ func (s *stream) send(all ...[]byte) error {
 		err = s.control.Flush()
 	}
 	if err != nil && !errors.Is(err, http.ErrNotSupported) {
-		return fmt.Errorf("the client has gone, or doesn't read: %w: %w", err, context.Canceled)
+		return fmt.Errorf("the client disconnected or stopped reading: %w: %w", err, context.Canceled)
 	}
 	return nil
 }
 
-// fail ends the answer with an error, after the last send: by its status, or by an event if it is
-// too late for that.
+// fail ends the response with an error: an HTTP status if nothing has been sent yet, and otherwise an error event.
+// It must be called after the last send.
 func (s *stream) fail(err error) {
 	if !s.begun {
-		s.hurry()
+		s.startTimeout()
 		fail(s.w, status(err), err)
 		return
 	}
 	if seen, ok := s.w.(*recorder); ok {
 		seen.about.why = err
 	}
-	_ = s.send(openai.Failure(status(err), err)) // a client that has gone is none of ours
+	_ = s.send(openai.Failure(status(err), err)) // a failure only means that the client has disconnected
 }

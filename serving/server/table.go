@@ -13,13 +13,13 @@ import (
 	"github.com/gorun-ml/gorun/serving/tabular"
 )
 
-// table is a request to the model of a table, as one version reads it.
+// A table is a request to a tabular model, as parsed by one version.
 type table struct {
 	version *repository.Version
 	reader  *tabular.Reader
-	rows    *tabular.Rows    // nil where the request has the model's own input
-	encoded []serving.Tensor // that input
-	header  bool             // the answer has one if it is CSV: all but requests of bare lines get it
+	rows    *tabular.Rows    // nil if the request holds already encoded tensors
+	encoded []serving.Tensor // the encoded tensors, in that case
+	header  bool             // whether a CSV response has a header; false only if the request was CSV without one
 }
 
 func (t table) input() []serving.Tensor {
@@ -29,18 +29,18 @@ func (t table) input() []serving.Tensor {
 	return t.rows.Input(0, t.rows.Len(), nil)
 }
 
-// readTable has read fill in a table for a version.
+// readTable returns a table for version v, filled in by read.
 func readTable(v *repository.Version, read func(*table) error) (t table, err error) {
 	reader, ok := v.Texts.(*tabular.Reader)
 	if !ok {
-		return t, errors.New("the version takes no table")
+		return t, errors.New("the version does not accept tabular input")
 	}
 	t = table{version: v, reader: reader, header: true}
 	err = read(&t)
 	return t, err
 }
 
-// fromBody reads a request of the first protocol.
+// fromBody returns a function that parses a KServe V1 request.
 func fromBody(body []byte, asked format) func(*table) error {
 	return func(t *table) (err error) {
 		if asked.media == inCSV.media {
@@ -55,7 +55,7 @@ func fromBody(body []byte, asked format) func(*table) error {
 	}
 }
 
-// fromTensors reads a request of the Open Inference Protocol.
+// fromTensors returns a function that parses an Open Inference Protocol request.
 func fromTensors(in []serving.Tensor) func(*table) error {
 	return func(t *table) (err error) {
 		t.encoded = in
@@ -66,21 +66,21 @@ func fromTensors(in []serving.Tensor) func(*table) error {
 	}
 }
 
-// askTable has a request of this many bytes answered by q.ReadFor, or by a candidate in its place. It returns
-// the request as the version that answered has read it.
+// askTable runs a tabular request of size bytes on q.ReadFor, or on a canary candidate in its place. It returns the
+// request as parsed by the version that answered.
 func (s *Server) askTable(ctx context.Context, q repository.Request, size int, read func(*table) error) (table, []serving.Tensor, error) {
 	t, err := readTable(q.ReadFor, read)
 	if err != nil {
 		return t, nil, &serving.BadRequest{Err: err}
 	}
-	if t.rows != nil { // a few bytes of a sparse row become megabytes, which count as the request's
+	if t.rows != nil { // a small sparse row can expand to megabytes, which count toward the memory limit
 		more := min(max(t.reader.Bytes(t.rows.Len())-int64(size), 0), s.bodies.most/2)
 		defer s.bodies.held.Add(-more)
 		if s.bodies.held.Add(more) > s.bodies.most {
 			return t, nil, errBodies
 		}
 	}
-	var other table // a candidate numbers its own categories, and has its own labels
+	var other table // a candidate has its own category indices and labels
 	of := func(v *repository.Version) table {
 		if v != nil && v == other.version {
 			return other
@@ -102,12 +102,12 @@ func (s *Server) askTable(ctx context.Context, q repository.Request, size int, r
 	}
 	by, outputs, err := s.ask(ctx, q)
 	if err == nil {
-		about(ctx).warnings = of(by).warnings()
+		infoFrom(ctx).warnings = of(by).warnings()
 	}
 	return of(by), outputs, err
 }
 
-// warnings say where the answer may not be to what the client meant.
+// warnings lists the ways in which the request may have been interpreted differently than the client intended.
 func (t table) warnings() (list []string) {
 	if changed := t.version.About().Changed; changed != "" && (t.rows == nil || t.rows.Unnamed()) {
 		list = append(list, "the request doesn't name its columns, and "+changed+": send the columns by name")
@@ -117,12 +117,14 @@ func (t table) warnings() (list []string) {
 			list = append(list, u.String())
 		}
 	} else if column := t.reader.Indexed(); column != "" {
-		list = append(list, fmt.Sprintf("column %q was read as indices into the categories of version %d, not as values: send an input for each column", column, t.version.Number))
+		list = append(list, fmt.Sprintf(
+			"column %q was read as indices into the categories of version %d, not as values: send an input for each column",
+			column, t.version.Number))
 	}
 	return list
 }
 
-// predictions is an object for each row, and the warnings.
+// predictions encodes the JSON response, with one object per row and any warnings.
 func (t table) predictions(outputs []serving.Tensor) (out []byte, err error) {
 	out = []byte(`{"predictions":[`)
 	for i := range outputs[0].Rows() {
@@ -135,7 +137,7 @@ func (t table) predictions(outputs []serving.Tensor) (out []byte, err error) {
 	}
 	out = append(out, ']')
 	if warnings := t.warnings(); warnings != nil {
-		list, _ := json.Marshal(warnings) // strings always have a form
+		list, _ := json.Marshal(warnings) // marshaling strings cannot fail
 		out = append(append(out, `,"warnings":`...), list...)
 	}
 	return append(out, '}'), nil

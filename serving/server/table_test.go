@@ -139,7 +139,7 @@ func TestWarningsOfCSV(t *testing.T) {
 		{body: "stops,carrier\n3,AA\n", changed: "it has changed", firstLine: "label,probability.on time,probability.late"},
 		{body: "3,AA\n", changed: "it has changed", warning: `"the request doesn't name its columns, and it has changed:`, firstLine: "late,0.25,0.75"},
 		{body: "3,\"Zü\r\nX: y\"\n", warning: `"row 1, column \"carrier\": training never saw \"Z\u00fc\\`, firstLine: "late,0.125,0.875"},
-		{body: "-4,AA\n", warning: `"texts that begin with =, +, - or @ got an apostrophe before them, 1 in all`, firstLine: "'-ve,2,-1"},
+		{body: "-4,AA\n", warning: `"fields that begin with =, +, - or @ were prefixed with an apostrophe, 1 in all`, firstLine: "'-ve,2,-1"},
 		{body: "-4,AA\n", verbatim: true, firstLine: "-ve,2,-1"},
 	} {
 		h, models := start(t, Config{VerbatimCSV: c.verbatim})
@@ -171,7 +171,7 @@ func TestThePageOfATable(t *testing.T) {
 	b.Until(`$('answer').innerText.replace(/\s+/g, ' ') === 'label late probabilities late 75.0 % on time 25.0 %' && !$('fields').querySelector('b')`)
 	b.Shoot("table")
 	b.Do(`fill('', 'ZZ')`)
-	b.Until(`$('answer').innerText.includes('25.0 %') && $('says').textContent.includes('“ZZ” is none of the categories of carrier')`)
+	b.Until(`$('answer').innerText.includes('25.0 %') && $('says').textContent.includes('“ZZ” is not a known category of carrier')`)
 }
 
 func TestCSVIsReadInTheCharsetThatItNames(t *testing.T) {

@@ -27,7 +27,7 @@ func TestTextsAreAskedFor(t *testing.T) {
 		{"/v1/models/sum:predict", `{"instances":[[1]]}`, 400, `x has 1 numbers, want 2`},
 		{"/v2/models/sum/infer", `{"inputs":[{"name":"x","datatype":"BYTES","shape":[2,1],"data":["bc","a"]}]}`, 200, `"data":[303,300]`},
 		{"/v2/models/sum/infer", `{"inputs":[{"name":"x","datatype":"BYTES","shape":[2],"data":["bc","a"]}]}`, 200, `"data":[303,300]`},
-		{"/v2/models/sum/infer", `{"inputs":[{"name":"x","datatype":"BYTES","shape":[1,2],"data":["bc","a"]}]}`, 400, `want one a row`},
+		{"/v2/models/sum/infer", `{"inputs":[{"name":"x","datatype":"BYTES","shape":[1,2],"data":["bc","a"]}]}`, 400, `want one string per row`},
 		{"/v2/models/sum/infer", two, 200, `"data":[303,307]`},
 		{"/v2/models/sum/versions/200/infer", `{"inputs":[{"name":"x","datatype":"BYTES","shape":[1],"data":["bc"]}]}`, 400, `input x is BYTES, the model takes FP32`},
 	} {

@@ -19,8 +19,8 @@ import (
 	"github.com/gorun-ml/gorun/serving/v2"
 )
 
-// The first protocol: {"instances": [row, …]} is answered by {"predictions": [row, …]}. A row
-// is an array, or, of a model with several inputs, an object of arrays.
+// In the KServe V1 protocol, a request is {"instances": [row, …]} and the response is {"predictions": [row, …]}. A
+// row is an array or, for a model with several inputs, an object of arrays.
 
 func (s *Server) list(w http.ResponseWriter, r *http.Request) {
 	names := []string{}
@@ -41,7 +41,7 @@ func (s *Server) modelReadyV1(w http.ResponseWriter, r *http.Request) {
 	}
 	if strings.HasSuffix(name, ":predict") || strings.HasSuffix(name, ":explain") {
 		w.Header().Set("Allow", http.MethodPost)
-		fail(w, http.StatusMethodNotAllowed, fmt.Errorf("%s answers a POST with {\"instances\": [row, ...]}", r.URL.Path))
+		fail(w, http.StatusMethodNotAllowed, fmt.Errorf("%s requires a POST with {\"instances\": [row, ...]}", r.URL.Path))
 		return
 	}
 	v, err := s.models.Lookup(name, "")
@@ -56,7 +56,7 @@ func (s *Server) predictV1(w http.ResponseWriter, r *http.Request) {
 	s.predict(w, r, r.PathValue("model"))
 }
 
-// predictDefault is for platforms whose path names no model.
+// predictDefault handles the prediction routes of platforms whose path has no model name.
 func (s *Server) predictDefault(w http.ResponseWriter, r *http.Request) {
 	name := s.config.Default
 	if name == "" {
@@ -66,7 +66,7 @@ func (s *Server) predictDefault(w http.ResponseWriter, r *http.Request) {
 			return
 		}
 		if name = models[0].Model; models[len(models)-1].Model != name {
-			fail(w, http.StatusNotFound, fmt.Errorf("%s names no model and several are loaded: start the server with --default MODEL", r.URL.Path))
+			fail(w, http.StatusNotFound, fmt.Errorf("%s does not name a model and several are loaded: start the server with --default MODEL", r.URL.Path))
 			return
 		}
 	}
@@ -80,13 +80,13 @@ func (s *Server) predictDefault(w http.ResponseWriter, r *http.Request) {
 func (s *Server) predict(w http.ResponseWriter, r *http.Request, name string) {
 	v, err := s.models.Lookup(name, "")
 	if err != nil {
-		fail(w, status(err), err) // before a large body is read
+		fail(w, status(err), err) // before reading a possibly large body
 		return
 	}
-	about(r.Context()).asks(v)
+	infoFrom(r.Context()).setVersion(v)
 	body, give, err := s.bodies.read(r)
 	if err != nil {
-		fail(w, s.unread(err), err)
+		fail(w, s.readStatus(err), err)
 		return
 	}
 	defer give()
@@ -95,13 +95,13 @@ func (s *Server) predict(w http.ResponseWriter, r *http.Request, name string) {
 		return
 	}
 	asked, answered := formats(r.Header)
-	q := about(r.Context())
+	q := infoFrom(r.Context())
 	if asked.media == inJSON.media {
 		body = text.NullForNaN(body)
 		q.id = cmp.Or(idIn(body), q.id)
 	}
 	id := s.returnID(w, q)
-	outputs, answered, err := s.foretell(r.Context(), name, body, asked, answered)
+	outputs, answered, err := s.predictRows(r.Context(), name, body, asked, answered)
 	if err != nil {
 		fail(w, status(err), err)
 		return
@@ -126,15 +126,15 @@ func (s *Server) predict(w http.ResponseWriter, r *http.Request, name string) {
 	send(w, r, answered.media, out)
 }
 
-// foretell has a version answer the rows of a request: the one whose inputs they were read for. It
-// returns the format of that version's answers.
-func (s *Server) foretell(ctx context.Context, name string, body []byte, f, answered format) ([]serving.Tensor, format, error) {
+// predictRows parses the rows of a request for one version and runs them on that version. It also returns the
+// format in which to encode that version's outputs.
+func (s *Server) predictRows(ctx context.Context, name string, body []byte, f, answered format) ([]serving.Tensor, format, error) {
 	for {
 		v, err := s.models.Lookup(name, "")
 		if err != nil {
 			return nil, answered, err
 		}
-		about(ctx).asks(v)
+		infoFrom(ctx).setVersion(v)
 		if _, ok := v.Texts.(*tabular.Reader); ok {
 			t, outputs, err := s.askTable(ctx, repository.Request{Model: name, ReadFor: v}, len(body), fromBody(body, f))
 			if errors.Is(err, repository.ErrUnknown) {
@@ -156,20 +156,20 @@ func (s *Server) foretell(ctx context.Context, name string, body []byte, f, answ
 			return nil, answered, &serving.BadRequest{Err: err}
 		}
 		_, outputs, err := s.ask(ctx, repository.Request{Model: name, In: in, ReadFor: v})
-		if !errors.Is(err, repository.ErrUnknown) { // else it was taken away since
+		if !errors.Is(err, repository.ErrUnknown) { // otherwise the version was just unloaded, so retry
 			return outputs, answered, err
 		}
 	}
 }
 
-// format is a way to write rows.
+// A format is an encoding of rows.
 type format struct {
 	media string
 	parse func(body []byte, specs []serving.Spec) ([]serving.Tensor, error)
 	write encoder
 }
 
-// encoder writes the outputs of a model. csv is for those that write CSV.
+// An encoder encodes a model's outputs. Only CSV encoders use csv.
 type encoder func(csv *rows.CSV, outputs []serving.Tensor) ([]byte, error)
 
 func asJSON(write func([]serving.Tensor) ([]byte, error)) encoder {
@@ -181,8 +181,8 @@ var (
 	inCSV  = format{"text/csv", rows.ParseCSV, lines}
 )
 
-// formats are those of a request's rows and of its answer, which is like them unless the other is
-// wanted.
+// formats returns the formats of the request and the response. They are the same unless the Accept header selects
+// the other format.
 func formats(h http.Header) (asked, answered format) {
 	asked = inJSON
 	if strings.HasPrefix(h.Get("Content-Type"), inCSV.media) {
@@ -197,7 +197,7 @@ func formats(h http.Header) (asked, answered format) {
 	return asked, asked
 }
 
-// instances makes tensors of the rows of a request.
+// instances parses the rows of a JSON request into tensors.
 func instances(body []byte, specs []serving.Spec) ([]serving.Tensor, error) {
 	var request struct {
 		Instances json.RawMessage `json:"instances"`
@@ -211,7 +211,7 @@ func instances(body []byte, specs []serving.Spec) ([]serving.Tensor, error) {
 			}
 		}
 	}
-	// It is not plain rows of numbers, or not right: say what is wrong, if anything is.
+	// The rows are not plain numbers, or are invalid. Use the general parser, which reports errors.
 	instances, err := listed(body)
 	if err != nil {
 		return nil, err
@@ -219,7 +219,7 @@ func instances(body []byte, specs []serving.Spec) ([]serving.Tensor, error) {
 	return rows.Parse(instances, specs)
 }
 
-// lines is the rows of the answer, a line each.
+// lines encodes outputs as CSV, one line per row.
 func lines(csv *rows.CSV, outputs []serving.Tensor) (out []byte, err error) {
 	for i := range outputs[0].Rows() {
 		if out, err = csv.Append(out, outputs, i); err != nil {
@@ -229,7 +229,7 @@ func lines(csv *rows.CSV, outputs []serving.Tensor) (out []byte, err error) {
 	return out, nil
 }
 
-// predictions is the rows of the answer.
+// predictions encodes outputs as a KServe V1 JSON response.
 func predictions(outputs []serving.Tensor) ([]byte, error) {
 	out := []byte(`{"predictions":[`)
 	var err error

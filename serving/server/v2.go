@@ -20,10 +20,10 @@ import (
 	"github.com/gorun-ml/gorun/serving/v2"
 )
 
-// headerLength is where the binary extension says how long the JSON is.
+// headerLength is the header in which the binary tensor extension gives the length of the JSON part.
 const headerLength = "Inference-Header-Content-Length"
 
-// metadata describes a model, GET /v2/models/M.
+// metadata handles GET /v2/models/M.
 func (s *Server) metadata(w http.ResponseWriter, r *http.Request) {
 	v, err := s.models.Lookup(r.PathValue("model"), r.PathValue("version"))
 	if err != nil {
@@ -52,7 +52,8 @@ func (s *Server) metadata(w http.ResponseWriter, r *http.Request) {
 	answer(w, metadata)
 }
 
-// preprocessing says how raw data becomes a model's input, and what its answers stand for.
+// preprocessing responds with a description of how raw data is converted to the model's input, and of what the
+// outputs mean.
 func (s *Server) preprocessing(w http.ResponseWriter, r *http.Request) {
 	v, err := s.models.Lookup(r.PathValue("model"), r.PathValue("version"))
 	if err != nil {
@@ -78,14 +79,14 @@ func (s *Server) infer(w http.ResponseWriter, r *http.Request) {
 	name, version := r.PathValue("model"), r.PathValue("version")
 	v, err := s.models.Lookup(name, version)
 	if err != nil {
-		fail(w, status(err), err) // before a large body is read
+		fail(w, status(err), err) // before reading a possibly large body
 		return
 	}
-	q := about(r.Context())
-	q.asks(v)
+	q := infoFrom(r.Context())
+	q.setVersion(v)
 	body, give, err := s.bodies.read(r)
 	if err != nil {
-		fail(w, s.unread(err), err)
+		fail(w, s.readStatus(err), err)
 		return
 	}
 	defer give()
@@ -128,14 +129,14 @@ func (s *Server) infer(w http.ResponseWriter, r *http.Request) {
 	send(w, r, media, out)
 }
 
-// run has a request of the Open Inference Protocol answered.
+// run executes an Open Inference Protocol request.
 func (s *Server) run(ctx context.Context, name, version string, in []serving.Tensor) (*repository.Version, []serving.Tensor, error) {
 	for {
 		v, err := s.models.Lookup(name, version)
 		if err != nil {
 			return nil, nil, err
 		}
-		about(ctx).asks(v)
+		infoFrom(ctx).setVersion(v)
 		var out []serving.Tensor
 		request := repository.Request{Model: name, Version: version, In: in, ReadFor: v}
 		if _, ok := v.Texts.(*tabular.Reader); ok {
@@ -149,15 +150,15 @@ func (s *Server) run(ctx context.Context, name, version string, in []serving.Ten
 		} else {
 			v, out, err = s.ask(ctx, request)
 		}
-		if !errors.Is(err, repository.ErrUnknown) { // else it was replaced or removed since
+		if !errors.Is(err, repository.ErrUnknown) { // otherwise the version was just replaced or removed, so retry
 			return v, out, err
 		}
 	}
 }
 
-// ask has the repository answer a request, and notes by whom.
+// ask runs a request through the repository and records which version answered.
 func (s *Server) ask(ctx context.Context, request repository.Request) (*repository.Version, []serving.Tensor, error) {
-	begin, span, q := time.Now(), trace.Inside(ctx, "infer"), about(ctx)
+	begin, span, q := time.Now(), trace.Inside(ctx, "infer"), infoFrom(ctx)
 	request.ID = q.id
 	a := s.models.Ask(ctx, request)
 	v, in, out, err := a.Version, request.In, a.Out, a.Err
@@ -169,7 +170,7 @@ func (s *Server) ask(ctx context.Context, request repository.Request) (*reposito
 		if len(in) > 0 {
 			q.rows = in[0].Rows()
 		}
-		q.asks(v)
+		q.setVersion(v)
 		q.took = time.Since(begin)
 		span.Text("model", v.Model)
 		span.Text("version", v.Name())
@@ -182,8 +183,8 @@ func (s *Server) ask(ctx context.Context, request repository.Request) (*reposito
 	return v, out, err
 }
 
-// unread is the status of an error that reading a body ended with.
-func (s *Server) unread(err error) int {
+// readStatus returns the HTTP status for an error from reading a request body.
+func (s *Server) readStatus(err error) int {
 	if errors.Is(err, os.ErrDeadlineExceeded) {
 		return http.StatusRequestTimeout
 	}
@@ -218,7 +219,7 @@ func answer(w http.ResponseWriter, v any) {
 	w.Write(out)
 }
 
-// fail answers with an error as the protocol wants it.
+// fail writes an error response in the format of the request's protocol.
 func fail(w http.ResponseWriter, code int, err error) {
 	out, _ := json.Marshal(map[string]string{"error": err.Error()})
 	if seen, ok := w.(*recorder); ok {
@@ -228,7 +229,7 @@ func fail(w http.ResponseWriter, code int, err error) {
 		}
 	}
 	w.Header().Set("Content-Type", "application/json")
-	if passing(err) {
+	if overloaded(err) {
 		w.Header().Set("Retry-After", "1")
 	}
 	w.WriteHeader(code)

@@ -13,19 +13,19 @@ import (
 	"github.com/gorun-ml/gorun/serving/repository"
 )
 
-// Writer is a model that writes text. It answers on the routes that OpenAI's clients speak.
+// A Writer is a text generation model. It is served on the OpenAI-compatible routes.
 type Writer struct {
 	Name   string
-	Places int // tokens of a prompt and its answer together
-	// Generate is that of a [generate.Model].
+	Places int // context length: the maximum tokens of prompt and completion together
+	// Generate is typically the Generate method of a [generate.Model].
 	Generate func(ctx context.Context, r generate.Request, piece func(text string) error) (generate.Result, error)
-	// Defaults is that of a [generate.Model]. If it is nil, requests get the protocol's defaults.
+	// Defaults is typically the Defaults method of a [generate.Model]. If it is nil, the protocol's defaults apply.
 	Defaults func(generate.Request) generate.Request
-	// Chat gives the tokens of the prompt for a conversation. It is nil without a chat template.
+	// Chat returns the prompt tokens for a conversation. It is nil if the model has no chat template.
 	Chat func(ctx context.Context, messages []chat.Message) ([]int, error)
 }
 
-// writerVersion is what metrics and the log call a writer's only version.
+// writerVersion is the version under which a Writer appears in metrics and logs.
 const writerVersion = "1"
 
 const (
@@ -33,14 +33,16 @@ const (
 	chatPath        = "/v1/chat/completions"
 )
 
-// writes tells whether a request is for text. Its errors have OpenAI's shape, and its answer takes
-// as long as its tokens do.
-func writes(r *http.Request) bool { return r.URL.Path == completionsPath || r.URL.Path == chatPath }
+// isGeneration reports whether r is a text generation request. Such requests get errors in OpenAI's format, and
+// have no overall timeout.
+func isGeneration(r *http.Request) bool {
+	return r.URL.Path == completionsPath || r.URL.Path == chatPath
+}
 
 func (s *Server) writerRoutes() {
 	s.routeSome("POST "+completionsPath, access.Predict, s.complete)
 	s.routeSome("POST "+chatPath, access.Predict, s.complete)
-	if len(s.writers) > 0 { // names on the hub have a slash
+	if len(s.writers) > 0 { // Hugging Face model names contain a slash
 		s.routeSome("GET /v1/models/{owner}/{model}", access.Observe, func(w http.ResponseWriter, r *http.Request) {
 			r.SetPathValue("model", r.PathValue("owner")+"/"+r.PathValue("model"))
 			s.guarded(access.Observe, s.modelReadyV1)(w, r)
@@ -48,7 +50,7 @@ func (s *Server) writerRoutes() {
 	}
 }
 
-// named is the writer of that name, or nil.
+// named returns the Writer with the given name, or nil.
 func (s *Server) named(name string) *Writer {
 	for i := range s.writers {
 		if w := &s.writers[i]; w.Name == name {
@@ -58,7 +60,7 @@ func (s *Server) named(name string) *Writer {
 	return nil
 }
 
-// writer is the one that a request names, or else the default, or the only one.
+// writer returns the Writer that a request names. If name is empty, it returns the default or the only Writer.
 func (s *Server) writer(ctx context.Context, name string) (*Writer, error) {
 	w := s.named(cmp.Or(name, s.config.Default))
 	if w == nil && name == "" && len(s.writers) == 1 {
@@ -69,20 +71,21 @@ func (s *Server) writer(ctx context.Context, name string) (*Writer, error) {
 	}
 	var names []string
 	for _, w := range s.writers {
-		if s.config.Roles == nil || about(ctx).roles.May(access.Predict, w.Name) {
+		if s.config.Roles == nil || infoFrom(ctx).roles.May(access.Predict, w.Name) {
 			names = append(names, w.Name)
 		}
 	}
 	if name == "" {
-		return nil, &openai.Error{Param: "model", Message: fmt.Sprintf("model: it is missing: want one of %q", names)}
+		return nil, &openai.Error{Param: "model", Message: fmt.Sprintf("model: is missing: want one of %q", names)}
 	}
 	if err := s.may(ctx, access.Predict, name); err != nil {
 		return nil, err
 	}
-	return nil, fmt.Errorf("model %.100q: %w: those that write text are %q", name, repository.ErrUnknown, names)
+	return nil, fmt.Errorf("model %.100q: %w: the text generation models are %q", name, repository.ErrUnknown, names)
 }
 
-// describe answers for a writer what OpenAI's clients and KServe's probes ask, and tells whether name is one.
+// describe reports whether name is a Writer. If so, it writes a description that suits both OpenAI clients and
+// KServe probes.
 func (s *Server) describe(w http.ResponseWriter, name string) bool {
 	if s.named(name) == nil {
 		return false
@@ -93,7 +96,7 @@ func (s *Server) describe(w http.ResponseWriter, name string) bool {
 	return true
 }
 
-// listWriters adds to KServe's list of models the fields of OpenAI's.
+// listWriters adds the fields of OpenAI's model list to KServe's model list.
 func (s *Server) listWriters(ctx context.Context, list map[string]any) {
 	data := []any{}
 	for _, w := range s.writers {
@@ -106,9 +109,9 @@ func (s *Server) listWriters(ctx context.Context, list map[string]any) {
 	}
 }
 
-// mostText is the bytes of a request for text: far more than the largest model has places for.
-// Parsing and tokenizing all that a body may have would take seconds.
-func (s *Server) mostText() int64 {
+// maxGenerationBytes returns the size limit of a text generation request, which is far more than fits in the
+// largest model's context. Parsing and tokenizing a body of the general size limit would take seconds.
+func (s *Server) maxGenerationBytes() int64 {
 	const beside, perPlace = 1 << 20, 32
 	places := 0
 	for _, w := range s.writers {

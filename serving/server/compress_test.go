@@ -62,7 +62,7 @@ func TestPackedRequestsAndAnswers(t *testing.T) {
 		{pack(`{"instances":[[1,2]]}`, "gzip"), "GZIP", 200, "203"},
 		{many, "gzip", 400, "the body is not gzip"},
 		{pack(many, "gzip")[:40], "gzip", 400, "unexpected EOF"},
-		{many, "br", http.StatusUnsupportedMediaType, "send it as gzip, deflate, or without Content-Encoding"},
+		{many, "br", http.StatusUnsupportedMediaType, "send the body as gzip, as deflate, or uncompressed"},
 		{pack(strings.Repeat(" ", 1<<20), "gzip"), "gzip", http.StatusRequestEntityTooLarge, "at most 8192 bytes are allowed"},
 	} {
 		if status, got := ask(t, "POST", url, c.body, "Content-Encoding", c.encoding); status != c.status || !strings.Contains(got, c.want) {
@@ -94,7 +94,7 @@ func TestPackedMessages(t *testing.T) {
 	}
 	large := twoRows("sum", "")
 	large.Inputs[0].Contents, large.RawInputContents = nil, [][]byte{make([]byte, 2<<20)}
-	if _, err := client.ModelInfer(t.Context(), large, packed); grpcstatus.Code(err) != codes.ResourceExhausted || !strings.Contains(err.Error(), "1048576 bytes when it is unpacked") {
+	if _, err := client.ModelInfer(t.Context(), large, packed); grpcstatus.Code(err) != codes.ResourceExhausted || !strings.Contains(err.Error(), "1048576 bytes after decompression") {
 		t.Errorf("2 MiB of zeros: %v", err)
 	}
 	for range 20 { // what they took is given back

@@ -7,8 +7,8 @@ import (
 	"github.com/gorun-ml/gorun/serving/v2"
 )
 
-// reasoned is an explanation as the route writes it.
-type reasoned struct {
+// explanation is the JSON form of an explanation.
+type explanation struct {
 	Method       explain.Method `json:"method"`
 	Output       string         `json:"output"`
 	Class        string         `json:"class,omitempty"`
@@ -21,18 +21,19 @@ type reasoned struct {
 	HeatMap      []byte         `json:"heat_map,omitempty"`
 }
 
-// mostNamed is how many attributions of a row are written with their names, unless more are asked for.
-const mostNamed = 4096
+// maxNamed is the default limit on the number of named attributions per row.
+const maxNamed = 4096
 
-// reasoned has all attributions in the row's order, or the strongest. Only those of a bare array lack names.
-func (s *Server) reasoned(x *explain.Explanation, q inquest, named bool) (r reasoned, err error) {
+// formatExplanation converts x to its JSON form, with either all attributions in input order or only the strongest.
+// Names are omitted only when all attributions of a plain array are listed.
+func (s *Server) formatExplanation(x *explain.Explanation, q explainRequest, named bool) (r explanation, err error) {
 	number := func(v float64) float32 {
 		if !(math.Abs(v) <= math.MaxFloat32) {
 			err = &v2.NotFiniteError{Output: x.Output, Value: v}
 		}
 		return float32(s.round(v))
 	}
-	r = reasoned{
+	r = explanation{
 		Method: x.Method, Output: x.Output, Class: x.Class, Steps: x.Steps,
 		Value: number(x.Value), Base: number(x.Base), Gap: number(x.Gap), Attributions: []float32{},
 	}
@@ -42,8 +43,8 @@ func (s *Server) reasoned(x *explain.Explanation, q inquest, named bool) (r reas
 			r.Names = append(r.Names, x.Name(part))
 		}
 	}
-	if q.Strongest == 0 && named && len(x.Attributions) > mostNamed {
-		q.Strongest = mostNamed
+	if q.Strongest == 0 && named && len(x.Attributions) > maxNamed {
+		q.Strongest = maxNamed
 	}
 	if q.Strongest == 0 {
 		for part := range x.Attributions {

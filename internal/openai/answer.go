@@ -6,29 +6,29 @@ import (
 	"net/http"
 )
 
-// Answer writes the bodies and events of the answer to one request.
+// An Answer encodes the response body, or the stream events, for one request.
 type Answer struct {
-	ID      string // without the prefix that tells the route
+	ID      string // without the route-specific prefix
 	Model   string
-	Created int64 // seconds since 1970
+	Created int64 // Unix time in seconds
 	Chat    bool
 }
 
-// Choice is one text that was written.
+// A Choice is one generated text.
 type Choice struct {
 	Text   string
-	Reason string // why it ends: stop or length
+	Reason string // finish reason: stop or length
 }
 
 // Usage counts the tokens of a request.
 type Usage struct{ Prompt, Completion int }
 
-// Done is the last event of a stream that has not failed.
+// Done is the last event of a successful stream.
 const Done = "[DONE]"
 
 type fields = map[string]any
 
-// Whole is the answer that is not streamed.
+// Whole returns the body of a non-streamed response.
 func (a Answer) Whole(choices []Choice, u Usage) []byte {
 	list := make([]fields, len(choices))
 	for i, c := range choices {
@@ -37,7 +37,7 @@ func (a Answer) Whole(choices []Choice, u Usage) []byte {
 	return a.body("chat.completion", list, &u)
 }
 
-// Piece is the event for more text of choice i. With a reason it is the choice's last.
+// Piece returns the stream event that adds text to choice i. If c has a Reason, it is the choice's last event.
 func (a Answer) Piece(i int, c Choice, first bool) []byte {
 	delta := fields{}
 	if first {
@@ -49,12 +49,12 @@ func (a Answer) Piece(i int, c Choice, first bool) []byte {
 	return a.body(chunk, []fields{a.choice(i, c, "delta", delta)}, nil)
 }
 
-// Total is the event after all choices, for a client that has asked for the usage.
+// Total returns the final usage event, for clients that requested it.
 func (a Answer) Total(u Usage) []byte { return a.body(chunk, []fields{}, &u) }
 
 const chunk = "chat.completion.chunk"
 
-// choice has a completion's text, or a chat's message under key.
+// choice encodes a choice, with the text for a completion or with message under key for a chat.
 func (a Answer) choice(i int, c Choice, key string, message fields) fields {
 	f := fields{"index": i, "finish_reason": orNull(c.Reason), "logprobs": nil}
 	if a.Chat {
@@ -65,7 +65,7 @@ func (a Answer) choice(i int, c Choice, key string, message fields) fields {
 	return f
 }
 
-// body is of a kind in a chat; completions have only one.
+// body encodes a response object. kind is the object type for chats; completions have only one type.
 func (a Answer) body(kind string, choices []fields, u *Usage) []byte {
 	f := fields{"id": "cmpl-" + a.ID, "object": "text_completion", "created": a.Created, "model": a.Model, "choices": choices}
 	if a.Chat {
@@ -77,23 +77,23 @@ func (a Answer) body(kind string, choices []fields, u *Usage) []byte {
 	return marshal(f)
 }
 
-// Model describes a model, as an entry of the list of models.
+// Model returns a model's entry in the model list.
 func Model(name string, created int64) map[string]any {
 	return fields{"id": name, "object": "model", "created": created, "owned_by": "gorun"}
 }
 
-// Error is what is wrong with a request.
+// An Error reports an invalid request.
 type Error struct {
 	Message string
 	Param   string // the field at fault, if any
-	Code    string // for programs, if the protocol has one
+	Code    string // machine-readable code, if the protocol defines one
 }
 
-// Error is the message.
+// Error returns the message.
 func (e *Error) Error() string { return e.Message }
 
-// Failure is the body of an answer with an HTTP status of 400 or above, and the event that ends a
-// stream that has failed.
+// Failure returns the body of an error response with an HTTP status of 400 or above. It also serves as the last
+// event of a failed stream.
 func Failure(status int, err error) []byte {
 	e := new(Error)
 	errors.As(err, &e)
@@ -119,6 +119,6 @@ func orNull(s string) any {
 }
 
 func marshal(f fields) []byte {
-	out, _ := json.Marshal(f) // strings and whole numbers can't fail
+	out, _ := json.Marshal(f) // marshaling strings and integers cannot fail
 	return out
 }

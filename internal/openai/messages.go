@@ -15,7 +15,7 @@ func messages(o *object) []chat.Message {
 	var list []json.RawMessage
 	o.take("messages", &list, want)
 	if len(list) == 0 {
-		o.refuse("messages", "there are none: want "+want)
+		o.refuse("messages", "missing or empty: want "+want)
 	}
 	var all []chat.Message
 	for i := 0; i < len(list) && o.err == nil; i++ {
@@ -25,50 +25,50 @@ func messages(o *object) []chat.Message {
 	return all
 }
 
-// idleInMessages are what clients send back with an answer that they have got.
-var idleInMessages = idle{"tool_calls": {"[]"}, "annotations": nil, "refusal": {`""`}, "prompt_cache_breakpoint": nil}
+// ignoredInMessages lists the fields that clients echo back from earlier responses.
+var ignoredInMessages = ignorable{"tool_calls": {"[]"}, "annotations": nil, "refusal": {`""`}, "prompt_cache_breakpoint": nil}
 
 func message(o *object) (m chat.Message, err error) {
-	o.take("role", &m.Role, "a text")
+	o.take("role", &m.Role, "a string")
 	switch m.Role {
-	case "developer": // which templates don't know
+	case "developer": // chat templates don't know this role
 		m.Role = "system"
 	case "system", "user", "assistant":
 	default:
 		o.refuse("role", "%.40q is not supported: want system, developer, user or assistant", m.Role)
 	}
-	o.take("name", &m.Name, "a text")
+	o.take("name", &m.Name, "a string")
 	var raw json.RawMessage
 	switch {
 	case o.take("content", &raw, ""):
 		m.Content = content(o, raw)
-	case o.fields["tool_calls"] == nil: // else that is what to name
-		o.refuse("content", "it is missing")
+	case o.fields["tool_calls"] == nil: // otherwise tool_calls is the field to report
+		o.refuse("content", "is missing")
 	}
-	return m, o.end(idleInMessages)
+	return m, o.end(ignoredInMessages)
 }
 
-// content reads a text, or parts that are texts, and joins those by newlines.
+// content reads a string, or a list of text parts, which it joins with newlines.
 func content(o *object, raw json.RawMessage) (text string) {
 	if json.Unmarshal(raw, &text) == nil {
 		return text
 	}
 	var parts []json.RawMessage
 	if json.Unmarshal(raw, &parts) != nil {
-		o.refuse("content", "want a text, or a list of parts")
+		o.refuse("content", "want a string, or a list of parts")
 	}
 	var texts []string
 	for i := 0; i < len(parts) && o.err == nil; i++ {
 		part := read(o.path(fmt.Sprintf("content[%d]", i)), parts[i])
 		var kind string
-		part.take("type", &kind, "a text")
+		part.take("type", &kind, "a string")
 		if kind != "text" {
 			part.refuse("type", "%.40q is not supported: the model reads only text", kind)
 		}
-		if !part.take("text", &text, "a text") {
-			part.refuse("text", "it is missing")
+		if !part.take("text", &text, "a string") {
+			part.refuse("text", "is missing")
 		}
-		texts, o.err = append(texts, text), cmp.Or(o.err, part.end(idle{"cache_control": nil, "prompt_cache_breakpoint": nil}))
+		texts, o.err = append(texts, text), cmp.Or(o.err, part.end(ignorable{"cache_control": nil, "prompt_cache_breakpoint": nil}))
 	}
 	return strings.Join(texts, "\n")
 }

@@ -9,14 +9,14 @@ import (
 	"slices"
 )
 
-// object is a JSON object whose fields are taken one by one, so that those left over can be refused.
+// An object is a JSON object whose fields are consumed one by one, so that leftover fields can be rejected.
 type object struct {
-	name   string // within the request; empty for the request itself
+	name   string // path within the request; empty for the request itself
 	fields map[string]json.RawMessage
-	err    error // the first
+	err    error // the first error
 }
 
-// read begins an object. A field that is null counts as absent.
+// read parses an object. Null fields count as absent.
 func read(name string, text []byte) *object {
 	o := &object{name: name}
 	err := json.Unmarshal(text, &o.fields)
@@ -24,7 +24,7 @@ func read(name string, text []byte) *object {
 	case errors.As(err, new(*json.SyntaxError)):
 		o.err = &Error{Message: "the request is not JSON: " + err.Error()}
 	case err != nil && name == "":
-		o.err = &Error{Message: "want an object in JSON"}
+		o.err = &Error{Message: "want a JSON object"}
 	case err != nil:
 		o.err = &Error{Param: name, Message: name + ": want an object"}
 	}
@@ -32,7 +32,7 @@ func read(name string, text []byte) *object {
 	return o
 }
 
-// path is the full name of a field.
+// path returns the full name of a field.
 func (o *object) path(field string) string {
 	if o.name == "" {
 		return field
@@ -40,19 +40,20 @@ func (o *object) path(field string) string {
 	return o.name + "." + field
 }
 
-// refuse notes what is wrong with a field, unless something was wrong before.
+// refuse records an error about a field, unless there is already an error.
 func (o *object) refuse(field, format string, args ...any) {
 	if o.err == nil {
 		o.err = &Error{Param: o.path(field), Message: o.path(field) + ": " + fmt.Sprintf(format, args...)}
 	}
 }
 
-// take reads a field into to, and tells whether it was there. want says what it must be.
+// take decodes a field into to and reports whether it was present. want describes valid values, for the error
+// message.
 func (o *object) take(field string, to any, want string) bool {
 	return o.takeIf(field, to, want, func() bool { return true })
 }
 
-// takeIf is take for a value that must also be in range.
+// takeIf is like take, but also checks the value with inRange.
 func (o *object) takeIf(field string, to any, want string, inRange func() bool) bool {
 	value, there := o.fields[field]
 	delete(o.fields, field)
@@ -62,11 +63,11 @@ func (o *object) takeIf(field string, to any, want string, inRange func() bool) 
 	return there
 }
 
-// idle has, for fields that are not supported, the values in JSON that may be ignored; nil if all may.
-type idle map[string][]string
+// ignorable maps unsupported fields to the JSON values at which they can be ignored. A nil list allows any value.
+type ignorable map[string][]string
 
-// end refuses the fields that are left and would change the answer, and returns the first error.
-func (o *object) end(harmless idle) error {
+// end rejects leftover fields that would affect the response, and returns the first error.
+func (o *object) end(harmless ignorable) error {
 	for _, field := range slices.Sorted(maps.Keys(o.fields)) {
 		values, known := harmless[field]
 		if known && (values == nil || slices.ContainsFunc(values, func(v string) bool { return same([]byte(v), o.fields[field]) })) {

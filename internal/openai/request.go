@@ -1,5 +1,4 @@
-// Package openai reads and writes what OpenAI's clients send and expect on the routes for
-// completions and chats.
+// Package openai parses requests and encodes responses for the OpenAI completions and chat completions APIs.
 package openai
 
 import (
@@ -11,34 +10,34 @@ import (
 	"github.com/gorun-ml/gorun/serving/chat"
 )
 
-// Request is what a client asks for. Settings that it leaves out are nil, and the model decides them.
+// A Request is a completion or chat request. Omitted settings are nil, and get the model's defaults.
 type Request struct {
 	Model       string
-	Prompts     []Prompt       // of a completion
-	Messages    []chat.Message // of a chat
-	N           int            // choices for each prompt
-	MaxTokens   int            // 0 if left out
+	Prompts     []Prompt       // for completions
+	Messages    []chat.Message // for chats
+	N           int            // choices per prompt
+	MaxTokens   int            // 0 if omitted
 	Temperature *float64
 	TopP        *float64
 	MinP        *float64
-	Penalty     *float64 // for repetition
+	Penalty     *float64 // repetition penalty
 	TopK        *int     // 0 for all
 	Stop        []string
-	Seed        *int64 // nil for any
+	Seed        *int64 // nil for a random seed
 	Stream      bool
-	Usage       bool // a stream ends with the numbers of tokens
+	Usage       bool // end the stream with a usage event
 }
 
-// Prompt is a text, or its tokens.
+// A Prompt is either text or token IDs.
 type Prompt struct {
 	Text   string
 	Tokens []int
 }
 
 const (
-	mostChoices = 128 // of a request: prompts times n
-	mostStops   = 16
-	mostStop    = 1024 // bytes
+	maxChoices = 128 // per request: prompts times n
+	maxStops   = 16
+	maxStop    = 1024 // bytes
 )
 
 // ParseCompletion reads a request to /v1/completions. Its error is an [*Error].
@@ -47,7 +46,7 @@ func ParseCompletion(body []byte) (Request, error) {
 	o := read("", body)
 	r.Prompts = prompts(o)
 	r.settings(o, len(r.Prompts))
-	return r, o.end(idleSettings)
+	return r, o.end(ignoredSettings)
 }
 
 // ParseChat reads a request to /v1/chat/completions. Its error is an [*Error].
@@ -56,12 +55,12 @@ func ParseChat(body []byte) (Request, error) {
 	o := read("", body)
 	r.Messages = messages(o)
 	r.settings(o, 1)
-	return r, o.end(idleSettings)
+	return r, o.end(ignoredSettings)
 }
 
-// idleSettings are parameters that gorun doesn't support, with the values at which they do nothing.
-// Those without values never change an answer.
-var idleSettings = idle{
+// ignoredSettings lists parameters that gorun doesn't support, with the values at which they have no effect.
+// Parameters without values never affect the response.
+var ignoredSettings = ignorable{
 	"frequency_penalty": {"0"}, "presence_penalty": {"0"},
 	"logit_bias": {"{}"}, "logprobs": {"false"}, "top_logprobs": {"0"},
 	"best_of": {"1"}, "echo": {"false"}, "suffix": {`""`},
@@ -73,50 +72,50 @@ var idleSettings = idle{
 	"parallel_tool_calls": nil,
 }
 
-// settings reads what both routes have.
+// settings reads the parameters that both routes share.
 func (r *Request) settings(o *object, prompts int) {
 	r.N = 1
 	o.take("model", &r.Model, "a name")
 	for _, name := range []string{"max_tokens", "max_completion_tokens"} { // the newer name wins
-		o.takeIf(name, &r.MaxTokens, "a whole number above 0", func() bool { return r.MaxTokens > 0 })
+		o.takeIf(name, &r.MaxTokens, "a positive integer", func() bool { return r.MaxTokens > 0 })
 	}
-	o.takeIf("n", &r.N, fmt.Sprintf("a whole number from 1 to %d", mostChoices), func() bool { return r.N > 0 && r.N <= mostChoices })
-	if prompts*r.N > mostChoices {
-		o.refuse("n", "%d prompts times %d are more than the %d choices of a request: send several", prompts, r.N, mostChoices)
+	o.takeIf("n", &r.N, fmt.Sprintf("an integer from 1 to %d", maxChoices), func() bool { return r.N > 0 && r.N <= maxChoices })
+	if prompts*r.N > maxChoices {
+		o.refuse("n", "%d prompts times %d exceeds the limit of %d choices per request: send several requests", prompts, r.N, maxChoices)
 	}
 	o.takeIf("temperature", &r.Temperature, "a number from 0 to 2", func() bool { return *r.Temperature >= 0 && *r.Temperature <= 2 })
 	o.takeIf("top_p", &r.TopP, "a number from 0 to 1", func() bool { return *r.TopP >= 0 && *r.TopP <= 1 })
-	o.takeIf("top_k", &r.TopK, "a whole number, or 0 for all", func() bool { return *r.TopK >= -1 })
+	o.takeIf("top_k", &r.TopK, "an integer, or 0 for all", func() bool { return *r.TopK >= -1 })
 	o.takeIf("min_p", &r.MinP, "a number from 0 to 1", func() bool { return *r.MinP >= 0 && *r.MinP <= 1 })
 	o.takeIf("repetition_penalty", &r.Penalty, "a number above 0", func() bool { return *r.Penalty > 0 })
 	if r.TopK != nil {
 		*r.TopK = max(*r.TopK, 0) // vLLM's clients send -1 for all
 	}
-	if r.TopP != nil && *r.TopP == 0 { // only the likeliest token is left
+	if r.TopP != nil && *r.TopP == 0 { // leaves only the most likely token
 		r.TopP, r.TopK = new(1.0), new(1)
 	}
-	o.take("seed", &r.Seed, "a whole number")
-	o.takeIf("stop", (*oneOrMore)(&r.Stop), fmt.Sprintf("a text or up to %d, each of 1 to %d bytes", mostStops, mostStop), func() bool {
+	o.take("seed", &r.Seed, "an integer")
+	o.takeIf("stop", (*oneOrMore)(&r.Stop), fmt.Sprintf("a string or up to %d strings, each of 1 to %d bytes", maxStops, maxStop), func() bool {
 		for _, stop := range r.Stop {
-			if stop == "" || len(stop) > mostStop {
+			if stop == "" || len(stop) > maxStop {
 				return false
 			}
 		}
-		return len(r.Stop) <= mostStops
+		return len(r.Stop) <= maxStops
 	})
 	o.take("stream", &r.Stream, "true or false")
 	var raw json.RawMessage
 	if o.take("stream_options", &raw, "an object") {
 		options := read("stream_options", raw)
 		options.take("include_usage", &r.Usage, "true or false")
-		o.err = cmp.Or(o.err, options.end(idle{"include_obfuscation": nil}))
+		o.err = cmp.Or(o.err, options.end(ignorable{"include_obfuscation": nil}))
 	}
 }
 
 // oneOrMore is a string, or a list of them.
 type oneOrMore []string
 
-// UnmarshalJSON takes either.
+// UnmarshalJSON accepts either form.
 func (l *oneOrMore) UnmarshalJSON(text []byte) error {
 	if text[0] == '"' {
 		*l = make([]string, 1)
@@ -127,10 +126,10 @@ func (l *oneOrMore) UnmarshalJSON(text []byte) error {
 
 // prompts reads a text, a list of tokens, or a list of either.
 func prompts(o *object) []Prompt {
-	const want = "want a text, a list of tokens, or a list of either"
+	const want = "want a string, a list of tokens, or a list of either"
 	var raw json.RawMessage
 	if !o.take("prompt", &raw, "") {
-		o.refuse("prompt", "it is missing: "+want)
+		o.refuse("prompt", "is missing: "+want)
 		return nil
 	}
 	if p, ok := prompt(raw); ok {
@@ -158,5 +157,5 @@ func prompt(raw json.RawMessage) (p Prompt, ok bool) {
 		return p, err == nil
 	}
 	err := json.Unmarshal(raw, &p.Tokens)
-	return p, err == nil && len(p.Tokens) > 0 && !bytes.Contains(raw, []byte("null")) // which would be token 0
+	return p, err == nil && len(p.Tokens) > 0 && !bytes.Contains(raw, []byte("null")) // null would decode as token 0
 }

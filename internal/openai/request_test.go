@@ -80,7 +80,7 @@ func FuzzParse(f *testing.F) {
 		if err != nil && (!errors.As(err, new(*Error)) || !json.Valid(Failure(400, err))) {
 			t.Errorf("%#v is no refusal", err)
 		}
-		if choices := max(len(r.Prompts), min(len(r.Messages), 1)) * r.N; err == nil && (choices < 1 || choices > mostChoices) {
+		if choices := max(len(r.Prompts), min(len(r.Messages), 1)) * r.N; err == nil && (choices < 1 || choices > maxChoices) {
 			t.Errorf("%d choices", choices)
 		}
 	})

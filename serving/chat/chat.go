@@ -1,8 +1,8 @@
-// Package chat turns a conversation into the prompt that a model was trained on, by the model's own
-// chat template.
+// Package chat applies a model's chat template, which turns a conversation into a prompt in the format that the
+// model was trained on.
 //
-// A template is a program in Jinja, and comes with a model from a stranger. It can't read files,
-// the environment or the network. Only a process of its own bounds its time and memory: see
+// A template is an untrusted Jinja program that is distributed with the model. It cannot access files, the
+// environment or the network. Its CPU time and memory are limited only if it runs in a separate process; see
 // [Template.Command].
 package chat
 
@@ -22,53 +22,54 @@ import (
 type Message struct {
 	Role    string // system, user or assistant
 	Content string
-	Name    string // of who speaks; most templates leave it out
+	Name    string // the speaker's name; most templates ignore it
 }
 
 // ErrNone is returned for a model without a chat template.
 var ErrNone = errors.New("the model has no chat template")
 
-// Rejection is a template's own objection to a conversation, such as roles that don't alternate.
+// A Rejection is an error that the template itself raises about a conversation, such as roles that don't alternate.
 type Rejection struct{ Reason string }
 
-// Error has the reason.
-func (r *Rejection) Error() string { return "the chat template rejects the messages: " + r.Reason }
+// Error returns a message that includes the reason.
+func (r *Rejection) Error() string { return "the chat template rejected the messages: " + r.Reason }
 
-// Template is the chat template of a model. Any number of goroutines may apply it.
+// A Template is a model's chat template. It is safe for concurrent use.
 type Template struct {
-	// Command is a program, with its arguments, that calls [Confined] and exits. Apply runs it for
-	// each conversation. Without one the template runs in this process, and must be trusted.
+	// Command is the program and arguments of a subprocess that calls [Confined] and exits. Apply runs it for each
+	// conversation. If Command is nil, the template runs in this process and must be trusted.
 	Command []string
 
 	source string
-	tokens map[string]string // bos_token and its like
-	turns  chan struct{}     // one for each process that runs
+	tokens map[string]string // special tokens, such as bos_token
+	turns  chan struct{}     // semaphore that limits the subprocesses
 }
 
 const (
-	mostSource   = 1 << 20  // bytes of a template
-	mostSettings = 64 << 20 // bytes of a tokenizer's settings, which list its added tokens
-	processes    = 4        // of a template, at once
+	maxSource   = 1 << 20  // size limit of a template, in bytes
+	maxSettings = 64 << 20 // size limit of a tokenizer config, which lists all added tokens
+	processes   = 4        // concurrent subprocesses per template
 )
 
-// Read finds the template in a model's folder: chat_template.jinja, or else the chat_template of
-// tokenizer_config.json. Of several, it takes the one named default.
+// Read loads the template from a model directory. It uses chat_template.jinja if that exists, and otherwise the
+// chat_template field of tokenizer_config.json. If there are several templates, it uses the one named "default".
 func Read(dir string) (*Template, error) {
 	return ReadFiles(func(name string) string { return filepath.Join(dir, name) })
 }
 
-// ReadFiles is Read for files that may be in several folders, as those of adapters and their base are.
-// find returns where the file of a name is, or would be: pass the Path method of a pretrained.File.
+// ReadFiles is like Read, for files that may be spread over several directories, such as an adapter's and its base
+// model's. find returns the path for a file name, whether or not the file exists. Pass the Path method of a
+// pretrained.File.
 func ReadFiles(find func(name string) string) (*Template, error) {
 	t := &Template{tokens: make(map[string]string), turns: make(chan struct{}, processes)}
-	source, err := readFile(find("chat_template.jinja"), mostSource)
+	source, err := readFile(find("chat_template.jinja"), maxSource)
 	if err != nil {
 		return nil, err
 	}
 	t.source = string(source)
 	for _, name := range []string{"special_tokens_map.json", "tokenizer_config.json"} {
 		path := find(name)
-		text, err := readFile(path, mostSettings)
+		text, err := readFile(path, maxSettings)
 		if err != nil {
 			return nil, err
 		}
@@ -82,13 +83,13 @@ func ReadFiles(find func(name string) string) (*Template, error) {
 	if t.source == "" {
 		return nil, ErrNone
 	}
-	if len(t.source) > mostSource {
-		return nil, fmt.Errorf("the chat template in %s has more than %d bytes", find("tokenizer_config.json"), mostSource)
+	if len(t.source) > maxSource {
+		return nil, fmt.Errorf("the chat template in %s has more than %d bytes", find("tokenizer_config.json"), maxSource)
 	}
 	return t, nil
 }
 
-// readFile returns nil for a file that doesn't exist.
+// readFile reads a file of up to most bytes. It returns nil if the file doesn't exist.
 func readFile(path string, most int64) ([]byte, error) {
 	f, err := os.Open(path)
 	if errors.Is(err, fs.ErrNotExist) {
@@ -105,14 +106,14 @@ func readFile(path string, most int64) ([]byte, error) {
 	return text, err
 }
 
-// settings takes the special tokens from one of a tokenizer's files, and the template if t has none.
+// settings reads the special tokens from a tokenizer config file, and also the template if t has none yet.
 func (t *Template) settings(text []byte) error {
 	var all map[string]json.RawMessage
 	if err := json.Unmarshal(text, &all); err != nil {
-		return fmt.Errorf("want an object in JSON: %w", err)
+		return fmt.Errorf("want a JSON object: %w", err)
 	}
 	for name, value := range all {
-		var token struct{ Content string } // a token is a string, or an object around one
+		var token struct{ Content string } // a token is a string, or an object with a content field
 		if strings.HasSuffix(name, "_token") && (json.Unmarshal(value, &token.Content) == nil || json.Unmarshal(value, &token) == nil) && token.Content != "" {
 			t.tokens[name] = token.Content
 		}
@@ -136,12 +137,11 @@ func (t *Template) settings(text []byte) error {
 	return fmt.Errorf("chat_template: none of %q is named default: save the one to use as chat_template.jinja", names)
 }
 
-// Apply returns the prompt after which the model writes the assistant's next turn. The prompt has
-// its special tokens, so a tokenizer must add none. The error is a [*Rejection] if the messages are
-// at fault.
+// Apply returns the prompt from which the model generates the assistant's next turn. The prompt already contains
+// its special tokens, so the tokenizer must not add any. If the messages are invalid, the error is a [*Rejection].
 func (t *Template) Apply(ctx context.Context, messages []Message) (string, error) {
 	if len(messages) == 0 {
-		return "", &Rejection{"there are none"}
+		return "", &Rejection{"the list is empty"}
 	}
 	job := task{Source: t.source, Tokens: t.tokens, Messages: messages}
 	if t.Command == nil {

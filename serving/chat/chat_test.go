@@ -101,10 +101,10 @@ func TestWhereTemplatesAreKept(t *testing.T) {
 		{[]string{"special_tokens_map.json", `{"eos_token":"E"}`, file, "{{ eos_token }}"}, "E"},
 		{[]string{config, `{"chat_template":[{"name":"rag","template":"a"}]}`}, `none of ["rag"] is named default`},
 		{[]string{config, `{"chat_template":7}`}, "chat_template: want a string"},
-		{[]string{config, `{`}, "want an object in JSON"},
+		{[]string{config, `{`}, "want a JSON object"},
 		{[]string{config, `{"chat_template":null}`}, ErrNone.Error()},
 		{nil, ErrNone.Error()},
-		{[]string{file, strings.Repeat("a", mostSource+1)}, "has more than 1048576 bytes"},
+		{[]string{file, strings.Repeat("a", maxSource+1)}, "has more than 1048576 bytes"},
 	} {
 		var got string
 		template, err := Read(folder(t, c.files...))
@@ -120,10 +120,10 @@ func TestWhereTemplatesAreKept(t *testing.T) {
 func TestTemplatesAreBounded(t *testing.T) {
 	testsize.Long(t)
 	for name, c := range map[string]struct{ source, want string }{
-		"time":      {`{% set s = 'ab' * 5000000 %}{% for i in range(100000) %}{% if 'ba ' in s %}{% endif %}{% endfor %}`, "computes for more than 2s"},
+		"time":      {`{% set s = 'ab' * 5000000 %}{% for i in range(100000) %}{% if 'ba ' in s %}{% endif %}{% endfor %}`, "used more than 2s of CPU time"},
 		"memory":    {`{{ ('a' * 1000000000) | length }}`, "more than 256 MiB"},
 		"recursion": {`{% macro f() %}{{ f() }}{% endmacro %}{{ f() }}`, "more than 2"}, // MiB or seconds
-		"output":    {`{{ 'a' * 2000000 }}`, "writes more than"},
+		"output":    {`{{ 'a' * 2000000 }}`, "output exceeds"},
 		"files":     {`{% include 'tokenizer_config.json' %}`, "include"},
 		"panic":     {`{{ 'a' | indent(-1) }}{{ 'a' * -1 }}`, "negative"},
 		"unclosed":  {`{{ 'a }}`, "unclosed"},

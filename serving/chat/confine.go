@@ -12,29 +12,28 @@ import (
 	"time"
 )
 
-// What a template may take. The time is the processor's, because a busy machine must not fail a
-// sound template.
+// Resource limits for a template. maxTime is CPU time, so that a valid template does not fail on a busy machine.
 const (
-	mostTime   = 2 * time.Second
-	mostMemory = 256 << 20 // bytes, and memoryFactor times the messages
-	mostWait   = time.Minute
+	maxTime   = 2 * time.Second
+	maxMemory = 256 << 20 // in bytes, plus memoryFactor times the size of the messages
+	maxWait   = time.Minute
 
 	memoryFactor = 16
 	lookEvery    = 2 * time.Millisecond
 )
 
-// confine has another process render the task.
+// confine renders the task in a subprocess.
 func (t task) confine(ctx context.Context, command []string) (string, error) {
 	var in bytes.Buffer
 	if err := gob.NewEncoder(&in).Encode(t); err != nil {
 		return "", err
 	}
-	ctx, cancel := context.WithTimeoutCause(ctx, mostWait, fmt.Errorf("the model's chat template is not done after %v", mostWait))
+	ctx, cancel := context.WithTimeoutCause(ctx, maxWait, fmt.Errorf("the model's chat template did not finish within %v", maxWait))
 	defer cancel()
 	cmd := exec.CommandContext(ctx, command[0], command[1:]...)
 	cmd.Stdin = &in
 	cmd.Env = []string{"GOMAXPROCS=2"}                    // one to render, one to watch
-	cmd.SysProcAttr = &syscall.SysProcAttr{Setpgid: true} // after Ctrl-C a server still answers what is under way
+	cmd.SysProcAttr = &syscall.SysProcAttr{Setpgid: true} // must survive Ctrl-C, after which the server finishes its requests
 	out, err := cmd.Output()
 	if ctx.Err() != nil {
 		return "", context.Cause(ctx)
@@ -44,14 +43,14 @@ func (t task) confine(ctx context.Context, command []string) (string, error) {
 		err = gob.NewDecoder(bytes.NewReader(out)).Decode(&o)
 	}
 	if err != nil {
-		o = outcome{Failure: "its process: " + err.Error()}
+		o = outcome{Failure: "subprocess: " + err.Error()}
 	}
 	return o.result()
 }
 
-// Confined is the work of a [Template.Command], on its standard input and output. It gives up on a
-// template that takes more than 2 s of processor time, or more than 256 MiB beside the messages.
-// The process must then exit, because nothing else stops a template.
+// Confined implements the subprocess of [Template.Command]. Pass it standard input and standard output. It gives up
+// on a template that uses more than 2 s of CPU time, or more than 256 MiB in addition to the messages. The process
+// must exit when Confined returns, because there is no other way to stop a running template.
 func Confined(in io.Reader, out io.Writer) error {
 	var t task
 	if err := gob.NewDecoder(in).Decode(&t); err != nil {
@@ -60,10 +59,10 @@ func Confined(in io.Reader, out io.Writer) error {
 	return gob.NewEncoder(out).Encode(t.watch())
 }
 
-// watch renders the task, and looks at what that takes.
+// watch renders the task while enforcing the resource limits.
 func (t task) watch() outcome {
 	began, memory := used()
-	allowed := mostMemory + memoryFactor*uint64(t.size())
+	allowed := maxMemory + memoryFactor*uint64(t.size())
 	done := make(chan outcome, 1)
 	go func() { done <- t.render() }()
 	look := time.NewTicker(lookEvery)
@@ -76,18 +75,18 @@ func (t task) watch() outcome {
 		}
 		switch now, bytes := used(); {
 		case bytes > memory+allowed:
-			return outcome{Failure: fmt.Sprintf("it takes more than %d MiB of memory", allowed>>20)}
-		case now > began+mostTime:
-			return outcome{Failure: fmt.Sprintf("it computes for more than %v", mostTime)}
+			return outcome{Failure: fmt.Sprintf("it used more than %d MiB of memory", allowed>>20)}
+		case now > began+maxTime:
+			return outcome{Failure: fmt.Sprintf("it used more than %v of CPU time", maxTime)}
 		}
 	}
 }
 
-// used is what this process has taken so far. The time is that of its own code: touching new
-// memory is bounded as memory.
+// used returns the process's user CPU time and memory so far. System time, such as for page faults, is excluded
+// because the memory limit covers it.
 func used() (processor time.Duration, bytes uint64) {
 	var usage syscall.Rusage
-	_ = syscall.Getrusage(syscall.RUSAGE_SELF, &usage) // it fails only for wrong arguments
+	_ = syscall.Getrusage(syscall.RUSAGE_SELF, &usage) // fails only for invalid arguments
 	sample := []metrics.Sample{{Name: "/memory/classes/total:bytes"}}
 	metrics.Read(sample)
 	return time.Duration(usage.Utime.Nano()), sample[0].Value.Uint64()

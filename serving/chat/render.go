@@ -7,18 +7,18 @@ import (
 	"github.com/ardanlabs/jinja"
 )
 
-// task is all that goes into one prompt.
+// A task holds all inputs for rendering one prompt.
 type task struct {
 	Source   string
 	Tokens   map[string]string
 	Messages []Message
 }
 
-// outcome is a prompt, or why there is none.
+// An outcome is a prompt or a failure message.
 type outcome struct {
 	Prompt   string
 	Failure  string
-	Rejected bool // the failure is the template's objection to the messages
+	Rejected bool // the template itself rejected the messages
 }
 
 func (o outcome) result() (string, error) {
@@ -26,12 +26,12 @@ func (o outcome) result() (string, error) {
 	case o.Rejected:
 		return "", &Rejection{o.Failure}
 	case o.Failure != "":
-		return "", errors.New("the model's chat template fails: " + o.Failure)
+		return "", errors.New("the model's chat template failed: " + o.Failure)
 	}
 	return o.Prompt, nil
 }
 
-// size is the bytes of the messages, with room for what a template puts around each.
+// size returns the bytes of the messages, plus an allowance for the text that a template adds around each.
 func (t task) size() (n int) {
 	const around = 256
 	for _, m := range t.Messages {
@@ -40,10 +40,10 @@ func (t task) size() (n int) {
 	return n
 }
 
-// render runs the template with the variables that transformers gives it.
+// render runs the template with the same variables as Hugging Face transformers.
 func (t task) render() (o outcome) {
 	defer func() {
-		if p := recover(); p != nil { // the library panics at some wrong operands
+		if p := recover(); p != nil { // the Jinja library panics on some invalid operands
 			o = outcome{Failure: fmt.Sprint(p)}
 		}
 	}()
@@ -58,7 +58,7 @@ func (t task) render() (o outcome) {
 		"add_generation_prompt": jinja.NewBool(true), "tools": jinja.None(), "documents": jinja.None(),
 		"dict": jinja.NewCallable("dict", newDict), "namespace": jinja.NewCallable("namespace", newDict),
 		"raise_exception": jinja.NewCallable("raise_exception", func(args []jinja.Value, _ map[string]jinja.Value) (jinja.Value, error) {
-			rejection = &Rejection{"it gives no reason"}
+			rejection = &Rejection{"no reason given"}
 			if len(args) > 0 && args[0].IsString() {
 				rejection.Reason = fmt.Sprintf("%.500q", args[0].AsString())
 			}
@@ -69,13 +69,13 @@ func (t task) render() (o outcome) {
 		variables[name] = jinja.NewString(token)
 	}
 	prompt, err := template.RenderValues(variables)
-	switch most := mostSource + 2*t.size(); {
+	switch most := maxSource + 2*t.size(); {
 	case rejection != nil:
 		return outcome{Failure: rejection.Reason, Rejected: true}
 	case err != nil:
 		return outcome{Failure: fmt.Sprintf("%.500q", err.Error())}
 	case len(prompt) > most:
-		return outcome{Failure: fmt.Sprintf("it writes more than %d bytes", most)}
+		return outcome{Failure: fmt.Sprintf("its output exceeds %d bytes", most)}
 	}
 	return outcome{Prompt: prompt}
 }

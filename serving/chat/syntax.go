@@ -19,8 +19,8 @@ var lexeme = regexp.MustCompile(`(?s)"(?:\\.|[^"\\])*"|'(?:\\.|[^'\\])*'|\w+|\*\
 // testsWithArgument are Jinja's tests whose argument may follow without parentheses.
 var testsWithArgument = []string{"sameas", "eq", "equalto", "ne", "gt", "greaterthan", "ge", "lt", "lessthan", "le", "in"}
 
-// rewrite expresses the parts of Jinja's syntax that the library doesn't parse in ways that it does,
-// within the body of a tag, such as "x is sameas false" and "dict(d, **more)".
+// rewrite replaces Jinja syntax that the library cannot parse, such as "x is sameas false" and "dict(d, **more)",
+// with equivalent syntax that it can. body is the inside of a tag.
 func rewrite(body string) string {
 	spans := lexeme.FindAllStringIndex(body, -1)
 	word := func(i int) string {
@@ -30,8 +30,8 @@ func rewrite(body string) string {
 		return body[spans[i][0]:spans[i][1]]
 	}
 	var out strings.Builder
-	var callees []string // what precedes each open bracket
-	var closeAt []int    // for each test argument that is open, the number of brackets around it
+	var callees []string // the lexeme before each open bracket
+	var closeAt []int    // the bracket depth of each unfinished test argument
 	done := 0
 	for i, span := range spans {
 		w := word(i)
@@ -52,7 +52,7 @@ func rewrite(body string) string {
 		}
 		out.WriteString(w)
 		if w == "}" {
-			out.WriteString(" ") // the library takes the "}}" of nested dict literals for the end of a tag
+			out.WriteString(" ") // the library mistakes the "}}" of nested dict literals for the end of a tag
 		}
 		// An argument is one primary expression, with any attributes, subscripts and calls.
 		next := word(i + 1)
@@ -64,8 +64,8 @@ func rewrite(body string) string {
 	return out.String() + body[done:]
 }
 
-// newDict is Python's dict, and Jinja's namespace. The library's versions drop positional arguments.
-// The library doesn't keep the order of keyword arguments, so these are added alphabetically.
+// newDict implements Python's dict and Jinja's namespace, because the library's versions drop positional arguments.
+// The library doesn't preserve the order of keyword arguments, so they are added alphabetically.
 func newDict(args []jinja.Value, keywords map[string]jinja.Value) (jinja.Value, error) {
 	result := jinja.NewDict()
 	d := result.AsDict()

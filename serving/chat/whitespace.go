@@ -8,7 +8,7 @@ import (
 	"github.com/ardanlabs/jinja"
 )
 
-// textsName is the variable that holds the texts between a template's tags.
+// textsName is the template variable that holds the literal text between tags.
 const textsName = "_gorun_texts"
 
 // tag is one of {{ … }}, {% … %} and {# … #}.
@@ -18,11 +18,11 @@ type tag struct {
 	before, after byte // the sign inside each delimiter: '-', '+' or 0
 }
 
-// liftTexts applies Jinja's rules for whitespace, with trim_blocks and lstrip_blocks, and returns a
-// template of tags alone. The texts between them become elements of a variable.
+// liftTexts applies Jinja's whitespace rules, with trim_blocks and lstrip_blocks, and returns a template that
+// consists only of tags. The literal text between the tags becomes the elements of a list variable.
 //
-// The library can't be left to do this, because it trims texts that don't touch the tag. It drops
-// the newline of "{% if x %}{{ y }}\n", and one newline changes what a model writes.
+// The library's own whitespace handling is wrong: it trims text that is not adjacent to the tag. For example, it
+// drops the newline of "{% if x %}{{ y }}\n", and a single newline can change a model's output.
 func liftTexts(source string) (lifted string, texts []jinja.Value) {
 	source = strings.TrimSuffix(strings.NewReplacer("\r\n", "\n", "\r", "\n").Replace(source), "\n")
 	var out strings.Builder
@@ -34,7 +34,7 @@ func liftTexts(source string) (lifted string, texts []jinja.Value) {
 			texts = append(texts, jinja.NewString(text))
 		}
 		if !found {
-			return out.String() + rest, texts // of a tag that never ends, the library says so
+			return out.String() + rest, texts // the library reports an unterminated tag
 		}
 		if next.kind != '#' {
 			fmt.Fprintf(&out, "{%c %s %s", next.kind, rewrite(next.body), closer(next.kind))
@@ -43,7 +43,7 @@ func liftTexts(source string) (lifted string, texts []jinja.Value) {
 	}
 }
 
-// trim takes from a text what the tags on its sides ask for.
+// trim strips whitespace from text as the tags on either side specify.
 func trim(text string, left, right tag, first bool) string {
 	switch line := strings.LastIndexByte(text, '\n') + 1; {
 	case right.before == '-':
@@ -67,8 +67,8 @@ func closer(kind byte) string {
 	return string(kind) + "}"
 }
 
-// cutTag cuts source around its first tag. If none is found, t trims nothing, and rest is the tag that
-// never ends, if any.
+// cutTag splits source around its first tag. If there is no complete tag, t is a tag that trims nothing, and rest
+// is the unterminated tag, if any.
 func cutTag(source string) (text string, t tag, rest string, found bool) {
 	for i := 0; i+1 < len(source); i++ {
 		if source[i] != '{' || !strings.ContainsRune("{%#", rune(source[i+1])) {
@@ -91,13 +91,13 @@ func cutTag(source string) (text string, t tag, rest string, found bool) {
 	return source, tag{kind: '{'}, "", false
 }
 
-// tagEnd is where the closing delimiter begins, outside of strings; -1 if there is none.
+// tagEnd returns the index of the closing delimiter, ignoring string literals, or -1 if there is none.
 func tagEnd(inside string, kind byte) int {
 	if kind == '#' {
 		return strings.Index(inside, "#}")
 	}
 	var quote byte
-	braces := 0 // of dict literals, whose "}}" ends no tag
+	braces := 0 // depth of dict literals, whose "}}" does not end the tag
 	end := closer(kind)
 	for i := 0; i < len(inside); i++ {
 		switch c := inside[i]; {

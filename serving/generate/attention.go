@@ -9,26 +9,29 @@ import (
 	"github.com/gorun-ml/gorun/worker/op"
 )
 
-// attention is an op.Attention whose keys and values are in caches. A row of its operand has the
-// queries of all heads, then the keys of all groups, then their values.
+// attention is an op.Attention that uses the KV cache. Each row of its operand holds the queries of all heads, then
+// the keys of all groups (KV heads), then their values.
 type attention struct {
 	heads, groups int
-	size          int // of a head
-	window        int // places that a query sees, with its own; 0 means all
-	offset        int // of the layer in a page
+	size          int // head dimension
+	window        int // sliding window in positions, including the query's own; 0 means unlimited
+	offset        int // offset of this layer within a page
 	scale         float32
 }
 
 func attentionOf(a op.Attention, width, offset int) *attention {
 	size := width / a.Heads
-	return &attention{heads: a.Heads, groups: cmp.Or(a.Groups, a.Heads), size: size, window: a.Window, offset: offset, scale: float32(1 / math.Sqrt(float64(size)))}
+	return &attention{
+		heads: a.Heads, groups: cmp.Or(a.Groups, a.Heads), size: size, window: a.Window, offset: offset,
+		scale: float32(1 / math.Sqrt(float64(size))),
+	}
 }
 
-// cached is the memory of a group from a place to the end of its page.
+// cached returns a group's cached keys and values from position place to the end of its page.
 func (a *attention) cached(c *cache, group, place int) (keys, values []float32) {
-	n := pagePlaces * a.size
-	both := c.pages[place/pagePlaces][a.offset+2*group*n:]
-	at := place % pagePlaces * a.size
+	n := pageTokens * a.size
+	both := c.pages[place/pageTokens][a.offset+2*group*n:]
+	at := place % pageTokens * a.size
 	return both[at:n], both[n+at : 2*n]
 }
 
@@ -44,7 +47,7 @@ func (a *attention) store(s span, qkv operand) {
 	}
 }
 
-// earliest is the first place that a query sees.
+// earliest returns the first position that a query at place attends to.
 func (a *attention) earliest(place int) int {
 	if a.window == 0 {
 		return 0
@@ -52,14 +55,14 @@ func (a *attention) earliest(place int) int {
 	return max(0, place+1-a.window)
 }
 
-// attend computes the heads of one group for a span, page by page. What a query doesn't see has a
-// weight of 0 and leaves a sum as it is, so a row's result is the same in any span.
+// attend computes the heads of one group for a span, page by page. Masked positions have weight 0 and do not change
+// the sums, so a row's result does not depend on the span that it is in.
 func (a *attention) attend(w *op.Workspace, s span, group int, qkv, out operand) {
 	heads := a.heads / a.groups
 	queries, width := s.count*heads, heads*a.size
 	first, end := a.earliest(s.place), s.place+s.count
 	seen := end - first
-	floats := w.Floats(queries * (a.size + pagesFor(seen)*pagePlaces)) // grows by pages, not with each token
+	floats := w.Floats(queries * (a.size + pagesFor(seen)*pageTokens)) // grows per page rather than per token
 	q, scores := floats[:queries*a.size], floats[queries*a.size:]
 	for r := range s.count {
 		vec.Scale(q[r*width:][:width], qkv.row(s.row + r)[group*width:][:width], a.scale)
@@ -92,4 +95,4 @@ func (a *attention) attend(w *op.Workspace, s span, group int, qkv, out operand)
 	}
 }
 
-func nextPage(place int) int { return (place/pagePlaces + 1) * pagePlaces }
+func nextPage(place int) int { return (place/pageTokens + 1) * pageTokens }

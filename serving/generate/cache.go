@@ -1,27 +1,27 @@
 package generate
 
-// pagePlaces is how many places of a sequence a page holds.
-const pagePlaces = 64
+// pageTokens is the number of sequence positions per page.
+const pageTokens = 64
 
-func pagesFor(places int) int { return (places + pagePlaces - 1) / pagePlaces }
+func pagesFor(places int) int { return (places + pageTokens - 1) / pageTokens }
 
-// cache holds the keys and values of one request. A page has them for all layers:
+// cache is the paged KV cache of one request. Each page holds keys and values for all layers:
 //
 //	layer 0                                     layer 1
 //	group 0             group 1
-//	keys     values     keys     values    …    …          each pagePlaces × size of a head
+//	keys     values     keys     values    …    …          each pageTokens × head dimension
 type cache struct {
 	pages  [][]float32
-	places int // that are filled
+	places int // number of filled positions
 }
 
-// pool makes pages when they are first needed, and keeps them. What schedule allows is its bound.
+// A pool allocates pages on demand and reuses them. Its size is limited by schedule.
 type pool struct {
-	size int // numbers a page
+	size int // floats per page
 	free [][]float32
 }
 
-// extend gives c pages for so many places.
+// extend adds pages to c until it has room for the given number of positions.
 func (p *pool) extend(c *cache, places int) {
 	for len(c.pages) < pagesFor(places) {
 		if len(p.free) == 0 {

@@ -2,7 +2,7 @@ package generate
 
 import "slices"
 
-// penalize lowers the logit of each distinct token of a sequence (Keskar et al. 2019, CTRL).
+// penalize applies the repetition penalty to the logit of each distinct token in tokens (Keskar et al. 2019, CTRL).
 func (s *sampler) penalize(logits []float32, tokens []int, penalty float32) {
 	if penalty == 1 {
 		return
@@ -20,8 +20,8 @@ func (s *sampler) penalize(logits []float32, tokens []int, penalty float32) {
 	}
 }
 
-// banned appends the tokens that the model's generation settings rule out as the next of a sequence,
-// whose first tokens are its prompt. The rules are those of transformers' logits processors.
+// banned appends the tokens that the model's generation settings forbid as the next token. prompt is the length of
+// the prompt at the start of tokens. The rules follow the logits processors of transformers.
 func (m *Model) banned(to, tokens []int, prompt int) []int {
 	g := &m.generation
 	to = append(to, g.Suppress...)
@@ -35,7 +35,7 @@ func (m *Model) banned(to, tokens []int, prompt int) []int {
 	if len(tokens) < shortest {
 		to = append(to, m.ends...)
 	}
-	// ban rules out the last token of a run if the sequence ends with the others.
+	// ban forbids the last token of run if the sequence ends with the rest of run.
 	ban := func(run []int) {
 		if n := len(run) - 1; n <= len(tokens) && slices.Equal(run[:n], tokens[len(tokens)-n:]) {
 			to = append(to, run[n])

@@ -15,8 +15,8 @@ import (
 	"github.com/gorun-ml/gorun/worker/pretrained"
 )
 
-// readGeneration reads generation_config.json or, like transformers, config.json if there is none.
-// It warns of the settings that it doesn't apply.
+// readGeneration reads generation_config.json or, as transformers does, falls back to config.json. It prints a
+// warning about settings that are not applied.
 func readGeneration(f *pretrained.File) (family.Generation, error) {
 	path := f.Path("generation_config.json")
 	text, err := os.ReadFile(path)
@@ -33,7 +33,7 @@ func readGeneration(f *pretrained.File) (family.Generation, error) {
 		err = Request{Stop: g.Stop}.check()
 	}
 	if err != nil {
-		return g, fmt.Errorf("%s: %s", path, err.Error()) // not wrapped: it is no fault of a request
+		return g, fmt.Errorf("%s: %s", path, err.Error()) // not wrapped, so that it is not taken for a RequestError
 	}
 	var warning settings.Warning
 	warning.Add(filepath.Base(path), found)
@@ -41,21 +41,21 @@ func readGeneration(f *pretrained.File) (family.Generation, error) {
 	return g, nil
 }
 
-// Defaults returns r with the values of the model's generation_config.json in place of r's own:
-// Temperature, TopK, TopP, MinP, RepetitionPenalty, MaxTokens and Stop. Callers then set what their
-// user asked for. The file's do_sample decides whether tokens are sampled; without it, r's Temperature does.
+// Defaults returns r with Temperature, TopK, TopP, MinP, RepetitionPenalty, MaxTokens and Stop overridden by the
+// model's generation_config.json. Callers should then apply their user's settings. The file's do_sample chooses
+// between sampling and greedy decoding. If it is absent, r.Temperature does.
 func (m *Model) Defaults(r Request) Request {
 	g := m.generation
 	switch {
 	case g.Sample != nil && *g.Sample:
-		r.Temperature, r.TopK = *cmp.Or(g.Temperature, new(1.0)), 50 // transformers' defaults, which it leaves out of the file
+		r.Temperature, r.TopK = *cmp.Or(g.Temperature, new(1.0)), 50 // the defaults of transformers, which omits them from the file
 	case g.Sample != nil:
 		r.Temperature = 0
 	case r.Temperature > 0:
 		r.Temperature = *cmp.Or(g.Temperature, &r.Temperature)
 	}
 	r.TopK, r.TopP = max(*cmp.Or(g.TopK, &r.TopK), 0), *cmp.Or(g.TopP, &r.TopP)
-	if g.TopP != nil && *g.TopP == 0 { // only the likeliest token is left
+	if g.TopP != nil && *g.TopP == 0 { // leaves only the most likely token
 		r.TopK = 1
 	}
 	r.MinP, r.MaxTokens = cmp.Or(g.MinP, r.MinP), cmp.Or(g.MaxNewTokens, r.MaxTokens)

@@ -10,19 +10,19 @@ import (
 	"github.com/gorun-ml/gorun/worker/program"
 )
 
-// code is a model's program for one token.
+// code is a model's compiled program for one token.
 type code struct {
 	*program.Program
 	token, place, output program.Value
-	layers               map[int]*attention // by instruction
-	lastLayer            int                // its instruction
-	pageSize             int                // numbers
+	layers               map[int]*attention // by instruction index
+	lastLayer            int                // instruction index of the last attention layer
+	pageSize             int                // floats per page
 }
 
 func (c *code) vocabulary() int { return c.Tensors[c.output].Shape.Size() }
 
-// describe has f describe itself for one row of one token. Weights that are stored in bfloat16
-// stay so, because the results are the same and half the bytes come twice as fast.
+// describe compiles f for one row of one token. Weights stored as bfloat16 stay in that type, which gives the same
+// results and halves the memory traffic.
 func describe(f *pretrained.File) (*code, error) {
 	length, half := f.Length, f.BFloat16
 	f.Length, f.BFloat16 = 1, half || f.InBFloat16()
@@ -41,26 +41,26 @@ func describe(f *pretrained.File) (*code, error) {
 	for i, instruction := range c.Code {
 		if a, ok := instruction.Op.(op.Attention); ok {
 			if !a.Causal || len(instruction.In) != 1 {
-				return nil, errors.New("this model's tokens look at later ones, so it does not write text: take a language model")
+				return nil, errors.New("this model's attention is not causal, so it cannot generate text: use a language model")
 			}
 			layer := attentionOf(a, c.Tensors[instruction.Out].Shape.Size(), c.pageSize)
 			c.layers[i], c.lastLayer = layer, i
-			c.pageSize += layer.groups * 2 * pagePlaces * layer.size
+			c.pageSize += layer.groups * 2 * pageTokens * layer.size
 		}
 	}
 	if len(c.layers) == 0 {
-		return nil, errors.New("this model has no attention, so it does not write text: take a language model")
+		return nil, errors.New("this model has no attention, so it cannot generate text: use a language model")
 	}
 	return c, nil
 }
 
-// backend collects a program in which all weights are constants.
+// backend builds a program in which all weights are constants.
 type backend struct {
 	program.Builder
 	place program.Value
 }
 
-// Tensor is an input or a constant.
+// Tensor adds an input or a constant.
 func (b *backend) Tensor(k nn.Kind, name string, shape nn.Shape, initial func([]float32)) (any, error) {
 	switch k {
 	case nn.Input:
@@ -73,15 +73,15 @@ func (b *backend) Tensor(k nn.Kind, name string, shape nn.Shape, initial func([]
 	return b.Constant(op.View{Shape: shape, Data: data}), nil
 }
 
-// Stored is a weight in the file's memory.
+// Stored adds a weight that uses the file's memory directly.
 func (b *backend) Stored(_ string, s nn.Shape, values func() []float32) (any, error) {
 	return b.Constant(op.View{Shape: s, Data: values()}), nil
 }
 
-// Places is an input: each row has its own.
+// Places returns the position input. Each row has its own position.
 func (b *backend) Places(shape nn.Shape) (any, error) {
 	if !shape.Equal(b.Shape(b.place)) {
-		return nil, fmt.Errorf("places of %s for one token", shape.By())
+		return nil, fmt.Errorf("unexpected position shape %s for one token", shape.By())
 	}
 	return b.place, nil
 }
@@ -95,5 +95,5 @@ func (b *backend) Op(o op.Op, _ nn.Shape, operands []nn.Value) (any, error) {
 	return b.Apply(o, in...)
 }
 
-// Learn has nothing to do, because nothing is trained.
+// Learn does nothing, because the program is only for inference.
 func (b *backend) Learn(nn.Value, []nn.Value, nn.Update) error { return nil }

@@ -6,9 +6,9 @@ import (
 	"github.com/gorun-ml/gorun/worker/program"
 )
 
-// engine runs the program of one token for many rows. Each tensor of the program's plan has room for
-// all rows, one after the other. Products take the rows together, because then the weights come from
-// memory once. Other operators take them one by one, so their shapes never change.
+// An engine runs the single-token program on a batch of rows. Each tensor in the memory plan has room for all rows,
+// stored consecutively. Matrix multiplications process all rows together, so the weights are read from memory only
+// once. Other operators process one row at a time, so their shapes never change.
 type engine struct {
 	*code
 	mostRows       int
@@ -16,15 +16,16 @@ type engine struct {
 	tokens, places []float32 // by row
 	instructions   []instruction
 	pool           pool
-	team           *team
+	team           *threadPool
 	work           []op.Workspace // by thread
 
 	rows  int
 	spans []span
 
-	// What the team is working on, and its jobs, which are made once so that a step allocates nothing.
+	// The thread pool's current work and its job functions, which are created once so that a step does not
+	// allocate.
 	product           gemm.Product
-	columns           int // of a part of it
+	columns           int // columns of product per task
 	current           *instruction
 	multiply, attends func(part, thread int)
 }
@@ -32,13 +33,13 @@ type engine struct {
 // instruction is an operator with the memory of its operands.
 type instruction struct {
 	op    op.Op
-	layer *attention // or nil
+	layer *attention // nil unless op is attention
 	in    []operand
 	out   operand
 	call  op.Call
 }
 
-// operand is a tensor whose rows lie step numbers apart. All rows share a constant, whose step is 0.
+// An operand is a tensor whose rows are step elements apart. A constant has step 0 and is shared by all rows.
 type operand struct {
 	data       []float32
 	size, step int
@@ -46,19 +47,19 @@ type operand struct {
 
 func (o operand) row(r int) []float32 { return o.data[r*o.step:][:o.size:o.size] }
 
-// span is rows that hold consecutive tokens of one request.
+// A span is a run of rows that hold consecutive tokens of one request.
 type span struct {
 	cache             *cache
 	row, place, count int
 }
 
-// spanRows bounds the scores that attention holds at a time.
+// spanRows is the maximum length of a span. It limits the memory for attention scores.
 const spanRows = 16
 
 func newEngine(c *code, rows, threads int) *engine {
 	e := &engine{
 		code: c, mostRows: rows, arena: make([]float32, c.Arena*rows), tokens: make([]float32, rows), places: make([]float32, rows),
-		pool: pool{size: c.pageSize}, team: newTeam(threads), work: make([]op.Workspace, threads),
+		pool: pool{size: c.pageSize}, team: newThreadPool(threads), work: make([]op.Workspace, threads),
 	}
 	for i := range e.work {
 		e.work[i].Product.FewRows = true
@@ -96,7 +97,7 @@ func (e *engine) operand(v program.Value) operand {
 	return operand{e.arena[t.Offset*e.mostRows:][:size*e.mostRows], size, size}
 }
 
-// add gives the next run a row for each of a request's tokens from first up to end.
+// add adds a row to the next run for each token in tokens[first:end].
 func (e *engine) add(c *cache, tokens []int, first, end int) {
 	e.pool.extend(c, end)
 	for place := first; place < end; place++ {
@@ -108,8 +109,8 @@ func (e *engine) add(c *cache, tokens []int, first, end int) {
 	}
 }
 
-// run puts the rows that were added into their caches, and computes the logits of the first few.
-// Those must end where a call of add has ended. The others stop at the last attention.
+// run stores the keys and values of the added rows in their caches, and computes logits for the first wanted rows.
+// wanted must fall on a boundary between calls to add. The other rows stop at the last attention layer.
 func (e *engine) run(wanted int) {
 	for at := range e.instructions {
 		i := &e.instructions[at]
@@ -132,7 +133,7 @@ func (e *engine) run(wanted int) {
 	e.rows, e.spans = 0, e.spans[:0]
 }
 
-// logits are those of a row of the last run. The caller may overwrite them.
+// logits returns a row's logits from the last run. The caller may overwrite them.
 func (e *engine) logits(row int) []float32 { return e.operand(e.output).row(row) }
 
 func (e *engine) apply(i *instruction) {
@@ -153,7 +154,8 @@ func (e *engine) apply(i *instruction) {
 	}
 }
 
-// partColumns is how many columns of p a thread takes: whole tiles, and enough to be worth waking it.
+// partColumns returns the number of columns of p per thread. It is a multiple of the tile size, and large enough to
+// justify waking a thread.
 func partColumns(p *gemm.Product, threads int) int {
 	const tile, worth = 48, 1 << 16
 	columns := max((p.N+threads-1)/threads, worth/(p.M*p.K), 1)

@@ -1,10 +1,11 @@
-// Package generate writes text with a pretrained model, for many requests at a time.
+// Package generate generates text with a pretrained language model, using continuous batching and a paged KV cache.
+// Call [Load], and then [Model.Generate] for each request.
 //
-// The model describes itself as it does for training, with sequences of one token. A row of a batch is
-// then one token of some request, and attention looks into that request's cache of keys and values.
-// One loop makes a batch for each step, so requests join and leave between any two tokens (Yu et al.
-// 2022, Orca). A row's numbers depend neither on the other rows nor on the number of threads. So a
-// request with a seed gets the same text alone and in a crowd.
+// The model is built as it is for training, but with a sequence length of one. Each row of a batch is then one
+// token of some request, and attention reads that request's KV cache. A single loop forms a new batch at every
+// step, so requests can join and leave between any two tokens (Yu et al. 2022, Orca). A row's result depends
+// neither on the other rows nor on the number of threads, so a request with a given seed produces the same text
+// however it is batched.
 package generate
 
 import (
@@ -21,39 +22,39 @@ import (
 	"github.com/gorun-ml/gorun/worker/pretrained"
 )
 
-// Options are the bounds of a Model. The zero value works.
+// Options set the resource limits of a Model. The zero value selects the defaults.
 type Options struct {
-	Threads    int   // 0 means one for each processor
-	Streams    int   // requests that share a batch; 0 means 16
-	Queue      int   // requests that may wait beside those; 0 means 256
-	CacheBytes int64 // for keys and values, taken as tokens come; 0 means 2 GiB
+	Threads    int   // 0 means one per CPU
+	Streams    int   // maximum requests per batch; 0 means 16
+	Queue      int   // additional requests that may wait; 0 means 256
+	CacheBytes int64 // KV cache limit, allocated on demand; 0 means 2 GiB
 }
 
-// ErrBusy refuses a request for which the queue has no room. It may be tried again.
+// ErrBusy is returned when the request queue is full. The request may be retried.
 var ErrBusy = errors.New("too many requests are waiting: try again later")
 
 var errClosed = errors.New("the model is closed")
 
-// Model writes text. Any number of goroutines may use it.
+// A Model generates text. It is safe for concurrent use.
 type Model struct {
 	tokenizer  *tokens.Tokenizer
 	generation family.Generation
 	vocabulary int
-	ends       []int // tokens that end a text
-	places     int   // of the model
+	ends       []int // end-of-sequence tokens
+	places     int   // context length
 	limits     limits
-	capacity   int // of requests
+	capacity   int // maximum running and waiting requests
 
-	wake    chan struct{} // there is a request, or the model is closed
-	stopped chan struct{} // the loop has returned
+	wake    chan struct{} // signals a new request or Close
+	stopped chan struct{} // closed when the loop has returned
 
 	mu     sync.Mutex
 	live   []*sequence // oldest first
 	closed bool
 }
 
-// Load prepares f for writing. The model computes with f's memory, so close the model first.
-// Generation settings that are not applied are named in a warning on standard error.
+// Load prepares f for text generation. The model uses f's memory, so close the model before closing f. Load prints
+// a warning to standard error about generation settings that are not applied.
 func Load(f *pretrained.File, o Options) (*Model, error) {
 	m, e, err := prepare(f, o)
 	if err != nil {
@@ -66,11 +67,13 @@ func Load(f *pretrained.File, o Options) (*Model, error) {
 func prepare(f *pretrained.File, o Options) (*Model, *engine, error) {
 	traits := f.Family()
 	switch {
-	case min(o.Threads, o.Streams, o.Queue) < 0 || o.CacheBytes < 0 || max(o.Threads, o.Streams) > mostStreams:
-		return nil, nil, fmt.Errorf("%d threads, %d streams, a queue of %d and a cache of %d bytes: want none below 0, and at most %d threads and streams",
-			o.Threads, o.Streams, o.Queue, o.CacheBytes, mostStreams)
+	case min(o.Threads, o.Streams, o.Queue) < 0 || o.CacheBytes < 0 || max(o.Threads, o.Streams) > maxStreams:
+		return nil, nil, fmt.Errorf("%d threads, %d streams, a queue of %d and a cache of %d bytes: "+
+			"none may be negative, and threads and streams must be at most %d",
+			o.Threads, o.Streams, o.Queue, o.CacheBytes, maxStreams)
 	case !traits.Writes || len(f.Classes) > 0:
-		return nil, nil, fmt.Errorf("this %s model does not write text: take a language model, such as openai-community/gpt2, or serve a classifier as a bundle", traits.Type)
+		return nil, nil, fmt.Errorf("this %s model cannot generate text: "+
+			"use a language model, such as openai-community/gpt2, or serve a classifier as a bundle", traits.Type)
 	}
 	tokenizer, err := f.Tokenizer()
 	if err != nil {
@@ -81,7 +84,7 @@ func prepare(f *pretrained.File, o Options) (*Model, *engine, error) {
 		return nil, nil, err
 	}
 	ends := slices.Concat(traits.Ends, generation.Ends)
-	if end, ok := tokenizer.Special("eos_token"); ok { // where a base model was tuned for chat, only the tokenizer may name the end of a turn
+	if end, ok := tokenizer.Special("eos_token"); ok { // in chat-tuned models, only the tokenizer may name the end-of-turn token
 		ends = append(ends, end)
 	}
 	code, err := describe(f)
@@ -89,11 +92,12 @@ func prepare(f *pretrained.File, o Options) (*Model, *engine, error) {
 		return nil, nil, err
 	}
 	if code.vocabulary() != traits.Vocabulary {
-		return nil, nil, fmt.Errorf("this %s model gives %d numbers and has %d tokens, so it does not write text: take a language model", traits.Type, code.vocabulary(), traits.Vocabulary)
+		return nil, nil, fmt.Errorf("this %s model has %d outputs for %d tokens, so it cannot generate text: use a language model",
+			traits.Type, code.vocabulary(), traits.Vocabulary)
 	}
 	cacheBytes, pageBytes := cmp.Or(o.CacheBytes, 2<<30), 4*int64(code.pageSize)
 	if cacheBytes < pageBytes {
-		return nil, nil, fmt.Errorf("a cache of %d bytes is too small: this model needs %d for each %d tokens", cacheBytes, pageBytes, pagePlaces)
+		return nil, nil, fmt.Errorf("a cache of %d bytes is too small: this model needs %d per %d tokens", cacheBytes, pageBytes, pageTokens)
 	}
 	l := limits{streams: cmp.Or(o.Streams, 16), chunk: chunkRows, pages: int(min(cacheBytes/pageBytes, 1<<24))}
 	m := &Model{
@@ -104,12 +108,12 @@ func prepare(f *pretrained.File, o Options) (*Model, *engine, error) {
 	return m, newEngine(code, l.streams+l.chunk, cmp.Or(o.Threads, runtime.GOMAXPROCS(0))), nil
 }
 
-// mostStreams bounds the memory of a batch.
-const mostStreams = 1024
+// maxStreams limits the memory of a batch.
+const maxStreams = 1024
 
-// Generate continues the request's prompt. It calls piece, which may be nil, with each new part of the
-// text, in the caller's goroutine. A slow piece holds up nobody else, and its error ends the request.
-// Beside an error, the result has what was written until then.
+// Generate continues the request's prompt. If piece is not nil, Generate calls it with each new piece of text, on
+// the caller's goroutine. A slow callback does not delay other requests, and an error from it ends the request. On
+// error, the result holds the text generated so far.
 func (m *Model) Generate(ctx context.Context, r Request, piece func(text string) error) (Result, error) {
 	if ctx.Err() != nil {
 		return Result{}, context.Cause(ctx)
@@ -139,7 +143,8 @@ func (m *Model) enter(s *sequence) error {
 	return nil
 }
 
-// follow hands on the pieces of s until it has ended. When it returns, the loop writes no more to s's text.
+// follow passes each piece of s to the callback until s ends. After follow returns, the loop does not modify s's
+// text.
 func (m *Model) follow(ctx context.Context, s *sequence, piece func(string) error) error {
 	defer func() {
 		m.mu.Lock()
@@ -168,7 +173,7 @@ func (m *Model) follow(ctx context.Context, s *sequence, piece func(string) erro
 	return context.Cause(ctx)
 }
 
-// end gives up s's place in the queue. The loop takes its pages back before the next step. The caller holds mu.
+// end removes s from the queue. The loop reclaims its pages before the next step. m.mu must be held.
 func (m *Model) end(s *sequence, err error) {
 	if i := slices.Index(m.live, s); i >= 0 {
 		m.live = slices.Delete(m.live, i, i+1)
@@ -177,7 +182,7 @@ func (m *Model) end(s *sequence, err error) {
 	}
 }
 
-// Close ends all requests with an error, and waits for the step that is being computed.
+// Close fails all requests and waits for the current step to finish.
 func (m *Model) Close() error {
 	m.mu.Lock()
 	m.closed = true

@@ -172,26 +172,26 @@ func TestASlowReaderHoldsUpNobody(t *testing.T) {
 func TestBadRequests(t *testing.T) {
 	m := started(t, "mistral", Options{})
 	for want, r := range map[string]Request{
-		"the prompt is empty":                          {},
-		"as text and as tokens":                        {Prompt: "a", Tokens: []int{1}},
-		"has 128 tokens, and the model has 128 places": {Prompt: strings.Repeat("a", 128)},
-		"has 100000 bytes":                             {Prompt: strings.Repeat("a", 100000)},
-		"has token 48: the model's go from 0 to 47":    {Tokens: []int{1, 48}},
-		"has token -1":                                 {Tokens: []int{-1}},
-		"at most -1 tokens":                            {Prompt: "a", MaxTokens: -1},
-		"temperature is NaN":                           {Prompt: "a", Temperature: math.NaN()},
-		"temperature is +Inf":                          {Prompt: "a", Temperature: math.Inf(1)},
-		"top-p is 1.5":                                 {Prompt: "a", TopP: 1.5},
-		"top-k is -2":                                  {Prompt: "a", TopK: -2},
-		"stop word 2 has 0 bytes":                      {Prompt: "a", Stop: []string{"b", ""}},
-		"65 stop words":                                {Prompt: "a", Stop: make([]string, 65)},
+		"the prompt is empty":   {},
+		"as text and as tokens": {Prompt: "a", Tokens: []int{1}},
+		"has 128 tokens, and the model's context length is 128": {Prompt: strings.Repeat("a", 128)},
+		"has 100000 bytes": {Prompt: strings.Repeat("a", 100000)},
+		"has token 48: the model's token IDs range from 0 to 47": {Tokens: []int{1, 48}},
+		"has token -1":            {Tokens: []int{-1}},
+		"the token limit is -1":   {Prompt: "a", MaxTokens: -1},
+		"temperature is NaN":      {Prompt: "a", Temperature: math.NaN()},
+		"temperature is +Inf":     {Prompt: "a", Temperature: math.Inf(1)},
+		"top-p is 1.5":            {Prompt: "a", TopP: 1.5},
+		"top-k is -2":             {Prompt: "a", TopK: -2},
+		"stop word 2 has 0 bytes": {Prompt: "a", Stop: []string{"b", ""}},
+		"65 stop words":           {Prompt: "a", Stop: make([]string, 65)},
 	} {
 		_, err := m.Generate(t.Context(), r, nil)
 		if _, ok := errors.AsType[*RequestError](err); !ok || !strings.Contains(err.Error(), want) {
 			t.Errorf("error %v, want a RequestError with %q", err, want)
 		}
 	}
-	small := started(t, "mistral", Options{CacheBytes: 2 * 2 * 2 * 4 * pagePlaces * 4})
+	small := started(t, "mistral", Options{CacheBytes: 2 * 2 * 2 * 4 * pageTokens * 4})
 	if _, err := small.Generate(t.Context(), Request{Prompt: strings.Repeat("a", 64)}, nil); !strings.Contains(fmt.Sprint(err), "the cache has room for 64") {
 		t.Errorf("a prompt that fills the cache: %v", err)
 	}
@@ -208,11 +208,11 @@ func TestBadModels(t *testing.T) {
 		o    Options
 		want string
 	}{
-		{folder(t, "gpt2-classifier", letters), Options{}, "does not write text"},
+		{folder(t, "gpt2-classifier", letters), Options{}, "cannot generate text"},
 		{folder(t, "mistral", letters+"#"), Options{}, "has 49 tokens"},
 		{damaged, Options{}, "generation_config.json: eos_token_id can't be a JSON string"},
 		{folder(t, "mistral", letters), Options{Threads: -1}, "-1 threads"},
-		{folder(t, "mistral", letters), Options{CacheBytes: 100}, "needs 8192 for each 64 tokens"},
+		{folder(t, "mistral", letters), Options{CacheBytes: 100}, "needs 8192 per 64 tokens"},
 	} {
 		if _, err := Load(open(t, c.dir), c.o); !strings.Contains(fmt.Sprint(err), c.want) {
 			t.Errorf("error %v, want %q", err, c.want)

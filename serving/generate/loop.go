@@ -6,11 +6,11 @@ import (
 )
 
 var (
-	errNotFinite = errors.New("the model has computed a NaN or an infinity: its weights are damaged, or its training has diverged")
+	errNotFinite = errors.New("the model produced a NaN or an infinity: its weights are damaged, or its training diverged")
 	errAllBanned = errors.New("the model's generation_config.json rules out every next token: loosen suppress_tokens, bad_words_ids or no_repeat_ngram_size")
 )
 
-// loop computes steps while there are requests, until the model is closed.
+// loop runs decoding steps whenever there are requests, until the model is closed.
 func (m *Model) loop(e *engine) {
 	defer close(m.stopped)
 	defer e.team.close()
@@ -25,13 +25,13 @@ func (m *Model) loop(e *engine) {
 	}
 }
 
-// batch is the loop's memory, which serves step after step.
+// A batch holds the loop's buffers, which are reused across steps.
 type batch struct {
 	*engine
 	requests []*sequence
 	progress []progress
 	rows     []int
-	drawing  []*sequence // those whose next token this step draws, by row
+	drawing  []*sequence // by row: the sequences that sample a token in this step
 	drawn    []int       // by row; see sampler.draw
 	samplers []sampler   // by thread
 	draw     func(row, thread int)
@@ -48,7 +48,8 @@ func (m *Model) newBatch(e *engine) *batch {
 	return b
 }
 
-// gather takes back the pages of requests that have ended, and looks who is there now.
+// gather reclaims the pages of finished requests and collects the live requests. It returns false if the model is
+// closed.
 func (m *Model) gather(b *batch) (open bool) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
@@ -62,7 +63,7 @@ func (m *Model) gather(b *batch) (open bool) {
 	return !m.closed
 }
 
-// step computes the rows that schedule has chosen, and draws tokens.
+// step computes the rows chosen by schedule, and samples the next tokens.
 func (b *batch) step(l limits) {
 	b.progress = b.progress[:0]
 	for _, s := range b.requests {
@@ -87,7 +88,7 @@ func (b *batch) step(l limits) {
 	b.team.each(len(b.drawing), b.draw)
 }
 
-// publish gives the requests their new tokens.
+// publish delivers the new tokens to their requests.
 func (m *Model) publish(b *batch) {
 	m.mu.Lock()
 	defer m.mu.Unlock()

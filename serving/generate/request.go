@@ -9,57 +9,58 @@ import (
 	"unicode/utf8"
 )
 
-// Request asks for a prompt to be continued. [Model.Defaults] fills in the sampling settings that the model
-// recommends. Its other generation settings, such as suppress_tokens, apply to every request.
+// A Request is a prompt to continue, with its sampling settings. [Model.Defaults] fills in the settings that the
+// model recommends. The model's other generation settings, such as suppress_tokens, apply to every request.
 type Request struct {
 	Prompt      string
-	Tokens      []int    // in the place of Prompt
-	MaxTokens   int      // 0 means as many as there are places for
-	Temperature float64  // 0 takes the likeliest token each time
-	TopP        float64  // draws from the likeliest tokens that together have this probability; 0 means 1
-	TopK        int      // draws from so many of the likeliest tokens; 0 means all
+	Tokens      []int    // token IDs, as an alternative to Prompt
+	MaxTokens   int      // maximum tokens to generate; 0 means until the context is full
+	Temperature float64  // 0 means greedy decoding
+	TopP        float64  // sample from the most likely tokens with this total probability; 0 means 1
+	TopK        int      // sample from this many of the most likely tokens; 0 means all
 	Stop        []string // the text ends before the first of these, which may contain special tokens
-	Seed        uint64   // of the draws; 0 is a seed like any other
+	Seed        uint64   // random seed; 0 is an ordinary seed
 
-	MinP float64 // draws from the tokens that have this fraction of the likeliest one's probability
-	// RepetitionPenalty above 1 makes the tokens of the prompt and the text so far less likely. 0 means
-	// the model's own, and 1 none.
+	MinP float64 // sample only tokens with at least this fraction of the top probability
+	// RepetitionPenalty, if above 1, makes tokens that already occur in the prompt or the generated text less
+	// likely. 0 means the model's default, and 1 means no penalty.
 	RepetitionPenalty float64
 }
 
-// Result is what was written.
+// A Result is the output of a Request.
 type Result struct {
-	Text         string // without the prompt, a stop word or an end token
-	Tokens       []int  // all that were drawn, with those of a stop word and with an end token
+	Text         string // excludes the prompt, the stop word and the end token
+	Tokens       []int  // all generated tokens, including the stop word and the end token
 	PromptTokens int
-	Reason       string // "stop" at an end token or a stop word; "length" at MaxTokens or the last place
+	Reason       string // "stop" at an end token or stop word; "length" at MaxTokens or the context limit
 }
 
-// RequestError is a fault of the request: asking again will not help.
+// A RequestError reports an invalid request. Retrying will not help.
 type RequestError struct{ Message string }
 
-// Error says what is wrong and what to do.
+// Error returns the message, which describes the problem and the remedy.
 func (e *RequestError) Error() string { return e.Message }
 
 func refuse(format string, args ...any) error { return &RequestError{fmt.Sprintf(format, args...)} }
 
-// Stop words are sought after each token, in the time of all requests.
+// Stop words are limited because the search for them runs after every token and delays all requests.
 const (
-	mostStops     = 64
-	mostStopBytes = 1024
+	maxStops     = 64
+	maxStopBytes = 1024
 )
 
-// mostTokenBytes is more than any token has, so that a huge prompt is refused before it is encoded.
-const mostTokenBytes = 512
+// maxTokenBytes is an upper bound on the length of a token. It allows a huge prompt to be rejected before it is
+// tokenized.
+const maxTokenBytes = 512
 
 func (r Request) check() error {
 	switch {
 	case r.Prompt != "" && len(r.Tokens) > 0:
-		return refuse("the prompt is given as text and as tokens: give one of them")
+		return refuse("the prompt is given both as text and as tokens: give only one")
 	case r.MaxTokens < 0:
-		return refuse("at most %d tokens are asked for: want 1 or more", r.MaxTokens)
+		return refuse("the token limit is %d: want 1 or more", r.MaxTokens)
 	case !(r.Temperature >= 0) || math.IsInf(r.Temperature, 0):
-		return refuse("the temperature is %v: want 0 for the likeliest token, or more, such as 0.8", r.Temperature)
+		return refuse("the temperature is %v: want 0 for greedy decoding, or a positive value such as 0.8", r.Temperature)
 	case !(r.TopP >= 0 && r.TopP <= 1):
 		return refuse("top-p is %v: want a probability up to 1, such as 0.9", r.TopP)
 	case !(r.MinP >= 0 && r.MinP <= 1):
@@ -68,60 +69,62 @@ func (r Request) check() error {
 		return refuse("the repetition penalty is %v: want 1 for none, or a factor such as 1.1", r.RepetitionPenalty)
 	case r.TopK < 0:
 		return refuse("top-k is %d: want a number of tokens, or 0 for all", r.TopK)
-	case len(r.Stop) > mostStops:
-		return refuse("there are %d stop words: want at most %d", len(r.Stop), mostStops)
+	case len(r.Stop) > maxStops:
+		return refuse("there are %d stop words: want at most %d", len(r.Stop), maxStops)
 	}
 	for i, word := range r.Stop {
-		if word == "" || len(word) > mostStopBytes || !utf8.ValidString(word) {
-			return refuse("stop word %d has %d bytes: want 1 to %d bytes of UTF-8", i+1, len(word), mostStopBytes)
+		if word == "" || len(word) > maxStopBytes || !utf8.ValidString(word) {
+			return refuse("stop word %d has %d bytes: want 1 to %d bytes of UTF-8", i+1, len(word), maxStopBytes)
 		}
 	}
 	return nil
 }
 
-// sequence is a request that is being answered.
+// A sequence is a request in progress.
 type sequence struct {
-	prompt, most int // tokens
+	prompt, most int // prompt length and maximum total length, in tokens
 	choice       choice
-	penalty      float32       // for repetition
-	news         chan struct{} // there is a piece, or it has ended
+	penalty      float32       // repetition penalty
+	news         chan struct{} // signals a new piece or the end
 
-	cache cache // the loop's own
+	cache cache // owned by the loop
 
-	// The loop writes these while it holds the model's lock, and not after the end.
-	tokens []int // the prompt's, then those that were drawn
+	// The loop writes these fields while it holds the model's lock, and never after the sequence has ended.
+	tokens []int // the prompt, followed by the generated tokens
 	text   text
 	reason string
 	ended  bool
 	err    error
 }
 
-// sequence checks and encodes a request.
+// sequence validates and tokenizes a request.
 func (m *Model) sequence(r Request) (*sequence, error) {
 	if err := r.check(); err != nil {
 		return nil, err
 	}
-	if len(r.Prompt)/mostTokenBytes > m.places {
-		return nil, refuse("the prompt has %d bytes, and the model has places for %d tokens: shorten it", len(r.Prompt), m.places)
+	if len(r.Prompt)/maxTokenBytes > m.places {
+		return nil, refuse("the prompt has %d bytes, and the model's context length is %d tokens: shorten it", len(r.Prompt), m.places)
 	}
 	prompt := slices.Clone(r.Tokens)
 	if len(prompt) == 0 {
 		prompt = m.tokenizer.Encode(r.Prompt)
 	}
-	cached := m.limits.pages * pagePlaces
+	cached := m.limits.pages * pageTokens
 	switch {
 	case len(prompt) == 0:
 		return nil, refuse("the prompt is empty: give some text to continue")
 	case len(prompt) >= m.places:
-		return nil, refuse("the prompt has %d tokens, and the model has %d places for prompt and answer: shorten it", len(prompt), m.places)
+		return nil, refuse("the prompt has %d tokens, and the model's context length is %d for prompt and completion: shorten it", len(prompt), m.places)
 	case len(prompt) >= cached:
-		return nil, refuse("the prompt has %d tokens, and the cache has room for %d of prompt and answer: shorten it, or allow a larger cache", len(prompt), cached)
+		return nil, refuse("the prompt has %d tokens, and the cache has room for %d including the completion: "+
+			"shorten it, or allow a larger cache", len(prompt), cached)
 	}
-	// A token's text may depend on those before it: the first of a text loses its space.
+	// Feed the prompt to the decoder, because a token's text can depend on earlier tokens. For example, the first
+	// token loses its leading space.
 	stream := m.tokenizer.Stream()
 	for _, token := range prompt {
 		if token < 0 || token >= m.vocabulary {
-			return nil, refuse("the prompt has token %d: the model's go from 0 to %d", token, m.vocabulary-1)
+			return nil, refuse("the prompt has token %d: the model's token IDs range from 0 to %d", token, m.vocabulary-1)
 		}
 		stream.Add(token)
 	}
@@ -140,7 +143,7 @@ func (m *Model) sequence(r Request) (*sequence, error) {
 	return s, nil
 }
 
-// accept adds a token that was drawn, and reports whether it is the last.
+// accept appends a sampled token and reports whether the sequence is finished.
 func (s *sequence) accept(token int, isEnd bool) bool {
 	s.tokens = append(s.tokens, token)
 	stopped := !isEnd && s.text.addToken(token)
@@ -155,5 +158,5 @@ func (s *sequence) accept(token int, isEnd bool) bool {
 }
 
 func (s *sequence) result() Result {
-	return Result{Text: string(s.text.bytes[:s.text.sure()]), Tokens: slices.Clone(s.tokens[s.prompt:]), PromptTokens: s.prompt, Reason: s.reason}
+	return Result{Text: string(s.text.bytes[:s.text.committed()]), Tokens: slices.Clone(s.tokens[s.prompt:]), PromptTokens: s.prompt, Reason: s.reason}
 }

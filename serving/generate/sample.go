@@ -8,42 +8,42 @@ import (
 	"github.com/gorun-ml/gorun/kernels/vec"
 )
 
-// choice is how a request draws its tokens.
+// choice holds a request's sampling settings.
 type choice struct {
 	temperature, topP, minP float64
 	topK                    int
 	random                  *rand.Rand
 }
 
-// coldest is the temperature below which only the likeliest token has a chance.
-const coldest = 1e-6
+// minTemperature is the temperature below which decoding is greedy.
+const minTemperature = 1e-6
 
-// candidate is a token and its probability, but for a factor.
+// A candidate is a token with its unnormalized probability.
 type candidate struct {
 	weight float32
 	token  int32
 }
 
-// before orders the likeliest first, and equals by their tokens.
+// before orders candidates by descending probability, and breaks ties by token ID.
 func (c candidate) before(d candidate) bool {
 	return c.weight > d.weight || c.weight == d.weight && c.token < d.token
 }
 
-// sampler is one thread's memory for drawing.
+// A sampler holds one thread's buffers for sampling.
 type sampler struct {
 	candidates []candidate
 	banned     []int // tokens that the next draw must not choose
 	before     []float32
 }
 
-// What draw returns in place of a token.
+// Special results of draw.
 const (
 	notFinite = -1
 	allBanned = -2
 )
 
-// draw chooses a token, and overwrites the logits. As in transformers, the temperature comes first,
-// then top-k, then top-p among what is left, then min-p.
+// draw samples a token and overwrites logits. As in transformers, it applies the temperature, top-k, top-p and
+// min-p in that order.
 func (s *sampler) draw(logits []float32, c choice) int {
 	if sum := float64(vec.Sum(logits)); math.IsNaN(sum) || math.IsInf(sum, 0) {
 		return notFinite
@@ -58,7 +58,7 @@ func (s *sampler) draw(logits []float32, c choice) int {
 	if most == -math.MaxFloat32 {
 		return allBanned
 	}
-	if c.temperature < coldest || c.topK == 1 {
+	if c.temperature < minTemperature || c.topK == 1 {
 		return slices.Index(logits, most)
 	}
 	weights := logits
@@ -73,7 +73,7 @@ func (s *sampler) draw(logits []float32, c choice) int {
 	byCount, byMass := c.topK > 0 && c.topK < len(weights), c.topP > 0 && c.topP < 1
 	least := float32(0)
 	if byMass && !byCount {
-		// All that are this unlikely have less together than top-p leaves out.
+		// Tokens below this weight together have less mass than top-p excludes, so they can be skipped.
 		least = float32((1 - c.topP) * total / float64(2*len(weights)))
 	}
 	kept := slices.Grow(s.candidates[:0], len(weights))
@@ -112,15 +112,19 @@ func mass(all []candidate) (sum float64) {
 	return sum
 }
 
-// likeliest moves to the front the fewest of the likeliest whose measure is enough, and returns them in
-// no order. It takes linear time (Hoare 1961, Find).
+// likeliest returns, in no particular order, the smallest set of most likely candidates whose measure reaches
+// enough. It moves them to the front of all, in linear time (quickselect; Hoare 1961, Find).
 func likeliest(all []candidate, enough float64, measure func([]candidate) float64) []candidate {
 	in, out := 0, len(all) // all[:in] are kept, and all[out:] are not
 	for in < out {
 		at := in + partition(all[in:out])
-		if ahead := measure(all[in:at]); ahead >= enough && at > in {
+		ahead := measure(all[in:at])
+		if ahead >= enough && at > in {
 			out = at
-		} else if enough -= ahead + measure(all[at:at+1]); enough > 0 {
+			continue
+		}
+		enough -= ahead + measure(all[at:at+1])
+		if enough > 0 {
 			in = at + 1
 		} else {
 			return all[:at+1]
@@ -129,7 +133,8 @@ func likeliest(all []candidate, enough float64, measure func([]candidate) float6
 	return all[:in]
 }
 
-// partition moves the middle candidate to where sorting would, with the likelier ones before it, and says where.
+// partition moves the middle candidate to its sorted position, with more likely candidates before it, and returns
+// that position.
 func partition(all []candidate) (at int) {
 	last := len(all) - 1
 	all[last/2], all[last] = all[last], all[last/2]

@@ -1,25 +1,26 @@
 package generate
 
-// chunkRows is how many tokens of prompts a step takes. More would gain little speed, and
-// the requests that are writing wait for each step.
+// chunkRows is the number of prompt tokens processed per step (chunked prefill). A larger chunk would gain little
+// throughput, and would delay the requests that are decoding.
 const chunkRows = 64
 
-// limits are what a step may use.
+// limits are the resources available to a step.
 type limits struct {
 	streams int // requests
 	chunk   int // rows for prompts
-	pages   int // of all caches
+	pages   int // total pages of all caches
 }
 
-// progress is how far a request has come: so many of its tokens are known, and so many are in its cache.
+// progress holds how many of a request's tokens are known, and how many of them are in its cache.
 type progress struct{ known, cached int }
 
-// schedule decides on a step. Requests come oldest first. It appends to rows how many tokens each
-// of the first few computes, which may be none. All later ones wait, and give up their caches.
+// schedule plans one step. requests must be ordered oldest first. For each request that gets to run, schedule
+// appends to rows the number of tokens to compute, which may be 0. The remaining requests wait and lose their
+// caches.
 //
-// Memory is not set aside for tokens that may never come. When it runs out, the youngest request
-// computes its cache again later (Kwon et al. 2023, PagedAttention). That happens only after an older
-// one has ended, and the oldest always goes on.
+// Memory is not reserved for tokens that may never be generated. When it runs out, the newest request is preempted
+// and recomputes its cache later (Kwon et al. 2023, PagedAttention). It resumes only after an older request has
+// finished, and the oldest request always makes progress.
 func schedule(rows []int, requests []progress, l limits) []int {
 	pages, prompts := 0, 0
 	for _, r := range requests[:min(len(requests), l.streams)] {
@@ -33,7 +34,8 @@ func schedule(rows []int, requests []progress, l limits) []int {
 			rows, prompts = append(rows, 0), prompts+1
 		}
 	}
-	// Prompts get equal shares first, so that a short one passes a long one. The oldest get the rest.
+	// Prompts get equal shares first, so that a short prompt is not stuck behind a long one. The oldest get the
+	// remainder.
 	left := l.chunk
 	for _, share := range [...]int{l.chunk / max(prompts, 1), l.chunk} {
 		for i := range rows {

@@ -30,7 +30,7 @@ func TestScheduleKeepsItsLimits(t *testing.T) {
 		l := limits{streams: 1 + r.IntN(8), chunk: 1 + r.IntN(9), pages: 4 + r.IntN(20)}
 		requests := make([]progress, 1+r.IntN(12))
 		for i := range requests {
-			known := 1 + r.IntN(4*pagePlaces)
+			known := 1 + r.IntN(4*pageTokens)
 			requests[i] = progress{known, max(0, known-1-r.IntN(2)*r.IntN(300))}
 		}
 		rows, sum, pages := schedule(nil, requests, l), 0, 0

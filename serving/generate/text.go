@@ -7,26 +7,26 @@ import (
 	"github.com/gorun-ml/gorun/worker/data/tokens"
 )
 
-// text is what a request has written, in pieces. What may be the beginning of a stop word is held
-// back until the next tokens tell.
+// text is a request's generated text, divided into pieces. A suffix that could be the start of a stop word is held
+// back until later tokens resolve it.
 type text struct {
 	tokenizer *tokens.Tokenizer
 	stream    *tokens.Stream
 	stops     [][]byte
 	bytes     []byte
-	ends      []int    // of the pieces, whose bytes never change
-	hidden    [][2]int // where special tokens are spelled out after the pieces, for matching stop words
+	ends      []int    // end offsets of the pieces, whose bytes never change
+	hidden    [][2]int // byte ranges of held-back special tokens, spelled out to match stop words
 }
 
-// sure is how many bytes are in pieces.
-func (t *text) sure() int {
+// committed returns the number of bytes that are in pieces.
+func (t *text) committed() int {
 	if len(t.ends) == 0 {
 		return 0
 	}
 	return t.ends[len(t.ends)-1]
 }
 
-// piece is the i-th, or nil if there is none yet.
+// piece returns piece i, or nil if it does not exist yet.
 func (t *text) piece(i int) []byte {
 	switch {
 	case i >= len(t.ends):
@@ -37,8 +37,8 @@ func (t *text) piece(i int) []byte {
 	return t.bytes[t.ends[i-1]:t.ends[i]]
 }
 
-// addToken is add for a token's text. A special token has none, but a stop word may name it. Such a token
-// is spelled out while it can be part of a stop word, and never appears in a piece.
+// addToken is like add, for the text of a token. A special token has no text, but a stop word may contain its name.
+// Such a token is spelled out while it could be part of a stop word, and never appears in a piece.
 func (t *text) addToken(token int) (stopped bool) {
 	more := t.stream.Add(token)
 	if more != "" || len(t.stops) == 0 {
@@ -53,7 +53,7 @@ func (t *text) addToken(token int) (stopped bool) {
 	return t.add(name, false)
 }
 
-// unhide removes the special tokens that begin before end, and returns where end is then.
+// unhide removes the special tokens that begin before end, and returns the adjusted end.
 func (t *text) unhide(end int) int {
 	for len(t.hidden) > 0 && t.hidden[0][0] < end {
 		from, to := t.hidden[0][0], t.hidden[0][1]
@@ -67,11 +67,10 @@ func (t *text) unhide(end int) int {
 	return end
 }
 
-// add appends to the text, and reports whether a stop word has ended it. After the last addition
-// nothing is held back.
+// add appends more and reports whether a stop word ended the text. If last is true, nothing is held back.
 func (t *text) add(more string, last bool) (stopped bool) {
 	t.bytes = append(t.bytes, more...)
-	open := t.bytes[t.sure():]
+	open := t.bytes[t.committed():]
 	n := len(open)
 	for _, word := range t.stops {
 		if at := bytes.Index(open, word); at >= 0 {
@@ -81,13 +80,13 @@ func (t *text) add(more string, last bool) (stopped bool) {
 	if !stopped && !last {
 		n = t.harmless(open)
 	}
-	if end := t.unhide(t.sure() + n); end > t.sure() {
+	if end := t.unhide(t.committed() + n); end > t.committed() {
 		t.ends = append(t.ends, end)
 	}
 	return stopped
 }
 
-// harmless is how many bytes of open come before all that could become a stop word.
+// harmless returns the length of the longest prefix of open in which no stop word can begin.
 func (t *text) harmless(open []byte) int {
 	for at := range open {
 		for _, word := range t.stops {

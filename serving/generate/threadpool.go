@@ -2,8 +2,8 @@ package generate
 
 import "sync"
 
-// team shares the parts of a job among threads. One goroutine gives it jobs, and is thread 0.
-type team struct {
+// A threadPool runs the parts of a job in parallel. A single goroutine submits jobs, and itself acts as thread 0.
+type threadPool struct {
 	helpers int
 	job     func(part, thread int)
 	parts   chan int
@@ -11,8 +11,8 @@ type team struct {
 	running sync.WaitGroup
 }
 
-func newTeam(threads int) *team {
-	t := &team{helpers: threads - 1, parts: make(chan int, 1024)}
+func newThreadPool(threads int) *threadPool {
+	t := &threadPool{helpers: threads - 1, parts: make(chan int, 1024)}
 	for i := range t.helpers {
 		t.running.Go(func() {
 			for part := range t.parts {
@@ -23,14 +23,14 @@ func newTeam(threads int) *team {
 	return t
 }
 
-func (t *team) do(part, thread int) {
+func (t *threadPool) do(part, thread int) {
 	t.job(part, thread)
 	t.undone.Done()
 }
 
-// each returns when job has been called for all parts. The caller takes those that no other thread has
-// begun, so a thread that gets no processor holds up nothing.
-func (t *team) each(parts int, job func(part, thread int)) {
+// each calls job for every part and waits for all calls to return. The caller runs the parts that no other thread
+// has started, so a thread that gets no CPU time does not delay the job.
+func (t *threadPool) each(parts int, job func(part, thread int)) {
 	if t.helpers == 0 || parts < 2 {
 		for part := range parts {
 			job(part, 0)
@@ -54,7 +54,7 @@ func (t *team) each(parts int, job func(part, thread int)) {
 	}
 }
 
-func (t *team) close() {
+func (t *threadPool) close() {
 	close(t.parts)
 	t.running.Wait()
 }

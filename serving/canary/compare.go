@@ -12,14 +12,14 @@ import (
 	"github.com/gorun-ml/gorun/serving/repository"
 )
 
-// Fits says why the clients of the served version can't ask a candidate, or nil if they can. Followers
-// and the promotion gate both decide by it.
+// Fits returns an error if the candidate's inputs or outputs are incompatible with clients of the served version.
+// Both registry followers and the promotion gate use it.
 func Fits(served, candidate *repository.Version) error {
 	if was, is := takes(served), takes(candidate); was != is {
-		return fmt.Errorf("it takes other inputs: %s", contrast(is, was))
+		return fmt.Errorf("it has different inputs: %s", contrast(is, was))
 	}
 	if was, is := gives(served), gives(candidate); was != is {
-		return fmt.Errorf("it gives other outputs: %s", contrast(is, was))
+		return fmt.Errorf("it has different outputs: %s", contrast(is, was))
 	}
 	return nil
 }
@@ -39,7 +39,7 @@ func takes(v *repository.Version) string {
 	return strings.Join(list, ", ")
 }
 
-// gives leaves out the shapes, because a classifier may have learnt another class.
+// gives describes a version's outputs. It omits the shapes, because a classifier may have gained a class.
 func gives(v *repository.Version) string {
 	var list []string
 	for _, s := range v.Queue.Outputs() {
@@ -48,7 +48,7 @@ func gives(v *repository.Version) string {
 	return strings.Join(list, ", ")
 }
 
-// contrast shows two texts around their first difference, because tables have thousands of columns.
+// contrast quotes two strings around their first difference, because a table can have thousands of columns.
 func contrast(is, was string) string {
 	same := 0
 	for same < min(len(is), len(was)) && is[same] == was[same] {
@@ -61,8 +61,8 @@ func contrast(is, was string) string {
 	return fmt.Sprintf("%s%.120s, where the served version has %s%.120s", cut, is[from:], cut, was[from:])
 }
 
-// disagreement is the share of rows for which two answers differ in their first output. Labels and whole
-// numbers must be equal, scores of labels must choose the same one, and other rows lie within a distance.
+// disagreement returns the fraction of rows in which the first outputs of two responses differ. Labels and integers
+// must be equal, class scores must select the same label, and other rows must be within distance.
 func disagreement(served, candidate []serving.Tensor, servedLabels, labels []string, distance float64) float64 {
 	if len(served) == 0 || len(candidate) == 0 {
 		return 0
@@ -116,7 +116,8 @@ func near(x, y []float64, distance float64) bool {
 	return apart <= distance*distance*max(xx, yy)
 }
 
-// floats appends finite floating-point numbers, and nothing of other types.
+// floats decodes and appends the elements of data, which must be finite. It appends nothing unless t is a
+// floating-point type.
 func floats(to []float64, t serving.Type, data []byte) []float64 {
 	if exponents[t] == 0 {
 		return to
@@ -137,10 +138,11 @@ func floats(to []float64, t serving.Type, data []byte) []float64 {
 	return to
 }
 
-// exponents are the bits of a type's exponent in its last two bytes. NaN and infinity have them all set.
+// exponents holds the mask of each type's exponent bits within its last two bytes. In NaN and infinity, all of
+// these bits are set.
 var exponents = map[serving.Type]uint16{serving.FP16: 0x7c00, serving.BF16: 0x7f80, serving.FP32: 0x7f80, serving.FP64: 0x7ff0}
 
-// finite reports whether JSON can carry all numbers of an answer.
+// finite reports whether all values in out are finite, and so can be encoded as JSON.
 func finite(out []serving.Tensor) bool {
 	for _, t := range out {
 		mask, size := exponents[t.Type], t.Type.Bytes()

@@ -68,7 +68,7 @@ func TestFitsNamesTheColumn(t *testing.T) {
 	if err := Fits(table("age"), table("age")); err != nil {
 		t.Error(err)
 	}
-	if err := Fits(table("age"), table("year")); err == nil || err.Error() != `it takes other inputs: … "year"], where the served version has … "age"]` {
+	if err := Fits(table("age"), table("year")); err == nil || err.Error() != `it has different inputs: … "year"], where the served version has … "age"]` {
 		t.Error(err)
 	}
 }

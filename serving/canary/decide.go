@@ -1,5 +1,6 @@
-// Package canary tries a new version of a model on a growing share of the requests, beside the one that
-// is served. A pure function decides whether the share grows or falls to nothing.
+// Package canary implements canary rollouts. It routes a growing fraction of the requests to a candidate version of
+// a model, alongside the served version. The pure function [Decide] chooses whether to raise that fraction or roll
+// back.
 //
 //	request ─┬─ weight ─▶ candidate ── fails ─▶ served version
 //	         └─ others ─▶ served version ┄ shadow ┄▶ candidate, compared and not answered
@@ -11,25 +12,25 @@ import (
 	"time"
 )
 
-// Rules say how a candidate is tried, and what is worse.
+// Rules configure a canary trial and its rollback thresholds.
 type Rules struct {
-	First   int           // percent of the requests that a candidate begins with, 1 to 99
-	Shadow  float64       // percent of the served version's requests that the candidate computes too
-	Answers int           // of the candidate at each weight, at least
-	Time    time.Duration // at each weight, at least
+	First   int           // initial percentage of requests for the candidate, 1 to 99
+	Shadow  float64       // percentage of the served version's requests mirrored to the candidate
+	Answers int           // minimum number of candidate responses at each weight
+	Time    time.Duration // minimum time at each weight
 
-	Failures     float64 // share of requests that it may fail on, beyond the served version's share
-	Slower       float64 // times as long as the served version that most of its answers may take
-	Disagreement float64 // share of the rows for which it may answer otherwise
-	Distance     float64 // relative, beyond which two rows of numbers disagree
+	Failures     float64 // allowed failure rate, in excess of the served version's
+	Slower       float64 // allowed latency ratio to the served version, for most responses
+	Disagreement float64 // allowed fraction of rows with a different prediction
+	Distance     float64 // relative distance beyond which two numeric rows disagree
 }
 
-// Defaults are the rules of gorun serve, which has no default for First.
+// Defaults returns the default rules of gorun serve. First has no default.
 func Defaults() Rules {
 	return Rules{Answers: 500, Failures: 0.001, Slower: 2, Disagreement: 0.1, Distance: 0.1}
 }
 
-// Share is how many of some requests were of a kind. A request of several rows may be so in part.
+// A Share counts how many of Of requests had some property. A request with several rows can count fractionally.
 type Share struct {
 	Count float64 `json:"count"`
 	Of    int     `json:"of"`
@@ -39,11 +40,11 @@ func (s *Share) add(part float64) { s.Count, s.Of = s.Count+part, s.Of+1 }
 
 func (s Share) rate() float64 { return s.Count / float64(max(s.Of, 1)) }
 
-// odds is the logarithm of the evidence that a rollback needs: 1,000 to 1.
+// odds is the log of the likelihood ratio that a rollback requires: 1,000 to 1.
 const odds = 3 * math.Ln10
 
-// beyond reports whether the true share is above a limit, beyond chance. It is Robbins' mixture test
-// (1970) with Jeffreys' prior. Its risk of a false yes stays below 1 in 1,000 however often it is asked.
+// beyond reports whether the true rate is significantly above limit. It uses Robbins' mixture test (1970) with
+// Jeffreys' prior. The false positive rate stays below 1 in 1,000 however often the test is repeated.
 func (s Share) beyond(limit float64) bool {
 	if s.rate() <= limit {
 		return false
@@ -54,20 +55,21 @@ func (s Share) beyond(limit float64) bool {
 	return mixture-yes*math.Log(limit)-no*math.Log1p(-limit) > odds
 }
 
-// atMost is three deviations above the share that was seen, and above 0 where none was.
+// atMost returns an upper bound on the rate, three standard deviations above the observed rate. The bound is
+// positive even if the count is zero.
 func (s Share) atMost() float64 {
 	return (s.Count + 3*math.Sqrt(s.Count) + 3) / float64(max(s.Of, 1))
 }
 
-// Evidence is what a trial has counted.
+// Evidence holds the counts collected during a trial.
 type Evidence struct {
-	Failed       Share `json:"failed"`        // of the candidate's requests, shadows included
-	ServedFailed Share `json:"served_failed"` // of the served version's, during the trial
-	Slower       Share `json:"slower"`        // of pairs of an answer and the served version's last one before
-	Disagreed    Share `json:"disagreed"`     // of shadows
+	Failed       Share `json:"failed"`        // among the candidate's requests, including shadow requests
+	ServedFailed Share `json:"served_failed"` // among the served version's requests during the trial
+	Slower       Share `json:"slower"`        // among candidate responses paired with the preceding served response
+	Disagreed    Share `json:"disagreed"`     // among shadow requests
 }
 
-// Stage is how far a candidate is with its present weight.
+// A Stage is a candidate's progress at its current weight.
 type Stage struct {
 	Weight  int // percent
 	Answers int
@@ -81,8 +83,8 @@ const (
 	Promoted   = 100
 )
 
-// Decide returns the candidate's next weight, and why if that is RolledBack. A candidate that looks
-// worse, but not yet beyond chance, keeps its weight until one or the other is clear.
+// Decide returns the candidate's next weight and, if that is RolledBack, the reason. A candidate that looks worse,
+// but not yet significantly, keeps its weight until the evidence is clear.
 func Decide(r Rules, s Stage, e Evidence) (weight int, why string) {
 	switch {
 	case e.Failed.beyond(r.Failures + e.ServedFailed.atMost()):

@@ -4,11 +4,11 @@ import "time"
 
 // Release is one version of a bundle in a registry.
 type Release struct {
-	Digest  string `json:"digest"` // of the manifest
+	Digest  string `json:"digest"` // the manifest's digest
 	Version int    `json:"version"`
 }
 
-// Rollback is a release that was worse.
+// A Rollback records a release that was rolled back.
 type Rollback struct {
 	Release
 	When time.Time `json:"when"`
@@ -21,13 +21,13 @@ type Candidate struct {
 	Progress
 }
 
-// Status is how the rollout of a model stands.
+// Status is the state of a model's rollout.
 type Status struct {
 	Model      string     `json:"model"`
 	Follows    string     `json:"follows"`   // HOST/NAME:TAG
-	Served     *Release   `json:"served"`    // nil before the first
+	Served     *Release   `json:"served"`    // nil until the first release is loaded
 	Candidate  *Candidate `json:"candidate"` // nil between trials
 	RolledBack []Rollback `json:"rolled_back"`
-	Problem    string     `json:"problem,omitempty"` // why the tag is not followed at the moment
-	Asked      time.Time  `json:"asked,omitzero"`    // when the registry last answered
+	Problem    string     `json:"problem,omitempty"` // why the tag cannot currently be followed
+	Asked      time.Time  `json:"asked,omitzero"`    // when the registry last responded
 }

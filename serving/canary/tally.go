@@ -2,19 +2,20 @@ package canary
 
 import "time"
 
-// slack is a delay that never counts, because a version that is seldom asked has cold caches.
+// slack is extra latency that is always tolerated, because a version with little traffic has cold caches.
 const slack = time.Millisecond
 
-// tally counts answers and keeps the weight that follows from them. It reads no clock.
+// A tally counts responses and tracks the resulting weight. It never reads the clock.
 type tally struct {
 	rules    Rules
 	stage    Stage
-	since    time.Time // that the stage began
+	since    time.Time // when the stage began
 	evidence Evidence
-	why      string // it was rolled back
+	why      string // the reason for the rollback
 
-	// last is the time of the served version's latest answer, or 0 once it is in a pair. Both of a pair
-	// meet the same machine, and a stall that delays many answers at once spoils only one pair.
+	// last is the latency of the served version's latest response, or 0 once that has been paired with a candidate
+	// response. Both responses of a pair see the same machine load, and a stall that delays many responses affects
+	// only one pair.
 	last time.Duration
 }
 
@@ -24,13 +25,13 @@ func newTally(r Rules, now time.Time) tally {
 
 func (t *tally) over() bool { return t.stage.Weight == RolledBack || t.stage.Weight == Promoted }
 
-// served counts an answer of the served version. Took is 0 if it ended with an error.
+// served counts a response of the served version. took is 0 if the request ended with an error.
 func (t *tally) served(failed bool, took time.Duration) {
 	t.evidence.ServedFailed.add(one(failed))
 	t.last = took
 }
 
-// tried counts an answer of the candidate, likewise.
+// tried is like served, for a response of the candidate.
 func (t *tally) tried(failed bool, took time.Duration) {
 	t.stage.Answers++
 	t.evidence.Failed.add(one(failed))
@@ -40,7 +41,7 @@ func (t *tally) tried(failed bool, took time.Duration) {
 	}
 }
 
-// shadowed counts a shadow, and the share of its rows that disagreed if it has not failed.
+// shadowed counts a shadow request and, unless it failed, the fraction of its rows that disagreed.
 func (t *tally) shadowed(failed bool, disagreed float64) {
 	t.evidence.Failed.add(one(failed))
 	if !failed {
@@ -48,7 +49,7 @@ func (t *tally) shadowed(failed bool, disagreed float64) {
 	}
 }
 
-// decide reports whether the weight has changed.
+// decide updates the weight and reports whether it changed.
 func (t *tally) decide(now time.Time) bool {
 	t.stage.Lasted = now.Sub(t.since)
 	weight, why := Decide(t.rules, t.stage, t.evidence)

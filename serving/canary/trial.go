@@ -14,15 +14,15 @@ import (
 	"github.com/gorun-ml/gorun/serving/repository"
 )
 
-// Trial shares out requests between the served version and a candidate. It decides after each of the
-// candidate's answers, so a weight takes effect at once.
+// A Trial splits requests between the served version and a candidate. It reevaluates the weight after each
+// candidate response, and a new weight takes effect immediately.
 type Trial struct {
 	served, candidate *repository.Version
 	rules             Rules
 	tell              func(repository.Answer)
 
 	weight    atomic.Int32
-	shadowing atomic.Bool // from when a request is copied until it is compared: one at a time
+	shadowing atomic.Bool // set while a shadow request is in progress; only one runs at a time
 	shadows   chan shadow
 	changes   chan Progress
 
@@ -31,32 +31,33 @@ type Trial struct {
 	fallbacks int
 }
 
-// shadow is a copy of a request, and of the served version's answer.
+// A shadow is a copy of a request and of the served version's response.
 type shadow struct {
 	id      string
 	in, out []serving.Tensor
 }
 
-// Progress is how a trial stands.
+// Progress is the state of a trial.
 type Progress struct {
-	Weight    int    `json:"weight"`    // percent of the requests
-	Fallbacks int    `json:"fallbacks"` // requests that the served version took over from the candidate
-	Why       string `json:"-"`         // it was rolled back
+	Weight    int    `json:"weight"`    // the candidate's percentage of the requests
+	Fallbacks int    `json:"fallbacks"` // requests that fell back from the candidate to the served version
+	Why       string `json:"-"`         // the reason for the rollback
 	Evidence
 }
 
-// New begins a trial of a candidate that Fits. Tell is shown the answers that no client gets.
+// New starts a trial of candidate, which must pass [Fits]. tell is called with each candidate response that is not
+// sent to a client.
 func New(served, candidate *repository.Version, r Rules, tell func(repository.Answer)) *Trial {
 	t := &Trial{
 		served: served, candidate: candidate, rules: r, tell: tell, tally: newTally(r, time.Now()),
-		shadows: make(chan shadow, 1), changes: make(chan Progress, 2), // a weight changes twice at most
+		shadows: make(chan shadow, 1), changes: make(chan Progress, 2), // the weight changes at most twice
 	}
 	t.weight.Store(int32(r.First))
 	return t
 }
 
-// Run computes shadows, and tells grew of each weight below Promoted. It returns when the candidate is
-// Promoted or RolledBack, or ctx has ended.
+// Run executes shadow requests, and calls grew for each new weight below Promoted. It returns when the candidate is
+// promoted or rolled back, or when ctx is done.
 func (t *Trial) Run(ctx context.Context, grew func(Progress)) Progress {
 	for {
 		select {
@@ -73,7 +74,7 @@ func (t *Trial) Run(ctx context.Context, grew func(Progress)) Progress {
 	}
 }
 
-// Progress is how the trial stands now.
+// Progress returns the current state of the trial.
 func (t *Trial) Progress() Progress {
 	t.mu.Lock()
 	defer t.mu.Unlock()
@@ -84,7 +85,7 @@ func (t *Trial) progress() Progress {
 	return Progress{Weight: t.tally.stage.Weight, Fallbacks: t.fallbacks, Why: t.tally.why, Evidence: t.tally.evidence}
 }
 
-// count changes the tally and decides, unless the trial is over.
+// count applies change to the tally and reevaluates the weight, unless the trial is over.
 func (t *Trial) count(change func(*tally)) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
@@ -98,16 +99,16 @@ func (t *Trial) count(change func(*tally)) {
 	}
 }
 
-// Answer answers a request by one of the two versions. It fails only if the served version does.
+// Answer runs a request on one of the two versions. It fails only if the served version fails.
 func (t *Trial) Answer(ctx context.Context, v *repository.Version, q repository.Request) repository.Answer {
-	if v != t.served { // the request came before the trial, or after its end
+	if v != t.served { // the request arrived before or after the trial
 		return v.Answer(ctx, q.In)
 	}
 	if rand.Int32N(100) < t.weight.Load() {
 		return t.try(ctx, q)
 	}
 	a := v.Answer(ctx, q.In)
-	if aside(a.Err) || refused(a.Err) {
+	if unrelated(a.Err) || refused(a.Err) {
 		return a
 	}
 	bad := failed(a)
@@ -124,12 +125,12 @@ func (t *Trial) Answer(ctx context.Context, v *repository.Version, q repository.
 	return a
 }
 
-// try asks the candidate, and the served version if that fails.
+// try runs a request on the candidate, and falls back to the served version on failure.
 func (t *Trial) try(ctx context.Context, q repository.Request) repository.Answer {
 	behindShadow := t.shadowing.Load()
 	a := t.ask(ctx, q)
 	took := timeOf(a)
-	if behindShadow { // it may have waited for as long as it computed
+	if behindShadow { // up to half of the time may have been spent waiting for the shadow request
 		took /= 2
 	}
 	if !failed(a) {
@@ -137,7 +138,7 @@ func (t *Trial) try(ctx context.Context, q repository.Request) repository.Answer
 		return a
 	}
 	instead := t.served.Answer(ctx, q.In)
-	if refused(instead.Err) { // the client's mistake
+	if refused(instead.Err) { // the request itself is invalid
 		return instead
 	}
 	t.count(func(c *tally) {
@@ -145,7 +146,7 @@ func (t *Trial) try(ctx context.Context, q repository.Request) repository.Answer
 		switch {
 		case errors.Is(a.Err, context.DeadlineExceeded) && instead.Err == nil:
 			c.tried(false, a.Took)
-		case !aside(a.Err):
+		case !unrelated(a.Err):
 			c.tried(true, took)
 		}
 	})
@@ -154,7 +155,7 @@ func (t *Trial) try(ctx context.Context, q repository.Request) repository.Answer
 	return instead
 }
 
-// ask lets a request wait for the candidate for half of its time, and keeps the rest for the served version.
+// ask runs a request on the candidate with half of the remaining timeout, leaving the rest for a fallback.
 func (t *Trial) ask(ctx context.Context, q repository.Request) repository.Answer {
 	in, err := t.inputs(q)
 	if err != nil {
@@ -168,7 +169,7 @@ func (t *Trial) ask(ctx context.Context, q repository.Request) repository.Answer
 	return t.candidate.Answer(ctx, in)
 }
 
-// inputs are a request's, as the candidate reads it.
+// inputs returns the request's inputs as parsed for the candidate.
 func (t *Trial) inputs(q repository.Request) ([]serving.Tensor, error) {
 	if q.Reread == nil {
 		return q.In, nil
@@ -176,15 +177,15 @@ func (t *Trial) inputs(q repository.Request) ([]serving.Tensor, error) {
 	return q.Reread(t.candidate)
 }
 
-// compare has the candidate compute a shadow.
+// compare runs a shadow request on the candidate and compares the outputs.
 func (t *Trial) compare(ctx context.Context, s shadow) {
 	defer t.shadowing.Store(false)
 	a := t.candidate.Answer(ctx, s.in)
-	if aside(a.Err) {
+	if unrelated(a.Err) {
 		return
 	}
 	bad, disagreed := failed(a), 0.0
-	if a.Err == nil && !finite(s.out) { // there is nothing to disagree with
+	if a.Err == nil && !finite(s.out) { // there is no valid reference to compare with
 		bad = false
 	} else if !bad {
 		disagreed = disagreement(s.out, a.Out, t.served.About().Labels, t.candidate.About().Labels, t.rules.Distance)
@@ -198,12 +199,12 @@ func failed(a repository.Answer) bool { return a.Err != nil || !finite(a.Out) }
 
 func refused(err error) bool { return err != nil && errors.As(err, new(*serving.BadRequest)) }
 
-// aside reports whether an error is the server's or the client's, and says nothing of a model.
-func aside(err error) bool {
+// unrelated reports whether err was caused by the server or the client rather than by the model.
+func unrelated(err error) bool {
 	return errors.Is(err, queue.ErrFull) || errors.Is(err, queue.ErrClosed) || errors.Is(err, context.Canceled) || errors.Is(err, context.DeadlineExceeded)
 }
 
-// timeOf is 0 for an error, and only then.
+// timeOf returns the latency of a. The result is 0 if and only if a is an error.
 func timeOf(a repository.Answer) time.Duration {
 	if a.Err != nil {
 		return 0

@@ -1,5 +1,6 @@
-// Package follow serves what a tag in a registry stands for, and goes on doing so while the tag moves. A
-// new release takes over at once or by a canary's trial. Whatever goes wrong, what is served stays.
+// Package follow serves the model that a registry tag points to, and updates it when the tag moves. A new release
+// takes over either immediately or after a canary trial. On any failure, the current release continues to be
+// served.
 package follow
 
 import (
@@ -20,68 +21,68 @@ import (
 	"github.com/gorun-ml/gorun/serving/signature"
 )
 
-// Follower follows one tag. Its model is called like the last part of the repository's name.
+// A Follower follows one tag. The model is named after the last element of the repository name.
 type Follower struct {
 	Tag    *registry.Repository
-	Loader *loader.Loader // has the repository of models and the trusted keys, and says what is no Event
-	Rules  canary.Rules   // without a First, a release takes over at once
-	State  string         // a folder, which other followers and servers may share
+	Loader *loader.Loader // provides the model repository and trusted keys, and logs messages that are not Events
+	Rules  canary.Rules   // if First is 0, a new release takes over immediately
+	State  string         // state directory; may be shared with other followers and servers
 	Tell   func(Event)
 
-	// It belongs to the trial's goroutine while there is one, and else to the caller of Start and Run.
-	served *release // nil before the first
+	// served is owned by the trial's goroutine during a trial, and otherwise by the caller of Start and Run.
+	served *release // nil until the first release is loaded
 
 	mu        sync.Mutex
-	memory    memory
+	memory    tagState
 	serving   *canary.Release
 	candidate *release      // nil between trials
-	trial     *canary.Trial // likewise, because it holds the weights of both versions
+	trial     *canary.Trial // nil between trials, so that the weights of both versions can be freed
 	asked     time.Time
-	away      string // why the registry did not answer last time
-	refusal   string // why what it last answered is not served
+	away      string // the error, if the registry was unreachable at the last poll
+	refusal   string // why the release that the registry last named is not served
 
-	// These belong to the caller of Start and Run.
-	stop    func()         // ends the last trial and waits for it; nil before the first
-	unfit   *releaseError  // not pulled again, because the same would be wrong with it
+	// These fields are owned by the caller of Start and Run.
+	stop    func()         // stops the last trial and waits for it; nil before the first trial
+	unfit   *releaseError  // a release that is not pulled again, because it would fail the same way
 	unfitTo signature.Keys // the keys trusted when unfit was set; other keys cause a new pull
 	tried   canary.Release // the last candidate
-	told    bool           // the tag has stayed there since, so that its trial tells of a rollback
-	resumed bool           // the first answer after a restart is still to come
+	told    bool           // the tag still points to tried, so its trial reports any rollback
+	resumed bool           // the registry has not responded since the restart
 }
 
-// Event is a change in what is served, or a refusal of one.
+// An Event reports a change in what is served, or a change that was refused.
 type Event struct {
-	Kind  string // one of those below
+	Kind  string // one of the constants below
 	Model string
 	canary.Release
-	Text     string           // a whole line for people
-	Progress *canary.Progress // nil where there was no trial
+	Text     string           // a complete human-readable line
+	Progress *canary.Progress // nil if there was no trial
 }
 
 // The kinds of events.
 const (
 	Loaded    = "loaded"    // the first release is served
-	Canary    = "canary"    // a candidate has another weight
-	Withdrawn = "withdrawn" // the tag has left a candidate
+	Canary    = "canary"    // the candidate's weight changed
+	Withdrawn = "withdrawn" // the tag moved away from the candidate
 	Promoted  = "promoted"  // a release has taken over
 	Rollback  = "rollback"
 	Refused   = "refused"
 )
 
-// ErrState is returned for a state folder that can't be used.
-var ErrState = errors.New("state folder")
+// ErrState is returned if the state directory cannot be used.
+var ErrState = errors.New("state directory")
 
-// Model is the name under which the tag is served.
+// Model returns the name under which the tag is served.
 func (f *Follower) Model() string {
 	name := f.Tag.String()
 	name = name[strings.LastIndexByte(name, '/')+1:]
 	return name[:strings.IndexAny(name, ":@")]
 }
 
-// Start serves the last good release without asking the registry, or else what the tag stands for. After
-// any error but ErrState, Run keeps trying.
+// Start serves the last good release without contacting the registry. If there is none, it serves the release that
+// the tag points to. After any error other than ErrState, the caller may still call Run, which keeps retrying.
 func (f *Follower) Start(ctx context.Context) error {
-	m, err := f.recall()
+	m, err := f.loadState()
 	if err != nil {
 		return fmt.Errorf("%w: %w", ErrState, err)
 	}
@@ -92,14 +93,14 @@ func (f *Follower) Start(ctx context.Context) error {
 			f.takeOver(ctx, r, "", nil)
 			return nil
 		}
-		f.Loader.Say(fmt.Sprintf("%s: the last good release, %s, is not served again: %v", f.Model(), name(*m.Served), err))
+		f.Loader.Say(fmt.Sprintf("%s: cannot restore the last good release, %s: %v", f.Model(), name(*m.Served), err))
 	}
-	err = f.look(ctx)
+	err = f.check(ctx)
 	f.isNew(err)
 	return err
 }
 
-// Run asks for the tag at once and then every so often, until ctx ends.
+// Run polls the tag immediately and then at the given interval, until ctx is done.
 func (f *Follower) Run(ctx context.Context, every time.Duration) {
 	defer f.Close()
 	for {
@@ -112,7 +113,7 @@ func (f *Follower) Run(ctx context.Context, every time.Duration) {
 	}
 }
 
-// Close ends a trial and lets go of the copies on disk. What is served stays in the repository.
+// Close stops any trial and releases the bundle copies on disk. The served version stays in the repository.
 func (f *Follower) Close() {
 	f.endTrial()
 	if f.served != nil {
@@ -120,30 +121,30 @@ func (f *Follower) Close() {
 	}
 }
 
-// standing is what the tag stands for. A digest can't move, so it needs no record.
-func (f *Follower) standing(ctx context.Context) (promotion.Standing, error) {
+// resolve returns the release that the tag points to. A digest is immutable, so it needs no promotion record.
+func (f *Follower) resolve(ctx context.Context) (promotion.Standing, error) {
 	if digest := f.Tag.Reference(); strings.Contains(digest, ":") {
 		return promotion.Standing{Digest: digest}, nil
 	}
-	if promotion.CheckAlias(f.Tag.Reference()) != nil { // a version's tag
+	if promotion.CheckAlias(f.Tag.Reference()) != nil { // a version tag
 		if len(f.Loader.Keys()) > 0 {
-			return promotion.Standing{}, fmt.Errorf("%v is no alias, so no signed record says what it stands for: name an alias, or HOST/NAME@DIGEST", f.Tag)
+			return promotion.Standing{}, fmt.Errorf("%v is not an alias, so it has no signed promotion record: use an alias or HOST/NAME@DIGEST", f.Tag)
 		}
 		digest, err := f.Tag.Digest(ctx)
 		return promotion.Standing{Digest: digest}, err
 	}
-	return promotion.Current(ctx, f.Tag, f.Loader.Keys(), f.remembered().Seen)
+	return promotion.Current(ctx, f.Tag, f.Loader.Keys(), f.currentState().Seen)
 }
 
-// look asks for the tag once, and acts if it has moved.
-func (f *Follower) look(ctx context.Context) error {
-	s, err := f.standing(ctx)
+// check resolves the tag once, and starts a rollout if it has moved.
+func (f *Follower) check(ctx context.Context) error {
+	s, err := f.resolve(ctx)
 	if err != nil {
 		return err
 	}
 	f.resumed = false
-	if s.Seen != f.remembered().Seen {
-		f.remember(ctx, func(m *memory) { m.Seen = s.Seen })
+	if s.Seen != f.currentState().Seen {
+		f.updateState(ctx, func(m *tagState) { m.Seen = s.Seen })
 	}
 	wanted := canary.Release{Digest: s.Digest, Version: s.Version}
 	is := func(r canary.Release) bool { return r.Digest == s.Digest && (s.Version == 0 || r.Version == s.Version) }
@@ -155,7 +156,7 @@ func (f *Follower) look(ctx context.Context) error {
 	if f.served != nil && is(f.served.Release) {
 		return nil
 	}
-	m := f.remembered()
+	m := f.currentState()
 	if i := slices.IndexFunc(m.RolledBack, func(r canary.Rollback) bool { return is(r.Release) }); i >= 0 {
 		return rolledBack(m.RolledBack[i])
 	}
@@ -172,7 +173,7 @@ func (f *Follower) look(ctx context.Context) error {
 	}
 	if err != nil {
 		refusal := &releaseError{wanted, err}
-		if !isAway(err) && !errors.As(err, new(*fs.PathError)) && ctx.Err() == nil { // a disk may be mended
+		if !isUnreachable(err) && !errors.As(err, new(*fs.PathError)) && ctx.Err() == nil { // disk errors may be temporary
 			f.unfit, f.unfitTo = refusal, keys
 		}
 		return refusal
@@ -190,7 +191,7 @@ func (f *Follower) look(ctx context.Context) error {
 	return nil
 }
 
-// Status is how the rollout stands. It may be called at any time after Start.
+// Status returns the state of the rollout. It may be called at any time after Start.
 func (f *Follower) Status() canary.Status {
 	f.mu.Lock()
 	defer f.mu.Unlock()

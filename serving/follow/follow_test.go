@@ -71,11 +71,11 @@ func TestARollout(t *testing.T) {
 	s.expect(Loaded, "version 2")
 	s.poll()
 	s.poll()
-	s.expect(said, "m stays as it is", w.host)
+	s.expect(said, "m is unchanged", w.host)
 	w.away.Store(false)
 	s.poll()
 	s.poll()
-	s.expect(said, "answers again")
+	s.expect(said, "is reachable again")
 	s.expect(said, "version 3", "it was rolled back")
 	s.settled(2)
 
@@ -131,7 +131,7 @@ func TestOtherInputsAreRefused(t *testing.T) {
 	s.expect(Loaded, "version 1")
 	w.move(w.push("Abs", "z"))
 	s.poll()
-	s.expect(Refused, "other inputs: z FP32 [-1 1], where the served version has x")
+	s.expect(Refused, "different inputs: z FP32 [-1 1], where the served version has x")
 	pulls := w.blobs.Load()
 	s.poll()
 	if w.blobs.Load() > pulls {

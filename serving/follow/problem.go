@@ -10,15 +10,15 @@ import (
 	"github.com/gorun-ml/gorun/serving/registry"
 )
 
-// poll looks at the tag, and says each problem once.
+// poll checks the tag and reports each new problem once.
 func (f *Follower) poll(ctx context.Context) {
 	resumed := f.resumed
-	err := f.look(ctx)
+	err := f.check(ctx)
 	if ctx.Err() != nil || !f.isNew(err) || errors.Is(err, errRolledBack) && f.told {
 		return
 	}
-	text := fmt.Sprintf("%s stays as it is: %v", f.Model(), err)
-	if isAway(err) || resumed && errors.Is(err, errRolledBack) { // the latter was told before the restart
+	text := fmt.Sprintf("%s is unchanged: %v", f.Model(), err)
+	if isUnreachable(err) || resumed && errors.Is(err, errRolledBack) { // the rollback was reported before the restart
 		f.Loader.Say(text)
 		return
 	}
@@ -29,20 +29,20 @@ func (f *Follower) poll(ctx context.Context) {
 	f.Tell(e)
 }
 
-func isAway(err error) bool { return errors.As(err, new(*registry.TransferError)) }
+func isUnreachable(err error) bool { return errors.As(err, new(*registry.TransferError)) }
 
-// isNew notes how a look has ended, and reports whether that is a problem which was not there before.
+// isNew records the result of a check, and reports whether it is a new problem.
 func (f *Follower) isNew(err error) bool {
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	away, refusal := f.away, f.refusal
-	if isAway(err) { // whose words change from try to try
+	if isUnreachable(err) { // don't compare the text, which varies between attempts
 		f.away = err.Error()
 		return away == ""
 	}
 	f.away, f.asked = "", time.Now()
 	if away != "" {
-		f.Loader.Say(fmt.Sprintf("%v answers again", f.Tag))
+		f.Loader.Say(fmt.Sprintf("%v is reachable again", f.Tag))
 	}
 	f.refusal = ""
 	if err != nil {
@@ -51,7 +51,7 @@ func (f *Follower) isNew(err error) bool {
 	return f.refusal != "" && f.refusal != refusal
 }
 
-// releaseError is why a release is not served.
+// A releaseError explains why a release is not served.
 type releaseError struct {
 	release canary.Release
 	err     error
@@ -64,5 +64,5 @@ func (e *releaseError) Unwrap() error { return e.err }
 var errRolledBack = errors.New("it was rolled back")
 
 func rolledBack(r canary.Rollback) error {
-	return &releaseError{r.Release, fmt.Errorf("%w and is not tried again, because %s: promote another version", errRolledBack, r.Why)}
+	return &releaseError{r.Release, fmt.Errorf("%w and will not be retried, because %s: promote another version", errRolledBack, r.Why)}
 }

@@ -11,7 +11,7 @@ import (
 	"github.com/gorun-ml/gorun/serving/repository"
 )
 
-// name is how people know a release.
+// name returns the display name of a release.
 func name(r canary.Release) string {
 	if r.Version == 0 {
 		return fmt.Sprintf("%.19s", r.Digest)
@@ -24,14 +24,14 @@ func (f *Follower) tell(kind string, r *release, p *canary.Progress, format stri
 	f.Tell(Event{Kind: kind, Model: f.Model(), Release: r.Release, Text: text, Progress: p})
 }
 
-// takeOver gives a release all requests. Those that are with the one before end there.
+// takeOver routes all new requests to r. Requests in flight finish on the previous release.
 func (f *Follower) takeOver(ctx context.Context, r *release, why string, p *canary.Progress) {
 	models, old := f.Loader.Models, f.served
 	models.Put(r.version)
-	models.Split(f.Model(), repository.Share{Version: r.Version, Weight: 1}) // fails only for other weights
+	models.Split(f.Model(), repository.Share{Version: r.Version, Weight: 1}) // cannot fail with this weight
 	models.Try(f.Model(), nil)
 	f.served = r
-	f.remember(ctx, func(m *memory) {
+	f.updateState(ctx, func(m *tagState) {
 		if m.Served != nil && !slices.Contains(m.Earlier, *m.Served) {
 			m.Earlier = append(m.Earlier, *m.Served)
 		}
@@ -49,11 +49,11 @@ func (f *Follower) takeOver(ctx context.Context, r *release, why string, p *cana
 	f.discard(old)
 }
 
-// beginTrial tries a candidate until that is decided, or endTrial is called. recorded says that a
-// promotion has moved the tag to it.
+// beginTrial starts a canary trial of r, which runs until it is decided or endTrial is called. recorded is true if
+// the tag was moved by a recorded promotion.
 func (f *Follower) beginTrial(ctx context.Context, r *release, recorded bool) {
 	models := f.Loader.Models
-	if r.Version != f.served.Version { // clients may ask for it by its number
+	if r.Version != f.served.Version { // clients may request it by version number
 		models.Put(r.version)
 	}
 	trial := canary.New(f.served.version, r.version, f.Rules, models.Tell)
@@ -79,7 +79,7 @@ func (f *Follower) beginTrial(ctx context.Context, r *release, recorded bool) {
 		}
 		models.Try(f.Model(), nil)
 		if p.Weight == canary.RolledBack {
-			f.remember(ctx, func(m *memory) {
+			f.updateState(ctx, func(m *tagState) {
 				m.RolledBack = append(m.RolledBack, canary.Rollback{Release: r.Release, When: time.Now().UTC(), Why: p.Why})
 			})
 		}
@@ -87,15 +87,15 @@ func (f *Follower) beginTrial(ctx context.Context, r *release, recorded bool) {
 		f.candidate, f.trial = nil, nil
 		f.mu.Unlock()
 		if p.Weight == canary.RolledBack {
-			f.tell(Rollback, r, &p, "%s, %s, is rolled back, and %s goes on: %s. %s", name(f.served.Release), p.Why, f.wayBack(recorded))
+			f.tell(Rollback, r, &p, "%s, %s, was rolled back, and %s is still served: %s. %s", name(f.served.Release), p.Why, f.wayBack(recorded))
 		} else if ctx.Err() == nil {
-			f.tell(Withdrawn, r, &p, "%s, %s, is no longer tried: the tag has moved")
+			f.tell(Withdrawn, r, &p, "%s, %s, was withdrawn from its trial: the tag has moved")
 		}
 		f.discard(r)
 	})
 }
 
-// compared says in what a candidate has passed. Its accuracy is not among that.
+// compared describes the checks that a candidate passed. They do not include accuracy.
 func compared(e canary.Evidence) string {
 	text := fmt.Sprintf("its failures and latency were within the limits in %d requests", e.Failed.Of)
 	if e.Disagreed.Of > 0 {
@@ -104,12 +104,14 @@ func compared(e canary.Evidence) string {
 	return text
 }
 
-// wayBack says how the tag returns to the served release after a rollback, which a server never does itself.
+// wayBack tells the user how to point the tag back at the served release after a rollback. A server never moves the
+// tag itself.
 func (f *Follower) wayBack(recorded bool) string {
 	if !recorded {
-		return "The tag has not moved back: push the served version to it again"
+		return "The tag was not moved back: push the served version to it again"
 	}
-	text := fmt.Sprintf("The alias has not moved back, and the gate compares with it: gorun bundle promote %v %s --reason TEXT", f.Tag.At(f.served.Digest), f.Tag.Reference())
+	text := fmt.Sprintf("The alias was not moved back, and the promotion gate compares against it: gorun bundle promote %v %s --reason TEXT",
+		f.Tag.At(f.served.Digest), f.Tag.Reference())
 	if len(f.Loader.Keys()) > 0 {
 		text += " --key NAME.key"
 	}
@@ -122,10 +124,10 @@ func (f *Follower) endTrial() {
 	}
 }
 
-// discard unloads a release when its requests have ended, and removes its copy.
+// discard unloads a release once its requests have finished, and removes its copy from disk.
 func (f *Follower) discard(r *release) {
 	if v, _ := f.Loader.Models.Lookup(f.Model(), r.version.Name()); v == r.version {
-		f.Loader.Models.Remove(f.Model(), r.Version) // it is there
+		f.Loader.Models.Remove(f.Model(), r.Version) // cannot fail, since Lookup found it
 	}
 	r.version.Queue.Close()
 	r.free()

@@ -21,27 +21,27 @@ import (
 	"github.com/gorun-ml/gorun/serving/signature"
 )
 
-// A tag's folder in the state folder outlasts the server:
+// Each tag has a subdirectory of the state directory, which persists across restarts:
 //
-//	digits-HASH/state.json           the memory
-//	digits-HASH/sha256-…/digits      the bundles that are served or tried
+//	digits-HASH/state.json           the tagState
+//	digits-HASH/sha256-…/digits      the bundles being served or on trial
 const stateFile = "state.json"
 
-// memory is what a server knows of a tag.
-type memory struct {
+// tagState is a server's persistent state for one tag.
+type tagState struct {
 	Follows    string            `json:"follows"`
-	Verified   bool              `json:"verified"` // by keys
+	Verified   bool              `json:"verified"` // whether signatures were checked
 	Seen       promotion.Mark    `json:"seen"`     // older records are replays
 	Served     *canary.Release   `json:"served"`
-	Earlier    []canary.Release  `json:"earlier"` // were served
+	Earlier    []canary.Release  `json:"earlier"` // previously served releases
 	RolledBack []canary.Rollback `json:"rolled_back"`
 }
 
-// release is a release that is loaded.
+// A release is a loaded canary.Release.
 type release struct {
 	canary.Release
 	version *repository.Version
-	free    func() // lets sweep remove its copy
+	free    func() // allows sweep to remove the copy on disk
 }
 
 func (f *Follower) folder() string {
@@ -49,14 +49,15 @@ func (f *Follower) folder() string {
 	return filepath.Join(f.State, fmt.Sprintf("%s-%x", f.Model(), sum[:6]))
 }
 
-// copyOf is the folder around a release's bundle.
+// copyOf returns the directory that contains a release's bundle.
 func (f *Follower) copyOf(r canary.Release) string {
 	return filepath.Join(f.folder(), filepath.Base(strings.ReplaceAll(r.Digest, ":", "-")))
 }
 
-// recall reads the memory. A server with keys believes only the rollbacks of one that had none.
-func (f *Follower) recall() (memory, error) {
-	var m memory
+// loadState reads the state file. If this server has trusted keys but the file was written without any, only the
+// rollbacks are kept.
+func (f *Follower) loadState() (tagState, error) {
+	var m tagState
 	if err := disk.Private(f.folder()); err != nil {
 		return m, err
 	}
@@ -64,7 +65,7 @@ func (f *Follower) recall() (memory, error) {
 	text, err := os.ReadFile(path)
 	if err == nil {
 		if err = json.Unmarshal(text, &m); err != nil {
-			err = fmt.Errorf("%s is damaged: remove it, which forgets its rollbacks: %w", path, err)
+			err = fmt.Errorf("%s is damaged: remove it, which discards its rollback history: %w", path, err)
 		}
 	}
 	if err != nil && !errors.Is(err, fs.ErrNotExist) {
@@ -72,38 +73,40 @@ func (f *Follower) recall() (memory, error) {
 	}
 	verified := len(f.Loader.Keys()) > 0
 	if verified && !m.Verified {
-		m = memory{RolledBack: m.RolledBack}
+		m = tagState{RolledBack: m.RolledBack}
 	}
 	m.Follows, m.Verified = f.Tag.String(), verified
 	return m, nil
 }
 
-func (f *Follower) remembered() memory {
+func (f *Follower) currentState() tagState {
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	return f.memory
 }
 
-// remember changes the memory and writes it. If that fails, the change holds until the server ends.
-func (f *Follower) remember(ctx context.Context, change func(*memory)) {
+// updateState applies change to the state and saves it. If saving fails, the change lasts only until the server
+// exits.
+func (f *Follower) updateState(ctx context.Context, change func(*tagState)) {
 	f.mu.Lock()
 	change(&f.memory)
 	f.mu.Unlock()
 	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), 10*time.Second)
 	defer cancel()
 	if err := f.write(ctx); err != nil {
-		f.Loader.Say(fmt.Sprintf("warning: %s: a restart will not know how the rollout stands: %v", f.Model(), err))
+		f.Loader.Say(fmt.Sprintf("warning: %s: the rollout state will be lost on restart: %v", f.Model(), err))
 	}
 }
 
-// write keeps the rollbacks and the newer record that another server with the same folder has written.
+// write saves the state, merged with any rollbacks and any newer record saved by another server that shares the
+// directory.
 func (f *Follower) write(ctx context.Context) error {
 	unlock, err := disk.Lock(ctx, f.folder(), nil)
 	if err != nil {
 		return err
 	}
 	defer unlock()
-	theirs, err := f.recall()
+	theirs, err := f.loadState()
 	if err != nil {
 		return err
 	}
@@ -118,11 +121,11 @@ func (f *Follower) write(ctx context.Context) error {
 	if theirs.Seen.Number > m.Seen.Number {
 		m.Seen = theirs.Seen
 	}
-	text, _ := json.MarshalIndent(m, "", "  ") // strings, numbers and times always have a form
+	text, _ := json.MarshalIndent(m, "", "  ") // marshaling strings, numbers and times cannot fail
 	return disk.Replace(filepath.Join(f.folder(), stateFile), disk.Text(string(text)+"\n"))
 }
 
-// obtain loads a release from its copy, which it pulls first if there is no sound one.
+// obtain loads a release from its local copy, pulling it first if there is no valid copy.
 func (f *Follower) obtain(ctx context.Context, wanted canary.Release) (*release, error) {
 	free, err := disk.Use(f.copyOf(wanted))
 	if err != nil {
@@ -147,7 +150,7 @@ func (f *Follower) load(ctx context.Context, wanted canary.Release, dir string) 
 	if v, err := f.Loader.Load(dir, wanted.Version); err == nil {
 		return v, nil
 	}
-	if _, err := signature.Verify(dir, nil); err != nil { // a sound copy stays, in case that the keys are wrong
+	if _, err := signature.Verify(dir, nil); err != nil { // keep an intact copy, since the keys may be at fault
 		if err := os.RemoveAll(dir); err != nil {
 			return nil, err
 		}
@@ -158,10 +161,10 @@ func (f *Follower) load(ctx context.Context, wanted canary.Release, dir string) 
 	return f.Loader.Load(dir, wanted.Version)
 }
 
-// sweep removes the copies that no server uses, but for the last good one.
+// sweep removes the copies that no server is using, except the last good release.
 func (f *Follower) sweep() {
-	good := f.remembered().Served
-	entries, _ := os.ReadDir(f.folder()) // what stays only takes room
+	good := f.currentState().Served
+	entries, _ := os.ReadDir(f.folder()) // a leftover copy only wastes space
 	for _, e := range entries {
 		if dir := filepath.Join(f.folder(), e.Name()); e.IsDir() && (good == nil || dir != f.copyOf(*good)) {
 			disk.RemoveUnused(dir)

@@ -8,51 +8,53 @@ import (
 	"time"
 )
 
-// lease is how long a claim holds others up. Its owner gives up after half of it, which leaves the rest
-// for clocks that differ.
+// lease is how long a claim blocks other promotions. Its owner gives up after half of that time, which leaves the
+// other half for clock skew.
 const lease = time.Minute
 
-// ErrLost is in the error of a promotion that another one has overtaken. It has changed nothing.
+// ErrLost is wrapped by the error of a promotion that lost to a concurrent one. The losing promotion changed
+// nothing.
 var ErrLost = errors.New("nothing was changed: promote again")
 
-// commit writes a record and moves the tag. Tags have no compare-and-swap, so promotions of one number
-// exclude each other by Burns's algorithm (Burns and Lynch, "Bounds on shared memory for mutual exclusion", 1993):
+// commit writes a record and moves the tag. Registry tags have no compare-and-swap, so concurrent promotions with
+// the same record number use Burns's mutual exclusion algorithm (Burns and Lynch, "Bounds on shared memory for
+// mutual exclusion", 1993):
 //
 //	claim, then list the tags
 //	a rival is done, or claims with a lower digest   lose
 //	a rival claims with a higher digest              wait until it is done or has lost
 //	no rival                                         done
 //
-// Each writes before it reads, so of two at least one sees the other.
+// Each promotion writes before it reads, so of any two, at least one sees the other.
 func (l ledger) commit(ctx context.Context, r *Record, key *ecdsa.PrivateKey) (digest string, err error) {
 	envelope, digest, err := r.seal(key)
 	if err != nil {
 		return "", err
 	}
 	own, subject := slot{alias: r.Alias, number: r.Number, id: idOf(digest)}, l.alias.At(r.To.Digest)
-	leased, cancel := context.WithTimeoutCause(ctx, lease/2, fmt.Errorf("another promotion or the registry has taken over %v: %w", lease/2, ErrLost))
+	leased, cancel := context.WithTimeoutCause(ctx, lease/2, fmt.Errorf("another promotion or the registry took longer than %v: %w", lease/2, ErrLost))
 	defer cancel()
 	if err = subject.Attach(leased, artifactType, envelopeType, envelope, own.tag(Claimed)); err == nil {
 		err = l.contend(leased, own)
 	}
-	// What follows is not interrupted, because it would leave a claim, or a record without its tag.
+	// The rest ignores cancellation, which would leave behind a claim, or a record whose tag was not moved.
 	ctx, stop := context.WithTimeout(context.WithoutCancel(ctx), lease/4)
 	defer stop()
 	if err != nil {
 		_ = l.alias.At(own.tag(Claimed)).Tag(ctx, own.tag(Lost)) // otherwise the claim expires
 		return "", err
 	}
-	// Attaching again mends the index of referrers, if a rival has overwritten it.
+	// Attaching again repairs the referrers index if a rival has overwritten it.
 	if err = subject.Attach(ctx, artifactType, envelopeType, envelope, own.tag(Done)); err == nil {
 		err = l.point(ctx, r)
 	}
 	if err != nil {
-		return "", fmt.Errorf("%w: record %d may stand without its tag: run the same command again", err, r.Number)
+		return "", fmt.Errorf("%w: record %d may have been written without moving the tag: run the same command again", err, r.Number)
 	}
 	return digest, nil
 }
 
-// contend returns nil when the claim has no rival left.
+// contend waits until the claim has no rivals left, and then returns nil. It returns ErrLost if a rival wins.
 func (l ledger) contend(ctx context.Context, own slot) error {
 	for pause := firstPause / 8; ; pause = min(2*pause, lastPause) {
 		all, err := l.list(ctx)
@@ -70,7 +72,7 @@ func (l ledger) contend(ctx context.Context, own slot) error {
 			case err != nil:
 				return err
 			case s.state == Done || s.id < own.id:
-				return fmt.Errorf("%v: lost to the promotion of %v by %.80q at the same time: %w", l.alias, rival.To, rival.Who, ErrLost)
+				return fmt.Errorf("%v: lost to the concurrent promotion of %v by %.80q: %w", l.alias, rival.To, rival.Who, ErrLost)
 			default:
 				waits = true
 			}
@@ -84,8 +86,8 @@ func (l ledger) contend(ctx context.Context, own slot) error {
 	}
 }
 
-// point moves the tag to where a record says. A later promotion may have moved it already, so point
-// looks again and follows the newest record.
+// point moves the tag to the record's target. A later promotion may already have moved the tag, so point then
+// rereads the records and follows the newest.
 func (l ledger) point(ctx context.Context, r *Record) error {
 	for {
 		if err := l.alias.At(r.To.Digest).Tag(ctx, r.Alias); err != nil {

@@ -9,30 +9,30 @@ import (
 	"github.com/gorun-ml/gorun/serving/signature"
 )
 
-// Mark is the newest record that a follower has seen. The zero value has seen none.
+// A Mark identifies the newest record that a follower has seen. The zero value means none.
 type Mark struct {
 	Number int    `json:"number"`
 	Digest string `json:"digest"`
 }
 
-// Standing is what an alias stands for.
+// A Standing describes what an alias currently points to.
 type Standing struct {
-	Digest  string  // of the manifest: pull alias.At(Digest), because the tag may move meanwhile
-	Version int     // the one to serve of that bundle; 0 without a record, for the newest
-	Record  *Record // nil only without keys, for a tag that isn't where its newest record says
-	Seen    Mark    // to be kept, also across restarts, and passed to the next call
+	Digest  string  // manifest digest; pull alias.At(Digest), because the tag may move
+	Version int     // the version to serve from that bundle; 0, meaning the newest, if there is no record
+	Record  *Record // nil only if there are no keys and the tag does not match the newest record
+	Seen    Mark    // store this, even across restarts, and pass it to the next call
 }
 
-// A promotion writes its record and then moves the tag. A follower that comes between the two looks
-// again after pauses that double.
+// A promotion writes its record and then moves the tag. A follower that reads between the two steps retries with
+// exponential backoff.
 const (
 	firstPause = 50 * time.Millisecond
 	lastPause  = 400 * time.Millisecond
 )
 
-// Current says what an alias, HOST/NAME:ALIAS, stands for. With trusted keys one of them must have signed
-// the newest record, that record must not be older than seen, and the tag must be where it says. Otherwise
-// the error is an ErrRefused. Without keys the tag is taken at its word.
+// Current resolves an alias of the form HOST/NAME:ALIAS. If there are trusted keys, the newest record must be
+// signed by one of them, must not be older than seen, and must match the tag. Otherwise the error wraps ErrRefused.
+// Without keys, the tag itself is trusted.
 func Current(ctx context.Context, alias *registry.Repository, trusted signature.Keys, seen Mark) (Standing, error) {
 	if err := CheckAlias(alias.Reference()); err != nil {
 		return Standing{Seen: seen}, err
@@ -53,7 +53,7 @@ func Current(ctx context.Context, alias *registry.Repository, trusted signature.
 			return Standing{Seen: seen}, err
 		case head == nil || head.Digest == seen.Digest || head.From == nil || head.From.Digest != digest || pause > lastPause:
 			if now, err := alias.Digest(ctx); err != nil || now == digest || pause > lastPause {
-				return Standing{Seen: seen}, l.astray(ctx, all, head, digest)
+				return Standing{Seen: seen}, l.mismatch(ctx, all, head, digest)
 			}
 		}
 		if err := sleep(ctx, pause); err != nil {
@@ -70,7 +70,7 @@ func (l ledger) head(ctx context.Context, seen Mark) (all []slot, head *Entry, e
 	heads := newest(all)
 	switch {
 	case len(heads) > 1:
-		return all, nil, l.refuse("its history forks: there are %d records of number %d: promote again to settle it", len(heads), heads[0].number)
+		return all, nil, l.refuse("its history forks: there are %d records with number %d: promote again to resolve it", len(heads), heads[0].number)
 	case len(heads) == 0 && seen.Number > 0:
 		return all, nil, l.refuse("its records are gone, and record %d was seen", seen.Number)
 	case len(heads) == 0:
@@ -85,16 +85,16 @@ func (l ledger) head(ctx context.Context, seen Mark) (all []slot, head *Entry, e
 	case head.Number < seen.Number:
 		return all, nil, l.refuse("record %d of the older %v was replayed: record %d was seen", head.Number, head.To, seen.Number)
 	case head.Number == seen.Number && head.Digest != seen.Digest:
-		return all, nil, l.refuse("record %d is another than the one that was seen: its history was rewritten", head.Number)
+		return all, nil, l.refuse("record %d differs from the one that was seen: its history was rewritten", head.Number)
 	}
 	return all, head, nil
 }
 
-// lookBack is how many records a follower reads for a tag that is astray, because it asks again and again.
+// lookBack limits how many records are read to explain a mismatched tag, because a follower polls repeatedly.
 const lookBack = 8
 
-// astray says where a tag was moved to, against the newest record.
-func (l ledger) astray(ctx context.Context, all []slot, head *Entry, digest string) error {
+// mismatch returns an error that describes how the tag differs from the newest record.
+func (l ledger) mismatch(ctx context.Context, all []slot, head *Entry, digest string) error {
 	earlier, err := l.find(ctx, all[max(0, len(all)-lookBack):], digest)
 	if err != nil {
 		return err

@@ -29,7 +29,7 @@ func TestTheGate(t *testing.T) {
 	}{
 		{Gate{MinAccuracy: new(0.98), Margin: 0.01, MinGroup: 11}, ""},
 		{Gate{Margin: 0.011, MinGroup: 11}, "accuracy 0.98, against 0.97 of champion's version 4, is not better by the margin 0.011"},
-		{Gate{MinAccuracy: new(0.99)}, "accuracy 0.98, against 0.97 of champion's version 4, misses --min-accuracy 0.99; groups that fail too: 1"},
+		{Gate{MinAccuracy: new(0.99)}, "accuracy 0.98, against 0.97 of champion's version 4, misses --min-accuracy 0.99; other failing groups: 1"},
 		{Gate{MinGroup: 10}, `in the 10 rows of "age=old", accuracy 0.8, against 1 of champion's version 4, is not better by the margin 0`},
 		{Gate{GroupMargin: -0.2}, ""},
 		{Gate{GroupMargin: -0.2, MinAccuracy: new(0.9)}, `in the 10 rows of "age=old", accuracy 0.8, against 1 of champion's version 4, misses --min-accuracy 0.9`},
@@ -40,7 +40,7 @@ func TestTheGate(t *testing.T) {
 			t.Fatal(err)
 		}
 		got, r := "", Record{Alias: "champion", From: &Model{Version: 4}, To: Model{Version: 5}, Measured: m}
-		if err := r.verdict(); err != nil {
+		if err := r.gateError(); err != nil {
 			got = strings.TrimPrefix(err.Error(), "version 5 does not pass: ")
 		}
 		if got != c.want {

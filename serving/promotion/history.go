@@ -13,13 +13,13 @@ import (
 // Chain is the history of an alias.
 type Chain struct {
 	Alias   string   `json:"alias"`
-	Digest  string   `json:"digest"`  // that its tag stands for; "" if the tag is gone
-	Records []*Entry `json:"records"` // the oldest first, with those that have lost
-	Faults  []string `json:"faults"`  // forks, broken links, and whatever else a follower should not trust
+	Digest  string   `json:"digest"`  // the tag's current digest; "" if the tag no longer exists
+	Records []*Entry `json:"records"` // oldest first, including records that lost to a concurrent promotion
+	Faults  []string `json:"faults"`  // forks, broken links and other reasons not to trust the chain
 }
 
-// History reads the records of an alias, or of all aliases if the repository has no tag. With keys, a
-// record that none of them has signed is a fault.
+// History reads the records of an alias, or of all aliases if repository has no tag. If there are trusted keys, a
+// record that none of them signed is a fault.
 func History(ctx context.Context, repository *registry.Repository, trusted signature.Keys) ([]Chain, error) {
 	prefix := tagPrefix
 	if alias := repository.Reference(); alias != "" {
@@ -53,7 +53,7 @@ func History(ctx context.Context, repository *registry.Repository, trusted signa
 	return chains, nil
 }
 
-// faults checks the records that are done against each other, and the newest against where the tag points.
+// faults checks that the completed records form a chain, and that the newest one matches the tag's digest, points.
 func faults(records []*Entry, points string, keys bool) (found []string) {
 	done := slices.DeleteFunc(slices.Clone(records), func(e *Entry) bool { return e.State != Done })
 	numbers, stands := make(map[string]int), false

@@ -15,10 +15,10 @@ import (
 	"github.com/gorun-ml/gorun/serving/signature"
 )
 
-// State is what became of a record.
+// State is the commit state of a record.
 type State string
 
-// A record is claimed first. Then it is done, or lost to another promotion of the same moment.
+// A record starts as Claimed. It then becomes Done, or Lost if a concurrent promotion wins.
 const (
 	Claimed State = "claimed"
 	Lost    State = "lost"
@@ -29,17 +29,17 @@ const tagPrefix = "promotion."
 
 var tagForm = regexp.MustCompile(`^promotion\.([A-Za-z][A-Za-z0-9_-]*)\.([1-9][0-9]{0,8})\.([0-9a-f]{16})(?:\.(claimed|lost))?$`)
 
-// slot is what the tags say about a record.
+// A slot is the information about a record that is encoded in its tag.
 type slot struct {
 	alias  string
 	number int
-	id     string // the start of its digest
+	id     string // prefix of the record's digest
 	state  State
 }
 
 func idOf(digest string) string { return strings.TrimPrefix(digest, "sha256:")[:16] }
 
-// tag is the one that says that the record has a state.
+// tag returns the tag that marks the record as having the given state.
 func (s slot) tag(state State) string {
 	tag := fmt.Sprintf("%s%s.%d.%s", tagPrefix, s.alias, s.number, s.id)
 	if state != Done {
@@ -48,7 +48,7 @@ func (s slot) tag(state State) string {
 	return tag
 }
 
-// slots reads tags. The result is ordered by alias, number and id, and has each record's last state.
+// slots parses tags. The result is sorted by alias, number and id, and has each record's latest state.
 func slots(tags []string) (all []slot) {
 	for _, tag := range tags {
 		if m := tagForm.FindStringSubmatch(tag); m != nil {
@@ -66,7 +66,7 @@ func slots(tags []string) (all []slot) {
 	return slices.CompactFunc(all, func(a, b slot) bool { return order(a, b) == 0 })
 }
 
-// newest are the records with the highest number among those that are done: one, unless there is a fork.
+// newest returns the completed records with the highest number. There is more than one only after a fork.
 func newest(all []slot) (heads []slot) {
 	for _, s := range all {
 		if s.state != Done {
@@ -80,7 +80,7 @@ func newest(all []slot) (heads []slot) {
 	return heads
 }
 
-// ledger is the records of an alias.
+// A ledger gives access to the records of an alias.
 type ledger struct {
 	alias   *registry.Repository
 	trusted signature.Keys
@@ -91,7 +91,7 @@ func (l ledger) list(ctx context.Context) ([]slot, error) {
 	return slots(tags), err
 }
 
-// points is the digest that the alias's tag stands for, "" if there is no such tag.
+// points returns the digest that the alias points to, or "" if the tag does not exist.
 func (l ledger) points(ctx context.Context) (string, error) {
 	digest, err := l.alias.Digest(ctx)
 	if errors.Is(err, registry.ErrNotFound) {
@@ -100,8 +100,7 @@ func (l ledger) points(ctx context.Context) (string, error) {
 	return digest, err
 }
 
-// read fetches a record, and refuses one that its tag doesn't describe. Whether it is trusted is left to
-// the caller.
+// read fetches a record and checks that it matches its tag. The caller must check whether the record is trusted.
 func (l ledger) read(ctx context.Context, s slot) (*Entry, error) {
 	var envelope json.RawMessage
 	err := l.alias.At(s.tag(s.state)).Attached(ctx, artifactType, &envelope)
@@ -118,14 +117,14 @@ func (l ledger) read(ctx context.Context, s slot) (*Entry, error) {
 	case e.Repository != l.alias.Path() || e.Alias != s.alias || e.Number != s.number:
 		return nil, l.refuse("record %d of %.200q was replayed as record %d", e.Number, e.Repository+":"+e.Alias, s.number)
 	case idOf(e.Digest) != s.id:
-		return nil, l.refuse("record %d has another digest than its tag %s says", e.Number, s.tag(s.state))
+		return nil, l.refuse("record %d does not match the digest in its tag %s", e.Number, s.tag(s.state))
 	}
 	e.State = s.state
 	return e, nil
 }
 
-// find is the record, of those that are done, that has last promoted a manifest. It is nil if there is
-// none. It passes over records that are damaged or, where there are keys, not trusted.
+// find returns the latest completed record that promoted the given manifest, or nil. It skips damaged records and,
+// if there are keys, untrusted records.
 func (l ledger) find(ctx context.Context, all []slot, digest string) (*Entry, error) {
 	for _, s := range slices.Backward(all) {
 		if s.state != Done {
@@ -143,16 +142,16 @@ func (l ledger) find(ctx context.Context, all []slot, digest string) (*Entry, er
 	return nil, nil
 }
 
-// ErrRefused is in the error about an alias whose records don't vouch for it.
+// ErrRefused is wrapped by the error for an alias that fails verification against its records.
 var ErrRefused = errors.New("refused")
 
-// refusal is an ErrRefused.
+// refusal is an error that wraps ErrRefused.
 type refusal struct{ alias, why string }
 
-// Error names the alias and says why.
+// Error returns the alias and the reason.
 func (r *refusal) Error() string { return r.alias + " is refused: " + r.why }
 
-// Unwrap is ErrRefused.
+// Unwrap returns ErrRefused.
 func (r *refusal) Unwrap() error { return ErrRefused }
 
 func (l ledger) refuse(format string, args ...any) error {

@@ -19,15 +19,15 @@ import (
 	"github.com/gorun-ml/gorun/serving/signature"
 )
 
-// pulled is a local copy of a version, loaded as a follower loads it. Its queue is closed.
+// pulled is a local copy of a version, loaded the same way as a follower loads it. Its queue is closed.
 type pulled struct {
 	named   *registry.Repository
 	dir     string
 	version *repository.Version
 }
 
-// measure completes the record with the figures of both versions. It returns an ErrGate, and no figures, for
-// a version that followers of the alias would refuse.
+// measure evaluates both versions and adds the figures to r. If followers of the alias would refuse the new
+// version, it returns an ErrGate without figures.
 func (q *Request) measure(ctx context.Context, l ledger, r *Record) (err error) {
 	files, err := q.Test.Files()
 	if err != nil {
@@ -43,7 +43,7 @@ func (q *Request) measure(ctx context.Context, l ledger, r *Record) (err error) 
 		return err
 	}
 	var present *pulled
-	if r.From != nil { // its digest says what it is, whoever has signed it
+	if r.From != nil { // the digest identifies it, so its signature is not checked
 		if present, err = q.pull(ctx, l.alias, r.From, filepath.Join(temp, "old"), nil); err != nil {
 			return err
 		}
@@ -76,17 +76,18 @@ func (q *Request) measure(ctx context.Context, l ledger, r *Record) (err error) 
 			return err
 		}
 		if old.StoredLabels != fresh.StoredLabels {
-			return errors.New("the labels are durations, which one version answers in seconds and the other as the file's stored integers, so their errors can't be compared: train both on one type, or start a new bundle")
+			return errors.New("the labels are durations, which one version predicts in seconds and the other as the file's stored integers, " +
+				"so their errors can't be compared: train both on one type, or start a new bundle")
 		}
 	}
 	if r.Measured, err = q.Gate.judge(*fresh, old, groups); err != nil {
 		return err
 	}
 	r.Measured.Files = files
-	return r.verdict()
+	return r.gateError()
 }
 
-// pull copies a model to dir, sets its version and loads it.
+// pull downloads a model to dir, sets m.Version and loads that version.
 func (q *Request) pull(ctx context.Context, named *registry.Repository, m *Model, dir string, trusted signature.Keys) (*pulled, error) {
 	if q.Doing != nil {
 		q.Doing(fmt.Sprintf("testing %v", named))
@@ -99,11 +100,12 @@ func (q *Request) pull(ctx context.Context, named *registry.Repository, m *Model
 		return nil, err
 	}
 	if len(versions) == 0 {
-		return nil, fmt.Errorf("%v has no version of a model", named)
+		return nil, fmt.Errorf("%v contains no model version", named)
 	}
 	m.Version = versions[len(versions)-1]
 	if n, err := strconv.Atoi(m.Tag); err == nil && n != m.Version && slices.Contains(versions, n) {
-		return nil, fmt.Errorf("%v has the versions %v, and a tag stands for the newest: push it as :%d, or gorun bundle drop the later ones", named, versions, m.Version)
+		return nil, fmt.Errorf("%v has the versions %v, and a tag refers to the newest: push it as :%d, or gorun bundle drop the later ones",
+			named, versions, m.Version)
 	}
 	l := loader.Loader{Open: q.Test.Open, Workers: 1, Rows: 1, Waiting: 1}
 	if l.Open == nil {

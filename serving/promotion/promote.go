@@ -14,33 +14,33 @@ import (
 	"github.com/gorun-ml/gorun/serving/signature"
 )
 
-// mostText bounds the bytes of a name or a reason.
-const mostText = 2000
+// maxTextBytes is the maximum length of Request.Who and Request.Reason.
+const maxTextBytes = 2000
 
-// Request asks for an alias to stand for a version.
+// A Request describes a promotion, which points an alias at a version.
 type Request struct {
 	Version *registry.Repository // HOST/NAME:VERSION
 	Alias   string
 	Who     string
 	Reason  string
-	Test    *evaluate.Set // nil for going back, which needs a reason
+	Test    *evaluate.Set // nil for a rollback, which requires a Reason
 	Gate    Gate
-	Key     *ecdsa.PrivateKey // signs the record; nil for nobody
-	Trusted signature.Keys    // others who may have signed the bundle and the records before
-	Doing   func(step string) // is told each long step, unless nil
-	Warn    func(text string) // is told what the new version's training never saw of the test, unless nil
+	Key     *ecdsa.PrivateKey // signs the record; nil leaves it unsigned
+	Trusted signature.Keys    // other keys that may have signed the bundle and earlier records
+	Doing   func(step string) // if not nil, called before each slow step
+	Warn    func(text string) // if not nil, called with warnings about the test set, such as unseen categories
 }
 
-// Outcome is what a promotion has come to.
+// An Outcome is the result of a promotion.
 type Outcome struct {
 	Record
-	Digest  string `json:"digest,omitempty"`   // of the record; "" where the gate has refused
-	Already bool   `json:"already,omitempty"`  // the newest record said so before, and is the one here
-	PutBack bool   `json:"put_back,omitempty"` // with Already: the tag was not where that record says
+	Digest  string `json:"digest,omitempty"`   // the record's digest; "" if the gate refused
+	Already bool   `json:"already,omitempty"`  // the newest record already promoted this version, and is returned here
+	PutBack bool   `json:"put_back,omitempty"` // with Already: the tag did not match that record and was restored
 }
 
-// Promote tests a version, records its promotion and moves the alias. With an ErrGate the outcome has the figures, if
-// the version was tested.
+// Promote tests a version, records the promotion and moves the alias. If the error is an ErrGate and the version
+// was tested, the outcome holds the figures.
 func Promote(ctx context.Context, q Request) (*Outcome, error) {
 	if err := q.check(); err != nil {
 		return nil, err
@@ -74,7 +74,7 @@ func Promote(ctx context.Context, q Request) (*Outcome, error) {
 		return &Outcome{head.Record, head.Digest, true, points != digest}, l.point(ctx, &head.Record)
 	case head != nil:
 		r.Number, r.Before, r.From = head.Number+1, head.Digest, &head.To
-	case points != "" && points != digest: // a tag that was pushed by hand
+	case points != "" && points != digest: // the tag was pushed manually
 		r.From = &Model{Digest: points}
 	}
 	if q.Test == nil {
@@ -100,14 +100,15 @@ func (q *Request) check() error {
 		return fmt.Errorf("%v is the alias itself: name a version, as in HOST/NAME:5", q.Version)
 	case q.Test == nil && strings.TrimSpace(q.Reason) == "":
 		return errors.New("a new version needs --test FILE, and going back to an earlier one needs --reason TEXT")
-	case len(q.Reason) > mostText || len(q.Who) > mostText:
-		return fmt.Errorf("--reason and --by may have %d bytes each", mostText)
+	case len(q.Reason) > maxTextBytes || len(q.Who) > maxTextBytes:
+		return fmt.Errorf("--reason and --by are limited to %d bytes each", maxTextBytes)
 	}
 	return q.Gate.check()
 }
 
-// predecessor is the record that the next one follows, nil for none. Of a fork it takes the side that the
-// tag is on. Signing may begin at any record, and never ends.
+// predecessor returns the record that the next record will follow, or nil if there is none. After a fork, it
+// chooses the branch that the tag points to. Signing may start at any record, but then all later records must be
+// signed.
 func (l ledger) predecessor(ctx context.Context, all []slot, points string, signs bool) (head *Entry, err error) {
 	for _, s := range newest(all) {
 		e, err := l.read(ctx, s)
@@ -116,7 +117,7 @@ func (l ledger) predecessor(ctx context.Context, all []slot, points string, sign
 		}
 		switch {
 		case e.Signed && !signs:
-			return nil, fmt.Errorf("%v has signed records, and its followers would refuse another kind: give --key NAME.key", l.alias)
+			return nil, fmt.Errorf("%v has signed records, and its followers would refuse an unsigned one: give --key NAME.key", l.alias)
 		case e.Signed && !e.Trusted:
 			return nil, l.refuse("%s: give that key with --trust, or delete the tag %s", e.distrust(), s.tag(Done))
 		case !e.Signed && signs:
@@ -131,7 +132,8 @@ func (l ledger) predecessor(ctx context.Context, all []slot, points string, sign
 	return head, nil
 }
 
-// neverSigned refuses an unsigned record after signed ones, because it would choose what the gate compares with.
+// neverSigned returns an error if an unsigned record follows signed ones. Such a record would let anyone choose the
+// version that the gate compares against.
 func (l ledger) neverSigned(ctx context.Context, all []slot, unsigned slot) error {
 	for _, s := range slices.Backward(all) {
 		e, err := l.read(ctx, s)
@@ -145,7 +147,7 @@ func (l ledger) neverSigned(ctx context.Context, all []slot, unsigned slot) erro
 	return nil
 }
 
-// back completes the record of going back, which is open only to what has passed the gate before.
+// back fills in the record of a rollback. The target must have passed the gate before.
 func (l ledger) back(ctx context.Context, all []slot, r *Record) error {
 	earlier, err := l.find(ctx, all, r.To.Digest)
 	if err != nil {
@@ -156,7 +158,7 @@ func (l ledger) back(ctx context.Context, all []slot, r *Record) error {
 		if len(l.trusted) > 0 {
 			kind = "trusted record"
 		}
-		return fmt.Errorf("no %s says that %v has stood for %.19s, so this is no way back: give --test FILE", kind, l.alias, r.To.Digest)
+		return fmt.Errorf("no %s shows that %v ever pointed to %.19s, so this is not a rollback: give --test FILE", kind, l.alias, r.To.Digest)
 	}
 	r.Back, r.To.Version = true, earlier.To.Version
 	return nil

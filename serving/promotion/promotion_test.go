@@ -31,7 +31,7 @@ func TestAnAliasMovesOnAndBack(t *testing.T) {
 		back := s.request(1)
 		back.Test, back.Reason = nil, "drift"
 		_, err = Promote(s.Context(), back)
-		s.fails(err, "this is no way back")
+		s.fails(err, "this is not a rollback")
 
 		second := s.promote(3)
 		if second.Before != first.Digest || *second.From != first.To || len(second.Measured.Files) != 1 {
@@ -156,7 +156,7 @@ func TestOfTwoPromotionsAtOnceOneLoses(t *testing.T) {
 				if winner < 0 || !errors.Is(errs[1-winner], ErrLost) {
 					s.Fatalf("they end with %v, want one to win and one to lose", errs)
 				}
-				s.fails(errs[1-winner], fmt.Sprintf("lost to the promotion of version %d", 2+winner))
+				s.fails(errs[1-winner], fmt.Sprintf("lost to the concurrent promotion of version %d", 2+winner))
 				s.stands(2+winner, 2, Mark{})
 				if c := s.history(); len(c.Faults) > 0 || len(c.Records) != 3 || !slices.ContainsFunc(c.Records, func(e *Entry) bool { return e.State == Lost }) {
 					s.Errorf("history %+v, want the lost record and no fault", c)
@@ -200,15 +200,15 @@ func TestWhatAPromotionRefuses(t *testing.T) {
 	other := s.newKey()
 	for why, change := range map[string]func(*Request){
 		"looks like a version":           func(q *Request) { q.Alias = "1.2" },
-		"is no alias":                    func(q *Request) { q.Alias = "a.b" },
+		"is not a valid alias":           func(q *Request) { q.Alias = "a.b" },
 		"is the alias itself":            func(q *Request) { q.Version = s.alias },
 		"needs --reason":                 func(q *Request) { q.Test, q.Reason = nil, " " },
-		"want a share from 0 to 1":       func(q *Request) { q.Gate.MinAccuracy = new(97.0) },
+		"want a fraction from 0 to 1":    func(q *Request) { q.Gate.MinAccuracy = new(97.0) },
 		"has no accuracy":                func(q *Request) { q.Gate.MinAccuracy = new(0.97) },
 		"has signed records":             func(q *Request) { q.Key = nil },
 		"give that key with --trust":     func(q *Request) { q.Key = other },
 		"is not signed":                  func(q *Request) { q.Version = s.open("4") },
-		"a tag stands for the newest":    func(q *Request) { q.Version = s.open("2") },
+		"a tag refers to the newest":     func(q *Request) { q.Version = s.open("2") },
 		"is not better by the margin 10": func(q *Request) { q.Gate.Margin = 10 },
 	} {
 		q := s.request(3)

@@ -1,14 +1,16 @@
-// Package promotion moves an alias from one version of a model to another, and keeps the record of it.
+// Package promotion moves an alias from one model version to another, subject to a quality gate, and records each
+// move.
 //
-// An alias is a tag of an OCI registry. It stands for one manifest, and for the newest version in that
-// bundle. A record is a DSSE envelope, a referrer of that manifest, and names the record before it.
+// An alias is a tag in an OCI registry. It points to one manifest, and refers to the newest version in that bundle.
+// A record is a DSSE envelope that is attached to that manifest as a referrer. Each record names the previous
+// record.
 //
 //	champion ───────────────────────────────┐
 //	digits:4 ◀── record 1 ◀── record 2 ──▶ digits:5
 //	             promotion.champion.1.9f…   promotion.champion.2.c4…
 //
-// Referrers are found only from their manifest, so each record also has a tag that nobody else writes.
-// The list of those tags says which record is the newest.
+// Referrers can be found only through their manifest, so each record also has its own unique tag. Listing those
+// tags shows which record is the newest.
 package promotion
 
 import (
@@ -24,7 +26,7 @@ import (
 	"github.com/gorun-ml/gorun/serving/signature"
 )
 
-// What a record says it is.
+// The media types and in-toto types of a record.
 const (
 	artifactType  = "application/vnd.gorun.promotion.v1+json"
 	envelopeType  = "application/vnd.dsse.envelope.v1+json"
@@ -38,45 +40,45 @@ var (
 	digestForm  = regexp.MustCompile(`^sha256:[0-9a-f]{64}$`)
 )
 
-// CheckAlias says why a tag can't be an alias.
+// CheckAlias returns an error if name is not a valid alias.
 func CheckAlias(name string) error {
 	switch {
 	case versionForm.MatchString(name):
 		return fmt.Errorf("the alias %.80q looks like a version, whose tag must never move: want a word, such as champion", name)
 	case !aliasForm.MatchString(name):
-		return fmt.Errorf("%.80q is no alias: want a word of up to 64 letters, digits, _ and -, such as champion", name)
+		return fmt.Errorf("%.80q is not a valid alias: want a word of up to 64 letters, digits, _ and -, such as champion", name)
 	}
 	return nil
 }
 
 // Model is one version of one pushed bundle.
 type Model struct {
-	Tag     string `json:"tag,omitempty"` // by which it was promoted
-	Digest  string `json:"digest"`        // of the manifest
+	Tag     string `json:"tag,omitempty"` // the tag from which it was promoted
+	Digest  string `json:"digest"`        // the manifest's digest
 	Version int    `json:"version"`       // the newest in the bundle
 }
 
-// String names it for people.
+// String returns the version number and a short digest.
 func (m Model) String() string {
 	return fmt.Sprintf("version %d (%.12s)", m.Version, strings.TrimPrefix(m.Digest, "sha256:"))
 }
 
-// Record says who has moved an alias, and why.
+// A Record describes one move of an alias: who made it, when and why.
 type Record struct {
 	Repository string    `json:"repository"` // without the registry
 	Alias      string    `json:"alias"`
-	Number     int       `json:"number"`           // from 1, for each alias
-	Before     string    `json:"before,omitempty"` // digest of the record before
+	Number     int       `json:"number"`           // counts from 1 for each alias
+	Before     string    `json:"before,omitempty"` // digest of the previous record
 	Who        string    `json:"who"`
 	When       time.Time `json:"when"`
 	From       *Model    `json:"from,omitempty"`
 	To         Model     `json:"to"`
-	Back       bool      `json:"back,omitempty"` // to what the alias stood for earlier, without a test
+	Back       bool      `json:"back,omitempty"` // an untested rollback to an earlier target of the alias
 	Reason     string    `json:"reason,omitempty"`
 	Measured   *Measured `json:"measured,omitempty"`
 }
 
-// statement is in-toto's, about the manifest that was promoted.
+// statement is an in-toto statement about the promoted manifest.
 type statement struct {
 	Type          string    `json:"_type"`
 	Subject       []subject `json:"subject"`
@@ -100,18 +102,18 @@ func (r *Record) seal(key *ecdsa.PrivateKey) (envelope []byte, digest string, er
 	return envelope, digestOf(payload), err
 }
 
-// digestOf is a record's digest. It covers the statement alone, because anybody can turn an ECDSA
-// signature into another valid one.
+// digestOf returns a record's digest. It covers only the statement, because ECDSA signatures are malleable: anyone
+// can derive a different valid signature.
 func digestOf(payload []byte) string { return fmt.Sprintf("sha256:%x", sha256.Sum256(payload)) }
 
-// Entry is a record as it was read.
+// An Entry is a record read from the registry, with its verification status.
 type Entry struct {
 	Record
 	Digest  string `json:"digest"`
 	State   State  `json:"state"`
 	Signed  bool   `json:"signed"`
-	Key     string `json:"key,omitempty"` // the hint of the key; only a claim unless Trusted
-	Trusted bool   `json:"trusted"`       // one of the given keys has signed it
+	Key     string `json:"key,omitempty"` // the key hint; unverified unless Trusted is set
+	Trusted bool   `json:"trusted"`       // whether one of the trusted keys signed it
 }
 
 // parse reads an envelope.
@@ -122,19 +124,19 @@ func parse(envelope []byte, trusted signature.Keys) (*Entry, error) {
 	}
 	var s statement
 	if err := json.Unmarshal(e.Statement, &s); err != nil {
-		return nil, fmt.Errorf("no statement: %w", err)
+		return nil, fmt.Errorf("an invalid statement: %w", err)
 	}
 	r := s.Predicate
 	if s.Type != statementType || s.PredicateType != predicateType || r.Number < 1 || !digestForm.MatchString(r.To.Digest) {
-		return nil, errors.New("no statement of a promotion")
+		return nil, errors.New("no promotion statement")
 	}
 	return &Entry{Record: r, Digest: digestOf(e.Statement), Signed: e.Signed, Key: e.Key, Trusted: e.Trusted}, nil
 }
 
-// distrust says why none of the given keys vouches for the entry.
+// distrust explains why the entry is not trusted.
 func (e *Entry) distrust() string {
 	if !e.Signed {
 		return fmt.Sprintf("record %d is not signed", e.Number)
 	}
-	return fmt.Sprintf("record %d was altered, or signed by the key %.16q and not by a given one", e.Number, e.Key)
+	return fmt.Sprintf("record %d was altered, or signed by the key %.16q and not by a trusted key", e.Number, e.Key)
 }

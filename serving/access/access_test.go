@@ -75,22 +75,22 @@ func TestWhoMayDoWhat(t *testing.T) {
 func TestMistakesHaveTheirLine(t *testing.T) {
 	const good = "- who: token\n  may: predict\n  models: a\n"
 	for text, want := range map[string]string{
-		"":                                     "line 1: there is no role",
+		"":                                     "line 1: no roles",
 		"roles:\n" + good:                      "line 1: want a list",
 		good + "- ann":                         "line 4: want a role",
-		good + "  model: b":                    `line 4: "model" is no field`,
+		good + "  model: b":                    `line 4: "model" is not a field`,
 		good + "  who: sub=ann":                "line 4: who is given twice",
-		good + "  rate: 0/s":                   `line 4: rate: "0/s" is no rate`,
-		good + "  rate: 5/d":                   `line 4: rate: "5/d" is no rate`,
+		good + "  rate: 0/s":                   `line 4: rate: "0/s" is not a rate`,
+		good + "  rate: 5/d":                   `line 4: rate: "5/d" is not a rate`,
 		good + "- who: token\n  may: predict":  "line 4: the role has no models",
 		good + "- who: ann":                    "line 4: who: want CLAIM=VALUE",
 		good + "- who: groups=":                "line 4: who: want CLAIM=VALUE",
 		good + "- who: token=hunter2":          "line 4: who: want token alone",
 		good + "- who: []":                     "line 4: who: want a value",
-		good + "- may:\n  - predict\n  - open": `line 6: may: "open" is no action`,
+		good + "- may:\n  - predict\n  - open": `line 6: may: "open" is not an action`,
 		good + "- models: a, b":                "line 4: models: \"a, b\" has a comma",
 		good + "- models: *\n":                 "line 4: did not find expected alphabetic or numeric character: put quotes",
-		good + "---\n" + good:                  "line 4: a second document",
+		good + "---\n" + good:                  "line 4: unexpected second YAML document",
 	} {
 		if _, err := Parse([]byte(text)); err == nil || !strings.HasPrefix(err.Error(), want) || strings.Contains(err.Error(), "hunter2") {
 			t.Errorf("%q: %v, want %s", text, err, want)
@@ -138,14 +138,14 @@ func TestRates(t *testing.T) {
 		}
 	}
 	now = now.Add(31 * time.Second)
-	for i := range mostCallers + 1000 {
+	for i := range maxCallers + 1000 {
 		l.Take(strconv.Itoa(i), two, now)
 		if i%1000 == 0 && l.Take("a", two, now) == 0 {
 			t.Fatalf("%d others have made it forget a caller who goes on asking", i)
 		}
 	}
-	if len(l.callers) != mostCallers || l.recent.Len() != mostCallers {
-		t.Errorf("it remembers %d and %d callers, want %d", len(l.callers), l.recent.Len(), mostCallers)
+	if len(l.callers) != maxCallers || l.recent.Len() != maxCallers {
+		t.Errorf("it remembers %d and %d callers, want %d", len(l.callers), l.recent.Len(), maxCallers)
 	}
 }
 

@@ -1,14 +1,14 @@
-// Package access decides who may do what with which model, and how often.
+// Package access implements role-based access control and rate limiting for served models.
 package access
 
-// Action is what a request does to a model.
+// An Action is an operation on a model that a role can allow.
 type Action string
 
-// The actions. None includes another.
+// The actions. No action implies another.
 const (
-	Open    Action = "open"    // for everybody, without a token: health
-	Predict Action = "predict" // have it answer
-	Observe Action = "observe" // read its metadata, metrics and drift
-	Explain Action = "explain" // have it give reasons
-	Promote Action = "promote" // change what is served, or what the next version learns from
+	Open    Action = "open"    // allowed for everyone, without a token: health checks
+	Predict Action = "predict" // run inference
+	Observe Action = "observe" // read metadata, metrics and drift reports
+	Explain Action = "explain" // request explanations
+	Promote Action = "promote" // change what is served, or the next version's training data
 )

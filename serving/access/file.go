@@ -8,28 +8,28 @@ import (
 	"sync/atomic"
 )
 
-// mostFile is the bytes of a file of roles.
-const mostFile = 1 << 20
+// maxFileBytes is the size limit of a roles file.
+const maxFileBytes = 1 << 20
 
-// File is the roles in a file, as they were when it last had no mistake.
+// A File holds the roles from the last valid contents of a roles file.
 type File struct {
 	path  string
 	roles atomic.Pointer[Roles]
-	seen  string // the digest of what was last read, or why it couldn't be
+	seen  string // digest of the contents last read, or the read error
 }
 
-// NewFile has no roles until Refresh has read them.
+// NewFile returns a File for path. It has no roles until Refresh is called.
 func NewFile(path string) *File {
 	f := &File{path: path}
 	f.roles.Store(new(Roles))
 	return f
 }
 
-// Roles is safe to call while Refresh runs.
+// Roles returns the current roles. It is safe to call concurrently with Refresh.
 func (f *File) Roles() Roles { return *f.roles.Load() }
 
-// Refresh reads the file, and returns the digest of its new roles or its new mistake. It returns neither
-// if nothing has changed since the last call.
+// Refresh reloads the file and returns the digest of its contents, or an error if it is unreadable or invalid. If
+// nothing has changed since the last call, Refresh returns "" and nil.
 func (f *File) Refresh() (digest string, err error) {
 	text, err := f.read()
 	digest = fmt.Sprintf("sha256:%x", sha256.Sum256(text))
@@ -58,9 +58,9 @@ func (f *File) read() ([]byte, error) {
 		return nil, err
 	}
 	defer file.Close()
-	text, err := io.ReadAll(io.LimitReader(file, mostFile+1))
-	if len(text) > mostFile {
-		return nil, fmt.Errorf("%s has more than 1 MiB: name groups, not each of their members", f.path)
+	text, err := io.ReadAll(io.LimitReader(file, maxFileBytes+1))
+	if len(text) > maxFileBytes {
+		return nil, fmt.Errorf("%s is larger than 1 MiB: list groups instead of their members", f.path)
 	}
 	return text, err
 }

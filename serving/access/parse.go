@@ -13,7 +13,7 @@ import (
 	"github.com/gorun-ml/gorun/internal/text/bom"
 )
 
-// Parse reads a list of roles in YAML. An error begins with the line of the mistake.
+// Parse parses a YAML list of roles. Errors begin with the line number.
 //
 //	# roles.yaml
 //	- who: [groups=shop, certificate=batch.example.com, token]
@@ -24,12 +24,12 @@ func Parse(text []byte) (Roles, error) {
 	var first, second yaml.Node
 	d := yaml.NewDecoder(bytes.NewReader(bom.Decode(text)))
 	if err := d.Decode(&first); errors.Is(err, io.EOF) {
-		return nil, errors.New("line 1: there is no role: write [] if nobody may do anything")
+		return nil, errors.New("line 1: no roles: write [] to deny everything")
 	} else if err != nil {
 		return nil, syntax(err)
 	}
 	if err := d.Decode(&second); err == nil {
-		return nil, at(&second, "a second document begins: want one list")
+		return nil, at(&second, "unexpected second YAML document: want one list")
 	} else if !errors.Is(err, io.EOF) {
 		return nil, syntax(err)
 	}
@@ -48,14 +48,14 @@ func Parse(text []byte) (Roles, error) {
 	return roles, nil
 }
 
-// syntax is an error of YAML, which doesn't name the first line.
+// syntax formats a YAML error. It adds the line number for line 1, which the YAML library omits.
 func syntax(err error) error {
 	text := strings.TrimPrefix(err.Error(), "yaml: ")
 	if !strings.HasPrefix(text, "line ") {
 		text = "line 1: " + text
 	}
 	if strings.Contains(text, "alphabetic or numeric") || strings.Contains(text, "unknown anchor") {
-		text += ": put quotes around what begins with *"
+		text += ": put quotes around values that begin with *"
 	}
 	return errors.New(text)
 }
@@ -75,7 +75,7 @@ func parseRole(n *yaml.Node) (*role, error) {
 		key, values := pair[0], pair[1:]
 		add := fields[key.Value]
 		if add == nil {
-			return nil, at(key, "%.40q is no field of a role: want who, may, models or rate", key.Value)
+			return nil, at(key, "%.40q is not a field of a role: want who, may, models or rate", key.Value)
 		}
 		if slices.Contains(given, key.Value) {
 			return nil, at(key, `%s is given twice: begin each role with "-"`, key.Value)
@@ -104,8 +104,8 @@ func parseRole(n *yaml.Node) (*role, error) {
 func (r *role) addMember(text string) error {
 	claim, pattern, _ := strings.Cut(text, "=")
 	claim, pattern = strings.TrimSpace(claim), strings.TrimSpace(pattern)
-	if claim == token && text != token { // no error here repeats the text, which may be a secret
-		return errors.New("want token alone: the token itself belongs in the file of --token-file")
+	if claim == token && text != token { // errors here never quote the text, which may be a secret
+		return errors.New("want token alone: the token itself belongs in the --token-file file")
 	}
 	if text != token && (claim == "" || pattern == "") {
 		return errors.New("want CLAIM=VALUE, certificate=NAME or token")
@@ -116,7 +116,7 @@ func (r *role) addMember(text string) error {
 
 func (r *role) addAction(text string) error {
 	if !slices.Contains([]Action{Predict, Observe, Explain, Promote}, Action(text)) {
-		return fmt.Errorf("%.40q is no action: want predict, observe, explain or promote; several as [predict, observe]", text)
+		return fmt.Errorf("%.40q is not an action: want predict, observe, explain or promote; list several as [predict, observe]", text)
 	}
 	r.may = append(r.may, Action(text))
 	return nil
@@ -124,7 +124,7 @@ func (r *role) addAction(text string) error {
 
 func (r *role) addModel(text string) error {
 	if strings.Contains(text, ",") {
-		return fmt.Errorf("%.40q has a comma: want several models as [digits, spam]", text)
+		return fmt.Errorf("%.40q has a comma: list several models as [digits, spam]", text)
 	}
 	r.models = append(r.models, text)
 	return nil

@@ -13,7 +13,7 @@ import (
 	"golang.org/x/time/rate"
 )
 
-// Rate is so many requests in a period, which may all come at once. The zero Rate is not stated.
+// A Rate is a number of requests per period, all of which may arrive in one burst. The zero Rate means unset.
 type Rate struct {
 	requests int
 	period   time.Duration
@@ -24,7 +24,7 @@ var (
 	periods   = map[string]time.Duration{"s": time.Second, "m": time.Minute, "h": time.Hour}
 )
 
-// ParseRate reads 50/s, 600/m, 1000/h or unlimited. A bare number is for a second.
+// ParseRate parses a rate such as 50/s, 600/m, 1000/h or unlimited. A bare number means requests per second.
 func ParseRate(text string) (Rate, error) {
 	if text == "unlimited" {
 		return unlimited, nil
@@ -35,12 +35,12 @@ func ParseRate(text string) (Rate, error) {
 	}
 	n, err := strconv.ParseInt(number, 10, 32)
 	if err != nil || n < 1 || periods[unit] == 0 {
-		return Rate{}, fmt.Errorf("%.40q is no rate: want requests above 0, as 50/s, 600/m or 1000/h, or unlimited", text)
+		return Rate{}, fmt.Errorf("%.40q is not a rate: want a positive number of requests, such as 50/s, 600/m or 1000/h, or unlimited", text)
 	}
 	return Rate{int(n), periods[unit]}, nil
 }
 
-// String is as ParseRate reads it.
+// String returns the rate in the format that ParseRate accepts.
 func (r Rate) String() string {
 	for unit, period := range periods {
 		if period == r.period {
@@ -57,19 +57,20 @@ func (r Rate) perSecond() float64 {
 	return float64(r.requests) / r.period.Seconds() // infinite if unlimited
 }
 
-// mostCallers is how many a Limiter remembers. It forgets the one that was silent for longest.
-const mostCallers = 1 << 16
+// maxCallers is the number of callers that a Limiter tracks. Beyond that, it evicts the least recently seen.
+const maxCallers = 1 << 16
 
-// Limiter has a token bucket for each caller. Its zero value is ready, and it is safe for concurrent use.
+// A Limiter keeps a token bucket for each caller. The zero value is ready to use. It is safe for concurrent use.
 type Limiter struct {
 	mu      sync.Mutex
 	callers map[key]*list.Element
-	recent  list.List // of *bucket, the latest first
+	recent  list.List // of *bucket, most recently used first
 }
 
-// key has the rate, so that a caller who changes between tokens of two roles refills neither bucket.
+// A key identifies a bucket. It includes the rate, so that a caller cannot refill its buckets by alternating
+// between tokens with different roles.
 type key struct {
-	caller [sha256.Size]byte // the digest of a name, which may be long
+	caller [sha256.Size]byte // hash of the name, which may be long
 	rate   Rate
 }
 
@@ -78,7 +79,8 @@ type bucket struct {
 	tokens *rate.Limiter
 }
 
-// Take counts a request and returns 0, or returns how long the caller must wait. A refusal costs nothing.
+// Take counts a request and returns 0 if it is allowed. Otherwise it returns how long the caller must wait. Refused
+// requests do not count against the limit.
 func (l *Limiter) Take(caller string, r Rate, now time.Time) time.Duration {
 	if r.period == 0 {
 		return 0
@@ -101,7 +103,7 @@ func (l *Limiter) bucket(k key) *bucket {
 	if l.callers == nil {
 		l.callers = make(map[key]*list.Element)
 	}
-	if len(l.callers) == mostCallers {
+	if len(l.callers) == maxCallers {
 		delete(l.callers, l.recent.Remove(l.recent.Back()).(*bucket).key)
 	}
 	b := &bucket{k, rate.NewLimiter(rate.Limit(k.rate.perSecond()), k.rate.requests)}

@@ -6,14 +6,14 @@ import (
 	"strings"
 )
 
-// Caller is what is proven of whoever asks.
+// A Caller is the verified identity of a client.
 type Caller struct {
-	Token       bool           // bears the static token
-	Claims      map[string]any // of a token of OpenID Connect
+	Token       bool           // whether it presented the static token
+	Claims      map[string]any // claims of its OpenID Connect token
 	Certificate []string       // the names in a client certificate
 }
 
-// String names the caller as a role would, and is empty for a stranger.
+// String returns the caller's identity in the syntax of a roles file, or "" for an unauthenticated client.
 func (c Caller) String() string {
 	var names []string
 	if c.Token {
@@ -27,15 +27,15 @@ func (c Caller) String() string {
 	return strings.Join(names, " ")
 }
 
-// The names in a role that are no claims.
+// These names in a role's "who" list are not claims.
 const token, certificate = "token", "certificate"
 
-// values are those of a claim, or the certificate's names.
+// values returns the values of the named claim, or the names in the certificate.
 func (c Caller) values(name string) (values []string) {
 	if name == certificate {
 		return c.Certificate
 	}
-	// Some issuers let users type in any address, and some say so as a string.
+	// Some issuers let users enter any email address, and some encode email_verified as a string.
 	if verified, told := c.Claims["email_verified"]; name == "email" && told && verified != true && verified != "true" {
 		return nil
 	}
@@ -54,7 +54,8 @@ func (c Caller) values(name string) (values []string) {
 	return values
 }
 
-// claim is the one of that name, or else the one that its dots lead to, as in realm_access.roles.
+// claim returns the claim with the given name. If there is none, it treats name as a dotted path, such as
+// realm_access.roles.
 func claim(claims map[string]any, name string) any {
 	if v, ok := claims[name]; ok {
 		return v
@@ -70,7 +71,7 @@ func claim(claims map[string]any, name string) any {
 	return nil
 }
 
-// Roles says who may do what. What no role allows is refused.
+// Roles is an access policy. Anything that no role allows is denied.
 type Roles []*role
 
 type role struct {
@@ -80,7 +81,7 @@ type role struct {
 	rate   Rate
 }
 
-// member is those who have a value of a claim that matches a pattern. The static token has no pattern.
+// A member matches callers that have a claim value matching pattern. For the static token, pattern is empty.
 type member struct{ claim, pattern string }
 
 func (m member) is(c Caller) bool {
@@ -90,7 +91,7 @@ func (m member) is(c Caller) bool {
 	return slices.ContainsFunc(c.values(m.claim), func(v string) bool { return match(m.pattern, v) })
 }
 
-// Of is the roles that a caller has.
+// Of returns the roles that c has.
 func (roles Roles) Of(c Caller) (held Roles) {
 	for _, r := range roles {
 		if slices.ContainsFunc(r.who, func(m member) bool { return m.is(c) }) {
@@ -100,15 +101,15 @@ func (roles Roles) Of(c Caller) (held Roles) {
 	return held
 }
 
-// May tells whether one of the roles allows an action with a model.
+// May reports whether any role allows action a on model.
 func (roles Roles) May(a Action, model string) bool {
 	return roles.allow(a, func(pattern string) bool { return match(pattern, model) })
 }
 
-// MaySome tells whether one of the roles allows an action with any model.
+// MaySome reports whether any role allows action a on at least one model.
 func (roles Roles) MaySome(a Action) bool { return roles.allow(a, func(string) bool { return true }) }
 
-// MayAll tells whether one of the roles allows an action with every model.
+// MayAll reports whether any role allows action a on every model.
 func (roles Roles) MayAll(a Action) bool {
 	return roles.allow(a, func(pattern string) bool { return pattern == "*" })
 }
@@ -119,7 +120,7 @@ func (roles Roles) allow(a Action, fits func(pattern string) bool) bool {
 	})
 }
 
-// Rate is the highest that one of the roles states, or zero.
+// Rate returns the highest rate limit among the roles, or zero if no role sets one.
 func (roles Roles) Rate() (highest Rate) {
 	for _, r := range roles {
 		if r.rate.perSecond() > highest.perSecond() {
@@ -129,7 +130,7 @@ func (roles Roles) Rate() (highest Rate) {
 	return highest
 }
 
-// match tells whether a text fits a pattern, in which * stands for any text, slashes included.
+// match reports whether text matches pattern, in which * matches any string, including slashes.
 func match(pattern, text string) bool {
 	first, pattern, open := strings.Cut(pattern, "*")
 	if !open {

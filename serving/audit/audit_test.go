@@ -176,7 +176,7 @@ func TestAFloodIsBoundedAndHidesNobody(t *testing.T) {
 		}
 		l.Close()
 		text := read(t, path)
-		for part, want := range map[string]int{"loud": mostOfOne, "quiet": 1, "many": mostRefusals, `"count":990`: 1, `"count":400`: 1} {
+		for part, want := range map[string]int{"loud": maxOfOne, "quiet": 1, "many": maxRefusals, `"count":990`: 1, `"count":400`: 1} {
 			if got := strings.Count(text, part); got != want {
 				t.Errorf("%d lines have %s, want %d", got, part, want)
 			}

@@ -1,4 +1,5 @@
-// Package audit keeps who did what in a file of JSON lines, each chained to the one before by its digest.
+// Package audit writes a tamper-evident audit log. The log is a file of JSON lines, each of which includes the
+// checksum of the previous line.
 package audit
 
 import (
@@ -9,55 +10,55 @@ import (
 	"time"
 )
 
-// Entry is one thing that has happened.
+// An Entry records one event.
 type Entry struct {
 	Event   string `json:"event"` // loaded, promoted, rollback, refused, explain, ...
 	Who     string `json:"who,omitempty"`
 	From    string `json:"from,omitempty"`   // the caller's address
-	Action  string `json:"action,omitempty"` // that the request needs
+	Action  string `json:"action,omitempty"` // the permission that the request needs
 	Model   string `json:"model,omitempty"`
 	Version string `json:"version,omitempty"`
-	Digest  string `json:"digest,omitempty"` // of the bundle or file that it is about
+	Digest  string `json:"digest,omitempty"` // digest of the bundle or file concerned
 	Request string `json:"request,omitempty"`
-	ID      string `json:"id,omitempty"` // of the request
+	ID      string `json:"id,omitempty"` // the request ID
 	Status  string `json:"status,omitempty"`
 	Reason  string `json:"reason,omitempty"`
-	Count   int    `json:"count,omitempty"` // of the events that it stands for
+	Count   int    `json:"count,omitempty"` // number of events that the entry summarizes
 }
 
-// link is an entry with its place in the chain.
+// A link is an entry together with its position in the hash chain.
 type link struct {
 	Line int       `json:"line"`
 	Time time.Time `json:"time"`
 	Entry
-	Previous string `json:"previous"` // the sum of the line before; empty in the first
+	Previous string `json:"previous"` // checksum of the previous line; empty in the first line
 }
 
 const (
-	// opening is how every line begins.
+	// opening is the prefix of every line.
 	opening = `{"line":`
 	// A line ends with the SHA-256 of all its bytes before sumField.
 	sumField, closing = `,"sum":"`, `"}`
 	sealBytes         = len(sumField) + 2*sha256.Size + len(closing)
 
-	mostText = 1 << 10   // bytes of a field
-	mostLine = 128 << 10 // holds all fields, even if each of their bytes is escaped
+	maxText = 1 << 10   // maximum bytes per field
+	maxLine = 128 << 10 // enough for all fields, even if every byte is escaped
 )
 
-// seal returns the line, with its end, and its sum.
+// seal returns the encoded line, including the newline, and its checksum.
 func (l link) seal() (line []byte, sum string) {
 	for _, text := range []*string{&l.Event, &l.Who, &l.From, &l.Action, &l.Model, &l.Version, &l.Digest, &l.Request, &l.ID, &l.Status, &l.Reason} {
-		if len(*text) > mostText {
-			*text = strings.ToValidUTF8((*text)[:mostText], "") + "…"
+		if len(*text) > maxText {
+			*text = strings.ToValidUTF8((*text)[:maxText], "") + "…"
 		}
 	}
-	line, _ = json.Marshal(l) // strings, numbers and the present time always have a form
+	line, _ = json.Marshal(l) // marshaling strings, numbers and the current time cannot fail
 	line = line[:len(line)-1]
 	sum = sumOf(line)
 	return append(line, sumField+sum+closing+"\n"...), sum
 }
 
-// unseal reads a line without its end. It is not whole unless it has the sum that it states.
+// unseal decodes a line without its newline. whole reports whether the line is valid and matches its checksum.
 func unseal(line []byte) (l link, sum string, whole bool) {
 	at := len(line) - sealBytes
 	if at < 0 {

@@ -2,23 +2,23 @@ package audit
 
 import "time"
 
-// Refusals cost those who are refused nothing, so only some of each minute get a line.
+// Refused requests are free for an attacker to send, so only a limited number per minute are logged.
 const (
-	window       = time.Minute
-	mostRefusals = 100 // of a window
-	mostOfOne    = 10  // of them for one caller, so that a flood hides nobody else
+	window      = time.Minute
+	maxRefusals = 100 // per window
+	maxOfOne    = 10  // per caller and window, so that one caller's flood cannot hide other callers
 )
 
 // flood counts the refusals of a window.
 type flood struct {
-	timer   *time.Timer // ends the window; nil if none has begun
+	timer   *time.Timer // ends the window; nil if no window is open
 	of      map[string]int
 	written int
 	omitted int
 }
 
-// Refuse is Append for a request that was refused, and doesn't wait for the disk. Past a bound it only
-// counts, and one entry a minute says how many were left out. Callers are told apart by their key.
+// Refuse is like Append, for a refused request, but does not sync the file. Beyond a limit it only counts refusals,
+// and writes one entry per minute with the number omitted. key identifies the caller.
 func (l *Log) Refuse(key string, e Entry) {
 	if l == nil {
 		return
@@ -37,7 +37,7 @@ func (l *Log) Refuse(key string, e Entry) {
 			l.sumUp()
 		})
 	}
-	if f.written >= mostRefusals || f.of[key] >= mostOfOne {
+	if f.written >= maxRefusals || f.of[key] >= maxOfOne {
 		f.omitted++
 		return
 	}
@@ -46,7 +46,7 @@ func (l *Log) Refuse(key string, e Entry) {
 	l.keep(e)
 }
 
-// sumUp ends the window.
+// sumUp closes the window and logs the number of omitted refusals.
 func (l *Log) sumUp() {
 	f := l.refusals
 	l.refusals = flood{}

@@ -12,27 +12,27 @@ import (
 	"github.com/gorun-ml/gorun/internal/disk"
 )
 
-// Log appends to a chain. It is safe for concurrent use, and a nil Log keeps nothing.
+// A Log appends entries to an audit log. It is safe for concurrent use. A nil Log discards entries.
 type Log struct {
 	say    func(line string)
 	unlock func()
 
 	mu       sync.Mutex
 	file     *os.File // nil once closed
-	size     int64    // of its whole lines
+	size     int64    // total bytes of the complete lines
 	head     Head
-	lost     int // entries that could not be written since the last that was
+	lost     int // entries lost since the last successful write
 	refusals flood
 }
 
-// Head is the end of a chain.
+// A Head identifies the last line of a log.
 type Head struct {
 	Lines int    `json:"lines"`
-	Sum   string `json:"head"` // of the last line
+	Sum   string `json:"head"` // checksum of the last line
 }
 
-// Open goes on with the chain in a file, or begins one. Only its owner may read the file, and only one
-// process writes to it. Say is told when entries can't be written.
+// Open opens the audit log at path for appending, and creates it if necessary. The file is made readable only by
+// its owner, and is locked against other writers. say is called with a warning when entries cannot be written.
 func Open(path string, say func(line string)) (*Log, error) {
 	file, err := os.OpenFile(path, os.O_RDWR|os.O_CREATE|os.O_APPEND, 0o600)
 	if err != nil {
@@ -57,20 +57,21 @@ func Open(path string, say func(line string)) (*Log, error) {
 }
 
 var (
-	errBusy    = errors.New("another process writes to it: give each server a file of its own")
-	errForeign = errors.New("it doesn't end with a line of an audit log: check it with gorun bundle audit, or name another file")
+	errBusy    = errors.New("another process is writing to it: give each server its own file")
+	errForeign = errors.New("the last line is not an audit log entry: check the file with gorun bundle audit, or use another file")
 )
 
-// resume finds the head. What a crash has left of a line moves into an entry, so that all lines stay JSON.
+// resume finds the head of the log. A partial line left by a crash is moved into a "torn" entry, so that every line
+// stays valid JSON.
 func (l *Log) resume() error {
 	info, err := l.file.Stat()
 	if err != nil {
 		return err
 	}
 	if !info.Mode().IsRegular() {
-		return errors.New("want a regular file")
+		return errors.New("not a regular file")
 	}
-	tail := make([]byte, min(info.Size(), 2*mostLine))
+	tail := make([]byte, min(info.Size(), 2*maxLine))
 	if _, err := l.file.ReadAt(tail, info.Size()-int64(len(tail))); err != nil {
 		return err
 	}
@@ -94,7 +95,7 @@ func (l *Log) resume() error {
 	if len(rest) == 0 {
 		return nil
 	}
-	if whole { // only its end is missing
+	if whole { // only the newline is missing
 		l.head, l.size = Head{last.Line, sum}, info.Size()+1
 		_, err := l.file.WriteString("\n")
 		return err
@@ -105,19 +106,19 @@ func (l *Log) resume() error {
 	return l.write(Entry{Event: "torn", Reason: string(bytes.TrimRight(rest, "\x00"))})
 }
 
-// torn tells whether a crash can have left this of a line. Some file systems fill it up with zeros.
-// What has got as far as a sum must have the right one, or it was changed.
+// torn reports whether rest could be a partial line left by a crash. Some file systems pad such a line with zeros.
+// If the line includes part of its checksum, that part must be correct; otherwise the line was modified.
 func torn(rest []byte) bool {
 	begun := bytes.TrimRight(rest, "\x00")
 	if sealed, stated, found := bytes.Cut(begun, []byte(sumField)); found && !bytes.HasPrefix([]byte(sumOf(sealed)+closing), stated) {
 		return false
 	}
 	n := min(len(begun), len(opening))
-	return len(rest) < mostLine && string(begun[:n]) == opening[:n]
+	return len(rest) < maxLine && string(begun[:n]) == opening[:n]
 }
 
-// Append returns when the entry is on the disk. If it can't be written, that is said once, and a later
-// entry tells how many were lost.
+// Append writes an entry and syncs it to disk. If writing fails, the failure is reported once, and a later entry
+// records how many entries were lost.
 func (l *Log) Append(e Entry) {
 	if l == nil {
 		return
@@ -130,7 +131,7 @@ func (l *Log) Append(e Entry) {
 		return
 	}
 	if err := file.Sync(); err != nil && !errors.Is(err, os.ErrClosed) {
-		l.say("the audit log may not be on the disk: " + err.Error())
+		l.say("cannot sync the audit log to disk: " + err.Error())
 	}
 }
 
@@ -151,16 +152,16 @@ func (l *Log) keep(e Entry) {
 	if err != nil {
 		l.lost++
 		if l.lost == 1 {
-			l.say("the audit log loses entries until it can be written again: " + err.Error())
+			l.say("the audit log will lose entries until it can be written again: " + err.Error())
 		}
 	}
 }
 
-// write adds a whole line or nothing.
+// write appends either a complete line or nothing.
 func (l *Log) write(e Entry) error {
 	line, sum := link{Line: l.head.Lines + 1, Time: time.Now().UTC(), Entry: e, Previous: l.head.Sum}.seal()
 	if _, err := l.file.Write(line); err != nil {
-		_ = l.file.Truncate(l.size) // if that fails too, Verify names the line
+		_ = l.file.Truncate(l.size) // if this fails too, Verify reports the line
 		return err
 	}
 	l.size += int64(len(line))
@@ -168,14 +169,14 @@ func (l *Log) write(e Entry) error {
 	return nil
 }
 
-// Head is the end of the chain at the moment.
+// Head returns the current head of the log.
 func (l *Log) Head() Head {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	return l.head
 }
 
-// Close writes how many refusals were left out, and releases the file.
+// Close logs the number of omitted refusals, and closes and unlocks the file.
 func (l *Log) Close() error {
 	if l == nil {
 		return nil

@@ -8,18 +8,18 @@ import (
 	"io"
 )
 
-// Report is what Verify has found of a sound chain.
+// A Report describes a log that passed verification.
 type Report struct {
 	Head
-	Known int  `json:"known,omitempty"` // the line that has the sum that was asked for
-	Torn  bool `json:"torn,omitempty"`  // an unfinished line follows, from a crash or a write under way
+	Known int  `json:"known,omitempty"` // number of the line that has the known checksum
+	Torn  bool `json:"torn,omitempty"`  // a partial line follows, from a crash or a write in progress
 }
 
-// Verify follows a chain, and names the first line that was changed, dropped or moved. Whoever can write
-// the file can also cut it short or forge it anew. So known, unless empty, is an earlier head that was
-// kept elsewhere, and a line must have it.
+// Verify checks the hash chain, and returns an error that names the first line that was changed, dropped or moved.
+// Anyone who can write the file can also truncate it or forge a whole new chain. To detect that, pass as known the
+// checksum of an earlier head that was stored elsewhere. Unless known is empty, some line must have that checksum.
 func Verify(from io.Reader, known string) (r Report, err error) {
-	lines := bufio.NewReaderSize(from, mostLine)
+	lines := bufio.NewReaderSize(from, maxLine)
 	for {
 		n := r.Lines + 1
 		line, err := lines.ReadSlice('\n')
@@ -34,18 +34,18 @@ func Verify(from io.Reader, known string) (r Report, err error) {
 		}
 		switch {
 		case !whole && !bytes.HasPrefix(line, []byte(opening)):
-			return r, fmt.Errorf("line %d was changed or added: it is no line of an audit log", n)
+			return r, fmt.Errorf("line %d was changed or added: it is not an audit log entry", n)
 		case !whole:
-			return r, fmt.Errorf("line %d was changed: it doesn't have the sum that it states", n)
+			return r, fmt.Errorf("line %d was changed: its checksum does not match", n)
 		case l.Line < n:
 			return r, fmt.Errorf("line %d was added: it was written as line %d", n, l.Line)
 		case l.Line > n:
 			if at := find(lines, n); at > 0 {
 				return r, fmt.Errorf("line %d was moved: it is now line %d", n, at)
 			}
-			return r, fmt.Errorf("line %d was dropped: line %d stands in its place", n, l.Line)
+			return r, fmt.Errorf("line %d was dropped: line %d is in its place", n, l.Line)
 		case l.Previous != r.Sum && n == 1:
-			return r, errors.New("line 1 was changed: it follows another")
+			return r, errors.New("line 1 was changed: it refers to a previous line")
 		case l.Previous != r.Sum:
 			return r, fmt.Errorf("line %d or %d was replaced: the second doesn't follow the first", n-1, n)
 		}
@@ -55,12 +55,13 @@ func Verify(from io.Reader, known string) (r Report, err error) {
 		}
 	}
 	if known != "" && r.Known == 0 {
-		return r, fmt.Errorf("none of its %d lines has the sum %s: the log was cut short or written anew", r.Lines, known)
+		return r, fmt.Errorf("none of its %d lines has the checksum %s: the log was truncated or rewritten", r.Lines, known)
 	}
 	return r, nil
 }
 
-// find is where, after place n, the line is that was written there; 0 if nowhere.
+// find returns the current position of the line that was written as line n, searching after position n. It returns
+// 0 if there is no such line.
 func find(lines *bufio.Reader, n int) int {
 	for at := n + 1; ; at++ {
 		line, err := lines.ReadSlice('\n')

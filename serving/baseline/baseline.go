@@ -1,5 +1,5 @@
-// Package baseline says what a model was asked and what it answered when it was made, so that
-// others can tell whether it still lives in the same world.
+// Package baseline records the distributions of a model's inputs and outputs when the model is created. They are
+// the reference for detecting data drift.
 package baseline
 
 import (
@@ -11,21 +11,22 @@ import (
 	"github.com/gorun-ml/gorun/serving"
 )
 
-// Distribution is that of an input or output: of each of its numbers, called like a table's
-// columns, input.3, or of all of them together where a row has more than 32.
+// A Distribution summarizes the values of an input or output. Each element of a row has its own Distribution, with
+// a name such as input.3. If a row has more than 32 elements, a single Distribution covers all of them.
 type Distribution struct {
 	Name      string    `json:"name"`
 	Numbers   int       `json:"numbers"`
-	NotFinite int       `json:"not_finite"` // NaN or infinity, and in none of what follows
+	NotFinite int       `json:"not_finite"` // count of NaN and infinite values, which the fields below exclude
 	Mean      float64   `json:"mean"`
 	Deviation float64   `json:"deviation"`
 	Quantiles Quantiles `json:"quantiles"`
-	Histogram []int     `json:"histogram"` // numbers in 20 ranges of the same width, from the least to the most
-	// Columns are what drift is measured against. Each says itself what it is of. Early bundles have none.
+	Histogram []int     `json:"histogram"` // counts in 20 equal-width bins from the minimum to the maximum
+	// Columns are the reference for drift detection. Each names the tensor and statistic that it describes. Older
+	// bundles have none.
 	Columns []Column `json:"columns,omitempty"`
 }
 
-// Quantiles are the numbers below which such a share lies.
+// Quantiles holds selected quantiles of a distribution.
 type Quantiles struct {
 	Least  float64 `json:"0"`
 	P1     float64 `json:"0.01"`
@@ -37,17 +38,17 @@ type Quantiles struct {
 }
 
 const (
-	apart  = 32 // numbers of a row that are told one by one
+	apart  = 32 // rows up to this width are described per element
 	ranges = 20
 )
 
-// Measure has m answer samples and describes these and the answers.
+// Measure runs m on samples and returns the distributions of the inputs and outputs.
 func Measure(m serving.Model, samples [][]serving.Tensor) ([]Distribution, error) {
 	return MeasureTable(m, samples, nil)
 }
 
-// MeasureTable is Measure for a model whose input is a table. For each column, categorical says whether
-// its numbers stand for categories.
+// MeasureTable is like Measure, for a model with tabular input. categorical marks the columns that hold category
+// indices.
 func MeasureTable(m serving.Model, samples [][]serving.Tensor, categorical []bool) ([]Distribution, error) {
 	inputs, outputs := side{specs: m.Inputs(), table: categorical}, side{specs: m.Outputs(), output: true}
 	for _, in := range samples {
@@ -62,7 +63,7 @@ func MeasureTable(m serving.Model, samples [][]serving.Tensor, categorical []boo
 	return append(inputs.describe(), outputs.describe()...), nil
 }
 
-// collection is numbers by what they are of, in the order in which they came.
+// A collection groups values by distribution name, in order of first appearance.
 type collection struct {
 	names  []string
 	values map[string][]float64
@@ -91,7 +92,7 @@ func (c *collection) add(tensors []serving.Tensor) {
 	}
 }
 
-// number is the first of data, of the types that models have.
+// number decodes the first element of data.
 func number(t serving.Type, data []byte) float64 {
 	switch t {
 	case serving.FP32:
@@ -124,7 +125,7 @@ func (c *collection) describe() []Distribution {
 	return out
 }
 
-// describe sorts x.
+// describe returns the distribution of x. It sorts x in place.
 func describe(name string, x []float64) Distribution {
 	d := Distribution{Name: name, Numbers: len(x), Histogram: make([]int, ranges)}
 	x = slices.DeleteFunc(x, func(v float64) bool { return math.IsNaN(v) || math.IsInf(v, 0) })
@@ -153,7 +154,7 @@ func describe(name string, x []float64) Distribution {
 	return d
 }
 
-// Shift is how far the mean of d is from that of before, in standard deviations of before.
+// Shift returns the difference between the means of d and before, in standard deviations of before.
 func (d Distribution) Shift(before Distribution) float64 {
 	if d.Mean == before.Mean {
 		return 0

@@ -17,8 +17,8 @@ func Pick(i, n, rows int) int {
 }
 
 const (
-	mostInfluential = 100 // columns of a wide table that are counted one by one
-	comparedOutputs = 10  // elements of an answer that they are correlated with
+	maxInfluential  = 100 // columns of a wide table that are tracked individually
+	comparedOutputs = 10  // output elements with which the columns are correlated
 )
 
 // influential returns, in ascending order, the columns of a wide table that correlate most with the
@@ -49,10 +49,10 @@ func influential(inputs, outputs *side) []int {
 		}
 	}
 	slices.SortStableFunc(columns, func(a, b int) int { return cmp.Compare(scores[b], scores[a]) })
-	return slices.Sorted(slices.Values(columns[:mostInfluential]))
+	return slices.Sorted(slices.Values(columns[:maxInfluential]))
 }
 
-// standardized returns one element of each row as a z-score, or 0 where it has none.
+// standardized returns the z-score of element at in each row, or 0 where it is undefined.
 func standardized(rows []Row, at int) []float64 {
 	x := make([]float64, len(rows))
 	for i := range rows {

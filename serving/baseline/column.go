@@ -10,56 +10,58 @@ import (
 	"github.com/gorun-ml/gorun/serving"
 )
 
-// Statistic says which one number is taken of a row.
+// A Statistic reduces a row to a single value.
 type Statistic string
 
 // The statistics of a row.
 const (
-	Number Statistic = "number" // the one at Column.At
-	Mean   Statistic = "mean"   // of its finite numbers
+	Number Statistic = "number" // the element at Column.At
+	Mean   Statistic = "mean"   // the mean of the finite elements
 	Spread Statistic = "spread" // their standard deviation
-	Class  Statistic = "class"  // the place of the largest
-	Any    Statistic = "any"    // one that the caller picks at random
+	Class  Statistic = "class"  // the index of the largest element
+	Any    Statistic = "any"    // an element that the caller picks at random
 )
 
-// Column is one number of each row of an input or output, counted in ranges. Numbers have ranges of
-// about equal share, and categories one each. The last range is that of missing values.
+// A Column is a histogram of one statistic over the rows of an input or output. Numeric columns have bins with
+// roughly equal counts, and categorical columns have one bin per category. The last bin counts missing values.
 type Column struct {
 	Tensor string    `json:"tensor"`
 	Output bool      `json:"output,omitempty"`
 	Of     Statistic `json:"of"`
 	At     int       `json:"at,omitempty"`
-	// Edges are where the second and all later ranges begin: the deciles, and both sides of a frequent value.
+	// Edges are the lower bounds of all bins but the first. They lie at the deciles, and on both sides of any
+	// frequent value.
 	Edges []float64 `json:"edges,omitempty"`
-	// Categories stand in place of Edges: the most frequent values, ascending. A range for all others follows theirs.
+	// Categories replaces Edges in a categorical column. It lists the most frequent values in ascending order.
+	// Their bins are followed by one bin for all other values.
 	Categories []float64 `json:"categories,omitempty"`
-	Counts     []int     `json:"counts"` // by range
-	Rows       int       `json:"rows"`   // that were measured
+	Counts     []int     `json:"counts"` // per bin
+	Rows       int       `json:"rows"`   // number of rows measured
 	Mean       float64   `json:"mean"`
 	Deviation  float64   `json:"deviation"`
 }
 
 const (
-	mostCuts  = 20 // edges or categories of a column
+	maxCuts   = 20 // edges or categories per column
 	rareTimes = 8  // a category with fewer rows is rare
-	// mostRows keeps sums of counts far from overflowing.
-	mostRows = 1 << 40
+	// maxRows keeps sums of counts from overflowing.
+	maxRows = 1 << 40
 )
 
-// Valid reports whether a column that was read from a file can count.
+// Valid reports whether a column read from a file is well formed.
 func (c *Column) Valid() bool {
 	cuts, sum := slices.Concat(c.Edges, c.Categories), 0
 	for _, n := range c.Counts {
-		if n < 0 || int64(n) > mostRows {
+		if n < 0 || int64(n) > maxRows {
 			return false
 		}
 		sum += n
 	}
 	return slices.Contains([]Statistic{Number, Mean, Spread, Class, Any}, c.Of) && c.At >= 0 && c.Rows > 0 && sum > 0 &&
-		(len(c.Edges) == 0 || len(c.Categories) == 0) && len(cuts) <= mostCuts && slices.IsSorted(cuts) && len(c.Counts) == len(cuts)+2
+		(len(c.Edges) == 0 || len(c.Categories) == 0) && len(cuts) <= maxCuts && slices.IsSorted(cuts) && len(c.Counts) == len(cuts)+2
 }
 
-// Range is where x is counted, an index of Counts.
+// Range returns the index in Counts of the bin for x.
 func (c *Column) Range(x float64) int {
 	if !finite(x) {
 		return len(c.Counts) - 1
@@ -81,19 +83,20 @@ func (c *Column) Range(x float64) int {
 
 func finite(x float64) bool { return x-x == 0 }
 
-// Row takes statistics of a row of numbers. It sums them once for both Mean and Spread.
+// A Row computes statistics of one tensor row. It makes a single pass for both Mean and Spread.
 type Row struct {
-	Type serving.Type // of a fixed size
+	Type serving.Type // must have a fixed size
 	Data []byte
 
 	summed       bool
 	mean, spread float64
 }
 
-// Width is how many numbers the row has.
+// Width returns the number of elements in the row.
 func (r *Row) Width() int { return len(r.Data) / r.Type.Bytes() }
 
-// Take is a statistic of the row, or NaN if it has none. Number and Any are the number at a place.
+// Take returns a statistic of the row, or NaN if it is undefined. For Number and Any, it returns the element at
+// index at.
 func (r *Row) Take(of Statistic, at int) float64 {
 	switch of {
 	case Mean:
@@ -122,7 +125,7 @@ func (r *Row) sum() {
 		return
 	}
 	var n, sum, squares float64
-	if r.Type == serving.FP32 { // pictures: no branch in the loop
+	if r.Type == serving.FP32 { // fast path for images, with no branch in the loop
 		for p := r.Data; len(p) >= 4; p = p[4:] {
 			x := float64(math.Float32frombits(binary.LittleEndian.Uint32(p)))
 			sum, squares = sum+x, squares+x*x
@@ -141,7 +144,7 @@ func (r *Row) sum() {
 	r.spread = math.Sqrt(max(squares/n-r.mean*r.mean, 0))
 }
 
-// count gives c the ranges of x, and counts x in them.
+// count chooses c's bins from x, and counts x in them.
 func (c *Column) count(x []float64, categorical bool) {
 	known := slices.DeleteFunc(slices.Clone(x), func(v float64) bool { return !finite(v) })
 	d := describe("", known)
@@ -157,14 +160,17 @@ func (c *Column) count(x []float64, categorical bool) {
 	}
 }
 
-// frequent returns the categories that get a range of their own, ascending, and the rows of x to count in
-// them. Categories that lead a sample by chance are rarer in traffic, which would pass for drift. So where
-// there is a choice, it is made on one half of the rows and the other half is counted. Beside missing values,
-// a rare category means a choice too: others like it were made missing for having only one row.
+// frequent returns the categories that get their own bin, in ascending order, and the rows of x to count in the
+// bins.
+//
+// Categories that are frequent in a sample by chance are rarer in live traffic, which would look like drift. So if
+// categories must be selected, they are selected on one half of the rows and counted on the other half. A rare
+// category in a column with missing values also implies selection, because similar categories with only one row
+// were turned into missing values.
 func frequent(x []float64) (categories, counted []float64) {
 	times := tally(x)
 	rare := slices.ContainsFunc(slices.Collect(maps.Values(times)), func(n int) bool { return n < rareTimes })
-	if len(times) <= mostCuts && (!rare || !slices.ContainsFunc(x, math.IsNaN)) {
+	if len(times) <= maxCuts && (!rare || !slices.ContainsFunc(x, math.IsNaN)) {
 		return slices.Sorted(maps.Keys(times)), x
 	}
 	var choosing []float64
@@ -175,7 +181,7 @@ func frequent(x []float64) (categories, counted []float64) {
 	times = tally(choosing)
 	maps.DeleteFunc(times, func(_ float64, n int) bool { return n < 2 })
 	categories = slices.SortedFunc(maps.Keys(times), func(a, b float64) int { return cmp.Or(times[b]-times[a], cmp.Compare(a, b)) })
-	return slices.Sorted(slices.Values(categories[:min(len(categories), mostCuts)])), counted
+	return slices.Sorted(slices.Values(categories[:min(len(categories), maxCuts)])), counted
 }
 
 // tally counts each finite value.
@@ -189,8 +195,8 @@ func tally(x []float64) map[float64]int {
 	return times
 }
 
-// deciles are edges that cut sorted numbers into tenths. A value that fills a tenth gets a range to itself.
-// Edges lie between values, so that another engine's rounding doesn't carry a frequent answer across one.
+// deciles returns bin edges that divide sorted values into tenths. A value that fills a tenth gets its own bin.
+// Edges lie between values, so that another engine's rounding does not move a frequent value into another bin.
 func deciles(x []float64) []float64 {
 	if len(x) == 0 {
 		return nil

@@ -9,21 +9,21 @@ import (
 )
 
 const (
-	apartInTable = 200  // columns of a table that are counted one by one
-	mostClasses  = 1000 // numbers of an answer whose largest is taken for a class
+	apartInTable = 200  // tables up to this width have all columns tracked individually
+	maxClasses   = 1000 // outputs up to this width also get the Class statistic
 )
 
-// Countable reports whether rows of a type can be counted: strings can't, nor what is only computed with.
+// Countable reports whether values of type t can be counted in a baseline. Strings, FP16 and BF16 cannot.
 func Countable(t serving.Type) bool {
 	return t.Bytes() > 0 && t != serving.FP16 && t != serving.BF16
 }
 
-// side is the inputs or the outputs of a model.
+// A side collects either the inputs or the outputs of a model.
 type side struct {
 	specs  []serving.Spec
 	output bool
-	table  []bool // of the first tensor: which columns hold categories; nil where it is no table
-	chosen []int  // of a wide table: the columns that are counted one by one
+	table  []bool // which columns of the first tensor are categorical; nil unless it is a table
+	chosen []int  // the individually tracked columns of a wide table
 	rows   map[string][]Row
 	collection
 }
@@ -35,14 +35,14 @@ func (s *side) add(tensors []serving.Tensor) {
 	}
 	for _, t := range tensors {
 		if Countable(t.Type) && len(t.Data) > 0 {
-			for row := range slices.Chunk(slices.Clone(t.Data), len(t.Data)/t.Rows()) { // an engine may reuse its answer
+			for row := range slices.Chunk(slices.Clone(t.Data), len(t.Data)/t.Rows()) { // an engine may reuse its output buffer
 				s.rows[t.Name] = append(s.rows[t.Name], Row{Type: t.Type, Data: row})
 			}
 		}
 	}
 }
 
-// describe gives each distribution its columns. Those of a whole row go with the row's first distribution.
+// describe returns the distributions with their Columns. Whole-row statistics go with the row's first distribution.
 func (s *side) describe() []Distribution {
 	all := s.collection.describe()
 	for tensor, rows := range s.rows {
@@ -56,7 +56,8 @@ func (s *side) describe() []Distribution {
 	return all
 }
 
-// columns measures a tensor's rows. Rows of no fixed width have none, because padding would pass for drift.
+// columns returns the Columns for a tensor's rows. Variable-width rows get none, because padding would look like
+// drift.
 func (s *side) columns(tensor string, rows []Row) (columns []Column) {
 	width := rows[0].Width()
 	open := func(p serving.Spec) bool {
@@ -85,14 +86,14 @@ func (s *side) columns(tensor string, rows []Row) (columns []Column) {
 			measure(Number, at, s.table[at])
 		}
 	}
-	if s.output && width > 1 && width <= mostClasses {
+	if s.output && width > 1 && width <= maxClasses {
 		measure(Class, 0, true)
 	}
 	return columns
 }
 
-// Coarse makes a column of the histogram, for a baseline that has no Columns. It joins the histogram's
-// ranges until each holds a tenth. The caller says where the numbers come from.
+// Coarse derives a Column from the histogram, for baselines that have no Columns. It merges bins until each holds a
+// tenth of the values. The caller must set the fields that identify the tensor and statistic.
 func (d Distribution) Coarse() Column {
 	c := Column{Rows: d.Numbers, Mean: d.Mean, Deviation: d.Deviation}
 	least, most := d.Quantiles.Least, d.Quantiles.Most
@@ -111,8 +112,8 @@ func (d Distribution) Coarse() Column {
 	return c
 }
 
-// begin is the least number that a histogram counts in range k. It is found by bisection, because whole
-// numbers often lie on an edge, where rounding decides.
+// begin returns the smallest value that falls in histogram bin k. It uses bisection, because integers often lie
+// exactly on an edge, where rounding decides the bin.
 func begin(k int, least, most float64) float64 {
 	width, below, above := (most-least)/ranges, least, most
 	for range 200 {

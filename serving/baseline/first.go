@@ -7,7 +7,8 @@ import (
 	"github.com/gorun-ml/gorun/serving"
 )
 
-// First looks at the first requests to a model, until they say enough. It is safe for concurrent use.
+// First compares the first requests to a model with its baseline, and stops once it has enough data. It is safe for
+// concurrent use.
 type First struct {
 	before []Distribution
 	say    func(why string)
@@ -17,12 +18,12 @@ type First struct {
 	given  collection
 }
 
-// NewFirst has say told once what is Strange about the requests, if anything is.
+// NewFirst returns a First that calls say at most once, if [Strange] would report a problem with the requests.
 func NewFirst(before []Distribution, say func(why string)) *First {
 	return &First{before: before, say: say}
 }
 
-// See takes in a request.
+// See records the inputs of a request.
 func (f *First) See(in []serving.Tensor) {
 	if f.enough.Load() {
 		return
@@ -34,11 +35,11 @@ func (f *First) See(in []serving.Tensor) {
 	}
 	for _, t := range in {
 		if t.Rows() > 0 {
-			f.given.add([]serving.Tensor{t.Part(0, min(t.Rows(), few))})
+			f.given.add([]serving.Tensor{t.Part(0, min(t.Rows(), minValues))})
 		}
 	}
 	for _, numbers := range f.given.values {
-		if len(numbers) < few {
+		if len(numbers) < minValues {
 			return
 		}
 	}

@@ -6,15 +6,15 @@ import (
 	"github.com/gorun-ml/gorun/serving"
 )
 
-// much is how many times wider or narrower than before numbers have to be to be strange: raw pixels
-// are 255 times what a network is trained with, and a column in metres 1,000 times one in kilometres.
-const much = 20
+// suspiciousRatio is the factor by which the standard deviation must differ from the baseline to cause a warning.
+// For comparison, raw pixels are 255 times the normalized values, and meters are 1,000 times kilometers.
+const suspiciousRatio = 20
 
-// few is how many numbers say nothing yet.
-const few = 100
+// minValues is the number of values needed for a comparison.
+const minValues = 100
 
-// Strange says which input of a model is far from what it was trained with, as numbers are that were
-// scaled, or weren't. It is empty where nothing is.
+// Strange returns a warning if the scale of an input is far from the training data's, which suggests wrong units or
+// normalization. Otherwise it returns "".
 func Strange(before []Distribution, in []serving.Tensor) string {
 	var given collection
 	given.add(in)
@@ -24,11 +24,12 @@ func Strange(before []Distribution, in []serving.Tensor) string {
 func strange(before, given []Distribution) string {
 	for _, now := range given {
 		for _, was := range before {
-			if was.Name != now.Name || now.Numbers < few || now.Quantiles.Least == now.Quantiles.Most || was.Deviation == 0 {
+			if was.Name != now.Name || now.Numbers < minValues || now.Quantiles.Least == now.Quantiles.Most || was.Deviation == 0 {
 				continue
 			}
-			if times := now.Deviation / was.Deviation; times > much || times < 1./much {
-				return fmt.Sprintf("%s has numbers from %.4g to %.4g, and the model was trained with %.4g to %.4g: are they in the same unit, and scaled neither twice nor never?",
+			if times := now.Deviation / was.Deviation; times > suspiciousRatio || times < 1./suspiciousRatio {
+				return fmt.Sprintf("%s has values from %.4g to %.4g, but the model was trained with %.4g to %.4g: "+
+					"check that they use the same unit and are scaled exactly once",
 					now.Name, now.Quantiles.Least, now.Quantiles.Most, was.Quantiles.Least, was.Quantiles.Most)
 			}
 		}

@@ -31,7 +31,7 @@ func TestNumbersInAnotherUnitAreStrange(t *testing.T) {
 		"in a smaller unit":  {func(i int) float32 { return 1000 * float32(i) }, true},
 		"all of one request": {func(int) float32 { return 7 }, false},
 	} {
-		if got := Strange(before, column(x.of)); (got != "") != x.strange || x.strange && !strings.HasPrefix(got, "input has numbers from 0 to ") {
+		if got := Strange(before, column(x.of)); (got != "") != x.strange || x.strange && !strings.HasPrefix(got, "input has values from 0 to ") {
 			t.Errorf("%s: %q", what, got)
 		}
 	}
@@ -46,11 +46,11 @@ func TestFirstRequests(t *testing.T) {
 		var said []string
 		first := NewFirst(before, func(why string) { said = append(said, why) })
 		all := column(func(i int) float32 { return scale * float32(i) })[0]
-		for i := range few - 1 {
+		for i := range minValues - 1 {
 			first.See([]serving.Tensor{all.Part(i, i+1)})
 		}
 		if len(said) > 0 {
-			t.Errorf("said after %d rows: %q", few-1, said)
+			t.Errorf("said after %d rows: %q", minValues-1, said)
 		}
 		for range 3 {
 			first.See([]serving.Tensor{all, {Name: "of no rows", Type: serving.FP32, Data: make([]byte, 4)}})

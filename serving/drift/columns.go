@@ -11,16 +11,16 @@ import (
 )
 
 const (
-	mostColumns = 256 // of a version
+	maxColumns  = 256 // per version
 	nameRunes   = 100
-	leastBefore = 30 // rows of a baseline; the limits don't hold for fewer
+	leastBefore = 30 // rows that a baseline needs for the thresholds to be valid
 )
 
-// model is what is known of a version's inputs and outputs.
+// A model describes a version's inputs and outputs.
 type model struct {
 	inputs, outputs []serving.Spec
 	columns, labels []string
-	Table           struct { // as the bundle's preprocessing has it
+	Table           struct { // from the bundle's preprocessing
 		Categories map[string][]string
 		Numbered   *struct {
 			Prefix string
@@ -29,7 +29,7 @@ type model struct {
 	}
 }
 
-// watched is the columns of a baseline that the model has, under names that differ.
+// watched returns the baseline columns that the model has, with unique names.
 func (m *model) watched(before []baseline.Distribution) (columns []column) {
 	var all []baseline.Column
 	for _, d := range before {
@@ -45,7 +45,7 @@ func (m *model) watched(before []baseline.Distribution) (columns []column) {
 			specs, first = m.outputs, len(m.inputs)
 		}
 		at := slices.IndexFunc(specs, func(s serving.Spec) bool { return s.Name == b.Tensor })
-		if at < 0 || !b.Valid() || b.Rows < leastBefore || b.At >= width(specs[at]) || len(columns) == mostColumns {
+		if at < 0 || !b.Valid() || b.Rows < leastBefore || b.At >= width(specs[at]) || len(columns) == maxColumns {
 			continue
 		}
 		c := column{Column: b, tensor: first + at}
@@ -57,7 +57,7 @@ func (m *model) watched(before []baseline.Distribution) (columns []column) {
 	return columns
 }
 
-// width is the numbers of a row; 0 where rows can't be counted.
+// width returns the number of elements per row, or 0 if the rows cannot be monitored.
 func width(s serving.Spec) int {
 	if len(s.Shape) == 0 || !baseline.Countable(s.Type) || slices.Contains(s.Shape[1:], serving.Open) {
 		return 0
@@ -65,10 +65,10 @@ func width(s serving.Spec) int {
 	return s.Row()
 }
 
-// coarse makes columns of the histograms of an early baseline. That has one histogram for all numbers of
-// a wide row, so one of them is picked from each row.
+// coarse derives columns from the histograms of an older baseline that has no Columns. Such a baseline has a single
+// histogram for all elements of a wide row, so one element is sampled from each row.
 func (m *model) coarse(before []baseline.Distribution) (all []baseline.Column) {
-	const apart = 32 // numbers of a row that have a histogram each
+	const apart = 32 // rows up to this width have one histogram per element
 	for i, s := range slices.Concat(m.inputs, m.outputs) {
 		of, places := baseline.Number, width(s)
 		if places > apart {
@@ -92,7 +92,7 @@ func (m *model) coarse(before []baseline.Distribution) (all []baseline.Column) {
 	return all
 }
 
-// name is what people call a column of a row that is so wide.
+// name returns the display name of column c in a row of the given width.
 func (m *model) name(c baseline.Column, width int) string {
 	only := !c.Output && len(m.inputs) == 1
 	switch {
@@ -112,7 +112,7 @@ func (m *model) name(c baseline.Column, width int) string {
 	return c.Tensor + "." + strconv.Itoa(c.At)
 }
 
-// ranges are the names of a column's ranges.
+// ranges returns the names of a column's bins.
 func (m *model) ranges(c baseline.Column, name string) (names []string) {
 	texts := m.Table.Categories[name]
 	if c.Of == baseline.Class {
@@ -135,7 +135,7 @@ func (m *model) ranges(c baseline.Column, name string) (names []string) {
 	return append(names, rest, "missing")
 }
 
-// distinct is a name that is short, valid UTF-8 and not yet taken, as Prometheus needs it for a label.
+// distinct returns a short, unique, valid UTF-8 form of name, for use as a Prometheus label value.
 func distinct(taken map[string]bool, name string) string {
 	name = fmt.Sprintf("%.*s", nameRunes, strings.ToValidUTF8(name, "?"))
 	free := name

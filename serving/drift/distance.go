@@ -2,26 +2,27 @@ package drift
 
 import "math"
 
-// A column has moved when a distance is both large enough to matter and beyond chance. The first keeps
-// a large baseline from alarming at a trifle, the second a small baseline or window from alarming at noise.
+// A column has drifted when a distance is both large enough to matter and statistically significant. The first
+// condition avoids alarms about tiny shifts with a large baseline. The second avoids alarms about noise with a
+// small baseline or window.
 const (
 	mattersPSI = 0.2
 	mattersKS  = 0.1
-	// chance is how probable a false alarm may be at one look, over all columns of a version.
+	// chance is the allowed probability of a false alarm per check, over all columns of a version.
 	chance = 1e-6
 )
 
-// Distance is how far counts are from a baseline's, by two measures.
+// A Distance measures in two ways how far a distribution is from the baseline.
 type Distance struct {
-	// PSI is the population stability index: the sum of (p − q)·ln(p/q) over the shares of the ranges.
+	// PSI is the population stability index: the sum of (p − q)·ln(p/q) over the bins' fractions.
 	PSI float64 `json:"psi"`
-	// KS is Kolmogorov and Smirnov's largest gap between cumulative shares. Categories have no order, and
-	// theirs is the largest gap between single shares.
+	// KS is the Kolmogorov-Smirnov statistic: the largest difference between the cumulative distributions. For
+	// categories, which have no order, it is the largest difference in any single bin.
 	KS float64 `json:"ks"`
 }
 
-// distance compares shares, the smaller sample of which has so many rows. Half a row is added to each
-// range, because the logarithm of an empty one is infinite.
+// distance compares two distributions, given as fractions per bin. rows is the size of the smaller sample. Half a
+// row is added to each bin, because an empty bin would make the logarithm infinite.
 func distance(was, is []float64, rows int, ordered bool) (d Distance) {
 	half, gap := 0.5/float64(rows), 0.0
 	for i, q := range was {
@@ -36,11 +37,11 @@ func distance(was, is []float64, rows int, ordered bool) (d Distance) {
 	return d
 }
 
-// limit is the distance beyond which one of so many columns has moved. Both sides are samples, of m and n rows.
+// limit returns the drift threshold for one column out of columns. The two samples have m and n rows.
 //
-// Without drift, PSI is about (1/m + 1/n)·χ² with a degree of freedom less than there are ranges (Yurdakul and
-// Naranjo 2020). The quantile of χ² is Wilson and Hilferty's, and that of KS Smirnov's. Both measures of
-// all columns share the chance evenly (Bonferroni).
+// Without drift, PSI is approximately (1/m + 1/n)·χ² with ranges−1 degrees of freedom (Yurdakul and Naranjo 2020).
+// The χ² quantile uses the Wilson-Hilferty approximation, and the KS quantile uses Smirnov's. The false alarm
+// probability is divided evenly among both measures of all columns (Bonferroni correction).
 func limit(m, n, ranges, columns int) Distance {
 	noise, each := 1/float64(m)+1/float64(n), chance/float64(2*columns)
 	freedom, z := float64(ranges-1), math.Sqrt2*math.Erfcinv(2*each)
@@ -51,10 +52,10 @@ func limit(m, n, ranges, columns int) Distance {
 	}
 }
 
-// over is the larger of the two measures, as a multiple of its limit.
+// over returns the larger of the two measures, each taken as a multiple of its threshold.
 func (d Distance) over(limit Distance) float64 { return max(d.PSI/limit.PSI, d.KS/limit.KS) }
 
-// shares writes each count's part of their sum to a slice that is as long.
+// shares normalizes counts to fractions and stores them in to, which must have the same length.
 func shares(to []float64, counts []int) []float64 {
 	sum := 0
 	for _, n := range counts {

@@ -1,5 +1,5 @@
-// Package drift compares what served models are asked, and what they answer, with their bundles' baselines.
-// Rows are counted in the baseline's ranges while they are answered, and none is kept.
+// Package drift detects data drift by comparing the inputs and outputs of served models with the baselines in their
+// bundles. Rows are counted in the baseline's histogram bins as requests are served, and are never stored.
 package drift
 
 import (
@@ -19,22 +19,24 @@ import (
 	"github.com/gorun-ml/gorun/serving/repository"
 )
 
-// A version counts all rows up to a rate, and a sample of them above it. That bounds its cost, whatever the load.
+// Each version counts every row up to a maximum rate, and samples rows above that rate. This bounds the overhead at
+// any load.
 const (
 	rowEvery    = time.Millisecond
-	numberEvery = 500 * time.Nanosecond // for rows of more than 2,000 numbers
-	burst       = 10_000                // rows that are all counted after a pause
+	numberEvery = 500 * time.Nanosecond // per element; applies to rows of more than 2,000 elements
+	burst       = 10_000                // rows that are counted without sampling after an idle period
 )
 
-// Monitor watches the versions of a repository. It is safe for concurrent use.
+// A Monitor watches the versions in a repository for drift. It is safe for concurrent use.
 type Monitor struct {
 	tell    func(Report)
 	clock   func() time.Duration
-	watches sync.Map // of *watch, by a weak pointer to its version, whose weights must go when it does
+	watches sync.Map // weak pointer to a version → *watch; weak so that unloaded weights can be freed
 }
 
-// Watch must be called before the first request. It has tell called when an alarm begins or ends, and at
-// the first answer of a version that can't be watched. Requests wait for tell, which must not call the Monitor.
+// Watch starts monitoring models. It must be called before the first request. tell is called when an alarm starts
+// or ends, and on the first response of a version that cannot be monitored. tell blocks the request, and must not
+// call the Monitor.
 func Watch(models *repository.Repository, tell func(Report)) *Monitor {
 	begin := time.Now()
 	m := &Monitor{tell: tell, clock: func() time.Duration { return time.Since(begin) }}
@@ -42,14 +44,14 @@ func Watch(models *repository.Repository, tell func(Report)) *Monitor {
 	return m
 }
 
-// watch is the state of a version.
+// A watch is the monitoring state of one version.
 type watch struct {
 	model   string
 	version int
-	why     string        // it has no columns
-	said    sync.Once     // why
-	every   time.Duration // a row may be counted
-	due     atomic.Int64  // the time from which the next one may
+	why     string        // why there are no columns to monitor
+	said    sync.Once     // reports why only once
+	every   time.Duration // interval between counted rows
+	due     atomic.Int64  // earliest time at which the next row may be counted
 
 	mu     sync.Mutex
 	random *rand.Rand
@@ -60,13 +62,13 @@ type watch struct {
 func newWatch(v *repository.Version, now time.Duration) *watch {
 	about := v.About()
 	m := model{inputs: v.Queue.Inputs(), outputs: v.Queue.Outputs(), columns: about.Columns, labels: about.Labels}
-	_ = json.Unmarshal(about.Preprocessing, &m) // without it, categories go by their numbers
+	_ = json.Unmarshal(about.Preprocessing, &m) // on failure, categories are named by their indices
 	w := &watch{model: v.Model, version: v.Number, random: rand.New(rand.NewPCG(1, 2)), row: make([]baseline.Row, len(m.inputs)+len(m.outputs))}
 	switch w.columns = m.watched(about.Baseline); {
 	case len(about.Baseline) == 0:
 		w.why = "its bundle has no baseline: save it with samples"
 	case len(w.columns) == 0:
-		w.why = fmt.Sprintf("its baseline needs %d rows or more, of numbers and of a fixed width", leastBefore)
+		w.why = fmt.Sprintf("its baseline needs at least %d numeric rows of a fixed width", leastBefore)
 	}
 	numbers := 0
 	for _, s := range slices.Concat(m.inputs, m.outputs) {
@@ -77,7 +79,7 @@ func newWatch(v *repository.Version, now time.Duration) *watch {
 	return w
 }
 
-// watch begins one for a version that is new. It ends when nobody holds the version.
+// watch returns the state for v, creating it on first use. The state is deleted when v is garbage collected.
 func (m *Monitor) watch(v *repository.Version) *watch {
 	key := weak.Make(v)
 	w, known := m.watches.Load(key)
@@ -89,7 +91,7 @@ func (m *Monitor) watch(v *repository.Version) *watch {
 	return w.(*watch)
 }
 
-// Saw counts rows of an answer that a client has got.
+// Saw counts the rows of a response that was sent to a client. It implements repository.Watcher.
 func (m *Monitor) Saw(a repository.Answer) {
 	if a.Err != nil || a.Shadow || len(a.In) == 0 {
 		return
@@ -112,7 +114,8 @@ func (m *Monitor) Saw(a repository.Answer) {
 	}
 	taken := min(rows, int((now-due)/w.every)+1)
 	w.due.Store(int64(due + time.Duration(taken)*w.every))
-	// A request's rows may be sorted. So one is taken of each equal part, and the parts in a scattered order.
+	// A request's rows may be sorted, so sample one row from each of several equal parts, and visit the parts out
+	// of order.
 	for i, part, step := 0, 0, stride(taken); i < taken; i, part = i+1, (part+step)%taken {
 		from, to := part*rows/taken, (part+1)*rows/taken
 		w.cut(a, from+w.random.IntN(to-from), rows)
@@ -128,10 +131,11 @@ func (m *Monitor) Saw(a repository.Answer) {
 			m.tell(w.report())
 		}
 	}
-	clear(w.row) // the request's memory is not ours
+	clear(w.row) // don't retain the request's memory
 }
 
-// stride is a step that visits all of n places in a ring, evenly spread: n over the golden ratio, without a common divisor.
+// stride returns a step that visits all n positions of a ring, evenly spread. The step is close to n divided by the
+// golden ratio, and coprime to n.
 func stride(n int) int {
 	for step := int(float64(n) / math.Phi); ; step++ {
 		divisor, rest := n, step
@@ -144,7 +148,8 @@ func stride(n int) int {
 	}
 }
 
-// cut points w.row at one of a request's rows. A tensor with another number of rows has its own as far down.
+// cut points w.row at row at of a request. In a tensor with a different number of rows, it selects the row at the
+// same relative position.
 func (w *watch) cut(a repository.Answer, at, rows int) {
 	row := w.row
 	for _, tensors := range [][]serving.Tensor{a.In, a.Out} {
@@ -157,7 +162,7 @@ func (w *watch) cut(a repository.Answer, at, rows int) {
 	}
 }
 
-// Report is the state of a version.
+// Report returns the current drift report for v.
 func (m *Monitor) Report(v *repository.Version) Report {
 	w := m.watch(v)
 	w.mu.Lock()

@@ -7,34 +7,35 @@ import (
 	"strings"
 )
 
-// Report is how a version's recent rows compare with its baseline.
+// A Report compares a version's recent rows with its baseline.
 type Report struct {
 	Model   string   `json:"model"`
 	Version int      `json:"version"`
 	Alarm   bool     `json:"alarm"`
 	Rows    int      `json:"rows"`                // in the window
-	Why     string   `json:"unwatched,omitempty"` // there are no columns
+	Why     string   `json:"unwatched,omitempty"` // why the version is not monitored
 	Columns []Column `json:"columns"`
 }
 
-// Column is the part of a Report for one number of each row.
+// A Column is the part of a Report about one feature or statistic.
 type Column struct {
 	Name   string `json:"name"`
 	Output bool   `json:"output"`
 	Moved  bool   `json:"moved"`
 	Distance
 	Limit Distance `json:"limit"`
-	// Shift is how far the mean has moved, in deviations of the baseline. It is 0 for categories and constants.
+	// Shift is the change of the mean, in standard deviations of the baseline. It is 0 for categorical and constant
+	// columns.
 	Shift  float64 `json:"shift"`
 	Ranges []Range `json:"ranges,omitempty"`
 }
 
-// Range is some values of a column.
+// A Range is one histogram bin of a column.
 type Range struct {
 	Name     string  `json:"name"`
-	Baseline float64 `json:"baseline"` // its share there
-	Now      float64 `json:"now"`      // its share of the window
-	Total    int     `json:"total"`    // rows that were counted in it since the version was loaded
+	Baseline float64 `json:"baseline"` // fraction of the baseline in this bin
+	Now      float64 `json:"now"`      // fraction of the window in this bin
+	Total    int     `json:"total"`    // rows counted in this bin since the version was loaded
 }
 
 func (w *watch) report() Report {
@@ -50,7 +51,7 @@ func (w *watch) report() Report {
 	return r
 }
 
-// Moved is the columns that have moved, the farthest first, without their ranges.
+// Moved returns the columns that have drifted, largest drift first, without their Ranges.
 func (r Report) Moved() []Column {
 	moved := []Column{}
 	for _, c := range r.Columns {
@@ -63,21 +64,21 @@ func (r Report) Moved() []Column {
 	return moved
 }
 
-// String is the report in a line.
+// String returns a one-line summary.
 func (r Report) String() string {
 	const named = 3
 	who, moved := fmt.Sprintf("%s, version %d", r.Model, r.Version), r.Moved()
 	switch {
 	case r.Why != "":
-		return who + " is not watched for drift: " + r.Why
+		return who + " is not monitored for drift: " + r.Why
 	case len(moved) == 0:
-		return fmt.Sprintf("no drift in %s: its last %d rows are like its baseline", who, r.Rows)
+		return fmt.Sprintf("no drift in %s: its last %d rows match its baseline", who, r.Rows)
 	}
 	var parts []string
 	for _, c := range moved[:min(len(moved), named)] {
 		shift := ""
 		if c.Shift != 0 {
-			shift = fmt.Sprintf(", mean %+.2f deviations", c.Shift)
+			shift = fmt.Sprintf(", mean %+.2f standard deviations", c.Shift)
 		}
 		parts = append(parts, fmt.Sprintf("%q (PSI %.2f, KS %.2f%s)", c.Name, c.PSI, c.KS, shift))
 	}

@@ -7,32 +7,32 @@ import (
 	"github.com/gorun-ml/gorun/serving/baseline"
 )
 
-// The window is the last ten blocks of 100 counted rows. It is looked at after each block.
+// The sliding window holds the last ten blocks of 100 counted rows. It is checked after each block.
 const (
 	blockRows = 100
 	blocks    = 10
-	leastRows = 300 // fewer say nothing
-	// An alarm ends when all columns have stayed under such a part of their limits for a whole window.
-	// So a column that hovers at its limit raises one alarm, and not many.
+	leastRows = 300 // fewer rows never raise an alarm
+	// An alarm ends when all columns have stayed below this fraction of their thresholds for a whole window. This
+	// hysteresis keeps a column that hovers at its threshold from raising repeated alarms.
 	calm = 0.75
 )
 
-// block is what was counted of a column in some rows.
+// A block holds a column's counts for one block of rows.
 type block struct {
-	counts []int   // by range
+	counts []int   // per bin
 	sum    float64 // of the finite values
 }
 
-// column is a column of the baseline, and what requests have had in it.
+// A column is a baseline column together with its counts from live requests.
 type column struct {
 	baseline.Column
 	name   string
-	ranges []string // their names
-	tensor int      // among the inputs, and then the outputs
+	ranges []string // names of the bins
+	tensor int      // index into the inputs followed by the outputs
 
 	ring     [blocks]block
-	window   []int // counts at the last look
-	total    []int // of all full blocks
+	window   []int // counts at the last check
+	total    []int // counts over all completed blocks
 	was, is  []float64
 	distance Distance
 	limit    Distance
@@ -57,8 +57,8 @@ func (c *column) count(at int, x float64) {
 	}
 }
 
-// look measures the ring, whose newest block is full, and empties the oldest one.
-func (c *column) look(newest, rows, columns int) {
+// check computes the distances over the ring, whose newest block must be full, and clears the oldest block.
+func (c *column) check(newest, rows, columns int) {
 	clear(c.window)
 	sum := 0.0
 	for _, b := range c.ring {
@@ -83,19 +83,19 @@ func (c *column) look(newest, rows, columns int) {
 	}
 }
 
-// window decides on the alarm of a version. It reads no clock.
+// A window decides whether a version's alarm is on. It never reads the clock.
 type window struct {
 	columns []column
-	counted int // rows, ever
-	rows    int // at the last look
+	counted int // total rows counted
+	rows    int // rows in the window at the last check
 	alarm   bool
-	calm    int // looks in a row at which no column had moved
+	calm    int // consecutive checks without a drifted column
 }
 
-// block is where the next row is counted.
+// block returns the index of the block in which the next row is counted.
 func (w *window) block() int { return w.counted / blockRows % blocks }
 
-// next follows a row that all columns have counted. It reports whether the alarm has begun or ended.
+// next advances the window after all columns have counted a row. It reports whether the alarm started or ended.
 func (w *window) next() (changed bool) {
 	newest := w.block()
 	w.counted++
@@ -105,15 +105,18 @@ func (w *window) next() (changed bool) {
 	w.rows = min(w.counted, blocks*blockRows)
 	for i := range w.columns {
 		c := &w.columns[i]
-		c.look(newest, w.rows, len(w.columns))
+		c.check(newest, w.rows, len(w.columns))
 		over := c.distance.over(c.limit)
 		c.moved = w.rows >= leastRows && (over > 1 || c.moved && over > calm)
 	}
 	was := w.alarm
 	if slices.ContainsFunc(w.columns, func(c column) bool { return c.moved }) {
 		w.alarm, w.calm = true, 0
-	} else if w.calm++; w.calm >= blocks {
-		w.alarm = false
+	} else {
+		w.calm++
+		if w.calm >= blocks {
+			w.alarm = false
+		}
 	}
 	return w.alarm != was
 }

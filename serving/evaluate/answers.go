@@ -17,20 +17,20 @@ import (
 	"github.com/gorun-ml/gorun/serving/tabular"
 )
 
-// answers are what a model's first output makes of each row: names of classes, or numbers.
+// answers holds the prediction for each row, from a model's first output: either class names or numbers.
 type answers struct {
 	metric  Metric
 	names   []string
-	numbers []float64 // a regression's values, or classes; NaN for no answer
-	classes int       // how many the model tells apart; 0 where its output doesn't say
+	numbers []float64 // regression values or class indices; NaN for no prediction
+	classes int       // number of classes; 0 if the output does not reveal it
 	unseen  []*tabular.Unseen
 	notes   []string
 
 	probabilities []float32 // (rows, classes); too short if a batch had none
-	width         int       // the classes of probabilities
+	width         int       // number of classes in probabilities
 }
 
-// answers runs a model on the rows. The model of a table reads them by its own columns and categories.
+// answers runs a model on the test rows. A tabular model parses them with its own columns and categories.
 func (s *Set) answers(ctx context.Context, run serving.Engine, p *bundle.Preprocessing) (*answers, error) {
 	a, labels := &answers{}, cmp.Or(p, &bundle.Preprocessing{}).Labels
 	chooser := predict.NewChooser(labels, run.Outputs())
@@ -66,8 +66,8 @@ func (s *Set) answers(ctx context.Context, run serving.Engine, p *bundle.Preproc
 	return a, err
 }
 
-// add takes a batch's answers: a name or a whole number is a class, several numbers are the scores of
-// classes, and one number is a regression's value.
+// add records the predictions of a batch. A string or an integer is a class, several floats are class scores, and a
+// single float is a regression value.
 func (a *answers) add(out serving.Tensor) error {
 	width := 1
 	if len(out.Shape) == 2 {
@@ -94,7 +94,7 @@ func (a *answers) add(out serving.Tensor) error {
 			a.numbers = append(a.numbers, largest(row))
 		}
 	default:
-		return fmt.Errorf("its output %s is %s of shape %v: only a class, scores of classes, or one number a row can be tested", out.Name, out.Type, out.Shape)
+		return fmt.Errorf("its output %s is %s of shape %v: only a class, class scores, or one number per row can be tested", out.Name, out.Type, out.Shape)
 	}
 	return nil
 }
@@ -103,7 +103,7 @@ func number(cell []byte) float64 {
 	return float64(math.Float32frombits(binary.LittleEndian.Uint32(cell)))
 }
 
-// largest is the place of a row's largest number. A row with a NaN has none.
+// largest returns the index of a row's largest value, or NaN if the row contains a NaN.
 func largest(row []byte) float64 {
 	best := 0
 	for at := 0; at < len(row); at += 4 {
@@ -116,28 +116,28 @@ func largest(row []byte) float64 {
 	return float64(best / 4)
 }
 
-// compare scores answers against the labels.
+// compare scores the predictions against the labels.
 func (s *Set) compare(a *answers, p *bundle.Preprocessing) (Scores, error) {
 	path, column := cmp.Or(s.Labels, s.Test), s.LabelColumn
 	if p.Table != nil {
 		column = cmp.Or(column, p.Table.Target)
 	}
 	if s.Labels == "" && column == "" {
-		return Scores{}, fmt.Errorf("nothing says what is right for the rows of %s: give --labels FILE, or --label-column NAME", s.Test)
+		return Scores{}, fmt.Errorf("there are no labels for %s: give --labels FILE, or --label-column NAME", s.Test)
 	}
 	want, err := a.truth(path, column, p)
 	if errors.As(err, new(*tabular.AbsentError)) && s.Labels != "" && s.LabelColumn == "" {
-		column = "" // a file of labels may call its only column anything
+		column = "" // the only column of a labels file may have any name
 		want, err = a.truth(path, column, p)
 	}
 	if errors.As(err, new(*tabular.AbsentError)) {
-		err = fmt.Errorf("%s has no column %q: name that of the labels with --label-column, or their file with --labels", path, column)
+		err = fmt.Errorf("%s has no column %q: name the label column with --label-column, or the labels file with --labels", path, column)
 	}
 	if err != nil {
 		return Scores{}, err
 	}
 	if len(want) != len(a.numbers) {
-		return Scores{}, fmt.Errorf("%s has %d labels, and %s has %d rows: want a label for each", path, len(want), s.Test, len(a.numbers))
+		return Scores{}, fmt.Errorf("%s has %d labels, and %s has %d rows: want one label per row", path, len(want), s.Test, len(a.numbers))
 	}
 	scores := Scores{Metric: a.metric, Rows: make([]float64, len(want)), Unseen: a.unseen, Notes: a.notes}
 	if a.metric == RMSE && (p.Table == nil || p.Table.Spellings[p.Table.Target].Unit != tablefile.Seconds) {
@@ -146,7 +146,7 @@ func (s *Set) compare(a *answers, p *bundle.Preprocessing) (Scores, error) {
 	if scores.classes = a.trueClasses(want, p.Labels); scores.classes != nil {
 		scores.probabilities = a.probabilities
 		for i, x := range a.probabilities {
-			if x != x { // no answer is a wrong one
+			if x != x { // a missing prediction counts as wrong
 				a.probabilities[i] = 0
 			}
 		}
@@ -156,7 +156,7 @@ func (s *Set) compare(a *answers, p *bundle.Preprocessing) (Scores, error) {
 		case a.metric == RMSE && !finite(label):
 			return Scores{}, fmt.Errorf("%s, row %d has no label: add one, or leave the row out", path, row+1)
 		case a.metric == RMSE && !finite(got):
-			return Scores{}, fmt.Errorf("it answers %v for row %d of %s", got, row+1, s.Test)
+			return Scores{}, fmt.Errorf("it predicts %v for row %d of %s", got, row+1, s.Test)
 		case a.metric == RMSE:
 			scores.Rows[row] = (got - label) * (got - label)
 		case got == label:
@@ -166,15 +166,15 @@ func (s *Set) compare(a *answers, p *bundle.Preprocessing) (Scores, error) {
 	return scores, nil
 }
 
-// trueClasses returns the column of a.probabilities that each label stands for, or -1. It returns nil if the
-// model has no probabilities, or nothing says which class they belong to.
+// trueClasses returns the column of a.probabilities for each label, or -1 for an unknown label. It returns nil if
+// the model has no probabilities, or if they cannot be matched to classes.
 func (a *answers) trueClasses(want []float64, labels []string) (classes []int) {
 	if a.metric != Accuracy || a.width == 0 || len(a.probabilities) != a.width*len(want) ||
 		a.names != nil && len(labels) == 0 || a.classes > 0 && a.classes != a.width {
 		return nil
 	}
-	if a.names == nil && a.classes == 0 { // the model answers whole numbers, which may be the classes' names
-		if places := placesOf(want, labels); places != nil {
+	if a.names == nil && a.classes == 0 { // the model outputs integers, which may be class names
+		if places := classIndices(want, labels); places != nil {
 			want = places
 		}
 	}
@@ -190,14 +190,14 @@ func (a *answers) trueClasses(want []float64, labels []string) (classes []int) {
 
 func finite(x float64) bool { return !math.IsNaN(x) && !math.IsInf(x, 0) }
 
-// truth reads the labels as numbers, and turns answers that are names into numbers too. A name that the
-// model doesn't know is NaN, which no answer equals.
+// truth reads the labels as numbers, and also converts predicted class names to numbers. A name that the model
+// doesn't know becomes NaN, which equals no prediction.
 func (a *answers) truth(path, column string, p *bundle.Preprocessing) ([]float64, error) {
 	labels, table := p.Labels, cmp.Or(p.Table, &bundle.Table{})
 	if a.names == nil {
 		want, err := predict.Targets(path, column, table.Spellings[table.Target])
 		if err == nil && a.metric == Accuracy {
-			if places := placesOf(want, labels); places != nil && len(labels) == a.classes {
+			if places := classIndices(want, labels); places != nil && len(labels) == a.classes {
 				return places, nil
 			}
 			return want, a.checkClasses(path, want)
@@ -230,7 +230,7 @@ func (a *answers) truth(path, column string, p *bundle.Preprocessing) ([]float64
 	var err error
 	if column == "" {
 		if names, err = predict.Column(path, ""); err != nil {
-			err = fmt.Errorf("%w, or name that of the labels with --label-column", err)
+			err = fmt.Errorf("%w, or name the label column with --label-column", err)
 		}
 	} else {
 		names, err = predict.Labels(path, column, labels)
@@ -242,11 +242,12 @@ func (a *answers) truth(path, column string, p *bundle.Preprocessing) ([]float64
 	return want, err
 }
 
-// placesOf takes numbers for the names of classes, as those of 1 to 5 stars are. It is nil unless each is one.
-func placesOf(numbers []float64, labels []string) (places []float64) {
+// classIndices treats numbers as class names, such as ratings from 1 to 5, and returns their indices in labels. It
+// returns nil unless every number is a class name.
+func classIndices(numbers []float64, labels []string) (places []float64) {
 	named := make(map[float64]int)
 	for place, label := range labels {
-		if x, err := strconv.ParseFloat(label, 32); err == nil { // as precise as the numbers were read
+		if x, err := strconv.ParseFloat(label, 32); err == nil { // same precision as the numbers were read with
 			named[x] = place
 		}
 	}
@@ -260,14 +261,14 @@ func placesOf(numbers []float64, labels []string) (places []float64) {
 	return places
 }
 
-// checkClasses refuses labels that the model could never answer.
+// checkClasses returns an error for labels that the model could never predict.
 func (a *answers) checkClasses(path string, labels []float64) error {
 	for row, label := range labels {
 		if label != math.Trunc(label) {
-			return fmt.Errorf("%s, row %d: %v is no class: want a whole number", path, row+1, float32(label))
+			return fmt.Errorf("%s, row %d: %v is not a class: want an integer", path, row+1, float32(label))
 		}
 		if a.classes > 0 && (label < 0 || label >= float64(a.classes)) {
-			return fmt.Errorf("%s, row %d: %v is no class of the model: want 0 to %d", path, row+1, label, a.classes-1)
+			return fmt.Errorf("%s, row %d: %v is not a class of the model: want 0 to %d", path, row+1, label, a.classes-1)
 		}
 	}
 	return nil

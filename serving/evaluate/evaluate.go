@@ -1,4 +1,4 @@
-// Package evaluate says how well a version of a bundle answers each row of a test set.
+// Package evaluate scores a version of a bundle on each row of a test set.
 package evaluate
 
 import (
@@ -18,20 +18,20 @@ import (
 	"github.com/gorun-ml/gorun/serving/predict"
 )
 
-// mostGroups bounds the groups of one column, because a column of ids makes no groups.
-const mostGroups = 1000
+// maxGroups limits the groups per column, to catch ID columns given by mistake.
+const maxGroups = 1000
 
-// Set is a test set: rows, their right answers, and the groups that they belong to.
+// A Set is a test set: rows, their labels, and the groups that they belong to.
 type Set struct {
 	Test        string        // file of rows
-	Columns     []string      // of that file, which go to the model
-	Labels      string        // file of the right answers; "" for Test
-	LabelColumn string        // of that file; "" for its only one, or a table's target
+	Columns     []string      // the columns of Test to pass to the model
+	Labels      string        // file of labels; "" means Test
+	LabelColumn string        // the label column; "" means the only column, or a tabular model's target
 	Groups      []string      // each a column of Test, or a file with one column
 	Open        engine.Opener // nil for gorun's own engine
 }
 
-// Group is some rows of a test set.
+// A Group is a subset of the rows of a test set.
 type Group struct {
 	Name string // COLUMN=VALUE, or "" for all rows
 	Rows []int
@@ -60,7 +60,7 @@ func (s *Set) Score(ctx context.Context, dir string, version int) (Scores, error
 		return Scores{}, err
 	}
 	if prepared != nil && prepared.Table != nil && prepared.Table.Target == "" {
-		return Scores{}, errors.New("it was learnt without a target, so no answer is right or wrong: only classifiers and regressions can be tested")
+		return Scores{}, errors.New("it was trained without a target, so its predictions cannot be scored: only classifiers and regressions can be tested")
 	}
 	a, err := s.answers(ctx, run, prepared)
 	if err != nil {
@@ -69,7 +69,7 @@ func (s *Set) Score(ctx context.Context, dir string, version int) (Scores, error
 	return s.compare(a, cmp.Or(prepared, &bundle.Preprocessing{}))
 }
 
-// Split returns the group of all rows, and then the named groups. rows is how many the test set has.
+// Split returns the group of all rows, followed by the named groups. rows is the size of the test set.
 func (s *Set) Split(rows int) ([]Group, error) {
 	groups := []Group{{Rows: make([]int, rows)}}
 	for row := range rows {
@@ -85,14 +85,14 @@ func (s *Set) Split(rows int) ([]Group, error) {
 			return nil, fmt.Errorf("--group: %w", err)
 		}
 		if len(cells) != rows {
-			return nil, fmt.Errorf("--group: %s has %d rows, and %s has %d: want a group for each", path, len(cells), s.Test, rows)
+			return nil, fmt.Errorf("--group: %s has %d rows, and %s has %d: want one group per row", path, len(cells), s.Test, rows)
 		}
 		first, places := len(groups), make(map[string]int)
 		for row, cell := range cells {
 			cell = strings.TrimSpace(cell)
 			if places[cell] == 0 {
-				if len(places) == mostGroups {
-					return nil, fmt.Errorf("--group %s makes more than %d groups: name a column of categories", by, mostGroups)
+				if len(places) == maxGroups {
+					return nil, fmt.Errorf("--group %s makes more than %d groups: name a column of categories", by, maxGroups)
 				}
 				places[cell] = len(groups)
 				groups = append(groups, Group{Name: fmt.Sprintf("%.80s=%.80s", name, cell)})
@@ -108,11 +108,11 @@ func (s *Set) Split(rows int) ([]Group, error) {
 // File is a file of a test set.
 type File struct {
 	Role   string `json:"role"` // test, labels or groups
-	Name   string `json:"name"` // without its folder
+	Name   string `json:"name"` // base name
 	Digest string `json:"digest"`
 }
 
-// Files are those of the test set, with their digests.
+// Files returns the files of the test set, with their digests.
 func (s *Set) Files() ([]File, error) {
 	files := []File{{Role: "test", Name: s.Test}}
 	if s.Labels != "" {
@@ -133,7 +133,8 @@ func (s *Set) Files() ([]File, error) {
 	return files, nil
 }
 
-// digestOf returns the SHA-256 of a file. That of a folder or a pattern covers its files' digests and partitions.
+// digestOf returns the SHA-256 of a file. For a directory or a pattern, it hashes the digests and partition keys of
+// the files.
 func digestOf(path string) (string, error) {
 	files, _, err := tablefile.List(path)
 	if err != nil {

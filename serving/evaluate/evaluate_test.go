@@ -86,17 +86,17 @@ func TestScoresAndGroups(t *testing.T) {
 		{"regression", Set{Test: "x.csv", Labels: "all.csv"}, "rmse :2"},
 		{"regression", Set{Test: "x.csv", Labels: "y.csv"}, "rmse :0.866"},
 
-		{"scores", Set{Test: "x.csv"}, "nothing says what is right"},
+		{"scores", Set{Test: "x.csv"}, "there are no labels"},
 		{"scores", Set{Test: "all.csv", Labels: "y.csv"}, "all.csv has 6 columns"},
 		{"scores", Set{Test: "x.csv", Labels: "short.csv"}, "short.csv has 1 labels, and x.csv has 4 rows"},
-		{"scores", Set{Test: "all.csv", Columns: ab, LabelColumn: "y"}, "row 2: 4 is no class of the model: want 0 to 1"},
+		{"scores", Set{Test: "all.csv", Columns: ab, LabelColumn: "y"}, "row 2: 4 is not a class of the model: want 0 to 1"},
 		{"scores", Set{Test: "x.csv", Labels: "y.csv", Groups: []string{"sex"}}, `x.csv has no column "sex"`},
-		{"scores", Set{Test: "x.csv", Labels: "y.csv", Groups: []string{"short.csv"}}, "want a group for each"},
+		{"scores", Set{Test: "x.csv", Labels: "y.csv", Groups: []string{"short.csv"}}, "want one group per row"},
 		{"scores", Set{Test: "x.csv", Labels: "y.csv", Groups: []string{"all.csv"}}, "all.csv has 6 columns: want one"},
 		{"classifier", Set{Test: "x.csv"}, `x.csv has no column "late"`},
 		{"classifier", Set{Test: "all.csv", LabelColumn: "sex"}, "no label in all.csv is a class of the model"},
 		{"regression", Set{Test: "hole.csv"}, "hole.csv, row 2 has no label"},
-		{"components", Set{Test: "all.csv"}, "learnt without a target"},
+		{"components", Set{Test: "all.csv"}, "trained without a target"},
 	} {
 		scores, err := c.set.Score(t.Context(), c.bundle, 1)
 		var groups []Group

@@ -7,11 +7,11 @@ import (
 	"github.com/gorun-ml/gorun/serving/tabular"
 )
 
-// Metric is what a model is judged by.
+// A Metric is a measure of model quality.
 type Metric string
 
-// Regressions are judged by the root mean squared error. Classifiers are judged by accuracy and, if they
-// answer with probabilities, by log loss and the area under the ROC curve.
+// Regressions are scored by root mean squared error. Classifiers are scored by accuracy and, if they output
+// probabilities, by log loss and the area under the ROC curve.
 const (
 	Accuracy Metric = "accuracy"
 	RMSE     Metric = "rmse"
@@ -19,12 +19,12 @@ const (
 	AUC      Metric = "auc"
 )
 
-// Scores say how well each row was answered.
+// Scores holds a model's score on each row of a test set.
 type Scores struct {
 	Metric Metric            // Accuracy or RMSE
 	Rows   []float64         // 1 for right and 0 for wrong, or the squared error
-	Unseen []*tabular.Unseen // categories of the rows that training never saw
-	Notes  []string          // on how the rows were read
+	Unseen []*tabular.Unseen // categories in the test set that were not seen in training
+	Notes  []string          // notes on how the rows were parsed
 
 	// StoredLabels reports that the labels are durations, and were read as their stored integers, not as seconds.
 	StoredLabels bool
@@ -33,7 +33,7 @@ type Scores struct {
 	classes       []int     // the true class of each row; -1 if the model doesn't have it
 }
 
-// Of is s.Metric over a group's rows.
+// Of returns s.Metric over a group's rows.
 func (s Scores) Of(g Group) float64 { return s.By(s.Metric, g) }
 
 // By returns a metric over a group's rows. It returns NaN if the model doesn't have that metric, and for the

@@ -15,10 +15,10 @@ import (
 	"github.com/gorun-ml/gorun/serving/repository"
 )
 
-// batch is requests that become one file.
+// A batch holds the requests that are written to one file.
 type batch struct{ requests []request }
 
-// batchKey is the same for requests whose rows have the same columns.
+// A batchKey groups requests whose rows have the same columns.
 type batchKey struct {
 	version *repository.Version
 	form    string
@@ -39,7 +39,7 @@ func (b *batch) rows() (n int) {
 	return n
 }
 
-// The first columns of a file of rows. Outputs follow, and then inputs.
+// The first columns of a rows file. The outputs follow, and then the inputs.
 const (
 	idColumn = iota
 	timeColumn
@@ -48,14 +48,15 @@ const (
 	ownColumns
 )
 
-// task is what a file of rows says of its model, so that labels join it when the version has long gone.
+// task is the model metadata stored in a rows file. It allows labels to be joined after the version has been
+// unloaded.
 type task struct {
-	Inputs  int      `json:"inputs"` // the last columns
-	Target  string   `json:"target"` // the name of the labels' column
+	Inputs  int      `json:"inputs"` // number of input columns, which come last
+	Target  string   `json:"target"` // name of the label column
 	Classes []string `json:"classes,omitempty"`
-	Kind    string   `json:"kind,omitempty"` // of the answer; empty where it can't be compared with a label
+	Kind    string   `json:"kind,omitempty"` // class or number; empty if predictions cannot be compared with labels
 
-	Spelling bundle.Spelling `json:"spelling,omitzero"` // of the target in training's files
+	Spelling bundle.Spelling `json:"spelling,omitzero"` // how the training files wrote the target
 }
 
 const (
@@ -64,7 +65,7 @@ const (
 	number  = "number"
 )
 
-// encode returns the file, and the id of each of its rows.
+// encode returns the Parquet file and the ID of each row.
 func (b *batch) encode() (content []byte, ids []string, err error) {
 	first := b.requests[0]
 	var about bundle.Preprocessing
@@ -92,7 +93,7 @@ func (b *batch) encode() (content []byte, ids []string, err error) {
 		fields = append(fields, c.field)
 	}
 	var file bytes.Buffer
-	described, _ := json.Marshal(t) // strings and numbers always have a form
+	described, _ := json.Marshal(t) // marshaling strings and numbers cannot fail
 	w := newWriter(&file, fields, parquet.KeyValueMetadata(taskKey, string(described)), withFormats(formatsOf(about.Table)))
 	var row parquet.Row
 	for _, r := range b.requests {
@@ -127,7 +128,7 @@ func (b *batch) encode() (content []byte, ids []string, err error) {
 				row = c.append(row, ownColumns+len(outputs)+at, in, i)
 			}
 			for ; len(unseen) > 0 && unseen[0].Row == i; unseen = unseen[1:] {
-				if c := unseen[0]; c.Column < len(inputs) && inputs[c.Column].cell != nil { // a table has one value for each column
+				if c := unseen[0]; c.Column < len(inputs) && inputs[c.Column].cell != nil { // tabular input has one value per column
 					row[len(row)-len(inputs)+c.Column] = parquet.ValueOf(c.Text).Level(0, 1, ownColumns+len(outputs)+c.Column)
 				}
 			}

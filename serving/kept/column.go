@@ -22,7 +22,7 @@ type field struct {
 	node parquet.Node
 }
 
-// ordered is a group whose columns stay in their order, where a Group's are sorted by name.
+// ordered is a parquet.Group that keeps its columns in order instead of sorting them by name.
 type ordered struct {
 	parquet.Group
 	fields []parquet.Field
@@ -30,7 +30,8 @@ type ordered struct {
 
 func (o ordered) Fields() []parquet.Field { return o.fields }
 
-// newWriter begins a file. Where two columns have one name, the earlier one gets underscores before it.
+// newWriter returns a Parquet writer. If two columns have the same name, the earlier one is prefixed with
+// underscores.
 func newWriter(to io.Writer, fields []field, options ...parquet.WriterOption) *parquet.GenericWriter[any] {
 	o, at := ordered{make(parquet.Group), make([]parquet.Field, len(fields))}, make(map[string]int)
 	for i, f := range slices.Backward(fields) {
@@ -45,15 +46,15 @@ func newWriter(to io.Writer, fields []field, options ...parquet.WriterOption) *p
 	return parquet.NewGenericWriter[any](to, append(options, parquet.NewSchema("rows", o), parquet.Compression(&parquet.Snappy))...)
 }
 
-// column takes its values from a tensor: a whole row of it as a list, or one element.
+// A column takes its values from a tensor: either a whole row as a list, or a single element.
 type column struct {
 	field
 	tensor, element int
 	list            bool
-	cell            func(float32) parquet.Value // of a table's column, which may be missing; else nil
+	cell            func(float32) parquet.Value // decodes a nullable table column; nil for other columns
 }
 
-// append adds the column's values of a row of the tensors, as column at of the file.
+// append appends the column's values for one row of tensors. at is the column's index in the file.
 func (c column) append(to parquet.Row, at int, tensors []cells, row int) parquet.Row {
 	t := tensors[c.tensor]
 	if c.list {
@@ -77,7 +78,7 @@ func (c column) append(to parquet.Row, at int, tensors []cells, row int) parquet
 	return append(to, parquet.NullValue().Level(0, 0, at))
 }
 
-// tensorColumns are one for each tensor.
+// tensorColumns returns one column per tensor.
 func tensorColumns(tensors []serving.Tensor) (columns []column) {
 	for i, t := range tensors {
 		c := column{field: field{t.Name, nodeOf(t.Type)}, tensor: i, list: width(t) != 1}
@@ -89,7 +90,7 @@ func tensorColumns(tensors []serving.Tensor) (columns []column) {
 	return columns
 }
 
-// inputColumns are those of the table that the model was trained with, if there was one.
+// inputColumns returns the columns of the model's training table or, if it had none, one column per tensor.
 func inputColumns(in []serving.Tensor, about *bundle.Preprocessing) (columns []column) {
 	if len(in) != 1 || in[0].Type != serving.FP32 || len(about.Columns) == 0 || width(in[0]) != len(about.Columns) {
 		return tensorColumns(in)
@@ -101,7 +102,8 @@ func inputColumns(in []serving.Tensor, about *bundle.Preprocessing) (columns []c
 	return columns
 }
 
-// cellOf undoes what a server makes of a table's cell. The table may be nil.
+// cellOf returns the Parquet type of a table column, and a function that reverses the server's encoding of its
+// cells. table may be nil.
 func cellOf(table *bundle.Table, name string) (parquet.Node, func(float32) parquet.Value) {
 	if table == nil {
 		table = new(bundle.Table)
@@ -125,8 +127,9 @@ func cellOf(table *bundle.Table, name string) (parquet.Node, func(float32) parqu
 	return parquet.Leaf(parquet.FloatType), parquet.FloatValue
 }
 
-// formatsOf returns the kinds and spellings of a table's columns as JSON, or "" if it has none. Kept values
-// are plain, so only this tells the next model how clients write them. The table may be nil.
+// formatsOf returns the kinds and spellings of a table's columns as JSON, or "" if there are none. Logged values
+// are normalized, so a model trained on them needs this metadata to learn how clients format them. table may be
+// nil.
 func formatsOf(table *bundle.Table) string {
 	if table == nil || len(table.Kinds)+len(table.Spellings) == 0 {
 		return ""
@@ -138,11 +141,11 @@ func formatsOf(table *bundle.Table) string {
 	for name, spelling := range table.Spellings {
 		formats[name] = text.Format{Kind: formats[name].Kind, Spelling: text.Spelling(spelling)}
 	}
-	encoded, _ := json.Marshal(formats) // strings and booleans always have a form
+	encoded, _ := json.Marshal(formats) // marshaling strings and booleans cannot fail
 	return string(encoded)
 }
 
-// withFormats puts what formatsOf returned into a file's metadata.
+// withFormats stores the result of formatsOf in a file's metadata.
 func withFormats(formats string) parquet.WriterOption {
 	return parquet.KeyValueMetadata(text.FormatsKey, cmp.Or(formats, "{}"))
 }
@@ -163,7 +166,7 @@ func nodeOf(t serving.Type) parquet.Node {
 	return parquet.Int(64)
 }
 
-// width is the number of elements of a tensor's row.
+// width returns the number of elements per row of t.
 func width(t serving.Tensor) int { return serving.Spec{Shape: t.Shape}.Row() }
 
 // cells are the elements of a tensor.
@@ -179,13 +182,13 @@ func cellsOf(tensors []serving.Tensor) []cells {
 	for i, t := range tensors {
 		all[i] = cells{of: t.Type, width: width(t), data: t.Data}
 		if t.Type == serving.BYTES {
-			all[i].texts, _ = serving.Strings(t.Data) // the model has taken or given them whole
+			all[i].texts, _ = serving.Strings(t.Data) // the model has already accepted or produced them, so they are valid
 		}
 	}
 	return all
 }
 
-// at is an element, with the type that nodeOf says.
+// at returns element i as a value of the type given by nodeOf.
 func (c cells) at(i int) parquet.Value {
 	size := c.of.Bytes()
 	var word [8]byte

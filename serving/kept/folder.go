@@ -15,7 +15,7 @@ import (
 	"time"
 )
 
-// The folders of a model.
+// The subdirectories of each model.
 const (
 	rowsFolder     = "rows"
 	labelledFolder = "labelled"
@@ -23,16 +23,18 @@ const (
 )
 
 const (
-	stamp       = "20060102T150405.000Z" // begins a file's name: the time of its oldest row
-	draftPrefix = ".draft-"              // readers of folders skip what begins with a dot
-	blockBytes  = 4096
-	rowBytes    = 64 // of memory, for finding a row by its id
+	stamp      = "20060102T150405.000Z" // file name prefix: the time of the file's oldest row
+	tempPrefix = ".draft-"              // directory readers skip names that begin with a dot
+	blockBytes = 4096
+	rowBytes   = 64 // memory per row in the ID index
 )
 
-// charge is what a file counts towards the bound. Its rows count too, so that the bound holds for memory.
+// charge returns how much a file counts toward the size limit. It includes the file's index entries, so that the
+// limit also bounds memory.
 func charge(bytes int64, rows int) int64 { return max(bytes, blockBytes) + int64(rows)*rowBytes }
 
-// folder knows the files, and where the row of each id is. Other servers may add and remove files too.
+// A folder tracks the log's files and indexes their rows by ID. Other servers may add and remove files
+// concurrently.
 type folder struct {
 	dir   string
 	say   func(string)
@@ -41,14 +43,14 @@ type folder struct {
 	index map[uint64]place // by key
 }
 
-// file names a file of rows, or a pair of files of labelled rows and their labels.
+// A file names either a rows file, or a pair of files that hold labelled rows and their labels.
 type file struct{ model, kind, name string }
 
 type entry struct {
 	file
 	oldest time.Time
 	bytes  int64
-	keys   []uint64 // of a file of rows
+	keys   []uint64 // index keys; only for a rows file
 }
 
 type place struct {
@@ -61,9 +63,9 @@ func openFolder(dir string, say func(string)) (*folder, error) {
 	if err := os.MkdirAll(dir, 0o700); err != nil {
 		return nil, err
 	}
-	probe, err := os.CreateTemp(dir, draftPrefix)
+	probe, err := os.CreateTemp(dir, tempPrefix)
 	if err != nil {
-		return nil, fmt.Errorf("%s can't be written to: %w", dir, errors.Unwrap(err))
+		return nil, fmt.Errorf("cannot write to %s: %w", dir, errors.Unwrap(err))
 	}
 	f := &folder{dir: dir, say: say, seed: maphash.MakeSeed(), files: make(map[file]*entry), index: make(map[uint64]place)}
 	return f, errors.Join(probe.Close(), os.Remove(probe.Name()))
@@ -81,13 +83,13 @@ func newFile(model, kind string, oldest time.Time) file {
 	return file{model, kind, fmt.Sprintf("%s-%016x.parquet", oldest.UTC().Format(stamp), rand.Uint64())}
 }
 
-// put writes a file that appears whole, and that only its owner can read.
+// put atomically writes a file that only its owner can read.
 func (f *folder) put(of file, content []byte) error {
 	path := f.path(of)
 	if err := os.MkdirAll(filepath.Dir(path), 0o700); err != nil {
 		return err
 	}
-	draft, err := os.CreateTemp(filepath.Dir(path), draftPrefix)
+	draft, err := os.CreateTemp(filepath.Dir(path), tempPrefix)
 	if err != nil {
 		return err
 	}
@@ -110,7 +112,7 @@ func (f *folder) addRows(model string, oldest time.Time, content []byte, ids []s
 	return nil
 }
 
-// addLabels writes labelled rows that come from a file of rows, and their labels.
+// addLabels writes the labelled rows taken from one rows file, and their labels.
 func (f *folder) addLabels(from *entry, labelled, labels []byte, ids []string) error {
 	e := &entry{file: newFile(from.model, labelsFolder, from.oldest), oldest: from.oldest, bytes: int64(len(labelled) + len(labels))}
 	if err := f.put(e.file, labels); err != nil {
@@ -124,7 +126,7 @@ func (f *folder) addLabels(from *entry, labelled, labels []byte, ids []string) e
 	return nil
 }
 
-// enter notes a file. Of rows that have the same id, the newest is found.
+// enter adds a file to the index. If several rows have the same ID, the newest wins.
 func (f *folder) enter(e *entry, ids []string) {
 	f.files[e.file] = e
 	for row, id := range ids {
@@ -148,10 +150,11 @@ func (f *folder) forget(e *entry) {
 	}
 }
 
-// scan learns of the files that others have added or removed, earlier runs of this server among them.
+// scan updates the index with files that other processes have added or removed, including earlier runs of this
+// server.
 func (f *folder) scan() {
 	gone := maps.Clone(f.files)
-	models, _ := os.ReadDir(f.dir) // what can't be listed has no files; the next write says why
+	models, _ := os.ReadDir(f.dir) // treat an unreadable directory as empty; the next write reports the error
 	for _, model := range models {
 		for _, kind := range []string{rowsFolder, labelsFolder, labelledFolder} {
 			list, _ := os.ReadDir(filepath.Join(f.dir, model.Name(), kind))
@@ -159,7 +162,7 @@ func (f *folder) scan() {
 				of := file{model.Name(), kind, found.Name()}
 				delete(gone, of)
 				if f.files[of] == nil {
-					f.meet(of, found)
+					f.discover(of, found)
 				}
 			}
 		}
@@ -169,9 +172,9 @@ func (f *folder) scan() {
 	}
 }
 
-// meet looks at a file that is not known. It leaves alone what no keeper has written.
-func (f *folder) meet(of file, found fs.DirEntry) {
-	if strings.HasPrefix(of.name, draftPrefix) {
+// discover indexes a newly found file. It ignores files that no Keeper wrote.
+func (f *folder) discover(of file, found fs.DirEntry) {
+	if strings.HasPrefix(of.name, tempPrefix) {
 		if info, err := found.Info(); err == nil && time.Since(info.ModTime()) > time.Hour {
 			os.Remove(f.path(of)) // its writer was killed
 		}
@@ -190,7 +193,7 @@ func (f *folder) meet(of file, found fs.DirEntry) {
 	}
 	ids, err := readIDs(f.path(of))
 	if err != nil && !errors.Is(err, fs.ErrNotExist) {
-		f.say(fmt.Sprintf("kept rows: %s: %v; labels don't find its rows", f.path(of), err))
+		f.say(fmt.Sprintf("prediction log: %s: %v; labels cannot be joined with its rows", f.path(of), err))
 	}
 	f.enter(e, ids)
 }
@@ -202,8 +205,9 @@ func (f *folder) paths(e *entry) []string {
 	return []string{f.path(e.file)}
 }
 
-// trim removes the files that began before a time, and the oldest others until most bytes are left. It
-// returns how many are. Labelled rows are worth more: they go only while they take over half.
+// trim removes the files that are older than before, and then the oldest remaining files until at most most bytes
+// are left. It returns the bytes left. Labelled rows are more valuable, so they are removed for space only while
+// they use more than half of the limit.
 func (f *folder) trim(before time.Time, most int64) (total int64) {
 	var labelled int64
 	expired := false
@@ -223,7 +227,7 @@ func (f *folder) trim(before time.Time, most int64) (total int64) {
 		}
 		for _, path := range f.paths(e) {
 			if err := os.Remove(path); err != nil && !errors.Is(err, fs.ErrNotExist) {
-				f.say(fmt.Sprintf("kept rows: %v", err))
+				f.say(fmt.Sprintf("prediction log: %v", err))
 			}
 		}
 		f.forget(e)

@@ -18,16 +18,16 @@ import (
 	"github.com/gorun-ml/gorun/serving"
 )
 
-// receipt says what became of the labels of a request.
+// A receipt reports the outcome of the labels in a request.
 type receipt struct {
 	Joined   int      `json:"joined"`
-	Unknown  int      `json:"unknown"`  // no kept row has the id
-	Repeated int      `json:"repeated"` // the row has a label, which stays
-	Invalid  int      `json:"invalid"`  // the model can't answer so
+	Unknown  int      `json:"unknown"`  // no logged row has the ID
+	Repeated int      `json:"repeated"` // the row already has a label, which is kept
+	Invalid  int      `json:"invalid"`  // the label is not a possible output of the model
 	Warnings []string `json:"warnings,omitempty"`
 }
 
-// count counts a label that joins no row, and tells of the first ones of its kind.
+// count counts a label that was not joined, and adds a warning for the first few of each kind.
 func (r *receipt) count(kind *int, id, why string) {
 	const told = 3
 	*kind++
@@ -36,8 +36,9 @@ func (r *receipt) count(kind *int, id, why string) {
 	}
 }
 
-// Label joins the labels of a request, in JSON or CSV, with the rows of a model. It returns, as JSON, how
-// many were joined and why others were not. What it has joined is on the disk, so a request may be repeated.
+// Label joins the labels in a JSON or CSV request body with a model's logged rows. It returns a JSON report of how
+// many labels were joined and why others were not. Joined labels are on disk when Label returns, and it is safe to
+// repeat a request.
 func (k *Keeper) Label(ctx context.Context, model string, body []byte, csv bool) ([]byte, error) {
 	parse := parseJSON
 	if csv {
@@ -70,7 +71,7 @@ func (k *Keeper) Label(ctx context.Context, model string, body []byte, csv bool)
 func (k *Keeper) join(model string, labels []label, r *receipt) (err error) {
 	find := func(id string) (place, bool) {
 		p, ok := k.folder.index[k.folder.key(model, id)]
-		if request, first := strings.CutSuffix(id, "/0"); !ok && first { // it had only this row
+		if request, first := strings.CutSuffix(id, "/0"); !ok && first { // the request had only one row
 			p, ok = k.folder.index[k.folder.key(model, request)]
 		}
 		return p, ok
@@ -83,9 +84,9 @@ func (k *Keeper) join(model string, labels []label, r *receipt) (err error) {
 		_, twice := wanted[p.in][p.row]
 		switch {
 		case !known:
-			r.count(&r.Unknown, l.id, "no kept row has it; those of a request with several are ID/0, ID/1 and so on")
+			r.count(&r.Unknown, l.id, "no logged row has this id; the rows of a multi-row request are ID/0, ID/1 and so on")
 		case p.labelled || twice:
-			r.count(&r.Repeated, l.id, "the row has a label already, which stays")
+			r.count(&r.Repeated, l.id, "the row already has a label, which is kept")
 		case wanted[p.in] == nil:
 			wanted[p.in] = map[int32]label{p.row: l}
 		default:
@@ -104,12 +105,12 @@ func (k *Keeper) join(model string, labels []label, r *receipt) (err error) {
 	return err
 }
 
-// joinFile writes the rows of one file that have got labels.
+// joinFile writes the rows of one file that received labels.
 func (k *Keeper) joinFile(e *entry, f *parquet.File, labels map[int32]label, r *receipt) error {
 	var t task
 	described, _ := f.Lookup(taskKey)
 	if err := json.Unmarshal([]byte(described), &t); err != nil {
-		return errors.New("is no file of kept rows")
+		return errors.New("not a prediction log file")
 	}
 	var fields []field
 	for _, c := range f.Schema().Fields() {
@@ -162,8 +163,8 @@ func (k *Keeper) joinFile(e *entry, f *parquet.File, labels map[int32]label, r *
 	return nil
 }
 
-// judge returns a label as it is stored, and the score of an answer: 1 for the right class, or the
-// distance from the right number.
+// judge returns a label in its stored form, and the score of the prediction: 1 for the correct class and 0
+// otherwise, or the absolute error for a regression.
 func (t task) judge(label string, answer parquet.Value) (value parquet.Value, score float64, err error) {
 	switch {
 	case label == "":
@@ -177,7 +178,7 @@ func (t task) judge(label string, answer parquet.Value) (value parquet.Value, sc
 	case len(t.Classes) > 0 && !slices.Contains(t.Classes, label):
 		at := slices.IndexFunc(t.Classes, func(name string) bool { return alike(name, label) })
 		if at < 0 {
-			return value, 0, fmt.Errorf("the label %.40q is none of the model's classes, which are named like %q", label, t.Classes[0])
+			return value, 0, fmt.Errorf("the label %.40q is not one of the model's classes, which are named like %q", label, t.Classes[0])
 		}
 		label = t.Classes[at]
 	}
@@ -187,22 +188,23 @@ func (t task) judge(label string, answer parquet.Value) (value parquet.Value, sc
 	return parquet.ValueOf(label), score, nil
 }
 
-// number reads a label that is a plain number, or spelled as training's targets were.
+// number parses a label that is a plain number or is formatted like the training targets.
 func (t task) number(label string) (float64, error) {
 	v, signs, err := text.Format{Spelling: text.Spelling(t.Spelling)}.Read(label)
 	x, notPlain := strconv.ParseFloat(label, 64)
 	switch {
 	case errors.Is(err, text.ErrKind) || math.IsNaN(float64(v)) || math.IsInf(float64(v), 0):
-		return 0, fmt.Errorf("the label %.40q is no number, and the model answers numbers", label)
+		return 0, fmt.Errorf("the label %.40q is not a number, but the model predicts numbers", label)
 	case notPlain != nil || t.Spelling.Unit == "%":
 		return float64(v), err
-	case signs&text.PointOrThousands != 0 && t.Spelling.Decimal == ",": // it may have been a number of JSON
-		return 0, fmt.Errorf("the label %.40q may be thousands or a fraction: write it without a point, or with a fourth decimal", label)
+	case signs&text.PointOrThousands != 0 && t.Spelling.Decimal == ",": // it may have been a JSON number
+		return 0, fmt.Errorf("the label %.40q is ambiguous, since the point may separate thousands or decimals: "+
+			"write it without a point, or with a fourth decimal", label)
 	}
 	return x, nil
 }
 
-// alike says whether two texts spell one number or one boolean, as 7 and 7.0 do.
+// alike reports whether two strings represent the same number or boolean, such as 7 and 7.0.
 func alike(a, b string) bool {
 	if x, err := strconv.ParseFloat(a, 64); err == nil {
 		y, err := strconv.ParseFloat(b, 64)

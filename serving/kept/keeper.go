@@ -1,11 +1,12 @@
-// Package kept keeps the rows that a server has answered, and joins them with labels that arrive later.
+// Package kept implements the prediction log. It stores the rows that a server has answered, and joins them with
+// ground-truth labels that arrive later.
 //
 //	DIR/MODEL/rows/      id, time, version, answer, outputs and inputs of each row
-//	DIR/MODEL/labelled/  inputs and label, and nothing else: a table to learn from
+//	DIR/MODEL/labelled/  inputs and label, only: a table to train on
 //	DIR/MODEL/labels/    id, time, version, answer and label of the same rows, in files of the same names
 //
-// All are Parquet files that appear whole and never change. Requests only copy their rows into a bounded
-// queue. One goroutine does the rest, so that no disk can delay or fail a request.
+// All files are Parquet files that are written atomically and never modified. A request only copies its rows into a
+// bounded queue. A single goroutine does all other work, so the disk can never delay or fail a request.
 package kept
 
 import (
@@ -21,24 +22,24 @@ import (
 	"github.com/gorun-ml/gorun/serving/repository"
 )
 
-// Options say what is kept, and for how long.
+// Options control which rows are logged and for how long.
 type Options struct {
-	Share float64       // of the requests, above 0 and up to 1
-	For   time.Duration // after which a row is removed
-	Bytes int64         // of all files; the oldest make room
+	Share float64       // fraction of requests to log, in (0, 1]
+	For   time.Duration // retention period
+	Bytes int64         // total size limit; the oldest files are removed first
 	Say   func(line string)
 }
 
 const (
 	queueRequests = 8192
 	queueBytes    = 64 << 20
-	fileBytes     = 8 << 20 // of tensors, from which on they are written
+	fileBytes     = 8 << 20 // pending tensor bytes that trigger a write
 	writeEvery    = time.Minute
 	idBytes       = 256
-	cellBytes     = 32 // of a serving.Cell, without its text
+	cellBytes     = 32 // size of a serving.Cell, excluding its text
 )
 
-// Keeper keeps rows in a folder. It is a repository's Watcher and a collector for Prometheus.
+// A Keeper writes the prediction log to a directory. It implements repository.Watcher and prometheus.Collector.
 type Keeper struct {
 	*metrics
 	options Options
@@ -47,14 +48,14 @@ type Keeper struct {
 	joins   chan func()
 	ended   chan struct{}
 
-	// Run's own.
+	// These fields are owned by Run.
 	folder  *folder
 	batches map[batchKey]*batch
-	pending int64 // bytes of the batches
-	failing bool  // the last write has failed, and that was said
+	pending int64 // total bytes in batches
+	failing bool  // the last write failed, and the failure was reported
 }
 
-// request is a copy of one that was answered.
+// A request is a copy of an answered request and its outputs.
 type request struct {
 	version *repository.Version
 	id      string
@@ -66,7 +67,7 @@ type request struct {
 
 func (r request) rows() int { return r.in[0].Rows() }
 
-// Open makes the folder if it is not there, and checks that it can be written to.
+// Open returns a Keeper for dir. It creates the directory if necessary and checks that it is writable.
 func Open(dir string, o Options) (*Keeper, error) {
 	f, err := openFolder(dir, o.Say)
 	if err != nil {
@@ -78,7 +79,7 @@ func Open(dir string, o Options) (*Keeper, error) {
 	}, nil
 }
 
-// Saw queues the rows of an answer, or counts them as dropped. It never waits.
+// Saw queues the rows of a response, or counts them as dropped. It never blocks.
 func (k *Keeper) Saw(a repository.Answer) {
 	if a.Err != nil || a.Shadow || len(a.In) == 0 || rand.Float64() >= k.options.Share {
 		return
@@ -125,7 +126,8 @@ func clone(tensors []serving.Tensor) []serving.Tensor {
 	return tensors
 }
 
-// isText says whether the caller sent texts of which the server made numbers. Training needs the texts.
+// isText reports whether the client sent text that the server converted to numeric input. Training needs the
+// original text.
 func isText(a repository.Answer) bool {
 	return len(a.Asked) == 1 && a.Asked[0].Type == serving.BYTES && a.In[0].Type != serving.BYTES &&
 		len(a.Version.About().Columns) == 0
@@ -135,7 +137,7 @@ func (k *Keeper) drop(r request, reason string) {
 	k.dropped.WithLabelValues(r.version.Model, reason).Add(float64(max(r.rows(), 1)))
 }
 
-// Run writes rows, joins labels and removes old files until ctx ends. Then it writes what is queued.
+// Run writes rows, joins labels and removes old files until ctx is done. It flushes the queue before returning.
 func (k *Keeper) Run(ctx context.Context) {
 	defer close(k.ended)
 	tick := time.NewTicker(min(writeEvery, max(k.options.For/2, time.Second)))
@@ -172,7 +174,7 @@ func (k *Keeper) add(r request) {
 	}
 }
 
-// flush writes all rows that were answered so far.
+// flush writes all queued and pending rows.
 func (k *Keeper) flush() {
 	for range len(k.queue) {
 		k.add(<-k.queue)
@@ -188,10 +190,10 @@ func (k *Keeper) write() {
 		case err == nil:
 			k.rows.WithLabelValues(first.version.Model, first.version.Name()).Add(rows)
 			if k.failing {
-				k.options.Say("rows are kept again")
+				k.options.Say("the prediction log is being written again")
 			}
 		case !k.failing:
-			k.options.Say(fmt.Sprintf("rows are not kept: %v; requests are answered as before", err))
+			k.options.Say(fmt.Sprintf("cannot write the prediction log: %v; requests are still served", err))
 			fallthrough
 		default:
 			k.dropped.WithLabelValues(first.version.Model, "disk").Add(rows)
@@ -209,7 +211,7 @@ func (k *Keeper) store(b *batch) error {
 	}
 	size := charge(int64(len(content)), len(ids))
 	if size > k.options.Bytes {
-		return errors.New("one request is larger than all that may be kept")
+		return errors.New("a single request exceeds the log's size limit")
 	}
 	k.trim(size)
 	defer k.trim(0)
@@ -217,7 +219,7 @@ func (k *Keeper) store(b *batch) error {
 	return k.folder.addRows(first.version.Model, first.time, content, ids)
 }
 
-// trim removes what is too old, and makes room for so many bytes.
+// trim removes expired files and makes space for room more bytes.
 func (k *Keeper) trim(room int64) {
 	k.bytes.Set(float64(k.folder.trim(time.Now().Add(-k.options.For), k.options.Bytes-room)))
 }

@@ -143,7 +143,7 @@ func TestLabelsJoinTheirRowsAlsoAfterARestart(t *testing.T) {
 	r.ask("a", 1, 0, 10)
 	r.ask("b", 0, 1, 20, 1, 0, 30, 0, 1, 40)
 	got := r.label("a/0,cat\nb/1,dog\nb/1,cat\nc,cat\nb/0,bird\n", 2, 1, 1, 1)
-	if said := strings.Join(got.Warnings, "\n"); len(got.Warnings) != 3 || !strings.Contains(said, `"bird" is none`) || !strings.Contains(said, `id "c": no kept row`) {
+	if said := strings.Join(got.Warnings, "\n"); len(got.Warnings) != 3 || !strings.Contains(said, `"bird" is not one of`) || !strings.Contains(said, `id "c": no logged row`) {
 		t.Errorf("warnings:\n%s", said)
 	}
 	if accuracy := r.metric("gorun_live_accuracy"); accuracy != 0.5 {
@@ -267,7 +267,7 @@ func TestNoRequestWaitsOrFailsForTheDisk(t *testing.T) {
 	}
 	r.ask("c", 1, 0)
 	r.stop()
-	if n := r.metric("gorun_kept_dropped_rows_total"); n != queueRequests+6 || len(r.said) != 2 || r.said[1] != "rows are kept again" || r.queued.Load() != 0 {
+	if n := r.metric("gorun_kept_dropped_rows_total"); n != queueRequests+6 || len(r.said) != 2 || r.said[1] != "the prediction log is being written again" || r.queued.Load() != 0 {
 		t.Errorf("%v rows dropped, %d bytes queued, and it said %q", n, r.queued.Load(), r.said)
 	}
 }
@@ -287,8 +287,8 @@ func TestBadLabelsAreRefused(t *testing.T) {
 	for body, want := range map[string]string{
 		`{"labels":[]}`:                       `want {"labels"`,
 		`{"labels":[{"label":1}]}`:            "label 1 has no id",
-		`{"labels":[{"id":"a","label":[1]}]}`: "is a list",
-		"a,cat\nb,dog\n":                      "names the columns id and label",
+		`{"labels":[{"id":"a","label":[1]}]}`: "must not be a list",
+		"a,cat\nb,dog\n":                      "header line with the columns id and label",
 		"id,label\n":                          "has no labels",
 	} {
 		_, err := r.Label(t.Context(), "m", []byte(body), body[0] != '{')

@@ -11,15 +11,15 @@ import (
 	"github.com/gorun-ml/gorun/internal/text"
 )
 
-// mostLabels bounds the labels of one request.
-const mostLabels = 100_000
+// maxLabels is the maximum number of labels per request.
+const maxLabels = 100_000
 
-var errMany = fmt.Errorf("there are more than %d labels: send them in several requests", mostLabels)
+var errMany = fmt.Errorf("there are more than %d labels: send them in several requests", maxLabels)
 
-// label is what the right answer to a row was.
+// A label is the ground truth for one row.
 type label struct{ id, value string }
 
-// scalar is a string, number or boolean of JSON, as text.
+// A scalar is a JSON string, number or boolean, as text.
 type scalar string
 
 func (s *scalar) UnmarshalJSON(value []byte) error {
@@ -27,7 +27,7 @@ func (s *scalar) UnmarshalJSON(value []byte) error {
 	case '"':
 		return json.Unmarshal(value, (*string)(s))
 	case '[', '{':
-		return errors.New("an id or a label is a list or an object")
+		return errors.New("an id or a label must not be a list or an object")
 	case 'n':
 		return nil
 	}
@@ -38,7 +38,7 @@ func (s *scalar) UnmarshalJSON(value []byte) error {
 // parseJSON reads {"labels": [{"id": "a", "label": 7}, ...]}.
 func parseJSON(body []byte) (labels []label, err error) {
 	const want = `want {"labels": [{"id": ID, "label": LABEL}, ...]}, or text/csv with the columns id and label`
-	if bytes.Count(body, []byte("{")) > 4*mostLabels {
+	if bytes.Count(body, []byte("{")) > 4*maxLabels {
 		return nil, errMany
 	}
 	var request struct{ Labels []struct{ ID, Label scalar } }
@@ -47,7 +47,7 @@ func parseJSON(body []byte) (labels []label, err error) {
 	} else if err != nil || len(request.Labels) == 0 {
 		return nil, errors.New(want)
 	}
-	if len(request.Labels) > mostLabels {
+	if len(request.Labels) > maxLabels {
 		return nil, errMany
 	}
 	for i, l := range request.Labels {
@@ -59,7 +59,7 @@ func parseJSON(body []byte) (labels []label, err error) {
 	return labels, nil
 }
 
-// parseCSV reads a table that has the columns id and label, among any others.
+// parseCSV reads a table with the columns id and label. Other columns are ignored.
 func parseCSV(body []byte) (labels []label, err error) {
 	form, err := text.SurveyTable(bytes.NewReader(body), "", 0)
 	if err != nil {
@@ -72,7 +72,7 @@ func parseCSV(body []byte) (labels []label, err error) {
 	names, err := lines.Header()
 	id, value := text.Find(names, "id"), text.Find(names, "label")
 	if err != nil || id < 0 || value < 0 {
-		return nil, errors.New("want a first line that names the columns id and label")
+		return nil, errors.New("want a header line with the columns id and label")
 	}
 	lines.Expect(len(names))
 	for {
@@ -81,10 +81,10 @@ func parseCSV(body []byte) (labels []label, err error) {
 		case errors.Is(err, io.EOF) && len(labels) > 0:
 			return labels, nil
 		case errors.Is(err, io.EOF):
-			return nil, errors.New("the request has no labels: want a line for each")
+			return nil, errors.New("the request has no labels: want one line per label")
 		case err != nil:
 			return nil, fmt.Errorf("the request: %w", err)
-		case len(labels) == mostLabels:
+		case len(labels) == maxLabels:
 			return nil, errMany
 		}
 		l := label{strings.Clone(text.Clean(fields[id])), strings.Clone(text.Clean(fields[value]))}

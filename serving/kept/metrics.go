@@ -6,10 +6,10 @@ import (
 	"github.com/prometheus/client_golang/prometheus"
 )
 
-// liveLabels is how many of a version's latest labels its live accuracy or error is of.
+// liveLabels is the number of recent labels from which a version's live accuracy or error is computed.
 const liveLabels = 1000
 
-// metrics are what a keeper tells Prometheus. The counters add up over replicas, and the gauges don't.
+// metrics holds a Keeper's Prometheus metrics. The counters can be summed over replicas, but the gauges cannot.
 type metrics struct {
 	rows, dropped, labels     *prometheus.CounterVec
 	labelled, right, distance *prometheus.CounterVec
@@ -26,15 +26,15 @@ func newMetrics() *metrics {
 		return prometheus.NewGaugeVec(prometheus.GaugeOpts{Name: name, Help: help}, []string{"model", "version"})
 	}
 	return &metrics{
-		rows:      counter("gorun_kept_rows_total", "Rows that were written", "version"),
-		dropped:   counter("gorun_kept_dropped_rows_total", "Rows that were to be kept and are not, by reason", "reason"),
-		labels:    counter("gorun_labels_total", "Labels that have arrived, by what became of them", "outcome"),
-		labelled:  counter("gorun_labelled_rows_total", "Rows whose answer was compared with a label", "version"),
-		right:     counter("gorun_labelled_right_total", "Labelled rows that were answered with the right class", "version"),
+		rows:      counter("gorun_kept_rows_total", "Rows written to the prediction log", "version"),
+		dropped:   counter("gorun_kept_dropped_rows_total", "Rows dropped from the prediction log, by reason", "reason"),
+		labels:    counter("gorun_labels_total", "Labels received, by outcome", "outcome"),
+		labelled:  counter("gorun_labelled_rows_total", "Rows whose prediction was compared with a label", "version"),
+		right:     counter("gorun_labelled_right_total", "Labelled rows whose predicted class was correct", "version"),
 		distance:  counter("gorun_labelled_error_total", "Sum of the absolute errors of labelled rows", "version"),
-		accuracy:  gauge("gorun_live_accuracy", "Share of right classes among the latest 1,000 labelled rows"),
+		accuracy:  gauge("gorun_live_accuracy", "Accuracy on the latest 1,000 labelled rows"),
 		meanError: gauge("gorun_live_error", "Mean absolute error of the latest 1,000 labelled rows"),
-		bytes:     prometheus.NewGauge(prometheus.GaugeOpts{Name: "gorun_kept_bytes", Help: "What the kept files count towards their bound"}),
+		bytes:     prometheus.NewGauge(prometheus.GaugeOpts{Name: "gorun_kept_bytes", Help: "Bytes counted toward the prediction log's size limit"}),
 		latest:    make(map[[3]string][]float64),
 	}
 }
@@ -43,21 +43,21 @@ func (m *metrics) all() []prometheus.Collector {
 	return []prometheus.Collector{m.rows, m.dropped, m.labels, m.labelled, m.right, m.distance, m.accuracy, m.meanError, m.bytes}
 }
 
-// Describe announces the series.
+// Describe implements prometheus.Collector.
 func (m *metrics) Describe(to chan<- *prometheus.Desc) {
 	for _, c := range m.all() {
 		c.Describe(to)
 	}
 }
 
-// Collect tells their values.
+// Collect implements prometheus.Collector.
 func (m *metrics) Collect(to chan<- prometheus.Metric) {
 	for _, c := range m.all() {
 		c.Collect(to)
 	}
 }
 
-// score counts how good a version's answers were. One goroutine calls it.
+// score records the scores of a version's predictions. It must be called from a single goroutine.
 func (m *metrics) score(model, version, kind string, scores []float64) {
 	if kind == "" {
 		return
@@ -69,7 +69,7 @@ func (m *metrics) score(model, version, kind string, scores []float64) {
 	key := [3]string{model, version, kind}
 	latest := m.latest[key]
 	for _, s := range scores {
-		if !math.IsNaN(s) && !math.IsInf(s, 0) { // one such answer would spoil the sum for good
+		if !math.IsNaN(s) && !math.IsInf(s, 0) { // one non-finite score would corrupt the sum permanently
 			m.labelled.WithLabelValues(model, version).Inc()
 			sum.WithLabelValues(model, version).Add(s)
 			latest = append(latest, s)

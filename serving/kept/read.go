@@ -9,7 +9,8 @@ import (
 	"github.com/parquet-go/parquet-go"
 )
 
-// read opens a file for do. A damaged file may make the format's reader panic, which must not end a server.
+// read opens a Parquet file and passes it to do. It recovers from panics, because the Parquet reader can panic on a
+// damaged file.
 func read(path string, do func(*parquet.File) error) (err error) {
 	defer func() {
 		if p := recover(); p != nil {
@@ -50,7 +51,7 @@ func readIDs(path string) (ids []string, err error) {
 	return ids, err
 }
 
-// eachRow calls do with the rows of a file, in their order. A row is valid during the call.
+// eachRow calls do for each row of a file, in order. The row is valid only during the call.
 func eachRow(f *parquet.File, do func(parquet.Row) error) error {
 	for _, group := range f.RowGroups() {
 		rows := group.Rows()
@@ -61,7 +62,7 @@ func eachRow(f *parquet.File, do func(parquet.Row) error) error {
 	return nil
 }
 
-// each calls do with all that next reads.
+// each calls do for every item that next reads.
 func each[T any](next func([]T) (int, error), do func(T) error) error {
 	buffer := make([]T, 64)
 	for {

@@ -7,8 +7,9 @@ import (
 	"github.com/gorun-ml/gorun/serving/repository"
 )
 
-// changedColumns says where the columns of v first differ from those of a version that is served. It
-// returns "" if they don't. Rows without column names would mean something else to the two.
+// changedColumns describes the first difference between the columns of v and those of a served version, or returns
+// "" if there is none. With different columns, the two versions would interpret rows without column names
+// differently.
 func changedColumns(v *repository.Version, served []*repository.Version) string {
 	is := v.About().Columns
 	for _, other := range served {

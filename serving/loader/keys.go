@@ -2,7 +2,7 @@ package loader
 
 import "github.com/gorun-ml/gorun/serving/signature"
 
-// Keys returns the keys that are trusted now.
+// Keys returns the currently trusted keys.
 func (l *Loader) Keys() signature.Keys {
 	if rotated := l.rotated.Load(); rotated != nil {
 		return *rotated

@@ -1,5 +1,5 @@
-// Package loader keeps a repository of models as the bundles on disk are: versions that
-// appear are loaded, those that vanish are taken away, while requests go on.
+// Package loader keeps a model repository in sync with bundles on disk. It loads new versions and unloads removed
+// ones without interrupting requests.
 package loader
 
 import (
@@ -24,45 +24,46 @@ import (
 	"github.com/gorun-ml/gorun/serving/texts"
 )
 
-// Loader loads bundles.
+// A Loader loads bundles into a repository.
 type Loader struct {
 	Models  *repository.Repository
-	Open    engine.Opener // of what computes
-	Workers int           // that compute batches of a version at once
-	Rows    int           // of a batch
-	Waiting int           // requests that wait for a version
-	// Trusted may have signed the bundles; if empty, they needn't be signed. Trust replaces them.
+	Open    engine.Opener // opens the inference engine
+	Workers int           // concurrent batches per version
+	Rows    int           // maximum rows per batch
+	Waiting int           // maximum queued requests per version
+	// Trusted holds the keys that may sign bundles. If it is empty, bundles need no signature. Trust replaces the
+	// keys.
 	Trusted signature.Keys
-	// Observe makes what is told of the batches of a version.
+	// Observe returns the callback to which a version's queue reports each batch.
 	Observe func(model, version string) func(queue.Work)
-	// Say is told, in a line, what was loaded and what could not be.
+	// Say is called with one-line messages about what was loaded and what failed to load.
 	Say func(line string)
 
-	bundles []*known
+	bundles []*trackedBundle
 	split   *split                         // nil for none
 	rotated atomic.Pointer[signature.Keys] // nil until Trust is called
 }
 
-// known is a bundle and what of it is loaded.
-type known struct {
+// A trackedBundle is a bundle directory and its loaded versions.
+type trackedBundle struct {
 	dir    string
 	name   string
-	state  string // when it was last looked at
-	why    string // it could not be loaded; empty if it could
+	state  string // bundle state at the last check
+	why    string // the last load error; empty on success
 	loaded map[int]string
 }
 
-// ErrSameName is returned for a bundle whose model is called like that of another.
-var ErrSameName = errors.New("give one of the folders another name")
+// ErrSameName is returned for a bundle that has the same model name as another bundle.
+var ErrSameName = errors.New("rename one of the directories")
 
-// Add serves a bundle. The error says what of it can't be served: the other versions are, and Watch
-// looks whether the rest can be later.
+// Add serves the bundle in dir. If some versions cannot be served, Add returns an error but still serves the
+// others, and Watch retries the failed ones later.
 func (l *Loader) Add(dir string) error {
 	name := bundle.Name(dir)
-	i := slices.IndexFunc(l.bundles, func(k *known) bool { return k.name == name })
+	i := slices.IndexFunc(l.bundles, func(k *trackedBundle) bool { return k.name == name })
 	if i < 0 {
 		i = len(l.bundles)
-		l.bundles = append(l.bundles, &known{dir: dir, name: name, loaded: make(map[int]string)})
+		l.bundles = append(l.bundles, &trackedBundle{dir: dir, name: name, loaded: make(map[int]string)})
 	} else if k := l.bundles[i]; k.dir != dir || k.why == "" {
 		return fmt.Errorf("%s and %s are both named %s: %w", k.dir, dir, name, ErrSameName)
 	}
@@ -75,13 +76,13 @@ func (l *Loader) Add(dir string) error {
 	return err
 }
 
-// knows tells whether a model is that of a bundle, be it served or not.
+// knows reports whether name is the model of an added bundle, even one that is not being served.
 func (l *Loader) knows(name string) bool {
-	return slices.ContainsFunc(l.bundles, func(k *known) bool { return k.name == name })
+	return slices.ContainsFunc(l.bundles, func(k *trackedBundle) bool { return k.name == name })
 }
 
-// Watch looks at the bundles every so often, and when asked to, until ctx ends. A bundle that
-// can't be loaded is said once, and whenever it is asked for; what was loaded of it stays.
+// Watch checks the bundles for changes at the given interval, and whenever now receives, until ctx is done. A load
+// failure is reported once, and again on each check triggered by now. Versions that are already loaded stay loaded.
 func (l *Loader) Watch(ctx context.Context, every time.Duration, now <-chan struct{}) {
 	tick := time.NewTicker(every)
 	defer tick.Stop()
@@ -95,45 +96,45 @@ func (l *Loader) Watch(ctx context.Context, every time.Duration, now <-chan stru
 			asked = true
 		}
 		for _, k := range l.bundles {
-			l.look(ctx, k, asked)
+			l.check(ctx, k, asked)
 		}
-		l.shareAnew(asked)
+		l.reloadSplit(asked)
 	}
 }
 
-// rest is for how long nothing of a bundle has changed when it is loaded: before, it is being
-// written or copied, and not yet what its list of digests says.
-const rest = 100 * time.Millisecond
+// settleTime is how long a bundle must be unchanged before it is loaded. A bundle that is still being written or
+// copied does not match its digests yet.
+const settleTime = 100 * time.Millisecond
 
-// look loads a bundle that has changed, or that somebody asks for, unless it is changing still.
-func (l *Loader) look(ctx context.Context, k *known, asked bool) {
+// check reloads a bundle if it has changed or asked is true, unless the bundle is still changing.
+func (l *Loader) check(ctx context.Context, k *trackedBundle, asked bool) {
 	state := stateOf(k.dir)
 	if state == k.state && !asked {
 		return
 	}
 	select {
-	case <-time.After(rest):
+	case <-time.After(settleTime):
 	case <-ctx.Done():
 		return
 	}
 	if stateOf(k.dir) != state {
-		return // the next look sees more
+		return // retry at the next check
 	}
 	why := ""
 	if err := l.load(k); err != nil {
 		if stateOf(k.dir) != state {
-			return // somebody has begun to write meanwhile
+			return // a write started in the meantime
 		}
 		why = err.Error()
 	}
 	k.state = state
 	if why != "" && (why != k.why || asked) {
-		l.Say("not loaded again: " + why)
+		l.Say("reload failed: " + why)
 	}
 	k.why = why
 }
 
-// stateOf is another one after each change, also where there is no bundle.
+// stateOf returns a string that changes whenever the bundle does, even if dir holds no valid bundle.
 func stateOf(dir string) string {
 	state, err := bundle.State(dir)
 	if err != nil {
@@ -142,9 +143,8 @@ func stateOf(dir string) string {
 	return state
 }
 
-// load brings the repository to what the bundle has. A version that can't be served leaves the
-// others alone.
-func (l *Loader) load(k *known) error {
+// load updates the repository to match the bundle. A version that fails to load does not affect the others.
+func (l *Loader) load(k *trackedBundle) error {
 	contents, damaged, err := signature.VerifyEach(k.dir, l.Keys())
 	if err != nil {
 		return err
@@ -153,7 +153,7 @@ func (l *Loader) load(k *known) error {
 	if err != nil {
 		return err
 	}
-	for n := range damaged { // its folder may be gone
+	for n := range damaged { // its directory may be missing
 		numbers = append(numbers, n)
 	}
 	slices.Sort(numbers)
@@ -165,7 +165,7 @@ func (l *Loader) load(k *known) error {
 	for _, n := range numbers {
 		err, sum := damaged[n], contents[bundle.ModelFile(n)]
 		switch {
-		case err != nil: // what was loaded of it stays
+		case err != nil: // if the version is already loaded, it stays loaded
 		case sum == "":
 			err = fmt.Errorf("bundle %s: %s is missing: %w", k.dir, bundle.ModelFile(n), bundle.ErrDamaged)
 		case k.loaded[n] == sum:
@@ -195,7 +195,7 @@ func (l *Loader) load(k *known) error {
 	return failed
 }
 
-func (l *Loader) open(k *known, number int, sum string) (*repository.Version, error) {
+func (l *Loader) open(k *trackedBundle, number int, sum string) (*repository.Version, error) {
 	file, err := bundle.ReadExact(k.dir, number, sum)
 	if err != nil {
 		return nil, err

@@ -141,7 +141,7 @@ func TestABundleIsCopiedSlowly(t *testing.T) {
 		for line := range said {
 			got = append(got, line)
 		}
-		want := []string{"serving m, version 1", "not loaded again: bundle " + dir + ": 2/MLmodel is missing: the bundle is not what was written", "serving m, version 2"}
+		want := []string{"serving m, version 1", "reload failed: bundle " + dir + ": 2/MLmodel is missing: the bundle is not what was written", "serving m, version 2"}
 		if !slices.Equal(got, want) {
 			t.Errorf("said %q, want %q", got, want)
 		}
@@ -170,7 +170,7 @@ func TestADamagedBundleLeavesWhatWasLoaded(t *testing.T) {
 		l.Watch(ctx, time.Hour, again)
 	}()
 	again <- struct{}{}
-	if got := <-said; !strings.Contains(got, `not loaded again: bundle`) || !strings.Contains(got, "nonsense") {
+	if got := <-said; !strings.Contains(got, `reload failed: bundle`) || !strings.Contains(got, "nonsense") {
 		t.Error(got)
 	}
 	if _, err := models.Lookup("m", "1"); err != nil {
@@ -246,7 +246,7 @@ func TestAVersionThatIsNotSigned(t *testing.T) {
 		}
 	}
 	write(2)
-	look("not loaded again: bundle "+dir+" is not signed", 2)
+	look("reload failed: bundle "+dir+" is not signed", 2)
 	sign()
 	look("serving m, version 2", 4)
 	stop()

@@ -11,17 +11,17 @@ import (
 	"github.com/gorun-ml/gorun/serving/repository"
 )
 
-// split is a file that says which versions get the requests that name none.
+// A split is a traffic-split file. It assigns requests that do not name a version.
 type split struct {
 	path    string
-	text    string          // that holds
-	models  map[string]bool // that it names
-	why     string          // what it says now doesn't hold; empty if it does
-	awaited string          // what it names and is not there, as it was last said
+	text    string          // the contents in effect
+	models  map[string]bool // the models that text names
+	why     string          // why the current contents could not be applied; empty if they were
+	awaited string          // the last message about versions that are named but missing
 }
 
-// Share shares out a model's requests by a line MODEL=VERSION:WEIGHT,… The model must be that of a
-// bundle; a version may arrive later, which is said.
+// Share sets a model's traffic split from a line of the form MODEL=VERSION:WEIGHT,… The model must belong to an
+// added bundle. A version that is not loaded yet is allowed, and is reported through Say.
 func (l *Loader) Share(line string) error {
 	model, shares, err := repository.ParseSplit(line)
 	if err != nil {
@@ -39,29 +39,29 @@ func (l *Loader) Share(line string) error {
 	return nil
 }
 
-// awaited says which versions are to get requests and are not there.
+// awaited returns a message for each version in shares that is not loaded.
 func (l *Loader) awaited(model string, shares []repository.Share) (lines []string) {
 	if !l.knows(model) {
-		return []string{"there is no model " + model + " to share out requests of"}
+		return []string{"the traffic split names the unknown model " + model}
 	}
 	for _, s := range shares {
 		if _, err := l.Models.Lookup(model, strconv.Itoa(s.Version)); err != nil {
-			lines = append(lines, fmt.Sprintf("%s, version %d, is to get requests and is not there: others answer them until it is", model, s.Version))
+			lines = append(lines, fmt.Sprintf("%s, version %d, is in the traffic split but not loaded: other versions get its requests", model, s.Version))
 		}
 	}
 	return lines
 }
 
-// Split shares out requests as the file says: a line MODEL=VERSION:WEIGHT,… for each model that is
-// not answered by its newest version alone. While Watch runs, what it says later holds too. It may
-// name what arrives later, or has gone, so that a server starts again whatever was rolled back.
+// Split applies a traffic-split file. The file has a line MODEL=VERSION:WEIGHT,… for each model whose requests
+// should not all go to the newest version. While Watch runs, changes to the file are applied too. The file may name
+// models and versions that do not exist, so that a server can restart after any rollback.
 func (l *Loader) Split(file string) error {
 	l.split = &split{path: file}
 	return l.share()
 }
 
-// share brings the repository to what the file says. A line that can't hold leaves its model, and
-// those that are no longer named, as they are.
+// share applies the file to the repository. If a line is invalid, its model keeps its previous split, as do models
+// that were removed from the file.
 func (l *Loader) share() error {
 	s := l.split
 	file, err := os.ReadFile(s.path)
@@ -77,7 +77,7 @@ func (l *Loader) share() error {
 			continue
 		}
 		model, shares, err := repository.ParseSplit(line)
-		if err == nil && l.knows(model) { // the shares of a followed tag are its canary's
+		if err == nil && l.knows(model) { // the split of a followed tag is controlled by its canary trial
 			named[model] = true
 			err = l.Models.Split(model, shares...)
 		}
@@ -106,8 +106,9 @@ func (l *Loader) share() error {
 	return nil
 }
 
-// shareAnew does so while requests go on, and says when another text holds, or once why not.
-func (l *Loader) shareAnew(asked bool) {
+// reloadSplit reapplies the file while serving. It reports when new contents take effect, and reports each error
+// once.
+func (l *Loader) reloadSplit(asked bool) {
 	s := l.split
 	if s == nil {
 		return
@@ -117,10 +118,10 @@ func (l *Loader) shareAnew(asked bool) {
 		why = strings.ReplaceAll(err.Error(), "\n", "; ")
 	}
 	if why != "" && (why != s.why || asked) {
-		l.Say("requests are not shared out as " + s.path + " says: " + why)
+		l.Say("cannot apply the traffic split in " + s.path + ": " + why)
 	}
 	s.why = why
 	if s.text != before {
-		l.Say("requests are shared out as " + s.path + " says")
+		l.Say("applied the traffic split in " + s.path)
 	}
 }

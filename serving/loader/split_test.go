@@ -54,10 +54,10 @@ func TestRequestsAreSharedOutAsAFileSays(t *testing.T) {
 		text, line string
 		answer     float32
 	}{
-		{"# now\nm=2:1\n", "requests are shared out as " + file + " says", 4},
-		{"m=2:1,\n", `not shared out as ` + file + ` says: "m=2:1,": want MODEL=VERSION:WEIGHT`, 4},
-		{"m=1:9,2:0\n", "requests are shared out as", 2},
-		{"", "requests are shared out as", 4},
+		{"# now\nm=2:1\n", "applied the traffic split in " + file, 4},
+		{"m=2:1,\n", `cannot apply the traffic split in ` + file + `: "m=2:1,": want MODEL=VERSION:WEIGHT`, 4},
+		{"m=1:9,2:0\n", "applied the traffic split in", 2},
+		{"", "applied the traffic split in", 4},
 	} {
 		says(c.text)
 		again <- struct{}{}
@@ -94,7 +94,7 @@ func TestAShareWaitsForItsVersion(t *testing.T) {
 	if err := l.Split(file); err != nil {
 		t.Fatal(err)
 	}
-	if line := <-said; !strings.Contains(line, "no model other") || !strings.Contains(line, "m, version 2, is to get requests and is not there") {
+	if line := <-said; !strings.Contains(line, "unknown model other") || !strings.Contains(line, "m, version 2, is in the traffic split but not loaded") {
 		t.Errorf("said %q", line)
 	}
 	ctx, stop := context.WithCancel(t.Context())

@@ -8,8 +8,8 @@ import (
 	"github.com/gorun-ml/gorun/serving/signature"
 )
 
-// Load verifies a bundle and makes one version ready, the newest for 0. The caller puts it into the
-// repository, or closes its queue. Load may be called while Watch runs.
+// Load verifies a bundle and loads one version, or the newest if number is 0. The caller must either put the
+// version into the repository or close its queue. Load may be called while Watch runs.
 func (l *Loader) Load(dir string, number int) (*repository.Version, error) {
 	contents, err := signature.Verify(dir, l.Keys())
 	if err != nil {
@@ -24,10 +24,10 @@ func (l *Loader) Load(dir string, number int) (*repository.Version, error) {
 	if sum == "" {
 		return nil, fmt.Errorf("bundle %s has no version %d", dir, number)
 	}
-	return l.open(&known{dir: dir, name: bundle.Name(dir)}, number, sum)
+	return l.open(&trackedBundle{dir: dir, name: bundle.Name(dir)}, number, sum)
 }
 
-func (l *Loader) put(k *known, number int, sum string) error {
+func (l *Loader) put(k *trackedBundle, number int, sum string) error {
 	v, err := l.open(k, number, sum)
 	if err != nil {
 		return err

@@ -8,7 +8,7 @@ import (
 	"github.com/gorun-ml/gorun/serving"
 )
 
-// batch is the requests that go through a model at once.
+// A batch holds requests that a model computes together.
 type batch struct {
 	q        *Queue
 	model    serving.Model
@@ -24,8 +24,8 @@ func newBatch(q *Queue, m serving.Model) *batch {
 
 func (b *batch) begin() { b.requests, b.rows = b.requests[:0], 0 }
 
-// take adds r if there is room, and if its rows have the sizes of those that are there. A request
-// that nobody waits for any more is passed over.
+// take adds r to the batch if there is room and its row shapes match. It reports whether r can be removed from the
+// queue, which is also true if r's caller has stopped waiting.
 func (b *batch) take(r *request) bool {
 	if len(b.requests) > 0 && (b.q.alone || b.rows+r.rows > b.q.most || !alike(b.requests[0].in, r.in)) {
 		return false
@@ -38,7 +38,7 @@ func (b *batch) take(r *request) bool {
 	return true
 }
 
-// alike reports whether rows of a and b have the same shapes: those of texts may be of any length.
+// alike reports whether the rows of a and b have the same shapes. Text inputs can vary in length.
 func alike(a, b []serving.Tensor) bool {
 	return slices.EqualFunc(a, b, func(a, b serving.Tensor) bool { return slices.Equal(a.Shape[1:], b.Shape[1:]) })
 }
@@ -57,7 +57,7 @@ func (b *batch) run() {
 		b.q.observe(work)
 	}
 	if err == nil {
-		err = b.deal(out)
+		err = b.distribute(out)
 	}
 	if err != nil && len(b.requests) > 1 {
 		b.alone()
@@ -71,8 +71,7 @@ func (b *batch) run() {
 	}
 }
 
-// alone computes the requests of a batch that failed one by one, so that what is wrong with
-// one does not fail the others.
+// alone reruns the requests of a failed batch individually, so that one bad request does not fail the others.
 func (b *batch) alone() {
 	for _, r := range append([]*request(nil), b.requests...) {
 		b.requests, b.rows = append(b.requests[:0], r), r.rows
@@ -80,8 +79,8 @@ func (b *batch) alone() {
 	}
 }
 
-// compute joins the inputs, unless there is one request only. A panic in the model is the
-// batch's error, not the server's end.
+// compute concatenates the inputs, if there are several requests, and runs the model. A panic in the model becomes
+// an error instead of crashing the server.
 func (b *batch) compute() (out []serving.Tensor, err error) {
 	defer func() {
 		if p := recover(); p != nil {
@@ -102,15 +101,15 @@ func (b *batch) compute() (out []serving.Tensor, err error) {
 	return b.model.Run(b.in)
 }
 
-// deal gives each request its rows of the outputs.
-func (b *batch) deal(out []serving.Tensor) error {
-	if len(b.requests) == 1 { // which may have no rows at all
+// distribute gives each request its rows of the outputs.
+func (b *batch) distribute(out []serving.Tensor) error {
+	if len(b.requests) == 1 { // its outputs need not have a batch dimension
 		b.requests[0].out = out
 		return nil
 	}
 	for _, t := range out {
 		if t.Rows() != b.rows {
-			return fmt.Errorf("the model failed: output %s has %d rows for %d", t.Name, t.Rows(), b.rows)
+			return fmt.Errorf("the model failed: output %s has %d rows, want %d", t.Name, t.Rows(), b.rows)
 		}
 	}
 	at := 0

@@ -8,11 +8,12 @@ import (
 	"github.com/gorun-ml/gorun/serving"
 )
 
-// inParts has a request of more rows than a batch computed one part after the other, so that others
-// are answered in between.
+// inParts splits a request that exceeds the batch size and runs the parts in sequence, so that other requests can
+// run in between.
 func (q *Queue) inParts(ctx context.Context, in []serving.Tensor, rows int) (out []serving.Tensor, err error) {
 	if q.alone {
-		return nil, &serving.BadRequest{Err: fmt.Errorf("%d rows in a request, at most %d are allowed where answers depend on the other rows: the server's --max-batch", rows, q.most)}
+		return nil, &serving.BadRequest{Err: fmt.Errorf("%d rows in a request, at most %d are allowed "+
+			"for a model whose outputs depend on the other rows: see the server's --max-batch", rows, q.most)}
 	}
 	part := make([]serving.Tensor, len(in))
 	for at := 0; at < rows; at += q.most {
@@ -26,7 +27,7 @@ func (q *Queue) inParts(ctx context.Context, in []serving.Tensor, rows int) (out
 		}
 		if out == nil {
 			out = answer
-			for i := range out { // once, and not again and again
+			for i := range out { // allocate the full outputs once
 				out[i].Shape = slices.Clone(out[i].Shape)
 				out[i].Data = append(make([]byte, 0, len(out[i].Data)*(rows/n+1)), out[i].Data...)
 			}

@@ -1,6 +1,6 @@
-// Package queue runs requests in batches: whatever is waiting when a model becomes free goes
-// through it at once. Nobody waits for a batch to fill, and a request that finds a model free is
-// computed where it stands: to wake another goroutine can take longer than the model does.
+// Package queue implements dynamic batching. When a model becomes free, the waiting requests run together as one
+// batch. There is no delay to fill a batch. If a model is free, a request runs on the caller's goroutine, because
+// waking another goroutine can take longer than the model itself.
 package queue
 
 import (
@@ -14,40 +14,40 @@ import (
 	"github.com/gorun-ml/gorun/serving"
 )
 
-// Errors that callers turn into a status.
+// Errors that servers map to a response status.
 var (
 	ErrFull   = errors.New("too many requests are waiting: try again later")
 	ErrClosed = errors.New("the model is being unloaded")
 )
 
-// Queue holds requests for one version of a model.
+// A Queue batches the requests for one version of a model.
 type Queue struct {
 	inputs  []serving.Spec
 	outputs []serving.Spec
-	most    int  // rows a batch
-	alone   bool // a request a batch
-	room    int  // for requests that wait
+	most    int  // maximum rows per batch
+	alone   bool // only one request per batch
+	room    int  // maximum waiting requests
 	models  []serving.Model
 	observe func(Work)
-	busy    sync.WaitGroup // with requests
+	busy    sync.WaitGroup // counts requests in progress
 	closing sync.Once
 
 	mu      sync.Mutex
-	free    []*batch // of models that nobody uses; while there is one, nothing waits
+	free    []*batch // batches of idle models; if there are any, no request is waiting
 	waiting []*request
 	closed  bool
 }
 
-// Work is a batch that went through a model.
+// Work describes a batch that a model has computed.
 type Work struct {
 	Rows, Requests int
-	Waited         time.Duration // all its requests together
+	Waited         time.Duration // summed over the batch's requests
 	Took           time.Duration
 }
 
 type request struct {
 	since time.Time
-	taken atomic.Bool // by a batch, or by its caller, who no longer waits
+	taken atomic.Bool // claimed by a batch, or by its caller after giving up
 	in    []serving.Tensor
 	rows  int
 	out   []serving.Tensor
@@ -55,10 +55,12 @@ type request struct {
 	done  chan struct{}
 }
 
-// New has requests computed by models, which are alike, each by one goroutine at a time. Batches
-// have at most rows rows and at most waiting requests wait. Observe, if not nil, is told of each
-// batch. A model that says that it Mixes rows gets one request at a time, which no other client
-// can spoil then; one that has a Close is closed with the queue.
+// New returns a queue that runs requests on models, which must be replicas of the same model. Each replica is used
+// by one goroutine at a time. A batch has at most rows rows, and at most waiting requests may wait. If observe is
+// not nil, it is called for each batch.
+//
+// If a model has a Mixes method that returns true, requests are never batched together, so that one client cannot
+// affect another's results. Models with a Close method are closed with the queue.
 func New(models []serving.Model, rows, waiting int, observe func(Work)) *Queue {
 	mixer, mixes := models[0].(interface{ Mixes() bool })
 	q := &Queue{
@@ -71,14 +73,14 @@ func New(models []serving.Model, rows, waiting int, observe func(Work)) *Queue {
 	return q
 }
 
-// Inputs and Outputs are the model's.
+// Inputs returns the model's input specs.
 func (q *Queue) Inputs() []serving.Spec { return q.inputs }
 
-// Outputs are the model's.
+// Outputs returns the model's output specs.
 func (q *Queue) Outputs() []serving.Spec { return q.outputs }
 
-// Run has a request computed. Tensors it is given may be used until it returns, those it
-// returns belong to the caller.
+// Run computes a request. The queue may use the given tensors until Run returns. The caller owns the returned
+// tensors.
 func (q *Queue) Run(ctx context.Context, given []serving.Tensor) ([]serving.Tensor, error) {
 	in, rows, err := serving.Arrange(q.inputs, given)
 	if err != nil {
@@ -90,7 +92,7 @@ func (q *Queue) Run(ctx context.Context, given []serving.Tensor) ([]serving.Tens
 	return q.run(ctx, in, rows)
 }
 
-// run has a request computed that fits into a batch.
+// run computes a request that fits in one batch.
 func (q *Queue) run(ctx context.Context, in []serving.Tensor, rows int) ([]serving.Tensor, error) {
 	r := &request{since: time.Now(), in: in, rows: rows, done: make(chan struct{})}
 	b, err := q.enter(r)
@@ -111,13 +113,13 @@ func (q *Queue) run(ctx context.Context, in []serving.Tensor, rows int) ([]servi
 		if r.taken.CompareAndSwap(false, true) {
 			return nil, ctx.Err()
 		}
-		// The model reads memory that must not go back to its owner before: a batch takes a while.
+		// The model is already reading the caller's tensors, so wait for the batch to finish.
 		<-r.done
 	}
 	return r.out, r.err
 }
 
-// enter gives r a model that is free, or has it wait for one.
+// enter returns the batch of a free model. If none is free, it queues r and returns nil.
 func (q *Queue) enter(r *request) (*batch, error) {
 	q.mu.Lock()
 	defer q.mu.Unlock()
@@ -138,7 +140,8 @@ func (q *Queue) enter(r *request) (*batch, error) {
 	return b, nil
 }
 
-// leave has b's model go on with what waits, while the caller answers its own request.
+// leave hands b's model to a new goroutine if requests are waiting, so that the caller can respond to its own
+// request.
 func (q *Queue) leave(b *batch) {
 	if q.fill(b) {
 		q.busy.Go(func() {
@@ -149,7 +152,8 @@ func (q *Queue) leave(b *batch) {
 	}
 }
 
-// fill puts what waits into b, as much as there is room for. If nothing does, b's model is free.
+// fill moves as many waiting requests into b as fit. If none are waiting, it marks b's model as free and returns
+// false.
 func (q *Queue) fill(b *batch) bool {
 	q.mu.Lock()
 	defer q.mu.Unlock()
@@ -166,14 +170,14 @@ func (q *Queue) fill(b *batch) bool {
 	return true
 }
 
-// Waiting is how many requests no model has taken yet.
+// Waiting returns the number of queued requests.
 func (q *Queue) Waiting() int {
 	q.mu.Lock()
 	defer q.mu.Unlock()
 	return len(q.waiting)
 }
 
-// Close lets requests that wait be computed. Later ones get ErrClosed.
+// Close waits for queued requests to finish. Later requests fail with ErrClosed.
 func (q *Queue) Close() {
 	q.closing.Do(func() {
 		q.mu.Lock()

@@ -1,5 +1,5 @@
-// Package repository holds the models that a server answers for: several versions of each
-// side by side, which can be replaced while requests are under way.
+// Package repository holds the models that a server serves. Each model can have several versions, which can be
+// replaced while requests are in flight.
 package repository
 
 import (
@@ -18,44 +18,44 @@ import (
 	"github.com/gorun-ml/gorun/serving/queue"
 )
 
-// ErrUnknown is returned for a model or version that is not there.
+// ErrUnknown is returned for a model or version that does not exist.
 var ErrUnknown = errors.New("not found")
 
-// Version is one version of a model, ready to answer.
+// A Version is one loaded version of a model.
 type Version struct {
 	Model  string
 	Number int
-	Digest string // of the bundle, so that one that hasn't changed is not loaded again
+	Digest string // digest from the bundle, used to avoid reloading an unchanged version
 	Queue  *queue.Queue
-	Data   *Data // what the model is about; nil if nobody has said
-	Texts  Texts // nil where the model takes none
-	First  First // nil where nobody looks
+	Data   *Data // metadata; nil if there is none
+	Texts  Texts // nil if the model has no text or table preprocessing
+	First  First // nil if the first requests are not inspected
 
-	Explainer *explain.Explainer // nil where no bundle says what the model is
+	Explainer *explain.Explainer // nil if the version was not loaded from a bundle
 }
 
-// First looks at the first requests that were answered.
+// First inspects the inputs of the first successful requests.
 type First interface {
 	See(in []serving.Tensor)
 }
 
-// Texts makes a model's inputs of texts.
+// Texts converts text inputs to a model's input tensors.
 type Texts interface {
-	Specs() []serving.Spec // that it takes in place of the model's
+	Specs() []serving.Spec // the inputs accepted in place of the model's own
 	Read(in []serving.Tensor) ([]serving.Tensor, error)
 }
 
-// Data is what a version's bundle says of it.
+// Data is a version's metadata from its bundle.
 type Data struct {
-	Labels        []string // what a classifier's answers stand for, in their order
-	Preprocessing []byte   // how raw data becomes input, as JSON, for whoever asks
-	Columns       []string // that a row had in the table that the model was trained with
-	Changed       string   // how Columns differ from those of a version that was served before; empty if they don't
-	// Baseline is what the version was asked, and answered, when it was made.
+	Labels        []string // a classifier's class names, in output order
+	Preprocessing []byte   // JSON description of how raw data becomes input, for clients
+	Columns       []string // column names of the training table
+	Changed       string   // how Columns differ from a previously served version's; empty if they don't
+	// Baseline holds the distributions of the inputs and outputs when the version was created.
 	Baseline []baseline.Distribution
 }
 
-// Inputs are what the version takes.
+// Inputs returns the version's input specs, with column names if they are known.
 func (v *Version) Inputs() []serving.Spec {
 	inputs := v.Queue.Inputs()
 	if columns := v.About().Columns; len(columns) > 0 && len(inputs) == 1 {
@@ -65,7 +65,7 @@ func (v *Version) Inputs() []serving.Spec {
 	return inputs
 }
 
-// Listed are the inputs that the version's metadata lists.
+// Listed returns the inputs to show in the version's metadata.
 func (v *Version) Listed() []serving.Spec {
 	if v.Texts != nil && len(v.About().Columns) > 0 {
 		return v.Texts.Specs()
@@ -73,7 +73,7 @@ func (v *Version) Listed() []serving.Spec {
 	return v.Queue.Inputs()
 }
 
-// About is the version's Data, or an empty one.
+// About returns the version's Data, or the zero Data if it has none.
 func (v *Version) About() Data {
 	if v.Data == nil {
 		return Data{}
@@ -81,10 +81,10 @@ func (v *Version) About() Data {
 	return *v.Data
 }
 
-// Name is the version's name in requests.
+// Name returns the version number as it appears in requests.
 func (v *Version) Name() string { return strconv.Itoa(v.Number) }
 
-// Share is a part of the requests that name no version.
+// A Share is a version's weight in the traffic split, which applies to requests that do not name a version.
 type Share struct {
 	Version int
 	Weight  int
@@ -94,20 +94,20 @@ type Share struct {
 type Repository struct {
 	mu     sync.RWMutex
 	models map[string]model
-	splits map[string][]Share // also of what is not there yet; none: all to the newest
+	splits map[string][]Share // may name models that are not loaded yet; the default is the newest version
 
 	watchers []Watcher
-	changed  func(v *Version, served bool) // nil for nobody
-	trials   sync.Map                      // of Trial, by the model's name
+	changed  func(v *Version, served bool) // may be nil
+	trials   sync.Map                      // model name → Trial
 }
 
-// model is its versions by number.
+// A model maps version numbers to versions.
 type model map[int]*Version
 
-// OnChange has f told of each version that is added or taken away. It must be called before the first Put.
+// OnChange registers f to be called whenever a version is added or removed. It must be called before the first Put.
 func (r *Repository) OnChange(f func(v *Version, served bool)) { r.changed = f }
 
-// Put adds a version or replaces one. Requests that are with the old one end there.
+// Put adds or replaces a version. Requests in flight finish on the old version.
 func (r *Repository) Put(v *Version) {
 	r.mu.Lock()
 	if r.models == nil {
@@ -129,8 +129,8 @@ func (r *Repository) Put(v *Version) {
 	}
 }
 
-// Remove takes a version away, when the requests that are with it have ended. Its share goes to the
-// others, until it is there again.
+// Remove unloads a version and waits for its requests to finish. The other versions get its share of the traffic
+// until it is added again.
 func (r *Repository) Remove(name string, number int) error {
 	r.mu.Lock()
 	m := r.models[name]
@@ -151,9 +151,9 @@ func (r *Repository) Remove(name string, number int) error {
 	return nil
 }
 
-// Split says which versions requests without a version go to, in which proportion. No
-// shares mean the newest. A version, and the model itself, may arrive later: until then the other
-// versions get its share, or the newest if no other has one.
+// Split sets the traffic split for requests that do not name a version. With no shares, all such requests go to the
+// newest version. The model and its versions need not be loaded yet. A missing version's share goes to the other
+// versions in the split or, if there are none, to the newest version.
 func (r *Repository) Split(name string, shares ...Share) error {
 	total := 0
 	for _, s := range shares {
@@ -163,7 +163,7 @@ func (r *Repository) Split(name string, shares ...Share) error {
 		total += s.Weight
 	}
 	if len(shares) > 0 && total == 0 {
-		return fmt.Errorf("model %s: all weights are 0: want one above it", name)
+		return fmt.Errorf("model %s: all weights are 0: at least one must be positive", name)
 	}
 	r.mu.Lock()
 	defer r.mu.Unlock()
@@ -174,7 +174,7 @@ func (r *Repository) Split(name string, shares ...Share) error {
 	return nil
 }
 
-// Lookup finds a version; with an empty version, one by Split.
+// Lookup returns a version of a model. If version is empty, it chooses one according to the traffic split.
 func (r *Repository) Lookup(name, version string) (*Version, error) {
 	r.mu.RLock()
 	defer r.mu.RUnlock()
@@ -213,14 +213,13 @@ func (m model) choose(split []Share) *Version {
 	return m[slices.Max(slices.Collect(maps.Keys(m)))]
 }
 
-// Run has a request answered, by another version's successor where one was replaced in
-// between.
+// Run runs a request. If the version is replaced in the meantime, Run retries with its replacement.
 func (r *Repository) Run(ctx context.Context, name, version string, in []serving.Tensor) (*Version, []serving.Tensor, error) {
 	a := r.Ask(ctx, Request{Model: name, Version: version, In: in})
 	return a.Version, a.Out, a.Err
 }
 
-// List is all versions, by name and number.
+// List returns all versions, sorted by model name and version number.
 func (r *Repository) List() []*Version {
 	r.mu.RLock()
 	defer r.mu.RUnlock()
@@ -234,7 +233,7 @@ func (r *Repository) List() []*Version {
 	return list
 }
 
-// Versions is the names of a model's versions, oldest first.
+// Versions returns the names of a model's versions, oldest first.
 func (r *Repository) Versions(name string) []string {
 	var names []string
 	for _, v := range r.List() {
@@ -245,7 +244,7 @@ func (r *Repository) Versions(name string) []string {
 	return names
 }
 
-// Close ends all versions when their requests have.
+// Close closes all versions, waiting for their requests to finish.
 func (r *Repository) Close() {
 	for _, v := range r.List() {
 		v.Queue.Close()

@@ -8,29 +8,29 @@ import (
 	"github.com/gorun-ml/gorun/serving/queue"
 )
 
-// Request is what a client asks of a model.
+// A Request is an inference request.
 type Request struct {
-	ID      string // by which its client knows it, if it does
+	ID      string // the client's request ID, if any
 	Model   string
-	Version string // empty if the client names none
+	Version string // empty if the client did not name one
 	In      []serving.Tensor
-	// ReadFor is what Lookup gave for the request, if In was read for that one.
-	// The answer is ErrUnknown if it has gone since.
+	// ReadFor, if set, is the version from Lookup for which In was parsed. If that version has since been unloaded,
+	// the request fails with ErrUnknown.
 	ReadFor *Version
-	// Reread reads the request for another version. It is nil if In suits all that take the same inputs.
+	// Reread parses the request for another version. It is nil if In suits every version with the same inputs.
 	Reread func(*Version) ([]serving.Tensor, error)
-	// Unseen returns Answer.Unseen for the version that has answered. It may be nil.
+	// Unseen returns Answer.Unseen for the version that answered. It may be nil.
 	Unseen func(*Version) []serving.Cell
 }
 
-// Trial tries another version on the requests that name none.
+// A Trial routes some of the requests that do not name a version to a candidate version.
 type Trial interface {
-	// Answer answers in place of v, which Lookup has chosen. The repository tells the watchers of what
-	// it returns.
+	// Answer handles a request in place of v, the version that Lookup chose. The repository passes the result to
+	// its watchers.
 	Answer(ctx context.Context, v *Version, q Request) Answer
 }
 
-// Try has t answer a model's requests that name no version. Nil ends that.
+// Try sends a model's requests that do not name a version to t. A nil t ends the trial.
 func (r *Repository) Try(name string, t Trial) {
 	if t == nil {
 		r.trials.Delete(name)
@@ -39,8 +39,8 @@ func (r *Repository) Try(name string, t Trial) {
 	r.trials.Store(name, t)
 }
 
-// Ask has a request answered, by a version's successor where it was replaced in between. The answer
-// has no Version if there is none.
+// Ask runs a request. If the version is replaced in the meantime, Ask retries with its replacement. The answer's
+// Version is nil if no version was found.
 func (r *Repository) Ask(ctx context.Context, q Request) Answer {
 	for {
 		v := q.ReadFor

@@ -6,7 +6,7 @@ import (
 	"strings"
 )
 
-// ParseSplit reads MODEL=VERSION:WEIGHT,…
+// ParseSplit parses a traffic split of the form MODEL=VERSION:WEIGHT,…
 func ParseSplit(text string) (model string, shares []Share, err error) {
 	model, list, _ := strings.Cut(strings.TrimSpace(text), "=")
 	for part := range strings.SplitSeq(list, ",") {

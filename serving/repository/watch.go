@@ -7,37 +7,37 @@ import (
 	"github.com/gorun-ml/gorun/serving"
 )
 
-// Answer is what a version made of a request.
+// An Answer is the result of running a request on a version.
 type Answer struct {
 	Version *Version
-	// In and Out are as the model took and gave them, in the order of its specs. They are valid during
-	// the call only, and must not be changed. Both are nil if Err is not.
+	// In and Out are the model's inputs and outputs, in the order of its specs. They are valid only during the call
+	// and must not be modified. Both are nil if Err is set.
 	In, Out []serving.Tensor
-	Asked   []serving.Tensor // as the caller sent them, perhaps texts or columns; as valid as In
-	Unseen  []serving.Cell   // of a table, by row: the categories that training never saw, for which In has NaN
+	Asked   []serving.Tensor // the inputs as sent, possibly text or columns; same lifetime as In
+	Unseen  []serving.Cell   // table cells with categories not seen in training, by row; In has NaN for them
 	Err     error
-	Took    time.Duration // waiting included
-	ID      string        // of the request, if it has one
-	Shadow  bool          // no client gets this answer, and another version has answered the request
+	Took    time.Duration // including queueing
+	ID      string        // the request ID, if any
+	Shadow  bool          // not sent to a client; another version answered the request
 }
 
-// Watcher sees the answers of all versions, over every protocol.
+// A Watcher observes the answers of all versions, for every protocol.
 type Watcher interface {
-	// Saw is called on the request's goroutine, by many at once, so it must be cheap.
+	// Saw is called concurrently on the requests' goroutines, so it must be fast.
 	Saw(Answer)
 }
 
-// Watch has w see all answers. It must be called before the first request.
+// Watch registers w to observe all answers. It must be called before the first request.
 func (r *Repository) Watch(w Watcher) { r.watchers = append(r.watchers, w) }
 
-// Tell shows an answer to the watchers.
+// Tell passes an answer to all watchers.
 func (r *Repository) Tell(a Answer) {
 	for _, w := range r.watchers {
 		w.Saw(a)
 	}
 }
 
-// Answer has the version compute a request, unseen by the watchers.
+// Answer runs a request on v without notifying the watchers.
 func (v *Version) Answer(ctx context.Context, in []serving.Tensor) Answer {
 	begin, a := time.Now(), Answer{Version: v, Asked: in}
 	var err error

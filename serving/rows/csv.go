@@ -18,8 +18,7 @@ import (
 	"github.com/gorun-ml/gorun/serving/v2"
 )
 
-// ParseCSV makes a model's inputs of lines of numbers, a row each, without a line of names.
-// Quotes may stand around each.
+// ParseCSV parses CSV without a header into a model's inputs. Each line is one row of numbers, which may be quoted.
 func ParseCSV(body []byte, specs []serving.Spec) ([]serving.Tensor, error) {
 	body = bytes.TrimRight(bom.Decode(body), "\r\n")
 	width := 0
@@ -29,14 +28,14 @@ func ParseCSV(body []byte, specs []serving.Spec) ([]serving.Tensor, error) {
 			return nil, rowless(spec)
 		}
 		if slices.Contains(spec.Shape[1:], serving.Open) {
-			return nil, fmt.Errorf("input %s takes rows of any length, which lines of numbers don't say: send JSON", spec.Name)
+			return nil, fmt.Errorf("input %s has a variable shape, which CSV cannot express: send JSON", spec.Name)
 		}
 		tensors[k] = serving.Tensor{Name: spec.Name, Type: spec.Type, Shape: slices.Clone(spec.Shape)}
 		tensors[k].Shape[0] = bytes.Count(body, []byte("\n")) + 1
 		width += spec.Row()
 	}
 	i := 0
-	for line := range bytes.SplitSeq(body, []byte("\n")) { // one by one: most of them may be empty
+	for line := range bytes.SplitSeq(body, []byte("\n")) { // iterate lazily, since a body may have a huge number of empty lines
 		if n := bytes.Count(line, []byte(",")) + 1; n != width {
 			return nil, &Error{i, fmt.Errorf("has %d numbers, want %d", n, width)}
 		}
@@ -67,13 +66,14 @@ func unquoted(field string) string {
 	return field
 }
 
-// CSV writes answers as CSV. A text that a spreadsheet would run as a formula gets an apostrophe before it.
+// CSV encodes outputs as CSV. To prevent formula injection, it prefixes an apostrophe to any string that a
+// spreadsheet would run as a formula.
 type CSV struct {
-	Verbatim bool // no text gets one
-	Guarded  int  // how many have got one
+	Verbatim bool // disables the apostrophe
+	Guarded  int  // number of fields that got an apostrophe
 }
 
-// AppendCSV is Append of a zero CSV.
+// AppendCSV is like [CSV.Append] with the default settings.
 func AppendCSV(out []byte, outputs []serving.Tensor, i int) ([]byte, error) {
 	return new(CSV).Append(out, outputs, i)
 }
@@ -115,7 +115,7 @@ func (c *CSV) Append(out []byte, outputs []serving.Tensor, i int) ([]byte, error
 	return append(out, '\n'), nil
 }
 
-// float is the value of a tensor with one element, if it is a float.
+// float returns the value of a single-element tensor, and whether it is FP32 or FP64.
 func float(t serving.Tensor) (v float64, is bool) {
 	switch t.Type {
 	case serving.FP32:
@@ -129,10 +129,10 @@ func float(t serving.Tensor) (v float64, is bool) {
 // formulas are the characters with which a formula may begin.
 const formulas = "=+-@\t\r"
 
-// Quote is Quote of a zero CSV.
+// Quote is like [CSV.Quote] with the default settings.
 func Quote(text string) string { return new(CSV).Quote(text) }
 
-// Quote returns a text as a field.
+// Quote returns text as a CSV field, escaped as necessary.
 func (c *CSV) Quote(text string) string {
 	if !c.Verbatim && text != "" && strings.IndexByte(formulas, text[0]) >= 0 {
 		if _, err := strconv.ParseFloat(text, 64); err != nil {
@@ -146,7 +146,7 @@ func (c *CSV) Quote(text string) string {
 	return text
 }
 
-// CountGuarded counts the fields of a CSV file that begin with an apostrophe and then as a formula does.
+// CountGuarded counts the fields of a CSV file that begin with an apostrophe followed by a formula character.
 func CountGuarded(file *bufio.Reader) (count int, err error) {
 	quoted, at, apostrophe := false, 0, false // at is the position in the field, without quotes
 	for {
@@ -169,7 +169,8 @@ func CountGuarded(file *bufio.Reader) (count int, err error) {
 	}
 }
 
-// GuardNotice tells a user that this many texts were changed, and how to get them unchanged.
+// GuardNotice returns a warning that count fields were escaped, with the flag that turns escaping off.
 func GuardNotice(count int) string {
-	return fmt.Sprintf("texts that begin with =, +, - or @ got an apostrophe before them, %d in all, so that no spreadsheet runs them: --verbatim-csv leaves them unchanged", count)
+	return fmt.Sprintf("fields that begin with =, +, - or @ were prefixed with an apostrophe, %d in all, "+
+		"so that spreadsheets don't run them: --verbatim-csv leaves them unchanged", count)
 }

@@ -1,5 +1,5 @@
-// Package rows is a batch as people write it in JSON, a value a row: a (nested) array or, of a
-// model with several inputs or outputs, an object of them.
+// Package rows converts between tensors and row-oriented JSON or CSV. In JSON, each row is a possibly nested array
+// or, for a model with several inputs or outputs, an object of such arrays.
 package rows
 
 import (
@@ -15,19 +15,19 @@ import (
 	"github.com/gorun-ml/gorun/serving/v2"
 )
 
-// Error says what is wrong with a row.
+// An Error reports a problem with one row.
 type Error struct {
-	Row int // of the batch, from 0
+	Row int // zero-based index in the batch
 	Err error
 }
 
-// Error names the row.
+// Error returns the message, prefixed with the row index.
 func (e *Error) Error() string { return fmt.Sprintf("row %d: %v", e.Row, e.Err) }
 
-// Unwrap is what is wrong.
+// Unwrap returns the underlying error.
 func (e *Error) Unwrap() error { return e.Err }
 
-// Parse makes a model's inputs of rows, each of which is valid JSON.
+// Parse converts rows, each of which must be valid JSON, to a model's input tensors.
 func Parse(rows []json.RawMessage, specs []serving.Spec) ([]serving.Tensor, error) {
 	tensors := make([]serving.Tensor, len(specs))
 	for k, spec := range specs {
@@ -45,9 +45,9 @@ func Parse(rows []json.RawMessage, specs []serving.Spec) ([]serving.Tensor, erro
 	return tensors, nil
 }
 
-// rowless is for an input that has no dimension.
+// rowless returns the error for a scalar input.
 func rowless(spec serving.Spec) error {
-	return fmt.Errorf("input %s is one number and has no rows: ask by the Open Inference Protocol", spec.Name)
+	return fmt.Errorf("input %s is a scalar and has no rows: use the Open Inference Protocol", spec.Name)
 }
 
 // parse appends a row to the tensors.
@@ -72,10 +72,10 @@ func parse(row json.RawMessage, specs []serving.Spec, tensors []serving.Tensor) 
 			}
 		}
 		if len(spec.Shape) == 1 {
-			value = slices.Concat([]byte("["), value, []byte("]")) // a number a row
+			value = slices.Concat([]byte("["), value, []byte("]")) // one scalar per row
 		}
 		if !bytes.HasPrefix(value, []byte("[")) {
-			return fmt.Errorf("%s is %.40s, want an array: each row has brackets of its own", spec.Name, value)
+			return fmt.Errorf("%s is %.40s, want an array: each row needs its own brackets", spec.Name, value)
 		}
 		spec, err := sized(value, spec, &tensors[k])
 		if err != nil {
@@ -93,7 +93,7 @@ func parse(row json.RawMessage, specs []serving.Spec, tensors []serving.Tensor) 
 	return nil
 }
 
-// named is a row whose numbers are called like the columns of a table.
+// named converts a row that is keyed by table column names to an array.
 func named(fields map[string]json.RawMessage, spec serving.Spec) (json.RawMessage, error) {
 	if len(spec.Columns) == 0 || len(spec.Columns) != spec.Row() {
 		return nil, fmt.Errorf("has no %s", spec.Name)
@@ -113,7 +113,8 @@ func named(fields map[string]json.RawMessage, spec serving.Spec) (json.RawMessag
 	return append(row, ']'), nil
 }
 
-// Append appends row i of a model's outputs to out. What JSON can't carry is an *Error.
+// Append appends row i of a model's outputs to out as JSON. It returns an *Error for values that JSON cannot
+// represent.
 func Append(out []byte, outputs []serving.Tensor, i int) ([]byte, error) {
 	if len(outputs) > 1 {
 		out = append(out, '{')

@@ -25,7 +25,7 @@ func TestRowsOfAnyLength(t *testing.T) {
 		{pairs, []string{"[[1,2],[3,4],[5,6]]"}, []int{1, 3, 2}, ""},
 		{words, []string{`["a,[", "b\",]"]`}, []int{1, 2}, ""},
 		{ids, []string{"[1, 2]", "[4, 5, 6]"}, nil, "row 1: ids: a row of shape [3] after others of [2]"},
-		{ids, []string{"7"}, nil, "want an array: each row has brackets of its own"},
+		{ids, []string{"7"}, nil, "want an array: each row needs its own brackets"},
 		{ids, []string{"[]"}, nil, "has 0 numbers, want 1"},
 		{pairs, []string{"[1, 2]"}, nil, "as deep as the model's dimensions"},
 		{[]serving.Spec{{Name: "k", Type: serving.UINT8}}, []string{"1"}, nil, "has no rows"},

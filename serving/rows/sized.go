@@ -8,8 +8,8 @@ import (
 	"github.com/gorun-ml/gorun/serving"
 )
 
-// sized is spec with the sizes that a row has, where it takes any. All rows of a tensor have those of
-// its first one, which it is given.
+// sized returns spec with its variable dimensions set from a row. The first row determines the shape of t, and all
+// later rows must match it.
 func sized(text []byte, spec serving.Spec, t *serving.Tensor) (serving.Spec, error) {
 	if !slices.Contains(spec.Shape[1:], serving.Open) {
 		return spec, nil
@@ -18,7 +18,7 @@ func sized(text []byte, spec serving.Spec, t *serving.Tensor) (serving.Spec, err
 	shape := slices.Clone(spec.Shape)
 	for i, size := range found {
 		if size == 0 {
-			return spec, errors.New("a row has no length: want arrays, as deep as the model's dimensions")
+			return spec, errors.New("cannot determine the row's shape: want arrays nested as deep as the model's dimensions")
 		}
 		if shape[1+i] == serving.Open {
 			shape[1+i] = size
@@ -27,13 +27,13 @@ func sized(text []byte, spec serving.Spec, t *serving.Tensor) (serving.Spec, err
 	if len(t.Data) == 0 {
 		copy(t.Shape[1:], shape[1:])
 	} else if !slices.Equal(t.Shape[1:], shape[1:]) {
-		return spec, fmt.Errorf("a row of shape %v after others of %v: fill them up to one length, or ask for them one by one", shape[1:], t.Shape[1:])
+		return spec, fmt.Errorf("a row of shape %v after others of %v: pad them to the same length, or send them separately", shape[1:], t.Shape[1:])
 	}
 	spec.Shape = shape
 	return spec, nil
 }
 
-// lengths is how many elements the first array has at each depth of nested ones; 0 where there is none.
+// lengths returns the length of the first array at each nesting depth, or 0 for a depth that has no array.
 func lengths(text []byte, depths int) []int {
 	list, closed := make([]int, depths), make([]bool, depths)
 	depth, quoted := 0, false

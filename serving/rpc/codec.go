@@ -11,23 +11,23 @@ import (
 	pb "github.com/gorun-ml/gorun/serving/rpc/inferencepb"
 )
 
-// Codec is gRPC's own for protocol buffers, but for requests that would take many times their own
-// length of memory: it is only the length that a server bounds.
+// Codec wraps gRPC's protobuf codec to reject requests that would take many times their wire size in memory. A gRPC
+// server limits only the wire size.
 type Codec struct {
 	encoding.CodecV2
-	// Unpacker is for messages that clients have packed; nil if the library unpacks them.
+	// Unpacker decompresses messages. It is nil if the gRPC library does that.
 	Unpacker Unpacker
 }
 
-// Unpacker unpacks messages.
+// An Unpacker decompresses messages.
 type Unpacker interface {
-	// Unpack is a message for a request, unpacked if it was packed.
+	// Unpack returns the message for request, decompressed if necessary.
 	Unpack(message []byte, request any) []byte
-	// Drop is called for a request that could not be read then.
+	// Drop is called if the request cannot be decoded after Unpack.
 	Drop(request any)
 }
 
-// NewCodec returns one.
+// NewCodec returns a Codec without an Unpacker.
 func NewCodec() Codec { return Codec{CodecV2: encoding.GetCodecV2(proto.Name)} }
 
 // Unmarshal decodes a message.
@@ -44,25 +44,25 @@ func (c Codec) Unmarshal(data mem.BufferSlice, to any) (err error) {
 		}()
 	}
 	if _, infers := to.(*pb.ModelInferRequest); infers {
-		if err := sparing(message); err != nil {
+		if err := checkParts(message); err != nil {
 			return err
 		}
 	}
 	return c.CodecV2.Unmarshal(mem.BufferSlice{mem.SliceBuffer(message)}, to)
 }
 
-// mostParts bounds the parts of a request that may be empty, and take some hundred bytes each then:
-// tensors, dimensions, parameters and texts.
-const mostParts = 1 << 16
+// maxParts limits the total number of tensors, dimensions, parameters and strings in a request. Each can be empty
+// on the wire and still take hundreds of bytes of memory.
+const maxParts = 1 << 16
 
-// sparing refuses a ModelInferRequest of more parts.
-func sparing(request []byte) error {
-	const inputs, shape, contents, texts = 5, 3, 5, 8 // fields' numbers
+// checkParts returns an error if an encoded ModelInferRequest has more than maxParts parts.
+func checkParts(request []byte) error {
+	const inputs, shape, contents, texts = 5, 3, 5, 8 // protobuf field numbers
 	parts := 0
 	fields(request, func(field protowire.Number, input []byte) bool {
 		parts++
 		if field != inputs {
-			return parts <= mostParts
+			return parts <= maxParts
 		}
 		fields(input, func(field protowire.Number, value []byte) bool {
 			switch parts++; field {
@@ -73,21 +73,21 @@ func sparing(request []byte) error {
 					if field == texts {
 						parts++
 					}
-					return parts <= mostParts
+					return parts <= maxParts
 				})
 			}
-			return parts <= mostParts
+			return parts <= maxParts
 		})
-		return parts <= mostParts
+		return parts <= maxParts
 	})
-	if parts > mostParts {
-		return fmt.Errorf("the request has more than %d tensors, dimensions and parameters", mostParts)
+	if parts > maxParts {
+		return fmt.Errorf("the request has more than %d tensors, dimensions and parameters", maxParts)
 	}
 	return nil
 }
 
-// fields calls f with each field of a message, and with its bytes where it has a length, until that
-// returns false. What is malformed is for others to find.
+// fields calls f for each field of a message until f returns false. value is set only for length-delimited fields.
+// fields stops silently at malformed data, which the decoder reports later.
 func fields(message []byte, f func(field protowire.Number, value []byte) bool) {
 	for len(message) > 0 {
 		field, kind, n := protowire.ConsumeTag(message)

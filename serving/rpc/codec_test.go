@@ -13,7 +13,7 @@ import (
 
 // TestCodecRefusesWhatIsMostlyEmpty decodes requests of few bytes that would become many.
 func TestCodecRefusesWhatIsMostlyEmpty(t *testing.T) {
-	const n = mostParts + 1
+	const n = maxParts + 1
 	input := func(of *pb.ModelInferRequest_InferInputTensor) []byte {
 		message, err := proto.Marshal(&pb.ModelInferRequest{Inputs: []*pb.ModelInferRequest_InferInputTensor{of}})
 		if err != nil {

@@ -11,19 +11,19 @@ import (
 )
 
 const (
-	mostInputs = 64
-	// mostElements keeps sizes from overflowing; memory is bounded by the size of a message.
-	mostElements = 1 << 32
+	maxInputs = 64
+	// maxElements prevents overflow in size calculations. Memory is limited by the message size.
+	maxElements = 1 << 32
 )
 
-// tensors are a request's inputs.
+// tensors returns the inputs of a request.
 func tensors(r *pb.ModelInferRequest) ([]serving.Tensor, error) {
 	raw := r.RawInputContents
 	switch n := len(r.Inputs); {
 	case n == 0:
 		return nil, errors.New("the request has no inputs")
-	case n > mostInputs || len(r.Outputs) > mostInputs:
-		return nil, fmt.Errorf("%d inputs and %d outputs: at most %d are allowed", n, len(r.Outputs), mostInputs)
+	case n > maxInputs || len(r.Outputs) > maxInputs:
+		return nil, fmt.Errorf("%d inputs and %d outputs: at most %d are allowed", n, len(r.Outputs), maxInputs)
 	case len(raw) > 0 && len(raw) != n:
 		return nil, fmt.Errorf("%d raw inputs for %d inputs", len(raw), n)
 	}
@@ -32,7 +32,7 @@ func tensors(r *pb.ModelInferRequest) ([]serving.Tensor, error) {
 		var err error
 		if len(raw) > 0 {
 			if t.Contents != nil {
-				return nil, fmt.Errorf("input %s: it has contents, and there are raw inputs", t.Name)
+				return nil, fmt.Errorf("input %s: cannot have contents in a request with raw inputs", t.Name)
 			}
 			in[i], err = tensor(t, raw[i])
 		} else {
@@ -48,7 +48,7 @@ func tensors(r *pb.ModelInferRequest) ([]serving.Tensor, error) {
 	return in, nil
 }
 
-// tensor has data in the shape that t says.
+// tensor returns data as a tensor with the type and shape of t.
 func tensor(t *pb.ModelInferRequest_InferInputTensor, data []byte) (serving.Tensor, error) {
 	out := serving.Tensor{Name: t.Name, Type: serving.Type(t.Datatype), Data: data}
 	if out.Type.Bytes() == 0 && out.Type != serving.BYTES {
@@ -59,7 +59,7 @@ func tensor(t *pb.ModelInferRequest_InferInputTensor, data []byte) (serving.Tens
 		if d < 0 {
 			return out, fmt.Errorf("shape %v has a negative dimension", t.Shape)
 		}
-		if d > mostElements || d > 0 && elements > mostElements/d {
+		if d > maxElements || d > 0 && elements > maxElements/d {
 			return out, fmt.Errorf("shape %v is too large", t.Shape)
 		}
 		elements *= d
@@ -71,7 +71,7 @@ func tensor(t *pb.ModelInferRequest_InferInputTensor, data []byte) (serving.Tens
 	return out, nil
 }
 
-// numbers are contents little-endian, of the field that belongs to the type.
+// numbers returns the field of c that corresponds to t, as little-endian bytes.
 func numbers(t serving.Type, c *pb.InferTensorContents) (data []byte, err error) {
 	order := binary.LittleEndian
 	switch t {
@@ -95,7 +95,7 @@ func numbers(t serving.Type, c *pb.InferTensorContents) (data []byte, err error)
 		size := t.Bytes()
 		for _, v := range c.GetIntContents() {
 			if shift := 32 - 8*size; v != v<<shift>>shift {
-				return nil, fmt.Errorf("%d is no %s", v, t)
+				return nil, fmt.Errorf("%d is out of range for %s", v, t)
 			}
 			data = append(data, order.AppendUint32(nil, uint32(v))[:size]...)
 		}
@@ -103,7 +103,7 @@ func numbers(t serving.Type, c *pb.InferTensorContents) (data []byte, err error)
 		size := t.Bytes()
 		for _, v := range c.GetUintContents() {
 			if uint64(v)>>(8*size) != 0 {
-				return nil, fmt.Errorf("%d is no %s", v, t)
+				return nil, fmt.Errorf("%d is out of range for %s", v, t)
 			}
 			data = append(data, order.AppendUint32(nil, v)[:size]...)
 		}
@@ -123,7 +123,7 @@ func numbers(t serving.Type, c *pb.InferTensorContents) (data []byte, err error)
 	return data, nil
 }
 
-// contents are a tensor's numbers in the field that belongs to its type.
+// contents returns a tensor's elements in the field that corresponds to its type.
 func contents(t serving.Tensor) (*pb.InferTensorContents, error) {
 	c, size, order := &pb.InferTensorContents{}, t.Type.Bytes(), binary.LittleEndian
 	if t.Type == serving.BYTES {
@@ -134,7 +134,7 @@ func contents(t serving.Tensor) (*pb.InferTensorContents, error) {
 		return c, err
 	}
 	if size == 0 || t.Type == serving.FP16 || t.Type == serving.BF16 {
-		return nil, fmt.Errorf("output %s is of type %s, which has no contents: ask for raw ones", t.Name, t.Type)
+		return nil, fmt.Errorf("output %s has type %s, which has no contents field: use raw contents", t.Name, t.Type)
 	}
 	for at := 0; at < len(t.Data); at += size {
 		switch e := t.Data[at:]; t.Type {

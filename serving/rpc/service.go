@@ -1,4 +1,4 @@
-// Package rpc answers the Open Inference Protocol over gRPC.
+// Package rpc implements the Open Inference Protocol over gRPC.
 package rpc
 
 import (
@@ -16,33 +16,33 @@ import (
 	pb "github.com/gorun-ml/gorun/serving/rpc/inferencepb"
 )
 
-// Service answers for the models of a repository.
+// A Service serves the models of a repository over gRPC.
 type Service struct {
 	pb.UnimplementedGRPCInferenceServiceServer
 
 	Models  *repository.Repository
-	Version string // of gorun
-	// Run has a model answer.
+	Version string // gorun's version
+	// Run runs inference.
 	Run func(ctx context.Context, model, version string, in []serving.Tensor) (*repository.Version, []serving.Tensor, error)
-	// Exact is what Run has answered to a request before it rounded that. It may be nil, or return nil.
+	// Exact returns the outputs of Run for a request before rounding. It may be nil, or return nil.
 	Exact func(ctx context.Context) []serving.Tensor
-	// Warnings are about what Run has answered to a request. It may be nil.
+	// Warnings returns warnings about the outputs of Run for a request. It may be nil.
 	Warnings func(ctx context.Context) []string
-	// Ready tells whether new requests are wanted.
+	// Ready reports whether the server accepts new requests.
 	Ready func() bool
 }
 
-// ServerLive is so.
+// ServerLive always reports that the server is live.
 func (*Service) ServerLive(context.Context, *pb.ServerLiveRequest) (*pb.ServerLiveResponse, error) {
 	return &pb.ServerLiveResponse{Live: true}, nil
 }
 
-// ServerReady tells whether the server takes requests.
+// ServerReady reports whether the server accepts requests.
 func (s *Service) ServerReady(context.Context, *pb.ServerReadyRequest) (*pb.ServerReadyResponse, error) {
 	return &pb.ServerReadyResponse{Ready: s.Ready()}, nil
 }
 
-// ModelReady tells whether a model is there.
+// ModelReady reports whether a model is loaded.
 func (s *Service) ModelReady(_ context.Context, r *pb.ModelReadyRequest) (*pb.ModelReadyResponse, error) {
 	_, err := s.Models.Lookup(r.Name, r.Version)
 	if err != nil && !errors.Is(err, repository.ErrUnknown) {
@@ -75,7 +75,7 @@ func (s *Service) ModelMetadata(_ context.Context, r *pb.ModelMetadataRequest) (
 	}, nil
 }
 
-// ModelInfer has a model answer, in raw numbers if the request has them raw.
+// ModelInfer runs inference. The response uses raw contents if the request does.
 func (s *Service) ModelInfer(ctx context.Context, r *pb.ModelInferRequest) (*pb.ModelInferResponse, error) {
 	in, err := tensors(r)
 	if err != nil {
@@ -101,7 +101,7 @@ func (s *Service) ModelInfer(ctx context.Context, r *pb.ModelInferRequest) (*pb.
 				if n < 0 {
 					return nil, status.Errorf(codes.InvalidArgument, "output %s: classification is %d: want a number of classes", w.Name, n)
 				}
-				if wanted[i], err = serving.ClassesBy(wanted[i], exact[at], int(min(n, mostElements)), v.About().Labels); err != nil {
+				if wanted[i], err = serving.ClassesBy(wanted[i], exact[at], int(min(n, maxElements)), v.About().Labels); err != nil {
 					return nil, failure(&serving.BadRequest{Err: err})
 				}
 			}
@@ -126,7 +126,7 @@ func (s *Service) ModelInfer(ctx context.Context, r *pb.ModelInferRequest) (*pb.
 	return answer, nil
 }
 
-// failure gives an error the code that clients act on.
+// failure converts an error to a gRPC status with the appropriate code.
 func failure(err error) error {
 	var bad *serving.BadRequest
 	code := codes.Internal

@@ -8,24 +8,24 @@ import (
 	"github.com/gorun-ml/gorun/serving/bundle"
 )
 
-// How Hash reads texts, as a bundle's Hashing says it.
+// The hash function and word-splitting rule that Hash implements, as they are named in a bundle's Hashing.
 const (
 	FNV1a = "fnv1a-64"
 	Words = "lower case; a to z, 0 to 9, $ ! % ' - and all beyond ASCII; the first word's pair has nothing before the space"
 )
 
-// hashes says whether Hash does what h says.
+// hashes reports whether Hash supports the settings in h.
 func hashes(h bundle.Hashing) bool {
-	return h.Function == FNV1a && h.Words == Words && h.Buckets > 1 && len(h.NGrams) > 0 && slices.Min(h.NGrams) > 0 && slices.Max(h.NGrams) <= mostWords
+	return h.Function == FNV1a && h.Words == Words && h.Buckets > 1 && len(h.NGrams) > 0 && slices.Min(h.NGrams) > 0 && slices.Max(h.NGrams) <= maxWords
 }
 
-// mostWords is how many words an n-gram may have.
-const mostWords = 100
+// maxWords is the maximum length of an n-gram.
+const maxWords = 100
 
-// Hash fills to with the numbers of a text's first n-grams, each once.
+// Hash fills to with the distinct hash buckets of the n-grams in text, in order, until to is full.
 func Hash(text string, h bundle.Hashing, to []int) {
 	longest := slices.Max(h.NGrams)
-	last := make([]string, longest) // words, the newest at the end
+	last := make([]string, longest) // the most recent words, newest last
 	seen := make(map[uint64]bool)
 	found := 0
 	for word := range strings.FieldsFuncSeq(strings.ToLower(text), notWord) {
@@ -47,7 +47,8 @@ func Hash(text string, h bundle.Hashing, to []int) {
 	}
 }
 
-// notWord says what stands between words: all but letters, digits and what spam likes to write.
+// notWord reports whether r separates words. Words consist of letters, digits and some punctuation that is common
+// in spam.
 func notWord(r rune) bool {
 	return !(r >= 'a' && r <= 'z' || r >= '0' && r <= '9' || r > 127 || strings.ContainsRune("$!%'-", r))
 }

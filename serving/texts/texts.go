@@ -1,4 +1,4 @@
-// Package texts makes a model's numbers of texts, as the program did that trained it.
+// Package texts converts text to model inputs, with the same hashing or tokenization as in training.
 package texts
 
 import (
@@ -12,13 +12,13 @@ import (
 	"github.com/gorun-ml/gorun/serving/v2"
 )
 
-// Reader reads the texts of a model with one input.
+// A Reader converts text for a model with a single input.
 type Reader struct {
 	input   serving.Spec
-	numbers func(text string, to []int) error // zeros, as many as a row has
+	numbers func(text string, to []int) error // to is one zeroed row
 }
 
-// For is the reader of a model whose bundle says how its texts became numbers; nil for any other.
+// For returns a Reader for a model whose bundle describes its text preprocessing, and nil for any other model.
 func For(p *bundle.Preprocessing, inputs []serving.Spec) *Reader {
 	if p == nil || len(inputs) != 1 || len(inputs[0].Shape) != 2 || !inputs[0].Batched() || inputs[0].Row() < 1 {
 		return nil
@@ -40,22 +40,22 @@ func For(p *bundle.Preprocessing, inputs []serving.Spec) *Reader {
 	return r
 }
 
-// Specs are what it takes in place of the model's input: a text a row.
+// Specs returns the input that r accepts in place of the model's input: one string per row.
 func (r *Reader) Specs() []serving.Spec {
 	return []serving.Spec{{Name: r.input.Name, Type: serving.BYTES, Shape: []int{serving.Open}}}
 }
 
-// Read makes numbers of the input if it is texts.
+// Read converts text input to the model's input. It returns any other input unchanged.
 func (r *Reader) Read(in []serving.Tensor) ([]serving.Tensor, error) {
 	if len(in) != 1 || in[0].Type != serving.BYTES || in[0].Name != r.input.Name {
-		return in, nil // whoever computes says whether it is right
+		return in, nil // the model validates it
 	}
 	texts, err := serving.Strings(in[0].Data)
 	if err != nil {
 		return nil, err
 	}
 	if len(texts) == 0 || len(texts) != in[0].Rows() {
-		return nil, fmt.Errorf("input %s is %d texts of shape %v: want one a row", r.input.Name, len(texts), in[0].Shape)
+		return nil, fmt.Errorf("input %s has %d strings and shape %v: want one string per row", r.input.Name, len(texts), in[0].Shape)
 	}
 	out := serving.Tensor{Name: r.input.Name, Type: r.input.Type, Shape: []int{len(texts), r.input.Row()}}
 	row := make([]int, r.input.Row())
@@ -73,16 +73,16 @@ func (r *Reader) Read(in []serving.Tensor) ([]serving.Tensor, error) {
 	return []serving.Tensor{out}, nil
 }
 
-// Engine is an engine that takes texts.
+// Engine wraps a serving.Engine so that it accepts text.
 type Engine struct {
 	serving.Engine
 	Reader *Reader
 }
 
-// Inputs are the texts.
+// Inputs returns the spec of the text input.
 func (e Engine) Inputs() []serving.Spec { return e.Reader.Specs() }
 
-// Run reads them, and computes.
+// Run converts the text and runs the model.
 func (e Engine) Run(in []serving.Tensor) ([]serving.Tensor, error) {
 	in, err := e.Reader.Read(in)
 	if err != nil {
@@ -91,13 +91,13 @@ func (e Engine) Run(in []serving.Tensor) ([]serving.Tensor, error) {
 	return e.Engine.Run(in)
 }
 
-// Clone is another one for the same model.
+// Clone returns another engine for the same model.
 func (e Engine) Clone() serving.Engine { return Engine{e.Engine.Clone(), e.Reader} }
 
-// vocabulary numbers tokens.
+// A vocabulary maps tokens to IDs.
 type vocabulary struct {
 	numbers map[string]int
-	longest int // bytes of a token
+	longest int // length of the longest token, in bytes
 }
 
 func vocabularyOf(tokens []string) vocabulary {
@@ -109,7 +109,7 @@ func vocabularyOf(tokens []string) vocabulary {
 	return v
 }
 
-// number cuts a text into tokens, the longest that fit. What is longer than a row loses its beginning.
+// number tokenizes text by greedy longest match. If there are more tokens than fit in to, it keeps the last ones.
 func (v vocabulary) number(text string, to []int) error {
 	if text == "" {
 		return errors.New("it is empty")

@@ -8,7 +8,8 @@ import (
 	"github.com/gorun-ml/gorun/worker/data/tokens"
 )
 
-// tokenized numbers a text as Tokenizer.Padded did for training. The tokenizer is read when the first comes.
+// tokenized returns a function that tokenizes text as Tokenizer.Padded did in training. The tokenizer is parsed on
+// first use.
 func tokenized(by bundle.Tokenizer) func(text string, to []int) error {
 	read := sync.OnceValues(func() (*tokens.Tokenizer, error) { return tokens.ParseTokenizer(by.File) })
 	return func(text string, to []int) error {

@@ -23,14 +23,14 @@ type Exporter struct {
 }
 
 const (
-	most     = 512 // spans of a message
-	waiting  = 8 * most
-	every    = 2 * time.Second
-	patience = 10 * time.Second
+	most        = 512 // spans per export request
+	waiting     = 8 * most
+	every       = 2 * time.Second
+	sendTimeout = 10 * time.Second
 )
 
-// New is for a collector at an address like http://localhost:4318. Say is told once that it can't
-// be reached.
+// New returns an Exporter for the collector at url, such as http://localhost:4318. say is called once per outage if
+// the collector cannot be reached.
 func New(url, service string, say func(line string)) *Exporter {
 	return &Exporter{url: strings.TrimSuffix(url, "/") + "/v1/traces", service: service, say: say, spans: make(chan *Span, waiting)}
 }
@@ -53,7 +53,7 @@ func (e *Exporter) SetHeaders(list string) error {
 	return nil
 }
 
-// Run sends spans, many at once, until ctx ends, and then the last ones.
+// Run sends spans in batches until ctx is done, and then flushes the remaining spans.
 func (e *Exporter) Run(ctx context.Context) {
 	tick := time.NewTicker(every)
 	defer tick.Stop()
@@ -65,7 +65,7 @@ func (e *Exporter) Run(ctx context.Context) {
 		}
 		err := e.send(context.WithoutCancel(ctx), batch)
 		if err != nil && !silent {
-			e.say("traces are lost: " + err.Error())
+			e.say("cannot export traces: " + err.Error())
 		}
 		silent, batch = err != nil, nil
 	}
@@ -100,7 +100,7 @@ func (e *Exporter) send(ctx context.Context, spans []*Span) error {
 	if err != nil {
 		return err
 	}
-	ctx, cancel := context.WithTimeout(ctx, patience)
+	ctx, cancel := context.WithTimeout(ctx, sendTimeout)
 	defer cancel()
 	r, err := http.NewRequestWithContext(ctx, http.MethodPost, e.url, bytes.NewReader(text))
 	if err != nil {

@@ -1,6 +1,6 @@
-// Package trace tells an OpenTelemetry collector which requests came, what was done for them, and
-// how long that took: spans, as JSON over HTTP (https://opentelemetry.io/docs/specs/otlp/). The
-// SDK would do it too, in 20 modules.
+// Package trace exports request spans to an OpenTelemetry collector, as OTLP JSON over HTTP
+// (https://opentelemetry.io/docs/specs/otlp/). It avoids the OpenTelemetry SDK, which would add 20 module
+// dependencies.
 package trace
 
 import (
@@ -13,7 +13,7 @@ import (
 	"time"
 )
 
-// Span is a piece of work. A nil one is not told.
+// A Span is a timed operation in a trace. The methods of a nil Span do nothing.
 type Span struct {
 	to *Exporter
 
@@ -21,7 +21,7 @@ type Span struct {
 	ID     string      `json:"spanId"`
 	Parent string      `json:"parentSpanId,omitempty"`
 	Name   string      `json:"name"`
-	Kind   int         `json:"kind"` // 1 for a part, 2 for a request
+	Kind   int         `json:"kind"` // 1 for internal, 2 for server
 	Begin  string      `json:"startTimeUnixNano"`
 	End    string      `json:"endTimeUnixNano"`
 	Facts  []Attribute `json:"attributes,omitempty"`
@@ -31,7 +31,7 @@ type Span struct {
 	} `json:"status"`
 }
 
-// Attribute is a fact about a span.
+// An Attribute is a key-value pair attached to a span.
 type Attribute struct {
 	Key   string `json:"key"`
 	Value struct {
@@ -42,8 +42,8 @@ type Attribute struct {
 
 type key struct{}
 
-// Serve begins a span for a request, which goes on with its client's trace where traceparent says
-// so, unless the client has decided that nobody wants to know.
+// Serve starts a server span for a request. If traceparent is valid, the span continues the client's trace. The
+// span is nil if the client chose not to sample the trace.
 func (e *Exporter) Serve(ctx context.Context, name, traceparent string) (context.Context, *Span) {
 	if e == nil {
 		return ctx, nil
@@ -59,7 +59,7 @@ func (e *Exporter) Serve(ctx context.Context, name, traceparent string) (context
 	return context.WithValue(ctx, key{}, s), s
 }
 
-// Of is the trace that a request belongs to: that of its span, or else of its client; empty for none.
+// Of returns a request's trace ID, from the span in ctx or else from traceparent. It returns "" if there is none.
 func Of(ctx context.Context, traceparent string) string {
 	if s, ok := ctx.Value(key{}).(*Span); ok {
 		return s.Trace
@@ -68,7 +68,7 @@ func Of(ctx context.Context, traceparent string) string {
 	return trace
 }
 
-// Inside begins a span for a part of the work that ctx is for.
+// Inside starts a child of the span in ctx. It returns nil if ctx has no span.
 func Inside(ctx context.Context, name string) *Span {
 	outer, ok := ctx.Value(key{}).(*Span)
 	if !ok {
@@ -77,7 +77,7 @@ func Inside(ctx context.Context, name string) *Span {
 	return &Span{to: outer.to, Trace: outer.Trace, ID: number(), Parent: outer.ID, Name: name, Kind: 1, Begin: now()}
 }
 
-// Text notes a fact.
+// Text adds a string attribute.
 func (s *Span) Text(key, value string) {
 	if s != nil {
 		a := Attribute{Key: key}
@@ -86,7 +86,7 @@ func (s *Span) Text(key, value string) {
 	}
 }
 
-// Number notes a fact.
+// Number adds an integer attribute.
 func (s *Span) Number(key string, value int) {
 	if s != nil {
 		a, text := Attribute{Key: key}, strconv.Itoa(value)
@@ -95,7 +95,7 @@ func (s *Span) Number(key string, value int) {
 	}
 }
 
-// Done ends the span. An empty why means that all went well.
+// Done ends the span. why is the error message, or empty on success.
 func (s *Span) Done(why string) {
 	if s == nil {
 		return
@@ -106,12 +106,11 @@ func (s *Span) Done(why string) {
 	}
 	select {
 	case s.to.spans <- s:
-	default: // the collector is slower than we are: requests don't wait for it
+	default: // drop the span rather than make requests wait for a slow collector
 	}
 }
 
-// parse takes a traceparent apart (https://www.w3.org/TR/trace-context/). One that is none begins
-// a new trace.
+// parse parses a traceparent header (https://www.w3.org/TR/trace-context/). An invalid header starts a new trace.
 func parse(text string) (trace, parent string, wanted bool) {
 	parts := strings.Split(text, "-")
 	if len(parts) < 4 || len(parts[0]) != 2 || len(parts[1]) != 32 || len(parts[2]) != 16 || len(parts[3]) != 2 {
@@ -125,11 +124,11 @@ func parse(text string) (trace, parent string, wanted bool) {
 	if parts[0] == "ff" || strings.Trim(parts[1], "0") == "" || strings.Trim(parts[2], "0") == "" {
 		return "", "", true
 	}
-	flags, _ := strconv.ParseUint(parts[3], 16, 8) // is hexadecimal, see above
+	flags, _ := strconv.ParseUint(parts[3], 16, 8) // validated above
 	return parts[1], parts[2], flags&1 == 1
 }
 
-// number is a random identifier.
+// number returns a random nonzero 64-bit ID in hexadecimal.
 func number() string {
 	return hex.EncodeToString(binary.BigEndian.AppendUint64(nil, 1+rand.Uint64N(1<<64-1)))
 }

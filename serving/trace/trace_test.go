@@ -81,7 +81,7 @@ func TestSpansReachACollector(t *testing.T) {
 	var done sync.WaitGroup
 	done.Go(func() { e.Run(running) })
 	done.Wait()
-	if len(said) != 1 || !strings.Contains(said[0], "traces are lost: "+collector.URL+"/v1/traces: 503 Service Unavailable: not now") && !strings.Contains(said[0], "503 Service Unavailable not now") {
+	if len(said) != 1 || !strings.Contains(said[0], "cannot export traces: "+collector.URL+"/v1/traces: 503 Service Unavailable: not now") && !strings.Contains(said[0], "503 Service Unavailable not now") {
 		t.Errorf("said %q", said)
 	}
 	if len(seen) != 2 {

@@ -7,12 +7,12 @@ import (
 	"strings"
 )
 
-// Cut takes the arrays of numbers out that follow key in a JSON text, which are nearly all of
-// a large request, and leaves a short text for encoding/json, where each array is that of its
-// index: {"data":[0.5,…]} becomes {"data":[0]}. The arrays aren't checked, Numbers does that.
+// Cut extracts the numeric arrays that are values of key from a JSON text. These arrays make up nearly all of a
+// large request. Cut returns them along with a short text for encoding/json, in which each array is replaced by its
+// index: {"data":[0.5,…]} becomes {"data":[0]}. The arrays are not validated; Numbers does that.
 //
-// It is for the plain requests that clients send. Of all else, be it valid or not, ok is
-// false, and encoding/json is to read the whole text.
+// Cut is a fast path for the simple requests that clients normally send. For any other text, valid or not, ok is
+// false and the caller should decode the whole text with encoding/json.
 func Cut(text []byte, key string) (short []byte, arrays [][]byte, ok bool) {
 	short = make([]byte, 0, 256)
 	for i := 0; i < len(text); {
@@ -39,13 +39,13 @@ func Cut(text []byte, key string) (short []byte, arrays [][]byte, ok bool) {
 		end := i + n + 2
 		short = append(short, text[i:end]...)
 		i = end
-		// encoding/json takes a key in capitals, too.
+		// encoding/json matches keys case-insensitively.
 		if len(name) != len(key) || !strings.EqualFold(string(name), key) {
 			continue
 		}
 		at := blank(text, i)
 		if at == len(text) || text[at] != ':' {
-			continue // a value that reads like the key
+			continue // a string value that equals the key
 		}
 		if at = blank(text, at+1); at == len(text) || text[at] != '[' {
 			return nil, nil, false
@@ -62,7 +62,7 @@ func Cut(text []byte, key string) (short []byte, arrays [][]byte, ok bool) {
 	return short, arrays, true
 }
 
-// Pasted is the array that Cut has left an index of.
+// Pasted returns the array that Cut replaced with index.
 func Pasted(index json.RawMessage, arrays [][]byte) (array []byte, ok bool) {
 	if len(index) < 3 {
 		return nil, false
@@ -74,7 +74,7 @@ func Pasted(index json.RawMessage, arrays [][]byte) (array []byte, ok bool) {
 	return arrays[n], true
 }
 
-// Elements splits an array of arrays of numbers, which aren't checked.
+// Elements splits an array of numeric arrays into its elements, without validating the numbers.
 func Elements(array []byte) (elements []json.RawMessage, ok bool) {
 	for i := blank(array, 1); i < len(array) && array[i] == '['; i = blank(array, i+1) {
 		end := closing(array, i)
@@ -93,8 +93,8 @@ func Elements(array []byte) (elements []json.RawMessage, ok bool) {
 	return nil, false
 }
 
-// closing is the place behind the bracket that closes the one at i, or -1 if there is none or
-// something else than arrays of numbers in between.
+// closing returns the index after the bracket that closes the one at i. It returns -1 if there is none, or if the
+// array contains a string or an object.
 func closing(text []byte, i int) int {
 	depth := 0
 	for ; i < len(text); i++ {
@@ -113,7 +113,7 @@ func closing(text []byte, i int) int {
 	return -1
 }
 
-// blank is the first place from i on that isn't white space.
+// blank returns the index of the first non-whitespace byte at or after i.
 func blank(text []byte, i int) int {
 	for i < len(text) && (text[i] == ' ' || text[i] == '\n' || text[i] == '\t' || text[i] == '\r') {
 		i++

@@ -13,14 +13,14 @@ import (
 	"github.com/gorun-ml/gorun/serving"
 )
 
-// deepest is how far arrays may be nested.
-const deepest = 16
+// maxDepth is the maximum nesting depth of arrays.
+const maxDepth = 16
 
-// Numbers reads a JSON array of numbers or booleans, nested or flat, row after row, and
-// stops with an error after most elements. All else than one JSON array of them is an error.
+// Numbers parses a flat or nested JSON array into tensor data of type t, in row-major order. It returns an error if
+// there are more than most elements, or if data is anything other than a single array of such elements.
 func Numbers(data []byte, t serving.Type, most int) ([]byte, error) {
 	size := t.Bytes()
-	out := make([]byte, 0, size*min(most, len(data)/2+1)) // a number takes two characters at least
+	out := make([]byte, 0, size*min(most, len(data)/2+1)) // a number and its separator take at least two bytes
 	depth, elements := 0, 0
 	may := opens // what may come next
 	for i := 0; i < len(data); {
@@ -38,8 +38,8 @@ func Numbers(data []byte, t serving.Type, most int) ([]byte, error) {
 				return nil, misplaced(data, i)
 			}
 			depth++
-			if depth > deepest {
-				return nil, fmt.Errorf("data is nested more than %d deep", deepest)
+			if depth > maxDepth {
+				return nil, fmt.Errorf("data is nested more than %d deep", maxDepth)
 			}
 			may = opens | number | closes
 			i++
@@ -82,7 +82,7 @@ func Numbers(data []byte, t serving.Type, most int) ([]byte, error) {
 			if elements > most {
 				return nil, fmt.Errorf("data has more than the %d numbers of its shape", most)
 			}
-			text := unsafe.String(unsafe.SliceData(data[i:]), end-i) // strconv keeps none of it but in errors
+			text := unsafe.String(unsafe.SliceData(data[i:]), end-i) // strconv retains the string only in errors
 			var err error
 			if text == "null" && (t == serving.FP32 || t == serving.FP64) {
 				text = "NaN" // a missing value, for models that take them
@@ -96,12 +96,12 @@ func Numbers(data []byte, t serving.Type, most int) ([]byte, error) {
 		}
 	}
 	if may != 0 {
-		return nil, errors.New("data is not an array that ends")
+		return nil, errors.New("data is not a complete array")
 	}
 	return out, nil
 }
 
-// quoted is the string that data begins with, and how long that is there.
+// quoted decodes the JSON string at the start of data, and also returns its encoded length.
 func quoted(data []byte) (text string, length int, err error) {
 	for length = 1; data[0] == '"' && length < len(data) && data[length] != '"'; length++ {
 		if data[length] == '\\' {
@@ -118,7 +118,7 @@ func quoted(data []byte) (text string, length int, err error) {
 	return text, length, nil
 }
 
-// What may come next in an array.
+// The tokens that may come next in an array.
 const (
 	opens = 1 << iota
 	closes
@@ -127,14 +127,14 @@ const (
 )
 
 func misplaced(data []byte, at int) error {
-	return fmt.Errorf("data has %q at byte %d, where JSON has none", data[at], at)
+	return fmt.Errorf("data has an unexpected %q at byte %d", data[at], at)
 }
 
-// AppendNumber appends the element that a text says.
+// AppendNumber parses s as an element of type t and appends it to out.
 func AppendNumber(out []byte, s string, t serving.Type) ([]byte, error) {
 	switch t {
 	case serving.FP32:
-		if s == "0" { // most of many an input
+		if s == "0" { // fast path: many inputs are mostly zeros
 			return append(out, 0, 0, 0, 0), nil
 		}
 		v, err := strconv.ParseFloat(s, 32)
@@ -181,15 +181,15 @@ func AppendNumber(out []byte, s string, t serving.Type) ([]byte, error) {
 	}
 }
 
-// halves are the types of 16 bits that have fractions.
+// halves maps the 16-bit floating-point types to their kernel types.
 var halves = map[serving.Type]kernels.Type{serving.FP16: kernels.Float16, serving.BF16: kernels.BFloat16}
 
-// appendWhole appends the lower bytes of v.
+// appendWhole appends the low size bytes of v.
 func appendWhole(out []byte, v uint64, size int) []byte {
 	return append(out, binary.LittleEndian.AppendUint64(nil, v)[:size]...)
 }
 
-// isNumber reports whether JSON knows s as a number; strconv takes more: Inf, 0x1p3, +1, .5.
+// isNumber reports whether s is a JSON number. strconv accepts more, such as Inf, 0x1p3, +1 and .5.
 func isNumber(s string) bool {
 	digits := func(i int) int {
 		for i < len(s) && s[i]-'0' < 10 {
@@ -228,19 +228,19 @@ func notA(text string, t serving.Type) error {
 	if len(text) > 32 {
 		text = text[:32] + "..."
 	}
-	return fmt.Errorf("data has %s, which is no %s", text, t)
+	return fmt.Errorf("data has %s, which is not a valid %s", text, t)
 }
 
-// NotFiniteError says that a model has answered with what JSON has no number for.
+// A NotFiniteError reports a model output that JSON cannot represent.
 type NotFiniteError struct {
 	Output  string
 	Value   float64 // NaN, or infinity
 	Element int
 }
 
-// Error says where it is, and how to get it.
+// Error returns the location of the value, and how to retrieve it.
 func (e *NotFiniteError) Error() string {
-	return fmt.Sprintf("output %s has %v at element %d, which JSON can't carry: ask for it in binary", e.Output, e.Value, e.Element)
+	return fmt.Sprintf("output %s has %v at element %d, which JSON cannot represent: request binary output", e.Output, e.Value, e.Element)
 }
 
 // AppendNumbers appends a tensor's elements as a flat JSON array. The only error is a
@@ -248,12 +248,12 @@ func (e *NotFiniteError) Error() string {
 func AppendNumbers(out []byte, t serving.Tensor) ([]byte, error) {
 	out = append(out, '[')
 	if t.Type == serving.BYTES {
-		texts, _ := serving.Strings(t.Data) // models answer with whole ones
+		texts, _ := serving.Strings(t.Data) // models return only valid strings
 		for i, text := range texts {
 			if i > 0 {
 				out = append(out, ',')
 			}
-			quoted, _ := json.Marshal(text) // a string always has a form
+			quoted, _ := json.Marshal(text) // marshaling a string cannot fail
 			out = append(out, quoted...)
 		}
 		return append(out, ']'), nil
@@ -275,7 +275,7 @@ func AppendNumbers(out []byte, t serving.Tensor) ([]byte, error) {
 			out = strconv.AppendBool(out, e[0] != 0)
 		case serving.UINT8, serving.UINT16, serving.UINT32, serving.UINT64:
 			out = strconv.AppendUint(out, whole(e), 10)
-		default: // the sign is in the first bit
+		default: // sign-extend
 			shift := 64 - 8*size
 			out = strconv.AppendInt(out, int64(whole(e)<<shift)>>shift, 10)
 		}
@@ -283,7 +283,7 @@ func AppendNumbers(out []byte, t serving.Tensor) ([]byte, error) {
 	return append(out, ']'), nil
 }
 
-// fraction is a number of any such type, and how many bits it has.
+// fraction decodes a floating-point element. It also returns the bit size to use for formatting.
 func fraction(t serving.Type, e []byte) (v float64, bits int) {
 	switch t {
 	case serving.FP64:
@@ -296,7 +296,7 @@ func fraction(t serving.Type, e []byte) (v float64, bits int) {
 	return float64(one[0]), 32
 }
 
-// whole is the number that little-endian bytes are.
+// whole decodes a little-endian unsigned integer.
 func whole(e []byte) (v uint64) {
 	for i, b := range e {
 		v |= uint64(b) << (8 * i)

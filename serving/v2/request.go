@@ -1,5 +1,5 @@
-// Package v2 is the Open Inference Protocol, version 2, as bytes: requests and responses in
-// JSON, with tensors inside the text or, by the binary extension, behind it
+// Package v2 implements the HTTP wire format of the Open Inference Protocol, version 2. Requests and responses are
+// JSON. Tensor data is either inline or, with the binary extension, follows the JSON
 // (https://github.com/kserve/open-inference-protocol,
 // https://docs.nvidia.com/deeplearning/triton-inference-server/).
 package v2
@@ -17,15 +17,15 @@ import (
 type Request struct {
 	ID      string
 	Inputs  []serving.Tensor
-	Outputs []Wanted // all of the model's if empty
-	Binary  bool     // unless Outputs says otherwise, outputs come in binary
+	Outputs []Wanted // empty means all outputs
+	Binary  bool     // return outputs in binary, unless Outputs overrides this
 }
 
-// Wanted is an output that was asked for by name.
+// Wanted is an output that the client requested by name.
 type Wanted struct {
 	Name    string
 	Binary  bool
-	Classes int // so many of the largest numbers of each row, see serving.Classes; 0 for all as they are
+	Classes int // return the top Classes values per row (see serving.Classes); 0 for the raw output
 }
 
 type jsonRequest struct {
@@ -55,11 +55,11 @@ type jsonOutput struct {
 	} `json:"parameters"`
 }
 
-// mostInputs bounds what a request may make the server look at.
-const mostInputs = 64
+// maxInputs limits the number of inputs, and of outputs, in a request.
+const maxInputs = 64
 
-// ParseRequest reads a request: header bytes of JSON, then the binary tensors, one after the
-// other. A header of -1 means that all of body is JSON. Errors are for the client.
+// ParseRequest parses a request body that consists of header bytes of JSON followed by the binary tensors. A header
+// of -1 means that the whole body is JSON. Errors are suitable for the client.
 func ParseRequest(body []byte, header int) (*Request, error) {
 	if header < 0 {
 		header = len(body)
@@ -70,8 +70,8 @@ func ParseRequest(body []byte, header int) (*Request, error) {
 	if r, err := parsePlain(body, header); err == nil {
 		return r, nil
 	}
-	if crowded(body[:header]) {
-		return nil, fmt.Errorf("more than %d inputs or outputs: at most %d are allowed", mostMade, mostInputs)
+	if tooManyElements(body[:header]) {
+		return nil, fmt.Errorf("more than %d inputs or outputs: at most %d are allowed", maxDecoded, maxInputs)
 	}
 	var j jsonRequest
 	if err := json.Unmarshal(body[:header], &j); err != nil {
@@ -80,12 +80,12 @@ func ParseRequest(body []byte, header int) (*Request, error) {
 	return j.request(body[header:])
 }
 
-// mostMade is how many inputs or outputs are made before they are counted.
-const mostMade = 1 << 12
+// maxDecoded limits how many inputs or outputs may be decoded before maxInputs is checked.
+const maxDecoded = 1 << 12
 
-// crowded reports whether a list in the outermost object has more elements. There is no memory for
-// them yet, of which an empty one takes many times the bytes that it was sent in.
-func crowded(text []byte) bool {
+// tooManyElements reports whether the lists in the top-level object exceed maxDecoded elements. It runs before
+// decoding, because an empty element takes many times its encoded size in memory.
+func tooManyElements(text []byte) bool {
 	depth, commas := 0, 0
 	for i := 0; i < len(text); i++ {
 		switch text[i] {
@@ -105,18 +105,18 @@ func crowded(text []byte) bool {
 			}
 		}
 	}
-	return commas >= mostMade
+	return commas >= maxDecoded
 }
 
-// errNotPlain is of no interest to clients: the text is read again, in the other way.
+// errNotPlain is never shown to clients. It means that the request must be parsed by the slow path.
 var errNotPlain = errors.New("not a plain request")
 
-// parsePlain reads a request without encoding/json having to look at every number. Any error
-// means no more than that it can't.
+// parsePlain is a fast path that keeps encoding/json from scanning every number. Any error only means that the fast
+// path does not apply.
 func parsePlain(body []byte, header int) (*Request, error) {
 	short, arrays, ok := Cut(body[:header], "data")
 	var j jsonRequest
-	if !ok || len(arrays) == 0 || crowded(short) || json.Unmarshal(short, &j) != nil {
+	if !ok || len(arrays) == 0 || tooManyElements(short) || json.Unmarshal(short, &j) != nil {
 		return nil, errNotPlain
 	}
 	pasted := 0
@@ -131,18 +131,18 @@ func parsePlain(body []byte, header int) (*Request, error) {
 		pasted++
 	}
 	if pasted != len(arrays) {
-		return nil, errNotPlain // one is elsewhere, and would stay unread
+		return nil, errNotPlain // an array outside the inputs would go unvalidated
 	}
 	return j.request(body[header:])
 }
 
-// request makes tensors of what is in j and, in binary, in rest.
+// request builds a Request from j and the binary data in rest.
 func (j *jsonRequest) request(rest []byte) (*Request, error) {
 	if len(j.Inputs) == 0 {
 		return nil, errors.New("the request has no inputs")
 	}
-	if len(j.Inputs) > mostInputs || len(j.Outputs) > mostInputs {
-		return nil, fmt.Errorf("%d inputs and %d outputs: at most %d are allowed", len(j.Inputs), len(j.Outputs), mostInputs)
+	if len(j.Inputs) > maxInputs || len(j.Outputs) > maxInputs {
+		return nil, fmt.Errorf("%d inputs and %d outputs: at most %d are allowed", len(j.Inputs), len(j.Outputs), maxInputs)
 	}
 	r := &Request{ID: j.ID, Binary: j.Parameters.Binary}
 	for _, t := range j.Inputs {
@@ -168,7 +168,7 @@ func (j *jsonRequest) request(rest []byte) (*Request, error) {
 	return r, nil
 }
 
-// tensor takes the numbers from the JSON or from rest.
+// tensor returns the tensor, with its data from the JSON or from rest.
 func (j *jsonTensor) tensor(rest *[]byte) (serving.Tensor, error) {
 	t := serving.Tensor{Name: j.Name, Type: j.Datatype, Shape: j.Shape}
 	size := t.Type.Bytes()
@@ -180,7 +180,7 @@ func (j *jsonTensor) tensor(rest *[]byte) (serving.Tensor, error) {
 		if d < 0 {
 			return t, fmt.Errorf("shape %v has a negative dimension", t.Shape)
 		}
-		if d > 0 && elements > mostElements/d {
+		if d > 0 && elements > maxElements/d {
 			return t, fmt.Errorf("shape %v is too large", t.Shape)
 		}
 		elements *= d
@@ -211,8 +211,8 @@ func (j *jsonTensor) tensor(rest *[]byte) (serving.Tensor, error) {
 	return t, nil
 }
 
-// mostElements keeps sizes from overflowing; memory is bounded by the size of the body.
-const mostElements = 1 << 32
+// maxElements prevents overflow in size calculations. Memory is limited by the body size.
+const maxElements = 1 << 32
 
 func explain(err error) error {
 	var syntax *json.SyntaxError
@@ -228,7 +228,7 @@ func explain(err error) error {
 	return err
 }
 
-// named is what people who write JSON call a field's kind.
+// named returns the JSON term for a field's kind, for error messages.
 func named(k reflect.Kind) string {
 	switch k {
 	case reflect.Slice:
@@ -240,5 +240,5 @@ func named(k reflect.Kind) string {
 	case reflect.Bool:
 		return "true or false"
 	}
-	return "a whole number of 64 bits"
+	return "a 64-bit integer"
 }

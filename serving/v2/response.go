@@ -10,17 +10,17 @@ import (
 	"github.com/gorun-ml/gorun/serving"
 )
 
-// Response is what a model answered.
+// A Response is an inference response.
 type Response struct {
 	Model, Version, ID string
 	Outputs            []serving.Tensor
-	Exact              []serving.Tensor // the outputs before they were rounded; nil if they weren't
-	Labels             []string         // of the classes that numbers of a row stand for
-	Warnings           []string         // they become the lines of the parameter "warnings"
+	Exact              []serving.Tensor // the outputs before rounding; nil without rounding
+	Labels             []string         // class names, in output order
+	Warnings           []string         // sent as the lines of the "warnings" parameter
 }
 
-// Append writes the response to out: JSON, then the outputs that were wanted in binary.
-// Header is the length of the JSON where binary follows it, else -1.
+// Append appends the response to out: the JSON, followed by any outputs that were requested in binary. header is
+// the length of the JSON if binary data follows it, and -1 otherwise.
 func (r *Response) Append(out []byte, request *Request) (body []byte, header int, err error) {
 	outputs := r.Outputs
 	binary := make([]bool, len(outputs))
@@ -100,15 +100,15 @@ func (r *Response) Append(out []byte, request *Request) (body []byte, header int
 	return out, header, nil
 }
 
-// NoOutputError says that a request wants an output that the model hasn't.
+// A NoOutputError reports a request for an output that the model does not have.
 type NoOutputError struct{ Name string }
 
-// Error names the output.
+// Error returns a message that names the output.
 func (e *NoOutputError) Error() string {
 	return fmt.Sprintf("the model has no output %s", e.Name)
 }
 
 func appendString(out []byte, s string) []byte {
-	text, _ := json.Marshal(s) // of a string, never fails
+	text, _ := json.Marshal(s) // marshaling a string cannot fail
 	return append(out, text...)
 }

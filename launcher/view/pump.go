@@ -12,57 +12,57 @@ import (
 )
 
 const (
-	gatherFor  = 200 * time.Millisecond // steps come together; events don't wait
-	idleEvery  = time.Second            // between two empty batches
-	callWithin = 30 * time.Second       // for one call of a view
-	firstPause = 100 * time.Millisecond // after an error; it doubles
-	lastPause  = 30 * time.Second
-	endTries   = 3 // errors in a row after which a job that has ended gives a view up
+	gatherFor   = 200 * time.Millisecond // steps are batched for this long; events are delivered immediately
+	idleEvery   = time.Second            // interval between empty batches
+	callTimeout = 30 * time.Second       // timeout for one call to a view
+	firstPause  = 100 * time.Millisecond // initial backoff after an error; doubles with each retry
+	lastPause   = 30 * time.Second
+	endTries    = 3 // consecutive errors after which a view is abandoned, once the job has ended
 
-	// EndWithin is how long all views together may take at the end of a job, unless one calls Extend.
+	// EndWithin is the total time that all views may take at the end of a job, unless a view calls Extend.
 	EndWithin = 5 * time.Second
 )
 
-var errHangs = errors.New("no answer within " + words.Lasted(callWithin))
+var errHangs = errors.New("no response within " + words.Lasted(callTimeout))
 
-// feed is one view of a set, and what waits for it.
+// A feed is one view of a Set together with its queue.
 type feed struct {
 	Source
-	queue *queue
-	warn  func(string)
-	told  atomic.Bool // the user has read of an error
-	slow  atomic.Bool // and of drops
+	queue  *queue
+	warn   func(string)
+	warned atomic.Bool // the user has been warned about an error
+	slow   atomic.Bool // the user has been warned about dropped data
 
-	leeway leeway
+	extension extension
 }
 
-// complain tells the user of a view's first error, and of no other.
-func (f *feed) complain(format string, args ...any) {
-	if !f.told.Swap(true) {
+// warnOnce reports a view's first error to the user and ignores later ones.
+func (f *feed) warnOnce(format string, args ...any) {
+	if !f.warned.Swap(true) {
 		f.warn(f.Name + ": " + words.Line(fmt.Sprintf(format, args...)))
 	}
 }
 
-// pump carries batches from a queue to its view, for as long as this process shows that view.
+// A pump delivers batches from a queue to its view while this process is responsible for that view.
 type pump struct {
 	*feed
-	life  context.Context    // ends when the view is closed, or given up
-	yield context.CancelFunc // another keeper goes on
-	abort context.CancelFunc // even Close has to return
+	life  context.Context    // canceled when the view is closed or abandoned
+	yield context.CancelFunc // stops delivery, because another coordinator replica takes over
+	abort context.CancelFunc // cancels everything, including the view's Close
 	done  chan struct{}
 
-	// These belong to run.
+	// Owned by run.
 	view   View
-	recent []aging // marks of steps that the view may still hold
+	recent []timedMark // marks of steps that the view may still be buffering
 }
 
-// aging is a mark, and when the view took what it covers.
-type aging struct {
+// A timedMark is a mark and the time at which the view accepted the steps that it covers.
+type timedMark struct {
 	mark job.Mark
 	at   time.Time
 }
 
-// startPump opens the view once the pump before it, which may be nil, has closed it.
+// startPump starts a pump, which opens the view after the previous pump (if not nil) has closed it.
 func startPump(f *feed, run Run, before *pump) *pump {
 	life, abort := context.WithCancel(context.Background())
 	turn, yield := context.WithCancel(life)
@@ -73,7 +73,7 @@ func startPump(f *feed, run Run, before *pump) *pump {
 		if before != nil {
 			<-before.done
 		}
-		opened := p.insist(turn, func(ctx context.Context) (err error) {
+		opened := p.retry(turn, func(ctx context.Context) (err error) {
 			p.view, err = p.Open(ctx, run)
 			return err
 		})
@@ -81,16 +81,16 @@ func startPump(f *feed, run Run, before *pump) *pump {
 			return
 		}
 		p.run(turn)
-		closing, cancel := p.leeway.within(life, EndWithin, context.DeadlineExceeded)
+		closing, cancel := p.extension.within(life, EndWithin, context.DeadlineExceeded)
 		defer cancel()
 		if err := p.view.Close(closing); err != nil && life.Err() == nil {
-			p.complain("%v", err)
+			p.warnOnce("%v", err)
 		}
 	}()
 	return p
 }
 
-// run shows batches until the last, or until ctx ends.
+// run delivers batches until the final batch or until ctx is done.
 func (p *pump) run(ctx context.Context) {
 	gather := time.NewTicker(gatherFor)
 	defer gather.Stop()
@@ -113,7 +113,7 @@ func (p *pump) run(ctx context.Context) {
 	}
 }
 
-// show has the view take a batch, and says whether it did.
+// show delivers a batch to the view and reports whether the view accepted it.
 func (p *pump) show(ctx context.Context, b Batch) bool {
 	var steps, events job.Mark
 	if n := len(b.Steps); n > 0 {
@@ -122,16 +122,16 @@ func (p *pump) show(ctx context.Context, b Batch) bool {
 	if n := len(b.Events); n > 0 {
 		events.Event = b.Events[n-1].T
 	}
-	if !p.insist(ctx, func(ctx context.Context) error { return p.view.Show(ctx, b) }) {
-		p.queue.giveBack(b)
+	if !p.retry(ctx, func(ctx context.Context) error { return p.view.Show(ctx, b) }) {
+		p.queue.requeue(b)
 		return false
 	}
 	if b.Dropped > 0 && !p.slow.Swap(true) {
-		p.warn(fmt.Sprintf("%s: has not kept up with the job: %d steps and events are missing there", p.Name, b.Dropped))
+		p.warn(fmt.Sprintf("%s: fell behind the job: %d steps and events were dropped", p.Name, b.Dropped))
 	}
 	p.queue.written(events)
 	if len(b.Steps) > 0 {
-		p.recent = append(p.recent, aging{steps, time.Now()})
+		p.recent = append(p.recent, timedMark{steps, time.Now()})
 	}
 	for len(p.recent) > 0 && time.Since(p.recent[0].at) >= p.Holds {
 		p.queue.written(p.recent[0].mark)
@@ -140,11 +140,12 @@ func (p *pump) show(ctx context.Context, b Batch) bool {
 	return true
 }
 
-// insist calls the view until it succeeds, and says whether it did. Once the job has ended it soon gives up.
-func (p *pump) insist(ctx context.Context, call func(context.Context) error) bool {
+// retry calls the view until it succeeds, and reports whether it did. After the job has ended, it gives up after
+// endTries failures.
+func (p *pump) retry(ctx context.Context, call func(context.Context) error) bool {
 	for failures, pause := 0, firstPause; ctx.Err() == nil; pause = min(2*pause, lastPause) {
 		ended := p.queue.ended()
-		within, cancel := p.leeway.within(ctx, callWithin, errHangs)
+		within, cancel := p.extension.within(ctx, callTimeout, errHangs)
 		err := call(within)
 		if err != nil && within.Err() != nil {
 			err = context.Cause(within)
@@ -153,18 +154,18 @@ func (p *pump) insist(ctx context.Context, call func(context.Context) error) boo
 		if err == nil || ctx.Err() != nil {
 			return err == nil
 		}
-		p.complain("%v; the job goes on", err)
+		p.warnOnce("%v; the job continues", err)
 		failures++
 		if ended && failures >= endTries {
 			return false
 		}
-		p.rest(ctx, pause, ended)
+		p.backoff(ctx, pause, ended)
 	}
 	return false
 }
 
-// rest waits between two attempts. The end of the job cuts that short, once.
-func (p *pump) rest(ctx context.Context, pause time.Duration, ended bool) {
+// backoff waits between two attempts. It returns early if the job ends during the wait.
+func (p *pump) backoff(ctx context.Context, pause time.Duration, ended bool) {
 	timer := time.NewTimer(pause)
 	defer timer.Stop()
 	for {

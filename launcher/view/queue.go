@@ -11,29 +11,29 @@ import (
 )
 
 const (
-	// What waits for one view at most. Past that, the oldest eighth is dropped.
+	// Queue capacity per view. When it is exceeded, the oldest eighth is dropped.
 	maxSteps  = 1 << 16
 	maxEvents = journal.StoryEvents
-	// batchSteps bounds a batch, so that a view that catches up needs no long call.
+	// batchSteps limits the size of a batch, so that calls stay short while a view catches up.
 	batchSteps = 4096
 )
 
-// queue is what one view has not been shown yet. Every keeper has one, and those that don't lead
-// forget what the leader says that it has shown.
+// A queue holds the data that has not been delivered to one view. Every coordinator replica has its own queue.
+// Followers discard the data that the leader reports as delivered.
 type queue struct {
-	wake chan struct{} // one token if an event or the end waits
+	wake chan struct{} // holds one token if an event or the end is pending
 
 	mu      sync.Mutex
 	steps   []journal.Metrics
 	events  []control.Event
 	dropped int
 	end     *job.Verdict
-	mark    job.Mark // up to which the view has written all
+	mark    job.Mark // the view has written everything up to this mark
 }
 
 func newQueue() *queue { return &queue{wake: make(chan struct{}, 1)} }
 
-// add never waits for the view.
+// add queues a batch without waiting for the view.
 func (q *queue) add(b Batch) {
 	q.mu.Lock()
 	defer q.mu.Unlock()
@@ -50,8 +50,8 @@ func (q *queue) add(b Batch) {
 	}
 }
 
-// giveBack puts a batch that was not shown before all that has come since.
-func (q *queue) giveBack(b Batch) {
+// requeue puts an undelivered batch back at the front of the queue.
+func (q *queue) requeue(b Batch) {
 	q.mu.Lock()
 	defer q.mu.Unlock()
 	q.steps, q.events = slices.Concat(b.Steps, q.steps), slices.Concat(b.Events, q.events)
@@ -59,7 +59,7 @@ func (q *queue) giveBack(b Batch) {
 	q.bound()
 }
 
-// bound drops the oldest of too many, and enough of them that the next is cheap to add.
+// bound drops the oldest entries if the queue is over capacity. It drops an extra eighth to amortize the cost.
 func (q *queue) bound() {
 	if n := len(q.steps) - maxSteps; n > 0 {
 		q.steps = slices.Delete(q.steps, 0, n+maxSteps/8)
@@ -71,7 +71,7 @@ func (q *queue) bound() {
 	}
 }
 
-// take removes the next batch, and says whether more waits.
+// take removes the next batch and reports whether more data is queued.
 func (q *queue) take() (b Batch, more bool) {
 	q.mu.Lock()
 	defer q.mu.Unlock()
@@ -90,32 +90,32 @@ func (q *queue) take() (b Batch, more bool) {
 	return b, true
 }
 
-// ended says whether the job has.
+// ended reports whether the job has ended.
 func (q *queue) ended() bool {
 	q.mu.Lock()
 	defer q.mu.Unlock()
 	return q.end != nil
 }
 
-// written notes how far the view has come.
+// written records the view's progress.
 func (q *queue) written(m job.Mark) {
 	q.mu.Lock()
 	defer q.mu.Unlock()
 	q.mark = q.mark.Max(m)
 }
 
-// shown is the mark as other keepers are told it: it covers no event that waits.
+// shown returns the mark to send to other coordinator replicas. It never covers an event that is still queued.
 func (q *queue) shown() job.Mark {
 	q.mu.Lock()
 	defer q.mu.Unlock()
 	m := q.mark
-	if len(q.events) > 0 && q.events[0].T <= m.Event { // several have the same time
+	if len(q.events) > 0 && q.events[0].T <= m.Event { // several events can have the same timestamp
 		m.Event = math.Nextafter(q.events[0].T, 0)
 	}
 	return m
 }
 
-// forget drops what another keeper has shown.
+// forget drops the data that another coordinator replica has delivered.
 func (q *queue) forget(m job.Mark) {
 	q.mu.Lock()
 	defer q.mu.Unlock()
@@ -124,6 +124,6 @@ func (q *queue) forget(m job.Mark) {
 	q.steps = slices.DeleteFunc(q.steps, func(s journal.Metrics) bool { return m.Covers(s.Generation, s.Step) })
 	q.events = slices.DeleteFunc(q.events, func(e control.Event) bool { return e.T <= m.Event })
 	if len(q.steps) < steps {
-		q.dropped = 0 // they were older still
+		q.dropped = 0 // the dropped entries were even older
 	}
 }

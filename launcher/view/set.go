@@ -11,24 +11,25 @@ import (
 	"github.com/gorun-ml/gorun/launcher/words"
 )
 
-// Source says how a view is opened, and by which keepers.
+// A Source describes how to open a view, and which coordinator replicas run it.
 type Source struct {
-	// Name begins the lines about the view, such as "--notify". No two of a set have the same.
+	// Name prefixes messages about the view, for example "--notify". It must be unique within a Set.
 	Name string
-	// Open is called on the view's goroutine once the job has begun, and again after an error.
-	// Its context ends with the call.
+	// Open is called on the view's goroutine once the job has begun, and is retried after an error. Its context is
+	// canceled when it returns.
 	Open func(ctx context.Context, run Run) (View, error)
-	// Everywhere has each keeper run the view, whether it leads or not.
+	// Everywhere runs the view on every coordinator replica, not only on the leader.
 	Everywhere bool
-	// Holds is how long the view may keep steps in memory after Show. The next leader shows those again.
+	// Holds is how long the view may buffer steps in memory after Show. After a failover, the new leader redelivers
+	// those steps.
 	Holds time.Duration
 }
 
-// Set is all views of a job. Only End and Close wait for them. A nil Set has none.
+// A Set manages all views of a job. Only End and Close block on the views. A nil Set has no views.
 //
 //	          ┌► queue ─► pump ─► view        the leader, or the launcher of an attached job
 //	engine ───┤
-//	          └► queue ◄─ marks               another keeper, until it leads
+//	          └► queue ◄─ marks               another coordinator replica, until it becomes leader
 type Set struct {
 	feeds []*feed
 
@@ -38,11 +39,12 @@ type Set struct {
 	inherited bool
 	ended     bool
 	closed    bool
-	pumps     []*pump // the newest of each feed, or nil
+	pumps     []*pump // the latest pump of each feed, or nil
 	running   []bool
 }
 
-// NewSet opens nothing before Begin. It tells the user of trouble through warn, from any goroutine.
+// NewSet returns a Set. No view is opened before Begin. Problems are reported through warn, which may be called
+// from any goroutine.
 func NewSet(sources []Source, warn func(line string)) *Set {
 	s := &Set{pumps: make([]*pump, len(sources)), running: make([]bool, len(sources))}
 	for _, source := range sources {
@@ -51,17 +53,17 @@ func NewSet(sources []Source, warn func(line string)) *Set {
 	return s
 }
 
-// Begin says that the job has begun.
+// Begin signals that the job has begun.
 func (s *Set) Begin(run Run) {
 	s.change(func() { s.run = &run })
 }
 
-// Lead has this process show the views that only one may show, or leaves them to another.
+// Lead starts or stops the leader-only views in this process.
 func (s *Set) Lead(leads bool) {
 	s.change(func() { s.leads, s.inherited = leads, s.run != nil })
 }
 
-// change starts and stops pumps, as the new state wants.
+// change calls state under the lock, then starts and stops pumps to match the new state.
 func (s *Set) change(state func()) {
 	if s == nil {
 		return
@@ -98,8 +100,8 @@ func (s *Set) add(b Batch) {
 	}
 }
 
-// End queues the job's last event and its verdict, unless it has done so before.
-// It returns when the views that run here are closed, or after EndWithin.
+// End queues the job's last event and its verdict, unless it has already been called. It returns when the views in
+// this process are closed, or after EndWithin.
 func (s *Set) End(last control.Event, v job.Verdict) {
 	s.change(func() {
 		if !s.ended {
@@ -110,13 +112,15 @@ func (s *Set) End(last control.Event, v job.Verdict) {
 	s.wait()
 }
 
-// Close leaves what is not shown yet to another keeper. It returns when all views are closed, or after EndWithin.
+// Close stops delivery and leaves undelivered data to another coordinator replica. It returns when all views are
+// closed, or after EndWithin.
 func (s *Set) Close() {
 	s.change(func() { s.closed = true })
 	s.wait()
 }
 
-// wait gives up on the views that are late. One that ignores its context is left behind.
+// wait waits for the views to close, and aborts those that time out. A view that ignores its context is left
+// running.
 func (s *Set) wait() {
 	var pumps []*pump
 	s.change(func() { pumps = append(pumps, s.pumps...) })
@@ -125,17 +129,17 @@ func (s *Set) wait() {
 		if p == nil {
 			continue
 		}
-		late, cancel := p.leeway.within(p.life, EndWithin-time.Since(began), nil)
+		late, cancel := p.extension.within(p.life, EndWithin-time.Since(began), nil)
 		<-late.Done()
 		cancel()
 		if p.life.Err() == nil {
 			p.abort()
-			p.complain("not finished within %s: the end of the job may be missing there", words.Lasted(max(EndWithin, p.leeway.end().Sub(began))))
+			p.warnOnce("did not finish within %s: it may be missing the end of the job", words.Lasted(max(EndWithin, p.extension.end().Sub(began))))
 		}
 	}
 }
 
-// Marks says by name how far the views have come that only the leader shows.
+// Marks returns the progress of the leader-only views, by name.
 func (s *Set) Marks() map[string]job.Mark {
 	if s == nil {
 		return nil
@@ -149,7 +153,7 @@ func (s *Set) Marks() map[string]job.Mark {
 	return marks
 }
 
-// Shown forgets what the leader has shown, by its Marks.
+// Shown discards the queued data that the leader has delivered, according to the leader's Marks.
 func (s *Set) Shown(marks map[string]job.Mark) {
 	if s == nil {
 		return
@@ -161,8 +165,8 @@ func (s *Set) Shown(marks map[string]job.Mark) {
 	}
 }
 
-// Receipt has ranks keep, beside what r asks for, the reports of steps that a view lacks.
-// Other keepers may have missed them.
+// Receipt extends r so that ranks also retain the reports of steps that a view has not written yet. Other
+// coordinator replicas may have missed those reports.
 func (s *Set) Receipt(r control.Receipt) control.Receipt {
 	if s == nil {
 		return r

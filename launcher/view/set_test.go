@@ -146,8 +146,8 @@ func TestStepsAreGatheredAndEventsAreNot(t *testing.T) {
 
 func TestAViewThatFailsForAWhileCostsOneLineAndLosesNothing(t *testing.T) {
 	for want, fail := range map[string]func(context.Context) error{
-		"v: connection refused; the job goes on":    refuses,
-		"v: no answer within 30 s; the job goes on": hangs,
+		"v: connection refused; the job continues":      refuses,
+		"v: no response within 30 s; the job continues": hangs,
 	} {
 		synctest.Test(t, func(t *testing.T) {
 			r := &recorder{fail: fail}
@@ -157,7 +157,7 @@ func TestAViewThatFailsForAWhileCostsOneLineAndLosesNothing(t *testing.T) {
 				t.Errorf("%d attempts in 10 minutes", got.calls)
 			}
 			r.do(func() { r.fail = nil })
-			got := r.after(callWithin + lastPause)
+			got := r.after(callTimeout + lastPause)
 			wantSteps(t, got.steps, 1, 10000)
 			end(s)
 			if !slices.Equal(r.after(0).lines, []string{want}) {

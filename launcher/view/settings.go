@@ -8,27 +8,28 @@ import (
 )
 
 const (
-	// mask stands for a secret.
+	// mask replaces a secret.
 	mask = "***"
-	// What a run keeps of a program's arguments, which may have megabytes.
+	// Limits on the recorded program arguments, which can be megabytes long.
 	maxSettings     = 200
 	maxSettingBytes = 500
 )
 
 var (
-	// secretName finds --api-key and HF_TOKEN, and neither --max-tokens nor --key-dim.
-	secretName = regexp.MustCompile(`(?i)(secret|passw(or)?d|passphrase|credential)|(token|apikey|(api|access|private|auth|license|wandb)[-_.]key|(^|[-_.])(pass|pwd|auth))$`)
-	// notSecret finds the tokens of language models.
+	// secretName matches --api-key and HF_TOKEN, but not --max-tokens or --key-dim.
+	secretName = regexp.MustCompile(`(?i)(secret|passw(or)?d|passphrase|credential)|` +
+		`(token|apikey|(api|access|private|auth|license|wandb)[-_.]key|(^|[-_.])(pass|pwd|auth))$`)
+	// notSecret matches names that refer to the tokens of a language model.
 	notSecret = regexp.MustCompile(`(?i)(^|[-_.])(bos|eos|pad|unk|sep|cls|mask|stop|start|end|per)[-_.]?token$`)
-	// userInfo finds what stands before the host of a URL.
+	// userInfo matches the user name and password in a URL.
 	userInfo = regexp.MustCompile(`(://)[^/@\s]+@`)
-	// signedQuery finds the secrets among the parameters of a URL.
+	// signedQuery matches secret query parameters in a URL.
 	signedQuery = regexp.MustCompile(`(?i)([?&][\w.-]*(token|key|sig|signature|secret|password|credential)=)[^&\s]+`)
-	// afterHost finds the part of a webhook's URL that is its secret.
+	// afterHost matches the secret part of a webhook URL.
 	afterHost = regexp.MustCompile(`(https?://[^/?#\s]+)[/?#][^\s'"]+`)
 )
 
-// Masked is a command line without the values that look like secrets.
+// Masked returns a copy of args in which values that look like secrets are masked.
 func Masked(args []string) []string {
 	masked := slices.Clone(args)
 	for i, arg := range args {
@@ -45,7 +46,7 @@ func Masked(args []string) []string {
 	return masked
 }
 
-// maskedValue is the value of a flag or a variable as others may read it.
+// maskedValue returns the value of a flag or variable with any secrets masked.
 func maskedValue(name, value string) string {
 	name = strings.TrimLeft(name, "-")
 	if isSecret(name) {
@@ -68,7 +69,7 @@ func maskedValue(name, value string) string {
 
 func isSecret(name string) bool { return secretName.MatchString(name) && !notSecret.MatchString(name) }
 
-// isFlag tells -lr from -0.5.
+// isFlag distinguishes a flag such as -lr from a negative number such as -0.5.
 func isFlag(arg string) bool {
 	if len(arg) < 2 || arg[0] != '-' || arg == "--" {
 		return false
@@ -77,9 +78,9 @@ func isFlag(arg string) bool {
 	return err != nil && (arg[1] < '0' || arg[1] > '9')
 }
 
-// SettingsOf reads a program's arguments as most programs do: --name value, --name=value or name=value.
-// A flag without a value is "true", other arguments are arg1, arg2 and so on. The values of a repeated flag
-// are joined by commas. Secrets are masked.
+// SettingsOf parses a program's arguments by the common conventions: --name value, --name=value or name=value. A
+// flag without a value is "true". Positional arguments are named arg1, arg2 and so on. The values of a repeated
+// flag are joined by commas. Secrets are masked.
 func SettingsOf(args []string) (all []Setting) {
 	args = Masked(args)
 	for i, others := 0, 0; i < len(args) && len(all) < maxSettings; i++ {

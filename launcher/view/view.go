@@ -1,7 +1,7 @@
-// Package view shows a run to people and to other programs, and never holds it up.
+// Package view delivers a run's progress to dashboards, trackers and notifiers without ever blocking the job.
 //
-// A job has two streams, steps and events. Each view takes them from a bounded queue of its own, on its own
-// goroutine. The packages below this one are the views.
+// A job produces two streams: steps and events. Each view reads them from its own bounded queue, on its own
+// goroutine. The subpackages implement the views.
 package view
 
 import (
@@ -13,24 +13,27 @@ import (
 	"github.com/gorun-ml/gorun/launcher/journal"
 )
 
-// View is one way to show a run. One goroutine calls it.
+// A View presents or exports a run. Its methods are called from a single goroutine.
 type View interface {
-	// Show takes what has happened since the last call. It owns the batch, but must not change what
-	// its steps point to. After an error the user reads one line, and the same batch is shown again later.
+	// Show receives the steps and events since the previous call. It owns the batch, but must not modify the data
+	// that the steps point to. If Show returns an error, the user sees one warning and the same batch is
+	// redelivered later.
 	Show(ctx context.Context, b Batch) error
-	// Close writes what the view still holds. Without a batch that had an End, another keeper goes on.
+	// Close flushes any buffered data. If no batch had End set, the job continues under another coordinator
+	// replica.
 	Close(ctx context.Context) error
 }
 
-// Batch is a stretch of both streams, each in its order. It may be empty, so that views can act on time.
+// A Batch holds consecutive steps and events, each in order. Empty batches are delivered periodically, so that
+// views can do time-based work.
 type Batch struct {
 	Steps   []journal.Metrics
 	Events  []control.Event
-	Dropped int          // steps and events before these for which the queue had no room
-	End     *job.Verdict // in the last batch of a job
+	Dropped int          // number of earlier steps and events dropped because the queue was full
+	End     *job.Verdict // set in the job's final batch
 }
 
-// Run is what is known of a job before its first step.
+// A Run describes a job as known before its first step.
 type Run struct {
 	Job      string    `json:"job"`
 	User     string    `json:"user,omitempty"`
@@ -41,12 +44,12 @@ type Run struct {
 	Ranks    int       `json:"ranks"`
 	Hosts    []string  `json:"hosts,omitempty"`
 	Started  time.Time `json:"started"`
-	Resumed  bool      `json:"resumed,omitempty"` // it was asked to go on from a checkpoint
-	// Inherited says that another keeper has shown the job so far. Its last steps may come again.
+	Resumed  bool      `json:"resumed,omitempty"` // the job was asked to resume from a checkpoint
+	// Inherited reports that another coordinator replica ran the view until now. Its last steps may be redelivered.
 	Inherited bool `json:"-"`
 }
 
-// Setting is a flag of the program, or one of gorun's that changes training.
+// A Setting is a program flag, or a gorun flag that affects training.
 type Setting struct {
 	Name  string `json:"name"`
 	Value string `json:"value"`

@@ -6,10 +6,10 @@ import (
 	"github.com/gorun-ml/gorun/launcher/view/scalars"
 )
 
-// mostWaiting bounds the points that wait for the server, and so the time of a round of requests.
-const mostWaiting = 2 * mostMetrics
+// maxPending limits the number of buffered points, and therefore the duration of a flush.
+const maxPending = 2 * maxMetrics
 
-// metric is a point as MLflow takes it.
+// A metric is a point in MLflow's JSON format.
 type metric struct {
 	Key       string  `json:"key"`
 	Value     float64 `json:"value"`
@@ -17,16 +17,17 @@ type metric struct {
 	Step      int     `json:"step"`
 }
 
-// backlog is the points that wait. Past mostWaiting, its longest curve keeps every second point from then on.
-// So curves are thinned evenly, each keeps its first and its last point, and rare values are all there.
+// A backlog buffers points that have not been sent. When it exceeds maxPending, its longest curve is downsampled by
+// a further factor of two. Curves are thus thinned evenly, each keeps its first and last point, and rarely reported
+// values are all kept.
 type backlog struct {
 	keys   names
 	curves []*curve
 	byName map[string]*curve
-	kept   int // points of all curves
+	kept   int // total number of points in all curves
 }
 
-// curve has every stride-th point that was seen, and the last.
+// A curve holds every stride-th point that was added, plus the last point.
 type curve struct {
 	points       []scalars.Point
 	last         scalars.Point
@@ -47,7 +48,7 @@ func (b *backlog) add(p scalars.Point) {
 		b.kept++
 	}
 	c.last, c.seen = p, c.seen+1
-	if b.kept+len(b.curves) > mostWaiting { // with room for each curve's last
+	if b.kept+len(b.curves) > maxPending { // leave room for each curve's last point
 		b.thin(slices.MaxFunc(b.curves, func(x, y *curve) int { return len(x.points) - len(y.points) }))
 	}
 }
@@ -61,7 +62,7 @@ func (b *backlog) thin(c *curve) {
 	c.points, c.stride = c.points[:half], 2*c.stride
 }
 
-// take empties the backlog.
+// take empties the backlog and returns its points.
 func (b *backlog) take() (all []metric) {
 	for _, c := range b.curves {
 		if (c.seen-1)%c.stride != 0 {

@@ -19,18 +19,19 @@ import (
 )
 
 const (
-	// A file's upload may take so long, and a second for each slowestRate bytes.
-	uploadWithin = 30 * time.Second
-	slowestRate  = 1 << 20
-	// largeFile is from how many bytes on the user reads that an upload is under way.
+	// The timeout for uploading a file is uploadTimeout plus one second per slowestRate bytes.
+	uploadTimeout = 30 * time.Second
+	slowestRate   = 1 << 20
+	// largeFile is the size in bytes from which an upload is announced to the user.
 	largeFile = 32 << 20
 )
 
-// upload makes a version of a bundle the run's artifact "model". Such a folder is an MLflow model as it is.
+// upload stores a bundle version as the run's "model" artifact. The directory is already a valid MLflow model.
 func (l *logger) upload(ctx context.Context, b *control.Bundle) error {
 	to, ok := l.server.artifacts(l.run.Info.Artifacts)
 	if !ok {
-		return fmt.Errorf("the run keeps artifacts at %s, and gorun uploads only through the server: start that with --serve-artifacts", redacted(l.run.Info.Artifacts))
+		return fmt.Errorf("the run stores artifacts at %s, but gorun can only upload through the server: "+
+			"start the server with --serve-artifacts", redacted(l.run.Info.Artifacts))
 	}
 	host := mirror.Here()
 	host.Progress = nil
@@ -42,9 +43,9 @@ func (l *logger) upload(ctx context.Context, b *control.Bundle) error {
 	if info, err := os.Stat(model); err == nil && info.Mode().IsRegular() {
 		view.Extend(ctx, timeFor(info.Size()))
 	}
-	// This host may have another model at the same path.
+	// This host may have a different model at the same path.
 	if digest, err := checksum.File(model); err != nil || digest != b.SHA256 {
-		return fmt.Errorf("it is on host %s, and not at that path on this one: save it to a file system that they share", b.Host)
+		return fmt.Errorf("it is on host %s and not at that path on this host: save it to a shared file system", b.Host)
 	}
 	return fs.WalkDir(os.DirFS(dir), ".", func(name string, entry fs.DirEntry, err error) error {
 		if err != nil || !entry.Type().IsRegular() {
@@ -57,7 +58,7 @@ func (l *logger) upload(ctx context.Context, b *control.Bundle) error {
 }
 
 func timeFor(bytes int64) time.Duration {
-	return uploadWithin + time.Duration(bytes/slowestRate)*time.Second
+	return uploadTimeout + time.Duration(bytes/slowestRate)*time.Second
 }
 
 func (l *logger) put(ctx context.Context, to, path string) error {
@@ -74,7 +75,7 @@ func (l *logger) put(ctx context.Context, to, path string) error {
 		l.Note(fmt.Sprintf("uploading %s to MLflow, %d MB", info.Name(), info.Size()/1e6))
 	}
 	within := timeFor(info.Size())
-	view.Extend(ctx, within+view.EndWithin) // the run's status is set also after an upload that hangs
+	view.Extend(ctx, within+view.EndWithin) // leave time to set the run's status even if the upload hangs
 	ctx, cancel := context.WithTimeoutCause(ctx, within, fmt.Errorf("%s took more than %s", info.Name(), words.Lasted(within)))
 	defer cancel()
 	req, err := http.NewRequestWithContext(ctx, http.MethodPut, to, f)
@@ -87,7 +88,8 @@ func (l *logger) put(ctx context.Context, to, path string) error {
 	return l.server.do(req, nil)
 }
 
-// artifacts is where this server takes the files of an artifact URI, if it does. Credentials go to no other.
+// artifacts returns the URL on this server to which the files of an artifact URI are uploaded. ok is false if the
+// URI points elsewhere: credentials are never sent to another server.
 func (s *server) artifacts(uri string) (to url.URL, ok bool) {
 	u, err := url.Parse(uri)
 	switch to = s.base; {
@@ -104,11 +106,11 @@ func (s *server) artifacts(uri string) (to url.URL, ok bool) {
 	return to, true
 }
 
-// redacted is a URI without its credentials.
+// redacted returns uri without its credentials.
 func redacted(uri string) string {
 	u, err := url.Parse(uri)
 	if err != nil {
-		return "another place"
+		return "another location"
 	}
 	u.User, u.RawQuery = nil, ""
 	return u.String()

@@ -1,4 +1,4 @@
-// Package mlflow logs a run to an MLflow tracking server, by its REST API.
+// Package mlflow logs a run to an MLflow tracking server through its REST API.
 package mlflow
 
 import (
@@ -14,50 +14,51 @@ import (
 	"github.com/gorun-ml/gorun/launcher/view/scalars"
 )
 
-// What one request has at most. MLflow's limit for all three together is that for metrics.
+// Limits per request. MLflow's combined limit for metrics, parameters and tags equals its limit for metrics.
 const (
-	mostMetrics = 1000
-	mostParams  = 100
+	maxMetrics = 1000
+	maxParams  = 100
 )
 
 const (
-	// After a round of requests the server rests for as long as that took, within these bounds.
-	leastRest = 5 * time.Second
-	mostRest  = 10 * time.Second
-	// Holds is how long points wait for the next round at most.
-	Holds = mostRest + 2*time.Second
+	// After a flush, the logger pauses for as long as the flush took, within these bounds.
+	minPause = 5 * time.Second
+	maxPause = 10 * time.Second
+	// Holds is the maximum time that points are buffered before the next flush.
+	Holds = maxPause + 2*time.Second
 )
 
-// Config is what the view needs beside the run.
+// Config configures the MLflow view.
 type Config struct {
-	Lookup     func(name string) (string, bool) // MLflow's variables
-	Note, Warn func(line string)                // for what is no failure of the view
+	Lookup     func(name string) (string, bool) // looks up MLflow's environment variables
+	Note, Warn func(line string)                // print messages that are not failures of the view
 }
 
-// logger is the view.
+// logger implements view.View.
 type logger struct {
 	Config
 	server   *server
 	job      view.Run
-	mayExist bool       // the server may have the job's run already
-	run      *remoteRun // nil until that is found or made
+	mayExist bool       // the job's run may already exist on the server
+	run      *remoteRun // nil until the run is found or created
 
 	curves  scalars.Curves
 	points  []scalars.Point
 	backlog backlog
-	next    time.Time // of the next round
+	next    time.Time // time of the next flush
 
-	// These are to be sent, and stay after a failure.
+	// Data waiting to be sent. It is kept if sending fails.
 	params, tags []pair
 	metrics      []metric
 
-	owed     bool // the last round has failed
-	ended    bool // the last batch was taken
-	uploaded bool // or given up
-	refused  bool // the user has read of a request that was dropped
+	needsRetry bool // the last flush failed
+	ended      bool // the final batch has been consumed
+	uploaded   bool // the bundle upload succeeded or was abandoned
+	refused    bool // the user has been warned about a dropped request
 }
 
-// Open returns the view of a run, or says why the variables name no server. It sends nothing.
+// Open returns the MLflow view of a run. It returns an error if the environment does not specify a usable server.
+// It makes no requests.
 func Open(c Config, run view.Run) (view.View, error) {
 	l := &logger{Config: c, job: run, mayExist: run.Inherited}
 	var err error
@@ -72,10 +73,10 @@ func (l *logger) variable(name string) string {
 	return strings.TrimSpace(value)
 }
 
-// Show takes a batch only once what came before is sent, so that one that comes again is not logged twice.
+// Show consumes a batch only after retrying any failed flush, so that a redelivered batch is not logged twice.
 func (l *logger) Show(ctx context.Context, b view.Batch) error {
-	if l.run == nil || l.owed {
-		if err := l.round(ctx); err != nil {
+	if l.run == nil || l.needsRetry {
+		if err := l.flush(ctx); err != nil {
 			return err
 		}
 	}
@@ -86,7 +87,7 @@ func (l *logger) Show(ctx context.Context, b view.Batch) error {
 		return l.end(ctx, b.End)
 	}
 	if !time.Now().Before(l.next) {
-		l.owed = l.round(ctx) != nil
+		l.needsRetry = l.flush(ctx) != nil
 	}
 	return nil
 }
@@ -105,8 +106,8 @@ func (l *logger) take(b view.Batch) {
 	}
 }
 
-// round sends all that waits.
-func (l *logger) round(ctx context.Context) error {
+// flush sends all buffered data.
+func (l *logger) flush(ctx context.Context) error {
 	if l.run == nil {
 		if err := l.begin(ctx); err != nil {
 			return err
@@ -120,22 +121,22 @@ func (l *logger) round(ctx context.Context) error {
 		case len(l.tags) > 0:
 			request["tags"] = l.tags
 		case len(l.params) > 0:
-			params = min(len(l.params), mostParams)
+			params = min(len(l.params), maxParams)
 			request["params"] = l.params[:params]
 		default:
-			metrics = min(len(l.metrics), mostMetrics)
+			metrics = min(len(l.metrics), maxMetrics)
 			request["metrics"] = l.metrics[:metrics]
 		}
 		switch err := l.server.post(ctx, "runs/log-batch", request, nil); {
-		case hopeless(err) && !l.refused:
+		case isPermanent(err) && !l.refused:
 			l.refused = true
-			l.Warn(fmt.Sprintf("%v; what it refuses is left out", err))
-		case err != nil && !hopeless(err):
+			l.Warn(fmt.Sprintf("%v; rejected data is skipped", err))
+		case err != nil && !isPermanent(err):
 			return err
 		}
 		l.tags, l.params, l.metrics = nil, l.params[params:], l.metrics[metrics:]
 	}
-	l.owed, l.next = false, time.Now().Add(min(max(time.Since(began), leastRest), mostRest))
+	l.needsRetry, l.next = false, time.Now().Add(min(max(time.Since(began), minPause), maxPause))
 	return nil
 }
 
@@ -145,7 +146,7 @@ func (l *logger) begin(ctx context.Context) error {
 		return err
 	}
 	if run == nil || run.Info.ID == "" {
-		return errors.New("the server's answer has no run")
+		return errors.New("the server's response contains no run")
 	}
 	l.run, l.params, l.tags = run, paramsOf(l.job, run.Data.Params), tagsOf(l.job)
 	if !l.job.Inherited {
@@ -154,14 +155,14 @@ func (l *logger) begin(ctx context.Context) error {
 	return nil
 }
 
-// end sets the status last, because other programs take it for a sign that all is there.
+// end sets the run's status last, because other programs take it to mean that all data has been logged.
 func (l *logger) end(ctx context.Context, v *job.Verdict) error {
-	if err := l.round(ctx); err != nil {
+	if err := l.flush(ctx); err != nil {
 		return err
 	}
 	if v.Bundle != nil && !l.uploaded {
-		if err := l.upload(ctx, v.Bundle); err != nil && ctx.Err() == nil { // else the next request tells
-			l.Warn(fmt.Sprintf("the bundle %s is not uploaded: %v", v.Bundle.Path, err))
+		if err := l.upload(ctx, v.Bundle); err != nil && ctx.Err() == nil { // if ctx is done, the next request reports it
+			l.Warn(fmt.Sprintf("the bundle %s was not uploaded: %v", v.Bundle.Path, err))
 		}
 		l.uploaded = true
 	}
@@ -185,11 +186,11 @@ func endTags(v *job.Verdict) []pair {
 	)
 }
 
-// Close sends the points that wait, where another keeper goes on.
+// Close sends the buffered points when another coordinator replica takes over.
 func (l *logger) Close(ctx context.Context) error {
 	defer l.server.client.CloseIdleConnections()
 	if l.run == nil || l.ended {
 		return nil
 	}
-	return l.round(ctx)
+	return l.flush(ctx)
 }

@@ -258,7 +258,7 @@ func TestManyStepsAreThinnedEvenlyAndRareValuesAreNot(t *testing.T) {
 	for _, steps := range s.steps {
 		all += len(steps)
 	}
-	if all > mostWaiting || len(loss) < mostWaiting/4 || loss[len(loss)-1] != 50_000 || len(s.steps["top_1"]) != 100 || len(s.params) != 201 {
+	if all > maxPending || len(loss) < maxPending/4 || loss[len(loss)-1] != 50_000 || len(s.steps["top_1"]) != 100 || len(s.params) != 201 {
 		t.Fatalf("%d points, %d of the loss, %d of the rare value; %d parameters", all, len(loss), len(s.steps["top_1"]), len(s.params))
 	}
 	for i, step := range loss[:len(loss)-1] {
@@ -367,7 +367,7 @@ func TestAServerThatHangsOrIsNone(t *testing.T) {
 	if err := os.WriteFile(certificate, pem.EncodeToMemory(&pem.Block{Type: "CERTIFICATE", Bytes: other.Certificate().Raw}), 0o666); err != nil {
 		t.Fatal(err)
 	}
-	for _, c := range [][2]string{{"/page", "does not answer as a tracking server does"}, {"/hangs", "context canceled"}} {
+	for _, c := range [][2]string{{"/page", "did not respond like an MLflow tracking server"}, {"/hangs", "context canceled"}} {
 		s.variables = map[string]string{"MLFLOW_TRACKING_URI": other.URL + c[0], "MLFLOW_TRACKING_SERVER_CERT_PATH": certificate}
 		if err := s.open(run).Show(ctx, steps(1, 1)); !strings.HasSuffix(fmt.Sprint(err), c[1]) {
 			t.Errorf("%s: the error is %v, want %s", c[0], err, c[1])

@@ -9,13 +9,13 @@ import (
 	"unicode/utf8"
 )
 
-// MLflow's limits, in letters. Newer servers take longer values.
+// MLflow's length limits, in characters. Newer servers accept longer values.
 const (
-	mostName  = 250
-	mostValue = 5000
+	maxName  = 250
+	maxValue = 5000
 )
 
-// names gives metrics or parameters keys that MLflow takes, each its own. The zero value has given none.
+// names maps metric or parameter names to unique keys that MLflow accepts. The zero value is ready to use.
 type names struct {
 	keys  map[string]string
 	taken map[string]bool
@@ -36,10 +36,10 @@ func (n *names) of(name string) string {
 	return key
 }
 
-// acceptable replaces what MLflow refuses in a key: most punctuation, and what would be no plain relative path.
-// It leaves room for a suffix.
+// acceptable replaces the characters that MLflow rejects in a key: most punctuation, and anything that would keep
+// the key from being a plain relative path. It leaves room for a suffix.
 func acceptable(name string) string {
-	parts := strings.FieldsFunc(clip(name, mostName-10), func(r rune) bool { return r == '/' })
+	parts := strings.FieldsFunc(clip(name, maxName-10), func(r rune) bool { return r == '/' })
 	for i, part := range parts {
 		part = strings.Map(func(r rune) rune {
 			if unicode.IsLetter(r) || unicode.IsDigit(r) || strings.ContainsRune("-. ", r) {
@@ -55,7 +55,7 @@ func acceptable(name string) string {
 	return cmp.Or(strings.Join(parts, "/"), "_")
 }
 
-// clip shortens a text to so many letters.
+// clip truncates text to the given number of characters.
 func clip(text string, most int) string {
 	if utf8.RuneCountInString(text) <= most {
 		return text

@@ -11,7 +11,7 @@ import (
 	"github.com/gorun-ml/gorun/launcher/view"
 )
 
-// idTag tells a job's run from all others, so that another keeper finds it.
+// idTag is the tag that uniquely identifies a job's run, so that another coordinator replica can find it.
 const idTag = "gorun.id"
 
 // pair is a parameter or a tag.
@@ -20,7 +20,7 @@ type pair struct {
 	Value string `json:"value"`
 }
 
-// remoteRun is a run as the server has it.
+// remoteRun is the server's representation of a run.
 type remoteRun struct {
 	Info struct {
 		ID         string `json:"run_id"`
@@ -32,7 +32,8 @@ type remoteRun struct {
 	}
 }
 
-// find finds the job's run, or makes it. It makes no second one after an attempt whose answer was lost.
+// find returns the job's run, creating it if necessary. It does not create a duplicate if the response to an
+// earlier attempt was lost.
 func (l *logger) find(ctx context.Context) (*remoteRun, error) {
 	var answer struct {
 		Run  *remoteRun
@@ -55,20 +56,20 @@ func (l *logger) find(ctx context.Context) (*remoteRun, error) {
 			return nil, err
 		}
 		for _, r := range answer.Runs {
-			if r != nil && slices.Contains(r.Data.Tags, mine) { // not every server heeds filters
+			if r != nil && slices.Contains(r.Data.Tags, mine) { // some servers ignore filters
 				return r, nil
 			}
 		}
 	}
 	l.mayExist = true
 	err = l.server.post(ctx, "runs/create", object{
-		"experiment_id": experiment, "run_name": clip(cmp.Or(l.variable("MLFLOW_RUN_NAME"), l.job.Job), mostName),
+		"experiment_id": experiment, "run_name": clip(cmp.Or(l.variable("MLFLOW_RUN_NAME"), l.job.Job), maxName),
 		"user_id": l.job.User, "start_time": l.job.Started.UnixMilli(), "tags": []pair{mine},
 	}, &answer)
 	return answer.Run, err
 }
 
-// experiment is the ID of the run's experiment. One that is named and missing is made.
+// experiment returns the ID of the run's experiment. An experiment specified by name is created if it is missing.
 func (l *logger) experiment(ctx context.Context) (string, error) {
 	name := l.variable("MLFLOW_EXPERIMENT_NAME")
 	if id := l.variable("MLFLOW_EXPERIMENT_ID"); id != "" || name == "" {
@@ -82,27 +83,28 @@ func (l *logger) experiment(ctx context.Context) (string, error) {
 	}
 	get := func() error { return l.server.get(ctx, "experiments/get-by-name", "experiment_name", name, &answer) }
 	err := get()
-	if refusedWith(err, "RESOURCE_DOES_NOT_EXIST") {
+	if hasErrorCode(err, "RESOURCE_DOES_NOT_EXIST") {
 		err = l.server.post(ctx, "experiments/create", object{"name": name}, &answer)
 	}
-	if refusedWith(err, "RESOURCE_ALREADY_EXISTS") { // another job was quicker
+	if hasErrorCode(err, "RESOURCE_ALREADY_EXISTS") { // another job created it first
 		err = get()
 	}
 	return cmp.Or(answer.ID, answer.Experiment.ID), err
 }
 
-// paramsOf are a job's settings, without those that the run has: MLflow refuses to change a parameter.
+// paramsOf returns the job's settings as parameters. It omits those that the run already has, because MLflow does
+// not allow changing a parameter.
 func paramsOf(job view.Run, there []pair) (params []pair) {
 	var keys names
 	for _, s := range job.Settings {
 		if key := keys.of(s.Name); !slices.ContainsFunc(there, func(p pair) bool { return p.Key == key }) {
-			params = append(params, pair{key, clip(s.Value, mostValue)})
+			params = append(params, pair{key, clip(s.Value, maxValue)})
 		}
 	}
 	return params
 }
 
-// tagsOf are what is known of a job before its first step. MLflow's pages show those with its own names.
+// tagsOf returns the tags that are known before the job's first step. MLflow's UI displays the mlflow.* tags.
 func tagsOf(job view.Run) []pair {
 	commit, _, _ := strings.Cut(job.Code, "-")
 	if strings.HasPrefix(commit, "sha256:") {
@@ -114,11 +116,11 @@ func tagsOf(job view.Run) []pair {
 	)
 }
 
-// tags are those that have a value, within MLflow's limit.
+// tags returns the pairs that have a value, truncated to MLflow's limit.
 func tags(all ...pair) (set []pair) {
 	for _, t := range all {
 		if t.Value != "" {
-			set = append(set, pair{t.Key, clip(t.Value, mostValue)})
+			set = append(set, pair{t.Key, clip(t.Value, maxValue)})
 		}
 	}
 	return set

@@ -19,10 +19,10 @@ import (
 	"github.com/gorun-ml/gorun/launcher/view"
 )
 
-// mostAnswer bounds what is read of an answer, in bytes.
-const mostAnswer = 8 << 20
+// maxResponseBytes limits how much of a response is read.
+const maxResponseBytes = 8 << 20
 
-// server is a tracking server's REST API.
+// server is a client of a tracking server's REST API.
 type server struct {
 	base                  url.URL // without credentials
 	token, user, password string
@@ -30,14 +30,15 @@ type server struct {
 	client                *http.Client
 }
 
-// newServer reads MLflow's variables. Its errors never quote the URI, which may have a password.
+// newServer configures a client from MLflow's environment variables. Its errors never quote the URI, which may
+// contain a password.
 func newServer(variable func(string) string) (*server, error) {
 	u, err := url.Parse(variable("MLFLOW_TRACKING_URI"))
-	if err == nil && u.Scheme == "azureml" { // Azure ML serves the same API there, to the job's MLFLOW_TRACKING_TOKEN
+	if err == nil && u.Scheme == "azureml" { // Azure ML serves the same API at this URL, authenticated by the job's MLFLOW_TRACKING_TOKEN
 		u.Scheme = "https"
 	}
 	if err != nil || u.Scheme != "http" && u.Scheme != "https" || u.Host == "" {
-		return nil, errors.New("gorun logs only to a server: want http://HOST:PORT or https://HOST")
+		return nil, errors.New("gorun can only log to a tracking server: want http://HOST:PORT or https://HOST")
 	}
 	if signed, _ := strconv.ParseBool(variable("MLFLOW_TRACKING_AWS_SIGV4")); signed || variable("MLFLOW_TRACKING_AUTH") != "" {
 		return nil, errors.New("gorun supports neither MLFLOW_TRACKING_AWS_SIGV4 nor MLFLOW_TRACKING_AUTH: use a token, a password or a client certificate")
@@ -48,18 +49,19 @@ func newServer(variable func(string) string) (*server, error) {
 		token: variable("MLFLOW_TRACKING_TOKEN"), workspace: variable("MLFLOW_WORKSPACE"),
 		user: cmp.Or(variable("MLFLOW_TRACKING_USERNAME"), u.User.Username()), password: cmp.Or(variable("MLFLOW_TRACKING_PASSWORD"), password),
 	}
-	transport := http.DefaultTransport.(*http.Transport).Clone() // the default is one
+	transport := http.DefaultTransport.(*http.Transport).Clone() // the default is always an *http.Transport
 	insecure, _ := strconv.ParseBool(variable("MLFLOW_TRACKING_INSECURE_TLS"))
 	transport.TLSClientConfig = &tls.Config{InsecureSkipVerify: insecure}
 	if path := variable("MLFLOW_TRACKING_SERVER_CERT_PATH"); path != "" {
 		pem, err := os.ReadFile(path)
 		transport.TLSClientConfig.RootCAs = x509.NewCertPool()
 		if err != nil || !transport.TLSClientConfig.RootCAs.AppendCertsFromPEM(pem) {
-			return nil, fmt.Errorf("MLFLOW_TRACKING_SERVER_CERT_PATH=%s: want a file of certificates in PEM", path)
+			return nil, fmt.Errorf("MLFLOW_TRACKING_SERVER_CERT_PATH=%s: want a PEM file of certificates", path)
 		}
 	}
 	if path := variable("MLFLOW_TRACKING_CLIENT_CERT_PATH"); path != "" {
-		load := func(*tls.CertificateRequestInfo) (*tls.Certificate, error) { // for each connection, as it may be renewed
+		// Reload for each connection, since the certificate may be renewed.
+		load := func(*tls.CertificateRequestInfo) (*tls.Certificate, error) {
 			certificate, err := tls.LoadX509KeyPair(path, path)
 			return &certificate, err
 		}
@@ -68,21 +70,21 @@ func newServer(variable func(string) string) (*server, error) {
 		}
 		transport.TLSClientConfig.GetClientCertificate = load
 	}
-	// A redirect would turn a POST into a GET, and mostly leads to a page for logging in.
+	// Don't follow redirects: they would turn a POST into a GET, and usually lead to a login page.
 	stay := func(*http.Request, []*http.Request) error { return http.ErrUseLastResponse }
 	s.client = &http.Client{Transport: transport, CheckRedirect: stay}
 	return s, nil
 }
 
-// refusal is an answer other than success.
-type refusal struct {
+// An apiError is an unsuccessful response from the server.
+type apiError struct {
 	status  int
 	Code    string `json:"error_code"`
 	Message string `json:"message"`
 }
 
-func (r *refusal) Error() string {
-	line := fmt.Sprintf("the server answers %d %s", r.status, http.StatusText(r.status))
+func (r *apiError) Error() string {
+	line := fmt.Sprintf("the server returned %d %s", r.status, http.StatusText(r.status))
 	if r.Message != "" {
 		line += fmt.Sprintf(": %.300s", r.Message)
 	}
@@ -92,19 +94,19 @@ func (r *refusal) Error() string {
 	return line
 }
 
-// refusedWith says whether the server has answered with one of its error codes.
-func refusedWith(err error, code string) bool {
-	r, ok := errors.AsType[*refusal](err)
+// hasErrorCode reports whether err is a response with the given MLflow error code.
+func hasErrorCode(err error, code string) bool {
+	r, ok := errors.AsType[*apiError](err)
 	return ok && r.Code == code
 }
 
-// hopeless says whether a request was refused for what it has, so that it would be refused again.
-func hopeless(err error) bool {
-	r, ok := errors.AsType[*refusal](err)
+// isPermanent reports whether a request was rejected because of its content, so that a retry would fail too.
+func isPermanent(err error) bool {
+	r, ok := errors.AsType[*apiError](err)
 	return ok && (r.status == http.StatusBadRequest || r.status == http.StatusRequestEntityTooLarge)
 }
 
-// object is a request's JSON.
+// object is the JSON body of a request.
 type object = map[string]any
 
 func (s *server) get(ctx context.Context, route, name, value string, answer any) error {
@@ -130,10 +132,10 @@ func (s *server) post(ctx context.Context, route string, request object, answer 
 	return s.do(req, answer)
 }
 
-// do sends a request and decodes its answer, unless that is nil.
+// do sends req and decodes the response into answer, unless answer is nil.
 func (s *server) do(req *http.Request, answer any) error {
 	switch {
-	case s.user != "" && s.password != "": // first, as in MLflow's own client
+	case s.user != "" && s.password != "": // a password takes precedence, as in MLflow's own client
 		req.SetBasicAuth(s.user, s.password)
 	case s.token != "":
 		req.Header.Set("Authorization", "Bearer "+s.token)
@@ -146,16 +148,16 @@ func (s *server) do(req *http.Request, answer any) error {
 		return fmt.Errorf("%s: %w", &s.base, cmp.Or(errors.Unwrap(err), err))
 	}
 	defer resp.Body.Close()
-	body := json.NewDecoder(io.LimitReader(resp.Body, mostAnswer))
+	body := json.NewDecoder(io.LimitReader(resp.Body, maxResponseBytes))
 	if resp.StatusCode/100 != 2 {
-		r := &refusal{status: resp.StatusCode}
-		_ = body.Decode(r) // a proxy's refusal is no JSON
+		r := &apiError{status: resp.StatusCode}
+		_ = body.Decode(r) // an error from a proxy may not be JSON
 		return r
 	}
 	if answer == nil {
-		_, _ = io.CopyN(io.Discard, resp.Body, mostAnswer) // so that the connection is used again
+		_, _ = io.CopyN(io.Discard, resp.Body, maxResponseBytes) // drain the body so that the connection can be reused
 	} else if body.Decode(answer) != nil {
-		return fmt.Errorf("%s does not answer as a tracking server does", &s.base)
+		return fmt.Errorf("%s did not respond like an MLflow tracking server", &s.base)
 	}
 	view.Extend(req.Context(), view.EndWithin) // the end of a job takes several requests
 	return nil

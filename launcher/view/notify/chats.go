@@ -10,15 +10,15 @@ import (
 type object = map[string]any
 
 var (
-	// markup escapes what Slack and similar services read as links and mentions.
+	// markup escapes the characters that Slack and similar services interpret as links and mentions.
 	markup = strings.NewReplacer("&", "&amp;", "<", "&lt;", ">", "&gt;")
-	// inCode removes what would end a code block, or be a mention inside one.
+	// inCode neutralizes characters that would close a code block or form a mention inside one.
 	inCode = strings.NewReplacer("`", "'", "<", "< ")
 )
 
-// body returns the JSON for this webhook. Chat services that can't show gorun's own JSON are recognized by
-// their hosts. Each gets the text in a form that it does not interpret.
-func (w webhook) body(m letter) ([]byte, error) {
+// body returns the JSON payload for this webhook. Chat services that cannot display gorun's own JSON are recognized
+// by host name. Each receives the text in a form that it does not interpret as markup.
+func (w webhook) body(m payload) ([]byte, error) {
 	u, err := url.Parse(string(w))
 	if err != nil {
 		return nil, w.check()
@@ -26,9 +26,9 @@ func (w webhook) body(m letter) ([]byte, error) {
 	at := func(domain string) bool { return strings.HasSuffix("."+strings.ToLower(u.Hostname()), "."+domain) }
 	_, text := m.headline()
 	code := fmt.Sprintf("```\n%.1900s\n```", inCode.Replace(text)) // Discord allows 2,000 characters
-	own, err := json.Marshal(m.saying(markup.Replace(text)))
+	own, err := json.Marshal(m.withText(markup.Replace(text)))
 	switch {
-	case at("chat.googleapis.com"): // it refuses unknown fields
+	case at("chat.googleapis.com"): // Google Chat rejects unknown fields
 		return json.Marshal(object{"text": code})
 	case (at("discord.com") || at("discordapp.com")) && !strings.HasSuffix(u.Path, "/slack"):
 		return json.Marshal(object{"content": code, "allowed_mentions": object{"parse": []string{}}})
@@ -38,7 +38,7 @@ func (w webhook) body(m letter) ([]byte, error) {
 	return own, err
 }
 
-// withCard adds the Adaptive Card that a Teams workflow shows. Other workflows still find gorun's fields.
+// withCard adds the Adaptive Card that a Teams workflow displays. gorun's own fields are kept for other workflows.
 func withCard(own []byte, text string) ([]byte, error) {
 	var fields map[string]json.RawMessage
 	if err := json.Unmarshal(own, &fields); err != nil {

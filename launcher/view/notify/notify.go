@@ -1,5 +1,5 @@
-// Package notify tells a webhook or a command of a job's losses, its failure and its end,
-// and of what happens to the models of a server.
+// Package notify sends notifications to a webhook or a shell command. It reports a job's lost ranks and hosts, its
+// failure and its end, as well as events that concern a server's models.
 package notify
 
 import (
@@ -16,63 +16,66 @@ import (
 	"github.com/gorun-ml/gorun/launcher/words"
 )
 
-// A job that loses a rack sends so many messages within so many seconds, and counts the rest.
+// Rate limit, for example for a job that loses a rack: at most maxMessages are sent per windowSeconds. Further
+// events are only counted.
 const (
-	mostMessages  = 10
-	withinSeconds = 600
+	maxMessages   = 10
+	windowSeconds = 600
 )
 
-// told are the kinds of events that are worth a message.
-var told = []string{control.EventRankLost, control.EventHostLost, control.EventStalled, control.EventFailed, control.EventEnd}
+// notifiedEvents lists the event kinds that trigger a message.
+var notifiedEvents = []string{control.EventRankLost, control.EventHostLost, control.EventStalled, control.EventFailed, control.EventEnd}
 
-// message is an event as gorun events --json has it, and what a chat needs to show it.
+// A message is an event in the format of gorun events --json, plus the fields that a chat service needs to display
+// it.
 type message struct {
 	control.Event
 	Text    string       `json:"text"`
 	Program string       `json:"program"`
-	Skipped int          `json:"skipped,omitempty"` // events since the last message that got none
-	Verdict *job.Verdict `json:"verdict,omitempty"` // with the end
+	Skipped int          `json:"skipped,omitempty"` // events suppressed since the previous message
+	Verdict *job.Verdict `json:"verdict,omitempty"` // set for the end event
 }
 
 func (m message) headline() (event, text string) { return m.Event.Event, m.Text }
 
-func (m message) saying(text string) any {
+func (m message) withText(text string) any {
 	m.Text = text
 	return m
 }
 
-// letter is what a target is sent.
-type letter interface {
+// A payload is the content sent to a target.
+type payload interface {
 	headline() (event, text string)
-	saying(text string) any // the letter with another text, for JSON
+	withText(text string) any // returns a copy with a different text, for JSON encoding
 }
 
-// sender is the way to a target that Check has accepted.
-func sender(target string, environ []string) func(context.Context, letter) error {
+// sender returns the function that sends to target, which must have passed Check.
+func sender(target string, environ []string) func(context.Context, payload) error {
 	if isAddress(target) {
 		return webhook(target).send
 	}
 	return command{target, environ}.send
 }
 
-// final is an error that another attempt would only repeat.
-type final struct{ error }
+// A permanentError is an error that a retry would only repeat.
+type permanentError struct{ error }
 
-// notifier is the view.
+// notifier implements view.View.
 type notifier struct {
-	send    func(context.Context, letter) error
+	send    func(context.Context, payload) error
 	program string
-	handled int       // events of the batch that is shown again after an error
-	sent    []float64 // when the events of the newest messages were
+	handled int       // number of events already handled in a batch that is redelivered after an error
+	sent    []float64 // event times of the most recent messages
 	skipped int
 }
 
-// New tells a target that Check has accepted. A command inherits environ.
+// New returns a view that notifies target, which must have passed Check. A command inherits environ.
 func New(target string, environ []string, run view.Run) view.View {
 	return &notifier{program: run.Program, send: sender(target, environ)}
 }
 
-// Check says what is wrong with a target. A command is looked for only if it is to run here.
+// Check validates a target. It checks that a command exists only if here is true, meaning that the command will run
+// on this host.
 func Check(target string, here bool) error {
 	if isAddress(target) {
 		return webhook(target).check()
@@ -80,24 +83,24 @@ func Check(target string, here bool) error {
 	return command{line: target}.check(here)
 }
 
-// Show sends each message once, although a batch may come again.
+// Show sends each message only once, even if a batch is redelivered.
 func (n *notifier) Show(ctx context.Context, b view.Batch) error {
 	var refused error
 	for ; n.handled < len(b.Events); n.handled++ {
 		e := b.Events[n.handled]
-		if !slices.Contains(told, e.Event) {
+		if !slices.Contains(notifiedEvents, e.Event) {
 			continue
 		}
-		if e.Event != control.EventEnd && len(n.sent) == mostMessages && e.T-n.sent[0] < withinSeconds {
+		if e.Event != control.EventEnd && len(n.sent) == maxMessages && e.T-n.sent[0] < windowSeconds {
 			n.skipped++
 			continue
 		}
 		err := n.send(ctx, n.message(e, b.End))
-		if _, last := errors.AsType[final](err); err != nil && !last {
+		if _, last := errors.AsType[permanentError](err); err != nil && !last {
 			return err
 		}
 		refused = cmp.Or(refused, err)
-		n.sent, n.skipped = append(n.sent[max(len(n.sent)+1-mostMessages, 0):], e.T), 0
+		n.sent, n.skipped = append(n.sent[max(len(n.sent)+1-maxMessages, 0):], e.T), 0
 	}
 	if refused == nil {
 		n.handled = 0
@@ -117,5 +120,5 @@ func (n *notifier) message(e control.Event, end *job.Verdict) message {
 	return m
 }
 
-// Close has nothing to write.
+// Close does nothing, because nothing is buffered.
 func (*notifier) Close(context.Context) error { return nil }

@@ -58,7 +58,7 @@ func lastBatch(detail string) view.Batch {
 func TestAWebhookGetsEachMessageOnce(t *testing.T) {
 	url, taken := hook(t, 200, 503)
 	n, b := New(url, nil, view.Run{Program: "train.go"}), lastBatch("<!channel> & co")
-	if err := n.Show(t.Context(), b); err == nil || !strings.HasSuffix(err.Error(), "answers 503 Service Unavailable") {
+	if err := n.Show(t.Context(), b); err == nil || !strings.HasSuffix(err.Error(), "returned 503 Service Unavailable") {
 		t.Fatal(err)
 	}
 	if err := n.Show(t.Context(), b); err != nil {
@@ -96,11 +96,11 @@ func TestAnErrorNamesOnlyTheHost(t *testing.T) {
 func TestManyLossesAreCounted(t *testing.T) {
 	url, taken := hook(t)
 	b := view.Batch{Events: slices.Repeat([]control.Event{{T: 1, Event: control.EventRankLost}}, 64)}
-	b.Events = append(b.Events, control.Event{T: 2 + withinSeconds, Event: control.EventHostLost})
+	b.Events = append(b.Events, control.Event{T: 2 + windowSeconds, Event: control.EventHostLost})
 	if err := New(url, nil, view.Run{}).Show(t.Context(), b); err != nil {
 		t.Fatal(err)
 	}
-	if got := taken(); len(got) != mostMessages+1 || got[mostMessages].Skipped != 54 || !strings.HasSuffix(got[mostMessages].Text, "(and 54 earlier events)") {
+	if got := taken(); len(got) != maxMessages+1 || got[maxMessages].Skipped != 54 || !strings.HasSuffix(got[maxMessages].Text, "(and 54 earlier events)") {
 		t.Errorf("%+v", got)
 	}
 }

@@ -11,47 +11,47 @@ import (
 )
 
 const (
-	mostWaiting = 64 // notices, for each target
-	attempts    = 4  // at a webhook that is away or busy
-	// postWithin bounds an attempt at a webhook. A command has no bound, because it may train a model.
-	postWithin = 10 * time.Second
+	maxPending = 64 // queued notices per target
+	attempts   = 4  // for a webhook that is unreachable or busy
+	// postTimeout limits one webhook attempt. Commands have no timeout, because they may train a model.
+	postTimeout = 10 * time.Second
 )
 
-// Notice is something that has happened to a served model.
+// A Notice describes an event that concerns a served model.
 type Notice struct {
 	Event   string    `json:"event"` // such as drift, rollback, promoted, refused
-	Time    time.Time `json:"time"`  // now, if zero
+	Time    time.Time `json:"time"`  // defaults to the current time
 	Model   string    `json:"model,omitempty"`
 	Version int       `json:"version,omitempty"`
-	Text    string    `json:"text"`              // a line for people
-	Details any       `json:"details,omitempty"` // for programs; nobody changes it after Tell
+	Text    string    `json:"text"`              // one human-readable line
+	Details any       `json:"details,omitempty"` // machine-readable; must not be modified after Tell
 }
 
 func (n Notice) headline() (event, text string) { return n.Event, n.Text }
 
-func (n Notice) saying(text string) any {
+func (n Notice) withText(text string) any {
 	n.Text = text
 	return n
 }
 
-// Queue sends notices in their order, and never holds up those who tell them. A nil Queue sends nothing.
+// A Queue sends notices in order without ever blocking its callers. A nil Queue sends nothing.
 type Queue struct {
 	say     func(line string)
-	pause   time.Duration // before the second attempt; it doubles
+	pause   time.Duration // delay before the second attempt; doubles with each retry
 	cancel  context.CancelFunc
 	senders sync.WaitGroup
 
 	mu      sync.Mutex
-	waiting []chan Notice // by target; nil after Close
+	waiting []chan Notice // one per target; nil after Close
 }
 
-// NewQueue sends to targets that Check has accepted, until Close. A command inherits environ.
-// What can't be sent is said.
+// NewQueue returns a queue that sends to targets until it is closed. The targets must have passed Check. A command
+// inherits environ. Delivery failures are reported through say.
 func NewQueue(targets, environ []string, say func(line string)) *Queue {
 	ctx, cancel := context.WithCancel(context.Background())
 	q := &Queue{say: say, pause: time.Second, cancel: cancel}
 	for _, target := range targets {
-		waiting := make(chan Notice, mostWaiting)
+		waiting := make(chan Notice, maxPending)
 		q.waiting = append(q.waiting, waiting)
 		q.senders.Go(func() {
 			for n := range waiting {
@@ -70,10 +70,10 @@ func (q *Queue) deliver(ctx context.Context, target string, environ []string, n 
 		return send(ctx, n)
 	}
 	for attempt := 1; ; attempt++ {
-		bounded, cancel := context.WithTimeout(ctx, postWithin)
+		bounded, cancel := context.WithTimeout(ctx, postTimeout)
 		err := send(bounded, n)
 		cancel()
-		if _, last := errors.AsType[final](err); err == nil || last || attempt == attempts {
+		if _, last := errors.AsType[permanentError](err); err == nil || last || attempt == attempts {
 			return err
 		}
 		select {
@@ -84,7 +84,7 @@ func (q *Queue) deliver(ctx context.Context, target string, environ []string, n 
 	}
 }
 
-// Tell returns at once. It is safe for concurrent use.
+// Tell queues n and returns immediately. It is safe for concurrent use.
 func (q *Queue) Tell(n Notice) {
 	if q == nil {
 		return
@@ -99,12 +99,12 @@ func (q *Queue) Tell(n Notice) {
 		select {
 		case waiting <- n:
 		default:
-			q.say(fmt.Sprintf("--notify: the event %s was dropped, because %d others still wait for their target", n.Event, mostWaiting))
+			q.say(fmt.Sprintf("--notify: the event %s was dropped, because %d events are already queued for the target", n.Event, maxPending))
 		}
 	}
 }
 
-// Close waits for what has been told, at most for grace. Then it ends the commands that still run.
+// Close waits up to grace for queued notices to be delivered, then kills any commands that are still running.
 func (q *Queue) Close(grace time.Duration) {
 	if q == nil {
 		return

@@ -48,13 +48,13 @@ func TestNoticesReachEveryTargetInOrder(t *testing.T) {
 }
 
 func TestACommandThatHangsHoldsNobodyUp(t *testing.T) {
-	said := make(chan string, 2*mostWaiting)
+	said := make(chan string, 2*maxPending)
 	q := NewQueue([]string{"sleep 3600"}, os.Environ(), func(line string) { said <- line })
-	for range mostWaiting + 2 {
+	for range maxPending + 2 {
 		q.Tell(Notice{Event: "drift"})
 	}
 	q.Close(0)
-	if first := <-said; !strings.Contains(first, "was dropped") || len(said) != mostWaiting+1 {
-		t.Errorf("said %q and %d lines more, want a line for each of %d notices", first, len(said), mostWaiting+2)
+	if first := <-said; !strings.Contains(first, "was dropped") || len(said) != maxPending+1 {
+		t.Errorf("said %q and %d lines more, want a line for each of %d notices", first, len(said), maxPending+2)
 	}
 }

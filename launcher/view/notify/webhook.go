@@ -14,25 +14,25 @@ var scheme = regexp.MustCompile(`^[a-zA-Z][a-zA-Z0-9+.-]*://`)
 
 func isAddress(target string) bool { return scheme.MatchString(target) }
 
-// webhook is a URL that takes messages by POST. Its path is a secret: errors name only its host.
+// A webhook is a URL that receives messages by POST. Its path is a secret, so errors mention only its host.
 type webhook string
 
 func (w webhook) check() error {
 	u, err := url.Parse(string(w))
 	if err != nil || u.Scheme != "http" && u.Scheme != "https" || u.Hostname() == "" {
-		return errors.New("want an address such as https://HOST/PATH, or a command")
+		return errors.New("want a URL such as https://HOST/PATH, or a command")
 	}
 	return nil
 }
 
-func (w webhook) send(ctx context.Context, m letter) error {
+func (w webhook) send(ctx context.Context, m payload) error {
 	body, err := w.body(m)
 	if err != nil {
-		return final{err}
+		return permanentError{err}
 	}
 	r, err := http.NewRequestWithContext(ctx, http.MethodPost, string(w), bytes.NewReader(body))
 	if err != nil {
-		return final{w.check()}
+		return permanentError{w.check()}
 	}
 	r.Header.Set("Content-Type", "application/json")
 	r.Close = true // messages are rare
@@ -45,16 +45,16 @@ func (w webhook) send(ctx context.Context, m letter) error {
 	if err != nil {
 		return fmt.Errorf("%s: %w", r.URL.Host, err)
 	}
-	_ = answer.Body.Close() // the status says all
+	_ = answer.Body.Close() // only the status code matters
 	code := answer.StatusCode
-	err = fmt.Errorf("%s answers %d %s", r.URL.Host, code, http.StatusText(code))
+	err = fmt.Errorf("%s returned %d %s", r.URL.Host, code, http.StatusText(code))
 	switch {
 	case code/100 == 2:
 		return nil
 	case code/100 == 5, code == http.StatusTooManyRequests, code == http.StatusRequestTimeout:
 		return err
 	case code == http.StatusBadRequest:
-		return final{fmt.Errorf("%w: it may expect another format: name a command that converts the JSON", err)}
+		return permanentError{fmt.Errorf("%w: it may expect another format: specify a command that converts the JSON", err)}
 	}
-	return final{fmt.Errorf("%w: check the address", err)}
+	return permanentError{fmt.Errorf("%w: check the URL", err)}
 }

@@ -18,7 +18,8 @@ import (
 	sdktrace "go.opentelemetry.io/otel/sdk/trace"
 )
 
-// variables gives the standard variables. The exporters read most of them from the process's environment.
+// variables looks up the standard OTEL_* environment variables. The exporters read most of them directly from the
+// process environment.
 type variables func(name string) (string, bool)
 
 func (v variables) get(name string) string {
@@ -26,7 +27,8 @@ func (v variables) get(name string) string {
 	return strings.TrimSpace(value)
 }
 
-// of is a setting of the exporter of a signal, METRICS or TRACES, and the variable that has it.
+// of returns an exporter setting for a signal (METRICS or TRACES), and the name of the variable that it was read
+// from.
 func (v variables) of(signal, setting string) (value, name string) {
 	if name = "OTEL_EXPORTER_OTLP_" + signal + "_" + setting; v.get(name) == "" {
 		name = "OTEL_EXPORTER_OTLP_" + setting
@@ -34,18 +36,18 @@ func (v variables) of(signal, setting string) (value, name string) {
 	return v.get(name), name
 }
 
-// protocol is "http" or "grpc", or "" for a signal that is not sent. Its errors never quote an endpoint, which
-// may have a password.
+// protocol returns "http" or "grpc", or "" if the signal is disabled. Its errors never quote an endpoint, which may
+// contain a password.
 func (v variables) protocol(signal string) (string, error) {
 	endpoint, name := v.of(signal, "ENDPOINT")
 	if endpoint == "" || !strings.Contains(cmp.Or(v.get("OTEL_"+signal+"_EXPORTER"), "otlp"), "otlp") {
 		return "", nil
 	}
 	if u, err := url.Parse(endpoint); err != nil || u.Host == "" || u.Scheme != "http" && u.Scheme != "https" {
-		return "", fmt.Errorf("%s: want the URL of a collector, as http://localhost:4318", name)
+		return "", fmt.Errorf("%s: want the URL of a collector, such as http://localhost:4318", name)
 	}
 	switch protocol, name := v.of(signal, "PROTOCOL"); protocol {
-	case "", "http/protobuf", "http/json": // a collector takes both at one address
+	case "", "http/protobuf", "http/json": // a collector accepts both at the same address
 		return "http", nil
 	case "grpc":
 		return protocol, nil
@@ -54,7 +56,7 @@ func (v variables) protocol(signal string) (string, error) {
 	}
 }
 
-// The exporters don't try again by themselves, because the view's pump does.
+// metricExporter returns an OTLP exporter. Like spanExporter it disables retries, because the view's pump retries.
 
 func metricExporter(ctx context.Context, protocol string) (sdkmetric.Exporter, error) {
 	if protocol == "grpc" {
@@ -70,25 +72,26 @@ func spanExporter(ctx context.Context, protocol string) (sdktrace.SpanExporter, 
 	return otlptracehttp.New(ctx, otlptracehttp.WithRetry(otlptracehttp.RetryConfig{}))
 }
 
-// complaints is the library's logger. Its own would write to standard error, with the values of headers.
-type complaints struct {
+// warningSink is the logger for the OpenTelemetry library. The default logger would print header values to standard
+// error.
+type warningSink struct {
 	once sync.Once
 	warn func(string)
 }
 
-// hear has the user read the library's first complaint about a variable, without its value.
-func hear(warn func(string)) {
-	c := &complaints{warn: warn}
+// installLogger passes the library's first error about a variable to warn, without the variable's value.
+func installLogger(warn func(string)) {
+	c := &warningSink{warn: warn}
 	library.SetLogger(logr.New(c))
 	library.SetErrorHandler(library.ErrorHandlerFunc(func(err error) { c.Error(err, "read them") }))
 }
 
-func (c *complaints) Error(_ error, action string, _ ...any) {
-	c.once.Do(func() { c.warn("check the variables OTEL_*: the library failed to " + action) })
+func (c *warningSink) Error(_ error, action string, _ ...any) {
+	c.once.Do(func() { c.warn("check the OTEL_* variables: the OpenTelemetry library failed to " + action) })
 }
 
-func (*complaints) Init(logr.RuntimeInfo)            {}
-func (*complaints) Enabled(int) bool                 { return false }
-func (*complaints) Info(int, string, ...any)         {}
-func (c *complaints) WithValues(...any) logr.LogSink { return c }
-func (c *complaints) WithName(string) logr.LogSink   { return c }
+func (*warningSink) Init(logr.RuntimeInfo)            {}
+func (*warningSink) Enabled(int) bool                 { return false }
+func (*warningSink) Info(int, string, ...any)         {}
+func (c *warningSink) WithValues(...any) logr.LogSink { return c }
+func (c *warningSink) WithName(string) logr.LogSink   { return c }

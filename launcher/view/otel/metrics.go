@@ -15,7 +15,7 @@ import (
 	"github.com/gorun-ml/gorun/launcher/view"
 )
 
-// totals are what the instruments observe when metrics are sent, so that a step costs a few additions.
+// totals holds the values that the instruments observe at export time, so that a step costs only a few additions.
 type totals struct {
 	steps, samples, lost int
 	ms                   [len(journal.PartNames)]float64
@@ -53,7 +53,7 @@ func (t *totals) enter(generation uint64, ranks int) {
 	}
 }
 
-// instruments makes the metrics. They have the names that Prometheus gets.
+// instruments registers the metrics, under the same names as for Prometheus.
 func (t *totals) instruments(meter metric.Meter) (err error) {
 	callback := func(observe func(metric.Float64Observer)) metric.Float64ObservableOption {
 		return metric.WithFloat64Callback(func(_ context.Context, o metric.Float64Observer) error {
@@ -72,23 +72,23 @@ func (t *totals) instruments(meter metric.Meter) (err error) {
 	number := func(n *int) func(metric.Float64Observer) {
 		return func(o metric.Float64Observer) { o.Observe(float64(*n)) }
 	}
-	counter("gorun_steps_total", "Steps that were completed.", number(&t.steps))
-	counter("gorun_samples_total", "Samples of those steps.", number(&t.samples))
-	counter("gorun_ranks_lost_total", "Ranks that were lost.", number(&t.lost))
-	counter("gorun_step_seconds_total", "Where the time of steps went, as the mean over the ranks.", func(o metric.Float64Observer) {
+	counter("gorun_steps_total", "Number of completed steps.", number(&t.steps))
+	counter("gorun_samples_total", "Number of samples in completed steps.", number(&t.samples))
+	counter("gorun_ranks_lost_total", "Number of ranks lost.", number(&t.lost))
+	counter("gorun_step_seconds_total", "Step time by phase, averaged over ranks.", func(o metric.Float64Observer) {
 		for i, part := range journal.PartNames {
 			o.Observe(t.ms[i]/1e3, metric.WithAttributes(attribute.String("part", part)))
 		}
 	})
-	gauge("gorun_step", "The number of the last step.", number(&t.last.Step))
-	gauge("gorun_ranks", "Ranks of the newest generation.", number(&t.ranks))
-	gauge("gorun_generation", "The newest generation.", func(o metric.Float64Observer) { o.Observe(float64(t.generation)) })
-	gauge("gorun_loss", "The loss of the last step, if it is finite.", func(o metric.Float64Observer) {
+	gauge("gorun_step", "Number of the latest step.", number(&t.last.Step))
+	gauge("gorun_ranks", "Number of ranks in the current generation.", number(&t.ranks))
+	gauge("gorun_generation", "Current generation.", func(o metric.Float64Observer) { o.Observe(float64(t.generation)) })
+	gauge("gorun_loss", "Loss of the latest step, if it is finite.", func(o metric.Float64Observer) {
 		if t.last.Loss != nil {
 			o.Observe(*t.last.Loss)
 		}
 	})
-	gauge("gorun_value", "The last of each of the program's own numbers.", func(o metric.Float64Observer) {
+	gauge("gorun_value", "Latest value of each metric that the program reports.", func(o metric.Float64Observer) {
 		if t.values != nil {
 			for name, value := range *t.values {
 				o.Observe(value, metric.WithAttributes(attribute.String("name", name)))
@@ -98,7 +98,7 @@ func (t *totals) instruments(meter metric.Meter) (err error) {
 	return err
 }
 
-// meter sends totals.
+// meter exports totals.
 type meter struct {
 	totals
 	reader   *sdkmetric.ManualReader

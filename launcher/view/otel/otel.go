@@ -1,4 +1,5 @@
-// Package otel sends a run to an OpenTelemetry collector: its metrics, and a trace of its generations and saves.
+// Package otel exports a run to an OpenTelemetry collector: its metrics, and a trace of its generations and
+// checkpoint saves.
 package otel
 
 import (
@@ -17,24 +18,24 @@ import (
 
 const (
 	scope = "github.com/gorun-ml/gorun"
-	// usualInterval is the time between two exports of metrics, as the specification has it.
-	usualInterval = time.Minute
+	// defaultInterval is the metric export interval that the OpenTelemetry specification prescribes by default.
+	defaultInterval = time.Minute
 )
 
-// sender is the view. Its meter or its tracer is nil where that signal is off.
+// sender implements view.View. Its meter or tracer is nil if that signal is disabled.
 type sender struct {
-	meter    *meter
-	tracer   *tracer
-	interval time.Duration
-	next     time.Time // when metrics are due
-	owed     bool      // the last export has failed
-	ended    bool      // the last batch was taken
+	meter      *meter
+	tracer     *tracer
+	interval   time.Duration
+	next       time.Time // time of the next metric export
+	needsRetry bool      // the last export failed
+	ended      bool      // the final batch has been consumed
 }
 
-// Open returns the view of a run, or says which variable makes no sense. It sends nothing. lookup must give
-// what the process's environment has, which the library reads.
+// Open returns the OpenTelemetry view of a run, or an error that names an invalid variable. It makes no requests.
+// lookup must agree with the process environment, which the library reads directly.
 func Open(ctx context.Context, lookup func(string) (string, bool), warn func(string), run view.Run) (view.View, error) {
-	v, s := variables(lookup), &sender{interval: usualInterval}
+	v, s := variables(lookup), &sender{interval: defaultInterval}
 	metrics, err := v.protocol("METRICS")
 	if err != nil {
 		return nil, err
@@ -51,7 +52,7 @@ func Open(ctx context.Context, lookup func(string) (string, bool), warn func(str
 		s.interval = time.Duration(ms) * time.Millisecond
 	}
 	s.next = time.Now().Add(s.interval)
-	hear(warn)
+	installLogger(warn)
 	of, err := resource.New(ctx, resource.WithTelemetrySDK(), resource.WithAttributes(
 		attribute.String("service.name", "gorun"), attribute.String("service.instance.id", run.Job),
 		attribute.String("gorun.program", valid(run.Program)), attribute.String("gorun.user", valid(run.User)),
@@ -78,9 +79,9 @@ func Open(ctx context.Context, lookup func(string) (string, bool), warn func(str
 	return s, nil
 }
 
-// Show takes a batch only once what came before is sent, so that one that comes again is not counted twice.
+// Show consumes a batch only after retrying any failed export, so that a redelivered batch is not counted twice.
 func (s *sender) Show(ctx context.Context, b view.Batch) error {
-	if s.owed {
+	if s.needsRetry {
 		if err := s.send(ctx); err != nil || s.ended {
 			return err
 		}
@@ -95,11 +96,11 @@ func (s *sender) Show(ctx context.Context, b view.Batch) error {
 		s.next = time.Time{}
 		return s.send(ctx)
 	}
-	_ = s.send(ctx) // the next call tells of a failure
+	_ = s.send(ctx) // the next call reports any failure
 	return nil
 }
 
-// send sends the spans that have ended, and the metrics where they are due. One may fail without the other.
+// send exports the finished spans, and the metrics if they are due. The two exports fail independently.
 func (s *sender) send(ctx context.Context) (err error) {
 	if s.meter != nil && !time.Now().Before(s.next) {
 		if bad := s.meter.send(ctx); undelivered(bad) {
@@ -109,26 +110,27 @@ func (s *sender) send(ctx context.Context) (err error) {
 		}
 	}
 	if s.tracer != nil {
-		if bad := s.tracer.send(ctx); err == nil {
+		bad := s.tracer.send(ctx)
+		if err == nil {
 			err = bad
 		}
 	}
-	if s.owed = err != nil; s.owed {
-		return fmt.Errorf("can't send to the collector: %w", err)
+	if s.needsRetry = err != nil; s.needsRetry {
+		return fmt.Errorf("cannot send to the collector: %w", err)
 	}
 	return nil
 }
 
-// undelivered says whether an export is worth another try. The protocol forbids one where the collector has
-// rejected a part, and the library has no exported type for that.
+// undelivered reports whether an export should be retried. OTLP forbids retrying after a partial success, for which
+// the library exports no error type.
 func undelivered(err error) bool {
 	return err != nil && !strings.Contains(err.Error(), "OTLP partial success")
 }
 
-// valid is a text as protocol buffers take it.
+// valid converts text to valid UTF-8, as protocol buffers require.
 func valid(text string) string { return strings.ToValidUTF8(text, "\uFFFD") }
 
-// Close sends what this keeper knows, where another goes on. That one ends the job's span.
+// Close exports the remaining data when another coordinator replica takes over. That replica ends the job's span.
 func (s *sender) Close(ctx context.Context) (err error) {
 	if !s.ended {
 		s.next = (time.Time{})

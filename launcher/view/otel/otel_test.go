@@ -222,7 +222,7 @@ func TestNothingIsLostOrCountedTwiceWhileACollectorIsDown(t *testing.T) {
 	t.Setenv("OTEL_SERVICE_NAME", "mine")
 	v := open(t)
 	r.setDown(true)
-	if taken, again := v.Show(t.Context(), first), v.Show(t.Context(), last); taken != nil || !strings.HasPrefix(fmt.Sprint(again), "can't send to the collector: ") {
+	if taken, again := v.Show(t.Context(), first), v.Show(t.Context(), last); taken != nil || !strings.HasPrefix(fmt.Sprint(again), "cannot send to the collector: ") {
 		t.Errorf("the errors are %v and %v, want one for the batch that was not taken", taken, again)
 	}
 	r.setDown(false)

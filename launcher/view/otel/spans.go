@@ -19,10 +19,11 @@ import (
 	"github.com/gorun-ml/gorun/launcher/view"
 )
 
-// mostSpans is how many go into one request.
-const mostSpans = 512
+// maxSpans is the maximum number of spans per request.
+const maxSpans = 512
 
-// tracer makes one trace of a job. What else happens is an event of the generation that it happens in.
+// tracer builds a single trace for a job. Other job events become span events of the generation in which they
+// occur.
 //
 //	job        ├──────────────────────────────────┤
 //	generation   ├───────────────┤├──────────────┤
@@ -30,10 +31,10 @@ const mostSpans = 512
 type tracer struct {
 	exporter sdktrace.SpanExporter
 	tracer   trace.Tracer
-	ended    []sdktrace.ReadOnlySpan // and not sent
+	ended    []sdktrace.ReadOnlySpan // finished but not yet exported
 
-	job, generation trace.Span // generation is nil between two
-	newest          uint64     // generation that has had a span
+	job, generation trace.Span // generation is nil between generations
+	newest          uint64     // latest generation that has a span
 }
 
 func newTracer(exporter sdktrace.SpanExporter, of *resource.Resource, run view.Run) *tracer {
@@ -45,7 +46,7 @@ func newTracer(exporter sdktrace.SpanExporter, of *resource.Resource, run view.R
 	return t
 }
 
-// ids gives the trace and the job's span the same IDs on all keepers.
+// ids generates the same trace ID and job span ID on every coordinator replica.
 type ids [sha256.Size]byte
 
 func (n ids) NewIDs(context.Context) (trace.TraceID, trace.SpanID) {
@@ -57,7 +58,7 @@ func (ids) NewSpanID(context.Context, trace.TraceID) (id trace.SpanID) {
 	return id
 }
 
-// collector is the span processor that keeps spans until they are sent.
+// collector is a span processor that buffers spans until they are exported.
 type collector struct{ *tracer }
 
 func (c collector) OnEnd(s sdktrace.ReadOnlySpan)                 { c.ended = append(c.ended, s) }
@@ -67,7 +68,7 @@ func (collector) Shutdown(context.Context) error                  { return nil }
 
 func (t *tracer) add(b view.Batch) {
 	if len(b.Steps) > 0 && t.newest == 0 && (len(b.Events) == 0 || b.Steps[0].T < b.Events[0].T) {
-		// Another keeper has heard this generation begin.
+		// The start of this generation was reported to another coordinator replica.
 		t.enter(b.Steps[0].Generation, b.Steps[0].Size, b.Steps[0].T)
 	}
 	for _, e := range b.Events {
@@ -132,7 +133,7 @@ func at(unix float64) trace.SpanEventOption {
 
 func (t *tracer) send(ctx context.Context) error {
 	for len(t.ended) > 0 {
-		n := min(len(t.ended), mostSpans)
+		n := min(len(t.ended), maxSpans)
 		if err := t.exporter.ExportSpans(ctx, t.ended[:n]); undelivered(err) {
 			return err
 		}

@@ -12,8 +12,8 @@ import (
 	"syscall"
 )
 
-// Address checks what the user has typed, and returns where to listen. A port alone means loopback
-// or, with a token, every address of the host. Any address but loopback needs a token.
+// Address validates a user-supplied address and returns the address to listen on. A bare port means loopback or,
+// with a token, all addresses of the host. Any address other than loopback requires a token.
 func Address(typed string, token bool) (string, error) {
 	if !strings.Contains(typed, ":") {
 		typed = ":" + typed
@@ -28,14 +28,14 @@ func Address(typed string, token bool) (string, error) {
 	ip, err := netip.ParseAddr(host)
 	switch {
 	case host != "" && err != nil:
-		return "", fmt.Errorf("%q is no IP address: type :%s, or an address of this host before it", host, port)
+		return "", fmt.Errorf("%q is not an IP address: use :%s, or put an address of this host before the port", host, port)
 	case !ip.IsLoopback() && !token:
-		return "", fmt.Errorf("others could read the job's command line and logs there: add --token-file FILE, or type :%s for this host only", port)
+		return "", fmt.Errorf("this would expose the job's command line and logs: add --token-file FILE, or use :%s for this host only", port)
 	}
 	return net.JoinHostPort(host, port), nil
 }
 
-// Free says why an address can't be listened on at the moment; nil if it can.
+// Free returns nil if address can currently be listened on, and otherwise an error that explains why not.
 func Free(address string) error {
 	l, err := listen(address)
 	if err != nil {
@@ -51,14 +51,14 @@ func listen(address string) (net.Listener, error) {
 	case errors.Is(err, syscall.EADDRINUSE):
 		err = fmt.Errorf("port %s is in use by another job or program: choose another one", port)
 	case errors.Is(err, syscall.EADDRNOTAVAIL):
-		err = fmt.Errorf("this host has no address %s: type :%s", host, port)
+		err = fmt.Errorf("this host has no address %s: use :%s", host, port)
 	case errors.Is(err, syscall.EACCES):
-		err = fmt.Errorf("port %s is for root: choose one above 1023", port)
+		err = fmt.Errorf("port %s requires root: choose one above 1023", port)
 	}
 	return l, err
 }
 
-// URL is what people open of a page that listens on an address of a host; "" is this host.
+// URL returns the browser URL of a page that listens on address on the given host. An empty host means this host.
 func URL(address, host string) string {
 	ip, port, _ := net.SplitHostPort(address)
 	if parsed, err := netip.ParseAddr(ip); err != nil || parsed.IsUnspecified() {
@@ -68,8 +68,9 @@ func URL(address, host string) string {
 	return "http://" + net.JoinHostPort(ip, port) + "/"
 }
 
-// isLocal says whether a request's Host is one that no other site can have. A site that points its own
-// name at 127.0.0.1 could otherwise read the page through the user's browser. Tunnels may change the port.
+// isLocal reports whether a request's Host header is one that no other website can have. This prevents DNS
+// rebinding, in which a site points its own name at 127.0.0.1 to read the page through the user's browser. The port
+// is ignored, because tunnels may change it.
 func isLocal(hostPort string) bool {
 	host, _, err := net.SplitHostPort(hostPort)
 	if err != nil {

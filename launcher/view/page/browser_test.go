@@ -29,7 +29,7 @@ func TestInABrowser(t *testing.T) {
 	b.Do(`window.$ = (id) => document.getElementById(id)`)
 	b.Until(`!$('login').hidden`)
 	b.Do(`$('token').value = 'wrông', $('login').requestSubmit()`)
-	b.Until(`$('trouble').textContent.includes('not the token') && $('main').hidden`)
+	b.Until(`$('trouble').textContent.includes('Incorrect token') && $('main').hidden`)
 	b.Do(`$('token').value = 'sesame', $('login').requestSubmit()`)
 	b.Until(`$('state').textContent === 'no step yet' && $('command').textContent.endsWith('<b>')`)
 	b.Shoot("empty")

@@ -2,23 +2,23 @@ package page
 
 import "fmt"
 
-// mostPoints is how many points a curve has at most. It is even.
-const mostPoints = 512
+// maxPoints is the maximum number of points in a curve. It must be even.
+const maxPoints = 512
 
-// curve is a number over the steps, in bounded memory. Each point stands for equally many values.
-// When the curve is full, neighbours are merged, and points stand for twice as many from then on.
-// A point keeps its lowest and highest value, so that no spike is lost.
+// A curve records a metric over steps in bounded memory. Each point summarizes the same number of values. When the
+// curve is full, neighboring points are merged, which doubles that number. A point keeps its minimum and maximum,
+// so that no spike is lost.
 type curve struct {
 	name    string
-	own     bool // gorun's, and not the program's
+	own     bool // reported by gorun rather than by the program
 	points  []point
-	width   int     // values a point
-	newest  float64 // value
-	shape   int     // rises when points before the last change
-	changes int     // rises with every change
+	width   int     // values per point
+	newest  float64 // latest value
+	shape   int     // incremented when any point but the last changes
+	changes int     // incremented on every change
 }
 
-// point is the values of some steps.
+// A point summarizes the values of a range of steps.
 type point struct {
 	first, last     int // steps
 	count           int
@@ -26,22 +26,22 @@ type point struct {
 	mean, low, high float64
 }
 
-// MarshalJSON writes first, last, at, mean, low and high, with the digits that people read.
+// MarshalJSON encodes p as [first, last, at, mean, low, high], rounded to display precision.
 func (p point) MarshalJSON() ([]byte, error) {
 	return fmt.Appendf(nil, "[%d,%d,%.3f,%.6g,%.6g,%.6g]", p.first, p.last, p.at, p.mean, p.low, p.high), nil
 }
 
-// merged is p and the point that follows it, as one.
+// merged returns the combination of p and the following point q.
 func (p point) merged(q point) point {
 	share := float64(q.count) / float64(p.count+q.count)
 	p.low, p.high = min(p.low, q.low), max(p.high, q.high)
-	p.mean = min(max(p.mean*(1-share)+q.mean*share, p.low), p.high) // no sum overflows
+	p.mean = min(max(p.mean*(1-share)+q.mean*share, p.low), p.high) // a weighted mean, because a sum could overflow
 	p.at += (q.at - p.at) * share
 	p.last, p.count = q.last, p.count+q.count
 	return p
 }
 
-// add takes the value of a step that is later than all before.
+// add appends the value of a step, which must be later than all previous steps.
 func (c *curve) add(step int, at, value float64) {
 	c.newest = value
 	c.changes++
@@ -51,7 +51,7 @@ func (c *curve) add(step int, at, value float64) {
 		c.points[n-1] = c.points[n-1].merged(next)
 		return
 	}
-	if n == mostPoints {
+	if n == maxPoints {
 		for i := range n / 2 {
 			c.points[i] = c.points[2*i].merged(c.points[2*i+1])
 		}
@@ -61,7 +61,7 @@ func (c *curve) add(step int, at, value float64) {
 	c.points = append(c.points, next)
 }
 
-// rollBack forgets the points that have the step or later ones, because the job does those steps again.
+// rollBack removes the points that cover step or later steps, because the job is repeating those steps.
 func (c *curve) rollBack(step int) {
 	n := len(c.points)
 	for n > 0 && c.points[n-1].last >= step {
@@ -80,10 +80,10 @@ func (c *curve) rollBack(step int) {
 	c.changes++
 }
 
-// seen is how much of a curve a page has.
+// seen records how much of a curve a client has received.
 type seen struct{ shape, changes, points int }
 
-// patch is what a page lacks of a curve: its points from an index on.
+// A patch holds the points of a curve that a client is missing, starting at index From.
 type patch struct {
 	Name   string  `json:"name"`
 	Own    bool    `json:"own"`
@@ -92,7 +92,7 @@ type patch struct {
 	Points []point `json:"points"`
 }
 
-// since is what has changed, if anything has. The patch is the caller's.
+// since returns the changes since s, if any, and updates s. The caller owns the patch.
 func (c *curve) since(s *seen) (p patch, changed bool) {
 	if s.changes == c.changes {
 		return p, false

@@ -29,7 +29,7 @@ func TestCurve(t *testing.T) {
 			continue
 		}
 		p, _ := c.since(&cursor)
-		if shown = append(shown[:p.From], p.Points...); !slices.Equal(shown, c.points) || len(shown) > mostPoints {
+		if shown = append(shown[:p.From], p.Points...); !slices.Equal(shown, c.points) || len(shown) > maxPoints {
 			t.Fatalf("after step %d the page has %d points that differ from the curve's %d", len(values)-1, len(shown), len(c.points))
 		}
 		if _, changed := c.since(&cursor); changed {
@@ -51,7 +51,7 @@ func TestCurve(t *testing.T) {
 
 func TestHugeValuesStayFinite(t *testing.T) {
 	var c curve
-	for step := range 10 * mostPoints {
+	for step := range 10 * maxPoints {
 		c.add(step, 0, math.MaxFloat64*float64(1-step%3))
 	}
 	if slices.ContainsFunc(c.points, func(p point) bool { return math.IsInf(p.mean, 0) || math.IsNaN(p.mean) }) {

@@ -1,9 +1,10 @@
-// Package page serves a live page of a run, and the run's numbers for Prometheus.
+// Package page serves a live web page for a run, and the run's metrics for Prometheus.
 //
 //	Show ──► state: thinned curves, totals, events ──► /live     what has changed, after each batch
 //	                                               └─► /metrics
 //
-// The state is bounded, however long a job runs. Ranks and logs are asked for only while somebody watches.
+// The state is bounded regardless of how long a job runs. Rank states and logs are fetched only while a client is
+// connected.
 package page
 
 import (
@@ -18,24 +19,25 @@ import (
 	"github.com/gorun-ml/gorun/launcher/view"
 )
 
-// Config says where a page is served, and what it may ask the job.
+// Config specifies where the page is served and how it queries the job.
 type Config struct {
-	Address string // as Address returns it
-	Token   string // that requests must bear; "" for none
+	Address string // as returned by Address
+	Token   string // bearer token required of requests; "" for none
 	Ranks   func() []job.RankState
 	Log     func(context.Context, control.LogRequest) control.LogReply
-	// Listening is told the page's URL or, once, why the port can't be had. The page then keeps trying.
+	// Listening is called with the page's URL. If the port is unavailable, it is called once with the error, and
+	// the page keeps retrying.
 	Listening func(url string, err error)
 }
 
 const (
-	mostWatchers  = 64  // pages that are open at once
-	mostStrangers = 256 // other connections; one more turns out the oldest
-	// lastWithin is how long open pages have to take the end of the job.
-	lastWithin = 2 * time.Second
+	maxClients         = 64  // concurrently open pages
+	maxUnauthenticated = 256 // other connections; at the limit, a new one evicts the oldest
+	// closeTimeout is how long open pages are given to receive the end of the job.
+	closeTimeout = 2 * time.Second
 )
 
-// Page is the view.
+// A Page is the view that serves the live page.
 type Page struct {
 	config  Config
 	run     view.Run
@@ -43,8 +45,8 @@ type Page struct {
 	closing chan struct{}
 	streams sync.WaitGroup // Add is called under mu, before closing is closed
 
-	// These belong to the goroutine that calls Show and Close.
-	server  *http.Server // nil until the port is had
+	// Owned by the goroutine that calls Show and Close.
+	server  *http.Server // nil until the port is bound
 	served  sync.WaitGroup
 	refused bool
 
@@ -53,17 +55,17 @@ type Page struct {
 	shown chan struct{} // closed by the next batch
 }
 
-// Open begins to serve the page of a run.
+// Open starts serving the page of a run.
 func Open(c Config, run view.Run) *Page {
 	p := &Page{
 		config: c, run: run, closing: make(chan struct{}), shown: make(chan struct{}), state: newState(run),
-		gate: gate.Gate{Strangers: mostStrangers, Members: mostWatchers},
+		gate: gate.Gate{Strangers: maxUnauthenticated, Members: maxClients},
 	}
 	p.listen()
 	return p
 }
 
-// Show takes in a batch. It never fails, so that a page that gets its port late has the whole run.
+// Show records a batch. It never fails, so that a page that binds its port late still shows the whole run.
 func (p *Page) Show(_ context.Context, b view.Batch) error {
 	p.mu.Lock()
 	p.state.add(b)
@@ -76,7 +78,7 @@ func (p *Page) Show(_ context.Context, b view.Batch) error {
 	return nil
 }
 
-// listen serves, if the port is free. Keepers that share a host get it one after the other.
+// listen starts the server if the port is free. Coordinator replicas on the same host bind the port in turn.
 func (p *Page) listen() {
 	l, err := listen(p.config.Address)
 	if err != nil {
@@ -91,7 +93,7 @@ func (p *Page) listen() {
 	p.config.Listening(URL(l.Addr().String(), ""), nil)
 }
 
-// Close sends open pages the last state, and gives up the port.
+// Close sends the final state to open pages and releases the port.
 func (p *Page) Close(ctx context.Context) error {
 	p.mu.Lock()
 	close(p.closing)
@@ -99,12 +101,12 @@ func (p *Page) Close(ctx context.Context) error {
 	if p.server == nil {
 		return nil
 	}
-	ctx, cancel := context.WithTimeout(ctx, lastWithin)
+	ctx, cancel := context.WithTimeout(ctx, closeTimeout)
 	defer cancel()
-	stop := context.AfterFunc(ctx, func() { _ = p.server.Close() }) // which ends the writes to slow readers
+	stop := context.AfterFunc(ctx, func() { _ = p.server.Close() }) // aborts writes to slow clients
 	defer stop()
 	p.streams.Wait()
-	_ = p.server.Close() // nothing is lost with the listener
+	_ = p.server.Close() // a failure to close the listener loses no data
 	p.served.Wait()
 	return nil
 }

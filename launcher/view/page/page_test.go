@@ -165,7 +165,7 @@ func TestLongRunsAreThinned(t *testing.T) {
 	next := s.watch()
 	u := next(anyUpdate)
 	loss := u.Curves[0].Points
-	if u.Step != 200_000 || len(u.Ranks) != 64 || len(loss) < mostPoints/2 || u.bytes > 100<<10 || loss[len(loss)-1][1] != 200_000 {
+	if u.Step != 200_000 || len(u.Ranks) != 64 || len(loss) < maxPoints/2 || u.bytes > 100<<10 || loss[len(loss)-1][1] != 200_000 {
 		t.Errorf("step %d, %d ranks, %d points, %d bytes", u.Step, len(u.Ranks), len(loss), u.bytes)
 	}
 	if !slices.ContainsFunc(loss, func(p [6]float64) bool { return p[5] == 1000 }) {
@@ -213,7 +213,7 @@ func TestMuchOutputIsLeftOut(t *testing.T) {
 	s := open(t, "127.0.0.1:0", "", 1)
 	s.out.Add(control.FromStdout, 0, []byte(strings.Repeat("old\n", 1000)+strings.Repeat("\xff", 1<<16)+"\nnew\n"))
 	lines := s.watch()(anyUpdate).Lines
-	if n := len(lines); n != mostLines+1 || !strings.Contains(lines[0].Text, "802 lines are left out") || len(lines[n-2].Text) > 4*lineBytes || lines[n-1].Text != "new" {
+	if n := len(lines); n != maxLines+1 || !strings.Contains(lines[0].Text, "802 lines omitted") || len(lines[n-2].Text) > 4*lineBytes || lines[n-1].Text != "new" {
 		t.Errorf("%d lines: %.300v", n, lines)
 	}
 }
@@ -244,8 +244,8 @@ func TestWhoMayLook(t *testing.T) {
 
 func TestOpenPagesAreBounded(t *testing.T) {
 	s := open(t, "127.0.0.1:0", "", 1)
-	for i := range mostWatchers + 1 {
-		if got := s.request("live", "", "").StatusCode; (got == 200) != (i < mostWatchers) {
+	for i := range maxClients + 1 {
+		if got := s.request("live", "", "").StatusCode; (got == 200) != (i < maxClients) {
 			t.Fatalf("page %d: status %d", i+1, got)
 		}
 	}
@@ -282,7 +282,7 @@ func TestAddress(t *testing.T) {
 		{"192.0.2.1:9400", true, "192.0.2.1:9400"},
 		{"0.0.0.0:9400", false, "add --token-file"},
 		{"[::]:9400", false, "add --token-file"},
-		{"node1:9400", true, "is no IP address"},
+		{"node1:9400", true, "is not an IP address"},
 		{":70000", false, "want [IP]:PORT"},
 		{"train.go", false, "want [IP]:PORT"},
 		{"http://localhost:9400", false, "want [IP]:PORT"},

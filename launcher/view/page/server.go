@@ -13,18 +13,19 @@ import (
 	"time"
 )
 
-// assets are all that the page needs. They say nothing of the job, so they need no token.
+// assets holds the page's static files. They reveal nothing about the job, so they are served without a token.
 //
 //go:embed assets
 var assets embed.FS
 
 const (
-	policy      = "default-src 'none'; script-src 'self'; style-src 'self'; img-src 'self'; connect-src 'self'; frame-ancestors 'none'; base-uri 'none'; form-action 'none'"
-	readWithin  = 10 * time.Second
-	writeWithin = 30 * time.Second // for an answer, or for one update of an open page
+	policy = "default-src 'none'; script-src 'self'; style-src 'self'; img-src 'self'; connect-src 'self'; " +
+		"frame-ancestors 'none'; base-uri 'none'; form-action 'none'"
+	readTimeout  = 10 * time.Second
+	writeTimeout = 30 * time.Second // for one response, or one update of an open page
 )
 
-// connection is the key of a request's net.Conn in its context.
+// connection is the context key for a request's net.Conn.
 type connection struct{}
 
 func (p *Page) newServer() *http.Server {
@@ -39,13 +40,13 @@ func (p *Page) newServer() *http.Server {
 			w.Header().Set("X-Content-Type-Options", "nosniff")
 			w.Header().Set("Cache-Control", "no-store")
 			if p.config.Token == "" && !isLocal(r.Host) {
-				http.Error(w, "without --token-file this page answers to localhost and to IP addresses only", http.StatusForbidden)
+				http.Error(w, "without --token-file this page is served only at localhost or an IP address", http.StatusForbidden)
 				return
 			}
 			routes.ServeHTTP(w, r)
 		}),
-		ReadHeaderTimeout: readWithin, WriteTimeout: writeWithin, IdleTimeout: 2 * time.Minute, MaxHeaderBytes: 32 << 10,
-		ErrorLog: log.New(io.Discard, "", 0), // what clients do wrong is nothing for the job's output
+		ReadHeaderTimeout: readTimeout, WriteTimeout: writeTimeout, IdleTimeout: 2 * time.Minute, MaxHeaderBytes: 32 << 10,
+		ErrorLog: log.New(io.Discard, "", 0), // client errors don't belong in the job's output
 		ConnContext: func(ctx context.Context, c net.Conn) context.Context {
 			p.gate.Enter(c)
 			return context.WithValue(ctx, connection{}, c)
@@ -58,7 +59,7 @@ func (p *Page) newServer() *http.Server {
 	}
 }
 
-// guarded lets only those pass who bear the token, if there is one.
+// guarded requires the bearer token, if one is configured.
 func (p *Page) guarded(next http.Handler) http.Handler {
 	if p.config.Token == "" {
 		return next
@@ -67,7 +68,7 @@ func (p *Page) guarded(next http.Handler) http.Handler {
 	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		if given := sha256.Sum256([]byte(r.Header.Get("Authorization"))); subtle.ConstantTimeCompare(given[:], want[:]) != 1 {
 			w.Header().Set("WWW-Authenticate", "Bearer")
-			http.Error(w, "the token of --token-file is needed: Authorization: Bearer TOKEN", http.StatusUnauthorized)
+			http.Error(w, "the token from --token-file is required: Authorization: Bearer TOKEN", http.StatusUnauthorized)
 			return
 		}
 		next.ServeHTTP(w, r)

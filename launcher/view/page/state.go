@@ -10,50 +10,50 @@ import (
 )
 
 const (
-	mostCurves  = 256 // of the program's, which reports fewer
-	mostEvents  = 500 // are kept, and as many generations
-	recentSteps = 100 // are what "lately" means
+	maxCurves   = 256 // limit on program metrics; programs report fewer
+	maxEvents   = 500 // number of events kept, and of generations
+	recentSteps = 100 // window for the "recent" statistics
 )
 
-// The first curves of a state are gorun's own.
+// The first curves of a state are the built-in ones.
 const (
 	lossCurve = iota
 	timeCurve
 	normCurve
 )
 
-// state is all that the page knows of a run.
+// state holds all data that the page displays about a run.
 type state struct {
 	started float64 // Unix seconds
 	curves  []*curve
-	named   map[string]*curve // the program's
+	named   map[string]*curve // curves of the program's metrics
 
-	last    journal.Metrics // the newest step
+	last    journal.Metrics // the latest step
 	recent  [recentSteps]journal.Metrics
-	whole   bill
+	whole   stepTimings
 	skipped int
-	waited  map[int]float64 // milliseconds that ranks have waited for each rank
+	waited  map[int]float64 // total milliseconds that other ranks waited, by straggler rank
 	dropped int
 
-	events      []control.Event // the newest
-	told        int             // how many there have been
+	events      []control.Event // the most recent events
+	eventCount  int             // total number of events so far
 	generations []control.Event
-	counts      map[string]int // of events, by kind
+	counts      map[string]int // number of events by kind
 	generation  uint64
 	size        int
-	roster      roster
+	history     rankHistory
 	end         *job.Verdict
 }
 
-// bill is where the time of some steps went.
-type bill struct {
+// stepTimings accumulates the time of a number of steps, by phase.
+type stepTimings struct {
 	Steps   int                             `json:"steps"`
 	Samples int                             `json:"samples"`
 	Parts   [len(journal.PartNames)]float64 `json:"parts"` // milliseconds
 }
 
-// add adds a step, and returns how many milliseconds it took.
-func (b *bill) add(m *journal.Metrics) (took float64) {
+// add adds a step and returns its duration in milliseconds.
+func (b *stepTimings) add(m *journal.Metrics) (took float64) {
 	b.Steps, b.Samples = b.Steps+1, b.Samples+m.Samples
 	for i, part := range m.Parts() {
 		b.Parts[i] += part
@@ -65,7 +65,7 @@ func (b *bill) add(m *journal.Metrics) (took float64) {
 func newState(run view.Run) state {
 	return state{
 		started: float64(run.Started.UnixMicro()) / 1e6, size: run.Ranks,
-		curves: []*curve{lossCurve: {name: "loss", own: true}, timeCurve: {name: "ms a step", own: true}, normCurve: {name: "gradient norm", own: true}},
+		curves: []*curve{lossCurve: {name: "loss", own: true}, timeCurve: {name: "ms per step", own: true}, normCurve: {name: "gradient norm", own: true}},
 		named:  map[string]*curve{}, waited: map[int]float64{}, counts: map[string]int{},
 	}
 }
@@ -86,7 +86,7 @@ func (s *state) add(b view.Batch) {
 func (s *state) step(m *journal.Metrics) {
 	if s.whole.Steps > 0 && m.Step <= s.last.Step {
 		if m.Generation <= s.last.Generation {
-			return // it is shown again
+			return // redelivered step
 		}
 		for _, c := range s.curves {
 			c.rollBack(m.Step)
@@ -112,7 +112,8 @@ func (s *state) step(m *journal.Metrics) {
 	}
 }
 
-// values adds the program's own numbers. Names that come together get their curves in alphabetical order.
+// values records the program's metrics. Metrics that first appear in the same step get their curves in alphabetical
+// order.
 func (s *state) values(step int, at float64, values control.Values) {
 	var fresh []string
 	for name, value := range values {
@@ -123,7 +124,7 @@ func (s *state) values(step int, at float64, values control.Values) {
 		}
 	}
 	slices.Sort(fresh)
-	for _, name := range fresh[:min(len(fresh), mostCurves-len(s.named))] {
+	for _, name := range fresh[:min(len(fresh), maxCurves-len(s.named))] {
 		c := &curve{name: name}
 		c.add(step, at, values[name])
 		s.named[name], s.curves = c, append(s.curves, c)
@@ -131,21 +132,22 @@ func (s *state) values(step int, at float64, values control.Values) {
 }
 
 func (s *state) event(e control.Event) {
-	s.events, s.told = keep(s.events, e), s.told+1
+	s.events, s.eventCount = keep(s.events, e), s.eventCount+1
 	s.counts[e.Event]++
 	if e.Event == control.EventGeneration {
 		s.generations, s.generation, s.size = keep(s.generations, e), e.Generation, e.Size
 	}
-	s.roster.hear(e)
+	s.history.record(e)
 }
 
-// keep adds an event to the newest ones.
+// keep appends e to events, dropping the oldest beyond maxEvents.
 func keep(events []control.Event, e control.Event) []control.Event {
-	return append(events[max(0, len(events)+1-mostEvents):], e)
+	return append(events[max(0, len(events)+1-maxEvents):], e)
 }
 
-// lately is the bill of the newest steps, and the share of their time for which ranks waited for each rank.
-func (s *state) lately() (b bill, waited map[int]float64) {
+// lately returns the timings of the recent steps and, for each rank, the fraction of that time that other ranks
+// spent waiting for it.
+func (s *state) lately() (b stepTimings, waited map[int]float64) {
 	waited = map[int]float64{}
 	took := 0.0
 	for i := range min(s.whole.Steps, recentSteps) {

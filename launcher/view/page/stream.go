@@ -17,71 +17,72 @@ import (
 )
 
 const (
-	updateEvery = 400 * time.Millisecond // without a batch: ranks and logs change too
-	mostLines   = 200                    // of the logs in one update: the newest
-	lineBytes   = 2000                   // of a line are shown
+	updateEvery = 400 * time.Millisecond // interval when no batch arrives, since ranks and logs change too
+	maxLines    = 200                    // log lines per update; the newest are sent
+	lineBytes   = 2000                   // longer lines are truncated
 )
 
-// update is one server-sent event: how the job stands, and what is new of curves, events and logs.
-// Times are seconds since the job began.
+// An update is one server-sent event. It holds the job's status and any new curve points, events and log lines.
+// Times are in seconds since the job began.
 type update struct {
-	Run         *view.Run  `json:"run,omitempty"` // in the first, as are the names of a bill's parts
-	Parts       []string   `json:"parts,omitempty"`
-	Age         float64    `json:"age"`
-	Stepped     float64    `json:"stepped"` // when the newest step was
-	Step        int        `json:"step"`
-	Steps       int        `json:"steps"` // 0 where unknown, as is Epochs
-	Epoch       int        `json:"epoch"`
-	Epochs      int        `json:"epochs"`
-	Loss        *float64   `json:"loss"`
-	Skipped     bool       `json:"skipped"` // the newest step was not finite
-	Generation  uint64     `json:"generation"`
-	Lately      bill       `json:"lately"`
-	Whole       bill       `json:"whole"`
-	Ranks       []rank     `json:"ranks"`
-	Curves      []patch    `json:"curves,omitempty"`
-	Events      []happened `json:"events,omitempty"`
-	Generations []happened `json:"generations,omitempty"` // all, where there is a new one
-	Lines       []line     `json:"lines,omitempty"`
-	Dropped     int        `json:"dropped"`
-	End         *ending    `json:"end,omitempty"`
+	Run         *view.Run   `json:"run,omitempty"` // only in the first update, like Parts, the names of the step phases
+	Parts       []string    `json:"parts,omitempty"`
+	Age         float64     `json:"age"`
+	Stepped     float64     `json:"stepped"` // time of the latest step
+	Step        int         `json:"step"`
+	Steps       int         `json:"steps"` // 0 if unknown, like Epochs
+	Epoch       int         `json:"epoch"`
+	Epochs      int         `json:"epochs"`
+	Loss        *float64    `json:"loss"`
+	Skipped     bool        `json:"skipped"` // the latest step had non-finite values
+	Generation  uint64      `json:"generation"`
+	Lately      stepTimings `json:"lately"`
+	Whole       stepTimings `json:"whole"`
+	Ranks       []rank      `json:"ranks"`
+	Curves      []patch     `json:"curves,omitempty"`
+	Events      []pageEvent `json:"events,omitempty"`
+	Generations []pageEvent `json:"generations,omitempty"` // the full list, sent when a new generation starts
+	Lines       []line      `json:"lines,omitempty"`
+	Dropped     int         `json:"dropped"`
+	End         *outcome    `json:"end,omitempty"`
 }
 
-// happened is an event, and its line for people.
-type happened struct {
+// A pageEvent is an event with its human-readable description.
+type pageEvent struct {
 	control.Event
 	At   float64 `json:"at"`
 	Line string  `json:"line"`
 }
 
-// line is one of the logs.
+// line is a log line.
 type line struct {
 	Origin control.Origin `json:"origin"`
 	Text   string         `json:"text"`
 }
 
-// ending is the verdict.
-type ending struct {
+// outcome summarizes the job's verdict.
+type outcome struct {
 	control.End
-	Stopped bool            `json:"stopped"` // somebody has asked for it
+	Stopped bool            `json:"stopped"` // the job was stopped on request
 	Values  *control.Values `json:"values,omitempty"`
 }
 
-// cursor is what one open page has been sent.
+// A cursor records what has been sent to one open page.
 type cursor struct {
 	begun      bool
 	curves     []seen
 	events     int
 	generation uint64
 	line       uint64
-	outdated   <-chan struct{} // closed when there is more
+	outdated   <-chan struct{} // closed when new data is available
 }
 
-// stream sends updates until the page is closed, at either end. A slow reader gets fewer, and holds up nobody.
+// stream sends updates until the client or the server closes the page. A slow client receives fewer updates and
+// blocks nothing.
 func (p *Page) stream(w http.ResponseWriter, r *http.Request) {
-	w.Header().Set("Connection", "close") // the gate forgets it
+	w.Header().Set("Connection", "close") // the connection limiter stops tracking it after this request
 	if !p.gate.Prove(r.Context().Value(connection{}).(net.Conn), true) {
-		http.Error(w, fmt.Sprintf("%d pages of this job are open already: close one", mostWatchers), http.StatusServiceUnavailable)
+		http.Error(w, fmt.Sprintf("%d pages of this job are open already: close one", maxClients), http.StatusServiceUnavailable)
 		return
 	}
 	defer p.gate.Leave()
@@ -98,7 +99,7 @@ func (p *Page) stream(w http.ResponseWriter, r *http.Request) {
 		u := p.update(r.Context(), &c)
 		data, err := json.Marshal(u)
 		if err == nil {
-			_ = out.SetWriteDeadline(time.Now().Add(writeWithin)) // else writing fails
+			_ = out.SetWriteDeadline(time.Now().Add(writeTimeout)) // if this fails, so does the write
 			_, err = fmt.Fprintf(w, "data: %s\n\n", data)
 		}
 		if err != nil || out.Flush() != nil || last || u.End != nil {
@@ -116,7 +117,7 @@ func (p *Page) stream(w http.ResponseWriter, r *http.Request) {
 	}
 }
 
-// admit has Close wait for one more stream, unless it has begun to.
+// admit registers a stream for Close to wait for. It returns false if Close has already begun.
 func (p *Page) admit() bool {
 	p.mu.Lock()
 	defer p.mu.Unlock()
@@ -129,7 +130,7 @@ func (p *Page) admit() bool {
 	}
 }
 
-// update is what a page lacks. It shares nothing that changes with the state.
+// update returns the data that a client has not received yet. The result shares no mutable memory with the state.
 func (p *Page) update(ctx context.Context, c *cursor) update {
 	living := p.config.Ranks()
 	p.mu.Lock()
@@ -148,13 +149,13 @@ func (p *Page) update(ctx context.Context, c *cursor) update {
 			u.Curves = append(u.Curves, patch)
 		}
 	}
-	u.Events, c.events = s.shown(s.events[max(0, len(s.events)-(s.told-c.events)):]), s.told
+	u.Events, c.events = s.shown(s.events[max(0, len(s.events)-(s.eventCount-c.events)):]), s.eventCount
 	if c.generation != s.generation {
 		u.Generations, c.generation = s.shown(s.generations), s.generation
 	}
 	if v := s.end; v != nil {
 		u.Age = v.Seconds
-		u.End = &ending{control.End{OK: v.OK, Status: v.Status, Line: v.Line()}, v.Stopped(), v.Values}
+		u.End = &outcome{control.End{OK: v.OK, Status: v.Status, Line: v.Line()}, v.Stopped(), v.Values}
 	}
 	p.mu.Unlock()
 	if !c.begun {
@@ -164,22 +165,22 @@ func (p *Page) update(ctx context.Context, c *cursor) update {
 	return u
 }
 
-func (s *state) shown(events []control.Event) (all []happened) {
+func (s *state) shown(events []control.Event) (all []pageEvent) {
 	for _, e := range events {
-		all = append(all, happened{e, e.T - s.started, journal.EventLine(e)})
+		all = append(all, pageEvent{e, e.T - s.started, journal.EventLine(e)})
 	}
 	return all
 }
 
-// lines are the newest of the logs that a page lacks.
+// lines returns the newest log lines that a client has not received yet.
 func (p *Page) lines(ctx context.Context, c *cursor) (all []line) {
 	after := p.config.Log(ctx, control.LogRequest{From: math.MaxUint64}).After
 	if after == c.line {
 		return nil
 	}
-	from := max(c.line, after-min(after, mostLines))
+	from := max(c.line, after-min(after, maxLines))
 	if from > c.line {
-		all = append(all, line{control.FromGorun, fmt.Sprintf("… %d lines are left out here: gorun logs %s shows them", from-c.line, p.run.Job)})
+		all = append(all, line{control.FromGorun, fmt.Sprintf("… %d lines omitted: gorun logs %s shows them", from-c.line, p.run.Job)})
 	}
 	r := p.config.Log(ctx, control.LogRequest{From: from, Notes: true})
 	c.line = r.Next

@@ -9,17 +9,17 @@ import (
 )
 
 const (
-	// Curves are thinned to so many points, because the mean of more steps has less noise.
+	// drawnPoints is the number of points to which curves are downsampled. Averaging over more steps reduces noise.
 	drawnPoints = 128
-	// markedPoints is how few points get a mark each.
+	// markedPoints is the maximum number of points for which each point gets a marker.
 	markedPoints = 32
-	// nameWidth is the room for a line's name.
+	// nameWidth is the maximum width of a line's label.
 	nameWidth = 23
-	// logarithmic is the ratio of the largest loss to the smallest from which the axis is so.
+	// logarithmic is the ratio of largest to smallest loss above which the axis is logarithmic.
 	logarithmic = 30
 )
 
-// DrawSVG draws each metric over steps, and beside that over time.
+// DrawSVG plots each metric against steps and against time, side by side.
 func (c Comparison) DrawSVG(w io.Writer) error {
 	var all []plot.Chart
 	for _, m := range c.Metrics {
@@ -28,7 +28,7 @@ func (c Comparison) DrawSVG(w io.Writer) error {
 	return plot.DrawGrid(w, 2, all...)
 }
 
-// DrawText draws one metric over steps, and below that over time.
+// DrawText plots one metric against steps and, below that, against time.
 func (c Comparison) DrawText(w io.Writer, metric string, s plot.Screen) error {
 	for _, chart := range c.charts(metric) {
 		if _, err := io.WriteString(w, "\n"); err != nil {
@@ -41,7 +41,7 @@ func (c Comparison) DrawText(w io.Writer, metric string, s plot.Screen) error {
 	return nil
 }
 
-// charts are a metric over steps and over time, or none where no run has a curve of it.
+// charts returns the charts of a metric against steps and against time, or nil if no run has a curve for it.
 func (c Comparison) charts(metric string) []plot.Chart {
 	least, most, longest := math.Inf(1), math.Inf(-1), 0.0
 	curves := make([]Curve, len(c.Runs))
@@ -64,11 +64,14 @@ func (c Comparison) charts(metric string) []plot.Chart {
 	y := plot.Axis{Name: metric, Log: metric == lossName && least > 0 && most > logarithmic*least}
 	return []plot.Chart{
 		{Title: metric + " over steps", X: plot.Axis{Name: "step", Unit: plot.Count}, Y: y, Lines: c.lines(curves, steps)},
-		{Title: metric + " over time", X: plot.Axis{Name: unit + " since the start"}, Y: y, Lines: c.lines(curves, func(p Point) float64 { return p.Seconds / each })},
+		{
+			Title: metric + " over time", X: plot.Axis{Name: unit + " since the start"}, Y: y,
+			Lines: c.lines(curves, func(p Point) float64 { return p.Seconds / each }),
+		},
 	}
 }
 
-// lines are named by their jobs, and by as many of the settings that differ as have room.
+// lines returns one line per run, labeled with the job ID and as many of the differing settings as fit.
 func (c Comparison) lines(curves []Curve, on axis) (all []plot.Line) {
 	for i, curve := range curves {
 		l := plot.Line{Name: c.Runs[i].Job, Marked: len(curve) <= markedPoints}

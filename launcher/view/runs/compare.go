@@ -9,28 +9,30 @@ import (
 )
 
 const (
-	// marks is at how many steps, and at how many times, runs are compared.
+	// marks is the number of steps, and of times, at which runs are compared.
 	marks = 4
-	// smoothing is the part of the common stretch over which the loss is averaged at a mark.
+	// smoothing is the fraction of the common range over which the loss is averaged at a mark.
 	smoothing = 0.05
 )
 
-// Comparison says how runs differ. Each list of values has one for each run, in order; null where a run has none.
+// A Comparison describes how runs differ. Each list of values has one entry per run, in order. An entry is null if
+// the run has no value.
 type Comparison struct {
 	Runs     []Kept       `json:"runs"`
-	Settings []Difference `json:"settings"` // that differ
+	Settings []Difference `json:"settings"` // only settings that differ
 	Metrics  []Metric     `json:"metrics"`  // the loss first
 	// SpeedUp is each run's throughput divided by that of the first run that has one.
 	SpeedUp []*float64 `json:"speed_up"`
 }
 
-// Difference is a setting that not all runs have alike.
+// A Difference is a setting whose value is not the same in all runs.
 type Difference struct {
 	Name   string    `json:"name"`
 	Values []*string `json:"values"`
 }
 
-// Metric is the loss or a number that a program reports. Runs that have no step in common have no marks by steps.
+// A Metric compares the loss or another value that a program reports. AtSteps is empty if the runs have no step in
+// common.
 type Metric struct {
 	Name      string     `json:"name"`
 	AtSteps   []Mark     `json:"at_steps"`
@@ -38,7 +40,7 @@ type Metric struct {
 	Final     []*float64 `json:"final"`
 }
 
-// Mark is the values of a metric at a step or a time that all runs have reached.
+// A Mark holds the values of a metric at a step or time that all runs reached.
 type Mark struct {
 	At     float64    `json:"at"`
 	Values []*float64 `json:"values"`
@@ -78,7 +80,7 @@ func speedUps(all []Kept) []*float64 {
 	return ratios
 }
 
-// lastPoint is the seconds until a run's last step with a value.
+// lastPoint returns the time in seconds of the run's last step that has a value.
 func (k Kept) lastPoint() (last float64) {
 	for _, c := range k.Curves {
 		if len(c) > 0 {
@@ -88,10 +90,10 @@ func (k Kept) lastPoint() (last float64) {
 	return last
 }
 
-// marksOf divides a stretch of an axis evenly. Marks are rounded to so many parts of 1.
+// marksOf places marks evenly between from and to on an axis. Positions are rounded to multiples of 1/parts.
 func marksOf(all []Kept, name string, on axis, from, to, parts float64) []Mark {
 	found, window := []Mark{}, 0.0
-	if name == lossName { // of a single batch it says little
+	if name == lossName { // the loss of a single batch is too noisy
 		window = smoothing * (to - from)
 	}
 	for i := 1.0; i <= marks && from < to; i++ {
@@ -114,7 +116,7 @@ func optional[T any](value T, there bool) *T {
 	return &value
 }
 
-// metricNames has the loss first.
+// metricNames returns the sorted metric names, with the loss first.
 func metricNames(all []Kept) []string {
 	seen := map[string]float64{}
 	for _, k := range all {
@@ -127,7 +129,7 @@ func metricNames(all []Kept) []string {
 	return names
 }
 
-// differences are in the order in which they were typed, but gorun's come after the program's.
+// differences returns the settings that differ, in command-line order, with gorun's settings after the program's.
 func differences(all []Kept) []Difference {
 	found := []Difference{}
 	for i, k := range all {

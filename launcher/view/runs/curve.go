@@ -7,44 +7,44 @@ import (
 	"slices"
 )
 
-// maxPoints bounds a curve. A long run has between half of that and all.
+// maxPoints limits the length of a curve. A long run has between maxPoints/2 and maxPoints points.
 const maxPoints = 512
 
-// Point is the mean of some values in a row.
+// A Point is the mean of Count consecutive values.
 type Point struct {
-	Step    int     // of the last of them
+	Step    int     // step of the last value
 	Seconds float64 // from the job's start to that step
 	Value   float64
 	Count   int
 }
 
-// MarshalJSON writes [step, seconds, value, count], with no more digits than training has.
+// MarshalJSON encodes p as [step, seconds, value, count], with the value at float32 precision.
 func (p Point) MarshalJSON() ([]byte, error) {
 	return fmt.Appendf(nil, "[%d,%.3f,%.7g,%d]", p.Step, p.Seconds, p.Value, p.Count), nil
 }
 
-// UnmarshalJSON reads what MarshalJSON writes.
+// UnmarshalJSON decodes the output of MarshalJSON.
 func (p *Point) UnmarshalJSON(data []byte) error {
 	if err := json.Unmarshal(data, &[]any{&p.Step, &p.Seconds, &p.Value, &p.Count}); err != nil {
 		return err
 	}
 	if p.Count < 1 || p.Step < 0 || p.Seconds < 0 || p.Seconds > 1e9 {
-		return fmt.Errorf("%s is no point of a curve", data)
+		return fmt.Errorf("%s is not a valid curve point", data)
 	}
 	return nil
 }
 
-// with is the mean of a point and the one after it.
+// with returns the weighted mean of p and the following point.
 func (p Point) with(next Point) Point {
 	share := float64(next.Count) / float64(p.Count+next.Count)
 	next.Value, next.Count = p.Value*(1-share)+next.Value*share, p.Count+next.Count
 	return next
 }
 
-// Curve is a metric by rising steps. It halves its points whenever they become too many.
+// A Curve holds a metric's points in step order. Neighboring points are merged whenever there are too many.
 type Curve []Point
 
-// add takes the value of a later step.
+// add appends the value of a later step.
 func (c Curve) add(p Point) Curve {
 	if n := len(c); n > 1 && c[n-1].Count < c[n-2].Count {
 		c[n-1] = c[n-1].with(p)
@@ -53,7 +53,7 @@ func (c Curve) add(p Point) Curve {
 	return append(c, p).thinned(maxPoints)
 }
 
-// thinned has at most so many points. It changes c.
+// thinned downsamples c in place until its length is within the given limit.
 func (c Curve) thinned(most int) Curve {
 	for len(c) > most {
 		half := c[:0]
@@ -73,7 +73,7 @@ func (c Curve) mean() Point {
 	return p
 }
 
-// before is the points of earlier steps.
+// before returns the points before step.
 func (c Curve) before(step int) Curve {
 	n := len(c)
 	for n > 0 && c[n-1].Step >= step {
@@ -82,13 +82,14 @@ func (c Curve) before(step int) Curve {
 	return c[:n]
 }
 
-// axis places a point.
+// An axis returns a point's x coordinate.
 type axis func(Point) float64
 
 func steps(p Point) float64   { return float64(p.Step) }
 func seconds(p Point) float64 { return p.Seconds }
 
-// at is the mean of the points in a window that ends at x, or else the last one before it. It is NaN for none.
+// at returns the mean of the points in the window that ends at x. If the window is empty, it returns the last point
+// before it, or NaN if there is none.
 func (c Curve) at(on axis, x, window float64) float64 {
 	end := len(c)
 	for end > 0 && on(c[end-1]) > x {

@@ -19,22 +19,22 @@ import (
 )
 
 const (
-	maxCurves  = 24               // the loss, and the first names that a program reports
+	maxCurves  = 24               // the loss plus the first metrics that a program reports
 	writeEvery = 10 * time.Second // while a job runs
 )
 
-// recorder is the view that keeps a run.
+// recorder is the view that writes a run to the run history.
 type recorder struct {
 	state   string
 	run     Kept
 	epoch   int
-	losses  Point // of that epoch
+	losses  Point // mean loss of the current epoch
 	rate    journal.Throughput
 	changed bool
 	written time.Time
 }
 
-// Keep is a view that keeps a run below a state folder, from its first step on.
+// Keep returns a view that records a run in the given state directory, starting at its first step.
 func Keep(state string, run view.Run) view.View {
 	return &recorder{state: state, run: Kept{
 		Summary: Summary{Format: format, Run: run, State: Unfinished, Values: map[string]float64{}},
@@ -42,7 +42,7 @@ func Keep(state string, run view.Run) view.View {
 	}}
 }
 
-// Show never fails, because all that it could not write is written the next time.
+// Show never fails, because the next write includes anything that could not be written.
 func (r *recorder) Show(_ context.Context, b view.Batch) error {
 	for _, m := range b.Steps {
 		r.step(m)
@@ -50,12 +50,12 @@ func (r *recorder) Show(_ context.Context, b view.Batch) error {
 	if b.End != nil && r.run.Steps > 0 {
 		r.end(*b.End)
 	} else if r.changed && time.Since(r.written) >= writeEvery {
-		_ = r.write() // Close tells
+		_ = r.write() // Close reports a persistent failure
 	}
 	return nil
 }
 
-// step takes in a step. One that is done again voids itself and all after it.
+// step records a step. A repeated step discards the earlier record of that step and of all later steps.
 func (r *recorder) step(m journal.Metrics) {
 	k := &r.run
 	if m.Step <= k.Steps {
@@ -83,7 +83,8 @@ func (r *recorder) step(m journal.Metrics) {
 	})
 }
 
-// values takes a program's numbers in order, so that all keepers keep the same names.
+// values calls take for each of the program's metrics. If not all fit, it sorts them by name, so that all
+// coordinator replicas keep the same ones.
 func (r *recorder) values(all *control.Values, take func(name string, value float64)) {
 	if all == nil {
 		return
@@ -99,7 +100,7 @@ func (r *recorder) values(all *control.Values, take func(name string, value floa
 	}
 }
 
-// note adds a value of the newest step to its curve, and says whether that had room.
+// note adds a value of the latest step to its curve, and reports whether the value could be stored.
 func (r *recorder) note(name string, value float64) bool {
 	k := &r.run
 	c, known := k.Curves[name]
@@ -137,13 +138,14 @@ func (r *recorder) write() error {
 	return err
 }
 
-// whole is the run with the steps before this keeper came, where the folder has them from another.
+// whole returns the run. After a failover, it includes the earlier steps that the previous leader recorded in the
+// state directory, if any.
 func (r *recorder) whole() Kept {
 	k := r.run
 	if !k.Inherited {
 		return k
 	}
-	file, _ := File(r.state, k.Job) // without it, Parse fails
+	file, _ := File(r.state, k.Job) // if the file is missing, Parse fails
 	before, err := Parse(file)
 	if err != nil || !before.Started.Equal(k.Started) || before.FirstStep >= k.FirstStep {
 		return k
@@ -156,13 +158,14 @@ func (r *recorder) whole() Kept {
 	return k
 }
 
-// Close writes the run. Where the whole state folder can't be written, the launcher says so already.
+// Close writes the run. It reports no error if the whole state directory is unwritable, because the launcher
+// already does.
 func (r *recorder) Close(context.Context) error {
 	if !r.changed {
 		return nil
 	}
 	if err := r.write(); err != nil && unix.Access(r.state, unix.W_OK|unix.X_OK) == nil {
-		return fmt.Errorf("won't know this job: %w", err)
+		return fmt.Errorf("cannot record this job: %w", err)
 	}
 	return nil
 }

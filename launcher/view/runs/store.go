@@ -1,4 +1,4 @@
-// Package runs keeps runs in the state folder, lists them and says how they differ.
+// Package runs maintains the run history: it records runs in the state directory, lists them and compares them.
 package runs
 
 import (
@@ -19,9 +19,10 @@ import (
 )
 
 const (
-	// format is the version of a run's file: a line with its Summary, and a line with its curves by name.
+	// format is the version of the run file format. A file has one line with the Summary and one line with the
+	// curves by name.
 	format = 1
-	// MostKept is how many runs a host keeps. The oldest go.
+	// MostKept is the maximum number of runs that a host keeps. The oldest are deleted.
 	MostKept = 1000
 	// lossName is the curve that every run has.
 	lossName = "loss"
@@ -33,25 +34,25 @@ const (
 	Finished   = "finished"
 	Failed     = "failed"
 	Stopped    = "stopped"
-	Unfinished = "unfinished" // nobody has written down its end
+	Unfinished = "unfinished" // the end of the run was never recorded
 )
 
-// Summary is all of a run but its curves.
+// A Summary holds everything about a run except its curves.
 type Summary struct {
 	Format int `json:"format"`
 	view.Run
 	State     string  `json:"state"`
-	Status    *int    `json:"status"`     // null without an end
-	FirstStep int     `json:"first_step"` // that this file knows
+	Status    *int    `json:"status"`     // exit status; null if the end was not recorded
+	FirstStep int     `json:"first_step"` // first step recorded in this file
 	Steps     int     `json:"steps"`
 	Seconds   float64 `json:"seconds"`
 	// SamplesPerSecond is the training throughput, without start-up and recoveries; 0 if unknown.
 	SamplesPerSecond float64 `json:"samples_per_second,omitempty"`
-	// Values has the mean loss of the last epoch, and the program's own numbers as the verdict has them.
+	// Values holds the mean loss of the last epoch, and the program's metrics as recorded in the verdict.
 	Values map[string]float64 `json:"values"`
 }
 
-// Kept is a whole run.
+// Kept is a recorded run, including its curves.
 type Kept struct {
 	Summary
 	Curves map[string]Curve `json:"curves"`
@@ -63,12 +64,12 @@ func fileOf(state, job string) string {
 	return filepath.Join(folder(state), filepath.Base(job)+".jsonl")
 }
 
-// Names are the jobs whose runs this host keeps, in no order.
+// Names returns the IDs of the jobs in this host's run history, in unspecified order.
 func Names(state string) (jobs []string) {
 	if state == "" {
 		return nil
 	}
-	entries, _ := os.ReadDir(folder(state)) // without the folder there are none
+	entries, _ := os.ReadDir(folder(state)) // a missing directory means no runs
 	for _, e := range entries {
 		if filepath.Ext(e.Name()) == ".jsonl" {
 			jobs = append(jobs, journal.PastName(e.Name()))
@@ -77,7 +78,7 @@ func Names(state string) (jobs []string) {
 	return jobs
 }
 
-// write replaces the run's file at once.
+// write atomically replaces the run's file.
 func (k Kept) write(state string) error {
 	var text bytes.Buffer
 	lines := json.NewEncoder(&text)
@@ -87,21 +88,21 @@ func (k Kept) write(state string) error {
 	return journal.Replace(fileOf(state, k.Job), text.Bytes())
 }
 
-// forgetOldest leaves so many runs.
+// forgetOldest deletes the oldest runs that exceed the given limit.
 func forgetOldest(state string, most int) {
 	if len(Names(state)) <= most {
 		return
 	}
 	files := journal.PastFiles(folder(state))
 	for _, old := range files[:max(0, len(files)-most)] {
-		_ = os.Remove(old) // else the next job does
+		_ = os.Remove(old) // on failure, the next job tries again
 	}
 }
 
-// File is a run as this host stores it, for Parse.
+// File returns the contents of a job's run file on this host. Use Parse to decode it.
 func File(state, job string) ([]byte, error) { return os.ReadFile(fileOf(state, job)) }
 
-// Parse reads a run's file.
+// Parse decodes a run file.
 func Parse(file []byte) (k Kept, err error) {
 	lines := json.NewDecoder(bytes.NewReader(file))
 	if k.Summary, err = parseSummary(lines); err != nil {
@@ -112,12 +113,12 @@ func Parse(file []byte) (k Kept, err error) {
 
 func parseSummary(lines *json.Decoder) (s Summary, err error) {
 	if err = lines.Decode(&s); err == nil && s.Format != format {
-		err = fmt.Errorf("it has format %d, and this gorun reads %d", s.Format, format)
+		err = fmt.Errorf("the run file has format %d, but this version of gorun reads format %d", s.Format, format)
 	}
 	return s, err
 }
 
-// List is the runs of this host, the newest first. It leaves out files that it can't read.
+// List returns the runs recorded on this host, newest first. It skips unreadable files.
 func List(state string) (all []Summary) {
 	for _, job := range Names(state) {
 		f, err := os.Open(fileOf(state, job))
@@ -127,12 +128,12 @@ func List(state string) (all []Summary) {
 		if s, err := parseSummary(json.NewDecoder(bufio.NewReader(f))); err == nil {
 			all = append(all, s)
 		}
-		_ = f.Close() // only read from
+		_ = f.Close() // opened read-only
 	}
 	return Merge(all)
 }
 
-// Merge orders runs, the newest first. Of several hosts' accounts of a job it leaves the fullest.
+// Merge sorts runs, newest first. If several hosts recorded the same job, it keeps the most complete record.
 func Merge(all []Summary) []Summary {
 	slices.SortFunc(all, func(a, b Summary) int {
 		return cmp.Or(b.Started.Compare(a.Started), cmp.Compare(a.Job, b.Job), Fuller(b, a))
@@ -140,7 +141,8 @@ func Merge(all []Summary) []Summary {
 	return slices.CompactFunc(all, func(a, b Summary) bool { return a.Job == b.Job && a.Started.Equal(b.Started) })
 }
 
-// Fuller compares two accounts of a job: one with the end is fuller, then one with more steps.
+// Fuller compares two records of a job by completeness. A record that includes the end is greater; otherwise the
+// record with more steps is.
 func Fuller(a, b Summary) int {
 	if (a.Status == nil) != (b.Status == nil) {
 		if a.Status == nil {
@@ -151,7 +153,7 @@ func Fuller(a, b Summary) int {
 	return cmp.Compare(a.Steps-a.FirstStep, b.Steps-b.FirstStep)
 }
 
-// Index is the newest runs of this host in so many bytes at most, for another host's ParseIndex.
+// Index encodes this host's newest runs in at most room bytes, for another host to decode with ParseIndex.
 func Index(state string, room int) (index []byte) {
 	for _, s := range List(state) {
 		line, err := json.Marshal(s)
@@ -163,7 +165,7 @@ func Index(state string, room int) (index []byte) {
 	return index
 }
 
-// ParseIndex reads as much of an Index as it can.
+// ParseIndex decodes the output of Index, stopping at the first error.
 func ParseIndex(index io.Reader) (all []Summary) {
 	for lines := json.NewDecoder(index); ; {
 		s, err := parseSummary(lines)

@@ -13,12 +13,12 @@ import (
 )
 
 const (
-	none        = "-" // stands for a value that a run lacks
+	none        = "-" // placeholder for a missing value
 	cellWidth   = 40
-	longestLine = 100 // of a program and its settings
+	longestLine = 100 // maximum width of a program and its settings
 )
 
-// WriteList shows runs, a line each, with times as they are in a zone.
+// WriteList prints one line per run, with times in the given zone.
 func WriteList(w io.Writer, all []Summary, zone *time.Location) error {
 	t := display.NewTable()
 	t.Row("job", "started", "state", "steps", "time", "loss", "code", "program")
@@ -45,7 +45,7 @@ func (s Summary) state() string {
 	return s.State
 }
 
-// shortened leaves out the middle of a text with too many letters, because paths differ at their ends.
+// shortened elides the middle of an overlong text, because paths tend to differ at their ends.
 func shortened(text string, most int) string {
 	letters := []rune(text)
 	if len(letters) <= most {
@@ -61,7 +61,7 @@ func number(v *float64) string {
 	return strconv.FormatFloat(*v, 'g', 4, 64)
 }
 
-// WriteTable shows a comparison, with a column for each run.
+// WriteTable prints the comparison, with one column per run.
 func (c Comparison) WriteTable(w io.Writer, zone *time.Location) error {
 	t := display.NewTable()
 	row := func(name string, cell func(i int, k Kept) string) {

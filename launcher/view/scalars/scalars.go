@@ -1,4 +1,4 @@
-// Package scalars turns steps into the points of named curves, for views that keep curves.
+// Package scalars converts step metrics into points on named curves, for views that record curves.
 package scalars
 
 import (
@@ -10,7 +10,7 @@ import (
 	"github.com/gorun-ml/gorun/launcher/journal"
 )
 
-// Point is a finite value of a curve.
+// A Point is a finite value on a curve.
 type Point struct {
 	Name  string
 	Step  int
@@ -18,25 +18,25 @@ type Point struct {
 	Value float64
 }
 
-// windowSeconds is over how long times are averaged. Those of single short steps are noise, and would
-// take five times the room of the loss.
+// windowSeconds is the window over which timings are averaged. The timings of individual short steps are noisy, and
+// would take five times as much space as the loss.
 const windowSeconds = 1
 
-// Curves follows a job's steps. Its zero value has seen none.
+// Curves converts a job's steps into points. The zero value is ready to use.
 type Curves struct {
 	last   journal.Metrics
 	closed float64 // when the last window ended
 
-	// These are sums over the window.
+	// Sums over the current window.
 	steps, samples, skipped int
-	bill                    [len(journal.PartNames)]float64
+	phaseMS                 [len(journal.PartNames)]float64
 }
 
-// Step appends the points of a step. Loss, norm and the program's values have one at each step where they
-// are known and finite. Times have one a second.
+// Step appends the points for a step. The loss, the gradient norm and the program's metrics get a point at every
+// step where they are known and finite. Timings get one point per second.
 func (c *Curves) Step(points []Point, m *journal.Metrics) []Point {
 	switch {
-	case m.Step <= c.last.Step: // the job has returned to a checkpoint: the window's steps don't count
+	case m.Step <= c.last.Step: // the job rolled back to a checkpoint, so discard the window
 		*c = Curves{}
 	case m.Generation != c.last.Generation:
 		points = c.Flush(points)
@@ -50,7 +50,7 @@ func (c *Curves) Step(points []Point, m *journal.Metrics) []Point {
 	}
 	if m.Values != nil {
 		for _, name := range slices.Sorted(maps.Keys(*m.Values)) {
-			points = c.add(points, apart(name), (*m.Values)[name])
+			points = c.add(points, namespaced(name), (*m.Values)[name])
 		}
 	}
 	c.steps, c.samples = c.steps+1, c.samples+m.Samples
@@ -58,7 +58,7 @@ func (c *Curves) Step(points []Point, m *journal.Metrics) []Point {
 		c.skipped++
 	}
 	for i, ms := range m.Parts() {
-		c.bill[i] += ms
+		c.phaseMS[i] += ms
 	}
 	if m.T-c.closed >= windowSeconds {
 		points = c.Flush(points)
@@ -66,13 +66,13 @@ func (c *Curves) Step(points []Point, m *journal.Metrics) []Point {
 	return points
 }
 
-// Flush appends the means over the steps that have none yet.
+// Flush appends the means over the current window and starts a new window.
 func (c *Curves) Flush(points []Point) []Point {
 	if c.steps == 0 {
 		return points
 	}
 	total := 0.0
-	for i, ms := range c.bill {
+	for i, ms := range c.phaseMS {
 		points, total = c.add(points, "gorun.step_ms/"+journal.PartNames[i], ms/float64(c.steps)), total+ms
 	}
 	if c.samples > 0 && total > 0 {
@@ -89,8 +89,8 @@ func (c *Curves) Flush(points []Point) []Point {
 	return points
 }
 
-// End appends the last means, and the values that the job has ended with. Those are the best model's
-// where it keeps one, so they need not be the last of their curves.
+// End appends the final means and the job's final metric values. If the job keeps its best model, the final values
+// belong to that model, so they may differ from the last points of their curves.
 func (c *Curves) End(points []Point, v *job.Verdict) []Point {
 	points = c.Flush(points)
 	if v.Values != nil {
@@ -105,8 +105,8 @@ func (c *Curves) add(points []Point, name string, value float64) []Point {
 	return append(points, Point{name, c.last.Step, c.last.T, value})
 }
 
-// apart keeps a name of the program's from mixing with gorun's own.
-func apart(name string) string {
+// namespaced prefixes a program's metric name if it could collide with gorun's own names.
+func namespaced(name string) string {
 	if strings.HasPrefix(name, "gorun/") || strings.HasPrefix(name, "gorun.") {
 		return "program/" + name
 	}

@@ -8,10 +8,10 @@ import (
 	"github.com/gorun-ml/gorun/launcher/view"
 )
 
-// The hparams plugin reads the metadata of two tags, a HParamsPluginData of its plugin_data.proto each.
-// There is no Experiment, so that the plugin takes its columns from all runs of a folder.
+// The hparams plugin reads the metadata of two tags, each an HParamsPluginData from its plugin_data.proto. No
+// Experiment is written, so that the plugin derives its columns from all runs in a directory.
 
-// withSettings adds a run's hyper-parameters to a Summary.
+// withSettings adds a run's hyperparameters to a Summary.
 func (m message) withSettings(run view.Run) message {
 	var info message
 	for _, s := range run.Settings {
@@ -21,7 +21,7 @@ func (m message) withSettings(run view.Run) message {
 	return m.withHParams("session_start_info", 3, info)
 }
 
-// withOutcome adds to a Summary how the run has ended.
+// withOutcome adds the run's final status to a Summary.
 func (m message) withOutcome(v *job.Verdict) message {
 	const success, failure = 1, 2
 	status := failure
@@ -36,8 +36,8 @@ func (m message) withHParams(name string, field int, info message) message {
 	return m.withPlugin("_hparams_/"+name, "hparams", message{}.inner(field, info), message{}.whole(1, dtFloat).float(5, 0))
 }
 
-// typed is a google.protobuf.Value: a number where the text is one, so that the plugin can sort and plot it.
-// Seeds beyond 2^53 stay text, because they would lose digits.
+// typed encodes text as a google.protobuf.Value. Numeric text becomes a number, so that the plugin can sort and
+// plot it. Values beyond 2^53, such as seeds, remain text because they would lose digits.
 func typed(text string) message {
 	if x, err := strconv.ParseFloat(text, 64); err == nil && math.Abs(x) < 1<<53 {
 		return message{}.double(2, x)

@@ -8,14 +8,14 @@ import (
 	"github.com/gorun-ml/gorun/internal/control"
 )
 
-// An event file is a row of records, each an Event of TensorFlow's event.proto:
+// An event file is a sequence of records, each holding an Event from TensorFlow's event.proto:
 //
 //	length (uint64), its masked CRC32C, the message, its masked CRC32C
 //
-// Fields are written by their numbers, so that a binary that only trains links no library of protocol buffers.
-// Comments give their names.
+// Fields are encoded by hand, by number, so that a training-only binary links no protobuf library. Comments give
+// the field names.
 
-// message is a protocol buffer that grows field by field.
+// A message is an encoded protocol buffer, built by appending fields.
 type message []byte
 
 // The wire types of fields.
@@ -43,17 +43,18 @@ func (m message) inner(field int, inner message) message {
 	return append(binary.AppendUvarint(m.key(field, delimited), uint64(len(inner))), inner...)
 }
 
-// The fields of an Event that say what it is.
+// Field numbers of the Event's payload variants.
 const (
 	fileVersion = 3
 	summary     = 5
 	sessionLog  = 7
 )
 
-// sessionStart is a SessionLog with the status START. Readers forget what they have from its step on.
+// sessionStart returns a SessionLog with status START. Readers discard the data that they have for its step and
+// later steps.
 func sessionStart() message { return message{}.whole(1, 1) }
 
-// appendEvent adds a record to a file.
+// appendEvent appends a record to file.
 func appendEvent(file []byte, t float64, step int, what int, content message) []byte {
 	const header = 8 + 4
 	at := len(file)

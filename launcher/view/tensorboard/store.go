@@ -15,17 +15,19 @@ import (
 	"github.com/gorun-ml/gorun/launcher/words"
 )
 
-// storage keeps the event files of a run.
+// storage stores the event files of a run.
 type storage interface {
-	// write adds whole records. After an error it is called again with the same, and maybe more behind them.
+	// write appends complete records. After an error it is called again with the same records, possibly followed by
+	// more.
 	write(ctx context.Context, records []byte) error
 	close() error
 }
 
-// Readers go through a run's files in the order of their names, which begin so and go on with a time.
+// filePrefix starts the name of every event file, and is followed by a timestamp. Readers process a run's files in
+// name order.
 const filePrefix = "events.out.tfevents."
 
-// after is a number for a file that comes after all of names, even if another keeper's clock was ahead.
+// after returns a file number that sorts after all of names, even if another coordinator replica's clock was ahead.
 func after(names []string, now time.Time) int64 {
 	next := now.Unix()
 	for _, name := range names {
@@ -39,19 +41,19 @@ func after(names []string, now time.Time) int64 {
 
 func fileName(number int64) string { return fmt.Sprintf("%s%010d.gorun", filePrefix, number) }
 
-// firstRecord begins every file.
+// firstRecord returns the version record that begins every file.
 func firstRecord() []byte {
 	return appendEvent(nil, float64(time.Now().UnixMicro())/1e6, 0, fileVersion, message("brain.Event:2"))
 }
 
-// folder appends to one file.
-type folder struct {
+// directory is a storage that appends to a single local file.
+type directory struct {
 	path string
-	file *os.File // nil before the first records
-	size int64    // of the whole records in it
+	file *os.File // nil until the first write
+	size int64    // bytes of complete records in the file
 }
 
-func (f *folder) write(_ context.Context, records []byte) error {
+func (f *directory) write(_ context.Context, records []byte) error {
 	var err error
 	if f.file == nil {
 		err = f.create()
@@ -60,16 +62,16 @@ func (f *folder) write(_ context.Context, records []byte) error {
 		records = slices.Concat(firstRecord(), records)
 	}
 	if err == nil {
-		_, err = f.file.WriteAt(records, f.size) // over what a full disk has left of them
+		_, err = f.file.WriteAt(records, f.size) // overwrites a partial write left by a full disk
 	}
 	if err != nil {
-		return fmt.Errorf("can't write to %s: %w", f.path, words.Reason(err))
+		return fmt.Errorf("cannot write to %s: %w", f.path, words.Reason(err))
 	}
 	f.size += int64(len(records))
 	return nil
 }
 
-func (f *folder) create() error {
+func (f *directory) create() error {
 	if err := os.MkdirAll(f.path, 0o777); err != nil {
 		return err
 	}
@@ -85,17 +87,17 @@ func (f *folder) create() error {
 	return err
 }
 
-func (f *folder) close() error {
+func (f *directory) close() error {
 	if f.file == nil {
 		return nil
 	}
 	if err := f.file.Close(); err != nil {
-		return fmt.Errorf("can't write to %s: %w", f.path, words.Reason(err))
+		return fmt.Errorf("cannot write to %s: %w", f.path, words.Reason(err))
 	}
 	return nil
 }
 
-// bucket puts a new file each time, because objects can't grow.
+// bucket is a storage that uploads a new file for each write, because objects cannot be appended to.
 type bucket struct {
 	*store.Bucket
 	next int64 // the number of the next file; 0 before the first
@@ -114,7 +116,7 @@ func (b *bucket) write(ctx context.Context, records []byte) error {
 		b.next = after(names, time.Now())
 	}
 	file := slices.Concat(firstRecord(), records)
-	// An attempt whose answer was lost is replaced by the next, which has the same name.
+	// If the response is lost, the retry overwrites the object, because it uses the same name.
 	if err := b.Put(ctx, fileName(b.next), store.Body{Pieces: [][]byte{file}, Bytes: int64(len(file)), SHA256: sha256.Sum256(file)}); err != nil {
 		return err
 	}

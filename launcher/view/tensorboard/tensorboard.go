@@ -1,4 +1,4 @@
-// Package tensorboard writes a run as TensorBoard's event files, into a folder or an object store.
+// Package tensorboard writes a run as TensorBoard event files to a directory or an object store.
 package tensorboard
 
 import (
@@ -19,28 +19,28 @@ import (
 )
 
 const (
-	// Holds is how long records wait for an object store, so that a run has few files there.
+	// Holds is how long records are buffered for an object store, to limit the number of files per run.
 	Holds = 30 * time.Second
-	// mostHeld is how many bytes of them wait at most.
-	mostHeld = 8 << 20
+	// maxBuffered is the maximum number of buffered bytes.
+	maxBuffered = 8 << 20
 )
 
-// writer is the view.
+// writer implements view.View.
 type writer struct {
-	to      storage
-	holds   time.Duration
-	held    []byte // records that are not written
-	written time.Time
-	owed    bool // the last write has failed
+	to         storage
+	holds      time.Duration
+	held       []byte // records not yet written
+	written    time.Time
+	needsRetry bool // the last write failed
 
 	curves scalars.Curves
-	story  story
-	step   int // the last one shown; 0 for none
+	events eventLog
+	step   int // latest step received; 0 for none
 	points []scalars.Point
 	values message
 }
 
-// Check refuses what Open would: an address that is neither a folder nor a bucket, or a bucket without credentials.
+// Check returns an error if dir is neither a directory nor a bucket URL, or is a bucket without credentials.
 func Check(dir string, lookup func(string) (string, bool)) error {
 	if !store.IsAddress(dir) {
 		return location.CheckStore(dir)
@@ -49,11 +49,11 @@ func Check(dir string, lookup func(string) (string, bool)) error {
 	return err
 }
 
-// Open returns the view of a run, which gets a folder of its own below dir. lookup gives the variables of
-// an object store. Nothing is written before the first batch.
+// Open returns the TensorBoard view of a run, which writes to its own subdirectory of dir. lookup provides the
+// environment variables for object stores. Nothing is written before the first batch.
 func Open(dir string, lookup func(string) (string, bool), run view.Run) (view.View, error) {
-	name := run.Started.UTC().Format("20060102-150405-") + run.Job // the same on all keepers
-	w := &writer{to: &folder{path: filepath.Join(dir, name)}}
+	name := run.Started.UTC().Format("20060102-150405-") + run.Job // the same on all coordinator replicas
+	w := &writer{to: &directory{path: filepath.Join(dir, name)}}
 	if store.IsAddress(dir) {
 		b, err := store.Open(strings.TrimRight(dir, "/")+"/"+name, lookup)
 		if err != nil {
@@ -61,14 +61,15 @@ func Open(dir string, lookup func(string) (string, bool), run view.Run) (view.Vi
 		}
 		w.to, w.holds = &bucket{Bucket: b}, Holds
 	}
-	// A keeper that takes over writes them too, because the one before may have written nothing.
+	// A new leader writes the settings again, because the previous leader may not have written anything.
 	w.held = appendEvent(nil, float64(run.Started.UnixMicro())/1e6, 0, summary, message{}.withSettings(run))
 	return w, nil
 }
 
-// Show never fails once it has taken a batch, because that would come again. The next call tells of the failure.
+// Show never fails after consuming a batch, because the batch would be redelivered. The next call reports the
+// failure instead.
 func (w *writer) Show(ctx context.Context, b view.Batch) error {
-	if w.owed {
+	if w.needsRetry {
 		if err := w.flush(ctx); err != nil {
 			return err
 		}
@@ -77,27 +78,28 @@ func (w *writer) Show(ctx context.Context, b view.Batch) error {
 		w.addStep(&b.Steps[i])
 	}
 	for _, e := range b.Events {
-		w.story.add(e)
-		w.held = w.story.appendTo(w.held)
+		w.events.add(e)
+		w.held = w.events.appendTo(w.held)
 	}
 	if v := b.End; v != nil {
 		w.addPoints(w.curves.End(nil, v))
 		w.held = appendEvent(w.held, v.Started+v.Seconds, 0, summary, message{}.withOutcome(v))
 	}
-	// No other keeper has an event once it is shown. Checkpoints may be too many for a file each.
+	// Flush events immediately, because other coordinator replicas discard them once delivered. Checkpoint events
+	// are exempt: they may be too frequent for one file each.
 	news := slices.ContainsFunc(b.Events, func(e control.Event) bool { return e.Event != control.EventSaved })
-	if news || len(w.held) >= mostHeld || time.Since(w.written) >= w.holds {
-		w.owed = w.flush(ctx) != nil
+	if news || len(w.held) >= maxBuffered || time.Since(w.written) >= w.holds {
+		w.needsRetry = w.flush(ctx) != nil
 	}
 	return nil
 }
 
 func (w *writer) addStep(m *journal.Metrics) {
-	// The first step may be one that another keeper has written already.
+	// Another coordinator replica may already have written the first step.
 	if w.step == 0 || m.Step <= w.step {
 		w.held = appendEvent(w.held, m.T, m.Step, sessionLog, sessionStart())
-		w.story.rewind(m.Step)
-		w.held = w.story.appendTo(w.held)
+		w.events.rewind(m.Step)
+		w.held = w.events.appendTo(w.held)
 	}
 	w.step = m.Step
 	w.points = w.curves.Step(w.points[:0], m)
@@ -111,7 +113,7 @@ func (w *writer) addStep(m *journal.Metrics) {
 	}
 }
 
-// addPoints makes one record of the points of each step. It leaves out those beyond float32.
+// addPoints writes one record per step. It skips values outside the float32 range.
 func (w *writer) addPoints(points []scalars.Point) {
 	w.values = w.values[:0]
 	for i, p := range points {
@@ -131,9 +133,9 @@ func (w *writer) flush(ctx context.Context) error {
 	if err := w.to.write(ctx, w.held); err != nil {
 		return err
 	}
-	w.held, w.written, w.owed = w.held[:0], time.Now(), false
+	w.held, w.written, w.needsRetry = w.held[:0], time.Now(), false
 	return nil
 }
 
-// Close writes the records that wait.
+// Close writes the buffered records.
 func (w *writer) Close(ctx context.Context) error { return errors.Join(w.flush(ctx), w.to.close()) }

@@ -204,7 +204,7 @@ func TestNothingIsLostWhileAFolderCannotBeWritten(t *testing.T) {
 	}
 	v := must(Open(dir, nil, run))
 	show(t, v, steps(1, 1, 2))
-	if err := v.Show(t.Context(), steps(1, 3, 3)); fmt.Sprint(err) != "can't write to "+filepath.Join(dir, runName)+": not a directory" {
+	if err := v.Show(t.Context(), steps(1, 3, 3)); fmt.Sprint(err) != "cannot write to "+filepath.Join(dir, runName)+": not a directory" {
 		t.Errorf("the error is %v", err)
 	}
 	if err := os.Remove(dir); err != nil {
@@ -256,7 +256,7 @@ func TestAStoreGetsWholeFilesNowAndThen(t *testing.T) {
 }
 
 func TestCheck(t *testing.T) {
-	for dir, want := range map[string]string{"logs": "<nil>", "oss://b/p": "can't use oss://", "gs://bucket/p": "no credentials", "s3://bucket/p": "AWS_ACCESS_KEY_ID is not set", "s3://": "want s3://BUCKET/PREFIX"} {
+	for dir, want := range map[string]string{"logs": "<nil>", "oss://b/p": "does not support oss://", "gs://bucket/p": "no credentials", "s3://bucket/p": "AWS_ACCESS_KEY_ID is not set", "s3://": "want s3://BUCKET/PREFIX"} {
 		if err := Check(dir, storetest.Nowhere().Lookup); !strings.Contains(fmt.Sprint(err), want) {
 			t.Errorf("%s: %v, want %s", dir, err, want)
 		}

@@ -1,4 +1,4 @@
-// A chart of one curve: the mean of each point as a line, its lowest and highest value as a band.
+// A chart of one curve. The means are drawn as a line, and the minima and maxima as a band.
 import { grouped, lasted, number } from './words.js'
 
 // The fields of a point.
@@ -11,7 +11,7 @@ function shape(tag, attributes, text = '') {
 	return e
 }
 
-// ticks are about so many round numbers between two.
+// ticks returns approximately the requested number of round values in a range.
 function ticks(low, high, count, least = 0) {
 	const rough = (high - low) / count, power = 10 ** Math.floor(Math.log10(rough))
 	const apart = Math.max(least, power * ([1, 2, 5].find((m) => m * power >= rough) ?? 10))
@@ -19,7 +19,7 @@ function ticks(low, high, count, least = 0) {
 	return Array.from({ length: count + 1 }, (_, i) => (first + i) * apart).filter((x) => Number.isFinite(x) && x <= high)
 }
 
-// logTicks are 1, 2 and 5 times the powers of ten, or some of the powers alone.
+// logTicks returns 1, 2 and 5 times the powers of ten, or only some of the powers.
 function logTicks(low, high, count) {
 	const from = Math.log10(low), to = Math.log10(high)
 	if (to - from < 1) return ticks(low, high, count)
@@ -27,7 +27,7 @@ function logTicks(low, high, count) {
 	return ticks(Math.floor(from), to, 2 * count, 1).flatMap((e) => [1, 2, 5].map((m) => m * 10 ** e)).filter((x) => Number.isFinite(x) && x >= low && x <= high)
 }
 
-// range is the values that get room. The band gets as much as the line has and no more, or one spike would flatten the line.
+// range returns the y-axis range. The band gets no more room than the line, so that one spike cannot flatten the line.
 function range(points, log) {
 	const scale = log ? Math.log10 : (x) => x
 	const of = (field) => points.map((p) => scale(p[field])).filter(Number.isFinite)
@@ -41,7 +41,7 @@ function range(points, log) {
 
 export class Chart {
 	points = []
-	pointer = null // where the mouse is, from the left
+	pointer = null // mouse position, from the left edge
 
 	// view is shared by all charts: { byTime, log, steps, seconds, generations }.
 	constructor(box, name, view) {
@@ -56,14 +56,14 @@ export class Chart {
 		this.draw()
 	}
 
-	// patch replaces the points from an index on.
+	// patch replaces the points starting at an index.
 	patch({ from, points }) {
 		this.points = this.points.slice(0, from).concat(points)
 	}
 
 	draw() {
 		const { width, height, top: above, bottom: below } = this.svg.getBoundingClientRect()
-		if (below < 0 || above > innerHeight) return // it is drawn when it is scrolled to
+		if (below < 0 || above > innerHeight) return // drawn when scrolled into view
 		const { byTime } = this.view, points = this.points
 		if (points.length === 0) {
 			this.svg.replaceChildren(shape('text', { x: width / 2, y: height / 2, 'text-anchor': 'middle' }, `no ${this.name} so far`))

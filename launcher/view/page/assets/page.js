@@ -1,13 +1,13 @@
-// The page follows /live. All that comes from a job is put in as text, never as markup.
+// The page streams updates from /live. Data from the job is always inserted as text, never as markup.
 import { Chart } from './chart.js'
 import { grouped, lasted, number, percent, plural } from './words.js'
 
 const $ = (id) => document.getElementById(id)
 const sum = (numbers) => numbers.reduce((a, b) => a + b, 0)
-const KEPT = 1000 // events, and lines of the logs
-const STILL = 10 // seconds without a step that are worth a word
+const KEPT = 1000 // maximum number of events and of log lines
+const STILL = 10 // seconds without a step before a warning is shown
 const TONES = { 'rank-lost': 'bad', 'host-lost': 'bad', failed: 'bad', stalled: 'bad', slow: 'warn', stays: 'warn', stop: 'warn' }
-const ESCAPES = /\x1b\[[0-9;?]*[A-Za-z]/g // a terminal's colours
+const ESCAPES = /\x1b\[[0-9;?]*[A-Za-z]/g // terminal color codes
 
 const view = { byTime: false, log: false, steps: [0, 1], seconds: [0, 1], generations: [] }
 let token = sessionStorage.getItem('token') ?? ''
@@ -22,7 +22,7 @@ function element(tag, className, ...children) {
 
 const row = (className, ...cells) => element('tr', className, ...cells.map((text) => element('td', '', text)))
 
-// fill gives a parent new children and keeps those that stay the same, with their selections and tooltips.
+// fill replaces a parent's children. Unchanged children are kept, which preserves their selections and tooltips.
 function fill(parent, children) {
 	children.forEach((child, i) => {
 		const old = parent.childNodes[i]
@@ -36,7 +36,7 @@ function fill(parent, children) {
 	while (parent.childNodes.length > children.length) parent.lastChild.remove()
 }
 
-// extend adds to a list, and forgets its oldest entries.
+// extend appends to a list and drops its oldest entries.
 function extend(list, children) {
 	list.append(...children)
 	while (list.childElementCount > KEPT) list.firstChild.remove()
@@ -48,7 +48,7 @@ function say(text, tone) {
 	document.title = [run?.program, text, 'gorun'].filter(Boolean).join(' · ')
 }
 
-// begin forgets all that is shown: each connection starts with the whole run.
+// begin resets the page, because each connection starts by sending the whole run.
 function begin(u) {
 	run = u.run
 	parts = u.parts
@@ -98,7 +98,7 @@ function showCurves(u) {
 		chart.patch(patch)
 		if (chart.newest) chart.newest.textContent = chart.points.length > 0 ? number(patch.newest) : ''
 	}
-	const first = charts.get('own ms a step')?.points[0]
+	const first = charts.get('own ms per step')?.points[0]
 	view.steps = [first ? first[0] - 1 : 0, u.step]
 	view.seconds = [0, u.stepped]
 	if (u.run || u.curves || u.generations) draw()
@@ -165,7 +165,7 @@ function complain(text) {
 	$('trouble').textContent = text
 }
 
-// read shows updates until the connection ends. An EventSource could not bear the token.
+// read displays updates until the connection closes. An EventSource cannot send the token.
 async function read(response) {
 	const reader = response.body.pipeThrough(new TextDecoderStream()).getReader()
 	for (let rest = '', got; !(got = await reader.read()).done;) {
@@ -175,13 +175,13 @@ async function read(response) {
 	}
 }
 
-// follow connects again and again, until the job has ended or a token is needed.
+// follow keeps reconnecting until the job has ended or a token is needed.
 async function follow() {
-	let trouble = 'gorun does not answer here any more: what you see is old. The page goes on when it answers again.'
+	let trouble = 'Lost the connection to gorun, so this data is out of date. The page will update when it reconnects.'
 	try {
 		const response = await fetch('live', { headers: token ? { Authorization: `Bearer ${token}` } : {} })
 		if (response.status === 401) {
-			complain(token ? 'That is not the token of this job.' : '')
+			complain(token ? 'Incorrect token for this job.' : '')
 			say('locked', 'ended')
 			$('login').hidden = false
 			return $('token').focus()
@@ -201,7 +201,7 @@ async function follow() {
 
 $('login').onsubmit = (e) => {
 	e.preventDefault()
-	token = $('token').value.trim().replace(/[^!-~]/g, '?') // a header has no other characters, nor has a token
+	token = $('token').value.trim().replace(/[^!-~]/g, '?') // tokens and headers contain only printable ASCII
 	sessionStorage.setItem('token', token)
 	$('login').hidden = true
 	follow()

@@ -1,16 +1,16 @@
-// Numbers and times as people read them.
+// Formatting of numbers and durations.
 
-// grouped writes a whole number with its thousands apart: 41 200.
+// grouped formats an integer with thousands separators: 41 200.
 export const grouped = (x) => Math.round(x).toLocaleString('en-US').replaceAll(',', '\u202f')
 
-// number writes so many digits that count.
+// number formats x with the given number of significant digits.
 export function number(x, digits = 4) {
 	const size = Math.abs(x)
 	if (size !== 0 && (size < 1e-4 || size >= 1e9)) return x.toExponential(digits - 2).replace(/\.?0*e/, 'e')
 	return size >= 10 ** digits ? grouped(x) : String(Number(x.toPrecision(digits)))
 }
 
-// lasted writes seconds as the command does: 1.9 s, 38 s, 2 min 5 s, 1 h 12 min.
+// lasted formats a duration in seconds as the gorun command does: 1.9 s, 38 s, 2 min 5 s, 1 h 12 min.
 export function lasted(seconds) {
 	if (seconds < 10) return `${Math.max(seconds, 0).toFixed(1)} s`
 	const s = Math.round(seconds), m = Math.round(seconds / 60)

@@ -9,38 +9,38 @@ import (
 	"github.com/gorun-ml/gorun/launcher/job"
 )
 
-// slowFor is how many seconds a rank counts as slow after the job has said so.
+// slowFor is the number of seconds for which a rank is shown as slow after it was reported as a straggler.
 const slowFor = 60
 
-// roster remembers ranks that the job doesn't list any more, and what events have said of each.
-type roster struct {
-	known map[int]job.RankState
-	said  map[int]control.Event // in this generation
+// A rankHistory remembers ranks that the job has stopped listing, and the latest event about each rank.
+type rankHistory struct {
+	known     map[int]job.RankState
+	lastEvent map[int]control.Event // in the current generation
 }
 
-// rank is one as the page shows it.
+// rank is a rank as displayed on the page.
 type rank struct {
 	job.RankState
 	State  string  `json:"state"`
-	Waited float64 `json:"waited,omitempty"` // the share of the newest steps for which the others waited for it
+	Waited float64 `json:"waited,omitempty"` // fraction of recent step time that other ranks spent waiting for this rank
 }
 
-func (r *roster) hear(e control.Event) {
+func (r *rankHistory) record(e control.Event) {
 	switch e.Event {
 	case control.EventGeneration:
-		clear(r.said)
+		clear(r.lastEvent)
 	case control.EventSlow, control.EventStalled, control.EventRankLost, control.EventFailed:
-		if r.said == nil {
-			r.said = map[int]control.Event{}
+		if r.lastEvent == nil {
+			r.lastEvent = map[int]control.Event{}
 		}
-		r.said[e.Rank] = e
+		r.lastEvent[e.Rank] = e
 	}
 }
 
-// ranks is the state of each rank, given the processes that live now.
+// ranks returns the state of each rank, given the processes that are currently running.
 func (s *state) ranks(living []job.RankState, waited map[int]float64) []rank {
 	known, lives := map[int]job.RankState{}, map[int]bool{}
-	for number, r := range s.roster.known {
+	for number, r := range s.history.known {
 		if number < s.size {
 			known[number] = r
 		}
@@ -48,7 +48,7 @@ func (s *state) ranks(living []job.RankState, waited map[int]float64) []rank {
 	for _, r := range living {
 		known[r.Rank], lives[r.Rank] = r, true
 	}
-	s.roster.known = known
+	s.history.known = known
 	all := []rank{}
 	for _, number := range slices.Sorted(maps.Keys(known)) {
 		r := rank{known[number], s.stateOf(known[number], lives[number]), waited[number]}
@@ -61,7 +61,7 @@ func (s *state) ranks(living []job.RankState, waited map[int]float64) []rank {
 }
 
 func (s *state) stateOf(r job.RankState, lives bool) string {
-	said := s.roster.said[r.Rank]
+	said := s.history.lastEvent[r.Rank]
 	switch {
 	case s.counts[control.EventFinished] > 0 && (s.end == nil || s.end.OK), s.end != nil && s.end.OK:
 		return "finished"
@@ -71,7 +71,7 @@ func (s *state) stateOf(r job.RankState, lives bool) string {
 		return "lost"
 	case !lives || s.end != nil:
 		return "ended"
-	case s.generation == 0: // not every program joins one
+	case s.generation == 0: // some programs never join a generation
 		return "running"
 	case r.Generation < s.generation:
 		return "starting"

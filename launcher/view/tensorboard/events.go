@@ -9,16 +9,16 @@ import (
 	"github.com/gorun-ml/gorun/launcher/words"
 )
 
-// keptLines is how many events of one kind are remembered, to be written again.
+// keptLines is the number of events of each kind that are kept so that they can be rewritten.
 const keptLines = 64
 
-// story has a job's events as texts, with a tag for each kind. TensorBoard keeps one text of a tag for a
-// step, and forgets texts with the steps that are undone. So a text has all events of its kind at its
-// step, and those of undone steps move to the step that the job goes on from.
-type story []chapter
+// An eventLog writes a job's events as text summaries, with one tag per event kind. TensorBoard keeps only one text
+// per tag and step, and discards the texts of steps that are rolled back. Each text therefore contains all events
+// of its kind at its step, and the events of rolled-back steps move to the step at which the job resumes.
+type eventLog []eventGroup
 
-// chapter is the newest events of a kind. Their steps never fall.
-type chapter struct {
+// An eventGroup holds the most recent events of one kind. Their steps never decrease.
+type eventGroup struct {
 	kind    string
 	lines   []line
 	changed bool
@@ -30,11 +30,11 @@ type line struct {
 	text string
 }
 
-// add takes in an event.
-func (s *story) add(e control.Event) {
-	at := slices.IndexFunc(*s, func(c chapter) bool { return c.kind == e.Event })
+// add records an event.
+func (s *eventLog) add(e control.Event) {
+	at := slices.IndexFunc(*s, func(c eventGroup) bool { return c.kind == e.Event })
 	if at < 0 {
-		at, *s = len(*s), append(*s, chapter{kind: e.Event})
+		at, *s = len(*s), append(*s, eventGroup{kind: e.Event})
 	}
 	c, l := &(*s)[at], line{e.Step, e.T, words.Line(strings.ToValidUTF8(journal.EventLine(e), "\uFFFD"))}
 	if n := len(c.lines); n > 0 {
@@ -46,8 +46,8 @@ func (s *story) add(e control.Event) {
 	c.lines, c.changed = append(c.lines, l), true
 }
 
-// rewind moves the events of a step and of later ones to that step.
-func (s story) rewind(step int) {
+// rewind moves all events after step back to step.
+func (s eventLog) rewind(step int) {
 	for i := range s {
 		for k := range s[i].lines {
 			if l := &s[i].lines[k]; l.step >= step {
@@ -57,8 +57,8 @@ func (s story) rewind(step int) {
 	}
 }
 
-// appendTo adds the newest text of each kind that has changed to a file.
-func (s story) appendTo(file []byte) []byte {
+// appendTo appends to file the latest text of each event kind that has changed.
+func (s eventLog) appendTo(file []byte) []byte {
 	for i, c := range s {
 		if !c.changed {
 			continue
@@ -66,7 +66,7 @@ func (s story) appendTo(file []byte) []byte {
 		last, markdown := c.lines[len(c.lines)-1], ""
 		for _, l := range c.lines {
 			if l.step == last.step {
-				markdown += "    " + l.text + "\n" // a block of code, so that no text is taken for markup
+				markdown += "    " + l.text + "\n" // a code block, so that the text is not interpreted as Markdown
 			}
 		}
 		file = appendEvent(file, last.t, last.step, summary, message{}.withText("gorun.events/"+c.kind, markdown))

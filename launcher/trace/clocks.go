@@ -9,18 +9,19 @@ import (
 	"github.com/gorun-ml/gorun/internal/control"
 )
 
-// process is all that the records have of one rank's process.
+// A process combines all flight records of one rank process.
 type process struct {
-	head       control.FlightHead // of the newest record
+	head       control.FlightHead // from the latest record
 	operations []control.FlightOperation
 	spans      []control.FlightSpan
 	began      int64 // Unix microseconds, on the common clock once it is aligned
 }
 
-// at is a time of the records on the common clock.
+// at converts a time in the records to the common clock.
 func (p *process) at(seconds float64) int64 { return p.began + micros(seconds) }
 
-// until is how long an operation that never ended is drawn: until the next on its lane, the next generation, or the record.
+// until returns the time at which an unfinished operation is drawn as ending: the start of the next operation on
+// its lane or of the next generation, or else the time of the record.
 func (p *process) until(o control.FlightOperation) float64 {
 	for _, later := range p.operations {
 		if later.Generation > o.Generation || later.Generation == o.Generation && later.Group == o.Group && later.Lane == o.Lane && later.Seq > o.Seq {
@@ -30,7 +31,7 @@ func (p *process) until(o control.FlightOperation) float64 {
 	return p.head.Age
 }
 
-// processes joins the records of each process, and orders processes by rank.
+// processes merges the records of each process and returns the processes sorted by rank.
 func processes(flights []control.Flight) []*process {
 	flights = slices.Clone(flights)
 	slices.SortStableFunc(flights, func(a, b control.Flight) int { return cmp.Compare(a.Head.Generation, b.Head.Generation) })
@@ -53,15 +54,16 @@ func processes(flights []control.Flight) []*process {
 	return all
 }
 
-// align puts all processes on one clock. Those of a host have one already. A host's clock is first moved
-// so that its records were taken while they were asked for, and then so that it agrees with common operations.
+// align puts all processes on a common clock. Processes on the same host already share one. Each host's clock is
+// first shifted so that its records fall between the request and the response, and then so that it is consistent
+// with the collectives that it shares with other hosts.
 func align(j Job) []*process {
 	all := processes(j.Flights)
 	var clocks [][]*process
 	ofHost := map[string]int{}
 	for _, p := range all {
 		clock := p.head.Host
-		if p.head.Age == 0 { // an older release: the record was taken some time after its last operation
+		if p.head.Age == 0 { // written by an older release; all we know is that the record postdates its last operation
 			clock += "\n" + p.head.Member
 			for _, o := range p.operations {
 				p.head.Age = max(p.head.Age, o.Begun, *cmp.Or(o.Ended, &o.Begun))
@@ -74,15 +76,16 @@ func align(j Job) []*process {
 		clocks[ofHost[clock]] = append(clocks[ofHost[clock]], p)
 	}
 	for _, clock := range clocks {
-		if t := clock[0].head.T; j.Answered > 0 {
+		t := clock[0].head.T
+		if j.Answered > 0 {
 			move(clock, micros(min(max(t, j.Asked), j.Answered))-micros(t))
 		}
 	}
-	placed := map[meeting]moments{}
+	placed := map[syncPoint]syncTimes{}
 	for len(clocks) > 0 {
 		next := max(0, slices.IndexFunc(clocks, func(clock []*process) bool { return hasMet(clock, placed) }))
-		move(clocks[next], offset(meetings(clocks[next]), placed))
-		maps.Insert(placed, maps.All(meetings(clocks[next])))
+		move(clocks[next], offset(syncPoints(clocks[next]), placed))
+		maps.Insert(placed, maps.All(syncPoints(clocks[next])))
 		clocks = slices.Delete(clocks, next, next+1)
 	}
 	return all
@@ -94,26 +97,26 @@ func move(clock []*process, by int64) {
 	}
 }
 
-// meeting names an all-reduce of all ranks: none ends it before all have begun it.
-type meeting struct {
+// A syncPoint identifies an all-reduce over all ranks. No rank finishes it before all ranks have started it.
+type syncPoint struct {
 	generation uint64
 	lane       int
 	seq        uint32
 }
 
-// moments is when the last of some processes began a meeting, and when the first of them ended it.
-type moments struct{ begun, ended int64 }
+// syncTimes holds the latest start and the earliest end of a syncPoint among a set of processes.
+type syncTimes struct{ begun, ended int64 }
 
-func meetings(clock []*process) map[meeting]moments {
-	all := map[meeting]moments{}
+func syncPoints(clock []*process) map[syncPoint]syncTimes {
+	all := map[syncPoint]syncTimes{}
 	for _, p := range clock {
 		for _, o := range p.operations {
 			if o.Operation != "all-reduce" || o.Group != 0 || o.Bytes == 0 || o.Ended == nil {
 				continue
 			}
-			key, m := meeting{o.Generation, o.Lane, o.Seq}, moments{p.at(o.Begun), p.at(*o.Ended)}
+			key, m := syncPoint{o.Generation, o.Lane, o.Seq}, syncTimes{p.at(o.Begun), p.at(*o.Ended)}
 			if other, ok := all[key]; ok {
-				m = moments{max(m.begun, other.begun), min(m.ended, other.ended)}
+				m = syncTimes{max(m.begun, other.begun), min(m.ended, other.ended)}
 			}
 			all[key] = m
 		}
@@ -121,8 +124,8 @@ func meetings(clock []*process) map[meeting]moments {
 	return all
 }
 
-func hasMet(clock []*process, placed map[meeting]moments) bool {
-	for key := range meetings(clock) {
+func hasMet(clock []*process, placed map[syncPoint]syncTimes) bool {
+	for key := range syncPoints(clock) {
 		if _, ok := placed[key]; ok {
 			return true
 		}
@@ -130,9 +133,9 @@ func hasMet(clock []*process, placed map[meeting]moments) bool {
 	return false
 }
 
-// offset is how far a clock must move. It stays where no meeting ends before it has begun for all.
-// Otherwise it moves so that the median meeting ends at the same time on both clocks.
-func offset(own, placed map[meeting]moments) int64 {
+// offset returns the amount by which to shift a clock. It is 0 if no sync point ends before all ranks have started
+// it. Otherwise it makes the median sync point end at the same time on both clocks.
+func offset(own, placed map[syncPoint]syncTimes) int64 {
 	least, most := int64(math.MinInt64), int64(math.MaxInt64)
 	var apart []int64
 	for key, m := range own {

@@ -13,10 +13,10 @@ import (
 	"github.com/gorun-ml/gorun/internal/control"
 )
 
-// mostBytes bounds a file of a record, of which ranks write a tenth at most.
-const mostBytes = 4 << 20
+// maxBytes limits the size of a record file. Ranks write at most a tenth of this.
+const maxBytes = 4 << 20
 
-// Read reads the records that ranks have left in a folder.
+// Read reads the flight records that ranks wrote to dir.
 func Read(dir string) ([]control.Flight, error) {
 	entries, err := os.ReadDir(dir)
 	if err != nil {
@@ -32,7 +32,7 @@ func Read(dir string) ([]control.Flight, error) {
 		if f.Operations, err = readFile[control.FlightOperation](filepath.Join(dir, e.Name()), &f.Head); err != nil {
 			return nil, err
 		}
-		// Older releases write no spans, nor does a rank before its first step.
+		// The spans file is missing for older releases, and for a rank that has not completed a step.
 		if f.Spans, err = readFile[control.FlightSpan](filepath.Join(dir, name+control.SpansFile), nil); err != nil && !errors.Is(err, fs.ErrNotExist) {
 			return nil, err
 		}
@@ -46,23 +46,23 @@ func readFile[T any](path string, head *control.FlightHead) ([]T, error) {
 	if err != nil {
 		return nil, err
 	}
-	defer func() { _ = f.Close() }() // only read from
+	defer func() { _ = f.Close() }() // opened read-only
 	all, err := readLines[T](f, head)
 	if err != nil {
-		return nil, fmt.Errorf("%s is no flight record (%w): remove it", path, err)
+		return nil, fmt.Errorf("%s is not a flight record (%w): remove it", path, err)
 	}
 	return all, nil
 }
 
-// readLines reads a head, unless that is nil, and then an object a line.
+// readLines decodes a header into head, unless head is nil, followed by one JSON object per line.
 func readLines[T any](r io.Reader, head *control.FlightHead) (all []T, err error) {
-	lines := json.NewDecoder(io.LimitReader(r, mostBytes))
+	lines := json.NewDecoder(io.LimitReader(r, maxBytes))
 	if head != nil {
 		if err := lines.Decode(head); err != nil {
 			return nil, err
 		}
 		if head.Member == "" || head.Rank < 0 || head.Rank >= head.Size {
-			return nil, errors.New("its first line names no rank")
+			return nil, errors.New("its first line does not identify a rank")
 		}
 	}
 	for {

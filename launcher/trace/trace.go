@@ -1,5 +1,5 @@
-// Package trace draws the flight records of a job's ranks on one clock, in Chrome's trace event format,
-// which Perfetto opens.
+// Package trace merges the flight records of a job's ranks into one timeline in the Chrome trace event format,
+// which Perfetto can open.
 //
 //	job      │ generation 1                    ▲ saved       │ generation 2
 //	rank 0   │ step 41                 │ step 42
@@ -20,27 +20,28 @@ import (
 	"github.com/gorun-ml/gorun/launcher/journal"
 )
 
-// Job is what a trace is made of.
+// A Job is the input for a trace.
 type Job struct {
 	Name    string
-	Flights []control.Flight // a process may have several, of different generations
-	Events  []control.Event  // by the job's clock
-	// Asked and Answered enclose when the records were taken, in Unix seconds by the job's clock. They are 0 where unknown.
+	Flights []control.Flight // a process may have several, from different generations
+	Events  []control.Event  // timed by the job's clock
+	// Asked and Answered bound the time at which the records were taken, in Unix seconds on the job's clock. They
+	// are 0 if unknown.
 	Asked, Answered float64
-	// Left says that ranks wrote the records at a failure, and were not asked for them.
+	// Left reports that the ranks wrote the records after a failure, rather than on request.
 	Left bool
 }
 
-// Summary is what a trace has.
+// A Summary describes the contents of a trace.
 type Summary struct {
-	Ranks       []int // in order
-	First, Last int   // whole steps; 0 for none
+	Ranks       []int // sorted
+	First, Last int   // first and last complete step; 0 for none
 	Seconds     float64
 }
 
-// event is one of the format. Times are microseconds.
+// An event is a Chrome trace event. Times are in microseconds.
 type event struct {
-	Phase    string         `json:"ph"` // X a slice, i an instant, M a name
+	Phase    string         `json:"ph"` // X for a slice, i for an instant, M for metadata
 	Name     string         `json:"name"`
 	Category string         `json:"cat,omitempty"`
 	Process  int            `json:"pid"`
@@ -51,14 +52,14 @@ type event struct {
 	Args     map[string]any `json:"args,omitempty"`
 }
 
-// track is a row of the viewer.
+// A track is a row in the trace viewer.
 type track struct {
 	process int
 	name    string
 }
 
-// drawing is a trace while it is made.
-type drawing struct {
+// A builder accumulates a trace.
+type builder struct {
 	names    []event
 	events   []event
 	threads  map[track]int
@@ -66,25 +67,25 @@ type drawing struct {
 	summary  Summary
 }
 
-// jobProcess has the job's own tracks. Ranks follow it.
+// jobProcess is the process ID of the job-level tracks. The ranks have the following IDs.
 const jobProcess = 1
 
 // Write writes a job's trace.
 func Write(w io.Writer, j Job) (Summary, error) {
-	d := &drawing{threads: map[track]int{}, from: math.MaxInt64, to: math.MinInt64}
+	d := &builder{threads: map[track]int{}, from: math.MaxInt64, to: math.MinInt64}
 	d.name(jobProcess, "job "+j.Name)
 	for i, p := range align(j) {
 		d.rank(jobProcess+1+i, p)
 	}
 	if len(d.events) > 0 {
-		d.to = max(d.to, micros(j.Asked)) // ranks may have stood still since
+		d.to = max(d.to, micros(j.Asked)) // ranks may have been stalled since their last activity
 		d.summary.Seconds = float64(d.to-d.from) / 1e6
-		d.story(j.Events)
+		d.jobEvents(j.Events)
 	}
 	for i := range d.events {
 		d.events[i].At -= d.from
 	}
-	// A slice comes before those that it contains.
+	// A slice must precede the slices that it contains.
 	slices.SortStableFunc(d.events, func(a, b event) int {
 		return cmp.Or(cmp.Compare(a.At, b.At), cmp.Compare(b.length(), a.length()))
 	})
@@ -102,35 +103,38 @@ func (e event) length() int64 {
 	return *e.Lasts
 }
 
-// name names a process, and has viewers keep the order of their numbers.
-func (d *drawing) name(process int, name string) {
+// name labels a process and makes viewers sort it by its ID.
+func (d *builder) name(process int, name string) {
 	d.names = append(d.names,
 		event{Phase: "M", Name: "process_name", Process: process, Args: map[string]any{"name": name}},
 		event{Phase: "M", Name: "process_sort_index", Process: process, Args: map[string]any{"sort_index": process}})
 }
 
-// thread is the number of a track. No two tracks have the same, because Perfetto wants that.
-func (d *drawing) thread(t track) int {
+// thread returns the thread ID of a track. Perfetto requires the IDs to be unique across processes.
+func (d *builder) thread(t track) int {
 	if d.threads[t] == 0 {
-		d.threads[t] = len(d.threads) + 1_000_000 // beyond all processes, each of which is its own first thread
+		d.threads[t] = len(d.threads) + 1_000_000 // above all process IDs, which double as main thread IDs
 		d.names = append(d.names, event{Phase: "M", Name: "thread_name", Process: t.process, Thread: d.threads[t], Args: map[string]any{"name": t.name}})
 	}
 	return d.threads[t]
 }
 
-// slice adds what went on from one moment to another.
-func (d *drawing) slice(t track, category, name string, from, to int64, args map[string]any) {
+// slice adds an event with a duration.
+func (d *builder) slice(t track, category, name string, from, to int64, args map[string]any) {
 	to = max(from, to)
 	d.from, d.to = min(d.from, from), max(d.to, to)
-	d.events = append(d.events, event{Phase: "X", Name: name, Category: category, Process: t.process, Thread: d.thread(t), At: from, Lasts: new(to - from), Args: args})
+	d.events = append(d.events, event{
+		Phase: "X", Name: name, Category: category, Process: t.process, Thread: d.thread(t),
+		At: from, Lasts: new(to - from), Args: args,
+	})
 }
 
-// rank draws a process.
-func (d *drawing) rank(id int, p *process) {
+// rank adds the tracks of one rank process.
+func (d *builder) rank(id int, p *process) {
 	d.name(id, fmt.Sprintf("rank %d (host %s, pid %d)", p.head.Rank, p.head.Host, p.head.PID))
 	d.summary.Ranks = append(d.summary.Ranks, p.head.Rank)
 	steps := track{id, "steps"}
-	for _, s := range p.spans { // steps first: a part may be as long as its step
+	for _, s := range p.spans { // steps first, because a phase may be as long as its step
 		if s.Part == "" {
 			d.slice(steps, "step", fmt.Sprintf("step %d", s.Step), p.at(s.Begun), p.at(s.Ended), map[string]any{"step": s.Step})
 			d.summary.First, d.summary.Last = min(cmp.Or(d.summary.First, s.Step), s.Step), max(d.summary.Last, s.Step)
@@ -153,15 +157,15 @@ func (d *drawing) rank(id int, p *process) {
 		if ended == nil {
 			name, ended = name+" (unfinished)", new(p.until(o))
 		}
-		// Operations of one microsecond are drawn one after the other, or viewers would nest them.
+		// Operations within the same microsecond are drawn in sequence, because viewers would otherwise nest them.
 		from := max(p.at(o.Begun), free[lane])
 		free[lane] = max(p.at(*ended), from+1)
 		d.slice(lane, "operation", name, from, free[lane], args)
 	}
 }
 
-// story draws generations and events, as far as they fall into the time that the records cover.
-func (d *drawing) story(events []control.Event) {
+// jobEvents adds the generations and events that fall within the time covered by the records.
+func (d *builder) jobEvents(events []control.Event) {
 	generations, happened := track{jobProcess, "generations"}, track{jobProcess, "events"}
 	from, to := d.from, d.to
 	for i, e := range events {
@@ -172,9 +176,10 @@ func (d *drawing) story(events []control.Event) {
 				until = min(to, micros(events[i+1+next].T))
 			}
 			if until > max(at, from) {
-				d.slice(generations, "generation", fmt.Sprintf("generation %d", e.Generation), max(at, from), until, map[string]any{"ranks": e.Size, "why": e.Detail})
+				d.slice(generations, "generation", fmt.Sprintf("generation %d", e.Generation), max(at, from), until,
+					map[string]any{"ranks": e.Size, "why": e.Detail})
 			}
-		} else if at >= from && at <= to+aftermath {
+		} else if at >= from && at <= to+eventSlack {
 			d.events = append(d.events, event{
 				Phase: "i", Scope: "t", Name: e.Event, Category: "event", Process: jobProcess, Thread: d.thread(happened), At: at,
 				Args: map[string]any{"step": e.Step, "detail": journal.EventLine(e)},
@@ -183,7 +188,8 @@ func (d *drawing) story(events []control.Event) {
 	}
 }
 
-// aftermath is how long after the last record events are still drawn, in microseconds: the launcher learns of a loss later than the ranks.
-const aftermath = 2_000_000
+// eventSlack is how long after the last record events are still included, in microseconds. The launcher detects a
+// loss later than the ranks do.
+const eventSlack = 2_000_000
 
 func micros(seconds float64) int64 { return int64(math.Round(seconds * 1e6)) }

@@ -159,7 +159,7 @@ func TestRead(t *testing.T) {
 	for text, want := range map[string]string{
 		head + operation:      "",
 		"":                    "EOF",
-		operation:             "names no rank",
+		operation:             "does not identify a rank",
 		head + operation[:30]: "unexpected EOF",
 	} {
 		dir := t.TempDir()

@@ -9,22 +9,22 @@ import (
 	"github.com/gorun-ml/gorun/internal/store/credentials"
 )
 
-// kind is a kind of store.
+// A kind describes an object store provider.
 type kind struct {
 	scheme string
-	form   string // of an address
-	marks  string // that a bucket's name may have, beside small letters and digits
-	// open finds the store and its credentials, and sends nothing.
-	open      func(b *Bucket, h credentials.Host, bucket string) (dialect, *credentials.Source, error)
-	version   string          // the header that has an object's version
-	actions   map[verb]string // the permissions that requests need
-	variables []string        // that mean the same on any host
+	form   string // URL syntax, for error messages
+	marks  string // characters allowed in a bucket name besides lowercase letters and digits
+	// open resolves the endpoint and the credentials. It makes no requests.
+	open      func(b *Bucket, h credentials.Host, bucket string) (protocol, *credentials.Source, error)
+	version   string          // response header that holds an object's version
+	actions   map[verb]string // permission required for each kind of request
+	variables []string        // environment variables that are valid on any host
 }
 
 var kinds = []kind{{
 	scheme: "s3://", form: "s3://BUCKET/PREFIX", marks: "-.", open: openS3, version: "Etag",
 	actions: map[verb]string{
-		reading: "s3:GetObject", looking: "s3:GetObject and s3:ListBucket", writing: "s3:PutObject", listing: "s3:ListBucket", removing: "s3:DeleteObject",
+		reading: "s3:GetObject", statting: "s3:GetObject and s3:ListBucket", writing: "s3:PutObject", listing: "s3:ListBucket", removing: "s3:DeleteObject",
 	},
 	variables: []string{
 		"AWS_ENDPOINT_URL", "AWS_ENDPOINT_URL_S3", "AWS_ENDPOINT_URL_STS", "AWS_REGION", "AWS_DEFAULT_REGION",
@@ -36,7 +36,7 @@ var kinds = []kind{{
 }, {
 	scheme: "gs://", form: "gs://BUCKET/PREFIX", marks: "-._", open: openGCS, version: "X-Goog-Generation",
 	actions: map[verb]string{
-		reading: "storage.objects.get", looking: "storage.objects.get", writing: "storage.objects.create (and .delete to replace)",
+		reading: "storage.objects.get", statting: "storage.objects.get", writing: "storage.objects.create (and .delete to replace)",
 		listing: "storage.objects.list", removing: "storage.objects.delete",
 	},
 	variables: []string{
@@ -46,7 +46,7 @@ var kinds = []kind{{
 }, {
 	scheme: "az://", form: "az://CONTAINER/PREFIX or az://CONTAINER@ACCOUNT/PREFIX", marks: "-@", open: openAzure, version: "Etag",
 	actions: map[verb]string{
-		reading: "blobs/read (r in a SAS)", looking: "blobs/read (r in a SAS)", writing: "blobs/write (w in a SAS)",
+		reading: "blobs/read (r in a SAS)", statting: "blobs/read (r in a SAS)", writing: "blobs/write (w in a SAS)",
 		listing: "blobs/read (l in a SAS)", removing: "blobs/delete (d in a SAS)",
 	},
 	variables: []string{
@@ -65,20 +65,21 @@ func kindOf(address string) (kind, bool) {
 	return kind{}, false
 }
 
-// CheckAddress refuses an address of a store that Open would refuse for its form.
+// CheckAddress validates the syntax of an object store URL, as Open does.
 func CheckAddress(address string) error {
 	_, _, _, err := parse(address)
 	return err
 }
 
-// IsAddress says whether s names objects in a store, and not a folder.
+// IsAddress reports whether s is an object store URL rather than a local path.
 func IsAddress(s string) bool {
 	_, ok := kindOf(s)
 	return ok
 }
 
-// Variables are those that another host needs to open the addresses; without any, those of all
-// stores. What a platform sets for one container, such as the URI of its role, is not among them.
+// Variables returns the names of the environment variables that another host needs to open the given URLs. With no
+// arguments, it returns those of all providers. Variables that a platform sets for a single container, such as the
+// URI of its role, are excluded.
 func Variables(addresses ...string) (names []string) {
 	for _, k := range kinds {
 		if len(addresses) == 0 || slices.ContainsFunc(addresses, func(a string) bool { return strings.HasPrefix(a, k.scheme) }) {
@@ -88,7 +89,7 @@ func Variables(addresses ...string) (names []string) {
 	return names
 }
 
-// parse takes an address apart. The prefix has no slash at either end.
+// parse splits a URL into its parts. The prefix has no leading or trailing slash.
 func parse(address string) (k kind, bucket, prefix string, err error) {
 	k, ok := kindOf(address)
 	if !ok {
@@ -96,24 +97,25 @@ func parse(address string) (k kind, bucket, prefix string, err error) {
 	}
 	bucket, prefix, _ = strings.Cut(address[len(k.scheme):], "/")
 	if strings.Contains(address, "?") && strings.Contains(address, "sig=") {
-		return k, "", "", errors.New("a SAS is a secret, and addresses are shown: put it in AZURE_STORAGE_SAS_TOKEN")
+		return k, "", "", errors.New("a SAS is a secret, and URLs appear in output: put it in AZURE_STORAGE_SAS_TOKEN")
 	}
 	if len(bucket) < 3 || len(bucket) > 222 || strings.Contains(bucket, "..") || !plain(bucket, k.marks) {
 		return k, "", "", fmt.Errorf("want %s", k.form)
 	}
 	prefix = strings.Trim(prefix, "/")
 	if prefix != "" && !validKey(prefix) {
-		return k, "", "", errors.New("its prefix has an empty or dotted part")
+		return k, "", "", errors.New("the prefix has an empty, . or .. path segment")
 	}
 	return k, bucket, prefix, nil
 }
 
-// plain says whether a name has only small letters, digits and marks, so that it is safe in a URL.
+// plain reports whether name consists only of lowercase letters, digits and marks, so that it is safe in a URL.
 func plain(name, marks string) bool {
 	return strings.Trim(name, "abcdefghijklmnopqrstuvwxyz0123456789"+marks) == ""
 }
 
-// validKey refuses the parts that servers and proxies resolve, which would lead to another object.
+// validKey reports whether key has no empty, "." or ".." segments. Servers and proxies normalize those, which would
+// address a different object.
 func validKey(key string) bool {
 	return !slices.ContainsFunc(strings.Split(key, "/"), func(part string) bool { return part == "" || part == "." || part == ".." })
 }

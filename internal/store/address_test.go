@@ -32,7 +32,7 @@ func TestTheCloudsOwnAddresses(t *testing.T) {
 		{"az://abc@ours", "", "", "https://ours.blob.core.windows.net/abc/x/y"},
 		{"az://abc", "AZURE_STORAGE_CONNECTION_STRING", "AccountName=mine;EndpointSuffix=core.chinacloudapi.cn", "https://mine.blob.core.chinacloudapi.cn/abc/x/y"},
 	} {
-		if got := open(t, c[0], keys.With(c[1], c[2]).Lookup).dialect.url(request{key: "x/y"}); got != c[3] {
+		if got := open(t, c[0], keys.With(c[1], c[2]).Lookup).protocol.url(request{key: "x/y"}); got != c[3] {
 			t.Errorf("%s with %s=%s is at %s, want %s", c[0], c[1], c[2], got, c[3])
 		}
 	}
@@ -43,11 +43,11 @@ func TestWrongAddresses(t *testing.T) {
 		{"s3://B/x", "", "", "want s3://BUCKET/PREFIX"},
 		{"gs://", "", "", "want gs://BUCKET/PREFIX"},
 		{"az://abc@", "", "", "want az://CONTAINER/PREFIX or"},
-		{"az://abc@a@b", "", "", "want a storage account's name"},
+		{"az://abc@a@b", "", "", "want a storage account name"},
 		{"az://abc/x", "", "", "set AZURE_STORAGE_ACCOUNT"},
 		{"az://abc/x?sv=1&sig=hidden", "", "", "put it in AZURE_STORAGE_SAS_TOKEN"},
 		{"s3://id:hidden/x@abc/x", "", "", "want s3://BUCKET/PREFIX"},
-		{"s3://abc/../x", "", "", "dotted part"},
+		{"s3://abc/../x", "", "", ". or .. path segment"},
 		{"gs://abc/a//x", "", "", "empty"},
 		{"s3://abc", "AWS_REGION", "a/b", "AWS_REGION=a/b: want a region"},
 		{"s3://abc", "AWS_S3_ADDRESSING_STYLE", "host", "want auto, virtual or path"},

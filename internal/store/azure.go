@@ -18,14 +18,14 @@ import (
 	"github.com/gorun-ml/gorun/internal/store/credentials"
 )
 
-// azure is the protocol of Azure Blob Storage. A version is an ETag; the digest is MD5.
+// azure implements the Azure Blob Storage protocol. Versions are ETags, and checksums are MD5.
 type azure struct {
 	*Bucket
 	account   string
-	container string // its URL
+	container string // URL of the container
 }
 
-func openAzure(b *Bucket, h credentials.Host, name string) (dialect, *credentials.Source, error) {
+func openAzure(b *Bucket, h credentials.Host, name string) (protocol, *credentials.Source, error) {
 	container, account, named := strings.Cut(name, "@")
 	if container == "" || named && account == "" {
 		return nil, nil, fmt.Errorf("want %s", b.kind.form)
@@ -50,12 +50,12 @@ func (a azure) sign(r *http.Request, _ request, s credentials.Secret) error {
 	case s.Token != "":
 		r.Header.Set("Authorization", "Bearer "+s.Token)
 	case s.Key != "":
-		r.Header.Set("Authorization", "SharedKey "+a.account+":"+base64.StdEncoding.EncodeToString(keyed([]byte(s.Key), a.signed(r))))
+		r.Header.Set("Authorization", "SharedKey "+a.account+":"+base64.StdEncoding.EncodeToString(hmacSHA256([]byte(s.Key), a.signed(r))))
 	}
 	return nil
 }
 
-// signed is the text that an account's key signs
+// signed returns the string to sign with an account key
 // (https://learn.microsoft.com/rest/api/storageservices/authorize-with-shared-key).
 func (a azure) signed(r *http.Request) string {
 	length := ""
@@ -81,16 +81,16 @@ func (a azure) signed(r *http.Request) string {
 }
 
 var azureCauses = map[string]cause{
-	"BlobNotFound": missing, "AuthenticationFailed": stranger, "Md5Mismatch": passing,
-	"BlobAlreadyExists": changed, // 409, where others say 412
+	"BlobNotFound": missing, "AuthenticationFailed": unauthenticated, "Md5Mismatch": transient,
+	"BlobAlreadyExists": changed, // 409, where other stores return 412
 	"InvalidBlockList":  changed, // another writer's commit has discarded the blocks
 	"LeaseIdMissing":    other,
 }
 
 func (a azure) fault(resp *http.Response, text []byte) fault {
-	var said struct{ Code, Message string }
-	_ = xml.Unmarshal(text, &said) // an answer to HEAD has the code in a header
-	f := fault{byStatus(resp.StatusCode), cmp.Or(said.Code, resp.Header.Get("X-Ms-Error-Code")), said.Message}
+	var parsed struct{ Code, Message string }
+	_ = xml.Unmarshal(text, &parsed) // a response to HEAD carries the code in a header
+	f := fault{byStatus(resp.StatusCode), cmp.Or(parsed.Code, resp.Header.Get("X-Ms-Error-Code")), parsed.Message}
 	if cause, known := azureCauses[f.code]; known {
 		f.cause = cause
 	}
@@ -99,7 +99,7 @@ func (a azure) fault(resp *http.Response, text []byte) fault {
 
 func (a azure) stat(ctx context.Context, key string) (int64, string, error) { return a.head(ctx, key) }
 
-// put sends a large object in blocks, because MD5 is about as slow as a network.
+// put uploads a large object in concurrent blocks, because computing MD5 is about as slow as the network.
 func (a azure) put(ctx context.Context, key string, c content, was *string) error {
 	q := request{verb: writing, method: http.MethodPut, key: key, header: conditional(map[string]string{}, was), body: c}
 	if c.bytes <= a.policy.part {
@@ -124,7 +124,8 @@ func (a azure) put(ctx context.Context, key string, c content, was *string) erro
 	return err
 }
 
-// putBlock names a block by its place and digest, so that two writers of one object never mix their bytes.
+// putBlock uploads a block. Its ID is derived from its index and checksum, so that concurrent writers of one object
+// never mix their data.
 func (a azure) putBlock(ctx context.Context, key string, i int, block content) (id string, err error) {
 	sum, err := block.digest(ctx, md5.New())
 	if err != nil {
@@ -149,7 +150,7 @@ func (a azure) page(ctx context.Context, prefix string, shallow bool, token stri
 		query.Set("delimiter", "/")
 	}
 	_, err = a.call(ctx, request{verb: listing, method: http.MethodGet, key: prefix, query: query, decode: func(text []byte) error {
-		var said struct {
+		var parsed struct {
 			XMLName xml.Name `xml:"EnumerationResults"`
 			Blobs   []struct {
 				Name     blobName
@@ -160,20 +161,20 @@ func (a azure) page(ctx context.Context, prefix string, shallow bool, token stri
 			Folders    []blobName `xml:"Blobs>BlobPrefix>Name"`
 			NextMarker string
 		}
-		if err := xml.Unmarshal(text, &said); err != nil {
+		if err := xml.Unmarshal(text, &parsed); err != nil {
 			return err
 		}
-		objects, next = nil, said.NextMarker
-		for _, blob := range said.Blobs {
+		objects, next = nil, parsed.NextMarker
+		for _, blob := range parsed.Blobs {
 			modified, err := http.ParseTime(blob.Modified)
 			if err != nil {
 				return err
 			}
-			if blob.Type != "directory" { // of an account with a hierarchical namespace
+			if blob.Type != "directory" { // accounts with a hierarchical namespace list directories too
 				objects = append(objects, Object{string(blob.Name), blob.Bytes, modified})
 			}
 		}
-		for _, folder := range said.Folders {
+		for _, folder := range parsed.Folders {
 			objects = append(objects, Object{Name: string(folder)})
 		}
 		return nil
@@ -181,7 +182,7 @@ func (a azure) page(ctx context.Context, prefix string, shallow bool, token stri
 	return objects, next, err
 }
 
-// blobName is a name in a list. Azure percent-encodes a name with characters that XML can't hold.
+// A blobName is a name in a listing. Azure percent-encodes names with characters that XML cannot represent.
 type blobName string
 
 func (n *blobName) UnmarshalXML(d *xml.Decoder, start xml.StartElement) error {

@@ -21,7 +21,7 @@ import (
 )
 
 // hasty pauses little, and has small parts and pages.
-var hasty = policy{tries: 6, pause: time.Millisecond, most: 4 * time.Millisecond, idle: time.Minute, part: 16 << 10, page: 3}
+var hasty = policy{tries: 6, pause: time.Millisecond, maxPause: 4 * time.Millisecond, idle: time.Minute, part: 16 << 10, page: 3}
 
 // TestConformance is what every dialect does. scripts/stores runs it against real stores.
 func TestConformance(t *testing.T) {
@@ -219,7 +219,7 @@ func testNames(t *testing.T, b *Bucket, server *storetest.Server) {
 	if got := text(t, open(t, b.Address+"/a b+c", server.Lookup), ""); got != "a b+c" {
 		t.Errorf("the object at the address itself has %q", got)
 	}
-	if err := b.Put(t.Context(), "../x", body("y")); err == nil || !strings.Contains(err.Error(), "dotted part") {
+	if err := b.Put(t.Context(), "../x", body("y")); err == nil || !strings.Contains(err.Error(), ". or .. path segment") {
 		t.Errorf("%v, want a name that leaves the prefix to be refused", err)
 	}
 }
@@ -317,7 +317,7 @@ func testUnreliableStore(t *testing.T, b *Bucket, server *storetest.Server) {
 // A store that is killed while objects come and go, and begins anew, costs time as well; what
 // it said to have stored is there.
 func testRestartedStore(t *testing.T, b *Bucket, server *storetest.Server) {
-	b.policy.tries, b.policy.part = 12, patient.part
+	b.policy.tries, b.policy.part = 12, defaultPolicy.part
 	server.Disturb(func(n int, _ *http.Request) storetest.Fault {
 		if n == 9 || n == 30 {
 			return storetest.Killed
@@ -361,7 +361,7 @@ func everything(ctx context.Context, b *Bucket) map[verb]error {
 	_, _, get := b.Get(ctx, "x")
 	_, _, stat := b.Stat(ctx, "x")
 	_, list := b.List(ctx)
-	return map[verb]error{reading: get, looking: stat, listing: list, writing: b.Put(ctx, "x", body("y")), removing: b.Delete(ctx, "x")}
+	return map[verb]error{reading: get, statting: stat, listing: list, writing: b.Put(ctx, "x", body("y")), removing: b.Delete(ctx, "x")}
 }
 
 func testPermissions(t *testing.T, b *Bucket, server *storetest.Server) {
@@ -380,7 +380,7 @@ func testPermissions(t *testing.T, b *Bucket, server *storetest.Server) {
 
 // A store may refuse a large object before it has read any of it.
 func testEarlyRefusal(t *testing.T, b *Bucket, server *storetest.Server) {
-	b.policy.part = patient.part
+	b.policy.part = defaultPolicy.part
 	large := body(strings.Repeat("x", 2<<20))
 	server.Disturb(first(1, storetest.Forbidden))
 	if err := b.Put(t.Context(), "x", large); !errors.Is(err, ErrRefused) {

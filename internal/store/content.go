@@ -11,15 +11,15 @@ import (
 	"sync"
 )
 
-// Body is what is put, in pieces that stay as they are meanwhile. The store is told its
-// digest, and refuses other bytes.
+// A Body is the data of an upload. Its pieces must not be modified during the upload. The store is sent a checksum,
+// and rejects data that does not match it.
 type Body struct {
 	Pieces [][]byte
 	Bytes  int64
 	SHA256 [sha256.Size]byte
 }
 
-// content is bytes to send, which can be read again for each try.
+// content is a request body that can be reread for each attempt.
 type content struct {
 	from   io.ReaderAt
 	bytes  int64
@@ -36,7 +36,7 @@ func (b Body) content() content {
 	return content{p, b.Bytes, b.SHA256[:]}
 }
 
-// small is the content of a request that is no object.
+// small returns the content for a short request body that is not object data.
 func small(text []byte) content {
 	sum := sha256.Sum256(text)
 	return content{bytes.NewReader(text), int64(len(text)), sum[:]}
@@ -44,7 +44,7 @@ func small(text []byte) content {
 
 func (c content) reader() io.Reader { return io.NewSectionReader(c.from, 0, c.bytes) }
 
-// digest hashes the content; it ends with its context.
+// digest hashes the content. It stops early if ctx is done.
 func (c content) digest(ctx context.Context, h hash.Hash) ([]byte, error) {
 	buffer := make([]byte, min(c.bytes, 128<<10))
 	for at := int64(0); at < c.bytes; {
@@ -61,20 +61,21 @@ func (c content) digest(ctx context.Context, h hash.Hash) ([]byte, error) {
 	return h.Sum(nil), nil
 }
 
-// partsAtOnce is how many parts of an object travel together, so that hashing and sending overlap.
-const partsAtOnce = 4
+// concurrentParts is the number of parts of an object that are uploaded concurrently, so that hashing and sending
+// overlap.
+const concurrentParts = 4
 
-// inParts calls send for parts of size bytes, or for larger ones if they would be more than most.
-// It returns what send has called each, in their order.
+// inParts splits c into parts of size bytes and calls send for each. It enlarges the parts if their number would
+// exceed the given limit. It returns the IDs that send returned, in part order.
 func (c content) inParts(ctx context.Context, size, most int64, send func(ctx context.Context, i int, part content) (string, error)) ([]string, error) {
 	size = max(size, (c.bytes+most-1)/most)
 	names := make([]string, (c.bytes+size-1)/size)
 	ctx, fail := context.WithCancelCause(ctx)
 	defer fail(nil)
 	var senders sync.WaitGroup
-	for first := range partsAtOnce {
+	for first := range concurrentParts {
 		senders.Go(func() {
-			for i := first; i < len(names) && ctx.Err() == nil; i += partsAtOnce {
+			for i := first; i < len(names) && ctx.Err() == nil; i += concurrentParts {
 				at := int64(i) * size
 				n := min(size, c.bytes-at)
 				var err error
@@ -88,7 +89,7 @@ func (c content) inParts(ctx context.Context, size, most int64, send func(ctx co
 	return names, context.Cause(ctx)
 }
 
-// pieces reads slices as if they were one.
+// pieces implements io.ReaderAt over the concatenation of several slices.
 type pieces struct {
 	all  [][]byte
 	ends []int64

@@ -31,7 +31,7 @@ func BenchmarkBesideCurl(b *testing.B) {
 			}
 			env, curl := server.Bare("run/x")
 			bucket := open(b, server.Address("run"), env.Lookup)
-			bucket.policy = patient
+			bucket.policy = defaultPolicy
 			var hashing, ours, theirs, signed []float64
 			timed := func(all *[]float64, do func()) {
 				began := time.Now()

@@ -2,8 +2,8 @@ package store
 
 import "strings"
 
-// domains are those of Amazon's partitions that are apart from the others, by how the names of
-// their regions begin. Its SDKs have the same list (partitions.json).
+// domains maps region name prefixes to the domains of the isolated AWS partitions. The AWS SDKs have the same list
+// (partitions.json).
 var domains = map[string]string{
 	"cn-":      "amazonaws.com.cn",
 	"eusc-":    "amazonaws.eu",
@@ -13,7 +13,7 @@ var domains = map[string]string{
 	"eu-isoe-": "cloud.adc-e.uk",
 }
 
-// domain is where Amazon's services of a region are.
+// domain returns the domain of the AWS services in a region.
 func domain(region string) string {
 	for prefix, domain := range domains {
 		if strings.HasPrefix(region, prefix) {

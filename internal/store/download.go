@@ -16,9 +16,9 @@ import (
 	"github.com/gorun-ml/gorun/internal/disk"
 )
 
-// Get reads an object, and decodes its Content-Encoding. The size is -1 where it is not known
-// beforehand. A read that breaks off is resumed. Where the store tells a digest, the last read
-// fails unless the bytes have it.
+// Get opens an object for reading and decodes its Content-Encoding. The size is -1 if it is not known in advance.
+// An interrupted download is resumed. If the store provides a checksum, the last read fails unless the data matches
+// it.
 func (b *Bucket) Get(ctx context.Context, name string) (io.ReadCloser, int64, error) {
 	key, err := b.key(name)
 	if err != nil {
@@ -29,9 +29,9 @@ func (b *Bucket) Get(ctx context.Context, name string) (io.ReadCloser, int64, er
 	if err != nil {
 		return nil, 0, err
 	}
-	d.version, d.encoding, d.bytes, d.now = resp.Header.Get(b.kind.version), resp.Header.Get("Content-Encoding"), resp.ContentLength, resp.Body
+	d.version, d.encoding, d.bytes, d.body = resp.Header.Get(b.kind.version), resp.Header.Get("Content-Encoding"), resp.ContentLength, resp.Body
 	if d.bytes < 0 && !slices.Contains(resp.TransferEncoding, "chunked") { // a broken connection would look like the end
-		return nil, 0, errors.Join(fmt.Errorf("%s: an answer without a length", name), d.Close())
+		return nil, 0, errors.Join(fmt.Errorf("%s: the response has no length", name), d.Close())
 	}
 	d.hash, d.digest = digestIn(resp)
 	r, size, err := decoded(d, d.bytes, key, d.encoding)
@@ -41,13 +41,13 @@ func (b *Bucket) Get(ctx context.Context, name string) (io.ReadCloser, int64, er
 	return r, size, nil
 }
 
-// Download makes the file at a path of an object, whole or not at all, and the folders above it.
+// Download saves an object to a file atomically, creating parent directories as needed.
 func (b *Bucket) Download(ctx context.Context, name, file string) error {
 	r, _, err := b.Get(ctx, name)
 	if err != nil {
 		return err
 	}
-	defer r.Close() // only read from
+	defer r.Close() // read-only
 	if err := os.MkdirAll(filepath.Dir(file), 0o777); err != nil {
 		return err
 	}
@@ -57,8 +57,7 @@ func (b *Bucket) Download(ctx context.Context, name, file string) error {
 	})
 }
 
-// download is an object on its way. Where the connection breaks it goes on with the rest, of
-// the same version.
+// A download is an object being read. If the connection breaks, it resumes with the rest of the same version.
 type download struct {
 	ctx       context.Context
 	bucket    *Bucket
@@ -66,8 +65,8 @@ type download struct {
 	version   string
 	encoding  string
 	at, bytes int64 // bytes is -1 if not known
-	now       io.ReadCloser
-	failed    error // for good
+	body      io.ReadCloser
+	failed    error // permanent
 	breaks    int
 	brokeAt   int64
 	hash      hash.Hash
@@ -80,7 +79,7 @@ func (d *download) ask(header map[string]string) (*http.Response, error) {
 
 func (d *download) Read(p []byte) (int, error) {
 	for d.failed == nil {
-		n, err := d.now.Read(p)
+		n, err := d.body.Read(p)
 		d.at += int64(n)
 		if d.hash != nil {
 			d.hash.Write(p[:n])
@@ -88,7 +87,7 @@ func (d *download) Read(p []byte) (int, error) {
 		ended := d.at == d.bytes || d.bytes < 0 && err == io.EOF
 		switch {
 		case ended && d.hash != nil && base64.StdEncoding.EncodeToString(d.hash.Sum(nil)) != d.digest:
-			d.failed = fmt.Errorf("%s: its bytes don't have the digest that the store tells: damaged on the way", d.key)
+			d.failed = fmt.Errorf("%s: the data does not match the store's checksum: corrupted in transit", d.key)
 		case n > 0 || err == nil:
 			return n, nil
 		case ended:
@@ -100,12 +99,12 @@ func (d *download) Read(p []byte) (int, error) {
 	return 0, d.failed
 }
 
-// resume asks for the rest, after a read has failed.
+// resume requests the rest of the object after a read has failed.
 func (d *download) resume(broke error) error {
 	if d.ctx.Err() != nil {
 		return context.Cause(d.ctx)
 	}
-	if d.at-d.brokeAt >= 1<<20 { // a large object may break often, as long as it gets on
+	if d.at-d.brokeAt >= 1<<20 { // a large download may be interrupted often, as long as it makes progress
 		d.breaks = 0
 	}
 	d.brokeAt = d.at
@@ -116,16 +115,16 @@ func (d *download) resume(broke error) error {
 		}
 		return fmt.Errorf("%w (tried %d times)", broke, d.breaks)
 	}
-	_ = d.now.Close() // it is broken
+	_ = d.body.Close() // already broken
 	header := map[string]string{}
-	if d.bytes >= 0 { // else the bytes so far may not be the stored ones, which a range counts
+	if d.bytes >= 0 { // otherwise the data may be transcoded, while ranges count stored bytes
 		header["Range"] = "bytes=" + strconv.FormatInt(d.at, 10) + "-"
 	}
 	resp, err := d.ask(header)
 	if err != nil {
 		return err
 	}
-	d.now = resp.Body
+	d.body = resp.Body
 	if resp.Header.Get(d.bucket.kind.version) != d.version {
 		return fmt.Errorf("%s: %w", d.key, ErrChanged)
 	}
@@ -135,14 +134,14 @@ func (d *download) resume(broke error) error {
 		want -= d.at
 	}
 	if resp.ContentLength != want || resp.Header.Get("Content-Encoding") != d.encoding {
-		return fmt.Errorf("%s: asked for the bytes from %d, got %s of %d", d.key, d.at, resp.Status, resp.ContentLength)
+		return fmt.Errorf("%s: requested the bytes from offset %d, got %s with length %d", d.key, d.at, resp.Status, resp.ContentLength)
 	}
 	if whole {
-		if _, err := io.CopyN(io.Discard, d.now, d.at); err != nil {
+		if _, err := io.CopyN(io.Discard, d.body, d.at); err != nil {
 			return d.resume(err)
 		}
 	}
 	return nil
 }
 
-func (d *download) Close() error { return d.now.Close() }
+func (d *download) Close() error { return d.body.Close() }

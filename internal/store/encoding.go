@@ -20,7 +20,7 @@ import (
 	"strings"
 )
 
-// s3Checksums are the headers in which S3 gives an object's checksum.
+// s3Checksums maps the headers in which S3 returns an object's checksum to their hash functions.
 var s3Checksums = map[string]func() hash.Hash{
 	"X-Amz-Checksum-Sha256":    sha256.New,
 	"X-Amz-Checksum-Sha1":      sha1.New,
@@ -29,11 +29,12 @@ var s3Checksums = map[string]func() hash.Hash{
 	"X-Amz-Checksum-Crc64nvme": func() hash.Hash { return crc64.New(crc64.MakeTable(0x9a6c9329ac4bc9b5)) },
 }
 
-// digestIn finds the digest of a response's body, in base64. The hash is nil where there is none.
+// digestIn returns the hash function and the base64 checksum for a response's body. The hash is nil if there is no
+// checksum.
 func digestIn(resp *http.Response) (hash.Hash, string) {
 	header := resp.Header
-	// A digest is that of the stored bytes. Google says how those are encoded; elsewhere a missing
-	// length is the only sign that they were transcoded on the way.
+	// A checksum covers the stored bytes. Google reports how those are encoded. For other stores, a missing length
+	// is the only sign that the data was transcoded in transit.
 	sent, stored := cmp.Or(header.Get("Content-Encoding"), "identity"), header.Get("X-Goog-Stored-Content-Encoding")
 	if stored != "" && stored != sent || stored == "" && resp.ContentLength < 0 {
 		return nil, ""
@@ -47,7 +48,7 @@ func digestIn(resp *http.Response) (hash.Hash, string) {
 		return md5.New(), sum
 	}
 	for name, newHash := range s3Checksums {
-		// A composite checksum, SUM-PARTS, is one of the parts' checksums.
+		// A composite checksum, SUM-PARTS, is computed over the checksums of the parts.
 		if sum := header.Get(name); sum != "" && !strings.Contains(sum, "-") && header.Get("X-Amz-Checksum-Type") != "COMPOSITE" {
 			return newHash(), sum
 		}
@@ -55,19 +56,20 @@ func digestIn(resp *http.Response) (hash.Hash, string) {
 	return nil, ""
 }
 
-// suffixes are those by which an object's name says that it is compressed, for each Content-Encoding.
+// suffixes maps each Content-Encoding to the file name extensions that indicate that compression.
 var suffixes = map[string][]string{
 	"gzip": {".gz", ".tgz"}, "x-gzip": {".gz", ".tgz"}, "deflate": {".zz"},
 	"zstd": {".zst", ".zstd"}, "br": {".br"}, "bzip2": {".bz2"}, "xz": {".xz"}, "compress": {".z"},
 }
 
-// decoded undoes an object's Content-Encoding, and returns the new size or -1. rows.csv.gz stays
-// compressed, as its name says. Values that are no compression, such as aws-chunked, mean nothing.
+// decoded decodes an object's Content-Encoding and returns the new size, or -1 if unknown. An object such as
+// rows.csv.gz stays compressed, to match its name. Encodings other than compression, such as aws-chunked, are
+// ignored.
 func decoded(body io.ReadCloser, size int64, key, encoding string) (io.ReadCloser, int64, error) {
 	var r io.Reader = body
 	for _, coding := range slices.Backward(strings.Split(strings.ToLower(encoding), ",")) {
 		coding = strings.TrimSpace(coding)
-		if suffixes[coding] == nil || size == 0 { // tools also label empty objects
+		if suffixes[coding] == nil || size == 0 { // some tools label empty objects too
 			continue
 		}
 		buffered := bufio.NewReaderSize(r, 64<<10)

@@ -11,44 +11,43 @@ import (
 	"github.com/gorun-ml/gorun/internal/store/credentials"
 )
 
-// What callers branch on, beside fs.ErrNotExist for an object that is not there.
+// Errors that callers can test for, in addition to fs.ErrNotExist for a missing object.
 var (
-	// ErrChanged means that an object is not what the request was to replace.
-	ErrChanged = errors.New("changed meanwhile")
-	// ErrRefused means that the store knows the request and does not serve it: credentials,
-	// rights, or the bucket's name.
+	// ErrChanged means that an object's version is not the expected one.
+	ErrChanged = errors.New("modified concurrently")
+	// ErrRefused means that the store rejected the request because of credentials, permissions or the bucket name.
 	ErrRefused = errors.New("refused")
 
 	errUnsupported = errors.New("not supported")
 )
 
-// cause is why a request has failed, in the same terms for all stores.
+// A cause classifies a failed request independently of the provider.
 type cause int
 
 const (
-	other       cause = iota
-	passing           // the store is busy, or bytes were damaged on their way
-	adapted           // the next try differs as the store wants it: in region, host, time or checksum
-	missing           // the object, and not its bucket
-	changed           // a condition does not hold
-	expired           // the credentials
-	stranger          // the credentials are wrong
-	forbidden         // the credentials are right, and lack a permission
-	unexplained       // one of the last three: an answer to HEAD has no text
+	other           cause = iota
+	transient             // the store is busy, or data was corrupted in transit
+	adapted               // the next attempt uses a corrected region, host, time or checksum
+	missing               // the object is missing, but the bucket exists
+	changed               // a precondition failed
+	expired               // the credentials have expired
+	unauthenticated       // the credentials are invalid
+	forbidden             // the credentials are valid but lack a permission
+	unexplained           // one of the previous three; a response to HEAD has no body to say which
 	unsupported
 )
 
-// fault is a store's answer that is no success.
+// A fault is a decoded error response.
 type fault struct {
 	cause         cause
 	code, message string
 }
 
-// byStatus is what a status means where a store's own code says no more.
+// byStatus returns the cause for an HTTP status, for use when the store's error code is no more specific.
 func byStatus(status int) cause {
 	switch {
 	case status == http.StatusUnauthorized:
-		return stranger
+		return unauthenticated
 	case status == http.StatusForbidden:
 		return forbidden
 	case status == http.StatusPreconditionFailed:
@@ -56,13 +55,13 @@ func byStatus(status int) cause {
 	case status == http.StatusNotImplemented:
 		return unsupported
 	case status >= 500, status == http.StatusRequestTimeout, status == http.StatusTooManyRequests:
-		return passing
+		return transient
 	}
 	return other
 }
 
-// adaptClock sets the bucket's clock by a refusal's Date, if the request was signed with a time that
-// is far from it. Stores refuse from 15 minutes on, and Date is good to a second.
+// adaptClock corrects the bucket's clock skew from the Date header of an error response, if the request's signing
+// time was far from that date. Stores reject a skew of 15 minutes or more, and Date is accurate to a second.
 func (b *Bucket) adaptClock(resp *http.Response, signed time.Time, took time.Duration, f fault) fault {
 	const tolerance = 4 * time.Minute
 	theirs, err := http.ParseTime(resp.Header.Get("Date"))
@@ -76,58 +75,58 @@ func (b *Bucket) adaptClock(resp *http.Response, signed time.Time, took time.Dur
 	return f
 }
 
-// refusal is a fault as an error.
-type refusal struct {
+// A responseError is a fault converted to an error.
+type responseError struct {
 	cause cause
 	error
 }
 
-func (r *refusal) Unwrap() error { return r.error }
+func (r *responseError) Unwrap() error { return r.error }
 
-// refuse says what a store has answered, and what the user can do about it.
-func (b *Bucket) refuse(q request, resp *http.Response, f fault, s credentials.Secret) error {
+// errorFor returns an error that describes a store's response and what the user can do about it.
+func (b *Bucket) errorFor(q request, resp *http.Response, f fault, s credentials.Secret) error {
 	sas, _ := url.ParseQuery(s.SAS) // it was parsed before
-	said := credentials.Line([]string{resp.Status, f.code, f.message}, s.Key, s.Token, sas.Get("sig"))
+	summary := credentials.Line([]string{resp.Status, f.code, f.message}, s.Key, s.Token, sas.Get("sig"))
 	if f.cause == missing && q.verb == writing && q.header["If-Match"] != "" {
 		f.cause = changed
 	} else if f.cause == missing && (q.verb == writing || q.verb == listing) {
-		f.cause = other // these need no object
+		f.cause = other // writes and listings need no existing object
 	}
 	var err error
 	switch f.cause {
-	case passing, adapted:
-		err = errors.New(said)
+	case transient, adapted:
+		err = errors.New(summary)
 	case missing:
-		err = fmt.Errorf("%s: %w", said, fs.ErrNotExist)
+		err = fmt.Errorf("%s: %w", summary, fs.ErrNotExist)
 	case changed:
-		err = fmt.Errorf("%s: %w", said, ErrChanged)
+		err = fmt.Errorf("%s: %w", summary, ErrChanged)
 	case unsupported:
-		err = fmt.Errorf("%s: %w", said, errUnsupported)
+		err = fmt.Errorf("%s: %w", summary, errUnsupported)
 	case expired:
-		err = fmt.Errorf("%s: %w: renew %s", said, ErrRefused, b.source.Name)
-	case stranger:
-		err = fmt.Errorf("%s: %w: check %s", said, ErrRefused, b.source.Name)
+		err = fmt.Errorf("%s: %w: renew %s", summary, ErrRefused, b.source.Name)
+	case unauthenticated:
+		err = fmt.Errorf("%s: %w: check %s", summary, ErrRefused, b.source.Name)
 	case forbidden, unexplained:
 		need := "needs"
 		if f.cause == unexplained {
 			need = "is not valid, or needs"
 		}
-		err = fmt.Errorf("%s: %w: %s %s %s on %s/%s", said, ErrRefused, b.source.Name, need, b.kind.actions[q.verb], b.root, q.key)
+		err = fmt.Errorf("%s: %w: %s %s %s on %s/%s", summary, ErrRefused, b.source.Name, need, b.kind.actions[q.verb], b.root, q.key)
 	default:
-		err = fmt.Errorf("%s: %w", said, ErrRefused)
+		err = fmt.Errorf("%s: %w", summary, ErrRefused)
 		if resp.StatusCode == http.StatusNotFound {
 			err = fmt.Errorf("%w: check the name of %s, or create the bucket", err, b.root)
 		}
 	}
-	return &refusal{f.cause, err}
+	return &responseError{f.cause, err}
 }
 
-// foreign is the error for a web page. Its status says nothing about objects: 404 is not "no
-// checkpoint yet". Its text is left out, because such pages repeat the URL.
-func foreign(resp *http.Response) error {
-	said := fmt.Sprintf("%s: %s answers with a web page, not as an object store", credentials.Line([]string{resp.Status}), resp.Request.URL.Host)
-	if byStatus(resp.StatusCode) == passing {
-		return &refusal{passing, errors.New(said)}
+// webPageError returns the error for an HTML response. Its status says nothing about objects: a 404 must not be
+// taken for "no checkpoint yet". Its body is omitted, because such pages echo the URL.
+func webPageError(resp *http.Response) error {
+	summary := fmt.Sprintf("%s: %s returned a web page, not an object store response", credentials.Line([]string{resp.Status}), resp.Request.URL.Host)
+	if byStatus(resp.StatusCode) == transient {
+		return &responseError{transient, errors.New(summary)}
 	}
-	return &refusal{other, fmt.Errorf("%s: %w: check the endpoint, HTTPS_PROXY and NO_PROXY", said, ErrRefused)}
+	return &responseError{other, fmt.Errorf("%s: %w: check the endpoint, HTTPS_PROXY and NO_PROXY", summary, ErrRefused)}
 }

@@ -18,15 +18,15 @@ import (
 	"github.com/gorun-ml/gorun/internal/store/credentials"
 )
 
-// gcs is the JSON API of Google Cloud Storage. A version is a generation; the digest is CRC32C.
-// Its imitation of S3 won't do, because that ignores If-Match on writes.
+// gcs implements the JSON API of Google Cloud Storage. Versions are object generations, and checksums are CRC32C.
+// Google's S3-compatible API is unsuitable, because it ignores If-Match on writes.
 type gcs struct {
 	*Bucket
 	name, endpoint string
-	payer          string // the project that pays for requests; "" for the bucket's
+	payer          string // project billed for requests; "" for the bucket's project
 }
 
-func openGCS(b *Bucket, h credentials.Host, name string) (dialect, *credentials.Source, error) {
+func openGCS(b *Bucket, h credentials.Host, name string) (protocol, *credentials.Source, error) {
 	endpoint, err := h.Endpoint("STORAGE_EMULATOR_HOST", "CLOUDSDK_API_ENDPOINT_OVERRIDES_STORAGE")
 	if host := h.Variable("STORAGE_EMULATOR_HOST"); host != "" && plain(strings.ToLower(host), "-.:") {
 		endpoint, err = "http://"+host, nil
@@ -35,7 +35,8 @@ func openGCS(b *Bucket, h credentials.Host, name string) (dialect, *credentials.
 		return nil, nil, err
 	}
 	source, err := credentials.Google(h)
-	return gcs{b, name, cmp.Or(strings.TrimSuffix(endpoint, "/storage/v1"), "https://storage.googleapis.com"), h.Variable("CLOUDSDK_BILLING_QUOTA_PROJECT")}, source, err
+	endpoint = cmp.Or(strings.TrimSuffix(endpoint, "/storage/v1"), "https://storage.googleapis.com")
+	return gcs{b, name, endpoint, h.Variable("CLOUDSDK_BILLING_QUOTA_PROJECT")}, source, err
 }
 
 func (g gcs) url(q request) string {
@@ -52,7 +53,7 @@ func (g gcs) url(q request) string {
 func (g gcs) sign(r *http.Request, q request, s credentials.Secret) error {
 	if q.verb == reading {
 		r.URL.RawQuery = "alt=media"
-		r.Header.Set("Accept-Encoding", "gzip") // else it unpacks what was stored packed, without length or ranges
+		r.Header.Set("Accept-Encoding", "gzip") // otherwise GCS decompresses compressed objects, without a length or range support
 	}
 	if s.Token != "" {
 		r.Header.Set("Authorization", "Bearer "+s.Token)
@@ -64,21 +65,21 @@ func (g gcs) sign(r *http.Request, q request, s credentials.Secret) error {
 }
 
 func (g gcs) fault(resp *http.Response, text []byte) fault {
-	var said struct{ Error struct{ Message string } }
-	if json.Unmarshal(text, &said) != nil {
-		said.Error.Message = string(text) // as it refuses a download
+	var parsed struct{ Error struct{ Message string } }
+	if json.Unmarshal(text, &parsed) != nil {
+		parsed.Error.Message = string(text) // download errors are plain text
 	}
-	f := fault{cause: byStatus(resp.StatusCode), message: said.Error.Message}
+	f := fault{cause: byStatus(resp.StatusCode), message: parsed.Error.Message}
 	switch status := resp.StatusCode; {
 	case status == http.StatusNotFound && !strings.Contains(f.message, "bucket does not exist"):
 		f.cause = missing
 	case status == http.StatusBadRequest && strings.Contains(f.message, "CRC32C"):
-		f.cause = passing
+		f.cause = transient
 	}
 	return f
 }
 
-// resource is what the store says about an object.
+// A resource is an object's metadata.
 type resource struct {
 	Name       string
 	Size       json.Number
@@ -93,19 +94,19 @@ func (r resource) bytes() int64 {
 }
 
 func (g gcs) stat(ctx context.Context, key string) (int64, string, error) {
-	var said resource
-	_, err := g.call(ctx, request{verb: looking, method: http.MethodGet, key: key, decode: func(text []byte) error {
-		if err := json.Unmarshal(text, &said); err != nil || said.Generation != "" {
+	var parsed resource
+	_, err := g.call(ctx, request{verb: statting, method: http.MethodGet, key: key, decode: func(text []byte) error {
+		if err := json.Unmarshal(text, &parsed); err != nil || parsed.Generation != "" {
 			return err
 		}
 		return errors.New("an object without a generation")
 	}})
-	return said.bytes(), said.Generation.String(), err
+	return parsed.bytes(), parsed.Generation.String(), err
 }
 
 func newCRC32C() hash.Hash { return crc32.New(crc32.MakeTable(crc32.Castagnoli)) }
 
-// put sends one request, which may be as large as an object can be.
+// put uploads in a single request, which supports objects of any allowed size.
 func (g gcs) put(ctx context.Context, key string, c content, was *string) error {
 	digest, err := c.digest(ctx, newCRC32C())
 	if err != nil {
@@ -118,11 +119,11 @@ func (g gcs) put(ctx context.Context, key string, c content, was *string) error 
 	}
 	header := map[string]string{"Content-Type": "application/octet-stream", "X-Goog-Hash": "crc32c=" + sum}
 	_, err = g.call(ctx, request{verb: writing, method: http.MethodPost, key: key, query: query, header: header, body: c, decode: func(text []byte) error {
-		var said resource
-		if err := json.Unmarshal(text, &said); err != nil || said.CRC32C == sum {
+		var parsed resource
+		if err := json.Unmarshal(text, &parsed); err != nil || parsed.CRC32C == sum {
 			return err
 		}
-		return fmt.Errorf("it has stored bytes with the CRC32C %.12q, not %q", said.CRC32C, sum)
+		return fmt.Errorf("the stored data has CRC32C %.12q, not %q", parsed.CRC32C, sum)
 	}})
 	return err
 }
@@ -136,21 +137,21 @@ func (g gcs) page(ctx context.Context, prefix string, shallow bool, token string
 		query.Set("delimiter", "/")
 	}
 	_, err = g.call(ctx, request{verb: listing, method: http.MethodGet, key: prefix, query: query, decode: func(text []byte) error {
-		var said struct {
+		var parsed struct {
 			Kind, NextPageToken string
 			Items               []resource
 			Prefixes            []string
 		}
-		if err := json.Unmarshal(text, &said); err != nil || said.Kind != "storage#objects" {
-			return cmp.Or(err, errors.New("no list of objects"))
+		if err := json.Unmarshal(text, &parsed); err != nil || parsed.Kind != "storage#objects" {
+			return cmp.Or(err, errors.New("not an object listing"))
 		}
-		for _, r := range said.Items {
+		for _, r := range parsed.Items {
 			objects = append(objects, Object{r.Name, r.bytes(), r.Updated})
 		}
-		for _, folder := range said.Prefixes {
+		for _, folder := range parsed.Prefixes {
 			objects = append(objects, Object{Name: folder})
 		}
-		next = said.NextPageToken
+		next = parsed.NextPageToken
 		return nil
 	}})
 	return objects, next, err

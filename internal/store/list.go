@@ -9,14 +9,15 @@ import (
 	"strings"
 )
 
-// A list is held in memory, at about 100 bytes per object. A page may be short, or empty.
-const mostObjects, mostPages = 30_000_000, 300_000
+// Limits on a listing, which is held in memory at about 100 bytes per object. Pages are limited separately, because
+// they may be short or empty.
+const maxObjects, maxPages = 30_000_000, 300_000
 
-// List gives all objects below the prefix, in the order of their names.
+// List returns all objects under the prefix, sorted by name.
 func (b *Bucket) List(ctx context.Context) ([]Object, error) { return b.Glob(ctx, "") }
 
-// Glob is List for the objects whose names match a pattern of path.Match up to their first slash.
-// It lists no folder that doesn't match. The pattern "" matches everything.
+// Glob is like List, but returns only objects whose first path segment matches a path.Match pattern. It does not
+// list directories that don't match. The pattern "" matches everything.
 func (b *Bucket) Glob(ctx context.Context, pattern string) (all []Object, err error) {
 	if strings.Trim(pattern, "*") == "" {
 		all, err = b.appendList(ctx, nil, "", false)
@@ -54,11 +55,11 @@ func (b *Bucket) matching(ctx context.Context, pattern string) (all []Object, er
 	return all, nil
 }
 
-// appendList appends the entries whose names begin with a text.
+// appendList appends the entries whose names start with begin.
 func (b *Bucket) appendList(ctx context.Context, all []Object, begin string, shallow bool) ([]Object, error) {
 	token, seen := "", map[string]bool{}
-	for len(all) < mostObjects && len(seen) < mostPages {
-		objects, next, err := b.dialect.page(ctx, b.prefix+begin, shallow, token)
+	for len(all) < maxObjects && len(seen) < maxPages {
+		objects, next, err := b.protocol.page(ctx, b.prefix+begin, shallow, token)
 		if err != nil {
 			return nil, err
 		}
@@ -71,9 +72,9 @@ func (b *Bucket) appendList(ctx context.Context, all []Object, begin string, sha
 			return all, nil
 		}
 		if seen[next] {
-			return nil, errors.New("the store gives the same page of a list again: a cache may be in the way")
+			return nil, errors.New("the store returned the same page of a listing twice: a cache may be interfering")
 		}
 		token, seen[next] = next, true
 	}
-	return nil, fmt.Errorf("no end of the list after %d objects: name a prefix with fewer objects", len(all))
+	return nil, fmt.Errorf("the listing is still incomplete after %d objects: use a prefix with fewer objects", len(all))
 }

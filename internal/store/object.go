@@ -13,19 +13,19 @@ import (
 	"time"
 )
 
-// Object is one entry of a list.
+// An Object is an entry in a listing.
 type Object struct {
 	Name     string
 	Bytes    int64
 	Modified time.Time
 }
 
-// Put stores an object. When it returns without an error the object is there, whole.
+// Put stores an object. If it returns nil, the complete object has been stored.
 func (b *Bucket) Put(ctx context.Context, name string, body Body) error {
 	return b.put(ctx, name, body.content(), nil)
 }
 
-// Upload is Put for the file at a path. It needs little memory, whatever the file's size.
+// Upload is like Put, but reads a local file. Its memory use is small regardless of the file's size.
 func (b *Bucket) Upload(ctx context.Context, name, file string) error {
 	info, err := os.Stat(file)
 	if err != nil {
@@ -38,15 +38,16 @@ func (b *Bucket) Upload(ctx context.Context, name, file string) error {
 	if err != nil {
 		return err
 	}
-	defer f.Close()                       // only read from
-	if info, err = f.Stat(); err != nil { // the path may name another file by now
+	defer f.Close()                       // opened read-only
+	if info, err = f.Stat(); err != nil { // the path may refer to a different file by now
 		return err
 	}
 	return b.put(ctx, name, content{from: f, bytes: info.Size()}, nil)
 }
 
-// Replace stores an object where its version is still was, as Stat gave it: "" where there
-// was none. Else it returns ErrChanged. Stores that know no conditions store it in any case.
+// Replace stores an object only if its current version equals was, as returned by Stat. An empty was means that the
+// object must not exist. On a mismatch, Replace returns ErrChanged. Stores without conditional writes store the
+// object unconditionally.
 func (b *Bucket) Replace(ctx context.Context, name, was string, body Body) error {
 	err := b.put(ctx, name, body.content(), &was)
 	if errors.Is(err, errUnsupported) {
@@ -60,20 +61,20 @@ func (b *Bucket) put(ctx context.Context, name string, c content, was *string) e
 	if err != nil {
 		return err
 	}
-	err = b.dialect.put(ctx, key, c, was)
+	err = b.protocol.put(ctx, key, c, was)
 	if errors.Is(err, ErrChanged) && b.holds(ctx, name, c) {
-		return nil // an earlier try has done it, and its answer was lost
+		return nil // an earlier attempt succeeded, but its response was lost
 	}
 	return err
 }
 
-// holds says whether an object is c.
+// holds reports whether the named object's contents equal c.
 func (b *Bucket) holds(ctx context.Context, name string, c content) bool {
 	r, size, err := b.Get(ctx, name)
 	if err != nil {
 		return false
 	}
-	defer r.Close() // only read from
+	defer r.Close() // read-only
 	if size >= 0 && size != c.bytes {
 		return false
 	}
@@ -85,7 +86,7 @@ func (b *Bucket) holds(ctx context.Context, name string, c content) bool {
 	return err == nil && bytes.Equal(got.Sum(nil), want)
 }
 
-// conditional adds HTTP's own condition on a version to headers.
+// conditional adds the standard HTTP precondition for version was to header.
 func conditional(header map[string]string, was *string) map[string]string {
 	if was != nil && *was == "" {
 		header["If-None-Match"] = "*"
@@ -95,25 +96,25 @@ func conditional(header map[string]string, was *string) map[string]string {
 	return header
 }
 
-// Stat gives an object's size and version.
+// Stat returns an object's size and version.
 func (b *Bucket) Stat(ctx context.Context, name string) (bytes int64, version string, err error) {
 	key, err := b.key(name)
 	if err != nil {
 		return 0, "", err
 	}
-	return b.dialect.stat(ctx, key)
+	return b.protocol.stat(ctx, key)
 }
 
-// head is stat as HTTP itself has it.
+// head implements stat with an HTTP HEAD request.
 func (b *Bucket) head(ctx context.Context, key string) (int64, string, error) {
-	resp, err := b.call(ctx, request{verb: looking, method: http.MethodHead, key: key})
+	resp, err := b.call(ctx, request{verb: statting, method: http.MethodHead, key: key})
 	if err != nil {
 		return 0, "", err
 	}
 	return resp.ContentLength, resp.Header.Get(b.kind.version), nil
 }
 
-// Delete removes an object; one that is not there is removed already.
+// Delete removes an object. A missing object is not an error.
 func (b *Bucket) Delete(ctx context.Context, name string) error {
 	key, err := b.key(name)
 	if err != nil {

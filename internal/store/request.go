@@ -15,30 +15,30 @@ import (
 	"github.com/gorun-ml/gorun/internal/store/credentials"
 )
 
-// verb is what a request does, as permissions tell requests apart.
+// A verb classifies a request by the permission that it requires.
 type verb int
 
 const (
-	reading verb = iota
-	looking      // at an object's size and version
+	reading  verb = iota
+	statting      // get an object's size and version
 	writing
 	listing
 	removing
 )
 
-// request is one request, which can be sent several times.
+// A request describes an API call. It can be sent more than once.
 type request struct {
 	verb   verb
 	method string
-	key    string // of an object; for a list, the prefix
+	key    string // object key, or the prefix of a listing
 	query  url.Values
 	header map[string]string
 	body   content
-	// decode reads the whole answer of a success. If it fails the request is sent again.
+	// decode parses the body of a successful response. If it fails, the request is retried.
 	decode func(text []byte) error
 }
 
-// call is do for a request whose answer has no body, or one that it decodes.
+// call is like do, but closes the response body. Use it if the response has no body or q.decode consumes it.
 func (b *Bucket) call(ctx context.Context, q request) (*http.Response, error) {
 	resp, err := b.do(ctx, q)
 	if err != nil {
@@ -47,8 +47,8 @@ func (b *Bucket) call(ctx context.Context, q request) (*http.Response, error) {
 	return resp, resp.Body.Close()
 }
 
-// do sends a request until it is answered or it is of no use to go on. It returns the
-// response of a success, whose body the caller closes.
+// do sends a request, retrying until it succeeds, fails permanently or runs out of attempts. The caller must close
+// the body of the returned response.
 func (b *Bucket) do(ctx context.Context, q request) (*http.Response, error) {
 	source, pause, renewed := b.source.Cached(ctx, b.root), b.policy.pause, false
 	for try := 1; ; try++ {
@@ -66,15 +66,15 @@ func (b *Bucket) do(ctx context.Context, q request) (*http.Response, error) {
 		if errors.Is(err, credentials.ErrDenied) {
 			return nil, fmt.Errorf("%w: %w", err, ErrRefused)
 		}
-		if r, ok := errors.AsType[*refusal](err); ok {
-			if (r.cause == expired || r.cause == stranger || r.cause == unexplained) && !renewed && source.Reject(secret) {
+		if r, ok := errors.AsType[*responseError](err); ok {
+			if (r.cause == expired || r.cause == unauthenticated || r.cause == unexplained) && !renewed && source.Reject(secret) {
 				renewed = true
 				continue
 			}
 			if r.cause == forbidden {
 				source.Doubt(secret)
 			}
-			if r.cause != passing && r.cause != adapted {
+			if r.cause != transient && r.cause != adapted {
 				return nil, err
 			}
 		}
@@ -82,24 +82,24 @@ func (b *Bucket) do(ctx context.Context, q request) (*http.Response, error) {
 			return nil, fmt.Errorf("%w (tried %d times)", err, try)
 		}
 		select {
-		case <-time.After(pause/2 + rand.N(pause)): // so that ranks don't come back all at once
+		case <-time.After(pause/2 + rand.N(pause)): // add jitter, so that ranks don't all retry at the same time
 		case <-ctx.Done():
 			return nil, context.Cause(ctx)
 		}
-		pause = min(2*pause, b.policy.most)
+		pause = min(2*pause, b.policy.maxPause)
 	}
 }
 
-// try sends a request once. An error that is no refusal may pass.
+// try sends a request once. Any error other than a responseError may be transient.
 func (b *Bucket) try(ctx context.Context, q request, secret credentials.Secret) (_ *http.Response, err error) {
-	ctx, w := newWatch(ctx, b.policy.idle)
+	ctx, w := newWatchdog(ctx, b.policy.idle)
 	defer func() {
 		if err != nil {
 			err = cmp.Or(context.Cause(ctx), err)
 			w.stop()
 		}
 	}()
-	r, err := http.NewRequestWithContext(ctx, q.method, b.dialect.url(q), nil)
+	r, err := http.NewRequestWithContext(ctx, q.method, b.protocol.url(q), nil)
 	if err != nil {
 		return nil, err
 	}
@@ -110,46 +110,47 @@ func (b *Bucket) try(ctx context.Context, q request, secret credentials.Secret) 
 	r.ContentLength = q.body.bytes
 	w.pause() // signing may hash a large body
 	start, signed := time.Now(), b.now()
-	if err := b.dialect.sign(r, q, secret); err != nil {
+	if err := b.protocol.sign(r, q, secret); err != nil {
 		return nil, err
 	}
 	w.moved()
 	if q.body.bytes > 0 {
-		out := &moving{Reader: q.body.reader(), watch: w, closed: make(chan struct{})}
+		out := &watchedBody{Reader: q.body.reader(), watch: w, closed: make(chan struct{})}
 		r.Body = out
-		defer func() { <-out.closed }() // until then it may be read from, whatever has been answered
+		defer func() { <-out.closed }() // the transport may read the body until it closes it, even after the response
 	}
-	if q.body.bytes > 1<<20 { // a store that refuses in the middle of a body resets the connection, and its reason is lost
+	if q.body.bytes > 1<<20 { // a store that rejects a request mid-body resets the connection, which loses the reason
 		r.Header.Set("Expect", "100-continue")
 	}
-	resp, err := b.client.RoundTrip(r) // unlike a Client it keeps the URL, and a SAS in that, out of errors
+	resp, err := b.client.RoundTrip(r) // unlike http.Client, RoundTrip keeps the URL, which may contain a SAS, out of errors
 	if err != nil {
 		return nil, err
 	}
 	w.moved()
 	resp.Request = r
 	body := resp.Body
-	resp.Body = &moving{Reader: body, Closer: body, watch: w, last: true}
+	resp.Body = &watchedBody{Reader: body, Closer: body, watch: w, last: true}
 	success := resp.StatusCode/100 == 2
-	// A web page is no proof that anything was stored. An object that is one has a version.
+	// An HTML response does not prove that anything was stored. A stored HTML object is recognized by its version
+	// header.
 	page := isHTML(resp.Header.Get("Content-Type")) && resp.StatusCode != http.StatusNoContent &&
-		(q.verb != reading && q.verb != looking || resp.Header.Get(b.kind.version) == "")
+		(q.verb != reading && q.verb != statting || resp.Header.Get(b.kind.version) == "")
 	if success && !page && q.decode == nil {
 		return resp, nil
 	}
-	defer body.Close() // only read from
+	defer body.Close() // read-only
 	const most = 16 << 20
 	text, err := io.ReadAll(io.LimitReader(resp.Body, most))
 	switch {
 	case err != nil:
-		return nil, fmt.Errorf("%s, cut short: %w", resp.Status, err)
+		return nil, fmt.Errorf("%s, truncated: %w", resp.Status, err)
 	case isPage(text) || page && (q.method == http.MethodHead || success && len(text) > 0 && q.decode == nil):
-		return nil, foreign(resp)
+		return nil, webPageError(resp)
 	case !success:
-		return nil, b.refuse(q, resp, b.adaptClock(resp, signed, time.Since(start), b.dialect.fault(resp, text)), secret)
+		return nil, b.errorFor(q, resp, b.adaptClock(resp, signed, time.Since(start), b.protocol.fault(resp, text)), secret)
 	case q.decode != nil:
 		if err := q.decode(text); err != nil {
-			return nil, fmt.Errorf("the answer of %s: %w", r.URL.Host, err)
+			return nil, fmt.Errorf("the response from %s: %w", r.URL.Host, err)
 		}
 	}
 	return resp, nil
@@ -157,5 +158,5 @@ func (b *Bucket) try(ctx context.Context, q request, secret credentials.Secret) 
 
 func isHTML(contentType string) bool { return strings.HasPrefix(contentType, "text/html") }
 
-// isPage looks at the text itself, because Google calls its plain refusals HTML.
+// isPage sniffs the body, because Google labels its plain-text errors as HTML.
 func isPage(text []byte) bool { return isHTML(http.DetectContentType(text)) }

@@ -21,7 +21,7 @@ import (
 	"github.com/gorun-ml/gorun/internal/store/credentials"
 )
 
-// s3 is the protocol of Amazon S3. A version is an ETag; the signature covers a SHA-256 of the body.
+// s3 implements the Amazon S3 protocol. Versions are ETags, and the signature covers a SHA-256 of the body.
 type s3 struct {
 	*Bucket
 	s3Settings
@@ -29,8 +29,8 @@ type s3 struct {
 
 	// Settings that are adjusted after the store has refused a request.
 	region   atomic.Pointer[string] // of the bucket
-	virtual  atomic.Bool            // the bucket goes in the host's name
-	md5Only  atomic.Bool            // the store knows no x-amz-checksum headers
+	virtual  atomic.Bool            // virtual-hosted addressing: the bucket is part of the host name
+	md5Only  atomic.Bool            // the store does not support x-amz-checksum headers
 	bareETag atomic.Bool            // If-Match must have no quotes
 }
 
@@ -66,9 +66,9 @@ func (s *s3) sign(r *http.Request, q request, secret credentials.Secret) error {
 	return nil
 }
 
-// addChecksum gives an upload the header that buckets with Object Lock demand, and asks for the
-// checksum of a download. An object has its SHA-256 already. A part gets MD5, which every store
-// takes without agreeing on it first; directory buckets have neither MD5 nor Object Lock.
+// addChecksum adds the checksum header that buckets with Object Lock require on uploads, and requests the checksum
+// for downloads. A whole object uses its existing SHA-256. A part uses MD5, which every store accepts without prior
+// negotiation. Directory buckets support neither MD5 nor Object Lock.
 func (s *s3) addChecksum(r *http.Request, q request) error {
 	md5Only, part := s.md5Only.Load(), q.query.Has("partNumber")
 	switch {
@@ -88,34 +88,34 @@ func (s *s3) addChecksum(r *http.Request, q request) error {
 	return nil
 }
 
-// pathStyleRefusals are the codes by which stores demand the bucket in the host's name: those of
-// CoreWeave, Alibaba, Tencent and Huawei.
+// pathStyleRefusals lists the error codes with which CoreWeave, Alibaba, Tencent and Huawei demand virtual-hosted
+// addressing.
 var pathStyleRefusals = []string{"PathStyleRequestNotAllowed", "SecondLevelDomainForbidden", "PathStyleDomainForbidden", "VirtualHostDomainRequired"}
 
 var s3Causes = map[string]cause{
 	"NoSuchKey": missing, "ExpiredToken": expired, "TokenRefreshRequired": expired,
-	"InvalidAccessKeyId": stranger, "SignatureDoesNotMatch": stranger, "InvalidToken": stranger, "XAdminUserNotFound": stranger,
-	"RequestTimeout": passing, "SlowDown": passing, "XAmzContentSHA256Mismatch": passing, "BadDigest": passing, "IncompleteBody": passing,
+	"InvalidAccessKeyId": unauthenticated, "SignatureDoesNotMatch": unauthenticated, "InvalidToken": unauthenticated, "XAdminUserNotFound": unauthenticated,
+	"RequestTimeout": transient, "SlowDown": transient, "XAmzContentSHA256Mismatch": transient, "BadDigest": transient, "IncompleteBody": transient,
 	"RequestTimeTooSkewed": other, "InvalidObjectState": other,
-	"NoSuchUpload": changed, // a try whose answer was lost may have completed it
+	"NoSuchUpload": changed, // an attempt whose response was lost may have completed the upload
 }
 
 func (s *s3) fault(resp *http.Response, text []byte) fault {
-	var said struct{ Code, Message, Region string }
-	_ = xml.Unmarshal(text, &said) // there may be no text, or another: the status says enough
-	f := fault{byStatus(resp.StatusCode), said.Code, said.Message}
-	status, region := resp.StatusCode, cmp.Or(resp.Header.Get("X-Amz-Bucket-Region"), said.Region)
+	var parsed struct{ Code, Message, Region string }
+	_ = xml.Unmarshal(text, &parsed) // the body may be empty or not XML; then the status suffices
+	f := fault{byStatus(resp.StatusCode), parsed.Code, parsed.Message}
+	status, region := resp.StatusCode, cmp.Or(resp.Header.Get("X-Amz-Bucket-Region"), parsed.Region)
 	signedFor := strings.Contains(resp.Request.Header.Get("Authorization"), "/"+region+"/s3")
 	signedFor = signedFor || resp.Request.Header.Get("Authorization") == "" && strings.Contains(resp.Request.URL.Host, "."+region+".")
 	sentChecksum := resp.Request.Header.Get("X-Amz-Checksum-Sha256")+resp.Request.Header.Get("X-Amz-Checksum-Mode") != ""
-	message := strings.ToLower(said.Code + " " + said.Message)
+	message := strings.ToLower(parsed.Code + " " + parsed.Message)
 	aboutChecksum := strings.Contains(message, "checksum") || strings.Contains(message, "md5")
-	switch cause, known := s3Causes[said.Code]; {
+	switch cause, known := s3Causes[parsed.Code]; {
 	case region != "" && !signedFor && plain(region, "-") && (status/100 == 3 || status == http.StatusBadRequest):
 		s.region.Store(&region)
 		f.cause, f.message = adapted, "the bucket is in "+region+": set AWS_REGION"
-	case slices.Contains(pathStyleRefusals, said.Code):
-		f.cause, f.message = other, "the store wants the bucket in the host's name: set AWS_S3_ADDRESSING_STYLE=virtual, and name the endpoint by its host name"
+	case slices.Contains(pathStyleRefusals, parsed.Code):
+		f.cause, f.message = other, "the store requires virtual-hosted addressing: set AWS_S3_ADDRESSING_STYLE=virtual, and use a host name in the endpoint"
 		if s.mayBeVirtual {
 			s.virtual.Store(true)
 			f.cause = adapted
@@ -126,8 +126,8 @@ func (s *s3) fault(resp *http.Response, text []byte) fault {
 		s.md5Only.Store(true)
 		f.cause = adapted
 	case status == http.StatusConflict:
-		f.cause = passing
-	case said.Code != "":
+		f.cause = transient
+	case parsed.Code != "":
 	case status == http.StatusNotFound:
 		f.cause = missing
 	case resp.Request.Method == http.MethodHead && (status == http.StatusBadRequest || status == http.StatusForbidden):
@@ -136,20 +136,20 @@ func (s *s3) fault(resp *http.Response, text []byte) fault {
 	return f
 }
 
-// stat repeats a refused HEAD as a GET, whose refusal says why.
+// stat retries a rejected HEAD as a GET, whose error response includes the reason.
 func (s *s3) stat(ctx context.Context, key string) (int64, string, error) {
 	bytes, version, err := s.head(ctx, key)
-	if r, ok := errors.AsType[*refusal](err); !ok || r.cause != unexplained {
+	if r, ok := errors.AsType[*responseError](err); !ok || r.cause != unexplained {
 		return bytes, version, err
 	}
-	resp, err := s.call(ctx, request{verb: looking, method: http.MethodGet, key: key})
+	resp, err := s.call(ctx, request{verb: statting, method: http.MethodGet, key: key})
 	if err != nil {
 		return 0, "", err
 	}
 	return resp.ContentLength, resp.Header.Get(s.kind.version), nil
 }
 
-// put sends what is hashed already in one request, which leaves nothing behind if the process is killed.
+// put uploads already hashed content in a single request, which leaves nothing behind if the process is killed.
 func (s *s3) put(ctx context.Context, key string, c content, was *string) error {
 	const mostAtOnce = 5 << 30
 	if c.bytes > mostAtOnce || c.sha256 == nil && c.bytes > s.policy.part {
@@ -162,9 +162,9 @@ func (s *s3) put(ctx context.Context, key string, c content, was *string) error 
 	})
 }
 
-// ifVersion calls write with the headers of a condition. Ceph sends ETags in quotes and matches
-// If-Match only without them, so a write that is refused although the version is unchanged is
-// repeated that way.
+// ifVersion calls write with the precondition headers for version was. Ceph returns ETags in quotes, but matches
+// If-Match only without them. A write that is rejected although the version is unchanged is therefore retried
+// without quotes.
 func (s *s3) ifVersion(ctx context.Context, key string, was *string, write func(header map[string]string) error) error {
 	if was == nil || *was == "" {
 		return write(conditional(map[string]string{}, was))
@@ -186,7 +186,7 @@ func (s *s3) ifVersion(ctx context.Context, key string, was *string, write func(
 	return err
 }
 
-// send puts an object or a part of one, and returns its ETag.
+// send uploads an object or a part, and returns its ETag.
 func (s *s3) send(ctx context.Context, q request) (etag string, err error) {
 	q.verb, q.method = writing, http.MethodPut
 	if q.body.sha256 == nil {
@@ -201,7 +201,7 @@ func (s *s3) send(ctx context.Context, q request) (etag string, err error) {
 	return resp.Header.Get("Etag"), nil
 }
 
-// putParts is a multipart upload.
+// putParts performs a multipart upload.
 func (s *s3) putParts(ctx context.Context, key string, c content, was *string) (err error) {
 	var begun struct {
 		XMLName xml.Name `xml:"InitiateMultipartUploadResult"`
@@ -214,10 +214,10 @@ func (s *s3) putParts(ctx context.Context, key string, c content, was *string) (
 	}
 	q.query = url.Values{"uploadId": {begun.ID}}
 	defer func() {
-		if err != nil { // parts that stay are paid for
+		if err != nil { // abort the upload, because leftover parts are billed
 			ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), 2*time.Second)
 			defer cancel()
-			_, _ = s.call(ctx, request{verb: removing, method: http.MethodDelete, key: key, query: q.query}) // err says more
+			_, _ = s.call(ctx, request{verb: removing, method: http.MethodDelete, key: key, query: q.query}) // err is more informative
 		}
 	}()
 	const mostParts = 10_000
@@ -232,12 +232,12 @@ func (s *s3) putParts(ctx context.Context, key string, c content, was *string) (
 		list = fmt.Appendf(list, "<Part><PartNumber>%d</PartNumber><ETag>%s</ETag></Part>", i+1, etag)
 	}
 	q.body = small(append(list, "</CompleteMultipartUpload>"...))
-	q.decode = func(text []byte) error { // the status comes before the store knows
-		var said struct{ Code, Message string }
-		if err := xml.Unmarshal(text, &said); err != nil || said.Code == "" {
+	q.decode = func(text []byte) error { // S3 sends the status before it knows the outcome
+		var parsed struct{ Code, Message string }
+		if err := xml.Unmarshal(text, &parsed); err != nil || parsed.Code == "" {
 			return err
 		}
-		return errors.New(credentials.Line([]string{said.Code, said.Message}))
+		return errors.New(credentials.Line([]string{parsed.Code, parsed.Message}))
 	}
 	return s.ifVersion(ctx, key, was, func(header map[string]string) error {
 		q.header = header
@@ -247,7 +247,7 @@ func (s *s3) putParts(ctx context.Context, key string, c content, was *string) (
 }
 
 func (s *s3) page(ctx context.Context, prefix string, shallow bool, token string) (objects []Object, next string, err error) {
-	if s.zone != "" { // a directory bucket lists only whole folders
+	if s.zone != "" { // a directory bucket can list only whole directories
 		prefix = prefix[:strings.LastIndex(prefix, "/")+1]
 	}
 	query := url.Values{"list-type": {"2"}, "encoding-type": {"url"}, "prefix": {prefix}, "max-keys": {strconv.Itoa(s.policy.page)}}
@@ -258,7 +258,7 @@ func (s *s3) page(ctx context.Context, prefix string, shallow bool, token string
 		query.Set("delimiter", "/")
 	}
 	_, err = s.call(ctx, request{verb: listing, method: http.MethodGet, key: prefix, query: query, decode: func(text []byte) error {
-		var said struct {
+		var parsed struct {
 			Contents []struct {
 				Key          string
 				Size         int64
@@ -269,20 +269,20 @@ func (s *s3) page(ctx context.Context, prefix string, shallow bool, token string
 			IsTruncated           bool
 			NextContinuationToken string
 		}
-		if err := xml.Unmarshal(text, &said); err != nil {
+		if err := xml.Unmarshal(text, &parsed); err != nil {
 			return err
 		}
-		if said.IsTruncated && said.NextContinuationToken == "" {
-			return errors.New("a part of a list, and no way to the rest")
+		if parsed.IsTruncated && parsed.NextContinuationToken == "" {
+			return errors.New("truncated listing without a continuation token")
 		}
 		objects = nil
-		for _, c := range said.Contents {
+		for _, c := range parsed.Contents {
 			objects = append(objects, Object{c.Key, c.Size, c.LastModified})
 		}
-		for _, folder := range said.Folders {
+		for _, folder := range parsed.Folders {
 			objects = append(objects, Object{Name: folder})
 		}
-		if said.EncodingType == "url" { // XML can't hold all names; not every store honours the request
+		if parsed.EncodingType == "url" { // XML can't represent all names; not every store honors encoding-type
 			for i := range objects {
 				var err error
 				if objects[i].Name, err = url.QueryUnescape(objects[i].Name); err != nil {
@@ -290,8 +290,8 @@ func (s *s3) page(ctx context.Context, prefix string, shallow bool, token string
 				}
 			}
 		}
-		if said.IsTruncated {
-			next = said.NextContinuationToken
+		if parsed.IsTruncated {
+			next = parsed.NextContinuationToken
 		}
 		return nil
 	}})

@@ -16,16 +16,16 @@ import (
 	"github.com/gorun-ml/gorun/internal/store/credentials"
 )
 
-// s3Settings is what variables, the profile and the bucket's name say about a store.
+// s3Settings holds the configuration derived from the environment, the profile and the bucket name.
 type s3Settings struct {
-	endpoint      string // "" for Amazon's
+	endpoint      string // "" for the default AWS endpoint
 	zone          string // of a directory bucket, NAME--ZONE--x-s3; "" for other buckets
-	mayBeVirtual  bool   // the bucket may go in the host's name
+	mayBeVirtual  bool   // virtual-hosted addressing is allowed
 	requesterPays bool
 	encryption    map[string]string // headers for a new object
 }
 
-func openS3(b *Bucket, h credentials.Host, name string) (_ dialect, _ *credentials.Source, err error) {
+func openS3(b *Bucket, h credentials.Host, name string) (_ protocol, _ *credentials.Source, err error) {
 	s, profile := &s3{Bucket: b, name: name}, h.AWSSettings()
 	if s.endpoint, err = h.AWSEndpoint("s3"); err != nil {
 		return nil, nil, err
@@ -54,7 +54,7 @@ func openS3(b *Bucket, h credentials.Host, name string) (_ dialect, _ *credentia
 	return s, source, err
 }
 
-// setAddressing decides whether the bucket goes in the host's name or in the path.
+// setAddressing chooses between virtual-hosted and path-style addressing.
 func (s *s3) setAddressing(style string) error {
 	u, _ := url.Parse(s.endpoint) // it was checked
 	named := net.ParseIP(u.Hostname()) == nil
@@ -62,7 +62,7 @@ func (s *s3) setAddressing(style string) error {
 	case "auto":
 		s.mayBeVirtual = named
 		s.virtual.Store(s.endpoint == "" && !strings.Contains(s.name, ".")) // certificates for *.s3 don't cover dots
-	case "virtual": // like Amazon's tools, keep the path where a name can't work
+	case "virtual": // like the AWS tools, fall back to path style where a host name can't work
 		s.mayBeVirtual = named
 		s.virtual.Store(named && (s.endpoint != "" || !strings.Contains(s.name, ".")))
 	case "path":
@@ -100,7 +100,7 @@ func (s *s3) setHeaders(h credentials.Host) error {
 	return nil
 }
 
-// trust makes a transport accept the certificate authorities in a file, beside the system's.
+// trust makes a transport trust the certificate authorities in a file, in addition to the system's.
 func trust(transport http.RoundTripper, file string) error {
 	t, ok := transport.(*http.Transport)
 	if file == "" || !ok {
@@ -115,7 +115,7 @@ func trust(transport http.RoundTripper, file string) error {
 		roots = x509.NewCertPool()
 	}
 	if !roots.AppendCertsFromPEM(text) {
-		return fmt.Errorf("AWS_CA_BUNDLE or the profile's ca_bundle: %s holds no certificate in PEM", file)
+		return fmt.Errorf("AWS_CA_BUNDLE or the profile's ca_bundle: %s contains no PEM certificate", file)
 	}
 	t.TLSClientConfig = &tls.Config{RootCAs: roots}
 	return nil

@@ -12,12 +12,12 @@ import (
 	"time"
 )
 
-// signer signs requests by AWS Signature Version 4
+// A signer signs requests with AWS Signature Version 4
 // (https://docs.aws.amazon.com/AmazonS3/latest/API/sig-v4-header-based-auth.html).
 type signer struct{ key, secret, token, region, service string }
 
-// sign adds the headers that prove whose request it is. sum is the SHA-256 of its body, which
-// the store checks. All headers that r has are covered.
+// sign adds the authentication headers to r. sum is the SHA-256 of the body, which the store verifies. The
+// signature covers all headers of r.
 func (s signer) sign(r *http.Request, sum [sha256.Size]byte, now time.Time) {
 	stamp := now.UTC().Format("20060102T150405Z")
 	r.Header.Set("X-Amz-Date", stamp)
@@ -29,7 +29,7 @@ func (s signer) sign(r *http.Request, sum [sha256.Size]byte, now time.Time) {
 	for name, values := range r.Header {
 		header[strings.ToLower(name)] = strings.Join(strings.Fields(strings.Join(values, ",")), " ")
 	}
-	names := slices.Sorted(maps.Keys(header)) // not the lines: "a-b:" would come before "a:"
+	names := slices.Sorted(maps.Keys(header)) // sort the names, not the lines: "a-b:" would sort before "a:"
 	var lines []string
 	for _, name := range names {
 		lines = append(lines, name+":"+header[name])
@@ -44,18 +44,18 @@ func (s signer) sign(r *http.Request, sum [sha256.Size]byte, now time.Time) {
 	text := "AWS4-HMAC-SHA256\n" + stamp + "\n" + scope + "\n" + hex.EncodeToString(digest[:])
 	key := []byte("AWS4" + s.secret)
 	for part := range strings.SplitSeq(scope, "/") {
-		key = keyed(key, part)
+		key = hmacSHA256(key, part)
 	}
-	r.Header.Set("Authorization", "AWS4-HMAC-SHA256 Credential="+s.key+"/"+scope+",SignedHeaders="+signed+",Signature="+hex.EncodeToString(keyed(key, text)))
+	r.Header.Set("Authorization", "AWS4-HMAC-SHA256 Credential="+s.key+"/"+scope+",SignedHeaders="+signed+",Signature="+hex.EncodeToString(hmacSHA256(key, text)))
 }
 
-func keyed(key []byte, text string) []byte {
+func hmacSHA256(key []byte, text string) []byte {
 	h := hmac.New(sha256.New, key)
 	h.Write([]byte(text))
 	return h.Sum(nil)
 }
 
-// canonicalQuery is a query with its names in order, each and its value escaped.
+// canonicalQuery encodes a query with sorted names, escaping names and values.
 func canonicalQuery(q url.Values) string {
 	var pairs []string
 	for _, name := range slices.Sorted(maps.Keys(q)) {
@@ -66,8 +66,8 @@ func canonicalQuery(q url.Values) string {
 	return strings.Join(pairs, "&")
 }
 
-// escape percent-encodes all but unreserved characters, as the signature wants it; slashes
-// stay where they divide a path.
+// escape percent-encodes all but unreserved characters, as the signature requires. If path is true, slashes are
+// preserved.
 func escape(s string, path bool) string {
 	const hexDigits = "0123456789ABCDEF"
 	var b strings.Builder

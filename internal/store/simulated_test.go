@@ -223,7 +223,7 @@ func TestAProxysPage(t *testing.T) {
 			if r.Method != http.MethodHead {
 				fmt.Fprintf(w, "<!DOCTYPE html><html><body>Log in to see %s</body></html>", r.URL)
 			}
-		}), fails("127.0.0.1:1 answers with a web page"))
+		}), fails("127.0.0.1:1 returned a web page"))
 	}
 }
 
@@ -318,7 +318,7 @@ func TestADamagedDownload(t *testing.T) {
 			r, size, err := b.Get(t.Context(), "x")
 			check(t, err)
 			defer r.Close()
-			if _, err := io.ReadFull(r, make([]byte, size)); !strings.Contains(fmt.Sprint(err), "damaged on the way") {
+			if _, err := io.ReadFull(r, make([]byte, size)); !strings.Contains(fmt.Sprint(err), "corrupted in transit") {
 				t.Errorf("%v, want the damage to be found", err)
 			}
 		})
@@ -333,7 +333,7 @@ func TestAListWithoutEnd(t *testing.T) {
 		}
 		fmt.Fprint(w, "<EnumerationResults><NextMarker>1</NextMarker><IsTruncated>true</IsTruncated><NextContinuationToken>1</NextContinuationToken></EnumerationResults>")
 	}), func(t *testing.T, b *Bucket) {
-		if _, err := b.List(t.Context()); !strings.Contains(fmt.Sprint(err), "the same page of a list again") {
+		if _, err := b.List(t.Context()); !strings.Contains(fmt.Sprint(err), "the same page of a listing twice") {
 			t.Errorf("%v, want the loop to be named", err)
 		}
 	})

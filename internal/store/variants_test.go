@@ -120,7 +120,7 @@ func (slowDisk) ReadAt(p []byte, _ int64) (int, error) {
 func TestHashingIsNotIdleTime(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		b := imitated(t, "s3://abc", func(http.ResponseWriter, *http.Request) {}, "AWS_REQUEST_CHECKSUM_CALCULATION", "when_required")
-		b.policy = patient
+		b.policy = defaultPolicy
 		check(t, b.put(t.Context(), "x", content{from: slowDisk{}, bytes: 4 << 20}, nil))
 	})
 }
@@ -198,7 +198,7 @@ func TestEncodedNames(t *testing.T) {
 }
 
 // imageNet lists 1,300 pages of 1,000 objects.
-type imageNet struct{ dialect }
+type imageNet struct{ protocol }
 
 func (imageNet) page(_ context.Context, _ string, _ bool, token string) (objects []Object, next string, err error) {
 	page, _ := strconv.Atoi(token)
@@ -214,7 +214,7 @@ func (imageNet) page(_ context.Context, _ string, _ bool, token string) (objects
 
 func TestALongList(t *testing.T) {
 	testsize.Long(t)
-	if all, err := (&Bucket{dialect: imageNet{}}).List(t.Context()); len(all) != 1_300_000 {
+	if all, err := (&Bucket{protocol: imageNet{}}).List(t.Context()); len(all) != 1_300_000 {
 		t.Errorf("%d objects, %v", len(all), err)
 	}
 }

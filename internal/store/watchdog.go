@@ -8,40 +8,41 @@ import (
 	"time"
 )
 
-// watch ends a try in which nothing moves. One that is slow may take as long as it needs.
-type watch struct {
+// A watchdog cancels an attempt that transfers no data. An attempt that is merely slow may take as long as it
+// needs.
+type watchdog struct {
 	cancel context.CancelCauseFunc
 	timer  *time.Timer
 	idle   time.Duration
 }
 
-func newWatch(ctx context.Context, idle time.Duration) (context.Context, *watch) {
+func newWatchdog(ctx context.Context, idle time.Duration) (context.Context, *watchdog) {
 	ctx, cancel := context.WithCancelCause(ctx)
 	timer := time.AfterFunc(idle, func() { cancel(fmt.Errorf("nothing was sent or received for %v", idle)) })
-	return ctx, &watch{cancel, timer, idle}
+	return ctx, &watchdog{cancel, timer, idle}
 }
 
-func (w *watch) moved() { w.timer.Reset(w.idle) }
+func (w *watchdog) moved() { w.timer.Reset(w.idle) }
 
-// pause suspends the watch until the next call of moved.
-func (w *watch) pause() { w.timer.Stop() }
+// pause suspends the watchdog until the next call to moved.
+func (w *watchdog) pause() { w.timer.Stop() }
 
-func (w *watch) stop() {
+func (w *watchdog) stop() {
 	w.timer.Stop()
 	w.cancel(nil)
 }
 
-// moving is a body that tells the watch of every byte.
-type moving struct {
+// A watchedBody is a request or response body that reports progress to a watchdog.
+type watchedBody struct {
 	io.Reader
 	io.Closer
-	watch  *watch
-	last   bool // the try ends with it
+	watch  *watchdog
+	last   bool // closing this body ends the attempt
 	once   sync.Once
-	closed chan struct{} // by Close; nil where nobody waits
+	closed chan struct{} // closed by Close; may be nil
 }
 
-func (m *moving) Read(p []byte) (int, error) {
+func (m *watchedBody) Read(p []byte) (int, error) {
 	n, err := m.Reader.Read(p)
 	if n > 0 {
 		m.watch.moved()
@@ -49,7 +50,7 @@ func (m *moving) Read(p []byte) (int, error) {
 	return n, err
 }
 
-func (m *moving) Close() (err error) {
+func (m *watchedBody) Close() (err error) {
 	if m.Closer != nil {
 		err = m.Closer.Close()
 	}

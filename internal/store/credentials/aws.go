@@ -7,8 +7,8 @@ import (
 	"strings"
 )
 
-// AWS finds credentials in the order of Amazon's SDKs: keys, web identity, the profile, a
-// container's role, the instance's role. region is that of the token service.
+// AWS finds credentials in the same order as the AWS SDKs: access keys, web identity, the profile, the container
+// role, the instance role. region is the region for STS requests.
 func AWS(h Host, region string) (*Source, error) {
 	if s, err := h.Anonymous("AWS_NO_SIGN_REQUEST"); s != nil || err != nil {
 		return s, err
@@ -31,8 +31,8 @@ func (h Host) awsConfigFile() string {
 	return cmp.Or(h.Variable("AWS_CONFIG_FILE"), h.atHome(".aws/config"), os.DevNull)
 }
 
-// AWSSettings is the selected profile of ~/.aws/config. It says where the store is. A nested
-// setting is named like s3.addressing_style, and the profile's services section is included.
+// AWSSettings holds the selected profile of ~/.aws/config, which specifies the store's location. Nested settings
+// have names like s3.addressing_style. The profile's services section is included.
 type AWSSettings map[string]string
 
 // AWSSettings reads the profile. The SDK can't do this for us: it ignores addressing_style,
@@ -79,8 +79,8 @@ func (s AWSSettings) read(text, section string) {
 	}
 }
 
-// AWSEndpoint returns the URL that variables or the profile give for a service, such as "s3".
-// It returns "" for Amazon's own.
+// AWSEndpoint returns the endpoint URL that the environment or the profile sets for a service such as "s3". It
+// returns "" for the default AWS endpoint.
 func (h Host) AWSEndpoint(service string) (string, error) {
 	settings := h.AWSSettings()
 	if strings.EqualFold(cmp.Or(h.Variable("AWS_IGNORE_CONFIGURED_ENDPOINT_URLS"), settings["ignore_configured_endpoint_urls"]), "true") {

@@ -38,7 +38,7 @@ func profile(h Host, region, metadata string) (*Source, error) {
 	case err != nil:
 		return nil, fmt.Errorf("the AWS profile %s: %s", name, Line([]string{err.Error()}))
 	case p.MFASerial != "":
-		return nil, fmt.Errorf("the AWS profile %s has mfa_serial, and a job can't ask for a code: use SSO or credential_process", name)
+		return nil, fmt.Errorf("the AWS profile %s has mfa_serial, and a job cannot prompt for an MFA code: use SSO or credential_process", name)
 	case !p.Credentials.HasKeys() && p.RoleARN+p.CredentialProcess+p.SSOSessionName+p.SSOStartURL+p.LoginSession+p.WebIdentityTokenFile == "":
 		return nil, nil
 	}
@@ -52,10 +52,10 @@ func profile(h Host, region, metadata string) (*Source, error) {
 	}
 	return refreshed(who, func(ctx context.Context) (Secret, error) {
 		e := &exchange{host: h, ctx: ctx, offEC2: metadata == ""}
-		loaded, err := config.LoadDefaultConfig(ctx, // each time, because the files are rewritten
+		loaded, err := config.LoadDefaultConfig(ctx, // reload each time, because the files may be rewritten
 			config.WithSharedConfigProfile(name), config.WithSharedConfigFiles(configs), config.WithSharedCredentialsFiles(keys),
 			config.WithRegion(region), config.WithEC2IMDSEndpoint(metadata), config.WithLogger(logging.Nop{}),
-			config.WithDefaultsMode(aws.DefaultsModeLegacy), // "auto" would ask the metadata service
+			config.WithDefaultsMode(aws.DefaultsModeLegacy), // "auto" would query the metadata service
 			config.WithRetryer(func() aws.Retryer { return aws.NopRetryer{} }),
 			config.WithAPIOptions([]func(*middleware.Stack) error{e.intercept}),
 			config.WithAssumeRoleCredentialOptions(func(o *stscreds.AssumeRoleOptions) {
@@ -74,22 +74,24 @@ func profile(h Host, region, metadata string) (*Source, error) {
 		}
 		s, err := e.retrieve(withoutOutput{loaded.Credentials})
 		if errors.Is(err, ErrDenied) && p.SSOSessionName+p.SSOStartURL != "" {
-			err = fmt.Errorf("%w: type aws sso login --profile %s", err, name)
+			err = fmt.Errorf("%w: run aws sso login --profile %s", err, name)
 		}
 		return s, err
 	}).from(configs[0], keys[0]), nil
 }
 
-// intercept makes an SDK client send its requests through e. config.WithHTTPClient can't, because
-// the SDK refuses other clients than its own when AWS_CA_BUNDLE is set.
+// intercept routes an SDK client's requests through e. config.WithHTTPClient can't be used, because the SDK rejects
+// custom clients when AWS_CA_BUNDLE is set.
 func (e *exchange) intercept(stack *middleware.Stack) error {
-	return stack.Deserialize.Add(middleware.DeserializeMiddlewareFunc("gorun", func(ctx context.Context, in middleware.DeserializeInput, _ middleware.DeserializeHandler) (middleware.DeserializeOutput, middleware.Metadata, error) {
+	return stack.Deserialize.Add(middleware.DeserializeMiddlewareFunc("gorun", func(
+		ctx context.Context, in middleware.DeserializeInput, _ middleware.DeserializeHandler,
+	) (middleware.DeserializeOutput, middleware.Metadata, error) {
 		resp, metadata, err := smithyhttp.NewClientHandlerWithOptions(e).Handle(ctx, in.Request)
 		return middleware.DeserializeOutput{RawResponse: resp}, metadata, err
 	}), middleware.After)
 }
 
-// withoutOutput keeps what a credential process has printed out of errors, where the SDK quotes it.
+// withoutOutput removes a credential process's output from errors, where the SDK would quote it.
 type withoutOutput struct{ aws.CredentialsProvider }
 
 func (p withoutOutput) Retrieve(ctx context.Context) (aws.Credentials, error) {

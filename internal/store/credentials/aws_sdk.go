@@ -20,8 +20,8 @@ import (
 	"github.com/aws/aws-sdk-go-v2/service/sts"
 )
 
-// awsFromSDK chooses one of the SDK's credential providers. The SDK's own chain won't do, because
-// it reads this process's environment and not the job's, and asks the metadata service on any machine.
+// awsFromSDK selects one of the SDK's credential providers. The SDK's default chain is unsuitable: it reads this
+// process's environment instead of the job's, and queries the metadata service on any machine.
 func awsFromSDK(h Host, region string) (*Source, error) {
 	if h.Variable("AWS_WEB_IDENTITY_TOKEN_FILE") != "" {
 		return webIdentity(h, region)
@@ -37,24 +37,24 @@ func awsFromSDK(h Host, region string) (*Source, error) {
 		return containerRole(h)
 	}
 	if metadata == "" {
-		return nil, errors.New("no role or profile gives credentials, and AWS_ACCESS_KEY_ID is not set")
+		return nil, errors.New("no role or profile provides credentials, and AWS_ACCESS_KEY_ID is not set")
 	}
 	return instanceRole(h, metadata), nil
 }
 
-// ec2Metadata returns the URL of the instance metadata service, or "" if it must not be asked.
+// ec2Metadata returns the URL of the instance metadata service, or "" if it must not be queried.
 func (h Host) ec2Metadata() (string, error) {
 	at, err := h.Endpoint("AWS_EC2_METADATA_SERVICE_ENDPOINT")
 	if err != nil || strings.EqualFold(h.Variable("AWS_EC2_METADATA_DISABLED"), "true") {
 		return "", err
 	}
-	if at == "" && (h.made("sys_vendor", "amazon ec2") || h.made("bios_version", "amazon")) {
+	if at == "" && (h.firmwareContains("sys_vendor", "amazon ec2") || h.firmwareContains("bios_version", "amazon")) {
 		at = linkLocal
 	}
 	return at, nil
 }
 
-// retrieve asks a provider that sends its requests through e.
+// retrieve gets credentials from a provider whose requests go through e.
 func (e *exchange) retrieve(provider aws.CredentialsProvider) (Secret, error) {
 	keys, err := provider.Retrieve(e.ctx)
 	if err != nil {
@@ -70,7 +70,7 @@ func (e *exchange) retrieve(provider aws.CredentialsProvider) (Secret, error) {
 	return s, nil
 }
 
-// stsAt directs a client of the token service to a URL, or to Amazon's for "".
+// stsAt returns an option that points an STS client at a URL, or at the default endpoint for "".
 func stsAt(at string) func(*sts.Options) {
 	return func(o *sts.Options) {
 		if at != "" {
@@ -84,11 +84,11 @@ type identityToken string
 
 func (t identityToken) GetIdentityToken() ([]byte, error) { return []byte(t), nil }
 
-// webIdentity trades a pod's token for a role's keys.
+// webIdentity exchanges a pod's token for a role's keys.
 func webIdentity(h Host, region string) (*Source, error) {
 	role := h.Variable("AWS_ROLE_ARN")
 	if role == "" {
-		return nil, errors.New("AWS_WEB_IDENTITY_TOKEN_FILE is set, and AWS_ROLE_ARN is not")
+		return nil, errors.New("AWS_WEB_IDENTITY_TOKEN_FILE is set, but AWS_ROLE_ARN is not")
 	}
 	at, err := h.AWSEndpoint("sts")
 	if err != nil {
@@ -107,10 +107,10 @@ func webIdentity(h Host, region string) (*Source, error) {
 	}).from(h.Variable("AWS_WEB_IDENTITY_TOKEN_FILE")), nil
 }
 
-// agents are where ECS and EKS serve their containers' credentials.
+// agents lists the addresses at which ECS and EKS serve container credentials.
 var agents = []string{"169.254.170.2", "169.254.170.23", "fd00:ec2::23"}
 
-// containerRole is that of a task of ECS, Batch or SageMaker, or of EKS Pod Identity.
+// containerRole returns the credentials of an ECS, Batch or SageMaker task, or of EKS Pod Identity.
 func containerRole(h Host) (*Source, error) {
 	at := h.Variable("AWS_CONTAINER_CREDENTIALS_FULL_URI")
 	if path := h.Variable("AWS_CONTAINER_CREDENTIALS_RELATIVE_URI"); path != "" {
@@ -135,11 +135,11 @@ func containerRole(h Host) (*Source, error) {
 }
 
 func onThisHost(name string) bool {
-	ip, _ := netip.ParseAddr(name) // the zero address is no loopback
+	ip, _ := netip.ParseAddr(name) // the zero address is not a loopback address
 	return name == "localhost" || ip.IsLoopback() || slices.Contains(agents, name)
 }
 
-// instanceRole asks the instance metadata service, version 2.
+// instanceRole gets credentials from the instance metadata service (IMDSv2).
 func instanceRole(h Host, at string) *Source {
 	return refreshed("the instance's role", func(ctx context.Context) (Secret, error) {
 		e := &exchange{host: h, ctx: ctx}

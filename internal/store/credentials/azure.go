@@ -13,19 +13,19 @@ import (
 
 const (
 	storageResource = "https://storage.azure.com/"
-	// azureAssetTag is in the firmware of Azure's machines. Their vendor is that of any Hyper-V.
+	// azureAssetTag identifies Azure VMs in their firmware. Their vendor string is the same as for any Hyper-V VM.
 	azureAssetTag = "7783-7084-3265-9085-8269-3286-77"
 )
 
-// Account is a storage account of Azure, and the way into it.
+// An Account is an Azure storage account and its credentials.
 type Account struct {
 	Name     string
-	Endpoint string // of its blobs, without a slash at its end
+	Endpoint string // blob endpoint, without a trailing slash
 	Source   *Source
 }
 
-// Azure finds a storage account: the one of that name, or for "" the environment's. Credentials
-// are a connection string, a key, a SAS, a federated token, a client secret, or a managed identity.
+// Azure finds the named storage account, or the one in the environment if name is "". Credentials come from a
+// connection string, a key, a SAS, a federated token, a client secret or a managed identity.
 func Azure(h Host, name string) (a Account, err error) {
 	fields, err := connection(h.Variable("AZURE_STORAGE_CONNECTION_STRING"))
 	if err != nil {
@@ -34,18 +34,18 @@ func Azure(h Host, name string) (a Account, err error) {
 	usual := h.Variable("AZURE_STORAGE_ACCOUNT")
 	a.Name = cmp.Or(name, fields["accountname"], usual)
 	if a.Name == "" {
-		return a, errors.New("which storage account? set AZURE_STORAGE_ACCOUNT, or write az://CONTAINER@ACCOUNT/PREFIX")
+		return a, errors.New("no storage account specified: set AZURE_STORAGE_ACCOUNT, or use az://CONTAINER@ACCOUNT/PREFIX")
 	}
 	if len(a.Name) < 3 || len(a.Name) > 24 || strings.Trim(a.Name, "abcdefghijklmnopqrstuvwxyz0123456789") != "" {
-		return a, errors.New("want a storage account's name of 3 to 24 small letters and digits")
+		return a, errors.New("want a storage account name of 3 to 24 lowercase letters and digits")
 	}
-	// What is given for one account is never sent to another.
+	// Never send one account's credentials to another account.
 	if fields["accountname"] != a.Name {
 		fields = nil
 	}
 	key, sas := fields["accountkey"], fields["sharedaccesssignature"]
 	keyIn, sasIn := "AZURE_STORAGE_CONNECTION_STRING", "AZURE_STORAGE_CONNECTION_STRING"
-	meant := cmp.Or(usual, a.Name) == a.Name // by the single variables
+	meant := cmp.Or(usual, a.Name) == a.Name // whether the individual variables apply to this account
 	if key+sas == "" && meant {
 		keyIn, sasIn = "AZURE_STORAGE_KEY", "AZURE_STORAGE_SAS_TOKEN"
 		key, sas = h.Variable(keyIn), h.Variable(sasIn)
@@ -79,7 +79,7 @@ func Azure(h Host, name string) (a Account, err error) {
 	return a, err
 }
 
-// connection reads a connection string: Name=value;Name=value. Names come out in small letters.
+// connection parses a connection string of the form Name=value;Name=value. It converts names to lowercase.
 func connection(text string) (map[string]string, error) {
 	fields := map[string]string{}
 	for pair := range strings.SplitSeq(text, ";") {
@@ -91,18 +91,18 @@ func connection(text string) (map[string]string, error) {
 		fields["accountname"] = cmp.Or(strings.Trim(u.Path, "/"), host)
 	}
 	if text != "" && fields["accountname"] == "" {
-		return nil, errors.New("AZURE_STORAGE_CONNECTION_STRING: want AccountName or BlobEndpoint in it")
+		return nil, errors.New("AZURE_STORAGE_CONNECTION_STRING: must contain AccountName or BlobEndpoint")
 	}
 	return fields, nil
 }
 
-// signature is a shared access signature, which says when it expires.
+// signature returns a source for a shared access signature (SAS), which includes its own expiry time.
 func signature(variable, sas string) (*Source, error) {
 	query, err := url.ParseQuery(strings.TrimPrefix(sas, "?"))
 	if err != nil || query.Get("sig") == "" || strings.Contains(sas, "://") {
-		return nil, fmt.Errorf("%s: want a SAS token alone, such as sv=…&sig=…", variable)
+		return nil, fmt.Errorf("%s: want only the SAS token, such as sv=…&sig=…", variable)
 	}
-	query.Set("sig", strings.ReplaceAll(query.Get("sig"), " ", "+")) // base64 that was not escaped
+	query.Set("sig", strings.ReplaceAll(query.Get("sig"), " ", "+")) // restore plus signs in unescaped base64
 	secret := Secret{SAS: query.Encode()}
 	for _, layout := range []string{time.RFC3339, "2006-01-02T15:04Z07:00", time.DateOnly} {
 		if at, err := time.Parse(layout, query.Get("se")); err == nil {
@@ -128,7 +128,7 @@ func application(h Host) (*Source, error) {
 	at := cmp.Or(authority, "https://login.microsoftonline.com") + "/" + url.PathEscape(h.Variable("AZURE_TENANT_ID")) + "/oauth2/v2.0/token"
 	client := h.Variable("AZURE_CLIENT_ID")
 	return refreshed("the application "+client, func(ctx context.Context) (_ Secret, err error) {
-		q := question{url: at, proof: h.Variable("AZURE_CLIENT_SECRET")}
+		q := tokenRequest{url: at, proof: h.Variable("AZURE_CLIENT_SECRET")}
 		q.form = url.Values{"grant_type": {"client_credentials"}, "client_id": {client}, "scope": {storageResource + ".default"}}
 		if q.proof != "" {
 			q.form.Set("client_secret", q.proof)
@@ -143,11 +143,11 @@ func application(h Host) (*Source, error) {
 	}).from(h.Variable("AZURE_FEDERATED_TOKEN_FILE")), nil
 }
 
-// identityService is one of the ways in which Azure serves a managed identity.
+// An identityService describes one of the Azure endpoints that issue managed identity tokens.
 type identityService struct {
 	at, version   string
 	header, value string
-	client        string // the parameter that chooses among identities
+	client        string // name of the query parameter that selects an identity
 }
 
 func managedIdentity(h Host) (*Source, error) {
@@ -160,7 +160,7 @@ func managedIdentity(h Host) (*Source, error) {
 		s = identityService{v("MSI_ENDPOINT"), "2017-09-01", "Secret", v("MSI_SECRET"), "clientid"}
 	case v("AZURE_POD_IDENTITY_AUTHORITY_HOST") != "":
 		s.at = strings.TrimRight(v("AZURE_POD_IDENTITY_AUTHORITY_HOST"), "/") + path
-	case h.made("chassis_asset_tag", azureAssetTag):
+	case h.firmwareContains("chassis_asset_tag", azureAssetTag):
 		s.at = linkLocal + path
 	}
 	only := strings.ToLower(h.Variable("AZURE_TOKEN_CREDENTIALS"))
@@ -172,6 +172,6 @@ func managedIdentity(h Host) (*Source, error) {
 		query.Set(s.client, client)
 	}
 	return refreshed("the managed identity", func(ctx context.Context) (Secret, error) {
-		return h.bearer(ctx, question{url: s.at + "?" + query.Encode(), header: map[string]string{s.header: s.value}, proof: s.value})
+		return h.bearer(ctx, tokenRequest{url: s.at + "?" + query.Encode(), header: map[string]string{s.header: s.value}, proof: s.value})
 	}), nil
 }

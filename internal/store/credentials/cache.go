@@ -15,7 +15,7 @@ type cache struct {
 
 type cacheKey struct{}
 
-// WithCache returns a context in which Cached reuses sources. All of them must come from one environment.
+// WithCache returns a context in which Cached reuses sources. All sources must come from the same environment.
 func WithCache(ctx context.Context) context.Context {
 	return context.WithValue(ctx, cacheKey{}, &cache{sources: map[string]*Source{}})
 }
@@ -36,7 +36,7 @@ func (s *Source) Cached(ctx context.Context, bucket string) *Source {
 	return s
 }
 
-// from records the present content of the files that s reads.
+// from records a checksum of the current contents of the files that s reads.
 func (s *Source) from(paths ...string) *Source {
 	h := sha256.New()
 	for _, path := range paths {

@@ -89,7 +89,7 @@ func TestWhichAreFound(t *testing.T) {
 		{"google", "an anonymous user", file, "STORAGE_EMULATOR_HOST=localhost:1"},
 		{"google", "/f: no such file", gce, file},
 		{"google", "want the path of a file, not its content", `GOOGLE_APPLICATION_CREDENTIALS={"private_key":"hidden"}`},
-		{"google", "want a JSON file", file, "f:hidden"},
+		{"google", "want a JSON credentials file", file, "f:hidden"},
 		{"google", `type "other": want`, file, `f:{"type":"other"}`},
 
 		{"azure", "no credentials: set AZURE_STORAGE_KEY", ec2, gce, "sys_vendor:Microsoft Corporation"},
@@ -100,8 +100,8 @@ func TestWhichAreFound(t *testing.T) {
 		{"azure", "no credentials", "AZURE_STORAGE_ACCOUNT=other", "AZURE_STORAGE_KEY=a2V5"},
 		{"azure", "no credentials", "AZURE_STORAGE_CONNECTION_STRING=AccountName=other;AccountKey=a2V5"},
 		{"azure", "the SAS in AZURE_STORAGE_CONNECTION_STRING", "AZURE_STORAGE_CONNECTION_STRING=BlobEndpoint=https://mine.invalid/;SharedAccessSignature=sig=hidden"},
-		{"azure", "want AccountName or BlobEndpoint", "AZURE_STORAGE_CONNECTION_STRING=hidden"},
-		{"azure", "want a SAS token alone", "AZURE_STORAGE_SAS_TOKEN=https://mine.invalid/c?sv=1&sig=hidden"},
+		{"azure", "must contain AccountName or BlobEndpoint", "AZURE_STORAGE_CONNECTION_STRING=hidden"},
+		{"azure", "want only the SAS token", "AZURE_STORAGE_SAS_TOKEN=https://mine.invalid/c?sv=1&sig=hidden"},
 		{"azure", "expired at 2020-01-02T03:04:00Z", "AZURE_STORAGE_SAS_TOKEN=se=2020-01-02T03:04Z&sig=hidden"},
 	} {
 		if got := found(c[0], host(t, c[2:]...)); !strings.Contains(got, c[1]) || strings.Contains(got, "hidden") {
@@ -179,7 +179,7 @@ func TestFilesThatGiveNoCredentials(t *testing.T) {
 	for _, c := range [][]string{
 		{"not on EC2", ".aws/config:[default]\nrole_arn=r\ncredential_source=Ec2InstanceMetadata\ndefaults_mode=auto"},
 		{"does not print credentials as JSON", ".aws/config:[default]\ncredential_process=echo hidden"},
-		{"type aws sso login --profile default", ".aws/config:[default]\nsso_start_url=http://127.0.0.1:1\nsso_region=r\nsso_account_id=1\nsso_role_name=r"},
+		{"run aws sso login --profile default", ".aws/config:[default]\nsso_start_url=http://127.0.0.1:1\nsso_region=r\nsso_account_id=1\nsso_role_name=r"},
 		{"private key should be", file, `f:{"type":"service_account","private_key":"hidden"}`},
 		{"not on EC2", file, external + `{"environment_id":"aws1","url":"` + linkLocal + `/role"}}`},
 	} {

@@ -13,23 +13,23 @@ import (
 	"sync"
 )
 
-// exchange is the HTTP client of a vendor's library during one refresh. It gives the library's
-// requests the store's transport and time limit. It also remembers why a request failed, because
-// the libraries' errors quote whole responses, which may repeat a secret.
+// An exchange is the HTTP client for a vendor library during one refresh. It applies the store's transport and
+// timeout to the library's requests. It also records why a request failed, because the libraries' errors quote
+// whole responses, which may contain a secret.
 type exchange struct {
 	host   Host
 	ctx    context.Context
-	offEC2 bool // EC2's metadata service must not be asked
+	offEC2 bool // the EC2 metadata service must not be queried
 
 	mu      sync.Mutex
-	answers int   // successful ones
+	answers int   // number of successful responses
 	failure error // of the last request
 }
 
-// Do is for Amazon's SDK.
+// Do implements the AWS SDK's HTTP client interface.
 func (e *exchange) Do(r *http.Request) (*http.Response, error) { return e.RoundTrip(r) }
 
-// RoundTrip returns an error for every status but a success.
+// RoundTrip returns an error for any status other than 2xx.
 func (e *exchange) RoundTrip(r *http.Request) (*http.Response, error) {
 	resp, err := e.send(r)
 	e.mu.Lock()
@@ -53,10 +53,10 @@ func (e *exchange) send(r *http.Request) (*http.Response, error) {
 		r.Body = io.NopCloser(bytes.NewReader(body))
 	}
 	if host := r.URL.Hostname(); e.offEC2 && ("http://"+host == linkLocal || host == "fd00:ec2::254") {
-		return nil, denied{errors.New("it needs EC2's metadata service, and this machine is not on EC2, or AWS_EC2_METADATA_DISABLED is set")}
+		return nil, denied{errors.New("requires the EC2 metadata service, but this machine is not on EC2 or AWS_EC2_METADATA_DISABLED is set")}
 	}
 	var secrets []string
-	form, _ := url.ParseQuery(string(body)) // another kind of body has no fields
+	form, _ := url.ParseQuery(string(body)) // a body that is not a form yields no fields
 	for _, fields := range []map[string][]string{form, r.Header} {
 		for name, values := range fields {
 			if isSecret(name) {
@@ -78,7 +78,8 @@ func isSecret(name string) bool {
 	return name == "authorization" || name == "assertion" || strings.HasSuffix(name, "token") || strings.HasSuffix(name, "secret")
 }
 
-// explain replaces a library's error by that of the request that failed. If none did, the user's files are at fault.
+// explain replaces a library's error with the error of the failed request. If no request failed, the user's files
+// are at fault.
 func (e *exchange) explain(err error) error {
 	e.mu.Lock()
 	defer e.mu.Unlock()

@@ -7,8 +7,8 @@ import (
 	"strings"
 )
 
-// Google finds Application Default Credentials: a file, gcloud's login, the metadata server.
-// An emulator gets none, as with Google's own clients.
+// Google finds Application Default Credentials: a credentials file, the gcloud login or the metadata server. As in
+// Google's own clients, no credentials are sent to an emulator.
 func Google(h Host) (*Source, error) {
 	if h.Variable("STORAGE_EMULATOR_HOST") != "" {
 		return fixed("an anonymous user (STORAGE_EMULATOR_HOST is set)", Secret{}), nil
@@ -26,13 +26,17 @@ func Google(h Host) (*Source, error) {
 	var at string
 	if host := h.Variable("GCE_METADATA_HOST"); host != "" {
 		at = "http://" + host
-	} else if h.made("product_name", "google compute engine") || h.Variable("CLOUD_ML_JOB_ID", "CLOUD_RUN_JOB", "K_SERVICE") != "" && h.Variable("KUBERNETES_SERVICE_HOST") == "" {
-		at = linkLocal // Knative sets K_SERVICE on any Kubernetes; on Google's the firmware tells
+	} else if h.firmwareContains("product_name", "google compute engine") || h.Variable("CLOUD_ML_JOB_ID", "CLOUD_RUN_JOB", "K_SERVICE") != "" &&
+		h.Variable("KUBERNETES_SERVICE_HOST") == "" {
+		at = linkLocal // Knative sets K_SERVICE on any Kubernetes cluster; GKE is recognized by its firmware
 	}
 	if at == "" || strings.EqualFold(h.Variable("NO_GCE_CHECK"), "true") {
-		return nil, errors.New("no credentials: set GOOGLE_APPLICATION_CREDENTIALS, or type gcloud auth application-default login")
+		return nil, errors.New("no credentials: set GOOGLE_APPLICATION_CREDENTIALS, or run gcloud auth application-default login")
 	}
 	return refreshed("the machine's service account", func(ctx context.Context) (Secret, error) {
-		return h.bearer(ctx, question{url: at + "/computeMetadata/v1/instance/service-accounts/default/token", header: map[string]string{"Metadata-Flavor": "Google"}})
+		return h.bearer(ctx, tokenRequest{
+			url:    at + "/computeMetadata/v1/instance/service-accounts/default/token",
+			header: map[string]string{"Metadata-Flavor": "Google"},
+		})
 	}), nil
 }

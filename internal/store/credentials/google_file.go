@@ -19,8 +19,8 @@ const (
 	platformScope = "https://www.googleapis.com/auth/cloud-platform"
 )
 
-// scopes has the types of credentials files, with the scope that each asks for. Token exchange and
-// impersonation need the wider one.
+// scopes maps each type of credentials file to the OAuth scope that it requests. Token exchange and impersonation
+// need the wider scope.
 var scopes = map[google.CredentialsType]string{
 	google.ServiceAccount: storageScope, google.AuthorizedUser: storageScope,
 	google.ExternalAccount: platformScope, google.ExternalAccountAuthorizedUser: platformScope, google.ImpersonatedServiceAccount: platformScope,
@@ -39,7 +39,7 @@ func googleFile(h Host, path string) (*Source, error) {
 		return nil, fmt.Errorf("GOOGLE_APPLICATION_CREDENTIALS: %w", err)
 	}
 	return refreshed("the account "+cmp.Or(a.Email, "in "+path), func(ctx context.Context) (Secret, error) {
-		a, err := readAccount(path) // keys are rotated
+		a, err := readAccount(path) // reread, because keys are rotated
 		if err != nil {
 			return Secret{}, err
 		}
@@ -65,8 +65,8 @@ func readAccount(path string) (a account, err error) {
 	if a.text, err = readSecret(path); err != nil {
 		return a, err
 	}
-	if json.Unmarshal([]byte(a.text), &a) != nil { // whose error would quote the file
-		return a, fmt.Errorf("%s: want a JSON file of credentials", path)
+	if json.Unmarshal([]byte(a.text), &a) != nil { // drop the error, which would quote the file
+		return a, fmt.Errorf("%s: want a JSON credentials file", path)
 	}
 	if scopes[a.Type] == "" {
 		return a, fmt.Errorf("%s: type %.40q: want a service account, a user, an external account or an impersonated service account", path, a.Type)

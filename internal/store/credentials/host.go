@@ -13,17 +13,17 @@ import (
 	"strings"
 )
 
-// linkLocal is where each cloud's machines find their metadata.
+// linkLocal is the address of the metadata service in all three clouds.
 const linkLocal = "http://169.254.169.254"
 
-// Host is the machine that a process runs on.
+// A Host describes the machine that a process runs on.
 type Host struct {
-	Lookup    func(name string) (string, bool) // its environment
-	Firmware  string                           // the folder of its DMI files; "" for a machine of no cloud
-	Transport http.RoundTripper                // reaches the services that issue credentials
+	Lookup    func(name string) (string, bool) // looks up environment variables
+	Firmware  string                           // directory of the DMI files; "" for a machine outside any cloud
+	Transport http.RoundTripper                // used to reach the services that issue credentials
 }
 
-// Variable is the value of the first of names that has one, without the space around it.
+// Variable returns the first nonempty value among the named variables, with surrounding space trimmed.
 func (h Host) Variable(names ...string) string {
 	for _, name := range names {
 		if value, _ := h.Lookup(name); strings.TrimSpace(value) != "" {
@@ -33,7 +33,7 @@ func (h Host) Variable(names ...string) string {
 	return ""
 }
 
-// Flag reads a variable that is true or false. One that is not set is false.
+// Flag parses a boolean variable. An unset variable is false.
 func (h Host) Flag(name string) (bool, error) {
 	switch value := h.Variable(name); strings.ToLower(value) {
 	case "true", "yes", "on", "1":
@@ -45,7 +45,8 @@ func (h Host) Flag(name string) (bool, error) {
 	}
 }
 
-// Endpoint is the URL in the first of names that has one, without a slash at its end; "" if none has.
+// Endpoint returns the URL in the first of the named variables that is set, without a trailing slash. It returns ""
+// if none is set.
 func (h Host) Endpoint(names ...string) (string, error) {
 	for _, name := range names {
 		if value := h.Variable(name); value != "" {
@@ -60,23 +61,23 @@ func endpoint(name, value string) (string, error) {
 	if err == nil && (u.Scheme == "http" || u.Scheme == "https") && u.Host != "" && !strings.ContainsAny(value, "?#") && u.User == nil {
 		return strings.TrimRight(value, "/"), nil
 	}
-	if !strings.ContainsAny(value, "?@") { // else it may hold a secret
+	if !strings.ContainsAny(value, "?@") { // otherwise the value may contain a secret
 		name += "=" + value
 	}
 	return "", fmt.Errorf("%s: want http://HOST:PORT or https://HOST, without a password or a query", name)
 }
 
-// made says whether a DMI file names a cloud. Fixed metadata addresses are asked only there,
-// because elsewhere they hang, or are somebody else's.
-func (h Host) made(file, by string) bool {
+// firmwareContains reports whether a DMI file contains a cloud's name. Fixed metadata addresses are queried only in
+// that cloud, because elsewhere they hang or belong to someone else.
+func (h Host) firmwareContains(file, by string) bool {
 	if h.Firmware == "" {
 		return false
 	}
-	text, _ := os.ReadFile(filepath.Join(h.Firmware, file)) // a machine without it is of no cloud
+	text, _ := os.ReadFile(filepath.Join(h.Firmware, file)) // a machine without the file is not in a cloud
 	return strings.Contains(strings.ToLower(string(text)), by)
 }
 
-// atHome is the path of a file in the user's home folder, or "" if there is no such file.
+// atHome returns the path of a file in the user's home directory, or "" if it does not exist.
 func (h Host) atHome(name string) string {
 	home := h.Variable("HOME")
 	path := filepath.Join(home, name)
@@ -86,19 +87,19 @@ func (h Host) atHome(name string) string {
 	return path
 }
 
-// readSecret reads a small file. Platforms replace such files, so callers read them for each refresh.
+// readSecret reads a small file. Platforms rotate such files, so callers reread them on each refresh.
 func readSecret(path string) (string, error) {
 	var text []byte
 	f, err := os.Open(path)
 	if err == nil {
-		defer f.Close() // only read from
-		text, err = io.ReadAll(io.LimitReader(f, mostBytes))
+		defer f.Close() // opened read-only
+		text, err = io.ReadAll(io.LimitReader(f, maxBytes))
 	}
 	if bad, ok := errors.AsType[*fs.PathError](err); ok {
 		if strings.ContainsAny(path, "{\n") || len(path) > 255 {
 			return "", denied{errors.New("want the path of a file, not its content")}
 		}
-		return "", denied{fmt.Errorf("%s: %v", path, bad.Err)} // not wrapped: fs.ErrNotExist would tell of an object
+		return "", denied{fmt.Errorf("%s: %v", path, bad.Err)} // not wrapped: fs.ErrNotExist would mean a missing object
 	}
 	if text = bytes.TrimSpace(bytes.TrimPrefix(text, []byte("\ufeff"))); len(text) == 0 {
 		return "", fmt.Errorf("%s is empty", path)

@@ -16,27 +16,27 @@ import (
 )
 
 const (
-	patience  = 10 * time.Second // with an issuer
-	mostBytes = 1 << 20          // of its answer, or of a file
+	requestTimeout = 10 * time.Second // for one request to an issuer
+	maxBytes       = 1 << 20          // size limit for a response or a file
 )
 
-// question is a request to a service that issues credentials.
-type question struct {
+// A tokenRequest is a request to a service that issues credentials.
+type tokenRequest struct {
 	url    string
 	header map[string]string
 	form   url.Values // nil for a GET
-	proof  string     // the secret in it, which an answer may repeat
+	proof  string     // the secret in the request, which a response may echo
 }
 
-// ask returns the text of a success.
-func (h Host) ask(ctx context.Context, q question) ([]byte, error) {
+// ask sends q and returns the body of a successful response.
+func (h Host) ask(ctx context.Context, q tokenRequest) ([]byte, error) {
 	method, body, kind := http.MethodGet, "", ""
 	if q.form != nil {
 		method, body, kind = http.MethodPost, q.form.Encode(), "application/x-www-form-urlencoded"
 	}
 	r, err := http.NewRequestWithContext(ctx, method, q.url, strings.NewReader(body))
 	if err != nil {
-		return nil, denied{errors.New("its address is no URL")}
+		return nil, denied{errors.New("its endpoint is not a valid URL")}
 	}
 	if kind != "" {
 		r.Header.Set("Content-Type", kind)
@@ -48,16 +48,16 @@ func (h Host) ask(ctx context.Context, q question) ([]byte, error) {
 	return text, err
 }
 
-// send returns a successful response and its body. It asks once, because its callers retry.
-// The secrets are left out of the error.
+// send returns a successful response and its body. It makes one attempt, because its callers retry. The secrets are
+// redacted from the error.
 func (h Host) send(r *http.Request, secrets ...string) (*http.Response, []byte, error) {
-	ctx, cancel := context.WithTimeoutCause(r.Context(), patience, fmt.Errorf("no answer within %v", patience))
+	ctx, cancel := context.WithTimeoutCause(r.Context(), requestTimeout, fmt.Errorf("no response within %v", requestTimeout))
 	defer cancel()
-	resp, err := h.Transport.RoundTrip(r.WithContext(ctx)) // follows no redirect, which would take the proof elsewhere
+	resp, err := h.Transport.RoundTrip(r.WithContext(ctx)) // never follows redirects, which could leak the secret
 	var text []byte
 	if err == nil {
-		defer resp.Body.Close() // only read from
-		text, err = io.ReadAll(io.LimitReader(resp.Body, mostBytes))
+		defer resp.Body.Close() // read-only
+		text, err = io.ReadAll(io.LimitReader(resp.Body, maxBytes))
 	}
 	if err != nil {
 		return nil, nil, fmt.Errorf("%s: %w", r.URL.Host, cmp.Or(context.Cause(ctx), err))
@@ -71,9 +71,10 @@ func (h Host) send(r *http.Request, secrets ...string) (*http.Response, []byte, 
 	busy := status >= 500 || status == http.StatusRequestTimeout || status == http.StatusTooManyRequests
 	azure := r.URL.Query().Get("resource") == storageResource // a managed identity
 	switch {
-	case azure && (busy || status == http.StatusNotFound || status == http.StatusGone), // it is being assigned, or its service updated
+	// The identity is being assigned, or its service is being updated.
+	case azure && (busy || status == http.StatusNotFound || status == http.StatusGone),
 		code == "InvalidIdentityToken",             // STS does not know the cluster's new signing key yet
-		strings.HasPrefix(message, "AADSTS70021:"): // a federated credential has not reached all regions yet
+		strings.HasPrefix(message, "AADSTS70021:"): // a federated credential has not propagated to all regions yet
 		return nil, nil, pending{err}
 	case busy, code == "Throttling", code == "ThrottlingException", code == "RequestLimitExceeded", code == "IDPCommunicationError":
 		return nil, nil, err
@@ -81,7 +82,7 @@ func (h Host) send(r *http.Request, secrets ...string) (*http.Response, []byte, 
 	return nil, nil, denied{err}
 }
 
-// reason reads a refusal in the form of OAuth 2.0, of Google's APIs, or of AWS's.
+// reason parses an error response in the format of OAuth 2.0, Google APIs or AWS.
 func reason(text []byte) (code, message string) {
 	var oauth struct {
 		Error       string
@@ -93,21 +94,21 @@ func reason(text []byte) (code, message string) {
 	var nested struct {
 		Error struct{ Code, Message string }
 	}
-	_ = json.Unmarshal(text, &nested) // in any other form the status has to do
+	_ = json.Unmarshal(text, &nested) // for any other format, only the status is reported
 	_ = xml.Unmarshal(text, &nested)
 	return nested.Error.Code, nested.Error.Message
 }
 
-// Line joins what a service has said into a short line, with none of the secrets in it.
+// Line joins parts of a service's response into one short line, with the secrets redacted.
 func Line(parts []string, secrets ...string) string {
 	var kept []string
 	for _, part := range parts {
 		for _, secret := range secrets {
-			if len(secret) >= 8 { // a shorter one would blot out words
+			if len(secret) >= 8 { // redacting a shorter string would mangle ordinary words
 				part = strings.NewReplacer(secret, "(secret)", url.QueryEscape(secret), "(secret)").Replace(part)
 			}
 		}
-		part, _, _ = strings.Cut(strings.TrimSpace(part), "\n") // the rest identifies the request
+		part, _, _ = strings.Cut(strings.TrimSpace(part), "\n") // the remaining lines only identify the request
 		part = strings.Map(func(r rune) rune {
 			if strconv.IsPrint(r) {
 				return r
@@ -121,33 +122,33 @@ func Line(parts []string, secrets ...string) string {
 	return strings.Join(kept, ": ")
 }
 
-var errNoSecret = errors.New("the answer has no credentials: a proxy may be in the way")
+var errNoSecret = errors.New("the response contains no credentials: a proxy may be interfering")
 
-// bearer asks for an access token of OAuth 2.0 (RFC 6749, section 5.1).
-func (h Host) bearer(ctx context.Context, q question) (Secret, error) {
+// bearer requests an OAuth 2.0 access token (RFC 6749, section 5.1).
+func (h Host) bearer(ctx context.Context, q tokenRequest) (Secret, error) {
 	asked := wallClock()
 	text, err := h.ask(ctx, q)
 	if err != nil {
 		return Secret{}, err
 	}
-	var said struct {
+	var parsed struct {
 		Token string          `json:"access_token"`
 		In    json.RawMessage `json:"expires_in"`
 		On    json.RawMessage `json:"expires_on"`
 	}
-	if json.Unmarshal(text, &said) != nil || said.Token == "" {
+	if json.Unmarshal(text, &parsed) != nil || parsed.Token == "" {
 		return Secret{}, errNoSecret
 	}
-	s := Secret{Token: said.Token}
-	if on := seconds(said.On); on > 0 { // Azure's caches repeat the first expires_in
+	s := Secret{Token: parsed.Token}
+	if on := seconds(parsed.On); on > 0 { // prefer expires_on: Azure's caches repeat the original expires_in
 		s.Expires = time.Unix(on, 0)
-	} else if in := seconds(said.In); in > 0 {
+	} else if in := seconds(parsed.In); in > 0 {
 		s.Expires = asked.Add(time.Duration(in) * time.Second)
 	}
 	return s, nil
 }
 
-// seconds reads a number, which Azure puts in quotes. Anything else is 0.
+// seconds parses an integer, which Azure puts in quotes. It returns 0 for anything else.
 func seconds(text []byte) int64 {
 	n, _ := strconv.ParseInt(strings.Trim(string(text), `"`), 10, 64)
 	return n

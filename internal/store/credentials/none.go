@@ -4,7 +4,7 @@ package credentials
 
 import "errors"
 
-const notLinked = "this binary was built with the tag train, without the clouds' libraries; make build makes bin/gorun, which has them"
+const notLinked = "this binary was built with the train tag, which omits the cloud SDKs; run make build to get bin/gorun, which includes them"
 
 func awsFromSDK(Host, string) (*Source, error) {
 	return nil, errors.New("AWS_ACCESS_KEY_ID is not set, and roles and profiles can't be used: " + notLinked)

@@ -1,5 +1,5 @@
-// Package credentials finds a process's credentials for a cloud, as its platform gives them, and
-// refreshes them before they expire. Finding them sends nothing. No error contains a secret.
+// Package credentials finds the cloud credentials that a platform provides to a process, and refreshes them before
+// they expire. Finding them makes no requests. Errors never contain a secret.
 package credentials
 
 import (
@@ -12,56 +12,56 @@ import (
 )
 
 const (
-	// early is how long before they expire credentials are refreshed.
-	early = 5 * time.Minute
-	// rest is the least time between refreshes of credentials that still work.
-	rest = 10 * time.Second
-	// settling is how long a pending refusal is retried. Azure asks for at least 70 s.
-	settling = 75 * time.Second
+	// refreshMargin is how long before expiry credentials are refreshed.
+	refreshMargin = 5 * time.Minute
+	// minRefreshInterval is the minimum time between refreshes of credentials that are still valid.
+	minRefreshInterval = 10 * time.Second
+	// propagationTimeout is how long a pending error is retried. Azure recommends at least 70 s.
+	propagationTimeout = 75 * time.Second
 )
 
-// ErrDenied means that asking again won't help: the user has to fix something.
+// ErrDenied means that retrying won't help: the user must fix something.
 var ErrDenied = errors.New("denied")
 
-// denied marks an error as ErrDenied and leaves its text alone.
+// denied marks an error as ErrDenied without changing its text.
 type denied struct{ error }
 
 func (d denied) Unwrap() []error { return []error{d.error, ErrDenied} }
 
-// pending is a refusal that issuers also give while a new identity propagates.
+// pending marks a rejection that issuers also return while a new identity is propagating.
 type pending struct{ error }
 
-// Secret is what proves whose request it is. The zero value is nobody's.
+// A Secret authenticates requests. The zero value means anonymous access.
 type Secret struct {
-	ID      string    // of an AWS access key
+	ID      string    // AWS access key ID
 	Key     string    // signs requests: an AWS secret key, or the bytes of an Azure account key
 	Token   string    // a bearer token, or an AWS session token
 	SAS     string    // an Azure shared access signature, as the query of a URL
 	Expires time.Time // zero if unknown
 }
 
-// String keeps a secret out of whatever prints it.
+// String returns a placeholder, so that printing a Secret never reveals it.
 func (Secret) String() string { return "(secret)" }
 
 func (s Secret) expired(now time.Time) bool { return !s.Expires.IsZero() && !now.Before(s.Expires) }
 
-// Source hands out current credentials. Several goroutines may use it.
+// A Source provides up-to-date credentials. It is safe for concurrent use.
 type Source struct {
 	Name string // for messages: "the role in AWS_ROLE_ARN"
 
-	fetch func(context.Context) (Secret, error) // nil where the secret never changes
+	fetch func(context.Context) (Secret, error) // nil if the secret never changes
 	turn  chan struct{}                         // held by the one goroutine that refreshes
-	files [sha256.Size]byte                     // digest of the files that fetch reads, when the source was made
+	files [sha256.Size]byte                     // checksum of the files that fetch reads, taken when the source was created
 
 	mu     sync.Mutex
 	secret Secret
-	due    time.Time // of the next refresh; zero where there is no secret to use
+	due    time.Time // time of the next refresh; zero if there is no usable secret
 }
 
 func fixed(name string, s Secret) *Source { return &Source{Name: name, secret: s} }
 
-// Anonymous returns a source without credentials, for public buckets, if a variable asks for it.
-// Otherwise it returns nil.
+// Anonymous returns a source without credentials, for public buckets, if the named variable is true. Otherwise it
+// returns nil.
 func (h Host) Anonymous(variable string) (*Source, error) {
 	if on, err := h.Flag(variable); !on {
 		return nil, err
@@ -73,8 +73,8 @@ func refreshed(name string, fetch func(context.Context) (Secret, error)) *Source
 	return &Source{Name: name, fetch: fetch, turn: make(chan struct{}, 1)}
 }
 
-// Get returns credentials, and refreshes them first if that is due. While the old ones are
-// valid, a refresh that fails is no error, and other callers don't wait for it.
+// Get returns credentials, refreshing them first if that is due. While the old credentials are valid, a failed
+// refresh is not an error, and other callers don't wait for the refresh.
 func (s *Source) Get(ctx context.Context) (Secret, error) {
 	if s.fetch == nil {
 		if s.secret.expired(time.Now()) {
@@ -83,13 +83,13 @@ func (s *Source) Get(ctx context.Context) (Secret, error) {
 		return s.secret, nil
 	}
 	start := time.Now()
-	for pause := time.Second; ; pause = min(2*pause, rest) {
+	for pause := time.Second; ; pause = min(2*pause, minRefreshInterval) {
 		secret, err := s.getOnce(ctx)
 		if !errors.As(err, new(pending)) {
 			return secret, err
 		}
-		if time.Since(start) >= settling {
-			return Secret{}, denied{fmt.Errorf("%v (tried for %v)", err, settling)}
+		if time.Since(start) >= propagationTimeout {
+			return Secret{}, denied{fmt.Errorf("%v (tried for %v)", err, propagationTimeout)}
 		}
 		select {
 		case <-time.After(pause):
@@ -138,19 +138,19 @@ func (s *Source) refresh(ctx context.Context) (Secret, error) {
 	now := wallClock()
 	switch {
 	case err == nil && next.Expires.IsZero():
-		s.secret, s.due = next, now.Add(early)
+		s.secret, s.due = next, now.Add(refreshMargin)
 	case err == nil:
 		life := next.Expires.Sub(now)
-		s.secret, s.due = next, now.Add(max(life-early, life/2, rest))
+		s.secret, s.due = next, now.Add(max(life-refreshMargin, life/2, minRefreshInterval))
 	case !s.due.IsZero() && !s.secret.expired(now):
-		s.due = now.Add(rest)
+		s.due = now.Add(minRefreshInterval)
 	default:
 		return Secret{}, fmt.Errorf("no credentials from %s: %w", s.Name, err)
 	}
 	return s.secret, nil
 }
 
-// Reject tells the source that a store has refused a secret. It reports whether Get may give another.
+// Reject records that a store rejected a secret. It reports whether Get may return a different one.
 func (s *Source) Reject(was Secret) bool {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -160,15 +160,16 @@ func (s *Source) Reject(was Secret) bool {
 	return s.fetch != nil
 }
 
-// Doubt tells the source that a secret lacks a permission. A new one may have it, as after a change
-// of groups or a revocation of sessions, so the next refresh comes soon.
+// Doubt records that a secret lacks a permission, and schedules an early refresh. A new secret may have the
+// permission, for example after group memberships change or sessions are revoked.
 func (s *Source) Doubt(was Secret) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	if soon := wallClock().Add(rest); s.secret == was && s.due.After(soon) {
+	if soon := wallClock().Add(minRefreshInterval); s.secret == was && s.due.After(soon) {
 		s.due = soon
 	}
 }
 
-// wallClock has no monotonic reading, because that stands still while a machine is suspended.
+// wallClock returns the time without its monotonic reading, because the monotonic clock stops while a machine is
+// suspended.
 func wallClock() time.Time { return time.Now().Round(0) }

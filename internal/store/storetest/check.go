@@ -16,36 +16,36 @@ import (
 	"time"
 )
 
-// Who may use a store, and where it is.
+// The credentials and region of the test store.
 const (
 	key, secret, region = "key", "s3-secret-of-tests", "eu-test-1"
 	account, accountKey = "tests", "azure-key-of-tests"
 )
 
-// answer is a refusal, with the status and the code that each store has for it.
-type answer map[string]struct {
+// An errorResponse holds the status and code that each provider returns for one kind of error.
+type errorResponse map[string]struct {
 	status int
 	code   string
 }
 
 var (
-	busy      = answer{"s3": {503, "SlowDown"}, "gs": {503, "Backend Error"}, "az": {503, "ServerBusy"}}
-	forbidden = answer{"s3": {403, "AccessDenied"}, "gs": {403, "Permission denied"}, "az": {403, "AuthorizationPermissionMismatch"}}
-	stranger  = answer{"s3": {403, "SignatureDoesNotMatch"}, "gs": {401, "Invalid Credentials"}, "az": {403, "AuthenticationFailed"}}
-	expired   = answer{"s3": {400, "ExpiredToken"}, "gs": {401, "Invalid Credentials"}, "az": {401, "InvalidAuthenticationInfo"}}
-	damaged   = answer{"s3": {400, "XAmzContentSHA256Mismatch"}, "gs": {400, "Provided CRC32C doesn't match"}, "az": {400, "Md5Mismatch"}}
-	unsummed  = answer{"s3": {400, "InvalidRequest"}} // as in a bucket with Object Lock
-	elsewhere = answer{"s3": {400, "AuthorizationHeaderMalformed"}}
-	noBucket  = answer{"s3": {404, "NoSuchBucket"}, "gs": {404, "The specified bucket does not exist."}, "az": {404, "ContainerNotFound"}}
-	noObject  = answer{"gs": {404, "No such object"}, "az": {404, "BlobNotFound"}}
-	changed   = answer{"gs": {412, "Precondition Failed"}, "az": {412, "ConditionNotMet"}}
-	exists    = answer{"az": {409, "BlobAlreadyExists"}}
-	noBlock   = answer{"az": {400, "InvalidBlockList"}}
+	busy            = errorResponse{"s3": {503, "SlowDown"}, "gs": {503, "Backend Error"}, "az": {503, "ServerBusy"}}
+	forbidden       = errorResponse{"s3": {403, "AccessDenied"}, "gs": {403, "Permission denied"}, "az": {403, "AuthorizationPermissionMismatch"}}
+	unauthenticated = errorResponse{"s3": {403, "SignatureDoesNotMatch"}, "gs": {401, "Invalid Credentials"}, "az": {403, "AuthenticationFailed"}}
+	expired         = errorResponse{"s3": {400, "ExpiredToken"}, "gs": {401, "Invalid Credentials"}, "az": {401, "InvalidAuthenticationInfo"}}
+	damaged         = errorResponse{"s3": {400, "XAmzContentSHA256Mismatch"}, "gs": {400, "Provided CRC32C doesn't match"}, "az": {400, "Md5Mismatch"}}
+	noChecksum      = errorResponse{"s3": {400, "InvalidRequest"}} // as in a bucket with Object Lock
+	wrongRegion     = errorResponse{"s3": {400, "AuthorizationHeaderMalformed"}}
+	noBucket        = errorResponse{"s3": {404, "NoSuchBucket"}, "gs": {404, "The specified bucket does not exist."}, "az": {404, "ContainerNotFound"}}
+	noObject        = errorResponse{"gs": {404, "No such object"}, "az": {404, "BlobNotFound"}}
+	changed         = errorResponse{"gs": {412, "Precondition Failed"}, "az": {412, "ConditionNotMet"}}
+	exists          = errorResponse{"az": {409, "BlobAlreadyExists"}}
+	noBlock         = errorResponse{"az": {400, "InvalidBlockList"}}
 )
 
-func (s *Server) refuse(w http.ResponseWriter, a answer) { a.write(w, s.scheme) }
+func (s *Server) refuse(w http.ResponseWriter, a errorResponse) { a.write(w, s.scheme) }
 
-func (a answer) write(w http.ResponseWriter, scheme string) {
+func (a errorResponse) write(w http.ResponseWriter, scheme string) {
 	status, code := a[scheme].status, a[scheme].code
 	text := fmt.Sprintf("<Error><Code>%s</Code><Message>said the store\nRequestId:1</Message></Error>", code)
 	switch scheme {
@@ -59,25 +59,26 @@ func (a answer) write(w http.ResponseWriter, scheme string) {
 	http.Error(w, text, status)
 }
 
-// serve makes the checks that the clouds make and their emulators may not, and then asks the store.
+// serve performs the checks that real clouds perform but emulators may skip, then forwards the request to the
+// store.
 func (s *Server) serve(w http.ResponseWriter, r *http.Request) {
-	check := map[string]func(*http.Request, []byte) answer{"s3": s.checkS3, "gs": s.checkGCS, "az": s.checkAzure}[s.scheme]
+	check := map[string]func(*http.Request, []byte) errorResponse{"s3": s.checkS3, "gs": s.checkGCS, "az": s.checkAzure}[s.scheme]
 	if refusal := check(r, readBody(r)); refusal != nil {
 		s.refuse(w, refusal)
 		return
 	}
-	r.Header.Del("Expect") // it has been met
+	r.Header.Del("Expect") // already handled
 	s.store.ServeHTTP(w, r)
 }
 
-func (s *Server) checkS3(r *http.Request, body []byte) answer {
+func (s *Server) checkS3(r *http.Request, body []byte) errorResponse {
 	fields := strings.FieldsFunc(r.Header.Get("Authorization"), func(r rune) bool { return strings.ContainsRune(" ,=", r) })
 	if len(fields) != 7 || !strings.HasPrefix(fields[2], key+"/") {
-		return stranger
+		return unauthenticated
 	}
 	scope, names, signature := fields[2][len(key)+1:], fields[4], fields[6]
 	if !strings.Contains(scope, "/"+region+"/") {
-		return elsewhere
+		return wrongRegion
 	}
 	claimed := r.Header.Get("X-Amz-Content-Sha256")
 	text := r.Method + "\n" + r.URL.EscapedPath() + "\n" + strings.ReplaceAll(r.URL.Query().Encode(), "+", "%20") + "\n"
@@ -96,18 +97,18 @@ func (s *Server) checkS3(r *http.Request, body []byte) answer {
 	sum := sha256.Sum256(body)
 	switch token := r.Header.Get("X-Amz-Security-Token"); {
 	case hex.EncodeToString(mac) != signature:
-		return stranger
+		return unauthenticated
 	case token != "" && !s.valid(token):
 		return expired
 	case fmt.Sprintf("%x", sum) != claimed:
 		return damaged
 	case r.Method == http.MethodPut && r.Header.Get("Content-Md5") != md5Of(body) && r.Header.Get("X-Amz-Checksum-Sha256") != encode(sum[:]):
-		return unsummed
+		return noChecksum
 	}
 	return nil
 }
 
-func (s *Server) checkGCS(r *http.Request, body []byte) answer {
+func (s *Server) checkGCS(r *http.Request, body []byte) errorResponse {
 	switch {
 	case !s.valid(strings.TrimPrefix(r.Header.Get("Authorization"), "Bearer ")):
 		return expired
@@ -119,18 +120,18 @@ func (s *Server) checkGCS(r *http.Request, body []byte) answer {
 	return nil
 }
 
-func (s *Server) checkAzure(r *http.Request, body []byte) answer {
+func (s *Server) checkAzure(r *http.Request, body []byte) errorResponse {
 	way, proof, _ := strings.Cut(r.Header.Get("Authorization"), " ")
 	query := r.URL.Query()
 	switch {
 	case way == "Bearer" && !s.valid(proof):
 		return expired
-	case way == "Bearer": // azurite takes tokens only by TLS
+	case way == "Bearer": // azurite accepts tokens only over TLS
 		r.Header.Del("Authorization")
 		r.URL.RawQuery += "&" + SAS(time.Now().Add(time.Hour))
 	case way == "SharedKey" && proof == account+":"+signAzure(sharedKeyText(r)):
 	case way != "" || query.Get("sig") != signAzure(sasText(query)):
-		return stranger
+		return unauthenticated
 	}
 	if r.Method == http.MethodPut && r.Header.Get("Content-Md5") != md5Of(body) {
 		return damaged
@@ -140,7 +141,9 @@ func (s *Server) checkAzure(r *http.Request, body []byte) answer {
 
 func sharedKeyText(r *http.Request) string {
 	text := r.Method
-	for name := range strings.FieldsSeq("Content-Encoding Content-Language Content-Length Content-Md5 Content-Type Date If-Modified-Since If-Match If-None-Match If-Unmodified-Since Range") {
+	const headerNames = "Content-Encoding Content-Language Content-Length Content-Md5 Content-Type Date " +
+		"If-Modified-Since If-Match If-None-Match If-Unmodified-Since Range"
+	for name := range strings.FieldsSeq(headerNames) {
 		text += "\n"
 		if name != "Content-Length" {
 			text += r.Header.Get(name)
@@ -162,7 +165,7 @@ func sharedKeyText(r *http.Request) string {
 	return text + strings.Join(headers, "") + "\n/" + account + r.URL.EscapedPath() + strings.Join(query, "")
 }
 
-// SAS is a shared access signature that allows everything in the store's account.
+// SAS returns a shared access signature with full access to the test account.
 func SAS(expires time.Time) string {
 	query := url.Values{"sv": {"2021-12-02"}, "ss": {"b"}, "srt": {"sco"}, "sp": {"rwdlc"}, "se": {expires.UTC().Format(time.RFC3339)}}
 	query.Set("sig", signAzure(sasText(query)))

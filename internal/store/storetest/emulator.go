@@ -16,26 +16,26 @@ import (
 	"time"
 )
 
-// emulators is a folder with the programs that scripts/stores installs.
-var emulators = flag.String("emulators", "", "have versitygw, fake-gcs-server and azurite-blob in this `folder` be the object stores of tests")
+// emulators is the directory of the programs that scripts/stores installs.
+var emulators = flag.String("emulators", "", "use versitygw, fake-gcs-server and azurite-blob from this `directory` as the test object stores")
 
-// emulator is a process that is an object store, and keeps its objects in a folder.
+// An emulator is an object store process that keeps its objects in a directory.
 type emulator struct {
 	scheme, dir string
 	address     string
 
-	mu   sync.RWMutex // held while it restarts
-	cmd  *exec.Cmd
-	said bytes.Buffer
+	mu     sync.RWMutex // held while it restarts
+	cmd    *exec.Cmd
+	output bytes.Buffer
 }
 
-// startEmulator returns when the store has its bucket.
+// startEmulator starts an emulator and returns once its bucket exists.
 func startEmulator(scheme, dir string) *emulator {
 	l, err := net.Listen("tcp", "127.0.0.1:0")
 	must(err)
 	must(l.Close())
 	e := &emulator{scheme: scheme, dir: filepath.Join(dir, "objects"), address: l.Addr().String()}
-	must(os.MkdirAll(filepath.Join(e.dir, Bucket), 0o700)) // which is all that two of them need
+	must(os.MkdirAll(filepath.Join(e.dir, Bucket), 0o700)) // this creates the bucket for versitygw and fake-gcs-server
 	e.start()
 	if scheme == "az" {
 		r, err := http.NewRequest(http.MethodPut, "http://"+e.address+"/"+account+"/"+Bucket+"?restype=container&"+SAS(time.Now().Add(time.Hour)), nil)
@@ -44,7 +44,7 @@ func startEmulator(scheme, dir string) *emulator {
 		must(err)
 		must(resp.Body.Close())
 		if resp.StatusCode != http.StatusCreated {
-			must(fmt.Errorf("azurite makes no container: %s", resp.Status))
+			must(fmt.Errorf("azurite did not create the container: %s", resp.Status))
 		}
 	}
 	return e
@@ -65,11 +65,11 @@ func (e *emulator) command() *exec.Cmd {
 	return exec.Command(program("versitygw"), "--port", e.address, "--access", key, "--secret", secret, "--region", region, "--quiet", "posix", e.dir)
 }
 
-// start returns when the store listens.
+// start starts the process and waits until it is listening.
 func (e *emulator) start() {
-	e.said.Reset()
+	e.output.Reset()
 	e.cmd = e.command()
-	e.cmd.Stdout, e.cmd.Stderr = &e.said, &e.said
+	e.cmd.Stdout, e.cmd.Stderr = &e.output, &e.output
 	must(e.cmd.Start())
 	const patience = time.Minute
 	tick := time.NewTicker(10 * time.Millisecond)
@@ -81,7 +81,7 @@ func (e *emulator) start() {
 		}
 	}
 	e.kill(os.Kill)
-	must(fmt.Errorf("%s doesn't listen after %v: %s", e.cmd.Path, patience, &e.said))
+	must(fmt.Errorf("%s is not listening after %v: %s", e.cmd.Path, patience, &e.output))
 }
 
 func (e *emulator) kill(signal os.Signal) {
@@ -89,20 +89,20 @@ func (e *emulator) kill(signal os.Signal) {
 	_ = e.cmd.Wait() // it was killed
 }
 
-// restart ends the store in the middle of what it does. New connections wait until it is back.
+// restart kills the store mid-operation and starts it again. New connections wait until it is back.
 func (e *emulator) restart() {
 	e.mu.Lock()
 	defer e.mu.Unlock()
 	if e.scheme == "az" {
-		e.kill(os.Interrupt) // azurite saves its index every 5 s, and would forget what it has confirmed
+		e.kill(os.Interrupt) // azurite saves its index only every 5 s, and would lose acknowledged writes
 	} else {
 		e.kill(os.Kill)
 	}
 	e.start()
 }
 
-// handler passes requests on as they are, since a signature may cover the host's name. Where
-// the store is gone the connection breaks.
+// handler returns a proxy that forwards requests unchanged, since a signature may cover the host name. If the store
+// is down, the connection is aborted.
 func (e *emulator) handler() http.Handler {
 	return &httputil.ReverseProxy{
 		Rewrite: func(r *httputil.ProxyRequest) {
@@ -122,8 +122,8 @@ func (e *emulator) handler() http.Handler {
 	}
 }
 
-// Bare is the way to the real store past the checks, for measurements: a client's environment,
-// and the arguments with which curl uploads an object of that name.
+// Bare gives benchmarks direct access to the emulator, bypassing the checks. It returns a client's environment, and
+// the curl arguments that upload an object with the given name.
 func (s *Server) Bare(name string) (env Environment, curl []string) {
 	at := "http://" + s.emulator.address
 	switch s.scheme {
@@ -135,5 +135,8 @@ func (s *Server) Bare(name string) (env Environment, curl []string) {
 			[]string{"-H", "x-ms-blob-type: BlockBlob", at + "/" + account + "/" + Bucket + "/" + name + "?" + sas}
 	}
 	return s.Login("").With("AWS_ENDPOINT_URL", at),
-		[]string{"--aws-sigv4", "aws:amz:" + region + ":s3", "--user", key + ":" + secret, "-H", "x-amz-content-sha256: UNSIGNED-PAYLOAD", at + "/" + Bucket + "/" + name}
+		[]string{
+			"--aws-sigv4", "aws:amz:" + region + ":s3", "--user", key + ":" + secret,
+			"-H", "x-amz-content-sha256: UNSIGNED-PAYLOAD", at + "/" + Bucket + "/" + name,
+		}
 }

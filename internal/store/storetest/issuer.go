@@ -19,27 +19,28 @@ import (
 // life is how long credentials are valid.
 const life = time.Hour
 
-// issuer is the services of all three clouds that issue credentials. Each insists on what the real one does.
+// An issuer fakes the credential services of all three clouds. Each enforces the same requirements as the real
+// service.
 type issuer struct {
 	dir        string
 	routes     *http.ServeMux
 	accountKey func() *rsa.PrivateKey // of a service account
 
 	lock    sync.Mutex
-	tokens  map[string]time.Time // until when they are valid
-	proof   string               // in the pod's token file
+	tokens  map[string]time.Time // expiry time by token
+	proof   string               // current contents of the pod's token file
 	issued  int
 	refused int
 	down    bool
 }
 
-// What a client knows for good.
+// Long-lived client secrets.
 const password, session = "password-of-tests", "session-of-tests"
 
 func newIssuer(dir string) *issuer {
 	i := &issuer{dir: dir, routes: http.NewServeMux(), tokens: map[string]time.Time{}}
 	i.accountKey = sync.OnceValue(func() *rsa.PrivateKey {
-		key, err := rsa.GenerateKey(rand.Reader, 1024) // small, because tests make many
+		key, err := rsa.GenerateKey(rand.Reader, 1024) // small, because tests generate many keys
 		must(err)
 		return key
 	})
@@ -49,13 +50,16 @@ func newIssuer(dir string) *issuer {
 		bearer = `{"access_token":"$TOKEN","expires_in":3600}`
 		azure  = `{"access_token":"$TOKEN","expires_on":"$UNIX"}`
 		roles  = "GET /latest/meta-data/iam/security-credentials/"
-		sts    = "<AssumeRoleWithWebIdentityResponse><AssumeRoleWithWebIdentityResult><Credentials><AccessKeyId>" + key + "</AccessKeyId><SecretAccessKey>" + secret +
-			"</SecretAccessKey><SessionToken>$TOKEN</SessionToken><Expiration>$TIME</Expiration></Credentials></AssumeRoleWithWebIdentityResult></AssumeRoleWithWebIdentityResponse>"
+		sts    = "<AssumeRoleWithWebIdentityResponse><AssumeRoleWithWebIdentityResult><Credentials><AccessKeyId>" + key +
+			"</AccessKeyId><SecretAccessKey>" + secret +
+			"</SecretAccessKey><SessionToken>$TOKEN</SessionToken><Expiration>$TIME</Expiration></Credentials>" +
+			"</AssumeRoleWithWebIdentityResult></AssumeRoleWithWebIdentityResponse>"
 		resource = "resource=https://storage.azure.com/"
 	)
 	i.route("GET /-/container", keys, has("Authorization:$PROOF"))
 	i.route("POST /-/sts", sts, has("Action=AssumeRoleWithWebIdentity", "RoleArn=arn:trainer", "RoleSessionName=gorun", "WebIdentityToken=$PROOF"))
-	i.route("POST /-/assume", strings.ReplaceAll(sts, "WithWebIdentity", ""), has("Action=AssumeRole", "RoleArn=arn:trainer"), func(r *http.Request, _ string) bool {
+	assumed := strings.ReplaceAll(sts, "WithWebIdentity", "")
+	i.route("POST /-/assume", assumed, has("Action=AssumeRole", "RoleArn=arn:trainer"), func(r *http.Request, _ string) bool {
 		return strings.Contains(r.Header.Get("Authorization"), "Credential=user/")
 	})
 	i.route("PUT /latest/api/token", session, has("X-Aws-Ec2-Metadata-Token-Ttl-Seconds:300"))
@@ -82,10 +86,10 @@ func newIssuer(dir string) *issuer {
 	return i
 }
 
-// condition is one that a request for credentials has to meet.
+// A condition is a requirement that a credentials request must meet.
 type condition func(r *http.Request, proof string) bool
 
-// has asks for headers, Name:value, and for fields of a form or query, name=value.
+// has requires headers, written Name:value, and form or query fields, written name=value.
 func has(wanted ...string) condition {
 	return func(r *http.Request, proof string) bool {
 		for _, want := range wanted {
@@ -102,7 +106,7 @@ func has(wanted ...string) condition {
 	}
 }
 
-// signed asks for a current assertion with the service account's signature.
+// signed requires an unexpired assertion signed by the service account.
 func (i *issuer) signed(r *http.Request, _ string) bool {
 	parts := strings.Split(r.FormValue("assertion"), ".")
 	if len(parts) != 3 {
@@ -129,7 +133,7 @@ func (i *issuer) route(pattern, answer string, conditions ...condition) {
 			return
 		}
 		for _, met := range conditions {
-			if !met(r, i.proof) { // it repeats what it was sent, as a careless service may
+			if !met(r, i.proof) { // echo the request, as a careless service might
 				http.Error(w, fmt.Sprintf(`{"error":"invalid_grant","error_description":%q}`, r.Header.Get("Authorization")+r.Form.Encode()), http.StatusBadRequest)
 				return
 			}
@@ -141,7 +145,8 @@ func (i *issuer) route(pattern, answer string, conditions ...condition) {
 		}
 		w.Header().Set("Content-Type", "application/json")
 		w.Header().Set("X-Aws-Ec2-Metadata-Token-Ttl-Seconds", "300")
-		fmt.Fprint(w, strings.NewReplacer("$TOKEN", token, "$PROOF", i.proof, "$TIME", until.UTC().Format(time.RFC3339), "$UNIX", fmt.Sprint(until.Unix())).Replace(answer))
+		fields := strings.NewReplacer("$TOKEN", token, "$PROOF", i.proof, "$TIME", until.UTC().Format(time.RFC3339), "$UNIX", fmt.Sprint(until.Unix()))
+		fmt.Fprint(w, fields.Replace(answer))
 	})
 }
 
@@ -155,7 +160,7 @@ func (i *issuer) valid(token string) bool {
 	return false
 }
 
-// Rotate replaces the token in the pod's file, as Kubernetes does. The one before proves nothing any more.
+// Rotate replaces the token in the pod's token file, as Kubernetes does. The previous token becomes invalid.
 func (i *issuer) Rotate() {
 	i.lock.Lock()
 	defer i.lock.Unlock()
@@ -169,21 +174,21 @@ func (i *issuer) file(name, text string) (path string) {
 	return path
 }
 
-// Revoke ends the life of all credentials that were issued.
+// Revoke invalidates all issued credentials.
 func (i *issuer) Revoke() {
 	i.lock.Lock()
 	defer i.lock.Unlock()
 	clear(i.tokens)
 }
 
-// Outage has the services answer 503 from now on, or work again.
+// Outage makes the credential services return 503 if down is true, and restores them otherwise.
 func (i *issuer) Outage(down bool) {
 	i.lock.Lock()
 	defer i.lock.Unlock()
 	i.down = down
 }
 
-// Tokens counts the credentials that were issued, and the requests that came with invalid ones.
+// Tokens returns the number of credentials issued, and the number of requests that used invalid ones.
 func (i *issuer) Tokens() (issued, refused int) {
 	i.lock.Lock()
 	defer i.lock.Unlock()

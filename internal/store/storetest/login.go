@@ -10,16 +10,16 @@ import (
 	"time"
 )
 
-// Environment is a client's variables.
+// An Environment holds a client's environment variables.
 type Environment map[string]string
 
-// Lookup is os.LookupEnv in it.
+// Lookup is like os.LookupEnv, but reads e.
 func (e Environment) Lookup(name string) (string, bool) {
 	value, ok := e[name]
 	return value, ok
 }
 
-// With is a copy with more variables, each a name and its value.
+// With returns a copy of e with additional variables, given as name and value pairs.
 func (e Environment) With(pairs ...string) Environment {
 	e = maps.Clone(e)
 	for ; len(pairs) > 0; pairs = pairs[2:] {
@@ -28,15 +28,17 @@ func (e Environment) With(pairs ...string) Environment {
 	return e
 }
 
-// Nowhere has no credentials, and keeps a client from the metadata service of a cloud that tests run in.
+// Nowhere returns an environment without credentials. It also keeps clients away from the metadata service if the
+// tests run in a cloud.
 func Nowhere() Environment {
 	return Environment{"AWS_EC2_METADATA_DISABLED": "true", "NO_GCE_CHECK": "true", "AZURE_TOKEN_CREDENTIALS": "EnvironmentCredential"}
 }
 
-// Lookup is the environment of a client with the usual credentials.
+// Lookup looks up a variable in the environment of a client with the default credentials.
 func (s *Server) Lookup(name string) (string, bool) { return s.Login("").Lookup(name) }
 
-// Logins names the ways to credentials for the store: those that last, and those of an hour.
+// Logins lists the store's authentication methods: those with long-lived credentials, and those whose credentials
+// last an hour.
 func (s *Server) Logins() (lasting, hourly []string) {
 	switch s.scheme {
 	case "gs":
@@ -47,8 +49,8 @@ func (s *Server) Logins() (lasting, hourly []string) {
 	return []string{"keys", "profile", "process"}, []string{"container", "web", "metadata", "role"}
 }
 
-// Login is the environment of a client that gets credentials in one of those ways; "" is the first.
-// All addresses in it are the server's own.
+// Login returns the environment of a client that uses the given method from Logins; "" selects the first. All URLs
+// in it point to this server.
 func (s *Server) Login(way string) Environment {
 	own, token := s.URL+"/-", filepath.Join(s.dir, "token")
 	s3 := Nowhere().With("AWS_ENDPOINT_URL", s.URL, "AWS_REGION", region)
@@ -64,12 +66,13 @@ func (s *Server) Login(way string) Environment {
 	case "s3 ", "s3 keys":
 		return s3.With("AWS_ACCESS_KEY_ID", key, "AWS_SECRET_ACCESS_KEY", secret)
 	case "s3 profile":
-		text := "[default]\naws_access_key_id=other\n\n[work]\r\naws_access_key_id = " + key + " # mine\r\naws_secret_access_key = " + secret + "\r\n[last]\naws_secret_access_key=other"
+		text := "[default]\naws_access_key_id=other\n\n[work]\r\naws_access_key_id = " + key +
+			" # mine\r\naws_secret_access_key = " + secret + "\r\n[last]\naws_secret_access_key=other"
 		return s3.With("AWS_PROFILE", "work", "AWS_SHARED_CREDENTIALS_FILE", s.file("credentials", text))
 	case "s3 role":
 		config := "[profile work]\nrole_arn = arn:trainer\nsource_profile = user\n[profile user]\naws_access_key_id = user\naws_secret_access_key = " + password
 		return s3.With("AWS_PROFILE", "work", "AWS_CONFIG_FILE", s.file("role", config), "AWS_ENDPOINT_URL_STS", own+"/assume")
-	case "s3 process": // the profile also says where the store is
+	case "s3 process": // the profile also sets the endpoint
 		printed := s.file("printed", `{"Version":1,"AccessKeyId":"`+key+`","SecretAccessKey":"`+secret+`"}`)
 		return Nowhere().With("AWS_CONFIG_FILE", s.file("process", "[default]\nregion = "+region+"\nendpoint_url = "+s.URL+"\ncredential_process = cat "+printed))
 	case "s3 container":
@@ -83,25 +86,30 @@ func (s *Server) Login(way string) Environment {
 	case "gs account":
 		der, err := x509.MarshalPKCS8PrivateKey(s.accountKey())
 		must(err)
-		return file(`{"type":"service_account","client_email":"trainer@tests","token_uri":%q,"private_key":%q}`, own+"/account", pem.EncodeToMemory(&pem.Block{Type: "PRIVATE KEY", Bytes: der}))
+		return file(`{"type":"service_account","client_email":"trainer@tests","token_uri":%q,"private_key":%q}`,
+			own+"/account", pem.EncodeToMemory(&pem.Block{Type: "PRIVATE KEY", Bytes: der}))
 	case "gs user":
 		return file(`{"type":"authorized_user","token_uri":%q,"client_id":"gcloud","client_secret":%q,"refresh_token":%q}`, own+"/user", session, password)
 	case "gs workload":
 		return file(external+`"credential_source":{"file":%q}}`, own+"/exchange", token)
 	case "gs impersonation":
-		return file(external+`"service_account_impersonation_url":%q,"credential_source":{"url":%q,"headers":{"Metadata":"true"},"format":{"type":"json","subject_token_field_name":"value"}}}`,
+		return file(external+`"service_account_impersonation_url":%q,`+
+			`"credential_source":{"url":%q,"headers":{"Metadata":"true"},"format":{"type":"json","subject_token_field_name":"value"}}}`,
 			own+"/federate", own+"/impersonate", own+"/subject")
 	case "gs impersonated":
-		return file(`{"type":"impersonated_service_account","service_account_impersonation_url":%q,"source_credentials":`+external+`"credential_source":{"file":%q}}}`,
+		return file(`{"type":"impersonated_service_account","service_account_impersonation_url":%q,"source_credentials":`+
+			external+`"credential_source":{"file":%q}}}`,
 			own+"/impersonate", own+"/federate", token)
 	case "gs workforce":
-		return file(`{"type":"external_account_authorized_user","token_url":%q,"client_id":"gcloud","client_secret":%q,"refresh_token":%q}`, own+"/workforce", session, password)
+		return file(`{"type":"external_account_authorized_user","token_url":%q,"client_id":"gcloud","client_secret":%q,"refresh_token":%q}`,
+			own+"/workforce", session, password)
 	case "az ", "az key":
 		return az.With("AZURE_STORAGE_KEY", encode([]byte(accountKey)))
 	case "az sas":
 		return az.With("AZURE_STORAGE_SAS_TOKEN", "?"+SAS(time.Now().Add(life)))
 	case "az connection":
-		return Nowhere().With("AZURE_STORAGE_CONNECTION_STRING", "AccountName="+account+";AccountKey="+encode([]byte(accountKey))+";BlobEndpoint="+s.URL+"/"+account+";")
+		return Nowhere().With("AZURE_STORAGE_CONNECTION_STRING",
+			"AccountName="+account+";AccountKey="+encode([]byte(accountKey))+";BlobEndpoint="+s.URL+"/"+account+";")
 	case "az federated":
 		return application.With("AZURE_FEDERATED_TOKEN_FILE", token)
 	case "az secret":

@@ -15,17 +15,17 @@ import (
 	"time"
 )
 
-// memory is a bucket in this process, with as much of Google's and Azure's protocols as gorun speaks.
+// memory is an in-process bucket that implements the subset of the GCS and Azure protocols that gorun uses.
 type memory struct {
 	mu      sync.Mutex
 	objects map[string]object
-	blocks  map[string][]byte // of Azure, by key and ID
-	last    int               // generation
+	blocks  map[string][]byte // Azure blocks, by key and ID
+	last    int               // latest generation
 }
 
 type object struct {
 	data       []byte
-	generation string // "" for an object that is not there
+	generation string // "" if the object does not exist
 	modified   time.Time
 }
 
@@ -37,7 +37,7 @@ func (m *memory) get(key string) object {
 	return m.objects[key]
 }
 
-// put stores an object if may allows to replace the generation that is there.
+// put stores an object if may returns true for its current generation.
 func (m *memory) put(key string, data []byte, may func(generation string) bool) (object, bool) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
@@ -55,8 +55,8 @@ func (m *memory) remove(key string) {
 	delete(m.objects, key)
 }
 
-// page shows most entries at most, from the key from on, and returns the key of the next. With a
-// delimiter, a folder is one entry, whose object has no generation.
+// page calls show for a limited number of entries, starting at key from, and returns the key of the next entry.
+// With a delimiter, a directory is a single entry whose object has no generation.
 func (m *memory) page(prefix, delimiter, from, most string, show func(key string, o object)) (next string) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
@@ -91,7 +91,7 @@ func (o object) resource(key string) map[string]any {
 
 func writeJSON(w http.ResponseWriter, value any) {
 	w.Header().Set("Content-Type", "application/json")
-	_ = json.NewEncoder(w).Encode(value) // the client may have left
+	_ = json.NewEncoder(w).Encode(value) // the client may have disconnected
 }
 
 func (m *memory) gcs() http.Handler {
@@ -119,7 +119,7 @@ func (m *memory) gcs() http.Handler {
 	mux.HandleFunc(objects+"/{key}", func(w http.ResponseWriter, r *http.Request) {
 		key := r.PathValue("key")
 		switch o, media := m.get(key), r.FormValue("alt") == "media"; {
-		case o.generation == "" && media: // plain text, which Google calls HTML
+		case o.generation == "" && media: // plain text, which Google labels as HTML
 			w.Header().Set("Content-Type", "text/html; charset=UTF-8")
 			w.WriteHeader(http.StatusNotFound)
 			fmt.Fprint(w, "No such object: "+key)

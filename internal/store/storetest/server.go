@@ -1,5 +1,5 @@
-// Package storetest is an object store for tests, which checks every request and fails on demand.
-// Behind the checks is a store in this process, or a real one if the flag -emulators is given.
+// Package storetest provides an object store for tests that validates every request and injects faults on demand.
+// It is backed by an in-process store, or by an external emulator if the -emulators flag is set.
 package storetest
 
 import (
@@ -16,44 +16,44 @@ import (
 	"github.com/johannesboyne/gofakes3/backend/s3mem"
 )
 
-// Bucket is the one that a Server has.
+// Bucket is the name of a Server's only bucket.
 const Bucket = "ckpt"
 
-// Schemes are those of the stores that Start knows.
+// Schemes returns the URL schemes that Start supports.
 func Schemes() []string { return []string{"s3", "gs", "az"} }
 
-// Fault is what goes wrong with a request.
+// A Fault is a failure to inject into a request.
 type Fault int
 
 // The faults.
 const (
 	None      Fault = iota
-	Busy            // it is refused with 503, unseen
-	Lost            // it is done, and the answer is lost with the connection
-	Broken          // the connection breaks in the middle of the answer
-	Hangs           // there is no answer, until the client leaves
-	Garbled         // a bit of its body flips on the way
-	Forbidden       // its sender lacks the permission
-	Killed          // the store is killed while it has the request, and starts anew
+	Busy            // rejected with 503 without reaching the store
+	Lost            // executed, but the connection breaks before the response
+	Broken          // the connection breaks in the middle of the response
+	Hangs           // no response until the client disconnects
+	Garbled         // one bit of the request body is flipped
+	Forbidden       // the client lacks the permission
+	Killed          // the store is killed during the request, and restarts
 )
 
-// Server is a store with one bucket, and the services that issue credentials for it.
+// A Server is a store with one bucket, plus the services that issue its credentials.
 type Server struct {
 	*httptest.Server
 	*issuer
 	scheme   string
-	store    http.Handler // never fails, and asks nobody who it is
-	emulator *emulator    // the real one, if any
+	store    http.Handler // backend, without faults or authentication
+	emulator *emulator    // external emulator, if any
 
 	mu    sync.Mutex
 	fault func(n int, r *http.Request) Fault
 	n     int
 }
 
-// New starts a store that speaks S3's protocol. The caller closes it.
+// New starts an S3 store. The caller must close it.
 func New() *Server { return Start("s3") }
 
-// Start starts a store for addresses of a scheme. The caller closes it.
+// Start starts a store for the given URL scheme. The caller must close it.
 func Start(scheme string) *Server {
 	dir, err := os.MkdirTemp("", "store")
 	must(err)
@@ -79,17 +79,17 @@ func Start(scheme string) *Server {
 
 func quiet() *log.Logger { return log.New(io.Discard, "", 0) }
 
-// must is for what only a broken machine does: a test can't go on without its store.
+// must panics on errors that only a broken machine causes, since a test cannot continue without its store.
 func must(err error) {
 	if err != nil {
 		panic(fmt.Sprintf("storetest: %v", err))
 	}
 }
 
-// Address is that of a prefix in its bucket.
+// Address returns the URL of a prefix in the server's bucket.
 func (s *Server) Address(prefix string) string { return s.scheme + "://" + Bucket + "/" + prefix }
 
-// Restart kills the store in the middle of what it does, and starts it anew.
+// Restart kills the store mid-operation and starts it again.
 func (s *Server) Restart() {
 	if s.emulator != nil {
 		s.emulator.restart()
@@ -97,7 +97,7 @@ func (s *Server) Restart() {
 	s.CloseClientConnections()
 }
 
-// Close ends the store, and what it has stored is gone.
+// Close stops the store and deletes its data.
 func (s *Server) Close() {
 	s.CloseClientConnections()
 	s.Server.Close()
@@ -107,17 +107,17 @@ func (s *Server) Close() {
 	must(os.RemoveAll(s.dir))
 }
 
-// Real says whether a real store is behind the checks.
+// Real reports whether the server is backed by an external emulator.
 func (s *Server) Real() bool { return s.emulator != nil }
 
-// Disturb has fault say what goes wrong with a request for objects; n counts them from 1.
+// Disturb installs a function that chooses the fault for each object request. n numbers the requests from 1.
 func (s *Server) Disturb(fault func(n int, r *http.Request) Fault) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	s.n, s.fault = 0, fault
 }
 
-// ServeHTTP lets a test in simulated time do without the network.
+// ServeHTTP handles a request. Tests that use simulated time call it directly, without a network.
 func (s *Server) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	if h, pattern := s.routes.Handler(r); pattern != "" {
 		h.ServeHTTP(w, r)
@@ -144,11 +144,11 @@ func (s *Server) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 		}
 		w.WriteHeader(answer.Code)
 		body := answer.Body.Bytes()
-		_, _ = w.Write(body[:len(body)/2]) // it is about to break
+		_, _ = w.Write(body[:len(body)/2]) // the connection is about to be aborted
 		_ = http.NewResponseController(w).Flush()
 		panic(http.ErrAbortHandler)
 	case Hangs:
-		_, _ = io.Copy(io.Discard, r.Body) // or it isn't noticed that the client leaves
+		_, _ = io.Copy(io.Discard, r.Body) // the server detects a disconnect only after the body has been read
 		<-r.Context().Done()
 	case Garbled:
 		body := readBody(r)
@@ -171,7 +171,7 @@ func (s *Server) next(r *http.Request) Fault {
 	return s.fault(s.n, r)
 }
 
-// readBody returns the bytes that r.Body gives from now on.
+// readBody returns the request body, and replaces r.Body with a reader of the returned slice.
 func readBody(r *http.Request) []byte {
 	body, err := io.ReadAll(r.Body)
 	if err != nil {

@@ -30,8 +30,8 @@ type entry struct {
 	ID        uint32
 }
 
-// Allow lets the user uid read and write a file or folder of this process's user, by an entry in its access
-// control list. The error matches errors.ErrUnsupported if the file system has no such lists.
+// Allow adds an access control list entry that lets the user uid read and write a file or directory owned by this
+// process's user. The error matches errors.ErrUnsupported if the file system does not support ACLs.
 func Allow(path string, uid int) error {
 	info, err := os.Stat(path)
 	if err != nil {
@@ -43,7 +43,8 @@ func Allow(path string, uid int) error {
 		if info.IsDir() {
 			perm = 0o7
 		}
-		data, _ := binary.Append(binary.LittleEndian.AppendUint32(nil, version), binary.LittleEndian, withUser(list, uint32(uid), perm)) // entries have a fixed size
+		// Append cannot fail, because entries have a fixed size.
+		data, _ := binary.Append(binary.LittleEndian.AppendUint32(nil, version), binary.LittleEndian, withUser(list, uint32(uid), perm))
 		err = syscall.Setxattr(path, attribute, data, 0)
 	}
 	if err != nil {
@@ -52,7 +53,7 @@ func Allow(path string, uid int) error {
 	return nil
 }
 
-// read returns a file's list, or the one that is equivalent to its mode if it has none.
+// read returns a file's ACL or, if it has none, the ACL that is equivalent to its mode.
 func read(path string, mode fs.FileMode) ([]entry, error) {
 	data := make([]byte, 64<<10) // the largest extended attribute
 	n, err := syscall.Getxattr(path, attribute, data)
@@ -67,8 +68,8 @@ func read(path string, mode fs.FileMode) ([]entry, error) {
 	return list, err
 }
 
-// withUser returns list with an entry for one user. The mask has to grow for that, so the old mask is applied
-// to the other entries first: otherwise they would gain access too.
+// withUser returns list with an entry for one user. That widens the mask, so the old mask is first applied to the
+// other entries, which would otherwise gain access too.
 func withUser(list []entry, uid uint32, perm uint16) []entry {
 	was := uint16(7)
 	if i := slices.IndexFunc(list, func(e entry) bool { return e.Tag == tagMask }); i >= 0 {

@@ -1,4 +1,4 @@
-// Package browser drives Chromium, for the tests of pages.
+// Package browser drives Chromium for tests of web pages.
 package browser
 
 import (
@@ -19,9 +19,9 @@ import (
 	"golang.org/x/net/websocket"
 )
 
-var screenshot = flag.String("screenshot", "", "begin of the `names` of the pictures that tests of pages make, PNG")
+var screenshot = flag.String("screenshot", "", "file name `prefix` for the PNG screenshots that page tests take")
 
-// Page is a page in Chromium, spoken to by its DevTools protocol.
+// A Page is a Chromium tab, controlled through the DevTools protocol.
 type Page struct {
 	t      *testing.T
 	conn   *websocket.Conn
@@ -29,7 +29,7 @@ type Page struct {
 	loaded bool
 }
 
-// Open starts Chromium, without which the test is skipped.
+// Open starts Chromium and loads url. It skips the test if Chromium is not installed.
 func Open(t *testing.T, url string) *Page {
 	t.Helper()
 	program, err := exec.LookPath("chromium")
@@ -42,13 +42,13 @@ func Open(t *testing.T, url string) *Page {
 	}
 	cmd := exec.Command(program, "--headless", "--disable-gpu", "--disable-dev-shm-usage", "--no-first-run", "--window-size=900,900",
 		"--disable-quic", "--disable-background-networking", "--disable-component-update", "--disable-sync",
-		"--host-resolver-rules=MAP * ~NOTFOUND, EXCLUDE 127.0.0.1", // a page under test gets nothing from elsewhere
+		"--host-resolver-rules=MAP * ~NOTFOUND, EXCLUDE 127.0.0.1", // a page under test must not load external resources
 		"--remote-debugging-port=0", "--remote-allow-origins=*", "--user-data-dir="+data, "about:blank")
-	if os.Geteuid() == 0 { // root can't start it otherwise
+	if os.Geteuid() == 0 { // Chromium can't run as root with its sandbox
 		cmd.Args = append(cmd.Args, "--no-sandbox")
 	}
 	cmd.SysProcAttr = &syscall.SysProcAttr{Setpgid: true}
-	said, err := cmd.StderrPipe()
+	stderr, err := cmd.StderrPipe()
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -56,13 +56,13 @@ func Open(t *testing.T, url string) *Page {
 		t.Fatal(err)
 	}
 	t.Cleanup(func() {
-		syscall.Kill(-cmd.Process.Pid, syscall.SIGKILL) // it has many processes
+		syscall.Kill(-cmd.Process.Pid, syscall.SIGKILL) // kill the whole process group
 		cmd.Wait()
-		for os.RemoveAll(data) != nil { // the last of them may still write
+		for os.RemoveAll(data) != nil { // a dying process may still be writing
 			runtime.Gosched()
 		}
 	})
-	lines := bufio.NewScanner(said)
+	lines := bufio.NewScanner(stderr)
 	address := ""
 	for address == "" && lines.Scan() {
 		_, address, _ = strings.Cut(lines.Text(), "DevTools listening on ")
@@ -70,7 +70,7 @@ func Open(t *testing.T, url string) *Page {
 	if err := lines.Err(); err != nil {
 		t.Fatal(err)
 	}
-	go io.Copy(io.Discard, said) // ends with the program
+	go io.Copy(io.Discard, stderr) // ends when Chromium exits
 	host, _, _ := strings.Cut(strings.TrimPrefix(address, "ws://"), "/")
 	var pages []struct{ Type, WebSocketDebuggerURL string }
 	for {
@@ -101,7 +101,7 @@ func Open(t *testing.T, url string) *Page {
 	}
 }
 
-// Call calls a method and puts its result into result.
+// Call calls a DevTools method and decodes its result into result.
 func (b *Page) Call(method string, params map[string]any, result any) {
 	b.t.Helper()
 	b.id++
@@ -132,7 +132,7 @@ func (b *Page) Call(method string, params map[string]any, result any) {
 	}
 }
 
-// Do runs JavaScript, and waits for what it promises.
+// Do evaluates JavaScript and returns its value, awaiting it if it is a promise.
 func (b *Page) Do(script string) (value any) {
 	b.t.Helper()
 	var r struct {
@@ -146,7 +146,7 @@ func (b *Page) Do(script string) (value any) {
 	return r.Result.Value
 }
 
-// Until waits until a condition holds, and fails with what the page shows if it doesn't.
+// Until waits until a JavaScript condition is true. On timeout, it fails the test and prints the page's text.
 func (b *Page) Until(condition string) {
 	b.t.Helper()
 	shown := b.Do(fmt.Sprintf(`(async () => {
@@ -157,17 +157,17 @@ func (b *Page) Until(condition string) {
 		return document.body.innerText
 	})()`, condition))
 	if shown != "" {
-		b.t.Fatalf("%s is not so:\n%v", condition, shown)
+		b.t.Fatalf("%s is still false:\n%v", condition, shown)
 	}
 }
 
-// Resize gives the window another size, in pixels.
+// Resize sets the window size, in pixels.
 func (b *Page) Resize(width, height int) {
 	b.t.Helper()
 	b.Call("Emulation.setDeviceMetricsOverride", map[string]any{"width": width, "height": height, "deviceScaleFactor": 1, "mobile": false}, new(any))
 }
 
-// Shoot keeps a picture of the window, if flag -screenshot asks for pictures.
+// Shoot saves a screenshot of the window if the -screenshot flag is set.
 func (b *Page) Shoot(name string) {
 	b.t.Helper()
 	if *screenshot == "" {

@@ -1,4 +1,4 @@
-// Package cgroup says what the kernel's control groups allow this process.
+// Package cgroup reads the CPU and memory limits that control groups impose on this process.
 package cgroup
 
 import (
@@ -10,14 +10,14 @@ import (
 	"strings"
 )
 
-// Group is where the kernel keeps the limits of a process for one resource: the folder of its own
-// control group first, then those of the groups around it, whose limits hold too.
+// A Group locates a process's limits for one controller. It lists the directory of the process's own cgroup,
+// followed by those of its ancestors, whose limits also apply.
 type Group struct {
-	folders []string // none where they can't be seen
-	v1      bool
+	dirs []string // empty if the cgroup is not visible
+	v1   bool
 }
 
-// Own is this process's for "memory" or "cpu".
+// Own returns this process's Group for the "memory" or "cpu" controller.
 func Own(controller string) Group {
 	cgroups, err := os.ReadFile("/proc/self/cgroup")
 	if err != nil {
@@ -30,8 +30,8 @@ func Own(controller string) Group {
 	return Of(string(cgroups), string(mounts), controller)
 }
 
-// Of finds a process's group from its /proc/PID/cgroup and mountinfo. Version 1 has a hierarchy
-// for each resource, where it is in use.
+// Of finds a process's Group from the contents of its /proc/PID/cgroup and mountinfo. If cgroup v1 is in use for
+// the controller, its separate hierarchy takes precedence.
 func Of(cgroups, mounts, controller string) (g Group) {
 	path := ""
 	for line := range strings.Lines(cgroups) {
@@ -53,10 +53,10 @@ func Of(cgroups, mounts, controller string) (g Group) {
 		root, mount := f[3], f[4]
 		below, err := filepath.Rel(root, path)
 		if err != nil || !filepath.IsLocal(below) {
-			continue // the group is not in what is mounted here
+			continue // the cgroup is outside this mount
 		}
 		for dir := below; ; dir = filepath.Dir(dir) {
-			g.folders = append(g.folders, filepath.Join(mount, dir))
+			g.dirs = append(g.dirs, filepath.Join(mount, dir))
 			if dir == "." {
 				return g
 			}
@@ -65,26 +65,25 @@ func Of(cgroups, mounts, controller string) (g Group) {
 	return g
 }
 
-// contains looks for a word in a list with commas.
+// contains reports whether a comma-separated list contains word.
 func contains(list, word string) bool {
 	return strings.Contains(","+list+",", ","+word+",")
 }
 
-// number reads a limit or a counter; false for "max" and for no such file.
+// number reads a limit or a counter. It returns false for "max" or a missing file.
 func number(folder, name string) (float64, bool) {
 	data, err := os.ReadFile(filepath.Join(folder, name))
 	if err != nil {
-		return 0, false // the root of version 2 has none
+		return 0, false // the cgroup v2 root has no such file
 	}
 	n, err := strconv.ParseFloat(strings.TrimSpace(string(data)), 64)
 	return n, err == nil
 }
 
-// Processors is how many processors' time the group may take, in the least of its folders; 0 for no
-// limit.
+// Processors returns the tightest CPU quota of the group and its ancestors, as a number of CPUs, or 0 for no limit.
 func (g Group) Processors() float64 {
 	least := math.Inf(1)
-	for _, dir := range g.folders {
+	for _, dir := range g.dirs {
 		if g.v1 {
 			quota, limited := number(dir, "cpu.cfs_quota_us")
 			period, ok := number(dir, "cpu.cfs_period_us")
@@ -98,7 +97,7 @@ func (g Group) Processors() float64 {
 			continue
 		}
 		quota, period, _ := strings.Cut(strings.TrimSpace(string(data)), " ")
-		q, bad := strconv.ParseFloat(quota, 64) // "max" is no number
+		q, bad := strconv.ParseFloat(quota, 64) // fails for "max"
 		p, worse := strconv.ParseFloat(period, 64)
 		if bad == nil && worse == nil && q > 0 && p > 0 {
 			least = min(least, q/p)
@@ -110,17 +109,17 @@ func (g Group) Processors() float64 {
 	return least
 }
 
-// Memory is how many bytes the group may have, and may still get, in the least of its folders; 0 for no
-// limit. What the kernel only keeps of files, it gives back.
+// Memory returns the tightest memory limit of the group and its ancestors, and the amount still available, in
+// bytes. Both are 0 if there is no limit. Inactive page cache counts as available, because the kernel reclaims it.
 func (g Group) Memory() (limit, free uint64) {
 	files, usage, cached := "memory.max", "memory.current", "inactive_file"
 	if g.v1 {
 		files, usage, cached = "memory.limit_in_bytes", "memory.usage_in_bytes", "total_inactive_file"
 	}
 	most, left := math.Inf(1), math.Inf(1)
-	for _, dir := range g.folders {
+	for _, dir := range g.dirs {
 		n, limited := number(dir, files)
-		if !limited || n >= 1<<62 { // version 1 writes all that pages can count for no limit
+		if !limited || n >= 1<<62 { // cgroup v1 represents no limit as a huge number
 			continue
 		}
 		most = min(most, n)
@@ -134,7 +133,7 @@ func (g Group) Memory() (limit, free uint64) {
 	return uint64(most), uint64(min(most, left))
 }
 
-// statistic reads a line of memory.stat; 0 if it isn't there.
+// statistic returns a value from memory.stat, or 0 if it is missing.
 func statistic(folder, name string) float64 {
 	data, _ := os.ReadFile(filepath.Join(folder, "memory.stat"))
 	for line := range strings.Lines(string(data)) {
@@ -146,12 +145,12 @@ func statistic(folder, name string) float64 {
 	return 0
 }
 
-// Processors is how many processors this process can keep busy, which is how many ranks a job has if
-// nobody says. The runtime looks at the affinity and at the process's own control group; a container's
-// limit may be in a group around it.
+// Processors returns the number of CPUs that this process can use, which is the default number of ranks. The Go
+// runtime considers only the CPU affinity and the process's own cgroup, but a container's limit may be set on an
+// ancestor.
 func Processors() int { return usable(runtime.GOMAXPROCS(0), Own("cpu").Processors()) }
 
-// usable is the lesser of what Go uses and of what is allowed, of which a part counts as a whole.
+// usable returns the smaller of procs and the CPU quota, which is rounded up.
 func usable(procs int, allowed float64) int {
 	if allowed == 0 {
 		return procs

@@ -17,7 +17,7 @@ func groups(t *testing.T, v1 bool, files ...[]string) Group {
 				t.Fatal(err)
 			}
 		}
-		g.folders = append(g.folders, dir)
+		g.dirs = append(g.dirs, dir)
 	}
 	return g
 }

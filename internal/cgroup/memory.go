@@ -9,18 +9,17 @@ import (
 	"sync"
 )
 
-// Memory is the cgroup that holds this process, and so what it starts, to a limit of
-// memory. The kernel counts there whom it has killed for it: a SIGKILL that the count tells
-// of came from the kernel, not from a person.
+// Memory is the memory cgroup of this process and its children. The kernel counts OOM kills per cgroup, which makes
+// it possible to tell a SIGKILL by the OOM killer from one sent by a person.
 type Memory struct {
-	counter string   // file that says how many were killed
-	limits  []string // files of the limits that hold, the group's own first
+	counter string   // file with the OOM kill count
+	limits  []string // files with the applicable limits, the group's own first
 
 	mu      sync.Mutex
-	claimed int64 // kills that a candidate's end has been explained by, or that were before it
+	claimed int64 // kills already attributed to a process exit, or that predate the process
 }
 
-// OwnMemory is nil where the kernel doesn't tell.
+// OwnMemory returns this process's memory cgroup, or nil if the kernel does not report OOM kills.
 func OwnMemory() *Memory {
 	g := MemoryOf(Own("memory"))
 	if _, ok := g.Kills(); !ok {
@@ -29,23 +28,23 @@ func OwnMemory() *Memory {
 	return g
 }
 
-// MemoryOf is nil where the group's files can't be seen.
+// MemoryOf returns the Memory of a group, or nil if the group's files are not visible.
 func MemoryOf(group Group) *Memory {
-	if len(group.folders) == 0 {
+	if len(group.dirs) == 0 {
 		return nil
 	}
 	counter, limit := "memory.events", "memory.max"
 	if group.v1 {
 		counter, limit = "memory.oom_control", "memory.limit_in_bytes"
 	}
-	g := &Memory{counter: filepath.Join(group.folders[0], counter)}
-	for _, dir := range group.folders {
+	g := &Memory{counter: filepath.Join(group.dirs[0], counter)}
+	for _, dir := range group.dirs {
 		g.limits = append(g.limits, filepath.Join(dir, limit))
 	}
 	return g
 }
 
-// Kills is how many processes of the group were killed for memory, if that is known.
+// Kills returns the number of OOM kills in the group, and whether that number is known.
 func (g *Memory) Kills() (n int64, ok bool) {
 	if g == nil {
 		return 0, false
@@ -63,8 +62,8 @@ func (g *Memory) Kills() (n int64, ok bool) {
 	return 0, false
 }
 
-// Claim says whether there was a kill after the first so many that explains an end, and none
-// other yet.
+// Claim attributes a process exit to an OOM kill. It reports whether there is an unclaimed kill beyond the first
+// before kills, and if so claims it.
 func (g *Memory) Claim(before int64) bool {
 	n, ok := g.Kills()
 	if !ok {
@@ -80,15 +79,15 @@ func (g *Memory) Claim(before int64) bool {
 	return true
 }
 
-// Limit is the least of the limits in force, in bytes; 0 for none.
+// Limit returns the smallest applicable limit in bytes, or 0 for none.
 func (g *Memory) Limit() int64 {
 	least := int64(math.MaxInt64)
 	for _, file := range g.limits {
 		data, err := os.ReadFile(file)
 		if err != nil {
-			continue // the root of version 2 has none
+			continue // the cgroup v2 root has no such file
 		}
-		// "max" is no number, and version 1 writes all that pages can count for no limit.
+		// No limit is represented as "max", or in cgroup v1 as a huge number.
 		if n, err := strconv.ParseInt(strings.TrimSpace(string(data)), 10, 64); err == nil && n < 1<<62 {
 			least = min(least, n)
 		}

@@ -1,4 +1,4 @@
-// Package checksum tells files apart by what is in them.
+// Package checksum computes the SHA-256 checksums of files.
 package checksum
 
 import (
@@ -9,13 +9,13 @@ import (
 	"os"
 )
 
-// File is the SHA-256 of a file, in hexadecimal.
+// File returns the SHA-256 of a file, in hexadecimal.
 func File(path string) (string, error) {
 	f, err := os.Open(path)
 	if err != nil {
 		return "", err
 	}
-	defer func() { _ = f.Close() }() // only read from
+	defer func() { _ = f.Close() }() // opened read-only
 	sum := sha256.New()
 	if _, err := io.Copy(sum, f); err != nil {
 		return "", fmt.Errorf("%s: %w", path, err)

@@ -81,17 +81,17 @@ func TestProgramsAreReadOnceByAllProcesses(t *testing.T) {
 		}
 	}
 	ask(now, ofAbc)
-	if text, err := os.ReadFile(string(noteOf(path))); err == nil {
+	if text, err := os.ReadFile(string(cacheFileOf(path))); err == nil {
 		t.Errorf("%s is kept of a program that has just changed", text)
 	}
-	ask(now.Add(2*grain), ofAbc)
-	text, err := os.ReadFile(string(noteOf(path)))
+	ask(now.Add(2*timeResolution), ofAbc)
+	text, err := os.ReadFile(string(cacheFileOf(path)))
 	if err != nil || !strings.HasSuffix(string(text), " "+ofAbc) {
 		t.Fatalf("kept is %s, %v", text, err)
 	}
 	// It isn't read again, until it is another one.
 	other := strings.Repeat("0", len(ofAbc))
-	write(t, string(noteOf(path)), strings.Replace(string(text), ofAbc, other, 1))
+	write(t, string(cacheFileOf(path)), strings.Replace(string(text), ofAbc, other, 1))
 	ask(now, other)
 	write(t, path, "abcd")
 	sum, err := File(path)
@@ -100,6 +100,6 @@ func TestProgramsAreReadOnceByAllProcesses(t *testing.T) {
 	}
 	ask(now, sum)
 	// What is damaged doesn't count.
-	write(t, string(noteOf(path)), string(text[:len(text)/2]))
+	write(t, string(cacheFileOf(path)), string(text[:len(text)/2]))
 	ask(now, sum)
 }

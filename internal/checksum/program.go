@@ -13,18 +13,18 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// program is what was read of one.
+// A program is the cached checksum of an executable.
 type program struct {
 	mu    sync.Mutex
-	state string // of the file that the sum is of
+	state string // state of the file when sum was computed
 	sum   string
 }
 
 var programs sync.Map // of *program, by path
 
-// Program is File for a program that many ask about, in this process and in the next ones: it is
-// read once, and again when it has changed. One in a folder with a digest for a name isn't read at
-// all: it was put there because it has that digest.
+// Program is like File, but caches the checksum in memory and on disk, and rereads the file only after it changes.
+// If the name of the file's directory is a checksum, Program returns that name without reading the file, since the
+// file was stored there under its checksum.
 func Program(path string) (string, error) {
 	if name := filepath.Base(filepath.Dir(path)); len(name) == 2*sha256.Size {
 		if _, err := hex.DecodeString(name); err == nil {
@@ -46,13 +46,13 @@ func (p *program) ask(path string, now time.Time) (string, error) {
 	if state == p.state {
 		return p.sum, nil
 	}
-	note := noteOf(path)
+	note := cacheFileOf(path)
 	sum := note.read(state)
 	if sum == "" {
 		if sum, err = File(path); err != nil {
 			return "", err
 		}
-		if now.Sub(changed) > grain {
+		if now.Sub(changed) > timeResolution {
 			note.write(state, sum)
 		}
 	}
@@ -60,11 +60,11 @@ func (p *program) ask(path string, now time.Time) (string, error) {
 	return sum, nil
 }
 
-// grain is how far apart two changes of a file must be to have different times, on any file system.
-// What has changed later than that isn't kept: it could change again and look the same.
-const grain = 2 * time.Second
+// timeResolution is the coarsest timestamp resolution of any file system. The checksum of a file that changed more
+// recently is not cached on disk, because another change could go unnoticed.
+const timeResolution = 2 * time.Second
 
-// stateOf tells one state of a file from others, and since when it is in it.
+// stateOf returns a fingerprint of a file's metadata, and the time of its last change.
 func stateOf(path string) (state string, changed time.Time, err error) {
 	var s unix.Stat_t
 	if err := unix.Stat(path, &s); err != nil {
@@ -74,10 +74,10 @@ func stateOf(path string) (state string, changed time.Time, err error) {
 	return fmt.Sprint(s.Dev, s.Ino, s.Size, s.Mtim.Nano(), changed.UnixNano()), changed, nil
 }
 
-// note is a file in which the sum of a program is kept for the processes to come; "" for none.
-type note string
+// A cacheFile is the path of the file that stores a program's checksum for later processes, or "" for none.
+type cacheFile string
 
-func noteOf(program string) note {
+func cacheFileOf(program string) cacheFile {
 	cache, err := os.UserCacheDir()
 	if err != nil {
 		return ""
@@ -86,11 +86,11 @@ func noteOf(program string) note {
 		return ""
 	}
 	name := sha256.Sum256([]byte(program))
-	return note(filepath.Join(cache, "gorun", "sums", hex.EncodeToString(name[:8])))
+	return cacheFile(filepath.Join(cache, "gorun", "sums", hex.EncodeToString(name[:8])))
 }
 
-// read is the sum of the program in this state, or "".
-func (n note) read(state string) string {
+// read returns the cached checksum for the given file state, or "".
+func (n cacheFile) read(state string) string {
 	text, err := os.ReadFile(string(n))
 	if err != nil {
 		return ""
@@ -102,8 +102,8 @@ func (n note) read(state string) string {
 	return sum
 }
 
-// write keeps a sum. Where it can't, the next process reads the program again.
-func (n note) write(state, sum string) {
+// write caches a checksum. On failure, the next process rereads the program.
+func (n cacheFile) write(state, sum string) {
 	if n == "" || os.MkdirAll(filepath.Dir(string(n)), 0o700) != nil {
 		return
 	}

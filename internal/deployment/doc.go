@@ -1,2 +1,3 @@
-// Package deployment tests the loop of docs/guides/deployment.md from end to end. scripts/deployment starts it.
+// Package deployment is an end-to-end test of the workflow in docs/guides/deployment.md. Run it with
+// scripts/deployment.
 package deployment

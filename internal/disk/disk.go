@@ -1,5 +1,5 @@
-// Package disk lets several processes fill one folder with large files. It has locks that end
-// with their process, files that appear whole, and a check for free space.
+// Package disk lets several processes write large files to a shared directory. It provides locks that are released
+// when their process exits, atomic file writes, and a check for free space.
 package disk
 
 import (
@@ -14,9 +14,9 @@ import (
 	"time"
 )
 
-// Lock waits until no other process holds the lock of path, which is a folder or a file that
-// Lock creates. It calls waiting, if not nil, after each try that fails. The lock lasts until
-// unlock is called or the process dies. A file system without locks grants every one.
+// Lock acquires an exclusive lock on path, which is a directory or a file that Lock creates. It calls waiting, if
+// not nil, after each failed attempt. The lock is held until unlock is called or the process exits. On a file
+// system without locks, Lock always succeeds.
 func Lock(ctx context.Context, path string, waiting func()) (unlock func(), err error) {
 	flags := os.O_RDWR | os.O_CREATE
 	if info, err := os.Stat(path); err == nil && info.IsDir() {
@@ -42,8 +42,8 @@ func Lock(ctx context.Context, path string, waiting func()) (unlock func(), err 
 
 const draftSuffix = ".draft"
 
-// Draft writes a durable, hidden file beside path, for the caller to rename. It leaves nothing
-// behind if it fails.
+// Draft writes and syncs a hidden temporary file next to path, for the caller to rename. It leaves nothing behind
+// if it fails.
 func Draft(path string, fill func(io.Writer) error) (draft string, err error) {
 	draft = filepath.Join(filepath.Dir(path), fmt.Sprintf(".%s.%016x%s", filepath.Base(path), rand.Uint64(), draftSuffix))
 	f, err := os.OpenFile(draft, os.O_WRONLY|os.O_CREATE|os.O_EXCL, 0o666)
@@ -60,8 +60,8 @@ func Draft(path string, fill func(io.Writer) error) (draft string, err error) {
 	return draft, nil
 }
 
-// Sweep removes the drafts that killed processes left in dir for files whose names begin with
-// prefix. The caller holds the lock under which they are written.
+// Sweep removes the temporary files that killed processes left in dir for files whose names begin with prefix. The
+// caller must hold the lock under which they are written.
 func Sweep(dir, prefix string) {
 	entries, _ := os.ReadDir(dir)
 	for _, e := range entries {
@@ -71,7 +71,7 @@ func Sweep(dir, prefix string) {
 	}
 }
 
-// Replace writes a file that appears whole or not at all.
+// Replace writes a file atomically.
 func Replace(path string, fill func(io.Writer) error) error {
 	draft, err := Draft(path, fill)
 	if err != nil {
@@ -83,7 +83,7 @@ func Replace(path string, fill func(io.Writer) error) error {
 	return err
 }
 
-// Text fills a file with s.
+// Text returns a fill function that writes s.
 func Text(s string) func(io.Writer) error {
 	return func(w io.Writer) error {
 		_, err := io.WriteString(w, s)
@@ -94,24 +94,25 @@ func Text(s string) func(io.Writer) error {
 // Room returns an error if the disk of dir is known to have fewer than bytes free.
 func Room(dir string, bytes int64) error {
 	if has, known := free(dir); known && has < bytes {
-		return fmt.Errorf("%s are needed in %s, whose disk has %s free", Size(bytes), dir, Size(has))
+		return fmt.Errorf("%s are needed in %s, but its disk has only %s free", Size(bytes), dir, Size(has))
 	}
 	return nil
 }
 
-// Private makes a folder in a place that all users share. It refuses one that another has made.
+// Private creates a directory in a location that all users share. It fails if the directory belongs to another user
+// or is accessible to others.
 func Private(dir string) error {
 	if err := os.MkdirAll(dir, 0o700); err != nil {
 		return err
 	}
 	info, err := os.Lstat(dir)
 	if err == nil && (!info.IsDir() || !own(info)) {
-		err = fmt.Errorf("%s is not this user's alone", dir)
+		err = fmt.Errorf("%s is not private to this user", dir)
 	}
 	return err
 }
 
-// Size is a number of bytes as people read it.
+// Size formats a number of bytes in decimal units.
 func Size(bytes int64) string {
 	switch n := float64(bytes); {
 	case n >= 1e9:

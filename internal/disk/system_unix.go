@@ -17,7 +17,7 @@ func lockShared(f *os.File) {
 	}
 }
 
-// unused is tryLock where a file system without locks grants none.
+// unused is like tryLock, but returns false on a file system without locks.
 func unused(f *os.File) bool {
 	return syscall.Flock(int(f.Fd()), syscall.LOCK_EX|syscall.LOCK_NB) == nil
 }

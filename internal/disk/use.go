@@ -7,13 +7,13 @@ import (
 	"path/filepath"
 )
 
-// users is the file in a folder on which all its users hold a shared lock.
+// users is the file on which every process that uses a directory holds a shared lock.
 const users = "users"
 
-// Use makes a private folder, which RemoveUnused leaves alone until release is called or the process dies.
+// Use creates a private directory and protects it from RemoveUnused until release is called or the process exits.
 func Use(dir string) (release func(), err error) {
 	path := filepath.Join(dir, users)
-	for range 100 { // another process may remove the folder at any point before it is locked
+	for range 100 { // another process may remove the directory at any point before it is locked
 		var f *os.File
 		if err = Private(dir); err == nil {
 			f, err = os.OpenFile(path, os.O_RDWR|os.O_CREATE, 0o600)
@@ -34,7 +34,7 @@ func Use(dir string) (release func(), err error) {
 	return nil, err
 }
 
-// RemoveUnused removes a folder that Use has made, unless a process still uses it.
+// RemoveUnused removes a directory created by Use, unless a process is still using it.
 func RemoveUnused(dir string) {
 	path := filepath.Join(dir, users)
 	f, err := os.OpenFile(path, os.O_RDWR, 0)
@@ -43,7 +43,7 @@ func RemoveUnused(dir string) {
 	}
 	gone := unused(f) && stillAt(f, path)
 	if gone {
-		// The lock goes last, so that a new user finds the folder empty.
+		// Remove the lock file last, so that a new user finds the directory empty.
 		entries, _ := os.ReadDir(dir)
 		for _, e := range entries {
 			if e.Name() != users {

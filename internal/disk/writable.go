@@ -8,11 +8,12 @@ import (
 	"path/filepath"
 )
 
-// ProbePrefix begins the name of the file that Writable creates for a moment.
+// ProbePrefix is the name prefix of the temporary file that Writable creates.
 const ProbePrefix = ".gorun-probe-"
 
-// Writable returns an error unless files can be written in dir or, if dir does not exist yet, in the nearest
-// folder above it. It writes a byte to find out, and leaves nothing behind. The error names no path.
+// Writable returns an error unless files can be written in dir or, if dir does not exist yet, in its nearest
+// existing ancestor. It tests this by writing one byte, and leaves nothing behind. The error does not include a
+// path.
 func Writable(dir string) error {
 	dir = filepath.Clean(dir)
 	for {
@@ -33,10 +34,10 @@ func Writable(dir string) error {
 	return err
 }
 
-// Replaceable returns an error unless Replace could write a file at path, once its folder exists.
+// Replaceable returns an error unless Replace could write a file at path once its directory exists.
 func Replaceable(path string) error {
 	if info, err := os.Stat(path); err == nil && info.IsDir() {
-		return errors.New("is a folder")
+		return errors.New("is a directory")
 	}
 	return Writable(filepath.Dir(path))
 }

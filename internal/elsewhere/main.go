@@ -1,8 +1,8 @@
-// Command elsewhere vets all packages, with their tests, for machines that this one is not:
+// Command elsewhere vets all packages, including their tests, for other platforms:
 //
 //	go run ./internal/elsewhere linux/arm64 darwin/arm64
 //
-// It reads the sources of everything, while go vet would first compile it all for each machine.
+// It works from source, whereas go vet would first compile everything for each platform.
 package main
 
 import (
@@ -58,7 +58,7 @@ func check(machine string) error {
 		complaints += len(analysis.Diagnostics)
 	}
 	if complaints > 0 {
-		return errors.Join(fmt.Errorf("%d complaints", complaints), found.PrintText(os.Stderr, -1))
+		return errors.Join(fmt.Errorf("%d findings", complaints), found.PrintText(os.Stderr, -1))
 	}
 	return nil
 }

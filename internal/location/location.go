@@ -1,5 +1,5 @@
-// Package location tells paths of files from addresses of stores. A path that looks like an
-// address would become a folder of that name, which nobody looks for.
+// Package location distinguishes file paths from object store URLs. A URL that was mistaken for a path would create
+// a local directory of that name, where nobody would look for the data.
 package location
 
 import (
@@ -9,10 +9,10 @@ import (
 	"strings"
 )
 
-// stores are the schemes of the object stores that gorun knows.
+// stores lists the URL schemes of the supported object stores.
 var stores = []string{"s3", "gs", "az"}
 
-// Path is the path that file:///PATH names. It returns any other text as it is.
+// Path returns the path of a file:///PATH URL. It returns any other text unchanged.
 func Path(address string) string {
 	rest, ok := strings.CutPrefix(address, "file://")
 	if rest = strings.TrimPrefix(rest, "localhost"); !ok || !strings.HasPrefix(rest, "/") {
@@ -21,10 +21,10 @@ func Path(address string) string {
 	if path, err := url.PathUnescape(rest); err == nil {
 		return path
 	}
-	return rest // a percent sign that escapes nothing
+	return rest // the percent sign is not an escape
 }
 
-// Shown is an address for a message, without the query or the password that it may have.
+// Shown returns a URL for use in messages, with any query or password removed.
 func Shown(address string) string {
 	if before, _, found := strings.Cut(address, "?"); found {
 		address = before + "?…"
@@ -38,39 +38,40 @@ func Shown(address string) string {
 	return address
 }
 
-// CheckFile refuses what is no path of a file or folder.
+// CheckFile returns an error if path is a URL rather than a local path.
 func CheckFile(path string) error {
 	scheme, rest, ok := split(path)
 	switch {
 	case !ok:
 		return nil
 	case strings.EqualFold(scheme, "file"):
-		return fmt.Errorf("%s: want the path alone: /%s", Shown(path), rest)
+		return fmt.Errorf("%s: want a plain path: /%s", Shown(path), rest)
 	}
-	return fmt.Errorf("%s: gorun can't use %s:// yet: want a path of this host's files, such as that of a mounted store", Shown(path), scheme)
+	return fmt.Errorf("%s: gorun does not support %s:// here yet: want a local path, such as that of a mounted store", Shown(path), scheme)
 }
 
-// CheckStore refuses what is neither a folder, by its path or as file:///PATH, nor in an object store.
+// CheckStore returns an error unless address is a local path, a file:///PATH URL or an object store URL.
 func CheckStore(address string) error {
 	scheme, rest, ok := split(Path(address))
 	switch small := strings.ToLower(scheme); {
 	case !ok || slices.Contains(stores, scheme) && strings.HasPrefix(address, scheme+"://"):
 		return nil
 	case small == "file":
-		return fmt.Errorf("%s: want three slashes, or the path alone: /%s", Shown(address), rest)
+		return fmt.Errorf("%s: want three slashes, or a plain path: /%s", Shown(address), rest)
 	case slices.Contains(stores, small):
-		return fmt.Errorf("%s: want two slashes and small letters: %s", Shown(address), Shown(small+"://"+rest))
+		return fmt.Errorf("%s: want two slashes and a lowercase scheme: %s", Shown(address), Shown(small+"://"+rest))
 	}
-	return fmt.Errorf("%s: gorun can't use %s://: want a folder, such as that of a mounted store, or s3://, gs:// or az://BUCKET/PREFIX", Shown(address), scheme)
+	return fmt.Errorf("%s: gorun does not support %s://: want a directory, such as that of a mounted store, or s3://, gs:// or az://BUCKET/PREFIX",
+		Shown(address), scheme)
 }
 
-// split gives the scheme of an address, and what follows its slashes. ok is false for a path.
+// split returns the scheme of a URL and the text after its slashes. ok is false for a path.
 func split(text string) (scheme, rest string, ok bool) {
 	scheme, rest, found := strings.Cut(text, ":")
 	return scheme, strings.TrimLeft(rest, "/"), found && strings.HasPrefix(rest, "/") && isScheme(scheme)
 }
 
-// isScheme follows RFC 3986, but for single letters, which are drives elsewhere.
+// isScheme follows RFC 3986, but excludes single letters, which are drive letters on Windows.
 func isScheme(s string) bool {
 	letter := func(r rune) bool { return r >= 'a' && r <= 'z' || r >= 'A' && r <= 'Z' }
 	return len(s) > 1 && letter(rune(s[0])) && !strings.ContainsFunc(s, func(r rune) bool {

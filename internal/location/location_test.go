@@ -14,18 +14,18 @@ func TestCheck(t *testing.T) {
 		}
 	}
 	for _, c := range []struct{ address, file, store string }{
-		{"s3://b/p", "can't use s3:// yet: want a path", ""},
-		{"s3:/b/p", "can't use s3:// yet", "two slashes and small letters: s3://b/p"},
-		{"S3://b/p", "can't use S3:// yet", "two slashes and small letters: s3://b/p"},
-		{"gs://b/p", "can't use gs:// yet", ""},
-		{"gs:/b/p", "can't use gs:// yet", "two slashes and small letters: gs://b/p"},
-		{"az://c/p", "can't use az:// yet", ""},
-		{"abfss://c@account.dfs.core.windows.net/p", "abfss:// yet", "abfss://: want a folder"},
-		{"hdfs:///p", "hdfs:// yet", "hdfs://: want a folder"},
-		{"https://h/p", "https:// yet", "https://: want a folder"},
-		{"nas:/export/ck", "nas:// yet", "such as that of a mounted store"},
-		{"file:///data/ck", "want the path alone: /data/ck", ""},
-		{"file:/data/ck", "want the path alone: /data/ck", "want three slashes, or the path alone: /data/ck"},
+		{"s3://b/p", "does not support s3:// here yet: want a local path", ""},
+		{"s3:/b/p", "does not support s3:// here yet", "two slashes and a lowercase scheme: s3://b/p"},
+		{"S3://b/p", "does not support S3:// here yet", "two slashes and a lowercase scheme: s3://b/p"},
+		{"gs://b/p", "does not support gs:// here yet", ""},
+		{"gs:/b/p", "does not support gs:// here yet", "two slashes and a lowercase scheme: gs://b/p"},
+		{"az://c/p", "does not support az:// here yet", ""},
+		{"abfss://c@account.dfs.core.windows.net/p", "abfss:// here yet", "abfss://: want a directory"},
+		{"hdfs:///p", "hdfs:// here yet", "hdfs://: want a directory"},
+		{"https://h/p", "https:// here yet", "https://: want a directory"},
+		{"nas:/export/ck", "nas:// here yet", "such as that of a mounted store"},
+		{"file:///data/ck", "want a plain path: /data/ck", ""},
+		{"file:/data/ck", "want a plain path: /data/ck", "want three slashes, or a plain path: /data/ck"},
 	} {
 		for _, kind := range []struct {
 			err  error

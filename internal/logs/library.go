@@ -7,8 +7,8 @@ import (
 	"github.com/rs/zerolog"
 )
 
-// Library returns where a library writes its log, or nil where nobody would read it. gorun handles what
-// libraries complain about, so even their errors have level debug here.
+// Library returns a writer for a third-party library's log, or nil if debug logging is off. gorun handles the
+// conditions that libraries report, so even their errors are logged at debug level.
 func Library(log zerolog.Logger, name string) io.Writer {
 	if log.GetLevel() > zerolog.DebugLevel {
 		return nil
@@ -16,13 +16,13 @@ func Library(log zerolog.Logger, name string) io.Writer {
 	return library{log.With().Str(From, name).Logger(), name + ": "}
 }
 
-// library takes lines such as "2026/12/21 08:15:02 [WARN] raft: heartbeat timeout reached".
+// library parses lines such as "2026/12/21 08:15:02 [WARN] raft: heartbeat timeout reached".
 type library struct {
 	log  zerolog.Logger
-	name string // as its lines begin
+	name string // prefix of the library's messages
 }
 
-// Write takes one line.
+// Write logs one line.
 func (l library) Write(p []byte) (int, error) {
 	level, text := zerolog.DebugLevel, strings.TrimSpace(string(p))
 	if _, marked, ok := strings.Cut(text, "["); ok {

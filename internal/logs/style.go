@@ -1,5 +1,5 @@
-// Package logs makes the one logger that a gorun process writes through: lines for people, or a record of
-// JSON a line for machines. The logger is handed down; no package has one of its own.
+// Package logs creates the single logger of a gorun process. It writes either human-readable text or one JSON
+// record per line. The logger is passed down to other packages, which have none of their own.
 package logs
 
 import (
@@ -12,25 +12,25 @@ import (
 	"github.com/rs/zerolog"
 )
 
-// Style is how a process writes, and what it leaves out. The zero value is text for people.
+// A Style selects the log format and level. The zero value is text at level info.
 type Style struct {
 	Format string // one of Formats; "" for Text
-	Level  string // the least important level that is written, one of Levels in any case; "" for info
+	Level  string // minimum level, one of Levels (case-insensitive); "" for info
 }
 
-// The formats of lines.
+// Log formats.
 const (
 	Text = "text"
 	JSON = "json"
 )
 
-// Formats are the values of Style.Format.
+// Formats returns the valid values of Style.Format.
 func Formats() []string { return []string{Text, JSON} }
 
-// Levels are the values of Style.Level. Those below info are for faults of gorun's own connections.
+// Levels returns the valid values of Style.Level. The levels below info report faults in gorun's own connections.
 func Levels() []string { return []string{"trace", "debug", "info", "warn", "error"} }
 
-// level is how the library calls a level. Horovod's WARNING and FATAL are understood too.
+// level returns zerolog's name for the level. It also accepts Horovod's WARNING and FATAL.
 func (s Style) level() string {
 	switch level := strings.ToLower(s.Level); level {
 	case "":
@@ -44,7 +44,7 @@ func (s Style) level() string {
 	}
 }
 
-// Check refuses a style that doesn't exist.
+// Check returns an error if the format or level is invalid.
 func (s Style) Check() error {
 	switch {
 	case s.Format != "" && !slices.Contains(Formats(), s.Format):
@@ -55,35 +55,35 @@ func (s Style) Check() error {
 	return nil
 }
 
-// ForMachines says whether lines are records.
+// ForMachines reports whether the format is JSON.
 func (s Style) ForMachines() bool { return s.Format == JSON }
 
-// To returns a logger that hands each record to w in one call of Write.
+// To returns a logger that writes each record to w in a single Write call.
 func (s Style) To(w io.Writer) zerolog.Logger {
 	level, err := zerolog.ParseLevel(s.level())
 	if err != nil {
-		level = zerolog.InfoLevel // Check says so
+		level = zerolog.InfoLevel // Check reports the error
 	}
 	if s.ForMachines() {
 		return zerolog.New(w).Level(level).Hook(zerolog.HookFunc(stamp))
 	}
 	return zerolog.New(zerolog.ConsoleWriter{
-		Out: w, NoColor: true, PartsOrder: []string{zerolog.MessageFieldName}, FormatPrepare: forPeople,
+		Out: w, NoColor: true, PartsOrder: []string{zerolog.MessageFieldName}, FormatPrepare: formatText,
 	}).Level(level)
 }
 
-// stamp adds the time. The library's own time stamps have the format of a package variable.
+// stamp adds a timestamp. zerolog's own timestamps are not used, because their format is a package variable.
 func stamp(e *zerolog.Event, _ zerolog.Level, _ string) {
 	e.Str(zerolog.TimestampFieldName, time.Now().Format("2006-01-02T15:04:05.000Z07:00"))
 }
 
-// Fields that change how a record looks as text. Others are for machines only, because the message says
-// the same in words.
+// Fields that affect a record's text form. Other fields appear only in JSON, because the message already contains
+// the same information.
 const (
-	Kind   = "kind"   // Progress or Result: a line that stands for itself, without "gorun:" before it
-	Stream = "stream" // which output of the rank in the field "rank" has the line
-	From   = "from"   // the library that says it
-	Output = "output" // lines of another program, which follow the message
+	Kind   = "kind"   // Progress or Result: the line is printed without the "gorun:" prefix
+	Stream = "stream" // the output stream, of the rank in the "rank" field, that the line came from
+	From   = "from"   // the library that logged the message
+	Output = "output" // output lines of another program, printed after the message
 )
 
 // Values of the field Kind.
@@ -92,8 +92,8 @@ const (
 	Result   = "result"
 )
 
-// forPeople reduces a record to its line.
-func forPeople(record map[string]any) error {
+// formatText reduces a record to its text line.
+func formatText(record map[string]any) error {
 	text, _ := record[zerolog.MessageFieldName].(string)
 	switch {
 	case record[Stream] != nil:
@@ -113,10 +113,10 @@ func forPeople(record map[string]any) error {
 	return nil
 }
 
-// Lines keeps what a logger writes, a record each, for who shows it later.
+// Lines collects a logger's records for later display, one per element.
 type Lines []string
 
-// Write takes one record.
+// Write appends one record.
 func (l *Lines) Write(p []byte) (int, error) {
 	*l = append(*l, strings.TrimSuffix(string(p), "\n"))
 	return len(p), nil

@@ -10,13 +10,14 @@ import (
 	"github.com/gorun-ml/gorun/internal/disk"
 )
 
-// Here is this host, by the environment of this process.
+// Here returns the Host for this process's environment.
 func Here() Host { return Host{Lookup: os.LookupEnv, Cache: cache, Progress: os.Stderr} }
 
-// Local is Here's, for readers that have no context: the store's own bounds end it.
+// Local calls Here().Local for callers that have no context. The store's own timeouts apply.
 func Local(text string) (string, error) { return Here().Local(context.Background(), text) }
 
-// cache is in the user's folder for caches. The user of a container often has none.
+// cache creates the cache in the user's cache directory, or else in the temporary directory, because users in
+// containers often have no cache directory.
 func cache() (string, error) {
 	if dir, err := os.UserCacheDir(); err == nil {
 		dir = filepath.Join(dir, "gorun", "stores")
@@ -28,8 +29,8 @@ func cache() (string, error) {
 	return dir, disk.Private(dir)
 }
 
-// Unsent makes a new folder for results that could not be uploaded. They may be the only copy, so
-// the folder is with the user's state and not in a cache.
+// Unsent creates a directory for results that could not be uploaded. They may be the only copy, so it is in the
+// user's state directory rather than in a cache.
 func Unsent() (string, error) {
 	state := os.Getenv("XDG_STATE_HOME")
 	if home, err := os.UserHomeDir(); !filepath.IsAbs(state) && err == nil {

@@ -1,9 +1,9 @@
-// Package mirror keeps copies of what object stores hold on this host, for code that reads files.
-// The processes of a host share one copy of each version:
+// Package mirror caches object store data on the local disk, for code that reads files. All processes on a host
+// share one copy of each version:
 //
-//	CACHE/KEY/lock                of who fetches; KEY is a digest of the address
-//	CACHE/KEY/VERSION.part/…      what has come so far; the next process goes on with it
-//	CACHE/KEY/VERSION/NAME        a file or a folder, whole, and never changed
+//	CACHE/KEY/lock                held while downloading; KEY is a hash of the URL
+//	CACHE/KEY/VERSION.part/…      a partial download, which the next process resumes
+//	CACHE/KEY/VERSION/NAME        a complete, immutable file or directory
 package mirror
 
 import (
@@ -25,19 +25,19 @@ import (
 	"github.com/gorun-ml/gorun/internal/store"
 )
 
-// Host is where copies are kept, and how stores are reached from there.
+// A Host specifies where copies are cached and how stores are accessed.
 type Host struct {
-	Lookup   func(name string) (string, bool) // the environment
-	Cache    func() (string, error)           // makes the folder of all copies
-	Progress io.Writer                        // takes whole lines; nil for none
+	Lookup   func(name string) (string, bool) // looks up environment variables
+	Cache    func() (string, error)           // creates and returns the cache's root directory
+	Progress io.Writer                        // receives whole lines; nil for no output
 }
 
-// fetchers is how many objects are on their way at once.
+// fetchers is the number of concurrent downloads.
 const fetchers = 16
 
-// Local is the path of what text names. An object or a prefix of a store is fetched, unless this host
-// has its present version. A star in the last part stands for any characters, and gives a folder.
-// The error leaves it to the caller to name text.
+// Local returns a local path for text, which is a path or an object store URL. An object or prefix is downloaded
+// unless its current version is cached. A * in the last path segment matches any characters, and yields a
+// directory. The error does not mention text; the caller should add it.
 func (h Host) Local(ctx context.Context, text string) (string, error) {
 	address, err := Resolve(text)
 	if err != nil {
@@ -52,14 +52,14 @@ func (h Host) Local(ctx context.Context, text string) (string, error) {
 			return local, err
 		}
 	}
-	return "", fmt.Errorf("has changed %d times while it was fetched: wait until it is written", tries)
+	return "", fmt.Errorf("changed %d times during the download: wait until it is completely written", tries)
 }
 
-// Folder makes the folder of the cache that belongs to an address.
+// Folder creates and returns the cache directory for a URL.
 func (h Host) Folder(address string) (string, error) {
 	root, err := h.Cache()
 	if err != nil {
-		return "", fmt.Errorf("no folder for its copy: %w: name one by XDG_CACHE_HOME", err)
+		return "", fmt.Errorf("no cache directory for the download: %w: set XDG_CACHE_HOME", err)
 	}
 	dir := filepath.Join(root, digest(strings.TrimRight(address, "/")))
 	return dir, os.MkdirAll(dir, 0o700)
@@ -70,9 +70,9 @@ func digest(text string) string {
 	return hex.EncodeToString(sum[:12])
 }
 
-// fetch returns store.ErrChanged if what has come is not of one version.
+// fetch returns store.ErrChanged if the data changed during the download.
 func (h Host) fetch(ctx context.Context, address string) (string, error) {
-	s, err := h.survey(ctx, address)
+	s, err := h.scan(ctx, address)
 	if err != nil {
 		return "", err
 	}
@@ -101,7 +101,7 @@ func (h Host) fetch(ctx context.Context, address string) (string, error) {
 	if err := h.fill(ctx, address, s, part); err != nil {
 		return "", err
 	}
-	after, err := h.survey(ctx, address)
+	after, err := h.scan(ctx, address)
 	if err != nil {
 		return "", err
 	}
@@ -109,7 +109,7 @@ func (h Host) fetch(ctx context.Context, address string) (string, error) {
 	if after.version != s.version {
 		return "", errors.Join(store.ErrChanged, os.RemoveAll(part))
 	}
-	if err := os.RemoveAll(whole); err != nil { // somebody has emptied it
+	if err := os.RemoveAll(whole); err != nil { // its contents were deleted externally
 		return "", err
 	}
 	return local, os.Rename(part, whole)
@@ -120,7 +120,7 @@ func exists(path string) bool {
 	return err == nil
 }
 
-// tidy removes what killed processes have left of other versions than that of part.
+// tidy removes the partial downloads that killed processes left in dir, except part.
 func tidy(dir, part string) error {
 	entries, err := os.ReadDir(dir)
 	for _, e := range entries {
@@ -131,7 +131,7 @@ func tidy(dir, part string) error {
 	return err
 }
 
-// fill fetches the objects that part lacks.
+// fill downloads the objects that are missing from part.
 func (h Host) fill(ctx context.Context, address string, s source, part string) error {
 	place := func(o store.Object) string {
 		if s.file {
@@ -152,16 +152,16 @@ func (h Host) fill(ctx context.Context, address string, s source, part string) e
 	}
 	close(lacking)
 	if err := disk.Room(part, bytes); err != nil {
-		return fmt.Errorf("%w: free some, or name another folder by XDG_CACHE_HOME", err)
+		return fmt.Errorf("%w: free some space, or choose another directory with XDG_CACHE_HOME", err)
 	}
-	told := begin(h.Progress, address, bytes)
+	meter := begin(h.Progress, address, bytes)
 	ctx, cancel := context.WithCancelCause(ctx)
 	defer cancel(nil)
 	var all sync.WaitGroup
 	for range fetchers {
 		all.Go(func() {
 			for o := range lacking {
-				if err := download(ctx, s.bucket, o.Name, part, place(o), told); err != nil {
+				if err := download(ctx, s.bucket, o.Name, part, place(o), meter); err != nil {
 					cancel(err)
 					return
 				}
@@ -170,22 +170,23 @@ func (h Host) fill(ctx context.Context, address string, s source, part string) e
 	}
 	all.Wait()
 	if ctx.Err() == nil {
-		told.end()
+		meter.end()
 	}
 	return context.Cause(ctx)
 }
 
-// download has an object appear whole at to. Its draft lies in part, where the next process finds it.
-func download(ctx context.Context, b *store.Bucket, name, part, to string, told io.Writer) error {
+// download atomically saves an object to the path to. Its temporary file is in part, where the next process can
+// clean it up.
+func download(ctx context.Context, b *store.Bucket, name, part, to string, meter io.Writer) error {
 	r, _, err := b.Get(ctx, name)
 	if errors.Is(err, fs.ErrNotExist) {
 		return store.ErrChanged
 	} else if err != nil {
 		return fmt.Errorf("%s: %w", name, err)
 	}
-	defer r.Close() // only read from
+	defer r.Close() // read-only
 	draft, err := disk.Draft(filepath.Join(part, "object"), func(w io.Writer) error {
-		_, err := io.Copy(io.MultiWriter(w, told), r)
+		_, err := io.Copy(io.MultiWriter(w, meter), r)
 		return err
 	})
 	if err == nil {

@@ -10,26 +10,26 @@ import (
 	"github.com/gorun-ml/gorun/internal/store"
 )
 
-// Resolve is text as a path or as an address of a store. It refuses other schemes.
+// Resolve returns text as a local path or an object store URL. It rejects other schemes.
 func Resolve(text string) (string, error) { return location.Path(text), location.CheckStore(text) }
 
-// Body is bytes as a store takes them.
+// Body returns the store.Body for uploading text.
 func Body(text []byte) store.Body {
 	return store.Body{Pieces: [][]byte{text}, Bytes: int64(len(text)), SHA256: sha256.Sum256(text)}
 }
 
-// Read is a small object's bytes.
+// Read returns the contents of a small object.
 func Read(ctx context.Context, b *store.Bucket, name string) ([]byte, error) {
 	const most = 64 << 20
 	r, size, err := b.Get(ctx, name)
 	if err != nil {
 		return nil, fmt.Errorf("%s: %w", name, err)
 	}
-	defer r.Close() // only read from
+	defer r.Close() // read-only
 	if size > most {
 		return nil, fmt.Errorf("%s has %d bytes, want %d at most", name, size, most)
 	}
-	text, err := io.ReadAll(io.LimitReader(r, most+1)) // a compressed object has no size beforehand
+	text, err := io.ReadAll(io.LimitReader(r, most+1)) // the size of a compressed object is not known in advance
 	if len(text) > most {
 		return nil, fmt.Errorf("%s has more than %d bytes", name, most)
 	}

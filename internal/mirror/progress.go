@@ -10,25 +10,25 @@ import (
 )
 
 const (
-	interval = 3 * time.Second // between two lines
-	notable  = 10e6            // fewer bytes are mentioned only if they are slow
+	interval = 3 * time.Second // between progress lines
+	notable  = 10e6            // smaller downloads are reported only if they are slow
 )
 
-// progress counts what is written to it, and tells of that in whole lines.
+// progress counts the bytes written to it and prints progress lines.
 type progress struct {
 	to      io.Writer
 	address string
 	total   int64
 	began   time.Time
 
-	mu   sync.Mutex
-	done int64
-	told time.Time
+	mu          sync.Mutex
+	done        int64
+	lastPrinted time.Time
 }
 
 func begin(to io.Writer, address string, total int64) *progress {
 	now := time.Now()
-	p := &progress{to: to, address: address, total: total, began: now, told: now}
+	p := &progress{to: to, address: address, total: total, began: now, lastPrinted: now}
 	if total >= notable {
 		p.say("fetching " + disk.Size(total))
 	}
@@ -45,15 +45,15 @@ func (p *progress) Write(b []byte) (int, error) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	p.done += int64(len(b))
-	if now := time.Now(); now.Sub(p.told) >= interval {
-		p.told = now
+	if now := time.Now(); now.Sub(p.lastPrinted) >= interval {
+		p.lastPrinted = now
 		p.say(fmt.Sprintf("%s of %s, %s/s", disk.Size(p.done), disk.Size(p.total), disk.Size(int64(float64(p.done)/now.Sub(p.began).Seconds()))))
 	}
 	return len(b), nil
 }
 
 func (p *progress) end() {
-	if p.total >= notable || p.told != p.began {
+	if p.total >= notable || p.lastPrinted != p.began {
 		p.say(fmt.Sprint("fetched in ", time.Since(p.began).Round(100*time.Millisecond)))
 	}
 }

@@ -12,16 +12,16 @@ import (
 	"github.com/gorun-ml/gorun/internal/store"
 )
 
-// source is what an address names at one time.
+// A source is a snapshot of the objects that a URL refers to.
 type source struct {
 	bucket  *store.Bucket
-	objects []store.Object // of bucket
-	file    bool           // it is one object, and no folder of one
-	name    string         // of its copy
+	objects []store.Object // names are relative to bucket
+	file    bool           // a single object, rather than a directory
+	name    string         // base name of the local copy
 	version string
 }
 
-// Split takes an address apart before its last slash. A bucket alone has no name.
+// Split splits a URL at its last slash. For a bare bucket, name is empty.
 func Split(address string) (prefix, name string) {
 	at := strings.LastIndex(address, "/")
 	if at < 1 || strings.HasSuffix(address[:at], ":/") {
@@ -30,8 +30,8 @@ func Split(address string) (prefix, name string) {
 	return address[:at], address[at+1:]
 }
 
-// survey asks the store what an address names: an object, or else those below it. The caller closes the bucket.
-func (h Host) survey(ctx context.Context, address string) (source, error) {
+// scan looks up the object at a URL or, if there is none, the objects under it. The caller must close the bucket.
+func (h Host) scan(ctx context.Context, address string) (source, error) {
 	prefix, name := Split(address)
 	if name == "" {
 		return h.list(ctx, prefix, "")
@@ -40,26 +40,27 @@ func (h Host) survey(ctx context.Context, address string) (source, error) {
 		return h.list(ctx, prefix, name)
 	}
 	if !filepath.IsLocal(name) || name == "." {
-		return source{}, errors.New("want no dotted part in an address")
+		return source{}, errors.New("a URL must not have a . or .. path segment")
 	}
 	b, err := store.Open(prefix, h.Lookup)
 	if err != nil {
 		return source{}, err
 	}
 	bytes, version, unseen := b.Stat(ctx, name)
-	if unseen == nil && (bytes > 0 || !h.isFolder(ctx, address)) {
+	if unseen == nil && (bytes > 0 || !h.isDirectory(ctx, address)) {
 		return source{b, []store.Object{{Name: name, Bytes: bytes}}, true, name, digest(fmt.Sprint(bytes, " ", version))}, nil
 	}
 	b.Close()
-	s, err := h.list(ctx, address, "") // a role may be allowed only what is below the name
+	s, err := h.list(ctx, address, "") // a role may only have access to the objects under the name
 	if err != nil && unseen != nil && !errors.Is(unseen, fs.ErrNotExist) {
 		err = unseen
 	}
 	return s, err
 }
 
-// isFolder says whether objects lie below an address. Stores that know folders keep an empty object for each.
-func (h Host) isFolder(ctx context.Context, address string) bool {
+// isDirectory reports whether any objects exist under a URL. Stores with real directories keep an empty object for
+// each directory.
+func (h Host) isDirectory(ctx context.Context, address string) bool {
 	s, err := h.list(ctx, address, "")
 	if err == nil {
 		s.bucket.Close()
@@ -67,7 +68,7 @@ func (h Host) isFolder(ctx context.Context, address string) bool {
 	return err == nil
 }
 
-// list is the objects below a prefix, or those of them that match a pattern.
+// list returns the objects under a prefix, filtered by pattern if that is not empty.
 func (h Host) list(ctx context.Context, prefix, pattern string) (source, error) {
 	b, err := store.Open(prefix, h.Lookup)
 	if err != nil {
@@ -90,7 +91,7 @@ func (h Host) list(ctx context.Context, prefix, pattern string) (source, error) 
 	return s, nil
 }
 
-// files are the objects that become files of a folder: all but those that stand for folders.
+// files returns the objects that become files in the local copy: all except directory markers.
 func files(all []store.Object) (chosen []store.Object, err error) {
 	folders := make(map[string]bool)
 	for _, o := range all {
@@ -102,7 +103,7 @@ func files(all []store.Object) (chosen []store.Object, err error) {
 		switch {
 		case strings.HasSuffix(o.Name, "/"), folders[o.Name] && o.Bytes == 0:
 		case !filepath.IsLocal(o.Name) || path.Clean(o.Name) != o.Name || folders[o.Name]:
-			return nil, fmt.Errorf("the object %q can't be a file of a folder: rename it", o.Name)
+			return nil, fmt.Errorf("the object %q cannot be stored as a local file: rename it", o.Name)
 		default:
 			chosen = append(chosen, o)
 		}
@@ -113,7 +114,7 @@ func files(all []store.Object) (chosen []store.Object, err error) {
 	return chosen, nil
 }
 
-// errNothing is an address that names no object.
+// errNothing is the error for a URL that matches no object.
 type errNothing struct{}
 
 func (errNothing) Error() string { return "the store has no such object, and none below it" }

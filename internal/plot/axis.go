@@ -6,32 +6,32 @@ import (
 	"strconv"
 )
 
-// Axis is one direction of a chart.
+// An Axis describes the x or y axis of a chart.
 type Axis struct {
 	Name string
 	Unit Unit
 	Log  bool
-	// From and To are shown in any case, where they are not both 0.
+	// The axis always includes From and To, unless both are 0.
 	From, To float64
 }
 
-// Unit says how the numbers of an axis are written and where it is marked.
+// A Unit determines how an axis formats its values and places its ticks.
 type Unit uint8
 
 // The units.
 const (
 	Number  Unit = iota // 1 10 100; or 0.2 0.4
-	Bytes               // 1 KiB 32 KiB 1 MiB, marked at powers of two
+	Bytes               // 1 KiB 32 KiB 1 MiB, with ticks at powers of two
 	Micros              // microseconds, as 1 µs 1 ms 1 s
-	Percent             // of 1
-	Powers              // 1 2 4 8, marked at powers of two
+	Percent             // a fraction, shown as a percentage
+	Powers              // 1 2 4 8, with ticks at powers of two
 	Count               // 500 20k 1.5M
 )
 
-// Largest bounds the numbers that can be drawn.
+// Largest is the largest magnitude that can be drawn.
 const Largest = 1e300
 
-// scale puts values on the page.
+// A scale maps values to positions.
 type scale struct {
 	log      bool
 	lo, hi   float64
@@ -51,7 +51,7 @@ func (s scale) at(v float64) float64 {
 	return s.from + (s.to-s.from)*(v-s.lo)/(s.hi-s.lo)
 }
 
-// scale is an axis made for values, between two pixels.
+// scale returns a scale that fits values between two pixel positions.
 func (a Axis) scale(values []float64, from, to float64) (scale, error) {
 	s := scale{log: a.Log, lo: math.Inf(1), hi: math.Inf(-1), from: from, to: to}
 	if a.From != 0 || a.To != 0 {
@@ -75,7 +75,7 @@ func (a Axis) scale(values []float64, from, to float64) (scale, error) {
 	return s, nil
 }
 
-// decades marks powers of a base, not more than a dozen.
+// decades places about a dozen ticks at most, at powers of base.
 func (a Axis) decades(s *scale, base float64) {
 	first, last := int(math.Floor(math.Log(s.lo)/math.Log(base)+1e-9)), int(math.Ceil(math.Log(s.hi)/math.Log(base)-1e-9))
 	if first == last {
@@ -92,12 +92,12 @@ func (a Axis) decades(s *scale, base float64) {
 	}
 }
 
-// steps marks round numbers, five to ten of them.
+// steps places five to ten ticks at round numbers.
 func (a Axis) steps(s *scale) {
 	if s.lo > 0 && s.lo < s.hi/2 || s.lo == s.hi {
 		s.lo = min(0, s.lo)
 	}
-	if size := max(-s.lo, s.hi); s.hi-s.lo < size/200 { // marks have four digits
+	if size := max(-s.lo, s.hi); s.hi-s.lo < size/200 { // tick labels have only four digits
 		s.lo, s.hi = s.lo-size/100, s.hi+size/100
 	}
 	if s.hi-s.lo < 1/Largest {
@@ -116,7 +116,7 @@ func (a Axis) steps(s *scale) {
 	}
 }
 
-// text is a value as people write it.
+// text formats a value in this unit.
 func (u Unit) text(v float64) string {
 	switch u {
 	case Bytes:
@@ -144,10 +144,10 @@ func (u Unit) text(v float64) string {
 	return short(v)
 }
 
-// short is a number without more digits than it needs.
+// short formats v with at most four significant digits.
 func short(v float64) string { return strconv.FormatFloat(v, 'g', 4, 64) }
 
-// Size is bytes as people write them: 4 B, 64 KiB.
+// Size formats a number of bytes in binary units: 4 B, 64 KiB.
 func Size(bytes int64) string {
 	units, unit, x := []string{"B", "KiB", "MiB", "GiB", "TiB"}, 0, float64(bytes)
 	for x >= 1024 && unit < len(units)-1 {

@@ -8,17 +8,17 @@ import (
 	"unicode/utf8"
 )
 
-// Bar is a number with a name, which must fit on a line.
+// A Bar is a labeled value. Its name must be a single line.
 type Bar struct {
 	Name  string
 	Value float64
 }
 
-// longestName is in letters.
+// longestName is the maximum length of a label, in characters.
 const longestName = 28
 
-// DrawBars draws a line of text for each bar, at most so many columns wide if that is 50 or more.
-// Negative values point to the left. What is not finite gets no bar.
+// DrawBars draws a bar chart as text, one line per bar. If columns is at least 50, no line is wider than that.
+// Negative values extend to the left. Non-finite values get no bar.
 func DrawBars(out io.Writer, bars []Bar, unit Unit, columns int) error {
 	var low, high float64
 	names, values := 0, 0

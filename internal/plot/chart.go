@@ -1,4 +1,4 @@
-// Package plot draws numbers: as SVG that is legible on light and on dark pages, or as text for a terminal.
+// Package plot draws charts, either as SVG that is legible on light and dark backgrounds or as text for a terminal.
 package plot
 
 import (
@@ -15,43 +15,44 @@ import (
 // Point is one measurement.
 type Point struct{ X, Y float64 }
 
-// Line is the measurements of one thing, by rising X.
+// A Line is a data series, sorted by X.
 type Line struct {
-	Name      string // stands at its end; may be empty
+	Name      string // label at the end of the line; may be empty
 	Points    []Point
-	Ours      bool // thick, in the first colour
-	Dashed    bool // a bound or a prediction
-	Marked    bool // a mark for each point, as a lone one has in any case
-	Scattered bool // only marks, in any order
-	Extends   bool // a prediction for the line before: it has that line's colour, and hollow marks
+	Ours      bool // highlight the line: thick, in one of the first colors
+	Dashed    bool // for a bound or a prediction
+	Marked    bool // draw a marker at each point; a single point always gets one
+	Scattered bool // draw only markers; points may be in any order
+	Extends   bool // extrapolates the previous line, in its color and with hollow markers
 }
 
-// Chart is lines over the same axes.
+// A Chart is a set of lines with shared axes.
 type Chart struct {
 	Title, Note string
 	X, Y        Axis
 	Lines       []Line
 }
 
-// Measures of a drawing, in pixels.
+// Chart dimensions, in pixels.
 const (
 	width, height = 900, 520
-	left, right   = 80, 190 // right: for the names of lines
+	left, right   = 80, 190 // the right margin holds the line labels
 	top, bottom   = 66, 56
-	apart         = 15 // between two names
+	apart         = 15 // minimum distance between labels
 )
 
 // DrawSVG draws a chart.
 func DrawSVG(out io.Writer, c Chart) error { return DrawGrid(out, 1, c) }
 
-// DrawGrid draws charts into one SVG, row by row. It writes nothing if one of them can't be drawn.
+// DrawGrid draws charts into one SVG, row by row. It writes nothing if any chart cannot be drawn.
 func DrawGrid(out io.Writer, columns int, charts ...Chart) error {
 	if len(charts) == 0 {
 		return errNothing
 	}
 	w, h := width*columns, height*((len(charts)+columns-1)/columns)
 	b := new(bytes.Buffer)
-	fmt.Fprintf(b, `<svg xmlns="http://www.w3.org/2000/svg" viewBox="0 0 %d %d" width="%d" height="%d" font-family="system-ui, sans-serif" font-size="12">`+"\n", w, h, w, h)
+	fmt.Fprintf(b, `<svg xmlns="http://www.w3.org/2000/svg" viewBox="0 0 %d %d" width="%d" height="%d" `+
+		`font-family="system-ui, sans-serif" font-size="12">`+"\n", w, h, w, h)
 	fmt.Fprint(b, style)
 	fmt.Fprintf(b, `<rect class="page" width="%d" height="%d"/>`+"\n", w, h)
 	for i, c := range charts {
@@ -72,7 +73,7 @@ func DrawGrid(out io.Writer, columns int, charts ...Chart) error {
 
 var errNothing = errors.New("plot: there is nothing to draw")
 
-// printable leaves out what neither XML nor a terminal takes as text.
+// printable removes the characters that are not valid text in XML or on a terminal.
 func printable(s string) string {
 	return strings.Map(func(r rune) rune {
 		if !unicode.IsGraphic(r) {
@@ -106,7 +107,7 @@ func (c Chart) draw(b io.Writer) error {
 	return nil
 }
 
-// frame is both axes, made for all points.
+// frame returns the scales of both axes, fitted to all points.
 func (c Chart) frame() (x, y scale, err error) {
 	var xs, ys []float64
 	for _, l := range c.Lines {
@@ -124,9 +125,9 @@ func (c Chart) frame() (x, y scale, err error) {
 	return x, y, err
 }
 
-// lines draws ours last, above the others.
+// lines draws the lines. Highlighted lines are drawn last, on top.
 func (c Chart) lines(b io.Writer, x, y scale) {
-	colours := c.colours()
+	colours := c.colors()
 	places := c.places(y)
 	for _, ours := range []bool{false, true} {
 		for i, l := range c.Lines {
@@ -174,29 +175,28 @@ func (c Chart) lines(b io.Writer, x, y scale) {
 	}
 }
 
-// colours gives our lines the first colours, bounds the last, and the others the rest, round
-// and round.
-func (c Chart) colours() []int {
+// colors assigns palette indexes: the first ones to highlighted lines, the last to dashed lines, and the rest
+// cyclically to other lines.
+func (c Chart) colors() []int {
 	of, ours, others := make([]int, len(c.Lines)), 0, 0
 	for i, l := range c.Lines {
 		switch {
 		case l.Extends && i > 0:
 			of[i] = of[i-1]
 		case l.Ours:
-			of[i] = ours % oursColours
+			of[i] = ours % highlightColors
 			ours++
 		case l.Dashed:
 			of[i] = len(palette) - 1
 		default:
-			of[i] = oursColours + others%(len(palette)-1-oursColours)
+			of[i] = highlightColors + others%(len(palette)-1-highlightColors)
 			others++
 		}
 	}
 	return of
 }
 
-// places is the heights of names: that of the line's end, moved as little as keeps names
-// apart.
+// places returns the y position of each label: the end of its line, shifted just enough to avoid overlaps.
 func (c Chart) places(y scale) []float64 {
 	at := make([]float64, len(c.Lines))
 	order := make([]int, 0, len(c.Lines))
@@ -211,7 +211,7 @@ func (c Chart) places(y scale) []float64 {
 			order[k] = i
 		}
 	}
-	// Down from the top, then up from the bottom: at worst all stand one above the other.
+	// Push labels down from the top, then up from the bottom. At worst they form a solid stack.
 	last := math.Inf(-1)
 	for _, i := range order {
 		at[i] = max(at[i], last+apart)

@@ -2,11 +2,11 @@ package plot
 
 import "strings"
 
-// oursColours is how many of the palette are for our own lines.
-const oursColours = 3
+// highlightColors is the number of palette entries reserved for highlighted lines.
+const highlightColors = 3
 
-// palette is colours on a light page and on a dark one. The first stand out; all are told
-// apart without red and green (after Okabe and Ito, Color Universal Design, 2008).
+// palette lists the colors for light and dark backgrounds. The first ones stand out. All can be distinguished with
+// red-green color blindness (after Okabe and Ito, Color Universal Design, 2008).
 var palette = []struct{ light, dark string }{
 	{"#c2410c", "#fb923c"},
 	{"#be185d", "#f472b6"},
@@ -20,10 +20,10 @@ var palette = []struct{ light, dark string }{
 	{"#78716c", "#d6d3d1"},
 	{"#4338ca", "#818cf8"},
 	{"#155e75", "#67e8f9"},
-	{"#111827", "#f3f4f6"}, // of bounds
+	{"#111827", "#f3f4f6"}, // for dashed lines
 }
 
-// style is the sheet of every drawing, for pages of either kind.
+// style is the style sheet of every chart, for both light and dark backgrounds.
 var style = func() string {
 	var light, dark strings.Builder
 	for i, c := range palette {

@@ -9,27 +9,27 @@ import (
 	"unicode/utf8"
 )
 
-// Screen is the room for a chart in a terminal.
+// A Screen describes the terminal space available for a chart.
 type Screen struct {
-	Columns int // with the names of the marks
-	Rows    int // of the lines alone
-	// Colour tells lines apart by colours, and draws them with the eight dots of Braille's letters.
-	// Without it each line has a letter of its own.
+	Columns int // including the tick labels
+	Rows    int // plot area only
+	// Colour distinguishes lines by color and draws them with Braille dots. Otherwise each line is drawn with its
+	// own character.
 	Colour bool
 }
 
 const letters = "*o+x#%@&"
 
-// inks are the terminal's colours, by their numbers in ECMA-48.
+// inks lists the terminal colors, as ECMA-48 codes.
 var inks = []int{34, 33, 35, 32, 36, 31}
 
-// cell is one letter of the screen.
+// A cell is one character position on the screen.
 type cell struct {
-	dots rune // as Unicode numbers them for Braille
-	line int  // that was drawn here last
+	dots rune // bit mask of dots, as in Unicode's Braille patterns
+	line int  // the line that was drawn here last
 }
 
-// dotBits are the dots of a cell, by row and column.
+// dotBits holds the bit of each dot in a cell, by row and column.
 var dotBits = [4][2]rune{{0x01, 0x08}, {0x02, 0x10}, {0x04, 0x20}, {0x40, 0x80}}
 
 // DrawText draws a chart as lines of text.
@@ -74,7 +74,7 @@ func DrawText(out io.Writer, c Chart, s Screen) error {
 	return err
 }
 
-// cells are the rows of the screen with all lines drawn, by scales that count cells.
+// cells rasterizes all lines into rows of cells. The scales must be in units of cells.
 func (c Chart) cells(x, y scale, columns, rows int) [][]cell {
 	cells := slices.Collect(slices.Chunk(make([]cell, columns*rows), columns))
 	for i, l := range c.Lines {
@@ -105,7 +105,7 @@ func (s Screen) letter(c cell) string {
 	return string(letters[c.line%len(letters)])
 }
 
-// marksOf is the row below an axis. It leaves out the names that have no room.
+// marksOf returns the row of tick labels below the x axis. It omits labels that don't fit.
 func marksOf(x scale, columns int) string {
 	row, used := "", 0
 	for _, t := range x.ticks {

@@ -1,9 +1,8 @@
-// Command protogen writes the Go code of a .proto file beside it:
+// Command protogen generates the Go code for a .proto file, in the same directory:
 //
 //	go run ./internal/protogen file.proto
 //
-// It parses the file itself and hands it to the plugins of the module versions in go.mod, so
-// that nothing but Go has to be installed.
+// It parses the file itself and runs the plugins at the versions in go.mod, so that only Go needs to be installed.
 package main
 
 import (
@@ -24,7 +23,7 @@ import (
 
 func main() {
 	if len(os.Args) < 2 {
-		fmt.Fprintln(os.Stderr, "usage: protogen FILE.proto [PLUGIN...], where a plugin is a package to run; protoc-gen-go if none")
+		fmt.Fprintln(os.Stderr, "usage: protogen FILE.proto [PLUGIN...], where a plugin is a package to run; the default is protoc-gen-go")
 		os.Exit(64)
 	}
 	plugins := os.Args[2:]

@@ -8,9 +8,8 @@ import (
 	"strings"
 )
 
-// Budget returns how many bytes the Go heap of this process may take, if it is one of this many
-// processes that share the host equally. The second result names what limits it. Budget is
-// math.MaxInt64 if no limit is known.
+// Budget returns how many bytes this process's Go heap may use if the given number of processes share the host
+// equally. The second result names the limiting factor. The budget is math.MaxInt64 if no limit is known.
 func Budget(processes int) (bytes int64, limit string) {
 	bytes = math.MaxInt64
 	if total := Total(); total > 0 {
@@ -22,7 +21,7 @@ func Budget(processes int) (bytes int64, limit string) {
 	var m runtime.MemStats
 	runtime.ReadMemStats(&m)
 	idle := int64(m.HeapSys - m.HeapAlloc)
-	heap := int64(m.HeapAlloc) + min(idle, max(idle/4, 32<<20)) // the idle heap is in pieces, which large slices can't use
+	heap := int64(m.HeapAlloc) + min(idle, max(idle/4, 32<<20)) // the idle heap is fragmented, so large slices can use only part of it
 	limits, _ := os.ReadFile("/proc/self/limits")
 	status, _ := os.ReadFile("/proc/self/status")
 	for _, l := range [][3]string{{"Max address space", "VmSize:", "ulimit -v"}, {"Max data size", "VmData:", "ulimit -d"}} {

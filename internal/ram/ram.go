@@ -1,4 +1,4 @@
-// Package ram says how much memory this host has for a job.
+// Package ram reports how much memory is available to a job on this host.
 package ram
 
 import (
@@ -10,7 +10,7 @@ import (
 	"github.com/gorun-ml/gorun/internal/cgroup"
 )
 
-// Total is the host's bytes, or those that its control group allows if that is less; 0 if unknown.
+// Total returns the host's memory in bytes, or the cgroup limit if that is lower. It returns 0 if unknown.
 func Total() uint64 {
 	total := Info("MemTotal")
 	if limit, _ := cgroup.Own("memory").Memory(); limit > 0 && (total == 0 || limit < total) {
@@ -19,7 +19,7 @@ func Total() uint64 {
 	return total
 }
 
-// Info reads one line of /proc/meminfo, in bytes; 0 if unknown.
+// Info returns the named value from /proc/meminfo in bytes, or 0 if unknown.
 func Info(name string) uint64 {
 	data, _ := os.ReadFile("/proc/meminfo")
 	for line := range strings.Lines(string(data)) {
@@ -31,7 +31,7 @@ func Info(name string) uint64 {
 	return 0
 }
 
-// Bytes is an amount of memory, which prints as people say it.
+// Bytes is an amount of memory that prints in binary units.
 type Bytes int64
 
 func (n Bytes) String() string {

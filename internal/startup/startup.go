@@ -1,4 +1,4 @@
-// Package startup spares processes that end soon some of their work.
+// Package startup reduces the startup cost of short-lived processes.
 package startup
 
 import (
@@ -6,9 +6,10 @@ import (
 	"runtime/debug"
 )
 
-// Light has the garbage collector begin when the heap has 16 MB, where Go's own bound is 4. Starting
-// takes more than that bound, and so several collections that find next to nothing: a third of the processor
-// time of a short job. From the first collection on all is as usual. What the user says by GOGC counts.
+// Light delays the first garbage collection until the heap reaches 16 MB, instead of Go's default of 4 MB. Startup
+// allocates more than 4 MB, which would trigger several collections that free almost nothing and take a third of a
+// short job's CPU time. The normal setting is restored after the first collection. Light does nothing if gogc, the
+// value of GOGC, is set.
 func Light(gogc string) {
 	if gogc != "" {
 		return

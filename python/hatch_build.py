@@ -1,4 +1,4 @@
-"""Gives the wheel its version, its platform and the files that Go has built."""
+"""Hatch hooks that set the wheel's version and platform, and add the Go binaries."""
 
 from __future__ import annotations
 
@@ -15,7 +15,7 @@ NEXT_RELEASE = "0.3.0"
 
 
 class Version(MetadataHookInterface):  # type: ignore[misc]
-    """Names a release by WHEEL_VERSION, and any other build by its commit, so that pip upgrades to later commits."""
+    """Takes a release's version from WHEEL_VERSION and any other from the commit, so that pip upgrades to later commits."""
 
     def update(self, metadata: dict[str, Any]) -> None:
         metadata["version"] = os.environ.get("WHEEL_VERSION") or f"{NEXT_RELEASE}.dev{self._commit()}"
@@ -29,7 +29,7 @@ class Version(MetadataHookInterface):  # type: ignore[misc]
 
 
 class Binaries(BuildHookInterface):  # type: ignore[misc]
-    """Packs what scripts/wheel has built in WHEEL_BINARIES, or else the library of `make python`."""
+    """Adds the binaries that scripts/wheel built in WHEEL_BINARIES, or else the library from `make python`."""
 
     def initialize(self, version: str, build_data: dict[str, Any]) -> None:
         root = pathlib.Path(self.root)

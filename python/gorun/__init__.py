@@ -1,7 +1,7 @@
-"""Distributed training with gorun's all-reduce and recovery.
+"""Distributed training with gorun's collectives and fault tolerance.
 
-Importing this package, before or after torch, makes the backend ``gorun`` known to ``torch.distributed``.
-Since torch 2.5 that happens without the import. The package itself imports no framework.
+Importing this package, before or after torch, registers the ``gorun`` backend with ``torch.distributed``. With torch
+2.5 or later, no import is needed. The package itself imports no framework.
 """
 
 from __future__ import annotations
@@ -14,11 +14,11 @@ __all__ = ["register"]
 
 
 def register() -> None:
-    """Makes the backend ``gorun`` known to ``torch.distributed``. Calling it again does nothing."""
+    """Register the ``gorun`` backend with ``torch.distributed``. Later calls do nothing."""
     if importlib.import_module("torch.distributed").is_available():
         importlib.import_module("gorun.distributed")
 
 
-# Two steps, because gorun.distributed is incomplete while it is the first to import torch.
+# Registration takes two steps, because gorun.distributed is only partly initialized if it is the first to import torch.
 after_import("gorun.distributed", lambda module: module.register())
 after_import("torch", lambda _: register())

@@ -1,16 +1,16 @@
-"""Carries gorun's errors out of compiled code, because frameworks replace a callback's error with their own."""
+"""Propagate gorun's errors out of compiled code, where frameworks replace a callback's error with their own."""
 
 from __future__ import annotations
 
 import contextlib
 from collections.abc import Iterator
 
-_errors: list[BaseException] = []  # the first only
+_errors: list[BaseException] = []  # holds only the first error
 
 
 @contextlib.contextmanager
 def recorded() -> Iterator[None]:
-    """Surrounds the body of a host callback, and records its error."""
+    """Wrap the body of a host callback, and record its error."""
     try:
         yield
     except BaseException as error:
@@ -21,7 +21,7 @@ def recorded() -> Iterator[None]:
 
 @contextlib.contextmanager
 def unwrapped() -> Iterator[None]:
-    """Surrounds calls of compiled code, and raises the recorded error in place of the framework's."""
+    """Wrap calls to compiled code, and raise the recorded error instead of the framework's."""
     _errors.clear()
     try:
         yield

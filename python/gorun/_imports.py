@@ -1,4 +1,4 @@
-"""Calls a function when the program has imported a module."""
+"""Run a callback after a module is imported."""
 
 from __future__ import annotations
 
@@ -10,7 +10,7 @@ from typing import Any, cast
 
 
 def after_import(name: str, then: Callable[[ModuleType], None]) -> None:
-    """Calls ``then`` with the module once it is imported, which may be now or never."""
+    """Call ``then`` with the module once it has been imported, or immediately if it already has."""
     module = sys.modules.get(name)
     if module is None:
         sys.meta_path.insert(0, _Finder(name, then))
@@ -19,7 +19,7 @@ def after_import(name: str, then: Callable[[ModuleType], None]) -> None:
 
 
 class _Finder:
-    """Lets the finders behind it find one module, and wraps that module's loader."""
+    """Delegates to the later finders for one module, and wraps that module's loader."""
 
     def __init__(self, name: str, then: Callable[[ModuleType], None]) -> None:
         self._name, self._then = name, then
@@ -37,7 +37,7 @@ class _Finder:
 
 
 class _Loader:
-    """Stands in for a module's loader until the module runs."""
+    """Replaces a module's loader until the module is executed."""
 
     def __init__(self, spec: ModuleSpec, then: Callable[[ModuleType], None]) -> None:
         self._spec, self._then = spec, then

@@ -1,4 +1,4 @@
-"""Loads the library that is written in Go."""
+"""Load the Go shared library."""
 
 from __future__ import annotations
 
@@ -10,7 +10,7 @@ import platform
 
 @functools.cache
 def load() -> ctypes.CDLL:
-    """Returns the library, which a process loads once and never unloads. Raises ImportError with a remedy."""
+    """Return the library, which is loaded once and never unloaded. On failure, raise ImportError with advice."""
     path = pathlib.Path(__file__).with_name("libgorun.so")
     try:
         return ctypes.CDLL(str(path))
@@ -20,11 +20,11 @@ def load() -> ctypes.CDLL:
 
 
 def remedy(system: str, machine: str, libc: str, exists: bool) -> str:
-    """Says what to do where the library does not load."""
+    """Return advice for when the library fails to load."""
     if system != "Linux":
         return f"the wheels are for Linux, and this is {system}: use a Linux container or virtual machine"
     if libc != "glibc":
-        # Go's shared libraries use a kind of thread-local storage that musl's dlopen refuses.
+        # Go's shared libraries use a kind of thread-local storage that musl's dlopen rejects.
         return "it needs glibc, and this Python uses another C library, such as Alpine's musl: use an image with glibc, such as python:3-slim"
     if not exists:
         return "install a wheel from `make wheel`, or run `make python` in gorun's source"

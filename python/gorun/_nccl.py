@@ -1,4 +1,4 @@
-"""Which tensors go to torch's NCCL, and not through the host's memory. torch is not imported here."""
+"""Decide which tensors use torch's NCCL backend instead of host memory. This module does not import torch."""
 
 from __future__ import annotations
 
@@ -9,12 +9,16 @@ from typing import Any
 
 DEVICE = "cuda"
 
-_FALSE = ("0", "f", "false")  # as the library reads them
+_FALSE = ("0", "f", "false")  # the spellings that the Go library accepts
 
 
 def usable() -> bool:
-    """Tells whether torch has a NCCL that can be aborted, as from 2.6 on, and nothing speaks against it. gorun doesn't encrypt NCCL's traffic."""
-    if os.environ.get("GORUN_ALGORITHM"):  # NCCL would choose its own
+    """Return whether NCCL can be used.
+
+    That requires an abortable NCCL backend (torch 2.6 or later) and no conflicting setting. For example, gorun cannot
+    encrypt NCCL's traffic.
+    """
+    if os.environ.get("GORUN_ALGORITHM"):  # NCCL would choose its own algorithm
         return False
     backend = getattr(sys.modules.get("torch.distributed"), "ProcessGroupNCCL", None)
     wanted, encrypted = (os.environ.get(name) or default for name, default in (("GORUN_NCCL", "1"), ("GORUN_ENCRYPT", "0")))
@@ -22,28 +26,28 @@ def usable() -> bool:
 
 
 def connect(store: Any, rank: int, size: int, timeout: timedelta, device: Any) -> Any:
-    """Returns torch's NCCL backend for tensors of ``device``."""
+    """Return torch's NCCL backend for tensors of ``device``."""
     backend = sys.modules["torch.distributed"].ProcessGroupNCCL
     options = backend.Options()
     options._timeout = timeout
     try:
         return backend(store, rank, size, options, device)
-    except TypeError:  # the class of older torch takes its device from the first tensor
+    except TypeError:  # older versions of torch take the device from the first tensor
         return backend(store, rank, size, options)
 
 
 def takes(x: Any) -> bool:
-    """Tells whether ``x`` is a dense tensor for NCCL."""
+    """Return whether ``x`` is a dense tensor that should use NCCL."""
     torch = sys.modules.get("torch")
     return torch is not None and isinstance(x, torch.Tensor) and x.device.type == DEVICE and not x.is_sparse and usable()
 
 
 def gpu_of(t: Any) -> str:
-    """Returns what tells a tensor's GPU from all others of the job."""
+    """Return a unique identifier of a tensor's GPU."""
     return str(sys.modules["torch"].cuda.get_device_properties(t.device).uuid)
 
 
 def settle(device: Any) -> None:
-    """Waits for this thread's stream, so that other threads see what it has written."""
+    """Synchronize this thread's stream, so that other threads see its writes."""
     if device.type == "cuda":
         sys.modules["torch"].cuda.current_stream(device).synchronize()

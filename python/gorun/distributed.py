@@ -1,4 +1,4 @@
-"""The backend ``gorun`` of ``torch.distributed``."""
+"""The ``gorun`` backend for ``torch.distributed``."""
 
 from __future__ import annotations
 
@@ -29,13 +29,13 @@ from gorun._backend.staging import TYPES, await_devices, is_plain, span
 from gorun._backend.work import Done, TypedWork, Work
 from gorun._gang import rendezvous
 
-_KEPT = 8  # more than the operations that torch's C++ has begun and not waited for
+_KEPT = 8  # exceeds the number of operations that torch's C++ starts without waiting
 _DONE = Done([])
 _ALL_REDUCE = Kind.ALL_REDUCE  # looking it up in the enum is slow
 
 
 def register() -> None:
-    """Makes the backend known to torch. Calling it again does nothing."""
+    """Register the backend with torch. Later calls do nothing."""
     if not hasattr(dist.Backend, "GORUN"):
         takes_devices = "devices" in inspect.signature(dist.Backend.register_backend).parameters
         dist.Backend.register_backend("gorun", _create, **({"devices": ["cpu", "cuda"]} if takes_devices else {}))
@@ -52,7 +52,7 @@ def _one(tensors: Any) -> Any:
     if isinstance(tensors, Tensor):
         return tensors
     if len(tensors) != 1:
-        raise ValueError(f"gorun: {len(tensors)} tensors or lists of them in one call: want one a process")
+        raise ValueError(f"gorun: {len(tensors)} tensors or lists of them in one call: want one per process")
     return tensors[0]
 
 
@@ -69,15 +69,15 @@ def _each(runs: Sequence[Run]) -> Run:
 
 
 class ProcessGroup(Member):
-    """Ranks that found each other by torch's store, and talk by shared memory and TCP.
+    """A process group that uses torch's store for rendezvous, and communicates over shared memory and TCP.
 
-    The methods are those that torch calls. Some have several names, because torch has renamed them.
+    torch calls these methods. Some have aliases, because their names differ between versions of torch.
     """
 
     def __init__(self, store: Any, rank: int, size: int, timeout: timedelta) -> None:
         super().__init__(store, rank, size, timeout)
         self._kept: collections.deque[Work] = collections.deque(maxlen=_KEPT)
-        # Without a network to wait for or a core to spare, a sum behind the backward pass only takes turns with it.
+        # Overlapping all-reduce with the backward pass helps only if there is a network to wait for or a spare core.
         self._overlaps = self._group.hosts > 1 or size < len(os.sched_getaffinity(0))
         if counting.counter:
             counting.counter.watch_group(self._group)
@@ -85,7 +85,7 @@ class ProcessGroup(Member):
     def _start(self, name: str, run: Run, opts: Any, outputs: Sequence[Tensor], inputs: Sequence[Tensor] = ()) -> Work:
         refuse_forked()
         self._sequence += 1
-        if any(t.is_meta for t in outputs or inputs):  # they have no data
+        if any(t.is_meta for t in outputs or inputs):  # meta tensors have no data
             return Done(list(outputs))
         begin = functools.partial(self._begin, name, run, opts, outputs, inputs, caller())
         return profiled(name, begin) if profiling() else begin()
@@ -101,7 +101,7 @@ class ProcessGroup(Member):
         if OLDER_TORCH:
             work.keep_in(self._kept)
         if bucket is not None and bucket.is_cpu and not self._overlaps and is_backward(frame):
-            Variable._execution_engine.queue_callback(self._line.drain)  # ahead of the reducer's own, which waits for the sums
+            Variable._execution_engine.queue_callback(self._line.drain)  # runs before the reducer's callback, which waits for the results
             self._line.defer(run, work)
         else:
             self._line.put(run, work)
@@ -111,7 +111,7 @@ class ProcessGroup(Member):
         t, code, line, frame = _one(tensors), code_of(opts), self._line, caller()
         type, op = TYPES.get(t.dtype), OPS.get(code)
         if type and op and not line.todo and not line.running and only_waits(frame, opts) and is_plain(t) and not profiling():
-            # The usual case goes straight to the library, because a short sum takes less time than a few calls of Python.
+            # Fast path: call the library directly, because a small all-reduce takes less time than a few Python calls.
             refuse_forked()
             self._sequence += 1
             address, length = span(t)
@@ -190,7 +190,7 @@ class ProcessGroup(Member):
         return self._start("barrier", moves.barrier(self._group, opts.timeout.total_seconds() if opts else 0), opts, [])
 
     def monitored_barrier(self, timeout: timedelta | None = None, wait_all_ranks: bool = False) -> None:
-        """Names all ranks that are late, whatever ``wait_all_ranks`` says."""
+        """Run a monitored barrier. It always reports all late ranks, regardless of ``wait_all_ranks``."""
         self._mailbox.monitored_barrier(self._group.seconds if timeout is None else timeout.total_seconds())
 
     def _post(self, t: Tensor, send: bool, peer: int, tag: int) -> Work:

@@ -1,4 +1,4 @@
-"""Training that goes on in the same processes when ranks are lost, come or go."""
+"""Elastic training: surviving processes continue when ranks fail, join or leave."""
 
 from __future__ import annotations
 
@@ -23,9 +23,10 @@ T = TypeVar("T")
 
 
 def run(func: Callable[..., T]) -> Callable[..., T]:
-    """Makes a training function, whose first argument is a ``State``, survive changes of the ranks.
+    """Decorate a training function so that it survives changes in the set of ranks.
 
-    The function is called anew after each change, on all ranks, with the newest state that any of them has.
+    The function's first argument must be a ``State``. After each change, the function is called again on all ranks,
+    with the newest state that any rank has.
     """
     name = getattr(func, "__name__", "the training function")
 
@@ -42,7 +43,7 @@ def run(func: Callable[..., T]) -> Callable[..., T]:
         state.save()
         job.steps.end(state._hold())
         job.team().run(lambda _: binding.call("save"))
-        if os.environ.get("GORUN_BENCHMARK") == "true":  # what follows would save a model over the real one
+        if os.environ.get("GORUN_BENCHMARK") == "true":  # the rest of the program would overwrite the real model
             raise SystemExit(0)
         return result
 
@@ -58,7 +59,7 @@ def _until_done(state: State, name: str, train: Callable[[], T]) -> T:
             with state._watch():
                 result = train()
             job.steps.end()
-            _meet("the end of " + name)  # until all have finished, any may be needed again
+            _meet("the end of " + name)  # any rank may be needed for recovery until all have finished
             return result
         except (HorovodInternalError, HostsUpdatedInterrupt) as error:
             job.leave(Reason.INTERRUPTED, str(error))
@@ -71,7 +72,7 @@ def _meet(where: str) -> None:
 
 
 def _begin(state: State, again: bool) -> None:
-    """Brings all ranks of a generation to the same state."""
+    """Bring all ranks of a generation to the same state."""
     job.steps.end()
     if again:
         state._recover()
@@ -92,7 +93,7 @@ def _running(state: State) -> Iterator[None]:
         number = getattr(state, "epoch", None)
         return number + 1 if isinstance(number, int) else 0
 
-    job.steps.epoch = epoch  # which also keeps the memory of the state's snapshot
+    job.steps.epoch = epoch  # this also keeps the state's snapshot memory alive
     job.elastic = state._running = True
     heeds = threading.current_thread() is threading.main_thread() and signal.getsignal(signal.SIGTERM) == signal.SIG_DFL
     if heeds:
@@ -110,7 +111,10 @@ def _running(state: State) -> Iterator[None]:
 
 @contextlib.contextmanager
 def _reminded(name: str) -> Iterator[None]:
-    """Warns of a function that takes no snapshots: after a minute, or at its end. One that resumes may have nothing left to do."""
+    """Warn if the training function has taken no snapshot after a minute, or by its end.
+
+    A resumed run is exempt, because it may have nothing left to do.
+    """
     pending = [name] if not job.restored and not job.late else []
 
     def remind() -> None:
@@ -129,7 +133,7 @@ def _reminded(name: str) -> Iterator[None]:
 
 
 def _stop(*_: object) -> None:
-    """Has all ranks end after the same step."""
+    """Make all ranks stop after the same step."""
     binding.call("stop")
 
 

@@ -1,4 +1,4 @@
-"""Horovod's API for arrays of numpy, and whatever ``numpy.asarray`` takes: ``import gorun.numpy as hvd``."""
+"""Horovod's API for NumPy arrays and anything that ``numpy.asarray`` accepts: ``import gorun.numpy as hvd``."""
 
 from gorun import elastic as elastic
 from gorun._rank.blocking import allgather as allgather

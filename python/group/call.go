@@ -8,11 +8,11 @@ import (
 	"github.com/gorun-ml/gorun/kernels"
 )
 
-// Kind is an operation of a group.
+// A Kind identifies a collective operation.
 type Kind int
 
-// The operations. What they do to Dst and Src is said by the methods of collective.Comm that have
-// their names; those of one vector take Dst.
+// The collective operations. See the collective.Comm methods of the same names for how they use Dst and Src.
+// Operations on a single vector use Dst.
 const (
 	AllReduce Kind = iota
 	Reduce
@@ -25,17 +25,17 @@ const (
 	Barrier
 )
 
-// Call is an operation with all that it needs.
+// A Call is an operation and its arguments.
 type Call struct {
 	Kind      Kind
 	Dst, Src  kernels.Vector
 	Op        kernels.Op
 	Root      int
-	DstCounts []int // elements by rank, for AllToAllV
+	DstCounts []int // elements per rank, for AllToAllV
 	SrcCounts []int
 }
 
-// Do runs an operation. One that fails ends the group: all later ones return its error.
+// Do runs an operation. A failure is fatal to the group: all later operations return the same error.
 func (g *Group) Do(c Call) error {
 	g.begin()
 	defer g.begun.Store(0)
@@ -64,32 +64,32 @@ func (c Call) Run(comm *collective.Comm) error {
 	case Barrier:
 		return comm.Barrier()
 	}
-	return fmt.Errorf("there is no operation %d", c.Kind)
+	return fmt.Errorf("unknown operation %d", c.Kind)
 }
 
 func (g *Group) begin() { g.begun.Store(int64(time.Since(g.joined)) + 1) }
 
-// Patience is how long an operation may take.
-func (g *Group) Patience() time.Duration { return time.Duration(g.patience.Load()) }
+// Patience returns the operation timeout.
+func (g *Group) Patience() time.Duration { return time.Duration(g.timeout.Load()) }
 
-// SetPatience changes how long an operation may take, once the group has joined.
+// SetPatience sets the operation timeout. It must be called after Join.
 func (g *Group) SetPatience(d time.Duration) {
-	g.patience.Store(int64(d))
-	g.look.Reset(max(d/16, time.Millisecond))
+	g.timeout.Store(int64(d))
+	g.ticker.Reset(max(d/16, time.Millisecond))
 }
 
-// watch ends the mesh where an operation takes too long. A timer for each would cost more than a short
-// operation does.
+// watch aborts the group if an operation times out. It polls, because a timer per operation would cost more than a
+// short operation itself.
 func (g *Group) watch() {
-	defer g.look.Stop()
+	defer g.ticker.Stop()
 	for {
 		select {
 		case <-g.left:
 			return
-		case <-g.look.C:
+		case <-g.ticker.C:
 		}
 		if begun := g.begun.Load(); begun != 0 && time.Since(g.joined)-time.Duration(begun) > g.Patience() {
-			g.Abort(fmt.Errorf("an operation has not ended within %v: some ranks don't take part", g.Patience()))
+			g.Abort(fmt.Errorf("an operation did not complete within %v: some ranks are not participating", g.Patience()))
 			return
 		}
 	}

@@ -1,5 +1,5 @@
-// Package group has processes compute together that found each other by themselves, as those of
-// torch.distributed do: each opens a door, tells the others where it is, and joins them.
+// Package group provides collectives for processes that do their own rendezvous, as those of torch.distributed do.
+// Each process opens a listener, shares its address with the other processes, and joins them.
 package group
 
 import (
@@ -23,52 +23,52 @@ import (
 	"github.com/gorun-ml/gorun/worker/probe"
 )
 
-// protocol is the version that the processes must have in common.
+// protocol is the protocol version, which must match on all processes.
 const protocol = "gorun/python/2"
 
-// Config is a process's part of a group.
+// Config configures one process's membership in a group.
 type Config struct {
-	Secret    [32]byte // which all of the group have, and nobody else
-	Bind      string   // the address that the others reach
-	Transport string   // "tcp" for no shared memory, "shm" for an error where there is none; else where it works
-	Encrypt   bool     // what leaves a host
-	// Algorithm is the all-reduce for all sizes, by its name in topology, or "shared". Empty chooses by size.
+	Secret    [32]byte // known to all members of the group, and nobody else
+	Bind      string   // an address that the other processes can reach
+	Transport string   // "tcp" disables shared memory, "shm" requires it; otherwise it is used where possible
+	Encrypt   bool     // encrypt traffic between hosts
+	// Algorithm is the all-reduce algorithm for all sizes: a name from package topology, or "shared". If it is
+	// empty, the algorithm is chosen by size.
 	Algorithm string
-	// Usual has algorithms follow from the processes and their hosts alone, not from what communication
-	// is measured to cost.
+	// Usual selects algorithms only from the layout of processes on hosts, without measuring communication costs.
 	Usual bool
-	// Patience is how long a process waits for the others to join, and in each operation.
+	// Patience is the timeout for joining and for each operation.
 	Patience time.Duration
 }
 
-// Peer is where a process of the group is found.
+// A Peer holds the connection information of a group member.
 type Peer struct {
-	Host string `json:"host"` // what shares memory
+	Host string `json:"host"` // processes with the same Host can share memory
 	Addr string `json:"addr"`
-	// HasSecret is set if the process authenticates with the job's secret. Either all of a group do, or none.
+	// HasSecret is set if the process authenticates with the job's secret. It must be the same for all members.
 	HasSecret bool `json:"has_secret,omitempty"`
 }
 
-// Group is one process's end of a group. Its operations are called by one goroutine at a time, in the
-// same order by all processes.
+// A Group is one process's endpoint of a process group. Its operations must be called by one goroutine at a time,
+// and in the same order on all processes.
 type Group struct {
-	c      Config
-	peer   Peer
-	fabric *shm.Fabric
-	mesh   transport.Mesh
-	comm   *collective.Comm
-	mail   *mailbox
-	end    sync.Once
+	c        Config
+	peer     Peer
+	fabric   *shm.Fabric
+	mesh     transport.Mesh
+	comm     *collective.Comm
+	messages *mailbox
+	end      sync.Once
 
 	joined   time.Time
-	begun    atomic.Int64 // when the operation under way has begun, since joined; 0 for none
-	patience atomic.Int64 // a time.Duration
-	look     *time.Ticker
+	begun    atomic.Int64 // start of the current operation, relative to joined; 0 for none
+	timeout  atomic.Int64 // a time.Duration
+	ticker   *time.Ticker
 	left     chan struct{}
 	watching sync.WaitGroup
 }
 
-// Open makes a process reachable for the others.
+// Open starts listening for the other processes.
 func Open(c Config) (*Group, error) {
 	inner, err := tcp.Listen(tcp.Config{
 		Listen: net.JoinHostPort(c.Bind, "0"), Job: "group", Secret: c.Secret, Version: protocol, Encrypt: c.Encrypt, CRC32C: kernels.CRC32C,
@@ -80,17 +80,17 @@ func Open(c Config) (*Group, error) {
 	if err != nil {
 		return nil, errors.Join(err, inner.Close())
 	}
-	machine, _ := os.Hostname() // without a name, its address must do
+	machine, _ := os.Hostname() // without a host name, the address is used
 	return &Group{c: c, fabric: fabric, peer: Peer{Host: transport.HostName(machine, c.Bind), Addr: fabric.Addr()}}, nil
 }
 
-// Peer is what the others have to know.
+// Peer returns the connection information to share with the other processes.
 func (g *Group) Peer() Peer { return g.peer }
 
-// Join connects the processes, this one being peers[rank]. All do so at once.
+// Join connects to the other processes. This process is peers[rank]. All processes must call Join concurrently.
 func (g *Group) Join(rank int, peers []Peer) error {
 	if rank < 0 || rank >= len(peers) || peers[rank] != g.peer {
-		return fmt.Errorf("%d processes, of which this should be number %d: it isn't among them", len(peers), rank)
+		return fmt.Errorf("this process is not in the list of %d peers at index %d", len(peers), rank)
 	}
 	all := make([]transport.Peer, len(peers))
 	hosts := []string{}
@@ -105,7 +105,7 @@ func (g *Group) Join(rank int, peers []Peer) error {
 		w.Hosts = append(w.Hosts, at)
 	}
 	ctx, giveUp := context.WithCancelCause(context.Background())
-	late := time.AfterFunc(g.c.Patience, func() { giveUp(fmt.Errorf("not all ranks have joined within %v", g.c.Patience)) })
+	late := time.AfterFunc(g.c.Patience, func() { giveUp(fmt.Errorf("not all ranks joined within %v", g.c.Patience)) })
 	mesh, err := g.fabric.Mesh(ctx, 1, rank, all)
 	late.Stop()
 	if err != nil {
@@ -120,7 +120,7 @@ func (g *Group) Join(rank int, peers []Peer) error {
 	}
 	g.mesh, g.joined, g.left = mesh, time.Now(), make(chan struct{})
 	g.comm = collective.New(mesh, w, rank, collective.Options{Lanes: 1, Algorithm: g.c.Algorithm, Links: &links})
-	g.mail, g.look = newMailbox(mesh, rank, len(peers)), time.NewTicker(time.Hour)
+	g.messages, g.ticker = newMailbox(mesh, rank, len(peers)), time.NewTicker(time.Hour)
 	g.SetPatience(g.c.Patience)
 	g.watching.Go(g.watch)
 	return nil
@@ -142,7 +142,7 @@ func checkAlgorithm(name string, mesh transport.Mesh, size int) error {
 	return err
 }
 
-// costs is what communication costs. Between hosts it is measured, which takes some milliseconds.
+// costs returns the communication cost model. Costs between hosts are measured, which takes a few milliseconds.
 func (g *Group) costs(mesh transport.Mesh, w topology.World, rank int) (topology.Links, error) {
 	if g.c.Usual || len(w.ByHost()) == 1 {
 		return probe.Usual(w), nil
@@ -151,14 +151,14 @@ func (g *Group) costs(mesh transport.Mesh, w topology.World, rank int) (topology
 	if err != nil {
 		return links, err
 	}
-	said, err := probe.Tell(mesh, rank, w.Size(), probe.Encode(links))
+	shared, err := probe.Tell(mesh, rank, w.Size(), probe.Encode(links))
 	if err != nil {
 		return links, err
 	}
-	return probe.Decode(said)
+	return probe.Decode(shared)
 }
 
-// Near is how many processes of the group this host has.
+// Near returns the number of group members on this host.
 func (g *Group) Near() int {
 	w := g.comm.World()
 	n := 0
@@ -170,21 +170,21 @@ func (g *Group) Near() int {
 	return n
 }
 
-// Abort makes all operations and messages fail with cause, on all ranks. Any goroutine may call it once
-// the group has joined. The group must still be closed.
+// Abort makes all operations and messages fail with cause, on all ranks. Any goroutine may call it after Join. The
+// group must still be closed.
 func (g *Group) Abort(cause error) {
 	_ = g.mesh.Close(cause) // the operations report it
 }
 
-// Close leaves the group. Messages that are under way fail.
+// Close leaves the group. Pending messages fail.
 func (g *Group) Close() (err error) {
 	g.end.Do(func() {
 		if g.comm != nil {
-			g.begin() // leaving waits for an answer, which a stopped peer doesn't give
+			g.begin() // apply the timeout: leaving waits for a reply, which a stopped peer never sends
 			err = errors.Join(g.comm.Close(), g.mesh.Close(nil))
 			close(g.left)
 			g.watching.Wait()
-			g.mail.close()
+			g.messages.close()
 		}
 		err = errors.Join(err, g.fabric.Close())
 	})

@@ -72,7 +72,7 @@ func TestOutOfStep(t *testing.T) {
 		other    Call
 		want     string
 	}{
-		"nothing":        {time.Second, Call{Kind: -1}, "some ranks don't take part"},
+		"nothing":        {time.Second, Call{Kind: -1}, "some ranks are not participating"},
 		"another length": {time.Minute, Call{Kind: AllReduce, Dst: kernels.Of(make([]float32, 9)), Op: kernels.Sum}, "all-reduce of 9 float32"},
 	} {
 		t.Run(name, func(t *testing.T) {
@@ -105,7 +105,7 @@ func TestJoinRefuses(t *testing.T) {
 		}
 	}()
 	for _, rank := range []int{-1, 1, 0} {
-		if err := g.Join(rank, []Peer{{Host: "elsewhere"}}); err == nil || !strings.Contains(err.Error(), "isn't among them") {
+		if err := g.Join(rank, []Peer{{Host: "elsewhere"}}); err == nil || !strings.Contains(err.Error(), "is not in the list") {
 			t.Errorf("rank %d of a list without it: %v", rank, err)
 		}
 	}

@@ -11,28 +11,28 @@ import (
 	"github.com/gorun-ml/gorun/kernels"
 )
 
-// Anyone is the Peer of a message that is received from whichever rank sends first.
+// Anyone, as the Peer of a receive, matches whichever rank sends first.
 const Anyone = -1
 
-// Message is one end of a transfer between two ranks. Messages of one sender and tag are matched in the
-// order in which they were posted. They are independent of the group's collective operations.
+// A Message is a point-to-point send or receive. Messages with the same sender and tag are matched in the order in
+// which they were posted. They are independent of the group's collective operations.
 type Message struct {
-	ID   int64 // the caller's name for it, which no other message of this rank has
+	ID   int64 // chosen by the caller; unique among this rank's messages
 	Send bool
 	Peer int
 	Tag  int64
-	Data kernels.Vector // belongs to the group until Finished has returned the ID
+	Data kernels.Vector // owned by the group until Finished returns the ID
 }
 
-// Receipt says how a message has ended.
+// A Receipt reports the outcome of a message.
 type Receipt struct {
 	ID   int64
 	Peer int
 	Err  error
 }
 
-// mailbox matches this rank's messages with those of its peers. Data moves only when both ends are
-// posted, so no rank buffers any:
+// A mailbox matches this rank's messages with those of its peers. Data is transferred only after both the send and
+// the receive are posted, so no rank has to buffer it:
 //
 //	sender                receiver
 //	  ── offer ─────────────▶   waits for a receive of its tag
@@ -45,9 +45,9 @@ type mailbox struct {
 	running sync.WaitGroup
 
 	mu       sync.Mutex
-	changed  sync.Cond // receipts or closed
-	waiting  []Message // for an offer, or to be accepted
-	offers   []note    // that no receive has matched
+	changed  sync.Cond // signaled when receipts or closed changes
+	waiting  []Message // receives waiting for an offer, and sends waiting to be accepted
+	offers   []notice  // offers that no receive has matched yet
 	receipts []Receipt
 	open     int // messages that Finished has not returned
 	closed   bool
@@ -62,23 +62,24 @@ func newMailbox(mesh transport.Mesh, rank, size int) *mailbox {
 	return b
 }
 
-// Post begins a message without waiting for its other end. Any goroutine may call it. Unless it fails,
-// Finished returns a receipt later.
+// Post starts a message without waiting for the peer. Any goroutine may call it. If it succeeds, Finished later
+// returns a receipt for the message.
 func (g *Group) Post(m Message) error {
-	if err := g.mail.post(m); err != nil || !m.Send {
+	if err := g.messages.post(m); err != nil || !m.Send {
 		return err
 	}
-	late := time.AfterFunc(g.Patience(), func() { g.Abort(fmt.Errorf("rank %d has taken no message within %v", m.Peer, g.Patience())) })
+	late := time.AfterFunc(g.Patience(), func() { g.Abort(fmt.Errorf("rank %d did not accept a message within %v", m.Peer, g.Patience())) })
 	defer late.Stop()
-	if err := g.mail.routes[m.Peer].tell(note{id: m.ID, tag: m.Tag, bytes: len(m.Data.Bytes), of: m.Data.Type}); err != nil {
-		g.mail.lose(m.Peer, err)
+	if err := g.messages.routes[m.Peer].sendNotice(notice{id: m.ID, tag: m.Tag, bytes: len(m.Data.Bytes), of: m.Data.Type}); err != nil {
+		g.messages.lose(m.Peer, err)
 	}
 	return nil
 }
 
-// Finished waits for the next message that ends. It reports false once the group is closed and all have ended.
+// Finished waits for the next message to complete. It returns false once the group is closed and all messages have
+// completed.
 func (g *Group) Finished() (Receipt, bool) {
-	b := g.mail
+	b := g.messages
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	for len(b.receipts) == 0 {
@@ -96,7 +97,7 @@ func (g *Group) Finished() (Receipt, bool) {
 func (b *mailbox) post(m Message) error {
 	size := len(b.routes)
 	if size == 1 || m.Peer == b.rank || m.Peer >= size || m.Peer < Anyone || m.Send && m.Peer == Anyone {
-		return fmt.Errorf("rank %d has a message with rank %d: want another of the group's %d ranks", b.rank, m.Peer, size)
+		return fmt.Errorf("rank %d cannot exchange a message with rank %d: want another of the group's %d ranks", b.rank, m.Peer, size)
 	}
 	b.mu.Lock()
 	defer b.mu.Unlock()
@@ -108,12 +109,12 @@ func (b *mailbox) post(m Message) error {
 	}
 	b.open++
 	for peer := range b.routes {
-		if r := &b.routes[peer]; !r.heard && peer != b.rank && (m.Peer == peer || m.Peer == Anyone) {
-			r.heard = true
-			b.running.Go(func() { b.lose(peer, r.listen(b.hear)) })
+		if r := &b.routes[peer]; !r.listening && peer != b.rank && (m.Peer == peer || m.Peer == Anyone) {
+			r.listening = true
+			b.running.Go(func() { b.lose(peer, r.listen(b.handleNotice)) })
 		}
 	}
-	if i := slices.IndexFunc(b.offers, func(n note) bool { return n.matches(m) }); i >= 0 {
+	if i := slices.IndexFunc(b.offers, func(n notice) bool { return n.matches(m) }); i >= 0 {
 		b.transfer(m, b.offers[i])
 		b.offers = slices.Delete(b.offers, i, i+1)
 	} else {
@@ -122,7 +123,7 @@ func (b *mailbox) post(m Message) error {
 	return nil
 }
 
-func (b *mailbox) hear(n note) {
+func (b *mailbox) handleNotice(n notice) {
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	if i := slices.IndexFunc(b.waiting, n.matches); i >= 0 {
@@ -133,8 +134,8 @@ func (b *mailbox) hear(n note) {
 	}
 }
 
-// transfer starts to move the data of a message that n has matched.
-func (b *mailbox) transfer(m Message, n note) {
+// transfer starts transferring the data of a message that n has matched.
+func (b *mailbox) transfer(m Message, n notice) {
 	b.running.Go(func() {
 		var err error
 		switch r := &b.routes[n.from]; {
@@ -158,12 +159,12 @@ func (b *mailbox) finish(r Receipt) {
 	b.changed.Broadcast()
 }
 
-// lose fails the messages that cannot end without peer.
+// lose fails the messages that cannot complete without peer.
 func (b *mailbox) lose(peer int, cause error) {
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	b.routes[peer].lost = cause
-	b.offers = slices.DeleteFunc(b.offers, func(n note) bool { return n.from == peer })
+	b.offers = slices.DeleteFunc(b.offers, func(n notice) bool { return n.from == peer })
 	b.waiting = slices.DeleteFunc(b.waiting, func(m Message) bool {
 		err := b.unreachable(m.Peer)
 		if err != nil {
@@ -173,7 +174,7 @@ func (b *mailbox) lose(peer int, cause error) {
 	})
 }
 
-// unreachable says why peer is lost, or nil. Anyone is lost when all other ranks are.
+// unreachable returns the error with which peer was lost, or nil. Anyone is unreachable when all other ranks are.
 func (b *mailbox) unreachable(peer int) (err error) {
 	if peer != Anyone {
 		return b.routes[peer].lost
@@ -189,7 +190,7 @@ func (b *mailbox) unreachable(peer int) (err error) {
 	return err
 }
 
-// close returns when no message uses its memory any more. The mesh has ended.
+// close waits until no message's memory is in use. The mesh must already be closed.
 func (b *mailbox) close() {
 	b.mu.Lock()
 	b.closed = true

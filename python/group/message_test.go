@@ -89,13 +89,13 @@ func TestMessagesFail(t *testing.T) {
 }
 
 func FuzzNote(f *testing.F) {
-	seed := note{accepts: true, id: 1, tag: -2, bytes: 3, of: kernels.Int32}.encode()
+	seed := notice{accepts: true, id: 1, tag: -2, bytes: 3, of: kernels.Int32}.encode()
 	f.Add(seed[:])
 	f.Fuzz(func(t *testing.T, data []byte) {
-		var frame [noteBytes]byte
+		var frame [noticeBytes]byte
 		copy(frame[:], data)
-		n := decodeNote(1, frame)
-		if again := decodeNote(1, n.encode()); again != n {
+		n := decodeNotice(1, frame)
+		if again := decodeNotice(1, n.encode()); again != n {
 			t.Errorf("%+v comes back as %+v", n, again)
 		}
 	})

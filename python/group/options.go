@@ -14,23 +14,23 @@ import (
 	"github.com/gorun-ml/gorun/internal/control"
 )
 
-// opening is what a program says to open a group.
-type opening struct {
+// options holds the arguments with which a program opens a group.
+type options struct {
 	Key     string  `json:"key"`      // random, and the same on all ranks
 	Towards string  `json:"towards"`  // HOST:PORT of rank 0's machine
-	Seconds float64 `json:"seconds"`  // that a rank waits for others
+	Seconds float64 `json:"seconds"`  // timeout for waiting on other ranks
 	KeyOnly bool    `json:"key_only"` // some rank lacks the job's secret, so none uses it
 }
 
-// OpenFrom opens a group by the JSON of an opening. Where gorun has started the ranks, its flags count, and
-// its job's secret keeps out who can only read the key.
+// OpenFrom opens a group from JSON-encoded options. If gorun started the ranks, its flags apply, and the job's
+// secret keeps out anyone who can read only the key.
 func OpenFrom(text []byte, lookup func(string) (string, bool)) (*Group, error) {
-	var o opening
+	var o options
 	if err := json.Unmarshal(text, &o); err != nil {
 		return nil, err
 	}
 	if o.Key == "" || o.Seconds <= 0 {
-		return nil, errors.New("a group needs a key, and time to wait")
+		return nil, errors.New("a group needs a key and a positive timeout")
 	}
 	c := Config{Patience: time.Duration(min(o.Seconds, 1e9) * float64(time.Second))}
 	c.Transport, _ = lookup("GORUN_TRANSPORT")
@@ -48,7 +48,8 @@ func OpenFrom(text []byte, lookup func(string) (string, bool)) (*Group, error) {
 		secret = nil
 	}
 	if c.Encrypt && secret == nil {
-		return nil, errors.Join(errors.New("GORUN_ENCRYPT needs a secret that no network has seen: start the program itself with gorun --encrypt"), err)
+		return nil, errors.Join(errors.New("GORUN_ENCRYPT needs a secret that was never sent over the network: "+
+			"start the program directly with gorun --encrypt"), err)
 	}
 	mac := hmac.New(sha256.New, secret)
 	mac.Write([]byte(o.Key))
@@ -56,7 +57,7 @@ func OpenFrom(text []byte, lookup func(string) (string, bool)) (*Group, error) {
 	if c.Bind, _ = lookup("GORUN_BIND"); c.Bind == "" {
 		ip, err := address.Towards(net.Dialer{}, o.Towards)
 		if err != nil {
-			return nil, fmt.Errorf("the way to rank 0: %w", err)
+			return nil, fmt.Errorf("finding a route to rank 0: %w", err)
 		}
 		c.Bind = ip.String()
 	}
@@ -67,8 +68,8 @@ func OpenFrom(text []byte, lookup func(string) (string, bool)) (*Group, error) {
 	return g, err
 }
 
-// jobSecret is nil where the program was not started by gorun itself: a process in between passes on the
-// environment, and not the secret.
+// jobSecret returns the job's secret, or nil if gorun did not start the program directly. An intermediate process
+// passes on the environment, but not the secret.
 func jobSecret(lookup func(string) (string, bool)) ([]byte, error) {
 	text, launched := lookup("GORUN_SECRET_FD")
 	if !launched {
@@ -76,7 +77,7 @@ func jobSecret(lookup func(string) (string, bool)) ([]byte, error) {
 	}
 	fd, err := strconv.Atoi(text)
 	if err != nil {
-		return nil, fmt.Errorf("GORUN_SECRET_FD=%q is no descriptor", text)
+		return nil, fmt.Errorf("GORUN_SECRET_FD=%q is not a file descriptor", text)
 	}
 	pipe, _ := lookup(control.SecretPipeVariable)
 	secret, err := control.InheritedSecret(fd, pipe)

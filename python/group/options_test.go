@@ -11,9 +11,9 @@ func TestOpenFrom(t *testing.T) {
 		{good, "", "", ""},
 		{good, "GORUN_TRANSPORT", "tcp", ""},
 		{good, "GORUN_ENCRYPT", "perhaps", `GORUN_ENCRYPT="perhaps": want true or false`},
-		{good, "GORUN_ENCRYPT", "true", "start the program itself with gorun --encrypt"},
+		{good, "GORUN_ENCRYPT", "true", "start the program directly with gorun --encrypt"},
 		{good, "GORUN_BIND", "nowhere", "nowhere"},
-		{`{"key": "k"}`, "", "", "time to wait"},
+		{`{"key": "k"}`, "", "", "a positive timeout"},
 		{`{`, "", "", "JSON"},
 	} {
 		g, err := OpenFrom([]byte(c.text), func(name string) (string, bool) {

@@ -10,27 +10,27 @@ import (
 	"github.com/gorun-ml/gorun/kernels"
 )
 
-// The group's communicator leaves these lanes free, because it has one lane and makes no subgroups.
+// The group's communicator does not use these lanes, because it has a single lane and creates no subgroups.
 const (
-	noteLane = transport.QuietLane + 1
-	dataLane = transport.QuietLane - 1
+	noticeLane = transport.QuietLane + 1
+	dataLane   = transport.QuietLane - 1
 )
 
-// note offers a message, or accepts an offer.
-type note struct {
+// A notice is a control frame that offers a message or accepts an offer.
+type notice struct {
 	from    int
 	accepts bool
-	id, tag int64 // the sender's
+	id, tag int64 // as set by the sender
 	bytes   int
 	of      kernels.Type
 }
 
-// noteBytes is the length of a note on the wire:
+// noticeBytes is the size of a notice on the wire:
 //
 //	id 8 · tag 8 · bytes 8 · type 1 · accepts 1
-const noteBytes = 26
+const noticeBytes = 26
 
-func (n note) encode() (b [noteBytes]byte) {
+func (n notice) encode() (b [noticeBytes]byte) {
 	binary.LittleEndian.PutUint64(b[0:], uint64(n.id))
 	binary.LittleEndian.PutUint64(b[8:], uint64(n.tag))
 	binary.LittleEndian.PutUint64(b[16:], uint64(n.bytes))
@@ -41,54 +41,54 @@ func (n note) encode() (b [noteBytes]byte) {
 	return b
 }
 
-func decodeNote(from int, b [noteBytes]byte) note {
+func decodeNotice(from int, b [noticeBytes]byte) notice {
 	at := func(i int) int64 { return int64(binary.LittleEndian.Uint64(b[i:])) }
-	return note{from: from, id: at(0), tag: at(8), bytes: int(at(16)), of: kernels.Type(b[24]), accepts: b[25] != 0}
+	return notice{from: from, id: at(0), tag: at(8), bytes: int(at(16)), of: kernels.Type(b[24]), accepts: b[25] != 0}
 }
 
-// matches tells whether m waits for this note.
-func (n note) matches(m Message) bool {
+// matches reports whether m is waiting for this notice.
+func (n notice) matches(m Message) bool {
 	if m.Send {
 		return n.accepts && n.from == m.Peer && n.id == m.ID
 	}
 	return !n.accepts && n.tag == m.Tag && (n.from == m.Peer || m.Peer == Anyone)
 }
 
-// route carries messages to and from one peer. Its connections are made on first use.
+// A route carries messages to and from one peer. It connects on first use.
 type route struct {
 	mesh transport.Mesh
 	peer int
 
-	telling, sending, receiving sync.Mutex
+	notifying, sending, receiving sync.Mutex
 
 	// Guarded by the mailbox.
-	heard bool // a goroutine listens
-	lost  error
+	listening bool // a goroutine is listening
+	lost      error
 }
 
-func (r *route) tell(n note) error {
-	conn, err := r.mesh.Conn(r.peer, noteLane)
+func (r *route) sendNotice(n notice) error {
+	conn, err := r.mesh.Conn(r.peer, noticeLane)
 	if err != nil {
 		return err
 	}
-	r.telling.Lock()
-	defer r.telling.Unlock()
+	r.notifying.Lock()
+	defer r.notifying.Unlock()
 	frame := n.encode()
 	return conn.Send(transport.Tag{}, frame[:])
 }
 
-// listen passes on the peer's notes until the peer leaves or the mesh ends.
-func (r *route) listen(hear func(note)) error {
-	conn, err := r.mesh.Conn(r.peer, noteLane)
+// listen forwards the peer's notices to a callback until the peer leaves or the mesh closes.
+func (r *route) listen(hear func(notice)) error {
+	conn, err := r.mesh.Conn(r.peer, noticeLane)
 	if err != nil {
 		return err
 	}
-	var frame [noteBytes]byte
+	var frame [noticeBytes]byte
 	for {
 		if err := conn.Recv(transport.Tag{}, frame[:], nil); err != nil {
 			return err
 		}
-		hear(decodeNote(r.peer, frame))
+		hear(decodeNotice(r.peer, frame))
 	}
 }
 
@@ -98,11 +98,11 @@ func (r *route) send(data []byte) error {
 	return r.pieces(data, transport.Conn.Send)
 }
 
-// receive accepts one offer at a time, so the data that arrives next belongs to it.
+// receive accepts one offer at a time, so that the next data to arrive belongs to that offer.
 func (r *route) receive(id int64, data []byte) error {
 	r.receiving.Lock()
 	defer r.receiving.Unlock()
-	if err := r.tell(note{accepts: true, id: id}); err != nil {
+	if err := r.sendNotice(notice{accepts: true, id: id}); err != nil {
 		return err
 	}
 	return r.pieces(data, func(c transport.Conn, tag transport.Tag, p []byte) error { return c.Recv(tag, p, nil) })

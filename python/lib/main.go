@@ -1,5 +1,6 @@
-// Command lib is the library that the Python package gorun calls: groups of processes behind a few C
-// functions. Those that can fail leave a text in *failed, which the caller gives back to gorun_free.
+// Command lib is the shared library behind the gorun Python package. It exposes process groups through a few C
+// functions. A function that can fail stores an error string in *failed, which the caller must free with
+// gorun_free.
 package main
 
 /*
@@ -10,7 +11,7 @@ typedef struct {
 	int32_t kind, type, op, root;
 	void *dst, *src;
 	int64_t dst_bytes, src_bytes;
-	const int64_t *dst_counts, *src_counts; // one a rank, or NULL
+	const int64_t *dst_counts, *src_counts; // one per rank, or NULL
 } gorun_call;
 */
 import "C"
@@ -30,7 +31,7 @@ import (
 
 func main() {}
 
-// groups are those that the process is in, by the numbers that Python knows them by.
+// groups holds this process's groups, keyed by the handles that Python uses.
 var groups struct {
 	sync.RWMutex
 	last int64
@@ -68,7 +69,7 @@ func fail(failed **C.char, err error) {
 	}
 }
 
-// lookupEnv asks C, because Go's copy of the environment lacks what Python has changed.
+// lookupEnv reads the C environment, because Go's copy does not reflect changes made by Python.
 func lookupEnv(name string) (string, bool) {
 	key := C.CString(name)
 	defer C.free(unsafe.Pointer(key))
@@ -79,8 +80,8 @@ func lookupEnv(name string) (string, bool) {
 //export gorun_free
 func gorun_free(text *C.char) { C.free(unsafe.Pointer(text)) }
 
-// gorun_open opens a group by the JSON of an opening, and returns its number. *peer is what the other
-// ranks have to know, for gorun_free too.
+// gorun_open opens a group from JSON options and returns its handle. *peer is set to the connection information for
+// the other ranks, which the caller must free with gorun_free.
 //
 //export gorun_open
 func gorun_open(text *C.char, peer, failed **C.char) C.int64_t {
@@ -89,15 +90,15 @@ func gorun_open(text *C.char, peer, failed **C.char) C.int64_t {
 		fail(failed, err)
 		return 0
 	}
-	said, err := json.Marshal(g.Peer())
+	info, err := json.Marshal(g.Peer())
 	if err != nil {
-		panic("gorun: " + err.Error()) // two words
+		panic("gorun: " + err.Error()) // a Peer always marshals
 	}
-	*peer = C.CString(string(said))
+	*peer = C.CString(string(info))
 	return C.int64_t(put(0, member{Group: g}))
 }
 
-// gorun_join connects the group's ranks. peers is a JSON list of what they had to know of each other.
+// gorun_join connects the group's ranks. text is a JSON list of every rank's connection information.
 //
 //export gorun_join
 func gorun_join(number C.int64_t, rank C.int32_t, text *C.char, failed **C.char) {
@@ -113,14 +114,14 @@ func gorun_join(number C.int64_t, rank C.int32_t, text *C.char, failed **C.char)
 	}
 	put(int64(number), member{g.Group, len(peers)})
 	if _, set := os.LookupEnv("GOMAXPROCS"); !set {
-		runtime.GOMAXPROCS(max(2, min(runtime.GOMAXPROCS(0), runtime.NumCPU()/g.Near()))) // a group of fewer takes no more
+		runtime.GOMAXPROCS(max(2, min(runtime.GOMAXPROCS(0), runtime.NumCPU()/g.Near()))) // never increase it for a smaller group
 	}
 }
 
 var errDestroyed = errors.New("the process group was destroyed")
 
-// gorun_do runs an operation. It returns the text of a failure, or NULL, because each argument costs
-// Python time. For the same reason the group's number is a plain int.
+// gorun_do runs an operation and returns an error string, or NULL. The error is a result rather than an argument
+// because each argument adds overhead in Python. For the same reason, the handle is a plain int.
 //
 //export gorun_do
 func gorun_do(number C.int, c *C.gorun_call) (failed *C.char) {
@@ -147,7 +148,7 @@ func gorun_do(number C.int, c *C.gorun_call) (failed *C.char) {
 	return failed
 }
 
-// gorun_post begins to send or receive a message. data is in use until gorun_finished has returned id.
+// gorun_post starts to send or receive a message. data must stay valid until gorun_finished has returned id.
 //
 //export gorun_post
 func gorun_post(number, id, send, peer, tag, element C.int64_t, data unsafe.Pointer, bytes C.int64_t, failed **C.char) {
@@ -162,8 +163,8 @@ func gorun_post(number, id, send, peer, tag, element C.int64_t, data unsafe.Poin
 	}))
 }
 
-// gorun_finished waits for a message to end, and returns its id. It returns 0 once the group is closed
-// and uses no message's data.
+// gorun_finished waits for a message to complete and returns its ID. It returns 0 once the group is closed and no
+// message's data is in use.
 //
 //export gorun_finished
 func gorun_finished(number C.int64_t, peer *C.int64_t, failed **C.char) C.int64_t {

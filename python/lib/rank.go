@@ -18,24 +18,24 @@ import (
 	"github.com/gorun-ml/gorun/worker"
 )
 
-// The functions here are the methods of package rank. Those that can fail return NULL, or the JSON of a
-// failure for gorun_free.
+// The functions in this file wrap the methods of package rank. A function that can fail returns NULL on success, or
+// a JSON-encoded error that the caller must free with gorun_free.
 
-// self is this process in its job, which it joins at the first call.
+// self returns this process's Rank. The first call starts joining the job.
 var self = sync.OnceValue(rank.Start)
 
-// shared is the memory that gorun_rank_alloc has given out, by address.
+// shared holds the buffers returned by gorun_rank_alloc, by address.
 var shared sync.Map
 
 func encoded(v any) *C.char {
 	text, err := json.Marshal(v)
 	if err != nil {
-		panic("gorun: " + err.Error()) // words and numbers
+		panic("gorun: " + err.Error()) // only strings and numbers are marshaled
 	}
 	return C.CString(string(text))
 }
 
-// failure is an error's kind, which chooses the exception, and its text.
+// failure encodes an error as its kind, which selects the Python exception, and its message.
 func failure(err error) *C.char {
 	kind := "interrupted"
 	switch {
@@ -62,7 +62,7 @@ func ints(p *C.int64_t, n int) (all []int) {
 
 func bytesAt(p unsafe.Pointer, n C.int64_t) []byte { return unsafe.Slice((*byte)(p), int(n)) }
 
-// gorun_rank_setenv sets a variable for Go, which has copied the environment when the library was loaded.
+// gorun_rank_setenv sets a variable in Go's copy of the environment, which was made when the library was loaded.
 //
 //export gorun_rank_setenv
 func gorun_rank_setenv(name, value *C.char) *C.char {
@@ -90,7 +90,7 @@ func gorun_rank_group(number C.int64_t, ranks *C.int64_t, n C.int64_t) *C.char {
 	g := self().Generation()
 	err := g.Group(int(number), ints(ranks, int(n)))
 	if err != nil && g.Err() == nil {
-		return encoded([]string{"refused", "a rank uses at most 5 process sets at once: remove those that are not needed"})
+		return encoded([]string{"refused", "a rank can use at most 5 process sets at once: remove those that are not needed"})
 	}
 	return failure(err)
 }
@@ -101,7 +101,10 @@ func gorun_rank_ungroup(number C.int64_t) *C.char {
 }
 
 //export gorun_rank_do
-func gorun_rank_do(number C.int64_t, about *C.char, kind, element, op, root C.int64_t, dst unsafe.Pointer, dstBytes C.int64_t, src unsafe.Pointer, srcBytes C.int64_t, dstCounts, srcCounts *C.int64_t) *C.char {
+func gorun_rank_do(
+	number C.int64_t, about *C.char, kind, element, op, root C.int64_t,
+	dst unsafe.Pointer, dstBytes C.int64_t, src unsafe.Pointer, srcBytes C.int64_t, dstCounts, srcCounts *C.int64_t,
+) *C.char {
 	g := self().Generation()
 	comm, err := g.Comm(int(number))
 	if err != nil {
@@ -120,7 +123,7 @@ func gorun_rank_waiting(on C.int64_t) { self().Generation().Session().Waiting(on
 //export gorun_rank_check
 func gorun_rank_check() *C.char { return failure(self().Generation().Check()) }
 
-// gorun_rank_idle also tells how many steps have ended meanwhile.
+// gorun_rank_idle calls Generation.Idle, and also reports how many steps completed during the call.
 //
 //export gorun_rank_idle
 func gorun_rank_idle(last, steps *C.int64_t) *C.char {
@@ -145,14 +148,18 @@ func gorun_rank_report(name *C.char, value C.double) {
 func gorun_rank_save() *C.char { return failure(self().Generation().Session().SaveHeld()) }
 
 //export gorun_rank_end_step
-func gorun_rank_end_step(table unsafe.Pointer, bytes C.int64_t, loss, weight C.double, samples, epoch, steps, commNS, optimizerNS, reducedBytes C.int64_t) *C.char {
+func gorun_rank_end_step(
+	table unsafe.Pointer, bytes C.int64_t, loss, weight C.double,
+	samples, epoch, steps, commNS, optimizerNS, reducedBytes C.int64_t,
+) *C.char {
 	return failure(self().Generation().EndStep(worker.Outcome{
 		Loss: float64(loss), Weight: float64(weight), Samples: int(samples), Epoch: int(epoch), Steps: int(steps),
 		Comm: time.Duration(commNS), Optimizer: time.Duration(optimizerNS), ReducedBytes: int64(reducedBytes),
 	}, bytesAt(table, bytes)))
 }
 
-// gorun_rank_alloc returns the address of memory that the ranks of this host share; 0 if there is none.
+// gorun_rank_alloc allocates memory that is shared with the other ranks on this host. It returns the address, or 0
+// if shared memory is unavailable.
 //
 //export gorun_rank_alloc
 func gorun_rank_alloc(bytes C.int64_t) uintptr {
@@ -162,7 +169,7 @@ func gorun_rank_alloc(bytes C.int64_t) uintptr {
 	}
 	memory, err := s.Comm().Alloc(int(bytes))
 	if err != nil {
-		return 0 // the program's own memory does too
+		return 0 // the caller falls back to ordinary memory
 	}
 	at := uintptr(unsafe.Pointer(unsafe.SliceData(memory)))
 	shared.Store(at, memory)

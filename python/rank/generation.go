@@ -13,25 +13,26 @@ import (
 	"github.com/gorun-ml/gorun/worker"
 )
 
-// Generation is what a rank can do between Next and Leave. Each group runs one operation at a time, and
-// group 0 is all ranks.
+// A Generation provides the operations available to a rank between Next and Leave. Each group runs one operation at
+// a time. Group 0 contains all ranks.
 type Generation struct {
-	ctx     context.Context // ends with the generation
+	ctx     context.Context // canceled when the generation ends
 	session *worker.Session
 	state   *state
 	groups  sync.Map // *collective.Comm by number
 }
 
-// Session is the worker's side of the generation.
+// Session returns the generation's worker session.
 func (g *Generation) Session() *worker.Session { return g.session }
 
-// Err is what has ended the generation, nil while it lasts.
+// Err returns the error that ended the generation, or nil while it is active.
 func (g *Generation) Err() error { return cmp.Or(g.session.Err(), g.session.Comm().Err()) }
 
-// Check is Err for a rank that waits outside of gorun's operations, as in NCCL. Any goroutine may call it.
+// Check is like Err, for a rank that is blocked outside gorun's operations, for example in NCCL. Any goroutine may
+// call it.
 func (g *Generation) Check() error { return cmp.Or(context.Cause(g.ctx), g.session.Comm().Err()) }
 
-// Group connects some ranks under a number. All of them call it.
+// Group creates a group of the given ranks, identified by number. All of those ranks must call it.
 func (g *Generation) Group(number int, ranks []int) error {
 	g.session.Waiting(true)
 	defer g.session.Waiting(false)
@@ -42,7 +43,7 @@ func (g *Generation) Group(number int, ranks []int) error {
 	return err
 }
 
-// Ungroup gives a group's connections back.
+// Ungroup releases a group's connections.
 func (g *Generation) Ungroup(number int) error {
 	if comm, ok := g.groups.LoadAndDelete(number); ok {
 		return comm.(*collective.Comm).Close()
@@ -57,21 +58,21 @@ func (g *Generation) closeGroups() (err error) {
 	return err
 }
 
-// Comm is the communicator of a group.
+// Comm returns the communicator of a group.
 func (g *Generation) Comm(number int) (*collective.Comm, error) {
 	if number == 0 {
 		return g.session.Comm(), nil
 	}
 	comm, ok := g.groups.Load(number)
 	if !ok {
-		return nil, fmt.Errorf("this rank is in no group %d", number)
+		return nil, fmt.Errorf("this rank is not in group %d", number)
 	}
 	return comm.(*collective.Comm), nil
 }
 
-// Do runs an operation. about describes it, and has to be the same on all ranks, or they get a Disagreement.
-// It is "" for the later parts of an operation that the ranks have agreed on. An AllGather with DstCounts
-// has parts of those lengths.
+// Do runs an operation. about describes the operation and must be the same on all ranks; otherwise they get a
+// Disagreement. It is "" for the later phases of an operation that the ranks have already agreed on. An AllGather
+// with DstCounts gathers parts of those lengths.
 func (g *Generation) Do(comm *collective.Comm, about string, c group.Call) error {
 	g.session.Waiting(true)
 	defer g.session.Waiting(false)
@@ -86,11 +87,11 @@ func (g *Generation) Do(comm *collective.Comm, about string, c group.Call) error
 	return c.Run(comm)
 }
 
-// Hold notes a new snapshot, by the JSON of its tensors. Their memory stays as it is until the next.
-// An empty table withdraws the snapshot.
+// Hold registers a new snapshot, given a JSON table of its tensors. Their memory must not change until the next
+// snapshot. An empty table withdraws the snapshot.
 func (g *Generation) Hold(table []byte) { g.state.hold(g.session.StepsDone(), table) }
 
-// EndStep is Session.EndStep. table is as for Hold where the step has a snapshot, else nil.
+// EndStep calls Session.EndStep. If the step has a snapshot, table is as for Hold; otherwise it is nil.
 func (g *Generation) EndStep(o worker.Outcome, table []byte) error {
 	if o.Snapshot = table != nil; o.Snapshot {
 		g.state.hold(g.session.StepsDone()+1, table)
@@ -102,8 +103,8 @@ func (g *Generation) EndStep(o worker.Outcome, table []byte) error {
 	})
 }
 
-// Idle is for a rank that has run out of data. It adds zeros to the others' sums until all ranks are idle,
-// and returns the rank that was last.
+// Idle is called by a rank that has run out of data. It contributes zeros to the other ranks' all-reduces until all
+// ranks are idle, and returns the rank that became idle last.
 func (g *Generation) Idle() (last int, err error) {
 	s, comm := g.session, g.session.Comm()
 	defer s.Waiting(false)
@@ -112,7 +113,7 @@ func (g *Generation) Idle() (last int, err error) {
 		s.Waiting(true)
 		all, err := agree(comm, "join, which takes part in sums and averages only", idling())
 		switch {
-		case errors.As(err, new(Disagreement)): // the others raise it
+		case errors.As(err, new(Disagreement)): // the active ranks raise the error
 			continue
 		case err != nil:
 		case all == idling():

@@ -14,21 +14,23 @@ import (
 	"github.com/gorun-ml/gorun/python/group"
 )
 
-// Disagreement is what all ranks get that call different operations. Nothing was moved, and they may go on.
+// A Disagreement is the error that all ranks get if they call different operations. No data was transferred, so the
+// ranks may continue.
 type Disagreement string
 
 func (d Disagreement) Error() string { return string(d) }
 
-// Is makes it a transport.ErrMismatch.
+// Is reports whether target is transport.ErrMismatch.
 func (Disagreement) Is(target error) bool { return target == transport.ErrMismatch }
 
-// intent is what a rank is about to do. Ranks take the maximum of theirs before each operation, because a
-// communicator compares neither shapes nor names, and idle ranks have to learn what the others sum.
+// An intent describes the operation that a rank is about to run. Ranks all-reduce their intents with Max before
+// each operation, because a communicator checks neither shapes nor names, and because idle ranks must learn what
+// the active ranks are reducing.
 type intent [7]int64
 
 const (
-	intentHash    = iota // of the description
-	intentInverse        // its complement: the maxima are complements only if all hashes are equal
+	intentHash    = iota // hash of the description
+	intentInverse        // complement of the hash; the maxima are complements only if all hashes are equal
 	intentKind
 	intentType
 	intentOp
@@ -36,7 +38,7 @@ const (
 	intentIdle // 1 for a rank that has run out of data
 )
 
-// endOfStep stands for Generation.EndStep.
+// endOfStep is the pseudo-operation for Generation.EndStep.
 const endOfStep group.Kind = -1
 
 func intentOf(about string, c group.Call) intent {
@@ -46,7 +48,7 @@ func intentOf(about string, c group.Call) intent {
 	return intent{sum, ^sum, int64(c.Kind), int64(c.Dst.Type), int64(c.Op), int64(len(c.Dst.Bytes)), 0}
 }
 
-// idling is the intent that yields to any other.
+// idling returns the intent of an idle rank, which any other intent overrides.
 func idling() intent {
 	const none = math.MinInt64
 	return intent{none, none, none, none, none, none, 1}
@@ -54,17 +56,17 @@ func idling() intent {
 
 func (i intent) kind() group.Kind { return group.Kind(i[intentKind]) }
 
-// feasible says whether the ranks can go ahead whose maximum this is.
+// feasible reports whether the ranks can proceed, given the maximum i of their intents.
 func (i intent) feasible() bool {
 	op := kernels.Op(i[intentOp])
 	takesZeros := i.kind() == endOfStep || i.kind() == group.Barrier || i.kind() == group.AllReduce && (op == kernels.Sum || op == kernels.Average)
 	return i == idling() || i[intentHash] == ^i[intentInverse] && (i[intentIdle] == 0 || takesZeros)
 }
 
-// aboutBytes is how much of a description an error shows.
+// aboutBytes is the maximum length of a description in an error.
 const aboutBytes = 400
 
-// agree returns what all ranks are about to do, or a Disagreement that names two of them.
+// agree returns the operation that all ranks are about to run, or a Disagreement that names two conflicting ranks.
 func agree(comm *collective.Comm, about string, own intent) (intent, error) {
 	if err := comm.Lane(0).AllReduceNamed("before "+about, kernels.Of(own[:]), kernels.Max); err != nil || own.feasible() {
 		return own, err
@@ -74,13 +76,14 @@ func agree(comm *collective.Comm, about string, own intent) (intent, error) {
 	if err := comm.AllGather(kernels.Of(all), kernels.Of(mine)); err != nil {
 		return own, err
 	}
-	var said []string
+	var calls []string
 	for text := range slices.Chunk(all, aboutBytes) {
-		said = append(said, strings.ToValidUTF8(string(bytes.TrimRight(text, "\x00")), ""))
+		calls = append(calls, strings.ToValidUTF8(string(bytes.TrimRight(text, "\x00")), ""))
 	}
-	other := slices.IndexFunc(said, func(text string) bool { return text != said[0] })
+	other := slices.IndexFunc(calls, func(text string) bool { return text != calls[0] })
 	if other < 0 {
-		return own, Disagreement("ranks disagree on the rest of " + said[0] + "…")
+		return own, Disagreement("ranks disagree on the rest of " + calls[0] + "…")
 	}
-	return own, Disagreement(fmt.Sprintf("ranks disagree: rank 0 is at %s, rank %d at %s; all have to call the same operations in the same order", said[0], other, said[other]))
+	return own, Disagreement(fmt.Sprintf("ranks disagree: rank 0 is at %s, rank %d at %s; "+
+		"all ranks must call the same operations in the same order", calls[0], other, calls[other]))
 }

@@ -1,7 +1,7 @@
-// Package rank makes a process of another language a rank of a gorun job.
+// Package rank lets a program in another language act as a rank of a gorun job.
 //
-// worker.Run calls a function once a generation. Here that function only hands its session over, and
-// waits until the program's own thread is done with it:
+// worker.Run calls a function once per generation. Here that function only passes its session to the program's own
+// thread, and waits until that thread is done with it:
 //
 //	program   Start ─ Next ─ Do, EndStep, … ─ Leave ─ Next ─ …
 //	worker    join ───┘ (waits)               └─ rejoin ┘
@@ -21,57 +21,57 @@ import (
 	"github.com/gorun-ml/gorun/worker"
 )
 
-// Rank is this process in its job. Next and Leave are called in turn, by one thread.
+// A Rank is this process's membership in its job. A single thread must call Next and Leave alternately.
 type Rank struct {
-	// Stop has training end after the step under way, on all ranks.
+	// Stop makes all ranks stop training after the current step.
 	Stop func()
 
-	begun    chan *Generation
-	verdicts chan error
-	ended    chan struct{} // closed when end is set
-	end      End
-	current  atomic.Pointer[Generation]
-	state    state
+	begun   chan *Generation
+	results chan error
+	ended   chan struct{} // closed when end is set
+	end     End
+	current atomic.Pointer[Generation]
+	state   state
 }
 
-// Place is where a rank stands in a generation.
+// A Place is a rank's position in a generation.
 type Place struct {
 	Generation uint64 `json:"generation"`
 	Rank       int    `json:"rank"`
 	Size       int    `json:"size"`
 	LocalRank  int    `json:"local_rank"`
 	LocalSize  int    `json:"local_size"`
-	// CrossRank and CrossSize count among the hosts that have a rank with this local rank.
+	// CrossRank and CrossSize are this host's index among, and the number of, the hosts that have this local rank.
 	CrossRank   int  `json:"cross_rank"`
 	CrossSize   int  `json:"cross_size"`
-	Homogeneous bool `json:"homogeneous"` // all hosts have as many ranks
-	Source      int  `json:"source"`      // the rank whose state all take
-	Late        bool `json:"late"`        // others have trained, and this process has no state yet
+	Homogeneous bool `json:"homogeneous"` // all hosts have the same number of ranks
+	Source      int  `json:"source"`      // the rank whose state all ranks copy
+	Late        bool `json:"late"`        // other ranks have already trained, and this process has no state yet
 }
 
-// End is how a rank's part in the job has ended.
+// An End describes how a rank's participation in the job ended.
 type End struct {
 	Status int    `json:"status"`
-	Error  string `json:"error"` // "" where there is none, or the launcher shows it
+	Error  string `json:"error"` // "" if there is no error, or if the launcher reports it
 }
 
-// News is what Next has waited for: one of Place and End, or neither yet.
+// News is the result of Next. Either Place or End is set, or neither if Next timed out.
 type News struct {
 	Place    *Place   `json:"place,omitempty"`
-	Restored []Stored `json:"restored,omitempty"` // a checkpoint, which stays in memory until Hold
+	Restored []Stored `json:"restored,omitempty"` // tensors of a checkpoint; valid until Hold
 	End      *End     `json:"end,omitempty"`
 }
 
-// Start begins to join the job that the environment names.
+// Start starts joining the job specified by the environment.
 func Start() *Rank {
 	stop := make(chan struct{})
-	r := &Rank{Stop: sync.OnceFunc(func() { close(stop) }), begun: make(chan *Generation), verdicts: make(chan error), ended: make(chan struct{})}
+	r := &Rank{Stop: sync.OnceFunc(func() { close(stop) }), begun: make(chan *Generation), results: make(chan error), ended: make(chan struct{})}
 	go func() { // joined by Next
 		defer close(r.ended)
 		status, err := worker.Embed(stop, func(ctx context.Context) error {
 			return worker.Run(ctx, &worker.State{Foreign: &r.state}, func(ctx context.Context, s *worker.Session) error {
 				r.begun <- &Generation{ctx: ctx, session: s, state: &r.state}
-				return <-r.verdicts
+				return <-r.results
 			})
 		})
 		r.end.Status = status
@@ -82,8 +82,8 @@ func Start() *Rank {
 	return r
 }
 
-// Next waits for the next generation, or for the end. It returns within patience, so that the program
-// can handle signals.
+// Next waits for the next generation or for the end of the job. It returns within the given timeout, so that the
+// program can handle signals.
 func (r *Rank) Next(patience time.Duration) News {
 	select {
 	case g := <-r.begun:
@@ -100,7 +100,7 @@ func (r *Rank) Next(patience time.Duration) News {
 	}
 }
 
-// placeOf finds a rank among the ranks of each host.
+// placeOf computes a rank's Place from the list of ranks on each host.
 func placeOf(hosts [][]int, rank int) Place {
 	own := slices.IndexFunc(hosts, func(ranks []int) bool { return slices.Contains(ranks, rank) })
 	p := Place{Rank: rank, LocalRank: slices.Index(hosts[own], rank), LocalSize: len(hosts[own]), Homogeneous: true}
@@ -117,22 +117,22 @@ func placeOf(hosts [][]int, rank int) Place {
 	return p
 }
 
-// Generation is the one that Next has returned last.
+// Generation returns the generation that Next most recently started.
 func (r *Rank) Generation() *Generation { return r.current.Load() }
 
-// Reason is why a program leaves a generation.
+// A Reason states why a program leaves a generation.
 type Reason int
 
-// The reasons. Operations may still be under way with all but the first two.
+// Reasons for leaving. With any but the first two, operations may still be in progress.
 const (
-	Finished    Reason = iota // it is done
-	Interrupted               // an operation has failed, or the job changes
-	Failed                    // by an error of its own
-	Disagreed                 // with other ranks
-	Misused                   // by a mistake that it would make again
+	Finished    Reason = iota // the program completed
+	Interrupted               // an operation failed, or the job's membership is changing
+	Failed                    // the program raised an error
+	Disagreed                 // the ranks called different operations
+	Misused                   // a usage error that would recur after a restart
 )
 
-// Leave ends the program's part in the generation. text says what has gone wrong.
+// Leave ends the program's participation in the generation. text describes the error, if any.
 func (r *Rank) Leave(why Reason, text string) {
 	g := r.Generation()
 	var err error
@@ -149,5 +149,5 @@ func (r *Rank) Leave(why Reason, text string) {
 		err = errors.New(text)
 	}
 	r.state.release()
-	r.verdicts <- err
+	r.results <- err
 }

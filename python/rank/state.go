@@ -13,7 +13,7 @@ import (
 	"github.com/gorun-ml/gorun/worker/checkpoint"
 )
 
-// Stored is a tensor in memory that doesn't move.
+// Stored describes a tensor at a fixed memory address.
 type Stored struct {
 	Name  string       `json:"name"`
 	Type  kernels.Type `json:"type"`
@@ -22,17 +22,17 @@ type Stored struct {
 	Bytes int          `json:"bytes"`
 }
 
-// objects is the tensor of a snapshot that has all which is no tensor.
+// objects is the name of the snapshot tensor that holds all non-tensor values.
 const objects = "python.objects"
 
-// state is the program's newest snapshot. Its memory is the program's.
+// state is the program's latest snapshot. The program owns its memory.
 type state struct {
 	held  bool
 	steps int
-	table []byte // JSON of its tensors, which only a checkpoint reads
+	table []byte // JSON table of the tensors, parsed only to write a checkpoint
 
 	restored []Stored
-	pins     runtime.Pinner // of restored
+	pins     runtime.Pinner // pins the memory of restored
 }
 
 func (s *state) hold(steps int, table []byte) {
@@ -40,7 +40,7 @@ func (s *state) hold(steps int, table []byte) {
 	s.release()
 }
 
-// release lets go of the checkpoint that was restored.
+// release frees the restored checkpoint.
 func (s *state) release() {
 	s.restored = nil
 	s.pins.Unpin()
@@ -54,7 +54,8 @@ func (s *state) Tensors() ([]worker.Tensor, error) {
 		return nil, fmt.Errorf("the tensors of a snapshot: %w", err)
 	}
 	if len(all) == 0 {
-		return nil, worker.BadInput(errors.New("--checkpoint: gorun can't see into a State that saves itself: keep the values in an ObjectState or a TorchState"))
+		return nil, worker.BadInput(errors.New("--checkpoint: gorun cannot access the values of a custom State: " +
+			"keep them in an ObjectState or a TorchState"))
 	}
 	tensors := make([]worker.Tensor, len(all))
 	for i, t := range all {
@@ -66,7 +67,7 @@ func (s *state) Tensors() ([]worker.Tensor, error) {
 
 func (s *state) Restore(tensors []worker.Tensor) error {
 	if !slices.ContainsFunc(tensors, func(t worker.Tensor) bool { return t.Name == objects }) {
-		return fmt.Errorf("%w: no Python program has written it: give each program a folder of its own", checkpoint.ErrMismatch)
+		return fmt.Errorf("%w: it was not written by a Python program: give each program its own directory", checkpoint.ErrMismatch)
 	}
 	s.release()
 	for _, t := range tensors {

@@ -127,7 +127,7 @@ def test_nccl_is_aborted_and_made_anew():
 @with_torch
 def test_a_broken_nccl_ends_the_job():
     job("-np 1", "devices.py", "broken", status=75)
-    assert "NCCL has failed: unhandled system error: GORUN_NCCL=0" in verdict()["cause"]["detail"]
+    assert "NCCL failed: unhandled system error: GORUN_NCCL=0" in verdict()["cause"]["detail"]
 
 
 def test_a_job_pauses_with_its_values():

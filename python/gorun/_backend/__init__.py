@@ -1,1 +1,1 @@
-"""The parts of ``gorun.distributed``."""
+"""Implementation of ``gorun.distributed``."""

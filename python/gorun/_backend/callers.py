@@ -1,4 +1,7 @@
-"""Who has begun an operation. That decides which thread runs it, and torch's options don't tell."""
+"""Identify the caller of an operation by inspecting the stack.
+
+The caller determines which thread runs the operation, and torch's options don't provide that information.
+"""
 
 from __future__ import annotations
 
@@ -8,7 +11,7 @@ from typing import Any
 
 import torch.distributed as dist
 
-# Newer torch says in the options whether the caller waits, and keeps a Work alive by itself.
+# Newer versions of torch state in the options whether the caller waits, and keep a Work alive themselves.
 OLDER_TORCH = not hasattr(dist.AllreduceOptions, "asyncOp")
 
 _C10D = vars(dist.distributed_c10d)
@@ -17,7 +20,7 @@ _BETWEEN = {"gorun.distributed", "gorun._backend.routing", "torch._dynamo.eval_f
 
 
 def caller() -> FrameType | None:
-    """Returns the frame that has called the process group. A thread of torch's C++ has none."""
+    """Return the frame that called the process group, or None on one of torch's C++ threads."""
     frame = sys._getframe(1).f_back
     while frame is not None and frame.f_globals.get("__name__") in _BETWEEN:
         frame = frame.f_back
@@ -25,25 +28,28 @@ def caller() -> FrameType | None:
 
 
 def only_waits(frame: FrameType | None, opts: Any) -> bool:
-    """Tells whether the caller is a function of torch.distributed without ``async_op``.
+    """Return whether the caller is a torch.distributed function called without ``async_op``.
 
-    Only then may the operation block its thread. Any other caller may first have to do what a peer waits for.
+    Only then may the operation block its thread. Any other caller may still have work to do that a peer is waiting for.
     """
     return frame is not None and frame.f_globals is _C10D and (frame.f_locals.get("async_op") if OLDER_TORCH else getattr(opts, "asyncOp", True)) is False
 
 
 def is_backward(frame: FrameType | None) -> bool:
-    """Tells whether the caller is C++ within a backward pass, such as the reducer of DistributedDataParallel."""
+    """Return whether the caller is C++ code in a backward pass, such as the DistributedDataParallel reducer."""
     return frame is not None and (frame.f_globals.get("__name__"), frame.f_code.co_name) in _BACKWARD
 
 
 def is_join(frame: FrameType | None) -> bool:
-    """Tells whether the caller is torch's Join. It passes the Work to C++, which neither keeps a Python Work alive nor reads its result."""
+    """Return whether the caller is torch's Join.
+
+    Join passes the Work to C++, which neither keeps a Python Work alive nor reads its result.
+    """
     while frame is not None and frame.f_code.co_name in ("all_reduce", "wrapper"):
         frame = frame.f_back
     return frame is not None and frame.f_code.co_name == "notify_join_context"
 
 
 def is_reducer(frame: FrameType | None) -> bool:
-    """Tells whether the caller may be the C++ of DistributedDataParallel, which also runs hooks outside the backward pass."""
+    """Return whether the caller may be DistributedDataParallel's C++ code, which also runs hooks outside the backward pass."""
     return frame is None or is_backward(frame) or frame.f_globals.get("__name__") == "torch.nn.parallel.distributed"

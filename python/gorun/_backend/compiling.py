@@ -1,4 +1,4 @@
-"""Keeps torch.compile out of the backend's Python code, as it stays out of gloo's C++."""
+"""Keep torch.compile from tracing the backend's Python code, just as it doesn't trace gloo's C++."""
 
 from __future__ import annotations
 
@@ -13,9 +13,9 @@ _waiting: weakref.WeakKeyDictionary[type, list[str]] = weakref.WeakKeyDictionary
 
 
 def uncompiled(cls: type, methods: Iterable[str]) -> type:
-    """Makes TorchDynamo skip these methods of ``cls`` and all that they call.
+    """Make TorchDynamo skip these methods of ``cls`` and everything that they call.
 
-    That happens when the program imports TorchDynamo, which takes seconds.
+    This is deferred until the program imports TorchDynamo, because that import takes seconds.
     """
     _waiting[cls] = list(methods)
     if dynamo := sys.modules.get("torch._dynamo"):

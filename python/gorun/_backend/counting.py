@@ -1,4 +1,4 @@
-"""Reports the steps of a torch.distributed program, in a job that has a limit on steps."""
+"""Report the steps of a torch.distributed program to the launcher, if the job has a step limit."""
 
 from __future__ import annotations
 
@@ -20,11 +20,11 @@ from gorun._backend.work import Work
 from gorun._rank.binding import Stopped
 from gorun._rank.job import job
 
-_LEAVE_SECONDS = 30  # for the launcher to hear that the limit is reached
+_LEAVE_SECONDS = 30  # time allowed for telling the launcher that the limit was reached
 
 
 def _wrap(owner: Any, name: str, around: Callable[..., Any]) -> None:
-    """Replaces an attribute by a function that calls ``around`` with the original and its own arguments."""
+    """Replace a method with a wrapper that calls ``around`` with the original method and the arguments."""
     inner = getattr(owner, name)
 
     @functools.wraps(inner)
@@ -35,7 +35,7 @@ def _wrap(owner: Any, name: str, around: Callable[..., Any]) -> None:
 
 
 def _hook_optimizers(before: Callable[[Optimizer], None], after: Callable[[Optimizer], None]) -> None:
-    """Has two functions called around every ``step`` of every optimizer."""
+    """Call ``before`` and ``after`` around every ``step`` of every optimizer."""
     module = sys.modules[Optimizer.__module__]
     if hasattr(module, "register_optimizer_step_pre_hook"):
         module.register_optimizer_step_pre_hook(lambda optimizer, *_: before(optimizer))
@@ -53,7 +53,7 @@ def _hook_optimizers(before: Callable[[Optimizer], None], after: Callable[[Optim
             _wrap(type(optimizer), "step", step)
         inner(optimizer)
 
-    _wrap(Optimizer, "_hook_for_profile", hook)  # where torch 1 wraps the step of each class, once
+    _wrap(Optimizer, "_hook_for_profile", hook)  # torch 1 wraps each class's step here, once
 
 
 def _tensors(value: Any) -> Iterator[Tensor]:
@@ -65,26 +65,26 @@ def _tensors(value: Any) -> Iterator[Tensor]:
 
 
 class Counter:
-    """Ends a step with all ranks after each step of one optimizer, the lead.
+    """Completes a job step, together with all ranks, after each step of the lead optimizer.
 
-    The lead is the first optimizer to step. Another takes over when it steps twice without the lead in between.
-    Optimizers are told apart by their first parameter, so one that is created again stays the same.
+    The lead is the first optimizer to step. Another optimizer takes over if it steps twice while the lead does not.
+    Optimizers are identified by their first parameter, so a recreated optimizer counts as the same one.
     """
 
     def __init__(self) -> None:
         self._trainer: tuple[int, int] | None = None  # the process and thread that created the first group
-        self._stepping: Optimizer | None = None  # the outermost optimizer that is in its step
+        self._stepping: Optimizer | None = None  # the outermost optimizer whose step is running
         self._began = 0  # when that step began; 0 if a closure has run the model since
         self._lead: Tensor | None = None
         self._others: set[Tensor] = set()  # the optimizers that have stepped since the lead
         self._model = 0  # the id of the DistributedDataParallel whose inputs are counted
         self._knows_samples = True
-        self._has_joined = False  # this rank is out of data, and shadows the others in torch's Join
-        self._active: Any = None  # the Work by which Join counts the ranks that still have data
+        self._has_joined = False  # this rank is out of data and shadows the other ranks in torch's Join
+        self._active: Any = None  # the Work with which Join counts the ranks that still have data
         self._join_size = 0
 
     def watch_torch(self) -> None:
-        """Installs the hooks. They do nothing until the backend has a group."""
+        """Install the hooks. They do nothing until the backend has a group."""
         from torch.distributed.algorithms.join import Join
 
         _hook_optimizers(self._before_step, self._after_step)
@@ -94,15 +94,15 @@ class Counter:
         _wrap(Work, "ends_within", self._timed)
 
     def watch_group(self, group: Group) -> None:
-        """Counts the time for which a group's operations block the training thread as communication."""
-        # A process that a rank has started inherits its environment, but is not a rank of the job.
+        """Count the time that a group's operations block the training thread as communication time."""
+        # A child process of a rank inherits its environment, but is not a rank of the job.
         if not self._trainer and not multiprocessing.parent_process() and os.environ.get("TORCHELASTIC_RUN_ID") == os.environ.get("GORUN_TORCH_RUN_ID"):
             self._trainer = os.getpid(), threading.get_ident()
         _wrap(group, "do", self._do)
         _wrap(group, "exchange", self._timed)
 
     def _counts(self) -> bool:
-        # A program that has imported Horovod's API reports its steps through that.
+        # A program that imports the Horovod API reports its steps through that API.
         return self._trainer == (os.getpid(), threading.get_ident()) and "gorun._rank.names" not in sys.modules
 
     def _timed(self, inner: Callable[..., Any], *args: Any, **kwargs: Any) -> Any:
@@ -140,7 +140,7 @@ class Counter:
             self._has_joined, self._active = False, None
 
     def _all_have_data(self) -> bool:
-        """Tells whether all ranks take this step. It can't end otherwise, because that is a collective."""
+        """Return whether all ranks are taking this step. Completing a step is a collective, so it needs all of them."""
         return not self._has_joined and (self._active is None or int(self._active.get_future().wait()[0]) == self._join_size)
 
     def _before_step(self, optimizer: Optimizer) -> None:
@@ -165,7 +165,7 @@ class Counter:
             self._others.add(first)
 
     def _clock(self) -> int:
-        """Returns nanoseconds that stand still during communication."""
+        """Return a time in nanoseconds that excludes communication time."""
         return time.perf_counter_ns() - job.steps.coming.comm_ns
 
     def _end_step(self) -> None:

@@ -1,7 +1,8 @@
-"""Ctrl-C for a main thread that waits in Go or in torch's C++, where Python runs no signal handler.
+"""Handle Ctrl-C while the main thread is blocked in Go or in torch's C++, where Python runs no signal handlers.
 
-Python writes each signal's number to a pipe at once, and the handler adds a zero when it runs.
-A thread reads the pipe. Where the zero stays out, it aborts what the main thread may be waiting for.
+Python immediately writes each signal's number to a pipe, and the handler writes a zero when it runs. A background
+thread reads the pipe. If the zero does not arrive, that thread aborts the operations that may be blocking the main
+thread.
 """
 
 from __future__ import annotations
@@ -14,12 +15,15 @@ import threading
 from types import FrameType
 from typing import Callable
 
-_GRACE_MS = 1000  # for an operation to end by itself, which leaves its group usable
+_GRACE_MS = 1000  # time for an operation to complete by itself, which keeps its group usable
 _HANDLED = 0
 
 
 def watch(abort: Callable[[], None]) -> None:
-    """Calls ``abort`` whenever Ctrl-C is stuck. Does nothing where somebody has taken over signals, this function included."""
+    """Call ``abort`` whenever Ctrl-C cannot be handled in time.
+
+    Do nothing if a signal handler or wakeup descriptor is already installed, including by an earlier call.
+    """
     if threading.current_thread() is not threading.main_thread() or signal.getsignal(signal.SIGINT) is not signal.default_int_handler:
         return
     read, write = os.pipe()
@@ -49,7 +53,7 @@ def watch(abort: Callable[[], None]) -> None:
                 abort()
 
     def detach() -> None:
-        """Keeps a child's signals out of the rank's pipe."""
+        """Keep a child process's signals out of the rank's pipe."""
         current = signal.set_wakeup_fd(-1)
         if current != write:
             signal.set_wakeup_fd(current)

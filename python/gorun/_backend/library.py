@@ -1,4 +1,4 @@
-"""Groups of processes, by the library that is written in Go."""
+"""Bindings for the process groups of the Go library."""
 
 from __future__ import annotations
 
@@ -12,11 +12,11 @@ from typing import Any, Sequence
 
 from gorun._native import load
 
-ANYONE = -1  # the peer of a message that any rank may send
+ANYONE = -1  # as the peer of a receive, matches any sender
 
 
 class Kind(enum.IntEnum):
-    """An operation, by the library's number."""
+    """A collective operation. The values match those of the Go library."""
 
     ALL_REDUCE = 0
     REDUCE = 1
@@ -30,7 +30,7 @@ class Kind(enum.IntEnum):
 
 
 class Op(enum.IntEnum):
-    """A reduction, by the library's number."""
+    """A reduction operator. The values match those of the Go library."""
 
     SUM = 1
     PRODUCT = 2
@@ -42,7 +42,7 @@ class Op(enum.IntEnum):
 # The library's gorun_call. Packing it is several times faster than filling a ctypes.Structure.
 _call = struct.Struct("iiiiPPqqPP").pack
 
-_LONGEST_SECONDS = 1e9  # still fits the timers of Go and Python
+_LONGEST_SECONDS = 1e9  # longest timeout; fits the timers of both Go and Python
 
 _forked = False
 
@@ -56,9 +56,9 @@ os.register_at_fork(after_in_child=_note_fork)
 
 
 def refuse_forked() -> None:
-    """Raises in a process that was forked after the library was loaded, because Go's threads are missing there."""
+    """Raise if this process was forked after the library was loaded, because Go's threads don't survive a fork."""
     if _forked:
-        raise RuntimeError("gorun: this process was forked from a rank and is none: only the rank itself can take part in collectives")
+        raise RuntimeError("gorun: this process was forked from a rank and is not a rank: only the rank itself can take part in collectives")
 
 
 @functools.cache
@@ -83,7 +83,7 @@ def _library() -> ctypes.CDLL:
 
 
 def _take(text: int) -> str:
-    """Returns a text that the library has left, and frees its memory."""
+    """Return a string allocated by the library, and free its memory."""
     said = ctypes.string_at(text).decode("utf-8", "replace")
     _library().gorun_free(text)
     return said
@@ -94,7 +94,7 @@ def _error(text: int) -> RuntimeError:
 
 
 def _checked(function: Any, *arguments: Any) -> Any:
-    """Calls a function whose last argument receives its failure."""
+    """Call a function whose last argument receives an error, and raise that error."""
     refuse_forked()
     failed = ctypes.c_void_p()
     result = function(*arguments, failed)
@@ -104,48 +104,55 @@ def _checked(function: Any, *arguments: Any) -> Any:
 
 
 class Group:
-    """This process's end of a group. One thread at a time calls ``do`` and ``exchange``; any thread may call the rest."""
+    """This process's endpoint of a process group.
+
+    Only one thread at a time may call ``do`` and ``exchange``. Any thread may call the other methods.
+    """
 
     def __init__(self, rank: int, size: int, key: str, towards: str, seconds: float, key_only: bool) -> None:
-        """Opens a group whose key all ranks have. ``towards`` is HOST:PORT of rank 0's machine. ``key_only`` leaves out the job's secret."""
+        """Open a group.
+
+        ``key`` must be the same on all ranks. ``towards`` is HOST:PORT of rank 0's machine. If ``key_only`` is true,
+        the job's secret is not used for authentication.
+        """
         self.rank, self.size, self.seconds = rank, size, min(seconds, _LONGEST_SECONDS)
         peer = ctypes.c_void_p()
         opening = json.dumps({"key": key, "towards": towards, "seconds": seconds, "key_only": key_only}).encode()
         self._number = _checked(_library().gorun_open, opening, peer)
         self.hosts = 1
         self._do = _library().gorun_do
-        self.peer: Any = json.loads(_take(peer.value or 0))  # what the other ranks have to know
+        self.peer: Any = json.loads(_take(peer.value or 0))  # connection information for the other ranks
 
     def join(self, peers: Sequence[Any]) -> None:
-        """Connects the ranks."""
+        """Connect to the other ranks."""
         self.hosts = len({peer["host"] for peer in peers})
         _checked(_library().gorun_join, self._number, self.rank, json.dumps(list(peers)).encode())
 
     def do(self, kind: Kind, type: int, op: Op, root: int, dst: int, dst_bytes: int, src: int = 0, src_bytes: int = 0) -> None:
-        """Runs an operation over memory at ``dst`` and ``src``, while other threads go on."""
+        """Run an operation on the memory at ``dst`` and ``src``. Other threads keep running."""
         failed = self._do(self._number, _call(kind, type, op, root, dst, src, dst_bytes, src_bytes, 0, 0))
         if failed:
             raise _error(failed)
 
     def exchange(self, type: int, dst: tuple[int, int], dst_counts: list[int], src: tuple[int, int], src_counts: list[int]) -> None:
-        """Runs an all-to-all. ``dst`` and ``src`` are an address and a length in bytes; counts are elements by rank."""
+        """Run an all-to-all. ``dst`` and ``src`` are (address, bytes) pairs, and counts are elements per rank."""
         counts = [(ctypes.c_int64 * self.size)(*c) for c in (dst_counts, src_counts)]
         failed = self._do(self._number, _call(Kind.ALL_TO_ALL_V, type, 0, 0, dst[0], src[0], dst[1], src[1], *map(ctypes.addressof, counts)))
         if failed:
             raise _error(failed)
 
     def post(self, id: int, send: bool, peer: int, tag: int, type: int, data: tuple[int, int]) -> None:
-        """Begins a message. Its memory is in use until ``finished`` has returned ``id`` or 0."""
+        """Start a send or receive. Its memory must stay valid until ``finished`` returns ``id`` or 0."""
         _checked(_library().gorun_post, self._number, id, send, peer, tag, type, *data)
 
     def finished(self) -> tuple[int, int, Exception | None]:
-        """Waits for a message to end, and returns its id, peer and failure. The id is 0 once the group is closed."""
+        """Wait for a message to complete, and return its id, peer and error. The id is 0 once the group is closed."""
         peer, failed = ctypes.c_int64(), ctypes.c_void_p()
         id = _library().gorun_finished(self._number, peer, failed)
         return id, peer.value, _error(failed.value) if failed.value else None
 
     def set_timeout(self, seconds: float) -> None:
-        """Changes how long an operation may take."""
+        """Set the operation timeout."""
         refuse_forked()
         if seconds <= 0:
             raise ValueError(f"gorun: a timeout of {seconds:g} s: want more than 0")
@@ -153,10 +160,10 @@ class Group:
         _library().gorun_set_timeout(self._number, int(self.seconds * 1e9))
 
     def abort(self, cause: str) -> None:
-        """Makes all operations and messages fail with ``cause``, on all ranks."""
+        """Make all operations and messages fail with ``cause``, on all ranks."""
         refuse_forked()
         _library().gorun_abort_group(self._number, cause.encode(errors="replace"))
 
     def close(self) -> None:
-        """Leaves the group."""
+        """Leave the group."""
         _checked(_library().gorun_close, self._number)

@@ -1,4 +1,4 @@
-"""Operations that run one after the other while the program goes on."""
+"""A queue that runs operations in order, in the background."""
 
 from __future__ import annotations
 
@@ -11,44 +11,45 @@ from typing import Callable
 
 from gorun._backend.work import Work
 
-# A deferred operation waits no longer. torch's C++ may wait for its future unseen, as in the first step of a static graph.
+# Maximum delay of a deferred operation. torch's C++ may wait for its future without our knowledge, as in the first step of a
+# static graph.
 _DEFERRED_SECONDS = 0.5
 
 
 class Line:
-    """Runs operations in the order in which they were given, on a thread of its own.
+    """Runs operations in submission order on a dedicated thread.
 
-    A future's callback may begin operations too, as PowerSGD's does. They run before those that the program has
-    begun since it asked for the future. A callback that is added to a completed future gives the same order, so
-    all ranks agree whatever their timing.
+    A future's callback may also start operations, as PowerSGD's does. Those run before any operations that the program
+    started after it requested the future. Adding a callback to an already completed future yields the same order, so
+    all ranks agree regardless of timing.
 
-    While ``todo`` is empty and nothing is ``running``, a caller may take ``turn`` and run its operation itself,
-    which saves two wake-ups.
+    While ``todo`` is empty and nothing is ``running``, a caller may acquire ``turn`` and run its operation itself,
+    which saves two thread wake-ups.
     """
 
     def __init__(self) -> None:
         self.todo: collections.deque[tuple[Callable[[], None], Work]] = collections.deque()
         self.turn = threading.Lock()
-        self.running: tuple[int, Work] | None = None  # a thread, and the operation that it runs or whose callbacks
+        self.running: tuple[int, Work] | None = None  # a thread ID, and the operation (or its callbacks) that it is running
         self._draining = threading.RLock()  # held during callbacks too
         self._last: Callable[[], Work | None] = lambda: None
-        self._bell: queue.SimpleQueue[bool] = queue.SimpleQueue()  # False ends the thread
+        self._bell: queue.SimpleQueue[bool] = queue.SimpleQueue()  # wakes the thread; False stops it
         self._ended = False
         self._defers = False
         self.thread = threading.Thread(target=self._serve, name="gorun", daemon=True)
         self.thread.start()
 
     def busy(self) -> bool:
-        """Tells whether an operation runs or waits."""
+        """Return whether an operation is running or queued."""
         return bool(self.todo) or self.turn.locked()
 
     def calling_back(self) -> Work | None:
-        """Returns the operation whose callbacks this thread is running, if any."""
+        """Return the operation whose callbacks this thread is running, if any."""
         running = self.running
         return running[1] if running and running[0] == threading.get_ident() else None
 
     def put(self, do: Callable[[], None], work: Work) -> None:
-        """Runs ``do`` in its turn, then finishes ``work``."""
+        """Queue ``do``, and complete ``work`` after it has run."""
         parent = self.calling_back()
         if parent is not None and not parent.overtaken:
             self.todo.appendleft((do, work))
@@ -61,7 +62,10 @@ class Line:
             self._bell.put(True)
 
     def defer(self, do: Callable[[], None], work: Work) -> None:
-        """Like ``put``, but wakes no thread. ``do`` runs with the next ``put`` or ``drain``, or when somebody waits for ``work``."""
+        """Like ``put``, but without waking the thread.
+
+        ``do`` runs on the next ``put`` or ``drain``, or when a caller waits for ``work``.
+        """
         work.hurry = self.drain
         self._append(do, work)
         if not self._defers:
@@ -82,7 +86,7 @@ class Line:
             self.drain()
 
     def drain(self) -> None:
-        """Runs the waiting operations on this thread."""
+        """Run the queued operations on this thread."""
         while self.todo:
             with self._draining:
                 if self.todo:
@@ -106,7 +110,7 @@ class Line:
             raise error
 
     def end(self) -> None:
-        """Returns when all operations are done. Later ones run on their caller's thread."""
+        """Wait for all operations and stop the thread. Later operations run on their caller's thread."""
         self._ended = True
         self._bell.put(False)
         self.thread.join()

@@ -1,4 +1,4 @@
-"""How a process group begins and ends, and what torch asks about it."""
+"""Setup, teardown and metadata of a process group."""
 
 from __future__ import annotations
 
@@ -24,7 +24,7 @@ _lines: dict[Group, Line] = {}  # of the groups that this process is in
 
 
 def _towards(store: Any) -> str:
-    """Returns HOST:PORT of a machine that all ranks reach. The route there decides where this rank listens."""
+    """Return HOST:PORT of a machine that all ranks can reach. This rank listens on the interface that routes there."""
     while hasattr(store, "underlying_store"):
         store = store.underlying_store
     host = os.environ.get("MASTER_ADDR") or str(getattr(store, "host", "127.0.0.1"))
@@ -40,13 +40,13 @@ def _join(store: Any, prefix: str, rank: int, size: int, seconds: float, key_onl
         peers = [json.loads(store.get(f"{prefix} peer {r}")) for r in range(size)]
         if len({peer.get("has_secret") for peer in peers}) == 1:
             if rank == 0:
-                store.add("gorun groups", 1)  # all ranks have read it, and none gets past join without this one
+                store.add("gorun groups", 1)  # all ranks have read the counter, and none completes join without rank 0
             group.join(peers)
             return group
     except BaseException:
         group.close()
         raise
-    group.close()  # a wrapper has kept the job's secret from some ranks
+    group.close()  # a wrapper process withheld the job's secret from some ranks
     return _join(store, prefix + " again", rank, size, seconds, key_only=True)
 
 
@@ -59,16 +59,17 @@ def _interrupt() -> None:
 def _leave(group: Group, line: Line, mailbox: Mailbox, pid: int) -> None:
     if os.getpid() != pid:
         return
-    if threading.current_thread() in (line.thread, mailbox.thread) or line.calling_back() is not None:  # by a callback or the garbage collector
+    # Called from a callback or the garbage collector.
+    if threading.current_thread() in (line.thread, mailbox.thread) or line.calling_back() is not None:
         threading.Thread(target=_leave, args=(group, line, mailbox, pid), daemon=False).start()
         return
     error = sys.exc_info()[1] or getattr(sys, "last_value", None)
     if error is not None and not (isinstance(error, SystemExit) and not error.code) and line.busy():
-        group.abort(f"rank {group.rank} ends with {error!r}")  # the others may never come
+        group.abort(f"rank {group.rank} is exiting with {error!r}")  # the other ranks may never arrive
     try:
         line.end()
     except BaseException as e:
-        group.abort(f"rank {group.rank} ends with {e!r}")
+        group.abort(f"rank {group.rank} is exiting with {e!r}")
         raise
     finally:
         with line.turn:
@@ -78,34 +79,34 @@ def _leave(group: Group, line: Line, mailbox: Mailbox, pid: int) -> None:
 
 
 class Member(dist.ProcessGroup):  # type: ignore[misc]
-    """A process group without its operations."""
+    """Base class of the process group, without the collective operations."""
 
-    # torch 2 asks a group for the C++ backend of a device, and the backend for these. This group answers for both.
+    # torch 2 asks a group for a device's C++ backend, and reads these attributes from it. This class is both group and backend.
     supports_coalescing = False
     supports_splitting = False
 
     def __init__(self, store: Any, rank: int, size: int, timeout: timedelta) -> None:
         super().__init__(rank, size)
         self._store, self._name, self._description = store, "", ""
-        self._sequence = 0  # operations that this rank has begun
+        self._sequence = 0  # number of operations that this rank has started
         refuse_forked()
-        # A store may outlive a group and serve another of the same name, as torchrun's does.
+        # A store may outlive a group and be reused by another group of the same name, as torchrun's is.
         self._prefix = f"gorun {store.add('gorun groups', 0)}"
         self._group = _join(store, self._prefix, rank, size, timeout.total_seconds())
         self._line = _lines[self._group] = Line()
         self._mailbox = Mailbox(self._group)
-        # A process that just vanished at its end would look lost to ranks that are still in the last operation.
+        # Leave cleanly at exit. Otherwise, ranks that are still in the last operation would consider this one lost.
         self._end = weakref.finalize(self, _leave, self._group, self._line, self._mailbox, os.getpid())
-        multiprocessing.util.Finalize(self, self._end, exitpriority=0)  # its forked processes skip atexit
+        multiprocessing.util.Finalize(self, self._end, exitpriority=0)  # processes forked by multiprocessing skip atexit
         ctrl_c.watch(_interrupt)
 
     def shutdown(self) -> None:
-        """Leaves the group, after the collectives that were begun have ended."""
+        """Leave the group after all started collectives have completed."""
         self._end()
 
     def abort(self) -> None:
-        """Leaves the group at once. Operations fail on all ranks."""
-        self._group.abort(f"rank {self._group.rank} has aborted the process group")
+        """Leave the group immediately. Operations fail on all ranks."""
+        self._group.abort(f"rank {self._group.rank} aborted the process group")
         self._end()
 
     def set_timeout(self, timeout: timedelta) -> None:
@@ -128,7 +129,7 @@ class Member(dist.ProcessGroup):  # type: ignore[misc]
     def setGroupDesc(self, description: str) -> None:
         self._description = description
 
-    # The same for Python's callers, because not every torch passes their calls on to a subclass.
+    # Aliases for Python callers, because some versions of torch don't dispatch these calls to a subclass.
     group_name, group_desc = property(getGroupName), property(getGroupDesc)
     _set_group_name, _set_group_desc = setGroupName, setGroupDesc
 
@@ -136,7 +137,7 @@ class Member(dist.ProcessGroup):  # type: ignore[misc]
         return self._sequence
 
     def _set_sequence_number_for_group(self) -> None:
-        """Does nothing, because all ranks count from 0."""
+        """Do nothing, because all ranks count from 0."""
 
     def get_group_store(self) -> Any:
         return self._store

@@ -1,4 +1,4 @@
-"""Tensors that one rank sends to another."""
+"""Point-to-point sends and receives."""
 
 from __future__ import annotations
 
@@ -28,7 +28,7 @@ class Message(Work):
         self.data = plain(t) if send else room(t)
 
     def deliver(self, peer: int, error: Exception | None) -> None:
-        """Ends the message, whose data the library no longer uses."""
+        """Complete the message, after the library has finished with its data."""
         self._peer = peer
         if error is None and not self._send:
             try:
@@ -38,7 +38,7 @@ class Message(Work):
         self.finish(error)
 
     def wait(self, timeout: timedelta | None = None) -> bool:
-        """The group's timeout counts from here, so a receive may be posted long before its message is sent."""
+        """Wait for the message. The group's timeout starts here, so a receive may be posted long before its send."""
         if not timeout and not self.ends_within(self._group.seconds):
             what = ("send to " if self._send else "receive from ") + ("any rank" if self._peer == ANYONE else f"rank {self._peer}")
             self._group.abort(f"rank {self._group.rank} has waited {self._group.seconds:g} s to {what} with tag {self._tag}")
@@ -54,7 +54,10 @@ uncompiled(Message, ["wait"])
 
 
 class Mailbox:
-    """The messages of a group. The library moves them, and a thread that starts with the first one reports their ends."""
+    """Tracks a group's pending messages.
+
+    The library transfers the data. A thread, started by the first message, reports completions.
+    """
 
     def __init__(self, group: Group) -> None:
         self._group = group
@@ -64,7 +67,7 @@ class Mailbox:
         self.thread = threading.Thread(target=self._serve, name="gorun messages", daemon=True)
 
     def post(self, t: Tensor, send: bool, peer: int, tag: int) -> Message:
-        """Begins to send or to receive ``t``."""
+        """Start sending or receiving ``t``."""
         refuse_forked()
         with self._starting:
             if self.thread.ident is None:
@@ -88,12 +91,15 @@ class Mailbox:
             self._open.popitem()[1].finish(RuntimeError("gorun: the process group was destroyed"))
 
     def end(self) -> None:
-        """Returns when all messages have ended. The group is closed."""
+        """Wait until all messages have completed. The group must already be closed."""
         if self.thread.ident is not None:
             self.thread.join()
 
     def monitored_barrier(self, seconds: float) -> None:
-        """All ranks report to rank 0. It answers them, or names those that are late to all and ends the group."""
+        """Run a barrier in which all ranks report to rank 0.
+
+        Rank 0 replies to them or, on timeout, aborts the group with an error that names the late ranks.
+        """
         nothing, others = torch.empty(0, dtype=torch.uint8, device="cpu"), range(1, self._group.size)
         if self._group.rank != 0:
             self.post(nothing, True, 0, _BARRIER_TAG).wait()

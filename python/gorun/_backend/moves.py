@@ -1,6 +1,6 @@
-"""Collectives that move torch's tensors of any type, and compute nothing.
+"""Collectives that only copy data, and so accept tensors of any dtype.
 
-Those that return a ``Run`` check their arguments at once. The ``Run`` is called when its turn has come.
+Functions that return a ``Run`` validate their arguments immediately. The ``Run`` is called later, in queue order.
 """
 
 from __future__ import annotations
@@ -16,29 +16,29 @@ Run = Callable[[], None]
 
 
 def check_root(group: Group, root: int) -> None:
-    """Refuses a root outside the group."""
+    """Raise if ``root`` is not a rank of the group."""
     if not 0 <= root < group.size:
         raise ValueError(f"gorun: root {root}: want a rank from 0 to {group.size - 1}")
 
 
 def check_parts(group: Group, parts: Sequence[Tensor], like: Tensor, even: bool = True) -> None:
-    """Wants a tensor of ``like``'s type for each rank and, where ``even``, of its length."""
+    """Raise unless ``parts`` has one tensor per rank with the dtype of ``like`` and, if ``even``, its length."""
     if len(parts) != group.size:
         raise ValueError(f"gorun: a list of {len(parts)} tensors: want one for each of {group.size} ranks")
     for rank, part in enumerate(parts):
         if part.dtype != like.dtype or (even and part.numel() != like.numel()):
             mine, theirs = f"{like.numel()} elements of {like.dtype}", f"{part.numel()} of {part.dtype}"
-            raise ValueError(f"gorun: rank {group.rank} has {mine}, and the tensor for rank {rank} {theirs}: want them alike")
+            raise ValueError(f"gorun: rank {group.rank} has {mine}, and the tensor for rank {rank} {theirs}: they must match")
 
 
 def check_whole(count: int, whole: Tensor, part: Tensor) -> None:
-    """Wants ``whole`` to hold ``count`` tensors like ``part``."""
+    """Raise unless ``whole`` has the dtype of ``part`` and ``count`` times its length."""
     if whole.dtype != part.dtype or whole.numel() != count * part.numel():
         raise ValueError(f"gorun: a tensor with {whole.numel()} elements of {whole.dtype}: want {count} × {part.numel()} of {part.dtype}")
 
 
 def move(group: Group, kind: Kind, output: Tensor | None, input: Tensor | None, root: int = 0) -> None:
-    """Runs an operation now. A tensor that this rank has no use for is None."""
+    """Run an operation immediately. Pass None for a tensor that this rank doesn't need."""
     dst = None if output is None else room(output)
     src = None if input is None else plain(input)
     group.do(kind, type_of(src if dst is None else dst), Op.SUM, root, *span(dst), *span(src))
@@ -47,13 +47,13 @@ def move(group: Group, kind: Kind, output: Tensor | None, input: Tensor | None, 
 
 
 def broadcast(group: Group, t: Tensor, root: int) -> Run:
-    """Copies ``root``'s ``t`` to that of all ranks."""
+    """Copy ``t`` from ``root`` to all ranks."""
     check_root(group, root)
     return lambda: move(group, Kind.BROADCAST, plain(t) if group.rank == root else t, None, root)
 
 
 def gather(group: Group, kind: Kind, outputs: Sequence[Tensor], t: Tensor, root: int = 0) -> Run:
-    """Copies rank r's ``t`` to ``outputs[r]``: on ``root`` for GATHER, on all ranks for ALL_GATHER."""
+    """Copy rank r's ``t`` to ``outputs[r]``: on ``root`` for GATHER, on all ranks for ALL_GATHER."""
     if kind == Kind.GATHER and group.rank != root:
         return gather_single(group, kind, None, t, root)
     check_parts(group, outputs, t)
@@ -76,7 +76,7 @@ def gather_single(group: Group, kind: Kind, whole: Tensor | None, t: Tensor, roo
 
 
 def scatter(group: Group, t: Tensor, inputs: Sequence[Tensor], root: int) -> Run:
-    """Copies ``root``'s ``inputs[r]`` to rank r's ``t``."""
+    """Copy ``root``'s ``inputs[r]`` to rank r's ``t``."""
     check_root(group, root)
     if group.rank != root:
         return lambda: move(group, Kind.SCATTER, t, None, root)
@@ -85,7 +85,7 @@ def scatter(group: Group, t: Tensor, inputs: Sequence[Tensor], root: int) -> Run
 
 
 def all_to_all(group: Group, outputs: Sequence[Tensor], inputs: Sequence[Tensor]) -> Run:
-    """Sends ``inputs[r]`` to rank r, and receives ``outputs[r]`` from it."""
+    """Send ``inputs[r]`` to rank r, and receive ``outputs[r]`` from it."""
     for parts in (inputs, outputs):
         check_parts(group, parts, inputs[0] if inputs else None, even=False)
 
@@ -99,9 +99,9 @@ def all_to_all(group: Group, outputs: Sequence[Tensor], inputs: Sequence[Tensor]
 
 
 def all_to_all_single(group: Group, output: Tensor, input: Tensor, output_rows: Sequence[int], input_rows: Sequence[int]) -> Run:
-    """Like ``all_to_all``, for rows of one tensor. Without numbers of rows, all ranks get equally many."""
+    """Like ``all_to_all``, for the rows of one tensor. Without split sizes, the rows are split evenly."""
     if output.dtype != input.dtype:
-        raise ValueError(f"gorun: an input of {input.dtype} and an output of {output.dtype}: want them alike")
+        raise ValueError(f"gorun: an input of {input.dtype} and an output of {output.dtype}: they must match")
     dst_counts, src_counts = _counts(group.size, output, output_rows), _counts(group.size, input, input_rows)
 
     def run() -> None:
@@ -116,10 +116,10 @@ def _counts(size: int, t: Tensor, shares: Sequence[int]) -> list[int]:
     rows = t.shape[0] if t.dim() else 1
     if not shares:
         if rows % size:
-            raise ValueError(f"gorun: {rows} rows, which {size} ranks can't share evenly: say how many each gets")
+            raise ValueError(f"gorun: {rows} rows cannot be split evenly among {size} ranks: pass split sizes")
         shares = [rows // size] * size
     if len(shares) != size or sum(shares) != rows or min(shares) < 0:
-        raise ValueError(f"gorun: split sizes {list(shares)}: want {size} of them that add up to {rows} rows")
+        raise ValueError(f"gorun: split sizes {list(shares)}: want {size} sizes that add up to {rows} rows")
     return [n * (t.numel() // max(rows, 1)) for n in shares]
 
 
@@ -129,13 +129,13 @@ def _exchange(group: Group, dst: Tensor, dst_counts: list[int], src: Tensor, src
 
 
 def barrier(group: Group, seconds: float) -> Run:
-    """Waits for all ranks. Positive ``seconds`` replace the group's timeout."""
+    """Wait for all ranks. A positive ``seconds`` overrides the group's timeout."""
 
     def run() -> None:
         usual = group.seconds
         if seconds > 0:
             group.set_timeout(seconds)
-        group.do(Kind.BARRIER, 0, Op.SUM, 0, 0, 0)  # a failure ends the group, whose timeout then has no use
+        group.do(Kind.BARRIER, 0, Op.SUM, 0, 0, 0)  # a failure closes the group, so the timeout need not be restored
         if seconds > 0:
             group.set_timeout(usual)
 

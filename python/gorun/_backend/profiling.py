@@ -1,4 +1,4 @@
-"""Shows operations to torch.profiler."""
+"""Record operations in torch.profiler."""
 
 from __future__ import annotations
 
@@ -12,7 +12,7 @@ profiling: Callable[[], bool] = torch.autograd._profiler_enabled
 
 
 def profiled(name: str, begin: Callable[[], Work]) -> Work:
-    """Begins an operation, and records an event that lasts until it has ended."""
+    """Start an operation, and record a profiler event that lasts until it completes."""
     with torch.autograd.profiler.record_function("gorun:" + name) as event:
         work = begin()
         if not work.is_completed():

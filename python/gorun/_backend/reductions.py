@@ -1,6 +1,6 @@
-"""Reductions of torch's tensors, including those that the library has no kernel for.
+"""Reductions of torch tensors, including those for which the Go library has no kernel.
 
-Each function checks its arguments at once, and returns the operation to run when its turn has come.
+Each function validates its arguments immediately, and returns the operation to run later, in queue order.
 """
 
 from __future__ import annotations
@@ -16,27 +16,27 @@ from gorun._backend.library import Group, Kind, Op
 from gorun._backend.moves import Run, check_parts, check_root, check_whole, move
 from gorun._backend.staging import TYPES, buffer, pack, plain, room, span, store, type_of
 
-# By torch's number of a reduction, which is its hash.
+# Keyed by torch's numeric code for a reduction, which is its hash.
 SUM = hash(ReduceOp.SUM)
 OPS = {SUM: Op.SUM, hash(ReduceOp.AVG): Op.AVERAGE, hash(ReduceOp.PRODUCT): Op.PRODUCT, hash(ReduceOp.MIN): Op.MIN, hash(ReduceOp.MAX): Op.MAX}
 _BITWISE = {hash(ReduceOp.BAND): torch.bitwise_and, hash(ReduceOp.BOR): torch.bitwise_or, hash(ReduceOp.BXOR): torch.bitwise_xor}
 
-_PIECE = 1 << 16  # elements that a bitwise reduction gathers from each rank at once
+_PIECE = 1 << 16  # elements per rank that a bitwise reduction gathers at a time
 
 
 def code_of(opts: Any) -> int:
-    """Returns torch's number of the reduction in options, or of a reduction itself."""
+    """Return torch's numeric code for the reduction in ``opts``, which may also be a ReduceOp."""
     return SUM if opts is None else hash(getattr(opts, "reduceOp", opts))
 
 
 def _reducer(group: Group, dtype: torch.dtype, code: int, kind: Kind = Kind.ALL_REDUCE, root: int = 0) -> Callable[[Tensor], None]:
-    """Returns a function that reduces a plain tensor in place."""
+    """Return a function that reduces a plain tensor in place."""
     if code in _BITWISE:
         if dtype.is_floating_point or dtype.is_complex:
             raise ValueError(f"gorun: a bitwise reduction of {dtype}: want integers or bool")
         return functools.partial(_bitwise, group, code)
     if code not in OPS:
-        raise ValueError("gorun: it reduces by SUM, AVG, PRODUCT, MIN, MAX, BAND, BOR and BXOR, and by nothing else")
+        raise ValueError("gorun: unsupported reduction: want SUM, AVG, PRODUCT, MIN, MAX, BAND, BOR or BXOR")
     op = Op.MAX if dtype == torch.bool and code == SUM else OPS[code]
 
     def directly(t: Tensor) -> None:
@@ -63,7 +63,10 @@ def _gathered(group: Group, t: Tensor) -> Tensor:
 
 
 def _agree(group: Group, what: str) -> None:
-    """Raises on all ranks unless all say the same. The library can't compare what it only sees as an all-gather."""
+    """Raise on all ranks unless all pass the same description.
+
+    The library cannot check this itself, because it sees the operation only as an all-gather.
+    """
     rows = _gathered(group, torch.tensor(list(what.encode().ljust(128)[:128]), dtype=torch.uint8, device="cpu"))
     said = [bytes(row).decode().rstrip() for row in rows.tolist()]
     for rank, theirs in enumerate(said):
@@ -79,7 +82,7 @@ def _bitwise(group: Group, code: int, t: Tensor) -> None:
 
 
 def _sparse_sum(group: Group, t: Tensor) -> None:
-    """Gathers all ranks' entries, padded to the most that a rank has, and adds those of equal indices."""
+    """Sum a sparse tensor: gather all ranks' entries, padded to the largest count, and add those with equal indices."""
     _agree(group, f"a sum of {t.dtype} {list(t.shape)} with {t.sparse_dim()} sparse dimensions")
     own = t.detach().cpu().coalesce()
     counts = _gathered(group, torch.tensor(len(own.values()), device="cpu")).tolist()
@@ -89,15 +92,15 @@ def _sparse_sum(group: Group, t: Tensor) -> None:
         padded[: len(rows)] = rows
         return pack([part[:n] for part, n in zip(_gathered(group, padded), counts)]).view(sum(counts), *rows.shape[1:])
 
-    unchecked = {"check_invariants": False} if hasattr(torch.sparse, "check_sparse_tensor_invariants") else {}  # or torch 2 warns
+    unchecked = {"check_invariants": False} if hasattr(torch.sparse, "check_sparse_tensor_invariants") else {}  # otherwise torch 2 warns
     store(t, torch.sparse_coo_tensor(of_all(own.indices().t()).t(), of_all(own.values()), t.shape, device="cpu", **unchecked).coalesce())
 
 
 def all_reduce(group: Group, t: Tensor, code: int) -> Run:
-    """Leaves the reduction of all ranks' ``t`` in each."""
+    """Reduce ``t`` across all ranks, in place."""
     if t.is_sparse:
         if code != SUM:
-            raise ValueError("gorun: sparse tensors are reduced by SUM only: make it dense first")
+            raise ValueError("gorun: sparse tensors support only SUM: make the tensor dense first")
         return lambda: _sparse_sum(group, t)
     in_place = _reducer(group, t.dtype, code)
 
@@ -110,7 +113,7 @@ def all_reduce(group: Group, t: Tensor, code: int) -> Run:
 
 
 def reduce(group: Group, t: Tensor, code: int, root: int) -> Run:
-    """Leaves the reduction in ``root``'s ``t``. That of other ranks stays as it is."""
+    """Reduce into ``t`` on ``root``. On other ranks, ``t`` is unchanged."""
     check_root(group, root)
     in_place = _reducer(group, t.dtype, code, Kind.REDUCE, root)
 
@@ -124,7 +127,7 @@ def reduce(group: Group, t: Tensor, code: int, root: int) -> Run:
 
 
 def reduce_scatter(group: Group, output: Tensor, parts: Sequence[Tensor], code: int) -> Run:
-    """Leaves the reduction of all ranks' ``parts[r]`` in rank r's ``output``."""
+    """Reduce all ranks' ``parts[r]`` into ``output`` on rank r."""
     check_parts(group, parts, output, even=False)
     check_whole(1, parts[group.rank], output)
     return _reduce_scatter(group, output, parts, [p.numel() for p in parts], code)

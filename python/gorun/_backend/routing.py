@@ -1,4 +1,4 @@
-"""Hands collectives of CUDA tensors to torch's NCCL."""
+"""Route collectives on CUDA tensors to torch's NCCL backend."""
 
 from __future__ import annotations
 
@@ -13,20 +13,20 @@ from gorun._backend.compiling import uncompiled
 from gorun._backend.library import refuse_forked
 from gorun._backend.member import Member
 
-# Messages are not among them: those of a batch would wait for each other in NCCL, because torch groups them only in C++.
+# Sends and receives are not routed. Those of a batch would deadlock in NCCL, because torch groups them only in C++.
 _COLLECTIVES = """allreduce allreduce_coalesced reduce broadcast allgather all_gather_single all_gather_single_coalesced gather gather_single
     scatter reduce_scatter reduce_scatter_single reduce_scatter_single_coalesced alltoall all_to_all_single""".split()  # noqa: SIM905
 
 
 def _first(value: Any) -> Any:
-    """Returns the first tensor of nested arguments."""
+    """Return the first tensor in nested arguments."""
     if not isinstance(value, (list, tuple)):
         return value
     return next((found for found in map(_first, value) if found is not None), None)
 
 
 class Routes(Member):
-    """Connects NCCL at the first collective that needs it, and ends it with the group."""
+    """Creates the NCCL group at the first collective that needs it, and shuts it down with the process group."""
 
     def __init__(self, store: Any, rank: int, size: int, timeout: timedelta) -> None:
         super().__init__(store, rank, size, timeout)
@@ -64,7 +64,7 @@ def _route(own: Callable[..., Any], name: str) -> Callable[..., Any]:
 
 
 def with_nccl(group: type[Member]) -> type[Member]:
-    """Returns a subclass of a process group, in which NCCL has each collective that it knows by any of its names."""
+    """Return a subclass of ``group`` that routes each collective to NCCL, if NCCL supports it under any of its names."""
     methods = {}
     for own in (vars(group)[name] for name in _COLLECTIVES):
         names = [name for name, method in vars(group).items() if method is own]

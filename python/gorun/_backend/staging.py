@@ -1,4 +1,4 @@
-"""Tensors as plain host memory, which is all that the library reads and writes."""
+"""Stage tensors in contiguous host memory, the only kind that the Go library can access."""
 
 from __future__ import annotations
 
@@ -7,25 +7,25 @@ from typing import Iterable, Sequence
 import torch
 from torch import Tensor
 
-# The types that the library computes with, by its numbers.
+# The dtypes that the library can reduce, and its codes for them.
 TYPES = {torch.float32: 1, torch.float64: 2, torch.float16: 3, torch.bfloat16: 4, torch.int8: 5, torch.int32: 6, torch.int64: 7, torch.uint8: 8}
 
-_CLASSES = (Tensor, torch.nn.Parameter)  # other subclasses may only wrap their data
+_CLASSES = (Tensor, torch.nn.Parameter)  # other subclasses may be wrappers without their own storage
 _STRIDED = torch.strided
 
 
 def type_of(t: Tensor) -> int:
-    """Returns the library's number for ``t``'s type. Types that it doesn't know travel as bytes."""
+    """Return the library's code for the dtype of ``t``. Unsupported dtypes are transferred as bytes."""
     return TYPES.get(t.dtype) or TYPES[torch.uint8]
 
 
 def is_plain(t: Tensor) -> bool:
-    """Tells whether ``t``'s elements lie in host memory, in order and as they read."""
+    """Return whether ``t`` is plain: dense, contiguous, in host memory, and without a lazy negation or conjugation."""
     return type(t) in _CLASSES and t.is_cpu and t.layout is _STRIDED and t.is_contiguous() and not t.is_neg() and not t.is_conj()
 
 
 def span(t: Tensor | None) -> tuple[int, int]:
-    """Returns the address of a plain tensor and its length in bytes. The caller keeps the tensor alive."""
+    """Return the address of a plain tensor and its length in bytes. The caller keeps the tensor alive."""
     if t is None:
         return 0, 0
     address, length = t.data_ptr(), t.numel() * t.element_size()
@@ -35,7 +35,7 @@ def span(t: Tensor | None) -> tuple[int, int]:
 
 
 def buffer(shape: Sequence[int], like: Tensor) -> Tensor:
-    """Returns host memory of ``like``'s type, which is pinned where ``like`` is on a GPU."""
+    """Return a host tensor with the dtype of ``like``, pinned if ``like`` is on a GPU."""
     if like.layout is not _STRIDED:
         raise ValueError(f"gorun: a tensor of layout {like.layout}: make it dense first; only all_reduce takes sparse tensors")
     return torch.empty(shape, dtype=like.dtype, device="cpu", pin_memory=like.is_cuda)
@@ -47,26 +47,26 @@ def _fetch(into: Tensor, t: Tensor) -> Tensor:
 
 
 def plain(t: Tensor) -> Tensor:
-    """Returns ``t`` where it is plain, or else a plain copy."""
+    """Return ``t`` if it is plain, and otherwise a plain copy."""
     return t if is_plain(t) else _fetch(buffer(t.shape, t), t)
 
 
 def room(t: Tensor) -> Tensor:
-    """Like ``plain``, for a tensor that is only written."""
+    """Like ``plain``, but without copying the contents, for a tensor that is only written."""
     return t if is_plain(t) else buffer(t.shape, t)
 
 
 def store(t: Tensor, values: Tensor) -> None:
-    """Writes a result to ``t``, unless it was computed there."""
+    """Write a result to ``t``, unless it was computed there."""
     if values is not t:
-        # Both modes belong to a thread, and this may not be the caller's.
+        # Both modes are thread-local, and this may not be the caller's thread.
         with torch.inference_mode(t.is_inference()), torch.no_grad():
             shaped = values if values.shape == t.shape else values.view(t.shape)
             t.copy_(shaped if t.is_cuda else shaped.to(t.device))
 
 
 def pack(parts: Sequence[Tensor]) -> Tensor:
-    """Returns a plain copy of tensors of one type, one after the other."""
+    """Return a plain, flat concatenation of tensors of one dtype."""
     counts = [p.numel() for p in parts]
     packed = buffer([sum(counts)], parts[0])
     for part, place in zip(parts, packed.split(counts)):
@@ -75,13 +75,13 @@ def pack(parts: Sequence[Tensor]) -> Tensor:
 
 
 def unpack(parts: Sequence[Tensor], packed: Tensor) -> None:
-    """Undoes ``pack``."""
+    """Undo ``pack``."""
     for part, values in zip(parts, packed.split([p.numel() for p in parts])):
         store(part, values)
 
 
 def await_devices(tensors: Iterable[Tensor]) -> None:
-    """Waits for the caller's streams, because the thread that copies the tensors uses others."""
+    """Synchronize the caller's streams, because the thread that copies the tensors uses different streams."""
     for device in {t.device for t in tensors if not t.is_cpu}:
         module = getattr(torch, device.type, None)
         if module is not None and hasattr(module, "current_stream"):

@@ -1,4 +1,4 @@
-"""Operations as torch waits for them."""
+"""Work objects, through which torch waits for operations."""
 
 from __future__ import annotations
 
@@ -16,24 +16,25 @@ from gorun._backend.library import refuse_forked
 
 
 class Work(_distributed_c10d.Work):  # type: ignore[misc]
-    """An operation that some thread finishes."""
+    """An asynchronous operation, which any thread may complete."""
 
     def __init__(self, result: list[torch.Tensor]) -> None:
         super().__init__()
         self.hurry: Callable[[], None] | None = None  # runs a deferred operation
         self.has_future = False
-        self.overtaken = False  # another operation was begun before anybody asked for its future
+        self.overtaken = False  # another operation started before this one's future was requested
         self._result = result
         self._error: BaseException | None = None
         self._done = threading.Event()
         self._lock = threading.Lock()
-        self._triggers: list[Any] = []  # of the futures that were handed out
+        self._triggers: list[Any] = []  # one for each future handed out
         self._kept: collections.deque[Work] | None = None
 
     def keep_in(self, kept: collections.deque[Work]) -> None:
-        """Stays in ``kept`` until somebody waits.
+        """Keep this object alive in ``kept`` until it is waited for.
 
-        The C++ of older torch holds only its own half of this object, and waits for ever where the Python half is gone.
+        In older versions of torch, C++ holds only the C++ half of this object, and hangs if the Python half is
+        collected.
         """
         self._kept = kept
         kept.append(self)
@@ -42,11 +43,11 @@ class Work(_distributed_c10d.Work):  # type: ignore[misc]
         refuse_forked()
         kept, self._kept = self._kept, None
         if kept is not None:
-            with contextlib.suppress(ValueError):  # later ones have displaced it
+            with contextlib.suppress(ValueError):  # already evicted by later operations
                 kept.remove(self)
 
     def finish(self, error: BaseException | None) -> None:
-        """Wakes those who wait, and runs the callbacks of futures on this thread."""
+        """Complete the operation: wake all waiters, and run the futures' callbacks on this thread."""
         with self._lock:
             self._error = error
             self._done.set()
@@ -54,24 +55,24 @@ class Work(_distributed_c10d.Work):  # type: ignore[misc]
             self._triggers.pop(0).set_result(None)
 
     def ends_within(self, seconds: float | None) -> bool:
-        """Waits for the operation, and tells whether it has ended."""
+        """Wait up to ``seconds`` for the operation, and return whether it completed."""
         self._claim()
         if self.hurry is not None:
             self.hurry()
         return self._done.wait(seconds)
 
     def get_future(self) -> Any:
-        """Returns a future of the operation's tensors."""
+        """Return a future of the operation's tensors."""
         self._claim()
         self.has_future = True
         trigger = torch.futures.Future()
-        # A callback's exception reaches those who wait in C++, such as DistributedDataParallel. That of set_exception does not.
+        # An exception from a callback reaches C++ waiters such as DistributedDataParallel. One from set_exception does not.
         future = trigger.then(lambda _: self.result())
         self.complete_with(trigger)
         return future
 
     def complete_with(self, trigger: Any) -> None:
-        """Sets a future to None when the operation has ended."""
+        """Set the result of the future ``trigger`` to None when the operation completes."""
         with self._lock:
             if not self._done.is_set():
                 self._triggers.append(trigger)
@@ -79,10 +80,10 @@ class Work(_distributed_c10d.Work):  # type: ignore[misc]
         trigger.set_result(None)
 
     def wait(self, timeout: timedelta | None = None) -> bool:
-        """Returns when the operation is done, and raises what went wrong. After ``timeout`` it raises, and the operation goes on."""
+        """Wait for the operation and raise its error, if any. On timeout, raise without canceling the operation."""
         seconds = timeout.total_seconds() if timeout else 0
         if not self.ends_within(seconds if seconds > 0 else None):
-            raise RuntimeError(f"gorun: the operation has not ended within {seconds:g} s")
+            raise RuntimeError(f"gorun: the operation did not complete within {seconds:g} s")
         self.result()
         return True
 
@@ -102,9 +103,9 @@ class Work(_distributed_c10d.Work):  # type: ignore[misc]
 
 
 class TypedWork(Work):
-    """Its future holds a C++ list of tensors, which DDP's built-in FP16_COMPRESS hook insists on.
+    """A Work whose future holds a C++ list of tensors, as DDP's built-in FP16_COMPRESS hook requires.
 
-    Python can make such a future only from a value that is ready, so ``get_future`` waits.
+    Python can create such a future only from an existing value, so ``get_future`` blocks.
     """
 
     def get_future(self) -> Any:
@@ -113,7 +114,7 @@ class TypedWork(Work):
 
 
 class Done(Work):
-    """An operation that has succeeded on the caller's thread."""
+    """An operation that has already succeeded on the caller's thread."""
 
     def __init__(self, result: list[torch.Tensor]) -> None:
         super().__init__(result)

@@ -1,1 +1,1 @@
-"""What gorun adds to a torch.distributed job that it has started, whatever the backend."""
+"""Rendezvous and hang detection for torch.distributed jobs that gorun starts, with any backend."""

@@ -1,4 +1,4 @@
-"""Gives ``init_process_group`` a store that lasts as long as any rank, as torchrun's does."""
+"""Give ``init_process_group`` a store that outlives every rank, as torchrun's does."""
 
 from __future__ import annotations
 
@@ -21,7 +21,7 @@ _held: dict[int, Any] = {}  # by process ID: a connection that keeps the server 
 
 
 def install() -> None:
-    """Takes over the store at the port that gorun has chosen. Other stores stay as torch makes them."""
+    """Take over creation of the store at the port that gorun chose. Other stores are unaffected."""
     module: Any = sys.modules.get("torch.distributed.rendezvous")
     if "GORUN_TORCH_PORT" in os.environ and hasattr(module, "_create_c10d_store") and os.path.isdir("/proc/self/fd"):
         module._create_c10d_store = functools.partial(_create, module._create_c10d_store)
@@ -32,14 +32,14 @@ def _create(torchs: Callable[..., Any], host: str, port: int, rank: int, size: i
         return torchs(host, port, rank, size, timeout, *more, **named)
     first = os.getpid() not in _held
     if rank == 0 and first and not _serve(host, port, timeout):
-        store = torchs(host, port, rank, size, timeout, *more, **named)  # it says what is wrong with the port
+        store = torchs(host, port, rank, size, timeout, *more, **named)  # torch reports what is wrong with the port
     else:
         store = dist.TCPStore(host, port, size, False, timeout)
     if first:
         _held[os.getpid()] = own = dist.PrefixStore("gorun", dist.TCPStore(host, port, size, False, _BRIEFLY))
         watchdog.start(own, rank, size)
     own = _held[os.getpid()]
-    # Each default group gets its own keys, or gloo would read the addresses of the one before.
+    # Each default group gets its own keys. Otherwise gloo would read the previous group's addresses.
     turn = own.add(f"turn {rank} of {size}", 1)
     own.add(f"arrived {turn} of {size}", 1)
     if rank == 0:
@@ -48,7 +48,7 @@ def _create(torchs: Callable[..., Any], host: str, port: int, rank: int, size: i
 
 
 def _serve(host: str, port: int, timeout: timedelta) -> bool:
-    """Starts the server, unless an earlier program of this job has. Returns False if the port is another's."""
+    """Start the server, unless an earlier program of this job did. Return False if something else holds the port."""
     mark = f"gorun job {os.environ.get('GORUN_JOB')}"
 
     def serve() -> Any:
@@ -64,7 +64,10 @@ def _serve(host: str, port: int, timeout: timedelta) -> bool:
 
 
 def _await_ranks(store: Any, key: str, size: int) -> None:
-    """Keeps rank 0 from ending before the others have connected. A rank without this package never says so."""
+    """Keep rank 0 from exiting before the other ranks have connected.
+
+    The wait has a timeout, because a rank without this package never reports its arrival.
+    """
     deadline, pause = time.monotonic() + _ARRIVAL_SECONDS, 0.001
     while store.add(key, 0) < size and time.monotonic() < deadline:
         time.sleep(pause)

@@ -1,6 +1,6 @@
-"""Serves torch's TCP store from a process of its own, so that it outlives rank 0 and its process groups.
+"""Serve torch's TCP store from a separate process, so that it outlives rank 0 and its process groups.
 
-The store's protocol is private to each version of torch. So the server is torch's, in a fork of rank 0.
+The store's protocol is private to each version of torch, so this runs torch's own server, in a fork of rank 0.
 """
 
 from __future__ import annotations
@@ -22,19 +22,19 @@ _TO_THE_JOB = (signal.SIGTERM, signal.SIGINT, signal.SIGHUP, signal.SIGUSR1, sig
 
 
 def start(serve: Callable[[], Any]) -> bool:
-    """Calls ``serve`` in a new process, and reports whether it has succeeded.
+    """Call ``serve`` in a new process, and return whether it succeeded.
 
-    That process ends when this one has ended and no client is connected.
+    That process exits once this process has exited and no client is connected.
     """
     ready, says_ready = os.pipe()
     rank_ended, held = os.pipe()
     with warnings.catch_warnings():
-        warnings.simplefilter("ignore", DeprecationWarning)  # about threads, none of which the server needs
+        warnings.simplefilter("ignore", DeprecationWarning)  # warns about threads, which the server doesn't need
         child = os.fork()
     if child == 0:
         try:
             os.setsid()  # gorun kills a rank's process group with the rank
-            if os.fork() == 0:  # so that the program never finds it among its children
+            if os.fork() == 0:  # fork twice, so that the server is not a child of the program
                 _run(serve, says_ready, rank_ended)
         finally:
             os._exit(0)
@@ -51,7 +51,7 @@ def start(serve: Callable[[], Any]) -> bool:
 
 def _run(serve: Callable[[], Any], says_ready: int, rank_ended: int) -> None:
     gc.disable()  # the program's objects must not be finalized here
-    socket.setdefaulttimeout(None)  # or wrapping a socket makes it non-blocking
+    socket.setdefaulttimeout(None)  # otherwise wrapping a socket makes it non-blocking
     signal.set_wakeup_fd(-1)
     for number in signal.valid_signals():
         if number in _TO_THE_JOB or callable(signal.getsignal(number)):
@@ -65,7 +65,7 @@ def _run(serve: Callable[[], Any], says_ready: int, rank_ended: int) -> None:
     waiting = select.poll()
     waiting.register(rank_ended, select.POLLIN)
     waiting.poll()
-    while _clients(server.port) > 1:  # the server is a client of its own
+    while _clients(server.port) > 1:  # the server holds one connection to itself
         time.sleep(_LOOK_SECONDS)
 
 
@@ -76,7 +76,7 @@ def _descriptors() -> list[int]:
 def _clients(port: int) -> int:
     count = 0
     for fd in _descriptors():
-        with contextlib.suppress(OSError):  # it is closed by now, or no connection
+        with contextlib.suppress(OSError):  # already closed, or not connected
             if stat.S_ISSOCK(os.fstat(fd).st_mode):
                 with socket.socket(fileno=os.dup(fd)) as s:
                     count += s.family in (socket.AF_INET, socket.AF_INET6) and s.getsockname()[1] == port and bool(s.getpeername())

@@ -1,7 +1,7 @@
-"""Names the ranks that keep others waiting, and says where they are.
+"""Report the ranks that keep other ranks waiting, and where they are in the code.
 
-Each rank has a thread that looks at its main thread once per --stall. Only a rank that has begun no operation for
-two looks writes to the store, so a job that trains causes no traffic.
+Each rank has a thread that checks its main thread once per --stall interval. A rank writes to the store only after two
+checks without a new operation, so a healthy job causes no traffic.
 """
 
 from __future__ import annotations
@@ -21,15 +21,15 @@ from typing import Any
 
 import torch.distributed as dist
 
-_LOOKS = 6  # for which a rank waits until it names others
-_SHOWN = 4  # ranks in a line
+_LOOKS = 6  # checks for which a rank waits before it reports other ranks
+_SHOWN = 4  # ranks listed per warning
 _UNITS = {"h": 3600, "m": 60, "s": 1, "ms": 1e-3}
 _LIBRARY = ("torch.", "gorun.", "threading")
 _COMMUNICATES = ("torch.distributed.", "torch.autograd", "torch.nn.parallel.", "gorun._backend.")
 
 
 def start(store: Any, rank: int, size: int) -> None:
-    """Watches this process until it exits."""
+    """Monitor this process until it exits."""
     seconds = sum(float(n) * _UNITS[unit] for n, unit in re.findall(r"([\d.]+)(ms|h|m|s)", os.environ.get("GORUN_STALL", "")))
     if not seconds:
         return
@@ -37,7 +37,7 @@ def start(store: Any, rank: int, size: int) -> None:
     thread = threading.Thread(target=_Watchdog(store, rank, size, seconds).run, args=(over,), name="gorun watchdog", daemon=True)
     thread.start()
 
-    def stop(pid: int) -> None:  # a thread that returns from C++ while the interpreter ends aborts the process
+    def stop(pid: int) -> None:  # a thread that returns from C++ during interpreter shutdown aborts the process
         if os.getpid() == pid:
             over.set()
             thread.join(1)
@@ -46,16 +46,16 @@ def start(store: Any, rank: int, size: int) -> None:
 
 
 def _begun() -> int:
-    """Returns how many operations this rank has begun in all its groups."""
+    """Return the number of operations that this rank has started, in all its groups."""
     total = 0
     for group in list(dist.distributed_c10d._pg_map):
-        with contextlib.suppress(RuntimeError, AttributeError):  # not every backend counts
+        with contextlib.suppress(RuntimeError, AttributeError):  # not every backend has a counter
             total += group._get_sequence_number_for_group()
     return total
 
 
 def _place(frame: FrameType) -> tuple[str, bool]:
-    """Returns a thread's innermost calls outside torch, and whether it is in a call that waits for other ranks."""
+    """Return a thread's innermost calls outside torch, and whether it is waiting for other ranks."""
     stack = [(f.f_globals.get("__name__") or "", f.f_code, line or 0) for f, line in traceback.walk_stack(frame)]
     module, code, line = next((call for call in stack if call[0] != "threading"), stack[0])
     communicates = module.startswith(_COMMUNICATES) or module != "threading" and bool(re.search(r"\.wait\(\)", linecache.getline(code.co_filename, line)))
@@ -68,7 +68,7 @@ class _Watchdog:
         self._store, self._rank, self._size, self._seconds = store, rank, size, seconds
         self._main = threading.get_ident()
         self._clock = time.pthread_getcpuclockid(self._main)
-        self._named: set[str] = set()  # places of this rank at which it has named others
+        self._named: set[str] = set()  # code locations at which this rank has already warned
         self._published = ""
 
     def run(self, over: threading.Event) -> None:
@@ -92,7 +92,7 @@ class _Watchdog:
     def _name_others(self) -> None:
         # compare_set reads a key without waiting for it.
         states = [json.loads(self._store.compare_set(f"state {rank}", "", "") or '[false, ""]') for rank in range(self._size)]
-        if any(waits for waits, _ in states[: self._rank]):  # the first waiting rank speaks for all
+        if any(waits for waits, _ in states[: self._rank]):  # only the lowest waiting rank prints the warning
             return
         late = [rank for rank, (waits, _) in enumerate(states) if not waits]
         shown = late or list(range(self._size))

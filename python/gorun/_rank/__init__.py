@@ -1,1 +1,1 @@
-"""This process as a rank of a gorun job: what gorun.numpy and gorun.torch have in common."""
+"""This process as a rank of a gorun job: the code shared by gorun.numpy and gorun.torch."""

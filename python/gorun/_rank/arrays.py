@@ -1,4 +1,4 @@
-"""Arrays of numpy and tensors of torch behind the same few functions. Neither library is imported here."""
+"""A common interface for NumPy arrays and torch tensors. Importing this module imports neither library."""
 
 from __future__ import annotations
 
@@ -14,11 +14,11 @@ from gorun import _nccl
 
 Array = Any
 
-# The element types that the library computes with, by its numbers.
+# The dtypes that the Go library can reduce, and its codes for them.
 TYPES = {"float32": 1, "float64": 2, "float16": 3, "bfloat16": 4, "int8": 5, "int32": 6, "int64": 7, "uint8": 8}
 BYTES = TYPES["uint8"]
 
-# Before Python 3.11 each import_module runs a callback of a weak reference, which would swallow Ctrl-C.
+# Cached, because before Python 3.11 each import_module runs a weak reference callback, which can swallow Ctrl-C.
 _imported = functools.cache(importlib.import_module)
 
 
@@ -32,12 +32,12 @@ def dtype(x: Array) -> str:
 
 
 def describe(x: Array, any_rows: bool = False) -> str:
-    """Returns ``float32[3, 5]``, or ``float32[*, 5]``."""
+    """Return a description such as ``float32[3, 5]`` or, with ``any_rows``, ``float32[*, 5]``."""
     return f"{dtype(x)}[{', '.join('*' if any_rows and axis == 0 else str(n) for axis, n in enumerate(x.shape))}]"
 
 
 def memory(x: Array) -> tuple[int, int]:
-    """Returns the address and the bytes of a contiguous array on the host, or of one of ctypes."""
+    """Return the address and size in bytes of a contiguous host array or a ctypes array."""
     if is_tensor(x):
         return x.data_ptr(), x.numel() * x.element_size()
     if isinstance(x, ctypes.Array):
@@ -50,7 +50,7 @@ def row_bytes(x: Array) -> int:
 
 
 def on_host(x: Array, copy: bool) -> Array:
-    """Returns ``x`` contiguous in the host's memory. Without ``copy``, that may be its own memory."""
+    """Return ``x`` as a contiguous array in host memory. Unless ``copy`` is true, it may share memory with ``x``."""
     if not is_tensor(x):
         numpy = _imported("numpy")
         x = numpy.asarray(x)
@@ -58,7 +58,7 @@ def on_host(x: Array, copy: bool) -> Array:
             raise TypeError("an array of Python objects can't be sent: use broadcast_object or allgather_object")
         return x.astype(x.dtype.newbyteorder("="), order="C", copy=copy or not x.flags.aligned)
     if x.is_sparse:
-        raise TypeError("a sparse tensor can't be sent as it is: use sparse_allreduce_async, or to_dense()")
+        raise TypeError("a sparse tensor can't be sent directly: use sparse_allreduce_async, or to_dense()")
     x = x.detach()
     if not copy and x.device.type == "cpu" and x.is_contiguous() and not (x.is_conj() or x.is_neg()):
         return x
@@ -66,7 +66,7 @@ def on_host(x: Array, copy: bool) -> Array:
 
 
 def staged(x: Array, copy: bool) -> Array:
-    """Is ``on_host``, but a tensor that NCCL takes stays on its GPU."""
+    """Like ``on_host``, but a tensor that uses NCCL stays on its GPU."""
     if not _nccl.takes(x):
         return on_host(x, copy)
     x = x.detach()
@@ -77,12 +77,12 @@ def staged(x: Array, copy: bool) -> Array:
 
 
 def beside(x: Array, other: Array) -> Array:
-    """Returns ``x`` on the device of ``other``."""
+    """Return ``x`` on the device of ``other``."""
     return x.to(other.device) if is_tensor(other) else x
 
 
 def empty(tensor: bool, element: str, shape: Sequence[int]) -> Array:
-    """Returns new memory on the host: a tensor of torch, or an array of numpy."""
+    """Return an uninitialized host array: a torch tensor if ``tensor`` is true, and otherwise a NumPy array."""
     if not tensor:
         return _imported("numpy").empty(shape, element)
     torch = _imported("torch")
@@ -99,7 +99,7 @@ def cast(x: Array, element: str) -> Array:
 
 
 def assign(dst: Array, src: Array) -> Array:
-    """Copies ``src`` into ``dst``, unseen by autograd, and returns ``dst``."""
+    """Copy ``src`` into ``dst``, bypassing autograd, and return ``dst``."""
     if is_tensor(dst):
         dst.data.copy_(src.detach())
     else:
@@ -108,7 +108,7 @@ def assign(dst: Array, src: Array) -> Array:
 
 
 def scale(x: Array, factor: float) -> None:
-    """Multiplies in place. Integers are truncated."""
+    """Multiply in place. Integers are truncated."""
     if factor != 1:
         exact = dtype(x) in ("float32", "float64", "complex64", "complex128")
         assign(x, (x if exact else cast(x, "float32" if "float" in dtype(x) else "float64")) * factor)

@@ -1,4 +1,4 @@
-"""Who this rank is, and what it tells the launcher."""
+"""Initialization, rank information and progress reporting."""
 
 from __future__ import annotations
 
@@ -13,67 +13,69 @@ from gorun._rank.sets import ProcessSet, add_process_set
 
 
 def init(comm: None = None, process_sets: Iterable[ProcessSet] | str | None = None) -> None:
-    """Prepares this process to be a rank. Without a launcher it is a job of one rank."""
+    """Initialize this process as a rank. Without a launcher, it runs as a single-rank job."""
     if comm:
-        raise ValueError("init(comm=...): there are no MPI communicators: name ranks with process_sets=[hvd.ProcessSet([...])]")
+        raise ValueError("init(comm=...): MPI communicators are not supported: select ranks with process_sets=[hvd.ProcessSet([...])]")
     job.init()
-    for process_set in () if isinstance(process_sets, str) else process_sets or ():  # "dynamic", which they always are
+    for process_set in () if isinstance(process_sets, str) else process_sets or ():  # the string is "dynamic"; process sets are always dynamic here
         if process_set.process_set_id is None:
             add_process_set(process_set)
 
 
 def shutdown() -> None:
-    """Undoes ``init``. The process stays in its job until it exits."""
+    """Undo ``init``. The process stays in its job until it exits."""
     job.initialized = False
 
 
 def is_initialized() -> bool:
-    """Says whether ``init`` was called."""
+    """Return whether ``init`` has been called."""
     return job.initialized
 
 
 def rank() -> int:
-    """Returns this rank, from 0. It may change when ``elastic.run`` recovers."""
+    """Return this process's rank, starting at 0. It may change when ``elastic.run`` recovers."""
     return job.place.rank
 
 
 def size() -> int:
-    """Returns the number of ranks."""
+    """Return the number of ranks."""
     return job.place.size
 
 
 def local_rank() -> int:
-    """Returns this rank among those of its host."""
+    """Return this process's rank within its host."""
     return job.place.local_rank
 
 
 def local_size() -> int:
-    """Returns the number of ranks on this host."""
+    """Return the number of ranks on this host."""
     return job.place.local_size
 
 
 def cross_rank() -> int:
-    """Returns this rank among those with the same local rank."""
+    """Return this process's index among the ranks with the same local rank."""
     return job.place.cross_rank
 
 
 def cross_size() -> int:
-    """Returns the number of ranks with the same local rank."""
+    """Return the number of ranks with the same local rank."""
     return job.place.cross_size
 
 
 def is_homogeneous() -> bool:
-    """Says whether all hosts have as many ranks."""
+    """Return whether all hosts have the same number of ranks."""
     return job.place.homogeneous
 
 
 def report(loss: Any = None, samples: int = 0, steps: int = 0, values: Mapping[str, Any] | None = None) -> None:
-    """Tells of this rank's part in a step, for the progress line and ``--metrics``.
+    """Report this rank's share of a step, for the progress line and ``--metrics``.
 
-    ``loss`` is the mean over ``samples``, and ``steps`` the length of the whole run. In a program with
-    neither a ``DistributedOptimizer`` nor ``elastic.run``, each call is a step, and all ranks have to make it.
+    ``loss`` is the mean over ``samples`` samples, and ``steps`` is the total number of steps in the run. In a program
+    that uses neither ``DistributedOptimizer`` nor ``elastic.run``, each call counts as a step, and all ranks must make
+    it.
 
-    ``values`` are numbers of the program's own by name, of which rank 0's count. A call with nothing else is no step.
+    ``values`` maps names to custom metrics. Only rank 0's values are used. A call with only ``values`` does not count
+    as a step.
     """
     for name, value in (values or {}).items():
         number = _number(value, f"values={{{name!r}: ...}}", "its mean")
@@ -83,7 +85,7 @@ def report(loss: Any = None, samples: int = 0, steps: int = 0, values: Mapping[s
         return
     mean = None if loss is None else _number(loss, "loss=...", "the mean of the batch")
     if operator.index(samples) < 0 or operator.index(steps) < 0:
-        raise ValueError(f"report(samples={samples}, steps={steps}): want no negative numbers")
+        raise ValueError(f"report(samples={samples}, steps={steps}): must not be negative")
     job.steps.report(mean, int(samples), int(steps))
     if not job.elastic and not job.steps.optimized:
         job.steps.applied()
@@ -94,16 +96,16 @@ def _number(value: Any, argument: str, instead: str) -> float:
     try:
         return float(value.detach() if arrays.is_tensor(value) else value)
     except (TypeError, ValueError, RuntimeError):
-        raise TypeError(f"report({argument}) is a {type(value).__name__} that is not one number: pass {instead}") from None
+        raise TypeError(f"report({argument}) is a {type(value).__name__} that is not a scalar: pass {instead}") from None
 
 
 def nccl_built() -> bool:
-    """Says whether CUDA tensors of torch go to NCCL."""
+    """Return whether torch CUDA tensors use NCCL."""
     return _nccl.usable()
 
 
 def _absent() -> bool:
-    """Returns False: gorun is built with none of the libraries that Horovod can be built with."""
+    """Return False, because gorun uses none of the libraries that Horovod can be built with."""
     return False
 
 

@@ -1,4 +1,4 @@
-"""The library's functions for a rank, and the exceptions that their failures become."""
+"""Bindings for the Go library's rank functions, and the exceptions that they raise."""
 
 from __future__ import annotations
 
@@ -12,27 +12,27 @@ from gorun import _native
 
 
 class HorovodInternalError(RuntimeError):
-    """A rank was lost. Let it pass: ``elastic.run`` catches it and recovers."""
+    """A rank was lost. Let this exception propagate: ``elastic.run`` catches it and recovers."""
 
 
 class HostsUpdatedInterrupt(RuntimeError):
-    """The job changes its size. Let it pass: ``elastic.run`` catches it and goes on."""
+    """The job is being resized. Let this exception propagate: ``elastic.run`` catches it and resumes."""
 
 
 class MismatchError(RuntimeError):
-    """Ranks have called different operations, or with different shapes or types."""
+    """Ranks called different operations, or passed different shapes or dtypes."""
 
 
 class UsageError(RuntimeError):
-    """A mistake that the program would make again if the rank were restarted."""
+    """A programming error that would recur if the rank were restarted."""
 
 
 class Stopped(SystemExit):
-    """The job was asked to stop, and all ranks end after the same step."""
+    """The job was asked to stop. All ranks exit after the same step."""
 
 
 _RAISED = {"interrupted": HorovodInternalError, "resized": HostsUpdatedInterrupt, "disagreed": MismatchError, "refused": UsageError}
-_RESUBMIT = 75  # the exit status of a job that can be run again
+_RESUBMIT = 75  # exit status of a job that can be resubmitted
 
 _INT, _REAL, _TEXT, _ADDRESS = ctypes.c_int64, ctypes.c_double, ctypes.c_char_p, ctypes.c_void_p
 _ARGUMENTS: dict[str, list[Any]] = {
@@ -59,21 +59,21 @@ _VOID = ("leave", "stop", "waiting", "hold", "report")
 
 @functools.cache
 def function(name: str) -> Any:
-    """Returns ``gorun_rank_NAME``. Other threads go on while it runs."""
+    """Return the C function ``gorun_rank_NAME``. Other threads keep running during a call."""
     found = _native.load()["gorun_rank_" + name]
     found.argtypes, found.restype = _ARGUMENTS[name], None if name in _VOID else _ADDRESS
     return found
 
 
 def decode(address: int) -> Any:
-    """Reads JSON that the library has returned, and frees it."""
+    """Decode a JSON string returned by the library, and free it."""
     text = ctypes.string_at(address)
     _native.load().gorun_free(_ADDRESS(address))
     return json.loads(text)
 
 
 def call(name: str, *arguments: Any) -> None:
-    """Calls a function, and raises its failure."""
+    """Call a library function, and raise its error, if any."""
     failure = function(name)(*arguments)
     if failure:
         kind, text = decode(failure)
@@ -81,5 +81,5 @@ def call(name: str, *arguments: Any) -> None:
 
 
 def integers(numbers: Sequence[int]) -> ctypes.Array[ctypes.c_int64]:
-    """Returns numbers as the library takes them."""
+    """Return ``numbers`` as a C array of int64."""
     return (_INT * len(numbers))(*numbers)

@@ -1,4 +1,4 @@
-"""Horovod's collectives that return their result. gorun.torch adds gradients to those that aren't in place."""
+"""Horovod's synchronous collectives. gorun.torch adds autograd support to those that are not in place."""
 
 from __future__ import annotations
 
@@ -22,7 +22,7 @@ def allreduce(
     postscale_factor: float = 1.0,
     process_set: ProcessSet = global_process_set,
 ) -> Array:
-    """Returns the average over the ranks, or what ``op`` says."""
+    """Return the average across ranks, or the reduction specified by ``op``."""
     return team_of(process_set).run(operations.allreduce(tensor, name, reduction(op, average), prescale_factor, postscale_factor))
 
 
@@ -35,7 +35,7 @@ def allreduce_(
     postscale_factor: float = 1.0,
     process_set: ProcessSet = global_process_set,
 ) -> Array:
-    """Does ``allreduce`` in place."""
+    """In-place version of ``allreduce``."""
     return team_of(process_set).run(operations.allreduce(tensor, name, reduction(op, average), prescale_factor, postscale_factor, in_place=True))
 
 
@@ -48,7 +48,7 @@ def grouped_allreduce(
     postscale_factor: float = 1.0,
     process_set: ProcessSet = global_process_set,
 ) -> list[Array]:
-    """Does ``allreduce`` of each array."""
+    """Apply ``allreduce`` to each array."""
     each = [operations.allreduce(tensor, name, reduction(op, average), prescale_factor, postscale_factor) for tensor in tensors]
     return list(team_of(process_set).run(grouped(each)))
 
@@ -62,29 +62,29 @@ def grouped_allreduce_(
     postscale_factor: float = 1.0,
     process_set: ProcessSet = global_process_set,
 ) -> list[Array]:
-    """Does ``allreduce`` of each array in place."""
+    """Apply ``allreduce`` to each array, in place."""
     each = [operations.allreduce(tensor, name, reduction(op, average), prescale_factor, postscale_factor, in_place=True) for tensor in tensors]
     return list(team_of(process_set).run(grouped(each)))
 
 
 def allgather(tensor: Array, name: str | None = None, process_set: ProcessSet = global_process_set) -> Array:
-    """Joins the arrays of all ranks along the first axis, in which they may differ."""
+    """Concatenate the arrays of all ranks along the first axis, whose length may differ between ranks."""
     return team_of(process_set).run(first(operations.allgather(tensor, name)))
 
 
 def grouped_allgather(tensors: Sequence[Array], name: str | None = None, process_set: ProcessSet = global_process_set) -> list[Array]:
-    """Does ``allgather`` of each array."""
+    """Apply ``allgather`` to each array."""
     each = [first(operations.allgather(tensor, name)) for tensor in tensors]
     return list(team_of(process_set).run(grouped(each)))
 
 
 def broadcast(tensor: Array, root_rank: int, name: str | None = None, process_set: ProcessSet = global_process_set) -> Array:
-    """Returns the array of ``root_rank``."""
+    """Return the array of ``root_rank``."""
     return team_of(process_set).run(operations.broadcast(tensor, name, root_rank))
 
 
 def broadcast_(tensor: Array, root_rank: int, name: str | None = None, process_set: ProcessSet = global_process_set) -> Array:
-    """Does ``broadcast`` in place."""
+    """In-place version of ``broadcast``."""
     return team_of(process_set).run(operations.broadcast(tensor, name, root_rank, in_place=True))
 
 
@@ -96,7 +96,7 @@ def reducescatter(
     prescale_factor: float = 1.0,
     postscale_factor: float = 1.0,
 ) -> Array:
-    """Returns this rank's rows of the reduction. The first ranks get one more where rows are left over."""
+    """Return this rank's rows of the reduction. If the rows don't divide evenly, the lowest ranks get one extra."""
     return team_of(process_set).run(operations.reducescatter(tensor, name, reduction(op), prescale_factor, postscale_factor))
 
 
@@ -108,32 +108,35 @@ def grouped_reducescatter(
     prescale_factor: float = 1.0,
     postscale_factor: float = 1.0,
 ) -> list[Array]:
-    """Does ``reducescatter`` of each array."""
+    """Apply ``reducescatter`` to each array."""
     each = [operations.reducescatter(tensor, name, reduction(op), prescale_factor, postscale_factor) for tensor in tensors]
     return list(team_of(process_set).run(grouped(each)))
 
 
 def alltoall(tensor: Array, splits: Any = None, name: str | None = None, process_set: ProcessSet = global_process_set) -> Array:
-    """Sends ``splits[r]`` rows to rank r, or equal parts. With ``splits`` it also returns how many came from each."""
+    """Send ``splits[r]`` rows to rank r, or equal shares by default, and return the received rows.
+
+    With ``splits``, also return the number of rows received from each rank.
+    """
     operation = operations.alltoall(tensor, name, splits, len(process_set.ranks))
     return team_of(process_set).run(first(operation) if splits is None else operation)
 
 
 def skipped() -> bool:
-    """Says whether this rank joins a job that trains already, and has yet to reach ``elastic.run``.
+    """Return whether this rank is joining a running job and has not reached ``elastic.run`` yet.
 
-    It skips barriers and broadcasts of initial values there, which the others have passed long ago.
+    Such a rank skips barriers and broadcasts of initial values, because the other ranks are long past them.
     """
     job.join()
     return job.late and not job.elastic
 
 
 def barrier(process_set: ProcessSet = global_process_set) -> None:
-    """Returns when all ranks have called it."""
+    """Block until all ranks have called this function."""
     if not skipped():
         team_of(process_set).run(lambda team: team.do("barrier", Kind.BARRIER))
 
 
 def join(device: int = -1) -> int:
-    """Adds zeros to the others' sums until they have run out of data too. Returns the rank that was last."""
+    """Contribute zeros to the other ranks' reductions until they run out of data too. Return the last rank to join."""
     return job.steps.idle()

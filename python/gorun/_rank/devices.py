@@ -1,7 +1,8 @@
-"""A team's collectives by NCCL, whose group lasts for one generation.
+"""Run a team's collectives with NCCL. An NCCL group lasts for one generation.
 
-NCCL neither compares what ranks call nor notices that one is lost. So ranks agree by gorun first, and NCCL
-runs on a thread of its own. The caller watches the generation meanwhile, and aborts NCCL when it ends.
+NCCL neither checks that ranks call the same operation nor detects a lost rank. Ranks therefore first agree on the
+operation through gorun, and NCCL runs on a separate thread. Meanwhile the caller monitors the generation, and aborts
+NCCL if the generation ends.
 """
 
 from __future__ import annotations
@@ -27,22 +28,22 @@ from gorun._rank import arrays, binding
 from gorun._rank.operations import ReduceOp
 from gorun._rank.team import Kind, Team
 
-_TIMEOUT = timedelta(minutes=10)  # torch's own for NCCL; all ranks have arrived when it begins
+_TIMEOUT = timedelta(minutes=10)  # torch's default for NCCL; starts only after all ranks have arrived
 _LOOK_SECONDS = 0.01
 _ELEMENTS = {number: getattr(torch, name) for name, number in arrays.TYPES.items()}
 _OPS = {ReduceOp.Product: dist.ReduceOp.PRODUCT, ReduceOp.Min: dist.ReduceOp.MIN, ReduceOp.Max: dist.ReduceOp.MAX}
 
 
 def _flat(t: Tensor, element: int) -> Tensor:
-    """Returns the memory of a contiguous tensor as the library would see it."""
+    """Return a flat view of a contiguous tensor, with the library's element type."""
     return t.as_strided([t.numel()], [1]).view(torch.uint8).view(_ELEMENTS[element]) if t.numel() else t.new_empty(0, dtype=_ELEMENTS[element])
 
 
 @contextlib.contextmanager
 def _without_teardown() -> Iterator[None]:
-    """Keeps a new group from ending this process when another one is lost, and from having a watchdog.
+    """Keep a new group from starting a watchdog thread, and from killing this process when a peer is lost.
 
-    After an error that thread sleeps for a minute, and the group's destructor waits for it.
+    After an error, the watchdog thread sleeps for a minute, and the group's destructor waits for it.
     """
     settings = {"TORCH_NCCL_ASYNC_ERROR_HANDLING": "0", "TORCH_NCCL_BLOCKING_WAIT": "1"}
     before = {name: os.environ[name] for name in settings if name in os.environ}
@@ -56,19 +57,19 @@ def _without_teardown() -> Iterator[None]:
 
 
 class Devices:
-    """The GPUs of a team. All its ranks make one in the same operation."""
+    """The GPUs of a team. All ranks of the team must create this object in the same operation."""
 
     def __init__(self, team: Team, like: Tensor) -> None:
         self.device = like.device
         self._team = team
         self._group: Any = None
         gpus = team.gather_counts("", int.from_bytes(hashlib.sha256(_nccl.gpu_of(like).encode()).digest()[:7], "big"))
-        self.distinct = len(set(gpus)) == team.size  # NCCL refuses ranks that share one
+        self.distinct = len(set(gpus)) == team.size  # NCCL rejects ranks that share a GPU
         if not self.distinct and team.rank == 0:
             print("gorun: warning: ranks share a GPU, so tensors go through host memory: give each rank its own for NCCL", file=sys.stderr)
 
     def _connect(self) -> None:
-        """Makes the group, over a new store of the team's first rank."""
+        """Create the NCCL group, using a new store hosted by the team's first rank."""
         team, host = self._team, os.environ.get("GORUN_BIND") or socket.gethostname()
         store = None if team.rank else dist.TCPStore(host, 0, team.size, True, _TIMEOUT, wait_for_workers=False)
         text = bytearray(f"{host} {store.port if store else 0}".encode().ljust(300))
@@ -82,7 +83,7 @@ class Devices:
             self._group = self._watched(connect)
 
     def do(self, kind: Kind, dst: Tensor, src: Tensor | None, element: int, op: int, root: int, dst_counts: Sequence[int], src_counts: Sequence[int]) -> None:
-        """Is ``Team.do``, once all ranks have agreed on it."""
+        """Implement ``Team.do`` with NCCL, after all ranks have agreed on the operation."""
         if self._group is None:
             self._connect()
         team, group, dst, src = self._team, self._group, _flat(dst, element), None if src is None else _flat(src, element)
@@ -92,13 +93,13 @@ class Devices:
             dst.copy_(self._reduce(src.clone(), op).view(team.size, len(dst))[team.rank])
         elif kind == Kind.ALL_TO_ALL:
             self._run(lambda: [group.alltoall_base(dst, src, list(dst_counts), list(src_counts), dist.AllToAllOptions())])
-        elif kind == Kind.ALL_GATHER:  # NCCL's own wants parts of one length
+        elif kind == Kind.ALL_GATHER:  # NCCL's all-gather requires equal lengths
             parts = dst.split(list(dst_counts))
             parts[team.rank].copy_(src)
             self._run(lambda: list(map(self._broadcast, parts, itertools.count())))
         else:
             self._run(lambda: [self._broadcast(dst, root)])
-        team.on_host("", Kind.BARRIER)  # no rank needs this one's NCCL any more, so it may be aborted at any time
+        team.on_host("", Kind.BARRIER)  # after this, no rank depends on this rank's NCCL group, so it can be aborted safely
 
     def _broadcast(self, t: Tensor, root: int) -> Any:
         options = dist.BroadcastOptions()
@@ -115,13 +116,13 @@ class Devices:
         def run() -> None:
             for work in start():
                 work.wait(_TIMEOUT)
-            _nccl.settle(self.device)  # wait may hold up only the stream, and not the host
+            _nccl.settle(self.device)  # wait may block only the stream, not the host
 
         _nccl.settle(self.device)
         self._watched(run)
 
     def _watched(self, call: Callable[[], Any]) -> Any:
-        """Returns the result of a call that may never end. Raises when the generation does first."""
+        """Return the result of a call that may hang. Raise if the generation ends first."""
         future: Future[Any] = Future()
 
         def run() -> None:
@@ -138,17 +139,17 @@ class Devices:
                 binding.call("check")
             if error := future.exception():
                 said = str(error).partition("\n")[0]
-                raise binding.HorovodInternalError(f"NCCL has failed: {said}: GORUN_NCCL=0 sends tensors through host memory instead")
+                raise binding.HorovodInternalError(f"NCCL failed: {said}: GORUN_NCCL=0 sends tensors through host memory instead")
             return future.result()
         except BaseException:
             self.close()
-            thread.join(1)  # an operation ends with its group, and an attempt to connect may not
+            thread.join(1)  # aborting ends an operation, but may not end a connection attempt
             raise
         finally:
             binding.call("waiting", False)
 
     def close(self) -> None:
-        """Ends the group and its operations, without waiting for other ranks."""
+        """Abort the group and its operations, without waiting for other ranks."""
         group, self._group = self._group, None
         if group is not None:
             group.abort()

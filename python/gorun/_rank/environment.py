@@ -1,4 +1,4 @@
-"""What launchers tell a process before it has joined its job."""
+"""Read the environment that a launcher sets for a process before it joins its job."""
 
 from __future__ import annotations
 
@@ -10,7 +10,7 @@ from collections.abc import Mapping
 
 @dataclasses.dataclass(frozen=True)
 class Place:
-    """Where a rank stands in a generation, as in the Go package rank."""
+    """A rank's position in a generation. Mirrors Place in the Go package rank."""
 
     rank: int
     size: int
@@ -25,7 +25,7 @@ class Place:
 
 
 def promised(environ: Mapping[str, str]) -> Place:
-    """Returns the place that a process was started for. A spare has none, and is given the last."""
+    """Return the position that the launcher assigned to this process. A spare has none, and gets the last rank."""
 
     def number(names: str, default: int) -> int:
         name = next((name for name in names.split() if name in environ), None)
@@ -42,7 +42,7 @@ def promised(environ: Mapping[str, str]) -> Place:
 
 
 def port_beside_torchrun(environ: Mapping[str, str]) -> bytes | None:
-    """Agrees on a free port of rank 0 where torchrun's own store listens on MASTER_PORT."""
+    """Agree on a free port on rank 0's host, if torchrun's own store occupies MASTER_PORT."""
     if environ.get("TORCHELASTIC_USE_AGENT_STORE") != "True":
         return None
     store = importlib.import_module("torch.distributed").TCPStore(environ["MASTER_ADDR"], int(environ["MASTER_PORT"]))

@@ -1,4 +1,4 @@
-"""This process's membership in its job, from the first collective to the interpreter's exit."""
+"""This process's membership in its job, from the first collective until the interpreter exits."""
 
 from __future__ import annotations
 
@@ -19,7 +19,7 @@ from gorun._rank.team import Team
 
 
 class Reason(enum.IntEnum):
-    """Why a generation is left, by the library's number."""
+    """The reason for leaving a generation. The values match those of the Go library."""
 
     FINISHED = 0
     INTERRUPTED = 1
@@ -29,13 +29,16 @@ class Reason(enum.IntEnum):
 
 
 class Job:
-    """A process joins at its first collective and not in ``init``, so that a spare waits with its model built."""
+    """This process's membership in its job.
+
+    A process joins at its first collective rather than in ``init``, so that a spare builds its model before it waits.
+    """
 
     def __init__(self) -> None:
         self.initialized = False
         self.elastic = False  # inside elastic.run
-        self.late = False  # the others train, and this process has yet to receive their state
-        self.exiting = False  # elastic.run was left by sys.exit with a status
+        self.late = False  # other ranks are training, and this process has not received their state yet
+        self.exiting = False  # elastic.run was exited by sys.exit with a nonzero status
         self.restored: list[Any] = []  # the tensors of a checkpoint, on the source rank
         self.steps = Steps(self.team)
         self._place: Place | None = None
@@ -43,27 +46,27 @@ class Job:
         self._teams: dict[int, Team] = {}  # empty between generations
         self._fixed = False
         self._ended = False
-        self._gang = False  # it has joined only to report steps
+        self._gang = False  # joined only to report steps
         self._lock = threading.RLock()
 
     def init(self) -> None:
         if self._gang:
-            raise UsageError("hvd.init() follows optimizer steps that --max-steps has counted: import Horovod's API before the first step")
+            raise UsageError("hvd.init() was called after --max-steps began counting optimizer steps: import Horovod's API before the first step")
         if not self._place:
             self._place, self._pid = environment.promised(os.environ), os.getpid()
-            binding.function("next")  # a missing library is told at once
+            binding.function("next")  # report a missing library immediately
             atexit.register(self._exit)
         self.initialized = True
 
     def init_in_gang(self) -> None:
-        """Is ``init`` for a process that only reports steps. The launcher still judges it by its exit status."""
+        """Like ``init``, for a process that only reports steps. The launcher still relies on its exit status."""
         if not self._gang:
             binding.call("setenv", b"GORUN_STEPS_ONLY", b"true")
             self.init()
             self._gang = True
 
     def leave_gang(self, seconds: float) -> None:
-        """Leaves the job, and gives the last reports up to ``seconds`` to reach the launcher."""
+        """Leave the job, waiting up to ``seconds`` for the last reports to reach the launcher."""
         self.leave(Reason.FINISHED)
         self._ended, deadline = True, time.monotonic() + seconds
         while not binding.decode(binding.function("next")()) and time.monotonic() < deadline:
@@ -80,33 +83,33 @@ class Job:
         return os.getpid() != self._pid
 
     def join(self) -> Place:
-        """Returns this rank's place, once it is in a generation."""
+        """Join a generation if necessary, and return this rank's position in it."""
         place = self.place
         if self.forked:
-            raise UsageError("this process was forked from a rank and is none: only the rank itself can take part in collectives")
+            raise UsageError("this process was forked from a rank and is not a rank: only the rank itself can take part in collectives")
         with self._lock:
             if self._ended:
-                raise UsageError("this rank has left its job: collectives can't follow")
+                raise UsageError("this rank has left its job: no more collectives are possible")
             if not self._teams:
                 processes = sys.modules.get("multiprocessing")
                 if processes and processes.parent_process() and "GORUN_SECRET_FD" in os.environ:
-                    raise UsageError("this process was spawned by a rank and is none: only the rank itself can take part in collectives")
+                    raise UsageError("this process was spawned by a rank and is not a rank: only the rank itself can take part in collectives")
                 if not place.generation and (port := environment.port_beside_torchrun(os.environ)):
                     binding.call("setenv", b"MASTER_PORT", port)
                 self._enter(self._next())
         return self.place
 
     def team(self, number: int = 0, ranks: Sequence[int] = ()) -> Team:
-        """Returns all ranks, or those of a process set, which connect when they first use it."""
+        """Return the team of all ranks, or that of a process set. A process set connects on first use."""
         place = self.join()
         if self.late and not self.elastic:
-            raise UsageError("a collective before hvd.elastic.run, in a rank that joins while the others train: move it into the training function")
+            raise UsageError("a rank that joins a running job called a collective before hvd.elastic.run: move it into the training function")
         with self._lock:
             if not self.elastic:
                 self.fix(True)
             if number not in self._teams:
                 if ranks[-1] >= place.size:
-                    raise UsageError(f"a process set has rank {ranks[-1]}, and the job {place.size} ranks: make sets anew after a resize")
+                    raise UsageError(f"a process set has rank {ranks[-1]}, but the job has {place.size} ranks: recreate process sets after a resize")
                 binding.call("group", number, binding.integers(ranks), len(ranks))
                 self._teams[number] = Team(number, ranks, place.rank, self.steps.communicating)
             return self._teams[number]
@@ -118,13 +121,13 @@ class Job:
                 binding.call("ungroup", number)
 
     def fix(self, fixed: bool) -> None:
-        """Tells the launcher whether a lost rank ends the job, as it does outside ``elastic.run``."""
+        """Tell the launcher whether losing a rank fails the job, as it does outside ``elastic.run``."""
         if fixed != self._fixed:
             self._fixed = fixed
             binding.call("fix", fixed)
 
     def leave(self, why: Reason, text: str = "") -> None:
-        """Leaves the generation. ``join`` waits for the next."""
+        """Leave the generation. A later ``join`` waits for the next one."""
         teams, self._teams = self._teams, {}
         for team in teams.values():
             if why <= Reason.INTERRUPTED:
@@ -155,12 +158,12 @@ class Job:
         return int(end["status"])
 
     def _exit(self) -> None:
-        """Tells the job how the program has ended, and waits until all ranks have."""
+        """Report how the program exited, and wait until all ranks have exited."""
         error = _uncaught()
         if self.forked or not self._teams or self.exiting or isinstance(error, KeyboardInterrupt):
             return
         if self._gang:
-            self.leave_gang(1)  # not until all have ended: others may wait for this rank in the backend
+            self.leave_gang(1)  # don't wait for all ranks: they may be waiting for this one in the backend
             return
         self.initialized = True
         if error is None:
@@ -168,7 +171,7 @@ class Job:
                 self.fix(True)
                 self.steps.end()
             except (RuntimeError, binding.Stopped):
-                pass  # the library keeps the cause, and ends with it
+                pass  # the library records the cause and reports it at the end
             self.leave(Reason.FINISHED)
             news = self._next()
             if status := self._end(news["end"]) if "end" in news else 1:
@@ -183,7 +186,7 @@ class Job:
 
 
 def _uncaught() -> BaseException | None:
-    """Returns the exception that ends the program. Debuggers and test runners note theirs in the same place."""
+    """Return the exception that is terminating the program. Ignore those that debuggers and test runners store in ``sys``."""
     error: BaseException | None = getattr(sys, "last_value", None)
     trace = getattr(sys, "last_traceback", None)
     return error if trace and trace.tb_frame.f_back is None and not hasattr(sys, "ps1") else None

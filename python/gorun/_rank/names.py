@@ -1,4 +1,4 @@
-"""The names of Horovod's API that are the same for numpy and torch."""
+"""The parts of the Horovod API that are shared by NumPy and torch."""
 
 from gorun._rank.basics import (
     ccl_built,

@@ -1,4 +1,4 @@
-"""Collectives of Python objects, which travel as pickles, and of named arrays."""
+"""Collectives for pickled Python objects and for named arrays."""
 
 from __future__ import annotations
 
@@ -20,7 +20,7 @@ def _pickled(obj: Any) -> ctypes.Array[ctypes.c_char]:
 
 
 def broadcast_object(obj: Any, root_rank: int = 0, name: str | None = None, process_set: ProcessSet = global_process_set) -> Any:
-    """Returns the object of ``root_rank``."""
+    """Return the object of ``root_rank``."""
 
     def run(team: Team) -> Any:
         root = operations.root_in(team, root_rank)
@@ -35,7 +35,7 @@ def broadcast_object(obj: Any, root_rank: int = 0, name: str | None = None, proc
 
 
 def allgather_object(obj: Any, name: str | None = None, process_set: ProcessSet = global_process_set) -> list[Any]:
-    """Returns the objects of all ranks, in their order."""
+    """Return the objects of all ranks, in rank order."""
     text = _pickled(obj)
 
     def run(team: Team) -> list[Any]:
@@ -48,7 +48,10 @@ def allgather_object(obj: Any, name: str | None = None, process_set: ProcessSet 
 
 
 def broadcast_parameters(params: Mapping[str, Array] | Iterable[Any], root_rank: int = 0) -> None:
-    """Gives all ranks the values of ``root_rank``, in place: of ``state_dict()``, ``named_parameters()`` or ``parameters()``."""
+    """Broadcast parameters from ``root_rank``, in place.
+
+    ``params`` is the result of ``state_dict()``, ``named_parameters()`` or ``parameters()``.
+    """
     if not isinstance(params, Iterable) or hasattr(params, "state_dict"):
         raise ValueError(f"broadcast_parameters of a {type(params).__name__}: pass its state_dict()")
     if blocking.skipped():

@@ -1,4 +1,7 @@
-"""Collectives of one array. Each function checks its arguments at once, and returns what a team runs later."""
+"""Collectives on a single array.
+
+Each function validates its arguments immediately, and returns an operation for a team to run later.
+"""
 
 from __future__ import annotations
 
@@ -15,14 +18,14 @@ Operation = Callable[[Team], Any]
 
 
 class ReduceOp(enum.IntEnum):
-    """A reduction, by the library's number."""
+    """A reduction operator. The values match those of the Go library."""
 
     Sum = 1
     Product = 2
     Min = 3
     Max = 4
     Average = 5
-    Adasum = 6  # refused; many scripts name it behind a flag
+    Adasum = 6  # unsupported, but many scripts refer to it behind a flag
 
 
 _HALVES = {"complex64": "float32", "complex128": "float64"}
@@ -30,15 +33,15 @@ _WIDENED = ("bool", "int16", "uint16", "uint32")
 
 
 def reduction(op: ReduceOp | None, average: bool | None = None) -> ReduceOp:
-    """Returns the reduction that ``op``, or the older ``average``, asks for."""
+    """Return the reduction specified by ``op`` or by the older ``average`` argument."""
     if average is not None and type(average) not in (bool, int):
-        raise TypeError(f"the second argument is average, and got {average!r}: name the reduction, as in op=hvd.Sum")
+        raise TypeError(f"the second argument is average, but got {average!r}: pass the reduction by keyword, as in op=hvd.Sum")
     if op is None:
         return ReduceOp.Average if average is None or average else ReduceOp.Sum
     if average is not None:
-        raise ValueError("both op and average are given: leave out average")
+        raise ValueError("both op and average were given: omit average")
     if op == ReduceOp.Adasum:
-        raise binding.UsageError("there is no Adasum: use op=hvd.Average")
+        raise binding.UsageError("Adasum is not supported: use op=hvd.Average")
     if not isinstance(op, ReduceOp):
         raise ValueError(f"op={op!r}: want hvd.Average, Sum, Min, Max or Product")
     return op
@@ -49,20 +52,20 @@ def _about(what: str, name: str | None, x: Array, any_rows: bool = False) -> str
 
 
 def _reducible(x: Array, op: ReduceOp) -> tuple[Array, int]:
-    """Returns ``x`` in a type that the library reduces, and the number of that type."""
+    """Return ``x`` in a dtype that the library can reduce, and the library's code for that dtype."""
     element = arrays.dtype(x)
     if element in _WIDENED or op == ReduceOp.Average and element in ("int8", "uint8"):
         return arrays.cast(x, "int64"), arrays.TYPES["int64"]
     if op in (ReduceOp.Sum, ReduceOp.Average):
         element = _HALVES.get(element, element)
     if element not in arrays.TYPES:
-        raise TypeError(f"there is no {op.name} of {element}: convert it first, such as to int64 or float32")
+        raise TypeError(f"{op.name} is not supported for {element}: convert it first, such as to int64 or float32")
     return x, arrays.TYPES[element]
 
 
 def _target(x: Array, in_place: bool) -> Array:
     if in_place and not arrays.is_tensor(x) and not getattr(getattr(x, "flags", None), "writeable", False):
-        raise TypeError(f"this {type(x).__name__} can't be written in place: call the function without the last underscore")
+        raise TypeError(f"this {type(x).__name__} can't be written in place: call the function without the trailing underscore")
     return arrays.staged(x, copy=not in_place)
 
 
@@ -96,14 +99,14 @@ def broadcast(x: Array, name: str | None, root: int, in_place: bool = False) -> 
 
 
 def root_in(team: Team, root: int) -> int:
-    """Returns the number within a team of a rank of the job."""
+    """Convert a global rank to a rank within the team."""
     if root not in team.ranks:
         raise ValueError(f"root_rank={root!r}: want one of the ranks {list(team.ranks)}")
     return team.ranks.index(root)
 
 
 def allgather(x: Array, name: str | None) -> Operation:
-    """Its result is the rows of all ranks, and how many each has."""
+    """Return an operation that yields the rows of all ranks and the row count of each rank."""
     own = arrays.staged(x, copy=False)
     own = own if own.shape else own.reshape(1)
 
@@ -119,18 +122,18 @@ def allgather(x: Array, name: str | None) -> Operation:
 def _rows(x: Array, what: str, copy: bool) -> Array:
     own = arrays.staged(x, copy)
     if not own.shape:
-        raise ValueError(f"{what} of a scalar: want a first axis to divide")
+        raise ValueError(f"{what} of a scalar: the array needs at least one axis")
     return own
 
 
 def alltoall(x: Array, name: str | None, splits: Any, ranks: int) -> Operation:
-    """Its result is the rows that came, and how many came from each rank."""
+    """Return an operation that yields the received rows and the number received from each rank."""
     own = _rows(x, "alltoall", copy=False)
     if splits is None and len(own) % ranks:
-        raise ValueError(f"alltoall of {len(own)} rows, which {ranks} ranks can't share evenly: give splits")
+        raise ValueError(f"alltoall of {len(own)} rows cannot be split evenly among {ranks} ranks: pass splits")
     sent = [len(own) // ranks] * ranks if splits is None else splits.tolist() if hasattr(splits, "tolist") else list(splits)
     if len(sent) != ranks or not all(hasattr(n, "__index__") and n >= 0 for n in sent) or sum(sent) != len(own):
-        raise ValueError(f"alltoall with splits {sent}: want {ranks} whole numbers that add up to the {len(own)} rows")
+        raise ValueError(f"alltoall with splits {sent}: want {ranks} integers that add up to the {len(own)} rows")
 
     def run(team: Team) -> tuple[Array, Array]:
         come, ones, row = binding.integers(sent), [1] * ranks, arrays.row_bytes(own)
@@ -147,7 +150,7 @@ def alltoall(x: Array, name: str | None, splits: Any, ranks: int) -> Operation:
 
 
 def reducescatter(x: Array, name: str | None, op: ReduceOp, before: float, after: float) -> Operation:
-    """Where the rows can't be shared evenly, the first ranks get one more."""
+    """Return a reduce-scatter operation. If the rows don't divide evenly, the lowest ranks get one extra."""
     own = _rows(x, "reducescatter", copy=before != 1)
     wide, element = _reducible(own, op)
 
@@ -155,7 +158,7 @@ def reducescatter(x: Array, name: str | None, op: ReduceOp, before: float, after
         arrays.scale(wide, before)
         each, more = divmod(len(own), team.size)
         parts = wide
-        if more:  # short parts repeat a row, which is dropped below
+        if more:  # pad short parts with a row, which is dropped below
             parts = wide[[min(r * each + min(r, more) + i, len(own) - 1) for r in range(team.size) for i in range(each + 1)]]
         out = arrays.rows_like(wide, len(parts) // team.size)
         team.do(_about(f"reducescatter ({op.name})", name, own), Kind.REDUCE_SCATTER, out, parts, element=element, op=op)
@@ -166,7 +169,7 @@ def reducescatter(x: Array, name: str | None, op: ReduceOp, before: float, after
 
 
 def first(operation: Operation) -> Operation:
-    """Drops the counts from a result."""
+    """Wrap an operation to drop the counts from its result."""
     return lambda team: operation(team)[0]
 
 

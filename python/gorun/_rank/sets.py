@@ -1,4 +1,4 @@
-"""Process sets: some of the ranks, which compute without the others."""
+"""Process sets: subsets of the ranks that run collectives on their own."""
 
 from __future__ import annotations
 
@@ -11,7 +11,7 @@ from gorun._rank.team import Team
 
 
 class ProcessSet:
-    """Some ranks. It can be used once it was given to ``init`` or ``add_process_set``."""
+    """A subset of the ranks. Pass it to ``init`` or ``add_process_set`` before use."""
 
     def __init__(self, ranks_or_comm: Iterable[int]) -> None:
         self._ranks = sorted({operator.index(rank) for rank in ranks_or_comm})
@@ -28,7 +28,7 @@ class ProcessSet:
         return None if self.process_set_id is None else job.place.rank in self.ranks
 
     def rank(self) -> int | None:
-        """Returns this rank's number within the set."""
+        """Return this process's rank within the set."""
         return self.ranks.index(job.place.rank) if self.included() else None
 
     def __repr__(self) -> str:
@@ -47,15 +47,15 @@ def team_of(process_set: ProcessSet) -> Team:
     if process_set.process_set_id == 0:
         return job.team()
     if not process_set.included():
-        raise ValueError(f"rank {job.place.rank} is not in {process_set}: ask process_set.included() first")
+        raise ValueError(f"rank {job.place.rank} is not in {process_set}: check process_set.included() first")
     return job.team(process_set.process_set_id, process_set.ranks)
 
 
 def add_process_set(process_set: ProcessSet | Iterable[int]) -> ProcessSet:
-    """Registers a set of ranks, and returns it."""
+    """Register a set of ranks, and return it."""
     added = process_set if isinstance(process_set, ProcessSet) else ProcessSet(process_set)
     if added.process_set_id is not None:
-        raise ValueError(f"{added} is registered already")
+        raise ValueError(f"{added} is already registered")
     if any(not 0 <= rank < job.place.size for rank in added.ranks):
         raise ValueError(f"{added}: want ranks from 0 to {job.place.size - 1}")
     added.process_set_id = next(_numbers)
@@ -63,7 +63,7 @@ def add_process_set(process_set: ProcessSet | Iterable[int]) -> ProcessSet:
 
 
 def remove_process_set(process_set: ProcessSet) -> bool:
-    """Frees the connections of a set. Returns False for the global one, and one that isn't registered."""
+    """Release a set's connections. Return False for the global set or an unregistered set."""
     if not process_set.process_set_id:
         return False
     job.disband(process_set.process_set_id)

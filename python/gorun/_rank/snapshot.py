@@ -1,4 +1,4 @@
-"""A copy of a program's state, which can be restored, sent to other ranks and saved."""
+"""Snapshots of a program's state, which can be restored, sent to other ranks and checkpointed."""
 
 from __future__ import annotations
 
@@ -14,11 +14,11 @@ from gorun._rank import arrays, binding, blocking, objects
 from gorun._rank.arrays import Array
 from gorun._rank.job import job
 
-_OBJECTS = "python.objects"  # the tensor of a checkpoint with all that is no array
+_OBJECTS = "python.objects"  # the checkpoint tensor that holds all non-array values
 
 
 class Slot(NamedTuple):
-    """Stands for an array among the other values. Checkpoints name this class and its fields."""
+    """A placeholder for an array among pickled values. Checkpoints depend on the names of this class and its fields."""
 
     name: str
     device: str  # "" for numpy
@@ -30,12 +30,12 @@ class Slot(NamedTuple):
 
 
 def _mapped(value: Any, path: str, leaf: Callable[[Any, str], Any]) -> Any:
-    """Rebuilds dictionaries, lists and tuples with ``leaf`` of all else in them."""
+    """Rebuild nested dicts, lists and tuples, applying ``leaf`` to all other values."""
     kind = type(value)
     if kind is dict or kind is collections.OrderedDict:
         new = kind((key, _mapped(v, f"{path}.{key}", leaf)) for key, v in value.items())
         if kind is not dict:
-            vars(new).update(vars(value))  # the versions of torch's modules
+            vars(new).update(vars(value))  # keeps the version metadata of torch modules
         return new
     if (kind is list or kind is tuple) and value and not isinstance(value[0], (int, float, str)):
         return kind(_mapped(v, f"{path}.{i}", leaf) for i, v in enumerate(value))
@@ -43,7 +43,7 @@ def _mapped(value: Any, path: str, leaf: Callable[[Any, str], Any]) -> Any:
 
 
 def _device(value: Any) -> str | None:
-    """Returns Slot.device of a dense array of numbers, and None of anything else."""
+    """Return Slot.device for a dense numeric array, and None for anything else."""
     if arrays.is_tensor(value):
         return str(value.device.type) if value.layout == sys.modules["torch"].strided and not value.is_quantized else None
     numpy = sys.modules.get("numpy")
@@ -51,7 +51,7 @@ def _device(value: Any) -> str | None:
 
 
 class Snapshot:
-    """Arrays are copied into memory that the next snapshot uses again. All other values are pickled."""
+    """A copy of a program's state. Arrays are copied into reusable buffers, and all other values are pickled."""
 
     def __init__(self) -> None:
         self._arrays: dict[Slot, Array] = {}
@@ -83,7 +83,7 @@ class Snapshot:
     def _set(self, kept: dict[Slot, Array], text: bytes) -> None:
         if kept.keys() != self._arrays.keys():
             self._table = b""
-        if len(text) > len(self._objects):  # with room to grow, since pickle ignores what follows its end
+        if len(text) > len(self._objects):  # leave room to grow; pickle ignores trailing bytes
             self._objects, self._table = ctypes.create_string_buffer(len(text) + len(text) // 8), b""
         self._arrays = kept
         self._objects.raw = text
@@ -93,11 +93,11 @@ class Snapshot:
         return {name: _mapped(pickle.loads(text), name, lambda v, _: array(v) if type(v) is Slot else v) for name, text in texts.items()}
 
     def values(self) -> dict[str, Any]:
-        """Returns a copy of what was taken."""
+        """Return a copy of the snapshot's values."""
         return self._values(lambda slot: self._arrays[slot].to(slot.device, copy=True) if slot.device else self._arrays[slot].copy())
 
     def broadcast(self, root: int) -> Snapshot:
-        """Returns the snapshot of ``root``. This one stays whole, because ``root`` may be lost halfway."""
+        """Return the snapshot of ``root``. This snapshot is left intact, because ``root`` may be lost mid-transfer."""
         slots, text = objects.broadcast_object((list(self._arrays), self._objects.raw), root, "the state")
         new = self
         if job.place.rank != root:
@@ -108,7 +108,7 @@ class Snapshot:
         return new
 
     def table(self) -> bytes:
-        """Lists the memory for the library. The list holds until the next ``take``."""
+        """Return a JSON table of the snapshot's buffers for the library. It is valid until the next ``take``."""
 
         def row(name: str, x: Array, element: str = "", shape: tuple[int, ...] = ()) -> dict[str, Any]:
             at, size = arrays.memory(x)
@@ -122,14 +122,14 @@ class Snapshot:
 
 
 def read(table: list[dict[str, Any]]) -> dict[str, Any]:
-    """Returns the values of a checkpoint that the library has read."""
+    """Return the values of a checkpoint that the library has read."""
     rows = {row["name"]: row for row in table}
 
     def array(slot: Slot) -> Array:
         x, row = slot.new(), rows[slot.name]
         at, size = arrays.memory(x)
         if size != row["bytes"]:
-            raise binding.UsageError(f"{slot.name} has {row['bytes']} bytes in the checkpoint, and should have {size}: resume from another one")
+            raise binding.UsageError(f"{slot.name} has {row['bytes']} bytes in the checkpoint, but should have {size}: resume from another checkpoint")
         ctypes.memmove(at, row["at"], size)
         return x.to(slot.device) if slot.device else x
 

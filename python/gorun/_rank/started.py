@@ -1,4 +1,4 @@
-"""Horovod's collectives that return at once, with a handle for ``synchronize``."""
+"""Horovod's asynchronous collectives, which return a handle for ``synchronize``."""
 
 from __future__ import annotations
 
@@ -16,12 +16,12 @@ Handle = Future[Any]
 
 
 def poll(handle: Handle) -> bool:
-    """Says whether ``synchronize`` would return at once."""
+    """Return whether the operation has completed, so that ``synchronize`` would not block."""
     return handle.done()
 
 
 def synchronize(handle: Handle) -> Any:
-    """Waits for an operation, and returns its result. Its input must not change before."""
+    """Wait for an operation and return its result. Its input must not be modified until then."""
     with job.steps.communicating():
         return handle.result()
 
@@ -35,7 +35,7 @@ def allreduce_async(
     postscale_factor: float = 1.0,
     process_set: ProcessSet = global_process_set,
 ) -> Handle:
-    """Starts ``allreduce``."""
+    """Start ``allreduce``."""
     return team_of(process_set).start(operations.allreduce(tensor, name, reduction(op, average), prescale_factor, postscale_factor))
 
 
@@ -48,7 +48,7 @@ def allreduce_async_(
     postscale_factor: float = 1.0,
     process_set: ProcessSet = global_process_set,
 ) -> Handle:
-    """Starts ``allreduce_``."""
+    """Start ``allreduce_``."""
     return team_of(process_set).start(operations.allreduce(tensor, name, reduction(op, average), prescale_factor, postscale_factor, in_place=True))
 
 
@@ -61,7 +61,7 @@ def grouped_allreduce_async(
     postscale_factor: float = 1.0,
     process_set: ProcessSet = global_process_set,
 ) -> Handle:
-    """Starts ``grouped_allreduce``."""
+    """Start ``grouped_allreduce``."""
     each = [operations.allreduce(tensor, name, reduction(op, average), prescale_factor, postscale_factor) for tensor in tensors]
     return team_of(process_set).start(grouped(each))
 
@@ -75,29 +75,29 @@ def grouped_allreduce_async_(
     postscale_factor: float = 1.0,
     process_set: ProcessSet = global_process_set,
 ) -> Handle:
-    """Starts ``grouped_allreduce_``."""
+    """Start ``grouped_allreduce_``."""
     each = [operations.allreduce(tensor, name, reduction(op, average), prescale_factor, postscale_factor, in_place=True) for tensor in tensors]
     return team_of(process_set).start(grouped(each))
 
 
 def allgather_async(tensor: Array, name: str | None = None, process_set: ProcessSet = global_process_set) -> Handle:
-    """Starts ``allgather``."""
+    """Start ``allgather``."""
     return team_of(process_set).start(first(operations.allgather(tensor, name)))
 
 
 def grouped_allgather_async(tensors: Sequence[Array], name: str | None = None, process_set: ProcessSet = global_process_set) -> Handle:
-    """Starts ``grouped_allgather``."""
+    """Start ``grouped_allgather``."""
     each = [first(operations.allgather(tensor, name)) for tensor in tensors]
     return team_of(process_set).start(grouped(each))
 
 
 def broadcast_async(tensor: Array, root_rank: int, name: str | None = None, process_set: ProcessSet = global_process_set) -> Handle:
-    """Starts ``broadcast``."""
+    """Start ``broadcast``."""
     return team_of(process_set).start(operations.broadcast(tensor, name, root_rank))
 
 
 def broadcast_async_(tensor: Array, root_rank: int, name: str | None = None, process_set: ProcessSet = global_process_set) -> Handle:
-    """Starts ``broadcast_``."""
+    """Start ``broadcast_``."""
     return team_of(process_set).start(operations.broadcast(tensor, name, root_rank, in_place=True))
 
 
@@ -109,7 +109,7 @@ def reducescatter_async(
     prescale_factor: float = 1.0,
     postscale_factor: float = 1.0,
 ) -> Handle:
-    """Starts ``reducescatter``."""
+    """Start ``reducescatter``."""
     return team_of(process_set).start(operations.reducescatter(tensor, name, reduction(op), prescale_factor, postscale_factor))
 
 
@@ -121,12 +121,12 @@ def grouped_reducescatter_async(
     prescale_factor: float = 1.0,
     postscale_factor: float = 1.0,
 ) -> Handle:
-    """Starts ``grouped_reducescatter``."""
+    """Start ``grouped_reducescatter``."""
     each = [operations.reducescatter(tensor, name, reduction(op), prescale_factor, postscale_factor) for tensor in tensors]
     return team_of(process_set).start(grouped(each))
 
 
 def alltoall_async(tensor: Array, splits: Any = None, name: str | None = None, process_set: ProcessSet = global_process_set) -> Handle:
-    """Starts ``alltoall``."""
+    """Start ``alltoall``."""
     operation = operations.alltoall(tensor, name, splits, len(process_set.ranks))
     return team_of(process_set).start(first(operation) if splits is None else operation)

@@ -1,4 +1,4 @@
-"""What survives the loss of a rank."""
+"""Training state that survives the loss of a rank."""
 
 from __future__ import annotations
 
@@ -13,25 +13,25 @@ from gorun._rank.snapshot import Snapshot
 
 
 class State:
-    """State that saves, restores and synchronises itself. ``ObjectState`` does that for most programs."""
+    """Base class for state that saves, restores and synchronizes itself. Most programs can use ``ObjectState``."""
 
     def __init__(self, bcast_object: object = None, get_rank: object = None) -> None:
-        """Horovod's two arguments are accepted, and not needed."""
+        """Accept Horovod's two arguments for compatibility, and ignore them."""
         self._callbacks: list[Callable[[], object]] = []
-        self._running = False  # elastic.run has this state
+        self._running = False  # in use by elastic.run
 
     def register_reset_callbacks(self, callbacks: Iterable[Callable[[], object]]) -> None:
-        """Has functions called whenever the ranks have changed, such as to scale the learning rate."""
+        """Register functions to call whenever the set of ranks changes, for example to rescale the learning rate."""
         self._callbacks.extend(callbacks)
 
     def on_reset(self) -> None:
-        """Is called whenever the ranks have changed, before ``sync``."""
+        """Run ``reset`` and the reset callbacks. This is called before ``sync`` whenever the set of ranks changes."""
         self.reset()
         for callback in self._callbacks:
             callback()
 
     def commit(self) -> None:
-        """Saves the state as the one to recover from. All ranks call it. The job may be resized or stopped here."""
+        """Save the state as the recovery point. All ranks must call this. The job may be resized or stopped here."""
         self.save()
         if self._running:
             if not job.steps.optimized:
@@ -39,43 +39,43 @@ class State:
             job.steps.end(self._hold())
 
     def check_host_updates(self) -> None:
-        """Lets the job be resized here, which takes a commit."""
+        """Allow the job to be resized here. This also commits the state."""
         self.commit()
 
     def save(self) -> None:
-        """Keeps a copy of the state."""
+        """Save a copy of the state."""
         raise NotImplementedError
 
     def restore(self) -> None:
-        """Goes back to that copy."""
+        """Restore the saved copy."""
         raise NotImplementedError
 
     def sync(self) -> None:
-        """Gives all ranks the state of rank 0."""
+        """Broadcast the state of rank 0 to all ranks."""
         raise NotImplementedError
 
     def reset(self) -> None:
-        """Adapts to other ranks."""
+        """Adapt the state to a new set of ranks."""
 
-    # What elastic.run calls.
+    # The methods below are called by elastic.run.
 
     def _hold(self) -> bytes:
-        """Makes the saved state the one to recover from, and lists its tensors."""
+        """Make the saved state the recovery point, and return the table of its tensors."""
         return b"[]"
 
     def _recover(self) -> None:
         self.restore()
 
     def _resume(self, table: list[Any]) -> None:
-        raise UsageError("--resume: gorun can't see into a State that saves itself: keep the values in an ObjectState or a TorchState")
+        raise UsageError("--resume: gorun cannot access the values of a custom State: keep them in an ObjectState or a TorchState")
 
     def _share(self) -> None:
-        """Gives all ranks one state when a generation begins, and saves it."""
+        """Synchronize the state across ranks at the start of a generation, and save it."""
         self.sync()
         self.save()
 
     def _watch(self) -> contextlib.AbstractContextManager[None]:
-        """Takes snapshots without ``commit``, where the state can tell when a step begins."""
+        """Return a context that takes snapshots without ``commit``, if the state can detect the start of a step."""
         return contextlib.nullcontext()
 
 
@@ -84,9 +84,9 @@ def _loads_itself(value: Any) -> bool:
 
 
 class ObjectState(State):
-    """Keeps its keyword arguments as attributes: arrays, and whatever can be pickled.
+    """State that stores its keyword arguments as attributes. They may be arrays or any picklable values.
 
-    Values with ``state_dict`` and ``load_state_dict`` are restored in place. Others are replaced by copies.
+    Values with ``state_dict`` and ``load_state_dict`` are restored in place. Other values are replaced by copies.
     """
 
     def __init__(self, bcast_object: object = None, get_rank: object = None, **kwargs: Any) -> None:
@@ -97,7 +97,7 @@ class ObjectState(State):
             setattr(self, name, value)
         self._names = list(kwargs)
         self._saved = Snapshot()
-        self._held: Snapshot | None = None  # which the library may read
+        self._held: Snapshot | None = None  # the recovery point, which the library may read
         ObjectState.save(self)
 
     if TYPE_CHECKING:
@@ -118,11 +118,11 @@ class ObjectState(State):
 
     def commit(self) -> None:
         if self._running and self._saved is self._held:
-            self._held = None  # it is held again at once, so its memory can be reused
+            self._held = None  # it is about to be held again, so its memory can be reused
         try:
             super().commit()
         finally:
-            if self._running and self._held is None:  # half overwritten: an emergency checkpoint must not have it
+            if self._running and self._held is None:  # partly overwritten, so an emergency checkpoint must not use it
                 binding.call("hold", b"", 0)
 
     def _values(self) -> dict[str, Any]:
@@ -137,7 +137,7 @@ class ObjectState(State):
             try:
                 if _loads_itself(own):
                     own.load_state_dict(value)
-                elif arrays.is_tensor(own) and own.requires_grad and own.is_leaf:  # an optimizer knows this very tensor
+                elif arrays.is_tensor(own) and own.requires_grad and own.is_leaf:  # an optimizer refers to this exact tensor
                     arrays.assign(own, value)
                 else:
                     setattr(self, name, value)
@@ -151,7 +151,7 @@ class ObjectState(State):
         self._load(self._saved.values(), f"the state of rank {root}")
 
     def _extended(self) -> bool:
-        """Says whether a subclass keeps more than gorun sees."""
+        """Return whether a subclass overrides save, restore or sync, and so may hold state that gorun cannot see."""
         return any(getattr(type(self), name) is not getattr(ObjectState, name) for name in ("save", "restore", "sync"))
 
     def _hold(self) -> bytes:

@@ -1,4 +1,4 @@
-"""Ranks that compute together in one generation."""
+"""Teams: groups of ranks that run collectives together for one generation."""
 
 from __future__ import annotations
 
@@ -23,7 +23,7 @@ _SUM = 1
 
 
 class Kind(enum.IntEnum):
-    """An operation, by the library's number."""
+    """A collective operation. The values match those of the Go library."""
 
     ALL_REDUCE = 0
     BROADCAST = 2
@@ -34,7 +34,7 @@ class Kind(enum.IntEnum):
 
 
 class Team:
-    """Runs the operations of all ranks, or of a process set, in the order in which they are called."""
+    """Runs the operations of all ranks, or of a process set, in call order."""
 
     def __init__(self, number: int, ranks: Sequence[int], own: int, timed: Callable[[], AbstractContextManager[None]]) -> None:
         self.number, self.ranks, self.rank, self.size = number, ranks, ranks.index(own), len(ranks)
@@ -45,18 +45,18 @@ class Team:
         self._devices: Devices | None = None
 
     def run(self, operation: Callable[[Team], T]) -> T:
-        """Runs an operation on the caller's thread, after those that were started."""
+        """Run an operation on the caller's thread, after all operations that were started earlier."""
         with self._timed(), self._turn:
             if self._thread:
                 self._queue.join()
             return operation(self)
 
     def start(self, operation: Callable[[Team], T]) -> Future[T]:
-        """Runs an operation while the program goes on."""
+        """Start an operation in the background."""
         future: Future[T] = Future()
         with self._turn:
             if not self._thread:
-                # A daemon, because a rank that fails must not wait for the others at its exit.
+                # Use a daemon thread, because a failing rank must not wait for the other ranks at exit.
                 self._thread = threading.Thread(target=self._work, name="gorun", daemon=True)
                 self._thread.start()
             self._queue.put((operation, future))
@@ -68,7 +68,7 @@ class Team:
                 future.set_result(self._settled(operation(self)))
             except BaseException as error:
                 future.set_exception(error)
-            del operation, future  # and the arrays that they hold
+            del operation, future  # release the arrays that they refer to
             self._queue.task_done()
         self._queue.task_done()
 
@@ -78,7 +78,7 @@ class Team:
         return result
 
     def close(self) -> None:
-        """Returns when all operations have ended."""
+        """Wait for all operations to complete, then release the team's resources."""
         with self._turn:
             if self._thread:
                 self._queue.put(None)
@@ -87,7 +87,7 @@ class Team:
             self.abort()
 
     def abort(self) -> None:
-        """Ends NCCL's group, which would keep the process from exiting."""
+        """Abort the NCCL group, which would otherwise keep the process from exiting."""
         if self._devices:
             self._devices.close()
 
@@ -104,7 +104,7 @@ class Team:
         dst_counts: Sequence[int] = (),
         src_counts: Sequence[int] = (),
     ) -> None:
-        """Moves arrays, from inside an operation. Ranks compare ``about`` first, unless it is empty."""
+        """Run a collective from inside an operation. Ranks first compare ``about``, unless it is empty."""
         how = element, op, root, dst_counts, src_counts
         if not _nccl.takes(dst):
             self.on_host(about, kind, dst, src, *how)
@@ -116,14 +116,17 @@ class Team:
             arrays.assign(dst, host)
 
     def _agreed(self, about: str, like: Array) -> Devices | None:
-        """Returns the GPUs if all ranks can use NCCL now. One that waits in ``join`` can't: it adds a zero to the count."""
+        """Return the team's GPUs if all ranks can use NCCL now.
+
+        A rank that is waiting in ``join`` cannot. It is detected because it contributes a zero to the count.
+        """
         if about:
             count = binding.integers([1])
             self.on_host(about, Kind.ALL_REDUCE, count, element=arrays.TYPES["int64"], op=_SUM)
             if count[0] < self.size:
                 return None
         if not self._devices:
-            from gorun._rank.devices import Devices  # which imports torch
+            from gorun._rank.devices import Devices  # imported late, because it imports torch
 
             self._devices = Devices(self, like)
         return self._devices if self._devices.distinct else None
@@ -140,7 +143,7 @@ class Team:
         dst_counts: Sequence[int] = (),
         src_counts: Sequence[int] = (),
     ) -> None:
-        """Is ``do`` by the library, for the host's memory."""
+        """Implement ``do`` with the Go library, for arrays in host memory."""
         binding.call(
             "do",
             self.number,
@@ -156,7 +159,7 @@ class Team:
         )
 
     def gather_counts(self, about: str, own: int) -> list[int]:
-        """Tells every rank the count of each, from inside an operation."""
+        """All-gather one integer per rank, from inside an operation."""
         counts = binding.integers([0] * self.size)
         self.do(about, Kind.ALL_GATHER, counts, binding.integers([own]))
         return list(counts)

@@ -1,4 +1,4 @@
-"""Horovod's API for pytrees of JAX, also inside ``jax.jit``: ``import gorun.jax as hvd``."""
+"""Horovod's API for JAX pytrees, also usable inside ``jax.jit``: ``import gorun.jax as hvd``."""
 
 from gorun import numpy as _numpy
 from gorun.jax import elastic

@@ -1,4 +1,4 @@
-"""Keeps collectives in program order, whether compiled code or Python calls them."""
+"""Keep collectives in program order, whether they are called from compiled code or from Python."""
 
 from __future__ import annotations
 
@@ -20,12 +20,12 @@ F = TypeVar("F", bound=Callable[..., Any])
 
 
 def tracing() -> bool:
-    """Says whether JAX traces the caller. Arguments can't tell, because they may be constants."""
+    """Return whether JAX is tracing the caller. The arguments don't reveal that, because they may be constants."""
     return isinstance(jnp.add(0, 0), jax.core.Tracer)
 
 
 def each(operation: Callable[[Any, str], Any], tree: Any, name: str | None, shape: Callable[[tuple[int, ...]], tuple[int, ...]] = tuple) -> Any:
-    """Applies a collective to every leaf, with the leaf's name. ``shape`` predicts its result for compiled code."""
+    """Apply a collective to every leaf, passing the leaf's name. ``shape`` gives the result shape for compiled code."""
     found, structure = jax.tree_util.tree_flatten_with_path(tree)
     names = [(name or "") + jax.tree_util.keystr(path) for path, _ in found]
     leaves = [jnp.asarray(leaf) for _, leaf in found]
@@ -41,7 +41,7 @@ def each(operation: Callable[[Any, str], Any], tree: Any, name: str | None, shap
 
 
 def eager(function: F) -> F:
-    """Makes a function wait for the collectives of compiled code, which JAX runs asynchronously."""
+    """Wrap a function to first wait for the collectives in compiled code, which JAX runs asynchronously."""
 
     @functools.wraps(function)
     def ordered(*args: Any, **kwargs: Any) -> Any:
@@ -55,7 +55,7 @@ def eager(function: F) -> F:
 
 @contextlib.contextmanager
 def recoverable() -> Iterator[None]:
-    """Waits for compiled code at its end, and leaves JAX usable after a collective has failed."""
+    """Wait for compiled code on exit, and keep JAX usable after a failed collective."""
     # A failed callback fails all later ones through JAX's ordering token, and no public function resets that.
     from jax._src.dispatch import runtime_tokens
 

@@ -1,4 +1,4 @@
-"""Recovery for JAX programs."""
+"""Elastic training for JAX programs."""
 
 from __future__ import annotations
 
@@ -18,7 +18,7 @@ T = TypeVar("T")
 
 
 class JaxState(elastic.ObjectState):
-    """Keeps its keyword arguments as attributes: pytrees, and whatever else can be pickled."""
+    """State that stores its keyword arguments as attributes. They may be pytrees or any picklable values."""
 
     commit = eager(elastic.ObjectState.commit)
 
@@ -27,7 +27,7 @@ ObjectState = JaxState
 
 
 def run(func: Callable[..., T]) -> Callable[..., T]:
-    """Makes a training function, whose first argument is a ``JaxState``, survive changes of the ranks."""
+    """Decorate a training function, whose first argument is a ``JaxState``, to survive changes in the set of ranks."""
 
     @functools.wraps(func)
     def start(*args: Any, **kwargs: Any) -> T:

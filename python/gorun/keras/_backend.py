@@ -1,4 +1,4 @@
-"""How the tensors of each Keras backend reach the collectives."""
+"""Adapt the tensors of each Keras backend to the collectives."""
 
 from __future__ import annotations
 
@@ -15,7 +15,7 @@ F = TypeVar("F", bound=Callable[..., Any])
 
 
 def eager(function: F) -> F:
-    """Makes a function wait for the collectives of training steps that still run."""
+    """Wrap a function to first wait for the collectives of training steps that are still running."""
     if keras.backend.backend() != "jax":
         return function
     from gorun.jax import _host
@@ -24,7 +24,7 @@ def eager(function: F) -> F:
 
 
 def reduce_gradients(gradients: list[Any], op: host.ReduceOp, process_set: host.ProcessSet) -> list[Any]:
-    """Reduces dense tensors from inside a training step, which may be compiled."""
+    """Reduce dense tensors from inside a training step, which may be compiled."""
     if keras.backend.backend() == "jax":
         from gorun.jax import allreduce
 
@@ -42,7 +42,7 @@ def reduce_gradients(gradients: list[Any], op: host.ReduceOp, process_set: host.
 
 
 def dense(gradient: Any) -> Any:
-    """Returns a gradient as a dense tensor. TensorFlow gives embeddings sparse ones."""
+    """Return a gradient as a dense tensor. TensorFlow produces sparse gradients for embeddings."""
     if keras.backend.backend() != "tensorflow":
         return gradient
     import tensorflow as tf
@@ -51,7 +51,7 @@ def dense(gradient: Any) -> Any:
 
 
 def optimizer_variables(optimizer: Any, model: Any) -> list[Any]:
-    """Returns an optimizer's variables, which Keras would otherwise create in the first step."""
+    """Return an optimizer's variables, creating them now instead of in the first step if necessary."""
     if optimizer is None:
         return []
     if not optimizer.built:
@@ -61,7 +61,7 @@ def optimizer_variables(optimizer: Any, model: Any) -> list[Any]:
 
 @eager
 def broadcast_variables(variables: Iterable[Any], root_rank: int = 0, process_set: host.ProcessSet = host.global_process_set) -> None:
-    """Assigns the values of ``root_rank`` to variables."""
+    """Broadcast the values of ``variables`` from ``root_rank``, in place."""
     if not skipped():
         for i, variable in enumerate(variables):
             variable.assign(host.broadcast(keras.ops.convert_to_numpy(variable), root_rank, f"variables[{i}]", process_set))

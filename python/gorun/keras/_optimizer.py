@@ -14,7 +14,7 @@ from gorun.numpy import ProcessSet, ReduceOp, global_process_set
 
 
 class Compression(enum.Enum):
-    """What gradients are rounded to while they are summed."""
+    """The dtype to which gradients are cast for the all-reduce."""
 
     none = None
     fp16 = "float16"
@@ -32,17 +32,18 @@ def DistributedOptimizer(
     average_aggregated_gradients: bool = False,
     sparse_as_dense: bool = True,
 ) -> Any:
-    """Makes an optimizer average gradients before it clips and applies them, and returns it.
+    """Make an optimizer average gradients across ranks before it clips and applies them, and return it.
 
-    It keeps its class, so that a saved model loads without gorun.
-    Horovod's ``name``, ``average_aggregated_gradients`` and ``sparse_as_dense`` have no effect.
+    The optimizer keeps its class, so that a saved model loads without gorun. Horovod's ``name``,
+    ``average_aggregated_gradients`` and ``sparse_as_dense`` have no effect.
     """
     if backward_passes_per_step != 1:
         raise ValueError(f"backward_passes_per_step: give the Keras optimizer gradient_accumulation_steps={backward_passes_per_step} instead")
     optimizer = keras.optimizers.get(optimizer)
     if "apply" in vars(optimizer):
-        raise ValueError(f"the optimizer {optimizer.name} is distributed already: call DistributedOptimizer once")
-    # Loss scaling must see averaged gradients, so that all ranks skip the same steps. compile would add it outside.
+        raise ValueError(f"the optimizer {optimizer.name} is already distributed: call DistributedOptimizer once")
+    # Loss scaling must see averaged gradients, so that all ranks skip the same steps. Otherwise compile would add it outside our
+    # wrapper.
     if keras.config.dtype_policy().name == "mixed_float16" and not isinstance(optimizer, keras.optimizers.LossScaleOptimizer):
         optimizer = keras.optimizers.LossScaleOptimizer(optimizer)
     _distribute(optimizer, compression, reduction(op), process_set)
@@ -62,7 +63,7 @@ def _distribute(optimizer: Any, compression: Compression, op: ReduceOp, process_
         return type(optimizer).stateless_apply(optimizer, optimizer_variables, reduced(grads), trainable_variables)
 
     optimizer.apply = apply
-    if isinstance(optimizer, keras.optimizers.LossScaleOptimizer):  # that of other optimizers calls apply
+    if isinstance(optimizer, keras.optimizers.LossScaleOptimizer):  # in other optimizers, stateless_apply calls apply
         optimizer.stateless_apply = stateless_apply
 
 
@@ -72,7 +73,7 @@ def load_model(
     custom_objects: dict[str, Any] | None = None,
     compression: Compression = Compression.none,
 ) -> Any:
-    """Loads a saved model, and distributes its optimizer."""
+    """Load a saved model, and make its optimizer distributed."""
     objects = {**{kind.__name__: kind for kind in custom_optimizers or ()}, **(custom_objects or {})}
     model = keras.saving.load_model(filepath, custom_objects=objects)
     if getattr(model, "optimizer", None) is not None:

@@ -17,7 +17,7 @@ Logs = Optional[dict[str, Any]]
 
 
 class BroadcastGlobalVariablesCallback(keras.callbacks.Callback):  # type: ignore[misc]
-    """Gives all ranks the weights and the optimizer state of ``root_rank`` when training begins."""
+    """Broadcasts the weights and optimizer state from ``root_rank`` when training begins."""
 
     def __init__(self, root_rank: int = 0, device: str = "", process_set: host.ProcessSet = host.global_process_set) -> None:
         super().__init__()
@@ -31,7 +31,7 @@ class BroadcastGlobalVariablesCallback(keras.callbacks.Callback):  # type: ignor
             self._broadcast()
 
     def on_train_batch_end(self, batch: int, logs: Logs = None) -> None:
-        if self._first_batch:  # which may have created weights
+        if self._first_batch:  # the first batch may have created weights
             self._first_batch = False
             self._broadcast()
 
@@ -56,7 +56,7 @@ class MetricAverageCallback(keras.callbacks.Callback):  # type: ignore[misc]
 
 
 class ReportCallback(keras.callbacks.Callback):  # type: ignore[misc]
-    """Reports each batch for gorun's progress line and ``--metrics``. The loss is Keras's mean over the epoch so far."""
+    """Reports each batch for gorun's progress line and ``--metrics``. The loss is Keras's running mean over the epoch."""
 
     def __init__(self, batch_size: int = 0) -> None:
         super().__init__()
@@ -68,10 +68,10 @@ class ReportCallback(keras.callbacks.Callback):  # type: ignore[misc]
 
 
 class LearningRateScheduleCallback(keras.callbacks.Callback):  # type: ignore[misc]
-    """Sets the learning rate to ``initial_lr * multiplier(epoch)`` from ``start_epoch`` until before ``end_epoch``.
+    """Sets the learning rate to ``initial_lr * multiplier(epoch)`` for ``start_epoch <= epoch < end_epoch``.
 
-    Without ``staircase`` the rate changes with each batch, and ``multiplier`` gets fractions of epochs.
-    ``momentum_correction`` rescales SGD's velocity with the rate (Goyal et al., 2017, section 3).
+    If ``staircase`` is false, the rate changes with each batch, and ``multiplier`` receives fractional epochs.
+    ``momentum_correction`` rescales SGD's velocity along with the rate (Goyal et al., 2017, section 3).
     """
 
     def __init__(
@@ -106,7 +106,7 @@ class LearningRateScheduleCallback(keras.callbacks.Callback):  # type: ignore[mi
     def _batches(self) -> int:
         if batches := self._steps or self.params["steps"]:
             return int(batches)
-        raise ValueError(f"{type(self).__name__} can't tell the length of an epoch: give it steps_per_epoch")
+        raise ValueError(f"{type(self).__name__} cannot determine the length of an epoch: pass steps_per_epoch")
 
     def _get(self) -> float:
         return float(keras.ops.convert_to_numpy(self.model.optimizer.learning_rate))

@@ -1,4 +1,4 @@
-"""Recovery for Keras programs."""
+"""Elastic training for Keras programs."""
 
 from __future__ import annotations
 
@@ -17,7 +17,7 @@ T = TypeVar("T")
 
 
 def run(func: Callable[..., T]) -> Callable[..., T]:
-    """Makes a training function, whose first argument is a ``KerasState``, survive changes of the ranks."""
+    """Decorate a training function, whose first argument is a ``KerasState``, to survive changes in the set of ranks."""
     if keras.backend.backend() == "jax":
         import gorun.jax
 
@@ -26,7 +26,7 @@ def run(func: Callable[..., T]) -> Callable[..., T]:
 
 
 class _Variables:
-    """Lets a state restore variables in place."""
+    """Adapts a list of variables so that a state can restore them in place."""
 
     def __init__(self, variables: list[Any]) -> None:
         self._variables = variables
@@ -42,7 +42,7 @@ class _Variables:
 
 
 class KerasState(elastic.ObjectState):
-    """Keeps the variables of a model and of its optimizer, and other keyword arguments as attributes."""
+    """State that holds the variables of a model and its optimizer. Other keyword arguments become attributes."""
 
     def __init__(self, model: Any, optimizer: Any = None, **kwargs: Any) -> None:
         self.model, self.optimizer = model, optimizer or getattr(model, "optimizer", None)
@@ -54,8 +54,8 @@ class KerasState(elastic.ObjectState):
 
     @eager
     def commit(self) -> None:
-        """Saves the state as the one to recover from. All ranks call it."""
-        if keras.backend.backend() == "jax":  # during fit, the values are outside the variables
+        """Save the state as the recovery point. All ranks must call this."""
+        if keras.backend.backend() == "jax":  # during fit, JAX holds the values outside the variables
             self.model.jax_state_sync()
         super().commit()
 
@@ -71,7 +71,7 @@ class CommitStateCallback(keras.callbacks.Callback):  # type: ignore[misc]
         self._pending = 0
 
     def on_train_begin(self, logs: Logs = None) -> None:
-        self._pending = 0  # survivors and newcomers must commit together
+        self._pending = 0  # surviving and new ranks must commit together
 
     def on_train_batch_begin(self, batch: int, logs: Logs = None) -> None:
         # By now all other callbacks have updated the state, whatever their order.

@@ -1,4 +1,4 @@
-"""Collectives that autograd can differentiate. Their gradients are scaled as Horovod's are."""
+"""Differentiable collectives. Their gradients are scaled as in Horovod."""
 
 from __future__ import annotations
 
@@ -53,7 +53,7 @@ def allreduce(
     postscale_factor: float = 1.0,
     process_set: ProcessSet = global_process_set,
 ) -> Tensor:
-    """Returns the average over the ranks, or what ``op`` says."""
+    """Return the average across ranks, or the reduction specified by ``op``."""
     how, rest = operations.reduction(op, average), (prescale_factor, postscale_factor, process_set)
     return _apply(
         tensor,
@@ -64,12 +64,12 @@ def allreduce(
 
 
 def grouped_allreduce(tensors: Sequence[Tensor], *args: Any, **kwargs: Any) -> list[Tensor]:
-    """Does ``allreduce`` of each tensor, with the same further arguments."""
+    """Apply ``allreduce`` to each tensor, with the same remaining arguments."""
     return [allreduce(tensor, *args, **kwargs) for tensor in tensors]
 
 
 def allgather(tensor: Tensor, name: str | None = None, process_set: ProcessSet = global_process_set) -> Tensor:
-    """Joins the tensors of all ranks along the first axis, in which they may differ."""
+    """Concatenate the tensors of all ranks along the first axis, whose length may differ between ranks."""
     team = team_of(process_set)
     rows: list[int] = []
 
@@ -81,12 +81,12 @@ def allgather(tensor: Tensor, name: str | None = None, process_set: ProcessSet =
 
 
 def grouped_allgather(tensors: Sequence[Tensor], name: str | None = None, process_set: ProcessSet = global_process_set) -> list[Tensor]:
-    """Does ``allgather`` of each tensor."""
+    """Apply ``allgather`` to each tensor."""
     return [allgather(tensor, name, process_set) for tensor in tensors]
 
 
 def broadcast(tensor: Tensor, root_rank: int, name: str | None = None, process_set: ProcessSet = global_process_set) -> Tensor:
-    """Returns the tensor of ``root_rank``."""
+    """Return the tensor of ``root_rank``."""
     return _apply(
         tensor,
         lambda x: blocking.broadcast(x, root_rank, name, process_set),
@@ -95,7 +95,10 @@ def broadcast(tensor: Tensor, root_rank: int, name: str | None = None, process_s
 
 
 def alltoall(tensor: Tensor, splits: Any = None, name: str | None = None, process_set: ProcessSet = global_process_set) -> Any:
-    """Sends ``splits[r]`` rows to rank r, or equal parts. With ``splits`` it also returns how many came from each."""
+    """Send ``splits[r]`` rows to rank r, or equal shares by default, and return the received rows.
+
+    With ``splits``, also return the number of rows received from each rank.
+    """
     team, come = team_of(process_set), None
 
     def forward(x: Tensor) -> Tensor:
@@ -116,7 +119,7 @@ def reducescatter(
     prescale_factor: float = 1.0,
     postscale_factor: float = 1.0,
 ) -> Tensor:
-    """Returns this rank's rows of the reduction. The first ranks get one more where rows are left over."""
+    """Return this rank's rows of the reduction. If the rows don't divide evenly, the lowest ranks get one extra."""
 
     def backward(grad: Tensor) -> Tensor:
         ranks = len(process_set.ranks) if _linear(op) == ReduceOp.Sum else 1
@@ -126,5 +129,5 @@ def reducescatter(
 
 
 def grouped_reducescatter(tensors: Sequence[Tensor], *args: Any, **kwargs: Any) -> list[Tensor]:
-    """Does ``reducescatter`` of each tensor, with the same further arguments."""
+    """Apply ``reducescatter`` to each tensor, with the same remaining arguments."""
     return [reducescatter(tensor, *args, **kwargs) for tensor in tensors]

@@ -1,4 +1,4 @@
-"""Batch normalisation over the samples of all ranks."""
+"""Batch normalization over the samples of all ranks."""
 
 from __future__ import annotations
 
@@ -12,7 +12,11 @@ from gorun.torch._autograd import allreduce
 
 
 class SyncBatchNorm(_BatchNorm):  # type: ignore[misc]
-    """Takes the arguments of ``BatchNorm1d`` to ``3d``. Ranks may have different numbers of samples."""
+    """Batch normalization synchronized across ranks.
+
+    It takes the same arguments as ``BatchNorm1d``, ``BatchNorm2d`` and ``BatchNorm3d``. Ranks may have different batch
+    sizes.
+    """
 
     def _check_input_dim(self, input: Tensor) -> None:
         if input.dim() < 2:
@@ -24,7 +28,7 @@ class SyncBatchNorm(_BatchNorm):  # type: ignore[misc]
         self._check_input_dim(input)
         x = input.to(torch.promote_types(input.dtype, torch.float32))
         axes, channels = [0, *range(2, x.dim())], [-1] + [1] * (x.dim() - 2)
-        # Two passes, because the difference of two mean squares cancels where the mean is large.
+        # Use two passes, because the one-pass variance formula loses precision when the mean is large.
         sums = allreduce(torch.cat([x.sum(axes), x.new_tensor([x.numel() // x.shape[1]])]), name="SyncBatchNorm's sums", op=ReduceOp.Sum)
         count = sums[-1].detach()
         mean = sums[:-1] / count

@@ -1,4 +1,4 @@
-"""Gradients that are summed together."""
+"""Gradient buckets: gradients that are reduced in a single all-reduce."""
 
 from __future__ import annotations
 
@@ -13,7 +13,7 @@ from gorun import _nccl
 from gorun._rank import binding
 from gorun._rank.job import job
 
-# Enough for the bandwidth of a link, and little enough that most of a model travels behind the backward pass.
+# Large enough to saturate a link, and small enough that most communication overlaps with the backward pass.
 _BYTES = 4 << 20
 
 
@@ -23,7 +23,11 @@ def _release(address: int) -> None:
 
 
 def _memory(elements: int, like: Tensor) -> Tensor:
-    """Returns memory that the host's other ranks read without a copy, or for a GPU its own or pinned memory."""
+    """Allocate a bucket's buffer.
+
+    For CPU tensors it is shared memory if available, which the host's other ranks read without a copy. For GPU tensors
+    it is device memory with NCCL, and pinned host memory otherwise.
+    """
     if _nccl.takes(like):
         return like.new_empty(elements)
     size = elements * like.element_size()
@@ -36,12 +40,12 @@ def _memory(elements: int, like: Tensor) -> Tensor:
 
 
 def key(params: Sequence[Tensor]) -> object:
-    """Returns what is equal where the same buckets fit."""
+    """Return a key that is equal for parameter lists that can use the same buckets."""
     return tuple((id(p), p.dtype) for p in params)
 
 
 class Bucket:
-    """Gradients are copied in and out, so that the program may keep, change or drop ``grad`` as it likes."""
+    """A flat buffer of gradients. They are copied in and out, so the program may keep, modify or drop ``grad``."""
 
     def __init__(self, params: Sequence[Tensor], first: str) -> None:
         self.params, self.key, self.name = params, key(params), f"the gradients from {first}"
@@ -49,7 +53,7 @@ class Bucket:
         self._views = [part.view(p.shape) for part, p in zip(self.flat.split([p.numel() for p in params]), params)]
 
     def fill(self) -> None:
-        """Takes the gradients. A parameter that this rank has not used counts with zeros."""
+        """Copy the gradients in. A parameter that this rank did not use contributes zeros."""
         for p, view in zip(self.params, self._views):
             if p.grad is None:
                 view.zero_()
@@ -57,7 +61,7 @@ class Bucket:
                 view.copy_(p.grad.to_dense() if p.grad.is_sparse else p.grad)
 
     def deliver(self) -> None:
-        """Gives the sums back."""
+        """Copy the reduced gradients back to the parameters."""
         for p, view in zip(self.params, self._views):
             if p.grad is None or p.grad.is_sparse:
                 p.grad = torch.empty_like(p)
@@ -65,7 +69,10 @@ class Bucket:
 
 
 def divide(params: Sequence[Tensor]) -> Iterator[list[Tensor]]:
-    """Yields the parameters of each bucket: of one type, from the last one, whose gradient is ready first."""
+    """Yield the parameters of each bucket.
+
+    A bucket has a single dtype. Parameters are taken in reverse order, because the last gradient is ready first.
+    """
     filling: dict[torch.dtype, tuple[list[Tensor], int]] = {}
     for p in reversed(params):
         members, size = filling.pop(p.dtype, ([], 0))

@@ -1,4 +1,4 @@
-"""Fewer bits for what travels."""
+"""Gradient compression."""
 
 from __future__ import annotations
 
@@ -9,7 +9,7 @@ from torch import Tensor
 
 
 class Compressor(Protocol):
-    """Turns a tensor into one that can be summed, and the sum back."""
+    """Compresses a tensor into one that can be summed, and decompresses the sum."""
 
     def compress(self, tensor: Tensor) -> tuple[Tensor, Any]: ...
     def decompress(self, tensor: Tensor, ctx: Any) -> Tensor: ...
@@ -27,7 +27,7 @@ class _Rounding:
 
 
 class Compression:
-    """What floating-point numbers are rounded to while they are summed."""
+    """The precision to which floating-point tensors are cast for the all-reduce."""
 
     none: Compressor = _Rounding(None)
     fp16: Compressor = _Rounding(torch.float16)

@@ -1,4 +1,4 @@
-"""Optimizers that apply the gradients of all ranks."""
+"""Optimizers that reduce gradients across ranks."""
 
 from __future__ import annotations
 
@@ -23,19 +23,19 @@ from gorun.torch._reducer import Reducer, Settings
 
 
 class Distributed:
-    """What ``DistributedOptimizer`` adds to an optimizer."""
+    """The methods that ``DistributedOptimizer`` adds to an optimizer."""
 
     _reducer: Reducer
     _skips = False
-    _applied = 0  # steps
+    _applied = 0  # number of steps applied
 
     def synchronize(self) -> None:
-        """Returns when ``grad`` holds the sums of all ranks."""
+        """Wait until ``grad`` holds the gradients reduced across all ranks."""
         self._reducer.synchronize()
 
     @contextlib.contextmanager
     def skip_synchronize(self) -> Iterator[None]:
-        """Has ``step`` apply the gradients as they are."""
+        """Make ``step`` apply the gradients without synchronizing them."""
         self._skips = True
         try:
             yield
@@ -43,7 +43,7 @@ class Distributed:
             self._skips = False
 
     def set_backward_passes_per_step(self, passes: int) -> None:
-        """Changes over how many backward passes gradients accumulate before they are summed."""
+        """Set the number of backward passes over which gradients accumulate before they are reduced."""
         self._reducer.settings.passes = _checked(passes)
 
     def zero_grad(self, *args: Any, **kwargs: Any) -> None:
@@ -73,7 +73,7 @@ class Distributed:
 
 def _checked(passes: int) -> int:
     if not isinstance(passes, int) or passes < 1:
-        raise ValueError(f"backward_passes_per_step={passes!r}: want a whole number from 1")
+        raise ValueError(f"backward_passes_per_step={passes!r}: want an integer of at least 1")
     return passes
 
 
@@ -103,15 +103,15 @@ def DistributedOptimizer(
     sparse_as_dense: bool = False,
     process_set: ProcessSet = global_process_set,
 ) -> Any:
-    """Makes an optimizer average its gradients over the ranks, and returns it.
+    """Make an optimizer average its gradients across ranks, and return it.
 
-    It stays the same object, so that schedulers which know it go on working. ``num_groups`` and ``groups``
-    change nothing: gradients always travel in the same buckets.
+    The optimizer is modified in place, so existing schedulers keep working. ``num_groups`` and ``groups`` have no
+    effect: gradients are always reduced in the same buckets.
     """
     if not isinstance(optimizer, Optimizer):
-        raise TypeError(f"DistributedOptimizer of a {type(optimizer).__name__}: want an optimizer of torch.optim")
+        raise TypeError(f"DistributedOptimizer of a {type(optimizer).__name__}: want a torch.optim optimizer")
     if isinstance(optimizer, Distributed):
-        raise ValueError("this optimizer is distributed already: wrap it once")
+        raise ValueError("this optimizer is already distributed: wrap it once")
     if operations.reduction(op) not in (ReduceOp.Average, ReduceOp.Sum):
         raise ValueError(f"DistributedOptimizer with op={op.name}: want hvd.Average or Sum")
     if not gradient_predivide_factor > 0:
@@ -128,7 +128,7 @@ def DistributedOptimizer(
     inner = optimizer.step
     vars(optimizer).pop("step", None)  # a scheduler's wrapper, which inner calls
 
-    @functools.wraps(inner)  # with the marks that torch has left on it
+    @functools.wraps(inner)  # keeps the attributes that torch set on it
     def step(self: Distributed, closure: Callable[[], Any] | None = None, **kwargs: Any) -> Any:
         return self._step(functools.partial(inner, **kwargs), closure)
 
@@ -138,7 +138,7 @@ def DistributedOptimizer(
 
 
 def broadcast_optimizer_state(optimizer: Optimizer, root_rank: int = 0, model: torch.nn.Module | None = None) -> None:
-    """Gives all ranks the moments and settings of ``root_rank``."""
+    """Broadcast the optimizer state and hyperparameters from ``root_rank``."""
     if blocking.skipped():
         return
     snapshot, root = Snapshot(), job.place.rank == root_rank

@@ -1,4 +1,4 @@
-"""Sums the gradients of an optimizer's parameters during the backward pass."""
+"""Reduce the gradients of an optimizer's parameters during the backward pass."""
 
 from __future__ import annotations
 
@@ -27,12 +27,12 @@ from gorun.torch._sparse import sparse_allreduce_async
 
 _LAYOUT = "the layout of gradients"
 
-# The reducer that was made last for a parameter, by its id. An older one may be garbage on some ranks only.
+# The newest reducer of each parameter, by parameter id. An older reducer may have been garbage collected on only some ranks.
 _owners: weakref.WeakValueDictionary[int, Reducer] = weakref.WeakValueDictionary()
 
 
 def _accumulated(p: Tensor, hook: Callable[..., None]) -> object:
-    """Has a hook called when ``p.grad`` is written, for as long as the result is kept."""
+    """Call ``hook`` whenever ``p.grad`` is written. The caller must keep the result alive."""
     if hasattr(p, "register_post_accumulate_grad_hook"):
         return p.register_post_accumulate_grad_hook(hook)
     with torch.enable_grad():  # before torch 2.1
@@ -52,24 +52,27 @@ class Settings:
     predivide: float
     sparse_as_dense: bool
     process_set: ProcessSet
-    sparse_only: bool  # the optimizer takes no dense gradients
+    sparse_only: bool  # the optimizer rejects dense gradients
 
 
 class Reducer:
-    """Buckets travel in one order on all ranks. The sums are in ``grad`` when the step's last ``backward`` returns."""
+    """Reduces gradient buckets, in the same order on all ranks.
+
+    The results are in ``grad`` when the step's last ``backward`` returns.
+    """
 
     def __init__(self, params: Callable[[], list[Tensor]], settings: Settings) -> None:
         self.settings = settings
         self._params = params
         self._hooks: dict[int, object] = {}
-        self._planned: Any = None  # what the buckets were made for
+        self._planned: Any = None  # the key for which the buckets were built
         self._buckets: list[Bucket] = []
-        self._sparse: list[tuple[Tensor, str, int]] = []  # with their numbers of sparse axes
+        self._sparse: list[tuple[Tensor, str, int]] = []  # (parameter, name, number of sparse dimensions)
         self.reset()
         self._trained()
 
     def reset(self) -> None:
-        """Begins a step."""
+        """Start a new step."""
         self._generation = job.place.generation
         self._passes: collections.Counter[int] = collections.Counter()
         self._started: list[Future[Any]] = []
@@ -77,7 +80,7 @@ class Reducer:
         self._error: BaseException | None = None
 
     def _trained(self) -> list[Tensor]:
-        """Returns the parameters that have gradients now, and watches them."""
+        """Return the parameters that currently require gradients, and install hooks on them."""
         params = [p for p in self._params() if p.requires_grad]
         own = weakref.ref(self)
         for p in params:
@@ -91,7 +94,7 @@ class Reducer:
         return params
 
     def _guarded(self, do: Callable[[], None]) -> None:
-        """Keeps an exception for ``synchronize``, because autograd's callbacks lose its type."""
+        """Call ``do`` and save any exception for ``synchronize``, because autograd's callbacks lose its type."""
         if self._generation != job.place.generation:
             self.reset()
         if not self._error and self.settings.process_set.included():
@@ -100,12 +103,12 @@ class Reducer:
                     do()
             except BaseException as error:
                 self._error = error
-            self._generation = job.place.generation  # the first one begins in there
+            self._generation = job.place.generation  # the first generation starts inside do()
 
     def _ready(self, key: int) -> None:
-        if self._reduced:  # another pass, or a step that was skipped: an average stays as it is when it is averaged again
+        if self._reduced:  # an extra pass or a skipped step; averaging an average again is harmless
             if self.settings.op == ReduceOp.Sum:
-                raise UsageError("gradients were summed already, and backward was called again: raise backward_passes_per_step")
+                raise UsageError("gradients were already summed, but backward was called again: increase backward_passes_per_step")
             self._reduced = False
         self._passes[key] += 1
         if self._passes[key] < self.settings.passes:
@@ -114,7 +117,7 @@ class Reducer:
             self._ending = True
             torch.autograd.Variable._execution_engine.queue_callback(lambda: self._guarded(self._reduce))
             self._end_step()
-            # Within one host the sums need the cores that the backward pass has.
+            # On a single host, overlapping would compete with the backward pass for cores.
             self._overlaps = job.place.local_size < job.place.size and self._planned == self._key(self._trained())
         while self._overlaps and len(self._started) < len(self._buckets) - 1:
             bucket = self._buckets[len(self._started)]
@@ -123,7 +126,7 @@ class Reducer:
             self._started.append(team_of(self.settings.process_set).start(self._sum(bucket)))
 
     def _end_step(self) -> None:
-        """Ends the job's previous step, which takes all ranks."""
+        """End the job's previous step. This is a collective of all ranks."""
         if self.settings.process_set is global_process_set:
             job.steps.end()
 
@@ -136,7 +139,7 @@ class Reducer:
         return p.grad.sparse_dim() if p.grad.is_sparse and (self.settings.sparse_only or not self.settings.sparse_as_dense) else 0
 
     def _plan(self, params: list[Tensor]) -> None:
-        """Lays out the buckets, once the ranks know which gradients are sparse on any of them."""
+        """Build the buckets, after the ranks have agreed on which gradients are sparse on any rank."""
         s = self.settings
         names = {id(p): s.names.get(id(p), f"parameter {i}") for i, p in enumerate(params)}
         layout = [f"{names[id(p)]} {arrays.describe(p)}" for p in params]
@@ -177,7 +180,7 @@ class Reducer:
         self._started, self._ending, self._reduced = [], False, True
 
     def _sum_all(self, team: Team, params: list[Tensor]) -> None:
-        """Waits for the buckets that are under way, and sums the other gradients."""
+        """Wait for the buckets in flight, and reduce the remaining gradients."""
         s = self.settings
         if self._planned != self._key(params):
             self._plan(params)
@@ -193,12 +196,12 @@ class Reducer:
             p.grad = total if total._nnz() else None  # older optimizers fail on a gradient without entries
 
     def synchronize(self) -> None:
-        """Sums the gradients unless a backward pass has, and raises what went wrong."""
+        """Reduce the gradients unless a backward pass already did, and raise any error."""
         self._guarded(self._reduce)
         self.check()
 
     def check(self) -> None:
-        """Raises what went wrong in a backward pass."""
+        """Raise any error that occurred in a backward pass."""
         error = self._error if self._generation == job.place.generation else None
         if error:
             self.reset()
@@ -206,7 +209,7 @@ class Reducer:
 
 
 def _difference(layouts: list[list[str]]) -> str:
-    """Names the first parameter in which a rank differs from rank 0."""
+    """Describe the first parameter in which a rank differs from rank 0."""
     rank = next(r for r, layout in enumerate(layouts) if layout != layouts[0])
     a, b = next(pair for pair in itertools.zip_longest(layouts[0], layouts[rank], fillvalue="nothing there") if pair[0] != pair[1])
     return f"ranks disagree: rank 0 trains {a}, rank {rank} {b}; start all ranks with the same model"

@@ -1,4 +1,4 @@
-"""Deals the samples of an epoch to ranks that come and go."""
+"""Partition an epoch's samples among a changing set of ranks."""
 
 from __future__ import annotations
 
@@ -11,27 +11,27 @@ from gorun._rank.job import job
 
 
 class ElasticSampler(Sampler):  # type: ignore[misc]
-    """Deals each sample once an epoch, in an order that doesn't depend on the number of ranks.
+    """Yields each sample once per epoch, in an order that doesn't depend on the number of ranks.
 
-    Put it into the ``TorchState``, and call ``record_batch`` once a step. A rank repeats one sample at the end
-    of an epoch if it might otherwise have a batch less than the others.
+    Add it to the ``TorchState``, and call ``record_batch`` once per step. At the end of an epoch, a rank repeats one
+    sample if it might otherwise have one batch fewer than the other ranks.
     """
 
     def __init__(self, dataset: Sized, shuffle: bool = True, seed: int = 0) -> None:
         self.dataset, self.shuffle, self.seed = dataset, shuffle, seed
         self.epoch = 0
-        self.processed_num = 0  # by all ranks, in this epoch
+        self.processed_num = 0  # samples processed by all ranks in this epoch
         self._start = 0  # where iteration begins
-        self._batch = 1  # of a rank, once it is known
+        self._batch = 1  # per-rank batch size, once known
 
     def set_epoch(self, epoch: int) -> None:
-        """Begins an epoch. Naming the epoch that is under way keeps its progress."""
+        """Start an epoch. Passing the current epoch keeps its progress."""
         if epoch != self.epoch or self.processed_num >= len(self.dataset):
             self.epoch, self.processed_num = epoch, 0
         self._start = self.processed_num
 
     def record_batch(self, batch_idx: int, batch_size: int) -> None:
-        """Notes that every rank has used a batch. ``batch_size`` is the loader's, also for a shorter last batch."""
+        """Record that every rank has processed a batch. ``batch_size`` is the loader's, even for a shorter last batch."""
         self.processed_num += batch_size * job.place.size
         self._batch = max(self._batch, batch_size)
 
@@ -44,11 +44,11 @@ class ElasticSampler(Sampler):  # type: ignore[misc]
         self.reset()
 
     def reset(self) -> None:
-        """Has iteration begin after the samples that were recorded."""
+        """Make iteration start after the recorded samples."""
         self._start = min(self.processed_num, len(self.dataset))
 
     def __len__(self) -> int:
-        """Returns the most samples that a rank gets."""
+        """Return the maximum number of samples that any rank gets."""
         return -((self._start - len(self.dataset)) // job.place.size)
 
     def __iter__(self) -> Iterator[int]:

@@ -1,4 +1,4 @@
-"""Sums of sparse tensors."""
+"""All-reduce of sparse tensors."""
 
 from __future__ import annotations
 
@@ -14,9 +14,9 @@ from gorun._rank.team import Team
 
 
 def sparse_allreduce_async(tensor: Tensor, name: str | None, op: ReduceOp, process_set: ProcessSet = global_process_set) -> Callable[[], Tensor]:
-    """Starts to gather the entries of all ranks. Call the result to wait for their sum or average."""
+    """Start gathering the entries of all ranks. Call the result to wait for their sum or average."""
     if operations.reduction(op) not in (ReduceOp.Sum, ReduceOp.Average):
-        raise ValueError(f"there is no {op.name} of sparse tensors: want hvd.Sum or Average")
+        raise ValueError(f"{op.name} is not supported for sparse tensors: want hvd.Sum or Average")
     own, about = tensor.detach().coalesce(), f"{name or 'a sparse tensor'} {list(tensor.shape)}"
     indices, values = operations.allgather(own.indices().t(), about + ", indices"), operations.allgather(own.values(), about + ", values")
 

@@ -1,4 +1,4 @@
-"""Elastic training of torch's models."""
+"""Elastic training for PyTorch models."""
 
 from __future__ import annotations
 
@@ -17,9 +17,9 @@ from gorun.torch._sampler import ElasticSampler
 
 __all__ = ["ElasticSampler", "ObjectState", "State", "TorchState", "run"]
 
-_RANDOM = "torch.random"  # among the values of a snapshot
+_RANDOM = "torch.random"  # key of the RNG state in a snapshot
 
-# The state that a module belongs to, by its id. The hook holds none, so that modules can be copied and pickled.
+# The state of each module, by module id. The hook itself holds no state, so that modules can be copied and pickled.
 _watched: dict[int, TorchState] = {}
 
 
@@ -34,27 +34,27 @@ if hasattr(torch, "compiler"):
 
 
 class TorchState(ObjectState):
-    """Models, optimizers, schedulers, samplers and counters that survive the loss of a rank.
+    """State for models, optimizers, schedulers, samplers and counters that survives the loss of a rank.
 
-    A snapshot is taken when a step begins: at the first forward pass after all optimizers have stepped and a
-    counter has moved. With ``every_step=False`` only ``commit`` takes one, as in Horovod.
+    A snapshot is taken at the start of each step: at the first forward pass after all optimizers have stepped and a
+    counter has changed. With ``every_step=False``, only ``commit`` takes a snapshot, as in Horovod.
     """
 
     def __init__(self, model: Any = None, optimizer: Any = None, *, every_step: bool = True, **kwargs: Any) -> None:
         self._every_step = every_step
-        self._automatic = False  # forward passes are seen in this generation
+        self._automatic = False  # a forward pass has been observed in this generation
         self._commits = 0
-        self._position: list[Any] = []  # of the last snapshot
-        self._applied: list[int] = []  # steps of each optimizer then
-        self._common_seed: int | None = None  # with which all ranks draw the same random numbers
-        self._random: torch.Tensor | None = None  # the generator's state when the last snapshot's step began
+        self._position: list[Any] = []  # counters at the last snapshot
+        self._applied: list[int] = []  # step count of each optimizer at the last snapshot
+        self._common_seed: int | None = None  # the RNG seed, if all ranks share one
+        self._random: torch.Tensor | None = None  # RNG state at the start of the last snapshot's step
         super().__init__(model=model, optimizer=optimizer, **kwargs)
 
     def commit(self) -> None:
         if not self._automatic:
             self._random = None
             return super().commit()
-        # Recovery uses the next step's snapshot, because a loop's counter may still name the step that is done.
+        # Recovery uses the next step's snapshot, because the loop counter may still refer to the completed step.
         self.save()
         self._commits += 1
 
@@ -76,7 +76,7 @@ class TorchState(ObjectState):
     def _recover(self) -> None:
         super()._recover()
         for optimizer in self._members(torch.optim.Optimizer):
-            optimizer.zero_grad(set_to_none=True)  # what the interrupted step has left
+            optimizer.zero_grad(set_to_none=True)  # discard the interrupted step's gradients
 
     def _share(self) -> None:
         super()._share()

@@ -207,9 +207,9 @@ def case_refused() -> None:
     calls: dict[str, Callable[[], object]] = {
         "want integers or bool": lambda: dist.all_reduce(t, ReduceOp.BAND),
         "AVERAGE of torch.bool": lambda: dist.all_reduce(t.bool(), ReduceOp.AVG),
-        "by SUM only": lambda: dist.all_reduce(t.to_sparse(), ReduceOp.MAX),
+        "support only SUM": lambda: dist.all_reduce(t.to_sparse(), ReduceOp.MAX),
         "make it dense": lambda: dist.broadcast(t.to_sparse(), 0),
-        "want them alike": lambda: dist.all_gather([torch.ones(2)] * size, t),
+        "they must match": lambda: dist.all_gather([torch.ones(2)] * size, t),
         "one for each": lambda: dist.all_gather([t] * (size + 1), t),
         f"want {size} × 3": lambda: dist.all_gather_into_tensor(torch.ones(2), t),
         "add up to 3 rows": lambda: dist.all_to_all_single(t, t, [9] * size, [9] * size),

@@ -51,7 +51,7 @@ def case_exception() -> None:
             dist.recv(torch.ones(1), 0)
             dist.all_reduce(torch.ones(1), async_op=True)
             raise Mishap("bad sample")
-        with raises("rank 1 ends with Mishap.'bad sample'"):
+        with raises("rank 1 is exiting with Mishap.'bad sample'"):
             dist.send(torch.ones(1), 1)
             dist.recv(torch.ones(1), 1)
 

@@ -43,7 +43,7 @@ def case_timeouts() -> None:
     collective, message = fresh(), fresh()
     if dist.get_rank() == 0:
         collective.set_timeout(MOMENT)
-        with raises("within 50ms: some ranks don't take part"):
+        with raises("within 50ms: some ranks are not participating"):
             dist.all_reduce(torch.ones(1), group=collective)
         message.set_timeout(MOMENT)
         with raises("waited 0.05 s to receive from rank 1 with tag 7"):
@@ -73,7 +73,7 @@ def case_backward_fails() -> None:
         model = DistributedDataParallel(torch.nn.Linear(2, 2), process_group=group)
     dist.barrier()
     if rank == 0:
-        with raises("rank 1 has aborted"):
+        with raises("rank 1 aborted"):
             model(torch.ones(2)).sum().backward()
     elif rank == 1:
         group.abort()

@@ -56,7 +56,7 @@ def case_async_returns_at_once() -> None:
     work = dist.all_reduce(t, async_op=True)
     if rank == 0:
         assert not work.is_completed()
-        with raises("has not ended within 0.001 s"):
+        with raises("did not complete within 0.001 s"):
             work.wait(timedelta(milliseconds=1))
         dist.send(torch.ones(1), 1)
     same(work.get_future().wait()[0], everyones([1]).sum(0))

@@ -63,7 +63,7 @@ def same_as_one_rank(recovered: Any) -> None:
     assert_allclose(got["loss"], want["loss"], atol=1e-5)
     assert_allclose(weights(model), weights(alone), atol=1e-5)
     assert_array_equal(weights(recovered), weights(model))
-    assert_raises_regex(ValueError, "distributed already", hvd.DistributedOptimizer, model.optimizer)
+    assert_raises_regex(ValueError, "already distributed", hvd.DistributedOptimizer, model.optimizer)
 
 
 def learning_rates(model: Any) -> None:

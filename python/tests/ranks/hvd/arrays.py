@@ -100,7 +100,7 @@ def mistakes():
     refused(ValueError, "add up to the 3 rows", lambda: hvd.alltoall(np.ones(3), [1, 1, 2]))
     refused(TypeError, "broadcast_object", lambda: hvd.broadcast({}, 0))
     refused(TypeError, "in place", lambda: hvd.allreduce_([1]))
-    refused(TypeError, "not one number", lambda: hvd.report(loss=np.ones(2)))
+    refused(TypeError, "not a scalar", lambda: hvd.report(loss=np.ones(2)))
     refused(RuntimeError, "state.f can't be sent", lambda: hvd.elastic.ObjectState(f=threading.Lock()))
 
 

@@ -217,8 +217,8 @@ func TestRefusals(t *testing.T) {
 		"is float32[3 4] in this process, and float64[3 4] in the job": func(job *Job, _ int) []float64 {
 			return usual(job, []tensor.Dtype{G.Float64, G.Float32}[job.Rank()], adam(), nil)
 		},
-		"job.Loss got a *tensor.Dense that is not one number": during(func(job *Job, m *regression, _ Batch) { job.Loss(m.x.Value()) }),
-		"job.Solver was called inside a loop":                 during(func(job *Job, m *regression, _ Batch) { job.Solver(adam(), m.learnables) }),
+		"job.Loss got a *tensor.Dense that is not a scalar": during(func(job *Job, m *regression, _ Batch) { job.Loss(m.x.Value()) }),
+		"job.Solver was called inside a loop":               during(func(job *Job, m *regression, _ Batch) { job.Solver(adam(), m.learnables) }),
 		"solver.Step was called outside a loop": func(job *Job, _ int) []float64 {
 			m := newRegression(G.Float64, batch, 1, nil)
 			m.step(job.Solver(adam(), m.learnables))

@@ -1,5 +1,5 @@
-// Package dist makes a gorgonia program data parallel and fault tolerant while it keeps its own graph,
-// machine, solver and training loop:
+// Package dist adds fault-tolerant data parallel training to a gorgonia program that keeps its own graph, VM,
+// solver and training loop:
 //
 //	job := dist.Init()
 //	defer job.Close()
@@ -13,15 +13,15 @@
 //		vm.Reset()
 //	}
 //
-// Start the program with gorun -np N. Without gorun it is a job of one rank, and computes what it did
-// before. docs/guides/porting.md is the guide.
+// Start the program with gorun -np N. Without gorun it runs as a single rank, and computes the same results as the
+// original program. See docs/guides/porting.md for a guide.
 //
 // A step is one pass through the loop's body on every rank, each with a different batch. After each step the
 // job takes a snapshot of the weights and the solvers' state. When a rank is lost, all ranks return to the
 // newest snapshot, the replacement receives it, and the interrupted step runs again.
 //
-// If the job cannot continue, or is stopped, the process exits with gorun's status for the cause, without
-// running deferred functions. A Job must be used by one goroutine.
+// If the job cannot continue, or is stopped, the process exits with gorun's exit status for that cause, without
+// running deferred functions. A Job must be used from a single goroutine.
 package dist
 
 import (
@@ -36,10 +36,10 @@ import (
 
 const useTheSolver = "call Step on the solver that job.Solver returns"
 
-// Job is this process's part in a training job.
+// A Job is this process's handle on a training job.
 type Job struct {
-	// SkipDataCheck turns off the trial pass in which ranks compare their gradients for the same batch. Set it on
-	// all ranks, if they are meant to read different data for the same samples.
+	// SkipDataCheck disables the trial pass in which ranks compare their gradients for the same batch. Set it on
+	// all ranks if they intentionally read different data for the same sample indices.
 	SkipDataCheck bool
 
 	link     *link
@@ -50,10 +50,10 @@ type Job struct {
 	loops      int   // calls of Batches so far
 	loop       *loop // nil outside a loop's body
 	checked    check // the last check of the ranks' data
-	unkept     unkept
+	untracked  untracked
 	abandoned  error // set if this rank has left a loop that other ranks are still in
 	notes      []string
-	printed    int // of the notes
+	printed    int // number of notes already printed
 	closed     bool
 }
 
@@ -90,7 +90,7 @@ func (j *Job) Close() {
 		return
 	}
 	if j.Replaying() {
-		j.refuse("the job is in its loop number %d over job.Batches, and this program ends after %d: "+
+		j.refuse("the job has reached loop %d over job.Batches, but this program exits after loop %d: "+
 			"resume with the same program and flags, or start without --resume", j.snapshotProgress().Loop, j.loops)
 	}
 	status := j.link.finish(j.meetToClose)
@@ -108,27 +108,27 @@ func (j *Job) meetToClose(s session) error {
 		return worker.BadInput(errors.New("no gradients were averaged, so each rank has trained a different model: " + useTheSolver))
 	}
 	if j.snapshot.leaderLost {
-		return errors.New("rank 0 was lost after the last loop and not replaced, so what it does there, such as saving the model, " +
+		return errors.New("rank 0 was lost after the last loop and not replaced, so its final work, such as saving the model, " +
 			"may be incomplete: run the job again, with --resume if it keeps checkpoints")
 	}
 	return nil
 }
 
-// Rank returns this process's rank, from 0. Inside a loop it can change from step to step, when a rank is lost
-// or the job is resized. Outside a loop it stays, and a replacement takes the rank of the process that it
-// replaces, so code under "if job.Rank() == 0" runs even if rank 0 is lost meanwhile.
+// Rank returns this process's rank, counted from 0. Inside a loop it can change between steps, when a rank is lost
+// or the job is resized. Outside a loop it is stable, and a replacement process inherits the rank of the lost
+// process. Code under "if job.Rank() == 0" therefore runs even if rank 0 is lost in the meantime.
 func (j *Job) Rank() int {
 	j.locate()
 	return j.rank
 }
 
-// Size returns the number of ranks. It changes when the job is resized.
+// Size returns the world size. It changes when the job is resized.
 func (j *Job) Size() int {
 	j.locate()
 	return j.size
 }
 
-// locate updates rank and size outside a loop. Inside, they are those of the step at hand.
+// locate updates rank and size outside a loop. Inside a loop, they keep the values of the current step.
 func (j *Job) locate() {
 	if j.loop == nil && !j.closed {
 		j.link.read(func(s session) { j.rank, j.size = j.snapshot.role, s.Size() })
@@ -147,7 +147,7 @@ func (j *Job) snapshotProgress() (p progress) {
 	return p
 }
 
-// refuse ends the job with status 64 for a mistake in the program. It does not return.
+// refuse fails the job with exit status 64, for a mistake in the user's program. It does not return.
 func (j *Job) refuse(format string, args ...any) {
 	j.link.fail(worker.BadInput(fmt.Errorf(format, args...)))
 }

@@ -49,7 +49,7 @@ func newLink(snap *snapshot, background func(func(context.Context) error) int, e
 	return l
 }
 
-// run joins the job when the first request comes, and serves requests in each generation.
+// run joins the job when the first request arrives, and serves requests in each generation.
 func (l *link) run(ctx context.Context, snap *snapshot) error {
 	var next *request
 	select {
@@ -132,7 +132,7 @@ func (l *link) fail(err error) {
 	}
 }
 
-// abort reports err to the job, and leaves the end of the process to the program.
+// abort reports err to the job, but leaves it to the program to exit.
 func (l *link) abort(err error) { l.finish(func(session) error { return err }) }
 
 // finish makes the last request, and returns the process's exit status once the worker has ended.
@@ -149,7 +149,7 @@ func (l *link) finish(last func(session) error) (status int) {
 	return l.status
 }
 
-// disagreement is a difference between ranks. It ends the job with status 76.
+// disagreement is an error for a mismatch between ranks. It fails the job with exit status 76.
 type disagreement struct{ error }
 
 func (disagreement) Is(target error) bool { return target == transport.ErrMismatch }

@@ -25,13 +25,13 @@ type loop struct {
 	statistics buffer
 }
 
-// Batches iterates over this rank's batches of size samples each, for that many epochs. It yields a batch's
-// index in its epoch, which differs between ranks, and its details. It starts after the last completed step, so
-// a replacement rank or a resumed job continues where training was. Samples that do not fill a last batch are
-// left out.
+// Batches returns an iterator over this rank's batches, given the number of samples in the dataset, the per-rank
+// batch size and the number of epochs. It yields the batch's index in its epoch, which differs between ranks, and
+// the Batch. Iteration starts after the last completed step, so a replacement rank or a resumed job continues where
+// training stopped. An incomplete last batch is dropped.
 //
-// Each step takes the next Size batches, one for each rank, so the global batch is size × Size. When the job
-// is resized the global batch changes, and the learning rate does not. Every batch still counts once per epoch.
+// Each step consumes one batch per rank, so the global batch size is size × Size. Resizing the job changes the
+// global batch size but not the learning rate. Every batch is still used once per epoch.
 //
 // A program may have several loops, for example one for each epoch or phase. To leave a loop early, all ranks
 // must break in the same step. The body can run more often than there are steps: see Batch.Discarded, and
@@ -50,11 +50,11 @@ func (j *Job) Batches(samples, size, epochs int) iter.Seq2[int, Batch] {
 		}
 		j.loops++
 		if j.loops == 1 {
-			j.unkept.record(&j.state)
+			j.untracked.record(&j.state)
 		}
 		j.state.adoptOperators()
 		l := &loop{job: j, number: j.loops, samples: samples, batchSize: size, epochs: epochs, yield: yield}
-		j.loop = l // and stays, if the body panics
+		j.loop = l // remains set if the body panics
 		l.run()
 		j.loop = nil
 	}
@@ -86,8 +86,8 @@ func (l *loop) run() {
 	}
 }
 
-// do runs collectives of the pass at hand, and reports whether they succeeded. If the generation has ended,
-// the pass is broken and no further collectives are tried.
+// do runs collectives of the current pass, and reports whether they succeeded. If the generation has ended, the
+// pass is marked broken and no further collectives are attempted.
 func (l *loop) do(f func(session) error) bool {
 	if l.pass.broken {
 		return false
@@ -118,18 +118,18 @@ func (l *loop) enter(s session) error {
 	}
 	mismatch := j.state.load(snap.tensors)
 	l.at = snap.progress
-	if l.at.Loop > l.number { // the program has yet to register what later loops train
+	if l.at.Loop > l.number { // the program has not yet registered the variables of later loops
 		return nil
 	}
 	if mismatch == nil && (l.at.Samples != l.samples || l.at.BatchSize != l.batchSize) {
-		mismatch = fmt.Errorf("this process has batches of %d of %d samples, and the job of %d of %d",
+		mismatch = fmt.Errorf("this process has batch size %d and %d samples, but the job has batch size %d and %d samples",
 			l.batchSize, l.samples, l.at.BatchSize, l.at.Samples)
 	}
 	if mismatch != nil {
 		return disagreement{fmt.Errorf("%w: run the same program with the same flags on all ranks, and when you resume", mismatch)}
 	}
-	if j.size == 1 && j.unkept.changed() {
-		j.note("warning: some nodes that are not learnables have other values than in the run that wrote the checkpoint: " +
+	if j.size == 1 && j.untracked.changed() {
+		j.note("warning: some nodes that are not learnables have different values than in the run that wrote the checkpoint: " +
 			"pass frozen weights to job.Keep")
 	}
 	l.entered = true

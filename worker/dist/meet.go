@@ -8,11 +8,11 @@ import (
 	"github.com/gorun-ml/gorun/kernels"
 )
 
-// outsidePatience is how long a rank may work outside loops, for example to evaluate the model, before the
-// ranks that wait for it let gorun's --stall apply.
-const outsidePatience = time.Hour
+// outsideLoopGrace is how long a rank may work outside loops, for example to evaluate the model, before the --stall
+// timeout starts to apply to it.
+const outsideLoopGrace = time.Hour
 
-// The calls at which ranks meet. A solver's call is callSolver plus its number.
+// The calls at which ranks synchronize. The Step call of solver i is callSolver + i.
 const (
 	callBegin = iota
 	callEnd
@@ -59,7 +59,7 @@ const (
 // If this rank leaves the loop or closes the job and others do not, meet sets j.abandoned and returns nil: the
 // program is probably returning an error, which is the better one to report.
 func (j *Job) meet(s session, own signal) (signals, error) {
-	tagged := func(value int64) int64 { return value<<32 | int64(s.Rank()) } // tells whose a maximum is
+	tagged := func(value int64) int64 { return value<<32 | int64(s.Rank()) } // identifies the rank that holds the maximum
 	leaves := own.call == callLeave || own.call == callClose
 	all := [entries]int64{
 		highestCall: tagged(own.call), lowestCall: -tagged(own.call),
@@ -79,7 +79,7 @@ func (j *Job) meet(s session, own signal) (signals, error) {
 	const branch = "branch on Batch.Step or on the result of job.Loss, not on the rank or on its own batch"
 	advice := "all ranks must make the same calls, so " + branch
 	if all[anyLeaves] != 0 {
-		advice = "look for an error in the first one's output; to stop early, " + branch
+		advice = "look for an error in the output of the first of these ranks; to stop early, " + branch
 	}
 	if low>>32 == callLeave || low>>32 == callClose {
 		high, low = low, high // the rank that leaves comes first
@@ -99,7 +99,7 @@ func (j *Job) meet(s session, own signal) (signals, error) {
 
 // meetOutside is meet before or after a loop.
 func (j *Job) meetOutside(s session, call int64) error {
-	impatient := time.AfterFunc(outsidePatience, func() { s.Waiting(true) })
+	impatient := time.AfterFunc(outsideLoopGrace, func() { s.Waiting(true) })
 	defer s.Waiting(false)
 	defer impatient.Stop()
 	_, err := j.meet(s, signal{call: call})

@@ -11,14 +11,14 @@ import (
 // Loss reports this rank's loss for the progress line and the metrics, and returns the mean over all ranks.
 // Call it in the loop, on all ranks. The loss is a float32, a float64, or a G.Value or *G.Node of one element.
 //
-// In a pass that does not count, Loss returns this rank's own loss.
+// In a trial pass, or in a pass that was interrupted by the loss of a rank, Loss returns this rank's own loss.
 func (j *Job) Loss(loss any) float64 {
 	if j.loop == nil {
 		j.refuse("job.Loss was called outside a loop over job.Batches: use job.Report there")
 	}
-	value, ok := number(loss)
+	value, ok := scalarValue(loss)
 	if !ok {
-		j.refuse("job.Loss got a %T that is not one number: pass the mean loss, after the machine has run", loss)
+		j.refuse("job.Loss got a %T that is not a scalar: pass the mean loss, after the machine has run", loss)
 	}
 	l := j.loop
 	if l.pass.trial {
@@ -41,8 +41,8 @@ func (j *Job) Loss(loss any) float64 {
 	return value
 }
 
-// number converts what Loss accepts.
-func number(x any) (float64, bool) {
+// scalarValue converts an argument of Loss to float64.
+func scalarValue(x any) (float64, bool) {
 	switch x := x.(type) {
 	case float32:
 		return float64(x), true
@@ -50,7 +50,7 @@ func number(x any) (float64, bool) {
 		return x, true
 	case *G.Node:
 		if x != nil {
-			return number(x.Value())
+			return scalarValue(x.Value())
 		}
 	case G.Value:
 		narrow, wide := inside.Floats(x)
@@ -64,8 +64,8 @@ func number(x any) (float64, bool) {
 	return 0, false
 }
 
-// Report adds a number to the job's metrics, at the current step or, after a loop, at the last one. Only
-// rank 0's values count.
+// Report records a value in the job's metrics, at the current step or, after a loop, at the last step. Only rank
+// 0's values are recorded.
 func (j *Job) Report(name string, value float64) {
 	switch {
 	case j.closed:

@@ -22,14 +22,14 @@ const (
 // progress is the position in the program at which training continues.
 type progress struct {
 	Step    int // completed steps, in all loops
-	Updates int // those of the steps in which a solver was called
+	Updates int // steps in which a solver was called
 	Loop    int // the call of Batches, from 1; 0 before the first
 
 	Samples, BatchSize, Epochs int // the arguments of that call
 
 	Epoch, Batch int // the next batch
-	EpochsBefore int // in earlier loops
-	Ranks        int // that trained the last step
+	EpochsBefore int // epochs in earlier loops
+	Ranks        int // world size of the last step
 
 	// Left is set if the program has left the loop early. Checkpoints omit it, because the cause may
 	// have been an error: a resumed job continues the loop.
@@ -101,7 +101,7 @@ func (sn *snapshot) Restore(tensors []worker.Tensor) error {
 	fields := p.stored()
 	i := slices.IndexFunc(tensors, func(t worker.Tensor) bool { return t.Name == progressName })
 	if i < 0 || tensors[i].Data.Type != kernels.Int64 || tensors[i].Data.Len() != len(fields) {
-		return fmt.Errorf("%w: it was not written by a program that uses package dist: give each program its own folder", checkpoint.ErrMismatch)
+		return fmt.Errorf("%w: it was not written by a program that uses package dist: give each program its own directory", checkpoint.ErrMismatch)
 	}
 	for k, n := range kernels.As[int64](tensors[i].Data) {
 		*fields[k] = int(n)

@@ -26,8 +26,8 @@ type Solver struct {
 	buffer  buffer
 }
 
-// Solver returns a distributed version of solver for learnables, which is G.Nodes or []G.ValueGrad of float32
-// or float64. When the next loop starts, all ranks receive rank 0's weights.
+// Solver wraps solver so that it averages gradients across ranks. learnables must be G.Nodes or []G.ValueGrad, with
+// element type float32 or float64. When the next loop starts, all ranks receive rank 0's weights.
 //
 // A job can have several solvers. Create them outside the loop, in the same order on all ranks. A solver for
 // exactly the same learnables as an earlier one replaces it.
@@ -116,8 +116,8 @@ func (s *Solver) Step(model []G.ValueGrad) error {
 	return nil
 }
 
-// gradients returns the memory of model's gradients, and model with a zero gradient in place of each missing one.
-// A gradient is missing if this process has never computed it, which may be so on a replacement rank alone.
+// gradients returns the memory of model's gradients, and a copy of model in which each missing gradient is zero. A
+// gradient is missing if this process has never computed it, which may be the case only on a replacement rank.
 func (s *Solver) gradients(model []G.ValueGrad) (grads []kernels.Vector, complete []G.ValueGrad) {
 	st := &s.job.state
 	st.refresh()
@@ -187,7 +187,7 @@ func (s *Solver) load(tensors map[string]worker.Tensor) error {
 	}
 	t, ok := tensors[s.countersName()]
 	if !ok || t.Data.Type != kernels.Float64 || t.Data.Len() != 3 {
-		return fmt.Errorf("this process has a %T as its solver number %d, and the job does not", s.solver, s.number+1)
+		return fmt.Errorf("this process has a %T as solver %d, but the job does not", s.solver, s.number+1)
 	}
 	delete(tensors, t.Name)
 	counters := kernels.As[float64](t.Data)

@@ -24,12 +24,12 @@ type state struct {
 	names     map[string]bool
 	solvers   []*Solver
 
-	operators map[G.Op]bool // that were found in the variables' graphs
+	operators map[G.Op]bool // stateful operators found in the variables' graphs
 	averaged  []*variable   // running statistics, which each rank updates from its own batch
 	dropouts  []*rand.PCG
 }
 
-// variable is a weight, or something that the program has passed to Keep.
+// variable is a weight, or a value that the program has passed to Keep.
 type variable struct {
 	worker.Tensor
 	// The node that the memory was bound to, if any. Programs that rebuild their graph give old nodes back
@@ -39,9 +39,9 @@ type variable struct {
 	nodeName string
 }
 
-// Keep adds variables to the state that all ranks receive from rank 0, that a replacement rank receives, and
-// that checkpoints hold. Use it for frozen weights, for averages of weights, and for the state of a custom
-// solver. Every rank must change them in the same way.
+// Keep adds variables to the job's state. The state is broadcast from rank 0, sent to replacement ranks, and saved
+// in checkpoints. Use Keep for frozen weights, weight averages, and the state of a custom solver. Every rank must
+// update these variables in the same way.
 //
 // A variable is a *G.Node, G.Nodes, []G.ValueGrad or G.Value of float32 or float64, a []float32 or []float64,
 // or a *float32, *float64 or *int. Call Keep outside the loop, in the same order on all ranks.
@@ -56,7 +56,7 @@ func (j *Job) Keep(variables ...any) {
 	}
 }
 
-// register adds what Keep accepts. Memory that is registered already is not added again.
+// register adds a value of any type that Keep accepts. Memory that is already registered is not added again.
 func (st *state) register(x any) ([]*variable, error) {
 	var data kernels.Vector
 	switch x := x.(type) {
@@ -279,7 +279,7 @@ func (st *state) discardGradients() {
 	}
 }
 
-// nameOf returns a name for a weight that cannot be taken for a solver's or an extra tensor.
+// nameOf returns a name for a weight that cannot collide with the names of solver state or extra tensors.
 func nameOf(w G.ValueGrad) string {
 	named, ok := w.(G.Namer)
 	if !ok || strings.HasPrefix(named.Name(), "%!s(") { // how gorgonia prints a node without a name

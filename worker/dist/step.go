@@ -10,15 +10,16 @@ import (
 	G "gorgonia.org/gorgonia"
 )
 
-// patientSteps is after how many steps without a call of a solver the job warns, if no epoch ends earlier.
-const patientSteps = 100
+// unusedSolverSteps is the number of steps without a solver call after which the job logs a warning. It warns
+// earlier if an epoch ends.
+const unusedSolverSteps = 100
 
 // pass is one run of the loop's body on this rank.
 type pass struct {
 	trial       bool // all ranks have the same batch, and nothing is applied
 	first       bool // it follows a trial
 	padding     bool // the epoch has no batch left for this rank
-	accumulated bool // the pass before called no solver, so its gradients are still there
+	accumulated bool // the previous pass called no solver, so its gradients have accumulated
 	broken      bool // the generation has ended
 
 	ran       bool // the body has returned, in a pass that counts
@@ -168,7 +169,7 @@ func (l *loop) commit(s session, left bool) error {
 	if err := s.EndStep(*o, func() error { return nil }); err != nil {
 		return err
 	}
-	if l.at.Updates == 0 && j.size > 1 && (l.at.Batch == 0 || l.at.Step == patientSteps) {
+	if l.at.Updates == 0 && j.size > 1 && (l.at.Batch == 0 || l.at.Step == unusedSolverSteps) {
 		j.note("warning: the loop has not averaged any gradients yet: " + useTheSolver)
 		j.printNotes(s)
 	}
@@ -178,7 +179,7 @@ func (l *loop) commit(s session, left bool) error {
 	return l.beginEpoch(s)
 }
 
-// describe fills in where in the job the step at that position is.
+// describe fills in the epoch and step counters of o for the step at the given position.
 func (l *loop) describe(o *worker.Outcome, at progress) {
 	ranks := l.job.size
 	if !l.pass.padding {

@@ -11,11 +11,11 @@ import (
 	"gorgonia.org/tensor"
 )
 
-// Before the first step of a generation, all ranks run the loop's body on the same batch without applying
-// anything. They have the same weights, so their gradients must agree. If they do not, further trial passes
-// separate what is random, such as noise, from what differs between the ranks every time.
+// Before the first step of a generation, all ranks run the loop's body on the same batch without updating the
+// weights. They have the same weights, so their gradients must agree. If they do not, further trial passes
+// distinguish random values, such as noise, from consistent differences between the ranks.
 
-// trialPasses is the number of passes in which a difference must recur before the job is refused.
+// trialPasses is the number of passes in which a difference must recur before the job fails.
 const trialPasses = 8
 
 // sketchTolerance is the relative difference between sketches that rounding on different CPUs can explain.
@@ -108,11 +108,12 @@ func (p *pass) observeNodes(st *state, graphs []*G.ExprGraph) {
 	}
 }
 
-// unkept is a sketch of all nodes that have a value before the first loop and are not part of the state. It is
-// kept itself, so a resumed job of one rank, which has no peers to compare with, notices if they have changed.
-type unkept struct{ own, job [2]float64 }
+// untracked is a sketch of all nodes that have a value before the first loop but are not part of the state. The
+// sketch itself is saved in checkpoints. A resumed single-rank job, which has no peers to compare with, uses it to
+// detect that those nodes have changed.
+type untracked struct{ own, job [2]float64 }
 
-func (u *unkept) record(st *state) {
+func (u *untracked) record(st *state) {
 	var p pass
 	p.observeNodes(st, st.graphs())
 	for _, s := range p.sketches {
@@ -122,7 +123,7 @@ func (u *unkept) record(st *state) {
 	st.add(extraPrefix+"dist.unkept", []int{len(u.job)}, kernels.Of(u.job[:]))
 }
 
-func (u *unkept) changed() bool {
+func (u *untracked) changed() bool {
 	return !sketch{Projection: u.own[0], Norm: u.own[1]}.near(sketch{Projection: u.job[0], Norm: u.job[1]})
 }
 
@@ -131,11 +132,12 @@ type comparison struct {
 	reference []sketch // rank 0's
 	first     []sketch // this rank's
 	random    []int64  // 1 if the tensor has changed between two passes on some rank
-	differs   []int64  // 1 + a rank on which the tensor is not rank 0's, or 0
+	differs   []int64  // 1 + a rank whose tensor differs from rank 0's, or 0
 }
 
-// match returns, for each reference sketch, the sketch of own with the same name and position among that name.
-// Where own has none, as in a graph that has grown differently, the result has the reference.
+// match returns, for each reference sketch, the corresponding sketch in own. Sketches are matched by name, and in
+// order among equal names. If own has no match, as when the graphs have grown differently, the reference itself is
+// used.
 func match(reference, own []sketch) []sketch {
 	type key struct {
 		name     string

@@ -12,21 +12,21 @@ import (
 	"gorgonia.org/tensor"
 )
 
-// Apply adds an operator to the operands' graph: any of package op, or one of your own.
+// Apply adds an operator to the operands' graph. The operator may be from package op or a custom op.Op.
 func Apply(o op.Op, operands ...*G.Node) (*G.Node, error) { return apply(o, none, operands) }
 
-// none says that an operator needs nothing that another has saved.
+// none is the value of opAdapter.saver for an operator that reads no values saved by a forward operator.
 const none = -1
 
-// opAdapter is an operator of package op as one of gorgonia's: float32, on dense rows,
-// writing all of its result into the memory that it is given.
+// opAdapter wraps an op.Op as a gorgonia operator. It works on dense float32 tensors and overwrites its whole
+// output buffer.
 type opAdapter struct {
 	op.Op
-	scalars  []bool    // operands, and at last the result, that are single numbers to gorgonia
-	dims     []int     // their dimensions
+	scalars  []bool    // whether gorgonia treats each operand, and then the result, as a scalar
+	dims     []int     // number of dimensions of each operand, and then of the result
 	integers []hm.Type // element types of the operands that are integers, nil for the others
 	diff     []bool    // operands that have a gradient
-	saver    int       // the operand that is the result of the operator whose Saved this one reads, or none
+	saver    int       // index of the operand whose forward operator saved the values that this one reads, or none
 }
 
 func apply(o op.Op, saver int, operands G.Nodes) (*G.Node, error) {
@@ -53,17 +53,17 @@ func apply(o op.Op, saver int, operands G.Nodes) (*G.Node, error) {
 	if err != nil {
 		return nil, err
 	}
-	// gorgonia takes nodes for one whose 32-bit hashes are one.
+	// gorgonia merges nodes that have the same 32-bit hash.
 	if got, ok := n.Op().(*opAdapter); !ok || got.Op != o || got.saver != saver {
-		return nil, fmt.Errorf("gorgonia takes %s for %v, whose hash is the same: change an attribute or a name", op.Name(o), n.Op())
+		return nil, fmt.Errorf("gorgonia confuses %s with %v, which has the same hash: change an attribute or a name", op.Name(o), n.Op())
 	}
 	return n, nil
 }
 
-// Arity is the number of operands.
+// Arity returns the number of operands.
 func (a *opAdapter) Arity() int { return len(a.diff) }
 
-// Type says that the result and all operands but integers are float32.
+// Type returns the operator's type. The result and all non-integer operands are float32.
 func (a *opAdapter) Type() hm.Type {
 	types := make([]hm.Type, len(a.dims))
 	for i, dims := range a.dims {
@@ -96,8 +96,8 @@ func (a *opAdapter) InferShape(in ...G.DimSizer) (tensor.Shape, error) {
 	return tensor.Shape(s).Clone(), err
 }
 
-// SymDiff describes the operands' gradients: all steps become nodes, of which a program
-// runs those that it needs.
+// SymDiff returns nodes for the operands' gradients. Every backward step becomes a node, but the compiled program
+// runs only the steps that it needs.
 func (a *opAdapter) SymDiff(in G.Nodes, out, grad *G.Node) (G.Nodes, error) {
 	shapes := make([]op.Shape, len(in))
 	for i, n := range in {
@@ -142,10 +142,10 @@ func (a *opAdapter) SymDiff(in G.Nodes, out, grad *G.Node) (G.Nodes, error) {
 	return grads, nil
 }
 
-// DiffWRT says which operands have a gradient.
+// DiffWRT reports which operands have a gradient.
 func (a *opAdapter) DiffWRT(int) []bool { return a.diff }
 
-// Do computes into new memory.
+// Do computes the result in newly allocated memory.
 func (a *opAdapter) Do(in ...G.Value) (G.Value, error) {
 	shapes := make([]G.DimSizer, len(in))
 	for i, v := range in {
@@ -158,11 +158,11 @@ func (a *opAdapter) Do(in ...G.Value) (G.Value, error) {
 	return a.UsePreallocDo(dense(s, make([]float32, s.TotalSize())), in...)
 }
 
-// UsePreallocDo computes into out. It is how gorgonia's own machines run the operator, and
-// there is no way to tell those where something was saved.
+// UsePreallocDo computes the result in out. Only gorgonia's own VMs call it. They cannot pass saved values from a
+// forward operator to its gradient operator, so such gradient operators fail.
 func (a *opAdapter) UsePreallocDo(out G.Value, in ...G.Value) (G.Value, error) {
 	if a.saver != none {
-		return nil, fmt.Errorf("%v needs what its forward operator has saved: run it by graph.New, not on gorgonia's own machines", a)
+		return nil, fmt.Errorf("%v needs values saved by its forward operator: run it with graph.New, not on a gorgonia VM", a)
 	}
 	var saved []float32
 	if s, ok := a.Op.(op.Saver); ok {
@@ -173,7 +173,7 @@ func (a *opAdapter) UsePreallocDo(out G.Value, in ...G.Value) (G.Value, error) {
 	return a.run(op.Call{Saved: saved, Work: w}, out, in)
 }
 
-// run computes into out, or into a new number where gorgonia wants one.
+// run computes the result in out, or in a new value if gorgonia expects a scalar.
 func (a *opAdapter) run(c op.Call, out G.Value, in []G.Value) (_ G.Value, err error) {
 	c.In = make([]op.View, len(in))
 	for i, v := range in {
@@ -206,25 +206,25 @@ func shapesOf(in []G.Value) []op.Shape {
 	return shapes
 }
 
-// ReturnsPtr, CallsExtern and OverwritesInput tell gorgonia's own machine that the result
-// is new memory.
+// ReturnsPtr returns true. Together with CallsExtern and OverwritesInput, it indicates to gorgonia's VM that the
+// result needs its own memory.
 func (a *opAdapter) ReturnsPtr() bool { return true }
 
-// CallsExtern is false: nothing here leaves Go.
+// CallsExtern returns false, because the operator calls no code outside Go.
 func (a *opAdapter) CallsExtern() bool { return false }
 
-// OverwritesInput is -1: operands stay as they are.
+// OverwritesInput returns -1, because the operator does not modify its operands.
 func (a *opAdapter) OverwritesInput() int { return -1 }
 
 // WriteHash identifies the operator by its name.
 func (a *opAdapter) WriteHash(h hash.Hash) { fmt.Fprintf(h, "gorun %s %d", op.Name(a.Op), a.saver) }
 
-// Hashcode is the hash that WriteHash feeds.
+// Hashcode returns the hash of the bytes that WriteHash writes.
 func (a *opAdapter) Hashcode() uint32 {
 	h := fnv.New32a()
 	a.WriteHash(h)
 	return h.Sum32()
 }
 
-// String is the operator's name.
+// String returns the operator's name.
 func (a *opAdapter) String() string { return op.Name(a.Op) }

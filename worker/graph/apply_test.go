@@ -86,7 +86,7 @@ func TestSavedNumbersNeedOurModel(t *testing.T) {
 	}
 	machine := G.NewTapeMachine(g)
 	defer machine.Close()
-	if err := machine.RunAll(); err == nil || !strings.Contains(err.Error(), "what its forward operator has saved") {
+	if err := machine.RunAll(); err == nil || !strings.Contains(err.Error(), "values saved by its forward operator") {
 		t.Errorf("RunAll = %v, want an error about saved numbers", err)
 	}
 }

@@ -14,7 +14,7 @@ import (
 var errNormWithoutRows = fmt.Errorf("G.BatchNorm is applied to a node whose first dimension doesn't have "+
 	"the batch's rows: transpose it, %s", orOwnLoop)
 
-// normName is the name of a tensor of the i-th batch norm.
+// normName returns the name of a tensor of the i-th batch norm.
 func normName(i int, tensor string) string { return fmt.Sprintf("batchnorm_%d.%s", i, tensor) }
 
 // shareAffines replaces the scale and the bias that BatchNorm creates if it is given nil. Those have the shape of
@@ -23,7 +23,7 @@ func (d *description) shareAffines() error {
 	if len(d.norms) == 0 {
 		return nil
 	}
-	users := make(map[*G.Node]*G.Node) // the first of each node
+	users := make(map[*G.Node]*G.Node) // the first consumer of each node
 	for _, n := range slices.Backward(ancestors(d.roots()...)) {
 		for _, child := range childrenOf(n) {
 			users[child] = n
@@ -48,7 +48,7 @@ func (d *description) shareAffines() error {
 	return nil
 }
 
-// shareRow makes a leaf the broadcast of a new one with its first row.
+// shareRow replaces leaf n with a broadcast of a new leaf that holds the first row of n.
 func (d *description) shareRow(n *G.Node, name string) error {
 	values, err := initialValue(n)
 	if err != nil {
@@ -124,7 +124,7 @@ type statistic struct {
 	value *tensor.Dense
 }
 
-// shareStatistics has gorgonia's operators use the states' memory, so that their Stats and SetStats work.
+// shareStatistics points gorgonia's operators at the states' memory, so that their Stats and SetStats methods work.
 func (d *description) shareStatistics() {
 	for _, t := range d.states {
 		for _, s := range d.statistics {
@@ -135,13 +135,13 @@ func (d *description) shareStatistics() {
 	}
 }
 
-// epsilonOf is a batch norm's epsilon. op.BatchNorm would take 0 for its default.
+// epsilonOf returns a batch norm's epsilon. It never returns 0, which would select the default of op.BatchNorm.
 func epsilonOf(norm *G.Node) float32 {
 	return max(float32(stockNode{norm}.field("epsilon").Float()), math.SmallestNonzeroFloat32)
 }
 
-// normByBatch normalises by the batch's statistics in training. Each row of the batch has repeats consecutive
-// positions in the operand's first dimension.
+// normByBatch normalizes with the batch statistics during training. Each row of the batch occupies repeats
+// consecutive positions in the operand's first dimension.
 func (d *description) normByBatch(c *chain, norm, mean, variance *G.Node, repeats int) *G.Node {
 	x, shape, mask := childrenOf(norm)[0], norm.Shape(), d.mask
 	if shape[0] != d.rows {
@@ -160,7 +160,7 @@ func (d *description) normByBatch(c *chain, norm, mean, variance *G.Node, repeat
 	return c.apply(op.BatchNorm{Eps: epsilonOf(norm), Sync: true}, x, mask, all, gain, offset, mean, variance)
 }
 
-// normByStatistics normalises by the running statistics, in training too.
+// normByStatistics normalizes with the running statistics, even during training.
 func (d *description) normByStatistics(c *chain, norm, mean, variance *G.Node) *G.Node {
 	shape := norm.Shape()
 	channels := slices.Repeat([]int{1}, len(shape))

@@ -10,14 +10,14 @@ import (
 	G "gorgonia.org/gorgonia"
 )
 
-// products is gonum's BLAS with our product of matrices in single precision.
-type products struct{ gonum.Implementation }
+// fastBLAS is gonum's BLAS with gorun's single-precision matrix multiplication.
+type fastBLAS struct{ gonum.Implementation }
 
-// workspaces are of type *op.Workspace.
+// workspaces is a pool of *op.Workspace.
 var workspaces = sync.Pool{New: func() any { return new(op.Workspace) }}
 
-// Sgemm leaves to gonum what there is nothing to multiply in and what it refuses.
-func (b products) Sgemm(tA, tB blas.Transpose, m, n, k int, alpha float32, a []float32, lda int, bb []float32, ldb int, beta float32, c []float32, ldc int) {
+// Sgemm multiplies matrices with gorun's kernels. It leaves empty products and invalid arguments to gonum.
+func (b fastBLAS) Sgemm(tA, tB blas.Transpose, m, n, k int, alpha float32, a []float32, lda int, bb []float32, ldb int, beta float32, c []float32, ldc int) {
 	aRows, aCols, bRows, bCols := m, k, k, n
 	if tA != blas.NoTrans {
 		aRows, aCols = k, m
@@ -41,10 +41,10 @@ func (b products) Sgemm(tA, tB blas.Transpose, m, n, k int, alpha float32, a []f
 
 func known(t blas.Transpose) bool { return t == blas.NoTrans || t == blas.Trans || t == blas.ConjTrans }
 
-// installProducts has gorgonia multiply with our kernels, unless the program chose a BLAS
-// of its own before its first model.
-var installProducts = sync.OnceFunc(func() {
+// installBLAS makes gorgonia use gorun's matrix multiplication, unless the program selected another BLAS before it
+// created its first model.
+var installBLAS = sync.OnceFunc(func() {
 	if _, stock := G.WhichBLAS().(gonum.Implementation); stock && gemm.Accelerated() {
-		G.Use(products{})
+		G.Use(fastBLAS{})
 	}
 })

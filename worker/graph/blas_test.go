@@ -27,7 +27,7 @@ func TestSgemmIsGonums(t *testing.T) {
 		want := append([]float32(nil), c...)
 		tA, tB, alpha, beta := kinds[r.IntN(3)], kinds[r.IntN(3)], float32(r.IntN(3)), float32(r.IntN(3))
 		gonum.Implementation{}.Sgemm(tA, tB, m, n, k, alpha, a, lda, b, ldb, beta, want, ldc)
-		products{}.Sgemm(tA, tB, m, n, k, alpha, a, lda, b, ldb, beta, c, ldc)
+		fastBLAS{}.Sgemm(tA, tB, m, n, k, alpha, a, lda, b, ldb, beta, c, ldc)
 		for i := range c {
 			if !approx.Equal(c[i], want[i], 1e-4) {
 				t.Fatalf("%d×%d by %d×%d, %c and %c: element %d is %g, want %g", m, k, k, n, tA, tB, i, c[i], want[i])
@@ -48,7 +48,7 @@ func TestSgemmRefusesWhatGonumRefuses(t *testing.T) {
 		tA        blas.Transpose
 	}{{3, 16, blas.NoTrans}, {4, 15, blas.Trans}, {4, 16, 'x'}} {
 		want := refusal(gonum.Implementation{}, bad.lda, bad.size, bad.tA)
-		if got := refusal(products{}, bad.lda, bad.size, bad.tA); want == nil || got != want {
+		if got := refusal(fastBLAS{}, bad.lda, bad.size, bad.tA); want == nil || got != want {
 			t.Errorf("%+v: panics with %v, gonum with %v", bad, got, want)
 		}
 	}

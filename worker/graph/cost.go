@@ -16,7 +16,7 @@ import (
 //	cost = Σ coefficient · total(body)
 //
 // If the rows of a batch are repeated n times, a term grows by n to some power: 0 for a mean or a penalty, 1 for
-// a sum, -1 for a penalty that is divided by the batch size. Training minimises the mean of the rows' losses over
+// a sum, -1 for a penalty that is divided by the batch size. Training minimizes the mean of the rows' losses over
 // a global batch of B samples. That equals the cost for that batch if a graph of R rows gives row i
 //
 //	R · (B/R)^power · coefficient · total(row i of body)    for each term that depends on the inputs
@@ -31,7 +31,7 @@ type summand struct {
 
 	// Set by splitCost:
 	summed *G.Node   // the tensor whose total counts
-	power  int       // of the batch size
+	power  int       // the exponent of the batch size
 	weight []float32 // the part of the coefficient that scaleTerms computes
 }
 
@@ -41,7 +41,7 @@ type factor struct {
 	divide bool
 }
 
-// termPlan holds the survey's findings about a term.
+// termPlan holds the stride and batch-size exponent that were measured for a term.
 type termPlan struct {
 	stride stride
 	power  int
@@ -49,8 +49,8 @@ type termPlan struct {
 
 // termsOf splits a scalar into terms, by following the linear operators that it is computed with.
 func (d *description) termsOf(cost *G.Node) (terms []summand) {
-	varies := make(map[*G.Node]bool) // with the inputs
-	sums := make(map[*G.Node]bool)   // linear operators lead from it to a sum
+	varies := make(map[*G.Node]bool) // whether a node depends on the inputs
+	sums := make(map[*G.Node]bool)   // whether a node is a linear function of a sum
 	for _, n := range ancestors(cost) {
 		varies[n] = slices.Contains(d.Inputs, n) || givenName(n) == maskName
 		for _, child := range childrenOf(n) {
@@ -84,7 +84,8 @@ func isSum(n *G.Node) bool {
 	return typeOf(n) == "sumOp"
 }
 
-// linearParts expresses the total of n by the totals of its operands. It returns nil if that is not possible.
+// linearParts expresses the total of n in terms of the totals of its operands. It returns nil if that is not
+// possible.
 func linearParts(n *G.Node, varies map[*G.Node]bool) []summand {
 	children := childrenOf(n)
 	part := func(i int, scale float64, factors ...factor) summand {
@@ -128,7 +129,7 @@ func linearParts(n *G.Node, varies map[*G.Node]bool) []summand {
 	return nil
 }
 
-// splitCost sets Losses to the rows' shares of a scalar loss. Plans is nil until the survey has made them.
+// splitCost sets Losses to each row's share of a scalar loss. plans is nil until the row analysis has run.
 func (d *description) splitCost(plans []termPlan) error {
 	if plans != nil && len(plans) != len(d.terms) {
 		return errUnrolled("Sum or Mean")
@@ -193,7 +194,7 @@ func (d *description) scaleTerms(samples float64) {
 	}
 }
 
-// meanLoss is the mean of the losses of the rows that are not padding, or 0 without any.
+// meanLoss returns the mean loss of the rows that are not padding, or 0 if there are none.
 func (d *description) meanLoss(losses []float32) float32 {
 	var mean float64
 	samples := d.samples()
@@ -205,7 +206,7 @@ func (d *description) meanLoss(losses []float32) float32 {
 	return float32(mean)
 }
 
-// errNotOverRows refuses a cost with a term whose body has no rows.
+// errNotOverRows returns the error for a cost term whose body has no batch dimension.
 func errNotOverRows(body *G.Node) error {
 	return fmt.Errorf("Net.Losses can't be split into the losses of rows, because %s is applied to the whole batch: "+
 		"return a mean or a sum over the rows, %s", callOf(body), orOwnLoop)

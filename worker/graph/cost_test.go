@@ -221,7 +221,7 @@ func TestRefusalsNameTheCallAndTheWayOut(t *testing.T) {
 		"G.Div is applied to the whole batch": withLoss(func(l *layer) *G.Node {
 			return G.Must(G.Div(G.Must(G.Sum(l.errors())), G.Must(G.Sum(l.y))))
 		}),
-		"in another way than a mean or a sum": withLoss(func(l *layer) *G.Node {
+		"differently from a mean or a sum": withLoss(func(l *layer) *G.Node {
 			return G.Must(G.Div(G.Must(G.Sum(l.errors())), l.number(float64(l.rows-1))))
 		}),
 		"shape of parameter b depends on the batch size": withLoss(func(l *layer) *G.Node {

@@ -11,20 +11,20 @@ import (
 	"gorgonia.org/tensor"
 )
 
-// source is a build function, and what all of its calls have in common.
+// source holds a build function and the state that all of its calls share.
 type source struct {
 	build    func(g *G.ExprGraph, rows int) (Net, error)
-	frozen   func(name string) bool // tensors that Freeze has named
-	survey   *survey                // nil until the first description is complete
+	frozen   func(name string) bool // reports whether a tensor was frozen by Freeze
+	analysis *rowAnalysis           // nil until the first description is complete
 	bindings bindings
-	batch    int              // samples of all ranks in the current step; 0 outside of a session
-	last     *description     // keeps the nodes that the program is most likely to hold
-	orders   map[string][]int // of the gradients, by the names of the parameters
+	batch    int              // global batch size of the current step; 0 outside a session
+	last     *description     // keeps alive the nodes that the program is most likely to hold
+	orders   map[string][]int // gradient orders, keyed by the parameter names
 
 	discarded []discarded // since the last complete description
 }
 
-// discarded is a graph that build has made and that is not compiled. The program may still hold its nodes.
+// discarded is a graph that build created but that is not compiled. The program may still hold its nodes.
 type discarded struct {
 	graph *G.ExprGraph
 	rows  int
@@ -40,22 +40,22 @@ type description struct {
 	params, states []worker.Tensor
 	mask           *G.Node               // the rows' weights, all 1 at first
 	seed           *G.Node               // the mask in the shape of Losses
-	memory         map[*G.Node][]float32 // of all leaves but constants
+	memory         map[*G.Node][]float32 // memory of every leaf except constants
 
-	unnamed    int         // leaves that build gave no name
+	unnamed    int         // number of leaves that build did not name
 	variables  G.Nodes     // leaves that Net doesn't list
-	constants  G.Nodes     // those that are tensors
+	constants  G.Nodes     // tensor constants
 	dropouts   G.Nodes     // made by G.Dropout
 	norms      G.Nodes     // made by G.BatchNorm
-	statistics []statistic // of the norms
+	statistics []statistic // running statistics of the batch norms
 	cost       *G.Node     // Net.Losses as build returned it, if that is a scalar
 	terms      []summand   // of cost
 	reads      []read      // calls of G.Read
 	notices    []string
 }
 
-// describe describes the graph for a number of rows, with the model's current weights. The caller must be
-// within drawing.
+// describe builds the graph for the given number of rows, with the model's current weights. It must be called
+// inside withGorgonia.
 func (m *Model) describe(rows int) (*description, error) {
 	params, states := m.weights()
 	return m.source.describe(rows, params, states)
@@ -75,21 +75,21 @@ func (m *Model) redescribe() error {
 // describe calls build and binds the graph to params and states. If they are nil, they are allocated and
 // get the graph's initial values.
 func (s *source) describe(rows int, params, states []worker.Tensor) (*description, error) {
-	d, err := s.draw(rows)
+	d, err := s.runBuild(rows)
 	if err != nil {
 		return nil, err
 	}
-	if s.survey == nil {
-		return d, s.examine(d)
+	if s.analysis == nil {
+		return d, s.analyze(d)
 	}
-	if d.unnamed < s.survey.unnamed {
-		return nil, mergedError("gorgonia takes two nodes without names for one, because they have the same shape")
+	if d.unnamed < s.analysis.unnamed {
+		return nil, mergedError("gorgonia merges two unnamed nodes because they have the same shape")
 	}
 	return d, s.complete(d, params, states)
 }
 
-// draw calls build, checks its result, and finds the nodes that need special treatment.
-func (s *source) draw(rows int) (*description, error) {
+// runBuild calls build, checks its result, and finds the nodes that need special treatment.
+func (s *source) runBuild(rows int) (*description, error) {
 	if err := s.bindings.collect(); err != nil {
 		return nil, err
 	}
@@ -124,14 +124,14 @@ func (s *source) draw(rows int) (*description, error) {
 		}
 	}
 	d.name()
-	if net.Losses.Shape().TotalSize() == 1 && (rows > 1 || s.survey != nil && s.survey.scalar) {
+	if net.Losses.Shape().TotalSize() == 1 && (rows > 1 || s.analysis != nil && s.analysis.scalar) {
 		d.cost = net.Losses
 		d.terms = d.termsOf(d.cost)
 	}
 	return d, nil
 }
 
-// roots are the nodes whose values some pass needs.
+// roots returns the nodes whose values some pass needs.
 func (d *description) roots() G.Nodes {
 	roots := append(d.needed(), d.results()[1:]...)
 	for _, r := range d.reads {
@@ -140,7 +140,7 @@ func (d *description) roots() G.Nodes {
 	return roots
 }
 
-// listed is the set of nodes that Net lists.
+// listed returns the set of nodes that Net lists.
 func (d *description) listed() map[*G.Node]bool {
 	listed := make(map[*G.Node]bool)
 	for _, n := range slices.Concat(d.Inputs, d.Params, d.States) {
@@ -149,15 +149,15 @@ func (d *description) listed() map[*G.Node]bool {
 	return listed
 }
 
-// complete rewrites a graph that was drawn, and binds its leaves.
+// complete rewrites a graph that runBuild returned, and binds its leaves.
 func (s *source) complete(d *description, params, states []worker.Tensor) error {
-	if err := d.replaceDropouts(s.survey.dropouts); err != nil {
+	if err := d.replaceDropouts(s.analysis.dropouts); err != nil {
 		return err
 	}
-	if err := d.replaceNorms(s.survey.norms, s.frozen); err != nil {
+	if err := d.replaceNorms(s.analysis.norms, s.frozen); err != nil {
 		return err
 	}
-	if err := d.splitCost(s.survey.terms); err != nil {
+	if err := d.splitCost(s.analysis.terms); err != nil {
 		return err
 	}
 	d.freeze(s.frozen)
@@ -168,7 +168,7 @@ func (s *source) complete(d *description, params, states []worker.Tensor) error 
 	s.bindings.addReads(d.reads)
 	s.last = d
 	for _, other := range s.discarded {
-		if err := s.bindings.addNamesakes(other.graph.Inputs(), other.rows); err != nil {
+		if err := s.bindings.addByName(other.graph.Inputs(), other.rows); err != nil {
 			return err
 		}
 	}
@@ -180,7 +180,7 @@ func (s *source) complete(d *description, params, states []worker.Tensor) error 
 func (s *source) bindLeaves(d *description, params, states []worker.Tensor) (err error) {
 	weights := slices.Concat(d.Params, d.States)
 	local := slices.Clone(d.variables)
-	for _, name := range s.survey.shared {
+	for _, name := range s.analysis.shared {
 		i := slices.IndexFunc(local, func(n *G.Node) bool { return n.Name() == name })
 		if i < 0 {
 			return fmt.Errorf("node %s is missing: build must describe the same network for any number of rows", name)
@@ -227,7 +227,7 @@ func (s *source) bindLeaves(d *description, params, states []worker.Tensor) (err
 	return errors.Join(d.let(d.mask, ones), d.let(d.seed, ones))
 }
 
-// allocate makes the memory of the parameters and states, with their initial values.
+// allocate allocates the parameters and states and sets their initial values.
 func (d *description) allocate() (params, states []worker.Tensor, err error) {
 	all := []worker.Tensor{}
 	for _, n := range slices.Concat(d.Params, d.States) {
@@ -243,15 +243,15 @@ func (d *description) allocate() (params, states []worker.Tensor, err error) {
 	return all[:len(d.Params):len(d.Params)], all[len(d.Params):], nil
 }
 
-// match checks that the nodes of a new graph are the tensors that an earlier one had.
+// match checks that the nodes of a new graph have the same names and shapes as the tensors of an earlier graph.
 func match(tensors []worker.Tensor, nodes G.Nodes) error {
 	if len(nodes) != len(tensors) {
-		return fmt.Errorf("build describes %d parameters, before it described %d", len(nodes), len(tensors))
+		return fmt.Errorf("build describes %d parameters, but an earlier call described %d", len(nodes), len(tensors))
 	}
 	for i, n := range nodes {
 		t := tensors[i]
 		if n.Name() != t.Name {
-			return fmt.Errorf("parameter %d is %s, before it was %s: names must not depend on the rows", i, n.Name(), t.Name)
+			return fmt.Errorf("parameter %d is %s, but was %s in an earlier call of build: names must not depend on the number of rows", i, n.Name(), t.Name)
 		}
 		if !n.Shape().Eq(t.Shape) {
 			return fmt.Errorf("the shape of parameter %s depends on the batch size, but ranks share batches: "+

@@ -10,18 +10,18 @@ import (
 	G "gorgonia.org/gorgonia"
 )
 
-// doubtful are the operators for which gorgonia computes wrong values, with some shapes or arguments.
-var doubtful = []string{"sumOp", "maxOp", "byIndicesOp", "maxPoolOp", "avgPoolOp", "sparsemaxOp"}
+// unreliableOps lists the operators for which gorgonia computes wrong values with some shapes or arguments.
+var unreliableOps = []string{"sumOp", "maxOp", "byIndicesOp", "maxPoolOp", "avgPoolOp", "sparsemaxOp"}
 
-// checkAgreement returns an error if gorgonia computes other values for n than gorun does. Weights that were trained
-// on gorgonia's machine fit its values, so the exported model would then not be the trained one.
+// checkAgreement returns an error if gorgonia and gorun compute different values for n. Weights trained on
+// gorgonia's VM fit gorgonia's values, so the exported model would differ from the trained model.
 func checkAgreement(n *G.Node) error {
-	if !slices.Contains(doubtful, typeOf(n)) {
+	if !slices.Contains(unreliableOps, typeOf(n)) {
 		return nil
 	}
 	operands := make([]op.View, len(childrenOf(n)))
 	for i, child := range childrenOf(n) {
-		period := 13 // small whole numbers, whose sums are exact
+		period := 13 // small integers, whose sums are exact
 		if i == 1 {  // indices
 			period = operands[0].Shape[stockNode{n}.int("axis")]
 		}
@@ -45,7 +45,7 @@ func checkAgreement(n *G.Node) error {
 	return nil
 }
 
-// evaluateRule computes n by gorun's operators.
+// evaluateRule computes n with gorun's operators.
 func evaluateRule(n *G.Node, operands []op.View) ([]float32, error) {
 	var l lowering
 	memory := make(map[program.Value][]float32)
@@ -69,7 +69,7 @@ func evaluateRule(n *G.Node, operands []op.View) ([]float32, error) {
 	return pass.Read(0)
 }
 
-// evaluateOnGorgonia computes n by gorgonia's operator. If that fails, nothing can have been trained with it.
+// evaluateOnGorgonia computes n with gorgonia's operator. If that fails, no model can have been trained with it.
 func evaluateOnGorgonia(n *G.Node, operands []op.View) (values []float32, ran bool) {
 	defer func() { ran = recover() == nil }()
 	out, _ := op.Run(fallback{n}, operands...)

@@ -10,8 +10,8 @@ import (
 var errDropoutWithoutRows = fmt.Errorf("G.Dropout is applied to a node that doesn't have the batch's rows, "+
 	"such as a weight: apply it to activations, %s", orOwnLoop)
 
-// replaceDropouts replaces gorgonia's Dropout, which draws from the clock, by op.Dropout. Strides are those of the
-// dropouts' operands, or nil if they are not known yet.
+// replaceDropouts replaces gorgonia's Dropout, which is seeded from the clock, with op.Dropout. strides holds the
+// strides of the dropouts' operands, or is nil if they are not known yet.
 func (d *description) replaceDropouts(strides []stride) error {
 	if strides != nil && len(strides) != len(d.dropouts) {
 		return errUnrolled("Dropout")
@@ -35,7 +35,7 @@ func (d *description) replaceDropouts(strides []stride) error {
 		x := childrenOf(n)[0]
 		if inner == width && n.Dims() > 0 && n.Shape()[0] == d.rows {
 			y = c.apply(drop, x)
-		} else { // op.Dropout wants the rows first
+		} else { // op.Dropout needs the batch dimension first
 			swap := op.Transpose{Axes: op.DimsOf(1, 0, 2)}
 			y = c.apply(drop, c.apply(swap, c.reshape(x, width/inner, d.rows, inner)))
 			y = c.reshape(c.apply(swap, y), n.Shape()...)

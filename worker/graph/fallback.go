@@ -56,7 +56,7 @@ func (f fallback) Shape([]op.Shape) (op.Shape, error) {
 	return append(op.Shape{}, f.node.Shape()...), nil
 }
 
-// Backward has no gradients: they are nodes of the graph.
+// Backward returns no gradients, because they are separate nodes of the graph.
 func (fallback) Backward(in []op.Shape) op.Backward {
 	return op.Backward{Of: slices.Repeat([]int{op.None}, len(in))}
 }
@@ -64,7 +64,7 @@ func (fallback) Backward(in []op.Shape) op.Backward {
 // Random keeps the operator from being computed once at compile time, since it may have state.
 func (fallback) Random() {}
 
-// Opaque tells package model that the operator can be neither differentiated by itself nor run twice.
+// Opaque marks the operator as one that package model can neither differentiate nor run twice.
 func (fallback) Opaque() {}
 
 // Run calls the operator on copies of its operands, which it may overwrite.
@@ -76,7 +76,7 @@ func (f fallback) Run(c *op.Call) {
 	var result G.Value
 	var err error
 	if into, ok := f.node.Op().(G.UsePreallocDoer); ok && f.node.Op().CallsExtern() && f.node.Dims() > 0 {
-		// Such operators expect zeroed memory, as gorgonia's own machine gives it to them.
+		// Such operators expect zeroed memory, which gorgonia's own VM provides.
 		result, err = into.UsePreallocDo(tensor.New(tensor.Of(f.node.Dtype()), tensor.WithShape(f.node.Shape()...)), args...)
 	} else {
 		result, err = f.node.Op().Do(args...)
@@ -85,7 +85,7 @@ func (f fallback) Run(c *op.Call) {
 		err = store(c.Out.Data, result)
 	}
 	if err != nil {
-		panic(err) // a program turns it into the step's error
+		panic(err) // the compiled program turns the panic into the step's error
 	}
 }
 

@@ -6,7 +6,7 @@ import (
 	G "gorgonia.org/gorgonia"
 )
 
-// freeze moves frozen parameters to the states, and stops frozen states from being learnt.
+// freeze moves frozen parameters to the states, and disables the updates of frozen states.
 func (net *Net) freeze(frozen func(name string) bool) {
 	is := func(n *G.Node) bool { return frozen(n.Name()) }
 	for _, n := range net.Params {

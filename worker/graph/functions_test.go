@@ -273,9 +273,9 @@ func binaryFunctions() (all []function) {
 	return append(all,
 		pairwise("Div", G.Div, over, aboveZero, true),
 		pairwise("MaxBetween", G.MaxBetween, math.Max, nil, false).
-			with("Of equal elements, the first operand's gets the gradient.", masked),
+			with("On a tie, the first operand gets the gradient.", masked),
 		pairwise("MinBetween", G.MinBetween, math.Min, nil, false).
-			with("Of equal elements, the first operand's gets the gradient."),
+			with("On a tie, the first operand gets the gradient."),
 		pairwise("BinaryXent", G.BinaryXent, func(p, y float64) float64 { return -y*math.Log(p) - (1-y)*math.Log(1-p) },
 			probability, false),
 		broadcasting("Broadcast", func(a, b *G.Node, left, right []byte) (*G.Node, error) {
@@ -381,7 +381,7 @@ func alongAxis(name string, build func(*G.Node, ...int) (*G.Node, error), want f
 }
 
 func axisFunctions() []function {
-	norm := function{name: "Norm", note: "gorgonia leaves out the absolute value, which matters for odd p; gorun takes it."}
+	norm := function{name: "Norm", note: "gorgonia omits the absolute value, which matters for odd p. gorun includes it."}
 	for _, p := range []int{2, 1, 3, 4} {
 		for axis, shape := range []dims{{4}, {R, 4}, {R, 2, 4}, {R, 2, 1, 4}} {
 			norm.calls = append(norm.calls, of1(shape, fmt.Sprint(axis, p),
@@ -418,7 +418,7 @@ func axisFunctions() []function {
 			[]call{logSumExp.refusing("G.LogSumExp is wrong")},
 		},
 		alongAxis("SoftMax", G.SoftMax, array.softmax).
-			with("Without an axis, a matrix of one column is taken for a vector.", column),
+			with("Without an axis, a single-column matrix is treated as a vector.", column),
 		alongAxis("LogSoftMax", G.LogSoftMax, func(x array, axis int) array { return x.softmax(axis).each(math.Log) }),
 		alongAxis("Sparsemax", G.Sparsemax, array.sparsemax).
 			with("", sparsemax(extreme), sparsemax(func(u float64) float64 { return u / 8 })),
@@ -513,7 +513,7 @@ func shapeFunctions() []function {
 			transpose(dims{R, 2, 3, 4}, 0, 3, 1, 2), transpose(dims{R, 2, 1, 4}, 0, 2, 3, 1),
 			transpose(dims{R, 2, 3, 4}, 2, 0, 3, 1),
 		}},
-		{"Slice", "Refused if the length is no multiple of the step, since gorgonia drops an element. Use `op.Slice`.", []call{
+		{"Slice", "Refused if the length is not a multiple of the step, because gorgonia drops an element. Use `op.Slice`.", []call{
 			slice(dims{6}, cut{2}), slice(dims{6}, cut{1, 4}), slice(dims{6}, cut{0, 6, 2}), slice(dims{R, 6}, cut{0}),
 			slice(dims{R, 6}, nil, cut{4}), slice(dims{R, 6}, nil, cut{1, 4}), slice(dims{R, 6}, nil, cut{2, 9}),
 			slice(dims{R, 6}, nil, cut{0, 6, 3}), slice(dims{R, 1}, nil, cut{0}),
@@ -523,20 +523,20 @@ func shapeFunctions() []function {
 			slice(dims{R, 2, 4, 3}, nil, cut{1}, cut{0, 4, 2}, cut{2}), slice(dims{R, 2, 4, 3}, nil, nil, cut{1, 3}, cut{1, 3}),
 			slice(dims{R, 5}, nil, cut{0, 5, 2}).refusing("G.Slice: gorgonia drops the last element"),
 		}},
-		{"Concat", "Axis -1 is refused, since gorgonia takes it for axis 0.", []call{
+		{"Concat", "Axis -1 is refused, because gorgonia treats it as axis 0.", []call{
 			concat(0, dims{2}, dims{3}), concat(0, dims{R, 4}, dims{2, 4}), concat(1, dims{R, 4}),
 			concat(1, dims{R, 1}, dims{R, 1}),
 			concat(1, dims{R, 2}, dims{R, 1}, dims{R, 3}), concat(1, dims{R, 1, 3}, dims{R, 2, 3}),
 			concat(2, dims{R, 2, 1}, dims{R, 2, 3}),
 			concat(1, dims{R, 2, 1, 3}, dims{R, 1, 1, 3}), concat(2, dims{R, 2, 1, 3}, dims{R, 2, 2, 3}),
 			concat(3, dims{R, 2, 2, 1}, dims{R, 2, 2, 2}),
-			concat(-1, dims{R, 2}, dims{R, 2}).refusing("G.Concat: gorgonia takes axis -1"),
+			concat(-1, dims{R, 2}, dims{R, 2}).refusing("G.Concat: gorgonia treats axis -1"),
 		}},
 		{"Unconcat", "", []call{
 			unconcat(dims{6}, 0, 2), unconcat(dims{R, 6}, 1, 3), unconcat(dims{R, 3}, 1, 3), unconcat(dims{R, 4, 3}, 1, 2),
 			unconcat(dims{R, 2, 1, 4}, 3, 2), unconcat(dims{512}, 0, 2),
 		}},
-		{"ByIndices", "gorgonia takes a negative axis for axis 0.", []call{
+		{"ByIndices", "gorgonia treats a negative axis as axis 0.", []call{
 			byIndices(dims{4}, 0, 3, 0, 3), byIndices(dims{4, 3}, 0, 2, 0, 2), byIndices(dims{4, 3}, 0, 1),
 			byIndices(dims{R, 4}, 1, 3, 1, 3),
 			byIndices(dims{R, 4}, 1, 2), byIndices(dims{R, 4, 2}, 1, 3, 0), byIndices(dims{R, 2, 4}, 2, 1, 1, 0),
@@ -634,7 +634,7 @@ func imageFunctions() []function {
 		{"Conv1d", "", []call{conv1d(3, 1, 1, 1), conv1d(2, 0, 2, 3), conv1d(7, 0, 1, 1)}},
 		im2col,
 		pools("MaxPool2D", G.MaxPool2D, largest).
-			with("Four pads are top, bottom, left, right. A window that holds only padding is refused.",
+			with("Four padding values mean top, bottom, left, right. A window that holds only padding is refused.",
 				pool(G.MaxPool2D, largest, one, one, 1, 1).refusing("G.MaxPool2D: a window lies entirely in the padding")),
 		{"MaxPool1D", "", []call{
 			pool1d(G.MaxPool1D, largest, 2, 0, 2), pool1d(G.MaxPool1D, largest, 3, 1, 1),
@@ -664,7 +664,7 @@ func trainingFunctions() []function {
 		c.evaluated = func(x []array) array { return x[0].each(func(x float64) float64 { return x + x*(x-x/0.75) }) }
 		dropout.calls = append(dropout.calls, c)
 	}
-	norm := function{name: "BatchNorm", note: "Statistics are those of the global batch."}
+	norm := function{name: "BatchNorm", note: "Statistics are computed over the global batch."}
 	for _, shape := range []dims{{R, 4}, {R, 1}, {R, 2, 3}, {R, 2, 2, 3}, {R, 2, 1, 1}} {
 		const eps = 0.1
 		affine := slices.Repeat(dims{1}, len(shape))
@@ -723,13 +723,13 @@ func otherFunctions() []function {
 	random := func(name string, draw func(g *G.ExprGraph) *G.Node) function {
 		c := of1(dims{4}, "", func(x *G.Node) (*G.Node, error) { return G.Add(x, draw(x.Graph())) }, nil)
 		return function{
-			name, "It draws from the clock, so runs would differ. Feed the values as an input.",
+			name, "It is seeded from the clock, so runs would differ. Feed the values as an input.",
 			[]call{c.refusing("G." + name)},
 		}
 	}
 	identity := func(x array) array { return x }
 	own := func(name string, build func(x *G.Node) (*G.Node, error)) function {
-		f := function{name: name, note: "An operator of your own. For an `op.Op`, use `graph.Apply`."}
+		f := function{name: name, note: "A custom operator. For an `op.Op`, use `graph.Apply`."}
 		for _, s := range ranks {
 			f.calls = append(f.calls, of1(s, "", build, identity))
 		}
@@ -760,7 +760,7 @@ func otherFunctions() []function {
 			ctc(1, G.ReductionMean, 2, 1).refusing("G.CTCLoss has a wrong gradient"),
 			ctc(2, G.ReductionSum, 1, 2).refusing("G.CTCLoss adds up the rows"),
 		}},
-		{"YOLOv3", "It has no gradient. `Net.Outputs` may use it, in the fallback.", []call{
+		{"YOLOv3", "It has no gradient. `Net.Outputs` may use it, and it then runs on gorgonia's code.", []call{
 			of1(dims{1, 6, 2, 2}, "",
 				func(x *G.Node) (*G.Node, error) { return G.YOLOv3(x, []float32{1, 2}, []int{0}, 8, 1, 0.5) }, nil).
 				refusing("G.YOLOv3 has no gradient"),

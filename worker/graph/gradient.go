@@ -63,13 +63,13 @@ type gradientOp struct {
 	operand int
 }
 
-// ReturnsPtr is false: the result is new memory.
+// ReturnsPtr returns false, because the result is new memory.
 func (gradientOp) ReturnsPtr() bool { return false }
 
 // WriteHash identifies the node and its operand.
 func (o gradientOp) WriteHash(h hash.Hash) { fmt.Fprint(h, o) }
 
-// Hashcode returns the hash that WriteHash feeds.
+// Hashcode returns the hash of the bytes that WriteHash writes.
 func (o gradientOp) Hashcode() uint32 {
 	h := fnv.New32a()
 	o.WriteHash(h)

@@ -193,7 +193,7 @@ func TestUnnamedNodes(t *testing.T) {
 		z := G.Must(G.Mul(x, w))
 		return Net{Inputs: G.Nodes{x, y}, Params: G.Nodes{w}, Losses: G.Must(SquaredError(z, y)), Outputs: z}, nil
 	})
-	if err == nil || !strings.Contains(err.Error(), "takes Net.Inputs[0] and Net.Inputs[1] for one node") {
+	if err == nil || !strings.Contains(err.Error(), "merges Net.Inputs[0] and Net.Inputs[1] into one node") {
 		t.Errorf("New = %v, want an error that says which nodes need names", err)
 	}
 }

@@ -9,8 +9,8 @@ import (
 	G "gorgonia.org/gorgonia"
 )
 
-// indicesOf finds the values that each input may have: what operators take as an index must be in range,
-// and any other integer must be one that float32 holds exactly.
+// indicesOf returns the valid range of each input. An input that is used as an index must be in range, and any
+// other integer input must be exactly representable as float32.
 func indicesOf(needed, inputs G.Nodes) []worker.Index {
 	all := make([]worker.Index, len(inputs))
 	for i, n := range inputs {
@@ -46,18 +46,18 @@ func indexOf(n *G.Node) worker.Index {
 	return worker.Index{}
 }
 
-// meanOver returns the position of the input with the class numbers if losses is their cross-entropy, and -1
+// meanOver returns the position of the input that holds the class indices if losses is their cross-entropy, and -1
 // otherwise.
 func meanOver(losses *G.Node, inputs G.Nodes) int {
-	losses = unshaped(losses)
+	losses = stripReshapes(losses)
 	if a, ok := losses.Op().(*opAdapter); !ok || a.Op != (op.CrossEntropyIndex{}) {
 		return -1
 	}
-	return slices.Index(inputs, unshaped(childrenOf(losses)[1]))
+	return slices.Index(inputs, stripReshapes(childrenOf(losses)[1]))
 }
 
-// unshaped returns the node whose values n has in another shape or type, or n itself.
-func unshaped(n *G.Node) *G.Node {
+// stripReshapes follows n back through reshapes and integer conversions, and returns the node that they start from.
+func stripReshapes(n *G.Node) *G.Node {
 	for typeOf(n) == "reshapeOp" || convertsIntegers(n) {
 		n = childrenOf(n)[0]
 	}

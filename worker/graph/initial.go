@@ -8,23 +8,26 @@ import (
 	"gorgonia.org/tensor"
 )
 
-// GlorotUniform draws from ±√(6/(in+out)), for layers without or with a symmetric
-// activation (Glorot and Bengio 2010). The numbers depend on the seed and the parameter's
-// name only: they are the same on every rank and in every run, unlike gorgonia's own
-// initialisers', which ask the clock.
-func GlorotUniform(seed uint64, name string) G.InitWFn { return drawn(nn.GlorotUniform, seed, name) }
+// GlorotUniform returns an initializer that samples uniformly from ±√(6/(in+out)). It suits layers with a symmetric
+// activation or none (Glorot and Bengio 2010).
+//
+// The values depend only on the seed and the parameter's name, so they are the same on every rank and in every run.
+// gorgonia's own initializers are seeded from the clock.
+func GlorotUniform(seed uint64, name string) G.InitWFn {
+	return initializer(nn.GlorotUniform, seed, name)
+}
 
-// HeNormal draws from a normal distribution of deviation √(2/in), for layers that end in
-// a ReLU (He et al. 2015), keyed like GlorotUniform.
-func HeNormal(seed uint64, name string) G.InitWFn { return drawn(nn.HeNormal, seed, name) }
+// HeNormal returns an initializer that samples from a normal distribution with standard deviation √(2/in). It suits
+// layers followed by a ReLU (He et al. 2015). It is seeded like GlorotUniform.
+func HeNormal(seed uint64, name string) G.InitWFn { return initializer(nn.HeNormal, seed, name) }
 
-// Zeros starts with zeros, as biases do.
-func Zeros() G.InitWFn { return drawn(nn.Zeros, 0, "") }
+// Zeros returns an initializer that sets every element to 0, as is usual for biases.
+func Zeros() G.InitWFn { return initializer(nn.Zeros, 0, "") }
 
-// Fill starts with one value everywhere.
-func Fill(x float64) G.InitWFn { return drawn(nn.Fill(x), 0, "") }
+// Fill returns an initializer that sets every element to x.
+func Fill(x float64) G.InitWFn { return initializer(nn.Fill(x), 0, "") }
 
-func drawn(initial nn.Init, seed uint64, name string) G.InitWFn {
+func initializer(initial nn.Init, seed uint64, name string) G.InitWFn {
 	return func(dt tensor.Dtype, shape ...int) any {
 		values := make([]float32, tensor.Shape(shape).TotalSize())
 		initial(nn.Random(seed, name), shape, values)

@@ -7,7 +7,8 @@ import (
 	"gorgonia.org/tensor"
 )
 
-// exactIntegers is the first integer after which float32 has gaps. Programs hold integers as float32.
+// exactIntegers is the limit up to which float32 represents every integer. Compiled programs store integers as
+// float32.
 const exactIntegers = 1 << 24
 
 // isInteger reports whether n has one of the integer types that programs can hold.
@@ -19,8 +20,8 @@ func isInteger(n *G.Node) bool {
 // convertsIntegers reports whether n is ConvType of integers, which leaves their float32 values as they are.
 func convertsIntegers(n *G.Node) bool { return typeOf(n) == "dtConvOp" && isInteger(childrenOf(n)[0]) }
 
-// numbers returns the elements of v as float32: its own memory if possible, else a copy.
-func numbers(v G.Value) ([]float32, error) {
+// asFloats returns the elements of v as float32. The result aliases v if possible, and is a copy otherwise.
+func asFloats(v G.Value) ([]float32, error) {
 	if v.Dtype() == tensor.Float32 {
 		return floats(v)
 	}
@@ -54,7 +55,7 @@ func fromIntegers[T int | int32 | int64](whole ...T) ([]float32, error) {
 	return data, nil
 }
 
-// valueOver returns a value of n's type and shape that shows data. An integer value has separate memory,
+// valueOver returns a value with n's type and shape that is backed by data. An integer value has separate memory,
 // which refresh updates from data. For float32, refresh is nil.
 func valueOver(n *G.Node, data []float32) (v G.Value, refresh func()) {
 	switch n.Dtype() {

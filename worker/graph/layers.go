@@ -5,8 +5,8 @@ import (
 	"github.com/gorun-ml/gorun/worker/nn"
 )
 
-// Of is a model of a network that is described by layers. A program that needs nothing else of
-// this package calls model.Of, which does the same without gorgonia.
+// Of returns a model for a network built from the layers of package nn. If you need nothing else from this package,
+// call model.Of, which does the same without importing gorgonia.
 func Of(net nn.Net) (*Model, error) {
 	m, err := model.Of(net)
 	if err != nil {
@@ -15,7 +15,7 @@ func Of(net nn.Net) (*Model, error) {
 	return &Model{Model: m, net: &net}, nil
 }
 
-// Layers is the network that Of was given; false for a model that gorgonia describes.
+// Layers returns the network that was passed to Of. It returns false for a model created by New.
 func (m *Model) Layers() (nn.Net, bool) {
 	if m.net == nil {
 		return nn.Net{}, false

@@ -14,14 +14,14 @@ import (
 )
 
 const (
-	// mostWatchedElements is the size up to which a tensor that build has just made is checked for writes.
-	mostWatchedElements = 1 << 16
-	// mostWatches bounds the tensors that are checked for one variable.
-	mostWatches = 8
+	// maxWatchedElements is the size up to which a tensor that build has just created is checked for writes.
+	maxWatchedElements = 1 << 16
+	// maxWatches limits the number of tensors that are checked for one variable.
+	maxWatches = 8
 )
 
-// bindings connects the nodes of all calls of build to the model's memory, so that gorgonia.Let and
-// gorgonia.Read work on whichever the program holds. It doesn't keep old graphs alive.
+// bindings connects the nodes from all calls of build to the model's memory, so that gorgonia.Let and gorgonia.Read
+// work on the nodes of any call. It doesn't keep old graphs alive.
 type bindings struct {
 	mu        sync.Mutex
 	variables []*variable
@@ -29,16 +29,16 @@ type bindings struct {
 	readers   map[readKey][]weak.Pointer[G.Value]
 }
 
-// variable is a leaf that Net doesn't list. A shared one is among the model's states. A local one depends on the
-// number of rows, as the initial state of a recurrent network does, and exists once for each number.
+// variable is a leaf that Net doesn't list. A shared variable is one of the model's states. A local variable
+// depends on the number of rows, like the initial state of a recurrent network, and exists once per row count.
 type variable struct {
 	name    string
 	rows    int // 0 if it is shared
 	data    []float32
-	value   G.Value // what its nodes are bound to
+	value   G.Value // the value that its nodes are bound to
 	refresh func()  // updates value from data, or is nil
 	unset   bool    // build gives it no value, and data is NaN until Let does
-	changed bool    // by Let, since the last pass
+	changed bool    // Let has changed it since the last pass
 	initial *byte   // memory of the value that the first call of build gave it
 	watches []watch
 }
@@ -49,7 +49,7 @@ type watch struct {
 	digest uint32
 }
 
-// holder is a node that was bound. If it has another value now, Let was called.
+// holder records a node and the value that it was bound to. If the node's value differs from it, Let was called.
 type holder struct {
 	node     weak.Pointer[G.Node]
 	value    G.Value
@@ -82,7 +82,7 @@ func assign(data []float32, name string, v G.Value) error {
 	if wide, ok := v.(*G.F64); ok { // Let doesn't check the type of a Go number, and 0.5 is a float64
 		v = G.NewF32(float32(*wide))
 	}
-	values, err := numbers(v)
+	values, err := asFloats(v)
 	if err != nil {
 		return fmt.Errorf("the value of %s %w", name, err)
 	}
@@ -124,8 +124,8 @@ func (b *bindings) addLocal(n *G.Node, rows int) ([]float32, error) {
 	return v.data, b.hold(n, v.value, v)
 }
 
-// addNamesakes binds those leaves of a graph for some rows that have the name and size of a variable.
-func (b *bindings) addNamesakes(leaves G.Nodes, rows int) error {
+// addByName binds each leaf of a graph for the given row count to the variable with the same name and size, if any.
+func (b *bindings) addByName(leaves G.Nodes, rows int) error {
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	for _, n := range leaves {
@@ -157,8 +157,8 @@ func (b *bindings) find(n *G.Node, rows int) *variable {
 	}
 	v := b.variables[i]
 	if t, ok := n.Value().(*tensor.Dense); ok {
-		outside := unsafe.SliceData(t.Raw) == v.initial // it was made before build, so the program has it
-		if outside || t.DataSize() <= mostWatchedElements {
+		outside := unsafe.SliceData(t.Raw) == v.initial // it was created outside build, so the program holds it
+		if outside || t.DataSize() <= maxWatchedElements {
 			v.watch(t)
 		}
 		if v.initial == nil {
@@ -184,7 +184,7 @@ func (v *variable) watch(t *tensor.Dense) {
 	if slices.ContainsFunc(v.watches, func(w watch) bool { return &w.tensor.Raw[0] == &t.Raw[0] }) {
 		return
 	}
-	if len(v.watches) == mostWatches {
+	if len(v.watches) == maxWatches {
 		v.watches = slices.Delete(v.watches, 1, 2)
 	}
 	v.watches = append(v.watches, watch{t, kernels.CRC32C(0, t.Raw)})
@@ -198,7 +198,8 @@ func (b *bindings) hold(n *G.Node, value G.Value, v *variable) error {
 	return nil
 }
 
-// collect copies to the variables what Let has bound to their nodes, and what was written to those tensors since.
+// collect copies into the variables the values that Let has bound to their nodes, and any later writes to those
+// tensors.
 func (b *bindings) collect() error {
 	b.mu.Lock()
 	defer b.mu.Unlock()
@@ -254,7 +255,7 @@ func (b *bindings) prepare(rows int) error {
 		used := v.rows == 0 || v.rows == rows
 		switch {
 		case !used && v.changed:
-			return fmt.Errorf("G.Let was called on %s of a graph for another batch size, on which that node depends: "+
+			return fmt.Errorf("G.Let was called on %s in a graph for another batch size, and that node depends on the batch size: "+
 				"list it in Net.Inputs, %s", v.name, orOwnLoop)
 		case used && v.unset && math.IsNaN(float64(v.data[0])):
 			return fmt.Errorf("%s has no value: bind one with G.Let before the first step", v.name)

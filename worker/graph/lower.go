@@ -9,17 +9,17 @@ import (
 	G "gorgonia.org/gorgonia"
 )
 
-// lowering turns a schedule of gorgonia's nodes into a program of package op's operators.
-// Ours are what they are; gorgonia's own are told by their Go type and what they print, as
-// they are in v0.9.18. The conformance test shows where another version differs.
+// lowering translates a schedule of gorgonia nodes into a program of package op's operators. gorun's operators are
+// used unchanged. gorgonia's operators are recognized by their Go type and their String output as of v0.9.18. The
+// conformance test detects differences in other versions.
 type lowering struct {
 	builder program.Builder
 	values  map[*G.Node]program.Value
-	memory  map[program.Value][]float32 // of what is bound
+	memory  map[program.Value][]float32 // memory of the bound leaves
 	recipes map[*G.Node]*recipe
 }
 
-// lower makes the program. Memory is where inputs, parameters and states lie.
+// lower builds the program for a schedule. memory holds the inputs, parameters and states.
 func lower(l *schedule, memory map[*G.Node][]float32) (*lowering, error) {
 	low := &lowering{values: make(map[*G.Node]program.Value), memory: make(map[program.Value][]float32)}
 	for _, e := range l.Entries {
@@ -39,14 +39,14 @@ func lower(l *schedule, memory map[*G.Node][]float32) (*lowering, error) {
 	return low, nil
 }
 
-// node is the value of n, in the shape that gorgonia gives it.
+// node returns the program value for n, in the shape that gorgonia inferred.
 func (l *lowering) node(n *G.Node, memory map[*G.Node][]float32) (program.Value, error) {
 	children := childrenOf(n)
 	if len(children) == 0 {
 		return l.leaf(n, memory)
 	}
 	if kind := n.Dtype().Kind(); kind > reflect.Float32 { // Booleans and integers are held as float32
-		return 0, fmt.Errorf("%s makes %v: use float32, %s", place(n), n.Dtype(), orOwnLoop)
+		return 0, fmt.Errorf("%s produces %v: use float32, %s", place(n), n.Dtype(), orOwnLoop)
 	}
 	in := make([]program.Value, len(children))
 	for i, c := range children {
@@ -72,7 +72,8 @@ func (l *lowering) node(n *G.Node, memory map[*G.Node][]float32) (program.Value,
 	return v, nil
 }
 
-// leaf is an input, a parameter, or what else has a value from the beginning.
+// leaf returns the program value for an input, a parameter, or another node that has a value before the pass
+// starts.
 func (l *lowering) leaf(n *G.Node, memory map[*G.Node][]float32) (program.Value, error) {
 	shape := op.Shape(n.Shape().Clone())
 	if data, ok := memory[n]; ok {
@@ -80,7 +81,7 @@ func (l *lowering) leaf(n *G.Node, memory map[*G.Node][]float32) (program.Value,
 		l.memory[v] = data
 		return v, nil
 	}
-	data, err := numbers(n.Value())
+	data, err := asFloats(n.Value())
 	if err != nil {
 		return 0, fmt.Errorf("%s %w", n.Name(), err)
 	}
@@ -92,7 +93,7 @@ func (l *lowering) leaf(n *G.Node, memory map[*G.Node][]float32) (program.Value,
 	return v, nil
 }
 
-// shaped is v's numbers in another shape.
+// shaped returns v reshaped to shape.
 func (l *lowering) shaped(v program.Value, shape ...int) (program.Value, error) {
 	if l.builder.Shape(v).Equal(shape) {
 		return v, nil
@@ -101,7 +102,7 @@ func (l *lowering) shaped(v program.Value, shape ...int) (program.Value, error) 
 		return l.builder.Apply(op.Reshape{To: op.DimsOf(shape...)}, v)
 	}
 	if l.builder.Shape(v).Size() != 1 {
-		return 0, fmt.Errorf("%v is no single number", l.builder.Shape(v))
+		return 0, fmt.Errorf("%v is not a scalar", l.builder.Shape(v))
 	}
 	return l.builder.Apply(op.Reshape{}, v)
 }

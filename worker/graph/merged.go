@@ -12,9 +12,9 @@ import (
 	G "gorgonia.org/gorgonia"
 )
 
-// gorgonia returns an existing node for a new one with the same hash, and some hashes leave out an argument.
-// A slice keeps only the lowest byte of its bounds, so x[256:384] returns the node of x[0:128]. A constant
-// keeps only what it prints, which are the corners of a large tensor.
+// gorgonia returns an existing node in place of a new one with the same hash, and some hashes omit an argument. The
+// hash of a slice includes only the lowest byte of its bounds, so x[256:384] returns the node of x[0:128]. The hash
+// of a constant includes only its printed form, which for a large tensor shows just the corners.
 //
 // A graph records how often a node was requested, but not with which arguments. If a node with such a hash may
 // have been requested twice, build is called again on a graph that merges neither that node nor its users.
@@ -56,8 +56,8 @@ func (s *source) describeUnmerged(rows int) (*G.ExprGraph, Net, error) {
 	return g, again, err
 }
 
-// describeGuarded calls build on a graph that merges no nodes with the given hashes. They map to whether they
-// are those of constants.
+// describeGuarded calls build on a graph that merges no nodes with the given hashes. The map value is true if the
+// hash belongs to a constant.
 func (s *source) describeGuarded(rows int, hashes map[uint32]bool) (*G.ExprGraph, Net, error) {
 	g := G.NewGraph()
 	guards := make(map[uint32]*guard)
@@ -77,7 +77,7 @@ func (s *source) describeGuarded(rows int, hashes map[uint32]bool) (*G.ExprGraph
 		case guarded(n) && guards[n.Hashcode()].averagePool:
 			return nil, net, errAveragePool1D
 		case exposed && (requestedTwice(n) || forgotten && typeOf(n) == "sliceOp"):
-			return nil, net, fmt.Errorf("gorgonia may have merged different calls of %s, because build makes another graph "+
+			return nil, net, fmt.Errorf("gorgonia may have merged different calls of %s, because build creates a different graph "+
 				"each time: give nodes the same names and constants the same values in each call", callOf(n))
 		}
 	}
@@ -85,8 +85,8 @@ func (s *source) describeGuarded(rows int, hashes map[uint32]bool) (*G.ExprGraph
 	return g, net, nil
 }
 
-// ambiguousHashes returns the hashes of the needed nodes that may stand for another call than they show,
-// and of all nodes that depend on those. They map to whether they are those of constants.
+// ambiguousHashes returns the hashes of the needed nodes that gorgonia may have merged from different calls, and of
+// all nodes that depend on them. The map value is true if the hash belongs to a constant.
 func ambiguousHashes(g *G.ExprGraph, net Net, constants bool) map[uint32]bool {
 	hashes := make(map[uint32]bool)
 	forgotten := forgotRequests(g)
@@ -169,7 +169,7 @@ type guard struct {
 	node        *G.Node
 	lists       map[uint32]G.Nodes
 	hash        uint32
-	several     bool // nodes have the hash
+	several     bool // more than one node has the hash
 	averagePool bool // G.AveragePool1D has requested a node with the hash
 }
 

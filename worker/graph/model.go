@@ -1,9 +1,13 @@
-// Package graph turns gorgonia graphs into models that gorun trains.
+// Package graph compiles gorgonia graphs into models that gorun can train on many ranks.
 //
-// It is the only package that imports gorgonia, and it uses it as a language: gorgonia
-// describes the network and differentiates its operators; the order of the backward pass,
-// the memory and the execution are here. That is what lets a gradient leave for the other
-// ranks while the rest of the backward pass still runs.
+// Start with [New]. It takes a function that builds the graph for a given batch size and returns a [Net], which
+// lists the inputs, parameters, losses and outputs. [Solver] adapts a gorgonia solver, and [Between] selects part
+// of an existing graph for export. To keep your own VM and training loop, use package dist instead.
+//
+// gorgonia is used only to describe the network. gorun orders the backward pass, plans the memory and runs the
+// operators. It can therefore overlap the all-reduce of finished gradients with the rest of the backward pass.
+//
+// In this package, "rows" is the batch dimension: one row is one sample.
 package graph
 
 import (
@@ -22,61 +26,63 @@ import (
 	G "gorgonia.org/gorgonia"
 )
 
-// Net is what a build function describes. All of it is float32, but inputs may be integers.
+// A Net lists the nodes of the network that a build function has created. All nodes must be float32, except that
+// inputs may be integers.
 //
-// A node that has a value and is listed nowhere is frozen: it keeps the value of the first call of build
-// until gorgonia.Let changes it, and is sent to other ranks and saved like a parameter.
+// A node that has a value but is not listed is frozen. It keeps its value from the first call of build until
+// gorgonia.Let changes it. Like a parameter, it is sent to other ranks and saved in checkpoints.
 type Net struct {
-	// Inputs are where a batch goes. The first dimension of each is the rows.
+	// Inputs are the nodes that receive a batch. The first dimension of each is the batch dimension.
 	Inputs G.Nodes
-	// Params are trained. Names and shapes identify them and must not depend on the rows;
-	// their initial values come from gorgonia.WithInit, on rank 0.
+	// Params are the trainable parameters. They are identified by name and shape, which must not depend on the
+	// number of rows. Their initial values come from gorgonia.WithInit on rank 0.
 	Params G.Nodes
-	// States are like Params, and are learnt as Learn says, not from gradients.
+	// States are like Params, but are updated by the rules in Learn instead of by gradients.
 	States G.Nodes
 	Learn  []Learning
-	// Losses has one number a row, or is a scalar: a weighted sum of means and sums over the rows, and of
-	// penalties. A row's loss must depend on that row only, because ranks share the rows of a batch.
-	// If it is the result of op.CrossEntropyIndex, the loss is the mean over the targets that count.
+	// Losses is either a vector with one loss per row or a scalar. A scalar must be a weighted sum of means over
+	// the rows, sums over the rows, and penalty terms. A row's loss must depend only on that row, because a batch
+	// is split across ranks. If Losses is the result of op.CrossEntropyIndex, the loss is the mean over the targets
+	// that are not ignored.
 	Losses *G.Node
-	// Outputs is what Forward computes, rows × k.
+	// Outputs is the result that Forward computes, with shape rows × k.
 	Outputs *G.Node
-	// NamedOutputs are further outputs of the exported model, in the order of their names after Outputs.
-	// If Outputs is among them, it has that name there, and otherwise "output".
+	// NamedOutputs are additional outputs of the exported model. They follow Outputs, sorted by name. If the
+	// Outputs node is in the map, it is exported under that name, and otherwise as "output".
 	NamedOutputs map[string]*G.Node
 }
 
-// Learning is how states follow what a step has seen: a batch's mean and variance, for a batch
-// norm.
+// A Learning is a rule that updates states from the data of a training step, such as the running mean and variance
+// of a batch norm.
 type Learning struct {
-	From   *G.Node // a sum over the rows, of one shape whatever their number
+	From   *G.Node // a sum over the rows, whose shape does not depend on the batch size
 	States G.Nodes
 	Update nn.Update
 }
 
-// Model is a gorgonia graph that can be trained. It implements worker.Model.
+// A Model is a trainable gorgonia graph. It implements worker.Model.
 type Model struct {
 	*model.Model
-	net    *nn.Net // that it was made of, if not by build
-	source *source // nil if it was made of net
+	net    *nn.Net // set if the model was created by Of
+	source *source // set if the model was created by New
 
 	staged bool            // the model is one stage of a pipeline
 	states []worker.Tensor // of the whole model, if it is staged
 }
 
-// describing is held while a graph is described: gorgonia numbers the groups of its nodes
-// (a Conv2d makes one) in a variable of its package.
-var describing sync.Mutex
+// gorgoniaMu is held while a graph is built, because gorgonia numbers its node groups with a package-level
+// variable. Each Conv2d creates such a group.
+var gorgoniaMu sync.Mutex
 
-// New builds the graph for a few rows, to learn its parameters and their initial values and to
-// check it. Build is called again by each Compile for another number of rows; its panics
-// (gorgonia.Must, for one) come back as errors.
+// New returns a model for the graph that build creates. It calls build with a small number of rows to find the
+// parameters and their initial values and to validate the graph. Compile calls build again for each new number of
+// rows. A panic in build, such as one from gorgonia.Must, is returned as an error.
 func New(build func(g *G.ExprGraph, rows int) (Net, error)) (*Model, error) {
-	installProducts()
+	installBLAS()
 	s := &source{build: build}
 	m, err := model.Freezable(func(frozen func(string) bool) model.Source {
 		return func(rows int, params, states []worker.Tensor) (b *model.Batch, err error) {
-			err = drawing(func() error {
+			err = withGorgonia(func() error {
 				s.frozen = frozen
 				d, err := s.describeAtLeast(rows, params, states)
 				if err == nil {
@@ -93,10 +99,11 @@ func New(build func(g *G.ExprGraph, rows int) (Net, error)) (*Model, error) {
 	return &Model{Model: m, source: s}, nil
 }
 
-// drawing calls what works on a graph. gorgonia checks most of what it is given by panicking.
-func drawing(work func() error) (err error) {
-	describing.Lock()
-	defer describing.Unlock()
+// withGorgonia calls work, which uses a gorgonia graph, with gorgoniaMu held. It converts panics to errors, because
+// gorgonia reports most invalid arguments by panicking.
+func withGorgonia(work func() error) (err error) {
+	gorgoniaMu.Lock()
+	defer gorgoniaMu.Unlock()
 	defer withoutStabilization()()
 	defer func() {
 		if p := recover(); p != nil {
@@ -106,7 +113,8 @@ func drawing(work func() error) (err error) {
 	return work()
 }
 
-// batchOf schedules the passes of a graph. The batch uses the first rows of the description's rows.
+// batchOf schedules the passes of a graph. The description may have more rows than requested, in which case the
+// batch uses the leading rows.
 func (s *source) batchOf(d *description, rows int) (*model.Batch, error) {
 	outputs, losses, err := d.trim(rows)
 	if err != nil {
@@ -128,7 +136,7 @@ func (s *source) batchOf(d *description, rows int) (*model.Batch, error) {
 		b.Targets = &model.Targets{Input: input, Weights: weights[:rows]}
 	}
 	b.Features = d.features()
-	b.Optional = s.survey.shared
+	b.Optional = s.analysis.shared
 
 	train := newSchedule()
 	if b.Losses, err = train.Want(d.Losses); err != nil {
@@ -165,7 +173,7 @@ func (s *source) batchOf(d *description, rows int) (*model.Batch, error) {
 		b.After = func(p model.Pass) error { return s.deliver(d, schedules[p], p) }
 	}
 	b.Load = func(on program.Device) (t, p model.Pass, err error) {
-		err = drawing(func() error {
+		err = withGorgonia(func() error {
 			t, p, err = load(train, predict, memory, on)
 			return err
 		})
@@ -174,7 +182,7 @@ func (s *source) batchOf(d *description, rows int) (*model.Batch, error) {
 	}
 	b.Scoring = func(on program.Device) (p model.Pass, err error) {
 		score := newSchedule()
-		err = drawing(func() error {
+		err = withGorgonia(func() error {
 			if err := errors.Join(score.WantAll(outputs, losses), d.keepReads(score)); err != nil {
 				return err
 			}
@@ -202,8 +210,8 @@ func (s *source) prepare(d *description, rows int, training bool) error {
 	return nil
 }
 
-// SetBatchSize tells the model how many samples all ranks have in the next step, which a summed loss
-// depends on. Sessions call it. Until it is called, the batch is the model's own unmasked rows.
+// SetBatchSize sets the global batch size of the next step, which is needed to scale a summed loss. Sessions call
+// it. Until it is called, the batch size is the number of the model's own unmasked rows.
 func (m *Model) SetBatchSize(samples int) {
 	if m.source != nil {
 		m.source.batch = samples
@@ -217,7 +225,7 @@ func (m *Model) BoundNodes() []string {
 		return nil
 	}
 	_ = m.source.bindings.collect() // the next pass reports the error
-	return slices.Clone(m.source.survey.shared)
+	return slices.Clone(m.source.analysis.shared)
 }
 
 // load prepares both passes to run on a device.

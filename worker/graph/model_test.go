@@ -330,7 +330,7 @@ func TestErrorsNameTheNode(t *testing.T) {
 	}{
 		"no losses":  {with(func(_ *G.ExprGraph, n *Net) { n.Losses = nil }), "Net.Losses is nil"},
 		"no params":  {with(func(_ *G.ExprGraph, n *Net) { n.Params = nil }), "Net.Params is empty"},
-		"scalar":     {with(func(_ *G.ExprGraph, n *Net) { n.Losses = n.Outputs }), "one a row"},
+		"scalar":     {with(func(_ *G.ExprGraph, n *Net) { n.Losses = n.Outputs }), "one per row"},
 		"twice":      {with(func(_ *G.ExprGraph, n *Net) { n.Params = append(n.Params, n.Params[0]) }), "named w1"},
 		"unlisted":   {with(func(_ *G.ExprGraph, n *Net) { n.Inputs = n.Inputs[:1] }), "y has no value"},
 		"unused":     {with(func(g *G.ExprGraph, n *Net) { n.Params = append(n.Params, Param(g, "w9", Zeros(), 3)) }), "w9 does not influence"},

@@ -27,9 +27,12 @@ func (d *description) name() {
 			if keep && n == nameless[0] {
 				generated = n.Name()
 			}
-		} else if generated = name; !used[name] {
-			used[name] = true
-			return
+		} else {
+			generated = name
+			if !used[name] {
+				used[name] = true
+				return
+			}
 		}
 		name = generated
 		for k := 2; taken[name]; k++ {
@@ -51,8 +54,8 @@ func (d *description) name() {
 	}
 }
 
-// mergedError reports that gorgonia has made one node of two that have no names. It identifies a leaf by
-// type, shape and name, so this can happen for some numbers of rows only.
+// mergedError reports that gorgonia has merged two unnamed nodes. gorgonia identifies a leaf by type, shape and
+// name, so this may happen only for some numbers of rows.
 type mergedError string
 
 func (e mergedError) Error() string { return string(e) + ": give them names with G.WithName" }

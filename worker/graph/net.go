@@ -14,23 +14,23 @@ import (
 // maskName is the name of the node that the backward pass starts from.
 const maskName = "gorun mask"
 
-// Input declares a place for a batch: rows × size.
+// Input creates a float32 input node with shape rows × size.
 func Input(g *G.ExprGraph, name string, rows, size int) *G.Node {
 	return G.NewMatrix(g, tensor.Float32, G.WithName(name), G.WithShape(rows, size))
 }
 
-// Param declares a trained tensor of any shape.
+// Param creates a trainable float32 parameter with the given shape.
 func Param(g *G.ExprGraph, name string, init G.InitWFn, shape ...int) *G.Node {
 	return G.NewTensor(g, tensor.Float32, len(shape), G.WithName(name), G.WithShape(shape...), G.WithInit(init))
 }
 
-// Mask declares the rows' weights: 1 for a sample, 0 for padding. Only what looks at other
-// rows needs it.
+// Mask returns the node that holds each row's weight: 1 for a sample and 0 for padding. Only operators that combine
+// rows need it.
 func Mask(g *G.ExprGraph, rows int) *G.Node {
 	return G.NewVector(g, tensor.Float32, G.WithName(maskName), G.WithShape(rows))
 }
 
-// describe calls build and checks what it says.
+// describe calls build and validates the Net that it returns.
 func describe(build func(*G.ExprGraph, int) (Net, error), g *G.ExprGraph, rows int) (net Net, err error) {
 	if net, err = callBuild(build, g, rows); err != nil {
 		return net, err
@@ -47,7 +47,7 @@ func describe(build func(*G.ExprGraph, int) (Net, error), g *G.ExprGraph, rows i
 	return net, net.checkRows(rows)
 }
 
-// needed are the nodes whose values training and prediction read.
+// needed returns the nodes whose values training and prediction read.
 func (net *Net) needed() G.Nodes {
 	needed := G.Nodes{net.Losses, net.Outputs}
 	for _, l := range net.Learn {
@@ -60,7 +60,7 @@ func (net *Net) needed() G.Nodes {
 func (net *Net) checkComplete() error {
 	switch {
 	case net.Losses == nil:
-		return errors.New("Net.Losses is nil: it must be a vector with one loss a row, or their mean")
+		return errors.New("Net.Losses is nil: it must be a vector with one loss per row, or their mean")
 	case net.Outputs == nil:
 		return errors.New("Net.Outputs is nil: it must be rows × k")
 	case len(net.Inputs) == 0:
@@ -76,7 +76,7 @@ func (net *Net) checkComplete() error {
 		}
 		for _, state := range l.States {
 			if !slices.Contains(net.States, state) {
-				return fmt.Errorf("%s is learnt, but not in Net.States", state.Name())
+				return fmt.Errorf("%s is updated by Net.Learn, but is not in Net.States", state.Name())
 			}
 		}
 	}
@@ -115,12 +115,12 @@ func (net *Net) checkNodes(g *G.ExprGraph) error {
 			case !field.list:
 				continue
 			case !n.IsVar():
-				return fmt.Errorf("%s is computed: inputs, parameters and states must be plain nodes", label)
+				return fmt.Errorf("%s is computed: inputs, parameters and states must be leaf nodes", label)
 			case seen[n] != "" && givenName(n) == "":
-				return mergedError(fmt.Sprintf("gorgonia takes %s and %s for one node, "+
+				return mergedError(fmt.Sprintf("gorgonia merges %s and %s into one node, "+
 					"because they have the same shape and no names", seen[n], place))
 			case seen[n] != "":
-				return fmt.Errorf("two inputs, parameters or states are named %s: gorgonia takes them for one", label)
+				return fmt.Errorf("two inputs, parameters or states are named %s: gorgonia merges them into one node", label)
 			}
 			seen[n] = place
 		}
@@ -137,7 +137,7 @@ func (net *Net) checkRows(rows int) error {
 		}
 	}
 	if size := net.Losses.Shape().TotalSize(); size != rows && size != 1 {
-		return errors.New("Net.Losses has several losses a row: want one a row, or a scalar; reduce it with G.Sum or G.Mean")
+		return errors.New("Net.Losses has several losses per row: want one per row, or a scalar; reduce it with G.Sum or G.Mean")
 	}
 	return nil
 }
@@ -151,12 +151,12 @@ func callBuild(build func(*G.ExprGraph, int) (Net, error), g *G.ExprGraph, rows 
 	return build(g, rows)
 }
 
-// dense is a tensor over data, which it does not copy.
+// dense returns a tensor backed by data, without copying it.
 func dense(shape tensor.Shape, data []float32) *tensor.Dense {
 	return tensor.New(tensor.WithShape(shape.Clone()...), tensor.WithBacking(data))
 }
 
-// floats is a value's numbers in row-major order: its own memory if they lie like that.
+// floats returns the elements of v in row-major order. The result aliases v if v is already stored that way.
 func floats(v G.Value) ([]float32, error) {
 	switch v := v.(type) {
 	case *G.F32:
@@ -173,6 +173,6 @@ func floats(v G.Value) ([]float32, error) {
 		}
 		return v.Data().([]float32), nil
 	default:
-		return nil, fmt.Errorf("is a %T, want float32 numbers", v)
+		return nil, fmt.Errorf("is a %T, want float32 values", v)
 	}
 }

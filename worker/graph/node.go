@@ -30,8 +30,8 @@ func fieldOffset[S, T any](name string) uintptr {
 
 // childrenOf returns the operands of n. The caller must not modify the slice.
 //
-// ExprGraph.From can't be used for this. It caches the positions of nodes, so it answers for another node
-// once gorgonia has removed one, as it does when it turns Log(1 - x) into Log1p.
+// ExprGraph.From can't be used for this. It caches the positions of nodes, so it returns another node's operands
+// after gorgonia has removed a node, as it does when it turns Log(1 - x) into Log1p.
 func childrenOf(n *G.Node) G.Nodes { return *(*G.Nodes)(unsafe.Add(unsafe.Pointer(n), childrenOffset)) }
 
 // givenName returns the name that n was given, or "" if it has none. Node.Name makes one up in that case.
@@ -85,7 +85,7 @@ func (c *chain) broadcast(x *G.Node, shape ...int) *G.Node {
 	return c.apply(op.Broadcast{To: op.DimsOf(shape...)}, x)
 }
 
-// filled is a constant vector of n equal values.
+// filled returns a constant vector of n equal values.
 func filled(g *G.ExprGraph, n int, value float32) *G.Node {
 	values := dense(tensor.Shape{n}, slices.Repeat([]float32{value}, n))
 	return g.AddNode(G.NewConstant(values, G.WithName(fmt.Sprintf("gorun %d times %g", n, value))))

@@ -5,20 +5,19 @@ import (
 	G "gorgonia.org/gorgonia"
 )
 
-// Linear is x·w + b: x is rows × in, w is in × out, b has out elements. One operator does
-// the product and adds b while the result is in registers; backwards there is one product
-// for each of x and w that needs a gradient.
+// Linear computes x·w + b, where x is rows × in, w is in × out, and b has out elements. The bias is fused into the
+// matrix multiplication. The backward pass does one multiplication for each of x and w that needs a gradient.
 func Linear(x, w, b *G.Node) (*G.Node, error) { return Apply(op.Linear{Bias: true}, x, w, b) }
 
-// ReLU is the larger of x and 0, in one pass over x of any shape; gorgonia.Rectify takes
-// two forwards and three backwards.
+// ReLU computes max(x, 0) for x of any shape, in one pass over memory. gorgonia.Rectify needs two passes forward
+// and three backward.
 func ReLU(x *G.Node) (*G.Node, error) { return Apply(op.ReLU{}, x) }
 
-// CrossEntropy is, for each row, -Σ labels·log(softmax(logits)): both are rows × k and
-// labels sum to 1, one-hot for instance. Nothing overflows.
+// CrossEntropy computes -Σ labels·log(softmax(logits)) for each row, without overflow. Both operands are rows × k.
+// Each row of labels must sum to 1, as one-hot labels do.
 func CrossEntropy(logits, labels *G.Node) (*G.Node, error) {
 	return Apply(op.CrossEntropy{}, logits, labels)
 }
 
-// SquaredError is, for each row, ½ Σ (y - target)²: both are rows × k.
+// SquaredError computes ½ Σ (y - target)² for each row. Both operands are rows × k.
 func SquaredError(y, target *G.Node) (*G.Node, error) { return Apply(op.SquaredError{}, y, target) }

@@ -8,18 +8,18 @@ import (
 	G "gorgonia.org/gorgonia"
 )
 
-// mostExtraRows bounds the search for a number of rows at which gorgonia keeps unnamed nodes apart.
-const mostExtraRows = 8
+// maxExtraRows limits the search for a number of rows at which gorgonia does not merge unnamed nodes.
+const maxExtraRows = 8
 
-// describeAtLeast is describe for the given number of rows or a few more, which become padding. More are
-// needed where an unnamed input would have the shape of another unnamed node, and often in place of a
-// single row, of which gorgonia makes scalars.
+// describeAtLeast is like describe, but may add a few rows of padding. Padding is needed if an unnamed input would
+// have the shape of another unnamed node. It is also often needed for a single row, which gorgonia turns into
+// scalars.
 func (s *source) describeAtLeast(rows int, params, states []worker.Tensor) (*description, error) {
-	if s.survey != nil && s.survey.scalar {
+	if s.analysis != nil && s.analysis.scalar {
 		rows = max(rows, 2)
 	}
 	d, err := s.describe(rows, params, states)
-	if s.survey == nil && (errors.Is(err, errUnnamed) || errors.As(err, new(mergedError))) {
+	if s.analysis == nil && (errors.Is(err, errUnnamed) || errors.As(err, new(mergedError))) {
 		rows = unusualRows
 		d, err = s.describe(rows, params, states)
 	}
@@ -27,7 +27,7 @@ func (s *source) describeAtLeast(rows int, params, states []worker.Tensor) (*des
 		rows = 2
 		d, err = s.describe(rows, params, states)
 	}
-	for extra := 1; extra <= mostExtraRows && errors.As(err, new(mergedError)); extra++ {
+	for extra := 1; extra <= maxExtraRows && errors.As(err, new(mergedError)); extra++ {
 		d, err = s.describe(rows+extra, params, states)
 	}
 	return d, err
@@ -48,7 +48,7 @@ func (d *description) trim(rows int) (outputs, losses *G.Node, err error) {
 	return outputs, losses, c.err
 }
 
-// pad copies the first row of each input to all but the first rows, so that their gradients are finite.
+// pad copies the first row of each input into the padding rows, so that their gradients are finite.
 func (d *description) pad(rows int) {
 	for _, n := range d.Inputs {
 		data := d.memory[n]
@@ -59,7 +59,7 @@ func (d *description) pad(rows int) {
 	}
 }
 
-// samples is the number of rows that are not padding.
+// samples returns the number of rows that are not padding.
 func (d *description) samples() (n float64) {
 	for _, weight := range d.memory[d.mask] {
 		n += float64(weight)

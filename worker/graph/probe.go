@@ -131,7 +131,7 @@ func alike(a, b, limit float64) bool {
 	return a == b || math.Abs(a-b) <= limit || math.IsNaN(a) && math.IsNaN(b)
 }
 
-// largest is the largest finite magnitude among the values.
+// largest returns the largest finite magnitude among the values.
 func largest(values []float32) (most float64) {
 	for _, v := range values {
 		if size := math.Abs(float64(v)); size > most && !math.IsInf(size, 0) {
@@ -141,10 +141,10 @@ func largest(values []float32) (most float64) {
 	return most
 }
 
-// enliven changes weights that would hide how the outputs depend on the inputs, until restore is called.
-// Small parameters are scaled up by a power of two, which can be undone exactly, and tensors that are all 0
-// or not set yet get random values.
-func (d *description) enliven() (restore func()) {
+// perturbWeights changes weights that would hide how the outputs depend on the inputs, until restore is called.
+// Small parameters are scaled up by a power of two, which can be undone exactly. Tensors that are all 0 or unset
+// get random values.
+func (d *description) perturbWeights() (restore func()) {
 	var undo []func()
 	random := rand.New(rand.NewPCG(1, 2))
 	for i, n := range slices.Concat(d.Params, d.States) {
@@ -226,8 +226,8 @@ func (d *description) checkRowsApart(checks []rowCheck) (map[*G.Node]stride, err
 	return strides, nil
 }
 
-// repeatable reports whether n gets the same values twice for the same inputs. If an operator of the program's own
-// draws random numbers or has state, a change tells nothing about the rows.
+// repeatable reports whether n computes the same values twice for the same inputs. If a custom operator is random
+// or stateful, a changed value is no evidence that rows depend on each other.
 func (d *description) repeatable(n *G.Node) bool {
 	p := d.newProbe(G.Nodes{n}, d.rows)
 	if p == nil {
@@ -247,8 +247,8 @@ func sumsOverRanks(n *G.Node) bool {
 	return is(n, op.AllSum{}) && !is(childrenOf(n)[0], op.BatchMoments{})
 }
 
-// blame names the first operator on the way to root that combines two rows, as a phrase. It returns nothing if
-// rows are only moved.
+// blame returns a phrase that names the first operator on the way to root that combines two rows. It returns "" if
+// rows are only rearranged.
 func (d *description) blame(root *G.Node) string {
 	computed := slices.DeleteFunc(ancestors(root), func(n *G.Node) bool { return len(childrenOf(n)) == 0 })
 	p := d.newProbe(computed, d.rows)
@@ -270,7 +270,7 @@ func (d *description) blame(root *G.Node) string {
 // binaryCalls maps the signs of gorgonia's binary operators to the functions that create them.
 var binaryCalls = map[string]string{"+": "Add", "-": "Sub", "*": "HadamardProd", "/": "Div", "^": "Pow"}
 
-// callOf names the function that has made n.
+// callOf returns the name of the function that created n.
 func callOf(n *G.Node) string {
 	f := functionOf(n)
 	switch {

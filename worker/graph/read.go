@@ -18,10 +18,10 @@ type read struct {
 	key  readKey
 }
 
-// readKey identifies a call of gorgonia.Read in all graphs that have equally many.
+// readKey identifies a call of gorgonia.Read across all graphs that have the same number of such calls.
 type readKey struct{ position, count int }
 
-// findReads lists the calls of gorgonia.Read that can be honoured, and leaves a notice for the others.
+// findReads lists the calls of gorgonia.Read that can be supported, and adds a notice for each unsupported call.
 func (d *description) findReads() {
 	var all []read
 	for _, n := range d.graph.AllNodes() {
@@ -70,7 +70,7 @@ func (d *description) skipRead(r read, why string) {
 	d.notices = append(d.notices, fmt.Sprintf("G.Read of %s sets nothing: %s", r.node.Name(), why))
 }
 
-// wantReads has the training pass compute all nodes that are read.
+// wantReads makes the training pass compute all nodes that are read.
 func (d *description) wantReads(train *schedule) error {
 	computed := ancestors(d.needed()...)
 	for _, r := range d.reads {
@@ -102,7 +102,7 @@ func (d *description) checkCompiles(n *G.Node) error {
 	return err
 }
 
-// keepReads has a pass keep the nodes that are read, as far as it computes them anyway.
+// keepReads makes a pass retain the nodes that are read, if it computes them anyway.
 func (d *description) keepReads(l *schedule) error {
 	computed := ancestors(l.Wanted...)
 	for _, r := range d.reads {
@@ -134,7 +134,7 @@ func (b *bindings) addReads(reads []read) {
 	}
 }
 
-// deliver stores what a pass has computed in the variables that any call of build reads into.
+// deliver stores the results of a pass in the destinations of gorgonia.Read from every call of build.
 func (s *source) deliver(d *description, l *schedule, p model.Pass) error {
 	for _, r := range d.reads {
 		n := r.node

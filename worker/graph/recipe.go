@@ -42,7 +42,7 @@ func (r *recipe) fail(format string, args ...any) term {
 	return 0
 }
 
-// adopt makes a term of a value. No gradient flows back through it.
+// adopt turns a value into a term. No gradient flows back through it.
 func (r *recipe) adopt(v program.Value, err error) term {
 	if err != nil {
 		return r.fail("%w", err)

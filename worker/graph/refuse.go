@@ -8,7 +8,7 @@ import (
 	G "gorgonia.org/gorgonia"
 )
 
-// refuse reports the first of the nodes that can't be trained with, by the name of the user's call.
+// refuse returns an error for the first node that is not supported in training. The error names the user's call.
 func refuse(needed G.Nodes) error {
 	for _, n := range needed {
 		if err := misused(n); err != nil {
@@ -23,21 +23,21 @@ func refuse(needed G.Nodes) error {
 	return nil
 }
 
-// orOwnLoop ends the refusal of something that gorgonia's own machines compute correctly.
+// orOwnLoop ends the error message for a feature that gorgonia's own VMs compute correctly.
 const orOwnLoop = "or keep your own training loop with package dist (docs/guides/porting.md)"
 
-// randomCalls are the functions that make random nodes, by gorgonia's number of the distribution.
+// randomCalls lists the functions that create random nodes, indexed by gorgonia's distribution enum.
 var randomCalls = []string{"G.UniformRandomNode", "G.GaussianRandomNode", "G.BinomialRandomNode"}
 
-// misused reports what is wrong with a node, if anything.
+// misused returns an error if n cannot be trained correctly.
 func misused(n *G.Node) error {
 	switch {
 	case typeOf(n) == "randomOp":
-		return fmt.Errorf("%s draws from the clock, so that ranks and runs differ: feed the random numbers as an input, %s",
+		return fmt.Errorf("%s is seeded from the clock, so ranks and runs would differ: feed the random numbers as an input, %s",
 			randomCalls[stockNode{n}.field("which").Uint()], orOwnLoop)
 	case typeOf(n) == "ctcLossOp":
 		if s := childrenOf(n)[0].Shape(); len(s) != 3 || s[1] != 1 {
-			return errors.New("G.CTCLoss adds up the rows of a batch, so that padding counts: " +
+			return errors.New("G.CTCLoss adds up the rows of a batch, including the padding: " +
 				"call it on one row at a time, " + orOwnLoop)
 		}
 		if G.Reduction(stockNode{n}.field("reduction").Uint()) == G.ReductionMean {

@@ -14,20 +14,20 @@ import (
 	G "gorgonia.org/gorgonia"
 )
 
-// Build describes to a backend how the outputs are computed from the inputs, one operator at a time, as
-// nn.Net's Build does for a network of layers.
+// Build emits the forward pass to a backend, one operator at a time. It is the equivalent of nn.Net.Build for a
+// gorgonia graph.
 func (m *Model) Build(to nn.Backend, rows int) (built nn.Built, err error) {
 	if m.net != nil {
 		return m.net.Build(trained{to, slices.Concat(m.Params(), m.Buffers())}, rows)
 	}
-	err = drawing(func() error {
+	err = withGorgonia(func() error {
 		built, err = m.replay(to, rows)
 		return err
 	})
 	return built, err
 }
 
-// trained is a backend to which parameters have the values that a model has learnt.
+// trained wraps a backend, and replaces the initial values of parameters and states with a model's trained values.
 type trained struct {
 	nn.Backend
 	tensors []worker.Tensor
@@ -47,7 +47,8 @@ func (m *Model) replay(to nn.Backend, rows int) (built nn.Built, err error) {
 	if cause == nil {
 		return d.replay(to)
 	}
-	// Training pads a batch that gorgonia can't describe. An export changes the rows of a larger one instead.
+	// gorgonia can't build the graph for this batch size. Training would pad the batch, but an export resizes a
+	// larger graph instead.
 	params, states := m.weights()
 	if d, err = m.source.describeAtLeast(rows, params, states); err != nil {
 		return built, cause
@@ -122,12 +123,12 @@ func (f forward) replay(to nn.Backend) (nn.Built, error) {
 	return builtOf(inputs, outputs), r.err
 }
 
-// replay hands a program's operators to a backend.
+// replay emits a program's operators to a backend.
 type replay struct {
 	to     nn.Backend
 	low    *lowering
 	values map[program.Value]nn.Value
-	err    error // the backend's first
+	err    error // the first error from the backend
 }
 
 // leaf declares a value that no operator computes.
@@ -160,7 +161,7 @@ func (r *replay) step(o op.Op, in []program.Value, out program.Value) error {
 	return r.err
 }
 
-// emit hands a backend an operator, and returns its result.
+// emit passes an operator to a backend, and returns its result.
 func emit(to nn.Backend, o op.Op, operands []nn.Value) (out nn.Value, err error) {
 	shapes := make([]op.Shape, len(operands))
 	for i, v := range operands {

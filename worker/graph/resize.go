@@ -10,8 +10,8 @@ import (
 
 var errFixedBatch = errors.New("the graph is for one batch size")
 
-// resize passes a network that was built for one batch size on to a backend, for another number of rows.
-// If its rows can't be traced from the inputs to the outputs, the network is passed on as it is.
+// resize emits a network that was built for one batch size to a backend, with a different number of rows. If the
+// rows can't be traced from the inputs to the outputs, the network is emitted unchanged.
 func resize(to nn.Backend, rows int, network func(nn.Backend) (nn.Built, error)) (nn.Built, error) {
 	if _, err := (&resizer{to: discard{}, rows: rows}).run(network); errors.Is(err, errFixedBatch) {
 		return network(to)
@@ -24,7 +24,7 @@ type resizer struct {
 	to    nn.Backend
 	batch int // the rows that the network was built for
 	rows  int
-	err   error // the first
+	err   error // the first error
 }
 
 // traced is a tensor of the original network. If it depends on the inputs, its elements are laid out as
@@ -32,7 +32,7 @@ type resizer struct {
 type traced struct {
 	shape    op.Shape
 	outer    int      // 0 if it does not depend on the inputs
-	resized  nn.Value // the backend's
+	resized  nn.Value // the corresponding value in the backend
 	op       op.Op    // nil for a leaf
 	operands []*traced
 }
@@ -54,11 +54,11 @@ func (r *resizer) run(network func(nn.Backend) (nn.Built, error)) (nn.Built, err
 	return builtOf(built.Inputs, built.Outputs), nil
 }
 
-// Tensor takes the first dimension of an input for the rows.
+// Tensor declares a tensor. The first dimension of an input is treated as the batch dimension.
 func (r *resizer) Tensor(k nn.Kind, name string, shape nn.Shape, initial func([]float32)) (_ any, err error) {
 	t := &traced{shape: shape, resized: nn.Value{Shape: shape}}
 	if k == nn.Input {
-		// A single row can't be told from other axes of size 1.
+		// A batch dimension of size 1 can't be distinguished from other axes of size 1.
 		if len(shape) == 0 || shape[0] == 1 || r.batch != 0 && shape[0] != r.batch {
 			return nil, errFixedBatch
 		}
@@ -128,8 +128,8 @@ func (r *resizer) follow(o op.Op, in []op.Shape, i, outer int, out op.Shape) int
 	return out[:to].Size() * within
 }
 
-// locate returns the axis of s that contains the rows, and how many times it does. The axis is -1 if
-// the rows are spread over several.
+// locate returns the axis of s that contains the rows, and how many times the rows repeat along it. The axis is -1
+// if the rows are spread over several axes.
 func (r *resizer) locate(s op.Shape, outer int) (axis, within int) {
 	for axis := range s {
 		if before := s[:axis].Size(); outer%before == 0 && before*s[axis]%(outer*r.batch) == 0 {
@@ -139,7 +139,7 @@ func (r *resizer) locate(s op.Shape, outer int) (axis, within int) {
 	return -1, 0
 }
 
-// stretched returns s for the new number of rows, which lie along the axis.
+// stretched returns s resized to the new number of rows along the given axis.
 func (r *resizer) stretched(s op.Shape, axis int) op.Shape {
 	s = slices.Clone(s)
 	s[axis] = s[axis] / r.batch * r.rows

@@ -9,14 +9,13 @@ import (
 	G "gorgonia.org/gorgonia"
 )
 
-// schedule is the order in which a graph is computed. gorgonia.Grad would do the differentiation
-// too, but its nodes can only be run in the order of their numbers, which puts all gradients at
-// the end.
+// schedule is the order in which a graph is computed. gorgonia.Grad could also differentiate the graph, but its
+// nodes can only run in ID order, which would delay all gradients until the end.
 type schedule = autodiff.Schedule[*G.Node]
 
 func newSchedule() *schedule { return autodiff.New(nodes{}) }
 
-// nodes tells autodiff of gorgonia's graphs.
+// nodes adapts gorgonia's graphs to package autodiff.
 type nodes struct{}
 
 func (nodes) Operands(n *G.Node) []*G.Node { return childrenOf(n) }
@@ -56,7 +55,7 @@ func (nodes) Check(leaf *G.Node) error {
 
 func (nodes) Place(n *G.Node) string { return place(n) }
 
-// place names a node for an error: its operator and the shapes it works on.
+// place describes a node for an error message, by its operator and the shapes of its operands.
 func place(n *G.Node) string {
 	children := childrenOf(n)
 	if len(children) == 0 {

@@ -11,10 +11,10 @@ import (
 	"gorgonia.org/tensor"
 )
 
-// Solver makes one of gorgonia's solvers the optimizer of a distributed model: vanilla
-// SGD, Momentum, RMSProp, AdaGrad, Adam or AdamW. The rate given to each step replaces the
-// solver's own; its other options stay. Its moments and counters become tensors, so that
-// they travel to newcomers and into checkpoints.
+// Solver adapts a gorgonia solver for use as the optimizer of a distributed model. It supports vanilla SGD,
+// Momentum, RMSProp, AdaGrad, Adam and AdamW. The learning rate passed to each step overrides the solver's own, and
+// the other options still apply. The solver's moments and counters are exposed as tensors, so they are sent to
+// joining ranks and saved in checkpoints.
 //
 // The gradients are averages over the global batch: don't set gorgonia.WithBatchSize.
 func Solver(s G.Solver) worker.Optimizer { return &solver{solver: s} }
@@ -23,12 +23,12 @@ type solver struct {
 	solver G.Solver
 	inside *inside.Solver
 	step   []int64 // the solver's step counter, where it has one
-	// first and second are the moments of each parameter, where the solver has them. This
-	// memory is ours: some solvers replace theirs at every step.
+	// first and second are the moments of each parameter, if the solver has them. The adapter owns this memory,
+	// because some solvers reallocate theirs at every step.
 	first, second [][]float32
 }
 
-// open finds the state of s, and refuses what would not train correctly.
+// open gives access to the internal state of s. It rejects configurations that would not train correctly.
 func open(s G.Solver) (*inside.Solver, error) {
 	opened, err := inside.OpenSolver(s)
 	_, setsRate := s.(*G.BarzilaiBorweinSolver)
@@ -40,7 +40,7 @@ func open(s G.Solver) (*inside.Solver, error) {
 	case err != nil:
 		return nil, err
 	case opened.Option("batch") > 1:
-		return nil, fmt.Errorf("solver %T was made WithBatchSize(%v): gradients are averages already, leave it out", s, opened.Option("batch"))
+		return nil, fmt.Errorf("solver %T was created with WithBatchSize(%v): gradients are already averaged, so remove the option", s, opened.Option("batch"))
 	case opened.Params() > 0:
 		return nil, fmt.Errorf("solver %T has been used before: give each job a new one", s)
 	}
@@ -94,7 +94,7 @@ func (s *solver) Step(rate float64, params, grads []worker.Tensor) error {
 		return fmt.Errorf("solver %T: Step was called before Init", s.solver)
 	}
 	if len(params) != len(grads) || s.first != nil && len(params) != len(s.first) {
-		return fmt.Errorf("solver %T: %d parameters and %d gradients, Init was given another number", s.solver, len(params), len(grads))
+		return fmt.Errorf("solver %T: %d parameters and %d gradients: both counts must match the parameters passed to Init", s.solver, len(params), len(grads))
 	}
 	*s.inside.Rate = rate
 	if s.step != nil {
@@ -119,7 +119,7 @@ func (s *solver) Step(rate float64, params, grads []worker.Tensor) error {
 			if err != nil {
 				return fmt.Errorf("solver %T: moment of %s %w", s.solver, params[i].Name, err)
 			}
-			copy(moment, data) // onto itself where the solver works in place
+			copy(moment, data) // source and destination are the same if the solver updates in place
 		}
 	}
 	return nil
@@ -135,8 +135,8 @@ func (s *solver) momentsOf(param int) [][]float32 {
 	return nil
 }
 
-// view is a tensor over data. A scalar parameter is shown as a vector of one: gorgonia's
-// scalars are copies.
+// view returns a tensor backed by data. A scalar parameter becomes a vector of length 1, because gorgonia's scalars
+// are copies.
 func view(shape []int, data []float32) *tensor.Dense {
 	if len(shape) == 0 {
 		shape = []int{1}
@@ -144,11 +144,11 @@ func view(shape []int, data []float32) *tensor.Dense {
 	return dense(shape, data)
 }
 
-// pair is what a gorgonia solver works on.
+// pair is a parameter and its gradient. It implements G.ValueGrad.
 type pair struct{ value, grad *tensor.Dense }
 
-// Value is the parameter.
+// Value returns the parameter.
 func (p pair) Value() G.Value { return p.value }
 
-// Grad is its gradient.
+// Grad returns the parameter's gradient.
 func (p pair) Grad() (G.Value, error) { return p.grad, nil }

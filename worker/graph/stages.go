@@ -2,7 +2,7 @@ package graph
 
 import "github.com/gorun-ml/gorun/worker"
 
-// Take makes the model one stage of a pipeline, or whole again. See model.Model.Take.
+// Take restricts the model to the pipeline stage given by r, or restores the whole model. See model.Model.Take.
 func (m *Model) Take(r worker.Role) error {
 	if m.source != nil && !m.staged {
 		m.states = m.Buffers()
@@ -14,8 +14,9 @@ func (m *Model) Take(r worker.Role) error {
 	return err
 }
 
-// weights returns the parameters and states that the whole graph is bound to. A stage has only some, so its
-// parameters are nil, which stands for initial values. An export takes the trained values from Session.Trained.
+// weights returns the parameters and states that the whole graph is bound to. A pipeline stage holds only some
+// parameters, so params is then nil, which selects the initial values. An export gets the trained values from
+// Session.Trained.
 func (m *Model) weights() (params, states []worker.Tensor) {
 	if m.staged {
 		return nil, m.states

@@ -18,8 +18,8 @@ type rule struct {
 	lower func(r *recipe, n stockNode) term
 }
 
-// stock has the rules for the operators of gorgonia v0.9.18, by the name of their Go type.
-// Those of G.Grad are needed where a graph uses a gradient as a value.
+// stock holds the rules for the built-in operators of gorgonia v0.9.18, keyed by the name of their Go type. The
+// rules for G.Grad's operators are needed when a graph uses a gradient as a value.
 var stock = map[string]rule{
 	"elemUnaryOp":         {"an elementwise function", lowerUnary},
 	"elemBinOp":           {"an elementwise operation", lowerBinary},
@@ -144,7 +144,7 @@ func functionOf(n *G.Node) string {
 
 func lowerBinary(r *recipe, n stockNode) term {
 	b := term(1)
-	if r.shape(0).Size() == r.shape(1).Size() { // gorgonia takes a vector for a row or a column
+	if r.shape(0).Size() == r.shape(1).Size() { // gorgonia treats a vector as either a row or a column
 		b = r.reshape(1, r.shape(0)...)
 	}
 	f := functionOf(n.Node)
@@ -176,8 +176,8 @@ func lowerMinBetween(r *recipe, _ stockNode) term {
 	return r.unary("neg", larger(r, r.unary("neg", 0), r.unary("neg", 1)))
 }
 
-// larger pools over a and b stacked. Unlike a sum of masked products, that is right for infinite elements.
-// Where both are equal, a gets the gradient.
+// larger computes max(a, b) by max pooling over the stacked operands. Unlike a sum of masked products, this is
+// correct for infinite elements. Where the two are equal, a gets the gradient.
 func larger(r *recipe, a, b term) term {
 	s := append(op.Shape{1}, r.shape(a)...)
 	last := s[len(s)-1]
@@ -245,7 +245,7 @@ func (n stockNode) axis(x op.Shape) int {
 
 func softmaxOf(n stockNode) op.SoftmaxAlong {
 	s := op.SoftmaxAlong{Axis: n.axis(op.Shape(n.Shape())), Log: n.field("isLog").Bool()}
-	if n.int("axis") == -1 && n.Shape().IsColVec() { // gorgonia takes a column for a vector
+	if n.int("axis") == -1 && n.Shape().IsColVec() { // gorgonia treats a column as a vector
 		s.Axis = 0
 	}
 	return s

@@ -79,7 +79,7 @@ func lowerSliceGradient(r *recipe, n stockNode) term {
 
 func lowerConcat(r *recipe, n stockNode) term {
 	if n.int("axis") < 0 {
-		return r.fail("gorgonia takes axis -1 for axis 0: give the axis as a number from 0")
+		return r.fail("gorgonia treats axis -1 as axis 0: use a non-negative axis")
 	}
 	operands := make([]term, len(childrenOf(n.Node)))
 	for i := range operands {

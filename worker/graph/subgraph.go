@@ -16,8 +16,8 @@ import (
 	"gorgonia.org/tensor"
 )
 
-// Subgraph is the part of a program's own gorgonia graph that an exported model consists of. It is the Net
-// of an export.Trained:
+// A Subgraph selects the part of an existing gorgonia graph to export as a model. Use it as the Net of an
+// export.Trained:
 //
 //	export.Save("models/digits", export.Trained{Net: graph.Between(G.Nodes{x}, G.Nodes{out})})
 //
@@ -30,15 +30,16 @@ import (
 // Any other model takes exactly the shapes of the graph's inputs.
 type Subgraph struct{ inputs, outputs G.Nodes }
 
-// Between returns the subgraph that computes the outputs from the inputs. An input may be any node, such as
-// the code of an autoencoder. Several inputs or outputs keep the names that gorgonia.WithName has given them.
+// Between returns the subgraph that computes the outputs from the inputs. An input may be any node, such as the
+// latent code of an autoencoder. If there are several inputs or outputs, they keep the names set with
+// gorgonia.WithName.
 func Between(inputs, outputs G.Nodes) *Subgraph {
 	return &Subgraph{slices.Clone(inputs), slices.Clone(outputs)}
 }
 
 // Weights returns copies of the weights that the outputs depend on.
 func (s *Subgraph) Weights() (weights []checkpoint.Tensor, err error) {
-	err = drawing(func() error {
+	err = withGorgonia(func() error {
 		c, err := s.copy()
 		if err != nil {
 			return err
@@ -51,9 +52,10 @@ func (s *Subgraph) Weights() (weights []checkpoint.Tensor, err error) {
 	return weights, err
 }
 
-// Build describes the subgraph to a backend, for that many rows if it can take any number.
+// Build emits the subgraph to a backend. The result has the given number of rows if the subgraph supports any batch
+// size.
 func (s *Subgraph) Build(to nn.Backend, rows int) (built nn.Built, err error) {
-	err = drawing(func() error {
+	err = withGorgonia(func() error {
 		c, err := s.copy()
 		if err != nil {
 			return err
@@ -159,7 +161,7 @@ func (c *inference) stored(n *G.Node) (*G.Node, error) {
 	return c.leaf(typeFor(n), n.Shape(), data), store(data, n.Value())
 }
 
-// weight adds a copy of v. A name that is taken gets a number.
+// weight adds a copy of v. If the name is taken, it gets a numeric suffix.
 func (c *inference) weight(name string, t hm.Type, shape tensor.Shape, v G.Value) (*G.Node, error) {
 	data := make([]float32, shape.TotalSize())
 	if err := store(data, v); err != nil {

@@ -156,7 +156,7 @@ func tapeFaults(t *testing.T) map[string]string {
 			}
 		}
 		if parts == nil {
-			parts = []string{"right"}
+			parts = []string{"correct"}
 		}
 		cells[name] = strings.Join(parts, "; ")
 	}

@@ -14,13 +14,13 @@ import (
 // too often has the shape of a weight.
 const unusualRows = 17
 
-// errUnnamed asks for a first description with unusualRows.
+// errUnnamed signals that the first description must be repeated with unusualRows.
 var errUnnamed = errors.New("the graph has unnamed nodes")
 
-// survey is how a graph depends on its number of rows. One graph doesn't show that, so it is found by comparing
-// graphs for two numbers, and by running them.
-type survey struct {
-	unnamed  int      // leaves that build gives no name
+// rowAnalysis records how a graph depends on its number of rows. A single graph doesn't show that, so it is found
+// by building graphs for two row counts, comparing them and running them.
+type rowAnalysis struct {
+	unnamed  int      // number of leaves that build does not name
 	shared   []string // variables that don't depend on the rows
 	scalar   bool     // Net.Losses is a scalar
 	dropouts []stride
@@ -32,38 +32,39 @@ type survey struct {
 // read as outer × rows × stride. If the rows come first, outer is 1.
 type stride int
 
-// errUnrolled refuses a graph in which the number of some calls depends on the rows.
+// errUnrolled returns the error for a graph in which the number of calls to a function depends on the number of
+// rows.
 func errUnrolled(call string) error {
 	return fmt.Errorf("build calls G.%s more often for more rows: apply it to the whole batch, %s", call, orOwnLoop)
 }
 
-// examine completes the first description, and makes the survey for later ones.
-func (s *source) examine(d *description) (err error) {
+// analyze completes the first description, and computes the row analysis that later descriptions use.
+func (s *source) analyze(d *description) (err error) {
 	if d.unnamed > 0 && d.rows < unusualRows {
 		s.discarded = append(s.discarded, discarded{d.graph, d.rows})
 		return errUnnamed
 	}
-	s.survey = &survey{unnamed: d.unnamed, scalar: d.cost != nil}
+	s.analysis = &rowAnalysis{unnamed: d.unnamed, scalar: d.cost != nil}
 	defer func() {
 		if err != nil {
-			s.survey, s.bindings = nil, bindings{}
+			s.analysis, s.bindings = nil, bindings{}
 		}
 	}()
 	var double, again *description
 	if d.cost != nil || len(d.variables)+len(d.constants)+len(d.dropouts)+len(d.norms) > 0 {
-		if double, err = s.draw(2 * d.rows); err != nil {
+		if double, err = s.runBuild(2 * d.rows); err != nil {
 			return err
 		}
 		if double.unnamed < d.unnamed {
-			return mergedError("gorgonia takes two nodes without names for one, because they have the same shape")
+			return mergedError("gorgonia merges two unnamed nodes because they have the same shape")
 		}
 		again = d
 		if !slices.Equal(digests(d.variables, d.constants), digests(double.variables, double.constants)) {
-			if again, err = s.draw(d.rows); err != nil {
+			if again, err = s.runBuild(d.rows); err != nil {
 				return err
 			}
 		}
-		if s.survey.shared, err = sharedVariables(d, double, again); err != nil {
+		if s.analysis.shared, err = sharedVariables(d, double, again); err != nil {
 			return err
 		}
 	}
@@ -78,8 +79,8 @@ func (s *source) examine(d *description) (err error) {
 			return err
 		}
 	}
-	defer d.enliven()()
-	return s.survey.measure(d, double)
+	defer d.perturbWeights()()
+	return s.analysis.measure(d, double)
 }
 
 // digests returns sorted checksums of the values of leaves.
@@ -87,7 +88,7 @@ func digests(lists ...G.Nodes) (all []uint32) {
 	for _, n := range slices.Concat(lists...) {
 		var data []float32
 		if n.Value() != nil {
-			data, _ = numbers(n.Value()) // a value of another type is not compared
+			data, _ = asFloats(n.Value()) // a value of another type is not compared
 		}
 		all = append(all, kernels.CRC32C(uint32(n.Shape().TotalSize()), kernels.Of(data).Bytes))
 	}
@@ -95,11 +96,12 @@ func digests(lists ...G.Nodes) (all []uint32) {
 	return all
 }
 
-// sharedVariables names the variables of d that don't depend on the rows. Double has twice as many rows, and again
-// as many as d, which tells random values from those that are computed from the number of rows.
+// sharedVariables returns the names of the variables of d that don't depend on the rows. double has twice as many
+// rows as d. again is a second build with as many rows as d, which distinguishes random values from values computed
+// from the number of rows.
 func sharedVariables(d, double, again *description) (shared []string, err error) {
 	if !slices.Equal(digests(d.constants), digests(again.constants)) {
-		return nil, errors.New("G.NewConstant gets other values in each call of build, so ranks would differ: " +
+		return nil, errors.New("G.NewConstant gets different values in each call of build, so ranks would differ: " +
 			"make the node with G.NewTensor and WithValue, which is sent from rank 0 and saved")
 	}
 	for _, n := range d.variables {
@@ -124,7 +126,7 @@ func sharedVariables(d, double, again *description) (shared []string, err error)
 
 // measure checks that rows are independent, and finds the strides and the terms' powers. Double is nil if d has
 // nothing that needs them.
-func (v *survey) measure(d, double *description) error {
+func (v *rowAnalysis) measure(d, double *description) error {
 	var checks []rowCheck
 	if d.cost == nil {
 		checks = append(checks, rowCheck{d.Losses, "Net.Losses", []stride{1}})
@@ -214,15 +216,15 @@ func powersOf(d, double *description) ([]int, error) {
 	}
 	before, after := d.termSizes(d.rows), double.termSizes(d.rows)
 	if before == nil || after == nil {
-		return nil, errors.New("Net.Losses is a scalar that can't be computed for test inputs, so its rows can't be told " +
-			"apart: return one loss a row")
+		return nil, errors.New("Net.Losses is a scalar that can't be computed for test inputs, so it can't be split" +
+			" by row: return one loss per row")
 	}
 	powers := make([]int, len(d.terms))
 	for i, t := range d.terms {
 		var power float64
 		for k := range before[i] {
 			growth := math.Log2(after[i][k] / before[i][k])
-			if math.IsNaN(growth) || math.IsInf(growth, 0) { // the test inputs gave 0 or NaN: go by the shape
+			if math.IsNaN(growth) || math.IsInf(growth, 0) { // the test inputs gave 0 or NaN, so use the shapes instead
 				growth = math.Log2(float64(double.terms[i].part(k).Shape().TotalSize() / t.part(k).Shape().TotalSize()))
 			}
 			if k > 0 && t.factors[k-1].divide {
@@ -232,14 +234,14 @@ func powersOf(d, double *description) ([]int, error) {
 		}
 		powers[i] = int(math.Round(power))
 		if !alike(power, float64(powers[i]), 0.01) {
-			return nil, fmt.Errorf("Net.Losses depends on the batch size in another way than a mean or a sum does: "+
+			return nil, fmt.Errorf("Net.Losses depends on the batch size differently from a mean or a sum: "+
 				"divide by the number of rows itself, %s", orOwnLoop)
 		}
 	}
 	return powers, nil
 }
 
-// part is the body of a term for k = 0, and then its factors.
+// part returns the body of a term for k = 0, and its factor k-1 otherwise.
 func (t *summand) part(k int) *G.Node {
 	if k == 0 {
 		return t.summed

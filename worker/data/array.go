@@ -13,7 +13,7 @@ import (
 // Kind is the type of an array's elements.
 type Kind uint8
 
-// The kinds of elements that files hold.
+// The element types that data files can hold.
 const (
 	Uint8 Kind = iota + 1
 	Int8
@@ -30,29 +30,32 @@ const (
 )
 
 var (
-	kindNames = [...]string{"none", "uint8", "int8", "uint16", "int16", "uint32", "int32", "uint64", "int64", "float16", "bfloat16", "float32", "float64"}
+	kindNames = [...]string{
+		"none", "uint8", "int8", "uint16", "int16", "uint32", "int32", "uint64", "int64",
+		"float16", "bfloat16", "float32", "float64",
+	}
 	kindSizes = [...]int{0, 1, 1, 2, 2, 4, 4, 8, 8, 2, 2, 4, 8}
 )
 
-// String is the kind's name, as Go and numpy write it.
+// String returns the kind's name as Go and NumPy spell it.
 func (k Kind) String() string { return kindNames[k] }
 
-// Size is the number of bytes of an element.
+// Size returns the size of one element in bytes.
 func (k Kind) Size() int { return kindSizes[k] }
 
-// Array is numbers as they lie in a file, last dimension fastest. The first dimension is the
-// samples. As a Column it converts a sample's numbers to float32.
+// An Array is a multidimensional array in its file encoding, in row-major order. The first dimension indexes the
+// samples. It implements Column by converting a sample's elements to float32.
 type Array struct {
-	Name      string // what errors call it
+	Name      string // used in error messages
 	Kind      Kind
 	Shape     []int
 	BigEndian bool
 	Bytes     []byte
-	File      *mapped.File // that Bytes are part of, if they are
+	File      *mapped.File // the mapped file that contains Bytes, or nil
 }
 
-// Bytes is how many bytes an array of a shape has. It fails where there is no element, or where
-// they can't be counted.
+// Bytes returns the size in bytes of an array with the given kind and shape. It returns an error if the array is
+// empty, a dimension is negative, or the size overflows an int.
 func Bytes(k Kind, shape []int) (int, error) {
 	n := k.Size()
 	for _, d := range shape {
@@ -61,7 +64,7 @@ func Bytes(k Kind, shape []int) (int, error) {
 		}
 		n *= d
 		if d < 0 {
-			return 0, fmt.Errorf("the shape %v is impossible", shape)
+			return 0, fmt.Errorf("the shape %v has a negative dimension", shape)
 		}
 	}
 	if n == 0 || len(shape) == 0 {
@@ -70,22 +73,22 @@ func Bytes(k Kind, shape []int) (int, error) {
 	return n, nil
 }
 
-// Len is the number of samples: the first dimension.
+// Len returns the number of samples, which is the first dimension.
 func (a *Array) Len() int { return a.Shape[0] }
 
-// Width is the product of the other dimensions.
+// Width returns the number of elements per sample.
 func (a *Array) Width() int { return len(a.Bytes) / a.Kind.Size() / a.Shape[0] }
 
-// String is the array's name.
+// String returns the array's name.
 func (a *Array) String() string { return a.Name }
 
-// Item is a sample as it lies in the file, without copying.
+// Item returns the raw bytes of a sample, without copying them.
 func (a *Array) Item(sample int) []byte {
 	size := len(a.Bytes) / a.Shape[0]
 	return a.Bytes[sample*size : (sample+1)*size : (sample+1)*size]
 }
 
-// Read converts a sample's numbers. A float64 is rounded; so are integers beyond 2²⁴.
+// Read converts a sample's elements to float32. float64 values and integers beyond 2²⁴ are rounded.
 func (a *Array) Read(sample int, to []float32) (err error) {
 	if a.File != nil {
 		defer a.File.Guard(debug.SetPanicOnFault(true), &err)
@@ -94,11 +97,11 @@ func (a *Array) Read(sample int, to []float32) (err error) {
 	return nil
 }
 
-// Numbers converts len(to) numbers from number at on, whatever the samples are.
+// Numbers converts len(to) elements to float32, starting at flat index at. The range may cross sample boundaries.
 func (a *Array) Numbers(at int, to []float32) (err error) {
 	size := a.Kind.Size()
 	if n := len(a.Bytes) / size; at < 0 || at > n-len(to) {
-		return fmt.Errorf("%s: numbers %d to %d of %d", a.Name, at, at+len(to)-1, n)
+		return fmt.Errorf("%s: elements %d to %d are out of range for an array of %d", a.Name, at, at+len(to)-1, n)
 	}
 	if a.File != nil {
 		defer a.File.Guard(debug.SetPanicOnFault(true), &err)
@@ -107,8 +110,8 @@ func (a *Array) Numbers(at int, to []float32) (err error) {
 	return nil
 }
 
-// look replaces a sample's bytes by what tables say, one table a channel.
-func (a *Array) look(sample int, to []float32, tables [][256]float32) (err error) {
+// readMapped maps each byte of a sample to a float32 through a lookup table. There is one table per channel.
+func (a *Array) readMapped(sample int, to []float32, tables [][256]float32) (err error) {
 	if a.File != nil {
 		defer a.File.Guard(debug.SetPanicOnFault(true), &err)
 	}
@@ -137,27 +140,27 @@ func (a *Array) convert(to []float32, b []byte) {
 		}
 	case Uint16:
 		for i := range to {
-			to[i] = float32(two(b[2*i:], le))
+			to[i] = float32(uint16At(b[2*i:], le))
 		}
 	case Int16:
 		for i := range to {
-			to[i] = float32(int16(two(b[2*i:], le)))
+			to[i] = float32(int16(uint16At(b[2*i:], le)))
 		}
 	case Float16:
 		for i := range to {
-			to[i] = kernels.F16(two(b[2*i:], le)).Float32()
+			to[i] = kernels.F16(uint16At(b[2*i:], le)).Float32()
 		}
 	case BFloat16:
 		for i := range to {
-			to[i] = kernels.BF16(two(b[2*i:], le)).Float32()
+			to[i] = kernels.BF16(uint16At(b[2*i:], le)).Float32()
 		}
 	case Uint32:
 		for i := range to {
-			to[i] = float32(four(b[4*i:], le))
+			to[i] = float32(uint32At(b[4*i:], le))
 		}
 	case Int32:
 		for i := range to {
-			to[i] = float32(int32(four(b[4*i:], le)))
+			to[i] = float32(int32(uint32At(b[4*i:], le)))
 		}
 	case Float32:
 		if le && binary.NativeEndian.Uint16([]byte{1, 0}) == 1 {
@@ -165,38 +168,38 @@ func (a *Array) convert(to []float32, b []byte) {
 			return
 		}
 		for i := range to {
-			to[i] = math.Float32frombits(four(b[4*i:], le))
+			to[i] = math.Float32frombits(uint32At(b[4*i:], le))
 		}
 	case Uint64:
 		for i := range to {
-			to[i] = float32(eight(b[8*i:], le))
+			to[i] = float32(uint64At(b[8*i:], le))
 		}
 	case Int64:
 		for i := range to {
-			to[i] = float32(int64(eight(b[8*i:], le)))
+			to[i] = float32(int64(uint64At(b[8*i:], le)))
 		}
 	case Float64:
 		for i := range to {
-			to[i] = float32(math.Float64frombits(eight(b[8*i:], le)))
+			to[i] = float32(math.Float64frombits(uint64At(b[8*i:], le)))
 		}
 	}
 }
 
-func two(b []byte, little bool) uint16 {
+func uint16At(b []byte, little bool) uint16 {
 	if little {
 		return binary.LittleEndian.Uint16(b)
 	}
 	return binary.BigEndian.Uint16(b)
 }
 
-func four(b []byte, little bool) uint32 {
+func uint32At(b []byte, little bool) uint32 {
 	if little {
 		return binary.LittleEndian.Uint32(b)
 	}
 	return binary.BigEndian.Uint32(b)
 }
 
-func eight(b []byte, little bool) uint64 {
+func uint64At(b []byte, little bool) uint64 {
 	if little {
 		return binary.LittleEndian.Uint64(b)
 	}

@@ -7,19 +7,19 @@ import (
 	"strconv"
 )
 
-// Classes is a column of class numbers, from 0, each standing for a name.
+// Classes is a column of class indices, counted from 0. Names[i] is the name of class i.
 type Classes struct {
 	Numbers
 	Names []string
 }
 
-// NewClasses numbers the texts of a column by their place in names. The error is that of the
-// first text which is not among them: its place, and the text.
+// NewClasses converts each label in texts to its index in names. If a label is not in names, NewClasses returns an
+// error, and bad is the position of the first such label.
 func NewClasses(texts []string, names []string) (c *Classes, bad int, err error) {
 	numbers := make(map[string]float32, len(names))
 	for i, n := range names {
 		if _, twice := numbers[n]; twice {
-			return nil, 0, fmt.Errorf("class %q is named twice", n)
+			return nil, 0, fmt.Errorf("class %q is listed twice", n)
 		}
 		numbers[n] = float32(i)
 	}
@@ -27,15 +27,15 @@ func NewClasses(texts []string, names []string) (c *Classes, bad int, err error)
 	for i, text := range texts {
 		n, known := numbers[text]
 		if !known {
-			return nil, i, fmt.Errorf("%q is none of the %d classes: name it among them, or mend it", text, len(names))
+			return nil, i, fmt.Errorf("%q is not one of the %d classes: add it to the class list, or fix the label", text, len(names))
 		}
 		c.Values[i] = n
 	}
 	return c, 0, nil
 }
 
-// ClassNames are the different texts of a column in order: by their value where all are whole
-// numbers, else as texts.
+// ClassNames returns the distinct labels in texts, sorted numerically if all of them are integers and as strings
+// otherwise.
 func ClassNames(texts []string) []string {
 	values, numbers := map[string]int{}, true
 	for _, text := range texts {

@@ -11,7 +11,7 @@ func TestClasses(t *testing.T) {
 	if err != nil || !slices.Equal(c.Values, []float32{1, 0, 1}) {
 		t.Errorf("%v %v, want [1 0 1]", c, err)
 	}
-	if _, bad, err := NewClasses([]string{"b", "x"}, []string{"a", "b"}); bad != 1 || err == nil || !strings.HasPrefix(err.Error(), `"x" is none of the 2 classes`) {
+	if _, bad, err := NewClasses([]string{"b", "x"}, []string{"a", "b"}); bad != 1 || err == nil || !strings.HasPrefix(err.Error(), `"x" is not one of the 2 classes`) {
 		t.Errorf("text %d: %v", bad, err)
 	}
 	if _, _, err := NewClasses(nil, []string{"a", "a"}); err == nil {

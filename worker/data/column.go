@@ -1,54 +1,56 @@
-// Package data is data sets as random access by sample number, which is what a step's samples
-// are drawn by. A set is columns side by side: one for each input of a model.
+// Package data provides map-style datasets, in which samples are read by index in any order. A [Set] consists of
+// one [Column] for each input of a model:
 //
 //	images, err := idx.Open("train-images-idx3-ubyte.gz", "")
 //	labels, err := idx.Open("train-labels-idx1-ubyte.gz", "")
 //	train, err := data.New(data.Divide(images, 255), data.OneHot(labels, 10))
 //
-// The packages below this one read files: idx, npy, safetensors, csv, parquet, images, tokens.
-// Files of numbers are mapped into memory and converted as they are read, one row at a time.
+// The subpackages idx, npy, safetensors, csv, parquet, images and tokens read files into columns. Binary arrays are
+// memory-mapped, and each sample is converted to float32 when it is read.
+//
+// [Divide], [Normalize], [OneHot], [Fill] and [Join] transform columns. [Set.Map] adds data augmentation, and
+// [Set.Split] holds out a validation set.
 package data
 
 import "fmt"
 
-// Column is what one input of a model is filled from: as many numbers for each sample. It is
-// read by several goroutines at once.
+// A Column supplies the data for one input of a model. Every sample has the same number of values. Implementations
+// must be safe for concurrent use.
 type Column interface {
-	// Len is the number of samples.
+	// Len returns the number of samples.
 	Len() int
-	// Width is how many numbers a sample has.
+	// Width returns the number of values per sample.
 	Width() int
-	// Read fills to, which has room for Width numbers, with sample number sample.
+	// Read stores the values of the sample with the given index in to, which has length Width.
 	Read(sample int, to []float32) error
 }
 
-// Numbers is a column in memory: Each numbers for each sample.
+// Numbers is an in-memory column. Values holds the samples consecutively, with Each values per sample.
 type Numbers struct {
 	Each   int
 	Values []float32
-	Names  []string // of the columns of a file, one for each number, where it has them
+	Names  []string // the file's column name for each value of a sample, if available
 }
 
-// Len is the number of samples.
+// Len returns the number of samples.
 func (n *Numbers) Len() int { return len(n.Values) / n.Each }
 
-// Width is Each.
+// Width returns n.Each.
 func (n *Numbers) Width() int { return n.Each }
 
-// Read copies a sample.
+// Read copies a sample into to.
 func (n *Numbers) Read(sample int, to []float32) error {
 	copy(to, n.Values[sample*n.Each:(sample+1)*n.Each])
 	return nil
 }
 
-// mismatch is an error of columns that aren't what a model takes, which the user can mend.
+// mismatch is the error for data that does not fit the model's inputs. The user must fix it.
 type mismatch struct{ error }
 
-// BadInput has a job end with it at once, since it would fail again.
+// BadInput returns true, so that the job fails without a restart, which would hit the same error.
 func (mismatch) BadInput() bool { return true }
 
-// OneHot turns class numbers into as many numbers as there are classes, of which one is 1 and
-// the others are 0.
+// OneHot returns a column that one-hot encodes the class indices in numbers. Its width is classes.
 func OneHot(numbers Column, classes int) Column { return oneHot{numbers, classes} }
 
 type oneHot struct {
@@ -59,12 +61,12 @@ type oneHot struct {
 func (o oneHot) Len() int   { return o.numbers.Len() }
 func (o oneHot) Width() int { return o.classes }
 
-// check says what is wrong with the column whatever the sample.
+// check validates the column's configuration without reading any sample.
 func (o oneHot) check() error {
 	if w := o.numbers.Width(); w != 1 {
-		return fmt.Errorf("one-hot of %s: a sample has %d numbers, want 1, its class", name(o.numbers), w)
+		return fmt.Errorf("one-hot of %s: a sample has %d values, want a single class index", name(o.numbers), w)
 	}
-	return checked(o.numbers)
+	return checkColumn(o.numbers)
 }
 
 func (o oneHot) Read(sample int, to []float32) error {
@@ -80,7 +82,7 @@ func (o oneHot) Read(sample int, to []float32) error {
 	return nil
 }
 
-// name is what a column calls itself.
+// name returns a column's name for error messages.
 func name(c Column) string {
 	if s, ok := c.(fmt.Stringer); ok {
 		return s.String()

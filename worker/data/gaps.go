@@ -5,9 +5,9 @@ import (
 	"math"
 )
 
-// Fill has numbers where a column has NaN, as readers give for missing ones: one for all, or one for
-// each place in a row. The same must fill the gaps of every set that a model sees, so take them from
-// the training set:
+// Fill returns a column that replaces each NaN in c, which is how readers mark missing values. Pass one replacement
+// for all features, or one per feature. Use the same replacements for every dataset that a model sees, and compute
+// them from the training set:
 //
 //	means, deviations, err := data.Moments(train)
 //	x := data.Normalize(data.Fill(test, means...), means, deviations)
@@ -24,9 +24,9 @@ func (f filled) String() string { return name(f.of) }
 
 func (f filled) check() error {
 	if n := len(f.with); n != 1 && n != f.of.Width() {
-		return fmt.Errorf("filling %s: %d numbers for rows of %d: want one for all, or as many", name(f.of), n, f.of.Width())
+		return fmt.Errorf("filling %s: %d replacement values for %d features: want one value, or one per feature", name(f.of), n, f.of.Width())
 	}
-	return checked(f.of)
+	return checkColumn(f.of)
 }
 
 func (f filled) Read(sample int, to []float32) error {
@@ -42,8 +42,8 @@ func (f filled) Read(sample int, to []float32) error {
 	return nil
 }
 
-// Moments are the mean and the standard deviation at each place of a column's rows, without what is
-// missing. A place whose numbers are all the same has deviation 1, which leaves it as it is.
+// Moments returns the mean and standard deviation of each feature of a column, ignoring missing values. A constant
+// feature gets a standard deviation of 1, so that Normalize does not scale it.
 func Moments(c Column) (means, deviations []float32, err error) {
 	width := c.Width()
 	row, mean, squares, n := make([]float32, width), make([]float64, width), make([]float64, width), make([]float64, width)
@@ -55,7 +55,7 @@ func Moments(c Column) (means, deviations []float32, err error) {
 			if v != v {
 				continue
 			}
-			// Welford's method, which keeps small deviations from a large mean.
+			// Welford's method stays accurate for small deviations from a large mean.
 			n[i]++
 			d := float64(v) - mean[i]
 			mean[i] += d / n[i]
@@ -65,7 +65,7 @@ func Moments(c Column) (means, deviations []float32, err error) {
 	means, deviations = make([]float32, width), make([]float32, width)
 	for i := range width {
 		if n[i] == 0 {
-			return nil, nil, fmt.Errorf("%s: number %d is missing in each row: leave it out", name(c), i)
+			return nil, nil, fmt.Errorf("%s: feature %d is missing in every row: omit it", name(c), i)
 		}
 		means[i], deviations[i] = float32(mean[i]), float32(math.Sqrt(squares[i]/n[i]))
 		if deviations[i] == 0 {
@@ -75,7 +75,8 @@ func Moments(c Column) (means, deviations []float32, err error) {
 	return means, deviations, nil
 }
 
-// Join has several columns feed one input of a model, side by side.
+// Join returns a column that concatenates the values of each sample from several columns, so that they feed one
+// input of a model.
 func Join(columns ...Column) Column { return joined(columns) }
 
 type joined []Column
@@ -97,9 +98,9 @@ func (j joined) Width() (n int) {
 func (j joined) check() error {
 	for _, c := range j {
 		if c.Len() != j[0].Len() {
-			return fmt.Errorf("%s has %d samples, %s has %d: columns that are joined need as many of each", name(j[0]), j[0].Len(), name(c), c.Len())
+			return fmt.Errorf("%s has %d samples, %s has %d: joined columns must have the same length", name(j[0]), j[0].Len(), name(c), c.Len())
 		}
-		if err := checked(c); err != nil {
+		if err := checkColumn(c); err != nil {
 			return err
 		}
 	}
@@ -117,8 +118,8 @@ func (j joined) Read(sample int, to []float32) error {
 	return nil
 }
 
-// checked is what a column finds wrong with itself, whatever the sample.
-func checked(c Column) error {
+// checkColumn calls the column's check method, if it has one.
+func checkColumn(c Column) error {
 	if v, ok := c.(interface{ check() error }); ok {
 		return v.check()
 	}

@@ -33,23 +33,23 @@ func TestFillsAndJoins(t *testing.T) {
 		t.Fatal(err)
 	}
 	if names := set.Names(0); !slices.Equal(names, []string{"length", "width", "age"}) {
-		t.Errorf("columns are called %q", names)
+		t.Errorf("columns are named %q", names)
 	}
 	steps := set.Scalings(0)
 	if len(steps) != 2 || !slices.Equal(steps[0].Means, []float32{3, 5, 0}) || !slices.Equal(steps[0].Deviations, []float32{deviations[0], 1, 1}) || !slices.Equal(steps[1].Deviations, []float32{2}) {
 		t.Errorf("scalings are %v", steps)
 	}
 	for want, c := range map[string]Column{
-		"3 numbers for rows of 2":                   Divide(Fill(x, 1, 2, 3), 2),
+		"3 replacement values for 2 features":       Divide(Fill(x, 1, 2, 3), 2),
 		"has 4 samples, *data.Numbers has 1":        Join(x, &Numbers{Each: 1, Values: []float32{1}}),
-		"a data set of 1 columns has no samples":    Join(),
+		"a dataset of 1 columns has no samples":     Join(),
 		"one-hot of *data.Numbers: a sample has 2 ": Join(x, OneHot(x, 2)),
 	} {
 		if _, err := New(c); err == nil || !strings.Contains(err.Error(), want) {
 			t.Errorf("%v, want %s", err, want)
 		}
 	}
-	if _, _, err := Moments(&Numbers{Each: 1, Values: []float32{nan}}); err == nil || !strings.Contains(err.Error(), "number 0 is missing in each row") {
+	if _, _, err := Moments(&Numbers{Each: 1, Values: []float32{nan}}); err == nil || !strings.Contains(err.Error(), "feature 0 is missing in every row") {
 		t.Error(err)
 	}
 }

@@ -2,10 +2,10 @@ package data
 
 import "math/rand/v2"
 
-// Image is how images lie in a row: one channel after the other, each line by line.
+// Image describes the shape of the images in a column. Pixels are stored in channel, height, width (CHW) order.
 type Image struct{ Channels, Height, Width int }
 
-// Flip swaps left and right of half of the images in an input.
+// Flip returns an augmentation that mirrors the image in the given input horizontally, with probability 0.5.
 func (m Image) Flip(input int) Change {
 	return func(r *rand.Rand, inputs [][]float32) {
 		if r.Uint64()&1 == 0 {
@@ -20,8 +20,8 @@ func (m Image) Flip(input int) Change {
 	}
 }
 
-// Crop cuts images out of themselves with a border of so many zeros around: they move by up to
-// border pixels up or down, left or right.
+// Crop returns a random-crop augmentation for the given input. It pads the image with border zeros on each side and
+// crops it back to its size, which shifts it by up to border pixels on each axis.
 func (m Image) Crop(input, border int) Change {
 	return func(r *rand.Rand, inputs [][]float32) {
 		down, right := r.IntN(2*border+1)-border, r.IntN(2*border+1)-border
@@ -32,8 +32,8 @@ func (m Image) Crop(input, border int) Change {
 	}
 }
 
-// move moves a channel in place: lines that move down begin with the last, so that each is
-// read before it is written.
+// move shifts a channel in place. A downward shift starts with the last line, so that each line is read before it
+// is overwritten.
 func (m Image) move(channel []float32, down, right int) {
 	for i := range m.Height {
 		if down > 0 {

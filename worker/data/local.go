@@ -8,8 +8,9 @@ import (
 	"github.com/gorun-ml/gorun/internal/platform"
 )
 
-// Local is the path of a file or folder on this host, for readers of your own. An object or a prefix of
-// a store (s3://, gs://, az://) is fetched first, once a host and version. A path is returned as it is.
+// Local returns a path on this host for a file or directory, for use with custom readers. If address is an object
+// or prefix in an object store (s3://, gs://, az://), it is downloaded first, once per host and version. A local
+// path is returned unchanged.
 func Local(ctx context.Context, address string) (string, error) {
 	local, err := mirror.Here().Local(ctx, address)
 	if err != nil {
@@ -18,12 +19,13 @@ func Local(ctx context.Context, address string) (string, error) {
 	return local, nil
 }
 
-// Channel is where the platform that has started the job has put the data of a name, or else otherwise.
-// The name may go on with a file of the channel. As a flag's default it lets the flag win:
+// Channel returns the location of a named input channel, as provided by the managed training platform that started
+// the job. If there is no such channel, it returns otherwise. The name may be followed by the path of a file in the
+// channel. Use Channel as a flag's default, so that the flag can override it:
 //
 //	file = flag.String("table", data.Channel("train/rows.csv", "rows.csv"), "")
 func Channel(name, otherwise string) string {
-	places, _ := platform.OwnPlaces() // gorun refuses a job for what is wrong with them
+	places, _ := platform.OwnPlaces() // gorun has already rejected the job if these settings are invalid
 	if place, found := places.Channel(name); found {
 		return place
 	}

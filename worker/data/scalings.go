@@ -2,11 +2,11 @@ package data
 
 import "slices"
 
-// Scaling is what Divide and Normalize have done to a column: a mean is subtracted, then a deviation
-// divides. Each holds for a channel.
+// A Scaling records a transformation by Divide or Normalize: (x - mean) / deviation, with one mean and one
+// deviation per channel.
 type Scaling struct{ Means, Deviations []float32 }
 
-// Names are those that a column's numbers have in the file that they come from, nil where it has none.
+// Names returns the feature names of a column, as given in its source file, or nil if there are none.
 func (s *Set) Names(column int) []string { return names(s.columns[column]) }
 
 func names(c Column) (all []string) {
@@ -29,7 +29,7 @@ func names(c Column) (all []string) {
 	return all
 }
 
-// Scalings are those of a column, in the order in which they are applied to raw numbers.
+// Scalings returns the scalings of a column, in the order in which they are applied to the raw values.
 func (s *Set) Scalings(column int) []Scaling { return scalings(s.columns[column]) }
 
 func scalings(c Column) (list []Scaling) {
@@ -39,7 +39,7 @@ func scalings(c Column) (list []Scaling) {
 			list = append(list, Scaling{of.means, of.deviations})
 			c = of.of
 			continue
-		case filled: // whoever asks the model fills gaps too
+		case filled: // the caller of an exported model must fill missing values too
 			c = of.of
 			continue
 		case joined:
@@ -50,8 +50,8 @@ func scalings(c Column) (list []Scaling) {
 	}
 }
 
-// scalings are those of all columns side by side, a number each, the last one first. A column that
-// has fewer is left as it is by the others.
+// scalings merges the scalings of the joined columns into scalings with one entry per feature, last scaling first.
+// A column with fewer scalings gets the identity in the remaining ones.
 func (j joined) scalings() (list []Scaling) {
 	width := j.Width()
 	at := 0

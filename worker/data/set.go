@@ -8,64 +8,65 @@ import (
 	"sync"
 )
 
-// Set is columns side by side: column k fills input k of a model. It can be a Sampler's Data.
+// A Set is a dataset made of columns of equal length. Column k supplies input k of a model. A Set can be used as
+// the Data of a worker.Sampler.
 type Set struct {
 	columns []Column
 	widths  []int
-	numbers []int // of the columns' samples, where not all from the first on
+	numbers []int // each sample's index in the columns; nil for the identity mapping
 	n       int
 	changes []change
 }
 
-// change is what an epoch makes of a sample.
+// change is an augmentation and its seed.
 type change struct {
 	seed uint64
 	do   Change
 }
 
-// Change changes a row, one slice an input, in place. What it draws from r follows from the
-// seed, the epoch and the sample: not from the rank, or the number of ranks.
+// A Change is a data augmentation. It modifies a sample in place, given one slice per input. The values from r
+// depend only on the seed, the epoch and the sample, and not on the rank or the world size.
 type Change func(r *rand.Rand, inputs [][]float32)
 
-// New puts columns of as many samples side by side.
+// New returns a dataset with the given columns, which must have the same number of samples.
 func New(columns ...Column) (*Set, error) {
 	s := &Set{columns: columns}
 	for i, c := range columns {
-		if err := checked(c); err != nil {
+		if err := checkColumn(c); err != nil {
 			return nil, err
 		}
 		if i == 0 {
 			s.n = c.Len()
 		}
 		if c.Len() != s.n {
-			return nil, fmt.Errorf("%s has %d samples, %s has %d: a data set needs as many of each", name(columns[0]), s.n, name(c), c.Len())
+			return nil, fmt.Errorf("%s has %d samples, %s has %d: the columns of a dataset must have the same length", name(columns[0]), s.n, name(c), c.Len())
 		}
 		s.widths = append(s.widths, c.Width())
 	}
 	if s.n == 0 {
-		return nil, fmt.Errorf("a data set of %d columns has no samples", len(columns))
+		return nil, fmt.Errorf("a dataset of %d columns has no samples", len(columns))
 	}
 	return s, nil
 }
 
-// Len is the number of samples.
+// Len returns the number of samples.
 func (s *Set) Len() int { return s.n }
 
-// Widths are the numbers that a sample has for each input.
+// Widths returns the number of values per sample for each input.
 func (s *Set) Widths() []int { return slices.Clone(s.widths) }
 
-// Row fills in a sample as it is, without Map's changes.
+// Row reads a sample into inputs, with one slice per column. It does not apply the augmentations added by Map.
 func (s *Set) Row(sample int, inputs ...[]float32) error {
 	if len(inputs) != len(s.columns) {
-		return mismatch{fmt.Errorf("the model has %d inputs, the data set %d columns", len(inputs), len(s.columns))}
+		return mismatch{fmt.Errorf("the model has %d inputs, but the dataset has %d columns", len(inputs), len(s.columns))}
 	}
 	if sample < 0 || sample >= s.n {
-		return mismatch{fmt.Errorf("there are %d samples in the data set", s.n)}
+		return mismatch{fmt.Errorf("there are %d samples in the dataset", s.n)}
 	}
 	at := s.number(sample)
 	for k, c := range s.columns {
 		if len(inputs[k]) != s.widths[k] {
-			return mismatch{fmt.Errorf("input %d of the model has %d numbers a row, %s has %d", k, len(inputs[k]), name(c), s.widths[k])}
+			return mismatch{fmt.Errorf("input %d of the model has %d values per row, but %s has %d", k, len(inputs[k]), name(c), s.widths[k])}
 		}
 		if err := c.Read(at, inputs[k]); err != nil {
 			return err
@@ -74,20 +75,20 @@ func (s *Set) Row(sample int, inputs ...[]float32) error {
 	return nil
 }
 
-// mostScanned bounds what Outside reads.
-const mostScanned = 1 << 22
+// maxScanned limits how much data Outside and Classes read.
+const maxScanned = 1 << 22
 
-// Outside finds a sample with a number in a column that stands for nothing: it is no whole number,
-// not below the limit or, unless that is allowed, negative. It finds none where it can't tell, as
-// Map may change it, and looks at the first 4 million numbers at most.
+// Outside searches a column for a value that is not a valid index, and returns the first sample that has one. A
+// valid index is an integer less than below, and is non-negative unless negative is set. Outside checks at most the
+// first 4 million values. It reports nothing if the set has augmentations, because they may change the values.
 func (s *Set) Outside(column, below int, negative bool) (sample int, value float32, found bool) {
 	if len(s.changes) > 0 || s.widths[column] == 0 {
 		return 0, 0, false
 	}
 	row := make([]float32, s.widths[column])
-	for i := range min(s.n, mostScanned/len(row)) {
+	for i := range min(s.n, maxScanned/len(row)) {
 		if s.columns[column].Read(s.number(i), row) != nil {
-			return 0, 0, false // who needs it is told why
+			return 0, 0, false // the error is reported when training reads the sample
 		}
 		for _, v := range row {
 			if v != float32(int(v)) || v >= float32(below) || v < 0 && !negative {
@@ -98,8 +99,8 @@ func (s *Set) Outside(column, below int, negative bool) (sample int, value float
 	return 0, 0, false
 }
 
-// Classes looks for a sample whose class has no place in a OneHot column, and says which. It reads
-// the first 4 million at most.
+// Classes returns an error that names the first sample whose class is out of range for a OneHot column. It checks
+// at most the first 4 million samples.
 func (s *Set) Classes() error {
 	for _, c := range s.columns {
 		o, ok := c.(oneHot)
@@ -107,16 +108,16 @@ func (s *Set) Classes() error {
 			continue
 		}
 		row := make([]float32, max(1, o.classes))
-		for i := range min(s.n, mostScanned) {
+		for i := range min(s.n, maxScanned) {
 			if err := o.Read(s.number(i), row); errors.As(err, new(mismatch)) {
-				return fmt.Errorf("sample %d: %w: make the network's output fit the classes, or mend the data", i, err)
+				return fmt.Errorf("sample %d: %w: match the network's output size to the number of classes, or fix the data", i, err)
 			}
 		}
 	}
 	return nil
 }
 
-// RowIn fills in a sample as an epoch shows it.
+// RowIn is like Row, but also applies the augmentations for the given epoch.
 func (s *Set) RowIn(epoch, sample int, inputs ...[]float32) error {
 	if err := s.Row(sample, inputs...); err != nil {
 		return err
@@ -124,8 +125,8 @@ func (s *Set) RowIn(epoch, sample int, inputs ...[]float32) error {
 	if len(s.changes) == 0 {
 		return nil
 	}
-	d := drawers.Get().(*drawer)
-	defer drawers.Put(d)
+	d := augmentStates.Get().(*augmentState)
+	defer augmentStates.Put(d)
 	d.inputs = append(d.inputs[:0], inputs...)
 	for _, c := range s.changes {
 		d.source.Seed(c.seed, uint64(epoch)<<40^uint64(s.number(sample)))
@@ -134,26 +135,27 @@ func (s *Set) RowIn(epoch, sample int, inputs ...[]float32) error {
 	return nil
 }
 
-// drawer is what a change needs, kept for the next one.
-type drawer struct {
+// augmentState holds the generator and buffers of an augmentation. It is pooled to avoid allocations.
+type augmentState struct {
 	source *rand.PCG
 	rand   *rand.Rand
 	inputs [][]float32
 }
 
-var drawers = sync.Pool{New: func() any {
+var augmentStates = sync.Pool{New: func() any {
 	source := rand.NewPCG(0, 0)
-	return &drawer{source: source, rand: rand.New(source)}
+	return &augmentState{source: source, rand: rand.New(source)}
 }}
 
-// Map is the set with one more change to each sample, another one in each epoch.
+// Map returns a copy of the set with an additional augmentation. The augmentation gets different random values for
+// each sample and epoch.
 func (s *Set) Map(seed uint64, do Change) *Set {
 	m := *s
 	m.changes = append(slices.Clone(s.changes), change{seed, do})
 	return &m
 }
 
-// Slice is the samples from lo to hi.
+// Slice returns the subset of samples with lo <= index < hi.
 func (s *Set) Slice(lo, hi int) *Set {
 	part := *s
 	part.numbers, part.n = nil, hi-lo
@@ -163,7 +165,7 @@ func (s *Set) Slice(lo, hi int) *Set {
 	return &part
 }
 
-// Split divides the set in two: a random part of all samples, by their number, and the rest.
+// Split randomly divides the set in two. taken has the fraction part of the samples, and rest has the remainder.
 func (s *Set) Split(part float64, seed uint64) (rest, taken *Set) {
 	numbers := rand.New(rand.NewPCG(seed, 0)).Perm(s.n)
 	for i, n := range numbers {
@@ -176,7 +178,7 @@ func (s *Set) Split(part float64, seed uint64) (rest, taken *Set) {
 	return &a, &b
 }
 
-// number is that of a sample in the columns.
+// number returns the index of a sample in the underlying columns.
 func (s *Set) number(sample int) int {
 	if s.numbers == nil {
 		return sample
@@ -184,13 +186,13 @@ func (s *Set) number(sample int) int {
 	return s.numbers[sample]
 }
 
-// Right is 1 if the largest of a sample's outputs is that of its class, else 0. The class is in
-// the last column: its number, or one-hot.
+// Right returns 1 if the largest element of output is at the sample's class index, and 0 otherwise. Its mean is the
+// top-1 accuracy. The last column must hold the class, as an index or one-hot.
 func (s *Set) Right(sample int, output []float32) float64 {
 	k := len(s.columns) - 1
 	label := make([]float32, s.widths[k])
 	if err := s.columns[k].Read(s.number(sample), label); err != nil {
-		return 0 // Row has told why
+		return 0 // Row has already reported the error
 	}
 	class := int(label[0])
 	if len(label) > 1 {

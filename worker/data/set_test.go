@@ -85,12 +85,12 @@ func TestLabelsWithoutAPlace(t *testing.T) {
 func TestSetRefuses(t *testing.T) {
 	bytes := &Array{Name: "data file x", Kind: Uint8, Shape: []int{4, 2}, Bytes: make([]byte, 8)}
 	for want, columns := range map[string][]Column{
-		"a data set of 0 columns has no samples":                           nil,
-		"data file x has 4 samples, *data.Numbers has 3: a data set needs": {bytes, counting(3, 1)},
-		"one-hot of data file x: a sample has 2 numbers, want 1":           {OneHot(bytes, 3)},
-		"normalizing data file x: 3 means and 3 deviations for 2 numbers":  {Normalize(bytes, make([]float32, 3), make([]float32, 3))},
-		"normalizing data file x: 1 means and 2 deviations for 2 numbers":  {Normalize(bytes, make([]float32, 1), make([]float32, 2))},
-		"normalizing data file x: deviation 1 is 0":                        {Normalize(bytes, []float32{1, 2}, []float32{1, 0})},
+		"a dataset of 0 columns has no samples":                                    nil,
+		"data file x has 4 samples, *data.Numbers has 3: the columns of a dataset": {bytes, counting(3, 1)},
+		"one-hot of data file x: a sample has 2 values, want a single class index": {OneHot(bytes, 3)},
+		"normalizing data file x: 3 means and 3 deviations for 2 values":           {Normalize(bytes, make([]float32, 3), make([]float32, 3))},
+		"normalizing data file x: 1 means and 2 deviations for 2 values":           {Normalize(bytes, make([]float32, 1), make([]float32, 2))},
+		"normalizing data file x: deviation 1 is 0":                                {Normalize(bytes, []float32{1, 2}, []float32{1, 0})},
 	} {
 		if _, err := New(columns...); err == nil || !strings.HasPrefix(err.Error(), want) {
 			t.Errorf("%v, want %s", err, want)
@@ -103,11 +103,11 @@ func TestSetRefuses(t *testing.T) {
 		sample int
 		inputs [][]float32
 	}{
-		{"the model has 1 inputs, the data set 2 columns", 0, [][]float32{three}},
-		{"input 0 of the model has 4 numbers a row, *data.Numbers has 3", 0, [][]float32{four, four}},
+		{"the model has 1 inputs, but the dataset has 2 columns", 0, [][]float32{three}},
+		{"input 0 of the model has 4 values per row, but *data.Numbers has 3", 0, [][]float32{four, four}},
 		{"*data.Numbers: class 4, want 0 to 3", 4, [][]float32{three, four}},
-		{"there are 5 samples in the data set", 5, [][]float32{three, four}},
-		{"there are 5 samples in the data set", -1, [][]float32{three, four}},
+		{"there are 5 samples in the dataset", 5, [][]float32{three, four}},
+		{"there are 5 samples in the dataset", -1, [][]float32{three, four}},
 	} {
 		if err := s.Row(c.sample, c.inputs...); err == nil || !strings.HasPrefix(err.Error(), c.want) {
 			t.Errorf("%v, want %s", err, c.want)

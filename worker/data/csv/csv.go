@@ -1,12 +1,12 @@
-// Package csv reads tables of numbers and classes from text:
+// Package csv reads numeric, class and text columns from CSV files:
 //
 //	table, err := csv.Open("iris.csv", csv.Options{})
 //	x, err := table.Numbers("sepal length", "sepal width")
 //	y, err := table.Classes("species")
 //	set, err := data.New(x, y)
 //
-// Only what is asked for is kept in memory, as float32: the file is read once for each question.
-// Separator and encoding are found out, so files of spreadsheets can be read as they are.
+// Only the requested columns are kept in memory, with numbers stored as float32. Each request reads the file again.
+// The separator and the text encoding are detected, so spreadsheet exports can be read unchanged.
 package csv
 
 import (
@@ -24,46 +24,46 @@ import (
 	"github.com/gorun-ml/gorun/worker/data"
 )
 
-// Options are what a file doesn't say of itself.
+// Options override what Open detects from the file.
 type Options struct {
-	Comma rune // between fields; 0 means that which the file has: ',', ';', '|' or a tab
-	// Names are the columns' names where the first line is no header.
+	Comma rune // field separator; 0 detects ',', ';', '|' or tab
+	// Names are the column names for a file that has no header line.
 	Names []string
-	// Header says that the first line is one, though it looks like a row of numbers.
+	// Header treats the first line as the header even if it looks like a row of numbers.
 	Header bool
-	// Encoding is that of the text, such as windows-1252, where it isn't found out.
+	// Encoding is the text encoding, such as windows-1252. If it is empty, the encoding is detected.
 	Encoding string
 }
 
-// Table is a file whose columns have names.
+// A Table is a CSV file with named columns.
 type Table struct {
 	path    string
-	local   string // where it is on this host
+	local   string // path of the file on this host
 	options Options
 	form    text.Table
 	names   []string
 }
 
-// Open reads the header of a file.
+// Open detects the format of a CSV file and reads its header.
 func Open(path string, o Options) (*Table, error) {
 	t := &Table{path: path, options: o, names: slices.Clone(o.Names)}
 	var err error
 	if t.local, err = mirror.Local(path); err != nil {
 		return nil, t.fail(err)
 	}
-	if err := t.open(t.survey); err != nil {
+	if err := t.open(t.detect); err != nil {
 		return nil, err
 	}
 	for i, name := range t.names {
 		if slices.Contains(t.names[:i], name) {
-			return nil, t.fail(fmt.Errorf("two columns are called %q: give each a name of its own", name))
+			return nil, t.fail(fmt.Errorf("two columns are named %q: give each a unique name", name))
 		}
 	}
 	return t, nil
 }
 
-// survey finds out how the table is written, and its columns' names.
-func (t *Table) survey(f *os.File) (err error) {
+// detect determines the file's format and its column names.
+func (t *Table) detect(f *os.File) (err error) {
 	if t.form, err = text.SurveyTable(f, t.options.Encoding, t.options.Comma); err != nil {
 		return err
 	}
@@ -84,15 +84,17 @@ func (t *Table) survey(f *os.File) (err error) {
 	}
 	second, err := rows.Read()
 	if err != nil {
-		return nil // who reads the rows is told why
+		return nil // the error is reported when the rows are read
 	}
 	if text.Headless(first, second) {
-		return fmt.Errorf("line 1 is a row of numbers (%s), not of names: name the columns in a line above it, or in Options.Names; if it is the header, set Options.Header", shorten(strings.Join(first, ", ")))
+		return fmt.Errorf("line 1 is a row of numbers (%s), not a header: "+
+			"add a header line or set Options.Names; if it is the header, set Options.Header",
+			shorten(strings.Join(first, ", ")))
 	}
 	return nil
 }
 
-// shorten keeps a message in a line.
+// shorten truncates text so that an error message fits on one line.
 func shorten(text string) string {
 	if len(text) > 40 {
 		return strings.ToValidUTF8(text[:40], "") + " …"
@@ -100,16 +102,17 @@ func shorten(text string) string {
 	return text
 }
 
-// Names are those of the columns.
+// Names returns the column names.
 func (t *Table) Names() []string { return slices.Clone(t.names) }
 
-// Numbers are columns of numbers, side by side; all, if none is named.
+// Numbers reads the named numeric columns into one data column, with one value per CSV column in each sample. With
+// no arguments, it reads all columns.
 func (t *Table) Numbers(columns ...string) (*data.Numbers, error) {
 	return t.numbers(columns, false)
 }
 
-// NumbersOrNaN are columns of numbers, with NaN where an empty field or a word such as n/a says
-// that one is missing. Give them to data.Fill.
+// NumbersOrNaN is like Numbers, but returns NaN for missing values, such as an empty field or "n/a". Use data.Fill
+// to replace them.
 func (t *Table) NumbersOrNaN(columns ...string) (*data.Numbers, error) {
 	return t.numbers(columns, true)
 }
@@ -136,7 +139,7 @@ func (t *Table) numbers(columns []string, gaps bool) (*data.Numbers, error) {
 			case gaps && text.Missing(field):
 				v = math.NaN()
 			default:
-				if v, err = respelled(&marks[i], field, rows.Line(k)); err != nil {
+				if v, err = parseLocalized(&marks[i], field, rows.Line(k)); err != nil {
 					return fmt.Errorf("line %d, column %q: %w", rows.Line(k), t.names[k], err)
 				}
 			}
@@ -158,26 +161,26 @@ func (t *Table) numbers(columns []string, gaps bool) (*data.Numbers, error) {
 	return n, nil
 }
 
-// respelled is a number that is not written as in a program.
-func respelled(marks *text.Decimals, field string, line int) (float64, error) {
+// parseLocalized parses a number that strconv rejects, such as one with a decimal comma.
+func parseLocalized(marks *text.Decimals, field string, line int) (float64, error) {
 	if text.Missing(field) {
-		return 0, fmt.Errorf("%q is no number: fill it in, or read the column by NumbersOrNaN and data.Fill", field)
+		return 0, fmt.Errorf("%q is not a number: fill it in, or read the column with NumbersOrNaN and data.Fill", field)
 	}
 	marks.See(field, line)
 	plain, err := text.Parse(field).Digits()
 	if err != nil {
-		return 0, fmt.Errorf("%w: mend it, or leave the column out", err)
+		return 0, fmt.Errorf("%w: fix the value, or omit the column", err)
 	}
 	v, err := strconv.ParseFloat(plain, 32)
 	if err != nil || math.IsInf(v, 0) {
-		return 0, fmt.Errorf("%q is no number that float32 has: mend it, or leave the column out", field)
+		return 0, fmt.Errorf("%q is out of range for float32: fix the value, or omit the column", field)
 	}
 	return v, nil
 }
 
-// Classes are the texts of a column, numbered by their place in names or, without any, in the
-// order of all that occur. Name the training set's classes to read those of a test set. An empty
-// field is a class only if "" is among the names.
+// Classes reads a column of labels and converts each to its index in names. If names is empty, the classes are the
+// column's distinct labels, sorted as by data.ClassNames. To read a test set, pass the class names of the training
+// set. An empty field is a valid class only if names contains "".
 func (t *Table) Classes(column string, names ...string) (*data.Classes, error) {
 	at, err := t.find([]string{column})
 	if err != nil {
@@ -188,7 +191,8 @@ func (t *Table) Classes(column string, names ...string) (*data.Classes, error) {
 	if err := t.rows(func(rows *text.Rows, fields []string) error {
 		field, line := text.Clean(fields[at[0]]), rows.Line(at[0])
 		if text.NoClass(field) && !slices.Contains(names, field) {
-			return fmt.Errorf("line %d, column %q: %q is no class, but a missing value: fill it in, remove the line, or name %[3]q among the classes", line, t.names[at[0]], field)
+			return fmt.Errorf("line %d, column %q: %q is a missing value, not a class: "+
+				"fill it in, remove the line, or add %[3]q to the class list", line, t.names[at[0]], field)
 		}
 		texts = append(texts, strings.Clone(field))
 		lines = append(lines, line)
@@ -209,7 +213,7 @@ func (t *Table) Classes(column string, names ...string) (*data.Classes, error) {
 	return c, nil
 }
 
-// Texts are the fields of a column as they are written, for a tokenizer.
+// Texts returns the unmodified fields of a column, for example to pass them to a tokenizer.
 func (t *Table) Texts(column string) ([]string, error) {
 	at, err := t.find([]string{column})
 	if err != nil {
@@ -225,7 +229,7 @@ func (t *Table) Texts(column string) ([]string, error) {
 	return texts, nil
 }
 
-// find is the columns' places.
+// find returns the positions of the named columns.
 func (t *Table) find(columns []string) (at []int, err error) {
 	for _, name := range columns {
 		k := text.Find(t.names, name)
@@ -237,7 +241,7 @@ func (t *Table) find(columns []string) (at []int, err error) {
 	return at, nil
 }
 
-// rows calls do for all rows but the header.
+// rows calls do for each row after the header.
 func (t *Table) rows(do func(rows *text.Rows, fields []string) error) error {
 	return t.open(func(f *os.File) error {
 		rows, err := t.form.Rows(f, text.Place{})
@@ -268,7 +272,7 @@ func (t *Table) rows(do func(rows *text.Rows, fields []string) error) error {
 	})
 }
 
-// open opens the file for do. Errors name it.
+// open opens the file and passes it to do. It adds the file name to errors.
 func (t *Table) open(do func(f *os.File) error) error {
 	f, err := os.Open(t.local)
 	if err == nil {

@@ -1,5 +1,5 @@
-// Package idx reads the IDX format, in which MNIST and its relatives come: a header that
-// says type and shape, then the elements, big-endian, nothing else.
+// Package idx reads the IDX format, which MNIST and similar datasets use. A file consists of a header with the
+// element type and shape, followed by the elements in big-endian order.
 //
 //	offset  bytes  what
 //	0       2      zero
@@ -8,8 +8,8 @@
 //	4       4·d    the dimensions
 //	4+4·d   …      the elements, last dimension fastest
 //
-// Files ending in .gz, or starting like gzip, are unpacked. A damaged file is refused with
-// one line that names it; no header makes the reader allocate more than the file holds.
+// Files that end in .gz or start with the gzip magic number are decompressed. A corrupt file causes a one-line
+// error that names it. The reader never allocates more than the file contains, regardless of the header.
 package idx
 
 import (
@@ -29,11 +29,11 @@ import (
 	"github.com/gorun-ml/gorun/worker/data/mapped"
 )
 
-// kinds are the element types as the header writes them.
+// kinds maps the header's type codes to element types.
 var kinds = map[byte]data.Kind{8: data.Uint8, 9: data.Int8, 11: data.Int16, 12: data.Int32, 13: data.Float32, 14: data.Float64}
 
-// Open opens a file: it is mapped into memory or, where it is packed, unpacked. If digest isn't
-// empty it is the file's SHA-256 in hexadecimal, of the file as it lies there, packed if it is.
+// Open memory-maps an IDX file, or decompresses it into memory if it is compressed. If digest is not empty, it is
+// the expected hexadecimal SHA-256 checksum of the file as stored, before decompression.
 func Open(path, digest string) (*data.Array, error) {
 	f, err := mapped.Open(path)
 	if err != nil {
@@ -45,7 +45,7 @@ func Open(path, digest string) (*data.Array, error) {
 	}
 	a.Name = "data file " + path
 	if a.File == nil {
-		err = f.Close() // it was unpacked
+		err = f.Close() // the data was decompressed into memory
 	}
 	return a, err
 }
@@ -55,13 +55,13 @@ func open(f *mapped.File, digest string) (a *data.Array, err error) {
 	raw := f.Bytes
 	if digest != "" {
 		if sum := sha256.Sum256(raw); !strings.EqualFold(digest, hex.EncodeToString(sum[:])) {
-			return nil, fmt.Errorf("SHA-256 is %x, want %s: the file was altered or is another one", sum, digest)
+			return nil, fmt.Errorf("SHA-256 is %x, want %s: the file is corrupt or is a different file", sum, digest)
 		}
 	}
 	if bytes.HasPrefix(raw, []byte{0x1f, 0x8b}) || strings.HasSuffix(f.Path, ".gz") {
 		packed, err := gzip.NewReader(bytes.NewReader(raw))
 		if err != nil {
-			return nil, unpacking(err)
+			return nil, gzipError(err)
 		}
 		return Read(packed)
 	}
@@ -70,8 +70,8 @@ func open(f *mapped.File, digest string) (a *data.Array, err error) {
 	if err != nil {
 		return nil, err
 	}
-	a.File, a.Bytes = f, raw[len(raw)-in.Len():] // not copied: a rank that is started anew is waited for
-	return a, fits(a, int64(len(a.Bytes)), want)
+	a.File, a.Bytes = f, raw[len(raw)-in.Len():] // not copied, because the other ranks wait for a restarting rank
+	return a, checkSize(a, int64(len(a.Bytes)), want)
 }
 
 // Read reads an array that must end where r ends.
@@ -81,25 +81,25 @@ func Read(r io.Reader) (*data.Array, error) {
 	if err != nil {
 		return nil, err
 	}
-	// Memory grows with what is really there: bytes.Buffer doubles, the header isn't trusted.
+	// The header isn't trusted, so the buffer grows only as data arrives.
 	var numbers bytes.Buffer
 	n, err := io.Copy(&numbers, io.LimitReader(in, want))
 	if err != nil {
-		return nil, unpacking(err)
+		return nil, gzipError(err)
 	}
 	if n < want {
-		return nil, fits(a, n, want)
+		return nil, checkSize(a, n, want)
 	}
-	// Reading on to the end also makes gzip check its CRC.
+	// Reading to the end also makes gzip verify its CRC.
 	extra, err := io.Copy(io.Discard, in)
 	if err != nil {
-		return nil, unpacking(err)
+		return nil, gzipError(err)
 	}
 	a.Bytes = numbers.Bytes()
-	return a, fits(a, want+extra, want)
+	return a, checkSize(a, want+extra, want)
 }
 
-// header reads what comes before the elements, and says how many bytes those have to have.
+// header reads the header, and returns the expected size of the elements in bytes.
 func header(in io.Reader) (a *data.Array, want int64, err error) {
 	var magic [4]byte
 	if n, err := io.ReadFull(in, magic[:]); err != nil {
@@ -122,33 +122,33 @@ func header(in io.Reader) (a *data.Array, want int64, err error) {
 	return a, int64(bytes), err
 }
 
-// fits says whether there are as many bytes after the header as there must be.
-func fits(a *data.Array, n, want int64) error {
+// checkSize returns an error unless the number of bytes after the header, n, equals want.
+func checkSize(a *data.Array, n, want int64) error {
 	switch {
 	case n < want:
-		return fmt.Errorf("is cut off: %d bytes after the header, want %d for %v %v", n, want, a.Shape, a.Kind)
+		return fmt.Errorf("is truncated: %d bytes after the header, want %d for %v %v", n, want, a.Shape, a.Kind)
 	case n > want:
 		return fmt.Errorf("has %d bytes after the header, want %d for %v %v", n, want, a.Shape, a.Kind)
 	}
 	return nil
 }
 
-// short is the error of a header that ended early, or the reader's own.
+// short returns a truncation error if err is an EOF, and a decompression error otherwise.
 func short(err error, format string, args ...any) error {
 	if errors.Is(err, io.ErrUnexpectedEOF) || errors.Is(err, io.EOF) {
-		return fmt.Errorf("is cut off: "+format, args...)
+		return fmt.Errorf("is truncated: "+format, args...)
 	}
-	return unpacking(err)
+	return gzipError(err)
 }
 
-func unpacking(err error) error {
+func gzipError(err error) error {
 	switch {
 	case errors.Is(err, gzip.ErrChecksum):
-		return errors.New("gzip: the checksum is wrong: the file was altered")
+		return errors.New("gzip: the checksum is wrong: the file is corrupt")
 	case errors.Is(err, gzip.ErrHeader):
-		return errors.New("gzip: it does not start like a gzip file")
+		return errors.New("gzip: the file has no valid gzip header")
 	case errors.Is(err, io.ErrUnexpectedEOF), errors.Is(err, io.EOF):
-		return errors.New("gzip: the file is cut off")
+		return errors.New("gzip: the file is truncated")
 	}
 	return fmt.Errorf("gzip: %w", err)
 }

@@ -109,20 +109,20 @@ func TestRefusesDamage(t *testing.T) {
 		name, digest, want string
 		data               []byte
 	}{
-		{"empty", "", "is cut off: the header has 0 bytes", nil},
-		{"header", "", "is cut off: the header has 9 bytes, want 12 for 2 dimensions", plain[:9]},
-		{"short", "", "is cut off: 5 bytes after the header, want 6 for [2 3] uint8", plain[:len(plain)-1]},
+		{"empty", "", "is truncated: the header has 0 bytes", nil},
+		{"header", "", "is truncated: the header has 9 bytes, want 12 for 2 dimensions", plain[:9]},
+		{"short", "", "is truncated: 5 bytes after the header, want 6 for [2 3] uint8", plain[:len(plain)-1]},
 		{"long", "", "has 8 bytes after the header, want 6", append(slices.Clone(plain), 7, 8)},
 		{"text", "", "is not an IDX file: it starts with 48656c6c", []byte("Hello, world")},
 		{"no type", "", "is not an IDX file", encode(0, []int{1}, []byte{1})},
 		{"no dimensions", "", "is not an IDX file", encode(data.Uint8, nil, []byte{1})},
 		{"nothing", "", "has no samples", encode(data.Uint8, []int{0, 28, 28}, nil)},
-		{"huge", "", "is cut off: 1 bytes after the header, want 4294967295", encode(data.Uint8, []int{1<<32 - 1}, []byte{1})},
+		{"huge", "", "is truncated: 1 bytes after the header, want 4294967295", encode(data.Uint8, []int{1<<32 - 1}, []byte{1})},
 		{"overflow", "", "more elements than memory", encode(data.Uint8, []int{1<<32 - 1, 1<<32 - 1, 4}, []byte{1})},
 		{"crc.gz", "", "gzip: the checksum is wrong", flipped},
-		{"cut.gz", "", "gzip: the file is cut off", packed[:len(packed)-9]},
-		{"plain.gz", "", "gzip: it does not start like a gzip file", plain},
-		{"digest", strings.Repeat("0", 64), "altered", plain},
+		{"cut.gz", "", "gzip: the file is truncated", packed[:len(packed)-9]},
+		{"plain.gz", "", "gzip: the file has no valid gzip header", plain},
+		{"digest", strings.Repeat("0", 64), "is corrupt or is a different file", plain},
 	} {
 		path := write(t, c.name, c.data)
 		_, err := Open(path, c.digest)

@@ -17,22 +17,23 @@ import (
 	_ "golang.org/x/image/webp"
 )
 
-// mostPixels bounds the memory that a header can ask for.
-const mostPixels = 1 << 28
+// maxPixels limits the memory that an image header can cause to be allocated.
+const maxPixels = 1 << 28
 
-// badFile is an error that a restart would meet again.
+// badFile is a permanent error, which a restart would hit again.
 type badFile struct{ error }
 
 func (e badFile) Unwrap() error { return e.error }
 
-// BadInput makes a job end with the error at once.
+// BadInput returns true, so that the job fails without a restart.
 func (badFile) BadInput() bool { return true }
 
-// read fills to with the image in a file. A failure of the file system may pass, so it is no badFile.
+// read fills to with the image in a file. File system errors other than "not found" and "permission denied" may be
+// transient, so they are not wrapped in badFile.
 func read(to []float32, shape data.Image, path string) error {
 	file, err := os.ReadFile(path)
 	if err != nil {
-		err = fmt.Errorf("data file %s: %w", path, bare(err))
+		err = fmt.Errorf("data file %s: %w", path, withoutPath(err))
 		if errors.Is(err, fs.ErrNotExist) || errors.Is(err, fs.ErrPermission) {
 			return badFile{err}
 		}
@@ -49,10 +50,10 @@ func read(to []float32, shape data.Image, path string) error {
 func decode(file []byte) (picture image.Image, format string, err error) {
 	config, _, err := image.DecodeConfig(bytes.NewReader(file))
 	if err != nil {
-		return nil, "", fmt.Errorf("is not an image that can be read: %w", err)
+		return nil, "", fmt.Errorf("is not a readable image: %w", err)
 	}
-	if config.Width < 1 || config.Height < 1 || config.Width > mostPixels/config.Height {
-		return nil, "", fmt.Errorf("has %d × %d pixels: want 1 to %d", config.Width, config.Height, mostPixels)
+	if config.Width < 1 || config.Height < 1 || config.Width > maxPixels/config.Height {
+		return nil, "", fmt.Errorf("has %d × %d pixels: want 1 to %d", config.Width, config.Height, maxPixels)
 	}
 	if picture, format, err = image.Decode(bytes.NewReader(file)); err != nil {
 		return nil, "", fmt.Errorf("is damaged, or uses an unsupported feature: %w", err)
@@ -69,7 +70,7 @@ func decode(file []byte) (picture image.Image, format string, err error) {
 }
 
 // toFullRange converts the values of a lossy WebP, which are in video's range (16 to 235, and 16 to 240 for the
-// colours), to JPEG's range, which package image assumes.
+// chroma), to JPEG's range, which package image assumes.
 func toFullRange(p *image.YCbCr) {
 	stretch := func(plane []uint8, from, to, width float32) {
 		for i, v := range plane {

@@ -5,7 +5,7 @@ import (
 	"os"
 )
 
-// warnings returns where this process writes them. All ranks open the same folder, so only rank 0 does.
+// warnings returns the writer for warnings. All ranks open the same directory, so only rank 0 prints them.
 func warnings() io.Writer {
 	if rank := os.Getenv("RANK"); rank != "" && rank != "0" {
 		return io.Discard

@@ -1,12 +1,13 @@
-// Package images reads folders of pictures, one folder a class:
+// Package images reads image classification datasets that have one subdirectory per class, like torchvision's
+// ImageFolder:
 //
 //	pictures/cat/1.png  pictures/cat/2.jpg  pictures/dog/1.png
 //
 //	folder, err := images.Open("pictures", images.Options{Width: 64, Height: 64})
 //	set, err := data.New(data.Divide(folder.Pixels(), 255), folder.Classes)
 //
-// An image is decoded when it is read, which readers do in the background: only names are kept in
-// memory. Files are PNG, JPEG, GIF, WebP, BMP or TIFF, and are turned as their EXIF orientation says.
+// Only the file names are kept in memory. An image is decoded when it is read, which the data loader does in the
+// background. The supported formats are PNG, JPEG, GIF, WebP, BMP and TIFF. The EXIF orientation is applied.
 package images
 
 import (
@@ -21,32 +22,33 @@ import (
 	"github.com/gorun-ml/gorun/worker/data"
 )
 
-// Options say what becomes of a picture.
+// Options control the size, color and classes of the images.
 type Options struct {
 	Width, Height int
-	Gray          bool // one channel in the place of red, green and blue
-	// Names are the classes, if not all folders: name the training set's to read a test set.
+	Gray          bool // use one grayscale channel instead of RGB
+	// Names lists the classes. By default, every subdirectory is a class. To read a test set, pass the class names
+	// of the training set.
 	Names []string
 }
 
-// Folder is the pictures of a folder's folders.
+// A Folder is a dataset of images, with one subdirectory per class.
 type Folder struct {
 	Classes *data.Classes
 	Files   []string
 	options Options
 }
 
-// Open lists the images in the class folders of a folder and in their subfolders, in the order of their names.
-// It counts all other files in a warning on standard error, except hidden ones.
+// Open lists the images in each class directory of path, recursively and sorted by name. It skips other files, and
+// prints a warning with their count to standard error. Hidden files are skipped silently.
 func Open(path string, o Options) (*Folder, error) { return open(path, o, warnings()) }
 
 func open(path string, o Options, warnings io.Writer) (*Folder, error) {
 	if o.Width < 1 || o.Height < 1 {
-		return nil, fmt.Errorf("data folder %s: pictures of %d × %d pixels: want at least 1 × 1", path, o.Width, o.Height)
+		return nil, fmt.Errorf("data directory %s: images of %d × %d pixels: want at least 1 × 1", path, o.Width, o.Height)
 	}
 	local, err := mirror.Local(path)
 	if err != nil {
-		return nil, fmt.Errorf("data folder %s: %w", path, err)
+		return nil, fmt.Errorf("data directory %s: %w", path, err)
 	}
 	path = local
 	entries, err := list(path)
@@ -55,7 +57,7 @@ func open(path string, o Options, warnings io.Writer) (*Folder, error) {
 	}
 	root, err := os.Stat(path)
 	if err != nil {
-		return nil, fmt.Errorf("data folder %s: %w", path, bare(err))
+		return nil, fmt.Errorf("data directory %s: %w", path, withoutPath(err))
 	}
 	var found listing
 	names := o.Names
@@ -67,7 +69,7 @@ func open(path string, o Options, warnings io.Writer) (*Folder, error) {
 		}
 	}
 	if len(names) == 0 {
-		return nil, fmt.Errorf("data folder %s: has no folders: put the pictures of each class into one", path)
+		return nil, fmt.Errorf("data directory %s: has no subdirectories: put the images of each class in a separate one", path)
 	}
 	var classes []string
 	for _, name := range names {
@@ -75,13 +77,13 @@ func open(path string, o Options, warnings io.Writer) (*Folder, error) {
 			return nil, err
 		}
 		if len(found.images) == len(classes) {
-			return nil, fmt.Errorf("data folder %s: has no pictures (%s)", filepath.Join(path, name), strings.Join(suffixes, ", "))
+			return nil, fmt.Errorf("data directory %s: has no images (%s)", filepath.Join(path, name), strings.Join(suffixes, ", "))
 		}
 		classes = append(classes, slices.Repeat([]string{name}, len(found.images)-len(classes))...)
 	}
 	f := &Folder{Files: found.images, options: o}
 	if f.Classes, _, err = data.NewClasses(classes, names); err != nil {
-		return nil, fmt.Errorf("data folder %s: %w", path, err)
+		return nil, fmt.Errorf("data directory %s: %w", path, err)
 	}
 	if len(found.skipped) > 0 {
 		fmt.Fprintln(warnings, found.warning(path))
@@ -89,7 +91,7 @@ func open(path string, o Options, warnings io.Writer) (*Folder, error) {
 	return f, nil
 }
 
-// Shape is how the pixels of a picture lie in a row.
+// Shape returns the shape of the images that Pixels yields.
 func (f *Folder) Shape() data.Image {
 	s := data.Image{Channels: 3, Height: f.options.Height, Width: f.options.Width}
 	if f.options.Gray {
@@ -98,8 +100,8 @@ func (f *Folder) Shape() data.Image {
 	return s
 }
 
-// Pixels are the pictures: numbers from 0 to 255, one channel after the other. A picture is made
-// as small, or as large, as still covers its place; what juts out is cut off on both sides.
+// Pixels returns the images as a column of values from 0 to 255, in CHW order. Each image is resized, keeping its
+// aspect ratio, until it just covers the target size, and is then center-cropped.
 func (f *Folder) Pixels() data.Column { return pixels{f} }
 
 type pixels struct{ *Folder }

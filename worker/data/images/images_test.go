@@ -185,15 +185,16 @@ func TestRefuses(t *testing.T) {
 	huge := slices.Clone(whole)
 	copy(huge[16:], []byte{0x7f, 0, 0, 0, 0x7f, 0, 0, 0})
 	for want, err := range map[string]error{
-		"cat/x.png: is not an image that can be read": read([]byte("Hello")),
-		"cat/x.png: is damaged":                       read(whole[:len(whole)/2]),
-		"replace it, or remove it":                    read(huge),
-		"has no folders: put the pictures of each":    open(size),
-		"cat: has no pictures (.png, .jpg":            open(size, "cat"),
-		"dog: no such file or directory":              open(Options{Width: 1, Height: 1, Names: []string{"dog"}}, "cat"),
-		"pictures of 0 × 1 pixels":                    open(Options{Height: 1}, "cat"),
+		"cat/x.png: is not a readable image":            read([]byte("Hello")),
+		"cat/x.png: is damaged":                         read(whole[:len(whole)/2]),
+		"replace it, or remove it":                      read(huge),
+		"has no subdirectories: put the images of each": open(size),
+		"cat: has no images (.png, .jpg":                open(size, "cat"),
+		"dog: no such file or directory":                open(Options{Width: 1, Height: 1, Names: []string{"dog"}}, "cat"),
+		"images of 0 × 1 pixels":                        open(Options{Height: 1}, "cat"),
 	} {
-		if err == nil || !strings.HasPrefix(err.Error(), "data f") || !strings.Contains(err.Error(), want) || strings.Contains(err.Error(), "\n") {
+		if err == nil || !strings.HasPrefix(err.Error(), "data file ") && !strings.HasPrefix(err.Error(), "data directory ") ||
+			!strings.Contains(err.Error(), want) || strings.Contains(err.Error(), "\n") {
 			t.Errorf("%v, want %q", err, want)
 		}
 		if _, final := errors.AsType[badFile](err); final != strings.Contains(err.Error(), "x.png") {

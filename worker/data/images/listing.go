@@ -9,20 +9,20 @@ import (
 	"strings"
 )
 
-// suffixes are those of image files, in lower case.
+// suffixes lists the extensions of image files, in lower case.
 var suffixes = []string{".png", ".jpg", ".jpeg", ".jpe", ".jfif", ".gif", ".webp", ".bmp", ".tif", ".tiff"}
 
-// listing sorts the files below a folder into images and others.
+// listing sorts the files below a directory into images and skipped files.
 type listing struct {
 	images, skipped []string
 }
 
-// walk adds the files in a folder and its subfolders, in the order of their names. It follows symbolic links,
-// except those that lead back to one of the folders above.
+// walk adds the files in a directory and its subdirectories, sorted by name. It follows symbolic links, except
+// links to an ancestor directory.
 func (l *listing) walk(path string, above []os.FileInfo) error {
 	info, err := os.Stat(path)
 	if err != nil {
-		return fmt.Errorf("data folder %s: %w", path, bare(err))
+		return fmt.Errorf("data directory %s: %w", path, withoutPath(err))
 	}
 	if slices.ContainsFunc(above, func(a os.FileInfo) bool { return os.SameFile(a, info) }) {
 		return nil
@@ -57,24 +57,24 @@ func (l *listing) warning(root string) string {
 	if len(l.skipped) > few {
 		names = append(names, "…")
 	}
-	return fmt.Sprintf("warning: data folder %s: skipped %d of %d files (%s): an image must be in a class's folder and end in %s",
+	return fmt.Sprintf("warning: data directory %s: skipped %d of %d files (%s): an image must be in a class directory and end in %s",
 		root, len(l.skipped), len(l.skipped)+len(l.images), strings.Join(names, ", "), strings.Join(suffixes, " "))
 }
 
-// entry is a file or a folder, or a symbolic link to one.
+// entry is a file or a directory, or a symbolic link to one.
 type entry struct {
 	name   string
 	folder bool
 }
 
-// list returns a folder's entries in the order of their names, without litter.
+// list returns a directory's entries sorted by name, without hidden and system files.
 func list(path string) (entries []entry, err error) {
 	all, err := os.ReadDir(path)
 	if err != nil {
-		return nil, fmt.Errorf("data folder %s: %w", path, bare(err))
+		return nil, fmt.Errorf("data directory %s: %w", path, withoutPath(err))
 	}
 	for _, e := range all {
-		if litter(e.Name()) {
+		if isSystemFile(e.Name()) {
 			continue
 		}
 		folder := e.IsDir()
@@ -87,14 +87,14 @@ func list(path string) (entries []entry, err error) {
 	return entries, nil
 }
 
-// litter reports whether a name is one that systems leave beside images: macOS puts ._cat.png beside cat.png,
-// and __MACOSX into archives.
-func litter(name string) bool {
+// isSystemFile reports whether name is a hidden or system file. For example, macOS puts ._cat.png next to cat.png,
+// and adds __MACOSX to archives.
+func isSystemFile(name string) bool {
 	return strings.HasPrefix(name, ".") || slices.Contains([]string{"__MACOSX", "@eaDir", "Thumbs.db", "desktop.ini"}, name)
 }
 
-// bare is err without a path, which stands before it.
-func bare(err error) error {
+// withoutPath removes the path from err, because the caller already prints it.
+func withoutPath(err error) error {
 	if p, ok := errors.AsType[*os.PathError](err); ok {
 		return p.Err
 	}

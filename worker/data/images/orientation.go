@@ -8,11 +8,11 @@ import (
 	"github.com/gorun-ml/gorun/worker/data"
 )
 
-// orientation says how to get the pixel that a viewer shows at (x, y) from the stored image: first swap x and y
-// if transposed is set, then mirror the stored axes.
+// orientation maps the pixel that a viewer shows at (x, y) to the stored image: first swap x and y if transposed is
+// set, then mirror the stored axes.
 type orientation struct{ transposed, mirrorX, mirrorY bool }
 
-// orientations are those of EXIF's tag 274, by its value. 1 is upright.
+// orientations maps the values of EXIF tag 274 to orientations. The value 1 is upright.
 var orientations = map[uint32]orientation{
 	2: {mirrorX: true},
 	3: {mirrorX: true, mirrorY: true},
@@ -23,7 +23,7 @@ var orientations = map[uint32]orientation{
 	8: {transposed: true, mirrorX: true},
 }
 
-// cover is the function cover for an image that is stored in this orientation. It scales first and turns the
+// cover is like the function cover, for an image stored in this orientation. It resizes first and rotates the
 // result, which has far fewer pixels than a photograph.
 func (o orientation) cover(to []float32, shape data.Image, picture image.Image) {
 	if o == (orientation{}) {
@@ -53,8 +53,8 @@ func (o orientation) cover(to []float32, shape data.Image, picture image.Image) 
 // exifHeader precedes the EXIF data in a JPEG. Some programs write it in other formats too.
 const exifHeader = "Exif\x00\x00"
 
-// orientationOf returns the orientation of a file in one of image.Decode's formats. Like viewers, it takes an
-// image with damaged metadata for upright.
+// orientationOf returns the orientation of a file in one of image.Decode's formats. Like image viewers, it treats
+// an image with corrupt metadata as upright.
 func orientationOf(file []byte, format string) orientation {
 	var exif []byte
 	switch format {
@@ -70,7 +70,7 @@ func orientationOf(file []byte, format string) orientation {
 	return orientations[orientationTag(bytes.TrimPrefix(exif, []byte(exifHeader)))]
 }
 
-// span returns the bytes from offset from to offset to, as far as b has them.
+// span returns b[from:to], clamped to the length of b.
 func span(b []byte, from, to uint64) []byte {
 	to = min(to, uint64(len(b)))
 	return b[min(from, to):to]

@@ -8,15 +8,15 @@ import (
 	"github.com/gorun-ml/gorun/worker/data"
 )
 
-// cover fills to with the middle of a picture, scaled so that it just covers the shape.
+// cover resizes an image so that it just covers shape, and stores the center crop in to.
 func cover(to []float32, shape data.Image, picture image.Image) {
 	box := picture.Bounds()
-	scale := min(float64(box.Dx())/float64(shape.Width), float64(box.Dy())/float64(shape.Height)) // pixels of the picture in one of ours
-	across := weigh(shape.Width, box.Dx(), scale)
-	down := weigh(shape.Height, box.Dy(), scale)
+	scale := min(float64(box.Dx())/float64(shape.Width), float64(box.Dy())/float64(shape.Height)) // source pixels per output pixel
+	across := filterTaps(shape.Width, box.Dx(), scale)
+	down := filterTaps(shape.Height, box.Dy(), scale)
 	line := make([]float32, shape.Channels*shape.Width)
 	clear(to)
-	// Lines are scaled across as they come, and added to all of ours that they are part of.
+	// Each source line is resized horizontally, then added to every output line that it contributes to.
 	for y := range box.Dy() {
 		scaled := false
 		for i, t := range down {
@@ -25,7 +25,7 @@ func cover(to []float32, shape data.Image, picture image.Image) {
 				continue
 			}
 			if !scaled {
-				squeeze(line, shape, picture, box.Min.X, box.Min.Y+y, across)
+				resizeLine(line, shape, picture, box.Min.X, box.Min.Y+y, across)
 				scaled = true
 			}
 			for c := range shape.Channels {
@@ -38,8 +38,8 @@ func cover(to []float32, shape data.Image, picture image.Image) {
 	}
 }
 
-// squeeze scales a line of a picture, each channel by itself.
-func squeeze(line []float32, shape data.Image, picture image.Image, left, y int, across []taps) {
+// resizeLine resizes one line of an image horizontally, channel by channel.
+func resizeLine(line []float32, shape data.Image, picture image.Image, left, y int, across []taps) {
 	for x, t := range across {
 		var red, green, blue float32
 		for k, w := range t.weights {
@@ -54,7 +54,7 @@ func squeeze(line []float32, shape data.Image, picture image.Image, left, y int,
 	}
 }
 
-// colors are a pixel's, from 0 to 255, on black where it is transparent.
+// colors returns a pixel's RGB values, from 0 to 255. Transparent pixels are blended onto black.
 func colors(picture image.Image, x, y int) (red, green, blue float32) {
 	switch p := picture.(type) {
 	case *image.Gray:
@@ -76,7 +76,7 @@ func colors(picture image.Image, x, y int) (red, green, blue float32) {
 	return float32(r) / 257, float32(g) / 257, float32(b) / 257
 }
 
-// taps are the pixels of a picture that one of ours is the mean of.
+// taps holds the source pixels, and their weights, that are averaged into one output pixel.
 type taps struct {
 	from    int
 	weights []float32
@@ -89,10 +89,10 @@ func (t taps) of(pixel int) float32 {
 	return 0
 }
 
-// weigh gives each of n pixels its taps among size, for a scale and the middle part: a triangle
-// around the pixel's centre, as wide as two of its pixels or two of the picture's, whichever are
-// larger. So nothing is left out when a picture becomes smaller.
-func weigh(n, size int, scale float64) []taps {
+// filterTaps returns the taps for n output pixels, for a center crop of size source pixels at the given scale. The
+// filter is a triangle around the pixel's center. Its width is two output pixels or two source pixels, whichever is
+// larger, so downscaling skips no source pixel.
+func filterTaps(n, size int, scale float64) []taps {
 	wide := max(scale, 1)
 	cut := (float64(size) - scale*float64(n)) / 2
 	all := make([]taps, n)

@@ -1,5 +1,4 @@
-// Package mapped reads files where they lie: in the page cache, which the ranks of a host share,
-// without a copy for each.
+// Package mapped memory-maps data files, so that the ranks of a host share one copy in the page cache.
 package mapped
 
 import (
@@ -13,16 +12,15 @@ import (
 	"github.com/gorun-ml/gorun/internal/mirror"
 )
 
-// File is a file's bytes, for reading only. They stay mapped until Close; a data set never
-// closes its files.
+// A File is a read-only mapping of a file. Bytes is valid until Close. Datasets never close their files.
 type File struct {
 	Path  string
 	Bytes []byte
 	unmap func([]byte) error
 }
 
-// Open maps a file, or reads it where files can't be mapped. An object of a store is fetched
-// first. Its error names the file.
+// Open maps a file, or reads it into memory on platforms without mmap. An object in an object store is downloaded
+// first. Errors include the file name.
 func Open(path string) (*File, error) {
 	f := &File{Path: path}
 	local, err := mirror.Local(path)
@@ -39,12 +37,12 @@ func Open(path string) (*File, error) {
 	return f, nil
 }
 
-// Fail is err with the file's name before it, and the file is closed.
+// Fail closes the file and returns err prefixed with the file name.
 func (f *File) Fail(err error) error {
 	return errors.Join(fmt.Errorf("data file %s: %w", f.Path, err), f.Close())
 }
 
-// Close gives the bytes back. Nothing may read them any more.
+// Close unmaps the file. Bytes must not be read afterwards.
 func (f *File) Close() error {
 	if f.unmap == nil {
 		return nil
@@ -54,8 +52,8 @@ func (f *File) Close() error {
 	return unmap(bytes)
 }
 
-// Guard makes an error of the fault that reading a file's bytes ends in where the disk fails,
-// or where the file has been cut off since it was mapped:
+// Guard converts a memory fault in the mapping into an error. Such a fault occurs if the disk fails, or if the file
+// was truncated after it was mapped. Use it as follows:
 //
 //	defer f.Guard(debug.SetPanicOnFault(true), &err)
 func (f *File) Guard(was bool, err *error) {
@@ -71,10 +69,12 @@ func (f *File) Guard(was bool, err *error) {
 	if !ok || !f.holds(fault.Addr()) {
 		panic(p)
 	}
-	*err = fmt.Errorf("data file %s: byte %d can't be read any more: the file was cut off while it was in use, or its disk fails", f.Path, fault.Addr()-f.base())
+	*err = fmt.Errorf("data file %s: byte %d is no longer readable: the file was truncated while in use, or the disk failed",
+		f.Path, fault.Addr()-f.base())
 }
 
-// Forget has the bytes from begin to end no longer count as this process's memory, until they are read again.
+// Forget releases the pages of Bytes[begin:end] from this process's resident memory. They are mapped again when
+// they are next read.
 func (f *File) Forget(begin, end int) { forget(f.Bytes[begin:end]) }
 
 func (f *File) base() uintptr { return uintptr(unsafe.Pointer(unsafe.SliceData(f.Bytes))) }

@@ -61,7 +61,7 @@ func TestGuard(t *testing.T) {
 	if _, err := at(f, 5); err != nil {
 		t.Errorf("what is left can't be read: %v", err)
 	}
-	want := "data file " + path + ": byte 1048575 can't be read any more: the file was cut off"
+	want := "data file " + path + ": byte 1048575 is no longer readable: the file was truncated"
 	if _, err := at(f, 1<<20-1); err == nil || !strings.HasPrefix(err.Error(), want) {
 		t.Errorf("%v, want %s", err, want)
 	}

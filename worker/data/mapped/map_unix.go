@@ -25,11 +25,11 @@ func load(path string) (bytes []byte, unmap func([]byte) error, err error) {
 	}
 	switch size := info.Size(); {
 	case !info.Mode().IsRegular():
-		return nil, nil, errors.New("is not a file: name one")
+		return nil, nil, errors.New("is not a regular file")
 	case size == 0: // can't be mapped
 		return nil, nil, nil
 	case size > math.MaxInt:
-		return nil, nil, fmt.Errorf("has %d bytes, more than this processor can address", size)
+		return nil, nil, fmt.Errorf("has %d bytes, more than this CPU can address", size)
 	default:
 		bytes, err = syscall.Mmap(int(f.Fd()), 0, int(size), syscall.PROT_READ, syscall.MAP_SHARED)
 		return bytes, syscall.Munmap, os.NewSyscallError("mmap", err)
@@ -40,6 +40,6 @@ func forget(part []byte) {
 	page := uintptr(os.Getpagesize())
 	part = part[min(uintptr(len(part)), -uintptr(unsafe.Pointer(unsafe.SliceData(part)))&(page-1)):]
 	if part = part[:uintptr(len(part))&^(page-1)]; len(part) > 0 {
-		_ = unix.Madvise(part, unix.MADV_DONTNEED) // or it goes on counting
+		_ = unix.Madvise(part, unix.MADV_DONTNEED) // on failure the pages just stay resident
 	}
 }

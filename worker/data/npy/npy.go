@@ -1,5 +1,5 @@
-// Package npy opens numpy's files, as numpy.save writes them: a header that says type, order and
-// shape, then the elements. They are mapped into memory, not read.
+// Package npy reads NumPy's .npy files, as written by numpy.save. A file consists of a header with the element
+// type, order and shape, followed by the elements. Files are memory-mapped.
 //
 //	offset  bytes  what
 //	0       6      0x93 "NUMPY"
@@ -8,8 +8,8 @@
 //	10      n      a Python dictionary: {'descr': '<f4', 'fortran_order': False, 'shape': (3, 4), }
 //	10+n    …      the elements
 //
-// An array in Fortran order has its first dimension fastest, so that a sample's numbers lie apart.
-// It is read into memory once, and turned round.
+// In an array in Fortran (column-major) order, a sample's elements are not contiguous. Such an array is read into
+// memory once and converted to row-major order.
 package npy
 
 import (
@@ -40,7 +40,7 @@ var kinds = map[string]data.Kind{
 	"u8": data.Uint64, "i8": data.Int64, "f2": data.Float16, "f4": data.Float32, "f8": data.Float64,
 }
 
-// Open opens a file. Its array's first dimension is the samples.
+// Open opens a .npy file. The array's first dimension indexes the samples.
 func Open(path string) (*data.Array, error) {
 	f, err := mapped.Open(path)
 	if err != nil {
@@ -63,12 +63,12 @@ func open(f *mapped.File) (a *data.Array, err error) {
 	return Parse(f.Bytes)
 }
 
-// within says whether a view is of the whole's end, and no copy.
+// within reports whether view aliases the end of whole, as opposed to being a copy.
 func within(view, whole []byte) bool {
 	return &view[len(view)-1] == &whole[len(whole)-1]
 }
 
-// Parse views the bytes of a file as an array, without copying unless it is in Fortran order.
+// Parse interprets the contents of a .npy file as an array. It copies the data only if it is in Fortran order.
 func Parse(file []byte) (*data.Array, error) {
 	header, rest, err := split(file)
 	if err != nil {
@@ -77,13 +77,13 @@ func Parse(file []byte) (*data.Array, error) {
 	a := &data.Array{Bytes: rest}
 	match := descr.FindSubmatch(header)
 	if match == nil {
-		return nil, fmt.Errorf("the header has no 'descr' of one type: %q: save an array without fields", start(header))
+		return nil, fmt.Errorf("the header has no simple 'descr': %q: save an array without fields", start(header))
 	}
 	text := string(match[1])
 	a.BigEndian = strings.HasPrefix(text, ">")
 	kind, known := kinds[strings.TrimLeft(text, "<>|=")]
 	if !known {
-		return nil, fmt.Errorf("elements of type %q: save integers or floats of at most 8 bytes", text)
+		return nil, fmt.Errorf("unsupported element type %q: save integers or floats of at most 8 bytes", text)
 	}
 	a.Kind = kind
 	if match = order.FindSubmatch(header); match == nil {
@@ -94,12 +94,12 @@ func Parse(file []byte) (*data.Array, error) {
 		return nil, fmt.Errorf("the header has no 'shape': %q", start(header))
 	}
 	for d := range strings.SplitSeq(string(match[1]), ",") {
-		if d = strings.TrimSpace(d); d == "" { // after the last
+		if d = strings.TrimSpace(d); d == "" { // after a trailing comma
 			continue
 		}
 		n, err := strconv.Atoi(d)
 		if err != nil {
-			return nil, fmt.Errorf("the header's shape has the dimension %s", d)
+			return nil, fmt.Errorf("the header's shape has an invalid dimension %s", d)
 		}
 		a.Shape = append(a.Shape, n)
 	}
@@ -108,23 +108,23 @@ func Parse(file []byte) (*data.Array, error) {
 	case err != nil:
 		return nil, err
 	case len(rest) < want:
-		return nil, fmt.Errorf("is cut off: %d bytes after the header, want %d for %v %v", len(rest), want, a.Shape, kind)
+		return nil, fmt.Errorf("is truncated: %d bytes after the header, want %d for %v %v", len(rest), want, a.Shape, kind)
 	case len(rest) > want:
 		return nil, fmt.Errorf("has %d bytes after the header, want %d for %v %v", len(rest), want, a.Shape, kind)
 	}
 	if fortran && len(a.Shape) > 1 {
-		a.Bytes = turned(rest, kind.Size(), a.Shape)
+		a.Bytes = toRowMajor(rest, kind.Size(), a.Shape)
 	}
 	return a, nil
 }
 
-// split is a file's header and what follows it.
+// split splits a file into its header and its data.
 func split(file []byte) (header, rest []byte, err error) {
 	if len(file) == 0 {
 		return nil, nil, errors.New("is empty")
 	}
 	if bytes.HasPrefix(file, []byte("PK")) {
-		return nil, nil, errors.New("is an .npz archive: unzip it, and give one of its arrays")
+		return nil, nil, errors.New("is an .npz archive: unzip it, and pass one of its arrays")
 	}
 	if !bytes.HasPrefix(file, []byte(magic)) {
 		return nil, nil, fmt.Errorf("is not a .npy file: it starts with %x", file[:min(6, len(file))])
@@ -132,11 +132,11 @@ func split(file []byte) (header, rest []byte, err error) {
 	width := 2
 	switch {
 	case len(file) < 12:
-		return nil, nil, fmt.Errorf("is cut off: %d bytes, less than a header has", len(file))
+		return nil, nil, fmt.Errorf("is truncated: %d bytes, too short for a header", len(file))
 	case file[6] == 2 || file[6] == 3:
 		width = 4
 	case file[6] != 1:
-		return nil, nil, fmt.Errorf("is of version %d.%d of the format, which is not known yet: save it with an older numpy", file[6], file[7])
+		return nil, nil, fmt.Errorf("has unsupported format version %d.%d: save it with an older numpy", file[6], file[7])
 	}
 	n := uint64(binary.LittleEndian.Uint16(file[8:]))
 	if width == 4 {
@@ -144,10 +144,10 @@ func split(file []byte) (header, rest []byte, err error) {
 	}
 	rest = file[8+width:]
 	if n > uint64(len(rest)) {
-		return nil, nil, fmt.Errorf("is cut off: %d bytes, the header alone has %d", len(file), n+uint64(8+width))
+		return nil, nil, fmt.Errorf("is truncated: %d bytes, the header alone has %d", len(file), n+uint64(8+width))
 	}
 	return rest[:n], rest[n:], nil
 }
 
-// start is as much of a header as fits in a line.
+// start truncates a header to fit on one line.
 func start(header []byte) []byte { return header[:min(len(header), 80)] }

@@ -76,17 +76,17 @@ func TestRefuses(t *testing.T) {
 		name, want string
 		file       []byte
 	}{
-		{"fields.npy", "the header has no 'descr' of one type", nil},
+		{"fields.npy", "the header has no simple 'descr'", nil},
 		{"scalar.npy", "the shape [] has no samples", nil},
-		{"complex.npy", `elements of type "<c8": save integers or floats`, nil},
+		{"complex.npy", `unsupported element type "<c8": save integers or floats`, nil},
 		{"empty", "is empty", []byte{}},
 		{"archive", "is an .npz archive: unzip it", []byte("PK\x03\x04")},
 		{"text", "is not a .npy file: it starts with 48656c6c6f2c", []byte("Hello, world")},
-		{"short", "is cut off: 8 bytes, less than a header has", whole[:8]},
-		{"header", "is cut off: 100 bytes, the header alone has 128", whole[:100]},
-		{"cut", "is cut off: 23 bytes after the header, want 24 for [2 3] float32", whole[:len(whole)-1]},
+		{"short", "is truncated: 8 bytes, too short for a header", whole[:8]},
+		{"header", "is truncated: 100 bytes, the header alone has 128", whole[:100]},
+		{"cut", "is truncated: 23 bytes after the header, want 24 for [2 3] float32", whole[:len(whole)-1]},
 		{"long", "has 25 bytes after the header, want 24", append(slices.Clone(whole), 0)},
-		{"version", "is of version 9.0 of the format", slices.Concat([]byte(magic+"\x09\x00"), whole[8:])},
+		{"version", "has unsupported format version 9.0", slices.Concat([]byte(magic+"\x09\x00"), whole[8:])},
 		{"order", "the header has no 'fortran_order'", header("{'descr': '<f4', 'shape': (1,)}")},
 		{"shape", "the header has no 'shape'", header("{'descr': '<f4', 'fortran_order': False, 'shape': (-1,)}")},
 		{"huge", "more elements than memory", header("{'descr': '<f4', 'fortran_order': False, 'shape': (4294967296, 4294967296)}")},

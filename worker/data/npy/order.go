@@ -1,16 +1,15 @@
 package npy
 
-// block is how many samples are turned at once, so that the places they are written to stay in the
-// processor's cache.
+// block is the number of samples that are transposed together, so that their destinations stay in the CPU cache.
 const block = 64
 
-// turned is an array whose first dimension is fastest, with its last one fastest.
-func turned(from []byte, size int, shape []int) []byte {
+// toRowMajor converts an array from column-major to row-major order.
+func toRowMajor(from []byte, size int, shape []int) []byte {
 	samples, row := shape[0], 1
 	for _, d := range shape[1:] {
 		row *= d
 	}
-	// at is where the first sample's numbers lie, in the order in which they are wanted.
+	// at holds the source positions of the first sample's elements, in row-major order.
 	at := make([]int, row)
 	for i := range at {
 		rest, stride := i, row*samples

@@ -8,11 +8,11 @@ import (
 	"github.com/parquet-go/parquet-go"
 )
 
-// arrowField is what Arrow's schema says of a column beyond Parquet's own types. pyarrow, polars and
+// arrowField holds the information that the Arrow schema adds to a column's Parquet type. pyarrow, polars and
 // arrow-rs store that schema in the file's metadata, as an IPC message in FlatBuffers (Schema.fbs).
 type arrowField struct {
 	dictionary bool // a pandas category
-	meaning
+	logicalType
 }
 
 // The members of the union Type in Schema.fbs that matter here.
@@ -27,8 +27,8 @@ const (
 	arrowLargeList     = 21
 )
 
-// arrowFields returns the fields of a file's Arrow schema by their columns' names; none if it has no schema.
-// It panics on a damaged one, as the readers of Parquet's own metadata do.
+// arrowFields returns the fields of a file's Arrow schema by column name, or nil if there is no schema. It panics
+// on a corrupt schema, as the readers of Parquet's own metadata do.
 func arrowFields(f *parquet.File) map[string]arrowField {
 	encoded, _ := f.Lookup("ARROW:schema")
 	message, err := base64.StdEncoding.DecodeString(encoded)
@@ -58,7 +58,7 @@ func arrowFields(f *parquet.File) map[string]arrowField {
 				walk(child, name+"."+child.text(0))
 			}
 		default:
-			fields[name] = arrowField{field.slot(4) > 0, arrowMeaning(field)}
+			fields[name] = arrowField{field.slot(4) > 0, arrowLogicalType(field)}
 		}
 	}
 	for _, field := range schema.tables(1) {
@@ -67,28 +67,28 @@ func arrowFields(f *parquet.File) map[string]arrowField {
 	return fields
 }
 
-func arrowMeaning(field flat) meaning {
+func arrowLogicalType(field flat) logicalType {
 	const second, millisecond = 0, 1
 	units := [...]time.Duration{time.Second, time.Millisecond, time.Microsecond, time.Nanosecond}
 	t, ok := field.table(3)
 	if !ok {
-		return meaning{}
+		return logicalType{}
 	}
 	switch field.number(2, 0) {
 	case arrowDuration:
-		return meaning{kind: duration, unit: units[t.number(0, millisecond)]}
+		return logicalType{kind: duration, unit: units[t.number(0, millisecond)]}
 	case arrowTime: // Parquet has a type for all units but seconds
 		if t.number(0, millisecond) == second {
-			return meaning{kind: clock, unit: time.Second}
+			return logicalType{kind: clock, unit: time.Second}
 		}
 	case arrowTimestamp:
-		return meaning{kind: instant, unit: units[t.number(0, second)], zone: zoneOf(t.text(1))}
+		return logicalType{kind: instant, unit: units[t.number(0, second)], zone: zoneOf(t.text(1))}
 	case arrowDate:
 		if t.number(0, millisecond) == millisecond {
-			return meaning{kind: date, perDay: 86400e3}
+			return logicalType{kind: date, perDay: 86400e3}
 		}
 	}
-	return meaning{}
+	return logicalType{}
 }
 
 // zoneOf returns the zone of a name or an offset. It returns nil, which stands for UTC, for an unknown name.
@@ -103,11 +103,12 @@ func zoneOf(name string) *time.Location {
 	return nil
 }
 
-// Declared returns what each leaf holds according to the Arrow schema in the file's metadata, which Leaves
-// and Select ignore. Only that schema knows durations, time zones and some dates and times. A dictionary (a
-// pandas category) holds texts, whatever its values are, and after this call Select reads them as such.
+// Declared returns the type of each leaf according to the Arrow schema in the file's metadata, which Leaves and
+// Select ignore. Only that schema records durations, time zones and some dates and times. A dictionary column (a
+// pandas category) is reported as HoldsTexts regardless of its value type, and after this call Select reads it as
+// text.
 func (c *Cursor) Declared() (holds []Holds, err error) {
-	err = guarded(func() error {
+	err = recovered(func() error {
 		fields, declared := arrowFields(c.footer), make([]column, len(c.columns))
 		for i := range c.columns {
 			a := fields[c.columns[i].name]
@@ -124,7 +125,7 @@ func (c *Cursor) Declared() (holds []Holds, err error) {
 	return holds, err
 }
 
-// SelectDeclared is Select for values as Arrow's schema declares them, instead of the stored integers.
+// SelectDeclared is like Select, but interprets the stored integers as the types that the Arrow schema declares.
 func (c *Cursor) SelectDeclared(leaf int, texts bool) (int, error) {
 	if c.declared == nil {
 		if _, err := c.Declared(); err != nil {
@@ -138,8 +139,8 @@ func (c *Cursor) SelectDeclared(leaf int, texts bool) (int, error) {
 	return selected, err
 }
 
-// refined adds what only Arrow's schema says. Where Parquet has a type of its own, that tells how the
-// values are stored.
+// refined returns c with the information from the Arrow schema added. A Parquet logical type takes precedence,
+// because it determines how the values are stored.
 func (c column) refined(a arrowField) column {
 	stored := c.leaf.Type().Kind()
 	if c.kind == plain && (stored == parquet.Int32 || stored == parquet.Int64) {
@@ -149,7 +150,7 @@ func (c column) refined(a arrowField) column {
 	return c
 }
 
-// flat is a table of FlatBuffers.
+// flat is a FlatBuffers table.
 type flat struct {
 	bytes []byte
 	at    int

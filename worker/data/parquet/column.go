@@ -10,16 +10,16 @@ import (
 	"github.com/parquet-go/parquet-go/format"
 )
 
-// column is one that holds values.
+// column is a leaf column of a Parquet schema.
 type column struct {
 	leaf    *parquet.Column
-	name    string // without what the format puts around the elements of a list
-	path    string // with it
-	element int    // the definition level from which on a list has an element
-	meaning
+	name    string // dotted name, without the wrapper groups around list elements
+	path    string // dotted name, with the wrapper groups
+	element int    // minimum definition level at which a list has an element
+	logicalType
 }
 
-// columnsOf are the columns of a file, in their order.
+// columnsOf returns the leaf columns of a file, in order.
 func columnsOf(f *parquet.File) (all []column) {
 	var walk func(c *parquet.Column, names []string, level, element int)
 	walk = func(c *parquet.Column, names []string, level, element int) {
@@ -30,7 +30,7 @@ func columnsOf(f *parquet.File) (all []column) {
 			element = level
 		}
 		if c.Leaf() {
-			all = append(all, column{leaf: c, name: strings.Join(names, "."), path: strings.Join(c.Path(), "."), element: element, meaning: meaningOf(c.Type())})
+			all = append(all, column{leaf: c, name: strings.Join(names, "."), path: strings.Join(c.Path(), "."), element: element, logicalType: logicalTypeOf(c.Type())})
 			return
 		}
 		inner := c.Columns()
@@ -43,7 +43,7 @@ func columnsOf(f *parquet.File) (all []column) {
 				walk(child, append(names[:len(names):len(names)], child.Name()), level, element)
 				continue
 			}
-			// list.element is the name of the list: the group between them has no other children.
+			// A list's element gets the name of the list, because the group between them has no other children.
 			if between := child.Columns(); !child.Leaf() && len(between) == 1 {
 				walk(between[0], names, level+1, level+1)
 			} else {
@@ -57,7 +57,7 @@ func columnsOf(f *parquet.File) (all []column) {
 	return all
 }
 
-// each calls do for every value of a column, with its row.
+// each calls do for every value of a column, with its row index.
 func (t *Table) each(f *parquet.File, c column, do func(row int, v parquet.Value) error) error {
 	row := -1
 	for _, group := range f.RowGroups() {
@@ -77,12 +77,12 @@ func (t *Table) each(f *parquet.File, c column, do func(row int, v parquet.Value
 		}
 	}
 	if row+1 != t.rows {
-		return fmt.Errorf("column %q has %d values, and the file %d rows", c.name, row+1, t.rows)
+		return fmt.Errorf("column %q has %d values, but the file has %d rows", c.name, row+1, t.rows)
 	}
 	return nil
 }
 
-// values calls do for every value of a part of a column.
+// values calls do for every value of a column chunk.
 func values(chunk parquet.ColumnChunk, do func(parquet.Value) error) (err error) {
 	pages := chunk.Pages()
 	defer func() { err = errors.Join(err, pages.Close()) }()

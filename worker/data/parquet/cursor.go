@@ -9,28 +9,28 @@ import (
 	"github.com/parquet-go/parquet-go"
 )
 
-// Holds is what the values of a column are.
+// Holds is the kind of values in a column.
 type Holds uint8
 
-// What columns hold. As numbers, dates are days since 1970, and times are seconds since then.
+// The kinds of values. When read as numbers, dates are days since 1970 and times are seconds since 1970.
 const (
 	HoldsNumbers Holds = iota
 	HoldsBooleans
 	HoldsDates
 	HoldsTimes
 	HoldsTexts
-	HoldsDurations // only by Cursor.Declared; as numbers, they are seconds
+	HoldsDurations // reported only by Cursor.Declared; in seconds when read as numbers
 )
 
-// Leaf describes a column that holds values.
+// A Leaf describes a leaf column of a Parquet schema.
 type Leaf struct {
 	Name  string
 	Holds Holds
-	List  int // how many values its first list has; 0 where a row has one value
+	List  int // length of the column's first list; 0 if it is not a list column
 }
 
-// Cursor reads some columns of a file, a few rows at a time. It keeps a page of each in memory.
-// Its errors leave it to the caller to name the file.
+// A Cursor streams selected columns of a Parquet file, a few rows at a time. It keeps one page of each column in
+// memory. Its errors do not include the file name.
 type Cursor struct {
 	Leaves []Leaf
 	Rows   int
@@ -39,24 +39,24 @@ type Cursor struct {
 	footer   *parquet.File
 	groups   []parquet.RowGroup
 	columns  []column
-	declared []column // the columns as Arrow's schema has them, once Declared was called
+	declared []column // the columns with their Arrow types; set by Declared
 	streams  []*stream
-	row      int // the next one
+	row      int // index of the next row
 }
 
-// OpenCursor opens a file of this host.
+// OpenCursor opens a local Parquet file.
 func OpenCursor(path string) (*Cursor, error) {
 	file, f, err := openFile(path)
 	if err != nil {
 		return nil, err
 	}
 	c := &Cursor{file: file, footer: f}
-	if err := guarded(func() error {
+	if err := recovered(func() error {
 		c.groups, c.columns = f.RowGroups(), columnsOf(f)
 		for _, g := range c.groups {
 			c.Rows += int(g.NumRows())
 			if g.NumRows() < 0 || c.Rows < 0 {
-				return errors.New("is damaged: it counts fewer rows than none")
+				return errors.New("is damaged: its row count is negative")
 			}
 		}
 		for _, column := range c.columns {
@@ -99,7 +99,8 @@ func (c column) holds() Holds {
 // TimeOfDay reports whether a leaf has Parquet's type TIME. As numbers, its values are seconds since midnight.
 func (c *Cursor) TimeOfDay(leaf int) bool { return c.columns[leaf].kind == clock }
 
-// firstList is the length of the first list that has any values, or else 1; 0 for a column without lists.
+// firstList returns the length of the first non-empty list, 1 if all lists are empty, or 0 if c is not a list
+// column.
 func (c column) firstList(groups []parquet.RowGroup) (length int, err error) {
 	if c.leaf.MaxRepetitionLevel() == 0 {
 		return 0, nil
@@ -121,8 +122,8 @@ func (c column) firstList(groups []parquet.RowGroup) (length int, err error) {
 	return max(length, 1), err
 }
 
-// Select has a leaf read, as texts or as numbers. It returns the number by which Numbers or Texts has it.
-// Seek must follow.
+// Select adds a leaf to the columns that Read decodes, as text or as numbers. It returns the index to pass to
+// Numbers or Texts. Call Seek after Select and before Read.
 func (c *Cursor) Select(leaf int, texts bool) (int, error) {
 	l := c.Leaves[leaf]
 	if l.List > 0 && (texts || l.Holds == HoldsTexts) {
@@ -132,7 +133,7 @@ func (c *Cursor) Select(leaf int, texts bool) (int, error) {
 	return len(c.streams) - 1, nil
 }
 
-// Seek has Read go on at a row. That takes as long as reading the row group up to there.
+// Seek sets the row at which Read continues. It costs as much as reading the row group up to that row.
 func (c *Cursor) Seek(row int) error {
 	groups := c.groups
 	for c.row = 0; len(groups) > 0 && c.row+int(groups[0].NumRows()) <= row; groups = groups[1:] {
@@ -150,11 +151,11 @@ func (c *Cursor) Seek(row int) error {
 	return nil
 }
 
-// Read reads the next rows, and returns how many: fewer than asked for at the end of the file.
+// Read decodes the next rows and returns their count, which is less than requested at the end of the file.
 func (c *Cursor) Read(rows int) (int, error) {
 	rows = min(rows, c.Rows-c.row)
 	c.row += rows
-	return rows, guarded(func() error {
+	return rows, recovered(func() error {
 		for _, s := range c.streams {
 			if err := s.advance(rows); err != nil {
 				return fmt.Errorf("column %q: %w", s.name, err)
@@ -164,14 +165,15 @@ func (c *Cursor) Read(rows int) (int, error) {
 	})
 }
 
-// Numbers are those of the rows that were read last, list after list, with NaN for none. They are valid
-// until the next Read.
+// Numbers returns a selected column's values for the rows of the last Read. Lists are concatenated, and nulls are
+// NaN. The slice is valid until the next Read.
 func (c *Cursor) Numbers(selected int) []float32 {
 	s := c.streams[selected]
 	return s.numbers[s.from*s.width : s.to*s.width]
 }
 
-// Texts are those of the rows that were read last, with "" for none. They are valid until the next Read.
+// Texts returns a selected column's values for the rows of the last Read. Nulls are "". The slice is valid until
+// the next Read.
 func (c *Cursor) Texts(selected int) []string {
 	s := c.streams[selected]
 	return s.words[s.from:s.to]

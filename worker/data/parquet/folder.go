@@ -10,8 +10,8 @@ import (
 	"github.com/gorun-ml/gorun/worker/data"
 )
 
-// openFolder opens the files of a folder, in the order of their names. Like Spark and Arrow, it skips
-// those that begin with a dot or an underscore.
+// openFolder opens the files of a directory, sorted by name. Like Spark and Arrow, it skips files whose names begin
+// with a dot or an underscore.
 func (t *Table) openFolder() error {
 	entries, err := os.ReadDir(t.local)
 	if err != nil {
@@ -34,12 +34,12 @@ func (t *Table) openFolder() error {
 		t.parts = append(t.parts, part)
 	}
 	if t.parts == nil {
-		return t.fail(errors.New("is a folder without rows: want files that end with .parquet in it"))
+		return t.fail(errors.New("is a directory without rows: it must contain .parquet files"))
 	}
 	return nil
 }
 
-// joined is the numbers of all files of a folder.
+// joined reads numeric columns from all files of a directory and concatenates their rows.
 func (t *Table) joined(names []string, gaps bool) (all *data.Numbers, err error) {
 	for _, part := range t.parts {
 		n, err := part.numbers(names, gaps)
@@ -49,7 +49,7 @@ func (t *Table) joined(names []string, gaps bool) (all *data.Numbers, err error)
 		case all == nil:
 			all = n
 		case n.Each != all.Each:
-			return nil, part.fail(fmt.Errorf("has %d numbers a row, and the files before it have %d", n.Each, all.Each))
+			return nil, part.fail(fmt.Errorf("has %d values per row, but the files before it have %d", n.Each, all.Each))
 		default:
 			all.Values = append(all.Values, n.Values...)
 		}

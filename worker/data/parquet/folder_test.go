@@ -12,7 +12,7 @@ import (
 
 func TestTheFilesOfAFolderAreOneTable(t *testing.T) {
 	dir := t.TempDir()
-	if _, err := Open(dir); err == nil || !strings.Contains(err.Error(), "is a folder without rows") {
+	if _, err := Open(dir); err == nil || !strings.Contains(err.Error(), "is a directory without rows") {
 		t.Errorf("an empty folder: %v", err)
 	}
 	for name, rows := range map[string][][]any{"a": {{1.0, "dog"}}, "b": nil, "c": {{2.0, "cat"}}, ".draft": {{3.0, "ant"}}} {

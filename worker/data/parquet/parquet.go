@@ -1,12 +1,12 @@
-// Package parquet reads tables of numbers and classes from Parquet files:
+// Package parquet reads numeric and class columns from Parquet files:
 //
 //	table, err := parquet.Open("flowers.parquet")
 //	x, err := table.Numbers("sepal length", "sepal width")
 //	y, err := table.Classes("species")
 //	set, err := data.New(x, y)
 //
-// Columns are packed, so they are unpacked once, and kept in memory as float32. A column whose rows
-// are lists of as many numbers each, as embeddings are, gives all of them.
+// Parquet columns are compressed, so they are decoded once and kept in memory as float32. A column of equal-length
+// lists, such as embeddings, contributes all elements of each list.
 package parquet
 
 import (
@@ -25,19 +25,19 @@ import (
 	"github.com/gorun-ml/gorun/worker/data"
 )
 
-// Table is a file, or a folder of files, whose columns have names. One inside of another is called
+// A Table is a Parquet file, or a directory of Parquet files, with named columns. A nested column is named
 // outer.inner.
 type Table struct {
 	path  string
-	local string // where it is on this host
+	local string // path on this host
 	names []string
 	rows  int
-	parts []*Table // the files of a folder
+	parts []*Table // the files, if the table is a directory
 }
 
 var errNoRows = errors.New("has no rows")
 
-// Open reads what a file says of itself. The .parquet files of a folder are one table.
+// Open reads the metadata of a Parquet file. If path is a directory, its .parquet files form one table.
 func Open(path string) (*Table, error) {
 	t := &Table{path: path}
 	var err error
@@ -54,7 +54,7 @@ func Open(path string) (*Table, error) {
 		for _, c := range columnsOf(f) {
 			t.names = append(t.names, c.name)
 		}
-		for _, g := range f.RowGroups() { // some writers leave their sum out
+		for _, g := range f.RowGroups() { // some writers omit the total row count
 			t.rows += int(g.NumRows())
 		}
 		if t.rows < 1 {
@@ -68,16 +68,17 @@ func Open(path string) (*Table, error) {
 	return t, nil
 }
 
-// Names are those of the columns.
+// Names returns the column names.
 func (t *Table) Names() []string { return slices.Clone(t.names) }
 
-// Numbers are columns of numbers, side by side; all, if none is named. Dates are days since 1970,
-// times are seconds: since 1970, or of their day. Durations are the stored integers.
+// Numbers reads the named numeric columns into one data column. With no arguments, it reads all columns. Dates are
+// converted to days since 1970, timestamps to seconds since 1970, and times of day to seconds since midnight.
+// Durations are the stored integers.
 func (t *Table) Numbers(columns ...string) (*data.Numbers, error) {
 	return t.numbers(columns, false)
 }
 
-// NumbersOrNaN are columns of numbers, with NaN where one is missing. Give them to data.Fill.
+// NumbersOrNaN is like Numbers, but returns NaN for missing values. Use data.Fill to replace them.
 func (t *Table) NumbersOrNaN(columns ...string) (*data.Numbers, error) {
 	return t.numbers(columns, true)
 }
@@ -94,7 +95,7 @@ func (t *Table) numbers(names []string, gaps bool) (n *data.Numbers, err error) 
 		if err != nil {
 			return err
 		}
-		// Lists come first: they tell how many numbers a row has.
+		// List columns are read first, because they determine the width of a row.
 		n = &data.Numbers{}
 		lists := make([]lists, len(columns))
 		for i, c := range columns {
@@ -117,7 +118,7 @@ func (t *Table) numbers(names []string, gaps bool) (n *data.Numbers, err error) 
 		for i, c := range columns {
 			at := first
 			put := func(values ...float32) {
-				if at-first >= len(n.Values) { // grows with what is there, whatever the file says
+				if at-first >= len(n.Values) { // grow with the actual data, without trusting the file's row count
 					n.Values = append(n.Values, make([]float32, n.Each)...)
 				}
 				copy(n.Values[at:], values)
@@ -144,9 +145,9 @@ func (t *Table) numbers(names []string, gaps bool) (n *data.Numbers, err error) 
 	return n, nil
 }
 
-// Classes are the values of a column, as texts, numbered by their place in names or, without any,
-// in the order of all that occur. Name the training set's classes to read those of a test set. A
-// missing value is a class only if "" is among the names.
+// Classes reads a column of labels as text and converts each to its index in names. If names is empty, the classes
+// are the column's distinct labels, sorted as by data.ClassNames. To read a test set, pass the class names of the
+// training set. A missing value is a valid class only if names contains "".
 func (t *Table) Classes(column string, names ...string) (*data.Classes, error) {
 	texts, err := t.texts(column, names)
 	if err != nil {
@@ -162,7 +163,7 @@ func (t *Table) Classes(column string, names ...string) (*data.Classes, error) {
 	return c, nil
 }
 
-// texts are the values of a column that holds classes.
+// texts returns the labels in a class column.
 func (t *Table) texts(column string, names []string) (texts []string, err error) {
 	for _, part := range t.parts {
 		more, err := part.texts(column, names)
@@ -180,7 +181,7 @@ func (t *Table) texts(column string, names []string) (texts []string, err error)
 			return err
 		}
 		if found[0].leaf.MaxRepetitionLevel() > 0 {
-			return fmt.Errorf("column %q has lists: want one value a row", column)
+			return fmt.Errorf("column %q has lists: want one value per row", column)
 		}
 		return t.each(f, found[0], func(_ int, v parquet.Value) (err error) {
 			value := ""
@@ -190,7 +191,7 @@ func (t *Table) texts(column string, names []string) (texts []string, err error)
 				}
 			}
 			if text.NoClass(value) && !slices.Contains(names, value) {
-				return errors.New("is missing: fill it in, remove the row, or name \"\" among the classes")
+				return errors.New("is missing: fill it in, remove the row, or add \"\" to the class list")
 			}
 			texts = append(texts, value)
 			return nil
@@ -199,19 +200,19 @@ func (t *Table) texts(column string, names []string) (texts []string, err error)
 	return texts, err
 }
 
-// lists are the numbers of a column whose rows have several each.
+// lists holds the values of a list column.
 type lists struct {
 	width  int
 	values []float32
 }
 
-// listError names the row itself, which ends where the next one begins.
+// listError is an error that already names its row. A bad list is detected only when the next row begins.
 type listError struct{ error }
 
-// read reads them. A row without a list has as many missing numbers as the others have.
+// read reads a list column. If gaps is set, a row without a list gets one NaN per element.
 func (l *lists) read(t *Table, f *parquet.File, c column, gaps bool) error {
 	l.width = 0
-	early, length, rows := 0, 0, 0 // rows before the first list, and what the last one has
+	early, length, rows := 0, 0, 0 // rows before the first list, length of the current list, and rows seen
 	end := func() error {
 		none := length == 0
 		switch {
@@ -228,7 +229,8 @@ func (l *lists) read(t *Table, f *parquet.File, c column, gaps bool) error {
 			l.values = append(nans(early*length), l.values...)
 		}
 		if none && !gaps || length != l.width {
-			return listError{fmt.Errorf("row %d, column %q has lists: want one value a row, or as many in each, not %d and %d", rows-1, c.name, l.width, length)}
+			return listError{fmt.Errorf("row %d, column %q has lists: want one value per row, or lists of equal length, not %d and %d",
+				rows-1, c.name, l.width, length)}
 		}
 		return nil
 	}
@@ -253,7 +255,7 @@ func (l *lists) read(t *Table, f *parquet.File, c column, gaps bool) error {
 		return err
 	}
 	if l.width == 0 {
-		return fmt.Errorf("column %q has empty lists only: leave it out", c.name)
+		return fmt.Errorf("column %q has only empty lists: omit it", c.name)
 	}
 	return nil
 }
@@ -266,7 +268,7 @@ func nans(n int) []float32 {
 	return x
 }
 
-// find is the columns of some names.
+// find returns the named columns.
 func (t *Table) find(f *parquet.File, names []string) (found []column, err error) {
 	all := columnsOf(f)
 	for _, name := range names {
@@ -282,23 +284,23 @@ func (t *Table) find(f *parquet.File, names []string) (found []column, err error
 	return found, nil
 }
 
-// empties is a codec that takes no bytes for nothing, as Spark writes a page without values.
-type empties struct{ compress.Codec }
+// emptyTolerantCodec is a codec that accepts empty input, which Spark writes for a page without values.
+type emptyTolerantCodec struct{ compress.Codec }
 
-// Decode unpacks a page.
-func (e empties) Decode(to, from []byte) ([]byte, error) {
+// Decode decompresses a page.
+func (e emptyTolerantCodec) Decode(to, from []byte) ([]byte, error) {
 	if len(from) == 0 {
 		return to[:0], nil
 	}
 	return e.Codec.Decode(to, from)
 }
 
-// open opens the file for read.
+// open opens the file and passes it to read.
 func (t *Table) open(read func(*parquet.File) error) error {
 	file, f, err := openFile(t.local)
 	if err == nil {
 		defer file.Close()
-		err = guarded(func() error { return read(f) })
+		err = recovered(func() error { return read(f) })
 	}
 	if err != nil {
 		return t.fail(err)
@@ -306,8 +308,8 @@ func (t *Table) open(read func(*parquet.File) error) error {
 	return nil
 }
 
-// guarded calls do. A damaged file may make the format's reader panic.
-func guarded(do func() error) (err error) {
+// recovered calls do and converts a panic to an error. A corrupt file can make the Parquet reader panic.
+func recovered(do func() error) (err error) {
 	defer func() {
 		if p := recover(); p != nil {
 			err = fmt.Errorf("is damaged: %v", p)
@@ -316,7 +318,7 @@ func guarded(do func() error) (err error) {
 	return do()
 }
 
-// openFile reads what a file says of itself. The caller closes it.
+// openFile opens a file and reads its metadata. The caller must close the file.
 func openFile(path string) (file *os.File, f *parquet.File, err error) {
 	if file, err = os.Open(path); err != nil {
 		var p *os.PathError
@@ -325,18 +327,18 @@ func openFile(path string) (file *os.File, f *parquet.File, err error) {
 		}
 		return nil, nil, err
 	}
-	if err := guarded(func() error {
+	if err := recovered(func() error {
 		info, err := file.Stat()
 		if err != nil {
 			return err
 		}
 		var codecs []compress.Codec
 		for _, c := range []format.CompressionCodec{format.Snappy, format.Gzip, format.Brotli, format.Zstd, format.Lz4, format.Lz4Raw} {
-			codecs = append(codecs, empties{parquet.LookupCompressionCodec(c)})
+			codecs = append(codecs, emptyTolerantCodec{parquet.LookupCompressionCodec(c)})
 		}
 		f, err = parquet.OpenFile(file, info.Size(), parquet.SkipPageIndex(true), parquet.SkipBloomFilters(true), parquet.FileCompressionCodecs(codecs...))
 		if err != nil {
-			return fmt.Errorf("is no Parquet file, or damaged: %w", err)
+			return fmt.Errorf("is not a Parquet file, or is damaged: %w", err)
 		}
 		return nil
 	}); err != nil {

@@ -223,7 +223,7 @@ func TestLists(t *testing.T) {
 		t.Errorf("%v (%v)", y, err)
 	}
 	_, err = write(row{1, []float32{1, 2}, nil, noon}, row{2, []float32{1}, nil, noon}).Numbers("vector")
-	if err == nil || !strings.Contains(err.Error(), `row 1, column "vector" has lists: want one value a row, or as many in each, not 2 and 1`) {
+	if err == nil || !strings.Contains(err.Error(), `row 1, column "vector" has lists: want one value per row, or lists of equal length, not 2 and 1`) {
 		t.Error(err)
 	}
 }
@@ -248,15 +248,15 @@ func TestRefuses(t *testing.T) {
 		ask        func(*Table) error
 	}{
 		{whole, `row 3000, column "height": is missing`, numbers("height")},
-		{whole, `row 4000, column "length": NaN is no number`, numbers("count", "length")},
-		{whole, `row 0, column "species": holds no numbers: ask for its Classes`, numbers("species")},
-		{whole, `row 0, column "length": holds neither texts nor whole numbers`, classes("length")},
-		{whole, `row 2, column "species": "oak" is none of the 2 classes`, classes("species", "lily", "rose")},
+		{whole, `row 4000, column "length": NaN is not a finite float32`, numbers("count", "length")},
+		{whole, `row 0, column "species": is not numeric: read the column with Classes`, numbers("species")},
+		{whole, `row 0, column "length": cannot be a class`, classes("length")},
+		{whole, `row 2, column "species": "oak" is not one of the 2 classes`, classes("species", "lily", "rose")},
 		{whole, `has no column "depth", only ["length" "count"`, numbers("depth")},
-		{"testdata/empty_list.parquet", "has lists: want one value a row", numbers()},
-		{put(t, []byte("Hello, world")), "is no Parquet file, or damaged", numbers()},
-		{put(t, nil), "is no Parquet file, or damaged", numbers()},
-		{put(t, bytes[:len(bytes)/2]), "is no Parquet file, or damaged", numbers()},
+		{"testdata/empty_list.parquet", "has lists: want one value per row", numbers()},
+		{put(t, []byte("Hello, world")), "is not a Parquet file, or is damaged", numbers()},
+		{put(t, nil), "is not a Parquet file, or is damaged", numbers()},
+		{put(t, bytes[:len(bytes)/2]), "is not a Parquet file, or is damaged", numbers()},
 		{filepath.Join(t.TempDir(), "none"), "no such file or directory", numbers()},
 	} {
 		table, err := Open(c.path)

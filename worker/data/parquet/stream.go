@@ -10,23 +10,23 @@ import (
 	"github.com/parquet-go/parquet-go"
 )
 
-// stream unpacks one column, page by page.
+// stream decodes one column, page by page.
 type stream struct {
 	column
-	width int // values a row
+	width int // values per row
 	texts bool
 
-	groups []parquet.RowGroup // that are yet to begin
-	pages  parquet.Pages      // of the one at hand; nil between two
+	groups []parquet.RowGroup // not yet started
+	pages  parquet.Pages      // of the current row group; nil between groups
 
 	numbers  []float32
 	words    []string
-	from, to int // the rows of those that were read last
-	ready    int // whole rows among them
-	row      int // number in the file of the one after those
+	from, to int // the buffered rows that the last Read returned
+	ready    int // number of complete rows in the buffer
+	row      int // file index of the row after the complete rows
 
-	listed bool // a row of lists has begun
-	length int  // values that it has so far
+	listed bool // a list is in progress
+	length int  // its length so far
 
 	asNumbers decoder[float32]
 	asWords   decoder[string]
@@ -34,12 +34,12 @@ type stream struct {
 
 func (s *stream) close() {
 	if s.pages != nil {
-		s.pages.Close() // it was only read
+		s.pages.Close() // read-only, so the error doesn't matter
 		s.pages = nil
 	}
 }
 
-// advance has from and to mean the next rows.
+// advance moves from and to over the next rows, and decodes more pages as needed.
 func (s *stream) advance(rows int) error {
 	if s.to+rows > s.ready {
 		if s.texts {
@@ -115,7 +115,7 @@ func (s *stream) take(page parquet.Page) error {
 	return nil
 }
 
-// endList ends a row. One without a list has as many missing numbers as the others have.
+// endList completes the current row. A row without a list gets one NaN per element.
 func (s *stream) endList() error {
 	switch {
 	case !s.listed:
@@ -129,7 +129,7 @@ func (s *stream) endList() error {
 	return nil
 }
 
-// spread appends values to out, and none for each level that isn't full.
+// spread appends values to out, and inserts none for each definition level that marks a null.
 func spread[T any](out, values []T, levels []byte, full byte, none T) []T {
 	if len(levels) <= len(values) {
 		return append(out, values...)
@@ -144,7 +144,7 @@ func spread[T any](out, values []T, levels []byte, full byte, none T) []T {
 	return out
 }
 
-// pageNumbers are the values of a page that are not null. Floats need no look at each.
+// pageNumbers returns the non-null values of a page. Plain float pages are converted in bulk.
 func (s *stream) pageNumbers(page parquet.Page) ([]float32, error) {
 	kind := s.leaf.Type().Kind()
 	if page.Dictionary() != nil || kind != parquet.Float && kind != parquet.Double {
@@ -162,7 +162,7 @@ func (s *stream) pageNumbers(page parquet.Page) ([]float32, error) {
 	return out, nil
 }
 
-// float is number, which may be infinite.
+// float is like number, but allows infinities.
 func (s *stream) float(v parquet.Value) (float32, error) {
 	switch v.Kind() {
 	case parquet.Float:
@@ -173,7 +173,7 @@ func (s *stream) float(v parquet.Value) (float32, error) {
 	return s.number(v, true)
 }
 
-// word is text, also of a float.
+// word is like text, but also formats floats.
 func (s *stream) word(v parquet.Value) (string, error) {
 	switch v.Kind() {
 	case parquet.Float:
@@ -184,7 +184,7 @@ func (s *stream) word(v parquet.Value) (string, error) {
 	return s.text(v)
 }
 
-// decoder converts the values of pages, and those of a dictionary only once.
+// decoder converts the values of pages. It converts each dictionary only once.
 type decoder[T any] struct {
 	dictionary      parquet.Dictionary
 	entries, values []T

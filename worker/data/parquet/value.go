@@ -18,15 +18,15 @@ import (
 	"github.com/gorun-ml/gorun/kernels"
 )
 
-// meaning is what a column's values stand for, beside their type.
-type meaning struct {
+// logicalType describes how to interpret a column's physical values.
+type logicalType struct {
 	kind   kind
 	scale  int            // of decimals: digits after the point
 	unit   time.Duration  // of times
 	perDay int64          // of dates that are not stored as days
-	zone   *time.Location // in which an instant is spelt; nil for UTC
+	zone   *time.Location // time zone for formatting an instant; nil for UTC
 
-	category bool // Arrow declares a dictionary, so even a float has a text
+	category bool // Arrow declares a dictionary, so even floats can be read as text
 }
 
 type kind uint8
@@ -43,42 +43,42 @@ const (
 	duration
 )
 
-func meaningOf(t parquet.Type) meaning {
+func logicalTypeOf(t parquet.Type) logicalType {
 	logical := t.LogicalType()
 	if logical == nil {
-		if t.Kind() == parquet.Int96 { // which only holds times
-			return meaning{kind: instant, unit: time.Nanosecond}
+		if t.Kind() == parquet.Int96 { // Int96 is used only for timestamps
+			return logicalType{kind: instant, unit: time.Nanosecond}
 		}
-		return meaning{}
+		return logicalType{}
 	}
 	switch l := logical.Value.(type) {
 	case *format.IntType:
 		if !l.IsSigned {
-			return meaning{kind: unsigned}
+			return logicalType{kind: unsigned}
 		}
 	case *format.DecimalType:
-		return meaning{kind: decimal, scale: int(l.Scale)}
+		return logicalType{kind: decimal, scale: int(l.Scale)}
 	case *format.DateType:
-		return meaning{kind: date}
+		return logicalType{kind: date}
 	case *format.TimeType:
-		return meaning{kind: clock, unit: l.Unit.Value.Duration()}
+		return logicalType{kind: clock, unit: l.Unit.Value.Duration()}
 	case *format.TimestampType:
-		return meaning{kind: instant, unit: l.Unit.Value.Duration()}
+		return logicalType{kind: instant, unit: l.Unit.Value.Duration()}
 	case *format.Float16Type:
-		return meaning{kind: half}
+		return logicalType{kind: half}
 	case *format.UUIDType:
-		return meaning{kind: uuid}
+		return logicalType{kind: uuid}
 	}
-	return meaning{}
+	return logicalType{}
 }
 
-// number is a value that float32 has, or NaN for none if there may be gaps.
-func (m meaning) number(v parquet.Value, gaps bool) (float32, error) {
+// number converts a value to float32. If gaps is set, a null becomes NaN.
+func (m logicalType) number(v parquet.Value, gaps bool) (float32, error) {
 	if v.IsNull() {
 		if gaps {
 			return float32(math.NaN()), nil
 		}
-		return 0, errors.New("is missing: fill it in, leave the column out, or read it by NumbersOrNaN and data.Fill")
+		return 0, errors.New("is missing: fill it in, omit the column, or read it with NumbersOrNaN and data.Fill")
 	}
 	var x float64
 	switch v.Kind() {
@@ -98,7 +98,7 @@ func (m meaning) number(v parquet.Value, gaps bool) (float32, error) {
 			x /= float64(m.perDay)
 		}
 	case parquet.Int96:
-		t := moment(v)
+		t := int96Time(v)
 		x = float64(t.Unix()) + float64(t.Nanosecond())/1e9
 	case parquet.Float:
 		x = float64(v.Float())
@@ -112,7 +112,7 @@ func (m meaning) number(v parquet.Value, gaps bool) (float32, error) {
 		case m.kind == decimal:
 			x, _ = new(big.Float).SetInt(integer(b)).Float64()
 		default:
-			return 0, errors.New("holds no numbers: ask for its Classes, or leave it out")
+			return 0, errors.New("is not numeric: read the column with Classes, or omit it")
 		}
 	}
 	if m.kind == decimal {
@@ -122,7 +122,7 @@ func (m meaning) number(v parquet.Value, gaps bool) (float32, error) {
 		return float32(x), nil
 	}
 	if math.IsNaN(x) || math.Abs(x) > math.MaxFloat32 {
-		return 0, fmt.Errorf("%v is no number that float32 has", x)
+		return 0, fmt.Errorf("%v is not a finite float32 value", x)
 	}
 	return float32(x), nil
 }
@@ -141,7 +141,7 @@ func positive(v parquet.Value) uint64 {
 	return v.Uint64()
 }
 
-// integer is a number of any size, as two's complement, highest byte first.
+// integer decodes a big-endian two's complement integer of any size.
 func integer(b []byte) *big.Int {
 	x := new(big.Int).SetBytes(b)
 	if len(b) > 0 && b[0] >= 0x80 {
@@ -150,16 +150,16 @@ func integer(b []byte) *big.Int {
 	return x
 }
 
-// moment is a time as Impala and older Sparks write it: nanoseconds of a day, and the day's number
-// in the Julian calendar.
-func moment(v parquet.Value) time.Time {
+// int96Time decodes a timestamp in the format of Impala and older versions of Spark: nanoseconds within the day,
+// and the Julian day number.
+func int96Time(v parquet.Value) time.Time {
 	const epoch = 2440588 // 1970-01-01
 	t := v.Int96()
 	return time.Unix((int64(t[2])-epoch)*86400, int64(t[1])<<32|int64(t[0])).UTC()
 }
 
-// text is a value as people write it.
-func (m meaning) text(v parquet.Value) (string, error) {
+// text formats a value as a string.
+func (m logicalType) text(v parquet.Value) (string, error) {
 	switch v.Kind() {
 	case parquet.ByteArray, parquet.FixedLenByteArray:
 		b := v.ByteArray()
@@ -174,7 +174,7 @@ func (m meaning) text(v parquet.Value) (string, error) {
 	case parquet.Boolean:
 		return strconv.FormatBool(v.Boolean()), nil
 	case parquet.Int96:
-		return moment(v).Format(seconds), nil
+		return int96Time(v).Format(seconds), nil
 	case parquet.Int32, parquet.Int64:
 		x := whole(v)
 		switch m.kind {
@@ -206,13 +206,13 @@ func (m meaning) text(v parquet.Value) (string, error) {
 			return strconv.FormatFloat(v.Double(), 'f', -1, 64), nil
 		}
 	}
-	return "", errors.New("holds neither texts nor whole numbers, which classes could be")
+	return "", errors.New("cannot be a class: want a string or an integer")
 }
 
-// seconds is a time with as many digits as it needs.
+// seconds is the layout for timestamps. It omits trailing zeros in the fraction.
 const seconds = "2006-01-02 15:04:05.999999999"
 
-// point puts a point before the last digits of a whole number.
+// point inserts a decimal point before the last scale digits of an integer.
 func point(digits string, scale int) string {
 	if scale <= 0 {
 		return digits + strings.Repeat("0", -scale)

@@ -7,19 +7,19 @@ import (
 	"github.com/parquet-go/parquet-go"
 )
 
-// Column is one of a file that is written: Zero is a value of the Go type of its numbers or texts.
+// A Column describes a column for a Writer. Zero is any value of the column's Go type.
 type Column struct {
 	Name string
 	Zero any
 }
 
-// Writer writes a file row by row.
+// A Writer writes a Parquet file row by row.
 type Writer struct {
 	to  *parquet.GenericWriter[any]
 	row parquet.Row
 }
 
-// ordered is a group whose columns stay in their order, where a Group's are sorted by name.
+// ordered is a group that keeps the order of its columns. A parquet.Group sorts them by name.
 type ordered struct {
 	parquet.Group
 	fields []parquet.Field
@@ -27,7 +27,7 @@ type ordered struct {
 
 func (o ordered) Fields() []parquet.Field { return o.fields }
 
-// NewWriter begins a file.
+// NewWriter returns a Writer that writes a file with the given columns.
 func NewWriter(to io.Writer, columns []Column) (*Writer, error) {
 	group, at := make(parquet.Group), make(map[string]int)
 	for i, c := range columns {
@@ -36,7 +36,7 @@ func NewWriter(to io.Writer, columns []Column) (*Writer, error) {
 			return nil, fmt.Errorf("column %q: %w", c.Name, err)
 		}
 		if _, twice := at[c.Name]; twice {
-			return nil, fmt.Errorf("two columns are called %q", c.Name)
+			return nil, fmt.Errorf("two columns are named %q", c.Name)
 		}
 		group[c.Name], at[c.Name] = node, i
 	}
@@ -67,10 +67,10 @@ func node(zero any) (parquet.Node, error) {
 	case string:
 		return parquet.String(), nil
 	}
-	return nil, fmt.Errorf("values of %T are not written", zero)
+	return nil, fmt.Errorf("cannot write values of type %T", zero)
 }
 
-// Write adds a row, whose values have their columns' types.
+// Write adds a row. Each value must have the type of its column.
 func (w *Writer) Write(values []any) error {
 	for i, v := range values {
 		w.row[i] = parquet.ValueOf(v).Level(0, 0, i)
@@ -79,5 +79,5 @@ func (w *Writer) Write(values []any) error {
 	return err
 }
 
-// Close writes what is left.
+// Close flushes the buffered rows and writes the file's footer.
 func (w *Writer) Close() error { return w.to.Close() }

@@ -1,6 +1,6 @@
-// Package safetensors opens files of named tensors (https://huggingface.co/docs/safetensors), of
-// which each may be a column: its first dimension is the samples. Such a file may be written by
-// gorun, too. It is mapped into memory, not read.
+// Package safetensors reads datasets from safetensors files (https://huggingface.co/docs/safetensors), including
+// files that gorun has written. Each tensor can serve as a column, with its first dimension indexing the samples.
+// Files are memory-mapped.
 package safetensors
 
 import (
@@ -20,13 +20,13 @@ var kinds = map[kernels.Type]data.Kind{
 	kernels.Int8: data.Int8, kernels.Int32: data.Int32, kernels.Int64: data.Int64, kernels.Uint8: data.Uint8,
 }
 
-// File is a file's tensors.
+// A File is an open safetensors file.
 type File struct {
 	file   *mapped.File
 	places map[string]checkpoint.Place
 }
 
-// Open opens a file.
+// Open memory-maps a safetensors file and reads its header.
 func Open(path string) (*File, error) {
 	f, err := mapped.Open(path)
 	if err != nil {
@@ -48,10 +48,10 @@ func open(f *mapped.File) (places []checkpoint.Place, err error) {
 	return checkpoint.Places(f.Bytes)
 }
 
-// Names are those of the tensors, sorted.
+// Names returns the sorted names of the tensors.
 func (f *File) Names() []string { return slices.Sorted(maps.Keys(f.places)) }
 
-// Tensor is the tensor of a name.
+// Tensor returns the named tensor.
 func (f *File) Tensor(name string) (*data.Array, error) {
 	p, ok := f.places[name]
 	if !ok {

@@ -73,8 +73,8 @@ func TestRefuses(t *testing.T) {
 	}
 	for want, file := range map[string][]byte{
 		"3 bytes are too few for a safetensors file": whole[:3],
-		"a header of ":                          whole[:20],
-		"bytes of tensors, the header promises": whole[:len(whole)-1],
+		"a header of ": whole[:20],
+		"bytes of tensors, but the header declares": whole[:len(whole)-1],
 	} {
 		path := filepath.Join(t.TempDir(), "x")
 		if err := os.WriteFile(path, file, 0o600); err != nil {

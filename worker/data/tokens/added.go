@@ -5,20 +5,20 @@ import (
 	"unicode/utf8"
 )
 
-// addedToken is found in a text as it is, before the model sees the rest.
+// addedToken is a token that is matched literally in the text, before the model tokenizes the rest.
 type addedToken struct {
 	Content    string `json:"content"`
-	SingleWord bool   `json:"single_word"` // not within a word
-	LStrip     bool   `json:"lstrip"`      // takes the white space before it
-	RStrip     bool   `json:"rstrip"`      // takes the white space after it
-	Normalized bool   `json:"normalized"`  // is found after the normalizer, not before
+	SingleWord bool   `json:"single_word"` // doesn't match inside a word
+	LStrip     bool   `json:"lstrip"`      // consumes the preceding white space
+	RStrip     bool   `json:"rstrip"`      // consumes the following white space
+	Normalized bool   `json:"normalized"`  // is matched after normalization
 	Special    bool   `json:"special"`     // is left out of decoded text
 	ID         int32  `json:"id"`
 	weak       bool   // from added_tokens.json, whose flags are guesses
 }
 
-// addTokens numbers added tokens as Hugging Face's library does. One that the model lacks gets the
-// next id after the model's entries, whatever the file says.
+// addTokens assigns IDs to added tokens as Hugging Face's library does. A token that is not in the model's
+// vocabulary gets the next free ID, regardless of the ID in the file.
 func (t *Tokenizer) addTokens(added []addedToken) {
 	next := int32(len(t.tokens))
 	t.added, t.special = map[string]int32{}, map[string]bool{}
@@ -46,7 +46,7 @@ func (t *Tokenizer) addTokens(added []addedToken) {
 	t.raw, t.normalized = newFinder(raw), newFinder(normalized)
 }
 
-// finder finds added tokens: the leftmost first, and of those the longest.
+// finder finds added tokens, with leftmost-longest matching.
 type finder struct {
 	tokens []addedToken
 	trie   *trie
@@ -65,9 +65,9 @@ func newFinder(tokens []addedToken) *finder {
 	return f
 }
 
-// split calls token for each added token, and text for what is between them, with its offset.
+// split calls token for each added token, and text for each stretch of text between them, with its offset.
 func (f *finder) split(s string, token func(id int32), text func(s string, at int)) {
-	done, blank := 0, 0 // where the last token ends, and the last white space that one took
+	done, blank := 0, 0 // end of the last token, and end of the last white space that a token consumed
 	for at := 0; at < len(s) && len(f.tokens) > 0; {
 		if !f.begins[s[at]] {
 			at++
@@ -96,7 +96,7 @@ func (f *finder) split(s string, token func(id int32), text func(s string, at in
 		if done < start {
 			text(s[done:start], done)
 		}
-		if !t.LStrip || done < end { // else the token before it has taken all of it
+		if !t.LStrip || done < end { // otherwise the previous token has consumed all of it
 			token(t.ID)
 		}
 		done = end

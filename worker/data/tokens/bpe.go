@@ -6,18 +6,18 @@ import (
 	"unicode/utf8"
 )
 
-// bpe is byte-pair encoding (Sennrich, Haddow and Birch 2016). A word begins as its characters, and
-// the neighbours of the lowest rank are merged until no pair has a rank.
+// bpe is byte-pair encoding (Sennrich, Haddow and Birch 2016). It splits a word into characters, and repeatedly
+// merges the adjacent pair with the lowest rank until no pair has a rank.
 type bpe struct {
 	ids            map[string]int32
 	merges         map[uint64]merge // by pair
 	ranks          int
-	prefix, suffix string // of characters but the first, and of the last
+	prefix, suffix string // prefix for all characters but the first; suffix for the last
 	unknown        int32  // or none: unknown characters are then dropped
-	fuse           bool   // unknown characters in a row are one token
-	whole          bool   // a word of the vocabulary is a token, whatever the merges say
+	fuse           bool   // consecutive unknown characters become one token
+	whole          bool   // a word in the vocabulary is one token, regardless of the merges
 	fallback       *byteTokens
-	apart          bool // no token reaches over the beginning of a run of ▁
+	apart          bool // no token spans the start of a run of ▁
 }
 
 type merge struct{ rank, id int32 }
@@ -63,7 +63,7 @@ func newBPE(f *modelFile, ids map[string]int32) (*bpe, error) {
 // symbol is a token in a word's linked list, or none if it has been merged into the one before it.
 type symbol struct {
 	id, previous, next int32
-	with               merge // the next one; of rank none if there is no such merge
+	with               merge // the merge with the next symbol; its rank is none if there is no such merge
 }
 
 // encode takes n log n steps for n characters.
@@ -121,9 +121,9 @@ func (m *bpe) encode(to []int, word string, w *workspace) []int {
 	return to
 }
 
-// characters appends the tokens that a word begins as.
+// characters appends a word's initial tokens, before any merges.
 func (m *bpe) characters(to []int, word string) []int {
-	owed := false // an unknown token, which waits for others to fuse with
+	owed := false // an unknown token is pending, and may be fused with the following ones
 	for at, r := range word {
 		end := at + utf8.RuneLen(r)
 		c := word[at:end]

@@ -7,7 +7,7 @@ import (
 	"unicode/utf8"
 )
 
-// class is what Hugging Face's tokenizers take a character for, as a set of bits.
+// class is a bit set of the character classes that Hugging Face's tokenizers use.
 type class uint16
 
 const (
@@ -18,7 +18,7 @@ const (
 	digit                         // for the step Digits
 	wordly                        // \w
 	control                       // BERT drops it
-	han                           // BERT makes a word of it
+	han                           // BERT treats it as a separate word
 	accent                        // BERT strips it
 	mark                          // the step StripAccents strips it
 	unstable                      // a normal form may decompose or move it
@@ -47,7 +47,7 @@ func classOf(r rune) class {
 	return class(runs[k-1] & (1<<classBits - 1))
 }
 
-// head is the class and the length of a text's first character. An empty text has neither.
+// head returns the class and byte length of the first character of s, or zeros if s is empty.
 func head(s string) (class, int) {
 	if s == "" {
 		return 0, 0
@@ -56,7 +56,7 @@ func head(s string) (class, int) {
 	return classOf(r), size
 }
 
-// while is the end of the characters from at on that have, of the classes in mask, exactly those in want.
+// while returns the end of the run of characters, starting at offset at, whose classes satisfy class&mask == want.
 func while(s string, at int, mask, want class) int {
 	for i, r := range s[at:] {
 		if classOf(r)&mask != want {
@@ -68,7 +68,7 @@ func while(s string, at int, mask, want class) int {
 
 func isSpace(r rune) bool { return classOf(r)&space != 0 }
 
-// without is a text without the characters of a class.
+// without returns s with all characters of class c removed.
 func without(s string, c class) string {
 	return strings.Map(func(r rune) rune {
 		if classOf(r)&c != 0 {
@@ -78,10 +78,10 @@ func without(s string, c class) string {
 	}, s)
 }
 
-// lower makes each character small, whatever stands around it.
+// lower converts each character to lower case, independently of its context.
 func lower(s string) string {
 	return strings.Map(func(r rune) rune {
-		if r >= 0x1c00 { // no new capital is lower
+		if r >= 0x1c00 { // all upper-case letters in newCases are above this
 			if small, ok := newCases[r]; ok {
 				return small
 			}
@@ -90,8 +90,8 @@ func lower(s string) string {
 	}, strings.ReplaceAll(s, "İ", "i\u0307"))
 }
 
-// alphabet has a printable character for each byte, in which byte-level vocabularies are written.
-// Those that Latin-1 prints stand for themselves, and the others are numbered from U+0100 on.
+// alphabet maps each byte to the printable character that represents it in byte-level vocabularies. Printable
+// Latin-1 characters represent themselves, and the remaining bytes are numbered from U+0100.
 var alphabet, alphabetBytes = func() (characters [256]rune, bytes map[rune]byte) {
 	bytes = map[rune]byte{}
 	next := rune(0x100)
@@ -106,8 +106,8 @@ var alphabet, alphabetBytes = func() (characters [256]rune, bytes map[rune]byte)
 	return characters, bytes
 }()
 
-// spell writes a text's bytes in the alphabet.
-func spell(s string) string {
+// toAlphabet encodes the bytes of s in the byte-level alphabet.
+func toAlphabet(s string) string {
 	var b strings.Builder
 	b.Grow(2 * len(s))
 	for i := range len(s) {

@@ -16,7 +16,7 @@ type charsmap struct {
 	texts string // each ends in a zero byte
 }
 
-// longestReplacement is far more bytes than Unicode replaces any character by.
+// longestReplacement is a limit in bytes, far above the length of any Unicode replacement.
 const longestReplacement = 255
 
 func newCharsmap(file []byte) (*charsmap, error) {
@@ -40,7 +40,7 @@ func newCharsmap(file []byte) (*charsmap, error) {
 	return m, nil
 }
 
-// find is the replacement of the shortest beginning of s that has one.
+// find returns the replacement for the shortest prefix of s that has one.
 func (m *charsmap) find(s string) (string, bool) {
 	offset := func(unit uint32) uint32 { return unit >> 10 << (unit & (1 << 9) >> 6) }
 	at, size := offset(m.units[0]), uint32(len(m.units))
@@ -63,8 +63,8 @@ func (m *charsmap) find(s string) (string, bool) {
 	return "", false
 }
 
-// normalize replaces graphemes of under 6 bytes as a whole, and else each character. That is Hugging
-// Face's rule: SentencePiece itself takes the longest match.
+// normalize replaces a grapheme of less than 6 bytes as a whole if it can, and otherwise replaces each character.
+// That is Hugging Face's rule. SentencePiece itself uses the longest match.
 func (m *charsmap) normalize(s string) string {
 	var b strings.Builder
 	b.Grow(len(s))

@@ -21,7 +21,8 @@ const (
 	addedFile   = "added_tokens.json"
 )
 
-// config is what the files beside tokenizer.json say. As in transformers, it overrides tokenizer.json.
+// config holds the settings from the files that accompany tokenizer.json. As in transformers, they override
+// tokenizer.json.
 type config struct {
 	Class       string             `json:"tokenizer_class"`
 	Added       map[int]addedToken `json:"added_tokens_decoder"`
@@ -54,7 +55,7 @@ var configKeys = settings.Rules{
 		// transformers doesn't apply these to a tokenizer.json either.
 		`add_bos_token add_eos_token errors trim_offsets sp_model_kwargs spaces_between_special_tokens
 		use_default_system_prompt extra_ids ` +
-		// transformers tidies decoded text only for tokenizers that gorun generates no text with.
+		// transformers cleans up decoded text only for tokenizers that gorun never generates text with.
 		`clean_up_tokenization_spaces`,
 	Unsupported: map[string]string{
 		"split_special_tokens": "[false]", "fix_mistral_regex": "[false]",
@@ -62,7 +63,7 @@ var configKeys = settings.Rules{
 	},
 }
 
-// readConfig reads those of a tokenizer's settings files that exist.
+// readConfig reads a tokenizer's settings files. Missing files are skipped.
 func readConfig(path func(name string) string) (*config, error) {
 	c := &config{named: make(map[string]addedToken)}
 	read := func(name string, decode func(text []byte) error) error {
@@ -101,7 +102,7 @@ func (c *config) decodeConfig(text []byte) error {
 	return c.decodeSpecial(configFile, text, true, c)
 }
 
-// decodeSpecial takes the special tokens of a file, and checks its other keys against a struct.
+// decodeSpecial reads the special tokens from a file, and checks its other keys against the fields of others.
 func (c *config) decodeSpecial(name string, text []byte, override bool, others any) error {
 	var all map[string]json.RawMessage
 	if err := json.Unmarshal(text, &all); err != nil {
@@ -158,13 +159,13 @@ func (c *config) special() (all []addedToken) {
 	return append(all, c.extra...)
 }
 
-// class is transformers' class for the tokenizer, without the suffix Fast.
+// class returns the name of the tokenizer's transformers class, without the suffix Fast.
 func (c *config) class() string { return strings.TrimSuffix(c.Class, "Fast") }
 
 // specialToken is a token that a settings file gives as a string, or as an object.
 type specialToken addedToken
 
-// UnmarshalJSON takes either form.
+// UnmarshalJSON accepts either form.
 func (s *specialToken) UnmarshalJSON(text []byte) error {
 	var to any = (*addedToken)(s)
 	if text[0] == '"' {

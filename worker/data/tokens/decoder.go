@@ -2,19 +2,19 @@ package tokens
 
 import "strings"
 
-// decoder is the steps that turn tokens into text. They come in this order, and each may be missing.
+// decoder holds the steps that turn tokens into text. They run in the order of the fields, and each is optional.
 type decoder struct {
 	changes  []func(token string, first bool) string
 	fallback bool // <0x41> is a byte
-	bytes    bool // tokens are written in the alphabet of bytes
+	bytes    bool // tokens use the byte-level alphabet
 	strip    string
-	strips   int // so many of strip are taken from the beginning of the text
+	strips   int // maximum number of times that strip is removed from the start of the text
 }
 
-// stages are the places of steps in a decoder. Those of stage 0 change each token alone.
+// stages gives the required order of a decoder's steps. Steps of stage 0 transform each token independently.
 var stages = map[string]int{"ByteFallback": 1, "ByteLevel": 1, "Fuse": 2, "Strip": 3}
 
-// tidy is what WordPiece's decoder replaces within a token and the space before it.
+// tidy lists the cleanups that the WordPiece decoder applies to a token and its leading space.
 var tidy = [][2]string{
 	{" .", "."},
 	{" ?", "?"},
@@ -82,7 +82,7 @@ func newDecoder(file *step) (decoder, error) {
 	return d, nil
 }
 
-// joinPiece is a token of WordPiece as text: with a space before it, unless it continues a word.
+// joinPiece converts a WordPiece token to text. It adds a leading space unless the token continues a word.
 func (s *step) joinPiece(token string, first bool) string {
 	if !first {
 		var within bool

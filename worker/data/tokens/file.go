@@ -10,8 +10,8 @@ import (
 	"github.com/gorun-ml/gorun/internal/settings"
 )
 
-// tokenizerFile is a tokenizer.json. The lengths of its truncation and padding are left out, because
-// transformers too applies them only when it is asked to.
+// tokenizerFile is a tokenizer.json. Its truncation and padding lengths are ignored, because transformers also
+// applies them only on request.
 type tokenizerFile struct {
 	Added         []addedToken               `json:"added_tokens"`
 	Normalizer    *step                      `json:"normalizer"`
@@ -62,7 +62,7 @@ type step struct {
 	Start, Stop int
 }
 
-// flat is the steps of a Sequence, or the step itself.
+// flat returns the steps of a Sequence, or the step itself.
 func (s *step) flat() (steps []step) {
 	if s == nil {
 		return nil
@@ -76,7 +76,7 @@ func (s *step) flat() (steps []step) {
 	return steps
 }
 
-// or is a setting, or its default where the file has none.
+// or returns *setting, or otherwise if the file omits the setting.
 func or[T any](setting *T, otherwise T) T {
 	if setting == nil {
 		return otherwise
@@ -85,21 +85,22 @@ func or[T any](setting *T, otherwise T) T {
 }
 
 func unknown(what, name string) error {
-	return fmt.Errorf("the %s, %#.300q, is not supported: make the tokens with Hugging Face's tokenizers, and read them with tokens.Open", what, name)
+	return fmt.Errorf("the %s, %#.300q, is not supported: "+
+		"tokenize with Hugging Face's tokenizers library, and read the tokens with tokens.Open", what, name)
 }
 
 func lacks(what, token string) error {
-	return fmt.Errorf("its %s needs the token %.40q, which it lacks: save the tokenizer anew", what, token)
+	return fmt.Errorf("its %s needs the token %.40q, which is not in the vocabulary: save the tokenizer again", what, token)
 }
 
 func damaged(err error) error {
 	if wrong, ok := errors.AsType[*json.UnmarshalTypeError](err); ok {
 		err = fmt.Errorf("%.40s at %.80q", wrong.Value, wrong.Field)
 	}
-	return fmt.Errorf("is cut off or is no tokenizer.json (%w): download or save it again", err)
+	return fmt.Errorf("is truncated or is not a tokenizer.json (%w): download or save it again", err)
 }
 
-// withoutPath is the cause of an error whose file the caller names.
+// withoutPath removes the path from err, because the caller already prints it.
 func withoutPath(err error) error {
 	if p, ok := errors.AsType[*fs.PathError](err); ok {
 		return p.Err
@@ -107,10 +108,11 @@ func withoutPath(err error) error {
 	return err
 }
 
-// JSON is the tokenizer as a tokenizer.json. It must not be changed.
+// JSON returns the tokenizer in tokenizer.json format. The caller must not modify the result.
 func (t *Tokenizer) JSON() []byte { return t.file }
 
-// ParseTokenizer is ReadTokenizer for the content of a tokenizer.json, which it keeps. It prints no warning.
+// ParseTokenizer is like ReadTokenizer, but takes the contents of a tokenizer.json. It retains file, and prints no
+// warnings.
 func ParseTokenizer(file []byte) (*Tokenizer, error) {
 	t, _, err := parse(file)
 	return t, err
@@ -147,7 +149,8 @@ func (f *tokenizerFile) build(file []byte) (t *Tokenizer, err error) {
 	if t.single, t.double, err = newTemplates(f.PostProcessor.flat(), t.size); err != nil {
 		return nil, err
 	}
-	// Llama 2 takes a whole text for one word. Short words give the same tokens, and are remembered.
+	// Llama 2 treats a whole text as one word. Splitting it into short words gives the same tokens, and short words
+	// can be cached.
 	if m, ok := t.model.(*bpe); ok && m.apart && !t.splitter.bytes {
 		t.cuts = []cut{{scan: scanBeforeRuns(spaceSign)}}
 	}

@@ -12,15 +12,15 @@ import (
 	"github.com/gorun-ml/gorun/internal/text"
 )
 
-// olderFiles are those in which tokenizers were saved before there was tokenizer.json.
+// olderFiles lists the tokenizer files that predate tokenizer.json.
 var olderFiles = []string{"vocab.txt", "vocab.json", "tokenizer.model", "spiece.model", "sentencepiece.bpe.model"}
 
-const convert = "write one with transformers, by AutoTokenizer.from_pretrained(folder).save_pretrained(folder)"
+const convert = "create one in transformers with AutoTokenizer.from_pretrained(folder).save_pretrained(folder)"
 
-// ReadTokenizer reads Hugging Face's tokenizer.json, or the folder that has it or BERT's vocab.txt. In a
-// folder, tokenizer_config.json, special_tokens_map.json and added_tokens.json are applied too. A step,
-// pattern or setting that is not supported is refused by name. Unknown settings are named in a warning
-// on standard error.
+// ReadTokenizer reads a Hugging Face tokenizer. path is a tokenizer.json file, or a directory that contains one or
+// BERT's vocab.txt. For a directory, tokenizer_config.json, special_tokens_map.json and added_tokens.json are also
+// applied. An unsupported step, pattern or setting causes an error that names it. Unknown settings are listed in a
+// warning on standard error.
 func ReadTokenizer(path string) (*Tokenizer, error) {
 	local, err := mirror.Local(path)
 	if err != nil {
@@ -35,8 +35,8 @@ func ReadTokenizer(path string) (*Tokenizer, error) {
 	return new(config).read(local, nil)
 }
 
-// ReadTokenizerFiles is ReadTokenizer for files that may be in several folders. path returns where
-// the file of a name is, or would be.
+// ReadTokenizerFiles is like ReadTokenizer, for files that may be in several directories. path returns the location
+// of the named file, which need not exist.
 func ReadTokenizerFiles(path func(name string) string) (*Tokenizer, error) {
 	c, err := readConfig(path)
 	if err != nil {
@@ -54,10 +54,11 @@ func ReadTokenizerFiles(path func(name string) string) (*Tokenizer, error) {
 			return nil, fmt.Errorf("tokenizer %s: has %s but no tokenizer.json: %s", filepath.Dir(path(name)), name, convert)
 		}
 	}
-	return nil, fmt.Errorf("tokenizer %s: has no tokenizer.json: copy that of the model's base into it", filepath.Dir(file))
+	return nil, fmt.Errorf("tokenizer %s: has no tokenizer.json: copy it from the base model", filepath.Dir(file))
 }
 
-// read returns the tokenizer at path, with the settings applied. file is its JSON, or nil to read that.
+// read returns the tokenizer at path, with the settings applied. file holds its JSON, or is nil to read the JSON
+// from path.
 func (c *config) read(path string, file []byte) (t *Tokenizer, err error) {
 	if file == nil {
 		if file, err = os.ReadFile(path); err == nil {

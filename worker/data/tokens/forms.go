@@ -9,11 +9,11 @@ import (
 	"golang.org/x/text/unicode/norm"
 )
 
-// form is one of Unicode's normal forms (UAX #15). Package norm has the data, but its results
-// differ from Hugging Face's. It knows newer characters, and puts U+034F after 30 marks in a row.
+// form is a Unicode normalization form (UAX #15). Package norm supplies the data, but its results differ from
+// Hugging Face's: it supports newer characters, and inserts U+034F after 30 consecutive marks.
 type form struct {
 	norm.Form
-	decomposed norm.Form // Form itself, unless that composes
+	decomposed norm.Form // the decomposing counterpart of Form
 }
 
 var forms = map[string]form{
@@ -35,7 +35,7 @@ func (f form) normalize(s string) string {
 	b.Grow(len(s))
 	var characters []ordered
 	for s != "" {
-		n := 1 // nothing combines with what precedes a character of ASCII
+		n := 1 // an ASCII character never combines with the preceding character
 		for n < len(s) && s[n] >= utf8.RuneSelf {
 			n++
 		}
@@ -56,7 +56,7 @@ func (f form) normalize(s string) string {
 	return b.String()
 }
 
-// decompose appends the parts of a text's characters, with their marks in canonical order.
+// decompose appends the decomposition of s, with marks in canonical order.
 func (f form) decompose(to []ordered, s string) []ordered {
 	for _, r := range s {
 		if classOf(r)&unstable == 0 {
@@ -78,7 +78,7 @@ func (f form) decompose(to []ordered, s string) []ordered {
 	return to
 }
 
-// compose joins each starter with the characters after it that no other blocks, in place.
+// compose combines each starter with the following unblocked characters, in place.
 func compose(characters []ordered) []ordered {
 	out, starter := characters[:0], -1
 	for _, c := range characters {
@@ -96,7 +96,7 @@ func compose(characters []ordered) []ordered {
 	return out
 }
 
-// composite is the one character that two make, if there is one.
+// composite returns the composed character for a and b, if there is one.
 func composite(a, b rune) (rune, bool) {
 	if norm.NFC.PropertiesString(string(b)).BoundaryBefore() {
 		return 0, false

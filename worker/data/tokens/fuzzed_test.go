@@ -130,7 +130,7 @@ func words(k *Tokenizer, text string) string {
 	var all []string
 	split(k.splitter.cuts, k.normalizer.apply(text), true, func(word string) {
 		if k.splitter.bytes {
-			word = spell(word)
+			word = toAlphabet(word)
 		}
 		all = append(all, word)
 	})

@@ -42,7 +42,7 @@ func (p *mergePair) UnmarshalJSON(file []byte) error {
 	return err
 }
 
-// kind is the model's type, which older files tell only by their fields.
+// kind returns the model's type. For older files, which omit it, the type is inferred from the fields.
 func (f *modelFile) kind() string {
 	switch {
 	case f.Type != "":
@@ -57,7 +57,8 @@ func (f *modelFile) kind() string {
 	return "WordLevel"
 }
 
-// vocabulary is a model's tokens, both ways. Unigram may have a token twice: its id is the later one.
+// vocabulary maps tokens to IDs and back. A Unigram model may list a token twice, in which case the later ID is
+// used.
 type vocabulary struct {
 	ids    map[string]int32
 	tokens map[int32]string
@@ -69,13 +70,13 @@ func (v *vocabulary) add(token string, id int32) error {
 		return fmt.Errorf("the token %.40q has the id %d: want 0 to %d", token, id, exact-1)
 	}
 	if _, taken := v.tokens[id]; taken {
-		return fmt.Errorf("two tokens have the id %d: save the tokenizer anew", id)
+		return fmt.Errorf("two tokens have the id %d: save the tokenizer again", id)
 	}
 	v.tokens[id], v.size = token, max(v.size, int(id)+1)
 	return nil
 }
 
-// newModel is a file's model. It fills v.
+// newModel returns the model that f describes, and fills v.
 func newModel(f *modelFile, v *vocabulary) (model, error) {
 	if len(f.Vocabulary) == 0 {
 		return nil, errors.New("has no model with a vocab: want a tokenizer.json as transformers saves it")
@@ -112,10 +113,11 @@ func newModel(f *modelFile, v *vocabulary) (model, error) {
 	}
 }
 
-// byteTokens are the ids of <0x00> to <0xFF>, or none. They spell what has no token of its own.
+// byteTokens holds the IDs of <0x00> to <0xFF>, or none where one is missing. They encode text that has no other
+// token.
 type byteTokens [256]int32
 
-// newByteTokens is nil for a model without byte fallback.
+// newByteTokens returns nil for a model without byte fallback.
 func newByteTokens(f *modelFile, ids map[string]int32) *byteTokens {
 	if !f.ByteFallback {
 		return nil

@@ -5,7 +5,7 @@ import (
 	"strings"
 )
 
-// normalizer is the changes that a text goes through before it is split.
+// normalizer is the sequence of transformations that is applied to a text before it is split.
 type normalizer []func(string) string
 
 func (n normalizer) apply(s string) string {
@@ -86,7 +86,7 @@ func (s *step) clean(text string) string {
 	return b.String()
 }
 
-// replacer is the step Replace, of normalizers and decoders.
+// replacer returns the function for a Replace step of a normalizer or decoder.
 func (s *step) replacer() (func(string) string, error) {
 	switch p := s.Pattern; {
 	case p.String != "":

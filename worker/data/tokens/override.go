@@ -10,11 +10,11 @@ import (
 	"github.com/gorun-ml/gorun/internal/settings"
 )
 
-// object is a part of a tokenizer.json.
+// object is a JSON object in a tokenizer.json.
 type object = map[string]any
 
-// tokenizer parses a tokenizer.json and applies the settings to it. What they change is written into
-// the tokenizer's JSON, so that a bundle, which has only that file, tokenizes alike.
+// tokenizer parses a tokenizer.json and applies the settings to it. The changes are written into the tokenizer's
+// JSON, so that a bundle, which contains only that file, tokenizes identically.
 func (c *config) tokenizer(file []byte) (*Tokenizer, error) {
 	t, f, err := parse(file)
 	if err != nil {
@@ -35,9 +35,9 @@ func (c *config) tokenizer(file []byte) (*Tokenizer, error) {
 	}
 	if len(changed) > 0 {
 		for key, part := range changed {
-			parts[key], _ = json.Marshal(part) // of plain values
+			parts[key], _ = json.Marshal(part) // plain values can't fail
 		}
-		file, _ = json.Marshal(parts) // which were just decoded or encoded
+		file, _ = json.Marshal(parts) // the parts were just decoded or encoded, so this can't fail
 		if t, _, err = parse(file); err != nil {
 			return nil, err
 		}
@@ -58,8 +58,8 @@ func (c *config) tokenizer(file []byte) (*Tokenizer, error) {
 	return t, c.verify(t, f)
 }
 
-// generic reports whether transformers takes the steps of tokenizer.json as they are. Its other classes
-// build them from the settings.
+// generic reports whether transformers uses the steps of tokenizer.json unchanged. Its model-specific classes build
+// the steps from the settings.
 func (c *config) generic() bool {
 	return c.class() == "PreTrainedTokenizer" || c.class() == "TokenizersBackend"
 }
@@ -135,7 +135,7 @@ func setInSteps(node any, kind, key string, value any) (changed bool) {
 	return changed
 }
 
-// addedTokens returns the added tokens of tokenizer.json, updated and extended by those of the settings.
+// addedTokens returns the added tokens of tokenizer.json, merged with the added tokens from the settings.
 func (c *config) addedTokens(t *Tokenizer, own []addedToken) []addedToken {
 	all, places := slices.Clone(own), make(map[string]int)
 	for i, a := range all {
@@ -168,7 +168,7 @@ func (c *config) addedTokens(t *Tokenizer, own []addedToken) []addedToken {
 	return all
 }
 
-// verify refuses settings that contradict the tokenizer in a way that can't be applied.
+// verify returns an error for settings that contradict the tokenizer and can't be applied.
 func (c *config) verify(t *Tokenizer, f *tokenizerFile) error {
 	const remedy = "make the tokenizer's files agree, or save them again with transformers"
 	for _, id := range slices.Sorted(maps.Keys(c.Added)) {

@@ -5,10 +5,11 @@ import (
 	"unicode/utf8"
 )
 
-// A scanner says how many bytes the first piece of a text has, which is not empty.
+// A scanner returns the byte length of the first piece of a non-empty text.
 type scanner func(s string) int
 
-// patterns are the regular expressions that are known. They look ahead, which package regexp can't.
+// patterns maps the supported regular expressions to hand-written scanners. They use lookahead, which package
+// regexp lacks.
 var patterns = map[string]scanner{
 	`'s|'t|'re|'ve|'m|'ll|'d| ?\p{L}+| ?\p{N}+| ?[^\s\p{L}\p{N}]+|\s+(?!\S)|\s+`: scanGPT2,
 
@@ -17,7 +18,7 @@ var patterns = map[string]scanner{
 	`(?i:'s|'t|'re|'ve|'m|'ll|'d)|[^\r\n\p{L}\p{N}]?\p{L}+|\p{N}| ?[^\s\p{L}\p{N}]+[\r\n]*|\s*[\r\n]+|\s+(?!\S)|\s+`: scanLlama(1),
 }
 
-// kinds are the classes that patterns tell apart. A character has one at most.
+// kinds is the set of classes that the patterns distinguish. A character is in at most one.
 const kinds = letter | number | space
 
 func scanGPT2(s string) int {
@@ -34,7 +35,7 @@ func scanGPT2(s string) int {
 	return spaces(s, while(s, 0, space, space))
 }
 
-// scanLlama is the pattern of Llama 3, whose numbers have up to 3 digits, and of Qwen, with 1.
+// scanLlama returns the scanner for the patterns of Llama 3, which groups up to 3 digits, and Qwen, which groups 1.
 func scanLlama(digits int) scanner {
 	return func(s string) int {
 		if n := contraction(s, true); n > 0 {
@@ -62,7 +63,7 @@ func scanLlama(digits int) scanner {
 	}
 }
 
-// contraction is the length of 's, 't, 're, 've, 'm, 'll or 'd at the beginning of s, or 0.
+// contraction returns the length of 's, 't, 're, 've, 'm, 'll or 'd at the start of s, or 0.
 func contraction(s string, anyCase bool) int {
 	if s[0] != '\'' {
 		return 0
@@ -72,13 +73,14 @@ func contraction(s string, anyCase bool) int {
 			return len(c)
 		}
 	}
-	if anyCase && strings.HasPrefix(s, "'ſ") { // a case of s, with two bytes
+	if anyCase && strings.HasPrefix(s, "'ſ") { // long s folds to s, and takes two bytes
 		return len("'ſ")
 	}
 	return 0
 }
 
-// spaces is \s+(?!\S)|\s+ where white space goes up to end: the last of several is left to the next word.
+// spaces matches \s+(?!\S)|\s+, given that the white space ends at end. If there are several spaces, the last is
+// left for the next word.
 func spaces(s string, end int) int {
 	if _, last := utf8.DecodeLastRuneInString(s[:end]); end < len(s) && last < end {
 		return end - last
@@ -97,7 +99,7 @@ func scanRuns(mask, alone class) scanner {
 	}
 }
 
-// scanBefore cuts before each sign.
+// scanBefore cuts before each occurrence of sign.
 func scanBefore(sign string) scanner {
 	return func(s string) int {
 		if i := strings.Index(s[1:], sign); i >= 0 {
@@ -107,7 +109,7 @@ func scanBefore(sign string) scanner {
 	}
 }
 
-// scanBeforeRuns cuts before each run of signs.
+// scanBeforeRuns cuts before each run of sign.
 func scanBeforeRuns(sign string) scanner {
 	return func(s string) int {
 		rest := strings.TrimLeft(s, sign)

@@ -1,11 +1,11 @@
 package tokens
 
-// queue has the merges that are possible in a word: the lowest rank first, and of those the leftmost.
-// One heap for a word of megabytes would miss the cache at each step. So its merges wait in a list
-// for each rank, and enter the heap when that rank's turn has come.
+// queue is a priority queue of the possible merges in a word, ordered by rank and then by position. A single heap
+// for a multi-megabyte word would miss the cache at every step. The merges of a long word are therefore kept in one
+// list per rank, and move to the heap when their rank is reached.
 type queue struct {
 	heap  heap
-	later [][]int32 // places, by rank; nil for a short word
+	later [][]int32 // positions, by rank; nil for a short word
 	turn  int       // merges of lower ranks go to the heap
 }
 
@@ -17,7 +17,7 @@ func (q *queue) push(rank, at int32) {
 	}
 }
 
-// pop is the next merge, whose rank is none after the last.
+// pop removes and returns the next merge. The rank is none if the queue is empty.
 func (q *queue) pop() (rank, at int32) {
 	for ; len(q.heap) == 0; q.turn++ {
 		if q.turn == len(q.later) {
@@ -33,7 +33,7 @@ func (q *queue) pop() (rank, at int32) {
 	return int32(least >> 32), int32(least)
 }
 
-// heap has its least number first. container/heap would allocate for each.
+// heap is a min-heap. container/heap would allocate for each element.
 type heap []uint64
 
 func (h heap) push(x uint64) heap {

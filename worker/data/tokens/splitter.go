@@ -7,20 +7,20 @@ import (
 	"unicode/utf8"
 )
 
-// splitter is a pre-tokenizer: it cuts a text into words, and no token is part of two.
+// splitter is a pre-tokenizer. It splits a text into words, and no token spans two words.
 type splitter struct {
 	cuts  []cut
-	bytes bool // the model reads words in the alphabet of bytes
+	bytes bool // words are passed to the model in the byte-level alphabet
 }
 
-// cut is one pass over each piece that the cuts before it have made.
+// cut is one splitting pass. It runs on each piece that the previous passes produced.
 type cut struct {
-	change func(piece string, first bool) string // if any; first is the piece that begins the text
-	scan   scanner                               // if any
+	change func(piece string, first bool) string // optional; first is set for the first piece of the text
+	scan   scanner                               // optional
 	drop   class                                 // pieces that begin with such a character are left out
 }
 
-// split calls word for each word of a text, after some cuts.
+// split applies cuts to a text, and calls word for each resulting word.
 func split(cuts []cut, s string, first bool, word func(string)) {
 	if s == "" {
 		return
@@ -43,7 +43,8 @@ func split(cuts []cut, s string, first bool, word func(string)) {
 	}
 }
 
-// newSplitter is that of a file's steps. changed says whether a normalizer comes before them.
+// newSplitter returns the splitter for a file's pre-tokenizer steps. changed is true if a normalizer runs before
+// them.
 func newSplitter(steps []step, changed bool) (splitter, error) {
 	var p splitter
 	for i, s := range steps {
@@ -74,7 +75,7 @@ func newSplitter(steps []step, changed bool) (splitter, error) {
 				return p, unknown("pre_tokenizer after ByteLevel", steps[i+1].Type)
 			}
 			if or(s.AddPrefixSpace, true) {
-				c.change = func(piece string, _ bool) string { return begin(piece, " ") }
+				c.change = func(piece string, _ bool) string { return ensurePrefix(piece, " ") }
 			}
 			if or(s.UseRegex, true) {
 				c.scan = scanGPT2
@@ -91,7 +92,7 @@ func newSplitter(steps []step, changed bool) (splitter, error) {
 			c.change = func(piece string, first bool) string {
 				piece = strings.ReplaceAll(piece, " ", sign)
 				if scheme == "always" || scheme == "first" && first {
-					return begin(piece, sign)
+					return ensurePrefix(piece, sign)
 				}
 				return piece
 			}
@@ -107,15 +108,16 @@ func newSplitter(steps []step, changed bool) (splitter, error) {
 	return p, nil
 }
 
-// begin is a text that begins with prefix.
-func begin(s, prefix string) string {
+// ensurePrefix adds prefix to s unless s already starts with it.
+func ensurePrefix(s, prefix string) string {
 	if strings.HasPrefix(s, prefix) {
 		return s
 	}
 	return prefix + s
 }
 
-// metaspace is the sign that stands for a space, and which pieces get one in front.
+// metaspace returns the character that replaces a space, and the scheme that selects which pieces get it as a
+// prefix.
 func (s *step) metaspace() (sign, scheme string, err error) {
 	scheme = cmp.Or(s.PrependScheme, "always")
 	switch {

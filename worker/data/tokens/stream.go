@@ -6,11 +6,11 @@ import (
 	"unicode/utf8"
 )
 
-// Decode is the text of tokens, without special ones and ids that the vocabulary lacks. Bytes that
-// make no character become U+FFFD.
+// Decode converts tokens to text. It skips special tokens and IDs that are not in the vocabulary. Invalid UTF-8
+// becomes U+FFFD.
 func (t *Tokenizer) Decode(tokens ...int) string {
 	s := t.Stream()
-	s.patient = true
+	s.holdRuns = true
 	var b strings.Builder
 	for _, id := range tokens {
 		b.WriteString(s.Add(id))
@@ -19,23 +19,23 @@ func (t *Tokenizer) Decode(tokens ...int) string {
 	return b.String()
 }
 
-// Stream decodes tokens one by one, as a model writes them. It is for one goroutine.
+// A Stream decodes tokens incrementally, as a model generates them. It is not safe for concurrent use.
 //
-// Its pieces together are Decode's text, with one exception. Where a run of byte tokens such as
-// <0xE2> has an error, Decode replaces the whole run, but a Stream keeps the characters before it.
+// Its concatenated output equals the result of Decode, with one exception. If a run of byte tokens such as <0xE2>
+// is invalid UTF-8, Decode replaces the whole run, but a Stream keeps the characters before the error.
 type Stream struct {
-	t       *Tokenizer
-	begun   bool
-	strips  int
-	held    []byte // that are no whole character yet
-	patient bool   // byte tokens are held until their run ends
+	t        *Tokenizer
+	begun    bool
+	strips   int
+	held     []byte // bytes of an incomplete character
+	holdRuns bool   // byte tokens are held until their run ends
 }
 
-// Stream begins a text. Many tokenizers drop the space before a text's first word. To continue a
+// Stream returns a Stream for a new text. Many tokenizers drop the space before a text's first word. To continue a
 // prompt, add its tokens first and discard their text.
 func (t *Tokenizer) Stream() *Stream { return &Stream{t: t, strips: t.decoder.strips} }
 
-// Add is the text that a token completes: whole characters only, and maybe none.
+// Add decodes a token and returns the complete characters that became available, which may be none.
 func (s *Stream) Add(token int) string {
 	d, text := &s.t.decoder, s.t.Token(token)
 	if text == "" || s.t.special[text] {
@@ -47,14 +47,14 @@ func (s *Stream) Add(token int) string {
 	s.begun = true
 	switch {
 	case d.bytes:
-		s.held = unspell(s.held, text)
+		s.held = fromAlphabet(s.held, text)
 		return s.stripped(s.characters(false))
 	case !d.fallback:
 		return s.stripped(text)
 	}
 	if len(text) == len("<0x00>") && text[:3] == "<0x" && text[5] == '>' {
 		if b, err := strconv.ParseUint(text[3:5], 16, 8); err == nil {
-			if s.held = append(s.held, byte(b)); s.patient || !utf8.FullRune(s.held) {
+			if s.held = append(s.held, byte(b)); s.holdRuns || !utf8.FullRune(s.held) {
 				return ""
 			}
 			text = ""
@@ -76,8 +76,8 @@ func (s *Stream) Flush() string {
 	return s.stripped(text)
 }
 
-// characters takes the held bytes, but for an unfinished character at their end unless all is set.
-// Each beginning of a character that can't go on becomes one U+FFFD (Unicode, section 3.9).
+// characters decodes and removes the held bytes. Unless all is set, an incomplete character at the end stays held.
+// Each maximal invalid subsequence becomes one U+FFFD (Unicode, section 3.9).
 func (s *Stream) characters(all bool) string {
 	var b strings.Builder
 	rest := s.held
@@ -93,7 +93,7 @@ func (s *Stream) characters(all bool) string {
 	return b.String()
 }
 
-// stripped is a piece without what the decoder takes from the beginning of the text.
+// stripped removes from piece the prefix that the decoder strips from the start of the text.
 func (s *Stream) stripped(piece string) string {
 	for s.strips > 0 && piece != "" {
 		rest, found := strings.CutPrefix(piece, s.t.decoder.strip)
@@ -105,8 +105,9 @@ func (s *Stream) stripped(piece string) string {
 	return piece
 }
 
-// unspell appends the bytes that a token stands for. One that isn't in the alphabet stands for itself.
-func unspell(to []byte, token string) []byte {
+// fromAlphabet appends the bytes that a byte-level token represents. A token with characters outside the alphabet
+// is appended unchanged.
+func fromAlphabet(to []byte, token string) []byte {
 	start := len(to)
 	for _, r := range token {
 		b, ok := alphabetBytes[r]

@@ -6,16 +6,16 @@ import (
 	"fmt"
 )
 
-// template is what a post-processor makes of one text, or of two: special tokens around theirs.
-type template []part
+// template describes how a post-processor surrounds the tokens of one or two texts with special tokens.
+type template []templatePart
 
-// part is the tokens of a text, or special ones.
-type part struct {
+// templatePart is a placeholder for a text, or a list of special tokens.
+type templatePart struct {
 	text    int // 0 or 1, or none
 	special []int
 }
 
-// templateItem is a part as the file has it.
+// templateItem is the JSON form of a templatePart.
 type templateItem struct {
 	Sequence, SpecialToken *struct{ ID string }
 }
@@ -29,13 +29,13 @@ func (n *namedID) UnmarshalJSON(file []byte) error {
 	return json.Unmarshal(file, &[2]any{new(string), &(*n)[0]})
 }
 
-// newTemplates are those for one text and for two, in a vocabulary of some size.
+// newTemplates returns the templates for one text and for a pair. size is the vocabulary size.
 func newTemplates(steps []step, size int) (single, double template, err error) {
-	a, b := part{text: 0}, part{text: 1}
+	a, b := templatePart{text: 0}, templatePart{text: 1}
 	single, double = template{a}, template{a, b}
 	seen := false
 	for _, s := range steps {
-		cls, sep := part{none, s.CLS}, part{none, s.SEP}
+		cls, sep := templatePart{none, s.CLS}, templatePart{none, s.SEP}
 		switch s.Type {
 		case "ByteLevel": // changes offsets only
 			continue
@@ -60,13 +60,13 @@ func newTemplates(steps []step, size int) (single, double template, err error) {
 	}
 	for _, id := range double.fill(single.fill(nil, nil, nil), nil, nil) {
 		if id < 0 || id >= size {
-			return nil, nil, fmt.Errorf("its post_processor adds token %d, but the vocabulary has %d: save the tokenizer anew", id, size)
+			return nil, nil, fmt.Errorf("its post_processor adds token %d, but the vocabulary has %d: save the tokenizer again", id, size)
 		}
 	}
 	return single, double, nil
 }
 
-// template is that of some items, for so many texts.
+// template converts items to a template for the given number of texts.
 func (s *step) template(items []templateItem, texts int) (template, error) {
 	var t template
 	for _, item := range items {
@@ -76,17 +76,17 @@ func (s *step) template(items []templateItem, texts int) (template, error) {
 			if !ok {
 				return nil, lacks("post_processor", item.SpecialToken.ID)
 			}
-			t = append(t, part{none, token.IDs})
+			t = append(t, templatePart{none, token.IDs})
 		case item.Sequence != nil && item.Sequence.ID == "A":
-			t = append(t, part{text: 0})
+			t = append(t, templatePart{text: 0})
 		case item.Sequence != nil && item.Sequence.ID == "B" && texts == 2:
-			t = append(t, part{text: 1})
+			t = append(t, templatePart{text: 1})
 		default:
-			return nil, errors.New("its post_processor has a part that is neither a text nor a special token: save the tokenizer anew")
+			return nil, errors.New("its post_processor has a part that is neither a text nor a special token: save the tokenizer again")
 		}
 	}
 	if texts == 1 && len(t.fill(nil, []int{0}, nil)) != len(t.fill(nil, nil, nil))+1 {
-		return nil, errors.New("its post_processor does not have the text exactly once: save the tokenizer anew")
+		return nil, errors.New("its post_processor does not have the text exactly once: save the tokenizer again")
 	}
 	return t, nil
 }

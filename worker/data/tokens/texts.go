@@ -12,8 +12,8 @@ import (
 	"github.com/gorun-ml/gorun/worker/data"
 )
 
-// Text is the tokens of a text file, for Windows, without special ones around them. The file may
-// be in UTF-8, UTF-16 or a code page, and its line ends become \n.
+// Text tokenizes a text file without adding special tokens. Use the result as Windows.Tokens. The file may be in
+// UTF-8, UTF-16 or a code page. CRLF line endings are converted to \n.
 func (t *Tokenizer) Text(path string) (*data.Array, error) {
 	a := &data.Array{Name: "data file " + path, Kind: data.Uint32}
 	file, err := readFile(path)
@@ -25,7 +25,7 @@ func (t *Tokenizer) Text(path string) (*data.Array, error) {
 	}
 	tokens := t.Plain(strings.ReplaceAll(string(file), "\r\n", "\n"))
 	if len(tokens) == 0 {
-		return nil, fmt.Errorf("%s: there is no text in it", a.Name)
+		return nil, fmt.Errorf("%s: contains no text", a.Name)
 	}
 	a.Shape, a.Bytes = []int{len(tokens)}, make([]byte, 0, 4*len(tokens))
 	for _, id := range tokens {
@@ -34,16 +34,17 @@ func (t *Tokenizer) Text(path string) (*data.Array, error) {
 	return a, nil
 }
 
-// Padded is a column with length tokens for each text, as a classifier takes them. A longer text
-// loses its end (its beginning if truncation_side is left) but keeps its special tokens. A shorter one
-// is followed by pad, the model's pad_token_id. Texts are encoded when they are read, so they must not change.
+// Padded returns a column with exactly length tokens per text, as input for a classifier. A longer text is
+// truncated at the end, or at the start if truncation_side is left, but keeps its special tokens. A shorter text is
+// padded on the right with pad, the model's pad_token_id. Texts are encoded when they are read, so the caller must
+// not modify the slice.
 func (t *Tokenizer) Padded(texts []string, length, pad int) (data.Column, error) {
 	special := len(t.Encode(""))
 	switch {
 	case len(texts) == 0:
-		return nil, errors.New("there are no texts to make tokens of")
+		return nil, errors.New("there are no texts to tokenize")
 	case length <= special:
-		return nil, fmt.Errorf("texts of %d tokens: want at least %d, because %d are special ones", length, special+1, special)
+		return nil, fmt.Errorf("texts of %d tokens: want at least %d, because %d are special tokens", length, special+1, special)
 	case pad < 0 || pad >= exact:
 		return nil, fmt.Errorf("texts padded with token %d: want the model's pad_token_id, or its eos_token_id if it has none", pad)
 	}
@@ -75,7 +76,7 @@ func (p padded) Read(sample int, to []float32) error {
 	return nil
 }
 
-// readFile reads a file, or an object of a store.
+// readFile reads a local file or an object in an object store.
 func readFile(path string) ([]byte, error) {
 	local, err := mirror.Local(path)
 	if err != nil {

@@ -7,15 +7,15 @@ import (
 	"unicode/utf8"
 )
 
-// Tokenizer turns text into the tokens of a pretrained model, and back, as Hugging Face's library
-// does. Any number of goroutines may use it at once.
+// A Tokenizer converts between text and the token IDs of a pretrained model, with the same results as Hugging
+// Face's tokenizers library. It is safe for concurrent use. Encoding has these stages:
 //
 //	text → added tokens → normalizer → added tokens → words → model → template → tokens
 type Tokenizer struct {
 	raw, normalized *finder
 	normalizer      normalizer
 	splitter        splitter
-	cuts            []cut // the splitter's, and those that save the model time
+	cuts            []cut // the splitter's cuts, plus extra cuts that only speed up the model
 	model           model
 	single, double  template
 	decoder         decoder
@@ -25,16 +25,17 @@ type Tokenizer struct {
 	special map[string]bool
 	named   map[string]int // special tokens by their keys in the settings
 
-	keepsEnd bool // a text that is too long loses its beginning
+	keepsEnd bool // truncation removes the start of a text
 
 	file       []byte
 	workspaces sync.Pool
 }
 
-// Size is the number of tokens, with the added ones. A model may have room for more.
+// Size returns the vocabulary size, including added tokens. A model's embedding table may be larger.
 func (t *Tokenizer) Size() int { return t.size }
 
-// ID is the number of a token, which is written as in the vocabulary: "Ġthe", "##ing", "</s>".
+// ID returns the ID of a token, and whether it exists. The token must be spelled as in the vocabulary, such as
+// "Ġthe", "##ing" or "</s>".
 func (t *Tokenizer) ID(token string) (int, bool) {
 	id, ok := t.added[token]
 	if !ok {
@@ -43,17 +44,17 @@ func (t *Tokenizer) ID(token string) (int, bool) {
 	return int(id), ok
 }
 
-// Special returns the ID of the special token that the tokenizer's folder names by a key, such as
-// "eos_token" or "pad_token".
+// Special returns the ID of the special token that the tokenizer's settings define under a key, such as "eos_token"
+// or "pad_token".
 func (t *Tokenizer) Special(key string) (int, bool) {
 	id, ok := t.named[key]
 	return id, ok
 }
 
-// IsSpecial reports whether a token is a special one, which Decode leaves out.
+// IsSpecial reports whether id is a special token, which Decode skips.
 func (t *Tokenizer) IsSpecial(id int) bool { return t.special[t.Token(id)] }
 
-// Token is how the vocabulary writes a token. It is empty if there is no such token.
+// Token returns a token as it is spelled in the vocabulary, or "" if there is no such token.
 func (t *Tokenizer) Token(id int) string {
 	if id < 0 || id >= t.size {
 		return ""
@@ -61,14 +62,14 @@ func (t *Tokenizer) Token(id int) string {
 	return t.tokens[int32(id)]
 }
 
-// Encode is a text's tokens with the special ones that the model expects, such as [CLS] and [SEP].
+// Encode tokenizes text and adds the special tokens that the model expects, such as [CLS] and [SEP].
 func (t *Tokenizer) Encode(text string) []int { return t.single.fill(nil, t.Plain(text), nil) }
 
-// Pair is the tokens of two texts as one input, such as a question and a passage.
+// Pair encodes two texts as one input, such as a question and a passage.
 func (t *Tokenizer) Pair(a, b string) []int { return t.double.fill(nil, t.Plain(a), t.Plain(b)) }
 
-// Plain is a text's tokens, and no others. A special token that is written in the text is that
-// token. Bytes that are no UTF-8 are taken for U+FFFD.
+// Plain tokenizes text without adding special tokens. Special tokens that appear literally in the text are still
+// recognized. Invalid UTF-8 is treated as U+FFFD.
 func (t *Tokenizer) Plain(text string) []int {
 	if !utf8.ValidString(text) {
 		text = strings.ToValidUTF8(text, "\ufffd")
@@ -89,18 +90,18 @@ func (t *Tokenizer) Plain(text string) []int {
 	return tokens
 }
 
-// word appends a word's tokens, and remembers them.
+// word appends a word's tokens, and caches them.
 func (t *Tokenizer) word(to []int, word string, w *workspace) []int {
 	if known, ok := w.words[word]; ok {
 		return append(to, known...)
 	}
 	start, spelled := len(to), word
 	if t.splitter.bytes {
-		spelled = spell(word)
+		spelled = toAlphabet(word)
 	}
 	to = t.model.encode(to, spelled, w)
-	if len(word) <= longestKept {
-		if len(w.words) == wordsKept {
+	if len(word) <= maxCachedWordBytes {
+		if len(w.words) == maxCachedWords {
 			clear(w.words)
 		}
 		w.words[strings.Clone(word)] = slices.Clone(to[start:])
@@ -108,10 +109,10 @@ func (t *Tokenizer) word(to []int, word string, w *workspace) []int {
 	return to
 }
 
-// A workspace keeps so many words, of so many bytes at most.
-const wordsKept, longestKept = 1 << 15, 48
+// A workspace caches up to maxCachedWords words of at most maxCachedWordBytes bytes each.
+const maxCachedWords, maxCachedWordBytes = 1 << 15, 48
 
-// workspace is the memory of one goroutine that encodes.
+// workspace is the scratch memory of one encoding goroutine.
 type workspace struct {
 	words   map[string][]int
 	symbols []symbol
@@ -119,7 +120,7 @@ type workspace struct {
 	paths   []path
 }
 
-// sized is n elements of any value: those of kept, unless they are too many to keep.
+// sized returns n uninitialized elements. It reuses and grows *kept, unless n is too large to retain.
 func sized[E any](kept *[]E, n int) []E {
 	if n > 1<<16 {
 		return make([]E, n)

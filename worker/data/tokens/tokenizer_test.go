@@ -55,7 +55,7 @@ var refusals = [][2]string{
 	{`"model": {"type": "WordPiece", "vocab": {"a": 0}}`, `needs the token "[UNK]"`},
 	{`"model": {"vocab": [["a", -1.5]], "unk_id": 1}`, "no unk_id"},
 	{`"model": null`, "has no model"},
-	{`"added_tokens": 5`, `is no tokenizer.json (number at "added_tokens")`},
+	{`"added_tokens": 5`, `is not a tokenizer.json (number at "added_tokens")`},
 }
 
 func refused(t *testing.T, err error, want string) {
@@ -81,8 +81,8 @@ func TestFilesAndFolders(t *testing.T) {
 	for _, c := range []struct{ name, text, open, want string }{
 		{"tokenizer.json", string(file), "", ""},
 		{"mine.json", "\ufeff" + string(file), "mine.json", ""},
-		{"tokenizer.json", string(file[:len(file)/2]), "", "tokenizer.json: is cut off"},
-		{"vocab.txt", "a\n", "", "has vocab.txt but no tokenizer.json: write one with transformers"},
+		{"tokenizer.json", string(file[:len(file)/2]), "", "tokenizer.json: is truncated"},
+		{"vocab.txt", "a\n", "", "has vocab.txt but no tokenizer.json: create one in transformers"},
 		{"tokenizer.model", "\n\x0e", "", "has tokenizer.model but no tokenizer.json"},
 		{"vocab.txt", "a\n", "vocab.txt", "vocab.txt: want a tokenizer.json"},
 		{"config.json", "{}", "", "has no tokenizer.json"},
@@ -211,7 +211,7 @@ func TestTextFileIntoWindows(t *testing.T) {
 		}
 	}
 	_, err := k.Text(write(t, nil))
-	refused(t, err, "file: there is no text in it")
+	refused(t, err, "file: contains no text")
 	_, err = k.Text("missing.txt")
 	refused(t, err, "data file missing.txt: no such file")
 }

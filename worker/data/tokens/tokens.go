@@ -1,12 +1,12 @@
-// Package tokens turns text into tokens, and cuts a long sequence of them into windows. A language
-// model sees a window, and is to say after each token which one follows.
+// Package tokens tokenizes text and splits a long token sequence into windows for training a language model on
+// next-token prediction:
 //
 //	text, vocabulary, err := tokens.Text("opticks.txt")
 //	seen, next, err := tokens.Windows{Tokens: text, Length: 64, Vocabulary: vocabulary.Size()}.Columns()
 //	set, err := data.New(seen, next)
 //
-// The sequence may also be a flat file of token numbers, or any array of one dimension. A pretrained
-// model needs the tokens that it was trained on, which its Tokenizer makes:
+// The sequence may also be a flat file of token IDs, or any one-dimensional array. A pretrained model needs the
+// [Tokenizer] that it was trained with:
 //
 //	tokenizer, err := tokens.ReadTokenizer("gpt2/tokenizer.json")
 //	text, err := tokenizer.Text("opticks.txt")
@@ -19,8 +19,8 @@ import (
 	"github.com/gorun-ml/gorun/worker/data/mapped"
 )
 
-// Open maps a flat file of token numbers: uint16 or uint32, little-endian, without a header, or
-// bytes (uint8) for a model that reads any file byte by byte.
+// Open memory-maps a flat file of little-endian token IDs without a header. kind is Uint16 or Uint32, or Uint8 to
+// read any file as input for a byte-level model.
 func Open(path string, kind data.Kind) (*data.Array, error) {
 	if kind != data.Uint8 && kind != data.Uint16 && kind != data.Uint32 {
 		return nil, fmt.Errorf("data file %s: tokens of %v: want uint8, uint16 or uint32", path, kind)
@@ -30,24 +30,24 @@ func Open(path string, kind data.Kind) (*data.Array, error) {
 		return nil, err
 	}
 	if n := len(f.Bytes); n == 0 || n%kind.Size() != 0 {
-		return nil, f.Fail(fmt.Errorf("has %d bytes, which are no number of tokens of %v: it was cut off, or is of another type", n, kind))
+		return nil, f.Fail(fmt.Errorf("has %d bytes, which is not a whole number of %v tokens: it is truncated, or has another type", n, kind))
 	}
 	return &data.Array{Name: "data file " + path, Kind: kind, Shape: []int{len(f.Bytes) / kind.Size()}, Bytes: f.Bytes, File: f}, nil
 }
 
-// exact is the first whole number whose successor float32 doesn't tell from it.
+// exact is the limit up to which float32 represents every integer.
 const exact = 1 << 24
 
-// Windows are parts of a sequence of tokens, each a sample.
+// Windows splits a token sequence into fixed-length samples.
 type Windows struct {
-	Tokens     *data.Array // of one dimension
-	Length     int         // tokens that a sample shows
-	Step       int         // from one window's beginning to the next one's; 0 means Length
-	Vocabulary int         // tokens are below
+	Tokens     *data.Array // one-dimensional
+	Length     int         // tokens per sample
+	Step       int         // stride between windows; 0 means Length
+	Vocabulary int         // vocabulary size; all token IDs must be less
 }
 
-// Columns are the tokens of the windows, and those that follow each: the same, one further on.
-// Where Step is Length, each token is to be predicted once.
+// Columns returns the input tokens of each window, and the targets, which are the same tokens shifted by one
+// position. If Step equals Length, each token is a target once.
 func (w Windows) Columns() (seen, next data.Column, err error) {
 	if w.Step == 0 {
 		w.Step = w.Length
@@ -61,29 +61,29 @@ func (w Windows) Columns() (seen, next data.Column, err error) {
 	case len(a.Shape) != 1:
 		return nil, nil, fmt.Errorf("%s: has shape %v: want a sequence of tokens, which has one dimension", a.Name, a.Shape)
 	case a.Len() <= w.Length:
-		return nil, nil, fmt.Errorf("%s: has %d tokens: a window takes %d, and one that follows", a.Name, a.Len(), w.Length)
+		return nil, nil, fmt.Errorf("%s: has %d tokens: a window needs %d, plus one target", a.Name, a.Len(), w.Length)
 	}
 	return window{w, 0}, window{w, 1}, nil
 }
 
-// window is a column of windows, which begin some tokens late.
+// window is a column of windows whose starts are shifted by offset tokens.
 type window struct {
 	Windows
-	late int
+	offset int
 }
 
 func (w window) Len() int       { return (w.Tokens.Len()-1-w.Length)/w.Step + 1 }
 func (w window) Width() int     { return w.Length }
 func (w window) String() string { return w.Tokens.Name }
 
-// badToken is an error that a restart would meet again.
+// badToken is a permanent error, which a restart would hit again.
 type badToken struct{ error }
 
-// BadInput makes a job end with the error at once.
+// BadInput returns true, so that the job fails without a restart.
 func (badToken) BadInput() bool { return true }
 
 func (w window) Read(sample int, to []float32) error {
-	at := sample*w.Step + w.late
+	at := sample*w.Step + w.offset
 	if err := w.Tokens.Numbers(at, to); err != nil {
 		return err
 	}

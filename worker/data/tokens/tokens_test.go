@@ -113,12 +113,12 @@ func TestRefuses(t *testing.T) {
 		return err
 	}
 	for want, err := range map[string]error{
-		"has 3 bytes, which are no number of tokens of uint16": open([]byte{1, 2, 3}, data.Uint16),
+		"has 3 bytes, which is not a whole number of uint16 tokens": open([]byte{1, 2, 3}, data.Uint16),
 		"has 0 bytes":                         open(nil, data.Uint8),
 		"tokens of float32: want uint8":       open([]byte{1, 2, 3, 4}, data.Float32),
-		"there is no text in it":              text(""),
-		"byte 2 is no UTF-8":                  text("ab\xff"),
-		"x: has 5 tokens: a window takes 5":   windows(Windows{Tokens: five, Length: 5, Vocabulary: 9}),
+		"contains no text":                    text(""),
+		"byte 2 is not valid UTF-8":           text("ab\xff"),
+		"x: has 5 tokens: a window needs 5":   windows(Windows{Tokens: five, Length: 5, Vocabulary: 9}),
 		"windows of 0 tokens":                 windows(Windows{Tokens: five, Vocabulary: 9}),
 		"a vocabulary of 0 tokens":            windows(Windows{Tokens: five, Length: 4}),
 		"x: token 2 is 3, want one below 3":   windows(Windows{Tokens: five, Length: 4, Vocabulary: 3}),

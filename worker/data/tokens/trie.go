@@ -6,15 +6,15 @@ import (
 	"strings"
 )
 
-// trie finds the keys that a text begins with. Nodes are numbered breadth first from the root, 0,
-// so the children of a node follow each other.
+// trie finds the keys that are prefixes of a text. Nodes are numbered breadth first from the root, 0, so the
+// children of a node are consecutive.
 type trie struct {
 	labels   []byte  // the byte that leads to each node
-	children []int32 // node k has those from children[k] up to children[k+1]
+	children []int32 // the children of node k are children[k] <= i < children[k+1]
 	values   []int32 // of the key that ends at each node, or none
 }
 
-// none stands for a missing id, node or place.
+// none marks a missing ID, node or position.
 const none = -1
 
 func newTrie(values map[string]int32) *trie {
@@ -50,7 +50,7 @@ func newTrie(values map[string]int32) *trie {
 	return t
 }
 
-// child is the node that a byte leads to, or none.
+// child returns the child of node with label b, or none.
 func (t *trie) child(node int32, b byte) int32 {
 	first := t.children[node]
 	if i := bytes.IndexByte(t.labels[first:t.children[node+1]], b); i >= 0 {
@@ -59,8 +59,8 @@ func (t *trie) child(node int32, b byte) int32 {
 	return none
 }
 
-// longest is the value and the length of the longest beginning of s that leads from a node to a key.
-// The length is 0 if there is none.
+// longest returns the value and length of the longest prefix of s that leads from node to a key. The length is 0 if
+// there is none.
 func (t *trie) longest(node int32, s string) (value int32, length int) {
 	for i := 0; i < len(s) && node != none; i++ {
 		if node = t.child(node, s[i]); node != none && t.values[node] != none {

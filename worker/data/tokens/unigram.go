@@ -11,8 +11,8 @@ import (
 	"unicode/utf8"
 )
 
-// unigram is SentencePiece's model (Kudo 2018): of all ways to cut a word, it takes that whose
-// tokens have the highest sum of scores, by Viterbi's algorithm.
+// unigram is SentencePiece's Unigram model (Kudo 2018). It uses the Viterbi algorithm to find the segmentation of a
+// word with the highest total score.
 type unigram struct {
 	ids      map[string]int32
 	trie     *trie
@@ -28,8 +28,8 @@ type scored struct {
 	score float64
 }
 
-// UnmarshalJSON rounds a score as Hugging Face's reader does: first the digits, then their quotient
-// by a power of ten. The last bit decides between cuts that are otherwise as good.
+// UnmarshalJSON rounds a score as Hugging Face's parser does: it converts the digits first, and then divides by a
+// power of ten. The last bit matters, because it breaks ties between segmentations.
 func (s *scored) UnmarshalJSON(file []byte) error {
 	var number json.Number
 	if err := json.Unmarshal(file, &[2]any{&s.text, &number}); err != nil {
@@ -64,7 +64,7 @@ func newUnigram(f *modelFile, tokens []scored, ids map[string]int32) (*unigram, 
 	return m, nil
 }
 
-// path is the best way to cut a word up to some byte: its score, and its last token.
+// path holds the score and last token of the best segmentation of a prefix of a word.
 type path struct {
 	score      float64
 	id, length int32

@@ -13,13 +13,13 @@ import (
 	"github.com/gorun-ml/gorun/worker/data"
 )
 
-// Vocabulary numbers the characters of a text, in Unicode's order.
+// A Vocabulary is a character-level vocabulary. IDs are assigned in code point order.
 type Vocabulary struct {
 	characters []rune
 	numbers    map[rune]int
 }
 
-// NewVocabulary is that of a text.
+// NewVocabulary returns the vocabulary of the distinct characters in text.
 func NewVocabulary(text string) *Vocabulary {
 	v := &Vocabulary{numbers: map[rune]int{}}
 	for _, r := range text {
@@ -35,13 +35,13 @@ func NewVocabulary(text string) *Vocabulary {
 	return v
 }
 
-// Size is the number of different tokens.
+// Size returns the number of distinct tokens.
 func (v *Vocabulary) Size() int { return len(v.characters) }
 
-// Tokens are the characters, in the order of their numbers.
+// Tokens returns the characters, in ID order.
 func (v *Vocabulary) Tokens() []string { return strings.Split(string(v.characters), "") }
 
-// Encode is a text's tokens.
+// Encode returns the token IDs of text. It returns an error if a character is not in the vocabulary.
 func (v *Vocabulary) Encode(text string) ([]int, error) {
 	var tokens []int
 	for at, r := range text {
@@ -54,7 +54,7 @@ func (v *Vocabulary) Encode(text string) ([]int, error) {
 	return tokens, nil
 }
 
-// Decode is the text of tokens.
+// Decode converts token IDs to text. Unknown IDs become U+FFFD.
 func (v *Vocabulary) Decode(tokens ...int) string {
 	var b strings.Builder
 	for _, t := range tokens {
@@ -67,7 +67,7 @@ func (v *Vocabulary) Decode(tokens ...int) string {
 	return b.String()
 }
 
-// Text reads a file of UTF-8, of which each character is a token.
+// Text reads a UTF-8 file and tokenizes it with one token per character.
 func Text(path string) (*data.Array, *Vocabulary, error) {
 	text, err := readFile(path)
 	if err != nil {
@@ -85,15 +85,15 @@ func Text(path string) (*data.Array, *Vocabulary, error) {
 	return a, v, nil
 }
 
-// Characters turns a text of UTF-8 into tokens.
+// Characters tokenizes UTF-8 text with one token per character.
 func Characters(text []byte) (*data.Array, *Vocabulary, error) {
 	if len(text) == 0 {
-		return nil, nil, errors.New("there is no text in it")
+		return nil, nil, errors.New("contains no text")
 	}
 	for at := 0; at < len(text); {
 		r, size := utf8.DecodeRune(text[at:])
 		if r == utf8.RuneError && size == 1 {
-			return nil, nil, fmt.Errorf("byte %d is no UTF-8: convert the text, or read it byte by byte", at)
+			return nil, nil, fmt.Errorf("byte %d is not valid UTF-8: convert the text, or read it byte by byte", at)
 		}
 		at += size
 	}

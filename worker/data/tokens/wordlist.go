@@ -28,7 +28,7 @@ func (c *config) wordList(path string) []byte {
 		}
 		special = append(special, object{"id": id, "content": token, "special": true, "normalized": false})
 	}
-	file, _ := json.Marshal(object{ // of plain values
+	file, _ := json.Marshal(object{ // plain values can't fail
 		"added_tokens":   special,
 		"normalizer":     c.bertNormalizer(),
 		"pre_tokenizer":  object{"type": "BertPreTokenizer"},
@@ -46,5 +46,8 @@ func (c *config) namesBERT() bool {
 
 // bertNormalizer returns the normalizer that this class builds from the settings, with transformers' defaults.
 func (c *config) bertNormalizer() object {
-	return object{"type": "BertNormalizer", "clean_text": true, "handle_chinese_chars": or(c.Chinese, true), "strip_accents": c.Accents, "lowercase": or(c.Lower, true)}
+	return object{
+		"type": "BertNormalizer", "clean_text": true, "handle_chinese_chars": or(c.Chinese, true),
+		"strip_accents": c.Accents, "lowercase": or(c.Lower, true),
+	}
 }

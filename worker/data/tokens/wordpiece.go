@@ -2,13 +2,13 @@ package tokens
 
 import "unicode/utf8"
 
-// wordPiece is BERT's model (Devlin et al. 2019): it takes the longest token that a word begins
-// with, and goes on with the rest.
+// wordPiece is BERT's model (Devlin et al. 2019). It greedily takes the longest token that is a prefix of the word,
+// and repeats on the rest.
 type wordPiece struct {
 	trie    *trie
-	within  int32 // the node of the prefix, ##, that all tokens of a word but the first have
-	unknown int32 // stands for a whole word
-	longest int   // words of more characters are unknown
+	within  int32 // trie node of the ## prefix, which marks all tokens of a word but the first
+	unknown int32 // replaces a whole word that can't be tokenized
+	longest int   // words with more characters are unknown
 }
 
 func newWordPiece(f *modelFile, ids map[string]int32) (*wordPiece, error) {

@@ -37,7 +37,7 @@ func (c chunked) get(ctx context.Context, name string) (io.ReadCloser, int64, er
 
 func TestADownloadOfUnknownSizeIsNotDamaged(t *testing.T) {
 	a, _ := openBucket(t)
-	publish(t, a, ranked(1, 3), sample(1), mostShard)
+	publish(t, a, ranked(1, 3), sample(1), maxFileBytes)
 	a.store = chunked{a.store}
 	if f, err := a.Latest(t.Context(), run); err != nil || !same(named(f.Tensors), named(sample(1))) {
 		t.Errorf("%+v, %v", f, err)
@@ -53,7 +53,7 @@ func TestBucket(t *testing.T) {
 		t.Errorf("%v, want ErrNone", err)
 	}
 	for step := range 4 {
-		publish(t, a, ranked(step, 3), sample(step), mostShard)
+		publish(t, a, ranked(step, 3), sample(step), maxFileBytes)
 	}
 	f, err := a.Latest(ctx, run)
 	if err != nil || f.Meta.Step != 3 || !same(named(f.Tensors), named(sample(3))) || f.Path != "s3://"+storetest.Bucket+"/runs/7/step-000000003" {
@@ -64,8 +64,8 @@ func TestBucket(t *testing.T) {
 		t.Fatal(err)
 	}
 	// The same try again damages nothing, whatever it would put.
-	publish(t, a, ranked(3, 3), sample(3), mostShard)
-	other, err := cutAlike(sample(9), Own{}, 1, 3, mostShard)
+	publish(t, a, ranked(3, 3), sample(3), maxFileBytes)
+	other, err := cutReplicated(sample(9), Own{}, 1, 3, maxFileBytes)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -111,7 +111,7 @@ func TestBucketIsPublishedToOnce(t *testing.T) {
 	_, err = a.Publish(ctx, meta(5), sums, func(context.Context) error {
 		m := ranked(5, 2)
 		m.Run = "another"
-		publish(t, a, m, sample(5), mostShard)
+		publish(t, a, m, sample(5), maxFileBytes)
 		return nil
 	})
 	if err == nil || !strings.Contains(err.Error(), "changed meanwhile") {
@@ -131,7 +131,7 @@ func TestUnreliableBucket(t *testing.T) {
 		return []storetest.Fault{storetest.None, storetest.None, storetest.None, storetest.None, storetest.None, storetest.None, storetest.Busy, storetest.Lost, storetest.Broken}[r.IntN(9)]
 	})
 	for step := range 3 {
-		publish(t, a, ranked(step, 2), sample(step), mostShard)
+		publish(t, a, ranked(step, 2), sample(step), maxFileBytes)
 		if f, err := a.Latest(t.Context(), run); err != nil || f.Meta.Step != step || len(f.Skipped) > 0 {
 			t.Fatalf("step %d: %+v, %v", step, f, err)
 		}

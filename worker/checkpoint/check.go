@@ -5,15 +5,15 @@ import (
 	"slices"
 )
 
-// Check says whether got, from a checkpoint, has just the tensors of want. The error names
-// the first that differs and wraps ErrMismatch.
+// Check verifies that got, from a checkpoint, has the same tensor names, types and shapes as want. The error names
+// the first tensor that differs, and wraps ErrMismatch.
 func Check(want, got []Tensor) error {
 	_, err := match(want, got)
 	return err
 }
 
-// Restore copies the data of got, from a checkpoint, into the tensors of want. Either all
-// fit and are copied, or nothing is, as Check says.
+// Restore copies the data of got, from a checkpoint, into the tensors of want. If Check would fail, it copies
+// nothing and returns that error.
 func Restore(want, got []Tensor) error {
 	pairs, err := match(want, got)
 	if err != nil {
@@ -25,7 +25,7 @@ func Restore(want, got []Tensor) error {
 	return nil
 }
 
-// match gives for each tensor of want the index in got of the one with its name.
+// match returns, for each tensor of want, the index of the tensor in got with the same name.
 func match(want, got []Tensor) (pairs []int, err error) {
 	index := make(map[string]int, len(got))
 	for j, t := range got {

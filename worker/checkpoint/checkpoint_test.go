@@ -150,17 +150,17 @@ func TestNone(t *testing.T) {
 func TestBadTensorsAreRefused(t *testing.T) {
 	one := kernels.Of([]float32{1})
 	for name, tensors := range map[string][]Tensor{
-		`the name "w" occurs twice`:          {{"w", []int{1}, one}, {"w", []int{1}, one}},
-		`can't be a tensor's name`:           {{"", []int{1}, one}},
-		`"__metadata__" can't be`:            {{"__metadata__", []int{1}, one}},
-		`"\xff" can't be`:                    {{"\xff", []int{1}, one}},
-		`takes 8 bytes, its data has 4`:      {{"w", []int{2}, one}},
-		`impossible shape [-1]`:              {{"w", []int{-1}, one}},
-		`impossible shape [1073741824 10737`: {{"w", []int{1 << 30, 1 << 30, 1 << 30}, one}},
-		`unknown element type 0`:             {{"w", []int{0}, kernels.Vector{}}},
-		`unknown element type 99`:            {{"w", []int{0}, kernels.Vector{Type: 99}}},
-		`impossible shape [0 -1]`:            {{"w", []int{0, -1}, kernels.Of([]float32{})}},
-		`takes 0 bytes, its data has 4`:      {{"w", []int{1 << 30, 0, 1 << 30, 1 << 30}, one}},
+		`the name "w" occurs twice`:       {{"w", []int{1}, one}, {"w", []int{1}, one}},
+		`is not a valid tensor name`:      {{"", []int{1}, one}},
+		`"__metadata__" is not a valid`:   {{"__metadata__", []int{1}, one}},
+		`"\xff" is not a valid`:           {{"\xff", []int{1}, one}},
+		`takes 8 bytes, its data has 4`:   {{"w", []int{2}, one}},
+		`invalid shape [-1]`:              {{"w", []int{-1}, one}},
+		`invalid shape [1073741824 10737`: {{"w", []int{1 << 30, 1 << 30, 1 << 30}, one}},
+		`unknown element type 0`:          {{"w", []int{0}, kernels.Vector{}}},
+		`unknown element type 99`:         {{"w", []int{0}, kernels.Vector{Type: 99}}},
+		`invalid shape [0 -1]`:            {{"w", []int{0, -1}, kernels.Of([]float32{})}},
+		`takes 0 bytes, its data has 4`:   {{"w", []int{1 << 30, 0, 1 << 30, 1 << 30}, one}},
 	} {
 		dir := t.TempDir()
 		_, err := Write(context.Background(), dir, Meta{Run: run}, tensors)

@@ -11,13 +11,13 @@ import (
 	"time"
 )
 
-// claim says that a running job would restart from a checkpoint: the one that it resumed from, or its
-// own newest. Other jobs don't remove that checkpoint.
+// claim marks the checkpoint that a running job would restart from, which is the one that it resumed from or its
+// own newest. Other jobs don't remove a claimed checkpoint.
 //
-// In a folder, a claim is a shared lock on the manifest, which ends with its process. In a bucket it is
-// an empty object, which Close removes and which expires if its job was killed.
+// In a directory, a claim is a shared lock on the manifest, which is released when the process exits. In a bucket
+// it is an empty object, which Close removes and which expires if its job was killed.
 type claim struct {
-	holder string // the Meta.Run of the running job; may be "" when read from a folder
+	holder string // the Meta.Run of the running job; may be "" when read from a directory
 	writer string // the Meta.Run of the checkpoint
 	step   int
 	file   string // the manifest
@@ -26,8 +26,8 @@ type claim struct {
 const (
 	claimPrefix  = ".in-use-"
 	claimExpires = 24 * time.Hour
-	claimRenewal = time.Hour       // at the next checkpoint after this time
-	claimWithin  = 2 * time.Second // for a bucket to store or remove a claim
+	claimRenewal = time.Hour       // a claim is renewed at the first checkpoint after this time
+	claimTimeout = 2 * time.Second // timeout for storing or removing a claim in a bucket
 )
 
 // protects reports whether c keeps the job with the given Meta.Run from removing m. That job may remove
@@ -36,8 +36,8 @@ func (c claim) protects(m manifest, run string) bool {
 	return c.holder != run && c.writer == m.Run && (m.Run != run || c.step == m.Step)
 }
 
-// objectName is the name of the claim in a bucket. A job's claim on its own checkpoints has no step, so
-// that one object serves for all of them.
+// objectName returns the name of the claim in a bucket. A job's claim on its own checkpoints has no step, so that
+// one object covers all of them.
 func (c claim) objectName() string {
 	if c.holder == c.writer {
 		c.step = 0
@@ -55,7 +55,7 @@ func parseClaim(name string) (c claim, ok bool) {
 	return claim{holder: parts[0], writer: parts[1], step: step}, err == nil
 }
 
-// claims returns the claims of other archives. loose are the objects outside of step folders.
+// claims returns the claims of other archives. loose lists the objects outside step directories.
 func (a *Archive) claims(all []published, loose []object, now time.Time) (claims []claim) {
 	for _, p := range all {
 		if p.known() && a.store.locked(objectName(p.step, p.file)) {
@@ -106,14 +106,14 @@ func (b bucket) claim(ctx context.Context, c claim) {
 	if name == before && time.Since(b.claimed.stored) < claimRenewal {
 		return
 	}
-	ctx, cancel := context.WithTimeout(ctx, claimWithin)
+	ctx, cancel := context.WithTimeout(ctx, claimTimeout)
 	defer cancel()
 	if b.put(ctx, name, blob{sum: sha256.Sum256(nil)}) != nil {
 		return
 	}
 	b.claimed.name, b.claimed.stored = name, time.Now()
 	if before != "" && before != name {
-		_ = b.remove(ctx, before) // else it expires
+		_ = b.remove(ctx, before) // on failure it expires
 	}
 }
 
@@ -126,8 +126,8 @@ func (b bucket) releaseClaim() {
 	if b.claimed.name == "" {
 		return
 	}
-	ctx, cancel := context.WithTimeout(context.Background(), claimWithin)
+	ctx, cancel := context.WithTimeout(context.Background(), claimTimeout)
 	defer cancel()
-	_ = b.remove(ctx, b.claimed.name) // else it expires
+	_ = b.remove(ctx, b.claimed.name) // on failure it expires
 	b.claimed.name = ""
 }

@@ -93,7 +93,7 @@ func TestMissingFiles(t *testing.T) {
 			}
 			continue
 		}
-		if len(skipped) != 1 || skipped[0].Error() != "step-000000120: "+name+" is missing: altered or torn" {
+		if len(skipped) != 1 || skipped[0].Error() != "step-000000120: "+name+" is missing: corrupt or incomplete" {
 			t.Errorf("skipped %v", skipped)
 		}
 	}

@@ -8,8 +8,7 @@ import (
 	"os"
 )
 
-// disk is what writing does to a file system, step by step, so that a test can fail or die
-// at every one of them.
+// disk abstracts the file system operations of a write, so that tests can inject a failure or a crash at each one.
 type disk interface {
 	mkdir(path string) error
 	create(path string) (file, error)
@@ -25,7 +24,7 @@ type file interface {
 	Sync() error
 }
 
-// osDisk is the real one.
+// osDisk is the real file system.
 type osDisk struct{}
 
 func (osDisk) mkdir(path string) error { return os.MkdirAll(path, 0o700) }
@@ -40,7 +39,7 @@ func (osDisk) remove(path string) error { return os.Remove(path) }
 
 func (osDisk) removeAll(path string) error { return os.RemoveAll(path) }
 
-// syncDir makes the names in a folder durable, as Sync does for a file's content.
+// syncDir makes a directory's entries durable, as Sync does for a file's contents.
 func (osDisk) syncDir(path string) error {
 	f, err := os.Open(path)
 	if err != nil {
@@ -56,7 +55,7 @@ func writeFile(ctx context.Context, d disk, path string, fill func(io.Writer) er
 	if err != nil {
 		return err
 	}
-	w := bufio.NewWriterSize(bounded{ctx, f}, 256<<10)
+	w := bufio.NewWriterSize(contextWriter{ctx, f}, 256<<10)
 	err = fill(w)
 	if err == nil {
 		err = w.Flush()
@@ -64,19 +63,20 @@ func writeFile(ctx context.Context, d disk, path string, fill func(io.Writer) er
 	if err == nil {
 		err = f.Sync()
 	}
-	if e := f.Close(); err == nil {
-		err = e
+	closeErr := f.Close()
+	if err == nil {
+		err = closeErr
 	}
 	return err
 }
 
-// bounded ends a long write with its context.
-type bounded struct {
+// contextWriter aborts a long write when its context is canceled.
+type contextWriter struct {
 	ctx  context.Context
 	file file
 }
 
-func (b bounded) Write(p []byte) (n int, err error) {
+func (b contextWriter) Write(p []byte) (n int, err error) {
 	const piece = 1 << 20
 	for n < len(p) {
 		if b.ctx.Err() != nil {

@@ -13,14 +13,14 @@ import (
 	"sync"
 )
 
-// folder is a store in a file system. An object appears by one rename, after its content has
-// reached the disk.
+// folder stores objects in a local directory. An object appears atomically, by a rename after its contents are
+// synced to disk.
 type folder struct {
 	disk disk
 	dir  string
 
 	mu      sync.Mutex
-	unlock  func() // says that a writer lives; nil before the first write
+	unlock  func() // releases the lock that marks a live writer; nil before the first write
 	claimed string // the manifest that is locked until release is called; "" for none
 	release func()
 }
@@ -35,8 +35,8 @@ func (f *folder) put(ctx context.Context, name string, b blob) error {
 	return f.place(ctx, name, b, func(context.Context) error { return nil })
 }
 
-// place puts an object unless may, which is asked when all is durable but for the name, says
-// that it can't be.
+// place writes an object. It calls may after the contents are durable and before the rename, and aborts if may
+// returns an error.
 func (f *folder) place(ctx context.Context, name string, b blob, may func(context.Context) error) (err error) {
 	if err := f.enter(); err != nil {
 		return err
@@ -45,7 +45,7 @@ func (f *folder) place(ctx context.Context, name string, b blob, may func(contex
 	temp := tempName(f.dir, filepath.Base(name))
 	defer func() {
 		if err != nil {
-			f.disk.removeAll(temp) // what can't be removed now is swept later
+			f.disk.removeAll(temp) // anything left is removed by a later sweep
 		}
 	}()
 	if err := writeFile(ctx, f.disk, temp, b.write); err != nil {
@@ -57,11 +57,11 @@ func (f *folder) place(ctx context.Context, name string, b blob, may func(contex
 	if err := may(ctx); err != nil {
 		return err
 	}
-	// Others remove folders that they find empty, hence a loop.
-	const rivals = 8
+	// Retry, because other processes may remove the directory while it is empty.
+	const attempts = 8
 	dir := filepath.Dir(path)
-	for range rivals {
-		if err = f.room(dir); err == nil {
+	for range attempts {
+		if err = f.ensureDir(dir); err == nil {
 			err = f.disk.rename(temp, path)
 		}
 		if !errors.Is(err, fs.ErrNotExist) {
@@ -70,34 +70,35 @@ func (f *folder) place(ctx context.Context, name string, b blob, may func(contex
 	}
 	if err != nil {
 		if dir != f.dir {
-			f.tidy(dir)
+			f.removeIfEmpty(dir)
 		}
 		return err
 	}
 	return f.disk.syncDir(dir)
 }
 
-// publish is place: a rename takes effect whatever it replaces, so may is asked just before it.
+// publish is the same as place. A rename can't be made conditional on the old version, so may is called just before
+// it.
 func (f *folder) publish(ctx context.Context, name, _ string, b blob, may func(context.Context) error) error {
 	return f.place(ctx, name, b, may)
 }
 
-// enter prepares the folder for a writer, and tells others that there is one.
+// enter creates the directory, and takes the shared lock that marks a live writer.
 func (f *folder) enter() error {
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	if f.unlock != nil {
 		return nil
 	}
-	if err := f.room(f.dir); err != nil {
+	if err := f.ensureDir(f.dir); err != nil {
 		return err
 	}
 	f.unlock = lockShared(f.dir)
 	return nil
 }
 
-// room makes a folder whose name is durable, unless there is one.
-func (f *folder) room(dir string) error {
+// ensureDir durably creates a directory if it does not exist.
+func (f *folder) ensureDir(dir string) error {
 	if _, err := os.Stat(dir); !errors.Is(err, fs.ErrNotExist) {
 		return err
 	}
@@ -119,8 +120,7 @@ func (f *folder) get(_ context.Context, name string) (io.ReadCloser, int64, erro
 	return file, info.Size(), nil
 }
 
-// stat opens the file: where hosts share a network's file system, only that is sure to see
-// what another has written.
+// stat opens the file, because on a network file system only an open is guaranteed to see another host's writes.
 func (f *folder) stat(ctx context.Context, name string) (int64, string, error) {
 	file, bytes, err := f.get(ctx, name)
 	if err != nil {
@@ -140,7 +140,7 @@ func (f *folder) list(ctx context.Context) ([]object, error) {
 	var all []object
 	for _, s := range steps {
 		if _, temp := parseTemp(s.Name()); temp {
-			if info, err := s.Info(); err == nil { // else it is one no more
+			if info, err := s.Info(); err == nil { // otherwise it has been renamed or removed
 				all = append(all, object{s.Name(), info.Size(), info.ModTime()})
 			}
 			continue
@@ -169,43 +169,42 @@ func (f *folder) list(ctx context.Context) ([]object, error) {
 	return all, nil
 }
 
-// remove also removes the object's folder, if nothing else is in it.
+// remove also removes the object's directory if that is then empty.
 func (f *folder) remove(_ context.Context, name string) error {
 	path := f.path(name)
 	if err := f.disk.remove(path); err != nil && !errors.Is(err, fs.ErrNotExist) {
 		return err
 	}
 	if dir := filepath.Dir(path); dir != f.dir {
-		f.tidy(dir)
+		f.removeIfEmpty(dir)
 	}
 	return nil
 }
 
-// tidy removes a folder that has nothing in it.
-func (f *folder) tidy(dir string) {
+// removeIfEmpty removes a directory if it is empty.
+func (f *folder) removeIfEmpty(dir string) {
 	if info, err := os.Lstat(dir); err == nil && info.IsDir() {
-		_ = f.disk.remove(dir) // it is mostly not empty
+		_ = f.disk.remove(dir) // usually fails because it is not empty
 	}
 }
 
 const tempPrefix = ".gorun-tmp-"
 
-// tempName is a new name for what is to become a file of another one.
+// tempName returns a unique temporary name for file.
 func tempName(dir, file string) string {
 	return filepath.Join(dir, tempPrefix+rand.Text()+"-"+file)
 }
 
-// parseTemp gives the file that a temporary one was to become.
+// parseTemp returns the final file name for a temporary name.
 func parseTemp(name string) (file string, ok bool) {
 	rest, ok := strings.CutPrefix(name, tempPrefix)
 	random, file, _ := strings.Cut(rest, "-")
 	return file, ok && len(random) == len(rand.Text())
 }
 
-// sweep removes what writers that were killed have left. A writer holds a shared lock on the
-// folder for as long as it lives, so with the exclusive lock in hand every temporary name,
-// and every object that belongs to no checkpoint, is a leftover. Failing to remove one costs
-// room, not correctness.
+// sweep removes files left by killed writers. Every live writer holds a shared lock on the directory. While sweep
+// holds the exclusive lock, every temporary file and every object that belongs to no checkpoint is therefore a
+// leftover. A failed removal only wastes space.
 func (f *folder) sweep(ctx context.Context, leftover func(object) bool) {
 	unlock, ok := tryLockExclusive(f.dir)
 	if !ok {
@@ -232,7 +231,7 @@ func (f *folder) sweep(ctx context.Context, leftover func(object) bool) {
 	}
 	for _, n := range names {
 		if _, step := parseStep(n.Name()); step {
-			f.tidy(f.path(n.Name()))
+			f.removeIfEmpty(f.path(n.Name()))
 		}
 	}
 }
@@ -260,7 +259,7 @@ func (b blob) write(w io.Writer) error {
 	return nil
 }
 
-// sharedFolder is the error of a file that another rank has written and this one can't see.
-func sharedFolder(dir, name string) error {
-	return fmt.Errorf("%s, which another rank has written, is not there for rank 0: is %s a folder that all hosts share?", name, dir)
+// errNotShared returns the error for a file that another rank has written but this rank can't see.
+func errNotShared(dir, name string) error {
+	return fmt.Errorf("%s, which another rank has written, is not visible to rank 0: is %s a directory that all hosts share?", name, dir)
 }

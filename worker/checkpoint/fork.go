@@ -7,9 +7,9 @@ import (
 	"time"
 )
 
-// Two jobs may continue one run at the same time, as after a double submission. The first to publish
-// keeps the run's name. The other one notices that when it publishes, and forks: from then on its
-// checkpoints are of a run of its own. So a run is always one history, and each job prunes only its own.
+// Two jobs may continue one run at the same time, as after a double submission. The first job to publish keeps the
+// run's name. The second job detects the conflict when it publishes, and forks: its later checkpoints belong to a
+// separate run. A run is therefore always a linear history, and each job prunes only its own run.
 //
 //	run 4bd1   100 ── 110 ── 120 ── 130     job 4bd1, then job 90d2
 //	             └─── 105 ── 110            job 07be, now run 07be
@@ -17,9 +17,9 @@ import (
 // forkSuffix is appended to name the fork of a job whose run already has the job's name.
 const forkSuffix = "x"
 
-// Resume declares that this archive's job continues from f, which Latest or Stream returned. Other jobs
-// leave that checkpoint alone until this one publishes its own or calls Close. run is the job's Meta.Run.
-// Resume reports whether another job that is known to be running continues the same history.
+// Resume declares that this archive's job continues from f, which Latest or Stream returned. Other jobs will not
+// remove that checkpoint until this job publishes its own or calls Close. run is the job's Meta.Run. Resume reports
+// whether another running job is known to continue the same history.
 func (a *Archive) Resume(ctx context.Context, f Found, run string) (contested bool) {
 	a.mu.Lock()
 	a.resumed = f.lastOrder
@@ -38,8 +38,8 @@ func (a *Archive) Lineage() string {
 	return a.lineage
 }
 
-// lineageFor returns the run that a job's next checkpoint belongs to. resumed is the last order that
-// the archive had when the job resumed, or the zero time if that is not known.
+// lineageFor returns the run that a job's next checkpoint belongs to. resumed is the latest order timestamp in the
+// archive when the job resumed, or the zero time if that is not known.
 func lineageFor(m Meta, all []published, resumed time.Time) string {
 	lineage, since := cmp.Or(m.Lineage, m.Run), resumed
 	var newest manifest // of this job
@@ -64,8 +64,8 @@ func lineageFor(m Meta, all []published, resumed time.Time) string {
 	return lineage
 }
 
-// precedes reports whether another job's checkpoint of the same run is part of the history of the job
-// with the given Meta.Run, as opposed to one published beside it.
+// precedes reports whether another job's checkpoint of the same run is part of the history of the job with the
+// given Meta.Run, as opposed to having been published concurrently.
 func (m manifest) precedes(run string, resumed time.Time) bool {
 	if strings.HasPrefix(m.lineage(), run) {
 		return false // the job began that run

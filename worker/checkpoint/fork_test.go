@@ -45,7 +45,7 @@ func (j *testJob) save(steps ...int) {
 	for _, step := range steps {
 		m := ranked(step, 1)
 		m.Run, m.Lineage = j.run, j.lineage
-		publish(j.t, j.a, m, sample(step), mostShard)
+		publish(j.t, j.a, m, sample(step), maxFileBytes)
 		if err := j.a.Retain(j.t.Context(), Retention{Keep: 2, Run: j.lineage}, Try{j.run, m.Generation, step}, time.Now()); err != nil {
 			j.t.Fatal(err)
 		}

@@ -34,7 +34,7 @@ var dtypes = [...]string{
 	kernels.Int8: "I8", kernels.Int32: "I32", kernels.Int64: "I64", kernels.Uint8: "U8",
 }
 
-// entry is a tensor's place in a file: its data is the bytes [begin, end).
+// entry is a tensor's location in a file. Its data is the bytes [begin, end).
 type entry struct {
 	name       string
 	kind       kernels.Type
@@ -42,8 +42,8 @@ type entry struct {
 	begin, end int64
 }
 
-// layout gives every tensor its place. The data of wide elements comes first, so that each
-// tensor is aligned for its type in a mapped file; the entries keep the tensors' order.
+// layout assigns each tensor its offsets. Tensors with wider elements come first, so that each tensor is aligned
+// for its type in a mapped file. The entries keep the order of tensors.
 func layout(tensors []Tensor) ([]entry, error) {
 	entries := make([]entry, len(tensors))
 	names := make(map[string]bool, len(tensors))
@@ -55,7 +55,7 @@ func layout(tensors []Tensor) ([]entry, error) {
 		case size != int64(len(t.Data.Bytes)):
 			return nil, fmt.Errorf("tensor %q: %s %v takes %d bytes, its data has %d", t.Name, t.Data.Type, t.Shape, size, len(t.Data.Bytes))
 		case t.Name == "" || t.Name == metadataKey || !utf8.ValidString(t.Name):
-			return nil, fmt.Errorf("tensor %d: %q can't be a tensor's name", i, t.Name)
+			return nil, fmt.Errorf("tensor %d: %q is not a valid tensor name", i, t.Name)
 		case names[t.Name]:
 			return nil, fmt.Errorf("tensor %d: the name %q occurs twice", i, t.Name)
 		}
@@ -76,7 +76,7 @@ func layout(tensors []Tensor) ([]entry, error) {
 	return entries, nil
 }
 
-// dataOrder lists the entries' indices as their data lies in the file.
+// dataOrder returns the indices of the entries, sorted by file offset.
 func dataOrder(entries []entry) []int {
 	order := make([]int, len(entries))
 	for i := range order {
@@ -89,7 +89,7 @@ func dataOrder(entries []entry) []int {
 	return order
 }
 
-// encodeHeader is the bytes of a file in front of its tensors, a multiple of 8 long.
+// encodeHeader returns the bytes that precede the tensor data. Their length is a multiple of 8.
 func encodeHeader(entries []entry, metadata map[string]string) ([]byte, error) {
 	h := append(make([]byte, 8), '{')
 	if len(metadata) > 0 {
@@ -123,14 +123,14 @@ func encodeHeader(entries []entry, metadata map[string]string) ([]byte, error) {
 		h = append(h, ' ')
 	}
 	if len(h)-8 > maxHeader {
-		return nil, fmt.Errorf("a header of %d bytes is over the format's limit of %d: fewer or shorter names", len(h)-8, maxHeader)
+		return nil, fmt.Errorf("a header of %d bytes is over the format's limit of %d: use fewer or shorter names", len(h)-8, maxHeader)
 	}
 	binary.LittleEndian.PutUint64(h, uint64(len(h)-8))
 	return h, nil
 }
 
-// decodeHeader reads the JSON of a header that is followed by data bytes of tensors. Every
-// byte of those must belong to exactly one tensor.
+// decodeHeader parses the JSON of a header. data is the number of bytes that follow the header. Each of those bytes
+// must belong to exactly one tensor.
 func decodeHeader(header []byte, data int64) ([]entry, map[string]string, error) {
 	if len(header) == 0 || header[0] != '{' {
 		return nil, nil, errors.New("the header does not begin with {")
@@ -182,7 +182,7 @@ func decodeHeader(header []byte, data int64) ([]entry, map[string]string, error)
 		at = entries[i].end
 	}
 	if at != data {
-		return nil, nil, fmt.Errorf("%d bytes of tensors, the header promises %d", data, at)
+		return nil, nil, fmt.Errorf("%d bytes of tensors, but the header declares %d", data, at)
 	}
 	return entries, metadata, nil
 }
@@ -220,7 +220,7 @@ func decodeEntry(dec *json.Decoder) (entry, error) {
 	return entry{kind: kernels.Type(kind), shape: e.Shape, begin: begin, end: end}, nil
 }
 
-// sizeOf is the bytes of a tensor.
+// sizeOf returns the size of a tensor in bytes.
 func sizeOf(kind kernels.Type, shape []int) (int64, error) {
 	if kind < kernels.Float32 || int(kind) >= len(dtypes) {
 		return 0, fmt.Errorf("unknown element type %d", kind)
@@ -229,7 +229,7 @@ func sizeOf(kind kernels.Type, shape []int) (int64, error) {
 	size := int64(kind.Size())
 	for _, d := range shape {
 		if d < 0 || (!empty && int64(d) > math.MaxInt64/size) {
-			return 0, fmt.Errorf("impossible shape %v", shape)
+			return 0, fmt.Errorf("invalid shape %v", shape)
 		}
 		if !empty {
 			size *= int64(d)

@@ -11,14 +11,14 @@ import (
 	"time"
 )
 
-// candidate is a checkpoint that a store may have: a manifest, and what is there of its step.
+// candidate is a possible checkpoint: a manifest name and the objects in its step directory.
 type candidate struct {
 	step    int
-	file    string // the manifest's name; "" where there is none
+	file    string // the manifest's name; "" if there is none
 	objects []object
 }
 
-// has says whether a file is there.
+// has reports whether the step directory contains file.
 func (c candidate) has(file string) bool {
 	return slices.ContainsFunc(c.objects, func(o object) bool { return o.name == objectName(c.step, file) })
 }
@@ -27,8 +27,8 @@ func (c candidate) equal(o candidate) bool {
 	return c.step == o.step && c.file == o.file && slices.Equal(c.objects, o.objects)
 }
 
-// candidates lists the steps of which there is anything, the highest first, once for each of their
-// manifests, and objects that are of none.
+// candidates returns one candidate per manifest, and one for each step that has objects but no manifest, highest
+// step first. It also returns the objects that belong to no step.
 func (a *Archive) candidates(ctx context.Context) (found []candidate, loose []object, err error) {
 	objects, err := a.store.list(ctx)
 	if err != nil {
@@ -75,40 +75,41 @@ func (a *Archive) failedReading(ctx context.Context, err error) error {
 	return &IOError{What: "checkpoints in " + a.address, Err: err}
 }
 
-// Found is a checkpoint that was read.
+// Found is a checkpoint that was read and verified.
 type Found struct {
 	Meta    Meta
 	Tensors []Tensor
 	Path    string
-	Skipped []error // why newer ones were passed over, a line each
+	Skipped []error // one error for each newer checkpoint that was skipped
 
 	file      string    // its manifest
-	lastOrder time.Time // of all checkpoints in the archive
+	lastOrder time.Time // latest order timestamp among all checkpoints in the archive
 }
 
-// Latest reads the newest checkpoint that verifies, among those of a run or, where run is "", of
-// the run that has published last. Without any checkpoint err is ErrNone; where there are some but none can be used, err
-// wraps the reason of the newest. One that a newer gorun wrote ends the search with ErrNewer:
-// going on from an older one would drop what it holds. Skipped is filled in any case.
+// Latest reads the newest valid checkpoint of a run. If run is "", it uses the run that published most recently.
+//
+// If there are no checkpoints, the error wraps ErrNone. If none of them is usable, it wraps the error of the
+// newest. A checkpoint from a newer gorun stops the search with ErrNewer, because resuming from an older checkpoint
+// would lose its progress. Found.Skipped is set even on error.
 func (a *Archive) Latest(ctx context.Context, run string) (Found, error) {
 	return a.search(ctx, run, a.load)
 }
 
-// Stream is Latest for a state that need not fit into memory. It hands the checkpoint to take piece by
-// piece, and the tensors that it returns have no bytes. An error of take ends it.
+// Stream is like Latest, for a state that may not fit in memory. It passes the checkpoint to take piece by piece,
+// and the returned tensors have no data. If take returns an error, Stream stops.
 //
-// Pieces come before their file is verified. Where a checkpoint turns out to be damaged, all pieces
-// of an older one follow. So what was taken may be used only after Stream has succeeded.
+// Pieces are delivered before their file is verified. If a checkpoint turns out to be corrupt, Stream continues
+// with all pieces of an older one. The caller must not use the data until Stream has succeeded.
 func (a *Archive) Stream(ctx context.Context, run string, take func(Piece) error) (Found, error) {
 	return a.search(ctx, run, func(ctx context.Context, p published) (Meta, []Tensor, error) { return a.stream(ctx, p, take) })
 }
 
-// reading reads one checkpoint.
-type reading func(context.Context, published) (Meta, []Tensor, error)
+// readFunc reads one checkpoint.
+type readFunc func(context.Context, published) (Meta, []Tensor, error)
 
-func (a *Archive) search(ctx context.Context, run string, read reading) (Found, error) {
-	// A writer may take checkpoints away while this reads: then the list is old, and the
-	// newer list has something newer in it.
+func (a *Archive) search(ctx context.Context, run string, read readFunc) (Found, error) {
+	// A writer may remove checkpoints during the search. The listing is then stale, and a new listing contains a
+	// newer checkpoint.
 	const relists = 16
 	var before []candidate
 	for try := 1; ; try++ {
@@ -118,7 +119,7 @@ func (a *Archive) search(ctx context.Context, run string, read reading) (Found, 
 		}
 		f, stale, err := a.latest(ctx, run, found, read)
 		if errors.Is(err, ErrNone) && (try == 1 || !slices.EqualFunc(found, before, candidate.equal)) {
-			stale = true // a list is not of one moment
+			stale = true // a listing is not an atomic snapshot
 		}
 		if !stale || try == relists {
 			return f, err
@@ -127,7 +128,7 @@ func (a *Archive) search(ctx context.Context, run string, read reading) (Found, 
 	}
 }
 
-func (a *Archive) latest(ctx context.Context, run string, found []candidate, read reading) (f Found, stale bool, err error) {
+func (a *Archive) latest(ctx context.Context, run string, found []candidate, read readFunc) (f Found, stale bool, err error) {
 	var usable int
 	var reason error
 	all, latest := a.published(ctx, found), run == ""
@@ -137,7 +138,7 @@ func (a *Archive) latest(ctx context.Context, run string, found []candidate, rea
 	if latest {
 		run = latestRun(all)
 	}
-	of := among(all, run)
+	of := inRun(all, run)
 	f.Skipped = unreadable(all, of, run, !latest)
 	for _, p := range of {
 		if p.file == "" {
@@ -151,7 +152,7 @@ func (a *Archive) latest(ctx context.Context, run string, found []candidate, rea
 		case err == nil:
 			f.Path, f.file, f.lastOrder = a.path(p.step), p.file, lastOrder(all)
 			return f, false, nil
-		case ctx.Err() != nil, errors.As(err, new(notTaken)):
+		case ctx.Err() != nil, errors.As(err, new(callbackError)):
 			return f, false, err
 		case errors.Is(err, ErrNewer) && !errors.Is(err, ErrDamaged):
 			return f, stale, fmt.Errorf("%s: %w", a.address, err)
@@ -169,20 +170,21 @@ func (a *Archive) latest(ctx context.Context, run string, found []candidate, rea
 		return f, stale, fmt.Errorf("%s: %w", a.address, ErrNone)
 	}
 	if latest && slices.ContainsFunc(all, func(p published) bool { return p.known() && !p.manifest.of(run) }) {
-		return f, stale, fmt.Errorf("%s: none of %d checkpoints of run %s, the latest, can be used (there are others): %w", a.address, usable, run, reason)
+		return f, stale, fmt.Errorf("%s: none of %d checkpoints of the latest run, %s, can be used (other runs exist): %w",
+			a.address, usable, run, reason)
 	}
 	return f, stale, fmt.Errorf("%s: none of %d checkpoints can be used: %w", a.address, usable, reason)
 }
 
-// errChanged is for a checkpoint that was replaced by another of the same step while it was read.
-var errChanged = errors.New("replaced meanwhile")
+// errChanged means that a checkpoint was replaced by another of the same step while it was being read.
+var errChanged = errors.New("replaced while it was being read")
 
-// Read reads the checkpoint of a step and verifies every byte of it. Errors begin with its
-// name. Where several runs have published that step, it is the latest of them.
+// Read reads and verifies the checkpoint of a step. Errors begin with the checkpoint's name. If several runs have
+// published that step, Read uses the most recent one.
 func (a *Archive) Read(ctx context.Context, step int) (Meta, []Tensor, error) {
 	p := published{candidate: candidate{step: step, file: manifestName}}
 	p.manifest, p.err = a.manifest(ctx, step)
-	if errors.Is(p.err, errMissing) { // another run's may be left
+	if errors.Is(p.err, errMissing) { // another run's manifest may remain
 		if found, _, err := a.candidates(ctx); err == nil {
 			found = slices.DeleteFunc(found, func(c candidate) bool { return c.step != step || c.file == "" })
 			for _, other := range a.published(ctx, found) {
@@ -194,12 +196,13 @@ func (a *Archive) Read(ctx context.Context, step int) (Meta, []Tensor, error) {
 	return a.load(ctx, p)
 }
 
-// manifest reads that of a step.
+// manifest reads the manifest.json of a step.
 func (a *Archive) manifest(ctx context.Context, step int) (manifest, error) {
 	return a.manifestAt(ctx, step, manifestName)
 }
 
-// manifestAt reads a manifest of a step. What it says of a newer format comes with an error.
+// manifestAt reads the named manifest of a step. For a newer format, it returns the fields that it can decode along
+// with the error.
 func (a *Archive) manifestAt(ctx context.Context, step int, file string) (manifest, error) {
 	raw, err := a.rawManifest(ctx, step, file)
 	if err != nil {
@@ -207,7 +210,7 @@ func (a *Archive) manifestAt(ctx context.Context, step int, file string) (manife
 	}
 	m, err := decodeManifest(raw)
 	if err == nil && m.Step != step {
-		m, err = manifest{}, fmt.Errorf("says step %d: %w", m.Step, ErrDamaged)
+		m, err = manifest{}, fmt.Errorf("is for step %d: %w", m.Step, ErrDamaged)
 	}
 	if err != nil {
 		return m, fmt.Errorf("%s: %w", file, err)

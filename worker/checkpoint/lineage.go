@@ -11,11 +11,11 @@ import (
 	"time"
 )
 
-// A folder may have checkpoints of several runs. A job that resumes one continues its run: all of
-// them have the lineage of the first. Checkpoints that say nothing of it are of a run of their own.
+// A directory may hold checkpoints of several runs. A job that resumes a checkpoint continues its run, and all jobs
+// of a run record the first job's ID as their lineage. A checkpoint without a recorded lineage belongs to the run
+// of the job that wrote it.
 
-// lineageKey is where a manifest's Extra has the lineage. Readers that don't know of it go by the
-// highest step.
+// lineageKey is the key of the lineage in a manifest's Extra. Older readers ignore it and choose the highest step.
 const lineageKey = "lineage"
 
 func (m manifest) lineage() string { return cmp.Or(m.Extra[lineageKey], m.Run, m.Job) }
@@ -26,7 +26,7 @@ const writtenByPrefix = "by:"
 // is run. The plain name also selects those of other jobs that have resumed it.
 func WrittenBy(run string) string { return writtenByPrefix + run }
 
-// of reports whether a checkpoint belongs to a run: "" for any.
+// of reports whether a checkpoint belongs to run. The empty string matches any run.
 func (m manifest) of(run string) bool {
 	if writer, only := strings.CutPrefix(run, writtenByPrefix); only {
 		return m.Run == writer
@@ -34,27 +34,27 @@ func (m manifest) of(run string) bool {
 	return run == "" || m.lineage() == run || m.Run == run && !strings.HasPrefix(m.lineage(), run+forkSuffix)
 }
 
-// When two runs publish the same step, manifest.json is that of the later one, and the other's is
-// set aside under a name of its own. Their files differ in name anyway.
+// When two runs publish the same step, the later run writes manifest.json, and the earlier manifest is set aside
+// under a name that includes its run. Their data files already have different names.
 const asidePrefix, asideSuffix = "manifest-", ".json"
 
 func asideName(lineage string) string {
 	return asidePrefix + strings.ReplaceAll(lineage, "/", "_") + asideSuffix
 }
 
-// isManifest says whether a file of a step is a manifest.
+// isManifest reports whether a file in a step directory is a manifest.
 func isManifest(file string) bool {
 	return file == manifestName || strings.HasPrefix(file, asidePrefix) && strings.HasSuffix(file, asideSuffix)
 }
 
-// published is a checkpoint with what its manifest says, or why that can't be read.
+// published is a candidate with its decoded manifest, or the error from reading it.
 type published struct {
 	candidate
 	manifest manifest
 	err      error
 }
 
-// published reads the manifests of candidates, those that have one.
+// published reads the manifest of each candidate that has one.
 func (a *Archive) published(ctx context.Context, found []candidate) []published {
 	all := make([]published, 0, len(found))
 	for _, c := range found {
@@ -62,7 +62,7 @@ func (a *Archive) published(ctx context.Context, found []candidate) []published 
 		if c.file != "" && ctx.Err() == nil {
 			p.manifest, p.err = a.manifestAt(ctx, c.step, c.file)
 		}
-		if c.file != "" && ctx.Err() != nil { // neither empty nor damaged: it may name any file of its step
+		if c.file != "" && ctx.Err() != nil { // don't treat it as empty or corrupt, because it may list any file of its step
 			p.manifest, p.err = manifest{}, context.Cause(ctx)
 		}
 		if c.file != manifestName && slices.ContainsFunc(all, func(o published) bool {
@@ -75,22 +75,23 @@ func (a *Archive) published(ctx context.Context, found []candidate) []published 
 	return all
 }
 
-// known says whether it is known whose checkpoint it is: that of a newer format may say so too.
+// known reports whether the checkpoint's run is known, which is possible even for a newer format.
 func (p published) known() bool { return p.file != "" && p.manifest.lineage() != "" }
 
-// latestRun is the lineage of the run that has published last; "" where none is known.
+// latestRun returns the lineage of the run that published most recently, or "" if none is known.
 func latestRun(all []published) string {
 	var last published
 	for _, p := range all {
-		if p.known() && (!last.known() || p.manifest.order().After(last.manifest.order())) { // the highest step of equals
+		if p.known() && (!last.known() || p.manifest.order().After(last.manifest.order())) { // on a tie, the highest step wins
 			last = p
 		}
 	}
 	return last.manifest.lineage()
 }
 
-// among keeps what belongs to a run. Where the manifest doesn't say, the names of files may.
-func among(all []published, run string) []published {
+// inRun returns the checkpoints that belong to run. If a manifest doesn't identify its run, the file names are
+// used.
+func inRun(all []published, run string) []published {
 	marks := map[string]bool{strings.TrimPrefix(run, writtenByPrefix): true}
 	for _, p := range all {
 		if p.known() && p.manifest.of(run) {
@@ -109,26 +110,27 @@ func among(all []published, run string) []published {
 	})
 }
 
-// unreadable describes the checkpoints that among leaves out although their manifests can't be read. Any of
-// them may be the one that the user wants. If the user has named the run, those that are known to be of
-// another one are not reported.
+// unreadable returns errors for the checkpoints that inRun omitted and whose manifests can't be read, because any
+// of them may be the one that the user wants. If the user has named the run, checkpoints known to belong to another
+// run are not reported.
 func unreadable(all, selected []published, run string, named bool) (skipped []error) {
 	if strings.HasPrefix(run, writtenByPrefix) {
 		return nil
 	}
 	for _, p := range all {
-		if p.err == nil || p.known() || errors.Is(p.err, errMissing) || slices.ContainsFunc(selected, func(o published) bool { return o.step == p.step && o.file == p.file }) {
+		if p.err == nil || p.known() || errors.Is(p.err, errMissing) ||
+			slices.ContainsFunc(selected, func(o published) bool { return o.step == p.step && o.file == p.file }) {
 			continue
 		}
 		if named && slices.ContainsFunc(all, func(o published) bool { return o.known() && slices.Contains(p.writers(), o.manifest.Run) }) {
 			continue
 		}
-		skipped = append(skipped, fmt.Errorf("%s: %w; it may be of another run, and newer", stepName(p.step), p.err))
+		skipped = append(skipped, fmt.Errorf("%s: %w; it may be a newer checkpoint of another run", stepName(p.step), p.err))
 	}
 	return skipped
 }
 
-// writers are the runs that the names of a step's files have.
+// writers returns the run IDs that appear in the names of a step's files.
 func (c candidate) writers() (runs []string) {
 	for _, o := range c.objects {
 		_, file, _ := parseObject(o.name)
@@ -139,12 +141,11 @@ func (c candidate) writers() (runs []string) {
 	return runs
 }
 
-// ErrNoRun means that there is no checkpoint of the run that was named, or that several runs have
-// that name.
+// ErrNoRun means that the named run has no checkpoint, or that the name matches several runs.
 var ErrNoRun = errors.New("no such run")
 
-// Find gives the run that a name stands for: a run's own, or that of a job that has written
-// checkpoints of it.
+// Find resolves a name to a run. The name is a run ID, or the name of a job that has written checkpoints of the
+// run.
 func (a *Archive) Find(ctx context.Context, name string) (run string, err error) {
 	found, _, err := a.candidates(ctx)
 	if err != nil {
@@ -166,14 +167,14 @@ func (a *Archive) Find(ctx context.Context, name string) (run string, err error)
 	names := slices.Sorted(maps.Keys(runs))
 	switch len(names) {
 	case 0:
-		return "", fmt.Errorf("%s: %w as %s: gorun checkpoints lists those that are there", a.address, ErrNoRun, name)
+		return "", fmt.Errorf("%s: %w as %s: gorun checkpoints lists the existing runs", a.address, ErrNoRun, name)
 	case 1:
 		return names[0], nil
 	}
-	return "", fmt.Errorf("%s: %w: jobs called %s belong to %s: name one of these", a.address, ErrNoRun, name, strings.Join(names, " and "))
+	return "", fmt.Errorf("%s: %w: jobs named %s belong to runs %s: specify one of these runs", a.address, ErrNoRun, name, strings.Join(names, " and "))
 }
 
-// Shared says whether there are checkpoints of other runs than one.
+// Shared reports whether the archive has checkpoints that belong to a run other than run.
 func (a *Archive) Shared(ctx context.Context, run string) bool {
 	found, _, err := a.candidates(ctx)
 	if err != nil {
@@ -190,7 +191,7 @@ func (a *Archive) Shared(ctx context.Context, run string) bool {
 	return false
 }
 
-// setAside keeps the manifest of another run that has published the same step, if there is one.
+// setAside preserves the manifest of another run that has published the same step, if there is one.
 func (a *Archive) setAside(ctx context.Context, next manifest) error {
 	raw, err := a.rawManifest(ctx, next.Step, manifestName)
 	if err != nil {
@@ -198,7 +199,7 @@ func (a *Archive) setAside(ctx context.Context, next manifest) error {
 	}
 	was, err := decodeManifest(raw)
 	if err != nil || was.lineage() == next.lineage() {
-		return nil // a damaged one vouches for nothing
+		return nil // a corrupt manifest is not worth keeping
 	}
 	b, err := newBlob(ctx, raw)
 	if err != nil {
@@ -207,5 +208,5 @@ func (a *Archive) setAside(ctx context.Context, next manifest) error {
 	return a.store.put(ctx, objectName(next.Step, asideName(was.lineage())), b)
 }
 
-// created is the time that a new manifest has.
+// created returns the creation time to record in a new manifest.
 func created(now time.Time) time.Time { return now.UTC().Truncate(time.Millisecond) }

@@ -14,7 +14,7 @@ func of(t *testing.T, a *Archive, job, run, lineage string, step int) {
 	t.Helper()
 	m := ranked(step, 2)
 	m.Job, m.Run, m.Lineage = job, run, lineage
-	publish(t, a, m, sample(step), mostShard)
+	publish(t, a, m, sample(step), maxFileBytes)
 	for last := created(time.Now()); !created(time.Now()).After(last); { // so that the next one is later
 	}
 }

@@ -9,23 +9,23 @@ import (
 	"time"
 )
 
-// Entry is what an archive has of a step.
+// An Entry describes one checkpoint in an archive, which may be incomplete.
 type Entry struct {
 	Path    string    `json:"path"`
 	Step    int       `json:"step"`
-	Epoch   int       `json:"epoch"` // from 1; 0 if unknown, as below
+	Epoch   int       `json:"epoch"` // from 1; 0 if unknown, like the fields below
 	Bytes   int64     `json:"bytes"`
 	Ranks   int       `json:"ranks"`
 	Files   int       `json:"files"`
 	Created time.Time `json:"created"`
-	Job     string    `json:"job,omitempty"`     // that wrote it
-	Run     string    `json:"run,omitempty"`     // that it belongs to: that of the first job, where others have resumed it
-	Problem string    `json:"problem,omitempty"` // "" where it is whole, as far as was looked
-	Damaged bool      `json:"damaged,omitempty"` // it was published, and can't be used
+	Job     string    `json:"job,omitempty"`     // the job that wrote it
+	Run     string    `json:"run,omitempty"`     // the run that it belongs to, named after the run's first job
+	Problem string    `json:"problem,omitempty"` // "" if no problem was found
+	Damaged bool      `json:"damaged,omitempty"` // published, but unusable
 }
 
-// List tells of all checkpoints, and of what was not completed: those of the latest run come first,
-// and of each run the newest. It compares sizes; with verify it reads every byte.
+// List returns all checkpoints, including incomplete ones. The most recent run comes first, and each run is sorted
+// newest first. List checks file sizes. If verify is set, it also reads the files and verifies their checksums.
 func (a *Archive) List(ctx context.Context, verify bool) ([]Entry, error) {
 	found, _, err := a.candidates(ctx)
 	if err != nil {
@@ -35,13 +35,13 @@ func (a *Archive) List(ctx context.Context, verify bool) ([]Entry, error) {
 	entries := make([]Entry, 0, len(all))
 	for len(all) > 0 {
 		run := latestRun(all)
-		for _, p := range among(all, run) {
+		for _, p := range inRun(all, run) {
 			e, err := a.entry(ctx, p, verify)
 			if ctx.Err() != nil {
 				return nil, context.Cause(ctx)
 			}
 			all = slices.DeleteFunc(all, func(o published) bool { return o.step == p.step && o.file == p.file })
-			if errors.Is(err, errMissing) && !a.isThere(ctx, p) { // its run has removed it meanwhile
+			if errors.Is(err, errMissing) && !a.exists(ctx, p) { // its run has removed it since the listing
 				continue
 			}
 			if err != nil {
@@ -54,8 +54,8 @@ func (a *Archive) List(ctx context.Context, verify bool) ([]Entry, error) {
 	return entries, nil
 }
 
-// isThere says whether a checkpoint that was found is still there.
-func (a *Archive) isThere(ctx context.Context, p published) bool {
+// exists reports whether a listed checkpoint still exists.
+func (a *Archive) exists(ctx context.Context, p published) bool {
 	found, _, err := a.candidates(ctx)
 	return err != nil || slices.ContainsFunc(found, func(c candidate) bool { return c.step == p.step && c.file == p.file })
 }

@@ -14,7 +14,7 @@ func TestList(t *testing.T) {
 	a := openFolder(dir, osDisk{})
 	defer a.Close()
 	for step := range 4 {
-		publish(t, a, ranked(step, 2), sample(step), mostShard)
+		publish(t, a, ranked(step, 2), sample(step), maxFileBytes)
 	}
 	file := func(step, i int) string {
 		m, err := a.manifest(t.Context(), step)

@@ -2,7 +2,7 @@
 
 package checkpoint
 
-// lockShared does nothing here: without locks nothing is ever swept.
+// lockShared does nothing on this platform. Without locks, sweep never removes anything.
 func lockShared(string) (unlock func()) { return func() {} }
 
 func isLocked(string) bool { return false }

@@ -7,9 +7,8 @@ import (
 	"syscall"
 )
 
-// lockShared says, until unlock is called or the process dies, that dir has a live writer.
-// Where the file system has no locks it does nothing: sweep finds none either and removes
-// nothing.
+// lockShared marks dir as having a live writer, until unlock is called or the process exits. If the file system has
+// no locks it does nothing, and sweep, which can't lock either, removes nothing.
 func lockShared(dir string) (unlock func()) {
 	unlock, ok := lock(dir, syscall.LOCK_SH)
 	if !ok {

@@ -12,14 +12,14 @@ import (
 )
 
 const (
-	formatAlike  = 2                   // of a state that all ranks hold alike
-	format       = 3                   // the newest, of a divided state: its files have cuts
-	modelName    = "model.safetensors" // of format 1, which has one file
-	manifestName = "manifest.json"
-	maxManifest  = 8 << 20 // some 40,000 files
+	formatReplicated = 2                   // for a state that is replicated on all ranks
+	format           = 3                   // the newest format, for a sharded state
+	modelName        = "model.safetensors" // the only file of format 1
+	manifestName     = "manifest.json"
+	maxManifest      = 8 << 20 // some 40,000 files
 )
 
-// manifest is what manifest.json says. Format 1 had neither run nor ranks, and one file.
+// manifest is the contents of manifest.json. Format 1 has no Run or Ranks, and a single file.
 type manifest struct {
 	Format     int               `json:"format"`
 	Job        string            `json:"job"`
@@ -32,10 +32,10 @@ type manifest struct {
 	Model      string            `json:"model"`
 	Extra      map[string]string `json:"extra,omitempty"`
 	Files      []fileSum         `json:"files"`
-	Created    time.Time         `json:"created"` // by rank 0's clock: for retention by age, and see order
+	Created    time.Time         `json:"created"` // by rank 0's clock; used for retention by age, and by order
 }
 
-// fileSum is what a file must be, byte for byte.
+// fileSum records a file's expected size and checksum.
 type fileSum struct {
 	Name   string `json:"name"`
 	Bytes  int64  `json:"bytes"`
@@ -43,7 +43,10 @@ type fileSum struct {
 }
 
 func (m manifest) meta() Meta {
-	out := Meta{Job: m.Job, Run: m.Run, Generation: m.Generation, Ranks: m.Ranks, Step: m.Step, Epoch: m.Epoch, Seed: m.Seed, Model: m.Model, Extra: maps.Clone(m.Extra), Divided: m.Format > formatAlike}
+	out := Meta{
+		Job: m.Job, Run: m.Run, Generation: m.Generation, Ranks: m.Ranks, Step: m.Step, Epoch: m.Epoch,
+		Seed: m.Seed, Model: m.Model, Extra: maps.Clone(m.Extra), Divided: m.Format > formatReplicated,
+	}
 	delete(out.Extra, orderKey)
 	delete(out.Extra, lineageKey)
 	if m.lineage() != m.Run {
@@ -60,7 +63,7 @@ func (m *manifest) note(key, value string) {
 	m.Extra = extra
 }
 
-// bytes is the size of all files.
+// bytes returns the total size of the files.
 func (m manifest) bytes() (sum int64) {
 	for _, f := range m.Files {
 		sum += f.Bytes
@@ -68,7 +71,7 @@ func (m manifest) bytes() (sum int64) {
 	return sum
 }
 
-// check says whether the files are such as a checkpoint has.
+// check validates the manifest's fields and its list of files.
 func (m manifest) check() error {
 	if m.Format < 1 || m.Step < 0 || m.Ranks < 0 || len(m.Files) == 0 || m.Format == 1 && len(m.Files) > 1 {
 		return fmt.Errorf("does not describe a checkpoint: %w", ErrDamaged)
@@ -86,9 +89,8 @@ func (m manifest) check() error {
 	return nil
 }
 
-// A manifest vouches for the files, and its last member vouches for the manifest: the
-// SHA-256 of every byte in front of it. That holds for all formats to come, so a newer
-// format is told from a flipped bit.
+// A manifest holds the checksums of the files, and its last member is the SHA-256 of all manifest bytes before that
+// member. All future formats must keep this seal, so that a newer format can be distinguished from corruption.
 const sealKey = ",\n  \"sha256\": \""
 
 const sealBytes = len(sealKey) + 2*sha256.Size + len("\"\n}\n")
@@ -111,7 +113,7 @@ func decodeManifest(raw []byte) (manifest, error) {
 	var probe struct {
 		Format int `json:"format"`
 	}
-	// Looked at before the seal, so that both reasons are named where someone edited it.
+	// Decode the format before checking the seal, so that the error gives both causes for a hand-edited manifest.
 	malformed := json.Unmarshal(raw, &probe)
 	newer := malformed == nil && probe.Format > format
 	body := raw[:max(0, len(raw)-sealBytes)]
@@ -119,7 +121,7 @@ func decodeManifest(raw []byte) (manifest, error) {
 	switch {
 	case newer && sealed:
 		var m manifest
-		_ = json.Unmarshal(raw, &m) // whose it is, as far as that is written as it is here
+		_ = json.Unmarshal(raw, &m) // best effort, to identify the run
 		return m, fmt.Errorf("format %d, this gorun reads %d: %w", probe.Format, format, ErrNewer)
 	case newer:
 		return manifest{}, fmt.Errorf("format %d, this gorun reads %d (%w), and its SHA-256 differs: %w", probe.Format, format, ErrNewer, ErrDamaged)

@@ -45,7 +45,7 @@ func (m model) blob() (blob, error) {
 	return newBlob(context.Background(), pieces...)
 }
 
-// decodeModel reads a file of size bytes. It allocates nothing that size does not cover.
+// decodeModel reads a file of size bytes. Its allocations are bounded by size.
 func decodeModel(r io.Reader, size int64) ([]Tensor, map[string]string, error) {
 	entries, metadata, err := readHeader(r, size)
 	if err != nil {
@@ -63,7 +63,7 @@ func decodeModel(r io.Reader, size int64) ([]Tensor, map[string]string, error) {
 	return tensors, metadata, nil
 }
 
-// readHeader reads a file of size bytes as far as its first tensor.
+// readHeader reads the header of a file of size bytes, and leaves r at the first tensor.
 func readHeader(r io.Reader, size int64) ([]entry, map[string]string, error) {
 	var prefix [8]byte
 	if _, err := io.ReadFull(r, prefix[:]); err != nil {
@@ -80,13 +80,12 @@ func readHeader(r io.Reader, size int64) ([]entry, map[string]string, error) {
 	return decodeHeader(header, size-8-int64(n))
 }
 
-// aligned is memory for any elements.
+// aligned allocates memory that is aligned for any element type.
 func aligned(bytes int64) []byte {
 	return kernels.Of(make([]int64, (bytes+7)/8)).Bytes[:bytes:bytes]
 }
 
-// WriteModel writes one safetensors file, which other tools can read too. The file appears
-// whole or not at all; one of the same name is replaced.
+// WriteModel atomically writes a standard safetensors file, replacing any existing file at path.
 func WriteModel(path string, tensors []Tensor, metadata map[string]string) error {
 	return writeModel(osDisk{}, path, tensors, metadata)
 }
@@ -114,7 +113,7 @@ func writeModel(d disk, path string, tensors []Tensor, metadata map[string]strin
 	return f.put(context.Background(), filepath.Base(path), b)
 }
 
-// ReadModel reads one safetensors file. The tensors come in the order of its header.
+// ReadModel reads a safetensors file. It returns the tensors in header order, and the metadata.
 func ReadModel(path string) ([]Tensor, map[string]string, error) {
 	f, err := os.Open(path)
 	if err != nil {

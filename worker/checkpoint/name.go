@@ -14,15 +14,15 @@ const stepPrefix = "step-"
 
 func stepName(step int) string { return fmt.Sprintf(stepPrefix+"%09d", step) }
 
-// parseStep reads a name that stepName has made.
+// parseStep is the inverse of stepName.
 func parseStep(name string) (step int, ok bool) {
 	digits, ok := strings.CutPrefix(name, stepPrefix)
 	step, err := strconv.Atoi(digits)
 	return step, ok && err == nil && step >= 0 && stepName(step) == name
 }
 
-// Split takes the path of a checkpoint apart: the address of its archive, and its step. ok is
-// false for any other address.
+// Split splits the path of a checkpoint into the address of its archive and its step. ok is false if address does
+// not name a checkpoint.
 func Split(address string) (archive string, step int, ok bool) {
 	address = strings.TrimRight(location.Path(address), "/")
 	at := strings.LastIndex(address, "/") + 1
@@ -35,24 +35,23 @@ func Split(address string) (archive string, step int, ok bool) {
 	return archive, step, true
 }
 
-// Try is who writes a checkpoint: ranks of one generation of one run, once a step.
+// A Try identifies one attempt to write a checkpoint, by its run, generation and step.
 type Try struct {
 	Run        string
 	Generation uint64
 	Step       int
 }
 
-// partName is the name of a file of a checkpoint: its number, how many there are, the try that
-// it belongs to, and what is in it. So whoever writes a file of that name again writes the
-// same.
+// partName is the parsed name of a checkpoint file: its number, the file count, the run and generation, and a
+// checksum prefix. Rewriting a file of the same name therefore always writes the same contents.
 type partName struct {
 	number, of int
 	run        string
 	generation uint64
-	sum        string // the beginning of its SHA-256
+	sum        string // a prefix of the file's SHA-256
 }
 
-// sumDigits of a digest are in a name.
+// sumDigits is the number of hex digits of the checksum in a file name.
 const sumDigits = 12
 
 func (p partName) String() string {
@@ -77,15 +76,15 @@ func parsePart(name string) (p partName, ok bool) {
 	return p, e1 == nil && e2 == nil && e3 == nil && p.number >= 1 && p.number <= p.of && p.String() == name
 }
 
-// validRun says whether a run can be a part of names.
+// validRun reports whether a run ID is valid in a file name.
 func validRun(run string) bool {
 	return run != "" && len(run) <= 64 && !strings.ContainsFunc(run, func(r rune) bool { return !(r >= 'a' && r <= 'z' || r >= '0' && r <= '9') })
 }
 
-// objectName is that of a file of a step, in a store.
+// objectName returns the storage name of a file in a step directory.
 func objectName(step int, file string) string { return path.Join(stepName(step), file) }
 
-// parseObject reads the name of an object that is in a step's folder.
+// parseObject is the inverse of objectName.
 func parseObject(name string) (step int, file string, ok bool) {
 	dir, file, ok := strings.Cut(name, "/")
 	step, isStep := parseStep(dir)

@@ -2,14 +2,14 @@ package checkpoint
 
 import "time"
 
-// Checkpoints are ordered by when they were published. Clocks go back and differ between hosts, so
-// this is a hybrid logical clock: if a new checkpoint's own time is not after that of every other one
-// in its archive, its manifest also gets a time that is.
+// Checkpoints are ordered by their time of publication. Clocks can jump backward and differ between hosts, so the
+// order uses a hybrid logical clock. If a new checkpoint's creation time is not after all others in its archive,
+// its manifest also records an order timestamp that is.
 
-// orderKey is where a manifest's Extra has that time.
+// orderKey is the key of the order timestamp in a manifest's Extra.
 const orderKey = "order"
 
-// order returns the checkpoint's place in the order of publishing.
+// order returns the checkpoint's order timestamp.
 func (m manifest) order() time.Time {
 	if t, err := time.Parse(time.RFC3339Nano, m.Extra[orderKey]); err == nil {
 		return t

@@ -9,7 +9,8 @@ import (
 	"github.com/gorun-ml/gorun/internal/access"
 )
 
-// ownerVariable has the user ID of a job's owner where its ranks run as another user, as on a shared cluster.
+// ownerVariable is the environment variable that holds the user ID of a job's owner when its ranks run as another
+// user, as on a shared cluster.
 const ownerVariable = "GORUN_CHECKPOINT_OWNER"
 
 // diskFor returns the disk for a process with the given environment.

@@ -8,7 +8,7 @@ import (
 	"github.com/gorun-ml/gorun/kernels"
 )
 
-// Part is what a rank holds of a tensor. With the zero Cut that is all of it.
+// A Part is the shard of a tensor that a rank holds. With the zero Cut, it is the whole tensor.
 type Part struct {
 	Tensor
 	Cut cut.Cut
@@ -22,18 +22,18 @@ func uncut(tensors []Tensor) []Part {
 	return parts
 }
 
-// Check says whether the tensor has the shape that its cut gives it.
+// Check verifies that the tensor's shape matches its Cut.
 func (p Part) Check() error {
 	if err := p.Cut.Check(); err != nil {
-		return fmt.Errorf("the cut of tensor %q: %w", p.Name, err)
+		return fmt.Errorf("the shard of tensor %q: %w", p.Name, err)
 	}
 	if !p.Cut.IsZero() && !slices.Equal(p.Shape, p.Cut.Shape()) {
-		return fmt.Errorf("tensor %q is %v, and its cut of %v is %v", p.Name, p.Shape, p.Cut.Whole, p.Cut.Shape())
+		return fmt.Errorf("tensor %q is %v, but its shard of %v is %v", p.Name, p.Shape, p.Cut.Whole, p.Cut.Shape())
 	}
 	return nil
 }
 
-// Whole is the name, type and shape of the whole tensor, without bytes.
+// Whole returns the name, type and shape of the unsharded tensor, without data.
 func (p Part) Whole() Tensor {
 	t := Tensor{Name: p.Name, Shape: p.Shape, Data: kernels.Vector{Type: p.Data.Type}}
 	if !p.Cut.IsZero() {
@@ -42,17 +42,17 @@ func (p Part) Whole() Tensor {
 	return t
 }
 
-// Piece is elements that follow each other in a cut of a tensor.
+// A Piece is a range of consecutive elements in one shard of a tensor.
 type Piece struct {
 	Name  string
 	Shape []int // of the whole tensor
 	Cut   cut.Cut
-	At    int            // elements of the cut in front of these
-	Data  kernels.Vector // valid until the call that was given it returns
+	At    int            // offset of the first element within the shard
+	Data  kernels.Vector // valid only until the callback that received it returns
 }
 
-// Fill copies those elements of a piece that belong to the part. Both are of the same whole tensor, and
-// may be cut in any ways.
+// Fill copies the elements of from that fall within p. Both must belong to the same whole tensor, but they may be
+// sharded differently.
 func (p Part) Fill(from Piece) {
 	width := p.Data.Type.Size()
 	for given := range from.Cut.Runs(from.At, from.At+from.Data.Len()) {
@@ -63,11 +63,11 @@ func (p Part) Fill(from Piece) {
 	}
 }
 
-// wholes puts the pieces of one checkpoint together, by the names of their tensors.
-type wholes map[string]Tensor
+// assembler assembles the pieces of one checkpoint into whole tensors, keyed by name.
+type assembler map[string]Tensor
 
-// take copies a piece to its place. A tensor gets its memory with its first piece.
-func (w wholes) take(p Piece) error {
+// take copies a piece into its tensor. A tensor is allocated when its first piece arrives.
+func (w assembler) take(p Piece) error {
 	t, known := w[p.Name]
 	if !known {
 		size, err := sizeOf(p.Data.Type, p.Shape)

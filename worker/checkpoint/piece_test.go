@@ -67,7 +67,7 @@ func TestAnyCutsFromAnyCuts(t *testing.T) {
 	r := rand.New(rand.NewPCG(3, 4))
 	for step := range 40 {
 		a, want, divided := openFolder(t.TempDir(), &crashDisk{cut: -1}), random(r), step%4 > 0
-		if most := []int64{mostShard, 100}[r.IntN(2)]; divided {
+		if most := []int64{maxFileBytes, 100}[r.IntN(2)]; divided {
 			publishParts(t, a, step, 1+r.IntN(3), divide(r, want, 1+r.IntN(3)), most)
 		} else {
 			publish(t, a, ranked(step, 1+r.IntN(3)), want, most)
@@ -116,8 +116,8 @@ func matrix(rows, columns int) Tensor {
 func TestLargeTensorsComeInPieces(t *testing.T) {
 	a, w := openFolder(t.TempDir(), &crashDisk{cut: -1}), matrix(1000, 701)
 	defer a.Close()
-	publishParts(t, a, 1, 1, [][]Part{{partOf(w, cut.Even(w.Shape, 1, 1, 1, 0, 2))}, {partOf(w, cut.Even(w.Shape, 1, 1, 1, 1, 2))}}, mostShard)
-	got, pieces := wholes{}, 0
+	publishParts(t, a, 1, 1, [][]Part{{partOf(w, cut.Even(w.Shape, 1, 1, 1, 0, 2))}, {partOf(w, cut.Even(w.Shape, 1, 1, 1, 1, 2))}}, maxFileBytes)
+	got, pieces := assembler{}, 0
 	if _, err := a.Stream(t.Context(), "", func(p Piece) error { pieces++; return got.take(p) }); err != nil || pieces != 4 || !same([]Tensor{got["w"]}, []Tensor{w}) {
 		t.Errorf("other numbers, or %d pieces and not 4: %v", pieces, err)
 	}
@@ -151,8 +151,8 @@ func TestPartsThatMakeNoWhole(t *testing.T) {
 	} {
 		dir := t.TempDir()
 		a := openFolder(dir, &crashDisk{cut: -1})
-		publishParts(t, a, 1, 2, good, mostShard)
-		publishParts(t, a, 2, 2, c.parts, mostShard)
+		publishParts(t, a, 1, 2, good, maxFileBytes)
+		publishParts(t, a, 2, 2, c.parts, maxFileBytes)
 		a.Close()
 		if m, err := a.manifest(t.Context(), 2); err != nil {
 			t.Fatal(err)
@@ -180,8 +180,8 @@ func FuzzFractions(f *testing.F) {
 	f.Add(`[{"name":"w","shape":[18],"at":0}]`, `[{"name":"w","shape":[18],"at":6}]`)
 	f.Add(`[{"name":"w","shape":[0,6],"at":-1,"cut":{}}]`, `[{"name":"w","cut":{"to":3}}]`)
 	f.Fuzz(func(t *testing.T, first, second string) {
-		numbers, got := matrix(1, 19).Data.Bytes[4:], wholes{}
-		r := reader{ledger: ledger{left: 1000}, room: aligned(16), take: got.take}
+		numbers, got := matrix(1, 19).Data.Bytes[4:], assembler{}
+		r := reader{coverage: coverage{left: 1000}, buffer: aligned(16), take: got.take}
 		for i, data := range [][]byte{numbers[:24], numbers[24:]} {
 			m, err := newModel([]Tensor{{"w", []int{len(data) / 4}, kernels.Vector{Type: kernels.Float32, Bytes: data}}}, map[string]string{fractionKey: []string{first, second}[i]})
 			if err != nil || r.read(bytes.NewReader(append(m.header, data...)), m.bytes) != nil {

@@ -8,7 +8,7 @@ import (
 	"github.com/gorun-ml/gorun/kernels"
 )
 
-// Place is where a tensor lies in a safetensors file: its bytes from Begin to End.
+// A Place is the location of a tensor in a safetensors file. Its data is the bytes [Begin, End).
 type Place struct {
 	Name       string
 	Type       kernels.Type
@@ -16,8 +16,8 @@ type Place struct {
 	Begin, End int
 }
 
-// Places says what the bytes of a safetensors file hold, in the order of its header, without
-// copying. Every byte after the header is part of one tensor.
+// Places returns the locations of the tensors in a safetensors file, in header order, without copying their data.
+// It verifies that every byte after the header belongs to exactly one tensor.
 func Places(file []byte) ([]Place, error) {
 	n, err := headerBytes(file, int64(len(file)))
 	if err != nil {
@@ -34,7 +34,7 @@ func Places(file []byte) ([]Place, error) {
 	return places, nil
 }
 
-// headerBytes is the length of the header after the first 8 bytes of a file of size bytes.
+// headerBytes decodes the header length from the first 8 bytes of a file of size bytes.
 func headerBytes(begin []byte, size int64) (int, error) {
 	if len(begin) < 8 {
 		return 0, fmt.Errorf("%d bytes are too few for a safetensors file", size)
@@ -46,9 +46,9 @@ func headerBytes(begin []byte, size int64) (int, error) {
 	return int(n), nil
 }
 
-// Header is what a safetensors file begins with whose tensors follow in the order of places.
-// It serves writers that hold one tensor at a time. Begin and End are not read. The header is
-// a multiple of 64 bytes long, so that the first tensor begins a cache line.
+// Header returns the header of a safetensors file whose tensors follow in the order of places. It is for writers
+// that hold one tensor at a time. Begin and End are ignored. The header's length is a multiple of 64 bytes, so that
+// the first tensor is aligned to a cache line.
 func Header(places []Place, metadata map[string]string) ([]byte, error) {
 	entries := make([]entry, len(places))
 	var at int64
@@ -66,7 +66,7 @@ func Header(places []Place, metadata map[string]string) ([]byte, error) {
 	}
 	header = append(header, bytes.Repeat([]byte{' '}, -len(header)&63)...)
 	binary.LittleEndian.PutUint64(header, uint64(len(header)-8))
-	// The reader knows which names are allowed.
+	// Validate the names by decoding the result.
 	if _, _, err := decodeHeader(header[8:], at); err != nil {
 		return nil, err
 	}

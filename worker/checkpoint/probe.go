@@ -14,8 +14,9 @@ import (
 	"github.com/gorun-ml/gorun/internal/location"
 )
 
-// Check finds out before a job trains whether an object store will refuse its checkpoints, by an empty
-// object that it puts and removes. A store that is slow or away may be back by then, so that is not an error.
+// Check tests whether an object store will accept a job's checkpoints, by writing and removing an empty object.
+// Call it before training. A slow or unreachable store is not an error, because it may recover before the first
+// checkpoint.
 func (a *Archive) Check(ctx context.Context) error { return a.checkAs(ctx, ".probe") }
 
 func (a *Archive) checkAs(ctx context.Context, name string) error {
@@ -32,8 +33,8 @@ func (a *Archive) probeFailed(err error) error {
 	return &IOError{What: "checkpoints in " + a.address, Err: err}
 }
 
-// Probe tries to write as one rank of a run will. In a folder it leaves a small file for FindProbes
-// until remove is called. remove is never nil.
+// Probe tests whether one rank of a run can write to the archive. In a directory, it leaves a small file for
+// FindProbes until remove is called. remove is never nil.
 func (a *Archive) Probe(ctx context.Context, run string, rank int) (remove func(), err error) {
 	f, ok := a.store.(*folder)
 	switch {
@@ -43,7 +44,7 @@ func (a *Archive) Probe(ctx context.Context, run string, rank int) (remove func(
 		return func() {}, a.checkAs(ctx, fmt.Sprintf(".probe-%d", rank))
 	}
 	path := f.path(probeName(run, rank))
-	err = f.room(f.dir)
+	err = f.ensureDir(f.dir)
 	unlock := lockShared(f.dir) // or another job's Sweep could remove the file
 	if err == nil {
 		err = writeFile(ctx, f.disk, path, func(w io.Writer) error {
@@ -55,10 +56,10 @@ func (a *Archive) Probe(ctx context.Context, run string, rank int) (remove func(
 		err = failed.Err
 	}
 	if err != nil && !isFull(err) {
-		err = fmt.Errorf("%w: give --checkpoint a folder that every rank can write to", err)
+		err = fmt.Errorf("%w: give --checkpoint a directory that every rank can write to", err)
 	}
 	return func() {
-		_ = os.Remove(path) // else it is swept
+		_ = os.Remove(path) // on failure Sweep removes it
 		unlock()
 	}, a.probeFailed(err)
 }
@@ -72,7 +73,7 @@ func (a *Archive) FindProbes(ctx context.Context, run string, ranks int) error {
 	for rank := range ranks {
 		_, _, err := a.store.stat(ctx, probeName(run, rank))
 		if errors.Is(err, fs.ErrNotExist) {
-			err = fmt.Errorf("rank 0 can't see what rank %d writes there: give --checkpoint a folder that all hosts share, or an object store", rank)
+			err = fmt.Errorf("rank 0 can't see what rank %d writes there: give --checkpoint a directory that all hosts share, or an object store", rank)
 		}
 		if err != nil {
 			return a.probeFailed(err)

@@ -10,8 +10,7 @@ import (
 	"time"
 )
 
-// Sum is what became of a file: its size and digest. It is all that the rank that publishes
-// has to know.
+// A Sum is the size and checksum of a written file. The publishing rank needs nothing else from the file's writer.
 type Sum struct {
 	Bytes  int64
 	SHA256 [sha256.Size]byte
@@ -21,14 +20,14 @@ func (s Sum) name(number, of int, run string, generation uint64) string {
 	return partName{number, of, run, generation, hex.EncodeToString(s.SHA256[:])[:sumDigits]}.String()
 }
 
-// Files is how many files a rank writes.
+// Files returns the number of files that the rank writes.
 func (s *Shard) Files() int { return len(s.parts) }
 
-// put makes the files of a shard durable. data has the bytes of its tensors, in order. On an
-// error sums has those that were put before.
+// put durably writes the files of a shard. data holds the bytes of its tensors, in order. On error, sums covers the
+// files that were already written.
 func (a *Archive) put(ctx context.Context, try Try, s *Shard, data [][]byte) (sums []Sum, err error) {
 	if !validRun(try.Run) {
-		return nil, fmt.Errorf("%s: %q can't be the name of a run", a.what(try.Step), try.Run)
+		return nil, fmt.Errorf("%s: %q is not a valid run name", a.what(try.Step), try.Run)
 	}
 	defer func() { err = a.failed(ctx, try.Step, s.bytes, err) }()
 	for _, p := range s.parts {
@@ -50,7 +49,7 @@ func (a *Archive) put(ctx context.Context, try Try, s *Shard, data [][]byte) (su
 // Written returns the total size of the checkpoint files that this Archive has made durable.
 func (a *Archive) Written() int64 { return a.written.Load() }
 
-// live is the memory of the state that a shard is of.
+// live returns the shard's data, which aliases the live training state.
 func (s *Shard) live() (data [][]byte) {
 	for _, p := range s.parts {
 		data = append(data, p.data...)
@@ -58,16 +57,17 @@ func (s *Shard) live() (data [][]byte) {
 	return data
 }
 
-// Publish makes a checkpoint of files that all ranks have put, whose sums are given in the
-// ranks' order, and returns its path. It asks current whether the generation still is the
-// job's: an error of that ends it. One of the same step is replaced. When Publish returns
-// without an error the checkpoint is durable; on any error older ones are as they were.
+// Publish commits a checkpoint by writing its manifest, and returns its path. All ranks must have written their
+// files, and sums must be in rank order. Publish calls current to verify that the generation is still current, and
+// aborts if that returns an error. An existing checkpoint of the same step is replaced. On success the checkpoint
+// is durable. On any error, older checkpoints are unaffected.
 func (a *Archive) Publish(ctx context.Context, m Meta, sums []Sum, current func(ctx context.Context) error) (path string, err error) {
 	if m.Step < 0 {
-		return "", fmt.Errorf("%s: a step is never negative", a.what(m.Step))
+		return "", fmt.Errorf("%s: the step must not be negative", a.what(m.Step))
 	}
 	out := manifest{
-		Format: formatAlike, Job: m.Job, Run: m.Run, Generation: m.Generation, Ranks: m.Ranks, Step: m.Step, Epoch: m.Epoch, Seed: m.Seed, Model: m.Model, Extra: m.Extra,
+		Format: formatReplicated, Job: m.Job, Run: m.Run, Generation: m.Generation, Ranks: m.Ranks,
+		Step: m.Step, Epoch: m.Epoch, Seed: m.Seed, Model: m.Model, Extra: m.Extra,
 		Created: created(time.Now()),
 	}
 	if m.Divided {
@@ -83,10 +83,10 @@ func (a *Archive) Publish(ctx context.Context, m Meta, sums []Sum, current func(
 		name := objectName(m.Step, f.Name)
 		size, _, err := a.store.stat(ctx, name)
 		if errors.Is(err, fs.ErrNotExist) && !remote(a.address) {
-			return "", sharedFolder(a.address, name)
+			return "", errNotShared(a.address, name)
 		}
 		if err == nil && size != f.Bytes {
-			err = fmt.Errorf("%s has %d bytes, and its rank has written %d: %w", name, size, f.Bytes, ErrDamaged)
+			err = fmt.Errorf("%s has %d bytes, but its rank wrote %d: %w", name, size, f.Bytes, ErrDamaged)
 		}
 		if err != nil {
 			return "", err
@@ -117,7 +117,7 @@ func (a *Archive) Publish(ctx context.Context, m Meta, sums []Sum, current func(
 		return "", err
 	}
 	if was := objectName(m.Step, asideName(out.lineage())); a.has(ctx, was) {
-		_ = a.store.remove(ctx, was) // else readers pass over it
+		_ = a.store.remove(ctx, was) // on failure readers skip it
 	}
 	a.mu.Lock()
 	a.lineage = out.lineage()
@@ -129,9 +129,9 @@ func (a *Archive) Publish(ctx context.Context, m Meta, sums []Sum, current func(
 	return a.path(m.Step), nil
 }
 
-// locate gives a new manifest its run and its order among the checkpoints that exist.
+// locate sets a new manifest's run and its order relative to the existing checkpoints.
 func (a *Archive) locate(ctx context.Context, out *manifest, m Meta) {
-	found, _, _ := a.candidates(ctx) // a failed listing must not cost the checkpoint
+	found, _, _ := a.candidates(ctx) // a failed listing must not prevent the checkpoint
 	all := a.published(ctx, found)
 	out.placeAfter(all)
 	a.mu.Lock()
@@ -153,8 +153,8 @@ func (a *Archive) what(step int) string {
 	return fmt.Sprintf("checkpoint of step %d in %s", step, a.address)
 }
 
-// failed gives an error of writing its context: what was asked to end is no fault of the
-// store.
+// failed adds context to a write error. Fencing and cancellation are not storage failures, so they are not wrapped
+// in IOError.
 func (a *Archive) failed(ctx context.Context, step int, bytes int64, err error) error {
 	switch {
 	case err == nil:

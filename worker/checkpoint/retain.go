@@ -8,25 +8,26 @@ import (
 	"time"
 )
 
-// abandoned is the age at which a file that belongs to no checkpoint, of a run that nothing
-// else is known of, is taken for what a crash has left.
+// abandoned is the age at which a file that belongs to no checkpoint is assumed to be left over from a crash, if
+// nothing else is known about its run.
 const abandoned = time.Hour
 
-// Retention says which checkpoints stay: the newest Keep, and those younger than For.
+// Retention selects the checkpoints to keep: the newest Keep, and all that are younger than For.
 type Retention struct {
 	Keep int
 	For  time.Duration
-	Run  string // only those of this run, or of its lineage, are counted and removed; "" for all
+	Run  string // count and remove only checkpoints of this run or lineage; "" for all
 }
 
-// Retain removes what is no longer to be kept, and what crashed tries have left. A checkpoint
-// whose manifest is damaged does not count as one that is kept. last is the newest try of a
-// run, which is over: what earlier ones have not published is of no use any more. Later steps neither
-// count nor are removed: that run couldn't resume from them. Checkpoints that another running job needs
-// stay, as do those of a job that has continued the same run beside this one.
+// Retain removes the checkpoints that r does not keep, and files left by crashed attempts. last is the run's newest
+// attempt, which must have finished, so unpublished files of earlier attempts can be removed.
+//
+// A checkpoint with a corrupt manifest does not count toward r.Keep. Steps after last are neither counted nor
+// removed, because the run couldn't resume from them. Retain also keeps checkpoints that another running job needs,
+// and checkpoints of a job that has continued the same run concurrently.
 func (a *Archive) Retain(ctx context.Context, r Retention, last Try, now time.Time) error {
 	if r.Keep < 1 {
-		return fmt.Errorf("keep %d checkpoints in %s: at least 1", r.Keep, a.address)
+		return fmt.Errorf("keep %d checkpoints in %s: must be at least 1", r.Keep, a.address)
 	}
 	found, loose, err := a.candidates(ctx)
 	if err != nil {
@@ -47,14 +48,14 @@ func (a *Archive) Retain(ctx context.Context, r Retention, last Try, now time.Ti
 	a.mu.Unlock()
 	stays := map[int][]manifest{} // by step
 	var goes []published
-	unread := map[int]bool{} // steps with a manifest that may vouch for anything
+	unread := map[int]bool{} // steps whose files must not be removed, because a manifest may list any of them
 	for _, p := range all {
 		m, err := p.manifest, p.err
 		switch {
 		case p.file == "":
 			continue
 		case err != nil && !errors.Is(err, ErrDamaged) || errors.Is(err, ErrNewer):
-			unread[p.step] = true // nothing is known of it
+			unread[p.step] = true // its contents are unknown
 			continue
 		}
 		counts := err == nil && (r.Run == "" || m.Run == last.Run || m.of(r.Run) && m.precedes(last.Run, resumed))
@@ -67,12 +68,12 @@ func (a *Archive) Retain(ctx context.Context, r Retention, last Try, now time.Ti
 		case counts && !isProtected(m, last.Run, claims), err != nil && kept >= r.Keep && r.Run == "" && now.Sub(p.newest()) >= r.For:
 			goes = append(goes, p)
 		case err != nil:
-			unread[p.step] = true // somebody may want to look at it
+			unread[p.step] = true // keep it for inspection
 		default:
 			stays[p.step] = append(stays[p.step], m)
 		}
 	}
-	for _, p := range goes { // without its manifest nobody sees half of it
+	for _, p := range goes { // remove the manifest first, so that readers never see a partial checkpoint
 		errs = append(errs, a.store.remove(ctx, objectName(p.step, p.file)))
 		if aside := asideName(p.manifest.lineage()); p.file != aside && p.has(aside) {
 			errs = append(errs, a.store.remove(ctx, objectName(p.step, aside)))
@@ -112,7 +113,7 @@ func (a *Archive) Retain(ctx context.Context, r Retention, last Try, now time.Ti
 	return nil
 }
 
-// newest is when the newest object of a step was written.
+// newest returns the modification time of the step's newest object.
 func (c candidate) newest() (t time.Time) {
 	for _, o := range c.objects {
 		if o.modified.After(t) {
@@ -122,7 +123,7 @@ func (c candidate) newest() (t time.Time) {
 	return t
 }
 
-// names says whether a checkpoint, if there is one, consists of an object.
+// names reports whether object is the manifest or one of the files that it lists.
 func (m manifest) names(object string) bool {
 	if m.Files == nil {
 		return false
@@ -138,8 +139,8 @@ func (m manifest) names(object string) bool {
 	return false
 }
 
-// orphan says whether a file that belongs to no checkpoint will never do. Only names that gorun makes
-// count: a model.safetensors may be the user's.
+// orphan reports whether a file that belongs to no checkpoint can never become part of one. Only names that gorun
+// generates qualify, because a model.safetensors may be the user's.
 func orphan(o object, last Try, now time.Time) bool {
 	step, file, _ := parseObject(o.name)
 	p, ours := parsePart(file)
@@ -149,11 +150,10 @@ func orphan(o object, last Try, now time.Time) bool {
 	return ours && now.Sub(o.modified) > abandoned
 }
 
-// Sweep removes what writers that were killed have left, where it can be told that none of
-// them lives.
+// Sweep removes files left by killed writers, if it can determine that no writer is alive.
 func (a *Archive) Sweep(ctx context.Context) {
 	var vouched map[int][]published // by step
-	if !remote(a.address) {         // locks on folders don't reach other hosts of an NFS, but those on manifests do
+	if !remote(a.address) {         // on NFS, directory locks are not visible to other hosts, but manifest locks are
 		if found, _, err := a.candidates(ctx); err == nil && len(a.claims(a.published(ctx, found), nil, time.Time{})) > 0 {
 			return
 		}
@@ -174,7 +174,7 @@ func (a *Archive) Sweep(ctx context.Context) {
 			}
 		}
 		return !slices.ContainsFunc(vouched[step], func(p published) bool {
-			return p.err != nil && !errors.Is(p.err, errMissing) || p.manifest.names(o.name) // one that can't be read may vouch for all
+			return p.err != nil && !errors.Is(p.err, errMissing) || p.manifest.names(o.name) // an unreadable manifest may list any file
 		})
 	})
 }

@@ -7,44 +7,45 @@ import (
 	"time"
 )
 
-// Saver writes one rank's part of checkpoints while training goes on. Save copies the shard;
-// one goroutine puts it. Once all ranks have, rank 0's goroutine publishes:
+// A Saver writes one rank's share of each checkpoint asynchronously, while training continues. Save copies the
+// shard, and a background goroutine writes it. When all ranks have finished, rank 0's goroutine publishes the
+// checkpoint:
 //
 //	every rank   Save ─copy─► put ─► Taken
 //	rank 0                             └─► Publish ─► check the generation ─► manifest ─► Retain
 //
-// There is room for one shard: who wants to save while Busy does so later. So a slow disk
-// costs checkpoints, never memory or time in the step.
+// A Saver buffers only one shard, so the caller must postpone a save while it is Busy. A slow disk therefore
+// reduces the checkpoint frequency, but never increases memory use or step time.
 type Saver struct {
 	archive   *Archive
 	retention Retention
 
 	mu     sync.Mutex
 	change sync.Cond
-	job    func(ctx context.Context) // waits for the goroutine; nil for none
-	busy   bool                      // a job waits or runs
+	job    func(ctx context.Context) // the next job for the goroutine, or nil
+	busy   bool                      // a job is queued or running
 	ctx    context.Context           // of the job
 	cancel context.CancelCauseFunc
 	closed bool
 	ended  bool // the goroutine has returned
 
-	memory []byte   // of the copy
-	data   [][]byte // the copy, as a shard's data
-	shard  *Shard   // that is being saved
+	memory []byte   // backing array of data
+	data   [][]byte // copy of the shard's data
+	shard  *Shard   // the shard being saved
 	try    Try
 	sums   []Sum
 	err    error
-	write  func(ctx context.Context) // saves it
+	write  func(ctx context.Context) // the job that writes the shard
 }
 
 var (
 	errClosed  = errors.New("checkpoint saver: used after Close")
 	errBusy    = errors.New("checkpoint saver: busy")
-	errDropped = errors.New("a newer one takes its place")
+	errDropped = errors.New("superseded by a newer checkpoint")
 )
 
-// NewSaver starts a Saver. The owner calls Close, which closes the archive too. Until then,
-// other jobs leave the checkpoints alone that are published through the archive.
+// NewSaver starts a Saver. The caller must call Close, which also closes the archive. Until then, other jobs will
+// not remove the checkpoints published through the archive.
 func NewSaver(a *Archive, r Retention) *Saver {
 	a.mu.Lock()
 	a.ofJob = true
@@ -57,15 +58,15 @@ func NewSaver(a *Archive, r Retention) *Saver {
 	return s
 }
 
-// Busy says whether a shard is being written, or a checkpoint published.
+// Busy reports whether a background operation, such as writing a shard or publishing a checkpoint, is in progress.
 func (s *Saver) Busy() bool {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	return s.busy
 }
 
-// Save begins to write a shard. It returns when the tensors are copied and may be changed; it
-// never waits for the disk. The Saver must not be Busy.
+// Save starts writing a shard in the background. It returns as soon as the tensors are copied, after which the
+// caller may modify them. It never waits for the disk. The Saver must not be Busy.
 func (s *Saver) Save(t Try, shard *Shard) error {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -78,20 +79,20 @@ func (s *Saver) Save(t Try, shard *Shard) error {
 	return nil
 }
 
-// SaveNow is Save for a state that does not change any more: it waits, and copies nothing.
+// SaveNow writes a shard synchronously, without copying it. The state must not change during the call.
 func (s *Saver) SaveNow(ctx context.Context, t Try, shard *Shard) ([]Sum, error) {
 	return s.archive.put(ctx, t, shard, shard.live())
 }
 
-// Taken is what has become of the last shard; the Saver must not be Busy.
+// Taken returns the result of the last Save. The Saver must not be Busy.
 func (s *Saver) Taken() ([]Sum, error) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	return s.sums, s.err
 }
 
-// Withdraw begins to remove what the last Save has put, where it will never be published: else
-// a disk that is full would become ever fuller. The Saver must not be Busy.
+// Withdraw starts removing the files of the last Save. Call it if they will never be published, so that failed
+// attempts don't keep filling the disk. The Saver must not be Busy.
 func (s *Saver) Withdraw() error {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -102,16 +103,16 @@ func (s *Saver) Withdraw() error {
 	s.start(func(ctx context.Context) {
 		for i, sum := range sums {
 			name := sum.name(shard.parts[i].number, shard.of, try.Run, try.Generation)
-			_ = s.archive.store.remove(ctx, objectName(try.Step, name)) // or the next that is published does it
+			_ = s.archive.store.remove(ctx, objectName(try.Step, name)) // on failure, the next published checkpoint cleans it up
 		}
 	})
 	return nil
 }
 
-// Publish begins to publish a checkpoint, as Archive.Publish does, and then removes what is
-// not to be kept. It calls done, from its goroutine, with the path of a durable checkpoint or
-// an error, and a second time, without a path, where only removing old ones has failed. The
-// Saver must not be Busy.
+// Publish starts publishing a checkpoint, as Archive.Publish does, and then applies the retention policy. It calls
+// done from the Saver's goroutine with the path of the durable checkpoint, or with an error. If only the removal of
+// old checkpoints fails, it calls done a second time, with an empty path and that error. The Saver must not be
+// Busy.
 func (s *Saver) Publish(m Meta, sums []Sum, current func(ctx context.Context) error, done func(path string, err error)) error {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -131,7 +132,7 @@ func (s *Saver) Publish(m Meta, sums []Sum, current func(ctx context.Context) er
 	return nil
 }
 
-// Retain removes what is not to be kept beside a try that is over.
+// Retain applies the Saver's retention policy. last is the newest finished attempt.
 func (s *Saver) Retain(ctx context.Context, last Try) error {
 	return s.archive.Retain(ctx, s.retention, last, time.Now())
 }
@@ -176,7 +177,7 @@ func (s *Saver) run() {
 	}
 }
 
-// Drop gives up what is under way: nothing of it is published from now on. It does not wait.
+// Drop cancels the operation in progress, so that it is not published. It does not wait.
 func (s *Saver) Drop() {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -185,13 +186,14 @@ func (s *Saver) Drop() {
 	}
 }
 
-// Wait returns when nothing is under way.
+// Wait blocks until no operation is in progress.
 func (s *Saver) Wait(ctx context.Context) error {
 	return s.await(ctx, func() bool { return !s.busy })
 }
 
-// Close refuses further requests and ends what is under way. When ctx ends first it gives up
-// and returns the cause at once; a write that hangs in the disk ends when the disk lets go.
+// Close rejects further requests and waits for the operation in progress to finish. If ctx is done first, Close
+// cancels the operation and returns the cause immediately. A write that is stuck in the disk continues until the
+// disk responds.
 func (s *Saver) Close(ctx context.Context) error {
 	s.mu.Lock()
 	s.closed = true
@@ -225,7 +227,7 @@ func (s *Saver) await(ctx context.Context, reached func() bool) error {
 	return nil
 }
 
-// copy takes the shard's bytes. After the first time for a model it allocates nothing.
+// copy copies the shard's data into the Saver's buffer. It allocates only on the first call for a model.
 func (s *Saver) copy(shard *Shard) {
 	if int64(cap(s.memory)) < shard.bytes {
 		s.memory = make([]byte, 0, shard.bytes)

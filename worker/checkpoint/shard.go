@@ -7,41 +7,41 @@ import (
 	"github.com/gorun-ml/gorun/kernels"
 )
 
-// mostShard is about how large one file of a checkpoint becomes. An object store takes a file
-// in one request, and begins anew with all of it where that fails.
-const mostShard = 1 << 30
+// maxFileBytes is the approximate size limit of one checkpoint file. A file is uploaded to an object store in a
+// single request, which must be repeated in full if it fails.
+const maxFileBytes = 1 << 30
 
-// Shard is what one rank writes of a state that all ranks hold alike. The tensors' bytes, as
-// they would lie in one file, are divided evenly, whatever tensors they belong to:
+// A Shard is the part of a checkpoint that one rank writes. A replicated state is laid out as if it were one file,
+// and its bytes are divided evenly among the ranks, regardless of tensor boundaries:
 //
 //	state   [ w1          | b1 | w2       | momentum          ]
 //	ranks   [ 0         | 1         | 2         | 3           ]
 //
-// Each part is a safetensors file of its own. A tensor that lies across a border appears in
-// both files as a row of elements, and the files' metadata say what they are a part of.
+// Each part is a separate safetensors file. A tensor that crosses a boundary appears in both files as a flat range
+// of elements, and each file's metadata records the range's position in the tensor.
 type Shard struct {
-	parts []part
-	of    int   // files of the checkpoint
-	bytes int64 // of tensors, in the parts
+	parts []shardFile
+	of    int   // number of files in the whole checkpoint
+	bytes int64 // tensor bytes in parts
 }
 
-// part is one file: a header, and memory of the state in the file's order.
-type part struct {
+// shardFile is one file: its header, and slices of the live state in file order.
+type shardFile struct {
 	number int
 	header []byte
 	data   [][]byte
 }
 
-// fraction says what a row of elements in a file is a part of.
+// fraction records the position of a flat range of elements within its whole tensor.
 type fraction struct {
-	Name  string `json:"name"`
-	Shape []int  `json:"shape"` // of the whole tensor
-	At    int64  `json:"at"`    // elements in front of these, in the cut where there is one
-	Cut   *rows  `json:"cut,omitempty"`
+	Name  string     `json:"name"`
+	Shape []int      `json:"shape"` // of the whole tensor
+	At    int64      `json:"at"`    // offset of the first element, within Cut if there is one
+	Cut   *storedCut `json:"cut,omitempty"`
 }
 
-// rows is a cut.Cut of a fraction's shape. Only format 3 has them.
-type rows struct {
+// storedCut is the stored form of a cut.Cut of a fraction's shape. Only format 3 uses it.
+type storedCut struct {
 	Axis   int `json:"axis"`
 	Blocks int `json:"blocks"`
 	From   int `json:"from"`
@@ -53,7 +53,7 @@ func newFraction(p Part, at int64) fraction {
 	if c.IsZero() {
 		return fraction{Name: p.Name, Shape: p.Shape, At: at}
 	}
-	return fraction{p.Name, c.Whole, at, &rows{c.Axis, max(c.Blocks, 1), c.From, c.To}}
+	return fraction{p.Name, c.Whole, at, &storedCut{c.Axis, max(c.Blocks, 1), c.From, c.To}}
 }
 
 func (f fraction) cut() cut.Cut {
@@ -65,19 +65,20 @@ func (f fraction) cut() cut.Cut {
 
 const fractionKey = "gorun.fractions"
 
-// Own is what only one rank has of a state. It writes all of that, in the same files.
+// Own is the state that exists on only one rank. That rank writes all of it, into the same files as its share of
+// the replicated state.
 type Own struct {
 	Tensors []Tensor
-	Most    int64 // bytes that any rank has of such
+	Most    int64 // the largest size of such state on any rank, in bytes
 }
 
-// Cut finds the part of a rank in tensors, which keep their memory: a Saver copies or writes
-// what is in it then.
+// Cut returns the shard of tensors that a rank writes. The shard aliases the tensors' memory, so a Saver saves
+// their contents at the time of the save.
 func Cut(tensors []Tensor, own Own, rank, ranks int) (*Shard, error) {
-	return cutAlike(tensors, own, rank, ranks, mostShard)
+	return cutReplicated(tensors, own, rank, ranks, maxFileBytes)
 }
 
-func cutAlike(tensors []Tensor, own Own, rank, ranks int, most int64) (*Shard, error) {
+func cutReplicated(tensors []Tensor, own Own, rank, ranks int, most int64) (*Shard, error) {
 	var bytes int64
 	for _, t := range tensors {
 		bytes += int64(len(t.Data.Bytes))
@@ -86,23 +87,24 @@ func cutAlike(tensors []Tensor, own Own, rank, ranks int, most int64) (*Shard, e
 	return cutGroups(groups, (bytes+int64(ranks)-1)/int64(ranks)+own.Most, rank, ranks, most)
 }
 
-// Group is parts that some ranks hold alike. They share the writing evenly.
+// A Group is a list of tensor shards that is replicated on several ranks. Those ranks divide the writing evenly.
 type Group struct {
 	Parts           []Part
-	Holder, Holders int // which of those ranks this one is, in their order, and how many they are
+	Holder, Holders int // this rank's index among those ranks, and their count
 }
 
-// CutGroups is Cut for a state that is divided among the ranks, of which none writes more than share bytes.
-// Each element must be in the groups of one set of holders. The checkpoint's Meta must say Divided.
+// CutGroups is like Cut, for a state that is sharded across the ranks. share is the maximum number of bytes that
+// any rank writes. Each element must belong to the groups of exactly one set of holders. The checkpoint's
+// Meta.Divided must be set.
 func CutGroups(groups []Group, share int64, rank, ranks int) (*Shard, error) {
-	return cutGroups(groups, share, rank, ranks, mostShard)
+	return cutGroups(groups, share, rank, ranks, maxFileBytes)
 }
 
 func cutGroups(groups []Group, share int64, rank, ranks int, most int64) (*Shard, error) {
-	each := int(max(1, (share+most-1)/most)) // files of a rank
+	each := int(max(1, (share+most-1)/most)) // files per rank
 	files := make([]pieces, each)
 	for _, g := range groups {
-		r, err := newRow(g.Parts)
+		r, err := newFlatLayout(g.Parts)
 		if err != nil {
 			return nil, err
 		}
@@ -112,7 +114,7 @@ func cutGroups(groups []Group, share int64, rank, ranks int, most int64) (*Shard
 	}
 	s := &Shard{of: each * ranks}
 	for k, pieces := range files {
-		p, err := newPart(pieces)
+		p, err := newShardFile(pieces)
 		if err != nil {
 			return nil, err
 		}
@@ -123,18 +125,18 @@ func cutGroups(groups []Group, share int64, rank, ranks int, most int64) (*Shard
 	return s, nil
 }
 
-// row is tensors as they would lie in one file.
-type row struct {
+// flatLayout is a list of tensors, laid out as if they were in one file.
+type flatLayout struct {
 	parts   []Part
 	entries []entry
 	bytes   int64
 }
 
-func newRow(parts []Part) (r row, err error) {
+func newFlatLayout(parts []Part) (r flatLayout, err error) {
 	tensors := make([]Tensor, len(parts))
 	for i, p := range parts {
 		if err := p.Check(); err != nil {
-			return row{}, err
+			return flatLayout{}, err
 		}
 		tensors[i] = p.Tensor
 	}
@@ -146,7 +148,7 @@ func newRow(parts []Part) (r row, err error) {
 	return r, err
 }
 
-// pieces are the tensors of one file.
+// pieces holds the tensors of one file.
 type pieces struct {
 	tensors   []Tensor
 	fractions []fraction
@@ -157,8 +159,8 @@ func (p *pieces) add(q pieces) {
 	p.tensors, p.fractions, p.bytes = append(p.tensors, q.tensors...), append(p.fractions, q.fractions...), p.bytes+q.bytes
 }
 
-// border is where part i of n begins. Wide elements come first, so none lies across a multiple
-// of 8.
+// border returns the offset at which part i of n begins, which is a multiple of 8. Wider elements come first in the
+// layout, so no element crosses such an offset.
 func border(total int64, i, n int) int64 {
 	if i == n {
 		return total
@@ -167,8 +169,8 @@ func border(total int64, i, n int) int64 {
 	return (whole*int64(i) + rest*int64(i)/int64(n)) &^ 7
 }
 
-// cut is part i of n. Tensors without a byte are all in the first one.
-func (r row) cut(i, n int) pieces {
+// cut returns part i of n. Empty tensors all go into the first part.
+func (r flatLayout) cut(i, n int) pieces {
 	lo, hi := border(r.bytes, i, n), border(r.bytes, i+1, n)
 	p := pieces{bytes: hi - lo}
 	for k, e := range r.entries {
@@ -183,28 +185,29 @@ func (r row) cut(i, n int) pieces {
 		case from >= to:
 		default:
 			width := int64(e.kind.Size())
-			p.tensors = append(p.tensors, Tensor{Name: t.Name, Shape: []int{int((to - from) / width)}, Data: kernels.Vector{Type: e.kind, Bytes: t.Data.Bytes[from-e.begin : to-e.begin]}})
+			data := kernels.Vector{Type: e.kind, Bytes: t.Data.Bytes[from-e.begin : to-e.begin]}
+			p.tensors = append(p.tensors, Tensor{Name: t.Name, Shape: []int{int((to - from) / width)}, Data: data})
 			p.fractions = append(p.fractions, newFraction(t, (from-e.begin)/width))
 		}
 	}
 	return p
 }
 
-// newPart is the file of some pieces.
-func newPart(of pieces) (part, error) {
+// newShardFile returns the file that holds the given pieces.
+func newShardFile(of pieces) (shardFile, error) {
 	var metadata map[string]string
 	if len(of.fractions) > 0 {
 		text, err := json.Marshal(of.fractions)
 		if err != nil {
-			return part{}, err
+			return shardFile{}, err
 		}
 		metadata = map[string]string{fractionKey: string(text)}
 	}
 	m, err := newModel(of.tensors, metadata)
 	if err != nil {
-		return part{}, err
+		return shardFile{}, err
 	}
-	p := part{header: m.header}
+	p := shardFile{header: m.header}
 	for _, d := range m.data {
 		p.data = append(p.data, d.Bytes)
 	}

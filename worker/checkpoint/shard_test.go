@@ -42,7 +42,7 @@ func publish(t *testing.T, a *Archive, m Meta, tensors []Tensor, most int64) {
 	t.Helper()
 	var sums []Sum
 	for rank := range m.Ranks {
-		shard, err := cutAlike(tensors, Own{}, rank, m.Ranks, most)
+		shard, err := cutReplicated(tensors, Own{}, rank, m.Ranks, most)
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -75,7 +75,7 @@ func TestAnyNumberOfRanks(t *testing.T) {
 		a := openFolder(dir, &crashDisk{cut: -1})
 		m := ranked(step, 1+r.IntN(7))
 		want := random(r)
-		publish(t, a, m, want, []int64{mostShard, 100, 1000}[r.IntN(3)])
+		publish(t, a, m, want, []int64{maxFileBytes, 100, 1000}[r.IntN(3)])
 		a.Close()
 		got, err := a.Latest(t.Context(), run)
 		if err != nil || got.Meta.Ranks != m.Ranks || !same(named(got.Tensors), named(want)) {
@@ -121,8 +121,8 @@ func TestDamagedShards(t *testing.T) {
 	dir := t.TempDir()
 	a := openFolder(dir, osDisk{})
 	defer a.Close()
-	publish(t, a, ranked(1, 3), sample(1), mostShard)
-	publish(t, a, ranked(2, 3), sample(2), mostShard)
+	publish(t, a, ranked(1, 3), sample(1), maxFileBytes)
+	publish(t, a, ranked(2, 3), sample(2), maxFileBytes)
 	m, err := a.manifest(t.Context(), 2)
 	if err != nil {
 		t.Fatal(err)
@@ -273,7 +273,7 @@ func TestFoldersThatAreNotShared(t *testing.T) {
 		t.Fatal(err)
 	}
 	_, err = a.Publish(t.Context(), ranked(2, 2), append(sums, Sum{Bytes: 9}), always)
-	if err == nil || !strings.Contains(err.Error(), "a folder that all hosts share?") {
+	if err == nil || !strings.Contains(err.Error(), "a directory that all hosts share?") {
 		t.Errorf("%v, want a word about sharing", err)
 	}
 }

@@ -15,23 +15,22 @@ import (
 	"github.com/gorun-ml/gorun/internal/store"
 )
 
-// storage keeps objects under names such as step-000000120/manifest.json: in a folder, or in a
-// bucket. Errors for an object that is not there wrap fs.ErrNotExist.
+// storage stores objects in a directory or a bucket, under names such as step-000000120/manifest.json. Errors for a
+// missing object wrap fs.ErrNotExist.
 type storage interface {
-	// put makes an object durable, whole or not at all, in the place of one of its name.
+	// put writes an object atomically and durably, replacing any object of the same name.
 	put(ctx context.Context, name string, b blob) error
-	// publish is put for an object whose version is still was, as stat gave it, where the
-	// store can tell: else it fails. It asks may as late as it can.
+	// publish is a conditional put. If the store supports versions, it fails unless the object's version is still
+	// was, as returned by stat. It calls may as late as possible, and aborts if may returns an error.
 	publish(ctx context.Context, name, was string, b blob, may func(context.Context) error) error
 	get(ctx context.Context, name string) (io.ReadCloser, int64, error)
 	stat(ctx context.Context, name string) (bytes int64, version string, err error)
 	list(ctx context.Context) ([]object, error)
-	// remove removes an object, if it is there.
+	// remove removes an object. A missing object is not an error.
 	remove(ctx context.Context, name string) error
-	// sweep removes what writers that are gone have begun, as far as it can be told that
-	// they are.
+	// sweep removes the partial files of dead writers, if it can determine that they are dead.
 	sweep(ctx context.Context, leftover func(object) bool)
-	// claim takes the place of this archive's earlier claim. close ends it.
+	// claim replaces this archive's previous claim. close releases it.
 	claim(ctx context.Context, c claim)
 	// locked reports whether another archive holds a lock on a manifest.
 	locked(name string) bool
@@ -45,14 +44,14 @@ type object struct {
 	modified time.Time
 }
 
-// blob is what is put, in pieces that stay as they are meanwhile.
+// blob is the contents of an object. Its pieces must not change while it is written.
 type blob struct {
 	pieces [][]byte
 	bytes  int64
 	sum    [sha256.Size]byte
 }
 
-// newBlob hashes pieces; it ends with its context.
+// newBlob hashes pieces. It stops if ctx is canceled.
 func newBlob(ctx context.Context, pieces ...[]byte) (blob, error) {
 	b := blob{pieces: pieces}
 	hash := sha256.New()
@@ -71,10 +70,10 @@ func newBlob(ctx context.Context, pieces ...[]byte) (blob, error) {
 	return b, nil
 }
 
-// remote says whether an address is that of a bucket, and not a folder's.
+// remote reports whether address is an object store URL.
 func remote(address string) bool { return store.IsAddress(address) }
 
-// bucket is a store in an object store.
+// bucket implements storage on an object store.
 type bucket struct {
 	*store.Bucket
 	claimed *bucketClaim
@@ -114,7 +113,7 @@ func (b bucket) list(ctx context.Context) ([]object, error) {
 
 func (b bucket) remove(ctx context.Context, name string) error { return b.Delete(ctx, name) }
 
-// sweep does nothing: a bucket has no locks that would tell of living writers.
+// sweep does nothing, because a bucket has no locks with which to detect live writers.
 func (b bucket) sweep(context.Context, func(object) bool) {}
 
 func (b bucket) close() {
@@ -122,21 +121,21 @@ func (b bucket) close() {
 	b.Close()
 }
 
-// Archive is the checkpoints of one folder or bucket.
+// An Archive is the set of checkpoints in one directory or object store prefix.
 type Archive struct {
 	store   storage
-	address string       // as errors and paths name it
+	address string       // as shown in errors and paths
 	written atomic.Int64 // bytes
 
 	mu      sync.Mutex
-	ofJob   bool      // a Saver writes through it, so it claims what it publishes
-	resumed time.Time // the last order in the archive when its job resumed; zero if it hasn't
+	ofJob   bool      // a Saver writes through the archive, so it claims the checkpoints that it publishes
+	resumed time.Time // the latest order timestamp when the job resumed; zero if it has not resumed
 	lineage string    // of the checkpoint that was last published through it
 }
 
-// Open gives the archive at an address: a folder's path, file:///path, or bucket/prefix after
-// s3://, gs:// or az://. lookup tells the variables of the environment that say where an object
-// store is. Nothing is created before the first write.
+// Open returns the archive at address, which is a directory path, a file:// URL, or a bucket and prefix after
+// s3://, gs:// or az://. lookup reads the environment variables that configure an object store. Nothing is created
+// until the first write.
 func Open(address string, lookup func(name string) (string, bool)) (*Archive, error) {
 	if remote(address) {
 		b, err := store.Open(address, lookup)
@@ -146,7 +145,7 @@ func Open(address string, lookup func(name string) (string, bool)) (*Archive, er
 		return &Archive{store: bucket{b, new(bucketClaim)}, address: b.Address}, nil
 	}
 	if address == "" {
-		return nil, errors.New("checkpoints: want a folder, or an address such as s3://BUCKET/PREFIX")
+		return nil, errors.New("checkpoints: want a directory, or a URL such as s3://BUCKET/PREFIX")
 	}
 	if err := location.CheckStore(address); err != nil {
 		return nil, fmt.Errorf("checkpoints: %w", err)
@@ -154,10 +153,10 @@ func Open(address string, lookup func(name string) (string, bool)) (*Archive, er
 	return openFolder(location.Path(address), diskFor(lookup)), nil
 }
 
-// Close lets go of what writing holds.
+// Close releases the archive's locks, claims and connections.
 func (a *Archive) Close() { a.store.close() }
 
-// path is how a checkpoint is named to people, and found by them.
+// path returns the user-visible path of a checkpoint.
 func (a *Archive) path(step int) string {
 	if remote(a.address) {
 		return a.address + "/" + stepName(step)

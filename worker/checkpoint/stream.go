@@ -9,17 +9,17 @@ import (
 	"io"
 )
 
-// mostPiece is how many bytes of a file are in memory at once.
-const mostPiece = 1 << 20
+// maxPieceBytes is the size of the buffer through which files are read.
+const maxPieceBytes = 1 << 20
 
-// notTaken is the error of who was handed a piece. It says nothing of the checkpoint.
-type notTaken struct{ error }
+// callbackError wraps an error from the callback that receives the pieces. It does not indicate a bad checkpoint.
+type callbackError struct{ error }
 
-func (e notTaken) Unwrap() error { return e.error }
+func (e callbackError) Unwrap() error { return e.error }
 
 // load reads a checkpoint into memory.
 func (a *Archive) load(ctx context.Context, p published) (Meta, []Tensor, error) {
-	w := wholes{}
+	w := assembler{}
 	meta, tensors, err := a.stream(ctx, p, w.take)
 	for i, t := range tensors {
 		tensors[i].Data.Bytes = w[t.Name].Data.Bytes
@@ -27,7 +27,7 @@ func (a *Archive) load(ctx context.Context, p published) (Meta, []Tensor, error)
 	return meta, tensors, err
 }
 
-// stream hands all pieces of a checkpoint to take, and returns its tensors without their bytes.
+// stream passes all pieces of a checkpoint to take, and returns its tensors without data.
 func (a *Archive) stream(ctx context.Context, p published, take func(Piece) error) (Meta, []Tensor, error) {
 	var tensors []Tensor
 	err := p.err
@@ -40,15 +40,15 @@ func (a *Archive) stream(ctx context.Context, p published, take func(Piece) erro
 	return p.manifest.meta(), tensors, nil
 }
 
-// files reads all files of a manifest, verified, one after the other. None is read before all are
-// known to be as long as it says, because that bounds the memory that its tensors take.
+// files reads and verifies all files of a manifest, in order. It first checks every file's size against the
+// manifest, because those sizes bound the memory that the tensors can use.
 func (a *Archive) files(ctx context.Context, file string, m manifest, take func(Piece) error) (tensors []Tensor, err error) {
 	for _, f := range m.Files {
 		if err == nil {
-			err = a.sized(ctx, m.Step, f)
+			err = a.checkSize(ctx, m.Step, f)
 		}
 	}
-	r := reader{ledger: ledger{left: m.bytes()}, room: aligned(min(mostPiece, m.bytes())), take: take}
+	r := reader{coverage: coverage{left: m.bytes()}, buffer: aligned(min(maxPieceBytes, m.bytes())), take: take}
 	for _, f := range m.Files {
 		if err == nil {
 			err = a.file(ctx, m.Step, f, &r)
@@ -66,8 +66,8 @@ func (a *Archive) files(ctx context.Context, file string, m manifest, take func(
 	return nil, err
 }
 
-// sized is whether a file is as long as the manifest says.
-func (a *Archive) sized(ctx context.Context, step int, want fileSum) error {
+// checkSize verifies that a file has the size that the manifest records.
+func (a *Archive) checkSize(ctx context.Context, step int, want fileSum) error {
 	size, _, err := a.store.stat(ctx, objectName(step, want.Name))
 	if err != nil {
 		return missing(want.Name, err)
@@ -88,8 +88,8 @@ func (a *Archive) file(ctx context.Context, step int, want fileSum, into *reader
 		return fmt.Errorf("%s: %d bytes, the manifest says %d: %w", want.Name, size, want.Bytes, ErrDamaged)
 	}
 	hash := sha256.New()
-	r := io.TeeReader(&ending{ctx, f}, hash)
-	if err = into.read(r, want.Bytes); errors.As(err, new(notTaken)) {
+	r := io.TeeReader(&contextReader{ctx, f}, hash)
+	if err = into.read(r, want.Bytes); errors.As(err, new(callbackError)) {
 		return err
 	}
 	if _, e := io.Copy(io.Discard, r); e != nil {
@@ -98,7 +98,7 @@ func (a *Archive) file(ctx context.Context, step int, want fileSum, into *reader
 		}
 		return &IOError{What: want.Name, Err: e}
 	}
-	// The digest speaks first: what decoding stumbled over is only its consequence.
+	// Report a checksum mismatch first, because a decoding error would only be its symptom.
 	if got := hex.EncodeToString(hash.Sum(nil)); got != want.SHA256 {
 		return fmt.Errorf("%s: SHA-256 differs (%.8s…, the manifest says %.8s…): %w", want.Name, got, want.SHA256, ErrDamaged)
 	}
@@ -110,12 +110,12 @@ func (a *Archive) file(ctx context.Context, step int, want fileSum, into *reader
 
 // reader turns the files of one checkpoint into pieces.
 type reader struct {
-	ledger
-	room []byte
-	take func(Piece) error
+	coverage
+	buffer []byte
+	take   func(Piece) error
 }
 
-// read goes through a file of size bytes.
+// read reads a file of size bytes and passes its pieces to r.take.
 func (r *reader) read(file io.Reader, size int64) error {
 	entries, metadata, err := readHeader(file, size)
 	if err != nil {
@@ -128,12 +128,12 @@ func (r *reader) read(file io.Reader, size int64) error {
 	for _, i := range dataOrder(entries) {
 		p := pieces[i]
 		for left := entries[i].end - entries[i].begin; left > 0; left -= int64(len(p.Data.Bytes)) {
-			p.Data.Bytes = r.room[:min(left, int64(len(r.room)))]
+			p.Data.Bytes = r.buffer[:min(left, int64(len(r.buffer)))]
 			if _, err := io.ReadFull(file, p.Data.Bytes); err != nil {
 				return fmt.Errorf("tensor %q: %w", p.Name, err)
 			}
 			if err := r.take(p); err != nil {
-				return notTaken{err}
+				return callbackError{err}
 			}
 			p.At += p.Data.Len()
 		}
@@ -141,13 +141,13 @@ func (r *reader) read(file io.Reader, size int64) error {
 	return nil
 }
 
-// ending is a reader that ends with its context.
-type ending struct {
+// contextReader fails once its context is canceled.
+type contextReader struct {
 	ctx context.Context
 	r   io.Reader
 }
 
-func (e *ending) Read(p []byte) (int, error) {
+func (e *contextReader) Read(p []byte) (int, error) {
 	if e.ctx.Err() != nil {
 		return 0, context.Cause(e.ctx)
 	}

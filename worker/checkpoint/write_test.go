@@ -209,7 +209,7 @@ func TestFullDisk(t *testing.T) {
 		t.Fatalf("%v, want an IOError of a full disk", err)
 	}
 	text := err.Error()
-	if !strings.HasPrefix(text, "checkpoint of step 2 in "+dir+" needs 4194") || !strings.HasSuffix(text, "no space left on device: free some or choose another folder") {
+	if !strings.HasPrefix(text, "checkpoint of step 2 in "+dir+" needs 4194") || !strings.HasSuffix(text, "no space left on device: free some space or choose another directory") {
 		t.Errorf("error %q: want the folder and the bytes", text)
 	}
 	if got := listing(t, dir); len(got) != 3 {

@@ -10,22 +10,22 @@ import (
 	"github.com/gorun-ml/gorun/kernels"
 )
 
-// ledger follows the headers of a checkpoint's files, to see that they have each element once.
-type ledger struct {
-	left    int64    // bytes of all files that no tensor has claimed
-	tensors []Tensor // whole, without bytes
-	spans   [][]span // of each of them
+// coverage tracks the headers of a checkpoint's files, to verify that they contain each element exactly once.
+type coverage struct {
+	left    int64    // bytes in all files that are not yet assigned to a tensor
+	tensors []Tensor // whole tensors, without data
+	spans   [][]span // by tensor
 	index   map[string]int
 }
 
-// span is the elements from to to of a cut that has so many in all.
+// span is the element range [from, to) of a shard that has all elements in total.
 type span struct {
 	cut           cut.Cut
 	from, to, all int
 }
 
-// add takes the next file's header. It returns the piece that each entry is, without bytes.
-func (l *ledger) add(entries []entry, metadata map[string]string) ([]Piece, error) {
+// add records the next file's header. It returns a Piece without data for each entry.
+func (l *coverage) add(entries []entry, metadata map[string]string) ([]Piece, error) {
 	var fractions []fraction
 	if text, ok := metadata[fractionKey]; ok {
 		if err := json.Unmarshal([]byte(text), &fractions); err != nil {
@@ -50,7 +50,7 @@ func (l *ledger) add(entries []entry, metadata map[string]string) ([]Piece, erro
 	return pieces, nil
 }
 
-func (l *ledger) note(e entry, f fraction) error {
+func (l *coverage) note(e entry, f fraction) error {
 	c := f.cut()
 	size, err := sizeOf(e.kind, f.Shape)
 	if err = cmp.Or(err, c.Check()); err != nil {
@@ -62,7 +62,7 @@ func (l *ledger) note(e entry, f fraction) error {
 		return fmt.Errorf("it is %s %v, and %s %v in an earlier file", e.kind, f.Shape, l.tensors[i].Data.Type, l.tensors[i].Shape)
 	case known:
 	case size > l.left:
-		return fmt.Errorf("it has %d bytes, all files have %d more", size, l.left)
+		return fmt.Errorf("it has %d bytes, but only %d remain in the files", size, l.left)
 	default:
 		if l.index == nil {
 			l.index = map[string]int{}
@@ -85,8 +85,8 @@ func (l *ledger) note(e entry, f fraction) error {
 	return nil
 }
 
-// end is the tensors once all files were added.
-func (l *ledger) end() ([]Tensor, error) {
+// end checks coverage after all files were added, and returns the tensors.
+func (l *coverage) end() ([]Tensor, error) {
 	for i, t := range l.tensors {
 		if slices.Contains(t.Shape, 0) {
 			continue
@@ -98,7 +98,8 @@ func (l *ledger) end() ([]Tensor, error) {
 	return l.tensors, nil
 }
 
-// complete says why spans are not each element of a tensor once. Those of a cut follow each other in the files.
+// complete returns an error unless spans cover each element of a tensor exactly once. The spans of one shard are
+// consecutive in the files.
 func complete(spans []span) error {
 	slices.SortStableFunc(spans, func(a, b span) int { return cmp.Compare(a.cut.From, b.cut.From) })
 	var cuts []cut.Cut

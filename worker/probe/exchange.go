@@ -2,8 +2,8 @@ package probe
 
 import "github.com/gorun-ml/gorun/collective/transport"
 
-// exchange sends and receives at once, as operations do: driving both ways from one
-// goroutine where the transport lets it. Either connection may be nil.
+// exchange sends and receives concurrently, as collectives do. It drives both directions from one goroutine if the
+// transport supports that. Either connection may be nil.
 func (p *prober) exchange(out, in transport.Conn, t transport.Tag, send, recv []byte) error {
 	waiter, ok := p.mesh.(transport.Waiter)
 	o, drivenOut := out.(transport.Flow)
@@ -20,13 +20,14 @@ func (p *prober) exchange(out, in transport.Conn, t transport.Tag, send, recv []
 	sent := make(chan error, 1)
 	go func() { sent <- out.Send(t, send) }()
 	err := in.Recv(t, recv, nil)
-	if bad := <-sent; err == nil { // if receiving has failed, the mesh has ended, and so does this
-		err = bad
+	sendErr := <-sent // a failed receive closes the mesh, which also ends the send
+	if err == nil {
+		err = sendErr
 	}
 	return err
 }
 
-// drive moves a frame each way on the caller's goroutine.
+// drive transfers one frame in each direction on the caller's goroutine.
 func drive(w transport.Waiter, out, in transport.Flow, t transport.Tag, send, recv []byte) error {
 	var idle transport.Waiting
 	for out != nil || in != nil {

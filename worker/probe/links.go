@@ -8,10 +8,10 @@ import (
 	"github.com/gorun-ml/gorun/topology"
 )
 
-// cachePerCore is how much data is taken to stay in the caches, for each core.
+// cachePerCore is the assumed cache capacity per core, in bytes.
 const cachePerCore = 1 << 20
 
-// Usual is what communication is taken to cost in a world where nothing was measured.
+// Usual returns default communication costs for a world that has not been measured.
 func Usual(w topology.World) topology.Links {
 	if len(w.ByHost()) == 1 {
 		return topology.Loopback()
@@ -19,8 +19,8 @@ func Usual(w topology.World) topology.Links {
 	return topology.TenGigabit()
 }
 
-// links fits costs to what all ranks have measured, on hosts of that many cores. What was
-// not measured stays usual.
+// links fits the cost model to the measurements of all ranks, for hosts with the given number of cores. Costs that
+// were not measured keep their defaults.
 func links(w topology.World, all []times, cores int) (topology.Links, error) {
 	hosts := w.ByHost()
 	most := 0
@@ -31,7 +31,7 @@ func links(w topology.World, all []times, cores int) (topology.Links, error) {
 	usual.Cores = cores
 	inHost := topology.Probes{
 		Local: worst(all, local), Burst: worst(all, burst), Together: worst(all, together),
-		Fold: fromNothing(worst(all, folding)), Ranks: most,
+		Fold: throughOrigin(worst(all, folding)), Ranks: most,
 	}
 	l, _, err := topology.Fit(inHost, usual)
 	if err != nil {
@@ -44,13 +44,13 @@ func links(w topology.World, all []times, cores int) (topology.Links, error) {
 		return l, nil
 	}
 	outside := topology.Probes{Outward: worst(all, outward), Ranks: rails(hosts)}
-	for round := range mostRounds {
+	for round := range maxRounds {
 		outside.Remote = append(outside.Remote, worst(all, remote+round)...)
 	}
 	if l, _, err = topology.Fit(outside, l); err != nil {
 		return usual, err
 	}
-	whole := undivided(all)
+	whole := singleConnSaturates(all)
 	l.Pairs = map[[2]int]topology.Link{}
 	for round, differ := range rounds(len(hosts)) {
 		for h, ranks := range hosts {
@@ -58,13 +58,13 @@ func links(w topology.World, all []times, cores int) (topology.Links, error) {
 			if other >= len(hosts) || h > other {
 				continue
 			}
-			// Half a round trip holds the overhead of both ends.
+			// Half a round trip includes the overhead of both ends.
 			link, _, err := topology.FitLink(samples(&all[ranks[0]], remote+round))
 			if err != nil {
 				return usual, err
 			}
 			link.Latency = max(0, link.Latency-2*l.Overhead)
-			if whole && link.GBps > 0 { // a short exchange may not have come to full speed
+			if whole && link.GBps > 0 { // a short exchange may not have reached full speed
 				link.GBps = max(link.GBps, l.NICGBps)
 			}
 			l.Pairs[[2]int{h, other}], l.Pairs[[2]int{other, h}] = link, link
@@ -73,17 +73,16 @@ func links(w topology.World, all []times, cores int) (topology.Links, error) {
 	return l, nil
 }
 
-// memory adds what the memory of a host is worth to its ranks.
+// memory fits the host's memory and cache bandwidth, and adds them to l.
 func memory(l topology.Links, all []times, ranks, cores int) (topology.Links, error) {
 	far, near := copied(all, copying, ranks), copied(all, cached, ranks)
-	// A copy is so short that ranks which are more than the cores don't disturb it: they copy
-	// one after the other.
+	// A copy is so short that ranks in excess of the cores don't contend with it. They copy one after another.
 	busy := min(ranks, cores)
 	probes := topology.Probes{Memory: far, Ranks: busy}
 	if sums := copied(all, summing, ranks); len(sums) > 0 {
 		last := len(sizes[summing]) - 1
 		probes = topology.Probes{Memory: sums[last-1:], Tick: sums[:1], Ranks: ranks}
-		near = fromNothing(slices.Clone(sums[2:4]))
+		near = throughOrigin(slices.Clone(sums[2:4]))
 	}
 	l, _, err := topology.Fit(probes, l)
 	if err != nil {
@@ -101,32 +100,32 @@ func memory(l topology.Links, all []times, ranks, cores int) (topology.Links, er
 	return l, nil
 }
 
-// undivided reports whether a single connection carries about as much as several do, so that
-// the network holds none of them back.
-func undivided(all []times) bool {
+// singleConnSaturates reports whether one connection has about the same throughput as several, which means that the
+// network does not limit individual connections.
+func singleConnSaturates(all []times) bool {
 	one, several := worst(all, lone), worst(all, outward)
 	return len(one) > 0 && 2*one[0].Time < 3*several[len(several)-1].Time
 }
 
-// copied is how long the copies of the slowest rank took, by the bytes that it read and wrote.
+// copied returns the slowest rank's copy times, by the number of bytes read plus written.
 func copied(all []times, kind, ranks int) []topology.Sample {
 	found := worst(all, kind)
 	for i := range found {
 		found[i].Bytes = 2 * int64(share(kind, i, ranks))
 	}
-	return fromNothing(found)
+	return throughOrigin(found)
 }
 
-// fromNothing adds that no bytes take no time, for what has no start worth mentioning: a
-// disturbed sample then cannot turn the line.
-func fromNothing(found []topology.Sample) []topology.Sample {
+// throughOrigin adds a sample of zero bytes in zero time, for operations with negligible latency. That keeps a
+// noisy sample from tilting the fitted line.
+func throughOrigin(found []topology.Sample) []topology.Sample {
 	if len(found) == 0 {
 		return nil
 	}
 	return append(found, topology.Sample{Time: time.Nanosecond})
 }
 
-// samples is what a rank has measured of a kind.
+// samples returns one rank's measurements of a kind.
 func samples(t *times, kind int) []topology.Sample {
 	var found []topology.Sample
 	for i, bytes := range sizes[kind] {
@@ -137,7 +136,7 @@ func samples(t *times, kind int) []topology.Sample {
 	return found
 }
 
-// worst is what the slowest rank has measured: what many do at once has ended then.
+// worst returns the slowest rank's time for each size, which is when a concurrent operation completes.
 func worst(all []times, kind int) []topology.Sample {
 	var slowest times
 	for _, t := range all {

@@ -7,8 +7,8 @@ import (
 	"github.com/gorun-ml/gorun/kernels"
 )
 
-// alone has one rank fold while all others rest.
-func (p *prober) alone() error {
+// measureFold times a local reduction on one rank while all other ranks are idle.
+func (p *prober) measureFold() error {
 	if p.at != 0 {
 		return nil
 	}
@@ -20,8 +20,8 @@ func (p *prober) alone() error {
 	return nil
 }
 
-// memory has all ranks of a host use it at once: they add up vectors there or, where they don't
-// share it, copy.
+// memory measures memory bandwidth with all ranks of a host running concurrently. They sum vectors in shared memory
+// if they have it, and otherwise copy private buffers.
 func (p *prober) memory() error {
 	w, shares := p.shared()
 	copies := p.at >= 0 && !shares
@@ -29,16 +29,17 @@ func (p *prober) memory() error {
 	var src, dst []byte
 	if copies {
 		src, dst = make([]byte, longest), make([]byte, longest)
-		for at := 0; at < longest; at += 4096 { // untouched pages are all the same one
+		for at := 0; at < longest; at += 4096 { // untouched pages all map to the same zero page
 			src[at], dst[at] = 1, 1
 		}
 	}
 	for _, kind := range []int{cached, copying} {
-		if _, err := p.tree.barrier(0); err != nil { // which other hosts call too
+		if _, err := p.tree.barrier(0); err != nil { // ranks on other hosts join this barrier too
 			return err
 		}
 		for i := range sizes[kind] {
-			if bytes := share(kind, i, len(p.host)); copies {
+			bytes := share(kind, i, len(p.host))
+			if copies {
 				p.times[kind][i] = best(func() { copy(dst[:bytes], src[:bytes]) })
 			}
 		}
@@ -49,7 +50,7 @@ func (p *prober) memory() error {
 	return nil
 }
 
-// best is the seconds that f takes, the least of a few, the first aside.
+// best returns the shortest time of f in seconds, over two runs after a warm-up.
 func best(f func()) float64 {
 	f()
 	took := make([]float64, 2)

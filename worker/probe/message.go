@@ -6,23 +6,23 @@ import (
 	"time"
 )
 
-// How often something is done.
+// Repetition counts and limits.
 const (
 	pings   = 24              // round trips of small messages
-	repeats = 4               // of long ones, and of what all do at once
-	stream  = 48              // small messages one way
-	least   = stream * 100e-9 // seconds that they take
+	repeats = 4               // repetitions of large messages and of concurrent measurements
+	stream  = 48              // small messages in a one-way burst
+	least   = stream * 100e-9 // minimum duration of a burst, in seconds
 	small   = 8 << 10
 )
 
-// toAndFro times round trips of the sizes from lo to hi of a kind.
-func (p *prober) toAndFro(kind, lo, hi, peer int, leads bool) error {
+// pingPong times round trips for sizes[kind][lo:hi].
+func (p *prober) pingPong(kind, lo, hi, peer int, leads bool) error {
 	for i, bytes := range sizes[kind][lo:hi] {
 		n := pings
 		if bytes > small {
 			n = repeats
 		}
-		if kind >= remote { // slower, and several pairs
+		if kind >= remote { // remote links are slower, and there are several pairs
 			n /= 2
 		}
 		var err error
@@ -33,7 +33,7 @@ func (p *prober) toAndFro(kind, lo, hi, peer int, leads bool) error {
 	return nil
 }
 
-// ping is half the time of a round trip of as many bytes, of n.
+// ping times n round trips of the given size, and returns half the typical time.
 func (p *prober) ping(peer int, leads bool, bytes, n int) (float64, error) {
 	c, err := p.mesh.Conn(peer, lane)
 	if err != nil {
@@ -57,39 +57,39 @@ func (p *prober) ping(peer int, leads bool, bytes, n int) (float64, error) {
 		took[i] = time.Since(start).Seconds() / 2
 	}
 	if !leads {
-		return 0, nil // it has waited for the other to begin
+		return 0, nil // this side's times include waiting for the leader to start
 	}
-	return usual(took), nil
+	return lowerQuartile(took), nil
 }
 
-// stream is the time between two small messages of many, one way: without that of the last one and
-// its answer, which are on their way for longer where hosts are far from each other.
+// stream returns the interval between small messages in a one-way burst. It subtracts the round trip of the last
+// message and its reply, which is significant between distant hosts.
 func (p *prober) stream(peer int, leads bool) (float64, error) {
 	c, err := p.mesh.Conn(peer, lane)
 	if err != nil {
 		return 0, err
 	}
-	way, err := p.ping(peer, leads, few, repeats)
+	way, err := p.ping(peer, leads, tinyBytes, repeats)
 	if err != nil {
 		return 0, err
 	}
-	t, took := tag(stepPing, few), make([]float64, repeats)
+	t, took := tag(stepPing, tinyBytes), make([]float64, repeats)
 	for i := range took {
 		start := time.Now()
 		for range stream {
 			if leads {
-				err = p.exchange(c, nil, t, p.send[:few], nil)
+				err = p.exchange(c, nil, t, p.send[:tinyBytes], nil)
 			} else {
-				err = p.exchange(nil, c, t, nil, p.recv[:few])
+				err = p.exchange(nil, c, t, nil, p.recv[:tinyBytes])
 			}
 			if err != nil {
 				return 0, err
 			}
 		}
 		if leads {
-			err = p.exchange(nil, c, t, nil, p.recv[:few])
+			err = p.exchange(nil, c, t, nil, p.recv[:tinyBytes])
 		} else {
-			err = p.exchange(c, nil, t, p.send[:few], nil)
+			err = p.exchange(c, nil, t, p.send[:tinyBytes], nil)
 		}
 		if err != nil {
 			return 0, err
@@ -102,18 +102,18 @@ func (p *prober) stream(peer int, leads bool) (float64, error) {
 	return max(slices.Min(took)-2*way, least) / stream, nil
 }
 
-// around is how long a message to one rank and one from another take, both at once and cut
-// into equal parts over that many lanes.
-func (p *prober) around(to, from, bytes, lanes int) (float64, error) {
+// sendRecv returns the time to send a message to one rank while receiving a message from another. Each message is
+// split evenly across the given number of lanes.
+func (p *prober) sendRecv(to, from, bytes, lanes int) (float64, error) {
 	took, part := make([]float64, 1+repeats/2), bytes/lanes
 	for i := range took {
 		start := time.Now()
 		errs := make([]error, lanes)
 		var others sync.WaitGroup
 		for n := 1; n < lanes; n++ {
-			others.Go(func() { errs[n] = p.part(n, to, from, n*part, part) })
+			others.Go(func() { errs[n] = p.exchangeLane(n, to, from, n*part, part) })
 		}
-		errs[0] = p.part(lane, to, from, 0, part)
+		errs[0] = p.exchangeLane(lane, to, from, 0, part)
 		others.Wait()
 		for _, err := range errs {
 			if err != nil {
@@ -122,11 +122,11 @@ func (p *prober) around(to, from, bytes, lanes int) (float64, error) {
 		}
 		took[i] = time.Since(start).Seconds()
 	}
-	return usual(took[1:]), nil // the first connects, and waits for who comes late
+	return lowerQuartile(took[1:]), nil // the first run includes connecting and waiting for late ranks
 }
 
-// part is what goes over one lane.
-func (p *prober) part(lane, to, from, at, bytes int) error {
+// exchangeLane exchanges one lane's part of the messages.
+func (p *prober) exchangeLane(lane, to, from, at, bytes int) error {
 	out, err := p.mesh.Conn(to, lane)
 	if err != nil {
 		return err
@@ -138,8 +138,8 @@ func (p *prober) part(lane, to, from, at, bytes int) error {
 	return p.exchange(out, in, tag(stepPing, bytes), p.send[at:at+bytes], p.recv[at:at+bytes])
 }
 
-// usual is what something takes that is seldom disturbed: the lower quartile.
-func usual(x []float64) float64 {
+// lowerQuartile returns the lower quartile of x, which estimates the undisturbed time. It sorts x.
+func lowerQuartile(x []float64) float64 {
 	slices.Sort(x)
 	return x[len(x)/4]
 }

@@ -1,9 +1,8 @@
-// Package probe measures what communication between the ranks of a world costs, in a few
-// milliseconds, before anything is trained: times of messages that nobody else disturbs, and
-// of all at once.
+// Package probe measures the latency and bandwidth between the ranks of a job. It runs for a few milliseconds
+// before training, and times messages both in isolation and with all ranks sending concurrently.
 //
-// Ranks measure by turns, between barriers. What they found comes together on rank 0, which
-// has topology fit Links to it.
+// The phases of the measurement are separated by barriers. The results are gathered on rank 0, which fits a
+// topology.Links cost model to them.
 package probe
 
 import (
@@ -14,35 +13,35 @@ import (
 	"github.com/gorun-ml/gorun/topology"
 )
 
-// lane is the transport's lane for messages: the first that a communicator uses too, so
-// that the connections made here are needed anyway.
+// lane is the transport lane for probe messages. Communicators also use this lane, so the connections made here are
+// reused.
 const lane = 0
 
-// boardLane is a board that communicators leave alone: they take lanes from the front.
+// boardLane is the lane of the probe's shared-memory board. Communicators don't use it, because they allocate lanes
+// from 0.
 const boardLane = transport.MaxLanes - 1
 
-// patient is the seconds that a message may take for its bytes so that one of four times its size is
-// sent.
-const patient = 1e-3
+// maxTransfer is the longest transfer time in seconds, excluding latency, after which the next message size, four
+// times larger, is still tried.
+const maxTransfer = 1e-3
 
-// prober is one rank's part.
+// prober is one rank's state during a measurement.
 type prober struct {
 	mesh  transport.Mesh
 	rank  int
 	tree  *tree
-	hosts [][]int // ranks of each
-	host  []int   // the host with the most ranks, on which all is measured that is inside hosts
-	at    int     // this rank's place on it, or -1
-	cores int     // of a host
+	hosts [][]int // the ranks of each host
+	host  []int   // ranks of the largest host, where all intra-host measurements run
+	at    int     // this rank's index in host, or -1
+	cores int     // per host
 	send  []byte
 	recv  []byte
-	far   float64 // seconds to another host, without bytes worth mentioning: the longest, on all ranks
+	far   float64 // highest latency between hosts, in seconds; the same on all ranks
 	times times
 }
 
-// Measure has all ranks measure what communication costs, and returns that on rank 0.
-// Elsewhere it returns nothing of worth. Every rank of the mesh calls it, before there is a
-// communicator. Cores is how many processors the ranks of a host share.
+// Measure measures communication costs and returns them on rank 0. Other ranks get the zero value. Every rank of
+// the mesh must call it before creating a communicator. cores is the number of CPUs that the ranks of a host share.
 func Measure(mesh transport.Mesh, w topology.World, rank, cores int) (topology.Links, error) {
 	p := &prober{mesh: mesh, rank: rank, tree: newTree(mesh, rank, w.Size()), hosts: w.ByHost(), cores: cores}
 	for _, ranks := range p.hosts {
@@ -52,12 +51,12 @@ func Measure(mesh transport.Mesh, w topology.World, rank, cores int) (topology.L
 	}
 	p.at = slices.Index(p.host, rank)
 	p.send, p.recv = make([]byte, 1<<20), make([]byte, 1<<20)
-	for _, phase := range []func() error{p.alone, p.pair, p.inside, p.pairs, p.between, p.memory} {
+	for _, phase := range []func() error{p.measureFold, p.pair, p.withinHost, p.pairs, p.betweenHosts, p.memory} {
 		if err := phase(); err != nil {
-			return topology.Links{}, fmt.Errorf("measuring what communication costs: %w", err)
+			return topology.Links{}, fmt.Errorf("measuring communication costs: %w", err)
 		}
 		if _, err := p.tree.barrier(0); err != nil {
-			return topology.Links{}, fmt.Errorf("measuring what communication costs: %w", err)
+			return topology.Links{}, fmt.Errorf("measuring communication costs: %w", err)
 		}
 	}
 	all, err := p.tree.gather(&p.times)
@@ -67,8 +66,8 @@ func Measure(mesh transport.Mesh, w topology.World, rank, cores int) (topology.L
 	return links(w, all, cores)
 }
 
-// pair has two ranks of a host send to and fro, all else quiet. Where no host has two ranks,
-// those of two hosts tell how busy a message keeps them.
+// pair runs a ping-pong between two ranks of a host while the other ranks are idle. If no host has two ranks, it
+// measures only the per-message overhead, between two hosts.
 func (p *prober) pair() error {
 	a, b := p.host[0], -1
 	switch {
@@ -88,11 +87,11 @@ func (p *prober) pair() error {
 		return nil
 	}
 	leads := p.rank == a
-	if _, err := p.ping(peer, leads, few, 2); err != nil { // connects
+	if _, err := p.ping(peer, leads, tinyBytes, 2); err != nil { // connects
 		return err
 	}
 	if len(p.host) > 1 {
-		if err := p.toAndFro(local, 0, len(sizes[local]), peer, leads); err != nil {
+		if err := p.pingPong(local, 0, len(sizes[local]), peer, leads); err != nil {
 			return err
 		}
 	}
@@ -101,38 +100,38 @@ func (p *prober) pair() error {
 	return err
 }
 
-// inside has every rank of a host send to the next, all at once.
-func (p *prober) inside() error {
+// withinHost times a ring exchange, in which every rank of a host concurrently sends to the next.
+func (p *prober) withinHost() error {
 	n := len(p.host)
 	if p.at < 0 || n < 2 {
 		return nil
 	}
 	for i, bytes := range sizes[together] {
 		var err error
-		if p.times[together][i], err = p.around(p.host[(p.at+1)%n], p.host[(p.at+n-1)%n], bytes, 1); err != nil {
+		if p.times[together][i], err = p.sendRecv(p.host[(p.at+1)%n], p.host[(p.at+n-1)%n], bytes, 1); err != nil {
 			return err
 		}
 	}
 	return nil
 }
 
-// pairs has the first ranks of hosts send to and fro: of two hosts at a time whose numbers
-// differ by the same bits, so that each is in one pair only.
+// pairs runs a ping-pong between the first ranks of pairs of hosts. In each round, host h is paired with h XOR a
+// mask, so each host is in at most one pair.
 func (p *prober) pairs() error {
 	mine := slices.IndexFunc(p.hosts, func(ranks []int) bool { return ranks[0] == p.rank })
 	for round, differ := range rounds(len(p.hosts)) {
 		peer, leads := -1, false
 		if other := mine ^ differ; mine >= 0 && other < len(p.hosts) {
 			peer, leads = p.hosts[other][0], mine < other
-			if _, err := p.ping(peer, leads, few, 2); err != nil { // connects
+			if _, err := p.ping(peer, leads, tinyBytes, 2); err != nil { // connects
 				return err
 			}
 		}
 		kind, slowest, empty := remote+round, 0.0, 0.0
-		// How much to send must be decided alike at both ends.
-		for i := 0; i < len(sizes[kind]) && slowest < empty+patient; i++ {
+		// Both ends must agree on when to stop increasing the size.
+		for i := 0; i < len(sizes[kind]) && slowest < empty+maxTransfer; i++ {
 			if peer >= 0 {
-				if err := p.toAndFro(kind, i, i+1, peer, leads); err != nil {
+				if err := p.pingPong(kind, i, i+1, peer, leads); err != nil {
 					return err
 				}
 			}
@@ -149,8 +148,8 @@ func (p *prober) pairs() error {
 	return nil
 }
 
-// rounds is by which bits the numbers of two hosts differ that are measured at once: all
-// pairs of up to four hosts, and of more some near and some far.
+// rounds returns the XOR mask that pairs the hosts in each round. The masks cover all pairs for up to four hosts,
+// and a sample of near and far pairs for more.
 func rounds(hosts int) []int {
 	switch {
 	case hosts < 2:
@@ -161,19 +160,19 @@ func rounds(hosts int) []int {
 		return []int{1, 2, 3}
 	}
 	var differ []int
-	for bit := 1; bit < hosts && len(differ) < mostRounds; bit *= 2 {
+	for bit := 1; bit < hosts && len(differ) < maxRounds; bit *= 2 {
 		differ = append(differ, bit)
 	}
 	return differ
 }
 
-// connections is how many of them a host's messages to another go over at least, so that its
-// link is measured and not what a single connection gets of it.
+// connections is the minimum number of connections between two hosts in a bandwidth measurement, so that the result
+// is the link's capacity and not a per-connection limit.
 const connections = 4
 
-// between has the ranks of every host send to those of the next, all at once: as many of
-// each host as every host has. In the end each sends over a single connection.
-func (p *prober) between() error {
+// betweenHosts times a ring exchange, in which the ranks of every host concurrently send to the ranks of the next
+// host. Each host uses as many ranks as the smallest host has. The last measurement uses one connection per rank.
+func (p *prober) betweenHosts() error {
 	n := len(p.hosts)
 	if n < 2 {
 		return nil
@@ -187,14 +186,14 @@ func (p *prober) between() error {
 	}
 	measure := func(kind, i, lanes int) (slowest float64, err error) {
 		if to >= 0 {
-			if p.times[kind][i], err = p.around(to, from, sizes[kind][i], lanes); err != nil {
+			if p.times[kind][i], err = p.sendRecv(to, from, sizes[kind][i], lanes); err != nil {
 				return 0, err
 			}
 		}
 		return p.tree.barrier(p.times[kind][i])
 	}
 	last := -1
-	for slowest := 0.0; last+1 < len(sizes[outward]) && slowest < p.far+25*patient; {
+	for slowest := 0.0; last+1 < len(sizes[outward]) && slowest < p.far+25*maxTransfer; {
 		last++
 		var err error
 		if slowest, err = measure(outward, last, max(1, connections/rails)); err != nil {
@@ -205,7 +204,7 @@ func (p *prober) between() error {
 	return err
 }
 
-// rails is how many ranks every host has.
+// rails returns the number of ranks on the smallest host.
 func rails(hosts [][]int) int {
 	least := len(hosts[0])
 	for _, ranks := range hosts {

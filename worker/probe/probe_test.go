@@ -163,7 +163,7 @@ func TestRounds(t *testing.T) {
 		if hosts <= 4 && len(pairs) != hosts*(hosts-1) {
 			t.Errorf("%d hosts: %d pairs, want all", hosts, len(pairs))
 		}
-		if len(rounds(hosts)) > mostRounds {
+		if len(rounds(hosts)) > maxRounds {
 			t.Errorf("%d hosts: %d rounds", hosts, len(rounds(hosts)))
 		}
 	}

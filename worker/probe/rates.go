@@ -10,31 +10,32 @@ import (
 	"github.com/gorun-ml/gorun/topology"
 )
 
-// Rate is what a link between two hosts carries, in GB/s. A busy host delays messages, so that a
-// measurement gives bounds: the busier the hosts, the wider.
+// A Rate holds bounds on the bandwidth between two hosts, in GB/s. A busy host delays messages, so the bounds are
+// wider when the hosts are busier.
 type Rate struct {
-	Hosts [2]int  // as numbered in the world, the lower first
-	Least float64 // it has carried so much
-	Most  float64 // with all delays taken off that short messages suffer too; may be infinite
+	Hosts [2]int  // host indices in the world, lower first
+	Least float64 // the best observed bandwidth
+	Most  float64 // after subtracting the delays that short messages also see; may be infinite
 }
 
-// Effort is how long a link is tried: for so many round trips at least and at most, and between these for a time.
+// Effort sets how long a link is measured. It runs for the duration For, but for at least Least and at most Most
+// round trips.
 type Effort struct {
 	Least, Most int
 	For         time.Duration
 }
 
-// rateBytes is the size of a long message. What shapes traffic lets shorter ones through at full speed.
+// rateBytes is the size of a long message. Traffic shapers let shorter bursts through at full speed.
 const rateBytes = 256 << 10
 
-// Where a rank's times have what Rates measures: half round trips.
+// Indices in a rank's times of the values that Rates measures, as half round trips.
 const (
 	fastestLong = iota
 	delay
 )
 
-// Rates measures the same links between hosts as Measure, and returns them on rank 0. Every rank calls it,
-// while no operation is under way on the first lane.
+// Rates measures the bandwidth of the same inter-host links as Measure, and returns the results on rank 0. Every
+// rank must call it, while no collective is running on the first lane.
 func Rates(mesh transport.Mesh, w topology.World, rank int, e Effort) (rates []Rate, err error) {
 	p := &prober{mesh: mesh, rank: rank, tree: newTree(mesh, rank, w.Size()), hosts: w.ByHost()}
 	all, err := p.tryAll(e)
@@ -52,7 +53,7 @@ func Rates(mesh transport.Mesh, w topology.World, rank int, e Effort) (rates []R
 	return rates, nil
 }
 
-// tryAll tries the links round by round, and returns the times of all ranks on rank 0.
+// tryAll measures the links round by round, and returns the times of all ranks on rank 0.
 func (p *prober) tryAll(e Effort) ([]times, error) {
 	mine := slices.IndexFunc(p.hosts, func(ranks []int) bool { return ranks[0] == p.rank })
 	if mine >= 0 {
@@ -71,9 +72,9 @@ func (p *prober) tryAll(e Effort) ([]times, error) {
 	return p.tree.gather(&p.times)
 }
 
-// try sends long and short messages to and fro in turn. The leader's short one says whether more follow.
+// try alternates long and short ping-pongs. The leader's short message signals whether more follow.
 func (p *prober) try(kind, peer int, leads bool, e Effort) error {
-	if _, err := p.ping(peer, leads, few, 1); err != nil { // connects
+	if _, err := p.ping(peer, leads, tinyBytes, 1); err != nil { // connects
 		return err
 	}
 	began, fastest, shortest, sum := time.Now(), math.Inf(1), math.Inf(1), 0.0
@@ -86,13 +87,13 @@ func (p *prober) try(kind, peer int, leads bool, e Effort) error {
 		if leads && (n >= e.Most || n >= e.Least && time.Since(began) >= e.For) {
 			p.send[0] = 1
 		}
-		short, err := p.ping(peer, leads, few, 1)
+		short, err := p.ping(peer, leads, tinyBytes, 1)
 		if err != nil {
 			return err
 		}
 		fastest, shortest, sum = min(fastest, long), min(shortest, short), sum+short
 		if p.send[0] == 1 || p.recv[0] == 1 {
-			// A long message travels in pieces, and may wait for a processor with each.
+			// A long message is sent in pieces, and each piece may wait for a CPU.
 			const pieces = 4
 			p.times[kind][fastestLong], p.times[kind][delay] = fastest, shortest+pieces*(sum/float64(n)-shortest)
 			return nil

@@ -11,25 +11,25 @@ import (
 	"github.com/gorun-ml/gorun/kernels"
 )
 
-// What collective does, too.
+// These constants mirror the shared-memory all-reduce in package collective.
 const (
-	blockBytes = 8 << 10  // are added up at once
-	onceBytes  = 16 << 10 // and up to so many by all ranks alike, from copies
-	// beside is what an operation has to do beside: it is checked, and noted down.
-	beside = 200 * time.Nanosecond
+	blockBytes = 8 << 10  // size of the blocks that are summed
+	onceBytes  = 16 << 10 // up to this size, every rank computes the whole sum from copies
+	// opOverhead is the fixed cost of validating and recording a collective.
+	opOverhead = 200 * time.Nanosecond
 )
 
-// Some sums are timed, a few times over, and the least counts, as others may disturb one. Ranks that
-// are more than the cores disturb each other, always, and take long: for them it is fewer, once.
+// Sums are timed in several batches and the fastest batch counts, because other processes may disturb one. If there
+// are more ranks than cores, they always contend and run slowly, so they time one smaller batch.
 const (
-	mostSums    = 99
-	mostBatches = 3
+	maxSums    = 99
+	maxBatches = 3
 )
 
-// nowhere is what a rank says that has no memory for a vector.
-const nowhere = ^uint64(0)
+// noOffset is the offset that a rank publishes if it could not allocate its vector.
+const noOffset = ^uint64(0)
 
-// shared reports whether the ranks of the host reach each other's memory.
+// shared reports whether the ranks of the host can access each other's memory.
 func (p *prober) shared() (transport.Window, bool) {
 	w, ok := p.mesh.(transport.Window)
 	if !ok || p.at < 0 || len(p.host) < 2 {
@@ -39,36 +39,36 @@ func (p *prober) shared() (transport.Window, bool) {
 	return w, !slices.ContainsFunc(p.host, func(r int) bool { return !slices.Contains(sharing, r) })
 }
 
-// summer is a rank's part of sums over memory that ranks share.
-type summer struct {
+// sumBench is one rank's state for timing shared-memory sums.
+type sumBench struct {
 	board   transport.Board
 	ranks   []int
 	me      int
 	tick    uint32
 	vectors [][]byte // of all ranks
-	own     []byte   // what others get copies of
+	own     []byte   // private data, which is copied for the other ranks to read
 	fold    func(dst, src []byte)
 	into    func(dst, a, b []byte)
 }
 
-// sums has the ranks of a host add up vectors in each other's memory, as an all-reduce does. What
-// they are there for is how long that takes: no model knows how caches share such work.
+// sums times the ranks of a host summing vectors in each other's memory, as an all-reduce does. This is measured
+// directly, because no cost model predicts how the caches behave.
 func (p *prober) sums(w transport.Window) (err error) {
-	s := summer{
+	s := sumBench{
 		ranks: p.host, me: p.at, own: make([]byte, onceBytes),
 		fold: kernels.Folder(kernels.Sum, kernels.Float32), into: kernels.IntoFolder(kernels.Sum, kernels.Float32),
 	}
 	if s.board, err = w.Board(boardLane); err != nil {
 		return err
 	}
-	most, batches := mostSums, mostBatches
+	most, batches := maxSums, maxBatches
 	if n := len(p.host); n > p.cores {
-		most, batches = mostSums*p.cores/n, 1
+		most, batches = maxSums*p.cores/n, 1
 	}
 	last := len(sizes[summing]) - 1
 	longest := share(summing, last, len(p.host))
 	own, full := w.Alloc(longest)
-	at := nowhere
+	at := noOffset
 	if full == nil {
 		at, _ = w.Place(own)
 		defer func() { err = errors.Join(err, w.Free(own)) }()
@@ -78,8 +78,8 @@ func (p *prober) sums(w transport.Window) (err error) {
 		return err
 	}
 	place := func(rank int) uint64 { return binary.LittleEndian.Uint64(s.board.Note(rank, 1)) }
-	if slices.ContainsFunc(s.ranks, func(r int) bool { return place(r) == nowhere }) {
-		return nil // a model may need less: it is told from what is usual
+	if slices.ContainsFunc(s.ranks, func(r int) bool { return place(r) == noOffset }) {
+		return nil // a model may still fit; the default costs are used
 	}
 	for _, r := range s.ranks {
 		vector, err := w.Memory(r, place(r), longest)
@@ -102,9 +102,9 @@ func (p *prober) sums(w transport.Window) (err error) {
 	return nil
 }
 
-// time is the seconds that a sum of vectors of that length takes, until the last rank has it, of at
-// most so many.
-func (s *summer) time(bytes, most int) (float64, error) {
+// time returns the typical time in seconds until the last rank has the sum of vectors of the given size. It
+// measures up to most sums.
+func (s *sumBench) time(bytes, most int) (float64, error) {
 	rounds := max(5, min(most, (64<<20)/max(bytes, 1)))
 	took := make([]float64, rounds)
 	for i := range 1 + rounds {
@@ -112,11 +112,11 @@ func (s *summer) time(bytes, most int) (float64, error) {
 		if err := s.sum(bytes); err != nil {
 			return 0, err
 		}
-		if i > 0 { // the first finds the memory new
-			took[i-1] = (time.Since(start) + beside).Seconds()
+		if i > 0 { // the first run warms up the memory
+			took[i-1] = (time.Since(start) + opOverhead).Seconds()
 		}
 	}
-	if err := s.meet(); err != nil { // nobody reads or writes vectors
+	if err := s.meet(); err != nil { // wait until no rank is using the vectors
 		return 0, err
 	}
 	copy(s.vectors[s.me], kernels.Of(took).Bytes)
@@ -128,14 +128,13 @@ func (s *summer) time(bytes, most int) (float64, error) {
 			took[i] = max(took[i], t)
 		}
 	}
-	return usual(took), s.meet() // before the next sum
+	return lowerQuartile(took), s.meet() // before the next sum
 }
 
-// sum adds up all vectors. Those that are longer than onceBytes each rank adds up a part of, for
-// all.
-func (s *summer) sum(bytes int) error {
+// sum adds all ranks' vectors. Above onceBytes, each rank sums one chunk and writes the result to all ranks.
+func (s *sumBench) sum(bytes int) error {
 	once := bytes <= onceBytes
-	at := int(s.tick&1) * onceBytes // others may still read what the sum before was of
+	at := int(s.tick&1) * onceBytes // double buffering, because other ranks may still be reading the previous input
 	if once {
 		copy(s.vectors[s.me][at:], s.own[:bytes])
 	}
@@ -159,16 +158,16 @@ func (s *summer) sum(bytes int) error {
 	return s.meet()
 }
 
-// reduce leaves in dst the sum of what the vectors have from lo to hi.
-func (s *summer) reduce(dst []byte, lo, hi int) {
+// reduce stores in dst the sum of the range [lo, hi) of all vectors.
+func (s *sumBench) reduce(dst []byte, lo, hi int) {
 	s.into(dst, s.vectors[0][lo:hi], s.vectors[1][lo:hi])
 	for _, v := range s.vectors[2:] {
 		s.fold(dst, v[lo:hi])
 	}
 }
 
-// meet returns when all ranks have called it.
-func (s *summer) meet() error {
+// meet is a barrier across the ranks of the host.
+func (s *sumBench) meet() error {
 	s.tick++
 	s.board.Publish(s.tick)
 	for i, r := range s.ranks {

@@ -1,51 +1,51 @@
 package probe
 
-// What is measured. A probe is of several sizes where a rate follows from it.
+// The kinds of measurement. A kind has several sizes if a bandwidth is fitted to it.
 const (
 	local    = iota // half a round trip between two ranks of a host
-	burst           // between two of many small messages, one way
-	together        // every rank of a host sends to the next, all at once
-	outward         // the ranks of every host send to those of the next, all at once
-	lone            // the longest of these over one connection
-	folding         // one rank folds
-	summing         // the ranks of a host add up vectors in each other's memory; the shortest are only notes
-	copying         // where they can't, they copy at once, in memory
-	cached          // the same in the caches
-	remote          // half a round trip between hosts, the first of mostRounds
-	kinds    = remote + mostRounds
+	burst           // interval between small messages in a one-way burst
+	together        // every rank of a host concurrently sends to the next
+	outward         // the ranks of every host concurrently send to the next host
+	lone            // the largest outward size, over one connection per rank
+	folding         // a local reduction on one rank
+	summing         // a shared-memory sum on one host; the smallest size measures only synchronization
+	copying         // concurrent copies in main memory, if the ranks share no memory
+	cached          // concurrent copies that fit in the cache
+	remote          // half a round trip between hosts; the first of maxRounds kinds
+	kinds    = remote + maxRounds
 )
 
-// mostRounds bounds how many other hosts a host is measured with.
-const mostRounds = 4
+// maxRounds limits the number of other hosts that each host is measured against.
+const maxRounds = 4
 
-// few is the bytes of a small message.
-const few = 4
+// tinyBytes is the size of the smallest message.
+const tinyBytes = 4
 
-// sizes of each kind, in bytes, ascending.
+// sizes lists the message sizes of each kind in bytes, in ascending order.
 var sizes = [kinds][]int{
-	local:      {few, 4 << 10, 64 << 10, 256 << 10, 1 << 20},
-	burst:      {few},
+	local:      {tinyBytes, 4 << 10, 64 << 10, 256 << 10, 1 << 20},
+	burst:      {tinyBytes},
 	together:   {64 << 10, 256 << 10, 1 << 20},
-	outward:    {256 << 10, 1 << 20}, // what shapes traffic lets shorter ones through at full speed
+	outward:    {256 << 10, 1 << 20}, // traffic shapers let shorter bursts through at full speed
 	lone:       {256 << 10, 1 << 20},
 	folding:    {32 << 10, 128 << 10},
-	summing:    {few, 32 << 10, 128 << 10, 2 << 20, 8 << 20, 32 << 20, 64 << 20}, // all ranks together
-	copying:    {8 << 20, 16 << 20},                                              // the same
+	summing:    {tinyBytes, 32 << 10, 128 << 10, 2 << 20, 8 << 20, 32 << 20, 64 << 20}, // total over all ranks
+	copying:    {8 << 20, 16 << 20},                                                    // total over all ranks
 	cached:     {64 << 10, 256 << 10},
-	remote:     {few, 4 << 10, 64 << 10, 256 << 10},
-	remote + 1: {few, 4 << 10, 64 << 10, 256 << 10},
-	remote + 2: {few, 4 << 10, 64 << 10, 256 << 10},
-	remote + 3: {few, 4 << 10, 64 << 10, 256 << 10},
+	remote:     {tinyBytes, 4 << 10, 64 << 10, 256 << 10},
+	remote + 1: {tinyBytes, 4 << 10, 64 << 10, 256 << 10},
+	remote + 2: {tinyBytes, 4 << 10, 64 << 10, 256 << 10},
+	remote + 3: {tinyBytes, 4 << 10, 64 << 10, 256 << 10},
 }
 
-// mostSizes is how many sizes a kind has at most.
-const mostSizes = 7
+// maxSizes is the maximum number of sizes per kind.
+const maxSizes = 7
 
-// times is what one rank has measured, in seconds; 0 where it has not.
-type times [kinds][mostSizes]float64
+// times holds one rank's measurements in seconds, with 0 for those that it did not take.
+type times [kinds][maxSizes]float64
 
 // timesBytes is the length of times on the wire.
-const timesBytes = 8 * kinds * mostSizes
+const timesBytes = 8 * kinds * maxSizes
 
-// share is a rank's part of a size that is that of all ranks of a host together.
+// share returns one rank's part of a size that is a total over all ranks of a host.
 func share(kind, i, ranks int) int { return sizes[kind][i] / ranks &^ 63 }

@@ -8,25 +8,25 @@ import (
 	"github.com/gorun-ml/gorun/collective/transport"
 )
 
-// tree is a binomial tree of all ranks with rank 0 on top: below rank r are the ranks up to
-// r plus its lowest bit.
+// tree is a binomial tree of all ranks, rooted at rank 0. The subtree of rank r holds the ranks from r up to, but
+// excluding, r plus its lowest set bit.
 //
 //	0 ─ 1   2   4
 //	        └ 3 ├ 5
 //	            └ 6 ─ 7
 type tree struct {
-	mesh   transport.Mesh
-	rank   int
-	size   int
-	parent int // -1 for rank 0
-	below  []int
+	mesh     transport.Mesh
+	rank     int
+	size     int
+	parent   int // -1 for rank 0
+	children []int
 }
 
 func newTree(mesh transport.Mesh, rank, size int) *tree {
 	t := &tree{mesh: mesh, rank: rank, size: size, parent: -1}
 	bit := 1
 	for ; rank&bit == 0 && rank+bit < size; bit *= 2 {
-		t.below = append(t.below, rank+bit)
+		t.children = append(t.children, rank+bit)
 	}
 	if rank != 0 {
 		t.parent = rank &^ (rank & -rank)
@@ -34,7 +34,7 @@ func newTree(mesh transport.Mesh, rank, size int) *tree {
 	return t
 }
 
-// span is how many ranks, from this one on, are below it or it.
+// span returns the number of ranks in the subtree of rank, including rank itself.
 func (t *tree) span(rank int) int {
 	if rank == 0 {
 		return t.size
@@ -42,13 +42,13 @@ func (t *tree) span(rank int) int {
 	return min(rank&-rank, t.size-rank)
 }
 
-// Tags of what goes over the tree. All ranks run the same, so these only catch mistakes.
+// Message tags. All ranks run the same sequence, so the tags only catch bugs.
 const (
-	kind     = 0xfb
-	stepUp   = 1
-	stepDown = 2
-	stepTell = 3
-	stepPing = 4
+	kind          = 0xfb
+	stepUp        = 1
+	stepDown      = 2
+	stepBroadcast = 3
+	stepPing      = 4
 )
 
 func tag(step uint16, bytes int) transport.Tag {
@@ -71,10 +71,10 @@ func (t *tree) recv(from int, step uint16, p []byte) error {
 	return c.Recv(tag(step, len(p)), p, nil)
 }
 
-// barrier returns when all ranks have called it, with the largest x.
+// barrier waits until all ranks have called it, and returns the largest x.
 func (t *tree) barrier(x float64) (float64, error) {
 	var b [8]byte
-	for _, r := range t.below {
+	for _, r := range t.children {
 		if err := t.recv(r, stepUp, b[:]); err != nil {
 			return 0, err
 		}
@@ -86,19 +86,19 @@ func (t *tree) barrier(x float64) (float64, error) {
 			return 0, err
 		}
 	}
-	err := t.tell(stepDown, b[:])
+	err := t.broadcast(stepDown, b[:])
 	return math.Float64frombits(binary.LittleEndian.Uint64(b[:])), err
 }
 
-// tell copies rank 0's p to all ranks' p.
-func (t *tree) tell(step uint16, p []byte) error {
+// broadcast copies p from rank 0 to all ranks.
+func (t *tree) broadcast(step uint16, p []byte) error {
 	if t.parent >= 0 {
 		if err := t.recv(t.parent, step, p); err != nil {
 			return err
 		}
 	}
-	for i := len(t.below) - 1; i >= 0; i-- { // the one with the most below it first
-		if err := t.send(t.below[i], step, p); err != nil {
+	for i := len(t.children) - 1; i >= 0; i-- { // largest subtree first
+		if err := t.send(t.children[i], step, p); err != nil {
 			return err
 		}
 	}
@@ -114,7 +114,7 @@ func (t *tree) gather(own *times) ([]times, error) {
 		}
 	}
 	all = all[:cap(all)]
-	for _, r := range t.below {
+	for _, r := range t.children {
 		if err := t.recv(r, stepUp, all[(r-t.rank)*timesBytes:][:t.span(r)*timesBytes]); err != nil {
 			return nil, err
 		}
@@ -135,26 +135,26 @@ func (t *tree) gather(own *times) ([]times, error) {
 	return ranks, nil
 }
 
-// mostTold bounds what a rank takes memory for before it has seen it.
-const mostTold = 16 << 20
+// maxBroadcast limits the memory that a rank allocates based on a received length.
+const maxBroadcast = 16 << 20
 
-// Tell copies what rank 0 says to all ranks. Every rank calls it.
-func Tell(mesh transport.Mesh, rank, size int, said []byte) ([]byte, error) {
+// Tell broadcasts a message from rank 0, and returns it on all ranks. Every rank must call it.
+func Tell(mesh transport.Mesh, rank, size int, message []byte) ([]byte, error) {
 	t := newTree(mesh, rank, size)
 	var length [8]byte
-	binary.LittleEndian.PutUint64(length[:], uint64(len(said)))
-	if err := t.tell(stepTell, length[:]); err != nil {
+	binary.LittleEndian.PutUint64(length[:], uint64(len(message)))
+	if err := t.broadcast(stepBroadcast, length[:]); err != nil {
 		return nil, err
 	}
 	n := binary.LittleEndian.Uint64(length[:])
-	if n > mostTold {
-		return nil, fmt.Errorf("rank 0 tells %d bytes, at most %d are allowed", n, mostTold)
+	if n > maxBroadcast {
+		return nil, fmt.Errorf("rank 0 broadcasts %d bytes, but at most %d are allowed", n, maxBroadcast)
 	}
 	if rank != 0 {
-		said = make([]byte, n)
+		message = make([]byte, n)
 	}
 	if n == 0 {
-		return said, nil
+		return message, nil
 	}
-	return said, t.tell(stepTell, said)
+	return message, t.broadcast(stepBroadcast, message)
 }

@@ -10,24 +10,24 @@ import (
 	"github.com/gorun-ml/gorun/topology"
 )
 
-// wired is Links as JSON can hold them.
-type wired struct {
+// linksJSON is the JSON form of topology.Links.
+type linksJSON struct {
 	topology.Links
-	Pairs []wiredPair `json:",omitempty"` // in the place of the map
+	Pairs []pairJSON `json:",omitempty"` // replaces the map, whose keys JSON can't encode
 }
 
-type wiredPair struct {
+type pairJSON struct {
 	From, To int
 	topology.Link
 }
 
-// Encode writes links down.
+// Encode serializes l as JSON.
 func Encode(l topology.Links) []byte {
-	w := wired{Links: l}
+	w := linksJSON{Links: l}
 	for hosts, link := range l.Pairs {
-		w.Pairs = append(w.Pairs, wiredPair{hosts[0], hosts[1], link})
+		w.Pairs = append(w.Pairs, pairJSON{hosts[0], hosts[1], link})
 	}
-	slices.SortFunc(w.Pairs, func(a, b wiredPair) int { return cmp.Or(cmp.Compare(a.From, b.From), cmp.Compare(a.To, b.To)) })
+	slices.SortFunc(w.Pairs, func(a, b pairJSON) int { return cmp.Or(cmp.Compare(a.From, b.From), cmp.Compare(a.To, b.To)) })
 	text, err := json.Marshal(w)
 	if err != nil {
 		panic("probe: " + err.Error()) // rates are finite
@@ -35,11 +35,11 @@ func Encode(l topology.Links) []byte {
 	return text
 }
 
-// Decode reads what Encode has written.
+// Decode parses and validates the output of Encode.
 func Decode(text []byte) (topology.Links, error) {
-	var w wired
+	var w linksJSON
 	if err := json.Unmarshal(text, &w); err != nil {
-		return topology.Links{}, fmt.Errorf("what communication costs: %w", err)
+		return topology.Links{}, fmt.Errorf("invalid communication costs: %w", err)
 	}
 	l := w.Links
 	for _, p := range w.Pairs {
@@ -51,7 +51,7 @@ func Decode(text []byte) (topology.Links, error) {
 	return l, check(l)
 }
 
-// check refuses costs that nobody has measured.
+// check rejects costs that no measurement could produce.
 func check(l topology.Links) error {
 	links := []topology.Link{l.Local, l.Remote}
 	for _, p := range l.Pairs {
@@ -59,22 +59,22 @@ func check(l topology.Links) error {
 	}
 	for _, k := range links {
 		if k.Latency < 0 || !rate(k.GBps) {
-			return fmt.Errorf("what communication costs: a link of %v and %g GB/s", k.Latency, k.GBps)
+			return fmt.Errorf("invalid communication costs: a link of %v and %g GB/s", k.Latency, k.GBps)
 		}
 	}
 	m := l.Memory
 	for _, r := range []float64{l.CopyGBps, l.FoldGBps, l.HostGBps, l.NICGBps, l.RackGBps, m.GBps, m.CoreGBps, m.Cache.GBps, m.Cache.CoreGBps} {
 		if !rate(r) {
-			return fmt.Errorf("what communication costs: %g GB/s", r)
+			return fmt.Errorf("invalid communication costs: %g GB/s", r)
 		}
 	}
 	for i, s := range m.Sums {
 		if s.Time < 0 || s.Bytes < 0 || i > 0 && s.Bytes <= m.Sums[i-1].Bytes {
-			return fmt.Errorf("what communication costs: sums of %v", m.Sums)
+			return fmt.Errorf("invalid communication costs: sums of %v", m.Sums)
 		}
 	}
 	if l.Overhead < 0 || l.Handoff < 0 || m.Tick < 0 || l.Cores < 0 || l.PieceBytes < 0 || l.InlineBytes < 0 {
-		return fmt.Errorf("what communication costs: something below 0")
+		return fmt.Errorf("invalid communication costs: a value is negative")
 	}
 	return nil
 }

@@ -7,8 +7,8 @@ import (
 	"github.com/gorun-ml/gorun/worker/op"
 )
 
-// bert is the encoder of Devlin et al. 2019. Its only input is the tokens: padding and the two
-// texts of a pair follow from them.
+// bert is the encoder of Devlin et al. 2019. Its only input is the token IDs. The attention mask and the token
+// types are derived from them.
 type bert struct {
 	tokens
 	encoder
@@ -32,7 +32,7 @@ func (m *bert) traits(t *Traits) error {
 	return cmp.Or(
 		m.text(t, "max_position_embeddings", m.Places),
 		m.check(),
-		within(mostUnits, sizes{"type_vocab_size": m.Types}),
+		within(maxUnits, sizes{"type_vocab_size": m.Types}),
 		fractions{"classifier_dropout": *m.DropHead}.check(),
 		only("position_embedding_type", m.PlaceKind, "absolute"),
 		only("is_decoder", m.Decoder, false),
@@ -44,7 +44,7 @@ func (m *bert) describe(d *Description, t Task, _ Traits) (string, error) {
 	n := names{body: "bert", parts: []string{"embeddings", "encoder", "pooler"}}
 	switch {
 	case len(t.Classes) > 0:
-		// A model that was trained on masked tokens alone has no pooler.
+		// A model that was trained only on masked language modeling has no pooler.
 		d.Head, n.unused = []string{"bert.pooler.dense", "classifier"}, []string{"cls", "qa_outputs"}
 	case m.Tied:
 		n.unused = []string{"bert.pooler", "cls.seq_relationship", "cls.predictions.decoder"}
@@ -67,7 +67,7 @@ func (m *bert) body(b *nn.Builder, ids nn.Value, padding Padding, separator int)
 	text := padding.mask(b, ids)
 	x := b.Apply("bert.embeddings", nn.Func(func(b *nn.Builder, ids nn.Value) nn.Value {
 		x := b.Apply("word_embeddings", table(m.Vocabulary, m.Width), ids)
-		x = add(b, x, b.Apply("token_type_embeddings", table(m.Types, m.Width), m.second(b, ids, text, separator)))
+		x = add(b, x, b.Apply("token_type_embeddings", table(m.Types, m.Width), m.tokenTypes(b, ids, text, separator)))
 		x = add(b, x, b.Apply("position_embeddings", table(m.Places, m.Width), b.Places(ids.Shape[1])))
 		return drop(b, "dropout", m.Dropout, m.norm(b, "LayerNorm", x))
 	}), ids)
@@ -79,8 +79,8 @@ func (m *bert) body(b *nn.Builder, ids nn.Value, padding Padding, separator int)
 	})
 }
 
-// second is the token types: 1 for the text that follows the first separator, and 0 elsewhere.
-func (m *bert) second(b *nn.Builder, ids, text nn.Value, separator int) nn.Value {
+// tokenTypes returns 1 for the text that follows the first separator, and 0 elsewhere.
+func (m *bert) tokenTypes(b *nn.Builder, ids, text nn.Value, separator int) nn.Value {
 	if separator == 0 || m.Types == 1 {
 		return compare(b, ids, "<", 0)
 	}
@@ -88,7 +88,7 @@ func (m *bert) second(b *nn.Builder, ids, text nn.Value, separator int) nn.Value
 	return b.Op(op.Mul{}, compare(b, before, ">", 0), text)
 }
 
-// predictions are the logits of each place's token.
+// predictions returns the token logits at each position.
 func (m *bert) predictions(b *nn.Builder, x nn.Value) nn.Value {
 	x = m.norm(b, "transform.LayerNorm", m.expand(b, "transform.dense", m.Width, x))
 	x = b.Apply("decoder", nn.Linear{Out: m.Vocabulary, NoBias: true, Tied: "bert.embeddings.word_embeddings.weight"}, x)

@@ -2,16 +2,16 @@ package family
 
 import "github.com/gorun-ml/gorun/worker/nn"
 
-// decoder is a network in which a place sees those before it. Padding is at the end of a row,
-// where no token sees it.
+// decoder is a causal language model, in which each position attends to the earlier ones. Padding is at the end of
+// a sequence, so no token attends to it.
 type decoder struct {
 	names
 	layer nn.Func // the body
 	table string  // the weight that a tied head uses; "" if the head has its own
 }
 
-// describe puts a head on the body: for the next token at each place, or for the class after the
-// last token.
+// describe adds a head to the body. The head predicts the next token at each position, or a class from the last
+// token.
 func (c decoder) describe(d *Description, t Task, traits Traits) {
 	classes := len(t.Classes)
 	if classes > 0 || c.table != "" {

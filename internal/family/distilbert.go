@@ -7,7 +7,7 @@ import (
 	"github.com/gorun-ml/gorun/worker/op"
 )
 
-// distilbert is the encoder of Sanh et al. 2019: BERT without token types, under other names.
+// distilbert is the encoder of Sanh et al. 2019. It is BERT without token types, and with different tensor names.
 type distilbert struct {
 	tokens
 	aliases
@@ -34,8 +34,8 @@ func (m *distilbert) traits(t *Traits) error {
 	m.Width, m.Layers, m.Heads = cmp.Or(m.AliasWidth, m.Width), cmp.Or(m.AliasLayers, m.Layers), cmp.Or(m.AliasHeads, m.Heads)
 	return cmp.Or(
 		m.text(t, "max_position_embeddings", m.Places),
-		within(mostLayers, sizes{"n_layers": m.Layers}),
-		within(mostUnits, sizes{"dim": m.Width, "hidden_dim": m.Hidden}),
+		within(maxLayers, sizes{"n_layers": m.Layers}),
+		within(maxUnits, sizes{"dim": m.Width, "hidden_dim": m.Hidden}),
 		divides("n_heads", m.Heads, "dim", m.Width),
 		m.Activation.check("activation"),
 		fractions{"dropout": m.Dropout, "attention_dropout": m.DropAttention, "seq_classif_dropout": m.DropHead}.check(),

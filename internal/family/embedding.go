@@ -4,7 +4,7 @@ import "encoding/json"
 
 // Embedding describes a text model's token embedding, by the names of the network's weights.
 type Embedding struct {
-	Table string // vocabulary × width; "" for a model of images
+	Table string // vocabulary × width; "" for an image model
 	Head  string // the weight that predicts tokens
 	Tied  bool   // Head is Table
 }
@@ -24,7 +24,7 @@ func (f *Family) Embedding() Embedding {
 	return Embedding{}
 }
 
-// WithEmbedding returns the same model with another vocabulary size, and its head tied or not.
+// WithEmbedding returns a copy of the model with the given vocabulary size and weight tying.
 func (f *Family) WithEmbedding(vocabulary int, tied bool) (*Family, error) {
 	var stored map[string]json.RawMessage
 	if err := decode(f.config, &stored); err != nil {

@@ -8,7 +8,7 @@ import (
 	"github.com/gorun-ml/gorun/worker/op"
 )
 
-// encoder is the settings that BERT and ViT share: blocks in which each place sees all others.
+// encoder holds the settings that BERT and ViT share. Both consist of blocks with bidirectional attention.
 type encoder struct {
 	Width         int        `json:"hidden_size"`
 	Hidden        int        `json:"intermediate_size"`
@@ -20,15 +20,15 @@ type encoder struct {
 	DropAttention float32    `json:"attention_probs_dropout_prob"`
 }
 
-// baseEncoder has the sizes of BERT-base.
+// baseEncoder returns the settings of BERT-base.
 func baseEncoder(dropout float32) encoder {
 	return encoder{Width: 768, Hidden: 3072, Layers: 12, Heads: 12, Activation: "gelu", Eps: 1e-12, Dropout: dropout, DropAttention: dropout}
 }
 
 func (e encoder) check() error {
 	return cmp.Or(
-		within(mostLayers, sizes{"num_hidden_layers": e.Layers}),
-		within(mostUnits, sizes{"hidden_size": e.Width, "intermediate_size": e.Hidden}),
+		within(maxLayers, sizes{"num_hidden_layers": e.Layers}),
+		within(maxUnits, sizes{"hidden_size": e.Width, "intermediate_size": e.Hidden}),
 		divides("num_attention_heads", e.Heads, "hidden_size", e.Width),
 		e.Activation.check("hidden_act"),
 		positive("layer_norm_eps", e.Eps),
@@ -40,8 +40,8 @@ func (e encoder) norm(b *nn.Builder, name string, x nn.Value) nn.Value {
 	return b.Apply(name, nn.LayerNorm{Eps: e.Eps}, x)
 }
 
-// attend makes queries, keys and values by three layers of those names, and attends. A mask, if
-// there is one, hides padding.
+// attend computes self-attention, with queries, keys and values from the three named layers. An optional mask hides
+// padding.
 func (e encoder) attend(b *nn.Builder, layers [3]string, bias bool, x nn.Value, mask ...nn.Value) nn.Value {
 	var qkv []nn.Value
 	for _, name := range layers {
@@ -51,16 +51,17 @@ func (e encoder) attend(b *nn.Builder, layers [3]string, bias bool, x nn.Value, 
 	return b.Op(attention, append([]nn.Value{b.Op(op.Concat{Axis: 2}, qkv...)}, mask...)...)
 }
 
-// expand is a layer of so many units and the activation.
+// expand applies a linear layer with the given number of units, and then the activation.
 func (e encoder) expand(b *nn.Builder, name string, units int, x nn.Value) nn.Value {
 	return b.Apply(name+"_act", activations[e.Activation], b.Apply(name, dense(units, true), x))
 }
 
-// feed is the second half of a block, through two layers of those names.
+// feed applies the feed-forward half of a block, with the two named layers.
 func (e encoder) feed(b *nn.Builder, wide, narrow string, x nn.Value) nn.Value {
 	x = b.Apply(narrow, dense(e.Width, true), e.expand(b, wide, e.Hidden, x))
 	return drop(b, narrow+"_dropout", e.Dropout, x)
 }
 
-// errUntied is for a masked language model, whose last bias releases of transformers name differently.
-var errUntied = errors.New("tie_word_embeddings is false, which is not supported for masked tokens: set Classes for a classifier")
+// errUntied rejects an untied masked language model, because versions of transformers name its last bias
+// differently.
+var errUntied = errors.New("tie_word_embeddings is false, which is not supported for a masked language model: set Classes for a classifier")

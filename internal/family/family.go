@@ -1,11 +1,10 @@
-// Package family describes the networks of published models: config.json in, layers out.
+// Package family builds the networks of supported pretrained architectures from their config.json.
 //
-// Tensors have the names and layouts of transformers' files, so that those are read as they are
-// and what is saved loads there. Nothing here reads a file.
+// Tensors have the names and layouts that transformers uses, so its files load without conversion, and saved models
+// load in transformers. This package does no file I/O.
 //
-// Models that write text depend on a token's place only through Builder.Places and op.Attention.
-// All other operators treat each place alone, so that a cache of keys and values can stand in
-// for the places before.
+// Generative models depend on a token's position only through Builder.Places and op.Attention. All other operators
+// treat each position independently, so a KV cache can replace the earlier positions.
 package family
 
 import (
@@ -19,67 +18,69 @@ import (
 	"github.com/gorun-ml/gorun/worker/nn"
 )
 
-// Family is a model's architecture, with the sizes that its config.json gives.
+// A Family is a model architecture, with the sizes from its config.json.
 type Family struct {
 	Traits
-	Unknown []string // keys of config.json that are neither honoured nor known to be harmless
+	Unknown []string // keys of config.json that are neither supported nor known to be harmless
 
 	config  []byte
 	head    head
 	network network
 }
 
-// Traits are what the users of a model need to know of it.
+// Traits describes a model's inputs and outputs.
 type Traits struct {
 	Type       string   // config.json's model_type, or "timm"
-	Writes     bool     // its own head predicts the next token
-	Vocabulary int      // tokens; 0 for a model of images
-	Places     int      // the most tokens of a row
-	Pad        int      // the token that fills the end of a row: the tokenizer's, else config.json's, else the first of Ends, else -1
-	Ends       []int    // tokens that end a text
-	Labels     []string // the classes of its own head, if that is a classifier's
-	Image      nn.Shape // channels × height × width; nil for a model of text
+	Writes     bool     // the model's own head predicts the next token
+	Vocabulary int      // vocabulary size; 0 for an image model
+	Places     int      // maximum sequence length
+	Pad        int      // padding token: the tokenizer's, else config.json's, else the first of Ends, else -1
+	Ends       []int    // end-of-text tokens
+	Labels     []string // class names, if the model's own head is a classifier
+	Image      nn.Shape // channels × height × width; nil for a text model
 }
 
-// Task is what a model is used for.
+// A Task selects a model's input shape and head.
 type Task struct {
-	Length  int      // tokens of a row; 0 means Places
-	Classes []string // a classifier's head for these; none: the file's own head
+	Length  int      // sequence length; 0 means Places
+	Classes []string // class names for a classification head; empty means the model's own head
 	Image   nn.Shape // channels × height × width, for a ResNet; nil means the model's own
 
-	// Separator is the token [SEP]. BERT takes what follows the first as the second text of a
-	// pair; with 0, all is the first.
+	// Separator is the ID of [SEP]. BERT treats the tokens after the first separator as the second text of a pair.
+	// If Separator is 0, all tokens belong to the first text.
 	Separator int
-	// Padding is the tokenizer's. Nil means that of config.json.
+	// Padding is the tokenizer's padding. Nil means the pad token from config.json.
 	Padding *Padding
 }
 
-// Description is a network for a task, and how it stands to the model's files.
+// A Description is the network for a task, and the mapping between its names and the model's files.
 type Description struct {
-	Input  nn.Shape
-	Layer  nn.Layer
-	Loss   nn.Loss
-	Head   []string // layers that are new where the file lacks them or has another size, and are trained beside adapters; the last scores the classes
-	Config []byte   // config.json to save
+	Input nn.Shape
+	Layer nn.Layer
+	Loss  nn.Loss
+	// Head lists the layers that are newly initialized if the file lacks them or has another size. They are trained
+	// along with adapters. The last one produces the class logits.
+	Head   []string
+	Config []byte // config.json to save
 
-	// Name is the network's name for a tensor of a file. Buffers, the heads of other tasks and
-	// copies of a tied head are not used.
+	// Name returns the network's name for a stored tensor. used is false for buffers, the heads of other tasks, and
+	// copies of a tied head.
 	Name func(stored string) (name string, used bool)
-	// Module is what transformers calls a layer or tensor of the network once it is loaded, which is
-	// PEFT's name for it. Name takes it back.
+	// Module returns the name that transformers gives a layer or tensor after loading, which is the name that PEFT
+	// uses. Name is its inverse.
 	Module func(name string) string
 }
 
-// network is the settings of one family.
+// network holds the settings of one architecture.
 type network interface {
-	// traits checks the settings, and adds what follows from them.
+	// traits validates the settings, and fills in the traits that follow from them.
 	traits(t *Traits) error
-	// describe sets Layer, Head and Name: of a classifier if t has Classes. It returns
-	// transformers' name for that architecture.
+	// describe sets Layer, Head and Name, for a classifier if t has Classes. It returns the name of the classifier
+	// architecture in transformers.
 	describe(d *Description, t Task, traits Traits) (architecture string, err error)
 }
 
-// networks make each family's settings, with transformers' defaults.
+// networks maps each model_type to a constructor for its settings, with the defaults of transformers.
 var networks = map[string]func() network{
 	"bert":       newBERT,
 	"distilbert": newDistilBERT,
@@ -93,8 +94,8 @@ var networks = map[string]func() network{
 	"vit":        newViT,
 }
 
-// Read reads a config.json. It refuses a family that it doesn't know, and a setting that would
-// change the result and isn't supported.
+// Read parses a config.json. It returns an error for an unknown architecture, or for an unsupported setting that
+// would change the result.
 func Read(config []byte) (*Family, error) {
 	f, err := read(config)
 	if err != nil {
@@ -116,7 +117,7 @@ func read(config []byte) (*Family, error) {
 	}
 	defaults, ok := networks[kind.Type]
 	if !ok {
-		return nil, fmt.Errorf("model_type %q is not a family that gorun knows: take a model of %s",
+		return nil, fmt.Errorf("model_type %q is not supported: use one of %s",
 			kind.Type, strings.Join(slices.Sorted(maps.Keys(networks)), ", "))
 	}
 	f := &Family{Traits: Traits{Type: kind.Type, Pad: -1}, config: slices.Clone(config), network: defaults()}
@@ -128,15 +129,15 @@ func read(config []byte) (*Family, error) {
 	}
 	found := settings.Check(config, commonKeys.With(familyKeys[f.Type]), f.network, f.head, Generation{})
 	f.Unknown = found.Unknown
-	return f, cmp.Or(f.head.traits(&f.Traits), found.Refusal("take a model without that setting"))
+	return f, cmp.Or(f.head.traits(&f.Traits), found.Refusal("use a model without that setting"))
 }
 
-// Describe is the network for a task.
+// Describe returns the network for a task.
 func (f *Family) Describe(t Task) (Description, error) {
 	d := Description{Input: f.Image, Loss: nn.CrossEntropy{}, Config: f.config, Module: func(name string) string { return name }}
 	if f.Image == nil {
 		if t.Length = cmp.Or(t.Length, f.Places); t.Length < 1 || t.Length > f.Places {
-			return Description{}, fmt.Errorf("rows of %d tokens: this %s has %d places, so take a length from 1 to that", t.Length, f.Type, f.Places)
+			return Description{}, fmt.Errorf("sequence length %d: this %s supports lengths from 1 to %d", t.Length, f.Type, f.Places)
 		}
 		d.Input = nn.Shape{t.Length}
 	} else if t.Image != nil {
@@ -157,7 +158,7 @@ func (f *Family) Describe(t Task) (Description, error) {
 			d.Loss = nn.SquaredError{}
 		}
 	case len(t.Classes) == 1:
-		return Description{}, fmt.Errorf("a classifier for the one class %q has nothing to learn: name two or more", t.Classes[0])
+		return Description{}, fmt.Errorf("a classifier needs at least two classes, but got only %q", t.Classes[0])
 	}
 	architecture, err := f.network.describe(&d, t, f.Traits)
 	if err == nil && len(t.Classes) > 0 {

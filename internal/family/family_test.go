@@ -33,7 +33,7 @@ func TestRefusals(t *testing.T) {
 		task           family.Task
 		want           string
 	}{
-		{model: "gpt2", changes: `{"model_type": "t5"}`, want: `"t5" is not a family that gorun knows: take a model of bert, distilbert, gpt2, llama`},
+		{model: "gpt2", changes: `{"model_type": "t5"}`, want: `"t5" is not supported: use one of bert, distilbert, gpt2, llama`},
 		{model: "gpt2", changes: `{"n_layer": "two"}`, want: "n_layer can't be a JSON string"},
 		{model: "gpt2", changes: `{"n_layer": 1000000000}`, want: "n_layer is 1000000000: want 1 to"},
 		{model: "gpt2", changes: `{"n_head": 3}`, want: "n_head is 3: want a divisor of n_embd"},
@@ -41,8 +41,8 @@ func TestRefusals(t *testing.T) {
 		{model: "gpt2", changes: `{"attn_pdrop": 1}`, want: "attn_pdrop is 1"},
 		{model: "gpt2", changes: `{"scale_attn_by_inverse_layer_idx": true}`, want: "scale_attn_by_inverse_layer_idx is true"},
 		{model: "gpt2", changes: `{"activation_function": "mish"}`, want: `activation_function is "mish"`},
-		{model: "gpt2", changes: `{}`, task: family.Task{Length: 129}, want: "has 128 places"},
-		{model: "gpt2", changes: `{}`, task: family.Task{Classes: []string{"a"}}, want: "name two or more"},
+		{model: "gpt2", changes: `{}`, task: family.Task{Length: 129}, want: "supports lengths from 1 to 128"},
+		{model: "gpt2", changes: `{}`, task: family.Task{Classes: []string{"a"}}, want: "needs at least two classes"},
 		{model: "llama", changes: `{"rope_scaling": {"type": "yarn", "factor": 4}}`, want: `rope_type is "yarn"`},
 		{model: "llama", changes: `{"rope_scaling": {"type": "linear"}}`, want: "factor is 0"},
 		{model: "llama", changes: `{"partial_rotary_factor": 0.5}`, want: "partial_rotary_factor is 0.5"},
@@ -55,13 +55,13 @@ func TestRefusals(t *testing.T) {
 		{model: "bert", changes: `{"is_decoder": true}`, want: "is_decoder is true"},
 		{model: "bert", changes: `{"tie_word_embeddings": false}`, want: "tie_word_embeddings is false"},
 		{model: "bert", changes: `{"architectures": ["BertForQuestionAnswering"]}`, want: "set Classes"},
-		{model: "bert-classifier", changes: `{"problem_type": "multi_label_classification"}`, want: "several labels at once"},
-		{model: "bert-classifier", changes: `{"id2label": {"1": "a", "2": "b"}}`, want: "none with the number 0"},
+		{model: "bert-classifier", changes: `{"problem_type": "multi_label_classification"}`, want: "is multi-label"},
+		{model: "bert-classifier", changes: `{"id2label": {"1": "a", "2": "b"}}`, want: "none with ID 0"},
 		{model: "vit", changes: `{"patch_size": 13}`, want: "patch_size is 13"},
-		{model: "vit", changes: `{}`, task: family.Task{Image: nn.Shape{3, 8, 8}}, want: "places of 3×12×12"},
+		{model: "vit", changes: `{}`, task: family.Task{Image: nn.Shape{3, 8, 8}}, want: "position embeddings for 3×12×12"},
 		{model: "resnet", changes: `{}`, task: family.Task{Image: nn.Shape{1, 8, 8}}, want: "takes 3 channels"},
 		{model: "resnet", changes: `{"depths": [1]}`, want: "depths has 1 entries and hidden_sizes 2"},
-		{model: "timm-resnet18", changes: `{"architecture": "resnet50d"}`, want: `"resnet50d" is not one that gorun knows`},
+		{model: "timm-resnet18", changes: `{"architecture": "resnet50d"}`, want: `"resnet50d" is not supported`},
 		{model: "timm-resnet18", changes: `{"model_args": {"stem_type": "deep"}}`, want: "stem_type"},
 		{model: "timm-resnet18", changes: `{"num_classes": 0}`, want: "set Classes"},
 	} {

@@ -9,7 +9,7 @@ import (
 	"github.com/gorun-ml/gorun/internal/settings"
 )
 
-// Generation is the settings of generation_config.json that gorun applies. Nil means not set.
+// Generation holds the settings from generation_config.json that gorun applies. A nil field is not set.
 type Generation struct {
 	Sample      *bool    `json:"do_sample"`
 	Temperature *float64 `json:"temperature"`
@@ -19,9 +19,9 @@ type Generation struct {
 	Penalty     *float64 `json:"repetition_penalty"`
 
 	MaxNewTokens int     `json:"max_new_tokens"`
-	MaxLength    int     `json:"max_length"` // only reported, where it would end a text
+	MaxLength    int     `json:"max_length"` // not applied; reported as unsupported if it would cut generation short
 	MinNewTokens *int    `json:"min_new_tokens"`
-	MinLength    int     `json:"min_length"` // with the prompt; MinNewTokens overrides it
+	MinLength    int     `json:"min_length"` // includes the prompt; MinNewTokens overrides it
 	Ends         numbers `json:"eos_token_id"`
 	Stop         texts   `json:"stop_strings"`
 
@@ -33,9 +33,9 @@ type Generation struct {
 
 var generationKeys = settings.Rules{
 	Harmless: "" +
-		// Notes, and tokens for empty prompts, padded batches and encoder-decoder models.
+		// Metadata, and tokens for empty prompts, padded batches and encoder-decoder models.
 		`transformers_version _from_model_config _commit_hash bos_token_id pad_token_id decoder_start_token_id ` +
-		// Speed, and what else transformers returns.
+		// Performance settings, and extra outputs of transformers.
 		`use_cache cache_implementation cache_config max_cache_len return_legacy_cache compile_config disable_compile
 		continuous_batching_config low_memory prefill_chunk_size renormalize_logits remove_invalid_values
 		output_attentions output_hidden_states output_scores output_logits return_dict_in_generate ` +
@@ -43,7 +43,7 @@ var generationKeys = settings.Rules{
 		`use_mtp is_assistant num_assistant_tokens num_assistant_tokens_schedule assistant_confidence_threshold
 		prompt_lookup_num_tokens max_matching_ngram_size assistant_early_exit assistant_lookbehind target_lookbehind
 		assistant_ensemble_weight speculation_type ` +
-		// Without an effect unless num_beams is set.
+		// These have no effect unless num_beams is set.
 		`early_stopping length_penalty diversity_penalty num_beam_groups`,
 	Unsupported: map[string]string{
 		"num_beams": "[1]", "num_return_sequences": "[1]", "penalty_alpha": "[0]", "dola_layers": "[]", "guidance_scale": "[1]",
@@ -54,9 +54,9 @@ var generationKeys = settings.Rules{
 	},
 }
 
-// ReadGeneration reads the generation settings of a model. The text is generation_config.json. Where
-// there is none, it is config.json with legacy set: older models have these settings there, and
-// Read has reported that file's unknown keys.
+// ReadGeneration parses a model's generation settings from the text of generation_config.json. Older models keep
+// these settings in config.json instead. For them, pass config.json and set legacy, which suppresses the unknown
+// keys that Read has already reported.
 func ReadGeneration(text []byte, legacy bool, model Traits) (Generation, settings.Findings, error) {
 	var g Generation
 	if err := decode(text, &g); err != nil {
@@ -89,7 +89,7 @@ func ReadGeneration(text []byte, legacy bool, model Traits) (Generation, setting
 	)
 }
 
-// inRange refuses a setting that is present and fails a test.
+// inRange returns an error if a setting is present and ok rejects it.
 func inRange[T any](name string, value *T, want string, ok func(T) bool) error {
 	if value != nil && !ok(*value) {
 		return fmt.Errorf("%s is %v: want %s", name, *value, want)

@@ -44,8 +44,8 @@ func (g *gpt2) traits(t *Traits) error {
 	t.Writes, g.Hidden = true, cmp.Or(g.Hidden, 4*g.Width)
 	return cmp.Or(
 		g.text(t, "n_positions", g.Places),
-		within(mostLayers, sizes{"n_layer": g.Layers}),
-		within(mostUnits, sizes{"n_embd": g.Width, "n_inner": g.Hidden}),
+		within(maxLayers, sizes{"n_layer": g.Layers}),
+		within(maxUnits, sizes{"n_embd": g.Width, "n_inner": g.Hidden}),
 		divides("n_head", g.Heads, "n_embd", g.Width),
 		g.Activation.check("activation_function"),
 		positive("layer_norm_epsilon", g.Eps),

@@ -10,7 +10,7 @@ import (
 	"strings"
 )
 
-// head is what all families' config.json say about the last layers.
+// head holds the config.json settings for the output layers, which all architectures share.
 type head struct {
 	Architectures []string       `json:"architectures"`
 	Names         map[int]string `json:"id2label"`
@@ -25,23 +25,23 @@ func (h head) is(suffixes ...string) bool {
 	return len(h.Architectures) > 0 && slices.ContainsFunc(suffixes, func(s string) bool { return strings.HasSuffix(h.Architectures[0], s) })
 }
 
-// traits gives a classifier its labels.
+// traits sets the labels of a classifier.
 func (h head) traits(t *Traits) error {
 	switch {
 	case len(h.Quantization) > 0:
-		return errors.New("quantization_config is set, and quantized weights are not supported: take the model that they were made from")
+		return errors.New("quantization_config is set, and quantized weights are not supported: use the unquantized model")
 	case len(h.Pruned) > 0:
-		return errors.New("pruned_heads is not supported: take the model that was pruned")
+		return errors.New("pruned_heads is not supported: use the unpruned model")
 	case !h.is("ForSequenceClassification", "ForImageClassification"):
-		t.Writes = t.Writes && h.ofTokens()
+		t.Writes = t.Writes && h.predictsTokens()
 		return nil
 	}
 	t.Writes = false
 	if len(h.Names) == 0 {
 		if h.Count == 0 {
-			h.Count = 2 // transformers leaves its default out
+			h.Count = 2 // transformers omits this default
 		}
-		if err := within(mostUnits, sizes{"num_labels": h.Count}); err != nil {
+		if err := within(maxUnits, sizes{"num_labels": h.Count}); err != nil {
 			return err
 		}
 		t.Labels = Numbered(h.Count)
@@ -49,35 +49,36 @@ func (h head) traits(t *Traits) error {
 	for i := range len(h.Names) {
 		name, ok := h.Names[i]
 		if !ok {
-			return fmt.Errorf("id2label has %d classes, but none with the number %d: number them from 0", len(h.Names), i)
+			return fmt.Errorf("id2label has %d classes, but none with ID %d: number them from 0", len(h.Names), i)
 		}
 		t.Labels = append(t.Labels, name)
 	}
 	return nil
 }
 
-// ofTokens reports whether the model's own head predicts tokens. A bare decoder's table serves as one.
-func (h head) ofTokens() bool {
+// predictsTokens reports whether the model's own head predicts tokens. A decoder without a head uses its embedding
+// table as one.
+func (h head) predictsTokens() bool {
 	return len(h.Architectures) == 0 || h.is("ForCausalLM", "LMHeadModel", "ForMaskedLM", "ForPreTraining", "GPT2Model")
 }
 
-// usable refuses a model's own head if it is for a task that no family here has.
+// usable returns an error if the model's own head is for an unsupported task.
 func (h head) usable(t Traits) error {
 	switch {
 	case t.Labels != nil && h.Problem == "multi_label_classification":
-		return errors.New("the model's head gives several labels at once, which is not supported: set Classes for one that picks a class")
-	case t.Labels == nil && (t.Image != nil || !h.ofTokens()):
-		return fmt.Errorf("this %s has no head that gorun knows (its architectures are %q): set Classes for a new classifier", t.Type, h.Architectures)
+		return errors.New("the model's head is multi-label, which is not supported: set Classes for a single-label classifier")
+	case t.Labels == nil && (t.Image != nil || !h.predictsTokens()):
+		return fmt.Errorf("this %s has no supported head (its architectures are %q): set Classes for a new classifier", t.Type, h.Architectures)
 	}
 	return nil
 }
 
-// regression reports whether the model's own head predicts numbers.
+// regression reports whether the model's own head is a regression head.
 func (h head) regression(t Traits) bool {
 	return len(t.Labels) == 1 || t.Labels != nil && h.Problem == "regression"
 }
 
-// Numbered returns transformers' names for classes that have none.
+// Numbered returns the default class names of transformers: LABEL_0, LABEL_1, and so on.
 func Numbered(n int) []string {
 	names := make([]string, n)
 	for i := range names {
@@ -86,8 +87,8 @@ func Numbered(n int) []string {
 	return names
 }
 
-// classifier returns the config.json of the model as a classifier for a task. Unless it has its own head, that
-// names the task's classes.
+// classifier returns the model's config.json as a classifier for a task. Unless own is set, the labels are replaced
+// with the task's classes.
 func (f *Family) classifier(architecture string, t Task, own bool) ([]byte, error) {
 	var stored map[string]json.RawMessage
 	if err := decode(f.config, &stored); err != nil {

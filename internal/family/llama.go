@@ -8,8 +8,8 @@ import (
 	"github.com/gorun-ml/gorun/worker/op"
 )
 
-// llama is the decoder of Touvron et al. 2023, and those that differ from it in details: Mistral
-// has a window, Qwen 2 biases, and Qwen 3 norms of queries and keys.
+// llama is the decoder of Touvron et al. 2023, and its close variants. Mistral adds sliding-window attention, Qwen
+// 2 adds biases, and Qwen 3 normalizes queries and keys.
 type llama struct {
 	tokens
 	rope
@@ -31,7 +31,7 @@ type llama struct {
 	FullLayers int      `json:"max_window_layers"`
 	LayerTypes []string `json:"layer_types"`
 
-	kind    string // as transformers' classes begin
+	kind    string // the prefix of the class names in transformers
 	rotary  op.Rotary
 	windows []int // of each layer
 }
@@ -67,9 +67,9 @@ func (l *llama) traits(t *Traits) (err error) {
 	l.Groups, l.Size = cmp.Or(l.Groups, &l.Heads), cmp.Or(l.Size, l.Width/max(l.Heads, 1))
 	if err := cmp.Or(
 		l.text(t, "max_position_embeddings", l.Places),
-		within(mostLayers, sizes{"num_hidden_layers": l.Layers, "num_attention_heads": l.Heads}),
-		within(mostUnits, sizes{"hidden_size": l.Width, "intermediate_size": l.Hidden}),
-		within(mostUnits, sizes{"head_dim": l.Size}),
+		within(maxLayers, sizes{"num_hidden_layers": l.Layers, "num_attention_heads": l.Heads}),
+		within(maxUnits, sizes{"hidden_size": l.Width, "intermediate_size": l.Hidden}),
+		within(maxUnits, sizes{"head_dim": l.Size}),
 		divides("num_key_value_heads", *l.Groups, "num_attention_heads", l.Heads),
 		l.Activation.check("hidden_act"),
 		positive("rms_norm_eps", l.Eps),
@@ -80,11 +80,12 @@ func (l *llama) traits(t *Traits) (err error) {
 	if l.rotary, err = l.operator(l.Heads+*l.Groups, l.Size, l.Places); err != nil {
 		return err
 	}
-	return l.slide()
+	return l.setWindows()
 }
 
-// slide finds each layer's window. All of Mistral's have one, and Qwen's from some layer on.
-func (l *llama) slide() error {
+// setWindows sets each layer's sliding window. In Mistral every layer has one, and in Qwen only the later layers
+// do.
+func (l *llama) setWindows() error {
 	l.windows = make([]int, l.Layers)
 	if l.kind == "Llama" && l.Window != nil && *l.Window > 0 && *l.Window < l.Places {
 		// transformers ignores it in a forward pass, but its cache applies it when generating.
@@ -92,7 +93,7 @@ func (l *llama) slide() error {
 	}
 	if l.kind == "Llama" || l.Window == nil || l.kind != "Mistral" && !l.Slides {
 		l.Window = new(0)
-	} else if err := within(mostTokens, sizes{"sliding_window": *l.Window}); err != nil {
+	} else if err := within(maxTokens, sizes{"sliding_window": *l.Window}); err != nil {
 		return err
 	}
 	if l.LayerTypes != nil && len(l.LayerTypes) != l.Layers {
@@ -108,7 +109,7 @@ func (l *llama) slide() error {
 		case kind == "sliding_attention" && *l.Window > 0:
 			l.windows[i] = *l.Window
 		case kind != "full_attention" || l.windows[i] > 0:
-			return fmt.Errorf("layer_types has %q, which is not supported in a %s whose window is %d: take another model", kind, l.kind, *l.Window)
+			return fmt.Errorf("layer_types has %q, which is not supported in a %s whose window is %d: use another model", kind, l.kind, *l.Window)
 		}
 	}
 	return nil

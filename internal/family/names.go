@@ -5,17 +5,17 @@ import (
 	"strings"
 )
 
-// names say how the tensors of a file are called in a network.
+// names maps the tensor names in a file to the names in the network.
 type names struct {
-	body   string   // the layer that holds all but the head; files of a bare body leave it out
+	body   string   // the layer that holds everything but the head; files saved without a head omit this prefix
 	parts  []string // the layers of the body
 	unused []string // layers and tensors that are left out
 }
 
-// buffers are the ends of the names of tensors that follow from the settings, or only count.
+// buffers lists the name suffixes of tensors that are derived from the settings, or are only counters.
 var buffers = []string{".attn.bias", ".attn.masked_bias", ".rotary_emb.inv_freq", ".position_ids", ".token_type_ids", ".num_batches_tracked"}
 
-// of is Description.Name.
+// of implements Description.Name.
 func (n names) of(stored string) (name string, used bool) {
 	name = stored
 	if under(name, n.parts) {
@@ -31,7 +31,7 @@ func (n names) of(stored string) (name string, used bool) {
 	return name, !buffer && !under(name, n.unused)
 }
 
-// under reports whether a name is one of the layers', or that of something in it.
+// under reports whether name is one of the layers, or is nested in one.
 func under(name string, layers []string) bool {
 	return slices.ContainsFunc(layers, func(layer string) bool { return strings.HasPrefix(name+".", layer+".") })
 }

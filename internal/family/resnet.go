@@ -34,20 +34,20 @@ func (r *resnet) traits(t *Traits) error {
 	}
 	return cmp.Or(
 		r.image(t),
-		within(mostUnits, sizes{"embedding_size": r.Stem}),
+		within(maxUnits, sizes{"embedding_size": r.Stem}),
 		stages("depths", r.Depths, "hidden_sizes", r.Widths),
 		only("hidden_act", r.Activation, "relu"),
 	)
 }
 
-// stages refuses lists of blocks and of channels that make no network.
+// stages validates the lists of blocks and channels per stage.
 func stages(depthsName string, depths []int, widthsName string, widths []int) error {
-	if len(depths) != len(widths) || len(depths) < 1 || len(depths) > mostStages {
-		return fmt.Errorf("%s has %d entries and %s %d: want one of each for 1 to %d stages", depthsName, len(depths), widthsName, len(widths), mostStages)
+	if len(depths) != len(widths) || len(depths) < 1 || len(depths) > maxStages {
+		return fmt.Errorf("%s has %d entries and %s %d: want one of each for 1 to %d stages", depthsName, len(depths), widthsName, len(widths), maxStages)
 	}
 	return cmp.Or(
-		within(mostLayers, sizes{"the least of " + depthsName: slices.Min(depths), "the most of " + depthsName: slices.Max(depths)}),
-		within(mostUnits, sizes{"the least of " + widthsName: slices.Min(widths), "the most of " + widthsName: slices.Max(widths)}),
+		within(maxLayers, sizes{"the smallest entry of " + depthsName: slices.Min(depths), "the largest entry of " + depthsName: slices.Max(depths)}),
+		within(maxUnits, sizes{"the smallest entry of " + widthsName: slices.Min(widths), "the largest entry of " + widthsName: slices.Max(widths)}),
 	)
 }
 
@@ -77,7 +77,7 @@ func (r *resnet) stage(b *nn.Builder, stage int, x nn.Value) nn.Value {
 	})
 }
 
-// convolutions are those of a block.
+// convolutions returns the convolutions of a residual block.
 func (r *resnet) convolutions(out, stride int) nn.Sequential {
 	active := func(out, kernel, stride int) nn.Layer { return append(normed(out, kernel, stride), nn.ReLU{}) }
 	switch {
@@ -89,7 +89,7 @@ func (r *resnet) convolutions(out, stride int) nn.Sequential {
 	return nn.Sequential{active(out/4, 1, 1), active(out/4, 3, stride), normed(out, 1, 1)}
 }
 
-// normed is a convolution and its batch norm.
+// normed returns a convolution followed by a batch norm.
 func normed(out, kernel, stride int) nn.Sequential {
 	return nn.Sequential{
 		nn.Name("convolution", nn.Conv2D{Out: out, Kernel: kernel, Stride: stride, Padding: kernel / 2, NoBias: true}),

@@ -7,8 +7,8 @@ import (
 	"github.com/gorun-ml/gorun/worker/op"
 )
 
-// rope is the settings of rotary places. Since its fifth release transformers has them all in
-// rope_parameters; before, the base stood alone and the rest in rope_scaling.
+// rope holds the settings for rotary position embeddings (RoPE). transformers 5 keeps them all in rope_parameters.
+// Earlier versions have a top-level rope_theta, and the rest in rope_scaling.
 type rope struct {
 	Base       *float32        `json:"rope_theta"`
 	Part       *float32        `json:"partial_rotary_factor"`
@@ -30,7 +30,7 @@ type ropeParameters struct {
 	ByLayer map[string]any `json:"full_attention"`
 }
 
-// operator turns so many heads, in a model of so many places.
+// operator returns the RoPE operator for the given number of heads, head size and maximum sequence length.
 func (r rope) operator(heads, size, places int) (op.Rotary, error) {
 	p := cmp.Or(r.Scaling, r.Parameters, &ropeParameters{})
 	o := op.Rotary{Heads: heads, Size: size, Base: *cmp.Or(p.Base, r.Base, new(float32(10000)))}
@@ -38,19 +38,19 @@ func (r rope) operator(heads, size, places int) (op.Rotary, error) {
 	switch kind := cmp.Or(p.Type, p.OldType, "default"); kind {
 	case "default":
 	case "linear":
-		o.Stretch, err = op.Stretch{Factor: p.Factor}, positive("the rope's factor", p.Factor)
+		o.Stretch, err = op.Stretch{Factor: p.Factor}, positive("the RoPE factor", p.Factor)
 	case "llama3":
 		o.Stretch = op.Stretch{Factor: p.Factor, Places: cmp.Or(r.Original, p.Places, places), Low: p.Low, High: p.High}
 		err = cmp.Or(
-			positive("the rope's factor", p.Factor),
-			positive("high_freq_factor less low_freq_factor", p.High-p.Low),
-			within(mostTokens, sizes{"original_max_position_embeddings": o.Stretch.Places}),
+			positive("the RoPE factor", p.Factor),
+			positive("high_freq_factor minus low_freq_factor", p.High-p.Low),
+			within(maxTokens, sizes{"original_max_position_embeddings": o.Stretch.Places}),
 		)
 	default:
-		err = fmt.Errorf("rope_type is %q, which is not supported: take a model with default, linear or llama3", kind)
+		err = fmt.Errorf("rope_type is %q, which is not supported: use a model with default, linear or llama3", kind)
 	}
 	if size%2 != 0 {
-		err = fmt.Errorf("head_dim is %d: rotary places want an even one", size)
+		err = fmt.Errorf("head_dim is %d: RoPE needs an even head size", size)
 	}
 	return o, cmp.Or(err,
 		positive("rope_theta", o.Base),

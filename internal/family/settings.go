@@ -11,13 +11,13 @@ import (
 	"github.com/gorun-ml/gorun/worker/nn"
 )
 
-// Bounds on what a config.json may ask for, far above any published model's.
+// Limits on the sizes in a config.json. They are far above those of any published model.
 const (
-	mostStages = 8
-	mostPixels = 1 << 14
-	mostLayers = 1 << 10
-	mostUnits  = 1 << 20
-	mostTokens = 1 << 24 // up to here a float32 holds every whole number
+	maxStages = 8
+	maxPixels = 1 << 14
+	maxLayers = 1 << 10
+	maxUnits  = 1 << 20
+	maxTokens = 1 << 24 // float32 represents every integer up to this
 )
 
 // decode reads the settings that to has fields for, and leaves the other fields as they are.
@@ -25,7 +25,7 @@ func decode(config []byte, to any) error {
 	err := json.Unmarshal(config, to)
 	if wrong, ok := errors.AsType[*json.UnmarshalTypeError](err); ok {
 		if wrong.Field == "" {
-			return fmt.Errorf("a JSON %s stands where it can't: is this a model's configuration?", wrong.Value)
+			return fmt.Errorf("unexpected JSON %s: is this a model's configuration?", wrong.Value)
 		}
 		return fmt.Errorf("%s can't be a JSON %s: correct it", wrong.Field[strings.LastIndex(wrong.Field, ".")+1:], wrong.Value)
 	}
@@ -35,10 +35,10 @@ func decode(config []byte, to any) error {
 	return nil
 }
 
-// sizes are settings by their names.
+// sizes maps setting names to their values.
 type sizes map[string]int
 
-// within refuses the first of the sizes that is not from 1 to most.
+// within returns an error for the first size, by name, that is not between 1 and most.
 func within(most int, s sizes) error {
 	for _, name := range slices.Sorted(maps.Keys(s)) {
 		if s[name] < 1 || s[name] > most {
@@ -48,7 +48,7 @@ func within(most int, s sizes) error {
 	return nil
 }
 
-// divides refuses a whole that can't be cut into so many equal parts.
+// divides returns an error unless parts divides whole.
 func divides(partsName string, parts int, wholeName string, whole int) error {
 	if parts < 1 || whole%parts != 0 {
 		return fmt.Errorf("%s is %d: want a divisor of %s, which is %d", partsName, parts, wholeName, whole)
@@ -56,10 +56,10 @@ func divides(partsName string, parts int, wholeName string, whole int) error {
 	return nil
 }
 
-// fractions are dropouts by their names.
+// fractions maps setting names to dropout probabilities.
 type fractions map[string]float32
 
-// check refuses the first that is no probability below 1.
+// check returns an error for the first probability that is not in [0, 1).
 func (f fractions) check() error {
 	for _, name := range slices.Sorted(maps.Keys(f)) {
 		if f[name] < 0 || f[name] >= 1 {
@@ -69,7 +69,7 @@ func (f fractions) check() error {
 	return nil
 }
 
-// positive refuses a value of 0 or less.
+// positive returns an error if value is 0 or less.
 func positive(name string, value float32) error {
 	if value <= 0 {
 		return fmt.Errorf("%s is %g: want more than 0", name, value)
@@ -77,15 +77,15 @@ func positive(name string, value float32) error {
 	return nil
 }
 
-// only refuses a setting that has another value than the one that is supported.
+// only returns an error unless a setting has its one supported value.
 func only[T comparable](name string, value, supported T) error {
 	if value != supported {
-		return fmt.Errorf("%s is %v, which is not supported: take a model where it is %v", name, value, supported)
+		return fmt.Errorf("%s is %v, which is not supported: use a model where it is %v", name, value, supported)
 	}
 	return nil
 }
 
-// activation is transformers' name for one.
+// activation is the name of an activation function in transformers.
 type activation string
 
 var activations = map[activation]nn.Layer{
@@ -95,7 +95,7 @@ var activations = map[activation]nn.Layer{
 
 func (a activation) check(name string) error {
 	if activations[a] == nil {
-		return fmt.Errorf("%s is %q, which is not supported: take a model with one of %s", name, a, slices.Sorted(maps.Keys(activations)))
+		return fmt.Errorf("%s is %q, which is not supported: use a model with one of %s", name, a, slices.Sorted(maps.Keys(activations)))
 	}
 	return nil
 }
@@ -110,7 +110,7 @@ func (n *numbers) UnmarshalJSON(text []byte) error {
 	return json.Unmarshal(text, (*[]int)(n))
 }
 
-// tokens are the settings of all models of text.
+// tokens holds the settings that all text models share.
 type tokens struct {
 	Vocabulary int     `json:"vocab_size"`
 	Pad        *int    `json:"pad_token_id"`
@@ -118,8 +118,7 @@ type tokens struct {
 	Tied       bool    `json:"tie_word_embeddings"`
 }
 
-// text sets the traits of a model of text. Tokens that the vocabulary hasn't can't come, and are
-// left out.
+// text sets the traits of a text model. Token IDs outside the vocabulary can never occur, so they are dropped.
 func (s tokens) text(t *Traits, placesName string, places int) error {
 	absent := func(token int) bool { return token < 0 || token >= s.Vocabulary }
 	t.Vocabulary, t.Places, t.Ends = s.Vocabulary, places, slices.DeleteFunc(slices.Clone(s.Ends), absent)
@@ -129,20 +128,20 @@ func (s tokens) text(t *Traits, placesName string, places int) error {
 	case len(t.Ends) > 0:
 		t.Pad = t.Ends[0]
 	}
-	return within(mostTokens, sizes{"vocab_size": s.Vocabulary, placesName: places})
+	return within(maxTokens, sizes{"vocab_size": s.Vocabulary, placesName: places})
 }
 
-// pixels are the settings of all models of images.
+// pixels holds the settings that all image models share.
 type pixels struct {
 	Channels int     `json:"num_channels"`
 	Size     numbers `json:"image_size"`
 }
 
-// image sets the traits of a model of images.
+// image sets the traits of an image model.
 func (p pixels) image(t *Traits) error {
 	if len(p.Size) < 1 || len(p.Size) > 2 {
 		return fmt.Errorf("image_size is %v: want one number, or height and width", p.Size)
 	}
 	t.Image = nn.Shape{p.Channels, p.Size[0], p.Size[len(p.Size)-1]}
-	return within(mostPixels, sizes{"num_channels": t.Image[0], "the images' height": t.Image[1], "the images' width": t.Image[2]})
+	return within(maxPixels, sizes{"num_channels": t.Image[0], "the images' height": t.Image[1], "the images' width": t.Image[2]})
 }

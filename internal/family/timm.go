@@ -12,7 +12,7 @@ import (
 	"github.com/gorun-ml/gorun/worker/nn"
 )
 
-// timm is a ResNet of the library of that name, whose tensors are called as torchvision's.
+// timm is a ResNet from the timm library. Its tensors have the same names as in torchvision.
 type timm struct {
 	Architecture string          `json:"architecture"`
 	Classes      int             `json:"num_classes"`
@@ -43,7 +43,8 @@ func newTimm() network {
 func (m *timm) traits(t *Traits) error {
 	known, ok := timmNets[m.Architecture]
 	if !ok {
-		return fmt.Errorf("timm's architecture %q is not one that gorun knows: take one of %s", m.Architecture, strings.Join(slices.Sorted(maps.Keys(timmNets)), ", "))
+		return fmt.Errorf("timm's architecture %q is not supported: use one of %s",
+			m.Architecture, strings.Join(slices.Sorted(maps.Keys(timmNets)), ", "))
 	}
 	input := m.Pretrained.Input
 	if len(input) != 3 {
@@ -67,7 +68,7 @@ func (m *timm) traits(t *Traits) error {
 	); err != nil || m.Classes == 0 { // a body without a head
 		return err
 	}
-	if err := within(mostUnits, sizes{"num_classes": m.Classes}); err != nil {
+	if err := within(maxUnits, sizes{"num_classes": m.Classes}); err != nil {
 		return err
 	}
 	if t.Labels = m.Labels; len(t.Labels) != m.Classes {

@@ -9,8 +9,8 @@ import (
 	"github.com/gorun-ml/gorun/worker/op"
 )
 
-// vit is the vision transformer of Dosovitskiy et al. 2021: an encoder over the patches of an
-// image, and over a learnt first place, from which the class is read.
+// vit is the vision transformer of Dosovitskiy et al. 2021. It is an encoder over the patches of an image and a
+// learned class token, from which the class is predicted.
 type vit struct {
 	encoder
 	pixels
@@ -31,7 +31,7 @@ func (v *vit) traits(t *Traits) error {
 
 func (v *vit) describe(d *Description, t Task, traits Traits) (string, error) {
 	if !d.Input.Equal(traits.Image) {
-		return "", fmt.Errorf("images of %s: this vit has learnt the places of %s, so bring them to that size", d.Input.By(), traits.Image.By())
+		return "", fmt.Errorf("images of %s: this vit has position embeddings for %s, so resize the images to that", d.Input.By(), traits.Image.By())
 	}
 	n := names{body: "vit", parts: []string{"embeddings", "encoder", "layernorm", "pooler"}, unused: []string{"vit.pooler", "vit.embeddings.mask_token"}}
 	d.Head = []string{"classifier"}
@@ -44,7 +44,7 @@ func (v *vit) describe(d *Description, t Task, traits Traits) (string, error) {
 	return "ViTForImageClassification", nil
 }
 
-// vitSpellings are parts of names in files, and in the memory of today's transformers.
+// vitSpellings pairs the name fragments in stored files with their in-memory names in current transformers.
 var vitSpellings = [][2]string{
 	{"vit.encoder.layer.", "vit.layers."},
 	{".attention.attention.query", ".attention.q_proj"},
@@ -55,7 +55,7 @@ var vitSpellings = [][2]string{
 	{".output.dense", ".mlp.fc2"},
 }
 
-// respell takes a name from one column of vitSpellings to the other.
+// respell translates a name from one column of vitSpellings to the other.
 func respell(name string, from, to int) string {
 	for _, s := range vitSpellings {
 		name = strings.Replace(name, s[from], s[to], 1)
@@ -63,7 +63,7 @@ func respell(name string, from, to int) string {
 	return name
 }
 
-// embed makes rows × (1 + patches) × width of images.
+// embed turns images into embeddings of shape rows × (1 + patches) × width.
 func (v *vit) embed(b *nn.Builder, x nn.Value) nn.Value {
 	x = b.Apply("patch_embeddings.projection", nn.Conv2D{Out: v.Width, Kernel: v.Patch, Stride: v.Patch}, x)
 	x = b.Op(op.Transpose{Axes: op.DimsOf(0, 2, 1)}, reshape(b, x, 0, 0, -1))

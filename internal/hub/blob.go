@@ -16,9 +16,9 @@ import (
 // largestOverHTTP is the size of the largest file that the hub serves without its Xet protocol.
 const largestOverHTTP = 50e9
 
-var errDigest = errors.New("what arrived doesn't have the digest that the hub states, and was discarded: try again, or check the proxy")
+var errDigest = errors.New("the download doesn't match the hub's checksum, and was discarded: try again, or check the proxy")
 
-// blob brings a file's content into the cache. It resumes what an earlier process left.
+// blob downloads a file's contents into the cache. It resumes a partial download from an earlier process.
 func (d *download) blob(ctx context.Context, f remote) error {
 	unlock, err := d.cache.lock(ctx, f.digest, &d.progress) // huggingface_hub takes the same lock
 	if err != nil {
@@ -30,16 +30,16 @@ func (d *download) blob(ctx context.Context, f remote) error {
 		return nil
 	}
 	err = d.receive(ctx, f)
-	if !exists(path) || sizeOf(path) != f.size { // another host may have finished first, and removed this draft
+	if !exists(path) || sizeOf(path) != f.size { // another host may have finished first, and removed this temporary file
 		return err
 	}
-	d.cache.removeDrafts(f.digest)
+	d.cache.removeTemps(f.digest)
 	return nil
 }
 
-// receive completes this host's draft of a file, checks its digest and renames it to the blob.
+// receive completes this host's partial download of a file, verifies its checksum and renames it to the blob.
 func (d *download) receive(ctx context.Context, f remote) error {
-	file, err := os.OpenFile(d.cache.draft(f.digest), os.O_RDWR|os.O_CREATE|os.O_APPEND, 0o666)
+	file, err := os.OpenFile(d.cache.tempPath(f.digest), os.O_RDWR|os.O_CREATE|os.O_APPEND, 0o666)
 	if err != nil {
 		return err
 	}
@@ -49,7 +49,7 @@ func (d *download) receive(ctx context.Context, f remote) error {
 		return err
 	}
 	resumed := p.has > 0
-	if err = p.complete(ctx, d.client); errors.Is(err, errDigest) && resumed { // the old part may be the damaged one
+	if err = p.complete(ctx, d.client); errors.Is(err, errDigest) && resumed { // the previously downloaded part may be corrupt
 		if err = p.restart(); err == nil {
 			err = p.complete(ctx, d.client)
 		}
@@ -69,7 +69,7 @@ func (d *download) receive(ctx context.Context, f remote) error {
 	return os.Rename(file.Name(), d.cache.path("blobs", f.digest))
 }
 
-// partial is the beginning of a file, with the hash of that much.
+// partial is a partially downloaded file, with the hash of the bytes so far.
 type partial struct {
 	remote
 	file     *os.File
@@ -78,7 +78,7 @@ type partial struct {
 	progress *progress
 }
 
-// newHash is the hash whose sum over the file is its digest.
+// newHash returns the hash function that computes the file's digest.
 func (f remote) newHash() hash.Hash {
 	if isHex(f.digest, 64) {
 		return sha256.New()
@@ -108,14 +108,14 @@ func (p *partial) Write(b []byte) (int, error) {
 	return n, err
 }
 
-// complete fetches the rest, and checks the whole.
+// complete downloads the rest of the file, and verifies its checksum.
 func (p *partial) complete(ctx context.Context, c *client) error {
 	furthest := p.has
 	err := c.retry(ctx, func() error {
 		if p.has >= p.size {
 			return nil
 		}
-		err := c.ask(ctx, http.MethodGet, p.path, p.has, p.receive)
+		err := c.doRequest(ctx, http.MethodGet, p.path, p.has, p.receive)
 		if t := (*transient)(nil); errors.As(err, &t) && p.has > furthest {
 			t.advanced, furthest = true, p.has
 		}
@@ -131,7 +131,7 @@ func (p *partial) complete(ctx context.Context, c *client) error {
 }
 
 func (p *partial) receive(answer *http.Response) error {
-	// A server that knows no ranges sends the whole file.
+	// A server without range support sends the whole file.
 	if !strings.HasPrefix(answer.Header.Get("Content-Range"), fmt.Sprintf("bytes %d-", p.has)) {
 		if err := p.restart(); err != nil {
 			return err

@@ -17,7 +17,7 @@ import (
 // cache is one model's part of huggingface_hub's cache:
 //
 //	models--OWNER--NAME/refs/REVISION            the commit
-//	                    blobs/DIGEST             a file's content; DIGEST.gorun-HOST.incomplete while it arrives
+//	                    blobs/DIGEST             a file's content; DIGEST.gorun-HOST.incomplete during the download
 //	                    snapshots/COMMIT/FILE    a link to its blob
 //	                    .no_exist/COMMIT/FILE    the commit is known to lack the file
 //	.locks/models--OWNER--NAME/DIGEST.lock
@@ -41,17 +41,17 @@ func (c cache) path(parts ...string) string {
 
 func (c cache) snapshot(commit string) string { return c.path("snapshots", commit) }
 
-// draft returns the path that this host downloads a blob to. On Lustre, GPFS and some NFS mounts, flock
-// excludes only processes of the same host, so a draft is named after the host and the folder of its lock.
-func (c cache) draft(digest string) string {
-	host, _ := os.Hostname() // without a name, hosts share a draft, and the check of its size notices that
+// tempPath returns the path that this host downloads a blob to. On Lustre, GPFS and some NFS mounts, flock excludes
+// only processes of the same host, so the name is derived from the host and the lock's directory.
+func (c cache) tempPath(digest string) string {
+	host, _ := os.Hostname() // without a name, hosts share the file, which the size check detects
 	owner := sha256.Sum256([]byte(host + "\x00" + c.root))
 	return c.path("blobs", fmt.Sprintf("%s.gorun-%x.incomplete", digest, owner[:6]))
 }
 
-// removeDrafts removes all hosts' drafts of a blob that is complete.
-func (c cache) removeDrafts(digest string) {
-	entries, _ := os.ReadDir(c.path("blobs")) // a draft that stays only takes room
+// removeTemps removes all hosts' partial downloads of a complete blob.
+func (c cache) removeTemps(digest string) {
+	entries, _ := os.ReadDir(c.path("blobs")) // a leftover file only wastes space
 	for _, e := range entries {
 		if strings.HasPrefix(e.Name(), digest+".gorun-") {
 			os.Remove(c.path("blobs", e.Name()))
@@ -64,8 +64,7 @@ func exists(path string) bool {
 	return err == nil
 }
 
-// lookup returns the commit that the cache has for the revision, if any. The error says
-// what keeps it from being used.
+// lookup returns the cached commit for the revision, if any. The error explains why the cached model can't be used.
 func (c cache) lookup() (commit string, lacks error) {
 	commit = c.model.revision
 	if !isHex(commit, 40) {
@@ -86,8 +85,8 @@ func (c cache) lookup() (commit string, lacks error) {
 	return commit, set.Close()
 }
 
-// hasInputFiles reports whether the snapshot has what prepares the model's input, or the hub has
-// nothing of the kind. Python's from_pretrained fetches a model without its tokenizer.
+// hasInputFiles reports whether the snapshot has the model's tokenizer or image preprocessor, or the hub is known
+// to have no tokenizer. Python's from_pretrained downloads a model without its tokenizer.
 func (c cache) hasInputFiles(commit string) bool {
 	return exists(c.path("snapshots", commit, tokenizerFile)) || exists(c.path("snapshots", commit, imageConfig)) ||
 		exists(c.path(".no_exist", commit, tokenizerFile))
@@ -102,7 +101,7 @@ func (c cache) put(text string, parts ...string) error {
 	return disk.Replace(path, disk.Text(text))
 }
 
-// link gives a blob its name in a snapshot.
+// link adds a blob to a snapshot under the file's name.
 func (c cache) link(commit string, f remote) error {
 	path, blob := c.path("snapshots", commit, f.name), c.path("blobs", f.digest)
 	if err := os.MkdirAll(filepath.Dir(path), 0o777); err != nil {
@@ -123,14 +122,14 @@ func (c cache) link(commit string, f remote) error {
 	return nil
 }
 
-// stuck is how long a process may hold a lock while the model's blobs don't grow.
-const stuck = 15 * time.Minute
+// lockTimeout is how long a process may hold a lock while the model's blobs don't grow.
+const lockTimeout = 15 * time.Minute
 
-// lock waits for the lock of a name for as long as its holder makes progress.
+// lock acquires the named lock. It keeps waiting as long as the holder makes progress.
 func (c cache) lock(ctx context.Context, name string, p *progress) (unlock func(), err error) {
 	path := filepath.Join(c.root, ".locks", c.folder(), name+".lock")
 	if err := os.MkdirAll(filepath.Dir(path), 0o777); err != nil {
-		return nil, fmt.Errorf("%w: set HF_HOME to a folder that you can write", err)
+		return nil, fmt.Errorf("%w: set HF_HOME to a writable directory", err)
 	}
 	ctx, cancel := context.WithCancelCause(ctx)
 	defer cancel(nil)
@@ -142,15 +141,15 @@ func (c cache) lock(ctx context.Context, name string, p *progress) (unlock func(
 		}
 		if !told && time.Since(began) > interval {
 			told = true
-			p.say("waiting for another process that downloads it")
+			p.logf("waiting for another process to download it")
 		}
-		if time.Since(grown) > stuck {
-			cancel(fmt.Errorf("another process has held %s for %v without progress: end it", path, stuck))
+		if time.Since(grown) > lockTimeout {
+			cancel(fmt.Errorf("another process has held %s for %v without progress: stop that process", path, lockTimeout))
 		}
 	})
 }
 
-// bytes is the size of all blobs.
+// bytes returns the total size of the model's blobs.
 func (c cache) bytes() (n int64) {
 	entries, _ := os.ReadDir(c.path("blobs"))
 	for _, e := range entries {
@@ -159,7 +158,7 @@ func (c cache) bytes() (n int64) {
 	return n
 }
 
-// sizeOf is 0 for a file that doesn't exist.
+// sizeOf returns the size of a file, or 0 if it doesn't exist.
 func sizeOf(path string) int64 {
 	info, err := os.Stat(path)
 	if err != nil {

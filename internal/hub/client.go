@@ -14,21 +14,22 @@ import (
 	"time"
 )
 
-// client asks the hub.
+// client is an HTTP client for the hub.
 type client struct {
 	settings
 	http *http.Client
-	say  func(format string, args ...any)
+	logf func(format string, args ...any)
 }
 
 func newClient(s settings, say func(format string, args ...any)) *client {
 	transport := &http.Transport{Proxy: http.ProxyFromEnvironment, DisableCompression: true}
-	return &client{settings: s, say: say, http: &http.Client{Transport: transport, CheckRedirect: func(next *http.Request, via []*http.Request) error {
+	return &client{settings: s, logf: say, http: &http.Client{Transport: transport, CheckRedirect: func(next *http.Request, via []*http.Request) error {
 		// net/http would pass the token on to subdomains and to other ports.
 		if next.URL.Scheme != s.endpoint.Scheme || next.URL.Host != s.endpoint.Host {
 			next.Header.Del("Authorization")
 		}
-		// The hub describes a large file in its redirect. The store behind it has other digests.
+		// The hub's redirect describes a large file. The storage backend that it points to reports different
+		// digests.
 		if h := next.Response.Header; next.Method == http.MethodHead && h.Get("X-Linked-Etag") != "" && h.Get("X-Linked-Size") != "" {
 			return http.ErrUseLastResponse
 		}
@@ -39,18 +40,18 @@ func newClient(s settings, say func(format string, args ...any)) *client {
 	}}}
 }
 
-// transient is a failure that another attempt may not meet.
+// transient is an error after which a retry may succeed.
 type transient struct {
 	error
-	wait     time.Duration // that the hub asks for
+	wait     time.Duration // the delay that the hub requested
 	limited  bool          // the hub's rate limit was reached
-	advanced bool          // the attempt got further than all before it
+	advanced bool          // the attempt got further than all earlier attempts
 }
 
-// errFails means that all attempts have failed.
-var errFails = errors.New("the hub fails")
+// errUnavailable means that all attempts have failed.
+var errUnavailable = errors.New("the hub is unavailable")
 
-// retry calls attempt until it succeeds, fails for good, or has failed too often in a row.
+// retry calls attempt until it succeeds, fails permanently, or fails too many times in a row.
 func (c *client) retry(ctx context.Context, attempt func() error) error {
 	var waited time.Duration // at the hub's request
 	for failures := 1; ; failures++ {
@@ -68,9 +69,9 @@ func (c *client) retry(ctx context.Context, attempt func() error) error {
 		case t.limited && (failures >= c.attempts || waited > longestLimit):
 			return fmt.Errorf("%w at %s: %s", ErrRateLimit, c.endpoint.Host, c.higherLimit())
 		case failures >= c.attempts:
-			return fmt.Errorf("%w (%s: %w): try again, or check the network, HTTPS_PROXY and HF_ENDPOINT", errFails, c.endpoint.Host, t.error)
+			return fmt.Errorf("%w (%s: %w): try again, or check the network, HTTPS_PROXY and HF_ENDPOINT", errUnavailable, c.endpoint.Host, t.error)
 		case t.limited && t.wait > interval:
-			c.say("%v: waiting %v; %s", ErrRateLimit, t.wait, c.higherLimit())
+			c.logf("%v: waiting %v; %s", ErrRateLimit, t.wait, c.higherLimit())
 		}
 		select {
 		case <-ctx.Done():
@@ -80,12 +81,12 @@ func (c *client) retry(ctx context.Context, attempt func() error) error {
 	}
 }
 
-// ask makes one request, for the bytes from an offset on, and hands the answer to use.
-// The request ends when the hub has been silent for too long.
-func (c *client) ask(ctx context.Context, method, path string, from int64, use func(*http.Response) error) error {
+// doRequest makes one request for the bytes from the given offset, and passes the response to use. It cancels the
+// request if the hub sends nothing for c.stall.
+func (c *client) doRequest(ctx context.Context, method, path string, from int64, use func(*http.Response) error) error {
 	ctx, cancel := context.WithCancelCause(ctx)
 	defer cancel(nil)
-	silence := time.AfterFunc(c.stall, func() { cancel(fmt.Errorf("silent for %v", c.stall)) })
+	silence := time.AfterFunc(c.stall, func() { cancel(fmt.Errorf("no response for %v", c.stall)) })
 	defer silence.Stop()
 	request, err := http.NewRequestWithContext(ctx, method, c.endpoint.String()+path, nil)
 	if err != nil {
@@ -105,13 +106,13 @@ func (c *client) ask(ctx context.Context, method, path string, from int64, use f
 	}
 	defer answer.Body.Close()
 	if answer.StatusCode >= 400 {
-		return c.refusal(answer)
+		return c.statusError(answer)
 	}
-	answer.Body = watched{answer.Body, ctx, silence, c.stall}
+	answer.Body = timeoutBody{answer.Body, ctx, silence, c.stall}
 	return use(answer)
 }
 
-// withoutAddress drops the address from an error, because a signed one is a secret.
+// withoutAddress removes the URL from an error, because a signed URL is a secret.
 func withoutAddress(err error) error {
 	if u := (*url.Error)(nil); errors.As(err, &u) {
 		return u.Err
@@ -119,15 +120,15 @@ func withoutAddress(err error) error {
 	return err
 }
 
-// watched is a body whose reads are bounded by a timer, and whose failures are transient.
-type watched struct {
+// timeoutBody is a response body whose reads have a timeout, and whose errors are transient.
+type timeoutBody struct {
 	io.ReadCloser
 	ctx     context.Context
 	silence *time.Timer
 	stall   time.Duration
 }
 
-func (w watched) Read(p []byte) (int, error) {
+func (w timeoutBody) Read(p []byte) (int, error) {
 	w.silence.Reset(w.stall)
 	n, err := w.ReadCloser.Read(p)
 	w.silence.Stop()
@@ -137,12 +138,12 @@ func (w watched) Read(p []byte) (int, error) {
 	return n, err
 }
 
-// refusal says what a status of 400 or more means for the user.
-func (c *client) refusal(answer *http.Response) error {
+// statusError converts an HTTP status of 400 or more to an error for the user.
+func (c *client) statusError(answer *http.Response) error {
 	status := fmt.Sprintf("%d %s", answer.StatusCode, http.StatusText(answer.StatusCode))
 	remedy := "set HF_TOKEN"
 	if c.token != "" {
-		remedy = "check that your token may read it and has not expired (hf auth login renews it)"
+		remedy = "check that your token has read access and has not expired (hf auth login renews it)"
 	}
 	switch code, n := answer.Header.Get("X-Error-Code"), answer.StatusCode; {
 	case n == http.StatusTooManyRequests:
@@ -152,16 +153,16 @@ func (c *client) refusal(answer *http.Response) error {
 	case code == "GatedRepo":
 		return fmt.Errorf("it is gated: accept its terms on its page at %s, and %s", c.endpoint.Host, remedy)
 	case code == "RevisionNotFound":
-		return errors.New("the hub has no such revision: after @ comes a branch, a tag or a commit")
+		return errors.New("the hub has no such revision: @ must be followed by a branch, a tag or a commit")
 	case code == "EntryNotFound":
-		return errors.New("the hub lacks the file: tell the model's owner")
+		return errors.New("the file is missing on the hub: contact the model's owner")
 	case n == http.StatusUnauthorized || n == http.StatusForbidden || n == http.StatusNotFound:
-		return fmt.Errorf("there is no such folder, and %s answers %s: check the name; if the model is private, %s", c.endpoint.Host, status, remedy)
+		return fmt.Errorf("there is no such directory, and %s returned %s: check the name; if the model is private, %s", c.endpoint.Host, status, remedy)
 	}
-	return fmt.Errorf("%s answers %s: check HF_ENDPOINT", c.endpoint.Host, status)
+	return fmt.Errorf("%s returned %s: check HF_ENDPOINT", c.endpoint.Host, status)
 }
 
-// list returns the commit that a revision stands for, and the names of its files.
+// list returns the commit that a revision resolves to, and the names of its files.
 func (c *client) list(ctx context.Context, m model) (commit string, names []string, err error) {
 	var info struct {
 		Commit string `json:"sha"`
@@ -170,10 +171,10 @@ func (c *client) list(ctx context.Context, m model) (commit string, names []stri
 		} `json:"siblings"`
 	}
 	err = c.retry(ctx, func() error {
-		return c.ask(ctx, http.MethodGet, "/api/models/"+m.id+"/revision/"+url.PathEscape(m.revision), 0, func(answer *http.Response) error {
+		return c.doRequest(ctx, http.MethodGet, "/api/models/"+m.id+"/revision/"+url.PathEscape(m.revision), 0, func(answer *http.Response) error {
 			text, err := io.ReadAll(io.LimitReader(answer.Body, 32<<20))
 			if err == nil && (json.Unmarshal(text, &info) != nil || !isHex(info.Commit, 40)) {
-				return fmt.Errorf("%s does not answer as a hub does: check HF_ENDPOINT and HTTPS_PROXY", c.endpoint.Host)
+				return fmt.Errorf("%s did not return a valid hub response: check HF_ENDPOINT and HTTPS_PROXY", c.endpoint.Host)
 			}
 			return err
 		})
@@ -191,16 +192,16 @@ type remote struct {
 	size       int64
 }
 
-// describe asks for a file's size and digest.
+// describe requests a file's size and digest.
 func (c *client) describe(ctx context.Context, id, commit, name string) (remote, error) {
 	f := remote{name: name, path: (&url.URL{Path: "/" + id + "/resolve/" + commit + "/" + name}).EscapedPath()}
 	err := c.retry(ctx, func() error {
-		return c.ask(ctx, http.MethodHead, f.path, 0, func(answer *http.Response) (err error) {
+		return c.doRequest(ctx, http.MethodHead, f.path, 0, func(answer *http.Response) (err error) {
 			h := answer.Header
 			f.digest = strings.Trim(strings.TrimPrefix(cmp.Or(h.Get("X-Linked-Etag"), h.Get("Etag")), "W/"), `"`)
 			f.size, err = strconv.ParseInt(cmp.Or(h.Get("X-Linked-Size"), h.Get("Content-Length")), 10, 50)
 			if err != nil || f.size < 0 || !isHex(f.digest, 40) && !isHex(f.digest, 64) {
-				return fmt.Errorf("%s tells no size and digest: check HF_ENDPOINT and HTTPS_PROXY", c.endpoint.Host)
+				return fmt.Errorf("%s returned no size or checksum: check HF_ENDPOINT and HTTPS_PROXY", c.endpoint.Host)
 			}
 			return nil
 		})

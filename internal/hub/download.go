@@ -13,18 +13,18 @@ import (
 	"github.com/gorun-ml/gorun/internal/weights"
 )
 
-// inputFiles say how a model is prompted and its input prepared. The two that hasInputFiles
-// looks for come last, so that the others are there when they are.
+// inputFiles lists the files for prompting a model and preprocessing its input. The two that hasInputFiles checks
+// are downloaded last, so their presence implies that the rest is complete.
 var inputFiles = []string{
 	"generation_config.json", "tokenizer_config.json", "special_tokens_map.json", "added_tokens.json",
 	"chat_template.jinja", "chat_template.json", "vocab.json", "vocab.txt", "merges.txt", "tokenizer.model",
 	imageConfig, tokenizerFile,
 }
 
-// parallel is how many files are described at once.
+// parallel is the number of concurrent metadata requests.
 const parallel = 4
 
-// download brings one revision of a model into the cache.
+// download downloads one revision of a model into the cache.
 type download struct {
 	cache    cache
 	client   *client
@@ -34,8 +34,8 @@ type download struct {
 	listed   []string // the files of the commit
 }
 
-// run returns the commit. It fetches the weights last and then records the revision, so that
-// a process that reads the cache without the lock never takes a part for the whole.
+// run downloads the model and returns its commit. It fetches the weights last and then records the revision, so a
+// process that reads the cache without the lock never mistakes a partial download for a complete one.
 func (d *download) run(ctx context.Context) (string, error) {
 	unlock, err := d.cache.lock(ctx, "gorun", &d.progress)
 	if err != nil {
@@ -50,8 +50,8 @@ func (d *download) run(ctx context.Context) (string, error) {
 		m.revision = had
 	}
 	d.commit, d.listed, err = d.client.list(ctx, m)
-	if errors.Is(err, errFails) && had == "" { // the name may be a mistyped folder's
-		return "", fmt.Errorf("there is no such folder, and %w", err)
+	if errors.Is(err, errUnavailable) && had == "" { // the name may be a mistyped directory
+		return "", fmt.Errorf("there is no such directory, and %w", err)
 	} else if err != nil {
 		return "", err
 	}
@@ -74,7 +74,7 @@ func (d *download) model(ctx context.Context) error {
 		return weights.Absent("the hub's repository", d.listed)
 	}
 	if !d.has(configFile) && !d.has(adapterConfig) {
-		return fmt.Errorf("it has no %s: name a model that transformers can load", configFile)
+		return fmt.Errorf("it has no %s: specify a model that transformers can load", configFile)
 	}
 	if err := d.optional(ctx, configFile, adapterConfig); err != nil {
 		return err
@@ -107,7 +107,7 @@ func (d *download) model(ctx context.Context) error {
 	return d.fetch(ctx, shards)
 }
 
-// optional fetches those files that the commit has, and records that it lacks the others.
+// optional fetches each named file that the commit has, and records the rest as missing.
 func (d *download) optional(ctx context.Context, names ...string) error {
 	if err := d.fetch(ctx, slices.DeleteFunc(slices.Clone(names), func(name string) bool { return !d.has(name) })); err != nil {
 		return err
@@ -122,7 +122,7 @@ func (d *download) optional(ctx context.Context, names ...string) error {
 	return nil
 }
 
-// fetch brings files into the snapshot in their order, if the disk has room for all.
+// fetch downloads files into the snapshot in order, after checking that the disk has space for all of them.
 func (d *download) fetch(ctx context.Context, names []string) error {
 	files := make([]remote, len(names))
 	group, asking := errgroup.WithContext(ctx)
@@ -141,14 +141,14 @@ func (d *download) fetch(ctx context.Context, names []string) error {
 	var missing int64
 	for _, f := range files {
 		if blob := d.cache.path("blobs", f.digest); sizeOf(blob) != f.size {
-			missing += max(0, f.size-sizeOf(d.cache.draft(f.digest)))
+			missing += max(0, f.size-sizeOf(d.cache.tempPath(f.digest)))
 		}
 	}
 	if err := os.MkdirAll(d.cache.path("blobs"), 0o777); err != nil {
 		return err
 	}
 	if err := disk.Room(d.cache.root, missing); err != nil {
-		return fmt.Errorf("%w: make room, or set HF_HOME to a folder on another disk", err)
+		return fmt.Errorf("%w: free some space, or set HF_HOME to a directory on another disk", err)
 	}
 	d.progress.begin(missing)
 	for _, f := range files {

@@ -92,7 +92,7 @@ func TestShardsAndAdapters(t *testing.T) {
 	h.files[weights.IndexFile] = []byte(`{"weight_map":{"a":"a.safetensors","b":"b.safetensors"}}`)
 	h.files["a.safetensors"] = safetensors(t, "a")
 	_, err := h.find("me/tiny")
-	wantError(t, err, "b.safetensors: the hub lacks the file")
+	wantError(t, err, "b.safetensors: the file is missing on the hub")
 	h.files["b.safetensors"] = safetensors(t, "b")
 	h.whole("me/tiny", first)
 
@@ -201,7 +201,7 @@ func TestIncompleteCache(t *testing.T) {
 	must(t, os.Truncate(h.cached("blobs", h.digest(weights.ModelFile)), 999))
 	h.env["HF_HUB_OFFLINE"] = "true"
 	_, err := h.find("me/tiny")
-	wantError(t, err, "cut off")
+	wantError(t, err, "truncated")
 	h.env["HF_HUB_OFFLINE"] = "0"
 	h.whole("me/tiny", first)
 
@@ -223,28 +223,28 @@ func TestFailures(t *testing.T) {
 		"it is gated": func(_ *testHub, w http.ResponseWriter, r *http.Request) bool {
 			return r.Method == http.MethodHead && refuse(w, 403, "GatedRepo")
 		},
-		"no such folder, and the hub fails": func(_ *testHub, w http.ResponseWriter, _ *http.Request) bool { return refuse(w, 502, "") },
+		"no such directory, and the hub is unavailable": func(_ *testHub, w http.ResponseWriter, _ *http.Request) bool { return refuse(w, 502, "") },
 		"EOF): try again": func(_ *testHub, _ http.ResponseWriter, r *http.Request) bool {
 			if inStore(r) {
 				panic(http.ErrAbortHandler)
 			}
 			return false
 		},
-		"does not answer as a hub does": func(_ *testHub, w http.ResponseWriter, _ *http.Request) bool {
+		"did not return a valid hub response": func(_ *testHub, w http.ResponseWriter, _ *http.Request) bool {
 			io.WriteString(w, "<html>Sign in</html>")
 			return true
 		},
-		"tells no size and digest": func(_ *testHub, w http.ResponseWriter, r *http.Request) bool {
+		"returned no size or checksum": func(_ *testHub, w http.ResponseWriter, r *http.Request) bool {
 			w.Header().Set("X-Linked-Etag", "../../elsewhere")
 			return false
 		},
-		"doesn't have the digest": func(h *testHub, w http.ResponseWriter, r *http.Request) bool {
+		"doesn't match the hub's checksum": func(h *testHub, w http.ResponseWriter, r *http.Request) bool {
 			if inStore(r) {
 				w.Write(make([]byte, len(h.files[weights.ModelFile])))
 			}
 			return inStore(r)
 		},
-		"make room, or set HF_HOME": func(_ *testHub, w http.ResponseWriter, _ *http.Request) bool {
+		"free some space, or set HF_HOME": func(_ *testHub, w http.ResponseWriter, _ *http.Request) bool {
 			w.Header().Set("X-Linked-Size", "500000000000000")
 			return false
 		},
@@ -271,7 +271,7 @@ func TestSilenceAndCancellation(t *testing.T) {
 			return true
 		}
 		_, err := h.find("me/tiny")
-		wantError(t, err, "silent for 10ms")
+		wantError(t, err, "no response for 10ms")
 	}
 	h := newHub(t)
 	ctx, cancel := context.WithCancelCause(t.Context())
@@ -288,9 +288,9 @@ func TestRefusalsBeforeWeights(t *testing.T) {
 	h := newHub(t)
 	o := Options{Getenv: h.getenv, Check: func(config []byte) error { return fmt.Errorf("unknown: %s", config) }}
 	for name, want := range map[string]string{
-		"": "no model is named", "hub.go": "is a file", "./models/mine": "no such folder", "a/b/c": "no such folder",
+		"": "no model specified", "hub.go": "is a file", "./models/mine": "no such directory", "a/b/c": "no such directory",
 		"me/tiny@../x": "OWNER/NAME", "me--tiny": "OWNER/NAME", "me/tiny@": "OWNER/NAME",
-		"models/mien": "no such folder, and 127.0.0.1", "me/tiny@v9": "no such revision", "me/tiny": `unknown: {"model_type"`,
+		"models/mien": "no such directory, and 127.0.0.1", "me/tiny@v9": "no such revision", "me/tiny": `unknown: {"model_type"`,
 	} {
 		_, err := Find(t.Context(), name, o)
 		wantError(t, err, want)
@@ -334,7 +334,7 @@ func TestProgressAndAStuckHolder(t *testing.T) {
 		want := `me/tiny: downloading 100 MB
 me/tiny: 60 MB of 100 MB, 20 MB/s, 2s left
 me/tiny: downloaded in 5s
-me/tiny: waiting for another process that downloads it
+me/tiny: waiting for another process to download it
 `
 		if out.String() != want {
 			t.Errorf("got\n%swant\n%s", &out, want)

@@ -8,14 +8,14 @@ import (
 	"time"
 )
 
-// ErrRateLimit means that the hub kept refusing requests because there were too many. A later attempt may succeed.
+// ErrRateLimit means that the hub kept rejecting requests because of its rate limit. A later attempt may succeed.
 var ErrRateLimit = errors.New("the hub's rate limit is reached")
 
-// longestLimit is how long a request waits for the rate limit in total: two of the hub's five-minute windows.
-// It is shorter than stuck, so that the ranks that wait for this one don't give up first.
+// longestLimit is the total time that a request waits for the rate limit, which covers two of the hub's five-minute
+// windows. It is shorter than lockTimeout, so that the ranks waiting for this rank don't give up first.
 const longestLimit = 11 * time.Minute
 
-// higherLimit tells the user how to avoid the rate limit.
+// higherLimit returns advice on how to avoid the rate limit.
 func (c *client) higherLimit() string {
 	if c.token == "" {
 		return "set HF_TOKEN for a higher limit"
@@ -23,7 +23,7 @@ func (c *client) higherLimit() string {
 	return "let hosts share one HF_HOME, or download the model beforehand"
 }
 
-// retryAfter returns the wait that Retry-After asks for, in seconds or as a date.
+// retryAfter returns the delay in the Retry-After header, which holds either seconds or a date.
 func retryAfter(h http.Header, now time.Time) time.Duration {
 	if at, err := http.ParseTime(h.Get("Retry-After")); err == nil {
 		return max(at.Sub(now), 0)

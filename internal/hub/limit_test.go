@@ -36,7 +36,7 @@ func TestRateLimitIsWaitedFor(t *testing.T) {
 				if attempts > c.refusals {
 					return nil
 				}
-				return client.refusal(answer)
+				return client.statusError(answer)
 			})
 			if waited := time.Since(began); waited != c.want || (err == nil) != c.succeeds || err != nil && !errors.Is(err, ErrRateLimit) {
 				t.Errorf("%s: waited %v with error %v, want %v", c.value, waited, err, c.want)

@@ -88,7 +88,7 @@ func (h *testHub) cached(parts ...string) string {
 }
 
 func (h *testHub) draft(name string) string {
-	return cache{filepath.Join(h.env["HF_HOME"], "hub"), model{id: "me/tiny"}}.draft(h.digest(name))
+	return cache{filepath.Join(h.env["HF_HOME"], "hub"), model{id: "me/tiny"}}.tempPath(h.digest(name))
 }
 
 func (h *testHub) digest(name string) string {

@@ -13,22 +13,22 @@ import (
 	"time"
 )
 
-// settings are what the environment says, with huggingface_hub's defaults.
+// settings holds the configuration from the environment, with the defaults of huggingface_hub.
 type settings struct {
 	cache    string
 	endpoint *url.URL
 	token    string
 	offline  bool
 	stall    time.Duration // the longest wait for the hub's next byte
-	attempts int           // of a request that makes no progress
-	pause    time.Duration // before the second attempt; it doubles
+	attempts int           // maximum attempts for a request that makes no progress
+	pause    time.Duration // delay before the first retry; it doubles each time
 }
 
 func readSettings(getenv func(string) string) (settings, error) {
 	if getenv == nil {
 		getenv = func(string) string { return "" }
 	}
-	user, _ := os.UserHomeDir() // without a home, the cache is in the working folder
+	user, _ := os.UserHomeDir() // without a home directory, the cache is in the working directory
 	path := func(variable string) string {
 		if rest, ok := strings.CutPrefix(getenv(variable), "~/"); ok {
 			return filepath.Join(user, rest)
@@ -53,7 +53,7 @@ func readSettings(getenv func(string) string) (settings, error) {
 	s.endpoint, err = url.Parse(strings.TrimRight(cmp.Or(getenv("HF_ENDPOINT"), "https://huggingface.co"), "/"))
 	if err != nil || s.endpoint.Host == "" || s.endpoint.Scheme != "http" && s.endpoint.Scheme != "https" {
 		// The value isn't shown, because it may hold a password.
-		return s, errors.New("HF_ENDPOINT is not an address: write it as https://HOST")
+		return s, errors.New("HF_ENDPOINT is not a valid URL: write it as https://HOST")
 	}
 	if text := getenv("HF_HUB_DOWNLOAD_TIMEOUT"); text != "" {
 		seconds, err := strconv.ParseFloat(text, 64)

@@ -1,7 +1,7 @@
-// Package settings accounts for every key in the JSON files of a pretrained model.
+// Package settings classifies every key in the JSON files of a pretrained model, so that none is silently ignored.
 //
-// A key is honoured if the struct that the file is decoded into has a field for it. [Rules] list
-// the keys that are harmless, and those that are not supported. Any other key is unknown.
+// A key is supported if the struct that the file is decoded into has a field for it. [Rules] list the keys that are
+// harmless and the keys that are unsupported. Any other key is unknown.
 package settings
 
 import (
@@ -15,7 +15,7 @@ import (
 
 // Rules classify keys by name, at any depth of a file.
 type Rules struct {
-	// Harmless are the keys that never change a result, separated by white space.
+	// Harmless lists the keys that never change a result, separated by white space.
 	Harmless string
 	// Unsupported maps each key that is not implemented to a JSON list of the values at which it
 	// has no effect. null never has an effect.
@@ -35,7 +35,7 @@ func (r Rules) Keys() string {
 	return r.Harmless + " " + strings.Join(slices.Sorted(maps.Keys(r.Unsupported)), " ")
 }
 
-// Findings are the keys of a file that are neither honoured nor harmless.
+// Findings lists the keys of a file that are neither supported nor harmless.
 type Findings struct {
 	Unknown     []string // paths, such as rope_parameters.beta
 	Unsupported []string // phrases, such as "num_beams is 4"
@@ -79,7 +79,7 @@ func (c *checker) object(prefix string, text []byte, fields map[string]reflect.T
 		neutral, unsupported := c.unsupported[key]
 		switch field := fields[strings.ToLower(key)]; {
 		case unsupported:
-			if value, ok := among(object[key], neutral); !ok {
+			if value, ok := inList(object[key], neutral); !ok {
 				c.Unsupported = append(c.Unsupported, fmt.Sprintf("%s%s is %.60s", prefix, key, value))
 			}
 		case field != nil:
@@ -141,12 +141,12 @@ func fieldsOf(t reflect.Type) map[string]reflect.Type {
 	return fields
 }
 
-// among reports whether a JSON value is null or in a JSON list. It also returns the value on one line.
-func among(text []byte, list string) (line []byte, ok bool) {
+// inList reports whether a JSON value is null or in a JSON list. It also returns the value on one line.
+func inList(text []byte, list string) (line []byte, ok bool) {
 	var value any
 	var values []any
 	if err := json.Unmarshal([]byte(list), &values); err != nil {
-		panic(fmt.Sprintf("settings: the rule %q is no JSON list", list))
+		panic(fmt.Sprintf("settings: the rule %q is not a JSON list", list))
 	}
 	if json.Unmarshal(text, &value) != nil { // a number beyond float64
 		return []byte("out of range"), false

@@ -6,16 +6,17 @@ import (
 	"unicode"
 )
 
-// Warning collects what is ignored in a model's files, to report it in one line. The zero value is empty.
+// A Warning collects the ignored settings and tensors of a model, so that they can be reported in one line. The
+// zero value is empty.
 type Warning struct{ parts []string }
 
-// Add notes the findings of a file, if there are any.
+// Add records the findings of a file, if there are any.
 func (w *Warning) Add(file string, f Findings) {
 	w.List("unknown settings in "+file, f.Unknown)
 	w.List("unsupported settings in "+file, f.Unsupported)
 }
 
-// List notes some ignored things of one kind, if there are any.
+// List records the names of ignored items of one kind, if there are any.
 func (w *Warning) List(kind string, names []string) {
 	if len(names) > 0 {
 		w.parts = append(w.parts, kind+": "+Some(names))
@@ -35,7 +36,7 @@ func (w *Warning) line(subject string) string {
 	}, fmt.Sprintf("warning: %s: ignoring %s", subject, strings.Join(w.parts, "; ")))
 }
 
-// Some joins names for a message, and counts those that would make it too long.
+// Some joins names for a message. If the list gets too long, it ends with a count of the omitted names.
 func Some(names []string) string {
 	const mostBytes = 600
 	list := ""

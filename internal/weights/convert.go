@@ -18,20 +18,21 @@ import (
 )
 
 const (
-	// Up to this many converted bytes stay in each rank's memory, and need no cache folder.
+	// smallCopy is the size up to which converted tensors stay in each rank's memory instead of a cache file.
 	smallCopy = 1 << 20
-	// A converted copy that nobody has opened for this long is removed when another is written.
-	unused = 30 * 24 * time.Hour
-	// A process that converts for longer than this is taken to be stuck.
-	patience = 30 * time.Minute
+	// evictAfter is how long a converted copy may go unopened before writing another copy removes it.
+	evictAfter = 30 * 24 * time.Hour
+	// lockTimeout is how long to wait for another process that is converting or writing weights.
+	lockTimeout = 30 * time.Minute
 )
 
-// As returns the set with its matrices in type t, which is Float32 or BFloat16, and all other
-// floating-point tensors in float32. A matrix has two dimensions, of which the last is even.
-// These tensors are aligned for float32. Integers stay as they are stored.
+// As returns the set with its matrices in type t, which must be Float32 or BFloat16, and all other floating-point
+// tensors in float32. A matrix is a two-dimensional tensor whose last dimension is even. The floating-point tensors
+// are aligned for float32. Integer tensors are unchanged.
 //
-// Tensors that already are so stay in their file. The others are written once to a file in
-// cacheDir, which all ranks of a host map. An empty cacheDir is gorun/weights in the user's cache.
+// Tensors that already have the right type and alignment stay mapped from their file. The rest are written once to
+// a file in cacheDir, which all ranks of a host map. An empty cacheDir means gorun/weights in the user's cache
+// directory.
 func (s *Set) As(t kernels.Type, cacheDir string) (*Set, error) {
 	if t != kernels.Float32 && t != kernels.BFloat16 {
 		return nil, fmt.Errorf("weights can be float32 or bfloat16, not %s", t)
@@ -64,7 +65,7 @@ func (s *Set) As(t kernels.Type, cacheDir string) (*Set, error) {
 	}
 	f, err := cached(filepath.Join(cacheDir, digest+"."+t.String()+".safetensors"), changed, size)
 	if err != nil {
-		return nil, fmt.Errorf("keeping the weights in %s: %w: make room there, or set XDG_CACHE_HOME to another folder", t, err)
+		return nil, fmt.Errorf("caching the weights as %s: %w: free some space, or set XDG_CACHE_HOME to another directory", t, err)
 	}
 	out.owned = []*file{f}
 	for _, p := range f.places {
@@ -107,7 +108,7 @@ func cached(path string, tensors []pending, size int64) (*file, error) {
 	if err := os.MkdirAll(dir, 0o700); err != nil {
 		return nil, err
 	}
-	ctx, cancel := context.WithTimeoutCause(context.Background(), patience, fmt.Errorf("another process has locked %s for %v", dir, patience))
+	ctx, cancel := context.WithTimeoutCause(context.Background(), lockTimeout, fmt.Errorf("another process has locked %s for %v", dir, lockTimeout))
 	defer cancel()
 	unlock, err := disk.Lock(ctx, dir, nil)
 	if err != nil {
@@ -127,7 +128,7 @@ func cached(path string, tensors []pending, size int64) (*file, error) {
 	return openFile(path)
 }
 
-// openCopy returns nil unless the file is whole and has just these tensors.
+// openCopy returns nil unless the file is complete and has exactly these tensors.
 func openCopy(path string, tensors []pending) *file {
 	f, err := openFile(path)
 	if err != nil {
@@ -140,19 +141,19 @@ func openCopy(path string, tensors []pending) *file {
 		return nil
 	}
 	if now := time.Now(); now.Sub(f.info.ModTime()) > time.Hour {
-		_ = os.Chtimes(path, now, now) // a cache that can't be written evicts nothing either
+		_ = os.Chtimes(path, now, now) // a read-only cache evicts nothing, so failure is harmless
 	}
 	return f
 }
 
-// evict removes drafts and unused copies. A process that has mapped one keeps its pages.
+// evict removes temporary files and unused copies. A process that has mapped a removed copy can still read it.
 func evict(dir string) {
 	disk.Sweep(dir, "")
 	entries, _ := os.ReadDir(dir)
 	for _, e := range entries {
 		digest, _, _ := strings.Cut(e.Name(), ".")
 		ours := isDigest(digest) && strings.HasSuffix(e.Name(), ".safetensors")
-		if info, err := e.Info(); ours && err == nil && time.Since(info.ModTime()) > unused {
+		if info, err := e.Info(); ours && err == nil && time.Since(info.ModTime()) > evictAfter {
 			os.Remove(filepath.Join(dir, e.Name()))
 		}
 	}

@@ -13,16 +13,18 @@ import (
 )
 
 const (
-	// A file this small is hashed in milliseconds, and its digest is not remembered.
+	// A file below this size is hashed in milliseconds, so its digest is not cached.
 	smallFile = 4 << 20
-	// A file this young could change again within the same tick of its file system's clock.
+	// A file this recent could change again without a new modification time, so its digest is not cached.
 	youngFile = 2 * time.Second
 )
 
-// Digest names the model's content, wherever its files are: the SHA-256 of its file in
-// hexadecimal, or that of the digests of its files. A set that As returned has its origin's.
+// Digest returns a checksum of the model's contents that does not depend on its location. It is the hexadecimal
+// SHA-256 of the file or, for several files, of their digests. A set returned by As has the digest of the original
+// set.
 //
-// A file is hashed once: its digest is remembered in the user's cache folder, by path, size and time of change.
+// Each file is hashed only once. Its digest is stored in the user's cache directory, keyed by path, size and
+// modification time.
 func (s *Set) Digest() (string, error) {
 	sums := make([]string, len(s.sources))
 	for i, f := range s.sources {
@@ -37,8 +39,8 @@ func (s *Set) Digest() (string, error) {
 	return hashOf(strings.Join(sums, "\n")), nil
 }
 
-// Verify refuses files of the hub's cache that have changed since their download. There a file's name is
-// its digest.
+// Verify returns an error if a file in the hub's cache has changed since it was downloaded. In that cache, a file's
+// name is its digest.
 func (s *Set) Verify() error {
 	for _, f := range s.sources {
 		path, err := filepath.EvalSymlinks(f.Name())
@@ -50,7 +52,7 @@ func (s *Set) Verify() error {
 			return err
 		}
 		if sum != filepath.Base(path) {
-			return fmt.Errorf("%s is damaged, because its digest is %.12s: remove it, and it is downloaded again", path, sum)
+			return fmt.Errorf("%s is damaged (its checksum is %.12s): remove it to download it again", path, sum)
 		}
 	}
 	return nil
@@ -76,7 +78,7 @@ func (f *file) digest() (string, error) {
 	}
 	sum, err := f.hash()
 	if err == nil && os.MkdirAll(filepath.Dir(note), 0o700) == nil {
-		_ = disk.Replace(note, disk.Text(stamp+sum)) // without the note, the next start hashes again
+		_ = disk.Replace(note, disk.Text(stamp+sum)) // on failure, the next start hashes the file again
 	}
 	return sum, err
 }
@@ -93,7 +95,7 @@ func hashOf(s string) string { return fmt.Sprintf("%x", sha256.Sum256([]byte(s))
 
 func isDigest(s string) bool { return len(s) == 64 && strings.Trim(s, "0123456789abcdef") == "" }
 
-// defaultCache is where digests and converted copies are kept.
+// defaultCache returns the directory for digests and converted copies.
 func defaultCache() string {
 	dir, err := os.UserCacheDir()
 	if err != nil { // a service may have no home

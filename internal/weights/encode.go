@@ -11,10 +11,10 @@ import (
 	"github.com/gorun-ml/gorun/worker/checkpoint"
 )
 
-// piece is the most bytes that are read or converted at a time.
+// piece is the maximum number of bytes that are read or converted at a time.
 const piece = 1 << 20
 
-// pending is a tensor whose data is made when its turn in the file comes.
+// pending is a tensor whose data is produced only when it is written.
 type pending struct {
 	checkpoint.Place
 	write func(*encoder) error
@@ -30,8 +30,8 @@ func (p pending) elements() int {
 
 func (p pending) bytes() int64 { return int64(p.elements()) * int64(p.Type.Size()) }
 
-// inFileOrder puts the tensors first whose sizes are multiples of a cache line, then of half a
-// line, and so on. The format allows no gaps, and this order aligns every tensor without them.
+// inFileOrder sorts tensors so that sizes that are multiples of a cache line come first, then multiples of half a
+// line, and so on. The format allows no gaps, and this order aligns every tensor without padding.
 func inFileOrder(tensors []pending) []pending {
 	alignment := func(p pending) int { return bits.TrailingZeros64(uint64(p.bytes()) | 64) }
 	return slices.SortedStableFunc(slices.Values(tensors), func(a, b pending) int {
@@ -65,13 +65,13 @@ func encode(tensors []pending) func(io.Writer) error {
 	}
 }
 
-// encoder writes numbers, and converts them piece by piece.
+// encoder writes tensor elements, and converts their type in chunks.
 type encoder struct {
 	w       io.Writer
 	in, out []byte
 }
 
-// copy reads n numbers of type from, and writes them in type to.
+// copy reads n elements of type from, and writes them as type to.
 func (e *encoder) copy(to, from kernels.Type, r io.ReaderAt, n int) error {
 	if e.in == nil {
 		e.in, e.out = alignedBytes(piece), alignedBytes(piece)

@@ -21,7 +21,7 @@ const (
 // index is the content of IndexFile.
 type index struct {
 	Metadata map[string]any    `json:"metadata"`
-	Files    map[string]string `json:"weight_map"` // by the names of tensors
+	Files    map[string]string `json:"weight_map"` // by tensor name
 }
 
 func readIndex(path string) (index, error) {
@@ -31,14 +31,14 @@ func readIndex(path string) (index, error) {
 		return x, err
 	}
 	if err := json.Unmarshal(text, &x); err != nil {
-		return x, fmt.Errorf("%s is cut off or damaged (%w): download or copy it again", path, err)
+		return x, fmt.Errorf("%s is truncated or damaged (%w): download or copy it again", path, err)
 	}
 	if len(x.Files) == 0 {
 		return x, fmt.Errorf("%s has no weight_map: download or copy it again", path)
 	}
 	for _, name := range x.Files {
 		if !filepath.IsLocal(name) || filepath.Ext(name) != ".safetensors" {
-			return x, fmt.Errorf("%s names %q, which is no safetensors file of its folder: mend the index", path, name)
+			return x, fmt.Errorf("%s names %q, which is not a safetensors file in the same directory: fix the index", path, name)
 		}
 	}
 	return x, nil
@@ -46,7 +46,7 @@ func readIndex(path string) (index, error) {
 
 func (x index) shards() []string { return slices.Compact(slices.Sorted(maps.Values(x.Files))) }
 
-// Shards are the names of the files that the index in dir lists, sorted.
+// Shards returns the sorted names of the files that the index in dir lists.
 func Shards(dir string) ([]string, error) {
 	x, err := readIndex(filepath.Join(dir, IndexFile))
 	return x.shards(), err
@@ -99,7 +99,7 @@ func locateShards(dir string) (paths []string, byTensor map[string]string, err e
 	return paths, x.Files, nil
 }
 
-// Absent is the error for a model that has files of these names, but no weights to open.
+// Absent returns the error for a model that has the named files, but no weights that Open can read.
 func Absent(model string, names []string) error {
 	for _, name := range names {
 		if filepath.Ext(name) == ".safetensors" {

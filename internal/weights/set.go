@@ -1,6 +1,6 @@
-// Package weights reads and writes a model's tensors as transformers keeps them: in one
-// safetensors file, or in several with an index. Files are mapped read-only, so that the ranks
-// of a host share one copy. Pickles are never read, because reading one runs its code.
+// Package weights reads and writes model weights in the layout of transformers: one safetensors file, or several
+// with an index. Files are mapped read-only, so the ranks of a host share one copy. Pickle files are never read,
+// because loading one can execute code.
 package weights
 
 import (
@@ -18,22 +18,22 @@ import (
 	"github.com/gorun-ml/gorun/worker/data/mapped"
 )
 
-// Set is tensors by their names. Any number of goroutines may read it.
+// A Set is a collection of named tensors. It is safe for concurrent reads.
 type Set struct {
 	tensors map[string]tensor
 	sources []*file // the model's own files, sorted by name
-	owned   []*file // those that Close closes
+	owned   []*file // the files that Close closes
 }
 
-// tensor is a tensor, and where it lies.
+// tensor is a tensor and its location in a file.
 type tensor struct {
 	checkpoint.Tensor
-	file  *file // nil for a converted one in memory
+	file  *file // nil for a converted tensor in memory
 	begin int64
 }
 
-// file is mapped for those who compute. Hashing and converting read it by its descriptor,
-// so that its pages don't count as this process's memory.
+// file is a weights file, which is mapped for computation. Hashing and conversion read through the file descriptor
+// instead, so that the pages don't count toward this process's resident memory.
 type file struct {
 	*os.File
 	info   fs.FileInfo
@@ -41,8 +41,8 @@ type file struct {
 	places []checkpoint.Place
 }
 
-// Open opens one safetensors file, or a folder that has model.safetensors, an index of several
-// files, or adapter_model.safetensors. The tensors are as they are stored, and may be unaligned.
+// Open opens a safetensors file, or a directory that contains model.safetensors, an index of several files, or
+// adapter_model.safetensors. The tensors keep their stored types, and may be unaligned.
 func Open(path string) (*Set, error) {
 	paths, index, err := locate(path)
 	if err != nil {
@@ -65,7 +65,7 @@ func (s *Set) read(paths []string, index map[string]string) error {
 		}
 		s.owned = append(s.owned, f)
 		for _, p := range f.places {
-			// Where two files have a name, the index decides.
+			// If two files contain the same tensor, the index decides which one is used.
 			if want, listed := index[p.Name]; !listed || want == path {
 				s.tensors[p.Name] = f.tensor(p)
 			}
@@ -73,7 +73,7 @@ func (s *Set) read(paths []string, index map[string]string) error {
 	}
 	for _, name := range slices.Sorted(maps.Keys(index)) {
 		if _, ok := s.tensors[name]; !ok {
-			return fmt.Errorf("%s lacks the tensor %q, which %s promises: download the model again", index[name], name, IndexFile)
+			return fmt.Errorf("%s lacks the tensor %q, which %s lists: download the model again", index[name], name, IndexFile)
 		}
 	}
 	return nil
@@ -98,21 +98,21 @@ func openFile(path string) (*file, error) {
 	return f, nil
 }
 
-// explain says what a file is that is no safetensors file.
+// explain returns a helpful error for a file that is not valid safetensors.
 func explain(path string, content []byte, err error) error {
 	begins := func(s string) bool { return bytes.HasPrefix(content, []byte(s)) }
 	header := len(content) > 8 && content[8] == '{'
 	switch {
 	case begins("version https://git-lfs"):
-		return fmt.Errorf("%s is a Git LFS pointer, not the weights: run `git lfs pull` in its folder", path)
+		return fmt.Errorf("%s is a Git LFS pointer, not the weights: run `git lfs pull` in its directory", path)
 	case !header && (begins("PK\x03\x04") || begins("\x80\x02")):
 		return pickleError(path)
 	case !header && len(content) > 8:
-		return fmt.Errorf("%s is not a safetensors file: name one, or a model's folder", path)
+		return fmt.Errorf("%s is not a safetensors file: specify a safetensors file or a model directory", path)
 	case strings.Contains(err.Error(), "unknown dtype"):
 		return fmt.Errorf("%s: %w: use a model whose weights are float32, float16 or bfloat16", path, err)
 	}
-	return fmt.Errorf("%s is cut off or damaged (%w): download or copy it again", path, err)
+	return fmt.Errorf("%s is truncated or damaged (%w): download or copy it again", path, err)
 }
 
 func (f *file) tensor(p checkpoint.Place) tensor {
@@ -127,16 +127,17 @@ func (f *file) close() error {
 	return f.mapped.Close()
 }
 
-// Names are those of the tensors, sorted.
+// Names returns the sorted names of the tensors.
 func (s *Set) Names() []string { return slices.Sorted(maps.Keys(s.tensors)) }
 
-// Tensor is the tensor of a name. Its data must not be written, and lasts until Close.
+// Tensor returns the named tensor. Its data is read-only, and valid until Close.
 func (s *Set) Tensor(name string) (checkpoint.Tensor, bool) {
 	t, ok := s.tensors[name]
 	return t.Tensor, ok
 }
 
-// Read copies a tensor of any floating-point type. Its pages don't stay in this process's memory beside the copy.
+// Read converts a floating-point tensor to float32 and stores it in to. It then releases the mapped pages from this
+// process's resident memory.
 func (s *Set) Read(name string, to []float32) {
 	t := s.tensors[name]
 	kernels.Convert(kernels.Of(to), t.Data)
@@ -145,7 +146,8 @@ func (s *Set) Read(name string, to []float32) {
 	}
 }
 
-// Close unmaps the files. A set that As returned needs its origin open, and is closed apart.
+// Close unmaps the files. A set returned by As must be closed separately, and needs the original set to stay open
+// while it is in use.
 func (s *Set) Close() error {
 	var err error
 	for _, f := range s.owned {

@@ -106,7 +106,7 @@ func TestFailedWriteLeavesTheOldModel(t *testing.T) {
 	failing.Data = func() (kernels.Vector, error) { return kernels.Vector{}, errors.New("lost") }
 	short.Shape = []int{3}
 	for want, last := range map[string]Source{
-		"lost": failing, "2 numbers for the shape [3]": short,
+		"lost": failing, "2 elements for the shape [3]": short,
 		"occurs twice": ramp("x", kernels.Float32, 1), "can't be written as int32": ramp("z", kernels.Int32, 1),
 	} {
 		err := write(dir, ModelFile, []Source{ramp("x", kernels.Float32, 1), ramp("y", kernels.Float32, 1), last}, 1)
@@ -132,19 +132,19 @@ func TestBadFolders(t *testing.T) {
 		want  string
 	}{
 		{nil, "has no weights"},
-		{map[string]string{ModelFile: ""}, "cut off"},
-		{map[string]string{ModelFile: whole[:40]}, "cut off"},
-		{map[string]string{ModelFile: whole[:len(whole)-9]}, "cut off"},
+		{map[string]string{ModelFile: ""}, "truncated"},
+		{map[string]string{ModelFile: whole[:40]}, "truncated"},
+		{map[string]string{ModelFile: whole[:len(whole)-9]}, "truncated"},
 		{map[string]string{ModelFile: strings.Replace(whole, `"F16"`, `"F8_"`, 1)}, "whose weights are float32"},
 		{map[string]string{ModelFile: "version https://git-lfs.github.com/spec/v1\n"}, "git lfs pull"},
 		{map[string]string{ModelFile: "<html>Sign in</html>"}, "not a safetensors file"},
 		{map[string]string{ModelFile: "PK\x03\x04 and so on"}, "is a pickle"},
 		{map[string]string{"pytorch_model.bin": ""}, "save_pretrained"},
 		{map[string]string{"x.safetensors": whole}, "rename the file"},
-		{map[string]string{IndexFile: `{"weight_map":{"a":`}, "cut off"},
+		{map[string]string{IndexFile: `{"weight_map":{"a":`}, "truncated"},
 		{map[string]string{IndexFile: `{}`}, "no weight_map"},
 		{map[string]string{IndexFile: `{"weight_map":{"a":"x.safetensors"}}`}, "lacks x.safetensors"},
-		{map[string]string{IndexFile: `{"weight_map":{"a":"../x.safetensors"}}`}, "mend the index"},
+		{map[string]string{IndexFile: `{"weight_map":{"a":"../x.safetensors"}}`}, "fix the index"},
 		{map[string]string{IndexFile: `{"weight_map":{"q":"x.safetensors"}}`, "x.safetensors": whole}, `lacks the tensor "q"`},
 	} {
 		dir := t.TempDir()
@@ -222,7 +222,7 @@ func TestRanksShareOneCopy(t *testing.T) {
 	for _, name := range []string{name, "." + name + ".01.draft", old} {
 		must(t, os.WriteFile(filepath.Join(cache, name), []byte("half"), 0o600))
 	}
-	must(t, os.Chtimes(filepath.Join(cache, old), time.Time{}, time.Now().Add(-2*unused)))
+	must(t, os.Chtimes(filepath.Join(cache, old), time.Time{}, time.Now().Add(-2*evictAfter)))
 	sets := make([]*Set, 4)
 	var ranks errgroup.Group
 	for i := range sets {

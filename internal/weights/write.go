@@ -16,30 +16,30 @@ import (
 	"github.com/gorun-ml/gorun/worker/checkpoint"
 )
 
-// shardBytes is the most that one of several files holds, unless a single tensor is larger.
+// shardBytes is the size limit of one file, unless a single tensor is larger.
 const shardBytes = 5e9
 
-// Source is a tensor to be written. Its data is asked for when its turn comes, so that writing
-// needs no second copy of a model in memory.
+// A Source is a tensor to be written. Its data is requested only when it is written, so writing needs no second
+// copy of the model in memory.
 type Source struct {
 	Name  string
 	Shape []int
-	Type  kernels.Type // in the file; floating-point data of another type is converted
+	Type  kernels.Type // the stored type; floating-point data of another type is converted
 	// Data is called once. Its result may be reused when another Source's Data is called.
 	Data func() (kernels.Vector, error)
 }
 
-// From is the Source of a tensor that is in memory.
+// From returns a Source for a tensor that is in memory.
 func From(t checkpoint.Tensor) Source {
 	return Source{t.Name, t.Shape, t.Data.Type, func() (kernels.Vector, error) { return t.Data, nil }}
 }
 
-// Write writes a model into dir, which it creates: as ModelFile, or above 5 GB as several files
-// with an index. The weights that dir had stay until all new ones are on the disk, and a reader
-// never finds a mix of both. The sources may be mapped from the files that are replaced.
+// Write writes a model to dir, which it creates if necessary. It writes ModelFile or, above 5 GB, several files
+// with an index. Existing weights stay in place until all new files are on disk, and a reader never sees a mix of
+// old and new. The sources may be mapped from the files that are being replaced.
 func Write(dir string, tensors []Source) error { return write(dir, ModelFile, tensors, shardBytes) }
 
-// WriteAdapters is Write for PEFT's AdapterFile, which is always one file.
+// WriteAdapters is like Write, for PEFT's AdapterFile, which is always a single file.
 func WriteAdapters(dir string, tensors []Source) error {
 	return write(dir, AdapterFile, tensors, 1<<62)
 }
@@ -57,7 +57,7 @@ func write(dir, name string, tensors []Source, limit int64) (err error) {
 	if err := os.MkdirAll(dir, 0o777); err != nil {
 		return err
 	}
-	ctx, cancel := context.WithTimeoutCause(context.Background(), patience, fmt.Errorf("another process has locked it for %v", patience))
+	ctx, cancel := context.WithTimeoutCause(context.Background(), lockTimeout, fmt.Errorf("another process has locked it for %v", lockTimeout))
 	defer cancel()
 	unlock, err := disk.Lock(ctx, dir, nil)
 	if err != nil {
@@ -77,7 +77,7 @@ func write(dir, name string, tensors []Source, limit int64) (err error) {
 	for _, name := range old {
 		stale[name] = true
 	}
-	parts := partsOf(shards, size)
+	parts := outputFiles(shards, size)
 	if err := publish(dir, parts); err != nil {
 		return err
 	}
@@ -90,7 +90,7 @@ func write(dir, name string, tensors []Source, limit int64) (err error) {
 	return err
 }
 
-// split deals the tensors to files of at most limit bytes.
+// split distributes the tensors over files of at most limit bytes.
 func split(tensors []Source, limit int64) (shards [][]pending, size int64, err error) {
 	shards = [][]pending{nil}
 	seen := map[string]bool{}
@@ -120,42 +120,42 @@ func (t Source) pending() pending {
 		case v.Type != t.Type && !(isFloat(v.Type) && isFloat(t.Type)):
 			return fmt.Errorf("%s can't be written as %s", v.Type, t.Type)
 		case v.Len() != p.elements():
-			return fmt.Errorf("%d numbers for the shape %v", v.Len(), t.Shape)
+			return fmt.Errorf("%d elements for the shape %v", v.Len(), t.Shape)
 		}
 		return e.copy(t.Type, v.Type, bytes.NewReader(v.Bytes), v.Len())
 	}
 	return p
 }
 
-// part is one file of a model.
-type part struct {
+// outputFile is one file of a model.
+type outputFile struct {
 	name string
 	fill func(io.Writer) error
 }
 
-// partsOf lists a model's files. The last is the one that readers look for.
-func partsOf(shards [][]pending, size int64) []part {
+// outputFiles lists a model's files. The last is the file that readers look for first.
+func outputFiles(shards [][]pending, size int64) []outputFile {
 	if len(shards) == 1 {
-		return []part{{ModelFile, encode(shards[0])}}
+		return []outputFile{{ModelFile, encode(shards[0])}}
 	}
-	var parts []part
+	var parts []outputFile
 	x := index{Metadata: map[string]any{"total_size": size}, Files: map[string]string{}}
 	for i, shard := range shards {
 		name := fmt.Sprintf("model-%05d-of-%05d.safetensors", i+1, len(shards))
-		parts = append(parts, part{name, encode(shard)})
+		parts = append(parts, outputFile{name, encode(shard)})
 		for _, p := range shard {
 			x.Files[p.Name] = name
 		}
 	}
-	return append(parts, part{IndexFile, func(w io.Writer) error {
+	return append(parts, outputFile{IndexFile, func(w io.Writer) error {
 		e := json.NewEncoder(w)
 		e.SetIndent("", "  ")
 		return e.Encode(x)
 	}})
 }
 
-// publish writes all parts as drafts, and then gives them their names.
-func publish(dir string, parts []part) (err error) {
+// publish writes all files under temporary names, and then renames them.
+func publish(dir string, parts []outputFile) (err error) {
 	defer disk.Sweep(dir, "model")
 	drafts := make([]string, len(parts))
 	for i, p := range parts {

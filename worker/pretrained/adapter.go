@@ -20,7 +20,7 @@ const (
 	adapterPrefix     = "base_model.model." // of PEFT's names
 )
 
-// adapter is a folder of adapters in PEFT's format.
+// adapter is a directory of LoRA adapters in PEFT's format.
 type adapter struct {
 	dir     string
 	text    json.RawMessage // of adapter_config.json
@@ -30,13 +30,13 @@ type adapter struct {
 	tensors []adapterTensor
 }
 
-// adapterNotes are what PEFT's files have no place for.
+// adapterNotes holds the metadata that PEFT's files have no field for.
 type adapterNotes struct {
 	Digest  string   `json:"base_sha256"`
 	Classes []string `json:"classes,omitempty"`
 }
 
-// readAdapter opens a folder of adapters, and notes in the warning what it ignores.
+// readAdapter opens a directory of adapters, and adds the settings and tensors that it ignores to w.
 func readAdapter(dir string, w *settings.Warning) (*adapter, error) {
 	a := &adapter{dir: dir}
 	var kind struct {
@@ -59,7 +59,7 @@ func readAdapter(dir string, w *settings.Warning) (*adapter, error) {
 	var err error
 	if a.weights, err = weights.Open(filepath.Join(dir, weights.AdapterFile)); err != nil {
 		if exists(dir, "adapter_model.bin") {
-			err = errors.New("they are a pickle, which gorun never reads: save them by PEFT with safe_serialization=True")
+			err = errors.New("the weights are a pickle file, which gorun never reads: save them in PEFT with safe_serialization=True")
 		}
 		return nil, err
 	}
@@ -79,7 +79,7 @@ func readJSON(dir, name string, to ...any) error {
 	return err
 }
 
-// base is the model that the adapters were trained beside, as Open takes it.
+// base returns the name of the adapters' base model, in the form that Open accepts.
 func (a *adapter) base() string {
 	if a.config.Revision != "" && !exists(a.config.Base, "") {
 		return a.config.Base + "@" + a.config.Revision
@@ -87,14 +87,14 @@ func (a *adapter) base() string {
 	return a.config.Base
 }
 
-// fits refuses a base that has changed since gorun trained the adapters.
-func (a *adapter) fits(base *weights.Set) error {
+// checkBase returns an error if the base weights have changed since gorun trained the adapters.
+func (a *adapter) checkBase(base *weights.Set) error {
 	if a.notes.Digest == "" {
 		return nil
 	}
 	digest, err := base.Digest()
 	if err == nil && digest != a.notes.Digest {
-		err = fmt.Errorf("the adapters in %s were trained beside the weights %.12s, and %s has %.12s: name the right model in their %s",
+		err = fmt.Errorf("the adapters in %s were trained on base weights %.12s, but %s has %.12s: set the correct base model in their %s",
 			a.dir, a.notes.Digest, a.config.Base, digest, adapterConfigFile)
 	}
 	return err

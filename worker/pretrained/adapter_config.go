@@ -16,7 +16,7 @@ import (
 	"github.com/gorun-ml/gorun/worker/nn"
 )
 
-// adapterConfig is the part of PEFT's LoraConfig that gorun honours.
+// adapterConfig is the subset of PEFT's LoraConfig that gorun supports.
 type adapterConfig struct {
 	Kind     string   `json:"peft_type"`
 	Task     *string  `json:"task_type"`
@@ -46,7 +46,7 @@ var adapterKeys = settings.Rules{
 		// Without an effect unless one of the unsupported settings is set, or only when adapters are created.
 		`megatron_core qalora_group_size loftq_config eva_config corda_config astra_config lora_ga_config`,
 	Unsupported: map[string]string{
-		// The other initialisations, such as PiSSA and OLoRA, subtract the initial B·A from the base.
+		// The other initializations, such as PiSSA and OLoRA, subtract the initial B·A from the base.
 		"init_lora_weights": `[true, false, "gaussian", "orthogonal", "eva", "mica", "nora"]`,
 
 		"use_dora": "[false]", "use_qalora": "[false]", "lora_bias": "[false]", "use_bdlora": "[false]",
@@ -57,21 +57,22 @@ var adapterKeys = settings.Rules{
 
 const mergeRemedy = "merge the adapters with PEFT's merge_and_unload, and open that model"
 
-// checkKind refuses PEFT's other methods, whose settings have other meanings.
+// checkKind rejects PEFT methods other than LoRA, whose settings have different meanings.
 func checkKind(kind string) error {
 	switch kind {
 	case "LORA":
 		return nil
 	case "PROMPT_TUNING", "MULTITASK_PROMPT_TUNING", "P_TUNING", "PREFIX_TUNING", "ADAPTION_PROMPT", "CPT", "CARTRIDGE":
-		return fmt.Errorf("their peft_type is %q, and gorun reads LORA: learned prompts can't be merged into a model, so run them with PEFT", kind)
+		return fmt.Errorf("their peft_type is %q, but gorun supports only LORA: "+
+			"learned prompts can't be merged into a model, so run them with PEFT", kind)
 	}
-	return fmt.Errorf("their peft_type is %.40q, and gorun reads LORA: %s", kind, mergeRemedy)
+	return fmt.Errorf("their peft_type is %.40q, but gorun supports only LORA: %s", kind, mergeRemedy)
 }
 
-// check refuses settings that gorun can't honour.
+// check rejects settings that gorun does not support.
 func (c adapterConfig) check(found settings.Findings) error {
 	if c.Base == "" || !(c.Alpha > 0) {
-		return fmt.Errorf("%s lacks base_model_name_or_path or a positive lora_alpha: write them there", adapterConfigFile)
+		return fmt.Errorf("%s lacks base_model_name_or_path or a positive lora_alpha: add them to the file", adapterConfigFile)
 	}
 	if c.Task != nil && !slices.Contains([]string{"CAUSAL_LM", "SEQ_CLS", "FEATURE_EXTRACTION"}, *c.Task) {
 		return fmt.Errorf("task_type is %.40q, and gorun has no head for that task: run the adapters with PEFT", *c.Task)
@@ -141,7 +142,7 @@ func (c adapterConfig) rank(layer string) int {
 	return int(c.Ranks.of(layer, float64(cmp.Or(c.Rank, 8))))
 }
 
-// lora is the adapter of a layer, which PEFT and the network may call differently.
+// lora returns the adapter settings for a layer, given its name in PEFT (theirs) and in the network (ours).
 func (c adapterConfig) lora(theirs, ours string) nn.LoRA {
 	l := nn.LoRA{Rank: c.rank(theirs), Of: "^" + regexp.QuoteMeta(ours), Alpha: c.Alphas.of(theirs, c.Alpha), Dropout: c.Dropout}
 	if c.Root {
@@ -150,7 +151,7 @@ func (c adapterConfig) lora(theirs, ours string) nn.LoRA {
 	return l
 }
 
-// configOf is PEFT's description of adapters. It names each layer in full.
+// configOf returns the PEFT configuration for adapters. It lists each layer by its full name.
 func configOf(adapted []nn.Adapted) adapterConfig {
 	first := adapted[0]
 	c := adapterConfig{Kind: "LORA", Rank: first.Rank, Alpha: first.Alpha, Dropout: first.Dropout, InByOut: !first.Transposed}
@@ -203,7 +204,7 @@ func (all *patterns) UnmarshalJSON(text []byte) error {
 }
 
 func (all patterns) MarshalJSON() ([]byte, error) {
-	values := make(map[string]float64) // configOf's patterns don't overlap, so their order is free
+	values := make(map[string]float64) // configOf's patterns don't overlap, so their order doesn't matter
 	for _, p := range all {
 		values[p.layers] = p.value
 	}

@@ -64,7 +64,8 @@ func (a *adapter) readTensors(w *settings.Warning) error {
 	return a.checkPairs()
 }
 
-// checkPairs refuses an adapter that lacks one of its two matrices, or whose rank is not that of the settings.
+// checkPairs returns an error if an adapter lacks one of its two matrices, or if its rank differs from the
+// settings.
 func (a *adapter) checkPairs() error {
 	matrices := make(map[string]int)
 	for _, t := range a.tensors {
@@ -73,7 +74,7 @@ func (a *adapter) checkPairs() error {
 		}
 	}
 	if len(matrices) == 0 {
-		return fmt.Errorf("they have no lora_A and lora_B for any layer of target_modules: correct %s, or save the adapters again", adapterConfigFile)
+		return fmt.Errorf("the adapters have no lora_A and lora_B for any layer of target_modules: correct %s, or save the adapters again", adapterConfigFile)
 	}
 	for _, t := range a.tensors {
 		switch rank := a.config.rank(t.layer()); {
@@ -87,8 +88,8 @@ func (a *adapter) checkPairs() error {
 	return nil
 }
 
-// overlay adds the adapters' tensors to their base's. It returns a LoRA for each layer that has an
-// adapter, and the other tensors that are trained.
+// overlay adds the adapters' tensors to the base model's tensors. It returns a LoRA for each layer that has an
+// adapter, and the names of the tensors that are trained in full.
 func (a *adapter) overlay(base *stored, d family.Description) (adapters []nn.LoRA, whole []string, err error) {
 	var homeless []string
 	for _, t := range a.tensors {
@@ -110,13 +111,14 @@ func (a *adapter) overlay(base *stored, d family.Description) (adapters []nn.LoR
 		base.added[name] = true
 	}
 	if homeless != nil {
-		return nil, nil, fmt.Errorf("the adapters have tensors that gorun has no place for in this model (%s): check base_model_name_or_path and the classes, or %s",
+		return nil, nil, fmt.Errorf("the adapters have tensors that match nothing in this model (%s): "+
+			"check base_model_name_or_path and the classes, or %s",
 			settings.Some(homeless), mergeRemedy)
 	}
 	return adapters, whole, nil
 }
 
-// classes returns how many classes the adapters' own classifier has, or 0 if they have none.
+// classes returns the number of classes of the adapters' classifier head, or 0 if they have none.
 func (a *adapter) classes() int {
 	for _, t := range a.tensors {
 		if t.part == "" && len(t.Shape) == 2 && slices.Contains([]string{"classifier", "classifier.1", "score"}, t.layer()) {

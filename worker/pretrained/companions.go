@@ -5,19 +5,19 @@ import (
 	"path/filepath"
 )
 
-// companions are the files that travel with a model's weights. tokenizer_config.json follows those that
-// it overrides, so that saving adapters into their own folder copies all of them.
+// companions lists the files that are saved along with a model's weights. tokenizer_config.json comes after the
+// files that it overrides, so that saving adapters into their own directory copies all of them.
 var companions = []string{
 	"tokenizer.json", "vocab.txt", "special_tokens_map.json", "added_tokens.json", "chat_template.jinja",
 	"tokenizer_config.json", "generation_config.json", "preprocessor_config.json",
 }
 
-// Dir is the folder with the model's tokenizer: that of adapters if it has a tokenizer, else their
-// base's. Path finds files that may be in either.
+// Dir returns the directory that holds the model's tokenizer. For adapters, that is their own directory if it has a
+// tokenizer, and otherwise the base model's. Use Path for files that may be in either.
 func (f *File) Dir() string { return filepath.Dir(f.Path("tokenizer.json")) }
 
-// Path returns where a file of the model is, or would be, such as "generation_config.json". A folder of
-// adapters overrides its base file by file. config.json is always the base's.
+// Path returns the location of one of the model's files, such as "generation_config.json". The file need not exist.
+// Files in an adapter directory override those of the base model, except for config.json.
 func (f *File) Path(name string) string {
 	if f.adapter != nil && name != configFile && f.adapter.overrides(name) {
 		return filepath.Join(f.adapter.dir, name)
@@ -25,8 +25,8 @@ func (f *File) Path(name string) string {
 	return filepath.Join(f.dir, name)
 }
 
-// overrides reports whether the adapters' folder has a file, or has the same settings in another
-// form. In that case the base's file must not be read either, because it would take precedence.
+// overrides reports whether the adapter directory has the named file, or has the same settings in another form. In
+// the second case the base model's file must not be read either, because it would take precedence.
 func (a *adapter) overrides(name string) bool {
 	if exists(a.dir, name) {
 		return true

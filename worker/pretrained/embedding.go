@@ -8,15 +8,16 @@ import (
 	"github.com/gorun-ml/gorun/worker/checkpoint"
 )
 
-// fitEmbedding adjusts the model's vocabulary size and weight tying to its tensors. As in transformers
-// and PEFT, a tied head gets its own weight if the base stores another than the embedding, or if
-// adapters change only one of the two. Adapters that bring a resized embedding decide the vocabulary.
+// fitEmbedding adjusts the model's vocabulary size and weight tying to its tensors. As in transformers and PEFT, a
+// tied head is untied if the base stores a head that differs from the embedding, or if adapters change only one of
+// the two. If the adapters include a resized embedding, it determines the vocabulary size.
 func (f *File) fitEmbedding() (err error) {
 	e := f.family.Embedding()
 	if e.Table == "" {
 		return nil
 	}
-	// is reports whether a file's name stands for a weight. Files of a bare body leave out its first part.
+	// is reports whether a stored tensor name refers to weight. Files saved without a head omit the first component
+	// of the name.
 	is := func(name, weight string) bool { return strings.HasSuffix("."+weight, "."+name) }
 	var table, head checkpoint.Tensor
 	for _, name := range f.weights.Names() {

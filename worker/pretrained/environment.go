@@ -11,7 +11,8 @@ import (
 	"github.com/gorun-ml/gorun/internal/mirror"
 )
 
-// find is a model's folder. The weights of a family that isn't known are not downloaded.
+// find returns a model's local directory, and downloads the model if necessary. It does not download the weights of
+// an unsupported architecture.
 func find(ctx context.Context, name string) (string, error) {
 	local, err := mirror.Here().Local(ctx, name)
 	if err != nil {
@@ -23,8 +24,8 @@ func find(ctx context.Context, name string) (string, error) {
 	}})
 }
 
-// neighbours is how many ranks this host has started.
-func neighbours() int {
+// localWorldSize returns the number of ranks on this host.
+func localWorldSize() int {
 	ranks, _ := strconv.Atoi(os.Getenv("LOCAL_WORLD_SIZE"))
 	return max(ranks, 1)
 }

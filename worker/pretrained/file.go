@@ -1,12 +1,12 @@
-// Package pretrained makes networks of models that exist: folders as transformers saves them, or
-// names on Hugging Face's hub.
+// Package pretrained loads pretrained models for full fine-tuning, LoRA fine-tuning or inference. It reads
+// directories saved by transformers, and downloads models from the Hugging Face Hub.
 //
 //	file, err := pretrained.Open("openai-community/gpt2")
 //	m, err := model.Of(file.Net(nn.LoRA{Rank: 8, Of: "c_attn"}))
 //	…
 //	err = file.Save(session, "models/mine")
 //
-// Tensors keep transformers' names and layouts, so that transformers and PEFT read what is saved.
+// Tensors keep the names and layouts of transformers, so transformers and PEFT can load the saved models.
 package pretrained
 
 import (
@@ -31,42 +31,45 @@ import (
 
 const configFile = "config.json"
 
-// File is a model that exists. Its fields say what Net makes of it.
+// A File is an opened pretrained model. Its exported fields configure the network that Net returns.
 type File struct {
-	// Length is how many tokens a row has. 0 means 256, or the model's places if it has fewer.
+	// Length is the sequence length. 0 means 256, or the model's maximum sequence length if that is less.
 	Length int
-	// Classes give the model a classifier's head. If the file has one for the same names, in any order,
-	// each class keeps its weights. Otherwise the head is new. With none the model keeps its own head.
+	// Classes, if set, gives the model a classification head. If the stored model has a head for the same class
+	// names, in any order, each class keeps its weights. Otherwise the head is newly initialized. If Classes is
+	// empty, the model keeps its own head.
 	Classes []string
-	// Image is channels × height × width of a sample, for a ResNet. Nil means the model's own.
+	// Image is the input shape of a ResNet, as channels × height × width. Nil means the model's default.
 	Image nn.Shape
-	// BFloat16 keeps frozen matrices in half the memory. Products and sums stay float32.
+	// BFloat16 stores frozen matrices in bfloat16, which halves their memory. Computation stays in float32.
 	BFloat16 bool
 
-	name    string // as it was opened
-	dir     string // with config.json and the weights: an adapter's base
+	name    string // as passed to Open
+	dir     string // holds config.json and the weights; for adapters, the base model's directory
 	family  *family.Family
 	weights *weights.Set
-	adapter *adapter // nil for a whole model
-	made    *made    // by the last call of Net
+	adapter *adapter  // nil for a full model
+	built   *builtNet // set by the last call of Net
 
-	copiesHead bool // the base ties its head, and adapters untie it: it starts as the base's embedding
+	copiesHead bool // the adapters untie the base's tied head, so it starts as a copy of the embedding
 
 	tokenizer func() (*tokens.Tokenizer, error)
 	mu        sync.Mutex
 	converted map[bool]*weights.Set // by BFloat16
 }
 
-// Traits are what a model's config.json says of its inputs and outputs.
+// Traits describes a model's inputs and outputs, according to its config.json.
 type Traits = family.Traits
 
-// Open opens a folder, a prefix of an object store, or OWNER/NAME on the hub, with @REVISION for another than the newest. What it
-// downloads goes to the hub's cache, and needs no network from then on. A folder of PEFT's
-// adapters is opened on its base. The weights are mapped, and not read yet. Settings and tensors
-// that are ignored are named in a warning on standard error.
+// Open opens a pretrained model. name is a directory, an object store prefix, or OWNER/NAME on the Hugging Face
+// Hub, with an optional @REVISION. Downloads are stored in the Hub cache, and later calls need no network access.
+// For a directory of PEFT adapters, Open also opens the base model.
+//
+// The weights are memory-mapped and read on demand. Ignored settings and tensors are listed in a warning on
+// standard error.
 func Open(name string) (*File, error) { return OpenContext(context.Background(), name) }
 
-// OpenContext is Open whose download ends with ctx.
+// OpenContext is like Open, but stops a download when ctx is canceled.
 func OpenContext(ctx context.Context, name string) (*File, error) {
 	f := &File{name: name}
 	if err := f.open(ctx); err != nil {
@@ -93,12 +96,13 @@ func (f *File) open(ctx context.Context) (err error) {
 		}
 		f.Classes = f.adapter.notes.Classes
 		if f.dir, err = find(ctx, f.adapter.base()); err != nil {
-			return fmt.Errorf("the base of %s, which its %s names: %w", f.name, adapterConfigFile, err)
+			return fmt.Errorf("the base model of %s, named in its %s: %w", f.name, adapterConfigFile, err)
 		}
 	}
 	config, err := os.ReadFile(filepath.Join(f.dir, configFile))
 	if errors.Is(err, fs.ErrNotExist) {
-		return fmt.Errorf("%s has no %s: name a folder that transformers or package pretrained has saved a model to; a bundle is for gorun predict and gorun serve", f.dir, configFile)
+		return fmt.Errorf("%s has no %s: specify a model directory saved by transformers or package pretrained; "+
+			"a bundle is for gorun predict and gorun serve", f.dir, configFile)
 	} else if err != nil {
 		return err
 	}
@@ -113,7 +117,7 @@ func (f *File) open(ctx context.Context) (err error) {
 		return err
 	}
 	if a := f.adapter; a != nil {
-		if err := a.fits(f.weights); err != nil {
+		if err := a.checkBase(f.weights); err != nil {
 			return err
 		}
 		if n := a.classes(); len(f.Classes) == 0 && n > 0 && n != len(f.family.Labels) {
@@ -132,16 +136,16 @@ func exists(dir, name string) bool {
 	return err == nil
 }
 
-// Tokenizer is the model's own. It is read once.
+// Tokenizer returns the model's tokenizer. It is read on the first call.
 func (f *File) Tokenizer() (*tokens.Tokenizer, error) { return f.tokenizer() }
 
 func (f *File) readTokenizer() (*tokens.Tokenizer, error) {
 	if f.family.Vocabulary == 0 {
-		return nil, worker.BadInput(fmt.Errorf("%s is a model of images, and has no tokenizer: take a model of text", f.name))
+		return nil, worker.BadInput(fmt.Errorf("%s is an image model and has no tokenizer: use a text model", f.name))
 	}
 	t, err := tokens.ReadTokenizerFiles(f.Path)
-	if err == nil && !suits(t.Size(), f.family.Traits) {
-		err = fmt.Errorf("the tokenizer of %s has %d tokens, and the model %d: put the model's own tokenizer.json into %s",
+	if err == nil && !tokenizerMatches(t.Size(), f.family.Traits) {
+		err = fmt.Errorf("the tokenizer of %s has %d tokens, but the model has %d: put the model's own tokenizer.json into %s",
 			f.name, t.Size(), f.family.Vocabulary, f.Dir())
 	}
 	if err != nil {
@@ -150,15 +154,15 @@ func (f *File) readTokenizer() (*tokens.Tokenizer, error) {
 	return t, nil
 }
 
-// suits reports whether a tokenizer of so many tokens can be a model's. Models round their vocabulary up,
-// by some hundreds at most, but know their end of text as a token.
-func suits(size int, model Traits) bool {
+// tokenizerMatches reports whether a tokenizer with size tokens can belong to a model. Models may pad their
+// vocabulary by a few hundred entries, but their end-of-text tokens must exist in the tokenizer.
+func tokenizerMatches(size int, model Traits) bool {
 	const spare = 2048
 	beyond := func(end int) bool { return end >= size && end < model.Vocabulary }
 	return size <= model.Vocabulary && size+spare >= model.Vocabulary && !slices.ContainsFunc(model.Ends, beyond)
 }
 
-// Close unmaps the weights. Nothing that was made of the file may be used afterwards.
+// Close unmaps the weights. Networks and models created from the file must not be used afterwards.
 func (f *File) Close() (err error) {
 	sets := []*weights.Set{f.converted[false], f.converted[true], f.weights}
 	if f.adapter != nil {

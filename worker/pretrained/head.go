@@ -10,8 +10,9 @@ import (
 	"github.com/gorun-ml/gorun/worker/nn"
 )
 
-// fitHead makes the stored layer that scores the classes fit f.Classes. If it has the same classes, its rows are
-// put into their order. Otherwise it is left out, so that the network starts with a new one, and the notice says so.
+// fitHead adapts the stored classification layer to f.Classes. If the layer has the same classes, its rows are
+// reordered to match. Otherwise the layer is dropped, so that the network starts with a new one, and notice reports
+// this.
 func (f *File) fitHead(s *stored, layer string) (weights nn.Weights, notice string, err error) {
 	fitted := reordered{s, map[string][]int{}}
 	for _, name := range slices.Sorted(maps.Keys(s.shapes)) {
@@ -30,10 +31,12 @@ func (f *File) fitHead(s *stored, layer string) (weights nn.Weights, notice stri
 			}
 		case s.added[name] && !noted: // PEFT stores no names
 			if !strings.HasPrefix(f.Classes[0], "LABEL_") {
-				notice = fmt.Sprintf("the adapters in %s don't name their classes: their head is taken to be for %s, in this order", f.name, quoted(f.Classes))
+				notice = fmt.Sprintf("the adapters in %s don't name their classes: their head is assumed to be for %s, in this order",
+					f.name, quoted(f.Classes))
 			}
 		case f.adapter != nil:
-			return nil, "", fmt.Errorf("its adapters were trained for %s, and Classes are %s: use those classes, or start from what SaveMerged has saved", quoted(labels), quoted(f.Classes))
+			return nil, "", fmt.Errorf("its adapters were trained for %s, but Classes is %s: "+
+				"use the trained classes, or start from a model saved by SaveMerged", quoted(labels), quoted(f.Classes))
 		default:
 			delete(s.shapes, name)
 			notice = fmt.Sprintf("the head of %s is for %s, so a new one is trained for %s", f.name, quoted(labels), quoted(f.Classes))
@@ -87,7 +90,7 @@ func quoted(classes []string) string {
 	return text
 }
 
-// reordered is weights of which some tensors have their rows in another order.
+// reordered wraps weights, and permutes the rows of some tensors.
 type reordered struct {
 	nn.Weights
 	rows map[string][]int // by tensor: the stored position of each row

@@ -10,11 +10,12 @@ import (
 	"github.com/gorun-ml/gorun/worker/nn"
 )
 
-// defaultLength is File.Length where that is 0. The places of newer models are far more than fit.
+// defaultLength is the default for File.Length. The maximum sequence length of newer models would need far too much
+// memory.
 const defaultLength = 256
 
-// made is a network, with what has to be saved beside its weights.
-type made struct {
+// builtNet is a network and the metadata that must be saved with its weights.
+type builtNet struct {
 	net     nn.Net
 	config  []byte
 	classes []string
@@ -22,25 +23,25 @@ type made struct {
 	name    func(stored string) (string, bool) // the network's name
 }
 
-// Net is the model as a network that starts from the file's weights. With adapters only these and a
-// classifier's head are trained, and all else is frozen. Without, all is trained. A file of adapters goes
-// on training its own.
+// Net returns a network that is initialized with the file's weights. If adapters are given, only the adapters and a
+// classification head are trained, and all other weights are frozen. Without adapters, all weights are trained. If
+// the file itself contains adapters, the network continues to train them.
 //
-// Rows are tokens, or images. Targets are the token that follows each, or a class. What is wrong with
-// the file or its fields is the error of whatever builds the network, such as model.Of.
+// The inputs are token sequences or images. The targets are the next tokens, or a class. Net returns no error: a
+// problem with the file or its fields is reported by the function that builds the network, such as model.Of.
 func (f *File) Net(adapters ...nn.LoRA) nn.Net {
 	m, err := f.describe(adapters, false)
 	if err == nil {
-		err = f.fits(m.net, int64(ram.Total()), neighbours())
+		err = f.fits(m.net, int64(ram.Total()), localWorldSize())
 	}
 	if err != nil {
 		m.net = f.failing(err)
 	}
-	f.made = &m
+	f.built = &m
 	return m.net
 }
 
-// Frozen is the model with nothing to train, for what only computes its outputs.
+// Frozen returns a network with no trainable weights, for inference.
 func (f *File) Frozen() nn.Net {
 	m, err := f.describe(nil, true)
 	if err == nil {
@@ -52,17 +53,17 @@ func (f *File) Frozen() nn.Net {
 	return m.net
 }
 
-func (f *File) describe(adapters []nn.LoRA, frozen bool) (made, error) {
+func (f *File) describe(adapters []nn.LoRA, frozen bool) (builtNet, error) {
 	task := family.Task{Length: cmp.Or(f.Length, min(defaultLength, f.family.Places)), Classes: slices.Clone(f.Classes), Image: f.Image}
 	task.Padding = f.padding()
 	if f.family.Type == "bert" {
-		if t, err := f.Tokenizer(); err == nil { // without one, nobody makes pairs
+		if t, err := f.Tokenizer(); err == nil { // without a tokenizer, there are no text pairs
 			task.Separator, _ = t.ID("[SEP]")
 		}
 	}
 	d, err := f.family.Describe(task)
 	if err != nil {
-		return made{}, err
+		return builtNet{}, err
 	}
 	stored := f.stored(d.Name)
 	base := &nn.Base{Weights: stored, Head: d.Head, Frozen: frozen}
@@ -71,22 +72,22 @@ func (f *File) describe(adapters []nn.LoRA, frozen bool) (made, error) {
 	}
 	if a := f.adapter; a != nil {
 		if len(adapters) > 0 {
-			return made{}, fmt.Errorf("it has adapters already: train these by Net(), or start from what SaveMerged has saved")
+			return builtNet{}, fmt.Errorf("it already has adapters: call Net() without arguments to train them, or start from a model saved by SaveMerged")
 		}
-		base.New = nil // a head that doesn't fit would be lost without a word
+		base.New = nil // otherwise a mismatched head would be dropped silently
 		if adapters, base.Head, err = a.overlay(stored, d); err != nil {
-			return made{}, err
+			return builtNet{}, err
 		}
 	}
 	if len(f.Classes) > 0 {
 		if base.Weights, base.Notice, err = f.fitHead(stored, d.Head[len(d.Head)-1]); err != nil {
-			return made{}, err
+			return builtNet{}, err
 		}
 	}
-	return made{nn.Net{Input: d.Input, Layer: d.Layer, Loss: d.Loss, Base: base, Adapters: adapters}, d.Config, task.Classes, d.Module, d.Name}, nil
+	return builtNet{nn.Net{Input: d.Input, Layer: d.Layer, Loss: d.Loss, Base: base, Adapters: adapters}, d.Config, task.Classes, d.Module, d.Name}, nil
 }
 
-// failing is a network whose description ends with err.
+// failing returns a network that fails with err when it is built.
 func (f *File) failing(err error) nn.Net {
 	return nn.Net{
 		Input: nn.Shape{1}, Loss: nn.CrossEntropy{}, Base: &nn.Base{Weights: new(stored)},
@@ -94,9 +95,9 @@ func (f *File) failing(err error) nn.Net {
 	}
 }
 
-// fits refuses a network that the file's weights are not of, or that so many ranks can't hold in a
-// host's memory; 0 is unknown. It counts weights and gradients. The job adds the optimizer's and the
-// step's, once it knows them.
+// fits returns an error if the file's weights don't match the network, or if the given number of ranks can't hold
+// it in host bytes of memory. host is 0 if unknown. fits counts weights and gradients. The job checks the memory
+// for optimizer state and activations later, once it is known.
 func (f *File) fits(n nn.Net, host int64, ranks int) error {
 	all, _, err := n.Weights()
 	if err != nil || host == 0 {
@@ -121,7 +122,7 @@ func (f *File) fits(n nn.Net, host int64, ranks int) error {
 	if needs <= host {
 		return nil
 	}
-	remedy := "take a smaller model, or a larger host"
+	remedy := "use a smaller model, or a larger host"
 	switch {
 	case frozen+trained <= host:
 		remedy = fmt.Sprintf("at most %d would fit, or more with LoRA", (host-frozen)/trained)
@@ -136,5 +137,5 @@ func (f *File) fits(n nn.Net, host int64, ranks int) error {
 	if ranks > 1 {
 		on = fmt.Sprintf(" for %d ranks", ranks)
 	}
-	return fmt.Errorf("it needs at least %v%s, and this host has %v: %s", ram.Bytes(needs), on, ram.Bytes(host), remedy)
+	return fmt.Errorf("it needs at least %v%s, but this host has %v: %s", ram.Bytes(needs), on, ram.Bytes(host), remedy)
 }

@@ -5,15 +5,15 @@ import (
 	"github.com/gorun-ml/gorun/serving/bundle"
 )
 
-// Family returns what the model's config.json says. Its Pad is the tokenizer's pad token if there is one.
+// Family returns the model's traits from its config.json. Pad is the tokenizer's pad token if it has one.
 func (f *File) Family() Traits {
 	traits := f.family.Traits
 	traits.Pad = f.padding().Token
 	return traits
 }
 
-// padding returns the token that fills a row. As in transformers the tokenizer decides, because published
-// config.json files often have a default that is another token.
+// padding returns the padding token. As in transformers, the tokenizer's setting takes precedence, because
+// published config.json files often contain a default that is a different token.
 func (f *File) padding() *family.Padding {
 	p := &family.Padding{Token: f.family.Pad}
 	t, err := f.Tokenizer()
@@ -29,8 +29,8 @@ func (f *File) padding() *family.Padding {
 	return p
 }
 
-// Preprocessing is what a bundle of the model needs to take texts and to name its classes: for
-// export.Trained.
+// Preprocessing returns the tokenizer and class labels that an exported bundle of the model needs. Pass the result
+// to export.Trained.
 func (f *File) Preprocessing() (*bundle.Preprocessing, error) {
 	p := &bundle.Preprocessing{Labels: f.Classes}
 	if len(p.Labels) == 0 {
@@ -49,10 +49,10 @@ func (f *File) Preprocessing() (*bundle.Preprocessing, error) {
 
 const preprocessorFile = "preprocessor_config.json"
 
-// resizePreprocessor sets the size in the preprocessor_config.json of a saved model, if there is one, to that of
-// the images that it was trained on.
+// resizePreprocessor sets the image size in a saved model's preprocessor_config.json, if it has one, to the size
+// that the model was trained on.
 func (f *File) resizePreprocessor(dir string) error {
-	image := f.made.net.Input
+	image := f.built.net.Input
 	if f.family.Image == nil || image.Equal(f.family.Image) || !exists(dir, preprocessorFile) {
 		return nil
 	}

@@ -56,11 +56,11 @@ func TestWrongNets(t *testing.T) {
 		refused(t, failure(f.Net(l)), want)
 	}
 	f.Length = 129
-	refused(t, failure(f.Net()), "has 128 places")
+	refused(t, failure(f.Net()), "supports lengths from 1 to 128")
 	_, err := Open(t.TempDir())
 	refused(t, err, "has no config.json")
 	_, err = opened(t, tiny("vit")).Tokenizer()
-	refused(t, err, "a model of images")
+	refused(t, err, "is an image model")
 }
 
 func TestWrongAdapters(t *testing.T) {
@@ -77,20 +77,20 @@ func TestWrongAdapters(t *testing.T) {
 		"give it rank 3":                       {`"r": 2`, `"r": 3`},
 		"no lora_A and lora_B for any layer":   {`q_lin"`, `k_lin"`},
 		"adapter_config.json is damaged":       {`"r":`, `"r"`},
-		"were trained beside the weights":      {`testdata/distilbert"`, `testdata/distilbert-classifier"`},
-		"the base of":                          {`testdata/distilbert"`, `testdata/gone"`},
+		"were trained on base weights":         {`testdata/distilbert"`, `testdata/distilbert-classifier"`},
+		"the base model of":                    {`testdata/distilbert"`, `testdata/gone"`},
 	} {
 		_, err := Open(edited(t, saved, adapterConfigFile, oldnew...))
 		refused(t, err, want)
 	}
 	f := opened(t, saved)
-	refused(t, failure(f.Net(nn.LoRA{Rank: 1})), "has adapters already")
+	refused(t, failure(f.Net(nn.LoRA{Rank: 1})), "already has adapters")
 	f.Classes = []string{"a", "b", "c"}
-	refused(t, failure(f.Net()), `were trained for "no", "yes", and Classes are "a", "b", "c"`)
+	refused(t, failure(f.Net()), `were trained for "no", "yes", but Classes is "a", "b", "c"`)
 
 	f = opened(t, tiny("distilbert"))
 	f.Net(nn.LoRA{Rank: 1})
-	refused(t, f.CheckFolder(filepath.Join(dir, "merged")), "holds a whole model")
+	refused(t, f.CheckFolder(filepath.Join(dir, "merged")), "holds a full model")
 	f.Net()
 	refused(t, f.CheckFolder(saved), "holds adapters")
 	refused(t, f.CheckFolder(tiny("distilbert")), "that training starts from")
@@ -104,11 +104,11 @@ func TestMoreMemoryThanThereIs(t *testing.T) {
 	whole, adapted := f.Net(), f.Net(nn.LoRA{Rank: 1, Of: "v_proj"})
 	fine(t, f.fits(whole, 70<<10, 1))
 	fine(t, f.fits(adapted, 40<<10, 8))
-	refused(t, f.fits(whole, 200<<10, 4), "at least 259 KiB for 4 ranks, and this host has 200 KiB: at most 3 would fit")
+	refused(t, f.fits(whole, 200<<10, 4), "at least 259 KiB for 4 ranks, but this host has 200 KiB: at most 3 would fit")
 	refused(t, f.fits(whole, 40<<10, 1), "with LoRA it needs 33 KiB")
 	refused(t, f.fits(whole, 20<<10, 1), "with LoRA and bfloat16 it needs 17 KiB")
 	refused(t, f.fits(adapted, 20<<10, 1), "in bfloat16 it needs 17 KiB")
-	refused(t, f.fits(adapted, 1<<10, 1), "take a smaller model")
+	refused(t, f.fits(adapted, 1<<10, 1), "use a smaller model")
 
 	m := built(t, adapted)
 	m.Within(1 << 20)
@@ -120,10 +120,10 @@ func TestMoreMemoryThanThereIs(t *testing.T) {
 
 func TestWhichTokenizersSuit(t *testing.T) {
 	gpt2, qwen := Traits{Vocabulary: 50257, Ends: []int{50256}}, Traits{Vocabulary: 152064, Ends: []int{151645}}
-	if !suits(50257, gpt2) || !suits(151665, qwen) {
+	if !tokenizerMatches(50257, gpt2) || !tokenizerMatches(151665, qwen) {
 		t.Error("a model's own tokenizer is refused")
 	}
-	if suits(50265, gpt2) || suits(49152, gpt2) || suits(28996, Traits{Vocabulary: 119547}) {
+	if tokenizerMatches(50265, gpt2) || tokenizerMatches(49152, gpt2) || tokenizerMatches(28996, Traits{Vocabulary: 119547}) {
 		t.Error("another model's tokenizer is taken")
 	}
 }

@@ -21,23 +21,24 @@ import (
 	"github.com/gorun-ml/gorun/worker/nn"
 )
 
-// Session is what is asked of a worker.Session that has trained a file's Net.
+// Session is the subset of worker.Session that Save needs.
 type Session interface {
 	Rank() int
 	Trained() []checkpoint.Tensor
 	Summary(format string, args ...any)
 }
 
-// Save writes what s has trained of the last Net to a folder or an object store, on rank 0 only: adapters
-// as PEFT saves them, else the whole model as transformers does. Open and gorun generate read both.
+// Save writes the weights that s has trained for the last Net to a directory or an object store. Only rank 0
+// writes. A network with adapters is saved in PEFT's format, and any other as a full model in the format of
+// transformers. Open and gorun generate read both.
 func (f *File) Save(s Session, dir string) error {
-	if f.made != nil && len(f.made.net.Adapters) > 0 {
+	if f.built != nil && len(f.built.net.Adapters) > 0 {
 		return f.save(s, dir, "adapters", f.writeAdapters)
 	}
 	return f.SaveMerged(s, dir)
 }
 
-// SaveMerged is Save that always writes a whole model, with adapters added to their layers' weights.
+// SaveMerged is like Save, but always writes a full model. Adapters are merged into the weights of their layers.
 func (f *File) SaveMerged(s Session, dir string) error { return f.save(s, dir, "model", f.writeWhole) }
 
 func (f *File) save(s Session, dir, what string, write func(string, []checkpoint.Tensor) error) error {
@@ -47,7 +48,7 @@ func (f *File) save(s Session, dir, what string, write func(string, []checkpoint
 	if job, ok := s.(interface{ Benchmark() bool }); ok && job.Benchmark() {
 		return nil
 	}
-	if f.made == nil {
+	if f.built == nil {
 		return errors.New("saving a pretrained.File: nothing was trained: train its Net first")
 	}
 	dir, err := mirror.Resolve(dir)
@@ -87,24 +88,25 @@ func (f *File) save(s Session, dir, what string, write func(string, []checkpoint
 	return nil
 }
 
-// CheckFolder says before training what would keep Save from writing the last Net to dir. No folder
-// at all is fine. Where the hosts differ, it speaks for this one.
+// CheckFolder returns an error if Save could not write the last Net to dir. Call it before training. An empty dir
+// is not an error. It checks only this host's file system.
 func (f *File) CheckFolder(dir string) error {
 	if dir == "" {
 		return nil
 	}
-	return worker.BadInput(f.checkFolder(dir, f.made != nil && len(f.made.net.Adapters) > 0))
+	return worker.BadInput(f.checkFolder(dir, f.built != nil && len(f.built.net.Adapters) > 0))
 }
 
-// conflict refuses a place that holds the model's base, or a model of the other kind.
+// conflict returns an error if dir holds the base model, holds a full model when saving adapters, or holds adapters
+// when saving a full model.
 func conflict(dir string, adapters, base bool, has func(name string) bool) error {
 	switch {
 	case base:
-		return fmt.Errorf("%s holds the model that training starts from: save to another folder", dir)
+		return fmt.Errorf("%s holds the model that training starts from: save to another directory", dir)
 	case adapters && has(configFile):
-		return fmt.Errorf("%s holds a whole model: save the adapters to another folder", dir)
+		return fmt.Errorf("%s holds a full model: save the adapters to another directory", dir)
 	case !adapters && has(adapterConfigFile):
-		return fmt.Errorf("%s holds adapters: save the whole model to another folder", dir)
+		return fmt.Errorf("%s holds adapters: save the full model to another directory", dir)
 	}
 	return nil
 }
@@ -127,7 +129,7 @@ func (f *File) checkFolder(dir string, adapters bool) error {
 		return err
 	}
 	if err := disk.Writable(dir); err != nil {
-		return fmt.Errorf("can't write to %s: %w: name another folder", dir, err)
+		return fmt.Errorf("can't write to %s: %w: choose another directory", dir, err)
 	}
 	return nil
 }
@@ -137,7 +139,7 @@ func (f *File) writeWhole(dir string, trained []checkpoint.Tensor) error {
 	for _, t := range trained {
 		numbers[t.Name] = kernels.As[float32](t.Data)
 	}
-	_, merged, err := f.made.net.Merged(numbers)
+	_, merged, err := f.built.net.Merged(numbers)
 	if err != nil {
 		return err
 	}
@@ -149,15 +151,16 @@ func (f *File) writeWhole(dir string, trained []checkpoint.Tensor) error {
 			w.Read(room)
 			return kernels.Of(room), nil
 		}})
-		if norm, ok := strings.CutSuffix(w.Name, ".running_var"); ok { // torch misses its counter, though a momentum needs none
+		// PyTorch expects this counter, although it is unused when a momentum is set.
+		if norm, ok := strings.CutSuffix(w.Name, ".running_var"); ok {
 			sources = append(sources, weights.From(checkpoint.Tensor{Name: norm + ".num_batches_tracked", Data: kernels.Of([]int64{0})}))
 		}
 	}
 	var config map[string]json.RawMessage
-	if err := json.Unmarshal(f.made.config, &config); err != nil {
+	if err := json.Unmarshal(f.built.config, &config); err != nil {
 		return err
 	}
-	for _, key := range []string{"dtype", "torch_dtype"} { // transformers loads in the type that is named
+	for _, key := range []string{"dtype", "torch_dtype"} { // transformers loads the weights in this type
 		if config[key] != nil {
 			config[key] = json.RawMessage(`"float32"`)
 		}
@@ -172,15 +175,15 @@ func (f *File) writeAdapters(dir string, trained []checkpoint.Tensor) error {
 	if f.adapter != nil {
 		return f.rewriteAdapters(dir, trained)
 	}
-	net := f.made.net
+	net := f.built.net
 	all, adapted, err := net.Weights()
 	if err != nil {
 		return err
 	}
 	for i := range adapted {
-		adapted[i].Layer = f.made.module(adapted[i].Layer)
+		adapted[i].Layer = f.built.module(adapted[i].Layer)
 	}
-	config, notes := configOf(adapted), adapterNotes{Classes: f.made.classes}
+	config, notes := configOf(adapted), adapterNotes{Classes: f.built.classes}
 	if notes.Digest, err = f.weights.Digest(); err != nil {
 		return err
 	}
@@ -199,10 +202,10 @@ func (f *File) writeAdapters(dir string, trained []checkpoint.Tensor) error {
 			continue
 		case i >= 0:
 			t = trained[i]
-		default: // Freeze has kept it as it was
+		default: // frozen by Freeze, so it still has its initial value
 			t.Data = kernels.Of(w.Numbers())
 		}
-		t.Name = adapterPrefix + f.made.module(t.Name)
+		t.Name = adapterPrefix + f.built.module(t.Name)
 		sources = append(sources, weights.From(t))
 	}
 	if err := weights.WriteAdapters(dir, sources); err != nil {
@@ -211,38 +214,39 @@ func (f *File) writeAdapters(dir string, trained []checkpoint.Tensor) error {
 	return errors.Join(writeJSON(dir, adapterNotesFile, notes), writeJSON(dir, adapterConfigFile, config))
 }
 
-// rewriteAdapters saves adapters that were read from a folder, with the settings and tensor names that they had there.
+// rewriteAdapters saves adapters that were read from a directory, with their original settings and tensor names.
 func (f *File) rewriteAdapters(dir string, trained []checkpoint.Tensor) error {
 	a := f.adapter
 	digest, err := f.weights.Digest()
 	if err != nil {
 		return err
 	}
-	all, _, err := f.made.net.Weights()
+	all, _, err := f.built.net.Weights()
 	if err != nil {
 		return err
 	}
 	e := f.family.Embedding()
 	var sources []weights.Source
 	for _, t := range a.tensors {
-		name, _ := t.name(f.made.name)
+		name, _ := t.name(f.built.name)
 		if e.Tied && name == e.Head {
 			name = e.Table
 		}
 		if i := slices.IndexFunc(trained, func(t checkpoint.Tensor) bool { return t.Name == name }); i >= 0 {
 			t.Data = trained[i].Data
 		} else if i := slices.IndexFunc(all, func(w nn.Weight) bool { return w.Name == name }); i >= 0 && all[i].Kind != nn.Constant {
-			t.Data = kernels.Of(all[i].Numbers()) // Freeze has kept it as the network began with it
+			t.Data = kernels.Of(all[i].Numbers()) // frozen by Freeze, so it still has its initial value
 		}
 		sources = append(sources, weights.From(t.Tensor))
 	}
 	if err := weights.WriteAdapters(dir, sources); err != nil {
 		return err
 	}
-	return errors.Join(writeJSON(dir, adapterNotesFile, adapterNotes{digest, f.made.classes}), writeJSON(dir, adapterConfigFile, a.text))
+	return errors.Join(writeJSON(dir, adapterNotesFile, adapterNotes{digest, f.built.classes}), writeJSON(dir, adapterConfigFile, a.text))
 }
 
-// origin is where PEFT finds the frozen weights: a name on the hub and a commit, or a folder.
+// origin returns the location of the base model for PEFT: a Hub name and commit, a directory, or an object store
+// URL.
 func (f *File) origin() (name, revision string, err error) {
 	switch {
 	case store.IsAddress(f.name):
@@ -255,7 +259,7 @@ func (f *File) origin() (name, revision string, err error) {
 	return name, filepath.Base(f.dir), nil // a snapshot is named by its commit
 }
 
-// copy gives dir a file of the model's, or takes away one that another model has left there.
+// copy copies one of the model's files to dir. If the model has no such file, it removes any stale one from dir.
 func (f *File) copy(name, dir string) error {
 	text, err := os.ReadFile(f.Path(name))
 	if errors.Is(err, fs.ErrNotExist) {

@@ -10,13 +10,13 @@ import (
 	"github.com/gorun-ml/gorun/worker/nn"
 )
 
-// stored is a file's tensors under the names of a network. It implements nn.Weights.
+// stored maps the network's weight names to a file's tensors. It implements nn.Weights.
 type stored struct {
 	file    *File
 	half    bool
 	shapes  map[string]nn.Shape
-	tensors map[string]checkpoint.Tensor // whose own names are the file's
-	added   map[string]bool              // by a file of adapters
+	tensors map[string]checkpoint.Tensor // each Tensor.Name is the name in the file
+	added   map[string]bool              // the tensor comes from the adapters
 
 	embedding family.Embedding
 }
@@ -36,8 +36,8 @@ func (f *File) stored(name func(string) (string, bool)) *stored {
 	return s
 }
 
-// put adds a tensor. One of whole numbers, as quantized models have, can't be any weight: it is named
-// with its type among those that are left over.
+// put adds a tensor. An integer tensor, as in a quantized model, can't be a weight. Its type is appended to its
+// name, so that it is reported as unused.
 func (s *stored) put(name string, t checkpoint.Tensor) {
 	switch t.Data.Type {
 	case kernels.Float32, kernels.Float64, kernels.Float16, kernels.BFloat16:
@@ -79,7 +79,8 @@ func (s *stored) Digest() (string, error) {
 	return digest, err
 }
 
-// InBFloat16 reports whether the file's matrices are stored so. Then File.BFloat16 rounds nothing.
+// InBFloat16 reports whether all of the file's matrices are stored in bfloat16. If so, setting File.BFloat16 loses
+// no precision.
 func (f *File) InBFloat16() bool {
 	for _, name := range f.weights.Names() {
 		if t, _ := f.weights.Tensor(name); len(t.Shape) == 2 && t.Data.Type != kernels.BFloat16 {
@@ -89,7 +90,7 @@ func (f *File) InBFloat16() bool {
 	return true
 }
 
-// shared is the weights as operators take them, in memory that the ranks of a host share.
+// shared returns the weights in the type that the operators need, in memory that the ranks of a host share.
 func (f *File) shared(half bool) (*weights.Set, error) {
 	f.mu.Lock()
 	defer f.mu.Unlock()

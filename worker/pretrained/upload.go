@@ -12,7 +12,8 @@ import (
 	"github.com/gorun-ml/gorun/internal/store"
 )
 
-// openPrefix opens a place in an object store for a model, and names what is there. The caller closes it.
+// openPrefix opens an object store prefix for saving a model, and lists its objects. The caller must close the
+// bucket.
 func (f *File) openPrefix(ctx context.Context, address string, adapters bool) (*store.Bucket, []string, error) {
 	b, err := store.Open(address, mirror.Here().Lookup)
 	if err != nil {
@@ -35,7 +36,8 @@ func (f *File) openPrefix(ctx context.Context, address string, adapters bool) (*
 	return b, names, nil
 }
 
-// upload sends what write makes of a folder to an object store. If the store fails, the folder is kept.
+// upload calls write on a temporary directory and uploads the result. If the upload fails, the files are kept on
+// this host.
 func (f *File) upload(address string, adapters bool, write func(dir string) error) error {
 	dir, err := os.MkdirTemp("", "gorun-model-")
 	if err != nil {
@@ -57,10 +59,10 @@ func (f *File) upload(address string, adapters bool, write func(dir string) erro
 	return err
 }
 
-// send uploads a folder. The configuration of a model that was there is deleted first, and the new one
-// comes last: without it nothing is a model, so that none is read half written.
+// send uploads a directory. It deletes the previous model's configuration first and uploads the new one last. A
+// prefix without a configuration is not a model, so readers never load a partial upload.
 func (f *File) send(address string, adapters bool, dir string) error {
-	ctx := context.Background() // the store bounds each request
+	ctx := context.Background() // the store applies a timeout to each request
 	files, err := os.ReadDir(dir)
 	if err != nil {
 		return err

@@ -1,4 +1,4 @@
-// Package settingstest helps to test what gorun makes of the settings that transformers and PEFT write.
+// Package settingstest helps test how gorun handles the settings files that transformers and PEFT write.
 package settingstest
 
 import (
@@ -27,8 +27,8 @@ func Stderr(t *testing.T, do func()) string {
 	return string(text)
 }
 
-// Cases decodes a file that scripts/settings.py wrote: the one in testdata, or the one in the
-// folder GORUN_TEST_SETTINGS, which scripts/pretrained fills from the installed libraries.
+// Cases decodes a file that scripts/settings.py wrote. It reads the file from testdata or, if GORUN_TEST_SETTINGS
+// is set, from that directory, which scripts/pretrained fills from the installed libraries.
 func Cases[T any](t *testing.T, name string) []T {
 	t.Helper()
 	text, err := os.ReadFile(filepath.Join(cmp.Or(os.Getenv("GORUN_TEST_SETTINGS"), "testdata"), name))

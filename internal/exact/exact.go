@@ -1,10 +1,10 @@
-// Package exact adds up floating-point numbers so that the total doesn't depend on their order, nor on which
-// rank adds which.
+// Package exact implements reproducible floating-point summation: a total depends neither on the order of the terms
+// nor on how they are distributed across ranks.
 //
-// Numbers are cut into digits of 40 bits at places that are the same for all, and digits are added as
-// integers, without carries. A Sum keeps the three highest digits that any of its numbers reaches: a larger
-// number drops the lowest, whenever it comes (Demmel and Nguyen 2015, "Parallel reproducible summation").
-// So at least 80 bits below the largest number count, and a total takes 2²³ numbers.
+// Terms are split into 40-bit digits at fixed positions, and digits are added as integers without carries. A Sum
+// keeps the three highest digits that any of its terms reaches. A larger term drops the lowest digit, no matter
+// when it is added (Demmel and Nguyen 2015, "Parallel reproducible summation"). At least 80 bits below the largest
+// term are therefore kept, and a total can hold 2²³ terms.
 package exact
 
 import (
@@ -17,17 +17,18 @@ import (
 const (
 	digitBits = 40
 	digits    = 3
-	// Beyond these places a digit's unit or its inverse is no float64. Numbers below 2⁻¹⁰⁰⁰ count as 0.
+	// Beyond these positions, a digit's unit or its inverse is not representable in float64. Terms below 2⁻¹⁰⁰⁰
+	// count as 0.
 	lowestTop  = -22
 	highestTop = 25
 )
 
-// Sum is a vector of totals that share a scale. Use it from one goroutine.
+// A Sum is a vector of totals that share a scale. It is not safe for concurrent use.
 type Sum struct {
 	digits []int64 // of each total, the highest first
 	top    int     // all numbers were below 2^(top·digitBits)
-	bound  float64 // which is this
-	unit   float64 // times a number, it has the highest digit before the point
+	bound  float64 // 2^(top·digitBits)
+	unit   float64 // scales a term so that its integer part is the highest digit
 	broken bool    // a number was not finite, or beyond 2¹⁰⁰⁰
 }
 
@@ -62,7 +63,7 @@ func (s *Sum) raise(top int) {
 	s.place(top)
 }
 
-// admit makes room for x, and reports whether there can be any.
+// admit raises the scale to fit x, and reports whether that is possible.
 func (s *Sum) admit(x float64) bool {
 	_, exponent := math.Frexp(x)
 	top := (exponent-lowestTop*digitBits+digitBits-1)/digitBits + lowestTop
@@ -74,7 +75,7 @@ func (s *Sum) admit(x float64) bool {
 	return true
 }
 
-// Add adds x to the totals from number at on.
+// Add adds x to the totals starting at index at.
 func (s *Sum) Add(at int, x []float64) { add(s, at, x) }
 
 // Add32 is Add for float32.
@@ -90,7 +91,7 @@ func add[T float32 | float64](s *Sum, at int, xs []T) {
 		if x == 0 || !(math.Abs(x) < s.bound) && !s.admit(x) {
 			continue
 		}
-		// Each operation is exact: a power of two, or a number less its whole part.
+		// Each operation is exact: it multiplies by a power of two or subtracts the integer part.
 		x *= s.unit
 		high := int64(x)
 		x = (x - float64(high)) * (1 << digitBits)
@@ -102,7 +103,7 @@ func add[T float32 | float64](s *Sum, at int, xs []T) {
 	}
 }
 
-// Merge adds another's totals, which are as many. It may raise the other's scale.
+// Merge adds the totals of other, which must have the same length. It may raise other's scale.
 func (s *Sum) Merge(other *Sum) {
 	s.raise(other.top)
 	other.raise(s.top)
@@ -131,13 +132,13 @@ func (s *Sum) Read(out []float64) {
 	}
 }
 
-// carried moves what is beyond 40 bits of each digit into the next.
+// carried propagates the bits beyond 40 of each digit into the next higher digit.
 func carried(high, middle, low int64) (h, m, l int64) {
 	middle += low >> digitBits
 	return high + middle>>digitBits, middle, low
 }
 
-// Ranks is the part of a worker.Session that adds up.
+// Ranks is the subset of worker.Session that Total needs.
 type Ranks interface {
 	Comm() *collective.Comm
 	Waiting(on bool)

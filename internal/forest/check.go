@@ -6,7 +6,7 @@ import (
 	"slices"
 )
 
-// check reports what would make a walk through f fail or never end.
+// check returns an error if traversing f could fail or never terminate.
 func (f *Forest) check() error {
 	if len(f.Base) == 0 || f.Columns < 1 {
 		return fmt.Errorf("a forest of %d scores for %d columns: want at least one of each", len(f.Base), f.Columns)

@@ -1,24 +1,24 @@
-// Package forest holds finished decision trees as data: it computes their scores, writes and
-// reads them as ONNX, and explains them by TreeSHAP (Lundberg, Erion and Lee, "Consistent
-// Individualized Feature Attribution for Tree Ensembles", 2018).
+// Package forest represents trained tree ensembles. It computes their scores, converts them to and from ONNX, and
+// explains them with TreeSHAP (Lundberg, Erion and Lee, "Consistent Individualized Feature Attribution for Tree
+// Ensembles", 2018).
 //
-// It knows nothing of training, so that a server can explain answers without linking a worker.
+// It does not depend on training code, so a server can explain predictions without linking the worker package.
 package forest
 
 import "slices"
 
-// Node is a split or a leaf. A split's children stand after it in its tree.
+// A Node is a split or a leaf. The children of a split come after it in its tree.
 type Node struct {
-	Feature   int32   // the column that is looked at; -1 in a leaf
-	Threshold float32 // a number goes left if it is at most this
-	// Set makes the split one of categories, unless it is empty: these go left, and the
-	// column's others right. It is in ascending order.
+	Feature   int32   // the column to test; -1 in a leaf
+	Threshold float32 // a value goes left if it is at most Threshold
+	// Set, if not empty, makes the split categorical. It lists the categories that go left, in ascending order. The
+	// others go right.
 	Set         []int32
-	MissingLeft bool // where NaN goes, and a category that is unknown
+	MissingLeft bool // whether NaN and unknown categories go left
 	Left, Right int32
 	Value       float64 // what a leaf adds to the score
-	Cover       float64 // the weight of the training rows that came here: the sum of their hessians
-	Gain        float64 // by how much the split lowered the loss
+	Cover       float64 // sum of the hessians of the training rows that reached the node
+	Gain        float64 // loss reduction from the split
 }
 
 // Tree adds to one of a forest's scores. Its first node is its root.
@@ -32,14 +32,14 @@ type Forest struct {
 	Trees   []Tree
 	Base    []float64 // each score before the first tree; its length is the number of scores
 	Columns int
-	// Categories has for each column the number of its categories, or 0 for one of numbers.
-	// A cell that is none of their indices is unknown. It may be nil if no node has a Set.
+	// Categories holds the number of categories of each column, or 0 for a numeric column. A cell that is not a
+	// valid index is an unknown category. Categories may be nil if no node has a Set.
 	Categories []int
 }
 
-// Predict writes the scores of rows. Both are row after row, and NaN is a missing value.
+// Predict writes the scores of rows. Both are row-major, and NaN is a missing value.
 func (f *Forest) Predict(rows, scores []float32) {
-	// A tree stays in the cache while it answers so many rows.
+	// Run each tree on a batch of rows while the tree is in the CPU cache.
 	const batch = 64
 	k := len(f.Base)
 	sums := make([]float64, batch*k)
@@ -60,7 +60,7 @@ func (f *Forest) Predict(rows, scores []float32) {
 	}
 }
 
-// Leaf is where a row ends in one of f's trees.
+// Leaf returns the leaf of t that a row reaches.
 func (f *Forest) Leaf(t *Tree, row []float32) *Node {
 	n := &t.Nodes[0]
 	for n.Feature >= 0 {

@@ -45,7 +45,7 @@ func sorted[T any](lists map[string]*[]T) (attributes []onnx.Attribute) {
 	return attributes
 }
 
-// listsOf shares its memory with n.
+// listsOf returns the attributes of n, sharing its memory.
 func listsOf(n *onnx.Node) (*lists, error) {
 	l := &lists{}
 	for name, list := range l.integers() {

@@ -10,19 +10,19 @@ import (
 	"github.com/gorun-ml/gorun/serving/onnx"
 )
 
-// ErrNoTrees says that a model is of another kind.
+// ErrNoTrees is returned for a model that contains no tree ensemble.
 var ErrNoTrees = errors.New("the model has no trees")
 
-// FromONNX recovers the forest that ONNX wrote, without its gains. Other models may stand before
-// and after it in m, which has passed Check. input names the value that holds the forest's rows:
-// m.Until(input) computes them.
+// FromONNX recovers a forest written by Forest.ONNX, without its gains. m must have passed Check, and may contain
+// other models before and after the forest. input names the value that feeds the forest, which m.Until(input)
+// computes.
 func FromONNX(m *onnx.Model) (f *Forest, input onnx.Value, err error) {
-	r := reader{model: m, makers: map[string]*onnx.Node{}}
+	r := reader{model: m, producers: map[string]*onnx.Node{}}
 	var trees []*onnx.Node
 	for i := range m.Nodes {
 		n := &m.Nodes[i]
 		for _, name := range n.Out {
-			r.makers[name] = n
+			r.producers[name] = n
 		}
 		if n.Op == ensemble {
 			trees = append(trees, n)
@@ -41,26 +41,26 @@ func FromONNX(m *onnx.Model) (f *Forest, input onnx.Value, err error) {
 	return &r.forest, input, nil
 }
 
-// mostColumns bounds what a few bytes of a file can ask for. Beyond it float32 doesn't count exactly either.
+// mostColumns limits the allocation that a small file can cause. It is also the limit of exact integers in float32.
 const mostColumns = 1 << 24
 
 // reader follows the graph back from the trees, because names change in a chain of models.
 type reader struct {
 	model  *onnx.Model
-	makers map[string]*onnx.Node
+	producers map[string]*onnx.Node
 	forest Forest
 	splits []Node // for the columns that follow the forest's own
 }
 
-// maker is the node that makes a value, if it is such an operator with so many operands.
-func (r *reader) maker(value, op string, operands int) *onnx.Node {
-	if n := r.makers[value]; n != nil && n.Op == op && len(n.In) == operands {
+// producer returns the node that outputs value if it has the given operator and operand count, and otherwise nil.
+func (r *reader) producer(value, op string, operands int) *onnx.Node {
+	if n := r.producers[value]; n != nil && n.Op == op && len(n.In) == operands {
 		return n
 	}
 	return nil
 }
 
-// integer is the last of a constant's count numbers, or -1.
+// integer returns the last element of an int64 constant with count elements, or -1.
 func (r *reader) integer(name string, count int) int64 {
 	t := r.model.Tensor(name)
 	if t == nil || t.Type != onnx.Int64 || len(t.Data) != 8*count {
@@ -74,10 +74,10 @@ func (r *reader) read(trees *onnx.Node) (input string, err error) {
 		return "", fmt.Errorf("they have %d operands", len(trees.In))
 	}
 	parts := trees.In
-	if n := r.makers[parts[0]]; n != nil && n.Op == "Concat" && len(n.In) > 0 {
+	if n := r.producers[parts[0]]; n != nil && n.Op == "Concat" && len(n.In) > 0 {
 		parts = n.In
 	}
-	shaped := r.maker(parts[0], "Reshape", 2)
+	shaped := r.producer(parts[0], "Reshape", 2)
 	if shaped == nil {
 		return "", errors.New("the number of columns is unknown")
 	}
@@ -103,15 +103,15 @@ func (r *reader) read(trees *onnx.Node) (input string, err error) {
 
 // readSides undoes addSides, and reports whether it could.
 func (r *reader) readSides(sides, columns string) bool {
-	gather := r.maker(sides, "Gather", 2)
+	gather := r.producer(sides, "Gather", 2)
 	if gather == nil {
 		return false
 	}
-	cast, encoder := r.maker(gather.In[0], "Cast", 1), r.maker(gather.In[1], lookUp, 1)
+	cast, encoder := r.producer(gather.In[0], "Cast", 1), r.producer(gather.In[1], lookUp, 1)
 	if cast == nil || encoder == nil {
 		return false
 	}
-	table, cells := r.model.Tensor(cast.In[0]), r.maker(encoder.In[0], "Gather", 2)
+	table, cells := r.model.Tensor(cast.In[0]), r.producer(encoder.In[0], "Gather", 2)
 	if table == nil || table.Type != onnx.Uint8 || len(table.Shape) != 2 || len(table.Data) == 0 || cells == nil || cells.In[0] != columns {
 		return false
 	}
@@ -185,5 +185,5 @@ func (r *reader) readTrees(l *lists) error {
 	return nil
 }
 
-// narrow keeps a node's number that is out of range so.
+// narrow converts a node index to int32, such that an out-of-range index stays out of range.
 func narrow(i int64) int32 { return int32(min(max(i, -1), math.MaxInt32)) }

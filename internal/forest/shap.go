@@ -2,9 +2,8 @@ package forest
 
 import "slices"
 
-// SHAP writes how much each column adds to each score of rows, as XGBoost's pred_contribs has it.
-// For each row and score, values gets Columns+1 numbers that sum to the score. The last one is
-// the score to expect of a row of which nothing is known.
+// SHAP writes the contribution of each column to each score of rows, like XGBoost's pred_contribs. For each row and
+// score, values receives Columns+1 elements that sum to the score. The last is the expected score.
 //
 // They are the Shapley values of the game in which a split by an absent column sends a row both
 // ways, in proportion to the covers. A row costs leaves × depth² for each tree.
@@ -47,7 +46,7 @@ func (t *Tree) shares(n *Node) (left, right float64) {
 	return left / (left + right), right / (left + right)
 }
 
-// step is all that the way from the root to a node asks of one column.
+// step summarizes the conditions on one column along the path from the root to a node.
 type step struct {
 	feature int32
 	absent  float64 // the fraction of rows that pass if the column is absent
@@ -55,7 +54,7 @@ type step struct {
 	weight  float64 // in step i: Shapley's weight of all subsets of i columns of the path, each times what passes
 }
 
-// path has a step for each column, after a first one that stands for none.
+// path has one step per column, after an initial dummy step.
 type path []step
 
 // extend is EXTEND of the paper's algorithm 2.
@@ -74,7 +73,8 @@ func (p path) extend(s step) path {
 	return p
 }
 
-// unwound is the sum of the weights that p would have without step k. It writes them to into, unless that is nil.
+// unwound returns the sum of the weights that p would have without step k. It writes the weights to into if that is
+// not nil.
 func (p path) unwound(k int, into path) (sum float64) {
 	n, s := len(p)-1, p[k]
 	rest, all := p[n].weight, float64(n+1)

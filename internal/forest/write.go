@@ -14,17 +14,17 @@ const (
 	lookUp   = "ai.onnx.ml.LabelEncoder"
 )
 
-// ONNX is the forest as a model from "input", float32 [N, columns], to the scores in "output".
-// Values and covers are rounded to float32; the covers are in nodes_hitrates.
+// ONNX returns the forest as a model from "input", float32 [N, columns], to the scores in "output". Values and
+// covers are rounded to float32. The covers are stored in nodes_hitrates.
 //
-// The operator has no sets, and a chain of comparisons would cost a node for each member.
-// So each set becomes a further column, 0 for left and 1 for right, that is looked up beforehand:
+// The ONNX operator has no set membership test, and a chain of comparisons would cost one node per member. Each set
+// therefore becomes an extra column, 0 for left and 1 for right, which is looked up beforehand:
 //
 //	input ─ Reshape ─┬──────────────────────────────────────────────┬─ Concat ─ TreeEnsembleRegressor
 //	                 └─ Gather ─ LabelEncoder ─ Gather from sides ──┘
 //	                    a column  its row of sides  [rows, sets]       once for each column with sets
 //
-// The Reshape changes nothing. It tells FromONNX the number of columns where another model comes first.
+// The Reshape is a no-op. It lets FromONNX find the number of columns when another model precedes the forest.
 func (f *Forest) ONNX() (*onnx.Model, error) {
 	if err := f.check(); err != nil {
 		return nil, err
@@ -52,7 +52,7 @@ func (f *Forest) ONNX() (*onnx.Model, error) {
 	return m, nil
 }
 
-// sets has for each column one node of each different split by its categories.
+// sets returns one node for each distinct categorical split, by column.
 func (f *Forest) sets() map[int32][]*Node {
 	sets, seen := map[int32][]*Node{}, map[string]bool{}
 	for _, t := range f.Trees {
@@ -66,7 +66,7 @@ func (f *Forest) sets() map[int32][]*Node {
 	return sets
 }
 
-// key is the same for splits by categories that send all rows the same way.
+// key returns a string that is equal for categorical splits that route all rows the same way.
 func (n *Node) key() string {
 	key := binary.AppendVarint([]byte{bit(n.MissingLeft)}, int64(n.Feature))
 	for _, c := range n.Set {
@@ -75,8 +75,8 @@ func (n *Node) key() string {
 	return string(key)
 }
 
-// addSides adds the columns for the splits by one column, and returns their name.
-// Row 0 of the table of sides is for what is missing or unknown, row 1 for the categories of no set.
+// addSides adds the lookup columns for the splits on one column, and returns the name of the result. Row 0 of the
+// lookup table is for missing and unknown values, and row 1 is for categories that are in no set.
 func (f *Forest) addSides(m *onnx.Model, column int32, splits []*Node) string {
 	keys, rows := make([]float32, f.Categories[column]), make([]int64, f.Categories[column])
 	for c := range keys {

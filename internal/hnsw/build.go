@@ -6,8 +6,8 @@ import (
 	"sync/atomic"
 )
 
-// The rows of a batch don't see each other, so a batch is a small fraction of what is inserted. Its
-// bound keeps a step short.
+// The rows of a batch cannot link to each other, so a batch is a small fraction of the rows already inserted. The
+// upper limit keeps steps short.
 const (
 	batchFraction = 16
 	largestBatch  = 1024
@@ -17,12 +17,12 @@ const (
 type Share struct {
 	Rank, Size int
 	Threads    int
-	Err        func() error // ends the work; only the caller's goroutine asks it
+	Err        func() error // a non-nil result aborts the work; called only from the caller's goroutine
 }
 
-// Builder inserts batches. For each batch, all ranks call Search, Prune and Commit on equal graphs.
-// The first two return their share's numbers among zeros, which the caller sums over the ranks in place.
-// Only Commit changes the graph.
+// A Builder inserts rows in batches. For each batch, all ranks call Search, Prune and Commit on identical graphs.
+// Search and Prune return vectors that are zero outside this rank's share, and the caller must all-reduce them in
+// place. Only Commit changes the graph.
 type Builder struct {
 	graph     *Graph
 	share     Share
@@ -49,7 +49,7 @@ func (r reverse) list() (level int, owner int32) { return int(r >> 48), int32(r 
 
 func (r reverse) position() int { return int(uint16(r)) }
 
-// Builder goes on where the graph stands. A search for a row's links keeps effort candidates.
+// Builder returns a Builder that continues from the graph's current state. effort is HNSW's efConstruction.
 func (g *Graph) Builder(effort int, share Share) *Builder {
 	return &Builder{graph: g, share: share, effort: effort, order: g.order(), searchers: g.searchers(share)}
 }
@@ -69,9 +69,9 @@ func (b *Builder) Search() ([]int32, error) {
 	}
 	return b.found, b.share.each(len(b.batch), b.searchers, func(s *Searcher, i int) {
 		x := g.vectors.Row(int(b.batch[i]))
-		s.descend(x, b.levels-1, nobody)
+		s.descend(x, b.levels-1, noRow)
 		for level := b.levels - 1; level >= 0; level-- {
-			s.walk(x, level, b.effort, nobody)
+			s.walk(x, level, b.effort, noRow)
 			s.spare = append(s.spare[:0], s.best...)
 			s.choose(b.foundList(i, level), s.spare)
 		}
@@ -155,14 +155,14 @@ func (b *Builder) prunedList(i int) []int32 {
 	return b.pruned[i*n:][:n]
 }
 
-// zeros are n of them, in old's memory if they fit.
+// zeros returns n zeros, reusing old if it is large enough.
 func zeros(old []int32, n int) []int32 {
 	x := slices.Grow(old[:0], n)[:n]
 	clear(x)
 	return x
 }
 
-// searchers are one for each of a share's threads.
+// searchers returns one Searcher per thread of share.
 func (g *Graph) searchers(share Share) []*Searcher {
 	all := make([]*Searcher, max(share.Threads, 1))
 	for i := range all {

@@ -7,8 +7,8 @@ import (
 	"github.com/gorun-ml/gorun/kernels"
 )
 
-// A graph is stored as it lies in memory, in little-endian words of 32 bits. After this header come
-// each row's place, each row's next copy, and the lists of all layers, the lowest first.
+// A graph is serialized in its in-memory layout, as little-endian 32-bit words. This header is followed by each
+// row's place, each row's next copy, and the adjacency lists of all layers, bottom layer first.
 const (
 	magicAt = iota
 	formatAt
@@ -33,10 +33,10 @@ func size(rows, nodes, links int) int64 {
 	return words
 }
 
-// Size is the most bytes that a graph of so many rows and links has.
+// Size returns the maximum size in bytes of a graph with the given rows and links.
 func Size(rows, links int) int64 { return 4 * size(rows, rows, links) }
 
-// divide finds the parts of the words, whose header fits their number.
+// divide slices g.words into its sections. The header must be consistent with the length.
 func (g *Graph) divide() {
 	rest, rows, links := g.words[header:], int(g.words[rowsAt]), int(g.words[linksAt])
 	take := func(n int) (part []int32) {
@@ -50,11 +50,11 @@ func (g *Graph) divide() {
 	}
 }
 
-// Bytes is the graph as it is stored, without its vectors. It is the graph's own memory, which a
-// builder's Commit changes.
+// Bytes returns the serialized graph, without its vectors. It aliases the graph's memory, which Builder.Commit
+// modifies.
 func (g *Graph) Bytes() []byte { return kernels.Of(g.words).Bytes }
 
-// Read checks what Bytes gave for these vectors. The graph keeps v's numbers, and none of data.
+// Read validates and loads the result of Bytes for the vectors v. The graph retains v.Numbers but not data.
 func Read(data []byte, v Vectors) (*Graph, error) {
 	g := &Graph{vectors: v, words: make([]int32, len(data)/4)}
 	copy(g.Bytes(), data)

@@ -1,17 +1,17 @@
-// Package hnsw finds the nearest of many vectors by a hierarchical navigable small world (Malkov and
-// Yashunin, 2018). Rows are inserted in batches, as ParlayANN does (Manohar and others, 2024).
-// The graph is therefore the same however the work is divided.
+// Package hnsw implements approximate nearest-neighbor search with a hierarchical navigable small world graph
+// (Malkov and Yashunin, 2018). Rows are inserted in batches, as in ParlayANN (Manohar et al., 2024), so the graph
+// does not depend on how the work is divided.
 //
-// The distinct rows are shuffled, and are inserted in that order. A row's position there is its place.
-// The lowest layer links all places, and each further layer the first Links-th of those below it:
+// The distinct rows are shuffled and inserted in that order. A row's position in this order is called its place.
+// The bottom layer contains all nodes, and each higher layer contains the first 1/Links of the layer below:
 //
 //	layer 2   0
 //	layer 1   0 1 2
 //	layer 0   0 1 2 3 4 5 6 7 8   9 10
 //	          nodes               copies
 //
-// A row that equals an earlier one is a copy, and hangs in a chain behind it. As nodes, copies would
-// fill each other's lists, and trap searches.
+// A row that duplicates an earlier row is called a copy, and is chained to that row instead of becoming a node. As
+// nodes, copies would fill each other's adjacency lists and trap searches.
 package hnsw
 
 import (
@@ -22,31 +22,31 @@ import (
 	"github.com/gorun-ml/gorun/kernels"
 )
 
-// The bounds of a graph's links.
+// Limits on the number of links per node.
 const (
 	FewestLinks = 2
 	MostLinks   = 256
 )
 
-// Graph links vectors. Any number of searchers may read it while no builder commits.
+// A Graph is an HNSW graph. Any number of searchers may read it concurrently, but not during Builder.Commit.
 type Graph struct {
 	vectors Vectors
-	words   []int32 // all that follows, as it is stored
+	words   []int32 // serialized form, which backs the fields below
 	place   []int32 // of each row
 	next    []int32 // the next copy of each row; 0 for none
 	layers  []layer
 	entry   int32 // the row in place 0
 }
 
-// layer has a list for each node: the number of its links, and room for the rows that they lead to.
+// layer holds one adjacency list per node: the link count, followed by space for the linked rows.
 type layer struct {
 	nodes int
 	room  int     // of a list
 	lists []int32 // by row in the lowest layer, by place in the others
 }
 
-// New makes a graph of at least one row, into which nothing is inserted yet. A node has up to so many
-// links in each layer, and twice as many in the lowest. The graph keeps v's numbers.
+// New returns a graph for v, which must have at least one row, with nothing inserted yet. A node has up to links
+// links per layer, and twice as many in the bottom layer. The graph retains v.Numbers.
 func New(v Vectors, links int, seed uint64) *Graph {
 	rows := v.Rows()
 	next, nodes, copies := distinct(&v)
@@ -61,7 +61,7 @@ func New(v Vectors, links int, seed uint64) *Graph {
 	return g
 }
 
-// distinct tells the first rows of their kind from their copies, and chains these.
+// distinct separates first occurrences from their copies, and chains the copies.
 func distinct(v *Vectors) (next, nodes, copies []int32) {
 	next = make([]int32, v.Rows())
 	seed, last := maphash.MakeSeed(), make(map[uint64]int32, len(next))
@@ -83,7 +83,7 @@ func distinct(v *Vectors) (next, nodes, copies []int32) {
 	return next, nodes, copies
 }
 
-// mix is SplitMix64, which gives no two rows the same number.
+// mix is SplitMix64, which gives each row a distinct value.
 func mix(seed uint64, row int32) uint64 {
 	z := seed + uint64(row+1)*0x9E3779B97F4A7C15
 	z = (z ^ z>>30) * 0xBF58476D1CE4E5B9
@@ -91,16 +91,16 @@ func mix(seed uint64, row int32) uint64 {
 	return z ^ z>>31
 }
 
-// Vectors are those that the graph links.
+// Vectors returns the indexed vectors.
 func (g *Graph) Vectors() *Vectors { return &g.vectors }
 
-// Nodes is the number of distinct rows.
+// Nodes returns the number of distinct rows.
 func (g *Graph) Nodes() int { return int(g.words[nodesAt]) }
 
-// Inserted is how many of the nodes are linked.
+// Inserted returns the number of nodes inserted so far.
 func (g *Graph) Inserted() int { return int(g.words[insertedAt]) }
 
-// list is a row's in a layer, with all its room.
+// list returns a row's adjacency list in a layer, including its unused capacity.
 func (g *Graph) list(level int, row int32) []int32 {
 	if level > 0 {
 		row = g.place[row]
@@ -109,10 +109,10 @@ func (g *Graph) list(level int, row int32) []int32 {
 	return l.lists[int(row)*(1+l.room):][:1+l.room]
 }
 
-// linked are the rows in a list.
+// linked returns the rows in an adjacency list.
 func linked(list []int32) []int32 { return list[1 : 1+list[0]] }
 
-// order is the row in each place that a node has.
+// order returns the rows of the nodes in insertion order.
 func (g *Graph) order() []int32 {
 	rows := make([]int32, len(g.place))
 	for row, place := range g.place {

@@ -5,8 +5,8 @@ import "slices"
 // samples is how many nodes Recall searches for.
 const samples = 100
 
-// Recall searches a finished graph for some of its nodes, each time as if that node weren't there.
-// It counts the k nearest nodes of each, and those of them that were found. The counts are the share's.
+// Recall runs leave-one-out searches for a sample of a finished graph's nodes. It returns the number of true k
+// nearest neighbors that were found, and their total number. The counts cover only this share.
 func (g *Graph) Recall(k, effort int, share Share) (found, nearest int, err error) {
 	order := g.order()
 	k = min(k, len(order)-1)
@@ -14,7 +14,7 @@ func (g *Graph) Recall(k, effort int, share Share) (found, nearest int, err erro
 	for i := len(order) - 1 - share.Rank; i >= max(len(order)-samples, 1); i -= share.Size {
 		mine = append(mine, order[i])
 	}
-	// All samples pass over a few rows while these are in the cache.
+	// Compare all samples with a chunk of rows while the chunk is in the CPU cache.
 	slices.Sort(order)
 	s, exact := g.Searcher(), make([][]candidate, len(mine))
 	for rows := range slices.Chunk(order, max(32<<10/g.vectors.Width, 4)) {

@@ -6,14 +6,14 @@ import (
 	"slices"
 )
 
-// Neighbour is a row that a search has found.
+// A Neighbour is one search result.
 type Neighbour struct {
 	Row      int // from 0
 	Distance float32
 }
 
-// candidate is a gap, a row, and one bit that says whether the row's links were followed. Candidates
-// compare as their gaps do, and then as their rows, so that no order is left to chance.
+// candidate packs a gap (see Vectors.gaps), a row, and a bit that is set once the row's links were followed.
+// Candidates sort by gap and then by row, so the order is deterministic.
 type candidate uint64
 
 const followed candidate = 1
@@ -31,10 +31,10 @@ func (c candidate) gap() float32 {
 	return math.Float32frombits(bits ^ (uint32(int32(^bits)>>31) | 1<<31))
 }
 
-// Searcher has the memory that searches need. One goroutine uses it.
+// A Searcher holds the scratch memory for searches. It is not safe for concurrent use.
 type Searcher struct {
 	graph *Graph
-	seen  []uint16 // for each row, the last walk that came by
+	seen  []uint16 // per row, the last walk that visited it
 	walks uint16
 	best  []candidate // in order
 	spare []candidate
@@ -44,13 +44,14 @@ type Searcher struct {
 	found []Neighbour
 }
 
-// Searcher makes a searcher. The graph has to be finished before Search is called.
+// Searcher returns a new Searcher. The graph must be complete before Search is called.
 func (g *Graph) Searcher() *Searcher {
 	return &Searcher{graph: g, seen: make([]uint16, len(g.place)), query: make([]float32, g.vectors.Width)}
 }
 
-// Search finds k rows near a query, the nearest first, or all rows if there are fewer. It keeps effort
-// candidates, at least k, while it walks. The result is valid until the next call.
+// Search returns the k approximate nearest neighbors of query, nearest first, or all rows if there are fewer.
+// effort is the size of the candidate list (HNSW's ef), and is raised to k if smaller. The result is valid until
+// the next call.
 func (s *Searcher) Search(query []float32, k, effort int) ([]Neighbour, error) {
 	g := s.graph
 	if len(query) != len(s.query) {
@@ -60,7 +61,7 @@ func (s *Searcher) Search(query []float32, k, effort int) ([]Neighbour, error) {
 	if err := g.vectors.Metric.Prepare(s.query); err != nil {
 		return nil, err
 	}
-	s.find(s.query, max(effort, k, 1), nobody)
+	s.find(s.query, max(effort, k, 1), noRow)
 	s.found = s.found[:0]
 	for _, c := range s.best {
 		for row := c.row(); len(s.found) < k; {
@@ -73,10 +74,10 @@ func (s *Searcher) Search(query []float32, k, effort int) ([]Neighbour, error) {
 	return s.found, nil
 }
 
-// nobody is the row that is left out of a walk that leaves out none.
-const nobody = -1
+// noRow means that a walk excludes no row.
+const noRow = -1
 
-// find leaves effort nodes near x in best, or all. It passes over one row, which is not the entry.
+// find stores up to effort nodes near x in s.best. It excludes the row without, which must not be the entry point.
 func (s *Searcher) find(x []float32, effort int, without int32) {
 	s.descend(x, 0, without)
 	s.walk(x, 0, effort, without)
@@ -103,7 +104,7 @@ func (s *Searcher) walk(x []float32, level, effort int, without int32) {
 		s.walks++
 	}
 	seen, walk := s.seen, s.walks
-	if without != nobody {
+	if without != noRow {
 		seen[without] = walk
 	}
 	for i, c := range s.best {
@@ -141,8 +142,8 @@ func (s *Searcher) sweep(x []float32, effort int) {
 	s.consider(x, s.rows, effort)
 }
 
-// consider keeps the effort best of the candidates and some further rows. It returns the first
-// position that has changed, or effort.
+// consider merges rows into the candidates and keeps the best effort of them. It returns the first position that
+// changed, or effort.
 func (s *Searcher) consider(x []float32, rows []int32, effort int) (changed int) {
 	changed, best := effort, s.best
 	for i, gap := range s.measure(x, rows) {
@@ -160,16 +161,16 @@ func (s *Searcher) consider(x []float32, rows []int32, effort int) (changed int)
 	return changed
 }
 
-// measure is the gaps between x and some rows, until the next call.
+// measure returns the gaps between x and rows. The result is valid until the next call.
 func (s *Searcher) measure(x []float32, rows []int32) []float32 {
 	s.gaps = slices.Grow(s.gaps[:0], len(rows))[:len(rows)]
 	s.graph.vectors.gaps(s.gaps, x, rows)
 	return s.gaps
 }
 
-// choose fills an empty list with candidates, which are in order and which it overwrites. It passes over
-// those that are nearer to a chosen one than to the list's owner, so that links lead in all directions.
-// This is algorithm 4 of the paper.
+// choose fills an empty list from the sorted candidates, which it overwrites. It skips candidates that are closer
+// to an already chosen row than to the list's owner, so that links point in diverse directions. This is algorithm 4
+// of the paper.
 func (s *Searcher) choose(list []int32, candidates []candidate) {
 	for len(candidates) > 0 {
 		row := candidates[0].row()

@@ -7,23 +7,23 @@ import (
 	"github.com/gorun-ml/gorun/kernels/vec"
 )
 
-// Metric is how far vectors are apart.
+// A Metric is a distance function.
 type Metric string
 
-// The metrics, with the distances that answers give.
+// The distance metrics.
 const (
-	L2     Metric = "l2"     // Euclid's
-	Cosine Metric = "cosine" // 1 − the cosine; 1 between a vector of zeros and any other
+	L2     Metric = "l2"     // Euclidean distance
+	Cosine Metric = "cosine" // 1 − cosine similarity; 1 between a zero vector and any other
 	Dot    Metric = "dot"    // −x·y
 )
 
 // Known reports whether m is one of the metrics.
 func (m Metric) Known() bool { return m == L2 || m == Cosine || m == Dot }
 
-// Longest bounds the length of a vector, so that no distance overflows.
+// Longest is the maximum norm of a vector, so that no distance overflows.
 const Longest = 1e18
 
-// ErrVector says that a vector has no distance to others.
+// ErrVector is returned for a vector whose distances are undefined.
 var ErrVector = errors.New("its numbers must be finite, and its length at most 1e18")
 
 // Prepare checks a vector, and scales it to a length of 1 if the metric is Cosine.
@@ -35,7 +35,7 @@ func (m Metric) Prepare(x []float32) error {
 	if m != Cosine {
 		return nil
 	}
-	if squares < 1e-30 { // single precision has lost some of them
+	if squares < 1e-30 { // float32 has underflowed
 		squares = 0
 		for _, v := range x {
 			squares += float64(v) * float64(v)
@@ -50,7 +50,7 @@ func (m Metric) Prepare(x []float32) error {
 	return nil
 }
 
-// distance is what users are told of a gap.
+// distance converts a gap to the distance that users see.
 func (m Metric) distance(gap float32) float32 {
 	switch m {
 	case L2:
@@ -61,20 +61,20 @@ func (m Metric) distance(gap float32) float32 {
 	return gap
 }
 
-// Vectors are the rows that a graph links. The metric has prepared each of them.
+// Vectors holds the rows that a graph indexes. Each must have been passed to Metric.Prepare.
 type Vectors struct {
 	Metric  Metric
-	Width   int       // numbers of a row, at least 1
-	Numbers []float32 // row after row
+	Width   int       // dimension, at least 1
+	Numbers []float32 // row-major
 }
 
-// Rows is their number.
+// Rows returns the number of vectors.
 func (v *Vectors) Rows() int { return len(v.Numbers) / v.Width }
 
-// Row is one of them.
+// Row returns one vector.
 func (v *Vectors) Row(row int) []float32 { return v.Numbers[row*v.Width:][:v.Width] }
 
-// gaps sets dst to numbers that grow with the distances between x and some rows.
+// gaps sets dst to the gaps between x and rows. A gap increases with the distance but is cheaper to compute.
 func (v *Vectors) gaps(dst, x []float32, rows []int32) {
 	if v.Metric == L2 {
 		vec.SquaredDistances(dst, x, v.Numbers, rows)

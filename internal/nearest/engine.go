@@ -10,14 +10,14 @@ import (
 	"github.com/gorun-ml/gorun/serving"
 )
 
-// engine answers as the index's model does, but by the graph.
+// engine computes the outputs of the index's ONNX model approximately, using the HNSW graph.
 type engine struct {
 	index    *Index
 	searcher *hnsw.Searcher
 	query    []float32
 }
 
-// Engine answers by the graph. It refuses a query that isn't finite.
+// Engine returns an engine that searches the HNSW graph. It rejects queries that are not finite.
 func (x *Index) Engine() serving.Engine {
 	return &engine{index: x, searcher: x.Graph.Searcher(), query: make([]float32, x.Graph.Vectors().Width)}
 }

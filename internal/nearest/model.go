@@ -1,7 +1,7 @@
-// Package nearest is a search for nearest neighbours as a model that bundles hold and servers ask.
+// Package nearest packages a nearest-neighbor index as a model that can be stored in a bundle and served.
 //
-// The model is plain ONNX: the exact search, by Gemm and TopK over all vectors, which any runtime computes.
-// One further tensor, which no node reads, is an HNSW graph. gorun's engine answers by that instead.
+// The model is plain ONNX: an exact search with Gemm and TopK over all vectors, which any runtime can run. An extra
+// tensor that no node reads holds an HNSW graph, which gorun's engine uses instead.
 package nearest
 
 import (
@@ -19,15 +19,15 @@ import (
 	"github.com/gorun-ml/gorun/serving/onnx"
 )
 
-// MostEffort bounds the candidates of a search, and so the neighbours of an answer.
+// MostEffort is the maximum size of a search's candidate list, and therefore the maximum K.
 const MostEffort = 10_000
 
-// Index is a finished graph, and how it answers.
+// An Index is a finished graph with its search settings.
 type Index struct {
 	Graph  *hnsw.Graph
-	K      int // neighbours of an answer, at most as many as there are rows
+	K      int // neighbors per query; at most the number of rows
 	Effort int
-	// Answers name rows by one of these, which has an element for each, or else by their numbers.
+	// Numbers or Names, if set, holds an ID for each row. Otherwise results contain row numbers.
 	Numbers []int64
 	Names   []string
 }
@@ -45,7 +45,7 @@ const (
 	effortKey  = "hnsw.effort"
 )
 
-// ONNX is the model. It shares the index's memory.
+// ONNX returns the index as an ONNX model, which shares its memory.
 func (x *Index) ONNX() *onnx.Model {
 	v, m := x.Graph.Vectors(), x.outline()
 	m.Metadata = []onnx.Pair{{Key: metricKey, Value: string(v.Metric)}, {Key: effortKey, Value: strconv.Itoa(x.Effort)}}
@@ -79,7 +79,7 @@ func (x *Index) ONNX() *onnx.Model {
 	return m
 }
 
-// outline is the model without its tensors.
+// outline returns the model without its tensors.
 func (x *Index) outline() *onnx.Model {
 	v := x.Graph.Vectors()
 	value := func(name string, t onnx.Type, width int) onnx.Value {
@@ -96,7 +96,7 @@ func (x *Index) outline() *onnx.Model {
 	}
 }
 
-// exact are the nodes that compare a query with all vectors.
+// exact returns the nodes that compare a query with all vectors.
 func exact(metric hnsw.Metric, named bool) (nodes []onnx.Node) {
 	add := func(op, out string, in ...string) *onnx.Node {
 		nodes = append(nodes, onnx.Node{Op: op, Name: out, In: in, Out: []string{out}})
@@ -135,8 +135,8 @@ func exact(metric hnsw.Metric, named bool) (nodes []onnx.Node) {
 	return nodes
 }
 
-// Read is the index of a model that has passed Check, whose memory it shares. It is nil for other models,
-// also where another tool has changed the nodes, because the graph would not answer as they do.
+// Read returns the index in m, sharing its memory. m must have passed Check. Read returns nil for other models,
+// including an index whose nodes another tool has changed, because the HNSW graph would not match them.
 func Read(m *onnx.Model) (*Index, error) {
 	numbers, links, k, names := m.Tensor(vectors), m.Tensor(graph), m.Tensor(count), m.Tensor(ids)
 	metric := hnsw.Metric(metadata(m, metricKey))

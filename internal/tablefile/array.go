@@ -43,7 +43,7 @@ func (a *arrayLines) Read(p []byte) (int, error) {
 		}
 	}
 	if errors.Is(err, io.EOF) && a.open {
-		err = errors.New("its JSON array has no end")
+		err = errors.New("its JSON array is not closed")
 	}
 	return n, err
 }

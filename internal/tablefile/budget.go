@@ -9,15 +9,16 @@ import (
 	"strings"
 )
 
-// A workbook is read into memory, where a small file can take gigabytes: it is compressed, its cells share
-// texts, and each row is padded up to its last cell. Ordinary workbooks stay far below these bounds.
+// A workbook is loaded into memory, where a small file can take gigabytes: it is compressed, its cells share
+// strings, and each row is padded up to its last cell. Ordinary workbooks stay far below these limits.
 const (
-	baseBytes = 128 << 20 // that any workbook may take
-	expansion = 400       // more bytes for each byte of the file
-	cellBytes = 128       // that the library takes for a cell, even an empty one
+	baseBytes = 128 << 20 // allowance for any workbook
+	expansion = 400       // additional bytes allowed per byte of the file
+	cellBytes = 128       // the library's memory per cell, even an empty one
 )
 
-var errTooLarge = errors.New("takes too much memory for its size, as with a stray cell far from the table: delete the rows and columns around the table, or save it as CSV")
+var errTooLarge = errors.New("takes too much memory for its size, as with a stray cell far from the table: " +
+	"delete the rows and columns around the table, or save it as CSV")
 
 // budget is the memory that reading a workbook may still take, in bytes.
 type budget struct{ left int }

@@ -12,8 +12,8 @@ import (
 	"github.com/gorun-ml/gorun/internal/text"
 )
 
-// Rest, among Options.Names, stands for all columns that the other names leave over. They are called
-// column_1, column_2 and so on, by their position in the file.
+// Rest is a placeholder in Options.Names for all columns that are not otherwise named. They are called column_1,
+// column_2 and so on, by their position in the file.
 const Rest = "..."
 
 // named returns the names of a file without a header whose first row has width fields.
@@ -89,7 +89,7 @@ func headless(rows *text.Rows, names []string) ([]string, error) {
 	return named(names, width)
 }
 
-// explain gives an error of parsing its line in the file, and a remedy.
+// explain adds the line number in the file and a remedy to a parse error.
 func explain(err error, names []string, linesBefore int) error {
 	p, ok := errors.AsType[*text.ParseError](err)
 	if !ok {
@@ -116,7 +116,8 @@ type Records struct {
 	fields []string
 }
 
-// Records begins at the place of a row whose line is known, or at the first row for the zero Place.
+// Records returns a reader that starts at the row at from, which is on the given line. The zero Place is the first
+// row.
 func (r *Reader) Records(h *Header, from text.Place, line int) (*Records, error) {
 	in, err := r.content(from.File)
 	if err != nil {
@@ -160,5 +161,5 @@ func (r *Records) Line(field int) int { return r.before + r.rows.Line(field) }
 // Place returns where the last row begins.
 func (r *Records) Place() text.Place { return r.rows.Place() }
 
-// Dropped counts the empty rows at the end of the file that were left out in spite of Options.Empty.
+// Dropped returns the number of trailing empty rows that were skipped despite Options.Empty.
 func (r *Records) Dropped() int { return r.rows.Dropped() }

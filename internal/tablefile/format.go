@@ -42,7 +42,7 @@ func extension(path string) string {
 	return filepath.Ext(strings.TrimSuffix(strings.ToLower(path), ".gz"))
 }
 
-// headBytes is as much of a file as tells its format.
+// headBytes is the number of bytes used to detect a file's format.
 const headBytes = 128 << 10
 
 const (
@@ -50,7 +50,7 @@ const (
 	zipMagic  = "PK\x03\x04"
 )
 
-// unreadable are formats that people mistake for readable ones, by their first bytes.
+// unreadable lists unsupported formats that users often try, with their magic bytes.
 var unreadable = []struct{ magic, message string }{
 	{"PARE\x15", "is an encrypted Parquet file: save it without encryption"},
 	{"ARROW1", "is a Feather (Arrow IPC) file: save it as Parquet"},
@@ -64,7 +64,7 @@ var unreadable = []struct{ magic, message string }{
 	{"SQLite format 3\x00", "is an SQLite database: export the table as CSV or Parquet"},
 }
 
-// detect returns the format of a file by its first bytes and, where those leave it open, by its name.
+// detect returns the format of a file from its first bytes or, if they are inconclusive, from its name.
 func detect(head []byte, name string) (Format, error) {
 	has := func(magic string) bool { return bytes.HasPrefix(head, []byte(magic)) }
 	for _, u := range unreadable {

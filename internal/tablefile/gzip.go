@@ -13,8 +13,8 @@ import (
 	"github.com/klauspost/compress/gzip"
 )
 
-// streams are the idle streams of a file that has to be unpacked. A stream can only go forward, so a reader of later rows
-// continues with the nearest one before them.
+// streams is a pool of idle decompression streams for a file. A stream can only move forward, so a reader reuses
+// the stream that is closest before its offset.
 type streams struct {
 	gzipped, array bool // the file is gzip, a JSON array, or both
 
@@ -65,8 +65,8 @@ func (p *streams) unpack(f *os.File) (in io.Reader, err error) {
 	return in, err
 }
 
-// lookBack is how many unpacked bytes a stream keeps. Readers of rows read ahead by less than that, so
-// the row after their last one is still there.
+// lookBack is the number of decompressed bytes that a stream retains. Row readers read ahead by less than this, so
+// the row after their last one is still available.
 const lookBack = 512 << 10
 
 // stream unpacks a file. Seeking back by more than lookBack starts over.
@@ -89,7 +89,7 @@ func (s *stream) Read(p []byte) (int, error) {
 		if errors.Is(s.err, io.EOF) || errors.As(s.err, new(*fs.PathError)) {
 			return 0, s.err
 		}
-		if s.err != nil { // not wrapped, because callers take io.ErrUnexpectedEOF for the end of a block
+		if s.err != nil { // not wrapped, because callers treat io.ErrUnexpectedEOF as the end of a block
 			return 0, fmt.Errorf("is cut off or damaged (%v): copy it again", s.err)
 		}
 		if extra := len(s.window) - lookBack; extra > 2*lookBack {

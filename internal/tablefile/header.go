@@ -13,10 +13,10 @@ import (
 	"github.com/gorun-ml/gorun/worker/data/parquet"
 )
 
-// Type is what a file declares a column to hold.
+// A Type is the declared type of a column.
 type Type uint8
 
-// The types. The values of an Untyped column are texts that may spell anything.
+// The column types. An Untyped column holds strings whose type must be inferred.
 const (
 	Untyped Type = iota
 	Number
@@ -27,7 +27,7 @@ const (
 	Duration
 )
 
-// Header is what a file says of itself before its rows are read.
+// A Header holds a file's metadata, which is available before its rows are read.
 type Header struct {
 	// Names are the file's columns, followed by those of its partition. A list of numbers is a column for
 	// each element: x[0], x[1] and so on.
@@ -50,7 +50,7 @@ type Header struct {
 	second int // the line of a second row of the header, if there seems to be one
 }
 
-// Element says where Parquet has a column: in a leaf whose rows are lists of Width values, or single ones.
+// An Element locates a column in a Parquet leaf, whose rows are single values or lists of Width values.
 type Element struct {
 	Leaf, Offset, Width int
 	List                bool
@@ -63,7 +63,7 @@ const Seconds = "s"
 // Reading decides how column k of Parquet reaches a column of a model that has no categories. declared reports
 // whether Arrow's schema applies, and t is the type of the values then. The schema applies only if the model's
 // column is known to count what it declares: dates, times or seconds. Any other column gets the stored
-// values, which are what its model was trained on.
+// values, on which its model was trained.
 func (h *Header) Reading(k int, f text.Format) (t Type, declared bool) {
 	switch t = h.Types[k]; {
 	case t == Duration && (f.Unit == Seconds || f.Kind == text.Clock):
@@ -74,7 +74,7 @@ func (h *Header) Reading(k int, f text.Format) (t Type, declared bool) {
 	return h.Leaves[k].Stored, false
 }
 
-// Own is the number of columns that are in the file itself.
+// Own returns the number of columns stored in the file, excluding partition columns.
 func (h *Header) Own() int { return len(h.Names) - len(h.Constants) }
 
 // Header reads the beginning of the file. It reads all of a text whose encoding is not known. For JSON
@@ -101,7 +101,7 @@ func (r *Reader) Header() (*Header, error) {
 	return h, err
 }
 
-// keys are the partition's columns that count.
+// keys returns the partition keys that become columns.
 func (r *Reader) keys() []Key {
 	return slices.DeleteFunc(slices.Clone(r.Partition), func(k Key) bool { return k.Outer && !r.options.Outer })
 }
@@ -125,7 +125,7 @@ var parquetTypes = map[parquet.Holds]Type{
 	parquet.HoldsDurations: Duration,
 }
 
-// mostRows is more than any file has that isn't damaged.
+// mostRows is a row count that only a damaged file exceeds.
 const mostRows = 1 << 40
 
 func (r *Reader) parquetHeader(h *Header) error {

@@ -20,16 +20,16 @@ func CheckJSON(line []byte) error {
 	case json.Valid(line):
 		return nil
 	case (line[0] == '[' || line[0] == '{') && (len(line) < 3 || line[len(line)-1] == ','):
-		return errors.New("is not JSON: want a row a line, not one array or object over several: save it as JSON Lines, or as an array of objects in UTF-8")
+		return errors.New("is not JSON: want one row per line, not an array or object that spans several: " +
+			"save it as JSON Lines, or as an array of objects in UTF-8")
 	case bytes.Contains(line, []byte("Infinity")):
 		return errors.New("is not JSON: it has Infinity, so write a number or null instead")
 	}
 	return errors.New("is not JSON")
 }
 
-// Members calls do for each single value in a valid row of JSON. Nested values are named as in Parquet,
-// outer.inner and x[0], and the elements of a row that is an array as in NPY: 0, 1 and so on. name and
-// value may point into the row.
+// Members calls do for each scalar in a valid JSON row. Nested values are named as in Parquet (outer.inner, x[0]).
+// If the row is an array, its elements are named as in NPY (0, 1 and so on). name and value may point into row.
 func Members(row []byte, do func(name, value string)) {
 	members(unsafe.String(unsafe.SliceData(row), len(row)), "", true, do)
 }
@@ -90,7 +90,7 @@ func scalarLength(s string) int {
 	return n + 1
 }
 
-// Cell returns a valid single value of JSON as CSV would have it: without quotes, and empty for null.
+// Cell converts a valid JSON scalar to a CSV cell: strings are unquoted, and null becomes empty.
 func Cell(value string) string {
 	switch {
 	case value == "null":
@@ -106,13 +106,13 @@ func Cell(value string) string {
 }
 
 func appendQuoted(out []byte, s string) []byte {
-	quoted, _ := json.Marshal(s) // a string always has a form
+	quoted, _ := json.Marshal(s) // marshaling a string cannot fail
 	return append(out, quoted...)
 }
 
-// Flatten returns a valid row of JSON in which an object also has the columns of the file's partition and
-// of its nested values. A key that the row has itself comes last, so that it wins. own are the partition's
-// columns that the file has itself, from OwnKeys.
+// Flatten adds the partition columns and the flattened nested values to a valid JSON row that is an object. The
+// row's own keys come last, so that they take precedence. own lists the partition columns that the file itself
+// contains, as returned by OwnKeys.
 func (r *Reader) Flatten(row []byte, own []string) []byte {
 	keys := slices.DeleteFunc(r.keys(), func(k Key) bool { return slices.Contains(own, k.Name) })
 	if row[0] != '{' || len(keys) == 0 && !bytes.ContainsAny(row[1:], "{[") {
@@ -133,8 +133,8 @@ func (r *Reader) Flatten(row []byte, own []string) []byte {
 	return append(flat, row[1:]...)
 }
 
-// OwnKeys adds to own the partition's columns that a valid row of JSON has itself. A row of the same file
-// that lacks such a key has a missing value there, as in training, and not the folder's.
+// OwnKeys appends to own the partition columns that a valid JSON row contains. As in training, another row of the
+// same file that lacks such a key gets a missing value, not the partition's value.
 func (r *Reader) OwnKeys(own []string, row []byte) []string {
 	if keys := r.keys(); len(keys) > len(own) {
 		Members(row, func(name, _ string) {
@@ -161,7 +161,7 @@ func fullDate(s string) bool {
 	return (c.Kind == text.Date || c.Kind == text.Time) && (c.Signs&^text.ShortYear != 0 || len(s) > len("2024-01"))
 }
 
-// evidence is what the values of a JSON column have been.
+// evidence records the kinds of values seen in a JSON column.
 type evidence struct {
 	strings, others bool
 	code            bool // a string with a leading zero

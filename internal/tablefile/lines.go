@@ -14,7 +14,7 @@ import (
 // longestLine bounds the memory of one line.
 const longestLine = 256 << 20
 
-// Lines reads the rows of JSON Lines or libsvm. Empty lines and libsvm's comment lines are no rows.
+// Lines reads the rows of a JSON Lines or libsvm file. It skips empty lines and libsvm comments.
 type Lines struct {
 	io.Closer
 	format   Format
@@ -25,7 +25,7 @@ type Lines struct {
 	line     int
 }
 
-// Lines begins at the place of a row, or at the first row for the zero Place.
+// Lines returns a reader that starts at the row at from. The zero Place is the first row.
 func (r *Reader) Lines(h *Header, from text.Place) (*Lines, error) {
 	in, err := r.content(from.File)
 	if err != nil {

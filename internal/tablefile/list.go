@@ -1,8 +1,8 @@
 // Package tablefile finds, opens and splits the files of a table, for training and for prediction.
 //
-// List expands files, folders and patterns, and reads Hive partitions from their paths. Open detects a
-// file's format. Its Reader unpacks gzip and workbooks, and returns the header and the rows. What a
-// cell's text means is left to package text.
+// List expands files, directories and glob patterns, and reads Hive partitions from their paths. Open detects a
+// file's format. Its Reader decompresses gzip, converts workbooks, and returns the header and the rows. Package
+// text parses the cells.
 package tablefile
 
 import (
@@ -19,7 +19,7 @@ import (
 
 // File is one of a table's files.
 type File struct {
-	Name      string // as the user knows it
+	Name      string // as given by the user
 	Path      string // on this host
 	Sheet     string // of a workbook, as in book.xlsx#Sheet2
 	Partition []Key
@@ -27,20 +27,20 @@ type File struct {
 	Info fs.FileInfo
 }
 
-// Error is a fault of one file or folder.
+// An Error is an error in one file or directory.
 type Error struct {
 	Name string
 	Err  error
 }
 
-// Error names the file.
+// Error returns the message, prefixed with the file name.
 func (e *Error) Error() string { return e.Name + ": " + e.Err.Error() }
 
-// Unwrap returns the fault.
+// Unwrap returns the underlying error.
 func (e *Error) Unwrap() error { return e.Err }
 
-// List returns the files that paths stand for: files, folders, patterns, or addresses in stores, which
-// it fetches. skipped are the files in folders that are not taken for tables. Errors are of type *Error.
+// List expands paths, which may be files, directories, glob patterns or object store URLs. It downloads remote
+// files. skipped lists the files in directories that do not look like tables. Errors are of type *Error.
 func List(paths ...string) (files []File, skipped []string, err error) {
 	var roots []string
 	for _, name := range paths {
@@ -72,13 +72,13 @@ func List(paths ...string) (files []File, skipped []string, err error) {
 		roots, skipped = append(roots, rootOf(local)), append(skipped, l.skipped...)
 	}
 	if len(files) == 0 {
-		return nil, nil, &Error{strings.Join(paths, ", "), errors.New("is no table: name a file with rows")}
+		return nil, nil, &Error{strings.Join(paths, ", "), errors.New("is not a table: name a file with rows")}
 	}
 	partition(files, roots)
 	return files, skipped, nil
 }
 
-// Skipped is the note about the files that List has skipped.
+// Skipped returns a note about the files that List skipped.
 func Skipped(names []string) string {
 	if len(names) == 1 {
 		return fmt.Sprintf("%q is left out, because its extension is not a table's", names[0])
@@ -135,7 +135,7 @@ func (l *listing) expand(path string) error {
 	return nil
 }
 
-// folder adds the tables below a folder. Files such as .txt and part-00000 count only if there are no
+// folder adds the table files under a directory. Files such as .txt and part-00000 are used only if there are no
 // others, because notes and settings have such names too.
 func (l *listing) folder(path string, info fs.FileInfo) error {
 	all, err := walk(path, []fs.FileInfo{info})
@@ -161,7 +161,7 @@ func (l *listing) folder(path string, info fs.FileInfo) error {
 		}
 		return nil
 	}
-	return errors.New("is a folder without a file that ends in .csv, .tsv, .jsonl, .parquet, .xlsx, .svm, .npy or .txt: name the files")
+	return errors.New("is a directory without a file that ends in .csv, .tsv, .jsonl, .parquet, .xlsx, .svm, .npy or .txt: name the files")
 }
 
 // walk returns the files below a folder. It follows links, except those to the folder or to one above it.

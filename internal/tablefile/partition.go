@@ -9,13 +9,13 @@ import (
 	"github.com/gorun-ml/gorun/internal/text"
 )
 
-// Key is a column of a Hive partition: the folder region=eu gives all files below it that value.
+// A Key is a Hive partition column. The directory region=eu sets that value for all files under it.
 type Key struct {
 	Name  string
 	Value string // empty for a missing value
 
-	// Outer says that the folder is not below the one that the user named. It may be no partition at all,
-	// as in runs/rate=0.1/train.csv, so it only counts where a model needs a column of that name.
+	// Outer is set if the directory is not under the one that the user named. It may not be a partition at all, as
+	// in runs/rate=0.1/train.csv, so it is used only if a model needs a column of that name.
 	Outer bool
 }
 

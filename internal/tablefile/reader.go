@@ -12,22 +12,22 @@ import (
 	"github.com/gorun-ml/gorun/internal/text"
 )
 
-// Options are what the user says about a file, and which rows the caller wants.
+// Options holds the user's settings for a file and selects the rows to read.
 type Options struct {
-	Encoding string   // of a text; empty to detect it
-	Comma    rune     // between the fields of CSV; 0 to detect it
+	Encoding string   // text encoding; empty to detect it
+	Comma    rune     // CSV field separator; 0 to detect it
 	Names    []string // of the columns of a file without a header; Rest stands for any number of them
 
 	Empty text.Empty // which rows without any value are read
 	Outer bool       // outer partitions are columns too
 }
 
-// Reader reads one file. It is safe for concurrent use. Its errors leave it to the caller to name the file.
+// A Reader reads one file. It is safe for concurrent use. Its errors do not include the file name.
 type Reader struct {
 	File
 	Format Format // of the content, which is JSONL for a workbook
 	Stored Format // of the file
-	Packed bool   // the content is not the file's own bytes
+	Packed bool   // the content is decompressed or converted from the file's bytes
 
 	options Options
 	sheet   func() ([]byte, error) // a workbook's content
@@ -105,7 +105,7 @@ func (r *Reader) Local() (string, error) {
 	return fmt.Sprintf("/dev/fd/%d", f.Fd()), nil
 }
 
-// spill unpacks the content into a temporary file without a name, which goes away with the process.
+// spill decompresses the content into an unlinked temporary file, which disappears when the process exits.
 func (r *Reader) spill() (*os.File, error) {
 	in, err := r.Content()
 	if err != nil {

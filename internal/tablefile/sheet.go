@@ -12,8 +12,8 @@ import (
 	"github.com/xuri/excelize/v2"
 )
 
-// sheet reads the cells of a worksheet by their types. A date is a number of days that only its number
-// format tells from other numbers.
+// sheet reads the typed cells of a worksheet. A date is stored as a number of days, and only its number format
+// distinguishes it from other numbers.
 type sheet struct {
 	book     *excelize.File
 	name     string
@@ -36,7 +36,7 @@ func (a area) fill(rows [][]string, value string) {
 	}
 }
 
-// style is what a number format says about a number.
+// style is the interpretation of a number that its format implies.
 type style struct {
 	date   bool
 	clock  bool // a time of day or a duration
@@ -106,7 +106,7 @@ func (s *sheet) value(column, row int, raw string) (string, error) {
 	return strconv.FormatFloat(x, 'f', -1, 64), nil
 }
 
-// date spells a number of days, with its time of day if it has one.
+// date formats a serial date, including the time of day if it has one.
 func (s *sheet) date(days float64) string {
 	switch {
 	case s.from1904:
@@ -119,7 +119,7 @@ func (s *sheet) date(days float64) string {
 	return strings.TrimSuffix(t.Format("2006-01-02 15:04:05.999"), " 00:00:00")
 }
 
-// timeOfDay spells a fraction of a day.
+// timeOfDay formats a fraction of a day.
 func timeOfDay(fraction float64) string {
 	t := time.UnixMilli(int64(math.Round(fraction * 86400e3))).UTC()
 	if t.Day() > 1 {

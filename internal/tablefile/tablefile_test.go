@@ -181,7 +181,7 @@ func TestJSONArrays(t *testing.T) {
 		{"a.json", array, rows},
 		{"a.gz", packed(array), rows},
 		{"a.jsonl", `[{"a":1}]` + "\n" + `[{"a":NaN}]`, `1:{"a":1}|3:{"a":null}`},
-		{"a.json", `[{"a":1},{"a":2}`, "is cut off or damaged (its JSON array has no end)"},
+		{"a.json", `[{"a":1},{"a":2}`, "is cut off or damaged (its JSON array is not closed)"},
 		{"a.json", `[{"a":1},{"a":2} {"a":3}]`, "line 2 is not JSON"},
 		{"a.json", `{"a":{"0":1,"1":2}}`, `is one JSON object, not rows`},
 	} {

@@ -8,7 +8,7 @@ import (
 	"github.com/gorun-ml/gorun/internal/text"
 )
 
-// sampled is how many rows at the beginning of a table tell whether its header has two rows.
+// sampled is the number of leading rows used to detect a two-row header.
 const sampled = 20
 
 // twoRows reports whether the second of a table's first rows looks like more of the header, such as units or

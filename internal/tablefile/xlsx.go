@@ -57,7 +57,7 @@ func damagedWorkbook(cause any) error {
 	return fmt.Errorf("is a damaged workbook (%v): save it again", cause)
 }
 
-// eachRow calls do with the stored values of each row, until do has had enough.
+// eachRow calls do with the raw values of each row, until do returns false or an error.
 func eachRow(book *excelize.File, sheet string, do func(raw []string) (more bool, err error)) error {
 	rows, err := book.Rows(sheet)
 	if err != nil {
@@ -212,7 +212,7 @@ func usedColumns(rows [][]string) (used []int) {
 
 // sheetNames returns the names in a header row, given as values of JSON and as texts.
 func sheetNames(values, texts, second []string) (names []string, err error) {
-	if text.Headless(values, second) { // a text cell keeps its quotes here, so it is no number
+	if text.Headless(values, second) { // a text cell keeps its quotes here, so it does not parse as a number
 		return nil, errors.New("begins with a row of numbers, not of names: name the columns in a row above it, or by --names")
 	}
 	for k, name := range texts {
@@ -220,7 +220,7 @@ func sheetNames(values, texts, second []string) (names []string, err error) {
 			return nil, fmt.Errorf("has values in a column without a name, after column %q: name it, or remove it", names[k-1])
 		}
 		if slices.Contains(names, name) {
-			return nil, fmt.Errorf("two columns are called %q: give each a name of its own", name)
+			return nil, fmt.Errorf("two columns are called %q: give each a unique name", name)
 		}
 		names = append(names, name)
 	}

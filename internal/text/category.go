@@ -6,13 +6,13 @@ import (
 	"strings"
 )
 
-// Category is the name of the category that a field spells.
+// Category returns the normalized category name for a field.
 func Category(field string) string { return strings.ToValidUTF8(Clean(field), "\ufffd") }
 
-// Categories finds the categories that training has seen in a column.
+// Categories looks up fields among a column's training categories.
 type Categories struct {
 	exact map[string]int
-	alike map[string]int // by their canonical spelling; -1 where several have one
+	alike map[string]int // by canonical spelling; -1 if several categories share it
 
 	// Only NewClasses sets these.
 	cells  []Cell
@@ -34,8 +34,8 @@ func NewCategories(names []string) *Categories {
 	return c
 }
 
-// Canonical is the one spelling of a number or a boolean, which programs write in several: 7 and 7.0, true
-// and True. It is empty for other texts.
+// Canonical returns the canonical spelling of a number or boolean, so that 7 matches 7.0 and true matches True. It
+// returns "" for other strings.
 func Canonical(name string) string {
 	if _, ok := Truth(name); ok {
 		return strings.ToLower(name)

@@ -22,7 +22,7 @@ const (
 	None    Kind = "missing"
 )
 
-// Noun is what messages call one value of the kind.
+// Noun returns the word that messages use for one value of the kind.
 func (k Kind) Noun() string {
 	if k == Clock {
 		return "time of day"
@@ -30,7 +30,7 @@ func (k Kind) Noun() string {
 	return cmp.Or(string(k), "number")
 }
 
-// Plural is what messages call several.
+// Plural returns the plural of Noun.
 func (k Kind) Plural() string {
 	if k == Clock {
 		return "times of day"
@@ -38,7 +38,8 @@ func (k Kind) Plural() string {
 	return k.Noun() + "s"
 }
 
-// Signs are facts about how a cell is written. A column's signs are the union of its cells'.
+// Signs is a set of flags that describe how a cell is written. The signs of a column are the union of its cells'
+// signs.
 type Signs uint32
 
 // The signs of numbers, and then those of dates that don't begin with a four-digit year.
@@ -99,7 +100,8 @@ func Truth(field string) (value, ok bool) {
 	return value, value || strings.EqualFold(field, "false")
 }
 
-// Format says how the cells of a column become numbers. Training decides it, and the bundle stores it.
+// A Format specifies how the cells of a column are converted to numbers. Training determines it, and the bundle
+// stores it.
 type Format struct {
 	Kind Kind `json:"kind,omitempty"`
 	Spelling
@@ -108,12 +110,12 @@ type Format struct {
 // FormatsKey is the key of a Parquet file's metadata that holds Formats by column name, as JSON.
 const FormatsKey = "gorun.formats"
 
-// Spelling settles what a cell alone leaves open. The zero value reads 1.234 as a fraction and
-// 01.02.2024 as 1 February, and refuses 1,234, 01/02/2024 and units.
+// Spelling resolves the ambiguities of individual cells. The zero value reads 1.234 as a fraction and 01.02.2024 as
+// 1 February, and rejects 1,234, 01/02/2024 and units.
 type Spelling struct {
 	// Decimal is "." if commas separate thousands, and "," if they are the decimal mark.
 	Decimal string `json:"decimal,omitempty"`
-	// Grouped says that points separate thousands, in a column with decimal commas.
+	// Grouped is set if points separate thousands, in a column with decimal commas.
 	Grouped bool   `json:"grouped,omitempty"`
 	Unit    string `json:"unit,omitempty"`
 	// Order is "dmy", "mdy" or "ymd". It applies to dates with dots only if Dots is set.
@@ -140,22 +142,22 @@ func (f Format) String() string {
 	return s
 }
 
-// Errors of Format.Value that callers give their own remedy.
+// Errors from Format.Value, to which callers add their own remedy.
 var (
 	ErrKind      = errors.New("the cell is of another kind")
 	ErrAmbiguous = errors.New("ambiguous number")
 	ErrOrder     = errors.New("ambiguous date")
 )
 
-// refusal is a message about a cell that matches one of the errors above.
-type refusal struct {
+// cellError is an error about a cell that matches one of the sentinel errors above.
+type cellError struct {
 	error
 	is error
 }
 
-func (r refusal) Is(target error) bool { return target == r.is }
+func (r cellError) Is(target error) bool { return target == r.is }
 
-// WithFlags adds the flag of gorun learn and gorun predict that settles an ambiguous cell.
+// WithFlags adds to err the flag of gorun learn and gorun predict that resolves an ambiguous cell.
 func WithFlags(err error) error {
 	switch {
 	case errors.Is(err, ErrAmbiguous):
@@ -166,8 +168,8 @@ func WithFlags(err error) error {
 	return err
 }
 
-// Advice says how to get a date or a time out of a program that has written it as a number, for the end
-// of a message. It is empty for other fields and kinds.
+// Advice returns a message suffix that explains how to export a date or time that was written as a number. It
+// returns "" for other fields and kinds.
 func (k Kind) Advice(field string) string {
 	switch v, _, number := Float(field); {
 	case !number || k != Date && k != Time && k != Clock:

@@ -7,7 +7,7 @@ import (
 	"strings"
 )
 
-// meaning is a value, whatever its spelling.
+// meaning is a cell's value, independent of its spelling.
 type meaning struct {
 	kind  Kind
 	value float64
@@ -15,11 +15,11 @@ type meaning struct {
 	order int // among Orders, for a date
 }
 
-// someUnit is the unit of a meaning under which a plain number finds the amounts in any unit.
+// someUnit is a wildcard unit, which lets a plain number match amounts in any unit.
 const someUnit = "*"
 
-// meanings returns the keys under which a cell is indexed, and those under which it finds the same value.
-// Dates are read in the orders that excluded leaves.
+// meanings returns the keys under which a cell is indexed, and the keys to look up to find equal values. Dates are
+// read in every order that excluded does not rule out.
 func meanings(c Cell, excluded Signs) (own, sought []meaning) {
 	switch c.Kind {
 	case Boolean, Clock:
@@ -86,8 +86,8 @@ func (c *Categories) Same(field string) (classes []int) {
 	return slices.Compact(classes)
 }
 
-// byValue returns the class that a field certainly stands for, or -1. A plain number may be a percentage
-// or a fraction, so it stands for no percentage.
+// byValue returns the only class that has the field's value, or -1. A plain number never matches a percentage,
+// because it could also be a fraction.
 func (c *Categories) byValue(field string) int {
 	if c.values == nil {
 		return -1

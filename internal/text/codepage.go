@@ -12,16 +12,16 @@ import (
 	"golang.org/x/text/encoding/charmap"
 )
 
-// reading is a way to read bytes that are not UTF-8: the letters of some languages in one of
-// Windows' code pages. é is the same byte in all of them, but what is è in French is č in Czech.
-type reading struct {
+// alphabet is a candidate interpretation of non-UTF-8 bytes: the letters of some languages in a Windows code page.
+// é is the same byte in all of them, but the byte for French è is Czech č.
+type alphabet struct {
 	page    *charmap.Charmap
 	letters string
 }
 
-// readings are weighed against each other. Languages that often stand together in a table, as in
-// names of places, share one.
-var readings = [...]reading{
+// alphabets lists the candidates. Languages that often occur together in a table, as in place names, share an
+// entry.
+var alphabets = [...]alphabet{
 	{charmap.Windows1252, "àáâãäåæçèéêëìíîïñòóôõöøùúûüÿßœ"},
 	{charmap.Windows1252, "áðéíóúýþæö"},
 	{charmap.Windows1250, "ąćęłńóśźż"},
@@ -36,21 +36,21 @@ const (
 	within  = "\u00a0\u00ad’·"                                  // anywhere
 )
 
-// evidence is what the words of a text say of its code page.
+// evidence collects what the words of a text reveal about its code page.
 type evidence struct {
-	dead  [len(readings)]bool
+	dead  [len(alphabets)]bool
 	used  [256]bool
 	line  int    // of the first word that is not UTF-8
 	first string // that word
 
 	utf8  int  // words that are UTF-8, and not ASCII
-	pure  int  // others, without any ASCII letter, as in Greek or Chinese
-	mixed int  // others, with some
-	upper bool // a letter is from where all code pages of Windows have letters, not old Macs' or DOS'
+	pure  int  // non-UTF-8 words with no ASCII letter, as in Greek or Chinese
+	mixed int  // non-UTF-8 words with ASCII letters
+	upper bool // a byte is in the range where all Windows code pages have letters, unlike old Mac and DOS ones
 }
 
-// codePage is the code page of a text that is not UTF-8. It is an error if the bytes could mean
-// several things, since nobody would notice the wrong letters.
+// codePage detects the code page of a text that is not UTF-8. It returns an error if the result is ambiguous,
+// because wrong letters would go unnoticed.
 func codePage(f io.Reader) (string, error) {
 	var e evidence
 	in, line := bufio.NewReaderSize(f, blockSize), 1
@@ -77,7 +77,7 @@ func codePage(f io.Reader) (string, error) {
 
 func isDigit(b byte) bool { return b >= '0' && b <= '9' }
 
-// isLetter says whether b is an ASCII letter, or one in most code pages.
+// isLetter reports whether b is a letter in ASCII or in most code pages.
 func isLetter(b byte) bool { return b|0x20 >= 'a' && b|0x20 <= 'z' || b >= 0xc0 }
 
 func (e *evidence) add(word []byte, line int) {
@@ -109,14 +109,14 @@ func (e *evidence) add(word []byte, line int) {
 		}
 		e.used[b] = true
 		e.upper = e.upper || b >= 0xc0
-		for k, r := range readings {
+		for k, r := range alphabets {
 			e.dead[k] = e.dead[k] || !r.fits(word, i)
 		}
 	}
 }
 
-// fits says whether byte i of a word makes sense.
-func (r reading) fits(word []byte, i int) bool {
+// fits reports whether byte i of a word is plausible in this alphabet.
+func (r alphabet) fits(word []byte, i int) bool {
 	c := r.page.DecodeByte(word[i])
 	beside := func(is func(byte) bool) (n int) {
 		if i > 0 && is(word[i-1]) {
@@ -136,15 +136,15 @@ func (r reading) fits(word []byte, i int) bool {
 	return strings.ContainsRune(symbols, c) && beside(isLetter) < 2
 }
 
-// page is the only one that the words make sense in.
+// page returns the only code page in which all words are plausible.
 func (e *evidence) page() (string, error) {
 	if 10*e.utf8 > e.mixed+e.pure {
-		return "", fmt.Errorf("line %d: %q is not UTF-8, but the rest of the file is: mend it", e.line, e.first)
+		return "", fmt.Errorf("line %d: %q is not UTF-8, but the rest of the file is: fix that line", e.line, e.first)
 	}
 	var found *charmap.Charmap
 	several := e.pure > e.mixed
 	letters := false
-	for k, r := range readings {
+	for k, r := range alphabets {
 		if e.dead[k] {
 			continue
 		}
@@ -156,7 +156,8 @@ func (e *evidence) page() (string, error) {
 		found = r.page
 	}
 	if found == nil || several || letters && !e.upper {
-		return "", fmt.Errorf("line %d: %q is not UTF-8, and may be of several code pages: save the file as UTF-8, or name its encoding, such as windows-1252", e.line, e.first)
+		return "", fmt.Errorf("line %d: %q is not UTF-8, and its code page is ambiguous: "+
+			"save the file as UTF-8, or name its encoding, such as windows-1252", e.line, e.first)
 	}
 	return found.String(), nil
 }

@@ -13,7 +13,7 @@ type cursor struct {
 
 func (r *cursor) done() bool { return !r.wrong && r.rest == "" }
 
-// number reads from fewest to most digits, whose value is at most limit.
+// number reads between fewest and most digits, whose value must not exceed limit.
 func (r *cursor) number(fewest, most, limit int) (n int) {
 	length := min(leadingDigits(r.rest), most)
 	for _, digit := range r.rest[:length] {
@@ -23,7 +23,7 @@ func (r *cursor) number(fewest, most, limit int) (n int) {
 	return n
 }
 
-// skip passes one of some characters, and reports whether it was there.
+// skip consumes one character from set, and reports whether it found one.
 func (r *cursor) skip(set string) bool {
 	for _, one := range set {
 		if r.cut(string(one)) {
@@ -35,7 +35,7 @@ func (r *cursor) skip(set string) bool {
 
 func (r *cursor) need(set string) { r.wrong = !r.skip(set) || r.wrong }
 
-// cut passes the first of some prefixes that is there, in any case.
+// cut consumes the first of the prefixes that matches, ignoring case.
 func (r *cursor) cut(prefixes ...string) bool {
 	for _, p := range prefixes {
 		if len(r.rest) >= len(p) && strings.EqualFold(r.rest[:len(p)], p) {
@@ -46,7 +46,7 @@ func (r *cursor) cut(prefixes ...string) bool {
 	return false
 }
 
-// separators passes what stands around the name of a month.
+// separators consumes the punctuation and filler words around a month name.
 func (r *cursor) separators() {
 	r.rest = strings.TrimLeft(r.rest, " ,./-")
 	r.cut("de ", "of ")
@@ -74,7 +74,8 @@ var months = [12]string{
 	" december dezember décembre diciembre dicembre dezembro",
 }
 
-// month reads the name of a month, or three or more of its letters. It returns 0 and stays if there is none.
+// month reads a month name, or a prefix of at least three letters. If there is none, it returns 0 and consumes
+// nothing.
 func (r *cursor) month() (month int) {
 	word, rest := r.word()
 	if len(word) < 3 {
@@ -95,7 +96,7 @@ func (r *cursor) month() (month int) {
 	return month
 }
 
-// weekday passes the English name of a day.
+// weekday consumes an English weekday name.
 func (r *cursor) weekday() {
 	const days = " monday tuesday wednesday thursday friday saturday sunday"
 	if word, rest := r.word(); len(word) >= 3 && strings.Contains(days, " "+word) {

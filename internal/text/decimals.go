@@ -2,8 +2,8 @@ package text
 
 import "fmt"
 
-// Decimals follows a column of numbers that is read in one pass and has no Format, so that 1.234 is a
-// fraction. It remembers the lines that make this reading doubtful.
+// Decimals tracks the decimal marks of a numeric column that is read in one pass without a Format, so that 1.234 is
+// read as a fraction. It records the lines that cast doubt on that interpretation.
 type Decimals struct{ comma, point, thousands int }
 
 // See notes the decimal mark of a field.
@@ -20,8 +20,8 @@ func (d *Decimals) See(field string, line int) {
 	}
 }
 
-// Differ is an error if one column of a table has decimal commas and another has numbers that are then
-// thousands.
+// Differ returns an error if one column has decimal commas and another has numbers whose points could therefore be
+// thousands separators.
 func Differ(columns []Decimals) error {
 	comma, thousands := 0, 0
 	for _, d := range columns {
@@ -34,10 +34,11 @@ func Differ(columns []Decimals) error {
 	if comma == 0 || thousands == 0 {
 		return nil
 	}
-	return fmt.Errorf("line %d has a number with a decimal comma, so that one with a point in line %d may be one of thousands: write them without points", comma, thousands)
+	return fmt.Errorf("line %d has a number with a decimal comma, so a point in line %d may be a thousands separator: "+
+		"write the numbers without points", comma, thousands)
 }
 
-// Mixed is an error if some numbers have a decimal comma and some a point: 1.234 may mean 1234.
+// Mixed returns an error if the column has both decimal commas and points, because 1.234 could then mean 1234.
 func (d *Decimals) Mixed() error {
 	if d.comma == 0 || d.point == 0 {
 		return nil

@@ -13,7 +13,7 @@ import (
 	"github.com/gorun-ml/gorun/internal/text/bom"
 )
 
-// named is the encoding that a user means by a name: any of one byte a character, or UTF-8.
+// named resolves a user-supplied encoding name, which must be UTF-8 or a single-byte encoding.
 func named(name string) (string, error) {
 	plain := plainName(name)
 	if plain == "utf8" || plain == "ascii" || plain == "usascii" {
@@ -22,10 +22,10 @@ func named(name string) (string, error) {
 	if page := page(name); page != nil {
 		return page.String(), nil
 	}
-	return "", fmt.Errorf("%q is no encoding that can be read: want utf-8 or a code page such as windows-1252, or convert the file to UTF-8", name)
+	return "", fmt.Errorf("%q is not a supported encoding: want utf-8 or a code page such as windows-1252, or convert the file to UTF-8", name)
 }
 
-// plainName is a name of an encoding without what people leave out.
+// plainName returns an encoding name in lower case, without punctuation and spaces.
 func plainName(name string) string {
 	return strings.Map(func(r rune) rune {
 		if unicode.IsLetter(r) || unicode.IsDigit(r) {
@@ -35,7 +35,7 @@ func plainName(name string) string {
 	}, name)
 }
 
-// page is the code page of a name, nil if there is none.
+// page returns the code page with the given name, or nil.
 func page(name string) *charmap.Charmap {
 	plain := plainName(name)
 	switch plain {
@@ -60,8 +60,8 @@ func page(name string) *charmap.Charmap {
 	return nil
 }
 
-// decode appends block to out as UTF-8. rest is what the next block begins with: a character that
-// is cut off.
+// decode appends block to out as UTF-8. rest holds an incomplete trailing character, which belongs at the start of
+// the next block.
 func (f Form) decode(out, block []byte, last bool) (text, rest []byte, err error) {
 	switch e := bom.Encoding(f.Encoding); e {
 	case bom.UTF8:
@@ -72,7 +72,7 @@ func (f Form) decode(out, block []byte, last bool) (text, rest []byte, err error
 	}
 	page := page(f.Encoding)
 	if page == nil {
-		return nil, nil, fmt.Errorf("%q is no known encoding", f.Encoding)
+		return nil, nil, fmt.Errorf("%q is not a known encoding", f.Encoding)
 	}
 	for _, b := range block {
 		if b < utf8.RuneSelf {
@@ -84,15 +84,15 @@ func (f Form) decode(out, block []byte, last bool) (text, rest []byte, err error
 	return out, nil, nil
 }
 
-// Place is where a row begins: so many bytes of text after a place in the file where decoding can
-// begin.
+// A Place is the position of a row: Skip bytes of decoded text after the file offset File, at which decoding can
+// start.
 type Place struct{ File, Skip int64 }
 
-// Reader is a file as UTF-8 without a byte-order mark, whose lines end in \n or \r\n.
+// A Reader decodes a file to UTF-8 without a byte-order mark, with lines that end in \n or \r\n.
 type Reader struct {
 	form  Form
 	file  io.Reader
-	block []byte // as it lies in the file
+	block []byte // raw bytes from the file
 	kept  int    // bytes of it that are not decoded yet
 	text  []byte
 	next  []byte // of text, that is not read yet
@@ -104,7 +104,7 @@ type Reader struct {
 	at     int64 // in the file, after the block
 }
 
-// Open reads a file from a place on; the zero Place is its beginning.
+// Open returns a Reader that starts at from. The zero Place is the start of the file.
 func (f Form) Open(file io.ReadSeeker, from Place) (*Reader, error) {
 	r := &Reader{form: f, file: file, at: max(from.File, int64(f.Mark))}
 	if _, err := file.Seek(r.at, io.SeekStart); err != nil {
@@ -114,7 +114,7 @@ func (f Form) Open(file io.ReadSeeker, from Place) (*Reader, error) {
 	return r, err
 }
 
-// plain says whether the text is the file's own bytes.
+// plain reports whether the file needs no decoding.
 func (r *Reader) plain() bool { return r.form.Encoding == "" }
 
 // Read reads text.
@@ -167,8 +167,8 @@ func (r *Reader) fill() {
 	}
 }
 
-// Place returns where a byte of the text lies, counted from the place where reading began. Each call asks
-// for a later one.
+// Place converts an offset in the text, counted from where reading began, to a Place. Offsets must increase from
+// call to call.
 func (r *Reader) Place(at int64) Place {
 	if r.plain() {
 		return Place{File: r.at + at}

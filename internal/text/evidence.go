@@ -7,8 +7,8 @@ import (
 	"strings"
 )
 
-// Evidence is how the cells of a column are written: the first example of each combination of signs and
-// unit. It is the same in whatever order the cells are added.
+// Evidence records how the cells of a column are written, as the first example of each combination of signs and
+// unit. It does not depend on the order in which cells are added.
 type Evidence []Example
 
 // Example is a cell and its position.
@@ -19,7 +19,7 @@ type Example struct {
 	Unit       string `json:",omitempty"`
 }
 
-// mostExamples bounds the evidence of a column. Only one with many units gets there.
+// mostExamples limits the size of a column's Evidence. Only a column with many units reaches it.
 const mostExamples = 256
 
 func (x Example) compare(y Example) int {
@@ -33,7 +33,7 @@ func (e *Evidence) See(c Cell, file, line int) {
 	}
 }
 
-// Add adds an example, also one of other evidence.
+// Add adds an example, which may come from another Evidence.
 func (e *Evidence) Add(x Example) {
 	at := slices.IndexFunc(*e, func(y Example) bool { return x.Signs == y.Signs && x.Unit == y.Unit })
 	if at >= 0 && (*e)[at].compare(x) <= 0 || at < 0 && len(*e) == mostExamples {
@@ -87,13 +87,13 @@ func (e Evidence) Check(f Format) (Example, error) {
 	return Example{}, nil
 }
 
-// Conventions are what the user says about all columns. They overrule evidence.
+// Conventions are the user's settings for all columns. They override the evidence.
 type Conventions struct {
 	Decimal   string // "point" or "comma"
 	DateOrder string // one of Orders
 }
 
-// Check refuses unknown values, by the names of their flags.
+// Check returns an error for an unknown value. The error names the flag.
 func (c Conventions) Check() error {
 	if c.Decimal != "" && c.Decimal != "point" && c.Decimal != "comma" {
 		return fmt.Errorf("--decimal %.40q: want point or comma", c.Decimal)
@@ -104,9 +104,9 @@ func (c Conventions) Check() error {
 	return nil
 }
 
-// Settle decides the decimal mark and the date order of a file's columns. formats holds what is known
-// before, from training. The user's conventions come first, then a column's own cells, then what is
-// known, then the decimal mark of the other columns. What stays open is refused by Evidence.Check.
+// Settle determines the decimal mark and date order of a file's columns. formats holds the formats known from
+// training. In order of precedence, it uses the user's conventions, a column's own cells, the known format, and the
+// decimal mark of the other columns. Evidence.Check rejects cells that remain ambiguous.
 //
 // Each assumption is a sentence for the user, or empty: it explains a reading that is likely but not certain.
 func Settle(formats []Format, columns []Evidence, given Conventions) (settled []Format, assumptions []string) {

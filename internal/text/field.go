@@ -9,11 +9,11 @@ import (
 	"golang.org/x/text/unicode/norm"
 )
 
-// alike are characters that look like a space, or like nothing.
+// alike replaces characters that look like a space, and removes invisible ones.
 var alike = strings.NewReplacer("\u00a0", " ", "\u202f", " ", "\u200b", "", "\ufeff", "")
 
-// Clean is a field without spaces around it, in which what looks the same is the same. macOS writes
-// two characters for é where others write one.
+// Clean trims a field and normalizes it, so that strings that look the same compare equal. For example, macOS
+// writes é as two code points.
 func Clean(field string) string {
 	field = strings.TrimSpace(strings.TrimRight(field, "\x00"))
 	for i := range len(field) {
@@ -24,11 +24,11 @@ func Clean(field string) string {
 	return field
 }
 
-// spaced has a space where programs write another character, which they can't have in names.
+// spaced replaces underscores, which programs write in place of spaces in names.
 var spaced = strings.NewReplacer("_", " ")
 
-// Find is the place of a column by its name, or by the only one that differs from it in case, spaces
-// and underscores alone; -1 if there is none.
+// Find returns the index of name in names. Without an exact match, it accepts a unique match that differs only in
+// case, spaces and underscores. It returns -1 if there is none.
 func Find(names []string, name string) int {
 	if k := slices.Index(names, name); k >= 0 {
 		return k
@@ -46,10 +46,10 @@ func Find(names []string, name string) int {
 	return found
 }
 
-// Fold is the same for names that Find takes for each other.
+// Fold returns a key that is equal for names that Find treats as equivalent.
 func Fold(name string) string { return strings.ToLower(spaced.Replace(Clean(name))) }
 
-// among says whether a field is one of some words in ASCII, in any case.
+// among reports whether field is one of the ASCII words, ignoring case.
 func among(words []string, field string) bool {
 	for _, word := range words {
 		if len(word) == len(field) && strings.EqualFold(word, field) {
@@ -59,8 +59,9 @@ func among(words []string, field string) bool {
 	return false
 }
 
-// Headless says whether a table's first row is data, where names should be. Names can be numbers
-// too, if these count: from 0 on, or years. Others may count by chance, as the second row tells.
+// Headless reports whether a table's first row is data instead of a header. Numbers are accepted as names if they
+// form a sequence, such as indices from 0 or years. A sequence that does not start at 0 is taken as data if the
+// second row is one too.
 func Headless(first, second []string) bool {
 	numbers, from, counts := counting(first)
 	if numbers == 0 || counts && from == 0 {
@@ -73,8 +74,8 @@ func Headless(first, second []string) bool {
 	return numbers > 0 && counts
 }
 
-// counting is how many fields are numbers, which is the first, and whether they are whole and go up
-// by equal steps. One alone counts if it is 0 or a year.
+// counting returns the number of numeric fields, the first of them, and whether they are integers that increase in
+// equal steps. A single number qualifies if it is 0 or a year.
 func counting(fields []string) (numbers, from int, counts bool) {
 	counts = true
 	var last, step int

@@ -1,6 +1,6 @@
-// Package text reads text files as people save them: with a byte-order mark or without, in UTF-8,
-// in UTF-16 or in a code page, with the line ends of any system, and tables with any separator.
-// All readers of text get their answers here, so that they agree on what a file says.
+// Package text decodes text files and parses the cells of tables. It handles UTF-8, UTF-16 and code pages, optional
+// byte-order marks, the line endings of every system, and any field separator. All text readers use it, so that
+// they interpret a file the same way.
 package text
 
 import (
@@ -13,21 +13,21 @@ import (
 	"github.com/gorun-ml/gorun/internal/text/bom"
 )
 
-// Form is how a text is stored. The zero value is plain UTF-8.
+// A Form describes a text file's encoding and line endings. The zero value is plain UTF-8.
 type Form struct {
 	Encoding string `json:"encoding,omitempty"` // empty for UTF-8
 	Mark     int    `json:"mark,omitempty"`     // length of the byte-order mark
 	CR       bool   `json:"cr,omitempty"`       // lines end in a carriage return alone
 }
 
-// errUTF32 is a form that no program writes by default.
+// errUTF32 rejects UTF-32, which no program writes by default.
 var errUTF32 = errors.New("is UTF-32: save it as UTF-8")
 
-// blockSize is how much of a file is decoded at once.
+// blockSize is the number of bytes decoded at a time.
 const blockSize = 64 << 10
 
-// Survey finds out how a text is stored, from the whole of it. A byte-order mark decides; else
-// encoding does, if the user has named one; else it is UTF-8 unless the text says otherwise.
+// Survey detects the Form of a text, reading all of it if necessary. A byte-order mark takes precedence, followed
+// by encoding if it is not empty. Otherwise the text is UTF-8 unless its content shows that it is not.
 func Survey(f io.ReadSeeker, encoding string) (Form, error) {
 	block := make([]byte, blockSize)
 	n, err := io.ReadFull(f, block)
@@ -49,7 +49,7 @@ func Survey(f io.ReadSeeker, encoding string) (Form, error) {
 			return form, err
 		}
 		if sure && form.Encoding != "" {
-			return form, errors.New("begins with the mark of UTF-8, but has other bytes: save it as UTF-8 anew")
+			return form, errors.New("begins with a UTF-8 byte-order mark, but is not valid UTF-8: save it as UTF-8 again")
 		}
 	}
 	start, _, err := form.decode(nil, block[form.Mark:n], n < blockSize)
@@ -57,7 +57,7 @@ func Survey(f io.ReadSeeker, encoding string) (Form, error) {
 	return form, err
 }
 
-// guess is the encoding of a text that doesn't name any. f stands after its first block.
+// guess detects the encoding of a text that does not declare one. f must be positioned after the first block.
 func guess(f io.ReadSeeker, first []byte) (string, error) {
 	block := make([]byte, blockSize)
 	n := copy(block, first)
@@ -85,7 +85,7 @@ func guess(f io.ReadSeeker, first []byte) (string, error) {
 	return codePage(f)
 }
 
-// complete is the length of block without a character that its end may cut off.
+// complete returns the length of block without an incomplete trailing character.
 func complete(block []byte) int {
 	for i := len(block) - 1; i >= 0 && i >= len(block)-utf8.UTFMax; i-- {
 		if utf8.RuneStart(block[i]) {
@@ -98,10 +98,10 @@ func complete(block []byte) int {
 	return len(block)
 }
 
-// Decode is a small text as UTF-8 without a byte-order mark, whose lines end in \n or \r\n.
+// Decode converts a small file to UTF-8 without a byte-order mark, with lines that end in \n or \r\n.
 func Decode(file []byte) ([]byte, error) { return DecodeAs(file, "") }
 
-// DecodeAs is Decode for a text whose encoding the user has named, as for Survey.
+// DecodeAs is like Decode, with a user-supplied encoding as in Survey.
 func DecodeAs(file []byte, encoding string) ([]byte, error) {
 	form, err := Survey(bytes.NewReader(file), encoding)
 	if err != nil {

@@ -83,7 +83,7 @@ func TestCodePages(t *testing.T) {
 		got, err := Decode([]byte(encode(t, page, text)))
 		if err == nil && string(got) != text {
 			t.Errorf("%q became %q without a word", text, got)
-		} else if err != nil && !strings.Contains(err.Error(), "is not UTF-8, and may be of several code pages") {
+		} else if err != nil && !strings.Contains(err.Error(), "is not UTF-8, and its code page is ambiguous") {
 			t.Error(err)
 		}
 	}
@@ -103,7 +103,7 @@ func TestCodePages(t *testing.T) {
 	if got, err := io.ReadAll(r); err != nil || string(got) != "Győr" {
 		t.Errorf("%q (%v)", got, err)
 	}
-	if _, err := Survey(f, "klingon"); err == nil || !strings.Contains(err.Error(), `"klingon" is no encoding that can be read`) {
+	if _, err := Survey(f, "klingon"); err == nil || !strings.Contains(err.Error(), `"klingon" is not a supported encoding`) {
 		t.Error(err)
 	}
 }

@@ -6,12 +6,12 @@ import (
 	"unicode"
 )
 
-// NoClass reports whether a field is no class and no group. NA may be one.
+// NoClass reports whether a field is missing when used as a class or group key. NA is a valid class.
 func NoClass(field string) bool {
 	return field == "" || field == "#N/A" || strings.EqualFold(field, "NaN")
 }
 
-// nulls are what databases and programs write for no value.
+// nulls lists the null markers that databases and programs write.
 var nulls = []string{`\N`, "NULL", "null", "(null)", "<null>", "[NULL]", "<nil>", "<NA>", "NaT", "#NA", "#NV", "#N/D", "#N/B", "#N/A N/A"}
 
 // Null reports whether a field is a missing value in any column, also in one of categories.
@@ -26,7 +26,7 @@ func spreadsheetError(field string) bool {
 		!strings.ContainsFunc(field, func(r rune) bool { return unicode.IsLower(r) || r == ' ' })
 }
 
-// gaps are words for a missing number that could also be categories, as NA is Namibia.
+// gaps lists missing-value markers that could also be categories. NA, for example, is Namibia.
 var gaps = []string{"na", "n/a", "#n/a", "n.a.", "-nan", "null", "none", "nil", "missing", "undefined", "?", "-", "--", "–", "—", ".", ".."}
 
 // Missing reports whether a field is a missing value in a column of numbers, booleans or dates.

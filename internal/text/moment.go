@@ -19,8 +19,9 @@ func (c *Cell) parseMoment() bool {
 		return false
 	}
 	r := cursor{rest: c.field}
-	if seconds := r.clock(); r.done() {
-		c.Kind, c.seconds[0] = Clock, seconds
+	clock := r.clock()
+	if r.done() {
+		c.Kind, c.seconds[0] = Clock, clock
 		return true
 	}
 	r = cursor{rest: c.field}
@@ -174,5 +175,5 @@ func (f Format) moment(c Cell) (float64, error) {
 			parts = append(parts, part)
 		}
 	}
-	return c.seconds[valid], refusal{fmt.Errorf("%.40q may begin with %s: write dates as 2024-01-31", c.field, strings.Join(parts, " or ")), ErrOrder}
+	return c.seconds[valid], cellError{fmt.Errorf("%.40q may begin with %s: write dates as 2024-01-31", c.field, strings.Join(parts, " or ")), ErrOrder}
 }

@@ -8,13 +8,13 @@ import (
 	"strings"
 )
 
-// Exact is the magnitude up to which float32 holds every whole number.
+// Exact is the magnitude up to which float32 represents every integer.
 const Exact = 1 << 24
 
-// Float reads a number without a unit, and rounds it as strconv does. One beyond float32 is infinite.
-// A mark that may be either is read as a decimal mark. NaN is not a number.
+// Float parses a number without a unit, rounding as strconv does. Values beyond the float32 range become infinite.
+// An ambiguous separator is read as a decimal mark. NaN is not accepted.
 //
-// It is a fast path: value and signs are those of Parse.
+// Float is a fast path that returns the same value and signs as Parse.
 func Float(field string) (v float32, s Signs, ok bool) {
 	i, negative := 0, false
 	if len(field) > 0 && (field[0] == '-' || field[0] == '+') {
@@ -50,7 +50,7 @@ func Float(field string) (v float32, s Signs, ok bool) {
 		return c.Float(), c.Signs, true
 	}
 	x := float64(int64(digits)) / tens[after]
-	// x is off by two of its last bits at most. That only matters halfway between two float32.
+	// x is off by at most two ULPs, which only matters halfway between two float32 values.
 	if math.Float64bits(x)&(1<<29-1)-(1<<28-4) <= 8 {
 		x, _ = strconv.ParseFloat(strings.Replace(field[begin:], ",", ".", 1), 32)
 	}
@@ -74,19 +74,19 @@ func Float(field string) (v float32, s Signs, ok bool) {
 // LeadingZero reports whether a text is a code such as 007, which no program writes for a number.
 func LeadingZero(s string) bool { return len(s) > 1 && s[0] == '0' && leadingDigits(s) == len(s) }
 
-// tens are the powers of ten that float64 has exactly.
+// tens lists the powers of ten that float64 represents exactly.
 var tens = [...]float64{1, 1e1, 1e2, 1e3, 1e4, 1e5, 1e6, 1e7, 1e8, 1e9, 1e10, 1e11, 1e12, 1e13, 1e14, 1e15, 1e16, 1e17, 1e18, 1e19, 1e20, 1e21, 1e22}
 
-// Float is the value of a Number, with a mark that may be either read as a decimal mark.
+// Float returns the value of a Number. An ambiguous separator is read as a decimal mark.
 func (c Cell) Float() float32 {
 	x, _ := strconv.ParseFloat(c.plain, 32) // infinite beyond the range
 	return float32(x)
 }
 
-// Digits is a Number as strconv reads it, with all its digits. It refuses one like 1,234.
+// Digits returns a Number in strconv syntax, with all its digits. It rejects ambiguous numbers such as 1,234.
 func (c Cell) Digits() (string, error) {
 	if c.Kind != Number || c.Unit != "" {
-		return "", fmt.Errorf("%q is no number", c.field)
+		return "", fmt.Errorf("%q is not a number", c.field)
 	}
 	_, err := Format{}.number(c)
 	return c.plain, err
@@ -109,13 +109,13 @@ func typed(r rune) rune {
 
 // parseNumber reads c.field as a number: -1.5e3, 1.234,5, $1,200, 12 %, (3.50) or 3.50-.
 func (c *Cell) parseNumber() bool {
-	body, negative, unit, ok := undress(strings.Map(typed, c.field))
+	body, negative, unit, ok := stripUnit(strings.Map(typed, c.field))
 	if !ok {
 		return false
 	}
 	plain, signs := unmark(body)
 	x, err := strconv.ParseFloat(plain, 64)
-	// Go's own spellings, such as 2024_01, are names to everybody else.
+	// Reject Go literal syntax: 2024_01 is an identifier to everyone else.
 	if err != nil && !errors.Is(err, strconv.ErrRange) || math.IsNaN(x) || plain[0] == '-' || plain[0] == '+' || strings.ContainsAny(plain, "_xX") {
 		return false
 	}
@@ -143,7 +143,7 @@ func (c *Cell) parseNumber() bool {
 	return true
 }
 
-// unmark removes the separators of thousands from an unsigned number, and makes its decimal mark a point.
+// unmark removes thousands separators from an unsigned number and converts its decimal mark to a point.
 func unmark(body string) (plain string, signs Signs) {
 	at := strings.IndexAny(body, ".,' ")
 	if at < 0 {
@@ -169,7 +169,7 @@ func unmark(body string) (plain string, signs Signs) {
 	return body, Point
 }
 
-// groupedBy is what a separator of thousands implies.
+// groupedBy maps a thousands separator to the signs that it implies.
 var groupedBy = map[byte]Signs{',': Point | Grouped, '.': Comma | Grouped}
 
 // grouping follows the groups of digits after a number's first separator, which is body[at]. It returns
@@ -226,9 +226,9 @@ func (f Format) number(c Cell) (float32, error) {
 	case c.Signs&Point != 0 && f.Grouped:
 		err = fmt.Errorf("%.40q has a decimal point, but the column has decimal commas: write all the same way", c.field)
 	case c.Signs&CommaOrThousands != 0 && f.Decimal == "":
-		err = refusal{fmt.Errorf("%.40q may be thousands or a fraction: write it without a comma", c.field), ErrAmbiguous}
+		err = cellError{fmt.Errorf("%.40q may be thousands or a fraction: write it without a comma", c.field), ErrAmbiguous}
 	case c.Signs&PointOrThousands != 0 && f.Decimal == "," && !f.Grouped:
-		err = refusal{fmt.Errorf("%.40q may be thousands, because other numbers have decimal commas: write it without a point", c.field), ErrAmbiguous}
+		err = cellError{fmt.Errorf("%.40q may be thousands, because other numbers have decimal commas: write it without a point", c.field), ErrAmbiguous}
 	}
 	return c.Float(), err
 }

@@ -13,8 +13,7 @@ import (
 	"unsafe"
 )
 
-// records splits a text into rows of fields as encoding/csv does, but several times as fast where
-// there are no quotes.
+// records splits a text into fields like encoding/csv, but is several times faster on records without quotes.
 type records struct {
 	in         *bufio.Reader
 	comma      string
@@ -29,7 +28,7 @@ type records struct {
 	fields []string
 }
 
-// position says where a record is.
+// position is the location of a record.
 type position struct {
 	line   int   // its first
 	at     int64 // where it begins
@@ -44,8 +43,7 @@ func newRecords(in io.Reader, comma rune, loose bool) *records {
 	return &records{in: bufio.NewReaderSize(in, 8<<10), comma: string(comma), loose: loose}
 }
 
-// read returns the next record. Its fields lie in a buffer: they are valid until
-// the next call.
+// read returns the next record. The fields point into a buffer and are valid until the next call.
 func (r *records) read() ([]string, error) {
 	for {
 		raw, quotes, err := r.raw()
@@ -79,8 +77,8 @@ func (r *records) read() ([]string, error) {
 	}
 }
 
-// split takes the fields that end within whole words of a record without quotes, and returns the rest.
-// It looks at eight bytes at once, because fields of numbers are too short for a search each.
+// split extracts the fields that end within the complete 8-byte words of an unquoted record, and returns the rest.
+// It scans eight bytes at a time, because numeric fields are too short for a search per field to pay off.
 func (r *records) split(raw []byte, record string) (rest string) {
 	const ones, low = 0x0101010101010101, 0x7f7f7f7f7f7f7f7f
 	fields, commas, begin := r.fields, ones*uint64(r.comma[0]), 0
@@ -95,7 +93,7 @@ func (r *records) split(raw []byte, record string) (rest string) {
 	return record[begin:]
 }
 
-// raw is the bytes of a record, with its line end: those up to a line end that is not in quotes.
+// raw returns the bytes of a record, up to and including the first line ending outside quotes.
 func (r *records) raw() (raw []byte, quotes int, err error) {
 	r.long = r.long[:0]
 	for {
@@ -115,7 +113,7 @@ func (r *records) raw() (raw []byte, quotes int, err error) {
 	}
 }
 
-// longest bounds what a quote that nobody closes can take.
+// longest limits the memory that an unclosed quote can consume.
 const longest = 64 << 20
 
 // unquote splits a record with quotes.
@@ -159,7 +157,7 @@ func (r *records) unquote(record string) ([]string, error) {
 	}
 }
 
-// slowly has encoding/csv say what is wrong with a record.
+// slowly parses a malformed record with encoding/csv to get a precise error.
 func (r *records) slowly(record string) ([]string, error) {
 	c := csv.NewReader(strings.NewReader(record + "\r\n"))
 	c.Comma, c.TrimLeadingSpace = []rune(r.comma)[0], r.loose
@@ -171,7 +169,7 @@ func (r *records) slowly(record string) ([]string, error) {
 	return fields, err
 }
 
-// lineOf is the number of the line, from 1, in which a field begins.
+// lineOf returns the 1-based line on which a field begins.
 func (r *records) lineOf(field int) int {
 	if field < len(r.breaks) {
 		return r.line + r.breaks[field]

@@ -22,7 +22,8 @@ type Rows struct {
 	ahead   []pending
 }
 
-// Rows begins at a place: the zero Place is the beginning of the table, others are of rows.
+// Rows returns a reader that starts at from, which is the Place of a row or the zero Place for the start of the
+// table.
 func (t Table) Rows(f io.ReadSeeker, from Place) (*Rows, error) {
 	in, err := t.Open(f, from)
 	if err != nil {
@@ -36,13 +37,13 @@ func (t Table) Rows(f io.ReadSeeker, from Place) (*Rows, error) {
 	return r, err
 }
 
-// ParseError is a line that has no fields, or too many or too few.
+// A ParseError reports a line that cannot be split into fields or has the wrong number of them.
 type ParseError struct {
-	Line, Character int // from 1; no character where the whole line is meant
+	Line, Character int // 1-based; Character is 0 if the error applies to the whole line
 	Err             error
 }
 
-// Error names the place.
+// Error returns the message with its position.
 func (e *ParseError) Error() string {
 	if e.Character == 0 {
 		return fmt.Sprintf("line %d %v", e.Line, e.Err)
@@ -50,17 +51,16 @@ func (e *ParseError) Error() string {
 	return fmt.Sprintf("line %d, character %d: %v", e.Line, e.Character, e.Err)
 }
 
-// Unwrap is what is wrong.
+// Unwrap returns the underlying error.
 func (e *ParseError) Unwrap() error { return e.Err }
 
 // WidthError is a row with more or fewer fields than the header.
 type WidthError struct{ Fields, Want int }
 
-// Error names both numbers.
+// Error returns a message with both field counts.
 func (e *WidthError) Error() string { return fmt.Sprintf("has %d fields, want %d", e.Fields, e.Want) }
 
-// Header is the columns' names. Columns at the end that have none are no part of the table, if
-// they are empty. Call it before Keep.
+// Header reads the column names. Trailing unnamed columns are dropped, and must be empty. Call Header before Keep.
 func (r *Rows) Header() ([]string, error) {
 	fields, err := r.Read()
 	if err != nil {
@@ -77,26 +77,25 @@ func (r *Rows) Header() ([]string, error) {
 	return names, nil
 }
 
-// Expect says how many fields a row has, where no Header does.
+// Expect sets the number of fields per row, for use without Header.
 func (r *Rows) Expect(width int) { r.width = width }
 
-// Empty says which rows without any value are read.
+// Empty selects which empty rows are returned.
 type Empty uint8
 
 const (
-	// SkipEmpty leaves them all out, as a spreadsheet's empty rows.
+	// SkipEmpty skips all empty rows, such as the blank rows of a spreadsheet.
 	SkipEmpty Empty = iota
-	// InnerEmpty reads those above the last row that has a value, so that no row changes its position.
+	// InnerEmpty returns the empty rows before the last non-empty row, so that rows keep their positions.
 	InnerEmpty
-	// AllEmpty also reads those at the end, except empty lines.
+	// AllEmpty also returns trailing empty rows, except blank lines.
 	AllEmpty
 )
 
-// Keep has Read return rows without any value: lines of separators and, in a table of one column,
-// empty lines.
+// Keep makes Read return empty rows, which are lines with only separators or, in a one-column table, blank lines.
 func (r *Rows) Keep(e Empty) { r.empty = e }
 
-// Dropped counts the empty rows at the end of the table that Read has left out in spite of Keep.
+// Dropped returns the number of trailing empty rows that Read skipped despite Keep.
 func (r *Rows) Dropped() int { return r.dropped }
 
 // Read returns the next row, which is valid until the next call, or io.EOF after the last.
@@ -178,8 +177,8 @@ func cloned(fields []string) []string {
 	return own
 }
 
-// checkTotals refuses a last row that sums up the others. It reads the table again, because r may have
-// begun in the middle of it.
+// checkTotals returns an error if the last row holds column totals. It rereads the table, because r may have
+// started in the middle.
 func (r *Rows) checkTotals(last []string) error {
 	again, err := r.table.Rows(r.file, Place{})
 	if err != nil {
@@ -212,7 +211,7 @@ func (r *Rows) blank(fields []string) bool {
 	return len(fields) > 1 || !r.quoted
 }
 
-// Line is the number of the line, from 1, in which a field of the last row begins.
+// Line returns the 1-based line on which a field of the last row begins.
 func (r *Rows) Line(field int) int { return r.lineOf(field) }
 
 // Place returns where the last row begins.

@@ -9,21 +9,21 @@ import (
 	"unicode"
 )
 
-// Table is how a text has rows of fields: as CSV, in any dialect.
+// A Table describes the encoding and CSV dialect of a file.
 type Table struct {
 	Form
-	Comma rune `json:"comma,omitempty"` // between fields, where that is no comma
+	Comma rune `json:"comma,omitempty"` // field separator; 0 for a comma
 	Above int  `json:"above,omitempty"` // bytes of text above the table: a title, or sep=; for Excel
-	Lines int  `json:"lines,omitempty"` // that these are
-	Loose bool `json:"loose,omitempty"` // a space stands between separators and quotes
+	Lines int  `json:"lines,omitempty"` // number of lines in Above
+	Loose bool `json:"loose,omitempty"` // spaces may occur between separators and quotes
 }
 
-// separators are those that are looked for, the surest first: in a table with semicolons, commas
-// may stand in each number.
+// separators lists the candidate separators, most reliable first. Commas come last because a table with semicolons
+// may have a comma in every number.
 var separators = []rune{'\t', ';', '|', ','}
 
-// SurveyTable finds out how a text is stored and its fields are separated. encoding and comma are
-// what the user says, if anything.
+// SurveyTable detects a file's encoding and CSV dialect. encoding and comma override detection if they are not
+// zero.
 func SurveyTable(f io.ReadSeeker, encoding string, comma rune) (t Table, err error) {
 	if t.Form, err = Survey(f, encoding); err != nil {
 		return t, err
@@ -61,11 +61,11 @@ func SurveyTable(f io.ReadSeeker, encoding string, comma rune) (t Table, err err
 	return t, nil
 }
 
-// Commas says whether fields are separated by commas, which then stand in no number.
+// Commas reports whether fields are separated by commas, in which case numbers contain none.
 func (t Table) Commas() bool { return t.Comma == 0 }
 
-// title is the length of what stands above a table of several columns: lines without any separator,
-// or a single field with an empty row below it, or with names and then numbers.
+// title returns the length of the preamble above a multi-column table. A preamble consists of lines without
+// separators, or of a single field followed either by an empty row or by names and then numbers.
 func title(text string, comma rune) (above int) {
 	r := newReader(strings.NewReader(text), comma)
 	next := func() (fields []string, filled int) {
@@ -106,17 +106,17 @@ func title(text string, comma rune) (above int) {
 	return above
 }
 
-// numeric says whether a field is a number, which no column is called.
+// numeric reports whether a field is a number, and therefore not a column name.
 func numeric(field string) bool {
 	_, _, ok := Float(field)
 	return ok
 }
 
-// surveyed is how many rows tell a table's separator.
+// surveyed is the number of rows used to detect the separator.
 const surveyed = 50
 
-// separator is the one by which the largest part of the rows has as many fields, and more than one. A
-// separator within texts cuts some of them, and each differently.
+// separator returns the candidate that splits the largest fraction of rows into the same number of fields, which
+// must be more than one. A character that merely occurs inside strings splits rows inconsistently.
 func separator(text string) rune {
 	best, most, of := ',', 0, 1
 	for _, comma := range separators {
@@ -143,7 +143,7 @@ func separator(text string) rune {
 	return best
 }
 
-// newReader reads the beginning of a text, of which little is known yet.
+// newReader returns a lenient CSV reader for detecting the dialect.
 func newReader(in io.Reader, comma rune) *csv.Reader {
 	r := csv.NewReader(in)
 	r.Comma, r.ReuseRecord, r.FieldsPerRecord, r.LazyQuotes = comma, true, -1, true

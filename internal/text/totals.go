@@ -7,16 +7,17 @@ import (
 	"strings"
 )
 
-// totalNames are what a spreadsheet's last row is often called.
+// totalNames lists common labels of a spreadsheet's totals row.
 var totalNames = []string{"total", "totals", "grand total", "sum", "gesamt", "summe", "somme", "suma", "totale"}
 
-// calledTotal reports whether a row looks like one of totals: it is called so, and has only numbers and gaps.
+// calledTotal reports whether a row looks like a totals row: it has such a label, followed only by numbers and
+// empty cells.
 func calledTotal(fields []string) bool {
 	return len(fields) > 1 && among(totalNames, strings.TrimSpace(fields[0])) &&
 		!slices.ContainsFunc(fields[1:], func(field string) bool { return strings.TrimSpace(field) != "" && !numeric(field) })
 }
 
-// Totals tells a spreadsheet's row of totals from a last row whose first cell is a category such as Total.
+// Totals distinguishes a spreadsheet's totals row from a last row whose first cell is a category such as Total.
 type Totals struct {
 	names   []string // of totalNames that earlier rows begin with
 	columns []columnSum

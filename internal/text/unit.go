@@ -31,9 +31,9 @@ func PointCurrency(unit string) bool {
 // Percentage reports whether a unit is % or ‰. A plain number beside such a unit may as well be a fraction.
 func Percentage(unit string) bool { return unit == "%" || unit == "‰" }
 
-// undress splits a field into an unsigned number, its sign and its unit. Accountants write a negative
-// number in parentheses, or with the minus after it. The unit may stand on either side of the sign.
-func undress(field string) (body string, negative bool, unit string, ok bool) {
+// stripUnit splits a field into an unsigned number, its sign and its unit. In accounting formats, a negative number
+// is in parentheses or has a trailing minus. The unit may be on either side of the sign.
+func stripUnit(field string) (body string, negative bool, unit string, ok bool) {
 	if len(field) <= len("+infinity") && among([]string{"inf", "infinity", "∞"}, strings.TrimLeft(field, "+-")) {
 		return "inf", field[0] == '-', "", true
 	}

@@ -1,6 +1,6 @@
-// Package bom reads a text as its byte-order mark says, or as the bytes show without one: in UTF-8 or
-// UTF-16, with the line ends of any system. It is for programs that read nothing but names and keys;
-// package text knows code pages too.
+// Package bom decodes UTF-8 and UTF-16 text with the line endings of any system. It detects the encoding from the
+// byte-order mark, or from the bytes if there is none. It is meant for programs that read only names and keys.
+// Package text also supports code pages.
 package bom
 
 import (
@@ -9,18 +9,18 @@ import (
 	"unicode/utf8"
 )
 
-// Encoding is one that a mark can name.
+// An Encoding is a text encoding that a byte-order mark can identify.
 type Encoding string
 
-// The encodings, by their names.
+// The encodings.
 const (
 	UTF8    Encoding = ""
 	UTF16LE Encoding = "UTF-16LE"
 	UTF16BE Encoding = "UTF-16BE"
-	UTF32   Encoding = "UTF-32" // which nothing here decodes
+	UTF32   Encoding = "UTF-32" // detected but not decoded
 )
 
-// marks are the byte-order marks. That of UTF-32 begins like one of UTF-16.
+// marks lists the byte-order marks. UTF-32 comes before UTF-16, whose mark is a prefix of it.
 var marks = []struct {
 	bytes    string
 	encoding Encoding
@@ -32,14 +32,15 @@ var marks = []struct {
 	{"\xfe\xff", UTF16BE},
 }
 
-// Of is what the first bytes of a text say of it, how long its mark is, and whether that is sure.
+// Of detects the encoding from the first bytes of a text. It also returns the length of the byte-order mark and
+// whether the result is certain.
 func Of(block []byte) (e Encoding, mark int, sure bool) {
 	for _, m := range marks {
 		if bytes.HasPrefix(block, []byte(m.bytes)) {
 			return m.encoding, len(m.bytes), true
 		}
 	}
-	// Without a mark, the zeros of Latin letters tell UTF-16 and its order.
+	// Without a mark, the zero bytes of Latin letters reveal UTF-16 and its byte order.
 	var zeros [2]int
 	for i, b := range block {
 		if b == 0 {
@@ -56,8 +57,8 @@ func Of(block []byte) (e Encoding, mark int, sure bool) {
 	return UTF8, 0, false
 }
 
-// Append appends a block of UTF-16 to out as UTF-8. rest is what the next block begins with: a
-// character that is cut off.
+// Append appends a block of UTF-16 to out as UTF-8. rest holds an incomplete trailing character, which belongs at
+// the start of the next block.
 func (e Encoding) Append(out, block []byte, last bool) (text, rest []byte) {
 	low, high := 0, 1
 	if e == UTF16BE {
@@ -85,12 +86,12 @@ func (e Encoding) Append(out, block []byte, last bool) (text, rest []byte) {
 	return out, block[at:]
 }
 
-// OldLines says whether lines end in a carriage return alone, as on old Macs.
+// OldLines reports whether lines end in a bare carriage return, as on classic Mac OS.
 func OldLines(text []byte) bool {
 	return len(text) > 0 && bytes.IndexByte(text, '\n') < 0 && bytes.IndexByte(text[:len(text)-1], '\r') >= 0
 }
 
-// EndLines turns the line ends of old Macs into today's, in place.
+// EndLines replaces carriage returns with line feeds, in place.
 func EndLines(text []byte) {
 	for i, b := range text {
 		if b == '\r' {
@@ -99,8 +100,8 @@ func EndLines(text []byte) {
 	}
 }
 
-// Decode is a small file as UTF-8 without a mark, whose lines end in \n or \r\n. Its words are to be
-// ASCII, such as names of hosts, tokens and keys: what else stands in comments stays as it is.
+// Decode converts a small file to UTF-8 without a byte-order mark, with lines that end in \n or \r\n. It is meant
+// for ASCII content, such as host names, tokens and keys. Other bytes, as in comments, are left unchanged.
 func Decode(file []byte) []byte {
 	e, mark, _ := Of(file)
 	text := file[mark:]

@@ -1,10 +1,10 @@
-// Package near finds the name that a mistyped word stands for.
+// Package near suggests corrections for mistyped names.
 package near
 
 import "strings"
 
-// Nearest is the name that a mistyped word is likely to stand for, if one is at most so many
-// mistakes away; "" for none.
+// Nearest returns the name closest to word if its edit distance is no greater than most and is less than half its
+// length. Otherwise it returns "".
 func Nearest(word string, names []string, most int) string {
 	best := ""
 	for _, name := range names {
@@ -15,7 +15,8 @@ func Nearest(word string, names []string, most int) string {
 	return best
 }
 
-// Mistakes is how many letters are missing, too many, wrong or swapped with their neighbour.
+// Mistakes returns the case-insensitive edit distance between a and b, counting insertions, deletions,
+// substitutions and swaps of adjacent letters.
 func Mistakes(a, b string) int {
 	a, b = strings.ToLower(a), strings.ToLower(b)
 	var before []int // the row before the last

@@ -14,18 +14,19 @@ import (
 	"github.com/gorun-ml/gorun/serving/onnx"
 )
 
-// rowsPerParameter is the ratio from which a model answers its training rows as it answers new ones.
+// rowsPerParameter is the number of training rows per parameter above which a model is assumed not to overfit.
 const rowsPerParameter = 10
 
-// input is rows as a model takes them.
+// input wraps rows of width cells as a model's input tensor.
 func input(cells []float32, width int) []serving.Tensor {
 	return []serving.Tensor{{Name: "input", Type: serving.FP32, Shape: []int{len(cells) / width, width}, Data: kernels.Of(cells).Bytes}}
 }
 
-// likeness returns the baseline of m. Inputs are measured on the table's rows. Outputs are too, unless m
-// is large enough to overfit: it then answers those rows with more confidence than any traffic, which
-// would pass for drift. Such a model's outputs are measured on validation rows, or not watched.
-func likeness(m *onnx.Model, from *samples, p *bundle.Preprocessing) ([]baseline.Distribution, error) {
+// driftBaseline returns the drift baseline of m. Input distributions are measured on the table's rows. Output
+// distributions are too, unless m is large enough to overfit: it would then be more confident on those rows than on
+// any real traffic, which would look like drift. The outputs of such a model are measured on validation rows, or
+// are not monitored if there are none.
+func driftBaseline(m *onnx.Model, from *samples, p *bundle.Preprocessing) ([]baseline.Distribution, error) {
 	if len(from.rows) == 0 {
 		return nil, nil
 	}
@@ -74,11 +75,12 @@ func parameters(m *onnx.Model) (count int) {
 	return count
 }
 
-// measure describes the inputs and outputs of e by the names of columns and classes. Categories get no
-// distribution, because the mean of their indices says nothing. Their counts go with the next one.
+// measure returns the distributions of e's inputs and outputs, named after columns and classes. Categorical columns
+// get no distribution, because the mean of their indices is meaningless. Their counts are attached to the next
+// distribution.
 func measure(e serving.Model, cells []float32, p *bundle.Preprocessing) ([]baseline.Distribution, error) {
 	var batches [][]serving.Tensor
-	const batch = 16 // small, because a chain may widen a row by far
+	const batch = 16 // small, because preprocessing can make rows much wider
 	for part := range slices.Chunk(cells, batch*p.Width()) {
 		batches = append(batches, input(part, p.Width()))
 	}
@@ -107,7 +109,7 @@ func measure(e serving.Model, cells []float32, p *bundle.Preprocessing) ([]basel
 	return kept, err
 }
 
-// needsAll reports whether a graph has no scores for a row whose values are missing.
+// needsAll reports whether the graph returns NaN for a row whose values are all missing.
 func needsAll(scores *onnx.Model) (bool, error) {
 	e, err := engine.Load(scores)
 	if err != nil {

@@ -13,12 +13,12 @@ import (
 // rows is the first dimension of all inputs and outputs.
 var rows = onnx.Dim{Name: "rows"}
 
-// matrix declares so many numbers a row.
+// matrix declares a float32 graph value of shape (rows, width).
 func matrix(name string, width int) onnx.Value {
 	return onnx.Value{Name: name, Type: onnx.Float32, Shape: []onnx.Dim{rows, {Size: width}}}
 }
 
-// widthOf is how many numbers a row has, or 0 where values are not one such matrix.
+// widthOf returns the number of columns, or 0 if values is not a single float32 matrix.
 func widthOf(values []onnx.Value) int {
 	if len(values) != 1 || values[0].Type != onnx.Float32 || len(values[0].Shape) != 2 {
 		return 0
@@ -26,11 +26,11 @@ func widthOf(values []onnx.Value) int {
 	return values[0].Shape[1].Size
 }
 
-// join makes one graph of a chain, whose output is the last model's scores. Names get the number of
-// their model before them.
+// join combines a chain of models into one graph that outputs the last model's scores. Names are prefixed with the
+// model's position in the chain.
 func join(columns int, chain []Model) (*onnx.Model, error) {
 	if len(chain) == 0 {
-		return nil, errors.New("there is no model to save: give one at least")
+		return nil, errors.New("there is no model to save: pass at least one")
 	}
 	whole := &onnx.Model{Inputs: []onnx.Value{matrix("input", columns)}}
 	last := whole.Inputs[0]
@@ -41,9 +41,10 @@ func join(columns int, chain []Model) (*onnx.Model, error) {
 		}
 		switch takes, given := widthOf(m.Inputs), last.Shape[1].Size; {
 		case takes == 0 || widthOf(m.Outputs) == 0:
-			return nil, fmt.Errorf("model %d of the chain must take one matrix of float32 and answer one, each with a fixed number of columns", i+1)
+			return nil, fmt.Errorf("model %d of the chain must take one matrix of float32 and return one, each with a fixed number of columns", i+1)
 		case takes != given:
-			return nil, fmt.Errorf("model %d of the chain takes %d columns and is given %d: save the table as it was opened, and all that prepared it, in order", i+1, takes, given)
+			return nil, fmt.Errorf("model %d of the chain takes %d columns and is given %d: "+
+				"pass the table as it was opened, and every preprocessing model in order", i+1, takes, given)
 		}
 		prefix, input := fmt.Sprintf("%d/", i+1), m.Inputs[0].Name
 		m = m.Renamed(func(name string) string {
@@ -73,14 +74,16 @@ func merged(sets []onnx.Set, m *onnx.Model) ([]onnx.Set, error) {
 		case at < 0:
 			sets = append(sets, s)
 		case sets[at] != s:
-			return nil, fmt.Errorf("it has version %d of the operators %q, and one before it has %d: one file holds one", s.Version, s.Domain, sets[at].Version)
+			return nil, fmt.Errorf("it uses version %d of the operator set %q, but an earlier model uses %d: "+
+				"an ONNX file allows only one", s.Version, s.Domain, sets[at].Version)
 		}
 	}
 	return sets, nil
 }
 
-// linked is a graph of scores with the nodes that make answers of them. Its outputs are "label" and
-// "probabilities", or "cluster", or "prediction" where it has one score for a target, or "components".
+// linked returns the graph scores extended with the nodes that turn scores into predictions. The outputs are
+// "label" and "probabilities" for a classifier, "cluster" for clustering, "prediction" for a single score of a
+// target, and otherwise "components".
 func linked(scores *onnx.Model, link Link, labels []string, targeted bool) (*onnx.Model, error) {
 	m := *scores
 	m.Nodes, m.Tensors = slices.Clone(m.Nodes), slices.Clone(m.Tensors)
@@ -98,7 +101,7 @@ func linked(scores *onnx.Model, link Link, labels []string, targeted bool) (*onn
 	case link == Softmax && width == len(labels):
 		add("Softmax", "probabilities", []string{x}, across)
 	case link == Logistic || link == Softmax:
-		return nil, fmt.Errorf("the model has %d scores for the table's %d classes: save it with the table that it was learnt from", width, len(labels))
+		return nil, fmt.Errorf("the model has %d scores for the table's %d classes: save it with the table that it was trained on", width, len(labels))
 	case link == Nearest:
 		m.Outputs = []onnx.Value{{Name: add("ArgMax", "cluster", []string{x}, across, flat), Type: onnx.Int64, Shape: []onnx.Dim{rows}}}
 		return &m, nil
@@ -113,7 +116,7 @@ func linked(scores *onnx.Model, link Link, labels []string, targeted bool) (*onn
 		m.Outputs = []onnx.Value{matrix(add("Identity", name, []string{x}), width)}
 		return &m, nil
 	default:
-		return nil, fmt.Errorf("there is no link %d", link)
+		return nil, fmt.Errorf("unknown link %d", link)
 	}
 	names := onnx.Tensor{Name: "link/labels", Type: onnx.String, Shape: []int{len(labels)}}
 	for _, label := range labels {

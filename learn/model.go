@@ -1,35 +1,37 @@
-// Package learn saves what was learnt from a table as a bundle, which gorun predict and gorun
-// serve take as any other. The packages below it read tables and learn from them.
+// Package learn saves models trained on tabular data as bundles, which gorun predict and gorun serve load like any
+// other bundle. Start with [Save]. The subpackages read tables (table), preprocess them (encode) and train models
+// (trees, linear, cluster, factors, neighbours).
 package learn
 
 import "github.com/gorun-ml/gorun/serving/onnx"
 
-// A Link says how the raw scores of a model become its answer.
+// A Link is the function that turns a model's raw scores into its prediction.
 type Link int
 
 // The links.
 const (
-	// None answers with the scores: a regression's number, or components.
+	// None returns the scores unchanged, as for regression or PCA.
 	None Link = iota
-	// Logistic takes one score, the logit of the second of two classes.
+	// Logistic applies the sigmoid to a single score, the logit of the second of two classes.
 	Logistic
-	// Softmax takes a logit for each class.
+	// Softmax applies the softmax to one logit per class.
 	Softmax
-	// Exp takes the logarithm of the answer.
+	// Exp exponentiates the score, which is the logarithm of the prediction.
 	Exp
-	// Nearest takes a score for each cluster, larger for nearer ones, and answers with the
-	// nearest cluster's number.
+	// Nearest returns the index of the nearest cluster, given one score per cluster that is higher for nearer
+	// clusters.
 	Nearest
 )
 
-// A Model is what a learner has found, or a step that prepares the columns for the next.
+// A Model is a trained model, or a preprocessing step whose output feeds the next model in a chain.
 type Model interface {
-	// ONNX returns the model as a graph. Its one input is "input", float32 [N, columns], as
-	// table.Block.Dense has it. Its one output is "output", float32 [N, K]: raw scores, or the
-	// columns of the next model.
+	// ONNX returns the model as a graph. Its only input is "input", float32 [N, columns], laid out like
+	// table.Block.Dense. Its only output is "output", float32 [N, K], which holds raw scores or the input of the
+	// next model.
 	ONNX() (*onnx.Model, error)
-	// Link says what the scores mean. Only that of a chain's last model counts.
+	// Link returns the function that turns the scores into predictions. Only the last model's Link in a chain is
+	// used.
 	Link() Link
-	// Metrics are what the bundle records of the training, by name.
+	// Metrics returns the training metrics to record in the bundle, by name.
 	Metrics() map[string]float64
 }

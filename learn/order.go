@@ -10,8 +10,8 @@ import (
 	"github.com/gorun-ml/gorun/worker"
 )
 
-// newestColumns returns the columns of the newest version of the bundle dir. It returns nil if they can't
-// be read, because that must not lose a trained model. A server warns of changed columns too.
+// newestColumns returns the columns of the newest version of the bundle dir. It returns nil if they can't be read,
+// because that failure must not lose a trained model. The server also warns about changed columns.
 func newestColumns(dir string) []string {
 	versions, err := bundle.Versions(dir)
 	if err != nil || len(versions) == 0 {
@@ -24,12 +24,12 @@ func newestColumns(dir string) []string {
 	return p.Columns
 }
 
-// order lets a new version take its columns in the order of the version before, so that clients which send
-// rows without names keep their answers. order[c] is the position in such a row of the table's column c.
-// As a Model it turns these rows into the table's.
+// order lets a new version accept columns in the previous version's order, so that clients that send rows without
+// column names keep getting correct predictions. order[c] is the position of the table's column c in such a row. As
+// a Model, it permutes those rows into the table's order.
 type order []int64
 
-// orderOf returns nil unless before names the same columns in another order.
+// orderOf returns nil unless before is a different ordering of the same columns.
 func orderOf(columns []table.Column, before []string) (o order) {
 	positions := make(map[string]int, len(before))
 	for at, name := range before {
@@ -61,7 +61,7 @@ func (o order) ONNX() (*onnx.Model, error) {
 	}, nil
 }
 
-// reordered returns a copy of rows that have the table's order, in the order of the version before.
+// reordered returns a copy of rows, permuted from the table's column order to the previous version's.
 func reordered[T any](o order, rows []T) []T {
 	out := slices.Clone(rows)
 	for at, v := range rows {
@@ -76,13 +76,14 @@ func (from samples) reordered(o order) *samples {
 	return &from
 }
 
-// reportColumns logs how the columns that a new version takes differ from those before it, or from the table's.
+// reportColumns logs how the new version's input columns differ from the previous version's, or from the table's.
 func reportColumns(s *worker.Session, dir string, before []string, columns []table.Column, taken []string) {
 	switch {
 	case len(before) == 0:
 	case !slices.Equal(before, taken):
-		s.Log("warning: the new version of %s takes other columns than the one before, or takes them in another order: clients that send rows without column names must change", dir)
+		s.Log("warning: the new version of %s takes different columns than the previous one, or takes them in a different order: "+
+			"clients that send rows without column names must change", dir)
 	case orderOf(columns, before) != nil:
-		s.Log("the new version of %s takes its columns in the order of the one before, which is not the table's", dir)
+		s.Log("the new version of %s takes its columns in the order of the previous version, which differs from the table's", dir)
 	}
 }

@@ -9,19 +9,20 @@ import (
 	"github.com/gorun-ml/gorun/worker"
 )
 
-// A sample has so many rows and cells at most. Where so few rows would fit, there is none.
+// A sample has at most sampleRows rows and sampleCells cells. No sample is taken if fewer than sampleLeast rows
+// would fit.
 const (
 	sampleRows  = 1000
 	sampleCells = 1 << 20
 	sampleLeast = 32
 )
 
-// samples are the rows that a baseline is measured on, dense.
+// samples holds the dense rows from which the drift baseline is computed.
 type samples struct {
-	rows, held []float32 // of the whole table, and of its validation rows if it has any
-	trained    int       // how many rows the model has learnt from
+	rows, held []float32 // sampled from the whole table, and from the validation rows if any
+	trained    int       // number of training rows
 	split      bool      // whether the validation rows are a part of the table
-	counts     [][]int32 // by column and category: the table's rows that have it
+	counts     [][]int32 // row counts by column and category
 }
 
 // collect samples the tables that SaveValidated takes. It is collective.
@@ -69,8 +70,9 @@ func countCategories(s *worker.Session, t *table.Table) ([][]int32, error) {
 	return counts, s.AllSum(kernels.Of(all))
 }
 
-// forgetUnique makes each category that only one row has a missing value, as it would be had that row come
-// in a request. The baseline then has the share of unseen categories that traffic will have (Good 1953).
+// forgetUnique replaces each category that occurs in only one row with a missing value, which is how the model
+// would see that row in a request. The baseline then has the fraction of unseen categories to expect in traffic
+// (Good 1953).
 func (from *samples) forgetUnique() {
 	forget := func(cells []float32) {
 		for at, v := range cells {
@@ -88,7 +90,8 @@ func (from *samples) forgetUnique() {
 	}
 }
 
-// sample is rows from all over the table, dense, the same on any number of ranks. It is collective.
+// sample returns dense rows spread across the table. The result is the same on any number of ranks. It is
+// collective.
 func sample(s *worker.Session, t *table.Table) ([]float32, error) {
 	width := len(t.Columns())
 	if width == 0 || sampleCells/width < sampleLeast {
@@ -99,7 +102,7 @@ func sample(s *worker.Session, t *table.Table) ([]float32, error) {
 		return nil, err
 	}
 	n := min(t.Rows(), sampleRows, sampleCells/width)
-	// One rank has each row and the others add zeros to its bits, which so stay as they are.
+	// Each row is on exactly one rank and the others contribute zeros, so an integer sum preserves its bits.
 	bits := make([]int32, n*width)
 	for i := range n {
 		number := baseline.Pick(i, n, t.Rows())

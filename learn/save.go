@@ -13,11 +13,11 @@ import (
 	"github.com/gorun-ml/gorun/worker"
 )
 
-// What a graph says of itself. It doesn't have the bundle's name, so that equal models are equal files.
+// The graph's name and producer. They omit the bundle's name, so that equal models produce equal files.
 const graphName, producer = "table", "gorun learn"
 
-// Check says why Save would refuse dir: no model can have its name, or it holds something else. Call
-// it before training. The folder may be an address of an object store.
+// Check returns an error if Save would reject dir, because its name is not a valid model name or it contains
+// something other than a bundle. Call it before training. dir may be an object store URL.
 func Check(dir string) error {
 	if err := bundle.CheckName(dir); err != nil {
 		return worker.BadInput(err)
@@ -25,20 +25,20 @@ func Check(dir string) error {
 	return worker.BadInput(bundle.CheckFolder(dir))
 }
 
-// Save adds a version to the bundle dir, or makes one. t is the table as it was opened, and chain is
-// all that was applied to it, in order: an encoder, a PCA and trees, for one. The bundle takes t's
-// columns by their names, and answers by the last model's Link. If the bundle's newest version has the
-// same columns in another order, the new version takes them in that order too.
+// Save adds a version to the bundle dir, creating the bundle if necessary. t is the table as it was opened, and
+// chain lists every model that was applied to it, in order: for example an encoder, a PCA and trees. The bundle
+// accepts t's columns by name, and applies the last model's Link to produce predictions. If the bundle's newest
+// version has the same columns in a different order, the new version keeps that order.
 //
-// Save is collective, and rank 0 writes. A later generation that comes here again adds no second version.
+// Save is collective, and only rank 0 writes. If a later generation calls Save again, no second version is added.
 func Save(s *worker.Session, dir string, t *table.Table, chain ...Model) error {
 	return SaveValidated(s, dir, t, t, nil, chain...)
 }
 
-// SaveValidated is Save for a chain that has learnt from the rows of train and never from those of held.
-// Both have t's columns: they come from t.Split, or train is t and held is another file. The bundle's
-// baseline then has the answers to new rows, which a server needs to watch an overfitted model's outputs
-// for drift. held may be nil.
+// SaveValidated is like Save, for a chain that was trained on train and has never seen held. Both tables have t's
+// columns: either they come from t.Split, or train is t and held is a separate file. The drift baseline then
+// includes predictions for unseen rows, which the server needs to monitor the outputs of an overfitted model. held
+// may be nil.
 func SaveValidated(s *worker.Session, dir string, t, train, held *table.Table, chain ...Model) error {
 	from, err := collect(s, t, train, held)
 	if err != nil || s.Rank() != 0 {
@@ -53,7 +53,7 @@ func SaveValidated(s *worker.Session, dir string, t, train, held *table.Table, c
 	return export.Finished(s, dir, v)
 }
 
-// version is what a bundle holds of a chain. before are the columns of the bundle's newest version.
+// version builds the bundle version for a chain. before lists the columns of the bundle's newest version.
 func version(t *table.Table, from *samples, chain []Model, before []string) (v bundle.Version, err error) {
 	columns := t.Columns()
 	scores, err := join(len(columns), chain)
@@ -91,11 +91,11 @@ func version(t *table.Table, from *samples, chain []Model, before []string) (v b
 	if !p.Table.Complete {
 		from.forgetUnique()
 	}
-	v.Baseline, err = likeness(m, from, p)
+	v.Baseline, err = driftBaseline(m, from, p)
 	return v, err
 }
 
-// preprocessing says how cells become the input of a model with these columns.
+// preprocessing describes how request cells are converted to the input of a model with these columns.
 func preprocessing(columns []table.Column, sparse bool) *bundle.Preprocessing {
 	p := &bundle.Preprocessing{Table: &bundle.Table{Sparse: sparse, Categories: make(map[string][]string), Kinds: make(map[string]string)}}
 	if p.Table.Numbered = numbered(columns); sparse && p.Table.Numbered != nil {
@@ -114,7 +114,7 @@ func preprocessing(columns []table.Column, sparse bool) *bundle.Preprocessing {
 	return p
 }
 
-// spelled stores how the files wrote a column's values, so that requests are read in the same way.
+// spelled records the value format of a column in the training files, so that requests are parsed the same way.
 func spelled(t *bundle.Table, c table.Column) {
 	t.Infinite = t.Infinite || c.Infinite
 	if spelling := bundle.Spelling(c.Spelling); spelling != (bundle.Spelling{}) {
@@ -125,10 +125,11 @@ func spelled(t *bundle.Table, c table.Column) {
 	}
 }
 
-// numbered is the columns in short, if they hold numbers and their names only count them.
+// numbered returns a compact description of the columns if all are numeric and their names are a prefix plus
+// consecutive numbers. Otherwise it returns nil.
 func numbered(columns []table.Column) *bundle.Numbered {
 	prefix := strings.TrimRight(columns[0].Name, "0123456789")
-	from, _ := strconv.Atoi(columns[0].Name[len(prefix):]) // without a number, the first name fits none
+	from, _ := strconv.Atoi(columns[0].Name[len(prefix):]) // a name without a number fails the check below
 	for i, c := range columns {
 		if c.Categories != nil || c.Kind != table.Number || c.Name != prefix+strconv.Itoa(from+i) {
 			return nil
@@ -137,7 +138,8 @@ func numbered(columns []table.Column) *bundle.Numbered {
 	return &bundle.Numbered{Prefix: prefix, From: from, Count: len(columns)}
 }
 
-// metrics are those of all models that JSON can carry. Of two with one name the later one counts.
+// metrics merges the metrics of all models, omitting NaN and infinities, which JSON cannot represent. Later models
+// override earlier ones.
 func metrics(chain []Model) map[string]float64 {
 	all := make(map[string]float64)
 	for _, m := range chain {

@@ -11,19 +11,19 @@ import (
 	"github.com/gorun-ml/gorun/worker"
 )
 
-// Whole is a model that is no chain of scores: its graph has outputs of its own, as a search for
-// neighbours has. It takes no missing values.
+// A Whole is a standalone model whose graph defines its own outputs instead of scores, such as a nearest-neighbor
+// index. It does not accept missing values.
 type Whole struct {
-	Graph      *onnx.Model    // with one input, as a Model's
-	Engine     serving.Model  // answers as the graph does
-	Columns    []table.Column // of the input
+	Graph      *onnx.Model    // has a single input, like the graph of a Model
+	Engine     serving.Model  // computes the same outputs as Graph
+	Columns    []table.Column // input columns
 	Sparse     bool
-	Sample     []float32 // some rows, dense, for the baseline
+	Sample     []float32 // dense sample rows for the drift baseline
 	Metrics    map[string]float64
 	Provenance map[string]string
 }
 
-// Save adds a version to the bundle dir as the function Save does, but doesn't communicate.
+// Save adds a version to the bundle dir, like the function Save, but is not collective.
 func (w *Whole) Save(s *worker.Session, dir string) (err error) {
 	if s.Rank() != 0 {
 		return nil
@@ -34,7 +34,7 @@ func (w *Whole) Save(s *worker.Session, dir string) (err error) {
 	if v.Baseline, err = measure(w.Engine, w.Sample, p); err != nil {
 		return fmt.Errorf("saving the model: %w", err)
 	}
-	unwatchOutputs(v.Baseline) // each row of the sample is its own nearest neighbour
+	unwatchOutputs(v.Baseline) // each sample row is its own nearest neighbor
 	reportColumns(s, dir, newestColumns(dir), w.Columns, p.Columns)
 	return export.Finished(s, dir, v)
 }

@@ -8,27 +8,27 @@ import (
 	"github.com/gorun-ml/gorun/learn/table"
 )
 
-// centres are points to which the distances of rows are taken.
+// centres holds the cluster centers, in the layouts that distance computations need.
 type centres struct {
-	k, d    int
-	rows    []float32 // k × d
-	turned  []float32 // d × k
-	squares []float64 // of their lengths
-	bias    []float32 // with it, a row's product with a centre is (|row|² − distance²)/2
+	k, d       int
+	rows       []float32 // k × d
+	transposed []float32 // the transpose of rows, d × k
+	squares    []float64 // squared norm of each center
+	bias       []float32 // -|center|²/2, so that row·center + bias = (|row|² − distance²)/2
 }
 
-// set makes the centres those in rows, which it keeps.
+// set replaces the centers with rows. It retains the slice.
 func (c *centres) set(rows []float32, d int) {
 	k := len(rows) / d
 	c.k, c.d, c.rows = k, d, rows
-	c.turned, c.squares, c.bias = matrix.Grown(&c.turned, k*d), matrix.Grown(&c.squares, k), matrix.Grown(&c.bias, k)
+	c.transposed, c.squares, c.bias = matrix.Grown(&c.transposed, k*d), matrix.Grown(&c.squares, k), matrix.Grown(&c.bias, k)
 	clear(c.squares)
-	const stretch = 256 // columns, whose part of turned stays in the cache
+	const stretch = 256 // columns per tile, so that a tile of the transpose stays in the CPU cache
 	for from := 0; from < d; from += stretch {
 		for i := range k {
 			square := c.squares[i]
 			for j, v := range rows[i*d:][from:min(from+stretch, d)] {
-				c.turned[(from+j)*k+i] = v
+				c.transposed[(from+j)*k+i] = v
 				square += float64(v) * float64(v)
 			}
 			c.squares[i] = square
@@ -70,18 +70,19 @@ func between(x, y []float32) (sum float64) {
 // scores returns the products of a block's rows with all centres, plus the bias.
 func (c *centres) scores(t *matrix.Thread, b *table.Block) []float32 {
 	scores := matrix.Grown(&t.Scores, b.Rows*c.k)
-	t.Times(b, c.turned, c.k, c.bias, scores)
+	t.Times(b, c.transposed, c.k, c.bias, scores)
 	return scores
 }
 
-// rounding bounds the error of a squared distance that comes from scores, relative to the sum of both squared lengths.
-// It holds for any order of a sum of so many terms in float32.
+// rounding bounds the error of a squared distance computed from scores, relative to the sum of the two squared
+// norms. The bound holds for a float32 sum of this many terms, in any order.
 func rounding(terms int) float64 { return float64(terms+8) * 0x1p-23 }
 
-// underflow bounds what products lose that are too small for float32.
+// underflow bounds the error from products that underflow float32.
 const underflow = 1e-36
 
-// estimate is a row's squared distance to a centre, from its score unless rounding would make much of it.
+// estimate returns a row's squared distance to a center. It derives the distance from the score, unless the
+// rounding error would be significant.
 func (c *centres) estimate(b *table.Block, row, centre int, square float64, terms int, score float32) float64 {
 	if far := square - 2*float64(score); far > 4*rounding(terms)*(square+c.squares[centre])+underflow {
 		return far
@@ -89,8 +90,9 @@ func (c *centres) estimate(b *table.Block, row, centre int, square float64, term
 	return c.distance(b, row, centre)
 }
 
-// nearest returns the first of the centres with the least distance from a row, whose squared length is square.
-// All others are further by at least the margin. The scores decide, except between centres that rounding may have swapped.
+// nearest returns the center closest to a row whose squared norm is square. Ties go to the first. Every other
+// center is at least margin farther away. Exact distances are computed only for centers whose scores are within
+// rounding error of the best.
 func (c *centres) nearest(b *table.Block, row int, square float64, terms int, scores []float32) (centre int, margin float64) {
 	slack := rounding(terms)
 	base := (1-slack)*square - underflow
@@ -119,7 +121,7 @@ func (c *centres) nearest(b *table.Block, row int, square float64, terms int, sc
 	return centre, 0
 }
 
-// length returns a row's squared length, and how many terms its products have.
+// length returns a row's squared norm and the number of terms in its dot products.
 func length(b *table.Block, columns, row int) (square float64, terms int) {
 	_, values := matrix.Row(b, columns, row)
 	return float64(vec.SumSquares(values)), len(values)

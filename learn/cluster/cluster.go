@@ -1,9 +1,9 @@
-// Package cluster finds k-means clusters in tables.
+// Package cluster implements distributed k-means clustering of tables. Start with [Fit].
 //
-// The first centres come from k-means|| (Bahmani, Moseley, Vattani, Kumar and Vassilvitskii 2012, "Scalable k-means++").
-// Lloyd's iterations then move them, and skip rows that can't have changed their cluster (Hamerly 2010,
-// "Making k-means even faster"). A row goes to the centre that is nearest in float64, and clusters are summed as integers.
-// So neither skipping nor the number of ranks changes a bit of the result.
+// The centers are initialized with k-means|| (Bahmani, Moseley, Vattani, Kumar and Vassilvitskii 2012, "Scalable
+// k-means++") and refined by Lloyd's algorithm, which skips rows that cannot have changed cluster (Hamerly 2010,
+// "Making k-means even faster"). Rows are assigned by their float64 distance, and clusters are summed as integers.
+// The result is therefore bit-identical with or without skipping, and on any number of ranks.
 package cluster
 
 import (
@@ -17,22 +17,23 @@ import (
 	"github.com/gorun-ml/gorun/worker"
 )
 
-// Options say how many clusters Fit looks for, and for how long. The zero value works.
+// Options configures Fit. The zero value is valid.
 type Options struct {
-	// K is the number of clusters; 0 means 8. A table with fewer distinct rows gets a cluster for each.
+	// K is the number of clusters; 0 means 8. A table with fewer distinct rows gets one cluster per distinct row.
 	K int
-	// Iterations is the most that are done; 0 means 300. With one start, a job that resumes may ask for more.
+	// Iterations is the maximum number of iterations; 0 means 300. With a single start, a resumed job may raise it.
 	Iterations int
-	// Tolerance ends the iterations when the centres' squared moves add up to no more than this share
-	// of a column's mean variance. 0 means 1e-4.
+	// Tolerance stops the iterations when the sum of the centers' squared shifts is at most this fraction of the
+	// mean column variance. 0 means 1e-4.
 	Tolerance float64
-	// Starts is how often the search is run, with Seed and the seeds after it; 0 means once. The least inertia wins.
+	// Starts is the number of initializations (scikit-learn's n_init); 0 means 1. They use the seeds Seed, Seed+1
+	// and so on, and Fit returns the model with the lowest inertia.
 	Starts int
-	// Seed decides the first centres.
+	// Seed seeds the choice of the initial centers.
 	Seed uint64
 }
 
-// Check refuses options that no table can be clustered with.
+// Check returns an error if the options are invalid regardless of the table.
 func (o Options) Check() error {
 	switch {
 	case o.K < 0 || o.K > mostClusters:
@@ -47,23 +48,23 @@ func (o Options) Check() error {
 	return nil
 }
 
-// Limits on the clusters, and on their product with the columns.
+// Limits on the number of clusters, and on clusters × columns.
 const (
 	mostClusters = 1 << 16
 	mostNumbers  = 1 << 27
 )
 
-// position is the part of the state that has a fixed size.
+// position is the fixed-size part of the checkpointed state.
 type position struct {
 	Clusters, Iterations int64
-	Measured             int64 // the iterations after which the inertia was taken
+	Measured             int64 // the iteration count at which Inertia was computed
 	Inertia              float64
 	Converged            bool
 }
 
-// Fit returns the clusters of a table of numbers, which minimise the weighted squared distances of rows to their centres.
-// It is collective. Choosing the first centres is a step, and so is each iteration.
-// The model has the same bits on any number of ranks.
+// Fit clusters a numeric table, minimizing the weighted sum of squared distances from rows to their centers. It is
+// collective. The initialization is one session step, and so is each iteration. The model is bit-identical on any
+// number of ranks.
 func Fit(s *worker.Session, t *table.Table, o Options) (*Model, error) {
 	if err := cmp.Or(o.Check(), matrix.Check(t, "k-means")); err != nil {
 		return nil, err
@@ -83,14 +84,15 @@ func Fit(s *worker.Session, t *table.Table, o Options) (*Model, error) {
 	return best, nil
 }
 
-// search is one start of Fit.
+// search runs k-means from one initialization.
 func search(s *worker.Session, t *table.Table, o Options) (*Model, error) {
 	k, d := min(o.K, t.Rows()), len(t.Columns())
 	if k*d > mostNumbers {
-		return nil, matrix.Refuse("%d centres of %d columns have %d numbers, and the limit is %d: ask for fewer clusters, or reduce the columns by PCA", k, d, k*d, mostNumbers)
+		return nil, matrix.Refuse("%d centers of %d columns need %d values, but the limit is %d: "+
+			"ask for fewer clusters, or reduce the columns by PCA", k, d, k*d, mostNumbers)
 	}
 	_, err := memory.Check(s, memory.Need{
-		What:  fmt.Sprintf("k-means with %d centres of %d columns", k, d),
+		What:  fmt.Sprintf("k-means with %d centers of %d columns", k, d),
 		Bytes: 16*int64(t.Rows()/s.Size()) + 32*int64(k*d), Later: 118 * int64((k+15)*d),
 		Advice: "use a lower --k, fewer columns (--columns, --ignore, --encode-width), or more hosts (-H)",
 	})

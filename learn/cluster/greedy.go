@@ -9,18 +9,19 @@ import (
 	"github.com/gorun-ml/gorun/learn/table"
 )
 
-// Bounds on the work on the candidates.
+// Limits on the work spent clustering the candidates.
 const (
 	mostStarts      = 20
 	localIterations = 30
 )
 
-// around returns the space of a block that every rank has, and whose weights add up to those of s.
+// around returns a space for the block b, which is replicated on every rank. The weights of b must add up to the
+// total weight of s.
 func (s *space) around(b table.Block) *space {
 	rows := *s.Rows
 	rows.Blocks = []table.Block{b}
 	local := &space{Rows: &rows, local: true, weight: s.weight, scale: slices.Clone(s.scale)}
-	// A sparse candidate may be far larger than the rows that it stands for, so the scales are found anew.
+	// A sparse candidate may be far larger than the rows that it represents, so recompute the scales.
 	sizes := make([]float64, s.Columns)
 	for i := range b.Rows {
 		index, values := matrix.Row(&b, s.Columns, i)
@@ -38,8 +39,8 @@ func (s *space) around(b table.Block) *space {
 	return local
 }
 
-// best clusters the candidates several times, and returns the centres with the least inertia.
-// All starts together cost about as much as a few iterations over a table with so many values.
+// best clusters the candidates several times and returns the centers with the lowest inertia. All runs together
+// cost about as much as a few iterations over a table with tableValues values.
 func (s *space) best(k int, tableValues float64, random *rand.Rand) (best []float32, err error) {
 	b := &s.Blocks[0]
 	values := float64(len(b.Dense) + len(b.Values))
@@ -64,8 +65,8 @@ func (s *space) best(k int, tableValues float64, random *rand.Rand) (best []floa
 	return best, nil
 }
 
-// greedy is weighted k-means++ that tries several rows for each centre, and takes the one that lowers the inertia most
-// (Arthur and Vassilvitskii 2007). It returns fewer than k centres where no row is left.
+// greedy runs weighted greedy k-means++ (Arthur and Vassilvitskii 2007): for each center it tries several rows and
+// picks the one that lowers the inertia most. It returns fewer than k centers if it runs out of rows.
 func (s *space) greedy(k int, random *rand.Rand) (chosen []float32, err error) {
 	b, d := &s.Blocks[0], s.Columns
 	trials := 2 + int(math.Log(float64(k)))

@@ -11,21 +11,22 @@ import (
 	"github.com/gorun-ml/gorun/learn/table"
 )
 
-// member is what is known of a row.
+// member records the cluster assignment of a row.
 type member struct {
-	cluster int32   // −1 for none yet
-	margin  float32 // all other centres are further by at least so much
+	cluster int32   // −1 if not yet assigned
+	margin  float32 // every other center is at least this much farther away
 }
 
-// lloyd moves centres to the means of their rows. Nothing in it is state: from the centres alone, another finds the same bits.
+// lloyd runs Lloyd's algorithm. None of it needs checkpointing: a lloyd rebuilt from the centers alone gives
+// bit-identical results.
 type lloyd struct {
 	*space
 	centres centres
 	next    []float32
-	shrink  []float64 // by how much the last move may have cut the margins of a cluster's rows
+	shrink  []float64 // per cluster, the most by which the last update can have reduced a row's margin
 	members [][]member
-	sums    matrix.Integers // of the rank's rows in each cluster
-	doubted []table.Block   // each thread's rows whose margin is used up
+	sums    matrix.Integers // per-cluster sums of this rank's rows
+	recheck []table.Block   // per thread, the rows whose margin is exhausted
 	total   []int64
 }
 
@@ -34,14 +35,14 @@ func newLloyd(s *space, first []float32) *lloyd {
 	l := &lloyd{space: s, next: make([]float32, len(first)), shrink: make([]float64, k), total: make([]int64, len(first)+k)}
 	l.centres.set(slices.Clone(first), s.Columns)
 	l.sums = s.Integers(len(l.total))
-	l.doubted = make([]table.Block, len(l.sums.Threads))
+	l.recheck = make([]table.Block, len(l.sums.Threads))
 	for _, b := range s.Blocks {
 		l.members = append(l.members, slices.Repeat([]member{{cluster: -1}}, b.Rows))
 	}
 	return l
 }
 
-// caution makes margins a little smaller than they are, for the rounding of their own arithmetic.
+// caution is the fraction by which margins are reduced to allow for rounding in their own computation.
 const caution = 1e-6
 
 // assign puts a block's rows into the clusters of their nearest centres.
@@ -62,7 +63,7 @@ func (l *lloyd) assign(t *matrix.Thread, block int) {
 		return
 	}
 	if len(doubted) < b.Rows {
-		b = l.take(&l.doubted[t.Number], b, doubted)
+		b = l.take(&l.recheck[t.Number], b, doubted)
 	}
 	b = t.Shifted(b, l.shift)
 	scores := l.centres.scores(t, b)
@@ -108,8 +109,8 @@ func extend(b *table.Block, index []int32, values []float32, weight float64) {
 	b.Starts = append(b.Starts, int32(len(b.Index)))
 }
 
-// iterate assigns all rows, and moves the centres. It returns the sum of their squared moves, and the inertia after them.
-// It is collective, unless the rows are local.
+// iterate assigns all rows and updates the centers. It returns the sum of the centers' squared shifts and the
+// inertia after the update. It is collective unless the space is local.
 func (l *lloyd) iterate() (moved, inertia float64, err error) {
 	if err := l.Each(l.sums.Threads, l.assign); err != nil {
 		return 0, 0, err
@@ -137,7 +138,7 @@ func (l *lloyd) iterate() (moved, inertia float64, err error) {
 			return 0, 0, err
 		}
 	}
-	var first, second float64 // the longest moves
+	var first, second float64 // the two largest shifts
 	for c := range l.shrink {
 		square := between(last[c*d:][:d], l.next[c*d:])
 		moved, l.shrink[c] = moved+square, math.Sqrt(square)*(1+caution)
@@ -153,7 +154,8 @@ func (l *lloyd) iterate() (moved, inertia float64, err error) {
 	return moved, max(inertia, 0), nil
 }
 
-// refill moves the centres of empty clusters to the rows that are furthest from their own. It is collective.
+// refill relocates the centers of empty clusters to the rows that are farthest from their assigned centers. It is
+// collective.
 func (l *lloyd) refill(vacant []int) error {
 	furthest := func(picks []pick) []pick {
 		slices.SortFunc(picks, func(a, b pick) int { return cmp.Or(cmp.Compare(b.Distance, a.Distance), a.Row-b.Row) })

@@ -9,11 +9,11 @@ import (
 	"github.com/gorun-ml/gorun/serving/onnx"
 )
 
-// Model is the clusters of a table. Its fields describe it: changing them changes no answer.
+// A Model is a fitted k-means model. Its fields are informational: changing them does not affect predictions.
 type Model struct {
 	Columns    []string
-	Sizes      []float64 // the weight of each cluster's rows
-	Inertia    float64   // the weighted sum of the rows' squared distances to their nearest centres
+	Sizes      []float64 // total row weight of each cluster
+	Inertia    float64   // weighted sum of squared distances from rows to their nearest centers
 	Iterations int
 	Converged  bool
 
@@ -25,14 +25,14 @@ func (s *space) model(at *position, rows []float32, sizes []float64) *Model {
 	c.set(rows, s.Columns)
 	return &Model{
 		Columns: matrix.Names(s.Table), Sizes: slices.Clone(sizes), Inertia: at.Inertia, Iterations: int(at.Iterations), Converged: at.Converged,
-		affine: matrix.Affine{Shift: s.shift, Weights: c.turned, Bias: c.bias},
+		affine: matrix.Affine{Shift: s.shift, Weights: c.transposed, Bias: c.bias},
 	}
 }
 
-// Outputs is the number of clusters.
+// Outputs returns the number of clusters.
 func (m *Model) Outputs() int { return len(m.affine.Bias) }
 
-// Centre returns the centre of a cluster, with a number for each column.
+// Centre returns the center of a cluster, with one coordinate per column.
 func (m *Model) Centre(cluster int) []float64 {
 	k := m.Outputs()
 	centre := make([]float64, len(m.affine.Weights)/k)
@@ -42,14 +42,15 @@ func (m *Model) Centre(cluster int) []float64 {
 	return centre
 }
 
-// Predict writes a score for each row and cluster, row after row. Two scores of a row differ by half as much as its
-// squared distances, and the largest is that of the nearest centre. It is safe for concurrent use.
+// Predict writes one score per row and cluster to scores, in row-major order. The nearest center has the highest
+// score, and two scores of a row differ by half the difference of the squared distances. It is safe for concurrent
+// use.
 func (m *Model) Predict(b table.Block, scores []float32) { m.affine.Predict(&b, scores) }
 
-// ONNX returns a graph that computes what Predict does.
+// ONNX returns a graph that computes the same scores as Predict.
 func (m *Model) ONNX() (*onnx.Model, error) { return m.affine.ONNX("kmeans") }
 
-// Link says that the answer is the nearest cluster.
+// Link returns learn.Nearest: the prediction is the nearest cluster.
 func (m *Model) Link() learn.Link { return learn.Nearest }
 
 // Metrics returns inertia, clusters, iterations and converged (1 or 0).

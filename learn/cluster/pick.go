@@ -11,7 +11,7 @@ import (
 	"github.com/gorun-ml/gorun/learn/table"
 )
 
-// A pick is a shifted row that may become a centre, as it travels to all ranks.
+// A pick is a shifted row that is a candidate for a center, in the form that is sent to all ranks.
 type pick struct {
 	Row      int
 	Distance float64
@@ -24,7 +24,7 @@ func (s *space) pick(b *table.Block, row int, distance float64) pick {
 	return pick{Row: b.First + row, Distance: distance, Index: slices.Clone(index), Values: slices.Clone(values)}
 }
 
-// spread writes a dense or sparse row with all of its columns.
+// spread writes a dense or sparse row to to in dense form.
 func (s *space) spread(to []float32, index []int32, values []float32) {
 	if len(index) < len(values) {
 		copy(to, values)
@@ -50,7 +50,7 @@ func (s *space) gather(own []pick) ([]pick, error) {
 	for rank, theirs := range messages {
 		var picks []pick
 		if err := gob.NewDecoder(bytes.NewReader(theirs)).Decode(&picks); err != nil {
-			return nil, fmt.Errorf("the rows that rank %d has picked: %w", rank, err)
+			return nil, fmt.Errorf("decoding the candidate rows of rank %d: %w", rank, err)
 		}
 		all = append(all, picks...)
 	}

@@ -10,32 +10,33 @@ import (
 	"github.com/gorun-ml/gorun/learn/table"
 )
 
-// rounds is how often k-means|| draws candidates, unless they are still too few then.
+// rounds is the number of sampling rounds of k-means||. More are run if there are still too few candidates.
 const rounds = 5
 
-// mostMeans bounds the candidates times the columns for which sparse rows are summed up in dense means.
-// Nor may those have over 16 times as many numbers as the table.
+// mostMeans is the largest candidates × columns for which sparse rows are averaged into dense means. The means also
+// must not have more than 16 times as many values as the table.
 const mostMeans = 1 << 25
 
-// drawing is k-means|| under way. Each round draws rows with a chance that grows with their squared distance
-// from the candidates so far.
-type drawing struct {
+// sampler holds the state of k-means||. Each round samples rows with a probability proportional to their squared
+// distance from the nearest candidate so far.
+type sampler struct {
 	*space
 	candidates []pick
 	owners     [][]int32   // each row's nearest candidate
-	distances  [][]float32 // and its squared distance from it; 1 at first
+	distances  [][]float32 // each row's squared distance to that candidate; initially 1
 	threads    []*matrix.Thread
 }
 
-// seed returns the first centres: k, or all distinct rows if those are fewer. It is collective.
+// seed returns k initial centers, or all distinct rows if there are fewer than k. It is collective.
 func (s *space) seed(k int, seed uint64) ([]float32, error) {
-	w := &drawing{space: s, threads: s.Threads(0)}
+	w := &sampler{space: s, threads: s.Threads(0)}
 	for _, b := range s.Blocks {
 		w.owners, w.distances = append(w.owners, make([]int32, b.Rows)), append(w.distances, slices.Repeat([]float32{1}, b.Rows))
 	}
 	for round, potential := 0, s.weight; potential > 0 && (round < rounds || len(w.candidates) < k); round++ {
 		fresh, err := w.draw(seed, round, float64(2*k+30)/potential)
-		// The distances to k candidates at a time take no more memory than those to centres.
+		// Add about k candidates at a time, so that their distances need no more memory than the distances to the
+		// centers.
 		for part := range slices.Chunk(fresh, max(k, min(64, 1<<20/s.Columns))) {
 			if err == nil {
 				potential, err = w.admit(part)
@@ -52,8 +53,8 @@ func (s *space) seed(k int, seed uint64) ([]float32, error) {
 	return summary.best(k, w.values(), rand.New(rand.NewPCG(seed, math.MaxUint64)))
 }
 
-// values estimates how many the table has, from the candidates.
-func (w *drawing) values() float64 {
+// values estimates the number of stored values in the table from the candidates.
+func (w *sampler) values() float64 {
 	values := 0
 	for _, p := range w.candidates {
 		values += len(p.Values)
@@ -61,8 +62,8 @@ func (w *drawing) values() float64 {
 	return float64(values) / float64(len(w.candidates)) * float64(w.Table.Rows())
 }
 
-// draw returns distinct rows, each with a chance of rate times its weight and its squared distance.
-func (w *drawing) draw(seed uint64, round int, rate float64) ([]pick, error) {
+// draw samples distinct rows, each with probability rate × weight × squared distance.
+func (w *sampler) draw(seed uint64, round int, rate float64) ([]pick, error) {
 	var picks []pick
 	err := w.Each(w.threads[:1], func(t *matrix.Thread, block int) {
 		b := &w.Blocks[block]
@@ -88,7 +89,7 @@ func (w *drawing) draw(seed uint64, round int, rate float64) ([]pick, error) {
 }
 
 // admit adds candidates, and returns the weighted sum of all rows' squared distances.
-func (w *drawing) admit(fresh []pick) (float64, error) {
+func (w *sampler) admit(fresh []pick) (float64, error) {
 	d, before := w.Columns, len(w.candidates)
 	rows := make([]float32, len(fresh)*d)
 	for i, p := range fresh {
@@ -117,9 +118,10 @@ func (w *drawing) admit(fresh []pick) (float64, error) {
 	return totals[0], nil
 }
 
-// summary returns the candidates as rows that every rank has, each with the weight of the rows that it is nearest to.
-// The mean of those rows stands for a candidate, which describes them better, unless the means of sparse rows are too large.
-func (w *drawing) summary() (*space, error) {
+// summary returns the candidates as rows replicated on every rank, each weighted by the rows that are nearest to
+// it. A candidate is replaced by the mean of those rows, which represents them better, unless dense means of sparse
+// rows would take too much memory.
+func (w *sampler) summary() (*space, error) {
 	d, sparse := w.Columns, w.Table.Sparse() && float64(len(w.candidates)*w.Columns) > min(mostMeans, 16*w.values())
 	width := d + 1
 	if sparse {

@@ -5,18 +5,18 @@ import (
 	"github.com/gorun-ml/gorun/learn/table"
 )
 
-// space is rows to be clustered, with what is known of their columns. Centres lie in the shifted columns.
+// space holds the rows to cluster and their column statistics. Centers are expressed in shifted coordinates.
 type space struct {
 	*matrix.Rows
 	shift    matrix.Shift
-	local    bool      // the blocks are all rows, and each rank has them
-	weight   float64   // of all rows
-	squares  float64   // the weighted sum of the rows' squared lengths
-	variance float64   // of a column, on average
-	scale    []float64 // makes integers of weighted values, for each column, and last of weights
+	local    bool      // every rank holds all the rows
+	weight   float64   // total weight of all rows
+	squares  float64   // weighted sum of the rows' squared norms
+	variance float64   // mean column variance
+	scale    []float64 // fixed-point scale for each column's weighted values, followed by the scale for weights
 }
 
-// newSpace scales each column so that no sum of its values exceeds 2⁶¹, by the inequality of Cauchy and Schwarz.
+// newSpace scales each column so that, by the Cauchy-Schwarz inequality, no sum of its values exceeds 2⁶¹.
 func newSpace(rows *matrix.Rows, m matrix.Moments) *space {
 	d := rows.Columns
 	s := &space{Rows: rows, weight: m.Weight, scale: make([]float64, d+1)}
@@ -34,8 +34,8 @@ func newSpace(rows *matrix.Rows, m matrix.Moments) *space {
 	return s
 }
 
-// add adds a row, times a sign, to a cluster's sums: one for each column, then the weight.
-// Sums of integers have no order, and a row that leaves a cluster leaves no trace.
+// add adds sign × row to a cluster's sums: one per column, followed by the weight. Integer sums are independent of
+// order, and subtracting a row exactly undoes adding it.
 func (s *space) add(sums []int64, cluster int, b *table.Block, row int, sign float64) {
 	d, w := s.Columns, sign*matrix.Weight(b, row)
 	to := sums[cluster*(d+1):][:d+1]

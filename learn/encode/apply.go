@@ -10,11 +10,13 @@ import (
 	"github.com/gorun-ml/gorun/worker"
 )
 
-// Apply returns t with the new columns. It is sparse if the training table is, or if most of many columns are 0.
-// t must have the training table's columns and categories, as table.Options.Like sees to.
+// Apply returns the transformed table. The result is sparse if the training table is sparse, or if it has many
+// columns and most values are 0. t must have the columns and categories of the training table, which
+// table.Options.Like ensures.
 //
-// The training table's rows are encoded by the targets of the other folds. Any other table gets the
-// means of all training rows, as in ONNX. So split a table before Fit, not between Fit and Apply.
+// Target encoding of the training table is out of fold: each row is encoded from the targets of the other folds.
+// Any other table is encoded with the means of all training rows, as in the ONNX graph. Therefore split a table
+// before Fit, not between Fit and Apply.
 func (e *Encoder) Apply(s *worker.Session, t *table.Table) (*table.Table, error) {
 	if err := e.takes(t); err != nil {
 		return nil, worker.BadInput(err)
@@ -49,7 +51,7 @@ func (e *Encoder) takes(t *table.Table) error {
 			return fmt.Errorf("column %d is %q, and the encoder was fitted to %q: %s", c+1, column.Name, e.from[c].Name, remedy)
 		}
 		if !slices.Equal(column.Categories, e.from[c].Categories) {
-			return fmt.Errorf("column %q has other categories than the encoder was fitted to: %s", column.Name, remedy)
+			return fmt.Errorf("column %q has different categories than the encoder was fitted to: %s", column.Name, remedy)
 		}
 	}
 	if t.Sparse() && e.centred {
@@ -58,7 +60,7 @@ func (e *Encoder) takes(t *table.Table) error {
 	return nil
 }
 
-// encode makes row i of out.
+// encode writes the encoding of r to row i of out.
 func (e *Encoder) encode(r *row, fold int, out *table.Block, i int) {
 	put := func(column int, x float32) {
 		if !e.sparse {
@@ -91,7 +93,7 @@ func (r *rule) number(x float32) float32 {
 	return (x - r.offset) * r.factor
 }
 
-// columns describes what becomes of a table's. Their ranges hold all values, and may be wider.
+// columns returns the descriptions of the output columns. Their ranges contain all values but may not be tight.
 func (e *Encoder) columns(from []table.Column) []table.Column {
 	columns := make([]table.Column, 0, e.width)
 	for c, column := range from {
@@ -117,14 +119,15 @@ func (e *Encoder) columns(from []table.Column) []table.Column {
 		}
 	}
 	for c := range columns {
-		if column := &columns[c]; e.sparse {
+		if e.sparse {
+			column := &columns[c]
 			column.Min, column.Max = min(column.Min, 0), max(column.Max, 0)
 		}
 	}
 	return columns
 }
 
-// describeMeans gives new columns the range of their means.
+// describeMeans sets the range of each target-encoded column to the range of its means.
 func describeMeans(columns []table.Column, means [][]float32) {
 	for k := range columns {
 		c := &columns[k]

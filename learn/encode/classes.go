@@ -10,14 +10,15 @@ import (
 	"github.com/gorun-ml/gorun/worker"
 )
 
-// BalancedWeights returns a weight for each class of t's target, with which all classes that have
-// rows weigh the same, and all rows together as much as before. It is collective.
+// BalancedWeights returns one weight per class of t's target, like scikit-learn's class_weight="balanced". With
+// these weights all non-empty classes have the same total weight, and the total weight of the table is unchanged.
+// It is collective.
 func BalancedWeights(s *worker.Session, t *table.Table) ([]float64, error) {
 	target, _ := t.Target()
 	if target.Categories == nil {
 		return nil, worker.BadInput(errors.New("class weights need a target of classes"))
 	}
-	f := &fitting{s: s, t: t}
+	f := &fitter{s: s, t: t}
 	weights, err := f.pass("weighing the classes", len(target.Categories), 1, func(to *tally, r *row) { to.at(int(r.target))[0] += r.weight })
 	if err != nil {
 		return nil, err
@@ -38,8 +39,8 @@ func BalancedWeights(s *worker.Session, t *table.Table) ([]float64, error) {
 	return weights, nil
 }
 
-// WeighClasses returns t with each row's weight multiplied by that of its class. weights has one
-// for each of the target's Categories. If an Encoder prepares t, weigh the table that Apply returns.
+// WeighClasses returns t with each row's weight multiplied by the weight of its class. weights has one element per
+// category of the target. When using an Encoder, call WeighClasses on the table that Apply returns.
 func WeighClasses(s *worker.Session, t *table.Table, weights []float64) (*table.Table, error) {
 	target, _ := t.Target()
 	if len(weights) == 0 || len(weights) != len(target.Categories) {

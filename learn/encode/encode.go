@@ -1,12 +1,13 @@
-// Package encode prepares the columns of a table for a learner: it selects, imputes and scales
-// them, and turns categories into numbers. Saved in a bundle, an Encoder does the same to new rows.
+// Package encode preprocesses the columns of a table for a learner: feature selection, imputation, scaling, and
+// one-hot, hash or target encoding of categorical columns. [Fit] returns an [Encoder]. Saved in a bundle, the
+// Encoder applies the same preprocessing to new rows.
 //
-// Target encoding is that of Micci-Barreca ("A preprocessing scheme for high-cardinality
-// categorical attributes", 2001), out of fold. Hashing follows Weinberger et al. ("Feature
-// hashing for large scale multitask learning", 2009), with buckets of its own for each column.
+// Target encoding is out of fold and follows Micci-Barreca ("A preprocessing scheme for high-cardinality
+// categorical attributes", 2001). Hashing follows Weinberger et al. ("Feature hashing for large scale multitask
+// learning", 2009), with separate buckets for each column.
 //
-// Each statistic is one pass of exact sums and one step of the session. So an Encoder has the
-// same bits on any number of ranks.
+// Each statistic takes one pass of exact sums and one session step, so an Encoder is bit-identical on any number of
+// ranks.
 package encode
 
 import (
@@ -20,39 +21,41 @@ import (
 	"github.com/gorun-ml/gorun/worker"
 )
 
-// Encoder makes new columns of a table's, in their order. It is a learn.Model, and alike on all ranks.
+// An Encoder is a fitted transformation of a table's columns. It preserves their order. It implements learn.Model
+// and is identical on all ranks.
 type Encoder struct {
 	options Options
-	name    string         // tells it from all other encoders
+	name    string         // uniquely identifies the encoder
 	fitted  string         // the ID of the training table
-	from    []table.Column // of that table
-	rules   []rule         // for each of them
-	scores  []float64      // for each of them; nil without a selection
-	width   int            // the number of new columns
-	centred bool           // zeros don't stay zeros
-	sparse  bool           // the new table is
+	from    []table.Column // columns of the training table
+	rules   []rule         // one per input column
+	scores  []float64      // selection score per input column; nil without feature selection
+	width   int            // number of output columns
+	centred bool           // scaling subtracts the mean, so zeros are not preserved
+	sparse  bool           // the output table is sparse
 }
 
-// rule says what becomes of one column.
+// rule describes how one input column is transformed.
 type rule struct {
-	first, width int // its new columns; none if it is dropped
+	first, width int // range of output columns; empty if the column is dropped
 
-	// A number x becomes (x − offset)·factor, and so does a category that is kept.
-	fill, offset, factor float32 // fill stands for a missing x
+	// A numeric value x, or the index of a category with method Keep, becomes (x − offset)·factor.
+	fill, offset, factor float32 // fill replaces a missing x
 
-	*coding // nil for those
+	*coding // nil for numeric columns and for method Keep
 }
 
-// coding turns categories into numbers. A cell's level is its category's index, or their number if it is missing.
+// coding encodes a categorical column. The level of a cell is the index of its category, or the number of
+// categories if the cell is missing.
 type coding struct {
-	names []string // of the new columns
-	slots []int32  // OneHot and Hash: for each level the new column that is 1, or -1
-	// Target: the new columns' values for each level. Each fold has its own, and the last are those of all rows.
+	names []string // output column names
+	slots []int32  // for OneHot and Hash: per level, the output column that is 1, or -1
+	// For Target: the output values per level. There is one slice per fold, followed by one computed from all rows.
 	means [][]float32
 }
 
-// Fit finds the statistics that o needs of t. Means, variances and scores heed the rows' weights.
-// It is collective.
+// Fit computes the statistics of t that o needs and returns the Encoder. Means, variances and selection scores use
+// the row weights. It is collective.
 func Fit(s *worker.Session, t *table.Table, o Options) (*Encoder, error) {
 	err := o.Check()
 	if err == nil {
@@ -64,7 +67,7 @@ func Fit(s *worker.Session, t *table.Table, o Options) (*Encoder, error) {
 	o = o.filled()
 	digest := sha256.Sum256(fmt.Appendf(nil, "%s %#v", t.ID(), o))
 	e := &Encoder{options: o, name: fmt.Sprintf("encode-%x", digest[:8]), fitted: t.ID(), from: t.Columns(), centred: o.Scale && !t.Sparse()}
-	f := &fitting{s: s, t: t, options: o, name: e.name}
+	f := &fitter{s: s, t: t, options: o, name: e.name}
 	if err := f.measure(); err != nil {
 		return nil, err
 	}
@@ -72,7 +75,7 @@ func Fit(s *worker.Session, t *table.Table, o Options) (*Encoder, error) {
 		return nil, err
 	}
 	e.rules = make([]rule, len(e.from))
-	stored := 0 // values of a new row that may differ from 0
+	stored := 0 // upper bound on the nonzero values in an output row
 	for _, c := range best(e.scores, len(e.from), o.Best) {
 		r, err := f.rule(c)
 		if err != nil {
@@ -86,13 +89,14 @@ func Fit(s *worker.Session, t *table.Table, o Options) (*Encoder, error) {
 		}
 	}
 	if e.width == 0 {
-		return nil, worker.BadInput(fmt.Errorf("none of %d columns is left after preparation: give the table columns that vary, or select none", len(e.from)))
+		return nil, worker.BadInput(fmt.Errorf("none of %d columns is left after preprocessing: "+
+			"use columns that are not constant, or turn off feature selection", len(e.from)))
 	}
 	e.sparse = t.Sparse() || e.width > max(64, 4*stored)
 	return e, nil
 }
 
-func (f *fitting) rule(c int) (r rule, err error) {
+func (f *fitter) rule(c int) (r rule, err error) {
 	column := f.t.Columns()[c]
 	r = rule{width: 1, fill: float32(math.NaN()), factor: 1}
 	switch f.options.method(column) {
@@ -113,7 +117,7 @@ func (f *fitting) rule(c int) (r rule, err error) {
 	return r, nil
 }
 
-func (f *fitting) number(c int, r rule) rule {
+func (f *fitter) number(c int, r rule) rule {
 	column, m := f.t.Columns()[c], f.moments[c]
 	if f.options.Impute {
 		r.fill = float32(m.mean)
@@ -131,13 +135,13 @@ func (f *fitting) number(c int, r rule) rule {
 	return r
 }
 
-// Link is learn.None: the output is columns.
+// Link returns learn.None, because the encoder outputs features.
 func (e *Encoder) Link() learn.Link { return learn.None }
 
-// Metrics has "encoded_columns", the number of new columns.
+// Metrics returns "encoded_columns", the number of output columns.
 func (e *Encoder) Metrics() map[string]float64 {
 	return map[string]float64{"encoded_columns": float64(e.width)}
 }
 
-// Scores has the score by Options.Select of each column of the training table, or is nil without one.
+// Scores returns the Options.Select score of each column of the training table, or nil without feature selection.
 func (e *Encoder) Scores() []float64 { return slices.Clone(e.scores) }

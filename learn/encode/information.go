@@ -7,11 +7,13 @@ import (
 	"github.com/gorun-ml/gorun/learn/table"
 )
 
-// informationBins is into how many quantiles numbers are cut, also those of a target. Missing ones have a further bin.
+// informationBins is the number of quantile bins for numeric columns and numeric targets. Missing values get an
+// extra bin.
 const informationBins = 16
 
-// classes says how many the target has, and which a row is in. Those of numbers are bins.
-func (f *fitting) classes() (count int, of func(target float32) int, err error) {
+// classes returns the number of target classes and a function that maps a target to its class. A numeric target is
+// binned.
+func (f *fitter) classes() (count int, of func(target float32) int, err error) {
 	target, _ := f.t.Target()
 	if target.Categories != nil {
 		return len(target.Categories), func(y float32) int { return int(y) }, nil
@@ -27,8 +29,9 @@ func (f *fitting) classes() (count int, of func(target float32) int, err error) 
 	return bins.Counts[0], func(y float32) int { return int(bins.Bin(0, y)) }, nil
 }
 
-// informations finds the weight of each class in each bin or pool of each column. Record 0 is of all rows.
-func (f *fitting) informations() ([]float64, error) {
+// informations returns the mutual information of each column with the target. It sums the weight of each class in
+// each bin or category group of each column. Record 0 covers all rows.
+func (f *fitter) informations() ([]float64, error) {
 	classes, classOf, err := f.classes()
 	if err != nil {
 		return nil, err
@@ -64,7 +67,7 @@ func (f *fitting) informations() ([]float64, error) {
 	all, scores := sums[:classes], make([]float64, columns)
 	for c := range columns {
 		joint := sums[first[c]*classes : first[c+1]*classes]
-		if f.t.Sparse() && pools[c] == nil { // the rows that weren't seen are zeros
+		if f.t.Sparse() && pools[c] == nil { // rows with no stored value are zeros
 			zero := joint[int(bins.Bin(c, 0))*classes:]
 			for k, seen := range addRecords(make([]float64, classes), joint) {
 				zero[k] += max(all[k]-seen, 0)
@@ -75,8 +78,8 @@ func (f *fitting) informations() ([]float64, error) {
 	return scores, nil
 }
 
-// information is that between the records of joint and the classes, whose weights are in all.
-// Chance alone gives about (records − 1)(classes − 1) / 2·rows, which is taken off (Miller 1955).
+// information returns the mutual information between the records of joint and the classes, whose total weights are
+// in all. It subtracts the bias expected by chance, about (records − 1)(classes − 1) / 2·rows (Miller 1955).
 func information(joint, all []float64, rows int) float64 {
 	total, classes := occupied(all)
 	sum, records := 0.0, 0
@@ -97,7 +100,7 @@ func information(joint, all []float64, rows int) float64 {
 	return max(sum-float64((records-1)*(classes-1))/float64(2*rows), 0)
 }
 
-// occupied is the sum of weights, and how many of them aren't 0.
+// occupied returns the sum of weights and the number that are nonzero.
 func occupied(weights []float64) (sum float64, count int) {
 	for _, w := range weights {
 		if w > 0 {

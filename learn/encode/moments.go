@@ -7,8 +7,8 @@ import (
 	"github.com/gorun-ml/gorun/worker"
 )
 
-// unit maps a column's range into [-1, 1], near 0. Exact sums share a scale, which a column of
-// nanoseconds would otherwise take from one of fractions. Zeros stay zeros, so sparse rows can skip them.
+// unit maps a column's range into [-1, 1], close to 0. Exact sums share one scale, so without this a column of
+// nanoseconds would cost a column of fractions its precision. Zeros stay zeros, so sparse rows can skip them.
 type unit struct{ shift, size, per float64 }
 
 func unitOf(c table.Column) unit {
@@ -22,27 +22,27 @@ func unitOf(c table.Column) unit {
 
 func (u unit) of(x float64) float64 { return (x - u.shift) * u.per }
 
-// moment describes the values that a column of numbers has.
+// moment holds the weight, mean and variance of the non-missing values of a numeric column.
 type moment struct{ weight, mean, variance float64 }
 
-// moment takes the weight of the values, and the weighted sums of their images and of those squared.
+// moment computes a moment from the total weight and the weighted sums of the mapped values and their squares.
 func (u unit) moment(weight, sum, squares float64) moment {
 	if weight <= 0 {
 		return moment{}
 	}
 	mean := sum / weight
 	variance := squares/weight - mean*mean
-	if variance < 1e-12*mean*mean { // what rounding leaves of a constant
+	if variance < 1e-12*mean*mean { // rounding error in a constant column
 		variance = 0
 	}
 	return moment{weight, u.shift + mean*u.size, variance * u.size * u.size}
 }
 
-// measure finds the moments of all numbers and the counts of all categories.
+// measure computes the moments of all numeric columns and the counts of all categories.
 //
-// A column of numbers has one record: the weight of its missing values, and the two sums of a moment.
-// One of categories has a record for each level: its weight and its rows. The last record is the target's.
-func (f *fitting) measure() error {
+// A numeric column has one record: the weight of its missing values and the two sums for its moment. A categorical
+// column has one record per level: its weight and row count. The last record is for the target.
+func (f *fitter) measure() error {
 	const width = 3
 	columns := f.t.Columns()
 	units, first := make([]unit, len(columns)), make([]int, len(columns)+1)

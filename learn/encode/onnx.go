@@ -8,8 +8,8 @@ import (
 	"github.com/gorun-ml/gorun/serving/onnx"
 )
 
-// ONNX returns the encoder as a graph that does what Apply does to new rows. A cell of categories
-// holds an index, or NaN for one that is missing or unknown.
+// ONNX returns a graph that transforms new rows as Apply does. A categorical input holds the index of the category,
+// or NaN if the category is missing or unknown.
 func (e *Encoder) ONNX() (*onnx.Model, error) {
 	g := &graph{
 		Name: "encoder", Producer: "gorun",
@@ -18,7 +18,7 @@ func (e *Encoder) ONNX() (*onnx.Model, error) {
 		Outputs: []onnx.Value{{Name: "output", Type: onnx.Float32, Shape: []onnx.Dim{{Name: "N"}, {Size: e.width}}}},
 	}
 	var parts []string
-	var run []int64 // columns of numbers that follow each other in the output
+	var run []int64 // numeric columns that are adjacent in the output
 	for c, r := range e.rules {
 		switch {
 		case r.width == 0:
@@ -81,10 +81,10 @@ func (e *Encoder) addCategories(g *graph, c int) string {
 	return g.add("ai.onnx.ml.OneHotEncoder", []string{x}, onnx.Attribute{Name: "cats_int64s", Value: slots}, onnx.Attribute{Name: "zeros", Value: int64(1)})
 }
 
-// across is the axis of columns.
+// across selects the column axis.
 var across = onnx.Attribute{Name: "axis", Value: int64(1)}
 
-// graph is a model whose values are named by counting.
+// graph is an ONNX model under construction, whose values get sequentially numbered names.
 type graph onnx.Model
 
 func (g *graph) add(op string, in []string, attributes ...onnx.Attribute) string {

@@ -11,78 +11,80 @@ import (
 	"github.com/gorun-ml/gorun/learn/table"
 )
 
-// A Method says what becomes of a column of categories.
+// A Method is a way to encode a categorical column.
 type Method string
 
-// The methods. To all of them, a category that training never saw is a missing value.
+// The encoding methods. All of them treat a category that was not seen in training as a missing value.
 const (
 	// Keep leaves the column as it is, for trees.
 	Keep Method = "keep"
-	// OneHot makes a column for each frequent category, and one for all rare ones. A missing value is 0 in all.
+	// OneHot creates one column per frequent category and one shared by all rare categories. A missing value is 0
+	// in every column.
 	OneHot Method = "onehot"
-	// Hash is OneHot in which a hash of its name chooses a category's column, which others may share.
+	// Hash is like OneHot, but a hash of the category's name selects its column, so categories may collide.
 	Hash Method = "hash"
-	// Target puts the mean target of its category in place of a cell, or the share of each class.
-	// Of two classes only the second gets a column. Missing values count as one more category.
+	// Target replaces a category with its mean target, or with the frequency of each class. For a binary target
+	// only the second class gets a column. Missing values are treated as an additional category.
 	Target Method = "target"
 )
 
-// A Criterion gives each column a score, by which the best are selected.
+// A Criterion is a scoring function for feature selection.
 type Criterion string
 
 // The criteria.
 const (
-	// Variance is that of a column's numbers, or the Gini impurity of its categories. It needs no target.
+	// Variance is the variance of a numeric column, or the Gini impurity of a categorical one. It needs no target.
 	Variance Criterion = "variance"
-	// Correlation is the root of the adjusted R² of a linear model with this column alone.
-	// Categories and classes are one-hot in it. For numbers it is near the size of Pearson's r.
+	// Correlation is the square root of the adjusted R² of a linear model on this column alone, with categories and
+	// classes one-hot encoded. For numeric data it is close to the absolute value of Pearson's r.
 	Correlation Criterion = "correlation"
-	// Information is the mutual information with the target in nats, less Miller's estimate of its bias.
-	// Numbers are cut into 16 bins.
+	// Information is the mutual information with the target in nats, minus Miller's estimate of its bias. Numeric
+	// columns are discretized into 16 bins.
 	Information Criterion = "information"
-	// Gain is how much the splits by a column gain in 50 rounds of boosted trees.
+	// Gain is the total gain of the splits on a column in 50 rounds of gradient boosting.
 	Gain Criterion = "gain"
 )
 
 const mostFolds = 20
 
-// Options say how columns are prepared. The zero value changes nothing.
+// Options configures preprocessing. The zero value leaves the table unchanged.
 type Options struct {
-	// Impute puts a column's mean in place of its missing numbers.
+	// Impute replaces missing numeric values with the column mean.
 	Impute bool
-	// Scale gives numbers the mean 0 and the variance 1. In a sparse table it divides them by the
-	// column's largest absolute value instead, so that zeros stay zeros.
+	// Scale standardizes numeric columns to mean 0 and variance 1. In a sparse table it divides by the column's
+	// maximum absolute value instead, which preserves sparsity.
 	Scale bool
 
-	// Categories is the method for columns of categories (default Keep).
+	// Categories is the encoding method for categorical columns (default Keep).
 	Categories Method
-	// Methods has the exceptions, by the names of columns.
+	// Methods overrides Categories for individual columns, by name.
 	Methods map[string]Method
-	// Width is the most columns that OneHot or Hash make of one (default 1,024).
+	// Width is the maximum number of columns that OneHot or Hash creates per input column (default 1,024).
 	Width int
-	// LeastRows is how many rows a category needs for a column of its own in OneHot (default 1).
+	// LeastRows is the minimum number of rows that a category needs to get a separate column in OneHot (default 1).
 	LeastRows int
 
-	// Folds is into how many parts Target deals the training rows (default 5).
-	// A row is encoded by the targets of the other parts only.
+	// Folds is the number of folds for Target encoding (default 5). A training row is encoded using only the
+	// targets of the other folds.
 	Folds int
-	// Smoothing is how many rows with the overall mean Target adds to each category (default 10).
+	// Smoothing is the weight, in rows, that Target encoding gives to the global mean in each category (default
+	// 10).
 	Smoothing float64
-	// Seed chooses the folds.
+	// Seed seeds the assignment of rows to folds.
 	Seed uint64
 
-	// Select, if not empty, drops the columns whose score is 0, before any is encoded.
+	// Select, if not empty, is the feature selection criterion. Columns that score 0 are dropped before encoding.
 	Select Criterion
-	// Best, if not 0, is the most columns that Select keeps.
+	// Best, if not 0, is the maximum number of columns that Select keeps.
 	Best int
 }
 
-// Numeric returns the options that make any table fit for linear models, k-means and PCA.
+// Numeric returns options that make any table suitable for linear models, k-means and PCA.
 func Numeric() Options {
 	return Options{Impute: true, Scale: true, Categories: OneHot, LeastRows: 2}
 }
 
-// Check returns an error if the options fit no table. Fit calls it.
+// Check returns an error if the options are invalid regardless of the table. Fit calls it.
 func (o Options) Check() error {
 	for _, m := range append(slices.Sorted(maps.Values(o.Methods)), o.Categories) {
 		if !slices.Contains([]Method{"", Keep, OneHot, Hash, Target}, m) {
@@ -93,9 +95,9 @@ func (o Options) Check() error {
 	case !slices.Contains([]Criterion{"", Variance, Correlation, Information, Gain}, o.Select):
 		return fmt.Errorf("selection by %q is unknown: use %s, %s, %s or %s", o.Select, Variance, Correlation, Information, Gain)
 	case o.Best < 0:
-		return fmt.Errorf("the best %d columns are asked for: use 1 or more", o.Best)
+		return fmt.Errorf("cannot select the best %d columns: use 1 or more", o.Best)
 	case o.Best > 0 && o.Select == "":
-		return fmt.Errorf("the best %d columns are asked for: select by %s, %s, %s or %s", o.Best, Variance, Correlation, Information, Gain)
+		return fmt.Errorf("selecting the best %d columns needs a criterion: select by %s, %s, %s or %s", o.Best, Variance, Correlation, Information, Gain)
 	case o.Width < 0 || o.Width == 1:
 		return fmt.Errorf("width is %d: use 2 or more", o.Width)
 	case o.LeastRows < 0:
@@ -108,18 +110,18 @@ func (o Options) Check() error {
 	return nil
 }
 
-// fits returns an error if the options ask for what t doesn't have.
+// fits returns an error if the options need rows, columns or a target that t lacks.
 func (o Options) fits(t *table.Table) error {
 	if t.Rows() == 0 {
-		return errors.New("the table has no rows: give it some, or hold fewer out")
+		return errors.New("the table has no rows: add rows, or hold out fewer")
 	}
 	columns := t.Columns()
 	for _, name := range slices.Sorted(maps.Keys(o.Methods)) {
 		switch c := slices.IndexFunc(columns, func(c table.Column) bool { return c.Name == name }); {
 		case c < 0:
-			return fmt.Errorf("column %q is to be encoded and is not among the features: check its spelling", name)
+			return fmt.Errorf("cannot encode column %q, which is not among the features: check its spelling", name)
 		case columns[c].Categories == nil:
-			return fmt.Errorf("column %q is to be encoded and holds numbers: have it read as categories", name)
+			return fmt.Errorf("cannot encode column %q, which is numeric: read it as categorical", name)
 		}
 	}
 	if _, ok := t.Target(); ok {
@@ -129,12 +131,12 @@ func (o Options) fits(t *table.Table) error {
 		return fmt.Errorf("selection by %s needs a target: name one, or select by %s", o.Select, Variance)
 	}
 	if c := slices.IndexFunc(columns, func(c table.Column) bool { return o.method(c) == Target }); c >= 0 {
-		return fmt.Errorf("column %q is to be encoded by the target, and there is none: name one, or use %s", columns[c].Name, OneHot)
+		return fmt.Errorf("target encoding of column %q needs a target: name one, or use %s", columns[c].Name, OneHot)
 	}
 	return nil
 }
 
-// method is empty for numbers.
+// method returns the encoding method for c, or "" if c is numeric.
 func (o Options) method(c table.Column) Method {
 	if c.Categories == nil {
 		return ""

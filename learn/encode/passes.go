@@ -9,26 +9,27 @@ import (
 	"github.com/gorun-ml/gorun/worker"
 )
 
-// mostSums bounds the memory of a pass, which takes about 40 bytes for each.
+// mostSums limits the number of sums in a pass. Each takes about 40 bytes.
 const mostSums = 1 << 24
 
-// fitting is one call of Fit, with what it knows of the table so far.
-type fitting struct {
+// fitter holds the state of one call to Fit, including the statistics computed so far.
+type fitter struct {
 	s       *worker.Session
 	t       *table.Table
 	options Options
 	name    string
 	passes  int
 
-	weight  float64     // of all rows
-	target  moment      // of a target of numbers
-	moments []moment    // for each column of numbers
-	rows    [][]float64 // for each column of categories, how many each level has
-	weights [][]float64 // and their weight
+	weight  float64     // total weight of all rows
+	target  moment      // for a numeric target
+	moments []moment    // per numeric column
+	rows    [][]float64 // per categorical column, the row count of each level
+	weights [][]float64 // per categorical column, the weight of each level
 }
 
-// kept returns n numbers: those that an earlier generation has found, or else those of find, which a step keeps.
-func (f *fitting) kept(what string, n int, find func() ([]float64, error)) ([]float64, error) {
+// kept returns the n values that an earlier generation stored in the session. If there are none, it calls find and
+// stores the result in a step.
+func (f *fitter) kept(what string, n int, find func() ([]float64, error)) ([]float64, error) {
 	f.passes++
 	name := f.name + "-" + what
 	data, err := f.s.Kept(name)
@@ -56,7 +57,7 @@ func (f *fitting) kept(what string, n int, find func() ([]float64, error)) ([]fl
 	})
 }
 
-// tally is records of sums within one block. Only those that the block touches cost time.
+// tally accumulates records of sums for one block. Its cost is proportional to the records that the block touches.
 type tally struct {
 	width   int
 	sums    []float64
@@ -64,7 +65,7 @@ type tally struct {
 	touched []int
 }
 
-// at is record i, to add to.
+// at returns record i for the caller to add to.
 func (t *tally) at(i int) []float64 {
 	if !t.marked[i] {
 		t.marked[i], t.touched = true, append(t.touched, i)
@@ -72,10 +73,11 @@ func (t *tally) at(i int) []float64 {
 	return t.sums[i*t.width:][:t.width]
 }
 
-// pass has count add each row to records of width sums, and returns their totals over all ranks.
-func (f *fitting) pass(what string, records, width int, count func(to *tally, r *row)) ([]float64, error) {
+// pass calls count for every row to accumulate records of width sums each, and returns the totals over all ranks.
+func (f *fitter) pass(what string, records, width int, count func(to *tally, r *row)) ([]float64, error) {
 	if records*width > mostSums {
-		return nil, worker.BadInput(fmt.Errorf("%s takes %d sums, and the limit is %d: use fewer columns, categories, classes or folds", what, records*width, mostSums))
+		return nil, worker.BadInput(fmt.Errorf("%s takes %d sums, and the limit is %d: "+
+			"use fewer columns, categories, classes or folds", what, records*width, mostSums))
 	}
 	blocks, err := f.t.Share(f.s)
 	if err != nil {
@@ -85,7 +87,7 @@ func (f *fitting) pass(what string, records, width int, count func(to *tally, r 
 	block := &tally{width: width, sums: make([]float64, records*width), marked: make([]bool, records)}
 	r := newRow(f.t.Columns(), f.t.Sparse())
 	for k := range blocks {
-		if err := f.s.AllSum(); err != nil { // sends nothing, and notices a lost rank
+		if err := f.s.AllSum(); err != nil { // sends nothing; only checks for a lost rank
 			return nil, err
 		}
 		for i := range blocks[k].Rows {

@@ -6,7 +6,8 @@ import (
 	"github.com/gorun-ml/gorun/learn/table"
 )
 
-// row shows dense and sparse rows alike. It lists every column of categories, because 0 is one of them.
+// row is a uniform view of a dense or sparse row. It always lists every categorical column, because 0 is a valid
+// category.
 type row struct {
 	number int
 	target float32
@@ -15,7 +16,7 @@ type row struct {
 	values []float32
 
 	sparse     bool
-	categories []int32 // the columns that have them
+	categories []int32 // indices of the categorical columns
 }
 
 func newRow(columns []table.Column, sparse bool) *row {
@@ -30,7 +31,7 @@ func newRow(columns []table.Column, sparse bool) *row {
 	return r
 }
 
-// read makes r row i of b.
+// read sets r to row i of b.
 func (r *row) read(b *table.Block, i int) {
 	r.number, r.weight = b.First+i, 1
 	if b.Target != nil {
@@ -60,7 +61,7 @@ func (r *row) read(b *table.Block, i int) {
 	r.index, r.values = append(r.index, index...), append(r.values, values...)
 }
 
-// category is the cell of a column of categories.
+// category returns the value of categorical column c.
 func (r *row) category(c int) float32 {
 	if r.sparse {
 		c, _ = slices.BinarySearch(r.index, int32(c))
@@ -68,7 +69,7 @@ func (r *row) category(c int) float32 {
 	return r.values[c]
 }
 
-// level is the index that a cell holds, or the number of categories if it holds none of theirs.
+// level returns the category index in x, or categories if x is not a valid index.
 func level(x float32, categories int) int {
 	if x >= 0 && x < float32(categories) && x == float32(int(x)) {
 		return int(x)

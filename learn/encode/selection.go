@@ -8,8 +8,8 @@ import (
 	"github.com/gorun-ml/gorun/learn/trees"
 )
 
-// scores has one for each column, or is nil where all are kept.
-func (f *fitting) scores() ([]float64, error) {
+// scores returns the selection score of each column, or nil without feature selection.
+func (f *fitter) scores() ([]float64, error) {
 	find := map[Criterion]func() ([]float64, error){
 		Variance: f.variances, Correlation: f.correlations, Information: f.informations, Gain: f.gains,
 	}[f.options.Select]
@@ -19,7 +19,7 @@ func (f *fitting) scores() ([]float64, error) {
 	return f.kept("scores", len(f.t.Columns()), find)
 }
 
-// best lists the columns to keep, in order. Of two with one score the earlier is better.
+// best returns the columns to keep, in ascending order. Ties go to the earlier column.
 func best(scores []float64, columns, most int) (kept []int) {
 	for c := range columns {
 		if scores == nil || scores[c] > 0 {
@@ -34,7 +34,7 @@ func best(scores []float64, columns, most int) (kept []int) {
 	return kept
 }
 
-func (f *fitting) variances() ([]float64, error) {
+func (f *fitter) variances() ([]float64, error) {
 	scores := make([]float64, len(f.moments))
 	for c, m := range f.moments {
 		scores[c] = m.variance
@@ -45,7 +45,7 @@ func (f *fitting) variances() ([]float64, error) {
 	return scores, nil
 }
 
-func (f *fitting) gains() ([]float64, error) {
+func (f *fitter) gains() ([]float64, error) {
 	m, err := trees.Fit(f.s, f.t, trees.Options{Trees: 50, L2: 1, Seed: f.options.Seed})
 	if err != nil {
 		return nil, err
@@ -57,9 +57,9 @@ func (f *fitting) gains() ([]float64, error) {
 	return scores, nil
 }
 
-// pools has for each level of a column its place among count groups. Rare categories share one, because
-// each alone would seem to tell the target. It is nil for numbers.
-func (f *fitting) pools(c, classes int) (places []int32, count int) {
+// pools maps each level of column c to one of count groups. Rare categories share a group, because each alone would
+// appear to predict the target. It returns nil for a numeric column.
+func (f *fitter) pools(c, classes int) (places []int32, count int) {
 	if f.rows[c] == nil {
 		return nil, 0
 	}
@@ -70,9 +70,10 @@ func (f *fitting) pools(c, classes int) (places []int32, count int) {
 	return k.slots, len(k.names) + 1
 }
 
-// correlations takes one pass. Record 0 is of all rows. Each pool of categories has one too.
-// In that of a column of numbers, the response is multiplied by the number, or by the mean if it is missing.
-func (f *fitting) correlations() ([]float64, error) {
+// correlations computes the Correlation scores in one pass. Record 0 covers all rows, and each group of categories
+// has a record. The record of a numeric column sums the response times the value, using the mean for missing
+// values.
+func (f *fitter) correlations() ([]float64, error) {
 	columns, y := f.t.Columns(), f.response()
 	units, pools, first := make([]unit, len(columns)), make([][]int32, len(columns)), make([]int, len(columns)+1)
 	first[0] = 1
@@ -120,7 +121,7 @@ func (f *fitting) correlations() ([]float64, error) {
 	return scores, nil
 }
 
-// squaredMean is a record's weight times the squared length of its mean response.
+// squaredMean returns a record's weight times the squared norm of its mean response.
 func squaredMean(record []float64) (sum float64) {
 	for _, v := range record[1:] {
 		sum += v * v / record[0]
@@ -128,7 +129,7 @@ func squaredMean(record []float64) (sum float64) {
 	return sum
 }
 
-// explainedByPools is the sum of squares between pools, and its degrees of freedom.
+// explainedByPools returns the between-group sum of squares and its degrees of freedom.
 func explainedByPools(records, all []float64) (sum float64, terms int) {
 	for record := range slices.Chunk(records, len(all)) {
 		if record[0] > 0 {
@@ -138,7 +139,7 @@ func explainedByPools(records, all []float64) (sum float64, terms int) {
 	return sum - squaredMean(all), terms - 1
 }
 
-// explainedByNumber is the sum of squares that a line through a column explains.
+// explainedByNumber returns the sum of squares explained by a linear regression on one column.
 func explainedByNumber(products, all []float64, m moment, u unit) (sum float64) {
 	if m.variance == 0 {
 		return 0

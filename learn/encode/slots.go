@@ -10,8 +10,8 @@ import (
 	"github.com/gorun-ml/gorun/learn/table"
 )
 
-// oneHot gives each category that has the least rows a column, the most frequent first where
-// width doesn't suffice. The others share the last one. rows has the count of each level.
+// oneHot assigns a column to each category with at least least rows, preferring the most frequent if width is too
+// small. The remaining categories share the last column. rows holds the count of each level.
 func oneHot(column table.Column, rows []float64, least, width int) *coding {
 	var seen []int
 	for c := range column.Categories {
@@ -41,7 +41,7 @@ func oneHot(column table.Column, rows []float64, least, width int) *coding {
 	return k
 }
 
-// hashed deals categories into width buckets by their names. Only buckets that have rows become columns.
+// hashed hashes category names into width buckets. Only non-empty buckets become columns.
 func hashed(column table.Column, rows []float64, width int) *coding {
 	buckets := make([]uint64, len(column.Categories))
 	var used []uint64
@@ -56,7 +56,8 @@ func hashed(column table.Column, rows []float64, width int) *coding {
 	used = slices.Compact(used)
 	k := &coding{slots: slices.Repeat([]int32{-1}, len(rows))}
 	for c, bucket := range buckets {
-		if slot, _ := slices.BinarySearch(used, bucket); rows[c] > 0 {
+		if rows[c] > 0 {
+			slot, _ := slices.BinarySearch(used, bucket)
 			k.slots[c] = int32(slot)
 		}
 	}

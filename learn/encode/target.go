@@ -7,13 +7,13 @@ import (
 	"slices"
 )
 
-// response is a target as a vector: one number in its unit, or classes one-hot.
+// response represents a target as a vector: a single value mapped by unit, or a one-hot class.
 type response struct {
 	unit
 	classes []string
 }
 
-func (f *fitting) response() response {
+func (f *fitter) response() response {
 	target, _ := f.t.Target()
 	if target.Categories != nil {
 		return response{unit{size: 1, per: 1}, target.Categories}
@@ -23,7 +23,7 @@ func (f *fitting) response() response {
 
 func (y response) width() int { return max(len(y.classes), 1) }
 
-// of is the one element of a target's vector that may differ from 0, and its place.
+// of returns the index and value of the only element of a target's vector that can be nonzero.
 func (y response) of(target float32) (k int, value float64) {
 	if y.classes != nil {
 		return int(target), 1
@@ -38,19 +38,19 @@ func (y response) add(record []float64, r *row) {
 	record[1+k] += r.weight * value
 }
 
-// fold is that of a row of the training table.
+// fold returns the fold of a training row.
 func (o *Options) fold(row int) int {
 	var random rand.PCG
 	random.Seed(o.Seed, uint64(row))
 	return int(random.Uint64() % uint64(o.Folds))
 }
 
-// byTarget finds the mean response of each level of a column: without each fold, and of all rows.
-func (f *fitting) byTarget(c int) (*coding, error) {
+// byTarget computes the mean response of each level of a column, once without each fold and once from all rows.
+func (f *fitter) byTarget(c int) (*coding, error) {
 	column, y, folds := f.t.Columns()[c], f.response(), f.options.Folds
 	k := &coding{}
 	switch len(y.classes) {
-	case 0, 1, 2: // of two classes the first says nothing new
+	case 0, 1, 2: // with two classes, the first is redundant
 		k.names = []string{column.Name}
 	default:
 		for _, class := range y.classes {
@@ -85,9 +85,9 @@ func (f *fitting) byTarget(c int) (*coding, error) {
 	return k, nil
 }
 
-// means turns the records of each fold and level into the last width elements of their smoothed means.
-// Even the mean that they are drawn to leaves the fold out.
-func (f *fitting) means(sums []float64, y response, width int) (means []float64) {
+// means converts the records of each fold and level into smoothed means, keeping the last width elements of each.
+// The global mean used for smoothing also excludes the fold.
+func (f *fitter) means(sums []float64, y response, width int) (means []float64) {
 	folds, record := f.options.Folds, 1+y.width()
 	smoothing := f.options.Smoothing * (f.weight / float64(f.t.Rows()))
 	offsets, factors := f.standard(sums, y)
@@ -114,14 +114,15 @@ func (f *fitting) means(sums []float64, y response, width int) (means []float64)
 	return means
 }
 
-// standard is how Options.Scale changes each element of a record's mean. It uses the target's
-// spread, not that of the means, which would blow up the noise of a column that says nothing.
-func (f *fitting) standard(sums []float64, y response) (offsets, factors []float64) {
+// standard returns the offset and factor that Options.Scale applies to each element of a record's mean. It uses the
+// target's standard deviation, because that of the means would amplify the noise of an uninformative column.
+func (f *fitter) standard(sums []float64, y response) (offsets, factors []float64) {
 	all := addRecords(make([]float64, 1+y.width()), sums)
 	offsets, factors = make([]float64, len(all)), slices.Repeat([]float64{1}, len(all))
 	for k := 1; k < len(all) && f.options.Scale; k++ {
 		m := f.target
-		if share := all[k] / all[0]; y.classes != nil {
+		if y.classes != nil {
+			share := all[k] / all[0]
 			m = moment{mean: share, variance: share * (1 - share)}
 		}
 		offsets[k] = m.mean
@@ -132,7 +133,7 @@ func (f *fitting) standard(sums []float64, y response) (offsets, factors []float
 	return offsets, factors
 }
 
-// addRecords adds to sum each stretch of its length in records, and returns it.
+// addRecords adds each len(sum)-element chunk of records to sum, and returns sum.
 func addRecords(sum, records []float64) []float64 {
 	for record := range slices.Chunk(records, len(sum)) {
 		for i, v := range record {

@@ -54,7 +54,7 @@ func (p *problem) covariance() ([]float64, error) {
 	d := p.rows.Columns
 	sums, scale := p.rows.Integers(diagonal(d, d)), make([]float64, d)
 	for j, size := range p.sizes {
-		scale[j] = matrix.Fitting(math.Sqrt(p.moments.Weight)*size) / (1 << 31) // two of them scale a sum of products
+		scale[j] = matrix.Fitting(math.Sqrt(p.moments.Weight)*size) / (1 << 31) // a sum of products is scaled by two of these factors
 	}
 	err := p.rows.Each(sums.Threads, func(t *matrix.Thread, block int) {
 		add := func(i int, row []float32) {
@@ -87,10 +87,11 @@ func (p *problem) covariance() ([]float64, error) {
 	return c, nil
 }
 
-// diagonal is where row i begins in an upper triangle of d columns that is stored without gaps.
+// diagonal returns the offset of row i in a packed upper triangle with d columns.
 func diagonal(d, i int) int { return i*d - i*(i-1)/2 }
 
-// panel is how many rows of the triangle one product computes. The part below the diagonal is wasted.
+// panel is the number of rows of the triangle computed per matrix multiplication. The work below the diagonal is
+// wasted.
 const panel = 96
 
 // denseTriangle passes the rows of bᵀ·weights·b to add, each from its diagonal on.
@@ -108,7 +109,7 @@ func denseTriangle(t *matrix.Thread, b *table.Block, d int, add func(i int, row 
 	}
 }
 
-// sparseTriangle is denseTriangle for sparse rows, which cost the square of their values.
+// sparseTriangle is denseTriangle for sparse rows. A row's cost is quadratic in its number of stored values.
 func sparseTriangle(t *matrix.Thread, b *table.Block, d int, add func(i int, row []float32)) {
 	part := matrix.Grown(&t.Scores, diagonal(d, d))
 	clear(part)

@@ -12,8 +12,8 @@ import (
 	"gonum.org/v1/gonum/mat"
 )
 
-// leading returns the k largest eigenvalues of a symmetric d × d matrix without negative ones, and their vectors.
-// Where they are few, Lanczos' method finds them in a fraction of the time that all take.
+// leading returns the k largest eigenvalues of a positive semidefinite d × d matrix, and their eigenvectors. For
+// small k it uses the Lanczos method, which is much faster than a full decomposition.
 func leading(a []float64, d, k int) (values []float64, vectors [][]float64, err error) {
 	if 5*k+100 > d {
 		return decompose(a, d, k)
@@ -23,7 +23,8 @@ func leading(a []float64, d, k int) (values []float64, vectors [][]float64, err 
 		values, vectors = l.values[:k], l.vectors(k)
 	}
 	if vectors != nil {
-		// The method may miss copies of a repeated eigenvalue. Then one beside the found vectors is larger than the last.
+		// Lanczos can miss copies of a repeated eigenvalue. In that case the orthogonal complement of the vectors
+		// has an eigenvalue larger than the last one found.
 		if rest := lanczos(a, d, 1, vectors, random); rest != nil && rest.values[0] <= values[k-1]*(1+1e-7)+values[0]*1e-14 {
 			return values, vectors, nil
 		}
@@ -31,7 +32,7 @@ func leading(a []float64, d, k int) (values []float64, vectors [][]float64, err 
 	return decompose(a, d, k)
 }
 
-// decompose is leading by the whole decomposition. It reads the upper triangle.
+// decompose is like leading but computes the full eigendecomposition. It reads only the upper triangle.
 func decompose(a []float64, d, k int) (values []float64, vectors [][]float64, err error) {
 	var eigen mat.EigenSym
 	if !eigen.Factorize(mat.NewSymDense(d, a), true) {
@@ -59,10 +60,11 @@ type krylov struct {
 	values         []float64 // the largest first
 }
 
-// lanczos extends a basis that is orthogonal to some vectors, until the k largest eigenvalues in it stand still.
-// It returns nil if that takes too long (Golub and Van Loan, Matrix Computations, 10.3: complete reorthogonalisation).
+// lanczos grows a basis orthogonal to the vectors in beside until its k largest eigenvalues converge. It returns
+// nil if that takes too many steps. See Golub and Van Loan, Matrix Computations, 10.3 (complete
+// reorthogonalization).
 func lanczos(a []float64, d, k int, beside [][]float64, random *rand.Rand) *krylov {
-	const stride = 8 // steps between two looks at the eigenvalues
+	const stride = 8 // steps between convergence checks
 	l := new(krylov)
 	orthogonal := func(v []float64) float64 {
 		for range 2 {
@@ -78,7 +80,7 @@ func lanczos(a []float64, d, k int, beside [][]float64, random *rand.Rand) *kryl
 	}
 	v, length := make([]float64, d), 0.0
 	for step := 1; step <= (d-len(beside))*2/3; step++ {
-		if length <= 1e-16*trace { // the basis has all that its start leads to
+		if length <= 1e-16*trace { // the Krylov space is exhausted, so restart from a random vector
 			for j := range v {
 				v[j] = random.NormFloat64()
 			}

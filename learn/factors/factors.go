@@ -1,8 +1,9 @@
-// Package factors finds the directions in which the rows of a table vary most: PCA, and the truncated SVD.
+// Package factors implements distributed principal component analysis (PCA) and truncated SVD. Start with [Fit].
 //
-// With few columns, one pass sums up the covariance matrix, whose leading eigenvectors are the components. With many, a random
-// subspace is multiplied by that matrix again and again, without forming it (Halko, Martinsson and Tropp 2011,
-// "Finding structure with randomness"). Rows are centred implicitly, so sparse ones stay sparse.
+// With few columns, one pass accumulates the covariance matrix, whose leading eigenvectors are the components. With
+// many columns, randomized subspace iteration multiplies by that matrix repeatedly without forming it (Halko,
+// Martinsson and Tropp 2011, "Finding structure with randomness"). Rows are centered implicitly, so sparse rows
+// stay sparse.
 package factors
 
 import (
@@ -18,42 +19,43 @@ import (
 	"github.com/gorun-ml/gorun/worker"
 )
 
-// A Method is a way to find components.
+// A Method is a solver for the components.
 type Method string
 
 // The methods.
 const (
-	// Exact takes one pass, and time and memory that grow with the square of the columns.
+	// Exact takes one pass. Its time and memory are quadratic in the number of columns.
 	Exact Method = "exact"
-	// Randomised takes a pass for each iteration, and time and memory that grow with columns times components.
+	// Randomised takes one pass per iteration. Its time and memory are proportional to columns × components.
 	Randomised Method = "randomised"
 )
 
-// Options say which components Fit looks for. The zero value works.
+// Options configures Fit. The zero value is valid.
 type Options struct {
-	// Components is their number; 0 means 10, or as many as there are columns if those are fewer.
+	// Components is the number of components; 0 means 10, or the number of columns if that is smaller.
 	Components int
-	// Uncentred asks for the truncated SVD of the rows as they are, in the place of PCA.
+	// Uncentred computes the truncated SVD of the rows without centering them, instead of PCA.
 	Uncentred bool
-	// Whiten scales each projected column to a variance of 1. One without variance becomes 0.
+	// Whiten scales each projected column to unit variance. A column with zero variance becomes 0.
 	Whiten bool
-	// Method is by default Exact up to 1,024 columns, and Randomised beyond.
+	// Method is the solver. The default is Exact for up to 1,024 columns and Randomised for more.
 	Method Method
-	// Iterations is the most that Randomised does; 0 means 30.
+	// Iterations is the maximum number of iterations for Randomised; 0 means 30.
 	Iterations int
-	// Tolerance ends them when one adds no more than this share to a component's eigenvalue, on average. 0 means 1e-3.
+	// Tolerance stops the iterations when one of them raises the components' eigenvalues by at most this fraction
+	// on average. 0 means 1e-3.
 	Tolerance float64
-	// Seed decides where Randomised starts.
+	// Seed seeds the initial subspace of Randomised.
 	Seed uint64
 }
 
-// Check refuses options that suit no table.
+// Check returns an error if the options are invalid regardless of the table.
 func (o Options) Check() error {
 	switch {
 	case o.Components < 0 || o.Components > mostComponents:
 		return matrix.Refuse("components is %d: want 1 to %d", o.Components, mostComponents)
 	case o.Method != "" && o.Method != Exact && o.Method != Randomised:
-		return matrix.Refuse("there is no method %q: want exact or randomised", o.Method)
+		return matrix.Refuse("unknown method %q: want exact or randomised", o.Method)
 	case o.Iterations < 0:
 		return matrix.Refuse("iterations is %d: want at least 1", o.Iterations)
 	case !(o.Tolerance >= 0) || math.IsInf(o.Tolerance, 0):
@@ -63,13 +65,13 @@ func (o Options) Check() error {
 }
 
 const (
-	exactUpTo      = 1024    // columns, by default
-	mostExact      = 4096    // columns
-	mostComponents = 2048    // whose small matrices every rank decomposes
+	exactUpTo      = 1024    // most columns for which Exact is the default
+	mostExact      = 4096    // most columns that Exact accepts
+	mostComponents = 2048    // every rank decomposes a square matrix of about this size
 	mostNumbers    = 1 << 27 // columns times components
 )
 
-// complete fills in the defaults, and refuses a table that doesn't suit the options.
+// complete fills in the defaults, and returns an error if the table does not suit the options.
 func (o Options) complete(t *table.Table) (Options, error) {
 	if err := cmp.Or(o.Check(), matrix.Check(t, "PCA")); err != nil {
 		return o, err
@@ -84,11 +86,12 @@ func (o Options) complete(t *table.Table) (Options, error) {
 	case t.Rows() < 2:
 		return o, matrix.Refuse("the table has 1 row: PCA needs at least 2")
 	case o.Components > d:
-		return o, matrix.Refuse("components is %d, and the table has %d columns: ask for at most so many", o.Components, d)
+		return o, matrix.Refuse("components is %d, and the table has %d columns: ask for at most that many", o.Components, d)
 	case o.Method == Exact && d > mostExact:
 		return o, matrix.Refuse("the method exact takes up to %d columns, and the table has %d: choose randomised", mostExact, d)
 	case o.Components*d > mostNumbers:
-		return o, matrix.Refuse("%d components of %d columns have %d numbers, and the limit is %d: ask for fewer, or select or hash the columns", o.Components, d, o.Components*d, mostNumbers)
+		return o, matrix.Refuse("%d components of %d columns need %d values, but the limit is %d: "+
+			"ask for fewer, or select or hash the columns", o.Components, d, o.Components*d, mostNumbers)
 	}
 	return o, nil
 }
@@ -105,13 +108,13 @@ func (o Options) need(columns int64) memory.Need {
 	}
 }
 
-// position is the part of the state that has a fixed size.
+// position is the fixed-size part of the checkpointed state.
 type position struct {
 	Passes              int64
 	Finished, Converged bool
 }
 
-// problem is a table whose components are sought, and the state that will hold them.
+// problem holds the input table and the state of the decomposition.
 type problem struct {
 	Options
 	*position
@@ -119,17 +122,17 @@ type problem struct {
 	moments matrix.Moments
 	shift   matrix.Shift
 	mean    []float64 // of the shifted columns
-	// sizes are their root mean squares. No weighted mean of products exceeds the product of two sizes (Cauchy and Schwarz),
-	// so sums can be scaled to integers.
+	// sizes holds the root mean square of each shifted column. By Cauchy-Schwarz, no weighted mean of products
+	// exceeds the product of two sizes, so sums can be scaled to integers.
 	sizes []float64
 
 	state     *matrix.State
 	axes      []float32 // columns × components
-	variances []float64 // along each, as means over the rows
+	variances []float64 // variance along each axis, as a mean over the rows
 }
 
-// Fit returns the leading components of a table of numbers. It is collective, and each pass is a step.
-// The model has the same bits on any number of ranks.
+// Fit returns the leading components of a numeric table. It is collective, and each pass is a session step. The
+// model is bit-identical on any number of ranks.
 func Fit(s *worker.Session, t *table.Table, o Options) (*Model, error) {
 	o, err := o.complete(t)
 	if err != nil {
@@ -166,7 +169,7 @@ func Fit(s *worker.Session, t *table.Table, o Options) (*Model, error) {
 	return p.model(), nil
 }
 
-// progress has for a loss the share of the variance that the components leave unexplained.
+// progress reports the unexplained fraction of the variance as the loss.
 func (p *problem) progress(variances []float64) worker.Progress {
 	progress := worker.Progress{What: "passes", Done: int(p.Passes), Of: p.Iterations, Samples: p.rows.Table.Rows()}
 	if p.Finished {
@@ -178,7 +181,7 @@ func (p *problem) progress(variances []float64) worker.Progress {
 	return progress
 }
 
-// sum adds in one order. That of floats.Sum depends on where x lies in memory.
+// sum adds x in a fixed order. The order of floats.Sum depends on the alignment of x.
 func sum(x []float64) (total float64) {
 	for _, v := range x {
 		total += v

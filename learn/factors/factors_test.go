@@ -200,7 +200,7 @@ func TestRefusals(t *testing.T) {
 	m := matrixtest.Random(1, 10, 3, 1, 0)
 	matrixtest.Refused(t, Fit, m, Options{Components: -1}, "components is -1")
 	matrixtest.Refused(t, Fit, m, Options{Components: 4}, "the table has 3 columns")
-	matrixtest.Refused(t, Fit, m, Options{Method: "fast"}, `no method "fast"`)
+	matrixtest.Refused(t, Fit, m, Options{Method: "fast"}, `unknown method "fast"`)
 	matrixtest.Refused(t, Fit, matrixtest.Random(1, 1, 3, 1, 0), Options{}, "at least 2")
 	matrixtest.Refused(t, Fit, matrixtest.Random(1, 2, mostExact+1, 0, 0), Options{Method: Exact}, "choose randomised")
 	m.Dense[1] = float32(math.NaN())

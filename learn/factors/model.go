@@ -15,16 +15,17 @@ import (
 	"github.com/gorun-ml/gorun/worker"
 )
 
-// Model is the leading components of a table, in the order of their singular values.
-// Its fields describe it: changing them changes no answer.
+// A Model holds the leading components of a table, ordered by singular value. Its fields are informational:
+// changing them does not affect predictions.
 type Model struct {
 	Columns []string
 	Mean    []float64 // of each column
-	// Variance is that of the rows along each component. For n rows it has the factor n/(n − 1), as a sample's has.
+	// Variance is the sample variance along each component, including the factor n/(n − 1) for n rows.
 	Variance []float64
-	// Explained is each component's share of the variance of all columns.
+	// Explained is the explained variance ratio: each component's fraction of the total variance.
 	Explained []float64
-	// Singular are the singular values of the rows, centred unless the options say otherwise, each times the root of its weight.
+	// Singular holds the singular values of the data matrix. Its rows are centered unless Options.Uncentred is set,
+	// and multiplied by the square root of their weight.
 	Singular  []float64
 	Passes    int
 	Converged bool
@@ -37,7 +38,8 @@ func (p *problem) model() *Model {
 	k, n := p.Components, float64(p.rows.Table.Rows())
 	m := &Model{Columns: matrix.Names(p.rows.Table), Mean: slices.Clone(p.moments.Mean), Passes: int(p.Passes), Converged: p.Converged, axes: signed(p.axes, k)}
 	m.affine = matrix.Affine{Shift: p.shift, Weights: m.axes}
-	// The variance that each component would have if no columns cancelled, a small share of which is rounding.
+	// gross is the variance that each component would have without cancellation between columns. Rounding error is
+	// a small fraction of it.
 	gross := make([]float64, k)
 	for i, v := range m.axes {
 		gross[i%k] += float64(v) * float64(v) * (p.moments.Variance[i/k] + p.mean[i/k]*p.mean[i/k])
@@ -72,7 +74,7 @@ func (p *problem) model() *Model {
 	return m
 }
 
-// signed returns k axes, each turned so that its largest number is positive.
+// signed returns the k axes with signs flipped so that the largest-magnitude element of each is positive.
 func signed(axes []float32, k int) []float32 {
 	largest := make([]float32, k)
 	for row := range slices.Chunk(axes, k) {
@@ -93,10 +95,11 @@ func signed(axes []float32, k int) []float32 {
 	return axes
 }
 
-// Outputs is the number of components.
+// Outputs returns the number of components.
 func (m *Model) Outputs() int { return len(m.affine.Bias) }
 
-// Component returns a component, with a number for each column. Its length is 1, and its largest number is positive.
+// Component returns component c, with one element per column. It has unit norm, and its largest-magnitude element
+// is positive.
 func (m *Model) Component(c int) []float32 {
 	var axis []float32
 	for row := range slices.Chunk(m.axes, m.Outputs()) {
@@ -105,11 +108,11 @@ func (m *Model) Component(c int) []float32 {
 	return axis
 }
 
-// Predict writes the projections of a block's rows, row after row. It is safe for concurrent use.
+// Predict writes the projections of a block's rows to scores, in row-major order. It is safe for concurrent use.
 func (m *Model) Predict(b table.Block, scores []float32) { m.affine.Predict(&b, scores) }
 
-// Apply returns the projection of a table that has the columns of training. The new columns are component1, component2
-// and so on; target and weights carry over. It is collective.
+// Apply projects a table that has the same columns as the training table. The output columns are named component1,
+// component2 and so on. The target and weights are preserved. It is collective.
 func (m *Model) Apply(s *worker.Session, t *table.Table) (*table.Table, error) {
 	if err := cmp.Or(matrix.Alike(t, m.Columns, "the table to project"), matrix.Check(t, "PCA")); err != nil {
 		return nil, err
@@ -128,13 +131,14 @@ func (m *Model) Apply(s *worker.Session, t *table.Table) (*table.Table, error) {
 	})
 }
 
-// ONNX returns a graph that computes what Predict does.
+// ONNX returns a graph that computes the same projections as Predict.
 func (m *Model) ONNX() (*onnx.Model, error) { return m.affine.ONNX("pca") }
 
-// Link says that the projections are the answer.
+// Link returns learn.None: the projections are the model's output.
 func (m *Model) Link() learn.Link { return learn.None }
 
-// Metrics returns explained_variance (the share of all components together), components, passes and converged (1 or 0).
+// Metrics returns explained_variance (the ratio summed over all components), components, passes and converged (1 or
+// 0).
 func (m *Model) Metrics() map[string]float64 {
 	metrics := map[string]float64{"explained_variance": sum(m.Explained), "components": float64(m.Outputs()), "passes": float64(m.Passes), "converged": 0}
 	if m.Converged {

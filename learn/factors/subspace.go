@@ -12,23 +12,23 @@ import (
 	"github.com/gorun-ml/gorun/worker"
 )
 
-// oversampling is the least number of directions that are carried beyond the components. They speed the iterations up.
+// oversampling is the minimum number of basis vectors beyond the requested components. They speed up convergence.
 const oversampling = 10
 
-// subspace is an orthonormal basis on its way to the leading eigenvectors.
+// subspace is an orthonormal basis that converges to the leading eigenvectors.
 type subspace struct {
 	*problem
 	basis       tall
-	image, room tall      // the matrix times the basis, and memory of the same size
-	last        []float64 // the eigenvalues that the pass before has found
+	image, room tall      // the matrix times the basis, and scratch space of the same size
+	last        []float64 // eigenvalues from the previous pass
 	sums        matrix.Integers
-	scale       []float64 // makes integers of the sums in a row of the image, and last of those of the projections
+	scale       []float64 // fixed-point scale for each row of the image, followed by the scale for the projections
 }
 
 // randomised finds the components by subspace iteration, with a step for each pass. It is collective.
 func (p *problem) randomised() error {
 	d, k := p.rows.Columns, p.Components
-	width := min((k+oversampling+7)/8*8, d) // whole vectors cost no more
+	width := min((k+oversampling+7)/8*8, d) // rounding up to the SIMD width is free
 	s := &subspace{
 		problem: p, sums: p.rows.Integers((d + 1) * width), last: matrix.Array[float64](p.state, "values", k),
 		basis: tall{matrix.Array[float32](p.state, "basis", d*width), width},
@@ -57,7 +57,8 @@ func (p *problem) randomised() error {
 	return nil
 }
 
-// iterate finds the best components within the basis (Rayleigh and Ritz). If they still improve, the image is the next basis.
+// iterate finds the best components within the basis (Rayleigh-Ritz). If they are still improving, the image
+// becomes the next basis.
 func (s *subspace) iterate() error {
 	k, width := s.Components, s.basis.width
 	if err := s.multiply(); err != nil {
@@ -94,7 +95,8 @@ func (s *subspace) iterate() error {
 		s.advance(max(values[width-1], 0) / 2)
 	}
 	if finished && !converged {
-		s.rows.Session.Log("the components have not converged in %d iterations (gain %.2g, tolerance %g): allow more iterations", s.Iterations, gain, s.Tolerance)
+		s.rows.Session.Log("the components have not converged in %d iterations (gain %.2g, tolerance %g): allow more iterations",
+			s.Iterations, gain, s.Tolerance)
 	}
 	return s.state.Step(func() worker.Progress {
 		*s.position = position{Passes: s.Passes + 1, Finished: finished, Converged: converged}
@@ -166,8 +168,9 @@ func (s *subspace) uncentre(covariance []float64) []float64 {
 	return moments
 }
 
-// advance makes an orthonormal basis of the image. It first lowers all eigenvalues, which widens the ratios between them
-// (Feng, Yu, Xie and Tang 2024, "dashSVD"). A trace of the old basis keeps the directions apart where the table's rank is low.
+// advance orthonormalizes the image. It first shifts all eigenvalues down by lower, which widens the ratios between
+// them (Feng, Yu, Xie and Tang 2024, "dashSVD"). A small multiple of the old basis keeps the vectors independent if
+// the table has low rank.
 func (s *subspace) advance(lower float64) {
 	const trace = 1e-5
 	width := s.basis.width

@@ -8,13 +8,14 @@ import (
 	"github.com/gorun-ml/gorun/kernels/gemm"
 )
 
-// tall is a matrix with a row for each column of the table, row after row.
+// tall is a row-major matrix with one row per column of the table.
 type tall struct {
 	numbers []float32
 	width   int
 }
 
-// inner returns aᵀ·b, which must be symmetric. The upper triangle counts, where b's later and smaller columns set the error.
+// inner returns aᵀ·b, which must be symmetric. It mirrors the upper triangle, whose error is set by the later,
+// smaller columns of b.
 func (a tall) inner(b tall) []float64 {
 	const stretch = 1024 // rows that are added up in float32
 	n := a.width
@@ -53,8 +54,8 @@ func (a tall) project(x []float64) []float64 {
 	return sums
 }
 
-// orthonormal returns a basis of a's columns, in the memory of a or of room, and the other memory.
-// Each round of Cholesky QR improves the condition, and the first that starts from a good one is the last
+// orthonormal returns an orthonormal basis of a's columns, stored in either a or room, and the other buffer. Each
+// round of Cholesky QR improves the condition number, and the first round that starts well conditioned is the last
 // (Fukaya, Kannan, Nakatsukasa, Yamamoto and Yanagisawa 2020, "Shifted Cholesky QR").
 func orthonormal(a, room tall) (basis, other tall) {
 	const (
@@ -82,7 +83,7 @@ func orthonormal(a, room tall) (basis, other tall) {
 			}
 		}
 		var inverse mat.TriDense
-		_ = inverse.InverseTri(cholesky.RawU()) // its error is a condition far beyond the one above
+		_ = inverse.InverseTri(cholesky.RawU()) // fails only for condition numbers far above the limit checked above
 		small := make([]float32, n*n)
 		for at := range small {
 			small[at] = float32(unit[at/n] * inverse.At(at/n, at%n))

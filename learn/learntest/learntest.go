@@ -1,4 +1,4 @@
-// Package learntest runs the training function of a learner on ranks that are goroutines of a test.
+// Package learntest runs a learner's training function in a test, with goroutines as ranks.
 package learntest
 
 import (
@@ -26,15 +26,15 @@ func Try(t testing.TB, n int, f func(s *worker.Session) error) error {
 	return job(n, f).Run()
 }
 
-// Bounds on what Disturbed does.
+// Limits for Disturbed.
 const (
 	mostRanks        = 8
 	mostDisturbances = 6
 )
 
-// Disturbed calls f on a random number of ranks, of which some are killed while the job is resized.
-// The first disturbance comes within three steps. As under gorun, f is called anew in each generation,
-// and returns the session's errors. Killed ranks run on until their next collective fails.
+// Disturbed calls f on a random number of ranks, and kills ranks and resizes the job at random. The first fault
+// occurs within three steps. As under gorun, f is called again in each generation and must return the session's
+// errors. A killed rank keeps running until its next collective fails.
 func Disturbed(t testing.TB, seed uint64, f func(s *worker.Session) error) {
 	t.Helper()
 	random := rand.New(rand.NewPCG(seed, 1))

@@ -1,12 +1,13 @@
-// Package linear fits linear models to tables: regression, logistic and softmax classifiers, Poisson and Huber regression.
+// Package linear fits linear models to tables: least-squares, Poisson and Huber regression, and logistic and
+// softmax classification.
 //
-// Fit minimises
+// [Fit] minimizes
 //
 //	Σ weight·loss(x·w + b, y) / Σ weight  +  L1·Σ|w|  +  L2/2·Σw²
 //
-// where the intercept b is not penalised. It uses L-BFGS (Liu and Nocedal 1989), and with L1 its orthant-wise form OWL-QN
-// (Andrew and Gao 2007, "Scalable training of L1-regularized log-linear models"). The search runs on centred and scaled
-// columns, which shortens it and leaves the objective as it is.
+// where the intercept b is not penalized. The solver is L-BFGS (Liu and Nocedal 1989) or, with an L1 penalty, its
+// orthant-wise variant OWL-QN (Andrew and Gao 2007, "Scalable training of L1-regularized log-linear models"). It
+// works on centered and scaled columns, which speeds up convergence without changing the objective.
 package linear
 
 import (
@@ -18,24 +19,25 @@ import (
 	"github.com/gorun-ml/gorun/worker"
 )
 
-// Options say what Fit minimises, and for how long. The zero value works.
+// Options configures Fit. The zero value is valid.
 type Options struct {
-	// Loss is by default Squared for numbers, Logistic for two classes and Softmax for more.
+	// Loss is the loss function. The default is Squared for a numeric target, Logistic for two classes and Softmax
+	// for more.
 	Loss Loss
-	// L1 and L2 weigh the penalties; 0 means none. Both together are the elastic net.
+	// L1 and L2 are the regularization strengths; 0 disables a penalty. Setting both gives the elastic net.
 	L1, L2 float64
-	// Delta is the residual from which Huber's loss is linear; 0 means 1.
+	// Delta is the residual above which the Huber loss is linear; 0 means 1.
 	Delta float64
-	// Iterations is the most that are done; 0 means 500. A job that resumes may ask for more.
+	// Iterations is the maximum number of iterations; 0 means 500. A resumed job may raise it.
 	Iterations int
-	// Tolerance ends the search when no column's correlation with the residuals, less the penalties' pull, is larger.
-	// 0 means 1e-4.
+	// Tolerance is the convergence threshold. The solver stops when no column's correlation with the residuals, net
+	// of the penalty gradient, exceeds it. 0 means 1e-4.
 	Tolerance float64
-	// Validation is a table with the same columns, on which the model is measured at the end. It may be nil.
+	// Validation is an optional table with the same columns, on which the final model is evaluated.
 	Validation *table.Table
 }
 
-// Check refuses options that no table can be fitted with.
+// Check returns an error if the options are invalid regardless of the table.
 func (o Options) Check() error {
 	if _, err := ParseLoss(string(o.Loss)); err != nil {
 		return worker.BadInput(err)
@@ -49,12 +51,12 @@ func (o Options) Check() error {
 		}
 	}
 	if o.Delta != 0 && o.Loss != Huber {
-		return matrix.Refuse("delta is %v, which only the loss huber has: choose that loss, or leave delta out", o.Delta)
+		return matrix.Refuse("delta is %v, but only the huber loss uses it: choose that loss, or omit delta", o.Delta)
 	}
 	return nil
 }
 
-// complete fills in the defaults, and refuses tables that don't suit the options.
+// complete fills in the defaults, and returns an error if the tables do not suit the options.
 func (o Options) complete(t *table.Table) (Options, error) {
 	if err := cmp.Or(o.Check(), matrix.Check(t, "a linear model")); err != nil {
 		return o, err
@@ -74,15 +76,16 @@ func (o Options) complete(t *table.Table) (Options, error) {
 	return o, checkValidation(o.Validation, t)
 }
 
-// outcome is what a fit knows of itself beside its search.
+// outcome is the checkpointed state of a fit other than the solver's.
 type outcome struct {
 	Target          spread
-	Measured        int64 // one more than the iterations after which the scores were taken
+	Measured        int64 // 1 + the iteration count at which the scores were computed
 	Training, Valid scores
 }
 
-// Fit returns the linear model of a table of numbers. It is collective, and each iteration is a step.
-// The model has the same bits on any number of ranks. Where the search has not converged, Fit logs so and returns the model.
+// Fit fits a linear model to a numeric table. It is collective, and each iteration is a session step. The model is
+// bit-identical on any number of ranks. If the solver does not converge, Fit logs a warning and still returns the
+// model.
 func Fit(s *worker.Session, t *table.Table, o Options) (*Model, error) {
 	o, err := o.complete(t)
 	if err != nil {

@@ -10,45 +10,47 @@ import (
 	"github.com/gorun-ml/gorun/learn/table"
 )
 
-// A Loss says what it costs that a row with the target y gets the score z.
+// A Loss is a loss function of a row's target y and its raw score z.
 type Loss string
 
 // The losses.
 const (
 	// Squared is (z − y)²/2.
 	Squared Loss = "squared"
-	// Logistic is the cross-entropy of two classes, where z is the logit of the second.
+	// Logistic is binary cross-entropy, where z is the logit of the second class.
 	Logistic Loss = "logistic"
-	// Softmax is the cross-entropy of any number of classes, each with a score.
+	// Softmax is multiclass cross-entropy, with one score per class.
 	Softmax Loss = "softmax"
-	// Poisson is half the deviance of counts, eᶻ − y − y·(z − log y).
+	// Poisson is half the Poisson deviance, eᶻ − y − y·(z − log y).
 	Poisson Loss = "poisson"
 	// Huber is Squared up to |z − y| = Delta, and Delta·(|z − y| − Delta/2) beyond.
 	Huber Loss = "huber"
 )
 
-// ParseLoss returns the loss of that name. The empty name leaves the choice to Fit.
+// ParseLoss returns the loss with the given name. The empty name lets Fit choose.
 func ParseLoss(name string) (Loss, error) {
 	switch l := Loss(name); l {
 	case "", Squared, Logistic, Softmax, Poisson, Huber:
 		return l, nil
 	}
-	return "", fmt.Errorf("there is no loss %q: want squared, logistic, softmax, poisson or huber", name)
+	return "", fmt.Errorf("unknown loss %q: want squared, logistic, softmax, poisson or huber", name)
 }
 
-// Classifies reports whether the loss needs a target of classes.
+// Classifies reports whether l is a classification loss.
 func (l Loss) Classifies() bool { return l == Logistic || l == Softmax }
 
-// suiting returns the loss for a target.
+// suiting returns the loss to use for target, or an error if l does not suit it.
 func (l Loss) suiting(target table.Column) (Loss, error) {
 	classes := len(target.Categories)
 	switch {
 	case classes == 0 && l.Classifies():
-		return l, matrix.Refuse("the loss %s needs classes, and the target %q was read as numbers: read it as classes, or choose squared, poisson or huber", l, target.Name)
+		return l, matrix.Refuse("the loss %s needs classes, and the target %q was read as numbers: "+
+			"read it as classes, or choose squared, poisson or huber", l, target.Name)
 	case classes == 0:
 		return cmp.Or(l, Squared), nil
 	case l != "" && !l.Classifies():
-		return l, matrix.Refuse("the loss %s needs numbers, and the target %q was read as %d classes: read it as numbers, or choose softmax", l, target.Name, classes)
+		return l, matrix.Refuse("the loss %s needs numbers, and the target %q was read as %d classes: "+
+			"read it as numbers, or choose softmax", l, target.Name, classes)
 	case classes > 2 && l == Logistic:
 		return l, matrix.Refuse("the loss logistic needs 2 classes, and the target %q has %d: choose softmax", target.Name, classes)
 	case classes == 2:
@@ -57,8 +59,8 @@ func (l Loss) suiting(target table.Column) (Loss, error) {
 	return Softmax, nil
 }
 
-// derive returns the weighted sum of a block's losses, and replaces the scores in z by its derivatives.
-// The scores lack the intercept, which is added in float64 because a target may lie far from 0.
+// derive returns the weighted sum of a block's losses, and overwrites the scores in z with the derivatives of that
+// sum. The scores exclude the intercept, which is added in float64 because targets may be far from 0.
 func (l Loss) derive(t *matrix.Thread, b *table.Block, z []float32, intercept []float64, delta float64) (sum float64) {
 	switch l {
 	case Logistic:
@@ -88,16 +90,16 @@ func (l Loss) derive(t *matrix.Thread, b *table.Block, z []float32, intercept []
 	return sum
 }
 
-// faint is a score's distance from the largest beyond which it counts no less. Further out, derivatives would be
-// denormal numbers, which are slow.
-const faint = -50
+// minLogit is the lower clamp for a score relative to the largest score. Below it, derivatives would be denormal,
+// which is slow.
+const minLogit = -50
 
 func logistic(t *matrix.Thread, b *table.Block, z []float32, intercept float64) (sum float64) {
 	n := len(z)
 	spare := matrix.Grown(&t.Spare, 2*n)
 	odds, logs := spare[:n], spare[n:]
 	for i, score := range z {
-		odds[i] = float32(max(-math.Abs(float64(score)+intercept), faint))
+		odds[i] = float32(max(-math.Abs(float64(score)+intercept), minLogit))
 	}
 	vec.Exp(odds, odds)
 	vec.Affine(logs, odds, 1, 1)
@@ -113,7 +115,7 @@ func logistic(t *matrix.Thread, b *table.Block, z []float32, intercept float64) 
 	return sum
 }
 
-// log1p returns log(1 + x), given the logarithm of that sum as float32 rounds it.
+// log1p returns log(1 + x), given the logarithm of 1 + x rounded to float32.
 func log1p(x, rounded float32) float64 {
 	sum := 1 + x
 	return float64(rounded) + float64((x-(sum-1))/sum)
@@ -129,7 +131,7 @@ func softmax(t *matrix.Thread, b *table.Block, z []float32, intercept []float64)
 		}
 		sum += matrix.Weight(b, i) * (float64(top) - float64(row[int(b.Target[i])]))
 		for c := range row {
-			row[c] = max(row[c]-top, faint)
+			row[c] = max(row[c]-top, minLogit)
 		}
 	}
 	vec.Exp(z, z)

@@ -10,13 +10,13 @@ import (
 	"github.com/gorun-ml/gorun/serving/onnx"
 )
 
-// Model is a fitted linear model. A row has a score for each class with Softmax, and otherwise one.
-// Its fields describe it: changing them changes no answer.
+// A Model is a fitted linear model. It gives each row one score per class with Softmax, and one score otherwise.
+// Its fields are informational: changing them does not affect predictions.
 type Model struct {
 	Loss       Loss
 	Columns    []string
-	Intercept  []float64 // of each score
-	Objective  float64   // is what Fit has minimised
+	Intercept  []float64 // one per score
+	Objective  float64   // final value of the objective that Fit minimized
 	Iterations int
 	Converged  bool
 
@@ -52,10 +52,10 @@ func (p *problem) model(s *search, out *outcome) *Model {
 	return m
 }
 
-// Outputs is the number of scores that a row has.
+// Outputs returns the number of scores per row.
 func (m *Model) Outputs() int { return len(m.affine.Bias) }
 
-// Coefficients returns each column's coefficients by its name: one for each score, in the column's own units.
+// Coefficients returns the coefficients by column name: one per score, in the column's original units.
 func (m *Model) Coefficients() map[string][]float32 {
 	k, all := m.Outputs(), slices.Clone(m.affine.Weights)
 	named := make(map[string][]float32, len(m.Columns))
@@ -65,13 +65,13 @@ func (m *Model) Coefficients() map[string][]float32 {
 	return named
 }
 
-// Predict writes the raw scores of a block's rows, row after row. It is safe for concurrent use.
+// Predict writes the raw scores of a block's rows to scores, in row-major order. It is safe for concurrent use.
 func (m *Model) Predict(b table.Block, scores []float32) { m.affine.Predict(&b, scores) }
 
-// ONNX returns a graph that computes what Predict does.
+// ONNX returns a graph that computes the same scores as Predict.
 func (m *Model) ONNX() (*onnx.Model, error) { return m.affine.ONNX("linear") }
 
-// Link says how scores become answers.
+// Link returns the function that turns raw scores into predictions.
 func (m *Model) Link() learn.Link {
 	switch m.Loss {
 	case Logistic:
@@ -84,6 +84,7 @@ func (m *Model) Link() learn.Link {
 	return learn.None
 }
 
-// Metrics returns objective, iterations, converged (1 or 0), nonzero (coefficients), loss, and rmse or else accuracy,
-// auc and log_loss. From loss on, they also come for the validation table, with the prefix val_.
+// Metrics returns objective, iterations, converged (1 or 0), nonzero (the number of nonzero coefficients), loss,
+// and either rmse or accuracy, auc and log_loss. With a validation table, loss and the metrics after it are also
+// reported with the prefix val_.
 func (m *Model) Metrics() map[string]float64 { return maps.Clone(m.metrics) }

@@ -10,41 +10,45 @@ import (
 	"github.com/gorun-ml/gorun/worker"
 )
 
-// problem is the objective in the units of the search. A point has k numbers for each column, then k intercepts.
-// Its columns are centred and scaled, and the value is scaled, so that gradients and curvatures are of the order of 1.
+// problem is the objective in the solver's coordinates. A point has k elements per column, followed by k
+// intercepts. Columns are centered and scaled, and the objective is scaled, so that gradients and curvatures are of
+// order 1.
 type problem struct {
 	Options
 	rows, valid *matrix.Rows // valid may be nil
 	k           int
-	weight      float64 // of all rows
+	weight      float64 // total weight of all rows
 	shift       matrix.Shift
 	mean        []float64 // of the shifted columns
-	start       []float64 // the best intercepts without columns
+	start       []float64 // optimal intercepts of an intercept-only model
 
-	unit  []float64 // a coefficient, or last the intercept, is a point's number times this
-	worth float64   // the objective is the search's value times this
+	unit  []float64 // converts a point's elements to coefficients; the last entry is for the intercept
+	worth float64   // converts the solver's value to the objective
 
 	pass         *matrix.Pass
 	coefficients []float32
 	intercept    []float64 // for shifted rows
 }
 
-// flattening is how much less a classifier's loss curves near its minimum than at the start. Where columns are scaled
-// for the start, rare ones take too long steps later (compare Hsia, Chiang and Lin 2018).
+// flattening is the ratio of a classification loss's curvature near the minimum to its initial curvature. If
+// columns were scaled for the initial curvature, rare columns would later take steps that are too long (compare
+// Hsia, Chiang and Lin 2018).
 const flattening = 0.05
 
-// newProblem measures the table, unless the state has done so. It is collective.
+// newProblem computes the table's statistics, unless state already holds them. It is collective.
 func newProblem(s *worker.Session, t *table.Table, o Options, state *matrix.State, target *spread) (p *problem, err error) {
 	p = &problem{Options: o, k: 1}
-	if column, _ := t.Target(); o.Loss == Softmax {
+	if o.Loss == Softmax {
+		column, _ := t.Target()
 		p.k = len(column.Categories)
 	}
 	if size := p.k * len(t.Columns()); size > mostCoefficients {
-		return nil, matrix.Refuse("%d columns and %d classes make %d coefficients, and the limit is %d: select or hash the columns", len(t.Columns()), p.k, size, mostCoefficients)
+		return nil, matrix.Refuse("%d columns and %d classes make %d coefficients, and the limit is %d: select or hash the columns",
+			len(t.Columns()), p.k, size, mostCoefficients)
 	}
 	size := int64(p.k * len(t.Columns()))
 	need := coefficientBytes * size
-	if target.Curvature != 0 { // a resumed search has its points and its history already
+	if target.Curvature != 0 { // a resumed solver has already allocated its points and history
 		need -= (16 + 8*pairsKept) * size
 	}
 	_, err = memory.Check(s, memory.Need{
@@ -69,7 +73,7 @@ func newProblem(s *worker.Session, t *table.Table, o Options, state *matrix.Stat
 	p.weight, p.start = moments.Weight, matrix.Array[float64](state, "start", p.k)
 	p.shift, p.mean = moments.Shift()
 	if target.Curvature == 0 {
-		if *target, err = p.survey(); err != nil {
+		if *target, err = p.analyzeTarget(); err != nil {
 			return nil, err
 		}
 	}
@@ -88,15 +92,15 @@ func newProblem(s *worker.Session, t *table.Table, o Options, state *matrix.Stat
 	return p, nil
 }
 
-// coefficientBytes is what the search needs for each coefficient.
+// coefficientBytes is the solver's memory per coefficient.
 const coefficientBytes = 170
 
-// mostCoefficients keeps a mistake, such as an identifier for a target, from taking all memory.
+// mostCoefficients prevents a mistake, such as using an ID column as the target, from exhausting memory.
 const mostCoefficients = 1 << 27
 
 func (p *problem) size() int { return len(p.unit) * p.k }
 
-// l1 returns the weight of each number of a point in the L1 penalty, or nil.
+// l1 returns the L1 penalty weight of each element of a point, or nil without an L1 penalty.
 func (p *problem) l1() []float64 {
 	if p.L1 == 0 {
 		return nil
@@ -108,7 +112,7 @@ func (p *problem) l1() []float64 {
 	return weights
 }
 
-// begin starts a search at the best model without columns.
+// begin starts the solver at the best intercept-only model.
 func (p *problem) begin(s *search) error {
 	if err := s.begin(); err != nil {
 		return err
@@ -134,7 +138,7 @@ func (p *problem) place(x []float64) {
 	}
 }
 
-// score returns a block as it is multiplied, and its scores without the intercept.
+// score returns the shifted block and its scores without the intercept.
 func (p *problem) score(t *matrix.Thread, b *table.Block) (*table.Block, []float32) {
 	b = t.Shifted(b, p.shift)
 	z := matrix.Grown(&t.Scores, b.Rows*p.k)

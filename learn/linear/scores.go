@@ -13,7 +13,7 @@ import (
 // scores are weighted means over the rows of a table.
 type scores struct {
 	Loss  float64
-	Error float64 // is 1 for a wrong class, or a number's squared error
+	Error float64 // misclassification rate, or mean squared error
 }
 
 func checkValidation(valid, t *table.Table) error {
@@ -26,7 +26,7 @@ func checkValidation(valid, t *table.Table) error {
 	}
 	want, _ := t.Target()
 	if got, ok := valid.Target(); !ok || !slices.Equal(got.Categories, want.Categories) {
-		return matrix.Refuse("%s lacks the target %q, or has other classes in it: open it with table.Options.Like", what, want.Name)
+		return matrix.Refuse("%s lacks the target %q, or has different classes in it: open it with table.Options.Like", what, want.Name)
 	}
 	return nil
 }
@@ -74,7 +74,7 @@ func (p *problem) classify(m *Model) error {
 	return measure(p.valid, "val_")
 }
 
-// miss is the error of a row with these scores, which lack the intercept.
+// miss returns the error of a row with scores z, which exclude the intercept.
 func (p *problem) miss(z []float32, y float64) float64 {
 	class, top := 0, float64(z[0])+p.intercept[0]
 	switch p.Loss {
@@ -99,7 +99,7 @@ func (p *problem) miss(z []float32, y float64) float64 {
 	return 1
 }
 
-// note adds the scores to metrics, under names with a prefix. Those that are no numbers are left out.
+// note adds the scores to metrics under prefixed names. It adds nothing if the loss is NaN.
 func (s scores) note(metrics map[string]float64, prefix string, l Loss) {
 	if math.IsNaN(s.Loss) {
 		return

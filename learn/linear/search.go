@@ -7,12 +7,12 @@ import (
 )
 
 const (
-	pairsKept = 10 // pairs of a step and the gradient's change that L-BFGS remembers
-	trials    = 30 // points that a line search tries
+	pairsKept = 10 // L-BFGS history size, in pairs of step and gradient change
+	trials    = 30 // maximum evaluations per line search
 
-	sufficient = 1e-4 // share of the promised decrease that a step must reach (Armijo)
-	steep      = 0.9  // share of the first slope at which a step is too short (Wolfe)
-	noise      = 1e-6 // of a value, relative to it, from rounding in float32
+	sufficient = 1e-4 // fraction of the predicted decrease that a step must achieve (Armijo)
+	steep      = 0.9  // a step is too short if its final slope exceeds this fraction of the initial slope (Wolfe)
+	noise      = 1e-6 // relative error of the objective from float32 rounding
 )
 
 // The states of a search.
@@ -23,12 +23,12 @@ const (
 	stalled
 )
 
-// position is the part of a search's state that has a fixed size.
+// position is the fixed-size part of the solver's state.
 type position struct {
 	Status, Iterations int64
-	Pairs              int64   // since the history was last forgotten; pair i lies in slot i % pairsKept
-	First, Value       float64 // of the objective
-	Steepest           float64 // is what the tolerance bounds
+	Pairs              int64   // pairs since the last history reset; pair i is in slot i % pairsKept
+	First, Value       float64 // initial and current objective value
+	Steepest           float64 // largest scaled gradient element, which is compared with the tolerance
 	Scale              float64 // the inverse curvature along the last step
 	Curvature          [pairsKept]float64
 }
@@ -44,7 +44,7 @@ type search struct {
 	l1        []float64 // nil for none
 	tolerance float64
 
-	// What propose has found.
+	// Results of propose.
 	found, forget      bool
 	next, nextGradient []float64
 	nextValue          float64
@@ -68,7 +68,8 @@ func (s *search) value(x, gradient []float64) (float64, error) {
 	return v, err
 }
 
-// slope is the objective's derivative by x[i]. At a kink it is the one nearest to 0: OWL-QN's pseudo-gradient.
+// slope returns the partial derivative of the objective with respect to x[i]. At a kink it returns the subgradient
+// nearest to 0, which is OWL-QN's pseudo-gradient.
 func (s *search) slope(i int) float64 {
 	g := s.gradient[i]
 	switch {
@@ -80,8 +81,8 @@ func (s *search) slope(i int) float64 {
 	return math.Copysign(max(math.Abs(g)-s.l1[i], 0), g)
 }
 
-// judge decides whether the search has converged. The gradient counts relative to the residuals, which shrink with
-// the root of the value, down to where rounding takes over.
+// judge tests for convergence. The gradient is measured relative to the residuals, which shrink with the square
+// root of the objective until rounding error dominates.
 func (s *search) judge() {
 	steepest := 0.0
 	for i := range s.x {
@@ -101,7 +102,7 @@ func (s *search) pair(number int64) (step, change []float32, slot int) {
 	return s.history[2*slot*n:][:n], s.history[(2*slot+1)*n:][:n], slot
 }
 
-// aim sets the direction by the two-loop recursion over so many of the newest pairs.
+// aim computes the search direction with the two-loop recursion over the given number of most recent pairs.
 func (s *search) aim(pairs int64) {
 	d := s.direction
 	for i := range d {
@@ -123,9 +124,10 @@ func (s *search) aim(pairs int64) {
 	}
 }
 
-// propose looks for the next point: with the history, and if that fails, straight downhill.
+// propose searches for the next point along the L-BFGS direction, and falls back to steepest descent.
 func (s *search) propose() (err error) {
-	if n := len(s.x); s.next == nil {
+	if s.next == nil {
+		n := len(s.x)
 		s.next, s.nextGradient, s.direction, s.change = make([]float64, n), make([]float64, n), make([]float32, n), make([]float32, n)
 	}
 	s.aim(min(s.Pairs, pairsKept))
@@ -137,7 +139,8 @@ func (s *search) propose() (err error) {
 	return err
 }
 
-// move sets the next point, within the orthant that the slope leads into. It returns the change that the slope promises.
+// move sets the next point, projected onto the orthant that the slope points into. It returns the change in the
+// objective that the slope predicts.
 func (s *search) move(length float64) (promised float64) {
 	for i, x := range s.x {
 		to, slope := x+length*float64(s.direction[i]), s.slope(i)
@@ -150,8 +153,8 @@ func (s *search) move(length float64) (promised float64) {
 	return promised
 }
 
-// line searches along the direction. Where rounding hides the decrease, the slope at the step's end decides
-// (Hager and Zhang 2005, the approximate Wolfe conditions).
+// line runs the line search. When the decrease is below rounding error, it uses the slope at the end of the step
+// instead (the approximate Wolfe conditions of Hager and Zhang 2005).
 func (s *search) line() (found bool, err error) {
 	length, shortened := 1.0, false
 	for trial := range trials {
@@ -182,7 +185,7 @@ func (s *search) line() (found bool, err error) {
 	return false, nil
 }
 
-// accept goes to the proposed point.
+// accept moves to the proposed point.
 func (s *search) accept() {
 	if !s.found {
 		s.Status = stalled

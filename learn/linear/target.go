@@ -9,13 +9,13 @@ import (
 	"github.com/gorun-ml/gorun/learn/table"
 )
 
-// spread is the typical size of the loss's first and second derivative, for a model without columns.
+// spread holds the typical magnitudes of the loss's first and second derivatives for an intercept-only model.
 type spread struct{ Slope, Curvature float64 }
 
-// survey refuses targets that can't be learnt, and sets the intercepts that the search starts from. It is collective.
-func (p *problem) survey() (spread, error) {
+// analyzeTarget validates the target and sets the solver's initial intercepts. It is collective.
+func (p *problem) analyzeTarget() (spread, error) {
 	if p.Loss.Classifies() {
-		return p.surveyClasses()
+		return p.analyzeClasses()
 	}
 	target, _ := p.rows.Table.Target()
 	if p.Loss == Poisson {
@@ -55,7 +55,8 @@ func refuseNegative(rows *matrix.Rows, what string) error {
 		return nil
 	}
 	row, err := rows.First(func(b *table.Block, i int) bool { return b.Target[i] < 0 })
-	if target, _ := rows.Table.Target(); row > 0 {
+	if row > 0 {
+		target, _ := rows.Table.Target()
 		return matrix.Refuse("the target %q is negative in row %d of %s: the loss poisson needs counts, so choose squared or huber", target.Name, row, what)
 	}
 	return err
@@ -77,10 +78,10 @@ func (p *problem) average(f func(y float64) float64) (float64, error) {
 	return totals[0] / p.weight, nil
 }
 
-// absent is the share that a class without rows starts with.
+// absent is the initial probability of a class that has no rows.
 const absent = 1e-9
 
-func (p *problem) surveyClasses() (spread, error) {
+func (p *problem) analyzeClasses() (spread, error) {
 	target, _ := p.rows.Table.Target()
 	shares, err := p.rows.Pass(len(target.Categories)).Run(func(t *matrix.Thread, block int) {
 		b := &p.rows.Blocks[block]

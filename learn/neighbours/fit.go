@@ -1,9 +1,9 @@
-// Package neighbours finds the rows of a table that are nearest to a vector, by a hierarchical navigable
-// small world (HNSW; Malkov and Yashunin, 2018).
+// Package neighbours builds an approximate nearest-neighbor index over the rows of a table, using a hierarchical
+// navigable small world graph (HNSW; Malkov and Yashunin, 2018). Start with [Fit].
 //
-// Every rank holds all vectors and the whole graph. A step inserts a batch, whose searches and pruning
-// the ranks divide, as ParlayANN's threads do (Manohar and others, 2024). The graph is the same bits
-// on any number of ranks.
+// Every rank holds all vectors and the whole graph. Each step inserts a batch of rows, and the ranks divide its
+// searches and pruning as ParlayANN's threads do (Manohar et al., 2024). The graph is bit-identical on any number
+// of ranks.
 package neighbours
 
 import (
@@ -18,7 +18,8 @@ import (
 	"github.com/gorun-ml/gorun/worker"
 )
 
-// Fit links the rows of t, whose columns must be numbers without missing values. It is collective.
+// Fit builds an index over the rows of t, whose columns must be numeric and have no missing values. It is
+// collective.
 func Fit(s *worker.Session, t *table.Table, o Options) (*Model, error) {
 	if err := o.Check(); err != nil {
 		return nil, worker.BadInput(err)
@@ -59,7 +60,7 @@ func Fit(s *worker.Session, t *table.Table, o Options) (*Model, error) {
 	if err != nil {
 		return nil, worker.BadInput(err)
 	}
-	lost := func() error { return s.AllSum() } // a sum of nothing waits for nobody, but notices the generation's end
+	lost := func() error { return s.AllSum() } // an empty sum does not block, but fails once the generation has ended
 	share := hnsw.Share{Rank: s.Rank(), Size: s.Size(), Threads: runtime.GOMAXPROCS(0), Err: lost}
 	if err := build(s, name, m.index.Graph, m.index.Graph.Builder(o.BuildEffort, share)); err != nil {
 		return nil, err
@@ -70,7 +71,7 @@ func Fit(s *worker.Session, t *table.Table, o Options) (*Model, error) {
 	return m, nil
 }
 
-// build inserts the batches that are left, one a step. The state is the graph's own memory.
+// build inserts the remaining batches, one per step. The session stores the graph's memory directly as its state.
 func build(s *worker.Session, name string, g *hnsw.Graph, b *hnsw.Builder) error {
 	for g.Inserted() < g.Nodes() {
 		links, err := b.Search()
@@ -95,7 +96,7 @@ func build(s *worker.Session, name string, g *hnsw.Graph, b *hnsw.Builder) error
 	return nil
 }
 
-// recall estimates the fraction of the true neighbours that answers have. It is collective.
+// recall estimates the fraction of the true nearest neighbors that searches return. It is collective.
 func recall(s *worker.Session, x *nearest.Index, share hnsw.Share) (float64, error) {
 	found, all, err := x.Graph.Recall(x.K, x.Effort, share)
 	if err != nil {

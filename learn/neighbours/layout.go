@@ -14,17 +14,17 @@ import (
 	"github.com/gorun-ml/gorun/worker"
 )
 
-// layout says which columns of a table are the vector, and which names the rows.
+// layout records which columns of a table form the vector and which holds the row IDs.
 type layout struct {
 	columns []table.Column // of the vector
 	id      *table.Column  // nil for none
-	idAt    int            // among the table's columns; their number where it is none of them
+	idAt    int            // index of the ID column, or the number of columns if it is not a feature
 }
 
-// mostBytes is what an ONNX file holds, less some room for its nodes.
+// mostBytes is the maximum size of an ONNX file, minus some space for the nodes.
 const mostBytes = 1<<31 - 1<<16
 
-// newLayout refuses what the description of a table shows to be unfit.
+// newLayout returns the layout of t, or an error if its schema or size is unsuitable.
 func newLayout(t *table.Table, o Options) (*layout, error) {
 	all := t.Columns()
 	l := &layout{columns: all, idAt: len(all)}
@@ -34,25 +34,25 @@ func newLayout(t *table.Table, o Options) (*layout, error) {
 		} else if target, ok := t.Target(); ok && target.Name == o.ID {
 			l.id = &target
 		} else {
-			return nil, fmt.Errorf("the table has no column %q to take ids from: name one that it has, and read texts as categories", o.ID)
+			return nil, fmt.Errorf("the table has no column %q to take ids from: name an existing column, and read strings as categories", o.ID)
 		}
 	}
 	if len(l.columns) == 0 {
-		return nil, errors.New("the table has no column but the ids: add the numbers of the vectors")
+		return nil, errors.New("the table has no column but the ids: add numeric columns for the vectors")
 	}
 	for _, c := range l.columns {
 		if c.Categories != nil {
-			return nil, fmt.Errorf("column %q has categories, and a vector is numbers: ignore the column, or take ids from it", c.Name)
+			return nil, fmt.Errorf("column %q has categories, but vectors must be numeric: ignore the column, or take ids from it", c.Name)
 		}
 	}
 	if bytes := l.bytes(t.Rows(), o.Links); bytes > mostBytes {
-		return nil, fmt.Errorf("%d rows of %d numbers make a model of %.1f GiB, and ONNX holds 2 GiB: divide the rows, or shorten them by PCA",
+		return nil, fmt.Errorf("%d rows of %d numbers make a model of %.1f GiB, and ONNX holds 2 GiB: use fewer rows, or reduce them by PCA",
 			t.Rows(), len(l.columns), float64(bytes)/(1<<30))
 	}
 	return l, nil
 }
 
-// bytes is the size of the model. Categories count as if all were equally frequent.
+// bytes estimates the size of the model, assuming that all ID categories are equally frequent.
 func (l *layout) bytes(rows, links int) int64 {
 	row := int64(4 * (len(l.columns) + 1))
 	if l.id != nil {
@@ -99,7 +99,7 @@ func (l *layout) gather(s *worker.Session, t *table.Table) (numbers, ids []float
 	return numbers, ids, allGather(s, ids, rows, 1)
 }
 
-// cellsOf is row i of a block. It puts a sparse one into room.
+// cellsOf returns row i of a block. A sparse row is expanded into room.
 func cellsOf(b table.Block, i int, room []float32) []float32 {
 	if b.Starts == nil {
 		return b.Dense[i*len(room):][:len(room)]
@@ -111,7 +111,7 @@ func cellsOf(b table.Block, i int, room []float32) []float32 {
 	return room
 }
 
-// allGather completes x, of which each rank has so many rows, in the order of the ranks.
+// allGather fills in x on all ranks. Rank r contributes rows[r] rows, in rank order.
 func allGather(s *worker.Session, x []float32, rows []int64, width int) error {
 	counts, from := make([]int, len(rows)), 0
 	for rank, n := range rows {
@@ -123,7 +123,8 @@ func allGather(s *worker.Session, x []float32, rows []int64, width int) error {
 	return s.Comm().AllGatherV(kernels.Of(x), counts, kernels.Of(x[from:][:counts[s.Rank()]]))
 }
 
-// prepare makes the vectors ready for their metric, or names the first that has no distances.
+// prepare preprocesses the vectors for their metric. It returns an error for the first row whose distances are
+// undefined.
 func (l *layout) prepare(v *hnsw.Vectors) error {
 	for row := range v.Rows() {
 		err := v.Metric.Prepare(v.Row(row))
@@ -138,7 +139,7 @@ func (l *layout) prepare(v *hnsw.Vectors) error {
 	return nil
 }
 
-// name gives an index the ids that these cells stand for.
+// name sets the row IDs of x from the cells of the ID column.
 func (l *layout) name(x *nearest.Index, cells []float32) error {
 	if l.id == nil {
 		return nil
@@ -158,7 +159,7 @@ func (l *layout) name(x *nearest.Index, cells []float32) error {
 	return nil
 }
 
-// sample copies rows from all over the vectors, for the bundle's baseline.
+// sample copies rows spread across all vectors, for the bundle's drift baseline.
 func sample(v *hnsw.Vectors) (numbers []float32) {
 	n := min(v.Rows(), 1000, max(1<<18/v.Width, 1))
 	for i := range n {

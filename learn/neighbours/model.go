@@ -9,47 +9,48 @@ import (
 	"github.com/gorun-ml/gorun/serving/onnx"
 )
 
-// Model is the vectors of a table, and the graph that links them. It is safe for concurrent use.
+// A Model is an HNSW index: a table's vectors and the graph that links them. It is safe for concurrent use.
 type Model struct {
 	index  nearest.Index
 	recall float64
 
-	// Of the table:
+	// Properties of the training table.
 	columns []table.Column // of the vectors
 	sparse  bool
 	data    string    // its ID
-	sample  []float32 // some vectors, as they were given
+	sample  []float32 // sample of the vectors, before preprocessing
 }
 
-// Metrics has "recall": the fraction of the true neighbours that answers have. It is estimated with
-// 100 of the table's rows, each searched for as if it weren't there.
+// Metrics returns "recall", the fraction of the true nearest neighbors that searches return. It is a leave-one-out
+// estimate from 100 rows of the table.
 func (m *Model) Metrics() map[string]float64 { return map[string]float64{"recall": m.recall} }
 
-// ONNX is the exact search, with the outputs "neighbours" and "distances", and the graph as a further
-// tensor. It shares m's memory.
+// ONNX returns a graph that performs exact search, with the outputs "neighbours" and "distances". The HNSW graph is
+// included as an extra tensor. The result shares memory with m.
 func (m *Model) ONNX() (*onnx.Model, error) { return m.index.ONNX(), nil }
 
-// Neighbour is a row that a search has found.
+// A Neighbour is one search result.
 type Neighbour struct {
-	Row      int // its number in the table, from 0
+	Row      int // zero-based row number in the table
 	Distance float32
 }
 
-// Searcher answers queries, and allocates nothing once it has warmed up. One goroutine uses it.
+// A Searcher runs queries against a Model. It does not allocate after warm-up. It is not safe for concurrent use.
 type Searcher struct {
-	// K and Effort begin as the options' K and SearchEffort, and may change between searches.
+	// K and Effort are initialized from Options.K and Options.SearchEffort, and may be changed between searches.
 	K, Effort int
 
 	searcher *hnsw.Searcher
 	found    []Neighbour
 }
 
-// Searcher makes a searcher, which takes two bytes a row.
+// Searcher returns a new Searcher, which uses two bytes per indexed row.
 func (m *Model) Searcher() *Searcher {
 	return &Searcher{K: m.index.K, Effort: m.index.Effort, searcher: m.index.Graph.Searcher()}
 }
 
-// Search finds K rows near a query, the nearest first. The result is valid until the next call.
+// Search returns the K approximate nearest neighbors of query, nearest first. The result is valid until the next
+// call.
 func (s *Searcher) Search(query []float32) ([]Neighbour, error) {
 	found, err := s.searcher.Search(query, s.K, s.Effort)
 	if err != nil {

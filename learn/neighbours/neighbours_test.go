@@ -142,7 +142,7 @@ func TestBadInput(t *testing.T) {
 		table.Memory
 		Options
 	}{
-		`there is no metric "L1"`:            {fine, Options{Metric: "L1"}},
+		`unknown metric "L1"`:                {fine, Options{Metric: "L1"}},
 		"links is 1: want 2 to 256":          {fine, Options{Links: 1}},
 		"k is -1":                            {fine, Options{K: -1}},
 		"build effort is 10001":              {fine, Options{BuildEffort: 10001}},

@@ -8,36 +8,37 @@ import (
 	"github.com/gorun-ml/gorun/internal/nearest"
 )
 
-// The metrics, with the distances that answers give.
+// The distance metrics.
 const (
-	L2     = string(hnsw.L2)     // Euclid's
-	Cosine = string(hnsw.Cosine) // 1 − the cosine; 1 between a vector of zeros and any other
+	L2     = string(hnsw.L2)     // Euclidean distance
+	Cosine = string(hnsw.Cosine) // 1 − cosine similarity; 1 between a zero vector and any other
 	Dot    = string(hnsw.Dot)    // −x·y
 )
 
-// Options say how a graph is built and searched. The zero value works.
+// Options configures how the graph is built and searched. The zero value is valid.
 type Options struct {
 	Metric string // L2 (the default), Cosine or Dot
-	// Links is the paper's M: how many a row has in each layer, and twice as many in the lowest; 16.
+	// Links is HNSW's M, the number of links per row in each layer (default 16). The bottom layer has twice as
+	// many.
 	Links int
-	// BuildEffort is how many candidates the search for a row's links keeps (efConstruction); 100.
+	// BuildEffort is HNSW's efConstruction, the size of the candidate list when a row is inserted (default 100).
 	BuildEffort int
-	// SearchEffort is how many candidates the search for an answer keeps (ef); 50. K is the least.
+	// SearchEffort is HNSW's ef, the size of the candidate list for a query (default 50). At least K is used.
 	SearchEffort int
-	// K is how many neighbours an answer has, or all rows if there are fewer; 10.
+	// K is the number of neighbors that a query returns (default 10), limited to the number of rows.
 	K int
-	// ID is a column, or the target, whose values name the rows in answers. It is no part of the
-	// vectors. Without it, answers have the rows' numbers, from 0.
-	// A column of texts must be the Naming of the table's options, or it is left out.
+	// ID names the column, or the target, whose values identify rows in results. It is not part of the vectors.
+	// Without it, results contain zero-based row numbers. A string column must also be set as table.Options.Naming,
+	// or the table drops it.
 	ID   string
-	Seed uint64 // of the order in which rows are inserted
+	Seed uint64 // seeds the insertion order
 }
 
-// Check says what is wrong with the options, if anything is.
+// Check returns an error if the options are invalid.
 func (o Options) Check() error {
 	o = o.filled()
 	if !hnsw.Metric(o.Metric).Known() {
-		return fmt.Errorf("there is no metric %q: want l2, cosine or dot", o.Metric)
+		return fmt.Errorf("unknown metric %q: want l2, cosine or dot", o.Metric)
 	}
 	for _, n := range []struct {
 		name            string
@@ -55,7 +56,7 @@ func (o Options) Check() error {
 	return nil
 }
 
-// filled has the defaults in place of zeros.
+// filled returns the options with defaults in place of zero values.
 func (o Options) filled() Options {
 	o.Metric, o.Links, o.K = cmp.Or(o.Metric, L2), cmp.Or(o.Links, 16), cmp.Or(o.K, 10)
 	o.BuildEffort, o.SearchEffort = cmp.Or(o.BuildEffort, 100), cmp.Or(o.SearchEffort, 50)

@@ -7,8 +7,8 @@ import (
 	"github.com/gorun-ml/gorun/worker"
 )
 
-// Save adds a version to the bundle dir, or makes one. The bundle takes the vectors' columns by their
-// names. Rank 0 writes, and a later generation that comes here again adds no second version.
+// Save adds a version to the bundle dir, creating the bundle if necessary. The bundle accepts the vector columns by
+// name. Only rank 0 writes. If a later generation calls Save again, no second version is added.
 func Save(s *worker.Session, dir string, m *Model) error {
 	if s.Rank() != 0 {
 		return nil

@@ -7,22 +7,22 @@ import (
 	"github.com/gorun-ml/gorun/worker"
 )
 
-// BinnedBlock is a block with the bin of each of its values.
+// A BinnedBlock is a Block with the bin of each of its values.
 type BinnedBlock struct {
 	Block
-	// Bins of a dense block lie column after column: row i has Bins[c*Rows+i]. Those of a sparse block
-	// lie as its Values do, and a value that is absent is in Bin(c, 0).
+	// Bins is column-major for a dense block: the bin of row i, column c is Bins[c*Rows+i]. For a sparse block it
+	// is parallel to Values, and a value that is not stored is in Bin(c, 0).
 	Bins []uint8
 }
 
-// Binned is the blocks of Share with their bins, which are cached as those are. b is of a table with the
-// same columns. Binned is collective.
+// Binned returns the blocks of Share together with their bins, which are cached in the same way. b must come from a
+// table with the same columns. Binned is collective.
 func (t *Table) Binned(s *worker.Session, b *Bins) ([]BinnedBlock, error) {
 	return t.Arranged(s, b, "", func(in BinnedBlock) []uint8 { return in.Bins })
 }
 
-// Arranged is Binned for a learner with a layout of its own: Bins are what arrange makes of a block.
-// It may be called concurrently, and name must tell it from every other function.
+// Arranged is like Binned, for a learner that needs a custom layout: each block's Bins is the result of arrange.
+// arrange may be called concurrently. name is a cache key and must uniquely identify the function.
 func (t *Table) Arranged(s *worker.Session, b *Bins, name string, arrange func(BinnedBlock) []uint8) ([]BinnedBlock, error) {
 	searches := sync.OnceValue(b.searches)
 	made := t.made(t.id+"-"+digest(name, checksumOf(b.encode())), 1, func(in Block, _ int) ([][]byte, error) {
@@ -59,8 +59,8 @@ func (t *Table) Arranged(s *worker.Session, b *Bins, name string, arrange func(B
 	})
 }
 
-// Folder is where a learner may keep files about the table, for all ranks of this host, until the job
-// ends. It is empty for a table in memory.
+// Folder returns a directory in which a learner may store files about the table. It is shared by all ranks on this
+// host and lasts until the job ends. Folder returns "" for an in-memory table.
 func (t *Table) Folder() string {
 	if t.cache == nil {
 		return ""
@@ -68,7 +68,7 @@ func (t *Table) Folder() string {
 	return t.cache.dir
 }
 
-// search is the keys of a column's edges, filled up for a binary search without branches.
+// search holds the keys of a column's bin edges, padded for a branchless binary search.
 type search [256]int32
 
 func (b *Bins) searches() []search {
@@ -84,7 +84,7 @@ func (b *Bins) searches() []search {
 	return all
 }
 
-// bin finds the bins of values that lie so far apart.
+// bin writes the bins of every stride-th element of values.
 func (e *search) bin(to []uint8, values []float32, stride int, none uint8) {
 	for i := range to {
 		v := values[i*stride]

@@ -10,18 +10,19 @@ import (
 	"github.com/gorun-ml/gorun/worker"
 )
 
-// Bins divide the values of each column. Column c has Counts[c] bins for values, from 1 to 255, and then
-// one for missing values, whose number is Counts[c].
+// Bins maps the values of each column to histogram bins. Column c has Counts[c] bins for values, between 1 and 255,
+// plus the bin with index Counts[c] for missing values.
 type Bins struct {
 	Counts []int
-	// Edges ascend to +Inf: a number v is in the first bin b with v <= Edges[c][b]. Nil for categories.
+	// Edges holds the ascending upper edges of each numeric column, ending with +Inf. A value v is in the first bin
+	// b with v <= Edges[c][b]. Edges[c] is nil for a categorical column.
 	Edges [][]float32
-	// Categories has the bin of each category, the most frequent one first. Where there are too
-	// many, the rarest share the last bin. Nil for numbers.
+	// Categories holds the bin of each category. Bins are numbered by decreasing frequency, and if there are too
+	// many categories, the rarest share the last bin. Categories[c] is nil for a numeric column.
 	Categories [][]uint8
 }
 
-// Bin is the bin of a value of column c.
+// Bin returns the bin of value v in column c.
 func (b *Bins) Bin(c int, v float32) uint8 {
 	if missing(v) {
 		return uint8(b.Counts[c])
@@ -41,10 +42,10 @@ func (b *Bins) Bin(c int, v float32) uint8 {
 	return uint8(from)
 }
 
-// Bins finds at most so many bins for each column, from 2 to 256, of which one is for missing values.
-// Few different values get a bin each, as do frequent ones; the other bins have about equally many rows.
-// Of a dense table it counts about a million rows at most, chosen by their numbers. Bins is collective,
-// and a step the first time.
+// Bins computes up to most bins per column, including one for missing values. most must be between 2 and 256. If a
+// column has few distinct values, each gets a bin. Otherwise frequent values do, and the remaining bins hold about
+// equal numbers of rows. For a dense table, Bins samples at most about a million rows, chosen by row number. It is
+// collective, and the first call is a session step.
 func (t *Table) Bins(s *worker.Session, most int) (*Bins, error) {
 	if most < 2 || most > 256 {
 		return nil, worker.BadInput(fmt.Errorf("%d bins: use 2 to 256", most))
@@ -83,7 +84,7 @@ func newBins(columns int) *Bins {
 	return &Bins{Counts: make([]int, columns), Edges: make([][]float32, columns), Categories: make([][]uint8, columns)}
 }
 
-// even is how many rows a bin should have, once each cell with at least as many has one of its own.
+// even returns the target rows per bin, after each cell with at least that many rows gets a separate bin.
 func even(cells []cell, bins int) float64 {
 	size := math.Inf(1)
 	for {
@@ -109,7 +110,7 @@ func edges(cells []cell, bins int) []float32 {
 		size = even(cells, bins)
 	}
 	heavy := func(i int) bool { return float64(cells[i].n) >= size }
-	var rest, open int64 // rows of light cells: that are in no bin yet, and in the bin at hand
+	var rest, open int64 // rows of light cells: not yet in a closed bin, and in the current bin
 	heavies := 0
 	for i, c := range cells {
 		if heavy(i) {
@@ -130,7 +131,7 @@ func edges(cells []cell, bins int) []float32 {
 			if heavy(i + 1) {
 				full = 2*float64(open) >= want || left > 2*heavies
 			}
-			if !full || left < 1 || left == 1 && open < rest { // the last of these bins waits for the last light cell
+			if !full || left < 1 || left == 1 && open < rest { // the last such bin stays open until the last light cell
 				continue
 			}
 			left--
@@ -145,7 +146,7 @@ func edges(cells []cell, bins int) []float32 {
 	return append(out, float32(math.Inf(1)))
 }
 
-// byFrequency is the bin of each category, and the number of bins. It sorts cells.
+// byFrequency returns the bin of each category and the number of bins. It sorts cells.
 func byFrequency(cells []cell, categories, bins int) ([]uint8, int) {
 	slices.SortStableFunc(cells, func(a, b cell) int { return cmp.Compare(b.n, a.n) })
 	count := min(bins, categories, len(cells)+1)
@@ -175,7 +176,7 @@ func decodeBins(in []byte, columns []Column) (*Bins, error) {
 			n = 4 * int(in[0])
 		}
 		if len(in) <= n {
-			return nil, fmt.Errorf("the bins that were kept end before column %q: start without --resume", column.Name)
+			return nil, fmt.Errorf("the stored bins end before column %q: start without --resume", column.Name)
 		}
 		b.Counts[c] = int(in[0])
 		if column.Categories != nil {

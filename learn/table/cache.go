@@ -20,12 +20,12 @@ import (
 	"github.com/gorun-ml/gorun/worker/data/mapped"
 )
 
-// cache is the parts of tables that the ranks of one job have made on this host. A part is a file:
+// cache stores the table parts that the ranks of one job have built on this host. Each part is a file:
 //
 //	arrays, each padded to 64 bytes │ their lengths, 8 bytes each │ their number, 8 bytes
 //
-// It appears whole, and never changes. The last rank to end removes the folder. If that rank is killed,
-// the next job on the host does.
+// A part is created atomically and never changes. The last rank to exit removes the directory. If that rank is
+// killed, the next job on the host removes it.
 type cache struct {
 	dir     string
 	release func()
@@ -35,14 +35,14 @@ type cache struct {
 	mapped []*mapped.File
 }
 
-// cacheOf is the cache of a session's process.
+// cacheOf returns the cache of the session's process.
 func cacheOf(s *worker.Session) (*cache, error) {
 	held, err := s.Hold("tables", func() (io.Closer, error) {
 		job := s.Provenance()
 		return openCache(job["job"] + job["run"])
 	})
 	if err != nil {
-		return nil, fmt.Errorf("the cache of tables: %w: set XDG_CACHE_HOME to a folder on a disk that you may write to", err)
+		return nil, fmt.Errorf("the cache of tables: %w: set XDG_CACHE_HOME to a writable directory on a disk", err)
 	}
 	return held.(*cache), nil
 }
@@ -52,7 +52,7 @@ func openCache(job string) (*cache, error) {
 	if err != nil {
 		return nil, err
 	}
-	// Hosts may share a home, and not its locks.
+	// Hosts may share a home directory without sharing its file locks.
 	host, _ := os.Hostname()
 	prefix := digest(host)[:8] + "-"
 	c := &cache{dir: filepath.Join(root, prefix+digest(job)), arrays: map[string][][]byte{}}
@@ -82,8 +82,8 @@ func (c *cache) path(id string, part int) string {
 	return filepath.Join(c.dir, id+"."+strconv.Itoa(part))
 }
 
-// get is the arrays of a table's part, which fill makes unless this host has them.
-func (c *cache) get(id string, part int, fill func(*draft) error) ([][]byte, error) {
+// get returns the arrays of a table's part. It calls fill to build the part if this host has not cached it.
+func (c *cache) get(id string, part int, fill func(*tempPart) error) ([][]byte, error) {
 	path := c.path(id, part)
 	c.mu.Lock()
 	arrays, ok := c.arrays[path]
@@ -105,7 +105,7 @@ func (c *cache) get(id string, part int, fill func(*draft) error) ([][]byte, err
 		return nil, c.failed(err)
 	}
 	whole := f.Bytes
-	if len(whole) < 64<<10 { // a process has only so many mappings, and a table may be many small files
+	if len(whole) < 64<<10 { // mappings per process are limited, and a table may consist of many small files
 		whole = slices.Clone(whole)
 		f.Close()
 	}
@@ -119,7 +119,7 @@ func (c *cache) get(id string, part int, fill func(*draft) error) ([][]byte, err
 	return arrays, nil
 }
 
-// forget has the parts of a table no longer count as this process's memory.
+// forget releases the mapped pages of a table's parts, so that they don't count toward this process's memory.
 func (c *cache) forget(id string) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -131,10 +131,10 @@ func (c *cache) forget(id string) {
 }
 
 func (c *cache) failed(err error) error {
-	return fmt.Errorf("the cache of tables in %s: %w: make room there, or set XDG_CACHE_HOME to a folder on another disk", c.dir, cause(err))
+	return fmt.Errorf("the cache of tables in %s: %w: free up space, or set XDG_CACHE_HOME to a directory on another disk", c.dir, cause(err))
 }
 
-// cause is an error without the path and the system call.
+// cause strips the path and system call from err.
 func cause(err error) error {
 	if p, ok := errors.AsType[*fs.PathError](err); ok {
 		return p.Err
@@ -142,8 +142,8 @@ func cause(err error) error {
 	return err
 }
 
-// draft is a part that only its writer knows of.
-type draft struct {
+// tempPart is a part in a temporary file, not yet visible to other ranks.
+type tempPart struct {
 	path    string
 	lengths []int
 	to      *bufio.Writer // keeps its first error
@@ -151,13 +151,13 @@ type draft struct {
 
 func padded(n int) int { return (n + 63) &^ 63 }
 
-// write makes a draft. It leaves nothing behind if it fails.
-func (c *cache) write(fill func(*draft) error) (*draft, error) {
+// write creates a tempPart. It leaves no file behind on failure.
+func (c *cache) write(fill func(*tempPart) error) (*tempPart, error) {
 	f, err := os.CreateTemp(c.dir, "draft")
 	if err != nil {
 		return nil, c.failed(err)
 	}
-	d := &draft{path: f.Name(), to: bufio.NewWriterSize(f, 64<<10)}
+	d := &tempPart{path: f.Name(), to: bufio.NewWriterSize(f, 64<<10)}
 	err = fill(d)
 	for _, n := range append(d.lengths, len(d.lengths)) {
 		d.to.Write(binary.LittleEndian.AppendUint64(d.to.AvailableBuffer(), uint64(n)))
@@ -173,8 +173,8 @@ func (c *cache) write(fill func(*draft) error) (*draft, error) {
 	return d, nil
 }
 
-// add appends arrays, whose memory is free again when it returns.
-func (d *draft) add(arrays [][]byte) {
+// add appends arrays. It does not retain them.
+func (d *tempPart) add(arrays [][]byte) {
 	var zeros [64]byte
 	for _, a := range arrays {
 		d.lengths = append(d.lengths, len(a))
@@ -183,8 +183,8 @@ func (d *draft) add(arrays [][]byte) {
 	}
 }
 
-// revise has f change the blocks of a draft in place. It gets only the slices that which has too.
-func (d *draft) revise(which Block, f func(Block)) error {
+// revise calls f to modify each block of d in place. f receives only the slices that are non-empty in which.
+func (d *tempPart) revise(which Block, f func(Block)) error {
 	file, err := os.OpenFile(d.path, os.O_RDWR, 0)
 	if err != nil {
 		return err
@@ -209,7 +209,7 @@ func (d *draft) revise(which Block, f func(Block)) error {
 	return cmp.Or(err, file.Close())
 }
 
-// unpack views the arrays of a part's file.
+// unpack returns the arrays of a part's file without copying.
 func unpack(file []byte) (arrays [][]byte, ok bool) {
 	if len(file) < 8 {
 		return nil, false

@@ -16,5 +16,5 @@ func TestAFullCacheIsNamed(t *testing.T) {
 		t.Fatal(err)
 	}
 	defer syscall.Setrlimit(syscall.RLIMIT_FSIZE, &was)
-	refused(t, "file too large: make room there, or set XDG_CACHE_HOME", opening(Options{}, path))
+	refused(t, "file too large: free up space, or set XDG_CACHE_HOME", opening(Options{}, path))
 }

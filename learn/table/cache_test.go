@@ -20,7 +20,7 @@ func TestTheNextJobSweepsAfterAKill(t *testing.T) {
 	t.Setenv("XDG_CACHE_HOME", t.TempDir())
 	killed, running := cacheFor(t, "killed"), cacheFor(t, "running")
 	defer running.Close()
-	if _, err := killed.write(func(*draft) error { return nil }); err != nil {
+	if _, err := killed.write(func(*tempPart) error { return nil }); err != nil {
 		t.Fatal(err)
 	}
 	killed.release() // as the kernel does
@@ -46,7 +46,7 @@ func FuzzCacheFile(f *testing.F) {
 	f.Fuzz(func(t *testing.T, content []byte) {
 		unpack(content)
 		want := bytes.Split(content, []byte{1})
-		d, err := (&cache{dir: t.TempDir()}).write(func(d *draft) error { d.add(want); return nil })
+		d, err := (&cache{dir: t.TempDir()}).write(func(d *tempPart) error { d.add(want); return nil })
 		if err != nil {
 			t.Fatal(err)
 		}

@@ -6,7 +6,7 @@ import (
 	"github.com/gorun-ml/gorun/internal/text"
 )
 
-// category is the code of a text in field k.
+// category returns the category code of a cell in field k.
 func (sc *scanner) category(k int, cell string) float32 {
 	f, t := &sc.Fields[k], &sc.tallies[k]
 	if code, ok := f.codes[cell]; ok {
@@ -35,13 +35,13 @@ func (sc *scanner) category(k int, cell string) float32 {
 	return float32(code)
 }
 
-// The codes of texts that are no category.
+// Codes for strings that are not categories.
 const (
 	none    = -1
 	unknown = -2
 )
 
-// meet finds the code of a spelling that the thread doesn't know yet.
+// meet returns the code for a spelling that this thread has not seen before.
 func (sc *scanner) meet(k int, cell string) int32 {
 	f, t := &sc.Fields[k], &sc.tallies[k]
 	if f.known != nil {
@@ -66,7 +66,7 @@ func (sc *scanner) meet(k int, cell string) int32 {
 	if target {
 		name = className(name)
 	}
-	// NA may be Namibia, but a class of that name is more often a gap.
+	// NA may be Namibia, but in a target it more often means a missing value.
 	if text.Null(name) || target && !f.named && (name == "NA" || name == "N/A" || name == "?" || strings.EqualFold(name, "null")) ||
 		(f.trial == trying || f.padded) && kind == text.None {
 		return none
@@ -88,7 +88,7 @@ func (sc *scanner) meet(k int, cell string) int32 {
 	return t.codes[name]
 }
 
-// className is one name for True and TRUE, and for 1, +1 and 1.0.
+// className normalizes a class name, so that True equals TRUE, and 1 equals +1 and 1.0.
 func className(name string) string {
 	canonical := text.Canonical(name)
 	_, signs, number := text.Float(name)

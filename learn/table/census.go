@@ -15,7 +15,7 @@ import (
 	"github.com/gorun-ml/gorun/worker"
 )
 
-// span is what is known of some bytes of a file without parsing them.
+// span summarizes a byte range of a file without parsing it.
 type span [6]int64
 
 const (
@@ -29,7 +29,7 @@ const (
 
 func (s span) lines() int64 { return s[spanEvenEnds] + s[spanOddEnds] }
 
-// countLines is a span with its line feeds and quotes.
+// countLines returns a span with the line feed and quote counts of b.
 func countLines(b []byte) (s span) {
 	if bytes.IndexByte(b, '"') < 0 {
 		s[spanEvenEnds] = int64(bytes.Count(b, []byte("\n")))
@@ -44,7 +44,7 @@ func countLines(b []byte) (s span) {
 	return s
 }
 
-// spanOf counts some bytes, at whose ends a character may be cut.
+// spanOf summarizes b, which may start or end in the middle of a UTF-8 character.
 func spanOf(b []byte, first, last bool) span {
 	s := countLines(b)
 	s[spanSum], s[spanLength] = int64(checksumOf(b)), int64(len(b))
@@ -60,13 +60,13 @@ func spanOf(b []byte, first, last bool) span {
 	return s
 }
 
-// census is the spans of all files.
+// census holds the spans of all files.
 type census struct {
 	length int64 // of a span
 	spans  [][]span
 }
 
-// sums are digests of the files' content.
+// sums returns a digest of each file's content.
 func (c *census) sums() (sums []string) {
 	for _, spans := range c.spans {
 		sums = append(sums, digest(spans))
@@ -74,8 +74,8 @@ func (c *census) sums() (sums []string) {
 	return sums
 }
 
-// takeCensus has each host read all files, at the speed of its memory, and refuses those that differ between
-// hosts. The ranks of a host share the work. It is collective.
+// takeCensus checksums all files on every host, at memory speed, and returns an error if they differ between hosts.
+// The ranks on a host share the work. It is collective.
 func takeCensus(s *worker.Session, files []*file, o *Options) (*census, error) {
 	fewest, most := []int64{int64(len(files))}, []int64{int64(len(files))}
 	if err := extremes(s, kernels.Of(fewest), kernels.Of(most)); err != nil {
@@ -135,7 +135,7 @@ func takeCensus(s *worker.Session, files []*file, o *Options) (*census, error) {
 	return c, nil
 }
 
-// stampOf tells one host's files from other ones, and from what they were before a change.
+// stampOf returns a digest that identifies this host's copies of the files and changes when they are modified.
 func stampOf(files []*file) string {
 	host, _ := os.Hostname()
 	stamps := []string{host}
@@ -165,7 +165,8 @@ func hostPortion(s *worker.Session, files []*file, n int) (first, end int, err e
 	return first, end, nil
 }
 
-// difference names the first place in a span where a rank's file is not as that of rank 0. It is collective.
+// difference returns an error that locates the first byte in a span where a rank's file differs from rank 0's. It
+// is collective.
 func difference(s *worker.Session, f *file, at, length int64, o *Options) error {
 	host, _ := os.Hostname()
 	mine, failed := f.read(nil, at, length)
@@ -186,7 +187,7 @@ func difference(s *worker.Session, f *file, at, length int64, o *Options) error 
 		for same < min(len(mine), len(theirs)) && mine[same] == theirs[same] {
 			same++
 		}
-		return f.fail(fmt.Errorf("differs between hosts: %s on %s (rank %d) is not as on %s (rank 0): give all hosts the same file",
+		return f.fail(fmt.Errorf("differs between hosts: %s on %s (rank %d) does not match %s (rank 0): give all hosts the same file",
 			f.placeOf(at+int64(same), o), host, s.Rank(), other))
 	}); err != nil {
 		return err
@@ -194,7 +195,7 @@ func difference(s *worker.Session, f *file, at, length int64, o *Options) error 
 	return worker.BadInput(f.fail(errChanged))
 }
 
-// placeOf names the line and column of a byte, as far as the file has any.
+// placeOf describes a byte offset by line and column, if the format has them.
 func (f *file) placeOf(at int64, o *Options) string {
 	byByte := fmt.Sprintf("byte %d", at)
 	if plain, _ := f.isPlain(nil, o); !plain || f.describe(o) != nil || !f.format.text() {
@@ -227,7 +228,7 @@ func (f *file) placeOf(at int64, o *Options) string {
 	return fmt.Sprintf("line %d", line)
 }
 
-// title is what progress and notes call the files.
+// title returns the name of the files for use in progress lines and notes.
 func title(files []*file) string {
 	name := files[0].name[strings.LastIndexByte(files[0].name, '/')+1:]
 	if len(files) > 1 {

@@ -9,10 +9,10 @@ import (
 	"github.com/gorun-ml/gorun/worker/data"
 )
 
-// classes gives the target in field k its classes. Booleans in any case are one class, and so are 1 and 1.0
-// from different files. Any other value that files spell differently is refused, unless --categories names the
-// target. Spellings that occur together in a file are meant to stay apart.
-func (v *verdict) classes(k int, f *field) error {
+// classes determines the classes of the target in field k. Booleans that differ in case are merged, as are 1 and
+// 1.0 from different files. Any other value that the files spell differently is an error, unless --categories names
+// the target. Spellings that occur in the same file are assumed to be distinct classes.
+func (v *validator) classes(k int, f *field) error {
 	t := &v.seen.tallies[k]
 	apart := func(a, b string) bool {
 		return !f.named && t.Files[a] != nil && t.Files[b] != nil && new(big.Int).And(t.Files[a], t.Files[b]).Sign() == 0
@@ -33,7 +33,8 @@ func (v *verdict) classes(k int, f *field) error {
 	f.know(names)
 	differ := func(a, b string) error {
 		file := func(name string) string { return v.files[t.Files[name].TrailingZeroBits()].name }
-		return fmt.Errorf("column %q, the target, has %q in %s and %q in %s, which would be two classes for one value: write it the same way in all files, or name the column in --categories to keep them apart",
+		return fmt.Errorf("column %q, the target, has %q in %s and %q in %s, which would be two classes for one value: "+
+			"write it the same way in all files, or name the column in --categories to keep them apart",
 			f.Name, short(a), file(a), short(b), file(b))
 	}
 	for _, name := range merged {

@@ -9,8 +9,8 @@ import (
 type csvRows struct {
 	piece  piece
 	rows   *tablefile.Records
-	places []int // of the fields in a record
-	group  int   // place of its column
+	places []int // index of each field in a record
+	group  int   // index of the group column
 	record []string
 }
 

@@ -10,8 +10,8 @@ import (
 	"github.com/gorun-ml/gorun/internal/text"
 )
 
-// readFormats reads the formats in a Parquet file's metadata. The rows that a server keeps are plain values,
-// and the formats say how its clients write them.
+// readFormats reads the column formats from a Parquet file's metadata. A server's prediction log stores parsed
+// values, and the formats record how its clients wrote them.
 func (f *file) readFormats() (err error) {
 	if f.formats, err = f.head.Declared(); err != nil || len(f.formats) == 0 {
 		return err
@@ -32,8 +32,8 @@ func (f *file) readFormats() (err error) {
 	return nil
 }
 
-// declarations returns the kind and the spelling that typed files give their columns, by name. Where
-// spellings differ, the last file wins, which among kept rows is the newest.
+// declarations returns the kind and spelling that typed files declare for each column, by name. If spellings
+// differ, the last file wins. In a prediction log, that is the newest file.
 func (src *source) declarations() map[string]text.Format {
 	all := map[string]text.Format{}
 	for _, f := range src.files {
@@ -56,13 +56,13 @@ func (src *source) declarations() map[string]text.Format {
 	return all
 }
 
-// formatted reports whether some file's metadata has a format for a column. The column then holds values, also
-// where another file has it as strings, which an earlier model took for categories.
+// formatted reports whether any file's metadata has a format for the column. Such a column is parsed as values even
+// in files that store it as strings because an earlier model treated it as categorical.
 func (src *source) formatted(name string) bool {
 	return slices.ContainsFunc(src.files, func(f *file) bool { return f.formats[name] != text.Format{} })
 }
 
-// declare starts the features and the target from what the files declare.
+// declare initializes the features and the target from the files' declarations.
 func (sc *schema) declare(formats map[string]text.Format) {
 	for k := range sc.Fields {
 		f := &sc.Fields[k]
@@ -72,7 +72,7 @@ func (sc *schema) declare(formats map[string]text.Format) {
 	}
 }
 
-// stored refuses a typed file's number in field k if it may be a percentage or a fraction.
+// stored returns an error if a typed file's number in field k could be either a percentage or a fraction.
 func (sc *scanner) stored(k int) error {
 	if err := sc.Fields[k].format().Stored(sc.row[k]); err != nil {
 		return &cellError{sc.at, sc.Fields[k].Name, err}
@@ -80,20 +80,22 @@ func (sc *scanner) stored(k int) error {
 	return nil
 }
 
-// agrees compares the spelling of field k with those in the files' metadata. Another unit is an error,
-// because the values don't compare. Another mark or order only changes how requests are read, and gets a note.
-func (v *verdict) agrees(k int) error {
+// agrees compares the spelling of field k with those in the files' metadata. A different unit is an error, because
+// the values are not comparable. A different decimal mark or date order only affects how requests are parsed, so it
+// produces a note.
+func (v *validator) agrees(k int) error {
 	f := &v.Fields[k]
 	differ := func(a, b string) bool { return a != "" && b != "" && a != b }
 	noted := v.o.Like != nil
 	for _, file := range v.files {
 		switch own := file.formats[f.Name]; {
 		case differ(own.Unit, f.Spelling.Unit):
-			return file.fail(fmt.Errorf("column %q is in %s here, and in %s in other files: convert all values to one unit, or leave some files out", f.Name, own.Unit, f.Spelling.Unit))
+			return file.fail(fmt.Errorf("column %q is in %s here, and in %s in other files: "+
+				"convert all values to one unit, or leave some files out", f.Name, own.Unit, f.Spelling.Unit))
 		case text.Percentage(own.Unit) && f.Spelling.Unit == "" && f.inherited:
 			return file.fail(fmt.Errorf("column %q is in %s here, but training's numbers have no unit: convert the values to what training had", f.Name, own.Unit))
 		case !noted && (differ(own.Order, f.Spelling.Order) || own.Decimal == "," && f.Spelling.Decimal != "," || differ(own.Decimal, f.Spelling.Decimal)):
-			v.note("column %q: the new model reads %v, but the model that kept %s read %v: check what clients send", f.Name, f.format(), file.name, own)
+			v.note("column %q: the new model reads %v, but the model that logged %s read %v: check what clients send", f.Name, f.format(), file.name, own)
 			noted = true
 		}
 	}

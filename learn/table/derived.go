@@ -7,11 +7,12 @@ import (
 	"github.com/gorun-ml/gorun/worker"
 )
 
-// Map is a table with other features. f makes them of one block at a time, never concurrently, when a
-// share is asked for. Targets, weights and groups carry over. name must tell f from every other function.
+// Map returns a table with new features, which f computes one block at a time. f is called lazily, when a share is
+// requested, and never concurrently. Targets, weights and groups are preserved. name is a cache key and must
+// uniquely identify f.
 //
-// A dense out comes with zeros in Dense. A sparse one comes with empty Starts, Index and Values, which f
-// appends to or replaces.
+// For a dense result, out.Dense is zeroed before f is called. For a sparse result, out.Starts, out.Index and
+// out.Values are empty, and f appends to them or replaces them.
 func (t *Table) Map(s *worker.Session, name string, columns []Column, sparse bool, f func(in Block, out *Block)) (*Table, error) {
 	if err := s.Err(); err != nil {
 		return nil, err
@@ -29,16 +30,16 @@ func (t *Table) Map(s *worker.Session, name string, columns []Column, sparse boo
 		f(in, &out)
 		if sparse && (len(out.Starts) != in.Rows+1 || out.Starts[0] != 0 || int(out.Starts[in.Rows]) != len(out.Index) || len(out.Index) != len(out.Values)) ||
 			!sparse && len(out.Dense) != in.Rows*len(columns) {
-			return out, fmt.Errorf("table: %s has not made %d rows of %d columns", name, in.Rows, len(columns))
+			return out, fmt.Errorf("table: %s did not produce %d rows of %d columns", name, in.Rows, len(columns))
 		}
 		return out, nil
 	})
 	return &m, nil
 }
 
-// Split holds out about a fraction of the rows, or of the groups where there are any. A hash of their
-// number and seed chooses them. Each of the two tables numbers its rows anew, and may have none.
-// Their columns are described as those of t are.
+// Split holds out about the given fraction of the rows, or of the groups if there are any. Rows are chosen by a
+// hash of their number and seed. Each result renumbers its rows from 0 and may be empty. Both keep the column
+// descriptions of t.
 func (t *Table) Split(fraction float64, seed uint64) (train, held *Table) {
 	seed = mix(seed)
 	side := func(held bool) *Table {
@@ -107,8 +108,8 @@ func (t *Table) eachGroup(f func(block, first, rows int)) {
 	}
 }
 
-// Origin is the number that a row had before any Split, from 0. It is for messages, and takes time
-// for all rows.
+// Origin returns the zero-based number that a row had before any Split. It takes time linear in the number of rows
+// and is meant for error messages.
 func (t *Table) Origin(row int) int {
 	if t.origin == nil {
 		return row
@@ -130,7 +131,7 @@ func (b *Block) appendRow(from *Block, i, columns int) {
 	b.Group = append(b.Group, within(from.Group, i, i+1)...)
 }
 
-// derive has t make its block k of that of another table.
+// derive sets up t to compute each block k by applying f to block k of from.
 func (t *Table) derive(from *Table, f func(in Block, k int) (Block, error)) {
 	arrays := from.made(t.id, blockArrays, func(in Block, k int) ([][]byte, error) {
 		out, err := f(in, k)
@@ -145,8 +146,8 @@ func (t *Table) derive(from *Table, f func(in Block, k int) (Block, error)) {
 	}
 }
 
-// made returns a function that gives, for each block of a part, so many arrays that f makes of it. They are
-// made once: for this host where t is cached, else for this table.
+// made returns a function that applies f to every block of a part and returns the results, each arrays per block.
+// They are computed once per host if t is cached, and otherwise once per table.
 func (t *Table) made(id string, each int, f func(in Block, k int) ([][]byte, error)) func(part int) ([][]byte, error) {
 	fill := func(part int, add func(arrays [][]byte)) error {
 		blocks, err := t.load(part)
@@ -161,7 +162,7 @@ func (t *Table) made(id string, each int, f func(in Block, k int) ([][]byte, err
 	}
 	if t.cache != nil {
 		return func(part int) ([][]byte, error) {
-			return t.cache.get(id, part, func(d *draft) error { return fill(part, d.add) })
+			return t.cache.get(id, part, func(d *tempPart) error { return fill(part, d.add) })
 		}
 	}
 	once := make([]func() ([][]byte, error), len(t.parts)-1)

@@ -8,8 +8,9 @@ import (
 	"github.com/gorun-ml/gorun/internal/disk"
 )
 
-// cacheRoot is in the user's folder for caches. The user of a container often has none, and /tmp is often memory.
-// Nothing stands in for a folder that the user has chosen.
+// cacheRoot returns the root of the table cache, inside the user's cache directory. Container users often have
+// none, so it falls back to /var/tmp and only then to the temporary directory, which is often in memory. There is
+// no fallback if XDG_CACHE_HOME is set.
 func cacheRoot() (dir string, err error) {
 	if chosen := os.Getenv("XDG_CACHE_HOME"); chosen != "" {
 		dir = filepath.Join(chosen, "gorun", "tables")

@@ -26,12 +26,12 @@ const (
 
 func (f format) text() bool { return tablefile.Format(f).Text() }
 
-// file is one of a table's.
+// file is one of a table's input files.
 type file struct {
-	name  string // as the user knows it
-	path  string // on this host; of its copy in plain UTF-8, once there is one
+	name  string // as given by the user
+	path  string // local path; points to the plain UTF-8 copy once one exists
 	size  int64
-	stamp string // differs where the file is another one, or may have changed
+	stamp string // changes if the file is replaced or may have been modified
 
 	listed tablefile.File
 
@@ -40,21 +40,22 @@ type file struct {
 	err error
 }
 
-// header is what the beginning of a file says.
+// header holds the information from a file's header.
 type header struct {
 	reader *tablefile.Reader
 	head   *tablefile.Header
 
 	format format
-	names  []string // of its columns; a list of numbers has one for each
-	kinds  []Kind   // of those, where the file says so
+	names  []string // column names; a numeric list has one per element
+	kinds  []Kind   // column kinds, if the file declares them
 
 	formats map[string]text.Format // of some columns, from the metadata
 
 	grouped bool // rows have a qid
 }
 
-// written is the Kind of a column that a typed file declares to be text. It has categories, whatever they spell.
+// written is the Kind of a column that a typed file declares as text. Such a column is categorical regardless of
+// its content.
 const written Kind = "text"
 
 var kindOf = map[tablefile.Type]Kind{tablefile.Boolean: Boolean, tablefile.Date: Date, tablefile.Time: Time, tablefile.Text: written}
@@ -72,7 +73,7 @@ func (f *file) fail(err error) error {
 	return fmt.Errorf("data file %s: %w", f.name, f.head.Explain(cause(err)))
 }
 
-// list finds the files that paths mean. It fetches those of stores.
+// list expands paths into files, and downloads those in object stores.
 func (src *source) list(paths []string) error {
 	if len(paths) == 0 {
 		return errors.New("a table needs a file: name one")
@@ -90,7 +91,7 @@ func (src *source) list(paths []string) error {
 	return nil
 }
 
-// read reads the bytes that the file has of a range, into buffer's memory if that is enough.
+// read reads a byte range, truncated at the end of the file. It reuses buffer if that is large enough.
 func (f *file) read(buffer []byte, at, length int64) ([]byte, error) {
 	in, err := os.Open(f.path)
 	if err != nil {
@@ -106,10 +107,10 @@ func (f *file) read(buffer []byte, at, length int64) ([]byte, error) {
 	return buffer[:n], err
 }
 
-// headBytes is as much of a file as tells its encoding.
+// headBytes is the number of bytes used to detect a file's encoding.
 const headBytes = 128 << 10
 
-// open opens the file, or its copy once there is one. A text is taken to be UTF-8, as its copy is.
+// open opens the file, or its plain copy if one exists. Text is assumed to be UTF-8, as the copy is.
 func (f *file) open(o *Options) (*tablefile.Reader, error) {
 	at := f.listed
 	at.Path = f.path

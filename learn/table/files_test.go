@@ -76,16 +76,16 @@ func TestValidationIsReadAsTraining(t *testing.T) {
 	const training = "x,town,zip,y\n1,Ulm,10,0\n2,Aue,20,1\n3,Hof,10,2\n"
 	o := Options{Target: "y", Categories: []string{"zip"}}
 	expect(t, 2, []string{"x=5 town=Ulm zip=20 y=2", "x=NaN town=NaN zip=NaN y=2"}, like("a.csv", training, "y,more,zip,town,x\n2.0,a,20.0,Ulm,5\n2,b,30,Bonn,\n", o))
-	refused(t, `line 2, column "y": "7" is none of the classes`, like("a.csv", training, "x,town,zip,y\n1,Ulm,10,7\n", o))
+	refused(t, `line 2, column "y": "7" is not one of the training classes`, like("a.csv", training, "x,town,zip,y\n1,Ulm,10,7\n", o))
 	refused(t, `has no column "town", which the training table has`, like("a.csv", training, "x,zip,y\n1,10,1\n", o))
-	refused(t, `line 2, column "x": "one" is no number`, like("a.csv", training, "x,town,zip,y\none,Ulm,10,1\n", o))
+	refused(t, `line 2, column "x": "one" is not a number`, like("a.csv", training, "x,town,zip,y\none,Ulm,10,1\n", o))
 	expect(t, 2, []string{"2=5 label=1"}, like("a.svm", "-1 0:1\n1 2:1\n", "+1 2:5 7:1\n", Options{}))
 }
 
 func TestBadWeightsAreNamed(t *testing.T) {
 	for w, want := range map[string]string{
 		"-1": `line 3, column "w": the weight is -1`, "": `line 3, column "w": the weight is missing`,
-		"much": `line 3, column "w": "much" is no number`, "inf": `line 3, column "w": is infinite`, "0": "all weights are 0",
+		"much": `line 3, column "w": "much" is not a number`, "inf": `line 3, column "w": is infinite`, "0": "all weights are 0",
 	} {
 		refused(t, want, opening(Options{Weight: "w"}, saved(t, "a.csv", "x,w\n1,0\n2,"+w+"\n")))
 	}
@@ -97,11 +97,11 @@ func TestScatteredGroupsAreRefused(t *testing.T) {
 		fmt.Fprintf(&rows, "1 qid:%d 1:1\n", i/10)
 	}
 	for _, piece := range []int64{0, 4 << 10} {
-		refused(t, `line 3001, column "qid": the group "5" comes again`, opening(Options{pieceBytes: piece}, saved(t, "a.svm", rows.String()+"0 qid:5 1:1\n")))
+		refused(t, `line 3001, column "qid": the group "5" is not contiguous`, opening(Options{pieceBytes: piece}, saved(t, "a.svm", rows.String()+"0 qid:5 1:1\n")))
 	}
 	dir := folder(t, map[string]string{"a.svm": "1 qid:1 1:1\n", "b.svm": "0 qid:1 1:2\n"})
 	refused(t, `b.svm: line 1, column "qid": the group "1" is in `+filepath.Join(dir, "a.svm"), opening(Options{}, dir))
-	refused(t, "row 2: the group 4 comes again", func(*worker.Session) (*Table, error) {
+	refused(t, "row 2: the group 4 is not contiguous", func(*worker.Session) (*Table, error) {
 		return Of(Memory{Columns: make([]Column, 1), Dense: []float32{1, 2, 3}, Group: []int32{4, 5, 4}})
 	})
 }

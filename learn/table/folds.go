@@ -12,12 +12,12 @@ import (
 // maxFolds lets a byte hold a row's fold.
 const maxFolds = 256
 
-// Fold is one round of a cross-validation.
+// A Fold is the training and held-out table for one round of cross-validation.
 type Fold struct{ Train, Held *Table }
 
-// Folds divides the rows into k folds for cross-validation, so that each row is held out once.
-// Groups stay whole. Without groups, a target of classes is stratified: each class's rows are
-// divided as evenly as possible. Every rank needs a byte for each row of the table. Folds is collective.
+// Folds divides the rows into k folds for cross-validation, so that each row is held out once. Groups are never
+// split. Without groups, folds are stratified by class if the target is categorical. Every rank needs one byte per
+// row of the table. Folds is collective.
 func (t *Table) Folds(s *worker.Session, k int, seed uint64) ([]Fold, error) {
 	units, name := t.Rows(), "rows"
 	if t.groups != nil {
@@ -43,8 +43,8 @@ func (t *Table) Folds(s *worker.Session, k int, seed uint64) ([]Fold, error) {
 	return folds, nil
 }
 
-// stratum deals a sequence of rows or groups to folds. Each run of k goes to all k folds, starting
-// at a random one. The shorter last run starts at the fold rest.
+// stratum assigns a sequence of rows or groups to folds. Each run of k consecutive items covers all k folds,
+// starting at a random one. The shorter last run starts at fold rest.
 type stratum struct {
 	seed        uint64
 	size, dealt int

@@ -9,16 +9,17 @@ import (
 	"github.com/gorun-ml/gorun/internal/text"
 )
 
-// grouping follows the groups of a piece.
+// grouping tracks the ranking groups while a piece is read.
 type grouping struct {
 	key      string
 	number   int32
 	seen     map[string]bool
-	skipping bool // the first group, which the piece before has
-	ending   bool // the group at hand has the first row of the next piece
+	skipping bool // skipping the first group, which belongs to the previous piece
+	ending   bool // the current group contains the first row of the next piece
 }
 
-// next takes a row's key, and says whether it begins a group. It returns io.EOF if the piece has ended.
+// next takes a row's group key and reports whether it begins a new group. It returns io.EOF at the end of the
+// piece.
 func (g *grouping) next(key string, beyond bool) (begins bool, err error) {
 	if text.NoClass(key) {
 		return false, errors.New("has no group: fill it in, or remove the row")
@@ -28,7 +29,7 @@ func (g *grouping) next(key string, beyond bool) (begins bool, err error) {
 			return false, io.EOF
 		}
 		if g.seen[key] {
-			return false, comesAgain(key)
+			return false, errNotContiguous(key)
 		}
 		if g.seen == nil {
 			g.seen = map[string]bool{}
@@ -48,8 +49,8 @@ func (g *grouping) next(key string, beyond bool) (begins bool, err error) {
 	return begins, nil
 }
 
-func comesAgain(key string) error {
-	return fmt.Errorf("the group %q comes again after others: sort the rows by this column", short(key))
+func errNotContiguous(key string) error {
+	return fmt.Errorf("the group %q is not contiguous: sort the rows by this column", short(key))
 }
 
 // heads are the first rows of a piece's groups.
@@ -58,7 +59,8 @@ type heads struct {
 	Lines []int
 }
 
-// apart refuses a group that is in two pieces, which neither of them can see. all has the heads of each piece.
+// apart returns an error if a group occurs in two pieces, which neither piece can detect alone. all holds the heads
+// of each piece.
 func (src *source) apart(column string, all []heads) error {
 	fileOf := map[string]int{}
 	for i, h := range all {
@@ -69,7 +71,7 @@ func (src *source) apart(column string, all []heads) error {
 				fileOf[string(key)] = here
 				continue
 			}
-			err := comesAgain(string(key))
+			err := errNotContiguous(string(key))
 			if there != here {
 				err = fmt.Errorf("the group %q is in %s too: put its rows in one file, or give different groups different names", short(string(key)), src.files[there].name)
 			}

@@ -11,27 +11,27 @@ import (
 	"github.com/gorun-ml/gorun/worker"
 )
 
-// histogram counts the values of all columns, as finely as their bins need. A value's key is an integer
-// in the same order, so cells of keys are equally fine at every magnitude. Each pass over the rows divides
-// the cells that have too many:
+// histogram counts the values of all columns, at the resolution that binning needs. A value's key is an integer
+// with the same sort order, so cells of keys have the same relative resolution at every magnitude. Each pass over
+// the rows subdivides the cells that have too many rows:
 //
 //	pass 1   [    negative    ][              positive              ]
 //	pass 2   [  ][  ][  ][  ]  [   ][   ][       ][       ][   ][   ]
 //	pass 3                               [][][][] [][][][]
 //
-// A cell knows its least and its greatest key, so ties are seen at once. Zeros are what is left of the
-// rows, which makes dense and sparse tables alike. All sums are of integers.
+// Each cell tracks its minimum and maximum key, so ties are detected immediately. Zeros are not counted but
+// inferred from the row count, so dense and sparse tables are handled alike. All sums are integer sums.
 type histogram struct {
 	nodes  []node // the first are the columns' roots
 	cells  []cell
 	below  []int32 // for each cell, the node that divides it; 0 for none
-	fresh  int     // the cells from here on are being counted
-	open   []bool  // for each column, whether it has any of those
-	absent []int64 // for each column, missing values; and then the rows that are counted
-	first  bool    // pass
+	fresh  int     // index of the first cell that the current pass counts
+	open   []bool  // per column, whether the current pass counts any of its cells
+	absent []int64 // missing values per column, followed by the number of counted rows
+	first  bool    // this is the first pass
 }
 
-// node is cells of 1<<shift keys each. Key k is in cell base + k>>shift.
+// node is a run of cells that cover 1<<shift keys each. Key k is in cell base + k>>shift.
 type node struct {
 	base       int64
 	shift      uint8
@@ -62,7 +62,7 @@ func valueOf(key int32) float32 {
 	return math.Float32frombits(uint32(key))
 }
 
-// histogram is fine enough for so many bins. It is collective.
+// histogram returns a histogram that is fine enough for the given number of bins. It is collective.
 func (t *Table) histogram(s *worker.Session, bins int) (*histogram, error) {
 	blocks, err := t.Share(s)
 	if err != nil {
@@ -106,7 +106,7 @@ func (t *Table) histogram(s *worker.Session, bins int) (*histogram, error) {
 // need returns the memory for a pass that adds this many nodes and cells. The slices are copied to grow.
 func (h *histogram) need(t *Table, bins, nodes, cells int) memory.Need {
 	const nodeBytes, cellBytes, sumBytes = 24, 20, 16
-	const perBin = 120 // bytes that all passes together take at most, by measurement
+	const perBin = 120 // measured upper bound on the bytes per bin over all passes
 	need := memory.Need{
 		What:   fmt.Sprintf("binning %d columns", len(t.columns)),
 		Bytes:  int64(len(h.nodes)+nodes)*nodeBytes + int64(len(h.cells)+cells)*cellBytes + int64(cells)*sumBytes,
@@ -150,7 +150,7 @@ func (h *histogram) add(column int, v float32) {
 	}
 }
 
-// count counts sparse blocks, or a fraction of the rows of dense ones. Threads have columns of their own.
+// count counts sparse blocks, or a fraction of the rows of dense blocks. Each thread handles separate columns.
 func (h *histogram) count(blocks []Block, fraction float64) {
 	columns, counted := len(h.open), 0
 	var dense [][]float32
@@ -177,7 +177,7 @@ func (h *histogram) count(blocks []Block, fraction float64) {
 	n := min(threads(), columns, len(dense))
 	for thread := range n {
 		all.Go(func() {
-			const tile = 16 // columns, whose cells stay in the processor's cache
+			const tile = 16 // columns per tile, so that their cells stay in the CPU cache
 			for from, end := columns*thread/n, columns*(thread+1)/n; from < end; from += tile {
 				open := h.open[from:min(from+tile, end)]
 				for _, row := range dense {
@@ -193,7 +193,7 @@ func (h *histogram) count(blocks []Block, fraction float64) {
 	all.Wait()
 }
 
-// total ends a pass: the fresh cells become those of all ranks.
+// total ends a pass by all-reducing the new cells.
 func (h *histogram) total(s *worker.Session) error {
 	fresh := h.cells[h.fresh:]
 	n, least, greatest := make([]int64, len(fresh)), make([]int32, len(fresh)), make([]int32, len(fresh))
@@ -238,14 +238,14 @@ func (h *histogram) under(at int32, cells []cell, places []int32) ([]cell, []int
 	return cells, places
 }
 
-// division says how a cell is to be divided.
+// division describes how to subdivide a cell.
 type division struct {
 	at, ways int32
 	shift    uint8
 }
 
-// refine plans to divide cells with several values: those with more than a quarter of a bin's rows, and all
-// where each value may get a bin. It also returns the number of new cells.
+// refine chooses the multi-valued cells to subdivide: those with more than a quarter of a bin's rows, or all of
+// them if every value may get its own bin. It also returns the number of new cells.
 func (h *histogram) refine(columns []Column, bins int) (divisions []division, fresh int) {
 	var cells []cell
 	var places []int32
@@ -261,7 +261,7 @@ func (h *histogram) refine(columns []Column, bins int) (divisions []division, fr
 		for i, c := range cells {
 			if c.least < c.greatest && (all || 4*float64(c.n) > size) {
 				ways := int32(min(4*float64(c.n), max(32, 16*float64(c.n)/size), 1024))
-				if len(cells) <= 3 { // nothing is known yet of how the values lie
+				if len(cells) <= 3 { // the distribution is still unknown
 					ways = int32(min(4*c.n, 1024))
 				}
 				divisions, total = append(divisions, division{at: places[i], ways: ways}), total+int(ways)

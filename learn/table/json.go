@@ -11,7 +11,7 @@ type jsonRows struct {
 	fields []field
 	lines  *tablefile.Lines
 	places map[string]int // in cells, by key
-	blank  []string       // the cells before a row is read, which have the partition's values
+	blank  []string       // initial cells for each row, holding the partition values
 	cells  []string       // of each field, and then of the group
 }
 

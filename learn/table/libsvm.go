@@ -17,7 +17,7 @@ import (
 // mostIndex is the greatest index in a libsvm file.
 const mostIndex = 1 << 24
 
-// The names of what stands before the pairs of a line.
+// Names for the fields that precede the index:value pairs on a line.
 const (
 	labelName = "label"
 	groupName = "qid"
@@ -92,13 +92,14 @@ func (r *libsvmRows) fill(sc *scanner) error {
 		}
 		switch {
 		case !ok || mark&(text.Comma|text.CommaOrThousands) != 0:
-			return fmt.Errorf("line %d, column %s: %q is no number: mend it", r.number, pair[:colon], short(pair[colon+1:]))
+			return fmt.Errorf("line %d, column %s: %q is not a number", r.number, pair[:colon], short(pair[colon+1:]))
 		case v > math.MaxFloat32 || v < -math.MaxFloat32:
 			return fmt.Errorf("line %d, column %s: %s", r.number, pair[:colon], infinite)
 		case sc.Width > 0 && (index < sc.Base || index >= sc.Base+sc.Width): // training has no such column
 			continue
 		case index > mostIndex:
-			return fmt.Errorf("line %d has the index %s, and %d is the greatest: number the columns anew, or hash them", r.number, short(pair[:colon]), mostIndex)
+			return fmt.Errorf("line %d has the index %s, and %d is the greatest: renumber the columns, or hash them",
+				r.number, short(pair[:colon]), mostIndex)
 		}
 		sorted, last = sorted && index > last, index
 		b.Index, b.Values = append(b.Index, int32(index-sc.Base)), append(b.Values, v)
@@ -134,7 +135,7 @@ func (p pairs) Swap(i, j int) {
 	p.index[i], p.index[j], p.values[i], p.values[j] = p.index[j], p.index[i], p.values[j], p.values[i]
 }
 
-// libsvmSchema is that of libsvm files, which have no names to choose columns by.
+// libsvmSchema returns the schema for libsvm files, whose columns have no names and cannot be selected.
 func libsvmSchema(f *file, o *Options) (*schema, error) {
 	if len(slices.Concat(o.Columns, o.Ignore, o.Categories)) > 0 || o.Weight != "" ||
 		cmp.Or(o.Target, labelName) != labelName || cmp.Or(o.Group, groupName) != groupName {

@@ -8,7 +8,7 @@ import (
 	"strconv"
 )
 
-// manifest is what the ranks keep of a table that they have read. With it, any rank makes any part again.
+// manifest is the session state for a table that has been read. It lets any rank rebuild any part.
 type manifest struct {
 	Sums     []string // of the files
 	Copied   []int    // files that are read from a plain copy
@@ -16,16 +16,16 @@ type manifest struct {
 	Schema   schema
 	Pieces   []piece
 	Found    []found  // in each piece
-	Groups   []int32  // their rows
+	Groups   []int32  // row count of each group
 	Ranges   []byte   // for each feature and the target: missing values, least and greatest, in 16 bytes
 	LeftOut  []string `json:",omitempty"` // columns
 	Skipped  int      `json:",omitempty"` // rows
 }
 
-// found is what a piece has.
+// found describes the contents of a piece.
 type found struct {
-	Blocks []int32 // their rows
-	Group  int32   // number of the first
+	Blocks []int32 // row count of each block
+	Group  int32   // number of the first group
 }
 
 // complete fills in what reading has found.
@@ -61,7 +61,7 @@ func (m *manifest) complete(r *reading, final []field) {
 	}
 }
 
-// table is what the manifest describes. kept is the manifest's text.
+// table returns the table that m describes. kept is the serialized manifest.
 func (m *manifest) table(src *source, c *cache, kept []byte) *Table {
 	sc := &m.Schema
 	t := &Table{id: digest(sha256.Sum256(kept)), sparse: sc.Sparse, groups: m.Groups, cache: c, files: src, firsts: []int{0}, parts: []int{0}}
@@ -98,7 +98,7 @@ func (m *manifest) table(src *source, c *cache, kept []byte) *Table {
 	}
 	src.pieces = m.Pieces
 	t.load = func(part int) ([]Block, error) {
-		arrays, err := c.get(t.id, part, func(d *draft) error { return m.parse(src, part, d) })
+		arrays, err := c.get(t.id, part, func(d *tempPart) error { return m.parse(src, part, d) })
 		if err != nil {
 			return nil, err
 		}
@@ -108,7 +108,7 @@ func (m *manifest) table(src *source, c *cache, kept []byte) *Table {
 }
 
 // parse reads a piece that this host has not read before.
-func (m *manifest) parse(src *source, piece int, d *draft) error {
+func (m *manifest) parse(src *source, piece int, d *tempPart) error {
 	var blocks []int32
 	err := src.read(newScanner(&m.Schema), piece, func(b Block) error {
 		for i := range b.Group {

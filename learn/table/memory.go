@@ -11,9 +11,10 @@ import (
 	"github.com/gorun-ml/gorun/worker"
 )
 
-// Memory is a table that every rank has all of. Its slices are as those of a Block.
+// Memory describes an in-memory table that is replicated on every rank. Its slices have the same layout as those of
+// a Block.
 type Memory struct {
-	Columns []Column // Missing, Min and Max are found out; a column without a name gets its number
+	Columns []Column // Of computes Missing, Min and Max, and names unnamed columns by their index
 
 	Dense []float32
 
@@ -22,10 +23,10 @@ type Memory struct {
 
 	Target, Weight []float32
 	Group          []int32
-	Classes        []string // that Target has the indices of; nil for regression
+	Classes        []string // class names that Target indexes; nil for regression
 }
 
-// Of makes a table of m, whose slices must not change afterwards.
+// Of returns a table backed by m. The caller must not modify m's slices afterwards.
 func Of(m Memory) (*Table, error) {
 	t, err := of(m)
 	if err != nil {
@@ -55,13 +56,13 @@ func of(m Memory) (*Table, error) {
 		t.target = &target[0]
 	}
 	if row := slices.IndexFunc(m.Weight, noWeight); row >= 0 {
-		return nil, fmt.Errorf("row %d has the weight %v: want a number from 0 on", row, m.Weight[row])
+		return nil, fmt.Errorf("row %d has the weight %v: want a non-negative number", row, m.Weight[row])
 	}
 
 	begun := map[int32]bool{}
 	for row, g := range m.Group {
 		if row > 0 && g != m.Group[row-1] && begun[g] {
-			return nil, fmt.Errorf("row %d: the group %d comes again after others: sort the rows by Group", row, g)
+			return nil, fmt.Errorf("row %d: the group %d is not contiguous: sort the rows by Group", row, g)
 		}
 		begun[g] = true
 	}
@@ -88,7 +89,7 @@ func of(m Memory) (*Table, error) {
 	return t, nil
 }
 
-// rows is their number, if all slices agree on it.
+// rows returns the number of rows, or an error if the slices are inconsistent.
 func (m Memory) rows() (int, error) {
 	if len(m.Columns) == 0 {
 		return 0, errors.New("has no Columns")
@@ -101,13 +102,14 @@ func (m Memory) rows() (int, error) {
 	case rows < 1:
 		return 0, errors.New("has no rows")
 	case m.Starts == nil && len(m.Dense)%len(m.Columns) != 0:
-		return 0, fmt.Errorf("%d values in Dense are no rows of %d columns", len(m.Dense), len(m.Columns))
+		return 0, fmt.Errorf("%d values in Dense do not form rows of %d columns", len(m.Dense), len(m.Columns))
 	case m.Starts != nil && m.Dense != nil:
 		return 0, errors.New("has Dense and Starts: leave one of them out")
 	case m.Starts != nil && (m.Starts[0] != 0 || !slices.IsSorted(m.Starts) || int(m.Starts[rows]) != len(m.Index) || len(m.Index) != len(m.Values)):
 		return 0, errors.New("has Starts that do not rise from 0 to the length of Index and of Values")
 	case m.Target != nil && len(m.Target) != rows, m.Weight != nil && len(m.Weight) != rows, m.Group != nil && len(m.Group) != rows:
-		return 0, fmt.Errorf("has %d rows, %d targets, %d weights and %d in Group: want one for each row, or none", rows, len(m.Target), len(m.Weight), len(m.Group))
+		return 0, fmt.Errorf("has %d rows, %d targets, %d weights and %d in Group: want one for each row, or none",
+			rows, len(m.Target), len(m.Weight), len(m.Group))
 	}
 	for row := range len(m.Starts) - 1 {
 		last := int32(-1)
@@ -121,7 +123,7 @@ func (m Memory) rows() (int, error) {
 	return rows, nil
 }
 
-// describe checks the values of columns, and fills in what they say.
+// describe validates the values of the columns and fills in their statistics.
 func describe(columns []Column, b Block) error {
 	var r ranges
 	r.grow(len(columns))
@@ -137,7 +139,7 @@ func describe(columns []Column, b Block) error {
 		case math.IsInf(float64(v), 0):
 			return fmt.Errorf("row %d, column %q is infinite: give it a number, or NaN for none", row, c.Name)
 		case c.Categories != nil && !missing(v) && (v < 0 || v >= float32(len(c.Categories)) || v != float32(int(v))):
-			return fmt.Errorf("row %d, column %q: %v is the index of none of its %d categories", row, c.Name, v, len(c.Categories))
+			return fmt.Errorf("row %d, column %q: %v is not the index of one of its %d categories", row, c.Name, v, len(c.Categories))
 		}
 		return nil
 	}
@@ -162,9 +164,12 @@ func describe(columns []Column, b Block) error {
 	return nil
 }
 
-// cut is some rows of b, in its memory.
+// cut returns a range of b's rows, sharing its memory.
 func (b Block) cut(first, end, columns int) Block {
-	out := Block{First: b.First + first, Rows: end - first, Target: within(b.Target, first, end), Weight: within(b.Weight, first, end), Group: within(b.Group, first, end)}
+	out := Block{
+		First: b.First + first, Rows: end - first,
+		Target: within(b.Target, first, end), Weight: within(b.Weight, first, end), Group: within(b.Group, first, end),
+	}
 	if b.Starts == nil {
 		out.Dense = within(b.Dense, first*columns, end*columns)
 		return out
@@ -195,7 +200,7 @@ func appendRuns(sizes, group []int32) []int32 {
 	return sizes
 }
 
-// checksum is two CRCs with different polynomials, both of which processors compute at the speed of memory.
+// checksum combines two CRCs with different polynomials. CPUs compute both at memory speed.
 type checksum int64
 
 func checksumOf(b []byte) checksum {

@@ -8,13 +8,13 @@ import (
 	"github.com/gorun-ml/gorun/internal/text"
 )
 
-func (v *verdict) note(format string, args ...any) {
+func (v *validator) note(format string, args ...any) {
 	v.notes = append(v.notes, fmt.Sprintf(format, args...))
 }
 
-// noteRounding names the columns in which float32 merges values that the files keep apart.
-func (v *verdict) noteRounding(final []field) {
-	// Parquet's numbers arrive as float32, so only their magnitude tells.
+// noteRounding adds notes for columns in which float32 rounding merges distinct values.
+func (v *validator) noteRounding(final []field) {
+	// Parquet numbers are already float32 when they arrive, so only their magnitude reveals rounding.
 	typed := slices.ContainsFunc(v.files, func(f *file) bool { return f.format == formatParquet })
 	var rounded []string
 	for k, f := range final {
@@ -24,7 +24,8 @@ func (v *verdict) noteRounding(final []field) {
 		switch {
 		case f.Text || f.Name == "" || v.Weight && k == len(final)-1:
 		case f.Kind == Time && step > 1 && span < coarseSteps*step && v.seen.values(k) > 1:
-			v.note("column %q has times within %.0f s, which float32 rounds to %.0f s: to keep them apart, write them as seconds since the first", f.Name, span+step, step)
+			v.note("column %q has times within %.0f s, which float32 rounds to %.0f s: "+
+				"to keep them apart, write them as seconds since the first", f.Name, span+step, step)
 		case f.Kind != Number:
 		case v.seen.tallies[k].Evidence.Signs()&text.Rounded == 0 && !(typed && magnitude > text.Exact && magnitude < 1<<64):
 		case k == v.features():
@@ -34,12 +35,13 @@ func (v *verdict) noteRounding(final []field) {
 		}
 	}
 	if rounded != nil {
-		v.note("float32 merges neighbouring whole numbers above %d in %s: if they are codes, --categories keeps them apart; otherwise subtract an offset", text.Exact, columnList(rounded))
+		v.note("float32 merges neighboring whole numbers above %d in %s: "+
+			"if they are codes, --categories keeps them apart; otherwise subtract an offset", text.Exact, columnList(rounded))
 	}
 }
 
-// noteCodes names a cell that is read as a number or a date, although it may be a code.
-func (v *verdict) noteCodes(k int) {
+// noteCodes adds a note for a cell that is parsed as a number or date but may be a code.
+func (v *validator) noteCodes(k int) {
 	f, e := &v.Fields[k], v.seen.tallies[k].Evidence
 	switch signs := e.Signs(); {
 	case f.settled || f.numbered || k == v.features() && v.o.Task == Numbers:
@@ -50,10 +52,11 @@ func (v *verdict) noteCodes(k int) {
 	}
 }
 
-// coarseSteps is the fewest steps of float32 that a column of times spans without a note: as many as trees have bins.
+// coarseSteps is the minimum number of float32 steps that a time column must span to avoid a note. It equals the
+// number of bins that trees use.
 const coarseSteps = 256
 
-// columnList names some columns.
+// columnList formats column names for a message.
 func columnList(names []string) string {
 	if len(names) == 1 {
 		return "column " + some(names)
@@ -61,9 +64,10 @@ func columnList(names []string) string {
 	return "columns " + some(names)
 }
 
-// texts checks a field that was taken for categories. Many different numbers or dates beside a few words
-// are refused, even if the words fill most rows. If they are a large part of the categories, a note says so.
-func (v *verdict) texts(k int) error {
+// texts checks a field that was inferred to be categorical. It returns an error if the field has many distinct
+// numbers or dates and only a few distinct words, even if the words fill most rows. Otherwise it adds a note if
+// numbers or dates make up a large fraction of the categories.
+func (v *validator) texts(k int) error {
 	t := &v.seen.tallies[k]
 	declared := v.Fields[k].Verbatim && !v.Fields[k].named && k < v.features()
 	if v.Fields[k].settled && !declared || v.Fields[k].trial == trying || v.Fields[k].Name == v.o.Naming {
@@ -88,10 +92,12 @@ func (v *verdict) texts(k int) error {
 			if k == v.features() {
 				remedy = "pass --task numbers"
 			}
-			v.note("column %q is read as %d codes, because %q has a leading zero: if they are numbers, %s", v.Fields[k].Name, len(t.Counts), short(t.Evidence.First(text.Padded).Text), remedy)
+			v.note("column %q is read as %d codes, because %q has a leading zero: if they are numbers, %s",
+				v.Fields[k].Name, len(t.Counts), short(t.Evidence.First(text.Padded).Text), remedy)
 		}
 	case declared:
-		v.note("column %q is read as %d categories, because the file stores its %s, such as %q, as strings: store them with their type, unless they are codes", v.Fields[k].Name, len(t.Counts), slots[best].Plural(), short(examples[best]))
+		v.note("column %q is read as %d categories, because the file stores its %s, such as %q, as strings: "+
+			"store them with their type, unless they are codes", v.Fields[k].Name, len(t.Counts), slots[best].Plural(), short(examples[best]))
 	case words > 0 && words <= fewSpellings:
 		return v.stray(k, slots[best], t.Parsed[slot(text.Words)])
 	default:
@@ -101,7 +107,8 @@ func (v *verdict) texts(k int) error {
 		} else if len(t.Evidence.Units()) < 2 {
 			why = "and others are of another type"
 		}
-		v.note("column %q is read as %d categories, although %d of them are %s such as %q, %s", v.Fields[k].Name, len(t.Counts), values, slots[best].Plural(), short(examples[best]), why)
+		v.note("column %q is read as %d categories, although %d of them are %s such as %q, %s",
+			v.Fields[k].Name, len(t.Counts), values, slots[best].Plural(), short(examples[best]), why)
 	}
 	return nil
 }

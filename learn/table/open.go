@@ -12,12 +12,12 @@ import (
 	"github.com/gorun-ml/gorun/worker"
 )
 
-// Open reads a table from files of CSV, JSON Lines, Parquet, xlsx, libsvm or NPY, which may be packed by gzip.
-// A path may be a folder, a pattern with stars, or an address in a store. The keys of Hive partitions are
-// columns, and book.xlsx#Sheet2 names a sheet. Every host must have the same content.
+// Open reads a table from CSV, JSON Lines, Parquet, xlsx, libsvm or NPY files, optionally gzip-compressed. A path
+// may be a file, a directory, a glob pattern or an object store URL. Hive partition keys become columns, and
+// book.xlsx#Sheet2 selects a sheet. The files must have the same content on every host.
 //
-// Each rank parses its share into a cache on its host. Open is collective, and a step the first time:
-// later generations parse nothing that their host has parsed before.
+// Each rank parses its share into a cache on its host. Open is collective, and the first call is a session step.
+// Later generations do not parse again what is already cached on their host.
 func Open(s *worker.Session, o Options, paths ...string) (*Table, error) {
 	if err := o.conventions().Check(); err != nil {
 		return nil, worker.BadInput(err)
@@ -55,10 +55,10 @@ func Open(s *worker.Session, o Options, paths ...string) (*Table, error) {
 	})
 }
 
-// readAll returns the table, and its manifest as it is kept.
+// readAll returns the table and its serialized manifest.
 func (src *source) readAll(s *worker.Session, c *cache) (*Table, []byte, error) {
 	mark := src.mark(c)
-	m, sc, notes, err := src.survey(s, c)
+	m, sc, notes, err := src.inspect(s, c)
 	if err != nil {
 		return nil, nil, err
 	}
@@ -67,7 +67,7 @@ func (src *source) readAll(s *worker.Session, c *cache) (*Table, []byte, error) 
 	if err := r.settle(s); err != nil {
 		return nil, nil, err
 	}
-	v := &verdict{schema: sc, seen: r.seen, o: src.o, files: src.files}
+	v := &validator{schema: sc, seen: r.seen, o: src.o, files: src.files}
 	switch {
 	case r.seen.rows == 0 && r.seen.skipped > 0:
 		return nil, nil, worker.BadInput(v.whole(fmt.Errorf("has no target in any of its %d rows: name another column", r.seen.skipped)))
@@ -93,12 +93,13 @@ func (src *source) readAll(s *worker.Session, c *cache) (*Table, []byte, error) 
 	if err := r.publish(s, t.id, final, m.Schema.Base < sc.Base); err != nil {
 		return nil, nil, err
 	}
-	_ = os.WriteFile(mark+t.id, nil, 0o600) // or the files are checked again
+	_ = os.WriteFile(mark+t.id, nil, 0o600) // on failure, the files are just checked again
 	return t, kept, nil
 }
 
-// survey finds out all that needs no parsing of rows. It is collective.
-func (src *source) survey(s *worker.Session, c *cache) (m *manifest, sc *schema, notes []string, err error) {
+// inspect does all the work that precedes parsing rows: checksums, plain copies, the schema and the pieces. It is
+// collective.
+func (src *source) inspect(s *worker.Session, c *cache) (m *manifest, sc *schema, notes []string, err error) {
 	counted, err := takeCensus(s, src.files, src.o)
 	if err != nil {
 		return nil, nil, nil, err
@@ -129,7 +130,7 @@ func (src *source) survey(s *worker.Session, c *cache) (m *manifest, sc *schema,
 	return m, sc, notes, err
 }
 
-// copy has this host's plain copies stand for the files that need one. Ranks begin with different files.
+// copy substitutes this host's plain copies for the files that need one. Each rank starts with a different file.
 func (src *source) copy(s *worker.Session, c *cache, m *manifest) error {
 	first, _ := portion(s.Rank(), s.Size(), len(m.Copied))
 	for _, i := range slices.Concat(m.Copied[first:], m.Copied[:first]) {
@@ -144,15 +145,16 @@ func (src *source) copy(s *worker.Session, c *cache, m *manifest) error {
 	return nil
 }
 
-// mark begins the name of a file which says that this host's files, as they are now, are those of a table.
+// mark returns the name prefix of a marker file, which records that this host's files in their current state belong
+// to a table.
 func (src *source) mark(c *cache) string { return filepath.Join(c.dir, "checked-"+stampOf(src.files)) }
 
-// reopen is the table of an earlier generation or job. Files are checked again where a host is new, or
-// they have been touched.
+// reopen returns the table of an earlier generation or job. The files are checked again if a host is new or they
+// have been modified.
 func (src *source) reopen(s *worker.Session, c *cache, kept []byte) (*Table, error) {
 	m := new(manifest)
 	if err := json.Unmarshal(kept, m); err != nil {
-		return nil, fmt.Errorf("what was kept of the table: %w", err)
+		return nil, fmt.Errorf("decoding the stored table manifest: %w", err)
 	}
 	t := m.table(src, c, kept)
 	mark, unchecked := src.mark(c)+t.id, []int64{0}
@@ -168,14 +170,15 @@ func (src *source) reopen(s *worker.Session, c *cache, kept []byte) (*Table, err
 			return nil, err
 		}
 		if len(src.files) != len(m.Sums) {
-			return nil, worker.BadInput(fmt.Errorf("the table was %d files when the job began, and is %d now: put them back, or start anew without --resume", len(m.Sums), len(src.files)))
+			return nil, worker.BadInput(fmt.Errorf("the table was %d files when the job began, and is %d now: "+
+				"restore them, or start over without --resume", len(m.Sums), len(src.files)))
 		}
 		for i, sum := range counted.sums() {
 			if sum != m.Sums[i] {
 				return nil, worker.BadInput(src.files[i].fail(errChanged))
 			}
 		}
-		_ = os.WriteFile(mark, nil, 0o600) // or the files are checked again
+		_ = os.WriteFile(mark, nil, 0o600) // on failure, the files are just checked again
 	}
 	if m.Copied != nil {
 		if err := everywhere(s, func() error { return src.copy(s, c, m) }); err != nil {

@@ -103,7 +103,7 @@ func TestBadInputIsNamed(t *testing.T) {
 		"x,label\n1,a\n2,a\n":             `one class only, "a"`,
 		"x,label\nNA,a\n,b\n":             `column "x" has no value`,
 		"x,label\n1,a\n2,\n3,b\n":         `line 3, column "label": the target is missing`,
-		"x,label\n1,a\n2,b\nten,a\n4,b\n": `line 4, column "x": "ten" is no number`,
+		"x,label\n1,a\n2,b\nten,a\n4,b\n": `line 4, column "x": "ten" is not a number`,
 		"x,label\n1,a\n2,b\n3\n":          `line 4 has 1 fields, want 2`,
 		"x,label\n1,a\ninf,b\n":           `line 3, column "x": is infinite`,
 		"x,label\n01/02/2024,a\n,b\n":     `line 2, column "x": "01/02/2024" may begin`,

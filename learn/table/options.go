@@ -8,49 +8,50 @@ import (
 	"github.com/gorun-ml/gorun/internal/text"
 )
 
-// Task says what the target is.
+// A Task specifies how the target is interpreted.
 type Task int
 
 // The tasks.
 const (
-	// Guess takes texts, booleans, and up to 32 different whole numbers for classes. A ranking's
-	// target is numbers.
+	// Guess treats the target as classes if it holds strings, booleans or at most 32 distinct integers. A ranking
+	// target is always numeric. Classes and Numbers force classification and regression.
 	Guess Task = iota
 	Classes
 	Numbers
-	// NoTarget leaves the target out, also the labels of a libsvm file.
+	// NoTarget ignores the target, including the labels of a libsvm file.
 	NoTarget
 )
 
-// MostCategories is how many different texts a column may have.
+// MostCategories is the maximum number of distinct strings in a column.
 const MostCategories = 1 << 16
 
-// Options say which columns of the files are what.
+// Options specifies the roles of the columns and how the files are parsed.
 type Options struct {
 	Target string // the column to predict; a libsvm file's labels need no name
-	Weight string // a column of numbers from 0 on
-	Group  string // a column whose value is the same in the adjacent rows of a ranking group
+	Weight string // column of non-negative row weights
+	Group  string // column of query IDs for ranking; the rows of a group must be adjacent
 	Task   Task
 
-	Columns    []string // the features, in this order; all others if there is none
-	Ignore     []string // no features
-	Categories []string // read as categories, although they are numbers or have hardly a value twice
-	Naming     string   // names the rows: it stays, although its texts have hardly a value twice
+	Columns    []string // the features, in this order; if empty, all remaining columns
+	Ignore     []string // columns to exclude from the features
+	Categories []string // columns to read as categorical, even if they are numeric or almost all unique
+	Naming     string   // column of row IDs, which is kept even though its strings are almost all unique
 
-	// Like is the table that this one validates. It decides on the columns, categories and classes.
+	// Like, if set, is the training table that this table validates. It determines the columns, categories and
+	// classes.
 	Like *Table
 
-	Encoding string   // of a text, such as windows-1252, where it isn't found out
-	Comma    rune     // between the fields of a text; 0 for the one that it has
-	Names    []string // of the columns, where a text has no header
+	Encoding string   // text encoding, such as windows-1252; empty to detect it
+	Comma    rune     // field delimiter; 0 to detect it
+	Names    []string // column names for a text file without a header
 
-	// Decimal is "point" or "comma", where a column's numbers leave the decimal mark open, as 1,234 does.
+	// Decimal is "point" or "comma". It sets the decimal mark for columns where it is ambiguous, as in 1,234.
 	Decimal string
-	// DateOrder is "dmy", "mdy" or "ymd", where a column's dates leave the order open, as 01/02/2024 does.
+	// DateOrder is "dmy", "mdy" or "ymd". It sets the order for columns where it is ambiguous, as in 01/02/2024.
 	DateOrder string
-	// SkipMissingTarget leaves out the rows that have no target, which are an error otherwise.
+	// SkipMissingTarget drops rows with a missing target, which are otherwise an error.
 	SkipMissingTarget bool
-	// Infinite reads an infinite feature as the largest float32, which suits trees. It is an error otherwise.
+	// Infinite reads an infinite feature value as the largest float32, which suits trees. Otherwise it is an error.
 	Infinite bool
 
 	pieceBytes int64 // for tests
@@ -60,14 +61,14 @@ func (o *Options) conventions() text.Conventions {
 	return text.Conventions{Decimal: o.Decimal, DateOrder: o.DateOrder}
 }
 
-// optionsKey spells options for the name under which a checkpoint keeps their table.
+// optionsKey formats Options for the key under which a checkpoint stores the table.
 type optionsKey Options
 
-// alwaysKeyed are the fields that every release has in that name.
+// alwaysKeyed lists the fields that are part of that key in every release.
 const alwaysKeyed = " Target Weight Group Task Columns Ignore Categories Naming Like Encoding Comma Names pieceBytes "
 
-// GoString is what %#v makes of Options, without the other fields where they are zero, so that stored
-// checkpoints resume. Infinite changes no table that could be read without it.
+// GoString formats the options like %#v, but omits zero fields that are not in alwaysKeyed, so that existing
+// checkpoints still resume. Infinite is omitted because it does not change any table that can be read without it.
 func (o optionsKey) GoString() string {
 	o.Infinite = false
 	var parts []string

@@ -15,18 +15,18 @@ type parquetRows struct {
 	cells  []parquetCell // of each field, and then of the group
 
 	first, end int // the rows that the cursor has read last
-	row, to    int // the row at hand, and the end of the piece
+	row, to    int // the current row, and the end of the piece
 }
 
-// parquetCell says where a field's values are.
+// parquetCell locates a field's values.
 type parquetCell struct {
 	selected      int
 	offset, width int // in a list
 	numbers       []float32
 	texts         []string
 	isText        bool
-	unitless      bool // the field holds percentages, and the file doesn't say that its numbers are
-	constant      bool // a partition's column, whose texts are always the same
+	unitless      bool // the field holds percentages, but the file does not declare a unit
+	constant      bool // a partition column, which has the same value in every row
 }
 
 func (f *file) openParquet(sc *schema, places []int, group int) (_ *parquetRows, err error) {
@@ -61,7 +61,7 @@ func (f *file) openParquet(sc *schema, places []int, group int) (_ *parquetRows,
 			}
 			if selected, err = choose(leaf, c.isText); err != nil {
 				r.close()
-				return nil, fmt.Errorf("%w: leave it out by --ignore", err)
+				return nil, fmt.Errorf("%w: leave it out with --ignore", err)
 			}
 		}
 		c.unitless = !c.isText && text.Percentage(sc.Fields[k].Spelling.Unit) && f.formats[f.names[at]].Unit == ""
@@ -89,7 +89,7 @@ func (r *parquetRows) next() (beyond bool, err error) {
 	if r.row == r.end {
 		n, err := r.cursor.Read(BlockRows)
 		if err != nil {
-			return false, fmt.Errorf("%w: mend the file, or leave the column out by --ignore", err)
+			return false, fmt.Errorf("%w: repair the file, or leave the column out with --ignore", err)
 		}
 		r.first, r.end = r.end, r.end+n
 		if n == 0 {
@@ -115,9 +115,13 @@ func (r *parquetRows) key() string { return r.cells[len(r.cells)-1].texts[r.row-
 func (r *parquetRows) fill(sc *scanner) error {
 	i := r.row - r.first
 	for k := range sc.row {
-		if c := &r.cells[k]; c.isText {
+		c := &r.cells[k]
+		if c.isText {
 			sc.row[k] = sc.cell(k, c.texts[i])
-		} else if sc.row[k] = c.numbers[i*c.width]; c.unitless {
+			continue
+		}
+		sc.row[k] = c.numbers[i*c.width]
+		if c.unitless {
 			if err := sc.stored(k); err != nil {
 				return err
 			}

@@ -9,23 +9,23 @@ import (
 	"github.com/gorun-ml/gorun/worker"
 )
 
-// piece is rows of one file that one thread reads, and that become a part of the table.
+// piece is a range of rows in one file. One thread reads it, and it becomes one part of the table.
 //
-// It begins at a multiple of BlockRows records, so that the same rows make the same blocks in every format.
-// Empty lines count as records. A ranking group that has a piece's first row belongs to the piece before.
+// A piece begins at a multiple of BlockRows records, so that the same rows produce the same blocks in every format.
+// Empty lines count as records. A ranking group that contains a piece's first row belongs to the previous piece.
 type piece struct {
 	File     int
-	From, To int64 // bytes of a text, else rows
-	Line     int   // of From, in a text
+	From, To int64 // byte offsets for a text file, otherwise row numbers
+	Line     int   // line number at From, for a text file
 }
 
 // mostPieces bounds the files and mappings of a table of few files.
 const mostPieces = 4096
 
-// piece is about how many bytes one has, unless there would be too many.
+// piece returns the target size of a piece in bytes. Pieces are larger if there would be too many.
 func (o *Options) piece() int64 { return cmp.Or(o.pieceBytes, 2<<20) }
 
-// cut is where a text's piece begins: after so many of a span's line feeds that end a record.
+// cut locates the start of a piece in a text file: after the first ends record-ending line feeds of a span.
 type cut struct {
 	piece  int
 	at     int64 // of the span
@@ -97,7 +97,7 @@ func divide(s *worker.Session, files []*file, c *census, o *Options) (pieces []p
 	return pieces, nil
 }
 
-// weight is the bytes that reading a file goes through.
+// weight returns the number of bytes that reading the file processes.
 func (f *file) weight() int64 {
 	if f.format.text() {
 		return f.size
@@ -105,7 +105,7 @@ func (f *file) weight() int64 {
 	return 4 * int64(f.head.Rows) * int64(len(f.names))
 }
 
-// cuts are after each so many records of a text, below what stands above them.
+// cuts returns one cut per each records of a text file. above summarizes the lines before the first record.
 func (f *file) cuts(above span, spans []span, length, each int64) (cuts []cut) {
 	ends := func(s span, parity int64) int64 {
 		if f.format == formatCSV {
@@ -114,7 +114,7 @@ func (f *file) cuts(above span, spans []span, length, each int64) (cuts []cut) {
 		return s.lines()
 	}
 	parity, lines := above[spanQuotes], int64(0)
-	next := ends(above, parity) + each // counted from the span at hand
+	next := ends(above, parity) + each // counted from the current span
 	for i, s := range spans {
 		for ; next <= ends(s, parity); next += each {
 			cuts = append(cuts, cut{at: int64(i) * length, lines: lines, parity: parity, ends: next})
@@ -124,9 +124,9 @@ func (f *file) cuts(above span, spans []span, length, each int64) (cuts []cut) {
 	return cuts
 }
 
-var errChanged = errors.New("has changed since the job began to read it: put it back, or start anew without --resume")
+var errChanged = errors.New("has changed since the job began to read it: restore it, or start over without --resume")
 
-// find is the byte and the line of a cut in its file.
+// find returns the byte offset and line number of the cut in its file.
 func (c cut) find(span []byte, quoting bool) (at, line int64, err error) {
 	at, line = c.at, c.lines+1
 	for text := range bytes.Lines(span) {

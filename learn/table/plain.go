@@ -16,7 +16,7 @@ import (
 	"github.com/gorun-ml/gorun/internal/text"
 )
 
-// isPlain says whether ranks can read parts of a file as it is. A text must be UTF-8 with line feeds for that.
+// isPlain reports whether ranks can read ranges of the file directly. A text file must be UTF-8 with line feeds.
 func (f *file) isPlain(spans []span, o *Options) (bool, error) {
 	r, err := f.open(o)
 	if err != nil || r.Packed || !r.Format.Text() {
@@ -30,7 +30,7 @@ func (f *file) isPlain(spans []span, o *Options) (bool, error) {
 	return err == nil && form.Encoding == "" && !form.CR && !slices.ContainsFunc(spans, func(s span) bool { return s[spanInvalid] != 0 }), nil
 }
 
-// wholeRunes is the beginning of a text without a character that its end cuts off.
+// wholeRunes trims an incomplete UTF-8 character from the end of b.
 func wholeRunes(b []byte) []byte {
 	for i := len(b) - 1; i >= 0 && i > len(b)-utf8.UTFMax; i-- {
 		if utf8.RuneStart(b[i]) && !utf8.FullRune(b[i:]) {
@@ -40,7 +40,8 @@ func wholeRunes(b []byte) []byte {
 	return b
 }
 
-// makePlain has f mean a plain copy in the cache, which one rank of the host writes. sum is of its content.
+// makePlain points f at a plain copy in the cache, which one rank per host writes. sum is the digest of f's
+// content.
 func (f *file) makePlain(c *cache, sum, encoding string, o *Options) error {
 	path := filepath.Join(c.dir, "plain-"+digest(sum, encoding, f.listed.Sheet, o.Names))
 	unlock, err := disk.Lock(context.Background(), path+".lock", nil)
@@ -64,7 +65,7 @@ func (f *file) makePlain(c *cache, sum, encoding string, o *Options) error {
 	return nil
 }
 
-// convert unpacks and decodes the file. The copy appears whole.
+// convert decompresses and decodes the file. The copy is created atomically.
 func (f *file) convert(path, encoding string, o *Options) error {
 	unpacked, decoded := path+".unpacked", path+".decoded"
 	defer os.Remove(unpacked)

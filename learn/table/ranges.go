@@ -7,7 +7,7 @@ import (
 	"github.com/gorun-ml/gorun/worker"
 )
 
-// ranges is the least and the greatest value of each column, and how many are missing.
+// ranges holds the minimum, maximum and missing count of each column.
 type ranges struct {
 	least, greatest []float32
 	absent          []int64 // NaN
@@ -25,7 +25,7 @@ func (r *ranges) grow(columns int) {
 	}
 }
 
-// add takes in a block whose columns there is room for.
+// add updates the ranges with b. They must already have been grown to cover its columns.
 func (r *ranges) add(b Block) {
 	if b.Starts != nil && r.stored == nil {
 		r.stored = make([]int64, len(r.least))
@@ -56,14 +56,14 @@ func (r *ranges) see(c int, v float32) {
 	}
 }
 
-// describe fills in what is known of column c, in a table of so many rows.
+// describe fills in the statistics of column c for a table with the given number of rows.
 func (r *ranges) describe(to *Column, c, rows int) {
 	least, greatest := r.least[c], r.greatest[c]
 	if r.stored != nil && r.stored[c] < int64(rows) {
 		least, greatest = min(least, 0), max(greatest, 0)
 	}
 	to.Missing, to.Min, to.Max = int(r.absent[c]), 0, 0
-	// A zero loses its sign, which would hang on the order of the rows.
+	// Drop the sign of a zero, which would depend on the row order.
 	if least <= greatest && least != 0 {
 		to.Min = least
 	}
@@ -75,7 +75,7 @@ func (r *ranges) describe(to *Column, c, rows int) {
 // magnitude is the largest absolute value of column c, or 0.
 func (r *ranges) magnitude(c int) float32 { return max(0, -r.least[c], r.greatest[c]) }
 
-// merge adds the ranges of fewer or as many columns.
+// merge adds the ranges of other, which must not have more columns than r.
 func (r *ranges) merge(other *ranges) {
 	for c := range other.least {
 		r.least[c], r.greatest[c] = min(r.least[c], other.least[c]), max(r.greatest[c], other.greatest[c])
@@ -86,7 +86,7 @@ func (r *ranges) merge(other *ranges) {
 	}
 }
 
-// total makes the ranges those of all ranks. It is collective.
+// total all-reduces the ranges. It is collective.
 func (r *ranges) total(s *worker.Session) error {
 	if err := s.AllSum(kernels.Of(r.absent), kernels.Of(r.stored)); err != nil {
 		return err

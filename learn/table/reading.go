@@ -9,24 +9,24 @@ import (
 	"github.com/gorun-ml/gorun/worker"
 )
 
-// reading is the one time that the ranks parse all rows. Each writes its pieces as drafts, with codes of
-// its own for categories. When all have been seen, it revises the drafts in place and makes them parts.
+// reading holds the state of the initial parse of all rows. Each rank writes its pieces to temporary files, using
+// local category codes. Once all rows have been seen, it rewrites those files in place and publishes them as parts.
 type reading struct {
 	*source
 	cache  *cache
 	schema *schema
 
-	first    int // this rank's first piece
-	scanners []*scanner
-	drafts   []*draft
-	by       []int // for each draft, its scanner
+	first     int // this rank's first piece
+	scanners  []*scanner
+	tempParts []*tempPart
+	by        []int // for each temporary file, its scanner
 
 	seen   *findings
 	found  []found // in each piece
 	groups []int32
 }
 
-// report is what a rank tells the others.
+// report holds the results that a rank sends to all other ranks.
 type report struct {
 	Tallies []tally
 	Blocks  [][]int32 // for each piece, the rows of its blocks
@@ -36,14 +36,14 @@ type report struct {
 	Skipped int
 }
 
-// mostReadings bounds how often the rows are read. Each reading but the last changes a field's type: after
-// the guess, for the rows that a target's new type skips, and for the trial of a target.
+// mostReadings limits the number of passes over the rows. Every pass but the last changes a field's type: after the
+// initial guess, when a target's new type changes which rows are skipped, and for the trial of a target.
 const mostReadings = 6
 
-// guess gives the fields the types of the first block, so that few tables are read twice.
+// guess infers the field types from the first block, so that few tables need a second pass.
 func (r *reading) guess() {
 	sc := newScanner(r.schema)
-	_ = r.read(sc, 0, func(Block) error { return errEnough }) // the reading meets each error again
+	_ = r.read(sc, 0, func(Block) error { return errEnough }) // the full pass reports any error again
 	seen := &findings{tallies: make([]tally, len(sc.tallies)), fields: sc.fields, rows: sc.rows}
 	for k := range sc.tallies {
 		seen.tallies[k].add(&sc.tallies[k])
@@ -51,7 +51,7 @@ func (r *reading) guess() {
 	r.schema.retype(seen, r.o)
 }
 
-// settle reads the rows until they were read as what they are. It is collective.
+// settle rereads the rows until the inferred types stop changing. It is collective.
 func (r *reading) settle(s *worker.Session) error {
 	r.schema.Skip = r.o.SkipMissingTarget && r.schema.Target
 	r.guess()
@@ -60,33 +60,37 @@ func (r *reading) settle(s *worker.Session) error {
 			return err
 		}
 	}
-	return worker.BadInput(r.files[0].fail(errors.New("has columns whose type can't be decided: name those of categories in --categories, and the target's type by --task")))
+	return worker.BadInput(r.files[0].fail(errors.New("has columns whose type can't be decided: " +
+		"name the categorical columns in --categories, and set the target's type with --task")))
 }
 
-// discard removes the drafts that have not become parts.
+// discard removes the temporary files that were not published.
 func (r *reading) discard() {
-	for _, d := range r.drafts {
+	for _, d := range r.tempParts {
 		if d != nil {
 			os.Remove(d.path)
 		}
 	}
-	r.drafts = nil
-	r.rest()
+	r.tempParts = nil
+	r.closeReaders()
 }
 
-// scan reads all pieces, and finds out what they have together. It is collective.
+// scan reads all pieces and combines their statistics. It is collective.
 func (r *reading) scan(s *worker.Session) error {
 	r.discard()
 	first, end := portion(s.Rank(), s.Size(), len(r.pieces))
-	r.first, r.drafts, r.by, r.scanners = first, make([]*draft, end-first), make([]int, end-first), nil
+	r.first, r.tempParts, r.by, r.scanners = first, make([]*tempPart, end-first), make([]int, end-first), nil
 	for range min(threads(), end-first) {
 		r.scanners = append(r.scanners, newScanner(r.schema))
 	}
-	mine := report{Tallies: make([]tally, len(r.schema.Fields)), Blocks: make([][]int32, end-first), Groups: make([][]int32, end-first), Heads: make([]heads, end-first)}
+	mine := report{
+		Tallies: make([]tally, len(r.schema.Fields)),
+		Blocks:  make([][]int32, end-first), Groups: make([][]int32, end-first), Heads: make([]heads, end-first),
+	}
 	if err := together(s, "reading "+title(r.files), first, end, len(r.scanners), func(thread, piece int) (err error) {
 		i := piece - first
 		r.by[i] = thread
-		r.drafts[i], err = r.cache.write(func(d *draft) error {
+		r.tempParts[i], err = r.cache.write(func(d *tempPart) error {
 			return r.read(r.scanners[thread], piece, func(b Block) error {
 				mine.Blocks[i], mine.Groups[i] = append(mine.Blocks[i], int32(b.Rows)), appendRuns(mine.Groups[i], b.Group)
 				d.add(b.arrays())
@@ -98,7 +102,7 @@ func (r *reading) scan(s *worker.Session) error {
 	}); err != nil {
 		return err
 	}
-	r.rest()
+	r.closeReaders()
 	for _, sc := range r.scanners {
 		for k := range sc.tallies {
 			mine.Tallies[k].add(&sc.tallies[k])

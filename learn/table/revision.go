@@ -6,11 +6,11 @@ import (
 	"github.com/gorun-ml/gorun/worker"
 )
 
-// revision turns the blocks of one scanner into final ones.
+// revision rewrites the blocks of one scanner into their final form.
 type revision struct {
-	which   Block       // has the slices that change
+	which   Block       // non-empty in the slices that change
 	columns []int       // the features that stay
-	codes   [][]float32 // for each field, the final code of each of the scanner's; nil for none
+	codes   [][]float32 // per field, maps the scanner's codes to final codes; nil if there are none
 	classes map[float32]float32
 }
 
@@ -68,14 +68,15 @@ func (v *revision) apply(b Block, features int, firstGroup int32) {
 	}
 }
 
-// publish makes the drafts the parts of a table. shift says that indices begin at 0 after all. It is collective.
+// publish turns the temporary files into the parts of a table. shift is set if sparse indices turned out to start
+// at 0. It is collective.
 func (r *reading) publish(s *worker.Session, id string, final []field, shift bool) error {
 	var revisions []*revision
 	for _, sc := range r.scanners {
 		revisions = append(revisions, r.revision(sc, final, shift))
 	}
-	return together(s, "storing "+title(r.files), 0, len(r.drafts), threads(), func(_, i int) error {
-		d, v, piece := r.drafts[i], revisions[r.by[i]], r.first+i
+	return together(s, "storing "+title(r.files), 0, len(r.tempParts), threads(), func(_, i int) error {
+		d, v, piece := r.tempParts[i], revisions[r.by[i]], r.first+i
 		err := d.revise(v.which, func(b Block) { v.apply(b, r.schema.features(), r.found[piece].Group) })
 		if err == nil {
 			err = os.Rename(d.path, r.cache.path(id, piece))
@@ -83,7 +84,7 @@ func (r *reading) publish(s *worker.Session, id string, final []field, shift boo
 		if err != nil {
 			return r.cache.failed(err)
 		}
-		r.drafts[i] = nil
+		r.tempParts[i] = nil
 		return nil
 	})
 }

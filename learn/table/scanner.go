@@ -9,20 +9,22 @@ import (
 	"github.com/gorun-ml/gorun/internal/text"
 )
 
-// rows reads a file from the beginning of a piece on.
+// rows iterates over a file, starting at a piece.
 type rows interface {
-	// next goes to the next row, and says whether that is beyond the piece. It returns io.EOF after the file's last.
+	// next advances to the next row and reports whether it is beyond the piece. It returns io.EOF at the end of the
+	// file.
 	next() (beyond bool, err error)
-	// line is the row's line in a text, else its number.
+	// line returns the line number for a text file, and otherwise the row number.
 	line() int
-	// key is the row's group. It is valid until next.
+	// key returns the row's group key, which is valid until the next call to next.
 	key() string
-	// fill has sc.row hold the row's fields, and appends its sparse values to sc.block.
+	// fill stores the row's fields in sc.row and appends its sparse values to sc.block.
 	fill(sc *scanner) error
 	close()
 }
 
-// scanner makes blocks of rows, and tallies their cells. One thread uses it, for ascending pieces.
+// scanner builds blocks from rows and collects statistics on their cells. A single thread uses it, on pieces in
+// ascending order.
 type scanner struct {
 	*schema
 	tallies []tally
@@ -33,7 +35,7 @@ type scanner struct {
 	at    place
 	row   []float32
 	block Block
-	heads heads // of the piece at hand
+	heads heads // of the current piece
 
 	skipped int      // rows without a target
 	probe   *scanner // reads a row's target first, so that a skipped row leaves no trace in the tallies
@@ -53,8 +55,8 @@ func newScanner(of *schema) *scanner {
 // errEnough ends a scan early.
 var errEnough = errors.New("enough rows")
 
-// scan hands the blocks of a piece to emit, whose memory is used again afterwards. Groups are numbered from
-// 0 on. begins says whether the piece is the first of its file.
+// scan passes the blocks of a piece to emit, and reuses their memory afterwards. Groups are numbered from 0. begins
+// is set if the piece is the first of its file.
 func (sc *scanner) scan(r rows, p piece, begins bool, emit func(Block) error) error {
 	b, grouped := &sc.block, sc.Group != ""
 	reset := func() {
@@ -117,7 +119,7 @@ func (sc *scanner) scan(r rows, p piece, begins bool, emit func(Block) error) er
 	return emit(*b)
 }
 
-// skips reports whether the row at hand is left out for lack of a target.
+// skips reports whether the current row is skipped because its target is missing.
 func (sc *scanner) skips(r rows) (bool, error) {
 	if !sc.Skip {
 		return false, nil
@@ -135,7 +137,7 @@ func (sc *scanner) skips(r rows) (bool, error) {
 	return true, nil
 }
 
-// add appends the row at hand to the block.
+// add appends the current row to the block.
 func (sc *scanner) add() {
 	least, greatest := sc.fields.least[:len(sc.row)], sc.fields.greatest[:len(sc.row)]
 	for k, v := range sc.row {
@@ -161,7 +163,7 @@ func (sc *scanner) add() {
 	sc.rows++
 }
 
-// outside notes a value that is not between those before it, as the first of each fault is.
+// outside records a value outside the range seen so far. The first invalid value of each kind is such a value.
 func (sc *scanner) outside(k int, v float32) {
 	switch t := &sc.tallies[k]; {
 	case missing(v) && sc.fields.absent[k] == 0:
@@ -176,11 +178,11 @@ func (sc *scanner) outside(k int, v float32) {
 	sc.fields.see(k, v)
 }
 
-func (sc *scanner) see(k int, what sight, cell string) {
+func (sc *scanner) see(k int, what anomaly, cell string) {
 	sc.tallies[k].see(what, place{sc.at.File, sc.at.Line, cell})
 }
 
-// cell is the value that a text gives field k; NaN for none, and for a stray.
+// cell parses a cell of field k. It returns NaN if the cell is missing or of the wrong kind.
 func (sc *scanner) cell(k int, cell string) float32 {
 	f, t := &sc.Fields[k], &sc.tallies[k]
 	if sc.probing && k != sc.features() {
@@ -195,7 +197,7 @@ func (sc *scanner) cell(k int, cell string) float32 {
 	if c.Unit == "" {
 		t.marks |= c.Signs
 	}
-	v, err := f.format().Value(c) // the verdict finds other errors in the evidence
+	v, err := f.format().Value(c) // the validator finds other errors from the evidence
 	if errors.Is(err, text.ErrKind) {
 		t.Strays++
 		if t.Strays == 1 {
@@ -212,7 +214,7 @@ func finite(v float32) float32 { return max(-math.MaxFloat32, min(v, math.MaxFlo
 
 func nan() float32 { return float32(math.NaN()) }
 
-// spell is the shortest text of a number.
+// spell returns the shortest decimal representation of v.
 func spell(v float32) string {
 	if v == 0 {
 		return "0"
@@ -220,7 +222,7 @@ func spell(v float32) string {
 	return strconv.FormatFloat(float64(v), 'f', -1, 32)
 }
 
-// cellError is a fault of one cell, before its file is named.
+// cellError is an error in one cell, without the file name.
 type cellError struct {
 	at     place
 	column string

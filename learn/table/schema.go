@@ -13,7 +13,7 @@ import (
 	"github.com/gorun-ml/gorun/internal/text/near"
 )
 
-// schema says which columns of the files are read, and as what.
+// schema lists the columns to read and their types.
 type schema struct {
 	Fields         []field // the features of a dense table, then the target and the weight, if there are any
 	Target, Weight bool
@@ -33,15 +33,15 @@ type field struct {
 	Spelling   text.Spelling `json:",omitzero"`
 	Verbatim   bool          `json:",omitempty"` // a typed file declares it text, so 007, 1.0 and NA keep their spelling
 
-	settled bool             // reading doesn't change Kind or Text
-	named   bool             // the user wants it, so that it isn't left out
+	settled bool             // Kind and Text are final
+	named   bool             // the user named it, so it is never dropped
 	codes   map[string]int32 // of Categories
 	known   *text.Categories // finds them in other spellings
 
-	inherited  bool          // the field is read as another table has it
+	inherited  bool          // the type is copied from another table
 	trained    text.Spelling // in that table, or in the files' metadata
 	declared   *text.Format  // by typed files, or nil
-	assumption string        // that Spelling rests on, for a note
+	assumption string        // what was assumed to choose Spelling, for a note
 	trial      trial
 	padded     bool // its categories are codes such as 007
 	numbered   bool // a typed file has numbers in it, so that other files' leading zeros mean nothing
@@ -51,7 +51,7 @@ func (f *field) format() text.Format {
 	return text.Format{Kind: text.Kind(f.Kind), Spelling: f.Spelling}
 }
 
-// features is how many of the fields are.
+// features returns the number of fields that are features.
 func (sc *schema) features() int {
 	n := len(sc.Fields)
 	if sc.Weight {
@@ -63,7 +63,7 @@ func (sc *schema) features() int {
 	return n
 }
 
-// know settles a field's categories.
+// know sets the final categories of a field.
 func (f *field) know(categories []string) {
 	f.Kind, f.Text, f.Categories, f.settled, f.codes = Number, true, categories, true, make(map[string]int32, len(categories))
 	f.Spelling, f.known = text.Spelling{}, text.NewCategories(categories)
@@ -72,7 +72,7 @@ func (f *field) know(categories []string) {
 	}
 }
 
-// fieldLike reads a column as another table has.
+// fieldLike returns a field that is parsed like column c of another table.
 func fieldLike(c Column) field {
 	f := field{Name: c.Name, Kind: c.Kind, Spelling: c.Spelling, trained: c.Spelling, inherited: true, settled: true}
 	if c.Categories != nil {
@@ -103,14 +103,15 @@ func indexOf(names []string) (index, error) {
 	x := index{names, make(map[string]int, len(names))}
 	for at, name := range names {
 		if _, twice := x.places[name]; twice && name != "" {
-			return x, fmt.Errorf("two columns are called %q: give each a name of its own", name)
+			return x, fmt.Errorf("two columns are called %q: give each a unique name", name)
 		}
 		x.places[name] = at
 	}
 	return x, nil
 }
 
-// find is the place of a column, or those of all numbers of a list. The error suggests what was meant.
+// find returns the index of a column, or the indices of all elements of a list column. The error suggests a similar
+// name.
 func (x index) find(name, wanted string) ([]int, error) {
 	if at, ok := x.places[name]; ok {
 		return []int{at}, nil
@@ -135,14 +136,14 @@ func (x index) find(name, wanted string) ([]int, error) {
 	return nil, fmt.Errorf("has no column %q, %s: its columns are %s", name, wanted, some(x.names))
 }
 
-// one is the place of a column that is no list.
+// one returns the index of a column that must not be a list.
 func (x index) one(name, wanted string) (int, error) {
 	places, err := x.find(name, wanted)
 	if err != nil {
 		return 0, err
 	}
 	if len(places) > 1 {
-		return 0, fmt.Errorf("column %q, %s, has lists: want one value a row", name, wanted)
+		return 0, fmt.Errorf("column %q, %s, has lists: want one value per row", name, wanted)
 	}
 	return places[0], nil
 }
@@ -164,10 +165,10 @@ func (x index) all(names []string, flag string) (marked []bool, places []int, er
 	return marked, places, nil
 }
 
-// rowNumbers are what pandas and R call a column that only numbers the rows.
+// rowNumbers are the names that pandas and R give to the index column.
 var rowNumbers = []string{"", "Unnamed: 0", "__index_level_0__"}
 
-// schemaOf chooses among the columns of a file. The notes are for the user.
+// schemaOf selects the columns of a file. It also returns notes to show to the user.
 func (src *source) schemaOf(f *file) (sc *schema, notes []string, err error) {
 	o := src.o
 	if f.format == formatLibsvm {
@@ -264,7 +265,8 @@ func (src *source) schemaOf(f *file) (sc *schema, notes []string, err error) {
 
 var errNoFeatures = errors.New("has no column left to learn from")
 
-// places are where a file has the fields and the group. wanted says why it should have them.
+// places returns the indices of the fields and the group column in f. wanted explains in errors why a column is
+// expected.
 func (sc *schema) places(f *file, wanted string) (places []int, group int, err error) {
 	x, err := indexOf(f.names)
 	if err != nil {
@@ -291,16 +293,17 @@ func (sc *schema) places(f *file, wanted string) (places []int, group int, err e
 
 func (k Kind) plural() string { return text.Kind(k).Plural() }
 
-// parses reports whether a typed file's values of a kind reach the field as texts. Its times of day are seconds.
+// parses reports whether a typed file's values of kind k are passed to the field as strings. Typed files store
+// times of day as seconds.
 func (f *field) parses(k Kind) bool { return f.Text || k != f.Kind && (k != Number || f.Kind != Clock) }
 
-// converts reports whether a typed file's values may stand in a field of another kind, as its times do
-// among dates. Whole numbers may be dates like 20240131.
+// converts reports whether a typed file's values of kind k are allowed in a field of kind to, such as times in a
+// date column. Integers may be dates like 20240131.
 func (k Kind) converts(to Kind) bool {
 	return k == to || (to == Date || to == Time) && k != Boolean || k == Number && to == Clock
 }
 
-// some names the first few of a list.
+// some formats the first few names of a list.
 func some(names []string) string {
 	var quoted []string
 	for _, name := range names[:min(len(names), 12)] {
@@ -312,7 +315,7 @@ func some(names []string) string {
 	return strings.Join(quoted, ", ")
 }
 
-// short keeps a message in a line. The result has memory of its own.
+// short truncates s to fit in a one-line message. The result does not share memory with s.
 func short(s string) string {
 	if len(s) > 40 {
 		return strings.ToValidUTF8(s[:40], "") + " …"

@@ -8,13 +8,14 @@ import (
 	"github.com/gorun-ml/gorun/worker"
 )
 
-// Share is this rank's blocks, in order. There may be none. Those of files are mapped from a cache on this
-// host, and are valid until worker.Run returns. Share is collective, and fails alike on all ranks.
+// Share returns this rank's blocks, in order. There may be none. Blocks of a file-backed table are memory-mapped
+// from a cache on this host and are valid until worker.Run returns. Share is collective, and returns the same error
+// on all ranks.
 func (t *Table) Share(s *worker.Session) ([]Block, error) {
 	return shareOf(s, t, "preparing rows", t.load)
 }
 
-// shareOf is what load has for each of this rank's blocks that has rows.
+// shareOf returns the result of load for each of this rank's non-empty blocks.
 func shareOf[T any](s *worker.Session, t *Table, what string, load func(part int) ([]T, error)) ([]T, error) {
 	from, to := t.dealt(s.Rank(), s.Size()), t.dealt(s.Rank()+1, s.Size())
 	first, end := 0, 0
@@ -40,7 +41,7 @@ func shareOf[T any](s *worker.Session, t *Table, what string, load func(part int
 	return share, nil
 }
 
-// dealt is a rank's first block: the one that begins nearest to an even division of the rows.
+// dealt returns a rank's first block, which is the block that starts closest to an even division of the rows.
 func (t *Table) dealt(rank, size int) int {
 	even := int(int64(t.Rows()) * int64(rank) / int64(size))
 	k := sort.SearchInts(t.firsts, even)
@@ -69,19 +70,19 @@ func blockOf(a [][]byte) Block {
 	}
 }
 
-// view is the blocks of a part, in the memory of its arrays.
+// view returns the blocks of a part, backed by its arrays.
 func (t *Table) view(part int, arrays [][]byte) []Block {
 	blocks := make([]Block, len(arrays)/blockArrays)
 	for i := range blocks {
 		b, k := blockOf(arrays[i*blockArrays:]), t.parts[part]+i
 		b.First, b.Rows = t.firsts[k], t.firsts[k+1]-t.firsts[k]
-		b.Dense = within(b.Dense, 0, b.Rows*len(t.columns)) // columns that were left out leave room behind
+		b.Dense = within(b.Dense, 0, b.Rows*len(t.columns)) // dropped columns leave unused space at the end
 		blocks[i] = b
 	}
 	return blocks
 }
 
-// as views aligned bytes as numbers; nil if there is none.
+// as reinterprets aligned bytes as a slice of T. It returns nil if b is empty.
 func as[T float32 | int32](b []byte) []T {
 	if len(b) == 0 {
 		return nil

@@ -17,19 +17,19 @@ type source struct {
 	o       *Options
 	files   []*file
 	pieces  []piece
-	skipped []string // files in its folders that are no part of it
+	skipped []string // files in the directories that are not part of the table
 
 	mu     sync.Mutex
-	parked map[int]seeker // by the piece that they stand before
+	parked map[int]seeker // open readers, keyed by the piece that they would read next
 }
 
-// seeker is rows that go on with the next piece faster than others would begin it.
+// seeker is a rows that can continue with the next piece faster than a new reader could open it.
 type seeker interface {
 	rows
 	seek(piece) error
 }
 
-// wanted says why a file should have a column.
+// wanted returns the phrase that explains in errors why a column is expected.
 func (src *source) wanted() string {
 	if src.o.Like != nil {
 		return "which the training table has"
@@ -37,7 +37,7 @@ func (src *source) wanted() string {
 	return "which " + src.files[0].name + " has"
 }
 
-// choose reads all headers, and refuses files that don't fit together.
+// choose reads all headers and returns the schema, or an error if the files are incompatible.
 func (src *source) choose() (sc *schema, notes []string, err error) {
 	for _, f := range src.files {
 		if err := f.describe(src.o); err != nil {
@@ -48,7 +48,7 @@ func (src *source) choose() (sc *schema, notes []string, err error) {
 	var first *file
 	for _, f := range src.files {
 		switch {
-		case f.head.Empty: // writers leave such parts
+		case f.head.Empty: // some writers produce empty files
 			continue
 		case first == nil:
 			first = f
@@ -94,8 +94,8 @@ func (sc *schema) admit(f *file, wanted string) error {
 	return err
 }
 
-// unite gives each file of JSON Lines the keys of all, because writers omit nulls. A column that one file
-// declares to be text is text in all, unless another has a format for it.
+// unite gives every JSON Lines file the union of all keys, because writers omit nulls. If one file declares a
+// column as text, it is text in all files, unless another has a format for it.
 func (src *source) unite() {
 	var keys []string
 	known, texts := map[string]bool{}, map[string]bool{}
@@ -145,7 +145,7 @@ func (src *source) surplus(f, first *file) error {
 		}
 	}
 	if at := slices.Index(known, false); at >= 0 {
-		return fmt.Errorf("has the column %q, which %s has not: give all files the same columns, or choose some by --columns", f.names[at], first.name)
+		return fmt.Errorf("has the column %q, which %s lacks: give all files the same columns, or choose some with --columns", f.names[at], first.name)
 	}
 	return nil
 }
@@ -185,7 +185,7 @@ func (src *source) open(sc *schema, i int) (rows, error) {
 	return r, nil
 }
 
-// read has a scanner read piece i. Its errors name the file.
+// read reads piece i with sc. Errors include the file name.
 func (src *source) read(sc *scanner, i int, emit func(Block) error) error {
 	p := src.pieces[i]
 	f := src.files[p.File]
@@ -220,8 +220,8 @@ func (src *source) park(r seeker, before int) {
 	src.parked[before] = r
 }
 
-// rest closes all files.
-func (src *source) rest() {
+// closeReaders closes all files.
+func (src *source) closeReaders() {
 	src.mu.Lock()
 	defer src.mu.Unlock()
 	for _, r := range src.parked {
@@ -239,7 +239,8 @@ func numbersAsText(fields []field) (notes []string) {
 	for _, f := range fields {
 		at := slices.IndexFunc(f.Categories, func(s string) bool { return strings.Contains(s, ".") })
 		if f.Verbatim && at >= 0 && !slices.ContainsFunc(f.Categories, noNumber) {
-			notes = append(notes, fmt.Sprintf("column %q has categories such as %q, because the file stores it as text: if they are numbers, save them as numbers", f.Name, short(f.Categories[at])))
+			notes = append(notes, fmt.Sprintf("column %q has categories such as %q, because the file stores it as text: "+
+				"if they are numbers, save them as numbers", f.Name, short(f.Categories[at])))
 		}
 	}
 	return notes

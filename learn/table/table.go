@@ -1,11 +1,12 @@
-// Package table gives each rank its share of a table's rows, as blocks of float32.
+// Package table reads tabular data and distributes its rows across ranks as blocks of float32. Start with [Open]
+// for files or [Of] for data in memory.
 //
-// Where blocks begin follows from the data alone, never from the ranks. A learner that adds up
-// the results of blocks without rounding therefore gets the same bits on any number of ranks.
+// Block boundaries depend only on the data, never on the number of ranks. A learner that sums per-block results
+// exactly therefore gets bit-identical results on any number of ranks.
 //
 //	files ── Open ──┐            ┌─ Share ─────────── this rank's blocks
 //	                ├── Table ───┼─ Map, Split ────── other tables
-//	memory ── Of ───┘            └─ Bins, Binned ──── a byte a value, for trees
+//	memory ── Of ───┘            └─ Bins, Binned ──── one byte per value, for trees
 package table
 
 import (
@@ -15,10 +16,10 @@ import (
 	"github.com/gorun-ml/gorun/internal/text"
 )
 
-// Kind is what the numbers of a column stand for.
+// A Kind is the data type that a column's float32 values represent.
 type Kind string
 
-// The kinds of columns. One of categories has the zero Kind too.
+// The column kinds. A categorical column also has the zero Kind.
 const (
 	Number  Kind = ""
 	Boolean Kind = "boolean" // false is 0, true is 1
@@ -30,65 +31,68 @@ const (
 // Column describes a feature or the target.
 type Column struct {
 	Name       string
-	Categories []string // nil for numbers; sorted; a cell holds the index
+	Categories []string // sorted; a cell holds an index into it; nil for a numeric column
 	Kind       Kind
-	Missing    int     // rows without a value
-	Min, Max   float32 // of the values that are there; 0 if there is none
+	Missing    int     // number of rows with a missing value
+	Min, Max   float32 // range of the non-missing values; 0 if there are none
 
-	Spelling text.Spelling // of its numbers or dates in the files
+	Spelling text.Spelling // format of its numbers or dates in the files
 	Infinite bool          // an infinite value is read as the largest float32
 }
 
-// BlockRows is how many rows a block has at most, unless it needs more to keep a group whole.
+// BlockRows is the maximum number of rows in a block. A block may exceed it to keep a ranking group together.
 const BlockRows = 1024
 
-// Block is consecutive rows. Its slices are for reading only.
+// A Block holds consecutive rows of a table. Its slices must not be modified.
 type Block struct {
-	First int // number of its first row in the whole table, from 0
+	First int // zero-based number of the first row in the whole table
 	Rows  int
 
-	Dense []float32 // row after row; NaN is missing
+	Dense []float32 // row-major; NaN means missing
 
-	// Where the table is sparse, row i has Values[Starts[i]:Starts[i+1]] in the columns that Index
-	// lists, in ascending order. Starts[0] is 0. A value that is absent is 0.
+	// Starts, Index and Values hold a sparse table in CSR format. Row i has the values
+	// Values[Starts[i]:Starts[i+1]], and Index lists their columns in ascending order. Starts[0] is 0. Values that
+	// are not stored are 0.
 	Starts, Index []int32
 	Values        []float32
 
-	Target []float32 // a number, or a class's index; nil without a target
-	Weight []float32 // nil where all are 1
+	Target []float32 // target value or class index; nil without a target
+	Weight []float32 // nil if all weights are 1
 	Group  []int32   // rows of a ranking group are adjacent, and in one block; nil without groups
 }
 
-// Table is rows with the same columns. Every rank has its description, and reads only its share.
+// A Table is a set of rows distributed across ranks. Every rank has its metadata but reads only its own share of
+// the rows.
 type Table struct {
 	id      string
 	columns []Column
 	target  *Column
 	sparse  bool
-	groups  []int32 // how many rows each has
+	groups  []int32 // row count of each group
 	leftOut []string
 	skipped int
 
-	firsts []int             // the first row of each block, and then the number of rows; blocks may be empty
-	parts  []int             // the first block of each part, and then their number; a part is made and cached whole
-	cache  *cache            // nil where the table is in memory
-	files  *source           // nil where it comes from no files
-	origin func(row int) int // nil where no Split has numbered the rows anew
+	firsts []int             // first row of each block, followed by the row count; blocks may be empty
+	parts  []int             // first block of each part, followed by the block count; a part is built and cached as a unit
+	cache  *cache            // nil for an in-memory table
+	files  *source           // nil if the table is not backed by files
+	origin func(row int) int // nil unless a Split renumbered the rows
 
 	// load returns the blocks of a part. It may be called concurrently.
 	load func(part int) ([]Block, error)
 }
 
-// Rows is the number of rows on all ranks together.
+// Rows returns the total number of rows on all ranks.
 func (t *Table) Rows() int { return t.firsts[len(t.firsts)-1] }
 
-// Columns are the features, without target, weight and group. They are for reading only.
+// Columns returns the features, excluding the target, weight and group columns. The caller must not modify them.
 func (t *Table) Columns() []Column { return t.columns }
 
-// Sparse says whether blocks have Starts, Index and Values in place of Dense.
+// Sparse reports whether blocks use Starts, Index and Values instead of Dense.
 func (t *Table) Sparse() bool { return t.sparse }
 
-// Target is the column that is to be predicted. Its Categories are the classes, and nil for regression.
+// Target returns the column to predict, and whether there is one. Its Categories are the classes, or nil for
+// regression.
 func (t *Table) Target() (c Column, ok bool) {
 	if t.target == nil {
 		return Column{}, false
@@ -96,26 +100,27 @@ func (t *Table) Target() (c Column, ok bool) {
 	return *t.target, true
 }
 
-// Groups is the number of ranking groups; 0 where rows have none.
+// Groups returns the number of ranking groups, or 0 if the rows are not grouped.
 func (t *Table) Groups() int { return len(t.groups) }
 
-// Omitted returns the columns of the files that Open has left out because they are empty or hold names,
-// and the number of rows that it has skipped for lack of a target.
+// Omitted returns the columns that Open dropped because they are empty or hold identifiers, and the number of rows
+// that it skipped because the target was missing.
 func (t *Table) Omitted() (columns []string, rows int) { return t.leftOut, t.skipped }
 
-// ID is a digest of the table's content, alike on all ranks.
+// ID returns a digest of the table's content. It is the same on all ranks.
 func (t *Table) ID() string { return t.id }
 
-// Close gives back the memory that blocks take. Their files stay for later generations, until the job ends.
+// Close releases the memory of the blocks. Their cache files remain available to later generations until the job
+// ends.
 func (t *Table) Close() error {
 	if t.cache != nil {
-		t.files.rest()
+		t.files.closeReaders()
 		t.cache.forget(t.id)
 	}
 	return nil
 }
 
-// digest is a short name for what the values say.
+// digest returns a short hash of the values.
 func digest(values ...any) string {
 	h := sha256.New()
 	for _, v := range values {

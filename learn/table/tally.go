@@ -9,7 +9,7 @@ import (
 	"github.com/gorun-ml/gorun/internal/text"
 )
 
-// place is a cell of the files.
+// place is the location of a cell in the files.
 type place struct {
 	File, Line int
 	Text       string `json:",omitempty"`
@@ -19,25 +19,25 @@ func (p place) compare(q place) int {
 	return cmp.Or(cmp.Compare(p.File, q.File), cmp.Compare(p.Line, q.Line))
 }
 
-// sight is something in a column that a message may have to point at.
-type sight int
+// anomaly is a kind of unusual cell whose first location an error message may need.
+type anomaly int
 
 const (
-	sawStray sight = iota // a cell of another kind; among categories, a word, or an unknown one
+	sawStray anomaly = iota // a cell of another kind; among categories, a word, or an unknown one
 	sawMissing
 	sawInfinite
 	sawNegative
 )
 
 const (
-	fewClasses    = 32       // whole numbers that Guess takes for classes
-	fewSpellings  = 3        // of strays that are words for a missing number, and no categories
+	fewClasses    = 32       // most distinct integers that Guess treats as classes
+	fewSpellings  = 3        // most distinct words that are taken as missing-value markers, not categories
 	mostTextBytes = 16 << 20 // of all categories of a column
 )
 
-// tally is what has been seen of a field. Tallies add up to the same, however the rows were divided.
+// tally holds the statistics of a field. Merged tallies do not depend on how the rows were divided.
 type tally struct {
-	First     map[sight]place     `json:",omitempty"`
+	First     map[anomaly]place   `json:",omitempty"`
 	Strays    int                 `json:",omitempty"`
 	Spellings []string            `json:",omitempty"` // of words: all, or more than few
 	Counts    map[string]int64    `json:",omitempty"` // of categories
@@ -45,7 +45,7 @@ type tally struct {
 	Distinct  []float32           `json:",omitempty"` // a target's values
 	Over      bool                `json:",omitempty"` // Counts or Distinct would be too many, and are left out
 
-	// What the cells say about the field's type, whatever they are read as.
+	// Evidence for the field's type, independent of the type that the cells were read as.
 	Evidence        text.Evidence   `json:",omitempty"`
 	Parsed          [len(slots)]int `json:",omitzero"`  // cells by kind, but for those of the fast path and of typed files
 	Valued          int             `json:",omitempty"` // parsed cells that gave a value
@@ -54,9 +54,9 @@ type tally struct {
 
 	numeric bool       // text.Float reads the field
 	marks   text.Signs // that Evidence has, so that the fast path may pass them
-	typing  bool       // the field has categories unless its cells say otherwise
+	typing  bool       // the field is provisionally categorical, and its type is still being inferred
 
-	// Categories that aren't known yet get codes in the order in which one thread meets them.
+	// New categories get codes in the order in which this thread encounters them.
 	codes  map[string]int32 // also of other spellings
 	names  []string
 	counts []int64
@@ -101,19 +101,19 @@ func (t *tally) countCategories(other *tally) {
 	}
 }
 
-// see notes the first place of a sight.
-func (t *tally) see(what sight, at place) {
+// see records the first location of an anomaly.
+func (t *tally) see(what anomaly, at place) {
 	if was, seen := t.First[what]; seen && was.compare(at) <= 0 {
 		return
 	}
 	if t.First == nil {
-		t.First = map[sight]place{}
+		t.First = map[anomaly]place{}
 	}
 	at.Text = short(at.Text)
 	t.First[what] = at
 }
 
-func (t *tally) saw(what sight) bool {
+func (t *tally) saw(what anomaly) bool {
 	_, seen := t.First[what]
 	return seen
 }
@@ -136,7 +136,7 @@ func (t *tally) distinct(v float32) {
 	}
 }
 
-// isWhole says whether v is a whole number that no other is rounded to.
+// isWhole reports whether v is an integer that no other integer rounds to.
 func isWhole(v float32) bool { return v > -text.Exact && v < text.Exact && v == float32(int32(v)) }
 
 func (t *tally) overflow() {

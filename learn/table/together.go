@@ -14,22 +14,22 @@ import (
 )
 
 const (
-	meetEvery = 50 * time.Millisecond // ranks that work learn so soon of one that is lost
-	sayEvery  = 3 * time.Second
+	syncInterval = 50 * time.Millisecond // interval at which busy ranks synchronize and detect a lost rank
+	logInterval  = 3 * time.Second
 )
 
 func threads() int { return runtime.GOMAXPROCS(0) }
 
-// together has each rank do its own items, from first to before end. Each thread does consecutive ones.
-// Meanwhile the ranks meet, which shows their progress, and that none hangs. It is collective.
+// together runs do on this rank's items in [first, end), giving each thread a consecutive range. Meanwhile the
+// ranks synchronize periodically, to report progress and show that none is stalled. It is collective.
 //
-// All ranks return the error of the lowest item that fails, as bad input. So a file's first fault is named,
-// however the file is divided.
+// All ranks return the error of the lowest failed item, marked as bad input. The first error in a file is therefore
+// reported regardless of how the file was divided.
 func together(s *worker.Session, what string, first, end, threads int, do func(thread, item int) error) error {
 	var (
 		workers    sync.WaitGroup
 		done, busy atomic.Int64
-		before     atomic.Int64 // later items are of no use any more
+		before     atomic.Int64 // items from this index on can be skipped
 		moved      = make(chan struct{}, 1)
 		mu         sync.Mutex
 		failed     int64 // the item, from 1
@@ -67,7 +67,7 @@ func together(s *worker.Session, what string, first, end, threads int, do func(t
 	}
 
 	for said := time.Now(); ; {
-		for met := time.Now(); busy.Load() > 0 && time.Since(met) < meetEvery; {
+		for met := time.Now(); busy.Load() > 0 && time.Since(met) < syncInterval; {
 			<-moved
 		}
 		all := make([]int64, 3+s.Size())
@@ -89,21 +89,21 @@ func together(s *worker.Session, what string, first, end, threads int, do func(t
 		case all[0] == 0 && culprit < 0:
 			return nil
 		case all[0] == 0:
-			return blame(s, culprit, failure)
-		case time.Since(said) >= sayEvery:
+			return broadcastError(s, culprit, failure)
+		case time.Since(said) >= logInterval:
 			s.Log("%s: %d %%", what, 100*all[1]/all[2])
 			said = time.Now()
 		}
 	}
 }
 
-// everywhere has each rank do something that may take long without any progress to show, such as a
-// download. All ranks return the first one's error. It is collective.
+// everywhere runs do on every rank. It is meant for long operations that report no progress, such as downloads. All
+// ranks return the error of the first rank that failed. It is collective.
 func everywhere(s *worker.Session, do func() error) error {
 	var beats sync.WaitGroup
 	done := make(chan struct{})
 	beats.Go(func() {
-		tick := time.NewTicker(10 * meetEvery)
+		tick := time.NewTicker(10 * syncInterval)
 		defer tick.Stop()
 		for {
 			select {
@@ -120,11 +120,11 @@ func everywhere(s *worker.Session, do func() error) error {
 	return together(s, "waiting for other ranks", 0, 1, 1, func(_, _ int) error { return err })
 }
 
-// portion is this rank's part of n items.
+// portion returns a rank's range of n items.
 func portion(rank, size, n int) (first, end int) { return n * rank / size, n * (rank + 1) / size }
 
-// blame returns one rank's error on all.
-func blame(s *worker.Session, rank int, failure error) error {
+// broadcastError broadcasts one rank's error and returns it on all ranks.
+func broadcastError(s *worker.Session, rank int, failure error) error {
 	var message []byte
 	if s.Rank() == rank {
 		message = []byte(failure.Error())
@@ -136,7 +136,7 @@ func blame(s *worker.Session, rank int, failure error) error {
 	return worker.BadInput(errors.New(string(all[rank])))
 }
 
-// extremes leaves the least of all ranks' numbers in one vector, and the greatest in the other.
+// extremes all-reduces least with Min and greatest with Max.
 func extremes(s *worker.Session, least, greatest kernels.Vector) error {
 	if len(least.Bytes) == 0 {
 		return nil

@@ -8,7 +8,7 @@ import (
 	"github.com/gorun-ml/gorun/internal/text"
 )
 
-// findings are what some scanners have seen together.
+// findings holds the combined statistics of several scanners.
 type findings struct {
 	tallies []tally
 	fields  ranges
@@ -18,15 +18,15 @@ type findings struct {
 	whole   bool // they cover all rows
 }
 
-// values is how many cells of field k have one.
+// values returns the number of non-missing cells in field k.
 func (seen *findings) values(k int) int { return seen.rows - int(seen.fields.absent[k]) }
 
-// few reports whether strays are mistakes among values, and not categories.
+// few reports whether the strays (cells of the wrong kind) are rare enough to be mistakes rather than categories.
 func few(strays, values int) bool { return strays < values && strays <= max(1, (strays+values)/10) }
 
-// retype gives each field the type and the spelling that its cells call for, and reports whether any has
-// changed, so that the rows must be read again. The tallies that it uses are the same whatever a field was
-// read as. So the result depends neither on the first guess nor on the order of the rows.
+// retype infers the type and spelling of each field, and reports whether any changed, in which case the rows must
+// be read again. The tallies do not depend on the type that a field was read as, so the result depends on neither
+// the initial guess nor the row order.
 func (sc *schema) retype(seen *findings, o *Options) (changed bool) {
 	was := slices.Clone(sc.Fields)
 	formats, evidence := make([]text.Format, len(was)), make([]text.Evidence, len(was))
@@ -62,9 +62,9 @@ func (sc *schema) retype(seen *findings, o *Options) (changed bool) {
 	return changed
 }
 
-// settlePoints decides a column in which every point may separate thousands, as in 1.310, and no cell shows
-// the decimal mark. Thousands are likely for money, and beside whole numbers unless some number is large,
-// that is 1000 or more without a separator. all are the signs of all columns.
+// settlePoints resolves a column in which every point could be a thousands separator, as in 1.310, and no cell
+// reveals the decimal mark. Thousands are likely for currencies, and next to integers unless large is set, which
+// means that some number is 1000 or more without a separator. all holds the signs of all columns.
 func (f *field) settlePoints(e text.Evidence, all text.Signs, large bool) {
 	signs, unit := e.Signs(), f.Spelling.Unit
 	if signs&(text.PointOrThousands|text.CommaOrThousands|text.Point|text.Comma) != text.PointOrThousands {
@@ -93,7 +93,7 @@ func (sc *schema) decide(k int, seen *findings, o *Options) {
 	}
 	signs, units := t.Evidence.Signs(), t.Evidence.Units()
 	target := sc.Target && k == sc.features()
-	// Values that float32 changes, or that lose their spelling, don't do as the names of classes or rows.
+	// Values that float32 rounds, or whose spelling would be lost, cannot serve as class names or row IDs.
 	respelled := len(units) > 0 || kind != Number && kind != Boolean && t.Parsed != [len(t.Parsed)]int{}
 	large := kind == Number && !t.saw(sawInfinite) && (signs&text.Rounded != 0 || !f.Text && seen.fields.magnitude(k) >= text.Exact)
 	f.padded = fits && kind == Number && signs&(text.Padded|text.Nondigit) == text.Padded && !f.numbered
@@ -121,8 +121,8 @@ func (sc *schema) decide(k int, seen *findings, o *Options) {
 	}
 }
 
-// commonest returns the kind that most cells of field k have. It fits unless the other cells are too many
-// to be mistakes, which makes the column one of categories.
+// commonest returns the most frequent kind among the cells of field k. fits is false if the other cells are too
+// many to be mistakes, which makes the column categorical.
 func (seen *findings) commonest(k int, f *field) (kind Kind, fits bool) {
 	t := &seen.tallies[k]
 	counts, least, greatest := t.Parsed, t.Least, t.Greatest

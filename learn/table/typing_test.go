@@ -57,8 +57,8 @@ func TestTheOrderOfRowsDecidesNoType(t *testing.T) {
 	}{
 		{head: block(`\N`, "<NA>", "#DIV/0!", "NULL"), tail: counted(100, "%d.5"), want: "x: numbers from 0.5 to 99.5, 1100 missing"},
 		{head: block(`\N`, "NULL"), tail: block("NA", "DE"), want: "x: 2 categories, 1100 missing"},
-		{head: block("unknown"), tail: counted(1200, "%d.5"), want: `"unknown" is no number (1100 of 2300 rows`},
-		{head: block("unknown"), tail: counted(100, "%d.5"), want: `"unknown" is no number (1100 of 1200 rows`},
+		{head: block("unknown"), tail: counted(1200, "%d.5"), want: `"unknown" is not a number (1100 of 2300 rows`},
+		{head: block("unknown"), tail: counted(100, "%d.5"), want: `"unknown" is not a number (1100 of 1200 rows`},
 		{head: block("1", "2"), tail: block("3A", "3B"), want: "x: 4 categories, 0 missing"},
 		{head: block("0"), tail: counted(50, "$%d.50"), want: "x: numbers in $ (1,234.5) from 0 to 49.5, 0 missing"},
 		{head: block("$1"), tail: []string{"€1"}, want: "convert all values to one unit"},
@@ -118,7 +118,7 @@ func TestSkippedRowsLeaveNoTrace(t *testing.T) {
 		}
 		return table, nil
 	})
-	refused(t, `"ten" is no number`, opening(Options{Target: "y", SkipMissingTarget: true}, saved(t, "a.csv", "x,y\n1,1.5\n2,ten\n3,2.5\n")))
+	refused(t, `"ten" is not a number`, opening(Options{Target: "y", SkipMissingTarget: true}, saved(t, "a.csv", "x,y\n1,1.5\n2,ten\n3,2.5\n")))
 }
 
 func TestValidationIsReadAsTrainingWas(t *testing.T) {
@@ -156,7 +156,7 @@ func TestJSONKeepsItsNumbersAndDates(t *testing.T) {
 	expect(t, 1, []string{"x=1.234 z=0.5 day=1", "x=2 z=1 day=2"}, opening(Options{}, path))
 	path = saved(t, "a.jsonl", `{"at": "19:00:00", "score": "10:15", "code": "Jan-24"}`)
 	expect(t, 1, []string{"at=68400 score=10:15 code=Jan-24"}, opening(Options{}, path))
-	refused(t, `"soon" is no date`, opening(Options{}, saved(t, "a.jsonl", `{"day": "soon"}`+strings.Repeat("\n"+`{"day": "2024-01-31"}`, 3))))
+	refused(t, `"soon" is not a date`, opening(Options{}, saved(t, "a.jsonl", `{"day": "soon"}`+strings.Repeat("\n"+`{"day": "2024-01-31"}`, 3))))
 }
 
 func TestLeadingZerosKeepTheirSpelling(t *testing.T) {

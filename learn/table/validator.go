@@ -8,10 +8,10 @@ import (
 	"github.com/gorun-ml/gorun/internal/text"
 )
 
-const infinite = "is infinite, or beyond the 3.4e38 of float32: give it a number, or none"
+const infinite = "is infinite, or beyond the 3.4e38 of float32: use a finite number, or leave it empty"
 
-// verdict decides what the fields are, once all rows have been seen.
-type verdict struct {
+// validator checks the fields and finalizes their types once all rows have been seen.
+type validator struct {
 	*schema
 	seen  *findings
 	o     *Options
@@ -21,8 +21,8 @@ type verdict struct {
 	leftOut []string // columns
 }
 
-// judge returns the final fields: a zero one for each that is left out.
-func (v *verdict) judge() (final []field, err error) {
+// judge returns the final fields, with a zero field for each dropped column.
+func (v *validator) judge() (final []field, err error) {
 	final = slices.Clone(v.Fields)
 	left := 0
 	if err := v.empty(final); err != nil {
@@ -58,8 +58,8 @@ func (v *verdict) judge() (final []field, err error) {
 	return final, nil
 }
 
-// empty leaves out the features that have no value, and refuses those that the user has named.
-func (v *verdict) empty(final []field) error {
+// empty drops the features that have no values. It returns an error if the user named one of them.
+func (v *validator) empty(final []field) error {
 	var all, named []string
 	for k, f := range final[:v.features()] {
 		if v.o.Like == nil && v.seen.values(k) == 0 {
@@ -81,13 +81,13 @@ func (v *verdict) empty(final []field) error {
 	return nil
 }
 
-// at is an error about the first cell of field k that has a sight.
-func (v *verdict) at(k int, what sight, format string, args ...any) error {
+// at returns an error located at the first cell of field k with the given anomaly.
+func (v *validator) at(k int, what anomaly, format string, args ...any) error {
 	return v.files[v.seen.tallies[k].First[what].File].cell(&cellError{v.seen.tallies[k].First[what], v.Fields[k].Name, fmt.Errorf(format, args...)})
 }
 
-// whole is an error about all files.
-func (v *verdict) whole(err error) error {
+// whole returns an error that applies to all files.
+func (v *validator) whole(err error) error {
 	if len(v.files) > 1 {
 		return fmt.Errorf("data files %s and %d more: %w", v.files[0].name, len(v.files)-1, err)
 	}
@@ -105,8 +105,8 @@ func (f *file) row(line int) string {
 	return fmt.Sprintf("row %d", line)
 }
 
-// numbers refuses the cells of a field without categories that are no numbers, or may be two.
-func (v *verdict) numbers(k int) error {
+// numbers returns an error if a non-categorical field has a cell that is invalid or ambiguous.
+func (v *validator) numbers(k int) error {
 	t, f := &v.seen.tallies[k], &v.Fields[k]
 	switch x, err := t.Evidence.Check(f.format()); {
 	case t.Strays > 0:
@@ -126,15 +126,15 @@ func (v *verdict) numbers(k int) error {
 	return v.agrees(k)
 }
 
-func (v *verdict) stray(k int, kind text.Kind, strays int) error {
-	what := "no " + kind.Noun()
+func (v *validator) stray(k int, kind text.Kind, strays int) error {
+	what := "not a " + kind.Noun()
 	if kind == text.Boolean {
 		what = "neither true nor false"
 	}
 	remedy := "correct it or leave the cell empty; if the column has categories, name it in --categories"
 	switch {
 	case k == v.features() && v.Target && v.o.Like == nil:
-		remedy = "correct it; if the target is classes, say --task classes"
+		remedy = "correct it; if the target is classes, pass --task classes"
 	case k >= v.features() || v.o.Like != nil:
 		remedy = "correct it"
 	}
@@ -142,8 +142,8 @@ func (v *verdict) stray(k int, kind text.Kind, strays int) error {
 	return v.at(k, sawStray, "%q is %s (%d of %d rows are like that): %s%s", cell, what, strays, v.seen.rows, remedy, kind.Advice(cell))
 }
 
-// unlike says why the texts of field k are names or free text, and no categories; "" if they are.
-func (v *verdict) unlike(k int) string {
+// unlike returns the reason why field k looks like identifiers or free text, or "" if it looks categorical.
+func (v *validator) unlike(k int) string {
 	t, values := &v.seen.tallies[k], v.seen.values(k)
 	switch {
 	case t.Over:
@@ -154,11 +154,13 @@ func (v *verdict) unlike(k int) string {
 	return ""
 }
 
-func (v *verdict) feature(k int, f *field) error {
+func (v *validator) feature(k int, f *field) error {
 	t := &v.seen.tallies[k]
 	if v.o.Like != nil {
-		if at := t.First[sawStray]; t.Strays > 0 {
-			v.notes = append(v.notes, fmt.Sprintf("column %q has a category that training never saw in %d rows, first %q in %s: it counts as missing", f.Name, t.Strays, at.Text, v.files[at.File].row(at.Line)))
+		if t.Strays > 0 {
+			at := t.First[sawStray]
+			v.notes = append(v.notes, fmt.Sprintf("column %q has a category that training never saw in %d rows, first %q in %s: it counts as missing",
+				f.Name, t.Strays, at.Text, v.files[at.File].row(at.Line)))
 		}
 		return nil
 	}
@@ -173,7 +175,7 @@ func (v *verdict) feature(k int, f *field) error {
 	case why == "":
 		f.know(t.categories())
 	case f.named:
-		return v.whole(fmt.Errorf("column %q %s: leave it out by --ignore, or make fewer categories of them", f.Name, why))
+		return v.whole(fmt.Errorf("column %q %s: leave it out with --ignore, or merge them into fewer categories", f.Name, why))
 	default:
 		note := fmt.Sprintf("column %q is left out, because it %s", f.Name, why)
 		if !t.Over {
@@ -184,22 +186,24 @@ func (v *verdict) feature(k int, f *field) error {
 	return nil
 }
 
-func (v *verdict) target(k int, f *field) error {
+func (v *validator) target(k int, f *field) error {
 	t := &v.seen.tallies[k]
 	switch {
 	case t.Strays > 0:
-		return v.at(k, sawStray, "%q is none of the classes that training has, %s: correct it, or remove the row", t.First[sawStray].Text, some(f.Categories))
+		return v.at(k, sawStray, "%q is not one of the training classes, %s: correct it, or remove the row", t.First[sawStray].Text, some(f.Categories))
 	case v.seen.values(k) == 0:
 		return v.whole(fmt.Errorf("column %q, the target, has no value in any of its %d rows: name another", f.Name, v.seen.rows))
 	case t.saw(sawMissing):
-		return v.at(k, sawMissing, "the target is missing (in %d of %d rows): fill it in, or pass --skip-missing-target to leave those rows out", v.seen.rows-v.seen.values(k), v.seen.rows)
+		return v.at(k, sawMissing, "the target is missing (in %d of %d rows): fill it in, or pass --skip-missing-target to leave those rows out",
+			v.seen.rows-v.seen.values(k), v.seen.rows)
 	case f.codes != nil:
 		return nil
 	case f.Text:
 		if why := v.unlike(k); why != "" && f.padded {
-			return v.whole(fmt.Errorf("column %q, the target, %s, with leading zeros as in %q: if they are numbers, pass --task numbers", f.Name, why, short(t.Evidence.First(text.Padded).Text)))
+			return v.whole(fmt.Errorf("column %q, the target, %s, with leading zeros as in %q: if they are numbers, pass --task numbers",
+				f.Name, why, short(t.Evidence.First(text.Padded).Text)))
 		} else if why != "" {
-			return v.whole(fmt.Errorf("column %q, the target, %s, which are no classes: name another", f.Name, why))
+			return v.whole(fmt.Errorf("column %q, the target, %s, which cannot be classes: name another", f.Name, why))
 		}
 		if err := v.texts(k); err != nil {
 			return err
@@ -221,7 +225,7 @@ func (v *verdict) target(k int, f *field) error {
 	return nil
 }
 
-// class is the name of the class that a number of the field stands for.
+// class returns the class name for a numeric value of the field.
 func (f *field) class(value float32) string {
 	if f.Kind == Boolean {
 		return fmt.Sprint(value != 0)
@@ -229,14 +233,14 @@ func (f *field) class(value float32) string {
 	return spell(value)
 }
 
-func (v *verdict) weight(k int) error {
+func (v *validator) weight(k int) error {
 	switch t := &v.seen.tallies[k]; {
 	case t.saw(sawMissing):
 		return v.at(k, sawMissing, "the weight is missing: fill it in, or remove the row")
 	case t.saw(sawNegative):
-		return v.at(k, sawNegative, "the weight is %s: want a number from 0 on", t.First[sawNegative].Text)
+		return v.at(k, sawNegative, "the weight is %s: want a non-negative number", t.First[sawNegative].Text)
 	case v.seen.fields.greatest[k] == 0:
-		return v.whole(errors.New("all weights are 0: give some rows more"))
+		return v.whole(errors.New("all weights are 0: give some rows a positive weight"))
 	}
 	return nil
 }

@@ -2,18 +2,18 @@ package trees
 
 import "math"
 
-// Results must not depend on the processor, but math.Exp does, and Go fuses a product with a sum
-// where it can. So this package has an exp and a log of its own. It wraps each product that is
-// added to something in float64(), which forbids the fusion.
+// Results must not depend on the CPU, but math.Exp does, and Go emits fused multiply-adds where it can. This
+// package therefore implements exp and log itself, and wraps each product that feeds an addition in float64(),
+// which prevents fusion.
 
-// exp is eˣ, to a relative 10⁻⁸. It holds x within ±700.
+// exp returns eˣ with a relative error of 10⁻⁸. It clamps x to ±700.
 func exp(x float64) float64 {
 	if x < -700 {
 		x = -700
 	} else if x > 700 {
 		x = 700
 	}
-	const rounder = 3 << 51 // a sum with it has no fraction, and its whole part in the lowest bits
+	const rounder = 3 << 51 // adding it rounds to an integer, which ends up in the low bits
 	k := float64(x*math.Log2E) + rounder
 	r := x - float64((k-rounder)*math.Ln2)
 	r2 := float64(r * r)
@@ -36,8 +36,8 @@ func log(x float64) float64 {
 	return float64(float64(k)*math.Ln2) + float64(s*series)
 }
 
-// logSum adds up weighted logarithms of numbers from 1 to 10⁵⁰. Those of weight 1 are
-// multiplied instead, which saves most of the logarithms.
+// logSum accumulates weighted logarithms of values from 1 to 10⁵⁰. Values with weight 1 are multiplied instead,
+// which avoids most calls to log.
 type logSum struct{ sum, product float64 }
 
 func (l *logSum) add(x, weight float64) {
@@ -56,7 +56,7 @@ func (l *logSum) total() float64 {
 	return l.sum + log(l.product)
 }
 
-// Random bits hang on a key and a number, such as a row's, and never on who asks.
+// Random bits depend only on a key and an index, such as a row number, and never on the rank or thread.
 const (
 	forRounding = iota
 	forRows
@@ -67,7 +67,7 @@ const (
 // key returns the key for one purpose in a round or a tree.
 func key(seed uint64, purpose, number int) uint64 { return random(random(seed, purpose), number) }
 
-// random is number i of the SplitMix64 sequence that begins at key.
+// random returns element i of the SplitMix64 sequence seeded with key.
 func random(key uint64, i int) uint64 {
 	x := key + uint64(i+1)*0x9e3779b97f4a7c15
 	x = (x ^ x>>30) * 0xbf58476d1ce4e5b9

@@ -5,17 +5,17 @@ import (
 	"slices"
 )
 
-// Among many categories some set always fits the noise. These bounds keep it from winning.
+// With many categories, some subset always fits the noise. These limits keep such a split from winning.
 const (
-	fewCategories = 8  // so many in a node are split in any way
-	largestSet    = 32 // of more, the left side has at most so many
-	commonRows    = 30 // and each of those has about so many rows, or in a small table half of the average
-	priorRows     = 10 // that a category's mean is smoothed by
+	fewCategories = 8  // a node with at most this many categories is split without restrictions
+	largestSet    = 32 // with more categories, the maximum number on the left side
+	commonRows    = 30 // approximate minimum rows for each of those; half the average in a small table
+	priorRows     = 10 // smoothing of a category's mean, in rows
 )
 
-// categories searches a column of categories, of which missing values are one more. In the order
-// of their mean gradients, the best set is some first or last ones (Fisher 1958). A mean counts
-// some more rows of the node's own, so that rare categories stand in the middle.
+// categories searches a categorical column, treating missing values as an extra category. With the categories
+// sorted by mean gradient, the best subset is a prefix or a suffix (Fisher 1958). Each mean is smoothed toward the
+// node's mean, so that rare categories sort near the middle.
 func (s *searcher) categories(index int, c *column, cells, counts []int64) {
 	var means [256]float64
 	var absent set
@@ -45,7 +45,7 @@ func (s *searcher) categories(index int, c *column, cells, counts []int64) {
 	s.firstOf(bins[:n], index, c, cells, counts, absent)
 }
 
-// firstOf tries the first bins as the left side, from one to all.
+// firstOf tries every prefix of bins as the left side.
 func (s *searcher) firstOf(bins []uint8, index int, c *column, cells, counts []int64, absent set) {
 	var ordered, orderedCounts [256]int64
 	for i, bin := range bins {

@@ -8,17 +8,17 @@ import (
 	"github.com/gorun-ml/gorun/learn/table"
 )
 
-// A column with more categories than bins is wide: its rare categories share a bin, so splits can't
-// tell them apart. For such a column the trees also get its effects as columns of numbers: how much
-// each category adds to a score, beyond what the other columns explain.
+// A column with more categories than bins is called wide. Its rare categories share a bin, so splits cannot
+// separate them. For such a column the trees also get its effects as extra numeric columns. An effect is how much
+// each category adds to a score beyond what the other columns explain.
 //
 // This is target encoding (Micci-Barreca 2001) of residuals. Effects are ridge regressions of the
 // gradients, and are backfitted in turn with a small pilot model of the other columns:
 //
 //	effects ─► pilot trees ─► effects ─► pilot trees ─► effects
 //
-// A training row gets effects that were estimated without its fold, so its own target doesn't leak.
-// A column whose folds don't agree on its effects, such as noise or an ID, gets none.
+// A training row gets out-of-fold effects, so its own target does not leak. A column whose effects are inconsistent
+// across folds, such as noise or an ID, gets none.
 const (
 	effectFolds  = 5
 	pilotStages  = 2
@@ -28,11 +28,11 @@ const (
 	maxEffects   = 1 << 25 // values of all effects together
 )
 
-// effect is what the categories of one column add to one score.
+// effect holds the contribution of each category of one column to one score.
 type effect struct {
 	column, output int
-	// values is (levels, effectFolds+1), where a level is a category or, last, a missing value. A level has an
-	// estimate without each fold, and then one from all rows.
+	// values has shape (levels, effectFolds+1). A level is a category, and the last level is the missing value.
+	// Each level has one estimate without each fold, followed by one from all rows.
 	values []float32
 }
 
@@ -71,7 +71,7 @@ func foldsOf(folds []uint8, b *table.Block, seed uint64) []uint8 {
 }
 
 // wideColumns returns the columns whose categories share a bin for lack of bins, the narrowest first.
-func (f *fitting) wideColumns() (wide []int) {
+func (f *fitter) wideColumns() (wide []int) {
 	for i, c := range f.grid.columns {
 		if len(c.binOf) > c.bins && c.bins == f.o.Bins-1 {
 			wide = append(wide, i)
@@ -85,23 +85,23 @@ func (f *fitting) wideColumns() (wide []int) {
 
 // estimator finds the effects of a table's wide columns.
 type estimator struct {
-	*fitting
+	*fitter
 	rows     *rows
 	wide     []int
 	byOutput [][]effect // for each wide column; values is nil where it has no effect
-	room     int        // how many more values effects may have
-	full     bool       // an effect was left out for lack of room
+	room     int        // remaining budget for effect values
+	full     bool       // an effect was dropped because the budget was exhausted
 	sums     []int64
 }
 
 // estimateEffects returns the significant effects of the wide columns, ordered by column. It is collective.
-func (f *fitting) estimateEffects(wide []int) (effects []effect, err error) {
+func (f *fitter) estimateEffects(wide []int) (effects []effect, err error) {
 	r, err := f.open(f.table, "training", f.history)
 	if err != nil {
 		return nil, err
 	}
 	pilot := &objective{name: f.o.Objective, base: make([]float64, len(f.history.base))}
-	if pilot.name == Huber || pilot.name == Quantile { // their gradients don't tell how large an effect is
+	if pilot.name == Huber || pilot.name == Quantile { // their gradients do not reflect the size of an effect
 		pilot.name = Squared
 	}
 	o := Options{Depth: min(f.o.Depth, 6), Rate: pilotRate, Seed: f.o.Seed}.filled()
@@ -112,7 +112,7 @@ func (f *fitting) estimateEffects(wide []int) (effects []effect, err error) {
 	defer func() { err = cmp.Or(err, g.exchange.close()) }()
 	g.unused = wide
 
-	e := &estimator{fitting: f, rows: r, wide: wide, byOutput: make([][]effect, len(pilot.base)), room: maxEffects}
+	e := &estimator{fitter: f, rows: r, wide: wide, byOutput: make([][]effect, len(pilot.base)), room: maxEffects}
 	for output := range e.byOutput {
 		for _, column := range wide {
 			e.byOutput[output] = append(e.byOutput[output], effect{column: column, output: output})
@@ -148,7 +148,8 @@ func (f *fitting) estimateEffects(wide []int) (effects []effect, err error) {
 		return nil, err
 	}
 	if e.full {
-		f.Log("there are too many categories and classes to estimate all of their effects: some classes see only each column's %d most frequent categories", f.o.Bins-2)
+		f.Log("there are too many categories and classes to estimate all of their effects: "+
+			"some classes see only each column's %d most frequent categories", f.o.Bins-2)
 	}
 	effects = slices.DeleteFunc(append(slices.Concat(e.byOutput...), slopes...), func(e effect) bool { return e.values == nil })
 	slices.SortStableFunc(effects, func(a, b effect) int { return cmp.Compare(a.column, b.column) })
@@ -207,10 +208,10 @@ func (e *estimator) count(one *effect, by int, others []effect, s scale) ([]leve
 	const held, hessian, width = effectFolds + 1, 2*effectFolds + 1, 3*effectFolds + 1
 	levels := make([]levelSums, len(e.grid.columns[one.column].binOf)+1)
 	e.sums = append(e.sums[:0], make([]int64, width*len(levels))...)
-	s = scale{s.g * (1 << 20), s.h * (1 << 20)} // sums of integers have no order, and these stay near 2⁵²
+	s = scale{s.g * (1 << 20), s.h * (1 << 20)} // integer sums are independent of order, and these stay near 2⁵²
 	var folds []uint8
 	for i := range e.rows.blocks {
-		if err := e.AllSum(); err != nil { // sends nothing, and notices a lost rank
+		if err := e.AllSum(); err != nil { // sends nothing; only checks for a lost rank
 			return nil, err
 		}
 		b := &e.rows.blocks[i]

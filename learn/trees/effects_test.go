@@ -91,7 +91,7 @@ func TestEffectsDoNotLeakTheTarget(t *testing.T) {
 		return a + noise[len(noise)-1]
 	}))
 	learntest.Run(t, 1, func(s *worker.Session) error {
-		f, err := newFitting(newTeam(s), all, Options{Objective: Squared}.filled(), usualBudget)
+		f, err := newFitter(newExecutor(s), all, Options{Objective: Squared}.filled(), usualBudget)
 		if err == nil {
 			f, err = f.withEffects()
 		}

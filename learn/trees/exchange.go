@@ -6,25 +6,25 @@ import (
 	"github.com/gorun-ml/gorun/kernels"
 )
 
-// exchange adds up the histograms of all ranks. Each rank owns some columns: it alone gets their
-// sums, keeps them, and searches them.
+// exchange reduce-scatters the histograms of all ranks. Each rank owns a range of columns, and only the owner
+// receives, stores and searches their sums.
 //
 //	buffer:  | for rank 0: node 0, node 1, … | for rank 1: node 0, node 1, … |
 //	a node:  | plane 0: the owner's cells, padded to part | plane 1, if rows are counted |
 type exchange struct {
-	team
-	firstColumn, firstCell []int // of each rank, and the ends
+	executor
+	firstColumn, firstCell []int // start of each rank's range, followed by the end
 	part, planes           int
-	batch                  int // the most nodes in the buffer
+	batch                  int // maximum number of nodes in the buffer
 	buffer                 []int64
-	shared                 bool      // the buffer is the communicator's
-	free                   [][]int64 // parts that were kept before
-	room                   int       // how many more may be made
+	shared                 bool      // the buffer was allocated by the communicator
+	free                   [][]int64 // free list of histogram parts
+	room                   int       // number of parts that may still be allocated
 }
 
-// newExchange divides the columns so that all ranks own about as many cells.
-func newExchange(t team, g *grid, planes int, b budget) *exchange {
-	x := &exchange{team: t, planes: planes, part: 1}
+// newExchange divides the columns so that every rank owns about the same number of cells.
+func newExchange(t executor, g *grid, planes int, b budget) *exchange {
+	x := &exchange{executor: t, planes: planes, part: 1}
 	column, cell := 0, 0
 	for rank := range t.Size() + 1 {
 		for column < len(g.columns) && 2*cell+g.columns[column].bins < 2*g.cells*rank/t.Size() {
@@ -38,7 +38,7 @@ func newExchange(t team, g *grid, planes int, b budget) *exchange {
 	memory, err := t.Comm().Alloc(x.batch * bytes * t.Size())
 	if x.shared = err == nil; x.shared {
 		x.buffer = kernels.As[int64](kernels.Vector{Type: kernels.Int64, Bytes: memory})
-	} else { // a host short of shared memory pays with a copy
+	} else { // a host that is short of shared memory incurs an extra copy
 		x.buffer = make([]int64, x.batch*bytes*t.Size()/8)
 	}
 	return x
@@ -57,12 +57,12 @@ func (x *exchange) owner(column int) int {
 	return next - 1
 }
 
-// cells are an owner's cells in a plane of one node of a batch.
+// cells returns an owner's cells in one plane of one node of a batch.
 func (x *exchange) cells(owner, node, batch, plane int) []int64 {
 	return x.buffer[((owner*batch+node)*x.planes+plane)*x.part:][:x.part]
 }
 
-// own is this rank's part of one node of a batch, with all planes.
+// own returns this rank's part of one node of a batch, with all planes.
 func (x *exchange) own(node, batch int) []int64 {
 	return x.cells(x.Rank(), node, batch, 0)[:x.planes*x.part]
 }
@@ -78,8 +78,8 @@ func (x *exchange) reduce(batch int) error {
 	})
 }
 
-// take returns memory in which to keep a part, or nil where the budget is spent. All ranks get
-// the same answer.
+// take returns a buffer for caching a part, or nil if the budget is exhausted. It succeeds or fails on all ranks
+// alike.
 func (x *exchange) take() (part []int64) {
 	if last := len(x.free) - 1; last >= 0 {
 		part, x.free = x.free[last], x.free[:last]

@@ -7,21 +7,21 @@ import (
 	"github.com/gorun-ml/gorun/worker"
 )
 
-// team is the ranks of a session and the threads of this one.
-type team struct {
+// executor runs work on a session's ranks and this rank's threads.
+type executor struct {
 	*worker.Session
 	threads int
 }
 
-func newTeam(s *worker.Session) team { return team{s, runtime.GOMAXPROCS(0)} }
+func newExecutor(s *worker.Session) executor { return executor{s, runtime.GOMAXPROCS(0)} }
 
 // each calls f for n tasks, on this rank's threads, unless a rank is lost.
-func (t team) each(n int, f func(task, thread int)) error {
+func (t executor) each(n int, f func(task, thread int)) error {
 	return ranks.Each(t.Session, n, t.threads, f)
 }
 
-// waitIn runs a collective, during which this rank isn't taken for one that hangs.
-func (t team) waitIn(collective func() error) error {
+// waitIn runs a collective with the rank marked as waiting, so that it is not considered stalled.
+func (t executor) waitIn(collective func() error) error {
 	t.Waiting(true)
 	defer t.Waiting(false)
 	return collective()

@@ -7,20 +7,20 @@ import (
 	"github.com/gorun-ml/gorun/kernels"
 )
 
-// A cell is an int64 with a sum of gradients in its upper half, and one of hessians in its lower.
-// Cells add up as integers, so no order matters.
+// A cell is an int64 with a sum of gradients in its upper half and a sum of hessians in its lower half. Cells are
+// added as integers, so the order of addition does not matter.
 //
-// Each tree has its own units. They are the smallest powers of two in which the sums of all rows
-// fit the halves, so no sum of some rows overflows, on any rank or between them. A row's values
-// are rounded up or down at random, without bias (Shi et al. 2022, "Quantized training of gradient
-// boosting decision trees"). A mean gradient is some 1,000 units at 2 million rows, and one at 2³¹.
+// Each tree has its own quantization units: the smallest powers of two for which the sums over all rows fit in the
+// halves. No partial sum can therefore overflow, on one rank or across ranks. A row's values are quantized with
+// unbiased stochastic rounding (Shi et al. 2022, "Quantized training of gradient boosting decision trees"). An
+// average gradient is about 1,000 units with 2 million rows, and one unit with 2³¹ rows.
 func halves(cell int64) (g, h float64) { return float64(cell >> 32), float64(uint32(cell)) }
 
-// scale is how many units a gradient of 1 has, and a hessian of 1.
+// scale holds the number of integer units per 1.0 of gradient and of hessian.
 type scale struct{ g, h float64 }
 
-// scaleFor returns the largest power of two by which sum stays a sixteenth below limit. Rounding
-// adds that much with a chance below exp(-2⁵⁵/rows), by Hoeffding's inequality.
+// scaleFor returns the largest power of two that keeps the scaled sum a sixteenth below limit. By Hoeffding's
+// inequality, rounding exceeds that margin with probability below exp(-2⁵⁵/rows).
 func scaleFor(sum, limit float64) float64 {
 	if sum == 0 {
 		return 1
@@ -29,12 +29,12 @@ func scaleFor(sum, limit float64) float64 {
 	return math.Ldexp(1, exponent-1)
 }
 
-// measure is the mean loss and the mean second measure of a table.
+// measure holds the mean loss and the mean secondary metric of a table.
 type measure struct{ loss, second float64 }
 
-// derive measures the scores on all ranks' rows. Where the rows are trained on, it leaves their
-// pairs, and the scales for those. It is collective.
-func (r *rows) derive(t team, o *objective) (measure, []scale, error) {
+// derive evaluates the scores over all ranks' rows. For training rows it also stores their gradient pairs and
+// returns the scales for them. It is collective.
+func (r *rows) derive(t executor, o *objective) (measure, []scale, error) {
 	k := len(o.base)
 	tallies, sizes := make([]tally, len(r.blocks)), make([]float64, 3*k*len(r.blocks))
 	spare := make([][]int64, t.threads)
@@ -88,7 +88,7 @@ func (r *rows) derive(t team, o *objective) (measure, []scale, error) {
 	return measure{l[0] / h[k], l[1] / h[k]}, scales, nil
 }
 
-// sizesOf writes the sums of the gradients' sizes, of the gradients, and of the hessians.
+// sizesOf writes the sums of the absolute gradients, the gradients and the hessians.
 func sizesOf(pairs []int64, to []float64) {
 	var sizes, gradients, hessians float64
 	for _, p := range pairs {
@@ -98,12 +98,12 @@ func sizesOf(pairs []int64, to []float64) {
 	to[0], to[1], to[2] = sizes, gradients, hessians
 }
 
-// sum is what all ranks' rows in a node add up to.
+// sum holds the totals of a node's rows over all ranks.
 type sum struct{ cell, rows int64 }
 
 func (s sum) minus(other sum) sum { return sum{s.cell - other.cell, s.rows - other.rows} }
 
-// draw says how the rows of one tree are chosen and rounded.
+// draw specifies how the rows of one tree are sampled and quantized.
 type draw struct {
 	scale
 	output           int
@@ -111,9 +111,9 @@ type draw struct {
 	fraction         float64
 }
 
-// quantise makes cells of an output's pairs, and puts the rows of the sample first in each
-// stretch's order. It returns their spans and their sum. It is collective.
-func (r *rows) quantise(t team, d draw) ([]span, sum, error) {
+// quantise converts an output's gradient pairs to cells, and moves the sampled rows to the front of each stretch's
+// order. It returns their spans and their sum. It is collective.
+func (r *rows) quantise(t executor, d draw) ([]span, sum, error) {
 	spans, cells := make([]span, len(r.stretches)), make([]int64, len(r.stretches))
 	err := t.each(len(r.stretches), func(i, _ int) {
 		s := &r.stretches[i]
@@ -138,7 +138,7 @@ func (r *rows) quantise(t team, d draw) ([]span, sum, error) {
 	return spans, sum{total[0], total[1]}, err
 }
 
-// round turns the pairs of the rows from number first on into cells, and returns their sum.
+// round quantizes pairs into cells in place and returns their sum. first is the number of the first row.
 func round(pairs []int64, first int, d draw) (total int64) {
 	const fraction = 24 // bits
 	gs, hs, key := d.g*(1<<fraction), d.h*(1<<fraction), d.rounding

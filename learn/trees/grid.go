@@ -10,7 +10,7 @@ import (
 	"github.com/gorun-ml/gorun/learn/table"
 )
 
-// grid is the bins of all columns. A histogram has a cell for each, column after column.
+// grid describes the bins of all columns. A histogram has one cell per bin, ordered by column.
 type grid struct {
 	columns []column
 	cells   int
@@ -18,11 +18,11 @@ type grid struct {
 
 // column has bins for values, and after them one for missing values.
 type column struct {
-	first, bins int       // its first cell, and how many are for values
-	edges       []float32 // of numbers: the largest of each bin
-	binOf       []uint8   // of categories; nil for numbers
+	first, bins int       // index of its first cell, and the number of value bins
+	edges       []float32 // upper edge of each bin, for a numeric column
+	binOf       []uint8   // bin of each category; nil for a numeric column
 	zero        uint8     // the bin of 0
-	direction   int8      // 1 where scores only rise with it, -1 where they only fall
+	direction   int8      // monotone constraint: 1 for increasing, -1 for decreasing
 }
 
 func (c *column) end() int { return c.first + c.bins + 1 }
@@ -50,15 +50,15 @@ func newGrid(b *table.Bins, columns []table.Column, o Options) (*grid, error) {
 // panelColumns is how many columns are counted together.
 const panelColumns = 32
 
-// binned is a block's bins. A dense block has them twice, because a split reads one column
-// of many rows, and a histogram many columns of few rows.
+// binned holds a block's bins. A dense block stores them in two layouts, because a split reads one column of many
+// rows, while a histogram reads many columns of few rows.
 type binned struct {
-	byColumn []uint8 // column after column
-	panels   []uint8 // panel after panel, each row after row; then panelColumns bytes to spare
+	byColumn []uint8 // column-major
+	panels   []uint8 // consecutive row-major panels, followed by panelColumns bytes of padding
 	cells    []int32 // of a sparse block: the cell of each of its Values
 }
 
-// arrange returns the bytes that view takes.
+// arrange returns a block's bins in the layout that view expects.
 func (g *grid) arrange(b table.BinnedBlock) []byte {
 	if b.Starts != nil {
 		cells := make([]int32, len(b.Bins))
@@ -75,7 +75,7 @@ func (g *grid) arrange(b table.BinnedBlock) []byte {
 	return all
 }
 
-// transpose writes row after row what lies column after column, four columns at a time.
+// transpose converts from column-major to row-major order, four columns at a time.
 func transpose(to, from []uint8, rows, width int) {
 	c := 0
 	for ; c+4 <= width; c += 4 {
@@ -101,7 +101,7 @@ func (g *grid) view(b table.BinnedBlock) binned {
 	return binned{byColumn: b.Bins[:n], panels: b.Bins[n:]}
 }
 
-// cellsOf are the ascending cells of a sparse row, by its number in the stretch.
+// cellsOf returns the cells of a sparse row in ascending order. row is its index in the stretch.
 func (b *block) cellsOf(row uint32) []int32 {
 	return b.cells[b.Starts[row-b.begin]:b.Starts[row-b.begin+1]]
 }

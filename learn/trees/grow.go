@@ -8,9 +8,9 @@ import (
 	"github.com/gorun-ml/gorun/kernels"
 )
 
-// grower grows trees on all ranks' rows. All ranks take the same decisions, from the same sums.
+// grower grows trees on the rows of all ranks. Every rank makes the same decisions from the same sums.
 type grower struct {
-	team
+	executor
 	o        Options
 	grid     *grid
 	rows     *rows
@@ -20,7 +20,7 @@ type grower struct {
 	counters []*counter // by thread
 	unused   []int      // if not nil, the columns that no tree splits by
 
-	// Of the tree that is growing.
+	// State of the current tree.
 	output  int
 	scale   scale
 	rules   rules
@@ -38,10 +38,10 @@ type leaf struct {
 	best      split
 }
 
-// newGrower returns a grower, whose exchange the caller closes. Where each row's hessian is 1,
-// hessians count the rows.
-func newGrower(t team, o Options, r *rows, unitHessians bool, b budget) *grower {
-	g := &grower{team: t, o: o, grid: r.grid, rows: r, planes: 1, counters: make([]*counter, t.threads)}
+// newGrower returns a grower. The caller must close its exchange. If every row's hessian is 1, the hessian sums
+// double as row counts.
+func newGrower(t executor, o Options, r *rows, unitHessians bool, b budget) *grower {
+	g := &grower{executor: t, o: o, grid: r.grid, rows: r, planes: 1, counters: make([]*counter, t.threads)}
 	if unitHessians {
 		g.o.LeastWeight = max(o.LeastWeight, float64(o.LeastRows))
 	} else if o.LeastRows > 1 {
@@ -56,7 +56,7 @@ func newGrower(t team, o Options, r *rows, unitHessians bool, b budget) *grower 
 func (g *grower) grow(o *objective, round, output int, s scale) (tree, error) {
 	number := round*len(o.base) + output
 	g.output, g.scale, g.tree = output, s, tree{{}}
-	// With 16 bits after the point, L2 adds to a sum of hessians without rounding, as promising needs.
+	// With 16 fractional bits, L2 adds to a sum of hessians without rounding, which promising requires.
 	g.rules = rules{
 		l1: float64(g.o.L1 * s.g), l2: math.Round(g.o.L2*s.h*0x1p16) / 0x1p16, leastWeight: max(g.o.LeastWeight*s.h, 1),
 		leastGain: g.o.LeastGain * s.g / s.h * s.g, leastRows: int64(g.o.LeastRows),
@@ -68,7 +68,7 @@ func (g *grower) grow(o *objective, round, output int, s scale) (tree, error) {
 			g.leftOut[column] = true
 		}
 	}
-	sample, total, err := g.rows.quantise(g.team, draw{s, output, key(g.o.Seed, forRounding, number), key(g.o.Seed, forRows, round), g.o.SampleRows})
+	sample, total, err := g.rows.quantise(g.executor, draw{s, output, key(g.o.Seed, forRounding, number), key(g.o.Seed, forRows, round), g.o.SampleRows})
 	if err != nil {
 		return nil, err
 	}
@@ -99,7 +99,7 @@ func (g *grower) grow(o *objective, round, output int, s scale) (tree, error) {
 
 func (g *grower) cover(l *leaf) float32 { return float32(float64(uint32(l.cell)) / g.scale.h) }
 
-// leaveOut marks the columns that are not in a sample, which has one at least.
+// leaveOut marks the columns that are excluded from a column sample. At least one column is included.
 func leaveOut(columns int, fraction float64, key uint64) []bool {
 	if fraction == 1 {
 		return nil
@@ -162,7 +162,8 @@ func (g *grower) divide(parents []*leaf) ([]*leaf, error) {
 		g.tree = append(g.tree, node{}, node{})
 		left := &leaf{sum: sum{cell: p.best.left}, bounds: p.bounds, at: at, depth: p.depth + 1, spans: p.spans}
 		right := &leaf{sum: p.minus(left.sum), bounds: p.bounds, at: at + 1, depth: p.depth + 1, spans: make([]span, stretches)}
-		// No leaf on one side of a monotone split may pass the middle between both.
+		// Under a monotone constraint, leaves on each side must not cross the midpoint of the two children's
+		// values.
 		a, _ := g.rules.value(left.cell, p.bounds)
 		b, _ := g.rules.value(right.cell, p.bounds)
 		switch middle := (a + b) / 2; g.grid.columns[p.best.column].direction {
@@ -192,8 +193,8 @@ func (g *grower) divide(parents []*leaf) ([]*leaf, error) {
 	return children, err
 }
 
-// plan says whose rows are counted: those of the smaller child where the parent's histogram was
-// kept, and else those of both.
+// plan chooses which histograms to build from rows: only the smaller child's if the parent's histogram is cached,
+// and otherwise both.
 func (g *grower) plan(parents, children []*leaf) (families []family) {
 	for i, p := range parents {
 		small, large := children[2*i], children[2*i+1]
@@ -215,7 +216,7 @@ func (g *grower) plan(parents, children []*leaf) (families []family) {
 	return families
 }
 
-// byGain is a heap of leaves: the best split first, and of equal ones the oldest.
+// byGain is a heap of leaves ordered by split gain. Ties go to the oldest leaf.
 type byGain []*leaf
 
 func (h byGain) Len() int { return len(h) }

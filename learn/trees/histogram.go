@@ -8,8 +8,8 @@ import (
 )
 
 const (
-	// gatheredRows is how many rows are copied together before they are counted.
-	// Eight columns of the copy fit the first cache beside their cells.
+	// gatheredRows is the number of rows that are copied to a contiguous buffer before counting. Eight columns of
+	// that buffer fit in the L1 cache along with their cells.
 	gatheredRows = 1024
 	// taskRows is about how many of a node's rows one thread counts at a time.
 	taskRows = 32 << 10
@@ -28,7 +28,7 @@ type counter struct {
 type job struct {
 	node, plane, panel int
 	mu                 sync.Mutex
-	begun              bool // somebody has written its cells, so that others add to them
+	begun              bool // its cells have been written, so later tasks must add to them
 }
 
 // count writes this rank's histograms of some nodes to the exchange.
@@ -121,8 +121,8 @@ func (g *grower) countDense(c *counter, j *job, stretches []stretch, spans []spa
 	j.begun = true
 }
 
-// fetch returns how many of the first rows are a block's, and reads a little of each. In so short a
-// loop the processor waits for many misses of the cache at once. The sum only keeps the reads alive.
+// fetch returns the number of leading rows of order that belong to the block, and prefetches them. The loop is
+// short enough for the CPU to overlap many cache misses. sum only keeps the loads from being optimized away.
 //
 //go:noinline
 func fetch(order []uint32, begin uint32, panel []uint8, width int, values []int64) (n int, sum int64) {
@@ -136,7 +136,7 @@ func fetch(order []uint32, begin uint32, panel []uint8, width int, values []int6
 	return len(order), sum
 }
 
-// gather copies some rows of a panel, to the places from at on.
+// gather copies rows of a panel to the buffer, starting at position at.
 //
 //go:noinline
 func (c *counter) gather(at int, order []uint32, begin uint32, panel []uint8, width int, values []int64) {
@@ -169,7 +169,7 @@ func (c *counter) add(n, width, plane int) {
 	}
 }
 
-// addEight is where the time goes: a load and an addition to memory for each value of the table.
+// addEight is the hot loop of training: one load and one add to memory per table value.
 //
 //go:noinline
 func addEight(cells *[8][256]int64, bins [][8]uint8, values []int64) {
@@ -199,7 +199,7 @@ func addFour(cells *[8][256]int64, bins [][8]uint8, values []int64) {
 	}
 }
 
-// countSparse leaves out the zeros. The search finds their cell from the node's sum.
+// countSparse skips the zeros. The split search derives their cell from the node's sum.
 func (g *grower) countSparse(c *counter, j *job, stretches []stretch, spans []span, batch int) {
 	if c.sparse == nil {
 		c.sparse = make([]int64, g.grid.cells)

@@ -8,14 +8,14 @@ import (
 	"slices"
 )
 
-// lesson is what one round has learnt, and how good the model is with it.
-type lesson struct {
+// roundResult holds the trees of one boosting round and the model's metrics after it.
+type roundResult struct {
 	trees                []tree // by output
 	training, validation measure
 	stamp                uint32 // a checksum of the history up to here
 }
 
-// history is the rounds so far. Its bytes are all of the state that ranks share and checkpoints hold:
+// history holds the rounds so far. Its bytes are the entire state that ranks share and checkpoints store:
 //
 //	head:   float64 of Huber's delta, and of the base of each output
 //	round:  four float64 of measures, then a tree for each output
@@ -24,12 +24,12 @@ type lesson struct {
 //	split:  int32 column, float32 cover, float32 gain, int32 left child, 256 bits of bins
 type history struct {
 	objective
-	lessons []lesson
-	bytes   []byte
-	best    int // the number of rounds with the lowest validation loss
+	rounds []roundResult
+	bytes  []byte
+	best   int // the number of rounds with the lowest validation loss
 }
 
-func (h *history) add(l lesson) {
+func (h *history) add(l roundResult) {
 	le, b := binary.LittleEndian, h.bytes
 	numbers := []float64{l.training.loss, l.training.second, l.validation.loss, l.validation.second}
 	if len(b) == 0 {
@@ -55,24 +55,24 @@ func (h *history) add(l lesson) {
 	h.note(l, b)
 }
 
-// note takes up a lesson with which the history has these bytes.
-func (h *history) note(l lesson, bytes []byte) {
-	if n := len(h.lessons); n > 0 {
-		l.stamp = h.lessons[n-1].stamp
+// note appends a round. bytes is the encoded history including that round.
+func (h *history) note(l roundResult, bytes []byte) {
+	if n := len(h.rounds); n > 0 {
+		l.stamp = h.rounds[n-1].stamp
 	}
 	l.stamp = crc32.Update(l.stamp, crc32.IEEETable, bytes[len(h.bytes):])
-	h.lessons, h.bytes = append(h.lessons, l), bytes
-	if h.best == 0 || l.validation.loss < h.lessons[h.best-1].validation.loss {
-		h.best = len(h.lessons)
+	h.rounds, h.bytes = append(h.rounds, l), bytes
+	if h.best == 0 || l.validation.loss < h.rounds[h.best-1].validation.loss {
+		h.best = len(h.rounds)
 	}
 }
 
-// over reports whether no more rounds are wanted.
+// over reports whether training is finished.
 func (h *history) over(o Options) bool {
-	return len(h.lessons) >= o.Trees || o.Patience > 0 && len(h.lessons)-h.best >= o.Patience
+	return len(h.rounds) >= o.Trees || o.Patience > 0 && len(h.rounds)-h.best >= o.Patience
 }
 
-// readHistory reads the rounds of kept that the options want. It never writes to kept.
+// readHistory decodes as many rounds from kept as the options call for. It never modifies kept.
 func readHistory(kept []byte, outputs, columns int, o Options) (*history, error) {
 	h, r := &history{objective: objective{name: o.Objective, base: make([]float64, outputs), delta: o.Delta, level: o.Quantile}}, reader{rest: kept}
 	if len(kept) == 0 {
@@ -82,13 +82,13 @@ func readHistory(kept []byte, outputs, columns int, o Options) (*history, error)
 	for output := range h.base {
 		h.base[output] = r.float64()
 	}
-	for len(h.lessons) == 0 || len(r.rest) > 0 && !h.over(o) {
-		l := lesson{training: measure{r.float64(), r.float64()}, validation: measure{r.float64(), r.float64()}}
+	for len(h.rounds) == 0 || len(r.rest) > 0 && !h.over(o) {
+		l := roundResult{training: measure{r.float64(), r.float64()}, validation: measure{r.float64(), r.float64()}}
 		for range outputs {
 			l.trees = append(l.trees, r.tree(columns))
 		}
 		if r.broken {
-			return nil, errors.New("the saved trees are damaged: resume from another checkpoint, or begin anew")
+			return nil, errors.New("the saved trees are damaged: resume from another checkpoint, or start over")
 		}
 		end := len(kept) - len(r.rest)
 		h.note(l, kept[:end:end])
@@ -96,7 +96,7 @@ func readHistory(kept []byte, outputs, columns int, o Options) (*history, error)
 	return h, nil
 }
 
-// reader takes numbers from bytes, and zeros beyond their end.
+// reader decodes numbers from bytes. Past the end it returns zeros and sets broken.
 type reader struct {
 	rest   []byte
 	broken bool

@@ -12,7 +12,7 @@ import (
 	"github.com/gorun-ml/gorun/worker"
 )
 
-// objectiveFor returns the objective's name, if the options fit the table as it is described.
+// objectiveFor returns the name of the objective, or an error if the options do not suit the table's schema.
 func objectiveFor(t *table.Table, o Options) (string, error) {
 	target, ok := t.Target()
 	if !ok {
@@ -42,7 +42,7 @@ func objectiveFor(t *table.Table, o Options) (string, error) {
 	case name == Logistic && len(target.Categories) > 2:
 		return "", fmt.Errorf("the objective %s needs two classes, and target %q has %d: choose %s", name, target.Name, len(target.Categories), Softmax)
 	case name == Rank && t.Groups() == 0:
-		return "", errors.New("the objective rank needs groups: name the column that tells them apart")
+		return "", errors.New("the objective rank needs groups: name the column that identifies them")
 	case name == Softmax && len(o.Increasing)+len(o.Decreasing) > 0:
 		return "", fmt.Errorf("no column can be increasing or decreasing for all %d classes of target %q: leave that out", len(target.Categories), target.Name)
 	case !slices.ContainsFunc(t.Columns(), func(c table.Column) bool { return c.Missing != t.Rows() }):
@@ -62,7 +62,7 @@ func checkMonotone(columns []table.Column, o Options) error {
 	for _, name := range slices.Concat(o.Increasing, o.Decreasing) {
 		c := slices.IndexFunc(columns, func(c table.Column) bool { return c.Name == name })
 		if c < 0 {
-			return fmt.Errorf("%q is to be increasing or decreasing, but is no column that trees split by: check its spelling", name)
+			return fmt.Errorf("%q is set as increasing or decreasing, but is not a feature column: check its spelling", name)
 		}
 		if columns[c].Categories != nil {
 			return fmt.Errorf("column %q holds categories, which have no order: it can't be increasing or decreasing", name)
@@ -75,7 +75,7 @@ func checkValidation(t *table.Table, o Options, objective string) error {
 	v := o.Validation
 	if v == nil {
 		if o.Patience > 0 {
-			return fmt.Errorf("patience is %d, but there are no validation rows to stop by: give some", o.Patience)
+			return fmt.Errorf("patience is %d, but there are no validation rows for early stopping: provide some", o.Patience)
 		}
 		return nil
 	}
@@ -85,15 +85,15 @@ func checkValidation(t *table.Table, o Options, objective string) error {
 	case v.Rows() == 0:
 		return errors.New("there are no validation rows: hold out more")
 	case !slices.EqualFunc(t.Columns(), v.Columns(), same) || !ok || !slices.Equal(got.Categories, want.Categories):
-		return errors.New("the validation table has other columns, categories or classes than the training table: open it like that one")
+		return errors.New("the validation table has different columns, categories or classes than the training table: open it like that one")
 	case objective == Rank && v.Groups() == 0:
 		return errors.New("the validation table has no groups: open it like the training table")
 	}
 	return nil
 }
 
-// checkTargets names the first row whose target the objective can't take. It is collective.
-func (r *rows) checkTargets(t team, objective string, of *table.Table, which string) error {
+// checkTargets returns an error for the first row whose target is invalid for the objective. It is collective.
+func (r *rows) checkTargets(t executor, objective string, of *table.Table, which string) error {
 	var fits func(y float32) bool
 	var remedy string
 	switch objective {
@@ -118,9 +118,9 @@ func (r *rows) checkTargets(t team, objective string, of *table.Table, which str
 	return worker.BadInput(fmt.Errorf("target %q, %s row %d: the objective %s needs %s", target.Name, which, of.Origin(int(first[0]))+1, objective, remedy))
 }
 
-// settle finds an objective's base, the best score without a tree, and Huber's delta. The rows'
-// scores are 0. It is collective.
-func (r *rows) settle(t team, o *objective, target table.Column) error {
+// settle computes the objective's base score (the best constant prediction) and Huber's delta. The rows' scores
+// must be 0. It is collective.
+func (r *rows) settle(t executor, o *objective, target table.Column) error {
 	classes := max(1, len(target.Categories))
 	weights, targets, byClass := exact.New(classes), exact.New(1), make([]float64, classes)
 	for i := range r.blocks {
@@ -181,7 +181,7 @@ func (r *rows) settle(t team, o *objective, target table.Column) error {
 }
 
 // settleQuantile starts at the quantile of the targets, whose weights add up to total. It is collective.
-func (r *rows) settleQuantile(t team, o *objective, total float64) error {
+func (r *rows) settleQuantile(t executor, o *objective, total float64) error {
 	unit := scaleFor(total, 1<<52)
 	q, err := t.quantiles([]float64{o.level}, func(add func(int, float32, int64)) {
 		for i := range r.blocks {
@@ -197,9 +197,9 @@ func (r *rows) settleQuantile(t team, o *objective, total float64) error {
 	return err
 }
 
-// typicalWeight returns the geometric mean of the weights above 0, which a few huge ones hardly
-// move, and whether the rows have weights at all. It is collective.
-func (r *rows) typicalWeight(t team) (typical float64, weighted bool, err error) {
+// typicalWeight returns the geometric mean of the positive weights, which is robust to a few huge weights, and
+// whether the rows are weighted at all. It is collective.
+func (r *rows) typicalWeight(t executor) (typical float64, weighted bool, err error) {
 	sums, totals := exact.New(3), make([]float64, 3)
 	for i := range r.blocks {
 		b := &r.blocks[i]

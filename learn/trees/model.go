@@ -12,7 +12,7 @@ import (
 	"github.com/gorun-ml/gorun/serving/onnx"
 )
 
-// Model is a sum of trees. It is a learn.Model, and alike on all ranks.
+// A Model is an ensemble of gradient-boosted trees. It implements learn.Model and is identical on all ranks.
 type Model struct {
 	forest  forest.Forest
 	columns []string
@@ -30,21 +30,21 @@ func (m *Model) ONNX() (*onnx.Model, error) {
 	return lookUpEffects(graph, len(m.columns), m.effects)
 }
 
-// Link says what the scores mean.
+// Link returns the function that turns raw scores into predictions.
 func (m *Model) Link() learn.Link { return m.link }
 
-// Metrics has "trees", the number of rounds, and "loss" on the training rows. Beside it stand
-// "accuracy", "auc" and "log_loss" for classes, "ndcg" of the first 10 for ranking, "coverage" for
-// Quantile, and else "mae". Squared also has "rmse". The same of a validation table begin with "val_".
+// Metrics returns "trees" (the number of rounds) and the training "loss". It adds "accuracy", "auc" and "log_loss"
+// for classification, "ndcg" (NDCG@10) for ranking, "coverage" for Quantile, and "mae" otherwise. Squared also adds
+// "rmse". Validation metrics have the prefix "val_".
 func (m *Model) Metrics() map[string]float64 { return maps.Clone(m.metrics) }
 
-// Outputs is the number of scores of a row: the number of classes for Softmax, and else 1.
+// Outputs returns the number of scores per row: the number of classes for Softmax, and otherwise 1.
 func (m *Model) Outputs() int { return len(m.forest.Base) }
 
-// Rounds is the number of trees for each score.
+// Rounds returns the number of boosting rounds, which is the number of trees per score.
 func (m *Model) Rounds() int { return len(m.forest.Trees) / m.Outputs() }
 
-// Predict writes the raw scores of a block, row after row.
+// Predict writes the raw scores of a block's rows to scores, in row-major order.
 func (m *Model) Predict(b table.Block, scores []float32) {
 	k := m.Outputs()
 	if b.Starts == nil && m.effects == nil {
@@ -86,14 +86,14 @@ func (m *Model) source(column int) int {
 	return m.effects[column-len(m.columns)].column
 }
 
-// Importance says how much the trees rely on a column.
+// Importance is the feature importance of one column.
 type Importance struct {
 	Column string  `json:"column"`
-	Gain   float64 `json:"gain"`   // the sum of the gains of its splits
-	Splits int     `json:"splits"` // how many there are
+	Gain   float64 `json:"gain"`   // total gain of the splits on the column
+	Splits int     `json:"splits"` // number of splits on the column
 }
 
-// Importance has an entry for each column, in the table's order.
+// Importance returns the importance of each column, in the table's order.
 func (m *Model) Importance() []Importance {
 	all := make([]Importance, len(m.columns))
 	for c, name := range m.columns {
@@ -111,8 +111,8 @@ func (m *Model) Importance() []Importance {
 	return all
 }
 
-// SHAP writes how much each column adds to each raw score of a block, by TreeSHAP. For each row
-// and score, values gets a number for each column and then the expected score. Their sum is the score.
+// SHAP writes the TreeSHAP contribution of each column to each raw score of a block. For each row and score, values
+// receives one element per column followed by the expected score. These elements sum to the score.
 func (m *Model) SHAP(b table.Block, values []float64) {
 	own, all := len(m.columns)+1, m.forest.Columns+1
 	widened := make([]float64, m.Outputs()*all)
@@ -130,19 +130,19 @@ func (m *Model) SHAP(b table.Block, values []float64) {
 }
 
 // model returns the trees of the history, with Patience only up to the best round. It is collective.
-func (f *fitting) model() (*Model, error) {
+func (f *fitter) model() (*Model, error) {
 	h := *f.history
-	if f.o.Patience > 0 && h.best < len(h.lessons) {
-		h.lessons = h.lessons[:h.best]
+	if f.o.Patience > 0 && h.best < len(h.rounds) {
+		h.rounds = h.rounds[:h.best]
 		f.training, f.validation = nil, nil // their scores are those of later rounds
 	}
-	m := &Model{effects: f.effects, link: h.link(), metrics: map[string]float64{"trees": float64(len(h.lessons))}}
+	m := &Model{effects: f.effects, link: h.link(), metrics: map[string]float64{"trees": float64(len(h.rounds))}}
 	m.forest = forest.Forest{Base: h.base, Columns: len(f.grid.columns)}
 	for _, c := range f.table.Columns() {
 		m.columns, m.forest.Categories = append(m.columns, c.Name), append(m.forest.Categories, len(c.Categories))
 	}
 	m.columns = m.columns[:len(m.columns)-len(m.effects)]
-	for _, l := range h.lessons {
+	for _, l := range h.rounds {
 		for output, t := range l.trees {
 			m.forest.Trees = append(m.forest.Trees, f.grid.unbin(t, output))
 		}
@@ -163,9 +163,9 @@ func (f *fitting) model() (*Model, error) {
 				return err
 			}
 		}
-		return r.classify(f.team, t, h.base, prefix, m.metrics)
+		return r.classify(f.executor, t, h.base, prefix, m.metrics)
 	}
-	last := h.lessons[len(h.lessons)-1]
+	last := h.rounds[len(h.rounds)-1]
 	err := note("", "training", f.table, f.training, last.training)
 	if err == nil && f.o.Validation != nil {
 		err = note("val_", "validation", f.o.Validation, f.validation, last.validation)
@@ -177,7 +177,7 @@ func (f *fitting) model() (*Model, error) {
 }
 
 // classify adds the AUC and the log loss of the rows' scores to metrics. It is collective.
-func (r *rows) classify(t team, of *table.Table, base []float64, prefix string, metrics map[string]float64) error {
+func (r *rows) classify(t executor, of *table.Table, base []float64, prefix string, metrics map[string]float64) error {
 	blocks := make([]table.Block, len(r.blocks))
 	for i := range blocks {
 		blocks[i] = r.blocks[i].Block

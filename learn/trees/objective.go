@@ -29,7 +29,7 @@ func (o *objective) link() learn.Link {
 	return learn.None
 }
 
-// second is the name of what is measured beside the loss.
+// second returns the name of the secondary metric, which is reported with the loss.
 func (o *objective) second() string {
 	switch o.name {
 	case Logistic, Softmax:
@@ -42,8 +42,8 @@ func (o *objective) second() string {
 	return "mae"
 }
 
-// largestStep bounds what a leaf adds to a score. Where the hessian vanishes, as for a rare class,
-// Newton's step overshoots without end.
+// largestStep limits what a leaf may add to a score. When the hessian vanishes, as for a rare class, the Newton
+// step is unbounded.
 func (o *objective) largestStep() float64 {
 	if o.name == Squared || o.name == Huber || o.name == Quantile {
 		return math.MaxFloat32
@@ -51,10 +51,10 @@ func (o *objective) largestStep() float64 {
 	return 3
 }
 
-// tally is the weighted sums of a block's losses, of its second measure, and of the weights.
+// tally holds a block's weighted sums of the loss and the secondary metric, and its total weight.
 type tally struct{ loss, second, weight float64 }
 
-// pair holds a gradient and a hessian as two float32, in the word where they become integers.
+// pair packs a gradient and a hessian as two float32 into the word that later holds their quantized cell.
 func pair(g, h float64) int64 {
 	return int64(math.Float32bits(float32(g)))<<32 | int64(math.Float32bits(float32(h)))
 }
@@ -70,8 +70,8 @@ func weightOf(b *table.Block, row int) float64 {
 	return float64(b.Weight[row])
 }
 
-// derive measures a block and writes a pair for each of its scores. Both are output after output,
-// and scores are without the base.
+// derive evaluates a block and writes a gradient pair for each score. scores and pairs are ordered by output, then
+// row. scores excludes the base score.
 func (o *objective) derive(b *table.Block, scores []float32, pairs []int64) tally {
 	switch o.name {
 	case Logistic:
@@ -94,7 +94,7 @@ func (o *objective) derive(b *table.Block, scores []float32, pairs []int64) tall
 	return t
 }
 
-// huber takes 1 for the hessian also beyond delta, where that bounds the true one.
+// huber uses a hessian of 1 even beyond delta, where that is an upper bound on the true hessian.
 func huber(b *table.Block, base, delta float64, scores []float32, pairs []int64) (t tally) {
 	for i, y := range b.Target {
 		w, e := weightOf(b, i), base-float64(y)+float64(scores[i])
@@ -111,8 +111,8 @@ func huber(b *table.Block, base, delta float64, scores []float32, pairs []int64)
 	return t
 }
 
-// poisson's loss is the negative log-likelihood but for the term that only the target has a say in.
-// It doubles the hessian, which keeps the steps safe where the rate is far too low.
+// poisson computes the negative log-likelihood without the term that depends only on the target. It doubles the
+// hessian, which keeps steps safe when the predicted rate is far too low.
 func poisson(b *table.Block, base float64, scores []float32, pairs []int64) (t tally) {
 	for i, target := range b.Target {
 		w, y, s := weightOf(b, i), float64(target), base+float64(scores[i])
@@ -125,7 +125,7 @@ func poisson(b *table.Block, base float64, scores []float32, pairs []int64) (t t
 	return t
 }
 
-// logistic has no branch on class or score, because the processor would guess it wrong.
+// logistic does not branch on the class or the score, because such branches would be mispredicted.
 func logistic(b *table.Block, base float64, scores []float32, pairs []int64) (t tally) {
 	logs := logSum{product: 1}
 	for i, y := range b.Target {

@@ -10,15 +10,15 @@ import (
 	"github.com/gorun-ml/gorun/learn/table"
 )
 
-// The objectives: the losses that trees can lower.
+// The objectives (loss functions).
 const (
 	Squared  = "squared"  // regression
-	Huber    = "huber"    // regression in which a large error counts by its size, not its square
+	Huber    = "huber"    // robust regression, in which large errors count linearly
 	Quantile = "quantile" // a quantile of the target, by the pinball loss
-	Poisson  = "poisson"  // counts; the score is the logarithm of the answer
-	Logistic = "logistic" // two classes
-	Softmax  = "softmax"  // any number of classes, with a tree for each in every round
-	Rank     = "rank"     // the order within groups, by LambdaMART; the target is a grade from 0 to 31
+	Poisson  = "poisson"  // counts; the score is the logarithm of the prediction
+	Logistic = "logistic" // binary classification
+	Softmax  = "softmax"  // multiclass classification, with one tree per class in each round
+	Rank     = "rank"     // ranking within groups, with LambdaMART; the target is a relevance grade from 0 to 31
 )
 
 const (
@@ -26,57 +26,58 @@ const (
 	mostLeaves = 1 << mostDepth
 )
 
-// Options say which trees to grow. The zero value works.
+// Options configures Fit. The zero value is valid.
 type Options struct {
-	// Objective names the loss. The default is Rank for a table with groups, Logistic for two
-	// classes, Softmax for more, and else Squared.
+	// Objective is the loss function. The default is Rank for a table with groups, Logistic for two classes,
+	// Softmax for more, and Squared otherwise.
 	Objective string
-	// Delta is the error at which Huber's loss turns from squares to sizes. The default is the
-	// mean distance of the target from its mean.
+	// Delta is the error at which the Huber loss changes from quadratic to linear. The default is the target's mean
+	// absolute deviation.
 	Delta float64
 	// Quantile is the level that the objective Quantile predicts, between 0 and 1 (default 0.5).
 	Quantile float64
 
-	// Trees is the number of rounds (default 100). A resumed job may ask for more.
+	// Trees is the number of boosting rounds (default 100). A resumed job may raise it.
 	Trees int
-	// Depth is the most splits between root and leaf (default 6, or no limit with Leaves).
+	// Depth is the maximum tree depth (default 6, or unlimited if Leaves is set).
 	Depth int
-	// Leaves, if not 0, is the most leaves of a tree. The best leaf is then split first, not a
-	// whole level.
+	// Leaves, if not 0, is the maximum number of leaves per tree (LightGBM's num_leaves). Trees then grow
+	// leaf-wise, best split first, instead of level-wise.
 	Leaves int
-	// Rate is the factor of each tree's values (default 0.1).
+	// Rate is the learning rate (default 0.1).
 	Rate float64
-	// Bins is the most bins of a column, from 4 to 256 (the default).
+	// Bins is the maximum number of histogram bins per column, from 4 to 256 (the default).
 	Bins int
 
-	// L1 and L2 are penalties on the values of leaves, as XGBoost's alpha and lambda.
+	// L1 and L2 are the regularization strengths for leaf values, like XGBoost's alpha and lambda.
 	L1, L2 float64
-	// LeastWeight is the least sum of hessians in a leaf. The default is 1, times the geometric
-	// mean of the rows' weights, so that the scale of the weights does not matter.
+	// LeastWeight is the minimum sum of hessians in a leaf (XGBoost's min_child_weight). The default is the
+	// geometric mean of the row weights, or 1 without weights, so that their scale does not matter.
 	LeastWeight float64
-	// LeastRows is the least number of rows in a leaf (default 20 for Quantile).
+	// LeastRows is the minimum number of rows in a leaf (default 20 for Quantile).
 	LeastRows int
-	// LeastGain is what a split must gain, as XGBoost's gamma.
+	// LeastGain is the minimum gain of a split, like XGBoost's gamma.
 	LeastGain float64
 
-	// SampleRows is the fraction of the rows that a round learns from (default 1).
+	// SampleRows is the fraction of rows sampled for each round (default 1).
 	SampleRows float64
-	// SampleColumns is the fraction of the columns that a tree may split by (default 1).
+	// SampleColumns is the fraction of columns sampled for each tree (default 1).
 	SampleColumns float64
-	// Seed chooses those samples, and how gradients are rounded.
+	// Seed seeds the row and column sampling and the stochastic rounding of gradients.
 	Seed uint64
 
-	// Increasing and Decreasing name columns with which the score only rises, or only falls.
+	// Increasing and Decreasing name the columns that have monotone constraints.
 	Increasing, Decreasing []string
 
-	// Validation is measured after each round. It has the columns of the training table.
+	// Validation is an optional table that is evaluated after each round. It must have the columns of the training
+	// table.
 	Validation *table.Table
-	// Patience, if not 0, stops after so many rounds without a lower validation loss. The model
-	// then ends with its best round.
+	// Patience, if not 0, enables early stopping: training stops after this many rounds without a lower validation
+	// loss, and the model is truncated to its best round.
 	Patience int
 }
 
-// Check returns an error if the options fit no table. Fit calls it.
+// Check returns an error if the options are invalid regardless of the table. Fit calls it.
 func (o Options) Check() error {
 	objectives := []string{Squared, Huber, Quantile, Poisson, Logistic, Softmax, Rank}
 	switch {
@@ -129,7 +130,7 @@ func (o Options) Check() error {
 	return nil
 }
 
-// filled returns the options with the defaults that no table has a say in.
+// filled returns the options with the defaults that do not depend on the table.
 func (o Options) filled() Options {
 	if o.Leaves == 0 {
 		o.Depth = cmp.Or(o.Depth, 6)

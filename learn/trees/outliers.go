@@ -14,8 +14,8 @@ import (
 //     as long as it shares a bin with ordinary rows. With outliers, every second tree therefore
 //     ignores the rows with huge residuals, and fits the others in fine units.
 const (
-	outlierSpreads = 1 << 16 // an outlier is so many spreads from the median
-	ignoredSpreads = 1 << 10 // a huge residual is so many spreads
+	outlierSpreads = 1 << 16 // minimum distance of an outlier from the median, in spreads
+	ignoredSpreads = 1 << 10 // minimum size of a huge residual, in spreads
 	surveyedRows   = 1 << 16
 )
 
@@ -26,7 +26,7 @@ type bulk struct {
 }
 
 // findBulk looks for outliers among the targets of a regression. It is collective.
-func (r *rows) findBulk(t team, of *table.Table) (bulk, error) {
+func (r *rows) findBulk(t executor, of *table.Table) (bulk, error) {
 	stride, tail := of.Rows()/surveyedRows+1, min(max(0.01, 2/float64(of.Rows())), 0.25)
 	levels := []float64{tail, 0.5, 1 - tail}
 	q, err := t.quantiles(levels, func(add func(int, float32, int64)) {

@@ -11,8 +11,8 @@ import (
 // is mostly noise.
 const quantileRows = 20
 
-// pinball is the quantile loss. Its second measure is the coverage: the share of the targets that
-// are at most the prediction. The gradients only choose splits; grower.refit sets the leaves.
+// pinball computes the quantile loss. Its secondary metric is coverage, the fraction of targets at or below the
+// prediction. The gradients are used only to choose splits. grower.refit sets the leaf values.
 func pinball(b *table.Block, base, level float64, scores []float32, pairs []int64) (t tally) {
 	for i, y := range b.Target {
 		w, e := weightOf(b, i), base-float64(y)+float64(scores[i])
@@ -61,12 +61,12 @@ func (g *grower) refit(leaves []*leaf, o *objective) error {
 	return err
 }
 
-// quantiles returns a weighted quantile of each of some sets of values that are spread over the
-// ranks: the least value up to which the weights reach levels[set] of their total, or 0 for a set
-// without weight. visit lists this rank's values, and is called several times. It is collective.
+// quantiles returns a weighted quantile for each of several sets of values that are distributed across ranks. The
+// result is the smallest value at which the cumulative weight reaches levels[set] of the total, or 0 for a set with
+// no weight. visit must list this rank's values, and is called several times. It is collective.
 //
 // This is a radix select. Each pass finds some more of the result's bits from a histogram of integers.
-func (t team) quantiles(levels []float64, visit func(add func(set int, value float32, weight int64))) ([]float32, error) {
+func (t executor) quantiles(levels []float64, visit func(add func(set int, value float32, weight int64))) ([]float32, error) {
 	bits := 8
 	if len(levels) > 1024 {
 		bits = 4

@@ -10,22 +10,22 @@ import (
 
 const (
 	bestGrade = 31
-	// measuredPlaces is how many of a group's first rows its NDCG looks at.
+	// measuredPlaces is the cutoff k of the reported NDCG@k.
 	measuredPlaces = 10
-	// learntPlaces bounds the pairs: one row of each is in so many first places. A group then
-	// costs time in proportion to its rows.
+	// learntPlaces is the truncation level: one row of each pair must be ranked within this many top positions. The
+	// cost of a group is then linear in its rows.
 	learntPlaces = 32
 )
 
-// ranker has the memory for one group at a time.
+// ranker holds the scratch memory for one group at a time.
 type ranker struct {
 	order              []int     // the rows, the highest score first
 	gains, ideal, g, h []float64 // by place
 	discounts          []float64
 }
 
-// lambdas derives LambdaMART's gradients (Burges 2010, "From RankNet to LambdaRank to LambdaMART").
-// The loss is 1 - NDCG. A group weighs what its first row does, and one without gains counts as perfect.
+// lambdas computes the LambdaMART gradients (Burges 2010, "From RankNet to LambdaRank to LambdaMART"). The loss is
+// 1 - NDCG. A group has the weight of its first row, and a group with no relevant rows counts as perfect.
 func lambdas(b *table.Block, scores []float32, pairs []int64) (t tally) {
 	var r ranker
 	for first, end := 0, 0; first < b.Rows; first = end {
@@ -49,7 +49,7 @@ func lambdas(b *table.Block, scores []float32, pairs []int64) (t tally) {
 	return t
 }
 
-// sort takes up a group.
+// sort loads a group and sorts its rows by score.
 func (r *ranker) sort(grades, scores []float32) {
 	r.order, r.gains, r.g, r.h = r.order[:0], r.gains[:0], r.g[:0], r.h[:0]
 	for row := range grades {
@@ -58,7 +58,7 @@ func (r *ranker) sort(grades, scores []float32) {
 	for place := len(r.discounts); place < len(grades); place++ {
 		r.discounts = append(r.discounts, math.Ln2/log(float64(place+2)))
 	}
-	// Of equal scores the lower grade comes first, so that a file sorted by grade earns nothing.
+	// Break ties with the lower grade first, so that a file sorted by grade gains no advantage.
 	slices.SortFunc(r.order, func(a, b int) int {
 		return cmp.Or(cmp.Compare(scores[b], scores[a]), cmp.Compare(grades[a], grades[b]), a-b)
 	})
@@ -78,8 +78,8 @@ func (r *ranker) dcg(gains []float64, places int) (sum float64) {
 	return sum
 }
 
-// pull has each pair of rows push the better one up, by what their swap does to the NDCG.
-// It returns a factor for g and h that keeps groups of many pairs from drowning the others.
+// pull accumulates the gradient of each pair of rows, weighted by the change in NDCG from swapping them. It returns
+// a normalization factor for g and h that keeps groups with many pairs from dominating.
 func (r *ranker) pull(scores []float32) float64 {
 	best, total := r.dcg(r.ideal, learntPlaces), 0.0
 	spread := scores[r.order[0]] != scores[r.order[len(r.order)-1]]

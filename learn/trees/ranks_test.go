@@ -161,7 +161,7 @@ func TestSnapshotsServeOtherSharesAndOnlyTheirHistory(t *testing.T) {
 	h := &history{objective: objective{base: []float64{0}}}
 	s := snapshots{folder: t.TempDir(), prefix: "scores-", every: 1}
 	for round := range 3 { // the rank of rows 0 to 3 writes in round 1, that of 4 to 7 in round 2
-		h.add(lesson{trees: []tree{{{left: 1, set: set{1}}, {column: -1, value: 1}, {column: -1, value: 10}}}})
+		h.add(roundResult{trees: []tree{{{left: 1, set: set{1}}, {column: -1, value: 1}, {column: -1, value: 10}}}})
 		if r := share(4*round, 4*round+4); round < 2 {
 			for i := range r.scores {
 				r.scores[i] = float32(100 * (4*round + i))
@@ -172,7 +172,7 @@ func TestSnapshotsServeOtherSharesAndOnlyTheirHistory(t *testing.T) {
 	}
 	restored := func(h *history) []float32 {
 		r := share(2, 10)
-		learntest.Run(t, 1, func(session *worker.Session) error { return r.replay(newTeam(session), s.load(r, h), h) })
+		learntest.Run(t, 1, func(session *worker.Session) error { return r.replay(newExecutor(session), s.load(r, h), h) })
 		return r.scores
 	}
 	if got, want := restored(h), []float32{202, 320, 401, 510, 601, 710, 3, 30}; !slices.Equal(got, want) {
@@ -181,7 +181,7 @@ func TestSnapshotsServeOtherSharesAndOnlyTheirHistory(t *testing.T) {
 	if err := os.WriteFile(s.path(s.list()[0]), make([]byte, 16), 0o600); err != nil {
 		t.Fatal(err)
 	}
-	h.lessons[0].stamp++
+	h.rounds[0].stamp++
 	if got, want := restored(h), slices.Repeat([]float32{3, 30}, 4); !slices.Equal(got, want) {
 		t.Errorf("scores %v from a damaged file and one of another history, want %v", got, want)
 	}
@@ -189,7 +189,7 @@ func TestSnapshotsServeOtherSharesAndOnlyTheirHistory(t *testing.T) {
 
 func FuzzHistory(f *testing.F) {
 	h := &history{objective: objective{base: []float64{1}}}
-	h.add(lesson{trees: []tree{{{left: 1, set: set{1}}, {column: -1, value: 1}, {column: -1, value: 2}}}})
+	h.add(roundResult{trees: []tree{{{left: 1, set: set{1}}, {column: -1, value: 1}, {column: -1, value: 2}}}})
 	f.Add(h.bytes)
 	f.Add(h.bytes[:70])
 	f.Fuzz(func(t *testing.T, kept []byte) {
@@ -200,7 +200,7 @@ func FuzzHistory(f *testing.F) {
 		g := &grid{columns: []column{{bins: 2, edges: []float32{0, 1}}}}
 		r := newRows(g, false, []table.BinnedBlock{{Block: table.Block{Rows: 3}, Bins: []uint8{0, 1, 2}}}, 1, false)
 		again := &history{objective: h.objective}
-		for _, l := range h.lessons {
+		for _, l := range h.rounds {
 			r.apply(&r.stretches[0], r.stretches[0].all(), l.trees)
 			g.unbin(l.trees[0], 0)
 			again.add(l)

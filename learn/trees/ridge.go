@@ -14,8 +14,8 @@ type levelSums struct {
 	within  [effectFolds]moment
 }
 
-// solve returns the values of an effect, with the ridge penalty that predicts the held-out folds
-// best. It returns nil if the effect may be chance. rows is the table's number of rows.
+// solve returns the values of an effect, using the ridge penalty that best predicts the held-out folds. It returns
+// nil if the effect is not significant. rows is the number of rows in the table.
 func solve(levels []levelSums, rows int) []float32 {
 	var weight float64
 	for fold := range effectFolds + 1 {

@@ -6,11 +6,11 @@ import (
 	"github.com/gorun-ml/gorun/learn/table"
 )
 
-// stretchRows is about how many rows are sorted into nodes together. Their scores and their order
-// stay in the cache, so a row costs the same in a table of any length.
+// stretchRows is roughly the number of rows that are partitioned into nodes together. Their scores and order stay
+// in the CPU cache, so the cost per row does not depend on the table size.
 const stretchRows = 16 << 10
 
-// rows are a rank's share of a table, in bins, with their scores.
+// rows holds a rank's binned share of a table and its scores.
 type rows struct {
 	grid      *grid
 	sparse    bool
@@ -27,14 +27,14 @@ type block struct {
 	binned
 	begin, end uint32    // its rows' numbers within the stretch
 	scores     []float32 // output after output, without the base
-	pairs      []int64   // likewise: pairs, and then cells
+	pairs      []int64   // same layout; gradient pairs, later quantized to cells in place
 }
 
-// stretch is some blocks that follow each other.
+// stretch is a run of consecutive blocks.
 type stretch struct {
 	blocks []block
-	order  []uint32 // its rows, those of a node together and ascending
-	spare  []uint32 // as long
+	order  []uint32 // row indices, grouped by node and ascending within each node
+	spare  []uint32 // scratch space of the same length
 }
 
 // span is a node's part of a stretch's order.
@@ -103,8 +103,8 @@ func (r *rows) partition(s *stretch, in span, n *node) (left, right span) {
 	return span{in.begin, middle}, span{middle, in.end}
 }
 
-// partitionDense goes on from order[done] to the end of a block, whose first row is begin.
-// It writes each row to both sides and advances one, because a branch would be guessed wrong.
+// partitionDense partitions from order[done] to the end of a block whose first row is begin. It writes each row to
+// both sides and advances only one, because a branch would be mispredicted.
 //
 //go:noinline
 func partitionDense(bins []uint8, begin uint32, left *set, order, right []uint32, done, lefts int) (int, int) {
@@ -148,7 +148,7 @@ func (s *stretch) raise(in span, output int, value float32) {
 	}
 }
 
-// descend sends some rows down a tree from one of its nodes, and raises their scores.
+// descend routes rows down a tree from node at, and adds the leaf values to their scores.
 func (r *rows) descend(s *stretch, in span, t tree, at int32, output int) {
 	switch n := &t[at]; {
 	case in.begin == in.end:

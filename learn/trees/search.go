@@ -5,8 +5,8 @@ import "sync"
 // taskCells is about how many cells one thread searches at a time.
 const taskCells = 4 << 10
 
-// family is a leaf whose rows are counted, and perhaps its sibling. The sibling holds the
-// parent's histogram, and gets its own by subtraction.
+// family is a leaf whose histogram is built from its rows, and optionally its sibling. The sibling holds the
+// parent's histogram and derives its own by subtraction.
 type family struct{ counted, sibling *leaf }
 
 // search finds the best split of the leaves of some families. It is collective.
@@ -65,7 +65,8 @@ func (g *grower) searchOwn(batch []family) error {
 	look := func(l *leaf, part []int64, first, end int) {
 		s := newSearcher(&g.rules, l)
 		mu.Lock()
-		// What another task has found is a bar, but one that an earlier column may equal.
+		// Use the best gain of other tasks as a threshold, lowered slightly so that an earlier column can still
+		// tie.
 		s.least = max(s.least, l.best.gain*(1-1e-9))
 		mu.Unlock()
 		g.searchColumns(&s, part, first, end)
@@ -122,7 +123,7 @@ func (g *grower) searchColumns(s *searcher, part []int64, first, end int) {
 	}
 }
 
-// addZeros gives the bin of 0 in each column what the column lacks of the total.
+// addZeros adds to each column's zero bin the difference between total and the column's sum.
 func addZeros(cells []int64, columns []column, total int64) {
 	for i := range columns {
 		c, rest := &columns[i], total

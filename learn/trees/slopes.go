@@ -5,9 +5,9 @@ import (
 	"slices"
 )
 
-// A category may change how another column acts, and yet add nothing on average: a price that
-// raises sales in some stores and lowers them in others. A slope is an effect for that case: half the
-// difference between a category's rows in the upper and in the lower half of the other column's bins.
+// A category may interact with another column and yet have no effect on average, such as a price that raises sales
+// in some stores and lowers them in others. A slope is the effect for that case: half the difference between a
+// category's rows in the upper and lower halves of the other column's bins.
 
 // maxSlopes bounds the slopes that are tried, each of which costs a pass over the rows.
 const maxSlopes = 32

@@ -11,15 +11,16 @@ import (
 	"github.com/gorun-ml/gorun/kernels"
 )
 
-// snapshots are a rank's scores as files in the host's cache. They spare a new generation from
-// sending all rows down all trees. They are no state: without them it takes longer, and that is all.
+// snapshots stores a rank's scores as files in the host's cache, so that a new generation need not run all rows
+// through all trees again. They are only an optimization: recovery without them is slower but gives the same
+// result.
 type snapshots struct {
-	folder, prefix string // no folder, no files
-	every          int    // rounds
+	folder, prefix string // snapshots are disabled if folder is empty
+	every          int    // interval in rounds
 	last           snapshot
 }
 
-// snapshot is what a file's name says about it.
+// snapshot holds the metadata encoded in a snapshot's file name.
 type snapshot struct {
 	rounds, first, end int    // end is the number of the row after its last
 	stamp, checksum    uint32 // of the history, and of the file
@@ -46,19 +47,19 @@ func (s *snapshots) list() (files []snapshot) {
 	return files
 }
 
-// save writes the scores, which are those of the whole history, if it is time to.
+// save writes the scores, which must reflect the whole history, if a snapshot is due.
 func (s *snapshots) save(r *rows, h *history) {
-	rounds := len(h.lessons)
+	rounds := len(h.rounds)
 	if s.folder == "" || len(r.blocks) == 0 || rounds == 0 || rounds%s.every != 0 {
 		return
 	}
 	bytes, last := kernels.Of(r.scores).Bytes, &r.blocks[len(r.blocks)-1]
-	f := snapshot{rounds, r.blocks[0].First, last.First + last.Rows, h.lessons[rounds-1].stamp, crc32.ChecksumIEEE(bytes)}
-	if os.WriteFile(s.path(f), bytes, 0o600) != nil { // a reader knows a part of a file by its checksum
+	f := snapshot{rounds, r.blocks[0].First, last.First + last.Rows, h.rounds[rounds-1].stamp, crc32.ChecksumIEEE(bytes)}
+	if os.WriteFile(s.path(f), bytes, 0o600) != nil { // readers detect a partial file by its checksum
 		os.Remove(s.path(f))
 		return
 	}
-	// All ranks have had their turn to write the one before, so what is older is of no use.
+	// Every rank has had the chance to write the previous snapshot, so older ones are obsolete.
 	os.Remove(s.path(s.last))
 	s.drop(s.last.rounds)
 	s.last = f
@@ -73,11 +74,12 @@ func (s *snapshots) drop(rounds int) {
 	}
 }
 
-// load fills in the newest scores that this host has of each block, and returns of how many rounds they are.
+// load restores the newest scores that this host has for each block, and returns the number of rounds that they
+// cover.
 func (s *snapshots) load(r *rows, h *history) []int {
 	rounds, outputs := make([]int, len(r.blocks)), len(h.base)
 	for _, f := range s.list() {
-		if f.rounds < 1 || f.rounds > len(h.lessons) || f.stamp != h.lessons[f.rounds-1].stamp {
+		if f.rounds < 1 || f.rounds > len(h.rounds) || f.stamp != h.rounds[f.rounds-1].stamp {
 			continue
 		}
 		var bytes []byte
@@ -98,8 +100,9 @@ func (s *snapshots) load(r *rows, h *history) []int {
 	return rounds
 }
 
-// replay brings scores of so many rounds, by block, up to the end of the history.
-func (r *rows) replay(t team, rounds []int, h *history) error {
+// replay applies the remaining trees of the history. rounds gives the number of rounds that each block's scores
+// already cover.
+func (r *rows) replay(t executor, rounds []int, h *history) error {
 	byStretch := make([][]int, len(r.stretches))
 	for i, s := range r.stretches {
 		byStretch[i], rounds = rounds[:len(s.blocks)], rounds[len(s.blocks):]
@@ -110,7 +113,7 @@ func (r *rows) replay(t team, rounds []int, h *history) error {
 			for end < len(rounds) && rounds[end] == rounds[first] {
 				end++
 			}
-			for _, l := range h.lessons[rounds[first]:] {
+			for _, l := range h.rounds[rounds[first]:] {
 				r.apply(s, span{s.blocks[first].begin, s.blocks[end-1].end}, l.trees)
 			}
 		}

@@ -17,7 +17,7 @@ func (s *split) consider(other split) {
 	}
 }
 
-// splitWords is the length of a split between ranks.
+// splitWords is the number of int64 words in an encoded split.
 const splitWords = 7
 
 func (s *split) appendTo(words []int64) []int64 {
@@ -28,14 +28,14 @@ func splitOf(w []int64) split {
 	return split{math.Float64frombits(uint64(w[0])), int(w[1]), w[2], set{uint64(w[3]), uint64(w[4]), uint64(w[5]), uint64(w[6])}}
 }
 
-// rules are the options that judge splits, in a tree's units.
+// rules holds the split constraints and penalties, in the tree's quantized units.
 type rules struct {
 	l1, l2, leastWeight, leastGain float64
 	leastRows                      int64 // where rows are counted
 	treeRows                       int64 // of the root
 }
 
-// bounds are the least and the most that a leaf's value may be.
+// bounds is the allowed range of a leaf's value.
 type bounds struct{ low, high float64 }
 
 // value returns the best value of a leaf, and twice the loss that it saves.
@@ -63,13 +63,13 @@ type searcher struct {
 func newSearcher(r *rules, l *leaf) searcher {
 	value, score := r.value(l.cell, l.bounds)
 	_, h := halves(l.cell)
-	// Rounding makes equal rows differ, by a variance of up to ¼. A gain must be above what that explains.
+	// Quantization adds a variance of up to ¼ to each row. A gain must exceed what that noise explains.
 	noise := float64(8*(1+float64(value*value))*float64(l.rows)/max(h, 1)) + float64(1e-12*math.Abs(score))
 	return searcher{rules: r, leaf: l, score: score, least: max(r.leastGain, noise)}
 }
 
-// numbers searches a column of numbers. Its last cell is that of the missing values, which try
-// both sides. Counts is nil where rows are not counted.
+// numbers searches a numeric column. Its last cell holds the missing values, which are tried on both sides. counts
+// is nil if rows are not counted.
 func (s *searcher) numbers(index int, c *column, cells, counts []int64) {
 	missing := sum{cell: cells[c.bins]}
 	if counts != nil {
@@ -90,11 +90,11 @@ func (s *searcher) numbers(index int, c *column, cells, counts []int64) {
 	}
 }
 
-// heavier reports whether the left side weighs more. It then gets what the node has never seen.
+// heavier reports whether the left side has more weight. Values that the node has not seen go to the heavier side.
 func (s *searcher) heavier(left int64) bool { return uint32(left) > uint32(s.cell-left) }
 
-// scan moves one cell after another to the left side. It returns the last cell and the left
-// side of the best split that beats all before, or -1.
+// scan moves cells to the left side one at a time. It returns the last left cell and the left sum of the best
+// split, or -1 if no split beats the best so far.
 func (s *searcher) scan(cells, counts []int64, left sum, direction int8) (last int, best int64) {
 	last = -1
 	counted := 0
@@ -118,9 +118,9 @@ func (s *searcher) scan(cells, counts []int64, left sum, direction int8) (last i
 	}
 }
 
-// promising adds cells to left, from i on, until both sides weigh enough and may score above bar.
-// It returns that cell, or the end. It needs no division, and it decides nothing: L1 and bounds only
-// lower a score, and bar has a margin for the rounding.
+// promising adds cells to left, starting at i, until both sides have enough weight and might score above bar. It
+// returns the index of that cell, or len(cells). It is a division-free filter that never rejects a winning split:
+// L1 and bounds can only lower a score, and bar includes a margin for rounding.
 //
 //go:noinline
 func promising(cells []int64, i int, left, total int64, l2, leastWeight, bar float64) (int, int64) {

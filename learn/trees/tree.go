@@ -7,7 +7,7 @@ import (
 	"github.com/gorun-ml/gorun/internal/forest"
 )
 
-// set is some of a column's bins.
+// set is a bit set of a column's bins.
 type set [4]uint64
 
 // firstBins is the set of the bins below n.
@@ -45,7 +45,7 @@ type node struct {
 // tree has its root first, and children after their parent.
 type tree []node
 
-// unbin returns a tree that splits by values as t does by bins.
+// unbin converts t from bin splits to the equivalent value splits.
 func (g *grid) unbin(t tree, output int) forest.Tree {
 	nodes := make([]forest.Node, len(t))
 	for i, n := range t {
@@ -68,8 +68,8 @@ func (g *grid) unbin(t tree, output int) forest.Tree {
 	return forest.Tree{Nodes: nodes, Output: output}
 }
 
-// byCategories gives a split the categories of its left bins. The rare ones that share the last bin
-// may be thousands, so they are never listed: where they go left, the sides change places.
+// byCategories sets a split's categories from its left bins. There may be thousands of rare categories in the last
+// bin, so they are never listed. If they go left, the children are swapped instead.
 func (c *column) byCategories(to *forest.Node, left set) {
 	listed := 1
 	if len(c.binOf) > c.bins && left.bit(uint8(c.bins-1)) == 1 {

@@ -1,8 +1,9 @@
-// Package trees learns gradient-boosted decision trees from a table (Friedman 2001, "Greedy function
-// approximation"; Chen and Guestrin 2016, "XGBoost"; Ke et al. 2017, "LightGBM").
+// Package trees trains distributed, histogram-based gradient-boosted decision trees on a table (Friedman 2001,
+// "Greedy function approximation"; Chen and Guestrin 2016, "XGBoost"; Ke et al. 2017, "LightGBM"). Start with
+// [Fit].
 //
-// Gradients are rounded to integers, whose sums have no order. So the trees are the same, bit for bit,
-// on any number of ranks and threads. A round is one step of the session:
+// Gradients are quantized to integers, whose sums do not depend on order. The trees are therefore bit-identical on
+// any number of ranks and threads. Each boosting round is one session step:
 //
 //	each rank's rows        between ranks               each rank's columns
 //	gradients, rounded
@@ -24,16 +25,16 @@ import (
 	"github.com/gorun-ml/gorun/worker"
 )
 
-// Fit grows trees that predict a table's target. It is collective, and goes on from the rounds
-// that earlier generations or a checkpoint have made with the same table and options.
+// Fit trains trees to predict the table's target. It is collective. It resumes from the rounds that an earlier
+// generation or a checkpoint completed with the same table and options.
 func Fit(s *worker.Session, t *table.Table, o Options) (*Model, error) {
 	return fit(s, t, o, usualBudget)
 }
 
-// budget bounds memory and lost work. The result doesn't depend on it.
+// budget limits memory use and the work lost in a failure. It does not affect the result.
 type budget struct {
-	batch    int // bytes of the histograms that are counted and added up together, within the cache
-	kept     int // bytes of a rank's parts of histograms that wait to be subtracted from
+	batch    int // bytes of histograms that are built and reduced together; sized for the CPU cache
+	kept     int // bytes of parent histograms that a rank caches for subtraction
 	replayed int // rows times trees between a rank's snapshots
 }
 
@@ -49,7 +50,7 @@ func fit(s *worker.Session, t *table.Table, o Options, b budget) (*Model, error)
 	}
 	o = o.filled()
 	o.Objective = name
-	f, err := newFitting(newTeam(s), t, o, b)
+	f, err := newFitter(newExecutor(s), t, o, b)
 	if err != nil {
 		return nil, err
 	}
@@ -64,8 +65,8 @@ func fit(s *worker.Session, t *table.Table, o Options, b budget) (*Model, error)
 	return f.model()
 }
 
-// digestOf tells apart all that gives other trees. The number of rounds doesn't. Checkpoints store
-// the digest, so a new option may only change it where that option is set.
+// digestOf hashes everything that affects the trees, except the number of rounds. Checkpoints store the digest, so
+// a new option may change it only when that option is set.
 func digestOf(t *table.Table, o Options) string {
 	validation := ""
 	if o.Validation != nil {
@@ -81,9 +82,9 @@ func digestOf(t *table.Table, o Options) string {
 	return fmt.Sprintf("%x", sum[:12])
 }
 
-// fitting is one generation's part of a Fit.
-type fitting struct {
-	team
+// fitter holds the state of a Fit within one generation.
+type fitter struct {
+	executor
 	table   *table.Table
 	effects []effect // the last columns of table
 	o       Options
@@ -96,9 +97,9 @@ type fitting struct {
 	training, validation *rows // with the scores of the whole history; nil unless run has grown trees
 }
 
-// newFitting bins a table, and reads the rounds that are done. It is collective.
-func newFitting(tm team, t *table.Table, o Options, b budget) (f *fitting, err error) {
-	f = &fitting{team: tm, table: t, o: o, budget: b, digest: digestOf(t, o)}
+// newFitter bins a table and loads the completed rounds. It is collective.
+func newFitter(tm executor, t *table.Table, o Options, b budget) (f *fitter, err error) {
+	f = &fitter{executor: tm, table: t, o: o, budget: b, digest: digestOf(t, o)}
 	if f.bins, err = t.Bins(f.Session, o.Bins); err != nil {
 		return nil, err
 	}
@@ -110,17 +111,18 @@ func newFitting(tm team, t *table.Table, o Options, b budget) (f *fitting, err e
 		return nil, err
 	}
 	outputs := 1
-	if target, _ := t.Target(); o.Objective == Softmax {
+	if o.Objective == Softmax {
+		target, _ := t.Target()
 		outputs = len(target.Categories)
 	}
 	f.history, err = readHistory(kept, outputs, len(t.Columns()), o)
 	return f, worker.BadInput(err)
 }
 
-func (f *fitting) name() string { return "trees " + f.digest }
+func (f *fitter) name() string { return "trees " + f.digest }
 
 // open returns this rank's rows of a table, with the scores of a history. It is collective.
-func (f *fitting) open(t *table.Table, which string, h *history) (*rows, error) {
+func (f *fitter) open(t *table.Table, which string, h *history) (*rows, error) {
 	trained := which == "training"
 	var share []table.BinnedBlock
 	var err error
@@ -153,33 +155,33 @@ func (f *fitting) open(t *table.Table, which string, h *history) (*rows, error) 
 		work *= 8 // a split searches each row
 	}
 	r.snapshots = snapshots{folder: t.Folder(), prefix: "scores-" + f.digest + "-" + which + "-", every: max(1, f.budget.replayed/(work+1))}
-	if len(h.lessons) == 0 {
-		return r, r.checkTargets(f.team, f.o.Objective, t, which)
+	if len(h.rounds) == 0 {
+		return r, r.checkTargets(f.executor, f.o.Objective, t, which)
 	}
-	return r, r.replay(f.team, r.snapshots.load(r, h), h)
+	return r, r.replay(f.executor, r.snapshots.load(r, h), h)
 }
 
 // prepare returns a grower for the training rows, whose exchange the caller closes. If fresh is
 // set, it also finds the objective's base scores. It is collective.
-func (f *fitting) prepare(training *rows, loss *objective, o Options, fresh bool) (g *grower, err error) {
+func (f *fitter) prepare(training *rows, loss *objective, o Options, fresh bool) (g *grower, err error) {
 	if loss.name == Squared || loss.name == Huber {
-		if loss.bulk, err = training.findBulk(f.team, f.table); err != nil {
+		if loss.bulk, err = training.findBulk(f.executor, f.table); err != nil {
 			return nil, err
 		}
 	}
 	if fresh {
 		target, _ := f.table.Target()
-		if err := training.settle(f.team, loss, target); err != nil {
+		if err := training.settle(f.executor, loss, target); err != nil {
 			return nil, err
 		}
 	}
-	typical, weighted, err := training.typicalWeight(f.team)
+	typical, weighted, err := training.typicalWeight(f.executor)
 	if err != nil {
 		return nil, err
 	}
 	if o.LeastWeight == 0 {
 		o.LeastWeight = typical
-		if weighted { // one typical row is enough, although its weight is rounded
+		if weighted { // a single typical row must suffice even after its weight is quantized
 			o.LeastWeight *= 0.999
 		}
 	}
@@ -200,11 +202,11 @@ func (f *fitting) prepare(training *rows, loss *objective, o Options, fresh bool
 	}
 	b := f.budget
 	b.kept = int(min(int64(b.kept), spare/4)) // histograms that aren't kept are counted again
-	return newGrower(f.team, o, training, unitHessians, b), nil
+	return newGrower(f.executor, o, training, unitHessians, b), nil
 }
 
-// run makes the rounds that are left.
-func (f *fitting) run() (err error) {
+// run trains the remaining rounds.
+func (f *fitter) run() (err error) {
 	h := f.history
 	training, err := f.open(f.table, "training", h)
 	if err != nil {
@@ -218,17 +220,18 @@ func (f *fitting) run() (err error) {
 		}
 		all = append(all, validation)
 	}
-	g, err := f.prepare(training, &h.objective, f.o, len(h.lessons) == 0)
+	g, err := f.prepare(training, &h.objective, f.o, len(h.rounds) == 0)
 	if err != nil {
 		return err
 	}
 	defer func() {
-		if failed := g.exchange.close(); err == nil {
+		failed := g.exchange.close()
+		if err == nil {
 			err = failed
 		}
 	}()
 
-	_, scales, err := f.derive(training, &h.objective, len(h.lessons))
+	_, scales, err := f.derive(training, &h.objective, len(h.rounds))
 	for err == nil && !h.over(f.o) {
 		for _, r := range all {
 			r.snapshots.save(r, h)
@@ -245,26 +248,26 @@ func (f *fitting) run() (err error) {
 	return nil
 }
 
-// derive is that of rows, but refuses a loss that is no number. The gradients are for the given round.
-func (f *fitting) derive(r *rows, o *objective, round int) (measure, []scale, error) {
+// derive calls rows.derive for the given round, and returns an error if the loss is NaN.
+func (f *fitter) derive(r *rows, o *objective, round int) (measure, []scale, error) {
 	o.limit = float64(round%2) * ignoredSpreads * o.bulk.spread
-	m, scales, err := r.derive(f.team, o)
+	m, scales, err := r.derive(f.executor, o)
 	if err == nil && math.IsNaN(m.loss) {
-		err = worker.BadInput(errors.New("the loss is no number: scale down huge targets or weights, and give some validation rows a weight"))
+		err = worker.BadInput(errors.New("the loss is not a number: scale down huge targets or weights, and give some validation rows a weight"))
 	}
 	return m, scales, err
 }
 
-// round grows a tree for each output, measures the model with them, and makes them state.
-// It returns the scales of the next round.
-func (f *fitting) round(g *grower, scales []scale, validation *rows) (next []scale, err error) {
-	h, l := f.history, lesson{trees: make([]tree, len(scales))}
+// round grows one tree per output, evaluates the model, and commits the trees to the session state. It returns the
+// scales for the next round.
+func (f *fitter) round(g *grower, scales []scale, validation *rows) (next []scale, err error) {
+	h, l := f.history, roundResult{trees: make([]tree, len(scales))}
 	for output, s := range scales {
-		if l.trees[output], err = g.grow(&h.objective, len(h.lessons), output, s); err != nil {
+		if l.trees[output], err = g.grow(&h.objective, len(h.rounds), output, s); err != nil {
 			return nil, err
 		}
 	}
-	if l.training, next, err = f.derive(g.rows, &h.objective, len(h.lessons)+1); err != nil {
+	if l.training, next, err = f.derive(g.rows, &h.objective, len(h.rounds)+1); err != nil {
 		return nil, err
 	}
 	if validation != nil {
@@ -286,7 +289,7 @@ func (f *fitting) round(g *grower, scales []scale, validation *rows) (next []sca
 			f.Report("val_loss", l.validation.loss)
 			f.Report("val_"+h.second(), l.validation.second)
 		}
-		p := worker.Progress{What: "trees", Done: len(h.lessons), Of: f.o.Trees, Loss: l.training.loss, Samples: f.table.Rows()}
+		p := worker.Progress{What: "trees", Done: len(h.rounds), Of: f.o.Trees, Loss: l.training.loss, Samples: f.table.Rows()}
 		if h.over(f.o) {
 			p.Of = p.Done
 		}

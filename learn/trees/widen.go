@@ -13,11 +13,11 @@ import (
 	"github.com/gorun-ml/gorun/worker"
 )
 
-// withEffects returns the fitting of the table with a further column for each effect, or f if there
-// is no effect. It is collective, and a step the first time.
-func (f *fitting) withEffects() (*fitting, error) {
+// withEffects returns a fitter for the table with an extra column per effect, or f if there are no effects. It is
+// collective, and the first call is a session step.
+func (f *fitter) withEffects() (*fitter, error) {
 	wide := f.wideColumns()
-	if len(wide) == 0 || len(f.history.lessons) > 0 { // trees that were begun without effects continue so
+	if len(wide) == 0 || len(f.history.rounds) > 0 { // training that started without effects continues without them
 		return f, nil
 	}
 	name := "effects " + f.digest
@@ -51,7 +51,7 @@ func (f *fitting) withEffects() (*fitting, error) {
 	if err != nil {
 		return nil, err
 	}
-	widened, err := newFitting(f.team, training, o, f.budget)
+	widened, err := newFitter(f.executor, training, o, f.budget)
 	if err != nil {
 		return nil, err
 	}
@@ -59,11 +59,11 @@ func (f *fitting) withEffects() (*fitting, error) {
 	return widened, nil
 }
 
-// widen returns t with a further column for each effect. Training rows get out-of-fold values.
-func (f *fitting) widen(t *table.Table, effects []effect, training bool) (*table.Table, error) {
+// widen returns t with an extra column per effect. Training rows get out-of-fold values.
+func (f *fitter) widen(t *table.Table, effects []effect, training bool) (*table.Table, error) {
 	own := len(t.Columns())
 	columns := slices.Clone(t.Columns())
-	for _, e := range effects { // without names, which Options.Increasing could match
+	for _, e := range effects { // unnamed, so that Options.Increasing cannot match them
 		columns = append(columns, table.Column{Min: slices.Min(e.values), Max: slices.Max(e.values)})
 	}
 	return t.Map(f.Session, fmt.Sprint("effects ", f.digest, training), columns, t.Sparse(), func(in table.Block, out *table.Block) {
@@ -94,7 +94,7 @@ func (f *fitting) widen(t *table.Table, effects []effect, training bool) (*table
 	})
 }
 
-// encodeEffects writes their number, and then the column, output and values of each, in 32 bits each.
+// encodeEffects encodes the number of effects, followed by the column, output and values of each, as 32-bit words.
 func encodeEffects(effects []effect) []byte {
 	le := binary.LittleEndian
 	out := le.AppendUint32(nil, uint32(len(effects)))
@@ -127,7 +127,7 @@ func decodeEffects(kept []byte, columns []table.Column) (effects []effect, err e
 	return effects, nil
 }
 
-// lookUpEffects puts nodes before a forest's graph that append the effects to the table's own columns:
+// lookUpEffects prepends nodes to a forest's graph that append the effects to the table's columns:
 //
 //	input ─┬────────────────────────────────────────────┬─ Concat ─ forest
 //	       └─ Gather ─ LabelEncoder ─ Gather from values ┘

@@ -5,13 +5,13 @@ import (
 	"github.com/gorun-ml/gorun/learn/table"
 )
 
-// cachedNumbers is about how many the processor's second cache holds.
+// cachedNumbers is roughly the number of floats that fit in the L2 cache.
 const cachedNumbers = 1 << 18
 
 // Gram computes bᵀ·weights·(b·w + bias), where w is columns × k. It passes the result to add as Transposed does.
 //
-// Sparse rows jump about in w and in the result. Where the cache doesn't hold those, the block is
-// sorted by columns, which then go through both once and in order.
+// Sparse rows access w and the result randomly. If those do not fit in the cache, the block is first sorted by
+// column, so that both are traversed once, sequentially.
 func (t *Thread) Gram(b *table.Block, w []float32, k int, bias []float32, add func(at int, rows []float32)) {
 	d, projected := len(w)/k, Grown(&t.Scores, b.Rows*k)
 	wide := Sparse(b) && len(w) > cachedNumbers
@@ -31,12 +31,12 @@ func (t *Thread) Gram(b *table.Block, w []float32, k int, bias []float32, add fu
 	}
 }
 
-// byColumns is a sparse block, column after column.
+// byColumns is a sparse block in compressed sparse column form.
 type byColumns struct {
-	columns []int32 // that have values, in ascending order
-	starts  []int32 // of each of those in entries, and then the end
+	columns []int32 // non-empty columns, in ascending order
+	starts  []int32 // offset in entries of each of those columns, followed by the end
 	entries []entry
-	places  []int32 // for all columns, while they are sorted; all 0 between blocks
+	places  []int32 // per-column cursor during the sort; all 0 between blocks
 }
 
 type entry struct {
@@ -44,7 +44,7 @@ type entry struct {
 	value float32
 }
 
-// sort puts a block into t.sorted, by counting.
+// sort stores b in t.sorted, using a counting sort.
 func (t *Thread) sort(b *table.Block, columns int) {
 	s, stored := &t.sorted, b.Index[b.Starts[0]:b.Starts[b.Rows]]
 	places, entries := Grown(&s.places, columns), Grown(&s.entries, len(stored))
@@ -82,7 +82,7 @@ func (s *byColumns) times(w []float32, k int, bias, out []float32) {
 	}
 }
 
-// transposed makes each row of the result in sum.
+// transposed computes each row of the result in the buffer sum and passes it to add.
 func (s *byColumns) transposed(columns int, r, sum []float32, add func(at int, rows []float32)) {
 	k := len(sum)
 	for c, j := range s.columns {

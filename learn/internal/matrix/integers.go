@@ -6,20 +6,20 @@ import (
 	"github.com/gorun-ml/gorun/kernels"
 )
 
-// Fitting returns the largest power of two whose product with a number stays below 2⁶¹.
-// Where a sum has a known bound, that scales its terms to integers, which have no order and cost less than a Pass.
+// Fitting returns the largest power of two whose product with bound stays below 2⁶¹. For a sum with a known bound,
+// this factor scales the terms to integers. Integer sums are independent of order and cheaper than a Pass.
 func Fitting(bound float64) float64 {
 	_, exponent := math.Frexp(bound)
 	return math.Ldexp(1, 61-exponent)
 }
 
-// Integers are sums, with a part for each thread.
+// Integers is a vector of integer sums, with one partial vector per thread.
 type Integers struct {
 	Threads []*Thread
 	Parts   [][]int64
 }
 
-// Integers returns n sums of 0.
+// Integers returns n sums initialized to 0.
 func (r *Rows) Integers(n int) Integers {
 	sums := Integers{Threads: r.Threads(n)}
 	for range sums.Threads {

@@ -17,7 +17,7 @@ type Moments struct {
 // largest bounds the values of a table, so that float32 holds the sums of their squares.
 const largest = 1e16
 
-// Moments returns those of the table, and makes them a part of the state. It is collective.
+// Moments returns the table's moments and adds them to the state. It is collective.
 func (st *State) Moments(r *Rows) (Moments, error) {
 	d := r.Columns
 	all := Array[float64](st, "moments", 1+2*d)
@@ -30,15 +30,16 @@ func (st *State) Moments(r *Rows) (Moments, error) {
 	return m, err
 }
 
-// measure sums over columns that are moved and scaled into −1 to 1. So a large mean doesn't cancel a small variance,
-// and a large column doesn't take the digits of a small one.
+// measure computes the moments from columns shifted and scaled into [−1, 1]. This prevents a large mean from
+// canceling a small variance, and a large column from costing a small one its precision.
 func (r *Rows) measure(m *Moments) error {
 	d := r.Columns
 	pivot, unit := make([]float64, d), make([]float64, d)
 	for j, c := range r.Table.Columns() {
 		low, high := float64(c.Min), float64(c.Max)
 		if far := max(-low, high); far > largest {
-			return Refuse("column %q has numbers of size %g, whose squares are too large: add --scale (in Go, encode.Fit), or leave the column out with --ignore", c.Name, far)
+			return Refuse("column %q has values as large as %g, whose squares overflow: "+
+				"add --scale (in Go, encode.Fit), or leave the column out with --ignore", c.Name, far)
 		}
 		pivot[j], unit[j] = min(max(0, low), high), 1
 		if high > low {
@@ -54,7 +55,8 @@ func (r *Rows) measure(m *Moments) error {
 		for i := range b.Rows {
 			w := Weight(b, i)
 			weight += w
-			if index, values := Row(b, d, i); Sparse(b) {
+			index, values := Row(b, d, i)
+			if Sparse(b) {
 				addSparse(part, pivot, index, values, w)
 			} else {
 				addDense(part, pivot, values, w)
@@ -114,11 +116,12 @@ func addSparse(sums, pivot []float64, index []int32, values []float32, w float64
 	}
 }
 
-// farFrom is how many standard deviations from 0 a mean may lie before float32 products lose too many digits to it.
+// farFrom is the largest distance of a mean from 0, in standard deviations, at which float32 products keep enough
+// precision.
 const farFrom = 4
 
-// A Shift is subtracted from rows before they are multiplied. It has the means of the columns that lie far from 0.
-// Those are stored in at least 16 of 17 rows, so sparse rows stay sparse.
+// A Shift is subtracted from rows before multiplication. It holds the means of the columns whose mean is far from
+// 0. Such columns are nonzero in at least 16 of 17 rows, so sparse rows stay sparse.
 type Shift struct {
 	by      []float32 // for each column; nil if all are 0
 	columns []int32   // where it isn't 0
@@ -146,7 +149,7 @@ func (m Moments) Sizes() []float64 {
 	return sizes
 }
 
-// At is the shift of a column.
+// At returns the shift of a column.
 func (s Shift) At(column int) float64 {
 	if s.by == nil {
 		return 0
@@ -154,7 +157,8 @@ func (s Shift) At(column int) float64 {
 	return float64(s.by[column])
 }
 
-// Shifted returns b less the shift, valid until the next call. Sparse rows may have their columns out of order.
+// Shifted returns b minus the shift. The result is valid until the next call. The column indices of sparse rows may
+// be out of order.
 func (t *Thread) Shifted(b *table.Block, s Shift) *table.Block {
 	if s.by == nil {
 		return b

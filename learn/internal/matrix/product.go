@@ -9,21 +9,21 @@ import (
 	"github.com/gorun-ml/gorun/learn/table"
 )
 
-// A Thread is the memory that one goroutine computes on blocks with. Its zero value works, without a Sum.
+// A Thread holds one goroutine's scratch memory for computing on blocks. The zero value is usable but has no Sum.
 type Thread struct {
 	Number        int
 	Sum           *exact.Sum
 	Space         gemm.Workspace
-	Scores, Spare []float32 // are the caller's, for Grown
+	Scores, Spare []float32 // buffers for the caller to use with Grown
 
 	shifted table.Block
-	chosen  []float32 // the rows of a matrix that a sparse row meets
+	chosen  []float32 // the matrix rows selected by a sparse row
 	part    []float32 // a block's share of a total; all 0 between blocks
 	touched []uint64  // a bit for each column; all 0 between blocks
 	sorted  byColumns
 }
 
-// Grown returns n numbers of memory, which it replaces if there are fewer.
+// Grown returns the first n elements of *memory, reallocating it if it is too short.
 func Grown[T any](memory *[]T, n int) []T {
 	if len(*memory) < n {
 		*memory = make([]T, n)
@@ -43,7 +43,7 @@ func Row(b *table.Block, columns, i int) (index []int32, values []float32) {
 // Sparse reports whether a block has compressed rows.
 func Sparse(b *table.Block) bool { return len(b.Starts) > 0 }
 
-// vectorFrom is the length from which a call of a vector kernel beats a loop.
+// vectorFrom is the shortest length at which calling a SIMD kernel is faster than a loop.
 const vectorFrom = 6
 
 // Times sets out to b·w + bias, where w is columns × k. The bias may be nil.
@@ -67,7 +67,7 @@ func (t *Thread) Times(b *table.Block, w []float32, k int, bias, out []float32) 
 			}
 		}
 	default:
-		// Copies of w's rows come from memory side by side, and then their sum stays in registers.
+		// Gather the rows of w first, so that the loads overlap and the sum can then stay in registers.
 		for i := range b.Rows {
 			index, values := Row(b, d, i)
 			chosen := Grown(&t.chosen, len(index)*k)
@@ -97,8 +97,9 @@ func scatter(to []float32, step int, index []int32, values []float32, factor flo
 	}
 }
 
-// Transposed computes bᵀ·r, where r is rows × k: a matrix of columns × k, and after it the k sums of r's columns.
-// It passes whole rows of that to add, with the place of their first number, and may leave out those that are 0.
+// Transposed computes bᵀ·r, where r is rows × k. The result is a columns × k matrix followed by the k column sums
+// of r. Whole rows of the result are passed to add with the offset of their first element. Zero rows may be
+// skipped.
 func (t *Thread) Transposed(b *table.Block, columns int, r []float32, k int, add func(at int, rows []float32)) {
 	d := columns
 	part := Grown(&t.part, (d+1)*k)
@@ -137,8 +138,8 @@ func (t *Thread) Transposed(b *table.Block, columns int, r []float32, k int, add
 	flush(d, d+1)
 }
 
-// used calls f with ranges of columns that cover all values of a block, so that a sparse block costs no more than its values.
-// Each column stands for k numbers.
+// used calls f with column ranges that cover all stored values of b, so that the cost of a sparse block is
+// proportional to its stored values. Each column corresponds to k elements.
 func (t *Thread) used(b *table.Block, columns, k int, f func(from, to int)) {
 	if !Sparse(b) || columns*k <= 2*int(b.Starts[b.Rows]-b.Starts[0]) {
 		f(0, columns)

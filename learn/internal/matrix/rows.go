@@ -1,7 +1,7 @@
-// Package matrix treats a table of numbers as a tall matrix, dense or sparse, whose rows are spread over ranks.
+// Package matrix treats a numeric table as a tall dense or sparse matrix whose rows are distributed across ranks.
 //
-// Products are computed block by block in float32, and the blocks' results are added up exactly. Blocks don't
-// depend on ranks or threads, so neither do the bits of a total.
+// Products are computed per block in float32, and the per-block results are summed exactly. Block boundaries do not
+// depend on the number of ranks or threads, so totals are bit-identical.
 package matrix
 
 import (
@@ -16,12 +16,13 @@ import (
 	"github.com/gorun-ml/gorun/worker"
 )
 
-// Refuse is an error about the input, which all ranks must return alike.
+// Refuse returns a bad-input error. All ranks must return the same error.
 func Refuse(format string, args ...any) error {
 	return worker.BadInput(fmt.Errorf(format, args...))
 }
 
-// Check refuses a table that is no matrix of numbers. The learner is the subject of its messages.
+// Check returns an error unless t is a non-empty numeric table without missing values. learner names the algorithm
+// in the message.
 func Check(t *table.Table, learner string) error {
 	if t.Rows() == 0 || len(t.Columns()) == 0 {
 		return Refuse("the table has %d rows and %d columns to learn from: %s needs at least one of each", t.Rows(), len(t.Columns()), learner)
@@ -29,15 +30,17 @@ func Check(t *table.Table, learner string) error {
 	for _, c := range t.Columns() {
 		switch {
 		case c.Categories != nil:
-			return Refuse("column %q has categories, and %s takes only numbers: add --encode onehot (in Go, encode.Fit), or leave the column out with --ignore", c.Name, learner)
+			return Refuse("column %q has categories, and %s takes only numbers: "+
+				"add --encode onehot (in Go, encode.Fit), or leave the column out with --ignore", c.Name, learner)
 		case c.Missing > 0:
-			return Refuse("column %q misses %d values, and %s takes only numbers: add --impute (in Go, encode.Fit), or leave the column out with --ignore", c.Name, c.Missing, learner)
+			return Refuse("column %q has %d missing values, and %s takes only numbers: "+
+				"add --impute (in Go, encode.Fit), or leave the column out with --ignore", c.Name, c.Missing, learner)
 		}
 	}
 	return nil
 }
 
-// Names are those of a table's columns.
+// Names returns the column names of t.
 func Names(t *table.Table) []string {
 	names := make([]string, len(t.Columns()))
 	for j, c := range t.Columns() {
@@ -46,14 +49,15 @@ func Names(t *table.Table) []string {
 	return names
 }
 
-// Alike refuses a table whose columns are not the named ones, in their order.
+// Alike returns an error unless t has exactly the named columns, in order.
 func Alike(t *table.Table, names []string, what string) error {
 	if len(t.Columns()) != len(names) {
-		return Refuse("%s has %d columns, want the %d of training: open it with table.Options.Like, and prepare it alike", what, len(t.Columns()), len(names))
+		return Refuse("%s has %d columns, want the %d of training: open it with table.Options.Like, and preprocess it the same way",
+			what, len(t.Columns()), len(names))
 	}
 	for j, c := range t.Columns() {
 		if c.Name != names[j] {
-			return Refuse("%s has column %q where training had %q: open it with table.Options.Like, and prepare it alike", what, c.Name, names[j])
+			return Refuse("%s has column %q where training had %q: open it with table.Options.Like, and preprocess it the same way", what, c.Name, names[j])
 		}
 	}
 	return nil
@@ -73,7 +77,7 @@ func Share(s *worker.Session, t *table.Table) (*Rows, error) {
 	return &Rows{Session: s, Table: t, Blocks: blocks, Columns: len(t.Columns())}, err
 }
 
-// Weight is that of a block's row.
+// Weight returns the weight of a row of b.
 func Weight(b *table.Block, row int) float64 {
 	if b.Weight == nil {
 		return 1
@@ -81,7 +85,8 @@ func Weight(b *table.Block, row int) float64 {
 	return float64(b.Weight[row])
 }
 
-// First returns the first row that fits, by its number from 1 before any split, or 0 if none does. It is collective.
+// First returns the number of the first row for which fits is true, or 0 if there is none. Rows are numbered from
+// 1, before any split. It is collective.
 func (r *Rows) First(fits func(b *table.Block, row int) bool) (int, error) {
 	first := []int64{math.MaxInt64}
 	for at := range r.Blocks {
@@ -103,7 +108,7 @@ func (r *Rows) First(fits func(b *table.Block, row int) bool) (int, error) {
 // threadNumbers bounds the totals that all threads of a pass hold together, unless one thread needs more.
 const threadNumbers = 1 << 23
 
-// Threads returns as many threads as are worth having, where each holds so many totals.
+// Threads returns as many threads as are useful, given that each holds totals sums.
 func (r *Rows) Threads(totals int) []*Thread {
 	threads := make([]*Thread, max(1, min(runtime.GOMAXPROCS(0), len(r.Blocks), threadNumbers/max(totals, 1))))
 	for i := range threads {
@@ -112,7 +117,7 @@ func (r *Rows) Threads(totals int) []*Thread {
 	return threads
 }
 
-// Err is an error once the generation has ended. It is not collective, because a sum of no vectors sends nothing.
+// Err returns an error once the generation has ended. It is not collective, because an empty sum sends nothing.
 func (r *Rows) Err() error { return r.Session.AllSum() }
 
 // Each calls f once for each of the rank's blocks, on any of the threads. It gives up when the generation ends.
@@ -120,14 +125,14 @@ func (r *Rows) Each(threads []*Thread, f func(t *Thread, block int)) error {
 	return ranks.Each(r.Session, len(r.Blocks), len(threads), func(block, thread int) { f(threads[thread], block) })
 }
 
-// A Pass adds up vectors over all blocks of all ranks. It keeps its memory from one run to the next.
+// A Pass sums vectors over all blocks of all ranks. It reuses its memory across runs.
 type Pass struct {
 	rows    *Rows
 	threads []*Thread
 	totals  []float64
 }
 
-// Pass prepares for vectors of n numbers.
+// Pass returns a Pass for vectors of n elements.
 func (r *Rows) Pass(n int) *Pass {
 	p := &Pass{rows: r, threads: r.Threads(n), totals: make([]float64, n)}
 	for _, t := range p.threads {

@@ -10,8 +10,8 @@ import (
 	"github.com/gorun-ml/gorun/worker"
 )
 
-// State is the arrays that a learner carries from step to step. The session keeps them where they lie, without a copy.
-// Once a step has kept an array, only a later step may change it.
+// State holds the arrays that a learner carries from step to step. The session retains them without copying. Once a
+// step has stored an array, only a later step may modify it.
 type State struct {
 	session *worker.Session
 	name    string
@@ -24,13 +24,14 @@ type part struct {
 	data []byte
 }
 
-// Resume returns the state of a kind of learner for a table. The settings are all else that decides its steps.
+// Resume returns the state of the given kind of learner for table t. settings must list everything else that
+// affects the learner's steps.
 func Resume(s *worker.Session, kind string, t *table.Table, settings ...any) *State {
 	digest := sha256.Sum256(fmt.Appendln([]byte(t.ID()+" "), settings...))
 	return &State{session: s, name: fmt.Sprintf("%s-%x", kind, digest[:8])}
 }
 
-// Err is the first error of Array.
+// Err returns the first error that Array encountered.
 func (st *State) Err() error { return st.err }
 
 // Array returns n values as the last step left them, or zeros. T must hold no pointers.
@@ -61,11 +62,13 @@ func (st *State) Drop(name string) {
 	st.parts[slices.IndexFunc(st.parts, func(p part) bool { return p.name == st.name+"."+name })].data = nil
 }
 
-// Step calls apply, which changes the arrays alike on all ranks, and keeps them. It is collective.
+// Step calls apply, which must change the arrays identically on all ranks, and stores them in the session. It is
+// collective.
 func (st *State) Step(apply func() worker.Progress) error {
 	return st.session.Sum(nil, func() worker.Progress {
 		progress := apply()
-		// The session tells other settings by the name that was kept last, which must be the first to be asked for.
+		// The session detects changed settings by the name stored last, which must be the name that is requested
+		// first.
 		for _, p := range slices.Backward(st.parts) {
 			st.session.Keep(p.name, p.data)
 		}

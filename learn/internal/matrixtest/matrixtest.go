@@ -20,8 +20,8 @@ import (
 	"github.com/gorun-ml/gorun/worker"
 )
 
-// Random returns dense rows with correlated columns, of whose values a share is not 0, and with weights from 0 to 3.
-// The first column is always there, and lies around a mean.
+// Random returns dense rows with correlated columns and weights from 0 to 3. About the fraction share of the values
+// is nonzero. The first column is always nonzero and is offset by mean.
 func Random(seed uint64, rows, columns int, share float64, mean float32) table.Memory {
 	random := rand.New(rand.NewPCG(seed, 0))
 	m := table.Memory{Columns: make([]table.Column, columns), Dense: make([]float32, rows*columns)}
@@ -83,7 +83,7 @@ func Fit[O any, M learn.Model](t testing.TB, fit Learner[O, M], rows *table.Tabl
 	return model
 }
 
-// Refused checks that two ranks refuse to learn, with these words.
+// Refused checks that fitting on two ranks fails with an error containing want.
 func Refused[O any, M learn.Model](t testing.TB, fit Learner[O, M], m table.Memory, o O, want string) {
 	t.Helper()
 	rows := Table(t, m)
@@ -96,8 +96,8 @@ func Refused[O any, M learn.Model](t testing.TB, fit Learner[O, M], m table.Memo
 	}
 }
 
-// Alike checks that all ranks get the bits of one rank: where they are 2, more than the blocks, or killed and resized.
-// A second call in the same session must return them without a step.
+// Alike checks that the model is bit-identical to the single-rank model on 2 ranks, on more ranks than blocks, and
+// with kills and resizes. A second fit in the same session must return the same model without taking a step.
 func Alike[O any, M learn.Model](t testing.TB, fit Learner[O, M], rows *table.Table, o O) {
 	t.Helper()
 	want := Fit(t, fit, rows, o)
@@ -136,7 +136,8 @@ func Alike[O any, M learn.Model](t testing.TB, fit Learner[O, M], rows *table.Ta
 	check("disturbed by seed", seed)
 }
 
-// Same checks that two models have the same bits and metrics. The occasion goes into the failure.
+// Same checks that two models are bit-identical and have the same metrics. occasion is included in the failure
+// message.
 func Same(t testing.TB, got, want learn.Model, occasion ...any) {
 	t.Helper()
 	file := func(m learn.Model) []byte {
@@ -162,7 +163,8 @@ type Predictor interface {
 	Predict(b table.Block, scores []float32)
 }
 
-// Scores returns a model's scores for dense rows. It checks that compressed rows get the same, and so does the engine from ONNX.
+// Scores returns a model's scores for dense rows. It checks that sparse rows and the exported ONNX graph give the
+// same scores.
 func Scores(t testing.TB, model Predictor, m table.Memory) []float32 {
 	t.Helper()
 	n, sparse := len(m.Dense)/len(m.Columns), Sparse(m)

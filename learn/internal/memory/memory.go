@@ -15,14 +15,14 @@ import (
 
 // Need is memory that a rank is about to allocate.
 type Need struct {
-	What   string // the work, as the subject of a sentence
+	What   string // describes the work; used as the subject of the error message
 	Bytes  int64
-	Later  int64  // an estimate of further bytes, which the message includes but which never refuse the work
-	Advice string // how to need less
+	Later  int64  // estimate of later allocations; included in the message but not in the check
+	Advice string // how to reduce memory use
 }
 
-// Check returns the same error on all ranks if any of them lacks the memory. Otherwise it returns
-// the least that any rank has to spare. It is collective.
+// Check returns the same error on all ranks if any rank lacks the memory. Otherwise it returns the smallest amount
+// of spare memory on any rank. It is collective.
 func Check(s *worker.Session, need Need) (spare int64, err error) {
 	host, _ := os.Hostname() // ranks without a name count as one host
 	hosts, err := ranks.Gather(s, []byte(host))

@@ -1,5 +1,5 @@
-// Package ranks has what all learners do on a session's ranks: they divide tasks among threads, and
-// gather messages of any length.
+// Package ranks provides helpers that all learners use: running tasks on a rank's threads, and all-gathering
+// variable-length messages.
 package ranks
 
 import (
@@ -10,8 +10,8 @@ import (
 	"github.com/gorun-ml/gorun/worker"
 )
 
-// Each calls f for n tasks, on so many threads of this rank. It gives up when a rank is lost, so that
-// the next generation doesn't wait for work that is of no use. It is not collective.
+// Each calls f for n tasks, using up to threads goroutines on this rank. It stops early when a rank is lost, so
+// that the next generation does not wait for useless work. It is not collective.
 func Each(s *worker.Session, n, threads int, f func(task, thread int)) error {
 	var next atomic.Int64
 	work := func(thread int) bool {
@@ -30,7 +30,7 @@ func Each(s *worker.Session, n, threads int, f func(task, thread int)) error {
 		})
 	}
 	for work(0) {
-		if err := s.AllSum(); err != nil { // of no vectors: it only looks whether the generation has ended
+		if err := s.AllSum(); err != nil { // an empty sum only checks whether the generation has ended
 			next.Store(int64(n))
 			return err
 		}

@@ -19,7 +19,9 @@ import (
 var consequence = regexp.MustCompile(`gloo.*(by peer|Timed out|Read error|Broken pipe|Socket closed|Connection reset)` +
 	`|Connection closed by peer|Dist(Network|Store|Backend)Error: .*(Failed to recv|reset by peer|Broken pipe|[Tt]imed out|wait timeout)` +
 	`|ncclRemoteError|remote process exited|Watchdog caught collective` +
-	`|gorun: .*(connection lost|rank \d+ ends with|has waited|has aborted|not all ranks|has not ended within|has taken no message)` +
+	`|gorun: .*(connection lost|has waited|not all ranks)` +
+	`|gorun: .*(is exiting with|aborted the process group|did not complete within|did not accept a message)` +
+	`|gorun: .*(rank \d+ ends with|has not ended within|has taken no message)` + // the Python package of 0.2.0
 	`|killed by signal: Terminated|SignalException`)
 
 // LostPeer reports whether the last exception follows from another rank's failure or absence.

@@ -164,7 +164,7 @@ def test_max_steps_of_the_backend(monkeypatch):
 @with_torch
 def test_the_backend_restarts_and_ends_before_max_steps():
     out = job("-np 2 --checkpoint saved --restarts 1 --max-steps 5", "backend.py", "short")
-    assert "starting all ranks anew" in out and "gorun: --checkpoint had nothing to save: " in out
+    assert "restarting all ranks" in out and "gorun: --checkpoint had nothing to save: " in out
     assert (verdict()["steps"], verdict()["restarts"], iterations(1)) == (3, 1, 5) and os.path.exists("ended")
 
 

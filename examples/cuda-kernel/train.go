@@ -1,6 +1,7 @@
 //go:build gpu && cgo && linux && amd64
 
-// Command train learns a wave with an activation whose CUDA kernels it brings along, through gorgonia.org/cu:
+// Command train fits a sine wave with a custom activation function, whose CUDA kernels it launches through
+// gorgonia.org/cu:
 //
 //	scripts/cu go build -tags gpu -o bin/ ./examples/cuda-kernel
 //	gorun -np 2 --device cuda bin/cuda-kernel
@@ -16,13 +17,13 @@ import (
 	"github.com/gorun-ml/gorun/worker/optimizer"
 )
 
-var epochs = flag.Int("epochs", 40, "passes over the wave")
+var epochs = flag.Int("epochs", 40, "number of training epochs")
 
 const samples = 512
 
 func main() { worker.Main(train) }
 
-// wave is a point of sin 3x, for x from −2 to 2.
+// wave generates one sample of sin(3x), for x between −2 and 2.
 func wave(sample int, inputs ...[]float32) error {
 	x := 4*float32(sample)/samples - 2
 	inputs[0][0], inputs[1][0] = x, sin(3*x)

@@ -1,8 +1,8 @@
-// Command train teaches LeNet to tell clothes apart, by the 70,000 pictures of Fashion-MNIST:
+// Command train trains LeNet to classify the 70,000 clothing images of Fashion-MNIST:
 //
 //	gorun -np 2 examples/fashion/train.go --epochs 5
 //
-// Debian's package dataset-fashion-mnist has the pictures.
+// The images come from the Debian package dataset-fashion-mnist.
 package main
 
 import (
@@ -19,20 +19,20 @@ import (
 )
 
 var (
-	epochs = flag.Int("epochs", 5, "passes over the training data")
-	batch  = flag.Int("batch", 64, "samples a step, over all ranks")
-	rate   = flag.Float64("rate", 0.02, "learning rate of the first step; it falls to zero")
-	seed   = flag.Uint64("seed", 1, "of the first weights and of the samples' order")
-	save   = export.Flag("save", "`folder` of a bundle to which the trained model is added")
+	epochs = flag.Int("epochs", 5, "number of training epochs")
+	batch  = flag.Int("batch", 64, "global batch size, across all ranks")
+	rate   = flag.Float64("rate", 0.02, "initial learning rate; decays linearly to zero")
+	seed   = flag.Uint64("seed", 1, "random seed for the initial weights and the sample order")
+	save   = export.Flag("save", "bundle `directory` to add the trained model to")
 	files  clothes.Files
 )
 
 func main() {
-	files.Flags("Fashion-MNIST's")
+	files.Flags("Fashion-MNIST")
 	worker.Main(train)
 }
 
-// lenet is two convolutions and two layers of units (LeCun et al. 1998), in today's form.
+// lenet is a modern variant of LeNet (LeCun et al. 1998): two convolutions and two fully connected layers.
 var lenet = nn.Sequential{
 	nn.Name("conv1", nn.Conv2D{Out: 20, Kernel: 5}),
 	nn.ReLU{},

@@ -1,8 +1,8 @@
-// Command train teaches GPT-2 the style of a text, and shows what it then writes:
+// Command train fine-tunes GPT-2 on a text file and then generates a sample in the style of that text:
 //
 //	gorun -np 2 examples/finetune-gpt2/train.go --text my.txt --lora 8 --save models/mine
 //
-// The first run downloads the model, 550 MB. Without --text it learns Newton's Opticks.
+// The first run downloads the model (550 MB). Without --text, it trains on Newton's Opticks.
 package main
 
 import (
@@ -23,23 +23,23 @@ import (
 )
 
 var (
-	name   = flag.String("model", "openai-community/gpt2", "a `folder`, or a name on Hugging Face's hub")
-	text   = flag.String("text", "", "`file` to learn; Newton's Opticks if not given")
-	lora   = flag.Int("lora", 8, "`rank` of the adapters; 0 trains all weights")
-	length = flag.Int("length", 128, "tokens of a sample")
-	steps  = flag.Int("steps", 30, "to train")
-	batch  = flag.Int("batch", 4, "samples a step, over all ranks")
-	rate   = flag.Float64("rate", 0, "highest learning rate; 0 means 2e-3 for adapters, and 1e-4 for all weights")
-	half   = flag.Bool("bfloat16", false, "keep frozen weights in half the memory")
+	name   = flag.String("model", "openai-community/gpt2", "model `directory`, or a model name on the Hugging Face Hub")
+	text   = flag.String("text", "", "text `file` to train on (default: Newton's Opticks)")
+	lora   = flag.Int("lora", 8, "`rank` of the LoRA adapters; 0 trains all weights")
+	length = flag.Int("length", 128, "sequence length in tokens")
+	steps  = flag.Int("steps", 30, "number of training steps")
+	batch  = flag.Int("batch", 4, "global batch size, across all ranks")
+	rate   = flag.Float64("rate", 0, "peak learning rate; 0 means 2e-3 for adapters and 1e-4 for all weights")
+	half   = flag.Bool("bfloat16", false, "store frozen weights as bfloat16, which halves their memory")
 	prompt = flag.String("prompt", "The light of the sun", "`text` that the trained model continues")
-	save   = flag.String("save", "out/finetune-gpt2", "`folder` for the adapters, or for the model if all weights are trained")
+	save   = flag.String("save", "out/finetune-gpt2", "output `directory` for the adapters, or for the model if all weights are trained")
 )
 
 func main() { worker.Main(train) }
 
 func train(ctx context.Context) error {
 	if min(*length, *steps, *batch) < 1 || *save == "" {
-		return worker.BadInput(errors.New("--length, --steps and --batch must be at least 1, and --save must name a folder"))
+		return worker.BadInput(errors.New("--length, --steps and --batch must be at least 1, and --save must name a directory"))
 	}
 	file, err := pretrained.OpenContext(ctx, *name)
 	if err != nil {
@@ -65,7 +65,7 @@ func train(ctx context.Context) error {
 		return worker.BadInput(err)
 	}
 	state := &worker.State{Model: m, Optimizer: &optimizer.AdamW{}, Rate: worker.OneCycle(sampler.Steps(), worker.Constant(highest)), ClipNorm: 1}
-	saved := false // by this rank
+	saved := false // whether this rank saved the result
 	err = worker.Run(ctx, state, func(_ context.Context, s *worker.Session) error {
 		for step := range s.Steps(sampler) {
 			loss, err := s.Train(step)
@@ -85,10 +85,11 @@ func train(ctx context.Context) error {
 	if err != nil || !saved {
 		return err
 	}
-	return write(ctx)
+	return generateSample(ctx)
 }
 
-// windows are n samples that are spread evenly over the text. In a short text they overlap, or repeat.
+// windows returns a sampler over n token windows, spread evenly across the text. If the text is short, the windows
+// overlap or repeat.
 func windows(file *pretrained.File, n int) (p worker.Sampler, err error) {
 	tokenizer, err := file.Tokenizer()
 	if err != nil {
@@ -114,8 +115,8 @@ func windows(file *pretrained.File, n int) (p worker.Sampler, err error) {
 	return worker.Sampler{Data: set, Samples: samples, Batch: *batch, Epochs: n / samples, Seed: 1}, nil
 }
 
-// write opens what was saved, as gorun generate would, and continues the prompt.
-func write(ctx context.Context) error {
+// generateSample loads the saved model, as gorun generate would, and continues the prompt.
+func generateSample(ctx context.Context) error {
 	file, err := pretrained.OpenContext(ctx, *save)
 	if err != nil {
 		return err

@@ -1,4 +1,5 @@
-// Command train teaches a BERT from an ONNX file to tell spam from other mail, with a new head:
+// Command train imports a BERT model from an ONNX file, adds a classification head, and fine-tunes it to detect
+// spam:
 //
 //	curl -LO https://huggingface.co/Xenova/all-MiniLM-L6-v2/resolve/main/onnx/model.onnx
 //	curl -LO https://huggingface.co/Xenova/all-MiniLM-L6-v2/resolve/main/tokenizer.json
@@ -25,21 +26,23 @@ import (
 
 var (
 	from      = flag.String("model", "model.onnx", "ONNX `file` that takes input_ids, attention_mask and token_type_ids")
-	tokenizer = flag.String("tokenizer", "tokenizer.json", "`file` of its tokenizer")
-	folder    = flag.String("mails", "", "`folder` of the mails")
-	freeze    = flag.String("freeze", "embeddings", "`layers` that stay as they are")
-	length    = flag.Int("length", 48, "tokens of a mail that are looked at")
-	samples   = flag.Int("samples", 800, "mails to train with")
-	rate      = flag.Float64("rate", 2e-4, "highest learning rate")
-	save      = export.Flag("save", "`folder` of a bundle to which the trained model is added")
+	tokenizer = flag.String("tokenizer", "tokenizer.json", "the model's tokenizer `file`")
+	folder    = flag.String("mails", "", "`directory` that contains the emails")
+	freeze    = flag.String("freeze", "embeddings", "space-separated `layers` to freeze")
+	length    = flag.Int("length", 48, "maximum number of tokens per email")
+	samples   = flag.Int("samples", 800, "number of emails to train on")
+	rate      = flag.Float64("rate", 2e-4, "peak learning rate")
+	save      = export.Flag("save", "bundle `directory` to add the trained model to")
 )
 
 func main() { worker.Main(train) }
 
-// first is the first place of rows × places × width, where a BERT sums a text up.
+// first selects the first token of a batch × sequence × width tensor. BERT's output for that token represents the
+// whole text.
 func first(b *nn.Builder, x nn.Value) nn.Value { return b.Op(op.Slice{Axis: 1, End: 1, Step: 1}, x) }
 
-// masked is tokens, then a 1 for each that is no padding, then their types, which are 0.
+// masked extends a column of token IDs to the three BERT inputs: the IDs, the attention mask (0 for padding,
+// otherwise 1), and the token type IDs (all 0).
 type masked struct{ data.Column }
 
 func (m masked) Width() int { return 3 * m.Column.Width() }
@@ -102,7 +105,7 @@ func train(ctx context.Context) error {
 		if err != nil {
 			return err
 		}
-		s.Summary("%.1f %% of %d other mails are judged right", 100*accuracy, test.Len())
+		s.Summary("test accuracy %.1f %% on %d emails", 100*accuracy, test.Len())
 		if *save == "" {
 			return nil
 		}

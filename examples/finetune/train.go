@@ -1,5 +1,5 @@
-// Command train learns digits from 1,000 pictures, starting from the convolutions that examples/fashion has
-// trained on clothes:
+// Command train demonstrates transfer learning. It trains a digit classifier on 1,000 MNIST images, starting from
+// the convolutional layers that examples/fashion trained on Fashion-MNIST:
 //
 //	gorun -np 2 examples/fashion/train.go --epochs 1 --save out/fashion
 //	gorun -np 2 examples/finetune/train.go --from out/fashion/1/model.safetensors
@@ -20,12 +20,12 @@ import (
 )
 
 var (
-	from    = flag.String("from", "out/fashion/1/model.safetensors", "`file` with the weights of examples/fashion")
-	freeze  = flag.String("freeze", "conv1 conv2", "`layers` that stay as they are")
-	samples = flag.Int("samples", 1000, "pictures to train with")
-	epochs  = flag.Int("epochs", 10, "passes over them")
-	rate    = flag.Float64("rate", 0.01, "highest learning rate")
-	save    = export.Flag("save", "`folder` of a bundle to which the trained model is added")
+	from    = flag.String("from", "out/fashion/1/model.safetensors", "weights `file` saved by examples/fashion")
+	freeze  = flag.String("freeze", "conv1 conv2", "space-separated `layers` to freeze")
+	samples = flag.Int("samples", 1000, "number of images to train on")
+	epochs  = flag.Int("epochs", 10, "number of training epochs")
+	rate    = flag.Float64("rate", 0.01, "peak learning rate")
+	save    = export.Flag("save", "bundle `directory` to add the trained model to")
 	files   digits.Files
 )
 
@@ -45,7 +45,7 @@ var net = nn.Net{
 }
 
 func main() {
-	files.Flags("MNIST's")
+	files.Flags("MNIST")
 	worker.Main(train)
 }
 

@@ -29,8 +29,8 @@ const (
 )
 
 var (
-	epochs = flag.Int("epochs", 30, "passes over the data")
-	save   = flag.String("save", "", "`folder` of a bundle to which the generator is added")
+	epochs = flag.Int("epochs", 30, "number of training epochs")
+	save   = flag.String("save", "", "bundle `directory` to add the generator to")
 )
 
 func main() {

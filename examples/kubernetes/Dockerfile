@@ -1,4 +1,4 @@
-# gorun, for agents that are pods (agents.yaml). From the repository's root:
+# A gorun image for the agent pods in agents.yaml. Build it from the repository root:
 #   docker build -t gorun -f examples/kubernetes/Dockerfile .
 FROM golang:1.26 AS build
 COPY . /src

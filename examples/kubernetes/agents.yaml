@@ -2,13 +2,13 @@
 apiVersion: v1
 kind: Service
 metadata:
-  name: gorun # stands for all pods, so that each finds the others by it
+  name: gorun # resolves to all pods, so the agents can discover each other
 spec:
   clusterIP: None
   publishNotReadyAddresses: true
   selector:
     app: gorun
-  ports: # beside these, pods reach each other on any
+  ports: # the pods also connect to each other on arbitrary ports
     - name: gossip
       port: 7946
     - name: orders
@@ -30,8 +30,8 @@ spec:
       labels:
         app: gorun
     spec:
-      terminationGracePeriodSeconds: 30 # of which ranks have 15 to leave the pod
-      topologySpreadConstraints: # a job that was left to three pods may lose one of them
+      terminationGracePeriodSeconds: 30 # ranks get 15 of these seconds to leave the pod
+      topologySpreadConstraints: # a detached job on three pods tolerates the loss of only one
         - topologyKey: kubernetes.io/hostname
           maxSkew: 1
           whenUnsatisfiable: ScheduleAnyway
@@ -42,7 +42,7 @@ spec:
         runAsNonRoot: true
         runAsUser: 65532
         runAsGroup: 65532
-        fsGroup: 65532 # may read the key
+        fsGroup: 65532 # grants read access to the cluster key
         seccompProfile:
           type: RuntimeDefault
       containers:
@@ -56,7 +56,7 @@ spec:
               value: /etc
             - name: HOME
               value: /work
-          resources: # a slot for each CPU of the limit
+          resources: # the agent offers one slot per CPU of the limit
             requests:
               cpu: "2"
               memory: 4Gi

@@ -1,10 +1,9 @@
-// Command train trains a small gorgonia graph to read the handwritten digits of MNIST:
+// Command train trains a small gorgonia graph to classify the handwritten digits of MNIST:
 //
 //	gorun -np 4 examples/mnist/train.go --epochs 3
 //
-// Every rank runs this program. The global batch stays the same however many ranks there
-// are: each takes its share of the samples, gradients are summed over all of them, and
-// every rank makes the same step.
+// Every rank runs this program. The global batch size does not depend on the number of ranks. Each rank processes
+// its share of the batch, the gradients are summed across ranks, and every rank applies the same update.
 package main
 
 import (
@@ -23,22 +22,22 @@ import (
 )
 
 var (
-	epochs = flag.Int("epochs", 3, "passes over the training data")
-	batch  = flag.Int("batch", 64, "samples a step, over all ranks")
-	rate   = flag.Float64("rate", 0.1, "learning rate of the first step; it falls to zero")
-	kind   = flag.String("model", "mlp", "`mlp`, a perceptron, or cnn, two convolutions")
-	hidden = flag.Int("hidden", 128, "units of the hidden layer")
-	prune  = flag.Float64("prune", 0, "share of the weights that are 0 in the end, as 0.9")
-	seed   = flag.Uint64("seed", 1, "of the first weights and of the samples' order")
-	save   = export.Flag("save", "`folder` of a bundle to which the trained model is added")
+	epochs = flag.Int("epochs", 3, "number of training epochs")
+	batch  = flag.Int("batch", 64, "global batch size, across all ranks")
+	rate   = flag.Float64("rate", 0.1, "initial learning rate; decays linearly to zero")
+	kind   = flag.String("model", "mlp", "`architecture`: mlp (a perceptron) or cnn (two convolutions)")
+	hidden = flag.Int("hidden", 128, "size of the hidden layer")
+	prune  = flag.Float64("prune", 0, "fraction of the weights to prune to zero, such as 0.9")
+	seed   = flag.Uint64("seed", 1, "random seed for the initial weights and the sample order")
+	save   = export.Flag("save", "bundle `directory` to add the trained model to")
 	files  digits.Files
 )
 
 func main() {
-	flag.StringVar(&files.TrainImages.Path, "train-images", "", "IDX `file`, may be packed (.gz); MNIST's own if not given")
-	flag.StringVar(&files.TrainLabels.Path, "train-labels", "", "IDX `file`")
-	flag.StringVar(&files.TestImages.Path, "test-images", "", "IDX `file`")
-	flag.StringVar(&files.TestLabels.Path, "test-labels", "", "IDX `file`")
+	flag.StringVar(&files.TrainImages.Path, "train-images", "", "IDX `file` of training images, may be gzipped (default: MNIST)")
+	flag.StringVar(&files.TrainLabels.Path, "train-labels", "", "IDX `file` of training labels")
+	flag.StringVar(&files.TestImages.Path, "test-images", "", "IDX `file` of test images")
+	flag.StringVar(&files.TestLabels.Path, "test-labels", "", "IDX `file` of test labels")
 	worker.Main(run)
 }
 

@@ -1,10 +1,9 @@
-// Command train teaches a small transformer to write like Newton, one character after the other,
-// and shows what it writes:
+// Command train trains a small character-level transformer on Newton's Opticks and then generates a sample:
 //
 //	gorun -np 2 examples/opticks/train.go --epochs 3
 //
-// The Opticks are in every Go installation; --text names another book. Four ranks hold one model
-// together with --split 2 --stages 2.
+// The Opticks ship with every Go installation. Use --text to train on another book. With --split 2 --stages 2, four
+// ranks share one copy of the model through tensor and pipeline parallelism.
 package main
 
 import (
@@ -27,20 +26,20 @@ import (
 )
 
 var (
-	text   = flag.String("text", "", "`file` to learn; Newton's Opticks if not given")
-	epochs = flag.Int("epochs", 3, "passes over the text")
-	batch  = flag.Int("batch", 32, "samples a step, over all ranks")
-	rate   = flag.Float64("rate", 2e-3, "learning rate after the first 50 steps; it falls to zero")
-	places = flag.Int("places", 64, "characters that are looked back at")
-	width  = flag.Int("width", 128, "numbers that stand for a character")
-	blocks = flag.Int("blocks", 3, "of the transformer")
-	seed   = flag.Uint64("seed", 1, "of the first weights, the samples' order and what is written")
-	length = flag.Int("write", 300, "characters to write at the end")
-	save   = export.Flag("save", "`folder` of a bundle to which the trained model is added")
+	text   = flag.String("text", "", "text `file` to train on (default: Newton's Opticks)")
+	epochs = flag.Int("epochs", 3, "number of training epochs")
+	batch  = flag.Int("batch", 32, "global batch size, across all ranks")
+	rate   = flag.Float64("rate", 2e-3, "learning rate after 50 warm-up steps; decays linearly to zero")
+	places = flag.Int("places", 64, "context length in characters")
+	width  = flag.Int("width", 128, "embedding dimension")
+	blocks = flag.Int("blocks", 3, "number of transformer blocks")
+	seed   = flag.Uint64("seed", 1, "random seed for the initial weights, the sample order and text generation")
+	length = flag.Int("write", 300, "number of characters to generate after training")
+	save   = export.Flag("save", "bundle `directory` to add the trained model to")
 
-	split     = flag.Int("split", 1, "ranks that share each layer")
-	stages    = flag.Int("stages", 1, "runs of layers that are on ranks of their own")
-	recompute = flag.Bool("recompute", false, "compute activations again in the backward pass, to save memory")
+	split     = flag.Int("split", 1, "tensor-parallel degree: the number of ranks that share each layer")
+	stages    = flag.Int("stages", 1, "number of pipeline stages")
+	recompute = flag.Bool("recompute", false, "recompute activations in the backward pass to save memory")
 )
 
 func main() { worker.Main(train) }
@@ -93,7 +92,7 @@ func train(ctx context.Context) error {
 			}
 		}
 		if s.Rank() == 0 {
-			written, err := write(net, s.Trained(), seen, vocabulary)
+			written, err := generate(net, s.Trained(), seen, vocabulary)
 			if err != nil {
 				return err
 			}
@@ -108,8 +107,9 @@ func train(ctx context.Context) error {
 	})
 }
 
-// whole is a model with trained weights, for one row. The one that was trained may be only a part.
-func whole(net nn.Net, trained []checkpoint.Tensor) (*model.Model, error) {
+// fullModel returns a complete model with the trained weights, compiled for a batch of one. The model that this
+// rank trained may be only one shard or pipeline stage.
+func fullModel(net nn.Net, trained []checkpoint.Tensor) (*model.Model, error) {
 	m, err := model.Of(net)
 	if err != nil {
 		return nil, err
@@ -124,10 +124,9 @@ func whole(net nn.Net, trained []checkpoint.Tensor) (*model.Model, error) {
 	return m, m.Compile(1)
 }
 
-// write has the model go on from how the text begins: each character is drawn by the probabilities
-// that it gives to what comes next.
-func write(net nn.Net, trained []checkpoint.Tensor, text data.Column, vocabulary *tokens.Vocabulary) (string, error) {
-	model, err := whole(net, trained)
+// generate continues the beginning of the text. It samples each character from the model's predicted distribution.
+func generate(net nn.Net, trained []checkpoint.Tensor, text data.Column, vocabulary *tokens.Vocabulary) (string, error) {
+	model, err := fullModel(net, trained)
 	if err != nil {
 		return "", err
 	}
@@ -152,13 +151,13 @@ func write(net nn.Net, trained []checkpoint.Tensor, text data.Column, vocabulary
 		}
 		size := vocabulary.Size()
 		logits := kernels.As[float32](out.Data)[(len(shown)-1)*size:][:size]
-		written = append(written, draw(random, logits))
+		written = append(written, sampleToken(random, logits))
 	}
 	return vocabulary.Decode(written...), nil
 }
 
-// draw is a number by the softmax of logits, sharpened a little.
-func draw(random *rand.Rand, logits []float32) int {
+// sampleToken samples an index from the softmax of logits, at a temperature slightly below 1.
+func sampleToken(random *rand.Rand, logits []float32) int {
 	const sharper = 1.25
 	weights, total := make([]float64, len(logits)), 0.0
 	for i, v := range logits {

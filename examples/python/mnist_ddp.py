@@ -1,6 +1,6 @@
-"""Trains MNIST by DistributedDataParallel: gorun -np 2 python3 examples/python/mnist_ddp.py.
+"""Trains an MNIST classifier with DistributedDataParallel: gorun -np 2 python3 examples/python/mnist_ddp.py.
 
-The same script runs with gloo (--backend gloo), and takes the same way.
+The same script also runs on gloo (--backend gloo), where training follows the same course.
 """
 
 from __future__ import annotations
@@ -16,13 +16,13 @@ from torch import nn
 from torch.nn.parallel import DistributedDataParallel
 from torch.utils.data import DataLoader, DistributedSampler, TensorDataset
 
-import gorun  # noqa: F401 - torch before 2.5 doesn't find the backend by itself
+import gorun  # noqa: F401 - registers the backend, which torch before 2.5 does not discover automatically
 
 
 def main() -> None:
     parser = argparse.ArgumentParser(description=__doc__, formatter_class=argparse.RawDescriptionHelpFormatter)
     parser.add_argument("--backend", default="gorun")
-    parser.add_argument("--data", type=pathlib.Path, help="folder with MNIST's four .gz files")
+    parser.add_argument("--data", type=pathlib.Path, help="directory with the four MNIST .gz files")
     parser.add_argument("--epochs", type=int, default=3)
     options = parser.parse_args()
 

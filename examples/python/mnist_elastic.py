@@ -1,6 +1,6 @@
-"""Trains MNIST with Horovod's API: gorun -np 2 --spares 1 examples/python/mnist_elastic.py.
+"""Trains an MNIST classifier with the Horovod API: gorun -np 2 --spares 1 examples/python/mnist_elastic.py.
 
-Kill a rank, or resize the job: training goes on with the step that was interrupted.
+If you kill a rank or resize the job, training resumes at the interrupted step.
 """
 
 from __future__ import annotations
@@ -18,7 +18,7 @@ import gorun.torch as hvd
 
 @hvd.elastic.run
 def train(state: hvd.elastic.TorchState, epochs: int, test: TensorDataset) -> None:
-    """Is called anew whenever the ranks have changed, so all that depends on them is made here."""
+    """Runs again after every membership change, so everything that depends on the ranks is created here."""
     batch = max(1, 64 // hvd.size())
     loader = DataLoader(state.sampler.dataset, batch, sampler=state.sampler)
     while state.epoch < epochs:
@@ -40,7 +40,7 @@ def train(state: hvd.elastic.TorchState, epochs: int, test: TensorDataset) -> No
 
 def main() -> None:
     parser = argparse.ArgumentParser(description=__doc__, formatter_class=argparse.RawDescriptionHelpFormatter)
-    parser.add_argument("--data", type=pathlib.Path, help="folder with MNIST's four .gz files")
+    parser.add_argument("--data", type=pathlib.Path, help="directory with the four MNIST .gz files")
     parser.add_argument("--epochs", type=int, default=3)
     options = parser.parse_args()
 

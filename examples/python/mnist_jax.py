@@ -1,4 +1,4 @@
-"""Trains MNIST with JAX and Optax, and survives the loss of a rank: gorun -np 2 --spares 1 examples/python/mnist_jax.py."""
+"""Fault-tolerant MNIST training with JAX and Optax: gorun -np 2 --spares 1 examples/python/mnist_jax.py."""
 
 from __future__ import annotations
 
@@ -13,7 +13,7 @@ import optax
 
 import gorun.jax as hvd
 
-BATCH = 120  # of all ranks together
+BATCH = 120  # global batch size, across all ranks
 optimizer = hvd.DistributedOptimizer(optax.sgd(0.1, momentum=0.9), op=hvd.Sum)
 
 
@@ -24,7 +24,7 @@ def predict(params: Any, images: Any) -> Any:
 @jax.jit  # type: ignore[misc]
 def step(params: Any, momentum: Any, images: Any, labels: Any) -> Any:
     def share(params: Any) -> Any:
-        """Returns this rank's share of the batch's loss, and its own mean."""
+        """Returns this rank's contribution to the global batch loss, and its local mean loss."""
         losses = optax.softmax_cross_entropy_with_integer_labels(predict(params, images), labels)
         return losses.sum() / BATCH, losses.mean()
 
@@ -48,7 +48,7 @@ def train(state: hvd.elastic.JaxState, images: Any, labels: Any, epochs: int) ->
 
 def main() -> None:
     parser = argparse.ArgumentParser(description=__doc__)
-    parser.add_argument("--data", type=pathlib.Path, help="folder with MNIST's four .gz files")
+    parser.add_argument("--data", type=pathlib.Path, help="directory with the four MNIST .gz files")
     parser.add_argument("--epochs", type=int, default=3)
     options = parser.parse_args()
     data = options.data or mnist_arrays.folder()

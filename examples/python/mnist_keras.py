@@ -1,4 +1,4 @@
-"""Trains MNIST with Keras 3, on the backend that KERAS_BACKEND names: gorun -np 2 examples/python/mnist_keras.py."""
+"""Trains an MNIST classifier with Keras 3 on the backend set by KERAS_BACKEND: gorun -np 2 examples/python/mnist_keras.py."""
 
 from __future__ import annotations
 
@@ -10,12 +10,12 @@ import mnist_arrays
 
 import gorun.keras as hvd
 
-BATCH = 64  # of each rank
+BATCH = 64  # batch size per rank
 
 
 def main() -> None:
     parser = argparse.ArgumentParser(description=__doc__)
-    parser.add_argument("--data", type=pathlib.Path, help="folder with MNIST's four .gz files")
+    parser.add_argument("--data", type=pathlib.Path, help="directory with the four MNIST .gz files")
     parser.add_argument("--epochs", type=int, default=3)
     options = parser.parse_args()
     data = options.data or mnist_arrays.folder()
@@ -23,7 +23,7 @@ def main() -> None:
     hvd.init()
     keras.utils.set_random_seed(hvd.rank())
     images, labels = mnist_arrays.load(data, "train")
-    share = len(images) // hvd.size()  # equal, because all ranks must take the same number of steps
+    share = len(images) // hvd.size()  # equal shares, because all ranks must take the same number of steps
     own = slice(hvd.rank() * share, (hvd.rank() + 1) * share)
 
     model = keras.Sequential([keras.Input((784,)), keras.layers.Dense(128, "relu"), keras.layers.Dropout(0.1), keras.layers.Dense(10, "softmax")])

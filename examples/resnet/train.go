@@ -1,10 +1,9 @@
-// Command train teaches ResNet-18 the clothes of Fashion-MNIST, which move and are mirrored at
-// random:
+// Command train trains ResNet-18 on Fashion-MNIST, augmented with random crops and horizontal flips:
 //
 //	gorun -np 2 examples/resnet/train.go --epochs 1
 //
-// On a processor core a pass over the 60,000 pictures takes the better part of an hour; --samples
-// trains with fewer. The batch norms' statistics are summed over the ranks beside the gradients.
+// On one CPU core, an epoch over the 60,000 images takes most of an hour. Use --samples to train on fewer. The
+// batch norm statistics are summed across ranks along with the gradients.
 package main
 
 import (
@@ -21,18 +20,18 @@ import (
 )
 
 var (
-	epochs  = flag.Int("epochs", 1, "passes over the training data")
-	samples = flag.Int("samples", 60000, "pictures to train with, and at most to test with")
-	batch   = flag.Int("batch", 64, "samples a step, over all ranks")
-	rate    = flag.Float64("rate", 0.05, "learning rate of the first step; it falls to zero")
-	seed    = flag.Uint64("seed", 1, "of the first weights, the samples' order and how they move")
-	sync    = flag.Bool("sync-batch-norm", false, "normalise by the whole batch, not by each rank's share of it")
-	save    = export.Flag("save", "`folder` of a bundle to which the trained model is added")
+	epochs  = flag.Int("epochs", 1, "number of training epochs")
+	samples = flag.Int("samples", 60000, "maximum number of training images, and of test images")
+	batch   = flag.Int("batch", 64, "global batch size, across all ranks")
+	rate    = flag.Float64("rate", 0.05, "initial learning rate; decays linearly to zero")
+	seed    = flag.Uint64("seed", 1, "random seed for the initial weights, the sample order and data augmentation")
+	sync    = flag.Bool("sync-batch-norm", false, "compute batch norm statistics over the global batch instead of per rank")
+	save    = export.Flag("save", "bundle `directory` to add the trained model to")
 	files   clothes.Files
 )
 
 func main() {
-	files.Flags("Fashion-MNIST's")
+	files.Flags("Fashion-MNIST")
 	worker.Main(train)
 }
 

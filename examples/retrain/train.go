@@ -1,8 +1,9 @@
-// Command train teaches a perceptron the pictures that a server has kept, once they have labels:
+// Command train retrains a perceptron on the images in a server's prediction log, after they have been labeled:
 //
 //	gorun examples/retrain/train.go --data kept/digits/labelled --save models/digits
 //
-// The new version takes and answers what that of examples/mnist does, so that it can replace that one.
+// The new model version has the same inputs and outputs as the model from examples/mnist, so it can replace that
+// model.
 package main
 
 import (
@@ -22,11 +23,11 @@ import (
 )
 
 var (
-	folder  = flag.String("data", "", "`folder` of labelled rows, from gorun serve --keep-rows")
-	classes = flag.String("classes", "0,1,2,3,4,5,6,7,8,9", "`names` of the classes, in the order of the served version")
-	epochs  = flag.Int("epochs", 15, "passes over the rows")
-	rate    = flag.Float64("rate", 0.003, "learning rate of the first step; it falls to zero")
-	save    = export.Flag("save", "`folder` of a bundle to which the trained model is added")
+	folder  = flag.String("data", "", "`directory` of labeled rows, logged by gorun serve --keep-rows")
+	classes = flag.String("classes", "0,1,2,3,4,5,6,7,8,9", "comma-separated class `names`, in the same order as in the served version")
+	epochs  = flag.Int("epochs", 15, "number of training epochs")
+	rate    = flag.Float64("rate", 0.003, "initial learning rate; decays linearly to zero")
+	save    = export.Flag("save", "bundle `directory` to add the trained model to")
 )
 
 const batch, white = 64, 255
@@ -64,11 +65,12 @@ func run(ctx context.Context) error {
 		if err != nil {
 			return err
 		}
-		s.Summary("accuracy %.2f %% on %d rows that were held out", 100*accuracy, test.Len())
+		s.Summary("accuracy %.2f %% on %d held-out rows", 100*accuracy, test.Len())
 		if *save == "" {
 			return nil
 		}
-		// The baseline is of rows that the model hasn't learnt, as those of its callers will be.
+		// Compute the drift baseline from held-out rows, because the model will not have seen production inputs
+		// either.
 		return export.FromSession(s, *save, export.Trained{
 			Net: net, Samples: test, Metrics: map[string]float64{"accuracy": accuracy},
 			Preprocessing: &bundle.Preprocessing{Divide: white, Labels: names},
@@ -78,7 +80,7 @@ func run(ctx context.Context) error {
 
 func load(names []string) (*data.Set, error) {
 	if *folder == "" {
-		return nil, errors.New("which rows? Add --data kept/MODEL/labelled")
+		return nil, errors.New("--data is required, for example --data kept/MODEL/labelled")
 	}
 	table, err := parquet.Open(*folder)
 	if err != nil {

@@ -1,9 +1,9 @@
 #!/bin/sh
-# Writes reviews.tsv: 10,072 sentences from reviews of films, each labelled positive or negative.
+# Writes reviews.tsv: 10,072 sentences from movie reviews, each labeled positive or negative.
 #
-# Pang and Lee collected the sentences from Rotten Tomatoes; SST-2 is made of the same ones. Hutto and
+# Pang and Lee collected the sentences from Rotten Tomatoes; SST-2 uses the same ones. Hutto and
 # Gilbert (VADER, ICWSM 2014) had twenty people rate each from -4 to 4, and ship the ratings in
-# vaderSentiment under the MIT licence. Sentences rated within half a point of neutral are left out.
+# vaderSentiment under the MIT license. Sentences rated within half a point of neutral are left out.
 set -eu
 work=$(mktemp -d)
 trap 'rm -rf "$work"' EXIT

@@ -1,10 +1,10 @@
-// Command train teaches DistilBERT to tell praise of a film from blame:
+// Command train fine-tunes DistilBERT to classify movie reviews as positive or negative:
 //
 //	examples/sentiment/reviews.sh
 //	gorun -np 2 examples/sentiment/train.go --data reviews.tsv --save models/sentiment
 //	gorun predict models/sentiment reviews.tsv --columns sentence --answers label -o judged.csv
 //
-// The first run downloads the model, 270 MB. Any table with a column of texts and one of classes will do.
+// The first run downloads the model (270 MB). Any table with a text column and a label column works as input.
 package main
 
 import (
@@ -22,17 +22,17 @@ import (
 )
 
 var (
-	name    = flag.String("model", "distilbert/distilbert-base-uncased", "a `folder`, or a name on Hugging Face's hub")
-	path    = flag.String("data", "reviews.tsv", "CSV or TSV `file`, such as examples/sentiment/reviews.sh writes")
-	text    = flag.String("text", "sentence", "`column` of the texts")
-	label   = flag.String("label", "label", "`column` of the classes")
-	length  = flag.Int("length", 32, "tokens of a text that are looked at")
-	samples = flag.Int("samples", 1000, "most texts to train with; 0 means all")
-	epochs  = flag.Int("epochs", 1, "passes over them")
-	batch   = flag.Int("batch", 16, "samples a step, over all ranks")
-	rate    = flag.Float64("rate", 1e-4, "highest learning rate")
-	save    = export.Flag("save", "`folder` of a bundle, which gorun serve and gorun predict take")
-	weights = flag.String("weights", "", "`folder` for the trained model as transformers reads it")
+	name    = flag.String("model", "distilbert/distilbert-base-uncased", "model `directory`, or a model name on the Hugging Face Hub")
+	path    = flag.String("data", "reviews.tsv", "CSV or TSV `file`, such as the output of examples/sentiment/reviews.sh")
+	text    = flag.String("text", "sentence", "name of the text `column`")
+	label   = flag.String("label", "label", "name of the label `column`")
+	length  = flag.Int("length", 32, "maximum number of tokens per text")
+	samples = flag.Int("samples", 1000, "maximum number of texts to train on; 0 means all")
+	epochs  = flag.Int("epochs", 1, "number of training epochs")
+	batch   = flag.Int("batch", 16, "global batch size, across all ranks")
+	rate    = flag.Float64("rate", 1e-4, "peak learning rate")
+	save    = export.Flag("save", "bundle `directory` to add the model to, for gorun serve and gorun predict")
+	weights = flag.String("weights", "", "`directory` to save the model to, in Hugging Face Transformers format")
 )
 
 func main() { worker.Main(train) }
@@ -71,7 +71,7 @@ func train(ctx context.Context) error {
 		if err != nil {
 			return err
 		}
-		s.Summary("%.1f %% of %d other texts are judged right", 100*accuracy, test.Len())
+		s.Summary("test accuracy %.1f %% on %d texts", 100*accuracy, test.Len())
 		if *weights != "" {
 			err = file.Save(s, *weights)
 		}
@@ -86,7 +86,7 @@ func train(ctx context.Context) error {
 	})
 }
 
-// read returns the table's two columns.
+// read returns the text column and the label column of the table.
 func read() ([]string, *data.Classes, error) {
 	table, err := csv.Open(*path, csv.Options{})
 	if err != nil {
@@ -98,12 +98,12 @@ func read() ([]string, *data.Classes, error) {
 	}
 	classes, err := table.Classes(*label)
 	if err == nil && 2*len(classes.Names) > len(texts) {
-		err = fmt.Errorf("--label %s: its %d rows have %d classes: name the column of the classes", *label, len(texts), len(classes.Names))
+		err = fmt.Errorf("--label %s: its %d rows have %d classes; choose the column that holds the labels", *label, len(texts), len(classes.Names))
 	}
 	return texts, classes, err
 }
 
-// encode makes samples of the texts, by the model's own tokenizer.
+// encode tokenizes the texts with the model's tokenizer and pairs them with their labels.
 func encode(file *pretrained.File, texts []string, classes *data.Classes) (*data.Set, error) {
 	tokenizer, err := file.Tokenizer()
 	if err != nil {

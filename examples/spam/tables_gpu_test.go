@@ -147,7 +147,7 @@ var ways = map[string]way{
 	"adamw":    {layer: tables, optimizer: func() worker.Optimizer { return &optimizer.AdamW{} }, parts: 2},
 	"rmsprop":  {layer: tables, optimizer: func() worker.Optimizer { return &optimizer.RMSProp{} }, parts: 1},
 	"bare":     {layer: nn.Sequential{table(3), nn.Func(total)}, optimizer: func() worker.Optimizer { return &optimizer.SGD{} }, parts: 1},
-	"bound":    {layer: tables, optimizer: func() worker.Optimizer { return struct{ worker.Lazy }{&optimizer.SGD{}} }, parts: 1}, // it knows nothing of GPUs
+	"bound":    {layer: tables, optimizer: func() worker.Optimizer { return struct{ worker.SparseOptimizer }{&optimizer.SGD{}} }, parts: 1}, // it knows nothing of GPUs
 }
 
 // sent are ways whose gradients are sent in fewer bits.

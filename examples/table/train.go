@@ -1,9 +1,9 @@
-// Command train predicts one column of a CSV file from the numbers in all others, and stops when the model
-// gets no better:
+// Command train trains a classifier that predicts one column of a CSV file from the other, numeric columns. It
+// stops early when the validation loss stops improving:
 //
 //	gorun -np 2 examples/table/train.go --table examples/table/iris.csv --target species
 //
-// iris.csv has the 150 flowers that Edgar Anderson measured and R. A. Fisher published in 1936.
+// iris.csv contains the 150 flowers that Edgar Anderson measured and R. A. Fisher published in 1936.
 package main
 
 import (
@@ -24,16 +24,16 @@ import (
 
 var (
 	file   = flag.String("table", data.Channel("train/iris.csv", "examples/table/iris.csv"), "CSV `file` with a header")
-	target = flag.String("target", "species", "the column with the classes")
-	hidden = flag.Int("hidden", 32, "units of the hidden layer")
-	rate   = flag.Float64("rate", 0.01, "learning rate of the first step")
-	epochs = flag.Int("epochs", 200, "passes over the training data, at most")
-	save   = export.Flag("save", "`folder` of a bundle to which the best model is added")
+	target = flag.String("target", "species", "name of the label column")
+	hidden = flag.Int("hidden", 32, "size of the hidden layer")
+	rate   = flag.Float64("rate", 0.01, "initial learning rate")
+	epochs = flag.Int("epochs", 200, "maximum number of training epochs")
+	save   = export.Flag("save", "bundle `directory` to add the best model to")
 )
 
 func main() { worker.Main(train) }
 
-// read returns the table's rows, scaled, and the names of its classes.
+// read returns the table's rows with standardized features, and the class names.
 func read() (*data.Set, []string, error) {
 	table, err := csv.Open(*file, csv.Options{})
 	if err != nil {

@@ -1,5 +1,5 @@
-// Package clothes is Fashion-MNIST: 60,000 images of pieces of clothing, and 10,000 to test with,
-// as alike to MNIST's files as can be, and harder to tell apart.
+// Package clothes loads Fashion-MNIST: 60,000 training images and 10,000 test images of clothing. The files have
+// the same format as MNIST's, but the classes are harder to distinguish.
 package clothes
 
 import (
@@ -9,19 +9,19 @@ import (
 	"github.com/gorun-ml/gorun/examples/internal/pictures"
 )
 
-// Classes is how many labels there are.
+// Classes is the number of classes.
 const Classes = pictures.Classes
 
-// Names are what the labels stand for.
+// Names holds the class names, indexed by label.
 var Names = [Classes]string{"T-shirt", "trousers", "pullover", "dress", "coat", "sandal", "shirt", "sneaker", "bag", "ankle boot"}
 
-// Files are the four files of a data set. Those left empty are Fashion-MNIST's own.
+// Files names the four files of a data set. Empty entries default to the Fashion-MNIST files.
 type Files struct{ pictures.Files }
 
-// Load opens the training and the test set. Files without a path are those of Debian's package.
+// Load opens the training set and the test set. Files without a path are read from the Debian package.
 func (f Files) Load() (train, test pictures.Set, err error) { return f.Files.Load(fashion) }
 
-// debian is where the package dataset-fashion-mnist of Debian and Ubuntu has the files.
+// debian is the directory where the Debian and Ubuntu package dataset-fashion-mnist installs the files.
 const debian = "/usr/share/datasets/fashion-mnist"
 
 var fashion = pictures.Source{
@@ -42,7 +42,9 @@ var fashion = pictures.Source{
 
 func installed() (string, error) {
 	if _, err := os.Stat(debian); err != nil {
-		return "", fmt.Errorf("Fashion-MNIST is not in %s: apt-get install dataset-fashion-mnist, or download its four files from https://github.com/zalandoresearch/fashion-mnist and name them with --train-images, --train-labels, --test-images and --test-labels", debian)
+		return "", fmt.Errorf("Fashion-MNIST is not in %s: apt-get install dataset-fashion-mnist, "+
+			"or download its four files from https://github.com/zalandoresearch/fashion-mnist "+
+			"and pass them with --train-images, --train-labels, --test-images and --test-labels", debian)
 	}
 	return debian, nil
 }

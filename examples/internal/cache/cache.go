@@ -1,5 +1,5 @@
-// Package cache keeps what data sets were made of in the user's cache, so that the next start of a
-// rank needs nothing else, and takes no longer than it must: all others wait for it.
+// Package cache stores data set files in the user's cache directory. A restarted rank then needs no other source
+// and starts quickly, which matters because all other ranks wait for it.
 package cache
 
 import (
@@ -9,14 +9,13 @@ import (
 	"path/filepath"
 )
 
-// Path is where a file is kept.
+// Path returns the path of a file in the cache.
 func Path(folder, name string) (string, error) {
 	dir, err := os.UserCacheDir()
 	return filepath.Join(dir, "gorun", folder, name), err
 }
 
-// Keep writes what from holds to a file, which is there as a whole or not at all. Several
-// processes may do so at once.
+// Keep atomically writes the contents of from to path. Several processes may call it concurrently.
 func Keep(path string, from io.Reader) (err error) {
 	if err := os.MkdirAll(filepath.Dir(path), 0o700); err != nil {
 		return err

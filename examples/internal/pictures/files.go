@@ -12,34 +12,34 @@ import (
 	"github.com/gorun-ml/gorun/examples/internal/cache"
 )
 
-// File is where a file lies and, if that is known, the SHA-256 of what it must hold.
+// A File is a path and, if known, the expected SHA-256 digest of its contents.
 type File struct{ Path, Digest string }
 
-// Files are the four files of a data set.
+// Files names the four files of a data set.
 type Files struct{ TrainImages, TrainLabels, TestImages, TestLabels File }
 
-// Source is a data set as it is published: packed files in a folder.
+// A Source describes a data set in its published form: a directory of gzip-compressed files.
 type Source struct {
-	Name     string                 // of its folder in the cache
-	Packed   Files                  // names and digests
-	Unpacked [4]string              // digests
-	Folder   func() (string, error) // where the packed files lie
+	Name     string                 // name of its directory in the cache
+	Packed   Files                  // names and digests of the compressed files
+	Unpacked [4]string              // digests of the decompressed files
+	Folder   func() (string, error) // returns the directory of the compressed files
 }
 
-// Flags declares a flag for each file.
-func (f *Files) Flags(own string) {
-	flag.StringVar(&f.TrainImages.Path, "train-images", "", "IDX `file`, may be packed (.gz); "+own+" own if not given")
-	flag.StringVar(&f.TrainLabels.Path, "train-labels", "", "IDX `file`")
-	flag.StringVar(&f.TestImages.Path, "test-images", "", "IDX `file`")
-	flag.StringVar(&f.TestLabels.Path, "test-labels", "", "IDX `file`")
+// Flags defines a command-line flag for each file. dataset is the name of the default data set, for the help text.
+func (f *Files) Flags(dataset string) {
+	flag.StringVar(&f.TrainImages.Path, "train-images", "", "IDX `file` of training images, may be gzipped (default: "+dataset+")")
+	flag.StringVar(&f.TrainLabels.Path, "train-labels", "", "IDX `file` of training labels")
+	flag.StringVar(&f.TestImages.Path, "test-images", "", "IDX `file` of test images")
+	flag.StringVar(&f.TestLabels.Path, "test-labels", "", "IDX `file` of test labels")
 }
 
 func (f *Files) all() [4]*File {
 	return [4]*File{&f.TrainImages, &f.TrainLabels, &f.TestImages, &f.TestLabels}
 }
 
-// Load opens the training and the test set. Files without a path are the source's, which are kept
-// unpacked in the user's cache: to unpack them takes a quarter of a second.
+// Load opens the training set and the test set. Files without a path come from s. They are cached in decompressed
+// form, because decompressing them takes a quarter of a second.
 func (f Files) Load(s Source) (train, test Set, err error) {
 	kept := f
 	if kept.complete(s, s.Kept) == nil {
@@ -59,14 +59,14 @@ func (f Files) Load(s Source) (train, test Set, err error) {
 		if kept, err := s.Kept(i); err == nil && unpack(packed.Path, kept.Path) == nil {
 			return kept, nil
 		}
-		return packed, nil // to read it takes longer
+		return packed, nil // slower to read, but usable
 	}); err != nil {
 		return Set{}, Set{}, err
 	}
 	return f.open()
 }
 
-// complete puts the source's files in the place of those without a path.
+// complete replaces each file that has no path with the result of find.
 func (f *Files) complete(s Source, find func(i int) (File, error)) error {
 	for i, own := range f.all() {
 		if own.Path != "" {
@@ -88,12 +88,13 @@ func (f Files) open() (train, test Set, err error) {
 		return Set{}, Set{}, err
 	}
 	if train.Shape != test.Shape {
-		return Set{}, Set{}, fmt.Errorf("data file %s: images have %d × %d pixels, those of %s have %d × %d", f.TestImages.Path, test.Shape.Height, test.Shape.Width, f.TrainImages.Path, train.Shape.Height, train.Shape.Width)
+		return Set{}, Set{}, fmt.Errorf("data file %s: images have %d × %d pixels, but those in %s have %d × %d",
+			f.TestImages.Path, test.Shape.Height, test.Shape.Width, f.TrainImages.Path, train.Shape.Height, train.Shape.Width)
 	}
 	return train, test, nil
 }
 
-// Kept is where file number i is kept unpacked.
+// Kept returns the cache location of the decompressed file i.
 func (s Source) Kept(i int) (File, error) {
 	path, err := cache.Path(s.Name, strings.TrimSuffix(s.Packed.all()[i].Path, ".gz"))
 	return File{path, s.Unpacked[i]}, err

@@ -1,6 +1,5 @@
-// Package pictures is MNIST and its relatives as training programs want them: images as rows of
-// numbers from 0 to 1, labels one-hot. The pixels stay bytes where the file lies; a row is
-// converted when it is read.
+// Package pictures loads MNIST and similar data sets for training. Images are rows of values between 0 and 1, and
+// labels are one-hot. The pixels remain bytes in the file's memory, and each row is converted when it is read.
 package pictures
 
 import (
@@ -13,11 +12,10 @@ import (
 	"github.com/gorun-ml/gorun/worker/data/idx"
 )
 
-// Classes is how many labels there are.
+// Classes is the number of classes.
 const Classes = 10
 
-// Set is images and their labels. Its rows have two inputs: the pixels, and ten numbers of
-// which that of the label is 1.
+// A Set holds images and their labels. Each row has two inputs: the pixels and the one-hot label.
 type Set struct {
 	*data.Set
 	Shape  data.Image
@@ -25,8 +23,7 @@ type Set struct {
 	labels *data.Array
 }
 
-// Open opens a set of two IDX files of one length. A digest that isn't empty is the file's
-// SHA-256.
+// Open opens two IDX files that hold the same number of samples. A non-empty digest must match the file's SHA-256.
 func Open(images, labels File) (Set, error) {
 	pixels, err := idx.Open(images.Path, images.Digest)
 	if err != nil {
@@ -52,18 +49,18 @@ func Open(images, labels File) (Set, error) {
 	return Set{set, data.Image{Channels: 1, Height: pixels.Shape[1], Width: pixels.Shape[2]}, pixels, classes}, err
 }
 
-// Pixels is the number of pixels of an image.
+// Pixels returns the number of pixels per image.
 func (s Set) Pixels() int { return s.Widths()[0] }
 
-// Digest identifies the pictures and their labels.
+// Digest returns a checksum of the images and their labels.
 func (s Set) Digest() string {
 	h := sha256.New()
-	_, _ = h.Write(s.pixels.Bytes) // a hash takes all
+	_, _ = h.Write(s.pixels.Bytes) // writing to a hash never fails
 	_, _ = h.Write(s.labels.Bytes)
 	return "sha256:" + hex.EncodeToString(h.Sum(nil))
 }
 
-// Preprocessing is how a picture becomes a row: what divides its pixels, and the labels' names.
+// Preprocessing returns the metadata that a server needs for these images: the pixel divisor and the class names.
 func Preprocessing(labels ...string) *bundle.Preprocessing {
 	return &bundle.Preprocessing{Divide: 255, Labels: labels}
 }

@@ -1,5 +1,4 @@
-// Package book is Newton's Opticks, a text of half a million characters that every Go installation
-// has among its tests.
+// Package book loads Newton's Opticks, a text of half a million characters that ships with Go as test data.
 package book
 
 import (
@@ -22,7 +21,7 @@ const (
 	digest = "d4a9ac22462b35e7821a4f2706c211093da678620a8f9997989ee7cf8d507bbd"
 )
 
-// Load is a text as one token a character. Without a path it is the Opticks.
+// Load reads a text file and tokenizes it by character. If path is empty, it reads the Opticks.
 func Load(path string) (*data.Array, *tokens.Vocabulary, error) {
 	path, err := Path(path)
 	if err != nil {
@@ -31,7 +30,7 @@ func Load(path string) (*data.Array, *tokens.Vocabulary, error) {
 	return tokens.Text(path)
 }
 
-// Path is the given path or, without one, that of the Opticks.
+// Path returns the given path, or the path of the Opticks if given is empty.
 func Path(given string) (string, error) {
 	if given != "" {
 		return given, nil
@@ -39,8 +38,8 @@ func Path(given string) (string, error) {
 	return opticks()
 }
 
-// opticks is where the book lies: in the user's cache, where it is put on the first call. Ranks
-// on other hosts need no Go.
+// opticks returns the path of the book. The first call copies the book into the user's cache, so that ranks can
+// later find it on hosts without Go.
 func opticks() (string, error) {
 	kept, cached := cache.Path("opticks", name)
 	if text, err := os.ReadFile(kept); cached == nil && err == nil && whole(text) {
@@ -49,18 +48,18 @@ func opticks() (string, error) {
 	out, err := exec.Command("go", "env", "GOROOT").Output()
 	root := strings.TrimSpace(string(out))
 	if err == nil && root == "" {
-		err = errors.New("it says nothing")
+		err = errors.New("empty output")
 	}
 	if err != nil {
-		return "", fmt.Errorf("the Opticks are part of Go, and go env GOROOT: %w; name another text with --text", err)
+		return "", fmt.Errorf("cannot find the Opticks, which ship with Go: go env GOROOT: %w; choose another text with --text", err)
 	}
 	path := filepath.Join(root, "src", "testdata", name)
 	text, err := os.ReadFile(path)
 	if err != nil {
-		return "", fmt.Errorf("the Opticks: %w: name another text with --text", err)
+		return "", fmt.Errorf("cannot read the Opticks: %w; choose another text with --text", err)
 	}
 	if !whole(text) {
-		return "", fmt.Errorf("data file %s: SHA-256 is %x, want %s: ranks would read different books; name one with --text", path, sha256.Sum256(text), digest)
+		return "", fmt.Errorf("data file %s: SHA-256 is %x, want %s: ranks would read different books; choose a text with --text", path, sha256.Sum256(text), digest)
 	}
 	if cached == nil && cache.Keep(kept, bytes.NewReader(text)) == nil {
 		return kept, nil
@@ -70,10 +69,10 @@ func opticks() (string, error) {
 
 func whole(text []byte) bool { return fmt.Sprintf("%x", sha256.Sum256(text)) == digest }
 
-// Digest identifies a text by its tokens and what they stand for.
+// Digest returns a checksum of a text's tokens and its vocabulary.
 func Digest(text *data.Array, v *tokens.Vocabulary) string {
 	h := sha256.New()
-	_, _ = h.Write(text.Bytes) // a hash takes all
+	_, _ = h.Write(text.Bytes) // writing to a hash never fails
 	_, _ = h.Write([]byte(strings.Join(v.Tokens(), "")))
 	return fmt.Sprintf("sha256:%x", h.Sum(nil))
 }

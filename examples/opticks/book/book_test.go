@@ -39,7 +39,7 @@ func TestOpticks(t *testing.T) {
 		t.Error("a text that isn't there was read")
 	}
 	t.Setenv("XDG_CACHE_HOME", t.TempDir())
-	if _, _, err := Load(""); err == nil || !strings.Contains(err.Error(), "name another text with --text") {
+	if _, _, err := Load(""); err == nil || !strings.Contains(err.Error(), "choose another text with --text") {
 		t.Errorf("without Go and cache: %v", err)
 	}
 	t.Setenv("PATH", path)

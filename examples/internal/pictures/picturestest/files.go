@@ -1,4 +1,4 @@
-// Package picturestest makes up small data sets of pictures, for tests of what trains with them.
+// Package picturestest generates small synthetic image data sets for testing training programs.
 package picturestest
 
 import (
@@ -10,7 +10,7 @@ import (
 	"github.com/gorun-ml/gorun/examples/internal/pictures"
 )
 
-// Files are n pictures of 28 × 28 pixels in ten classes, to train and to test with.
+// Files writes n images of 28 × 28 pixels in ten classes. They serve as both the training set and the test set.
 func Files(t testing.TB, n int) pictures.Files {
 	t.Helper()
 	dir := t.TempDir()

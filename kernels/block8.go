@@ -5,20 +5,21 @@ import (
 	"math"
 )
 
-// A block of Block8 is 31 numbers of 8 bits, then the exponent that they share:
+// A Block8 block holds 31 8-bit values, followed by their shared exponent:
 //
 //	byte 0 … 30   q, from -128 to 127
 //	byte 31       e
 //	number        q · 2^(e-127), or 0 where e is 0
 //
-// The largest magnitude fills its 8 bits. This is block floating point as MXINT8 has it (OCP
-// Microscaling Formats Specification 1.0, 2023), in blocks that end where processors like it.
+// The exponent is chosen so that the largest magnitude uses all 8 bits. This is block floating point as in MXINT8
+// (OCP Microscaling Formats Specification 1.0, 2023), but a block is 32 bytes in total, which suits vector
+// instructions.
 const (
 	blockNumbers = 31
 	blockBytes   = blockNumbers + 1
 )
 
-// Bytes is how many bytes n numbers take in a vector of type t.
+// Bytes returns the size in bytes of a vector of type t that holds n values.
 func (t Type) Bytes(n int) int {
 	if t == Block8 {
 		n = (n + blockNumbers - 1) / blockNumbers
@@ -26,14 +27,14 @@ func (t Type) Bytes(n int) int {
 	return n * t.Size()
 }
 
-// convertBlocks is Convert from or to Block8.
+// convertBlocks implements Convert from or to Block8.
 func convertBlocks(dst, src Vector) {
 	numbers, blocks := dst, src
 	if dst.Type == Block8 {
 		numbers, blocks = src, dst
 	}
 	if numbers.Type != Float32 || len(blocks.Bytes) != Block8.Bytes(numbers.Len()) {
-		panic(fmt.Sprintf("kernels: convert of %d bytes of %s to %d bytes of %s: want float32, and a block for each %d",
+		panic(fmt.Sprintf("kernels: convert of %d bytes of %s to %d bytes of %s: want float32, and one block per %d values",
 			len(src.Bytes), src.Type, len(dst.Bytes), dst.Type, blockNumbers))
 	}
 	x, p := view[float32](numbers.Bytes), blocks.Bytes
@@ -66,11 +67,11 @@ func fromBlocks(dst []float32, src []byte) {
 	}
 }
 
-// lowest is the biased exponent up to which a block's largest number leaves it 0.
+// lowest is the biased exponent at or below which a block's largest value makes the whole block 0.
 const lowest = 6
 
-// toBlock rounds to nearest even. What is not finite becomes -128 where the largest finite
-// number has 6 bits, which fromBlock makes infinite.
+// toBlock encodes one block, rounding to nearest even. A non-finite value is stored as -128, with an exponent so
+// large that fromBlock decodes it as infinite. The largest finite value then gets only 6 bits.
 func toBlock(dst []byte, x *[blockNumbers]float32) {
 	var most uint32
 	for _, v := range x {
@@ -82,7 +83,7 @@ func toBlock(dst []byte, x *[blockNumbers]float32) {
 	for i, v := range x {
 		v *= factor
 		if v < 128 && v >= -128 {
-			const units = 0x1.8p23 // a float32 of this size has no fraction, and the number in its last bits
+			const units = 0x1.8p23 // adding this rounds to an integer and leaves it in the low mantissa bits
 			dst[i] = byte(math.Float32bits(min(v, 127) + units))
 		} else {
 			dst[i] = 0x80
@@ -99,7 +100,7 @@ func fromBlock(dst *[blockNumbers]float32, p []byte) {
 	}
 }
 
-// sumBlocks adds up in float32, and rounds each sum to the block that it makes.
+// sumBlocks adds blocks in float32 and encodes the sums as a new block.
 func sumBlocks(dst, a, b []byte) {
 	var x, y [blockNumbers]float32
 	for at := 0; at < len(dst); at += blockBytes {
@@ -112,7 +113,7 @@ func sumBlocks(dst, a, b []byte) {
 	}
 }
 
-// divideBlocks is Divide.
+// divideBlocks implements Divide for Block8.
 func divideBlocks(p []byte, n int) {
 	var x [blockNumbers]float32
 	for ; len(p) > 0; p = p[blockBytes:] {

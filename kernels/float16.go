@@ -2,7 +2,7 @@ package kernels
 
 import "math"
 
-// Float32 is x, exactly. A signalling NaN becomes quiet and keeps its sign and payload.
+// Float32 converts x exactly. A signaling NaN becomes quiet and keeps its sign and payload.
 func (x F16) Float32() float32 {
 	sign, exp, frac := uint32(x&0x8000)<<16, uint32(x>>10)&0x1F, uint32(x&0x3FF)
 	switch {
@@ -18,8 +18,8 @@ func (x F16) Float32() float32 {
 	}
 }
 
-// ToF16 rounds x to the nearest F16, ties to even. What is too large becomes infinite. A NaN
-// becomes quiet and keeps its sign and the upper bits of its payload.
+// ToF16 rounds x to the nearest F16, ties to even. Values that are too large become infinite. A NaN becomes quiet
+// and keeps its sign and the upper bits of its payload.
 func ToF16(x float32) F16 {
 	bits := math.Float32bits(x)
 	sign, abs := F16(bits>>16)&0x8000, bits&0x7FFF_FFFF
@@ -38,11 +38,11 @@ func ToF16(x float32) F16 {
 	}
 }
 
-// Float32 is x, exactly.
+// Float32 converts x exactly.
 func (x BF16) Float32() float32 { return math.Float32frombits(uint32(x) << 16) }
 
-// ToBF16 rounds x to the nearest BF16, ties to even. What is too large becomes infinite. A
-// NaN becomes quiet and keeps its sign and the upper bits of its payload.
+// ToBF16 rounds x to the nearest BF16, ties to even. Values that are too large become infinite. A NaN becomes quiet
+// and keeps its sign and the upper bits of its payload.
 func ToBF16(x float32) BF16 {
 	bits := math.Float32bits(x)
 	if x != x {

@@ -20,17 +20,17 @@ func Finite(x []float32) bool {
 	return active.magnitude(Of(x).Bytes) < 0x7F80_0000
 }
 
-// Largest is the largest magnitude in x, and a NaN if there is one.
+// Largest returns the largest absolute value in x, or NaN if x contains a NaN.
 func Largest(x []float32) float32 {
 	return math.Float32frombits(active.magnitude(Of(x).Bytes))
 }
 
-// FiniteF16 is Finite of 16-bit numbers.
+// FiniteF16 is like Finite, for float16 values.
 func FiniteF16(x []F16) bool {
 	const exponents, one, signs = 0x7C00_7C00_7C00_7C00, 0x0400_0400_0400_0400, 0x8000_8000_8000_8000
 	bytes := Of(x).Bytes
 	for ; len(bytes) >= 8; bytes = bytes[8:] {
-		// An exponent of ones, and no other, is carried into the place of the sign.
+		// Only an all-ones exponent carries into the sign bit.
 		if (binary.LittleEndian.Uint64(bytes)&exponents+one)&signs != 0 {
 			return false
 		}

@@ -2,18 +2,18 @@ package kernels
 
 import "fmt"
 
-// Fold computes dst = dst op src, element by element. Average folds like Sum; the caller
-// divides at the end. Both slices hold whole elements of type t and are equally long.
+// Fold computes the elementwise reduction dst = dst op src. Average is computed like Sum, and the caller divides at
+// the end. Both slices must have the same length and hold whole elements of type t.
 //
-// The result depends on the operands' bits alone: not on the processor, the length, the
-// alignment, or on which of the two operands stands left. So ranks that fold the same
-// contributions in the same order hold the same bits, whatever they run on:
+// The result depends only on the operands' bits, and not on the CPU, the length, the alignment or the order of the
+// two operands. Ranks that reduce the same contributions in the same order therefore get bit-identical results on
+// any hardware:
 //
 //   - Integers wrap around on overflow.
 //   - Float16 and BFloat16 are computed in float32, then rounded to nearest even.
 //   - A result that is not a number is the positive quiet NaN without payload, for Min and
 //     Max too: a NaN on either side wins.
-//   - Min and Max hold -0 to be less than +0.
+//   - Min and Max treat -0 as less than +0.
 func Fold(op Op, t Type, dst, src []byte) {
 	active.pick(op, t).fold(dst, src)
 }
@@ -24,7 +24,7 @@ func FoldInto(op Op, t Type, dst, a, b []byte) {
 	active.pick(op, t).into(dst, a, b)
 }
 
-// Folder returns the function that Fold calls for op and t, so that a loop chooses it once.
+// Folder returns the function that Fold calls for op and t, so that a loop can look it up once.
 func Folder(op Op, t Type) func(dst, src []byte) {
 	return active.pick(op, t).fold
 }
@@ -37,7 +37,7 @@ func IntoFolder(op Op, t Type) func(dst, a, b []byte) {
 // kernel computes dst = a op b. The three slices are equally long and hold whole elements.
 type kernel func(dst, a, b []byte)
 
-// folder is a kernel as callers get it, its arguments checked.
+// A folder wraps a kernel with argument checks.
 type folder struct {
 	fold func(dst, src []byte)
 	into func(dst, a, b []byte)

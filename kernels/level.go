@@ -2,29 +2,28 @@ package kernels
 
 import "fmt"
 
-// level is everything this package computes, in the form that suits one kind of processor.
-// Its functions trust their arguments.
+// A level holds all of this package's kernels for one instruction set. They do not check their arguments.
 type level struct {
 	name       string
 	kernels    [Average + 1][Block8 + 1]kernel
-	folds      [Average + 1][Block8 + 1]folder // the kernels, as callers get them
+	folds      [Average + 1][Block8 + 1]folder // the kernels with argument checks
 	scale      [BFloat16 + 1]func(dst []byte, by float64)
 	divide     [BFloat16 + 1]func(dst []byte, by float64)
 	convert    [BFloat16 + 1][BFloat16 + 1]func(dst, src []byte) // by type of dst, then of src
-	toBlocks   func(dst []byte, src []float32)                   // whole ones
+	toBlocks   func(dst []byte, src []float32)                   // whole blocks only
 	fromBlocks func(dst []float32, src []byte)
 	magnitude  func(x []byte) uint32 // largest bits of a float32 without its sign
 	checksum   func(crc uint32, p []byte) uint32
-	stream     func(dst, src []byte) // of one length
+	stream     func(dst, src []byte) // dst and src have the same length
 }
 
-// levels are those that this processor can run, the fastest last. All give the same bits.
+// levels lists the levels that this CPU supports, with the fastest last. All give bit-identical results.
 var levels = supported()
 
 // active is the level in use.
 var active = levels[len(levels)-1]
 
-// finish fills in what follows from the rest.
+// finish fills in the derived fields.
 func (l *level) finish() *level {
 	l.kernels[Average] = l.kernels[Sum]
 	for op := Sum; op <= Average; op++ {
@@ -37,7 +36,7 @@ func (l *level) finish() *level {
 
 func (l *level) pick(op Op, t Type) *folder {
 	if !op.Folds(t) {
-		panic(fmt.Sprintf("kernels: fold with op %d of type %d: there is none such", op, t))
+		panic(fmt.Sprintf("kernels: fold with op %d of type %d: no such reduction", op, t))
 	}
 	return &l.folds[op][t]
 }

@@ -10,7 +10,7 @@ import (
 
 //go:generate go run ./asm
 
-// assembly is what the generator wrote for vectors of width bytes.
+// assembly holds the generated kernels for vectors of width bytes.
 type assembly struct {
 	name       string
 	width      int
@@ -21,7 +21,7 @@ type assembly struct {
 	toBlocks   func(dst *byte, src *float32, n int)
 	fromBlocks func(dst *float32, src *byte, n int)
 	magnitude  func(src *byte, n int) uint32
-	checksum   func(crc uint32, src *byte, n int) uint32 // nil where the processor can't
+	checksum   func(crc uint32, src *byte, n int) uint32 // nil if unsupported
 	stream     func(dst, src *byte, n int)
 }
 
@@ -37,8 +37,8 @@ func supported() []*level {
 	return all
 }
 
-// over is the level that computes whole vectors in assembly and leaves the rest, of vectors
-// and of what there is no assembly for, to l.
+// over returns a level that processes whole vectors in assembly. It falls back to l for the remaining elements and
+// for kernels without assembly.
 func (s *assembly) over(l level) *level {
 	l.name = s.name
 	for op := Sum; op < Average; op++ {
@@ -98,13 +98,14 @@ func (s *assembly) over(l level) *level {
 	return l.finish()
 }
 
-// line is how many bytes a cache moves at a time.
+// line is the size of a cache line in bytes.
 const line = 64
 
-// checked is how many bytes a checksum takes at a time.
+// checked is the number of bytes that the checksum kernel processes per iteration.
 const checked = 256
 
-// step is how many bytes of type t a vector takes: Float16 fills it after being widened. Of Block8 it is a block.
+// step returns the number of bytes of type t that one vector processes. Float16 takes half a vector because it is
+// widened, and Block8 takes one block.
 func (s *assembly) step(t Type) int {
 	switch t {
 	case Float16:
@@ -139,7 +140,7 @@ func (s *assembly) factor(f func(dst *byte, n int, by float64), t Type, rest fun
 	}
 }
 
-// chunk is how many elements a conversion, or magnitude, takes at a time.
+// chunk is the number of elements that the conversions and magnitude process at a time.
 const chunk = 16
 
 func converter(f func(dst, src *byte, n int), to, from int, rest func(dst, src []byte)) func(dst, src []byte) {

@@ -5,13 +5,13 @@ import (
 	"unsafe"
 )
 
-// The kernels in Go: the definition that assembly has to agree with, bit for bit.
+// These pure Go kernels are the reference. The assembly must match them bit for bit.
 
 type number interface {
 	float32 | float64 | int8 | int32 | int64 | uint8
 }
 
-// portable is the level that every processor can run, to be finished.
+// portable returns the level that runs on every CPU. The caller must call finish on it.
 func portable() level {
 	l := level{name: "portable", magnitude: magnitude, checksum: checksum, stream: plainCopy}
 	portableOf[float32](&l)
@@ -97,8 +97,8 @@ func combine(op Op, x, y float32) float32 {
 	}
 }
 
-// canon gives every NaN the same bits. Which of two NaNs an addition returns differs
-// between processors, and even between two compilations of x + y.
+// canon replaces every NaN with the canonical NaN. Which of two NaNs an addition returns differs between CPUs, and
+// even between two compilations of x + y.
 func canon[T number](x T) T {
 	if x != x {
 		return T(quietNaN)

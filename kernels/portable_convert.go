@@ -36,16 +36,15 @@ func convert[D, S Element](f func(S) D) func(dst, src []byte) {
 	}
 }
 
-// roundOdd rounds x to a float32 so that rounding on, to half the width, gives what rounding
-// x at once would have given: where bits are lost, the last bit is set (Boldo and Melquiond,
-// "Emulation of FMA and correctly rounded sums: proved algorithms using rounding to odd",
-// 2008).
+// roundOdd rounds x to a float32 and sets the last bit if the result is inexact. Rounding that to 16 bits gives the
+// same result as rounding x directly (Boldo and Melquiond, "Emulation of FMA and correctly rounded sums: proved
+// algorithms using rounding to odd", 2008).
 func roundOdd(x float64) float32 {
 	y := float32(x)
 	if back := float64(y); back == x || x != x {
 		return y
 	} else if math.Abs(back) > math.Abs(x) {
-		// y was rounded away from zero; the number before it is the one cut off.
+		// y was rounded away from zero, so its predecessor is the truncated value.
 		y = math.Float32frombits(math.Float32bits(y) - 1)
 	}
 	return math.Float32frombits(math.Float32bits(y) | 1)

@@ -2,10 +2,9 @@ package kernels
 
 import "fmt"
 
-// Scale multiplies each element of v by a factor. Float64 is multiplied by the factor itself,
-// Float32 by the factor's float32, Float16 and BFloat16 likewise, in float32, before they are
-// rounded. Integers are multiplied in float64 and truncated towards zero; a product that the
-// type cannot hold becomes the nearest that it can, and NaN becomes 0.
+// Scale multiplies each element of v by a factor. Float64 uses the exact factor. Float32, Float16 and BFloat16 are
+// multiplied in float32 and then rounded to their type. Integers are multiplied in float64 and truncated toward
+// zero. Integer results saturate, and NaN becomes 0.
 func Scale(v Vector, by float64) {
 	switch v.Type {
 	case Float32, Float64, Float16, BFloat16:
@@ -19,13 +18,13 @@ func Scale(v Vector, by float64) {
 	case Uint8:
 		scaleInt(view[uint8](v.Bytes), by, 0, 1<<8-1)
 	default:
-		panic(fmt.Sprintf("kernels: scale of a vector of type %d: there is none such", v.Type))
+		panic(fmt.Sprintf("kernels: scale of a vector of type %d: unsupported type", v.Type))
 	}
 }
 
-// Divide divides each element of v by n, as the last act of an Average over n
-// contributions. Floats are rounded to nearest even; Float32, Float16 and BFloat16 are divided
-// by the float32 of n, in float32. Integers are truncated towards zero.
+// Divide divides each element of v by n, which completes an Average over n contributions. Floats are rounded to
+// nearest even. Float32, Float16 and BFloat16 are divided by float32(n), in float32. Integers are truncated toward
+// zero.
 func Divide(v Vector, n int) {
 	if n <= 0 {
 		panic(fmt.Sprintf("kernels: divide by %d: want a positive number", n))
@@ -44,7 +43,7 @@ func Divide(v Vector, n int) {
 	case Block8:
 		divideBlocks(v.Bytes, n)
 	default:
-		panic(fmt.Sprintf("kernels: divide of a vector of type %d: there is none such", v.Type))
+		panic(fmt.Sprintf("kernels: divide of a vector of type %d: unsupported type", v.Type))
 	}
 }
 

@@ -4,192 +4,192 @@
 
 package kernels
 
-// sumFloat32AVX2 folds n bytes, a multiple of its vectors' length.
+// sumFloat32AVX2 reduces n bytes, a multiple of the vector size.
 //
 //go:noescape
 func sumFloat32AVX2(dst *byte, a *byte, b *byte, n int)
 
-// productFloat32AVX2 folds n bytes, a multiple of its vectors' length.
+// productFloat32AVX2 reduces n bytes, a multiple of the vector size.
 //
 //go:noescape
 func productFloat32AVX2(dst *byte, a *byte, b *byte, n int)
 
-// minFloat32AVX2 folds n bytes, a multiple of its vectors' length.
+// minFloat32AVX2 reduces n bytes, a multiple of the vector size.
 //
 //go:noescape
 func minFloat32AVX2(dst *byte, a *byte, b *byte, n int)
 
-// maxFloat32AVX2 folds n bytes, a multiple of its vectors' length.
+// maxFloat32AVX2 reduces n bytes, a multiple of the vector size.
 //
 //go:noescape
 func maxFloat32AVX2(dst *byte, a *byte, b *byte, n int)
 
-// sumFloat64AVX2 folds n bytes, a multiple of its vectors' length.
+// sumFloat64AVX2 reduces n bytes, a multiple of the vector size.
 //
 //go:noescape
 func sumFloat64AVX2(dst *byte, a *byte, b *byte, n int)
 
-// productFloat64AVX2 folds n bytes, a multiple of its vectors' length.
+// productFloat64AVX2 reduces n bytes, a multiple of the vector size.
 //
 //go:noescape
 func productFloat64AVX2(dst *byte, a *byte, b *byte, n int)
 
-// minFloat64AVX2 folds n bytes, a multiple of its vectors' length.
+// minFloat64AVX2 reduces n bytes, a multiple of the vector size.
 //
 //go:noescape
 func minFloat64AVX2(dst *byte, a *byte, b *byte, n int)
 
-// maxFloat64AVX2 folds n bytes, a multiple of its vectors' length.
+// maxFloat64AVX2 reduces n bytes, a multiple of the vector size.
 //
 //go:noescape
 func maxFloat64AVX2(dst *byte, a *byte, b *byte, n int)
 
-// sumFloat16AVX2 folds n bytes, a multiple of its vectors' length.
+// sumFloat16AVX2 reduces n bytes, a multiple of the vector size.
 //
 //go:noescape
 func sumFloat16AVX2(dst *byte, a *byte, b *byte, n int)
 
-// productFloat16AVX2 folds n bytes, a multiple of its vectors' length.
+// productFloat16AVX2 reduces n bytes, a multiple of the vector size.
 //
 //go:noescape
 func productFloat16AVX2(dst *byte, a *byte, b *byte, n int)
 
-// minFloat16AVX2 folds n bytes, a multiple of its vectors' length.
+// minFloat16AVX2 reduces n bytes, a multiple of the vector size.
 //
 //go:noescape
 func minFloat16AVX2(dst *byte, a *byte, b *byte, n int)
 
-// maxFloat16AVX2 folds n bytes, a multiple of its vectors' length.
+// maxFloat16AVX2 reduces n bytes, a multiple of the vector size.
 //
 //go:noescape
 func maxFloat16AVX2(dst *byte, a *byte, b *byte, n int)
 
-// sumBFloat16AVX2 folds n bytes, a multiple of its vectors' length.
+// sumBFloat16AVX2 reduces n bytes, a multiple of the vector size.
 //
 //go:noescape
 func sumBFloat16AVX2(dst *byte, a *byte, b *byte, n int)
 
-// productBFloat16AVX2 folds n bytes, a multiple of its vectors' length.
+// productBFloat16AVX2 reduces n bytes, a multiple of the vector size.
 //
 //go:noescape
 func productBFloat16AVX2(dst *byte, a *byte, b *byte, n int)
 
-// minBFloat16AVX2 folds n bytes, a multiple of its vectors' length.
+// minBFloat16AVX2 reduces n bytes, a multiple of the vector size.
 //
 //go:noescape
 func minBFloat16AVX2(dst *byte, a *byte, b *byte, n int)
 
-// maxBFloat16AVX2 folds n bytes, a multiple of its vectors' length.
+// maxBFloat16AVX2 reduces n bytes, a multiple of the vector size.
 //
 //go:noescape
 func maxBFloat16AVX2(dst *byte, a *byte, b *byte, n int)
 
-// sumInt8AVX2 folds n bytes, a multiple of its vectors' length.
+// sumInt8AVX2 reduces n bytes, a multiple of the vector size.
 //
 //go:noescape
 func sumInt8AVX2(dst *byte, a *byte, b *byte, n int)
 
-// productInt8AVX2 folds n bytes, a multiple of its vectors' length.
+// productInt8AVX2 reduces n bytes, a multiple of the vector size.
 //
 //go:noescape
 func productInt8AVX2(dst *byte, a *byte, b *byte, n int)
 
-// minInt8AVX2 folds n bytes, a multiple of its vectors' length.
+// minInt8AVX2 reduces n bytes, a multiple of the vector size.
 //
 //go:noescape
 func minInt8AVX2(dst *byte, a *byte, b *byte, n int)
 
-// maxInt8AVX2 folds n bytes, a multiple of its vectors' length.
+// maxInt8AVX2 reduces n bytes, a multiple of the vector size.
 //
 //go:noescape
 func maxInt8AVX2(dst *byte, a *byte, b *byte, n int)
 
-// sumInt32AVX2 folds n bytes, a multiple of its vectors' length.
+// sumInt32AVX2 reduces n bytes, a multiple of the vector size.
 //
 //go:noescape
 func sumInt32AVX2(dst *byte, a *byte, b *byte, n int)
 
-// productInt32AVX2 folds n bytes, a multiple of its vectors' length.
+// productInt32AVX2 reduces n bytes, a multiple of the vector size.
 //
 //go:noescape
 func productInt32AVX2(dst *byte, a *byte, b *byte, n int)
 
-// minInt32AVX2 folds n bytes, a multiple of its vectors' length.
+// minInt32AVX2 reduces n bytes, a multiple of the vector size.
 //
 //go:noescape
 func minInt32AVX2(dst *byte, a *byte, b *byte, n int)
 
-// maxInt32AVX2 folds n bytes, a multiple of its vectors' length.
+// maxInt32AVX2 reduces n bytes, a multiple of the vector size.
 //
 //go:noescape
 func maxInt32AVX2(dst *byte, a *byte, b *byte, n int)
 
-// sumInt64AVX2 folds n bytes, a multiple of its vectors' length.
+// sumInt64AVX2 reduces n bytes, a multiple of the vector size.
 //
 //go:noescape
 func sumInt64AVX2(dst *byte, a *byte, b *byte, n int)
 
-// productInt64AVX2 folds n bytes, a multiple of its vectors' length.
+// productInt64AVX2 reduces n bytes, a multiple of the vector size.
 //
 //go:noescape
 func productInt64AVX2(dst *byte, a *byte, b *byte, n int)
 
-// minInt64AVX2 folds n bytes, a multiple of its vectors' length.
+// minInt64AVX2 reduces n bytes, a multiple of the vector size.
 //
 //go:noescape
 func minInt64AVX2(dst *byte, a *byte, b *byte, n int)
 
-// maxInt64AVX2 folds n bytes, a multiple of its vectors' length.
+// maxInt64AVX2 reduces n bytes, a multiple of the vector size.
 //
 //go:noescape
 func maxInt64AVX2(dst *byte, a *byte, b *byte, n int)
 
-// minUint8AVX2 folds n bytes, a multiple of its vectors' length.
+// minUint8AVX2 reduces n bytes, a multiple of the vector size.
 //
 //go:noescape
 func minUint8AVX2(dst *byte, a *byte, b *byte, n int)
 
-// maxUint8AVX2 folds n bytes, a multiple of its vectors' length.
+// maxUint8AVX2 reduces n bytes, a multiple of the vector size.
 //
 //go:noescape
 func maxUint8AVX2(dst *byte, a *byte, b *byte, n int)
 
-// scaleFloat32AVX2 multiplies n bytes, a multiple of its vectors' length, by a number.
+// scaleFloat32AVX2 multiplies n bytes, a multiple of the vector size, by a scalar.
 //
 //go:noescape
 func scaleFloat32AVX2(dst *byte, n int, by float64)
 
-// scaleFloat16AVX2 multiplies n bytes, a multiple of its vectors' length, by a number.
+// scaleFloat16AVX2 multiplies n bytes, a multiple of the vector size, by a scalar.
 //
 //go:noescape
 func scaleFloat16AVX2(dst *byte, n int, by float64)
 
-// scaleBFloat16AVX2 multiplies n bytes, a multiple of its vectors' length, by a number.
+// scaleBFloat16AVX2 multiplies n bytes, a multiple of the vector size, by a scalar.
 //
 //go:noescape
 func scaleBFloat16AVX2(dst *byte, n int, by float64)
 
-// scaleFloat64AVX2 multiplies n bytes, a multiple of its vectors' length, by a number.
+// scaleFloat64AVX2 multiplies n bytes, a multiple of the vector size, by a scalar.
 //
 //go:noescape
 func scaleFloat64AVX2(dst *byte, n int, by float64)
 
-// divideFloat32AVX2 divides n bytes, a multiple of its vectors' length, by a number.
+// divideFloat32AVX2 divides n bytes, a multiple of the vector size, by a scalar.
 //
 //go:noescape
 func divideFloat32AVX2(dst *byte, n int, by float64)
 
-// divideFloat16AVX2 divides n bytes, a multiple of its vectors' length, by a number.
+// divideFloat16AVX2 divides n bytes, a multiple of the vector size, by a scalar.
 //
 //go:noescape
 func divideFloat16AVX2(dst *byte, n int, by float64)
 
-// divideBFloat16AVX2 divides n bytes, a multiple of its vectors' length, by a number.
+// divideBFloat16AVX2 divides n bytes, a multiple of the vector size, by a scalar.
 //
 //go:noescape
 func divideBFloat16AVX2(dst *byte, n int, by float64)
 
-// divideFloat64AVX2 divides n bytes, a multiple of its vectors' length, by a number.
+// divideFloat64AVX2 divides n bytes, a multiple of the vector size, by a scalar.
 //
 //go:noescape
 func divideFloat64AVX2(dst *byte, n int, by float64)
@@ -229,212 +229,212 @@ func float32ToBFloat16AVX2(dst *byte, src *byte, n int)
 //go:noescape
 func magnitudeFloat32AVX2(src *byte, n int) uint32
 
-// streamAVX2 copies n bytes, a multiple of 64, to where a multiple of 64 begins, past the caches.
+// streamAVX2 copies n bytes, a multiple of 64, to a 64-byte aligned dst, bypassing the caches.
 //
 //go:noescape
 func streamAVX2(dst *byte, src *byte, n int)
 
-// sumBlock8AVX2 folds n bytes, a multiple of 32.
+// sumBlock8AVX2 reduces n bytes, a multiple of 32.
 //
 //go:noescape
 func sumBlock8AVX2(dst *byte, a *byte, b *byte, n int)
 
-// float32ToBlock8AVX2 makes n blocks.
+// float32ToBlock8AVX2 encodes n blocks.
 //
 //go:noescape
 func float32ToBlock8AVX2(dst *byte, src *float32, n int)
 
-// block8ToFloat32AVX2 takes n blocks apart.
+// block8ToFloat32AVX2 decodes n blocks.
 //
 //go:noescape
 func block8ToFloat32AVX2(dst *float32, src *byte, n int)
 
-// sumFloat32AVX512 folds n bytes, a multiple of its vectors' length.
+// sumFloat32AVX512 reduces n bytes, a multiple of the vector size.
 //
 //go:noescape
 func sumFloat32AVX512(dst *byte, a *byte, b *byte, n int)
 
-// productFloat32AVX512 folds n bytes, a multiple of its vectors' length.
+// productFloat32AVX512 reduces n bytes, a multiple of the vector size.
 //
 //go:noescape
 func productFloat32AVX512(dst *byte, a *byte, b *byte, n int)
 
-// minFloat32AVX512 folds n bytes, a multiple of its vectors' length.
+// minFloat32AVX512 reduces n bytes, a multiple of the vector size.
 //
 //go:noescape
 func minFloat32AVX512(dst *byte, a *byte, b *byte, n int)
 
-// maxFloat32AVX512 folds n bytes, a multiple of its vectors' length.
+// maxFloat32AVX512 reduces n bytes, a multiple of the vector size.
 //
 //go:noescape
 func maxFloat32AVX512(dst *byte, a *byte, b *byte, n int)
 
-// sumFloat64AVX512 folds n bytes, a multiple of its vectors' length.
+// sumFloat64AVX512 reduces n bytes, a multiple of the vector size.
 //
 //go:noescape
 func sumFloat64AVX512(dst *byte, a *byte, b *byte, n int)
 
-// productFloat64AVX512 folds n bytes, a multiple of its vectors' length.
+// productFloat64AVX512 reduces n bytes, a multiple of the vector size.
 //
 //go:noescape
 func productFloat64AVX512(dst *byte, a *byte, b *byte, n int)
 
-// minFloat64AVX512 folds n bytes, a multiple of its vectors' length.
+// minFloat64AVX512 reduces n bytes, a multiple of the vector size.
 //
 //go:noescape
 func minFloat64AVX512(dst *byte, a *byte, b *byte, n int)
 
-// maxFloat64AVX512 folds n bytes, a multiple of its vectors' length.
+// maxFloat64AVX512 reduces n bytes, a multiple of the vector size.
 //
 //go:noescape
 func maxFloat64AVX512(dst *byte, a *byte, b *byte, n int)
 
-// sumFloat16AVX512 folds n bytes, a multiple of its vectors' length.
+// sumFloat16AVX512 reduces n bytes, a multiple of the vector size.
 //
 //go:noescape
 func sumFloat16AVX512(dst *byte, a *byte, b *byte, n int)
 
-// productFloat16AVX512 folds n bytes, a multiple of its vectors' length.
+// productFloat16AVX512 reduces n bytes, a multiple of the vector size.
 //
 //go:noescape
 func productFloat16AVX512(dst *byte, a *byte, b *byte, n int)
 
-// minFloat16AVX512 folds n bytes, a multiple of its vectors' length.
+// minFloat16AVX512 reduces n bytes, a multiple of the vector size.
 //
 //go:noescape
 func minFloat16AVX512(dst *byte, a *byte, b *byte, n int)
 
-// maxFloat16AVX512 folds n bytes, a multiple of its vectors' length.
+// maxFloat16AVX512 reduces n bytes, a multiple of the vector size.
 //
 //go:noescape
 func maxFloat16AVX512(dst *byte, a *byte, b *byte, n int)
 
-// sumBFloat16AVX512 folds n bytes, a multiple of its vectors' length.
+// sumBFloat16AVX512 reduces n bytes, a multiple of the vector size.
 //
 //go:noescape
 func sumBFloat16AVX512(dst *byte, a *byte, b *byte, n int)
 
-// productBFloat16AVX512 folds n bytes, a multiple of its vectors' length.
+// productBFloat16AVX512 reduces n bytes, a multiple of the vector size.
 //
 //go:noescape
 func productBFloat16AVX512(dst *byte, a *byte, b *byte, n int)
 
-// minBFloat16AVX512 folds n bytes, a multiple of its vectors' length.
+// minBFloat16AVX512 reduces n bytes, a multiple of the vector size.
 //
 //go:noescape
 func minBFloat16AVX512(dst *byte, a *byte, b *byte, n int)
 
-// maxBFloat16AVX512 folds n bytes, a multiple of its vectors' length.
+// maxBFloat16AVX512 reduces n bytes, a multiple of the vector size.
 //
 //go:noescape
 func maxBFloat16AVX512(dst *byte, a *byte, b *byte, n int)
 
-// sumInt8AVX512 folds n bytes, a multiple of its vectors' length.
+// sumInt8AVX512 reduces n bytes, a multiple of the vector size.
 //
 //go:noescape
 func sumInt8AVX512(dst *byte, a *byte, b *byte, n int)
 
-// productInt8AVX512 folds n bytes, a multiple of its vectors' length.
+// productInt8AVX512 reduces n bytes, a multiple of the vector size.
 //
 //go:noescape
 func productInt8AVX512(dst *byte, a *byte, b *byte, n int)
 
-// minInt8AVX512 folds n bytes, a multiple of its vectors' length.
+// minInt8AVX512 reduces n bytes, a multiple of the vector size.
 //
 //go:noescape
 func minInt8AVX512(dst *byte, a *byte, b *byte, n int)
 
-// maxInt8AVX512 folds n bytes, a multiple of its vectors' length.
+// maxInt8AVX512 reduces n bytes, a multiple of the vector size.
 //
 //go:noescape
 func maxInt8AVX512(dst *byte, a *byte, b *byte, n int)
 
-// sumInt32AVX512 folds n bytes, a multiple of its vectors' length.
+// sumInt32AVX512 reduces n bytes, a multiple of the vector size.
 //
 //go:noescape
 func sumInt32AVX512(dst *byte, a *byte, b *byte, n int)
 
-// productInt32AVX512 folds n bytes, a multiple of its vectors' length.
+// productInt32AVX512 reduces n bytes, a multiple of the vector size.
 //
 //go:noescape
 func productInt32AVX512(dst *byte, a *byte, b *byte, n int)
 
-// minInt32AVX512 folds n bytes, a multiple of its vectors' length.
+// minInt32AVX512 reduces n bytes, a multiple of the vector size.
 //
 //go:noescape
 func minInt32AVX512(dst *byte, a *byte, b *byte, n int)
 
-// maxInt32AVX512 folds n bytes, a multiple of its vectors' length.
+// maxInt32AVX512 reduces n bytes, a multiple of the vector size.
 //
 //go:noescape
 func maxInt32AVX512(dst *byte, a *byte, b *byte, n int)
 
-// sumInt64AVX512 folds n bytes, a multiple of its vectors' length.
+// sumInt64AVX512 reduces n bytes, a multiple of the vector size.
 //
 //go:noescape
 func sumInt64AVX512(dst *byte, a *byte, b *byte, n int)
 
-// productInt64AVX512 folds n bytes, a multiple of its vectors' length.
+// productInt64AVX512 reduces n bytes, a multiple of the vector size.
 //
 //go:noescape
 func productInt64AVX512(dst *byte, a *byte, b *byte, n int)
 
-// minInt64AVX512 folds n bytes, a multiple of its vectors' length.
+// minInt64AVX512 reduces n bytes, a multiple of the vector size.
 //
 //go:noescape
 func minInt64AVX512(dst *byte, a *byte, b *byte, n int)
 
-// maxInt64AVX512 folds n bytes, a multiple of its vectors' length.
+// maxInt64AVX512 reduces n bytes, a multiple of the vector size.
 //
 //go:noescape
 func maxInt64AVX512(dst *byte, a *byte, b *byte, n int)
 
-// minUint8AVX512 folds n bytes, a multiple of its vectors' length.
+// minUint8AVX512 reduces n bytes, a multiple of the vector size.
 //
 //go:noescape
 func minUint8AVX512(dst *byte, a *byte, b *byte, n int)
 
-// maxUint8AVX512 folds n bytes, a multiple of its vectors' length.
+// maxUint8AVX512 reduces n bytes, a multiple of the vector size.
 //
 //go:noescape
 func maxUint8AVX512(dst *byte, a *byte, b *byte, n int)
 
-// scaleFloat32AVX512 multiplies n bytes, a multiple of its vectors' length, by a number.
+// scaleFloat32AVX512 multiplies n bytes, a multiple of the vector size, by a scalar.
 //
 //go:noescape
 func scaleFloat32AVX512(dst *byte, n int, by float64)
 
-// scaleFloat16AVX512 multiplies n bytes, a multiple of its vectors' length, by a number.
+// scaleFloat16AVX512 multiplies n bytes, a multiple of the vector size, by a scalar.
 //
 //go:noescape
 func scaleFloat16AVX512(dst *byte, n int, by float64)
 
-// scaleBFloat16AVX512 multiplies n bytes, a multiple of its vectors' length, by a number.
+// scaleBFloat16AVX512 multiplies n bytes, a multiple of the vector size, by a scalar.
 //
 //go:noescape
 func scaleBFloat16AVX512(dst *byte, n int, by float64)
 
-// scaleFloat64AVX512 multiplies n bytes, a multiple of its vectors' length, by a number.
+// scaleFloat64AVX512 multiplies n bytes, a multiple of the vector size, by a scalar.
 //
 //go:noescape
 func scaleFloat64AVX512(dst *byte, n int, by float64)
 
-// divideFloat32AVX512 divides n bytes, a multiple of its vectors' length, by a number.
+// divideFloat32AVX512 divides n bytes, a multiple of the vector size, by a scalar.
 //
 //go:noescape
 func divideFloat32AVX512(dst *byte, n int, by float64)
 
-// divideFloat16AVX512 divides n bytes, a multiple of its vectors' length, by a number.
+// divideFloat16AVX512 divides n bytes, a multiple of the vector size, by a scalar.
 //
 //go:noescape
 func divideFloat16AVX512(dst *byte, n int, by float64)
 
-// divideBFloat16AVX512 divides n bytes, a multiple of its vectors' length, by a number.
+// divideBFloat16AVX512 divides n bytes, a multiple of the vector size, by a scalar.
 //
 //go:noescape
 func divideBFloat16AVX512(dst *byte, n int, by float64)
 
-// divideFloat64AVX512 divides n bytes, a multiple of its vectors' length, by a number.
+// divideFloat64AVX512 divides n bytes, a multiple of the vector size, by a scalar.
 //
 //go:noescape
 func divideFloat64AVX512(dst *byte, n int, by float64)
@@ -474,27 +474,27 @@ func float32ToBFloat16AVX512(dst *byte, src *byte, n int)
 //go:noescape
 func magnitudeFloat32AVX512(src *byte, n int) uint32
 
-// checksumAVX512 continues a CRC32C, which is inverted, over n bytes: a multiple of 256, and not 0.
+// checksumAVX512 updates an inverted CRC32C with n bytes. n is a positive multiple of 256.
 //
 //go:noescape
 func checksumAVX512(crc uint32, src *byte, n int) uint32
 
-// streamAVX512 copies n bytes, a multiple of 64, to where a multiple of 64 begins, past the caches.
+// streamAVX512 copies n bytes, a multiple of 64, to a 64-byte aligned dst, bypassing the caches.
 //
 //go:noescape
 func streamAVX512(dst *byte, src *byte, n int)
 
-// sumBlock8AVX512 folds n bytes, a multiple of 32.
+// sumBlock8AVX512 reduces n bytes, a multiple of 32.
 //
 //go:noescape
 func sumBlock8AVX512(dst *byte, a *byte, b *byte, n int)
 
-// float32ToBlock8AVX512 makes n blocks.
+// float32ToBlock8AVX512 encodes n blocks.
 //
 //go:noescape
 func float32ToBlock8AVX512(dst *byte, src *float32, n int)
 
-// block8ToFloat32AVX512 takes n blocks apart.
+// block8ToFloat32AVX512 decodes n blocks.
 //
 //go:noescape
 func block8ToFloat32AVX512(dst *float32, src *byte, n int)

@@ -1,11 +1,11 @@
 package kernels
 
-// leastStreamed is the shortest copy that Stream leads past the caches.
+// leastStreamed is the smallest copy for which Stream bypasses the caches.
 const leastStreamed = 4 << 10
 
-// Stream copies src to dst, which must be as long, past the caches, for somebody on another processor to
-// read. Else it lies in the cache of who wrote it, from which some processors get it several times more
-// slowly than from memory.
+// Stream copies src to dst with non-temporal stores, for data that another core will read. dst must be at least as
+// long as src. An ordinary copy would leave the data in the writer's cache, which on some CPUs is several times
+// slower for other cores to read than main memory.
 func Stream(dst, src []byte) {
 	if len(src) < leastStreamed {
 		copy(dst, src)

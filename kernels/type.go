@@ -1,5 +1,6 @@
-// Package kernels is arithmetic on slices: fold, convert, and what a training step does
-// most often, in assembly where the processor has it and in Go everywhere.
+// Package kernels provides typed vectors and elementwise arithmetic on them: reductions, type conversions, scaling
+// and checksums. It uses SIMD assembly where available, and pure Go elsewhere. Use Of to view a slice as a Vector,
+// and As to get the slice back.
 package kernels
 
 import "unsafe"
@@ -17,18 +18,18 @@ const (
 	Int32
 	Int64
 	Uint8
-	// Block8 is block floating point: an element is 31 numbers of 8 bits that share an exponent.
-	// Such vectors are made of float32 by Convert, and can be added up and averaged.
+	// Block8 is block floating point: one element is a block of 31 8-bit values with a shared exponent. Convert
+	// creates such vectors from float32. They support only Sum and Average.
 	Block8
 )
 
-// F16 is an IEEE 754 binary16 number by its bits.
+// F16 holds the bits of an IEEE 754 binary16 number.
 type F16 uint16
 
-// BF16 is a bfloat16 number by its bits: the upper half of a float32.
+// BF16 holds the bits of a bfloat16 number, which is the upper half of a float32.
 type BF16 uint16
 
-// Element is what a Vector may hold.
+// Element is the set of Go types that a Vector can hold.
 type Element interface {
 	float32 | float64 | F16 | BF16 | int8 | int32 | int64 | uint8
 }
@@ -67,7 +68,7 @@ func As[T Element](v Vector) []T {
 	return unsafe.Slice((*T)(unsafe.Pointer(unsafe.SliceData(v.Bytes))), v.Len())
 }
 
-// Len is the number of elements.
+// Len returns the number of elements.
 func (v Vector) Len() int {
 	if v.Type == 0 {
 		return 0
@@ -75,7 +76,7 @@ func (v Vector) Len() int {
 	return len(v.Bytes) / v.Type.Size()
 }
 
-// Slice is the elements [lo, hi) of v.
+// Slice returns the elements [lo, hi) of v.
 func (v Vector) Slice(lo, hi int) Vector {
 	size := v.Type.Size()
 	return Vector{Type: v.Type, Bytes: v.Bytes[lo*size : hi*size : hi*size]}
@@ -106,18 +107,18 @@ func typeOf[T Element]() Type {
 // Known reports whether t is one of the element types.
 func (t Type) Known() bool { return t >= Float32 && t <= Block8 }
 
-// Size is the number of bytes of one element.
+// Size returns the size of one element in bytes.
 func (t Type) Size() int { return int(sizes[t]) }
 
-// Folds reports whether there is such a reduction, of such a type.
+// Folds reports whether o is a valid reduction for type t.
 func (o Op) Folds(t Type) bool {
 	return o >= Sum && o <= Average && t.Known() && (t != Block8 || o == Sum || o == Average)
 }
 
-// String is the type's name as logs and checkpoints write it: float32, bfloat16, …
+// String returns the type's name as it appears in logs and checkpoints, such as float32 or bfloat16.
 func (t Type) String() string { return typeNames[t] }
 
-// String is the reduction's name.
+// String returns the reduction's name.
 func (o Op) String() string { return opNames[o] }
 
 var (

@@ -5,16 +5,16 @@ import (
 	"github.com/mmcloughlin/avo/reg"
 )
 
-// A block is 31 numbers of a byte each, then their exponent.
+// A block holds 31 one-byte values, followed by their shared exponent.
 const (
 	blockNumbers = 31
 	blockBytes   = 32
 )
 
-// blocks writes the arithmetic on Block8, as block8.go has it. The 31 numbers are taken in whole
-// vectors, the last of which begins early.
+// blocks emits the Block8 kernels, which match the Go code in kernels/block8.go. The 31 values are loaded as whole
+// vectors, so the last vector overlaps the previous one.
 func (w *writer) blocks() {
-	w.Begin("sumBlock8", "func(dst, a, b *byte, n int)", "folds n bytes, a multiple of 32.")
+	w.Begin("sumBlock8", "func(dst, a, b *byte, n int)", "reduces n bytes, a multiple of 32.")
 	dst, a, b := w.pointer("dst", blockBytes), w.pointer("a", blockBytes), w.pointer("b", blockBytes)
 	unsigned := w.constant32(0x7FFF_FFFF)
 	w.loop(blockBytes, []pointer{dst, a, b}, func(i int) {
@@ -26,7 +26,7 @@ func (w *writer) blocks() {
 	})
 	w.End()
 
-	w.Begin("float32ToBlock8", "func(dst *byte, src *float32, n int)", "makes n blocks.")
+	w.Begin("float32ToBlock8", "func(dst *byte, src *float32, n int)", "encodes n blocks.")
 	dst, src := w.pointer("dst", blockBytes), w.pointer("src", 4*blockNumbers)
 	unsigned = w.constant32(0x7FFF_FFFF)
 	w.loop(1, []pointer{dst, src}, func(i int) {
@@ -38,7 +38,7 @@ func (w *writer) blocks() {
 	})
 	w.End()
 
-	w.Begin("block8ToFloat32", "func(dst *float32, src *byte, n int)", "takes n blocks apart.")
+	w.Begin("block8ToFloat32", "func(dst *float32, src *byte, n int)", "decodes n blocks.")
 	dst, src = w.pointer("dst", 4*blockNumbers), w.pointer("src", blockBytes)
 	w.loop(1, []pointer{dst, src}, func(i int) {
 		for k, x := range w.fromBlock(src.at(i)) {
@@ -48,7 +48,7 @@ func (w *writer) blocks() {
 	w.End()
 }
 
-// spans is which number of a block each vector begins with.
+// spans returns the index within a block at which each vector starts.
 func (w *writer) spans() (first []int) {
 	lanes := w.Width / 4
 	for at := 0; at < blockNumbers; at += lanes {
@@ -72,7 +72,7 @@ func (w *writer) fromBlock(m operand.Mem) (x []reg.VecVirtual) {
 	return x
 }
 
-// toBlock changes x. Unsigned is a mask of all bits but signs.
+// toBlock encodes x as a block at m, and overwrites x. unsigned is a mask that clears the sign bits.
 func (w *writer) toBlock(x []reg.VecVirtual, unsigned reg.VecVirtual, m operand.Mem) {
 	most := w.and(unsigned, x[0])
 	for _, v := range x[1:] {
@@ -98,7 +98,7 @@ func (w *writer) toBlock(x []reg.VecVirtual, unsigned reg.VecVirtual, m operand.
 	w.MOVB(exponent.As8(), m.Offset(blockNumbers))
 }
 
-// storeBytes stores a vector of 32-bit integers as bytes, or the nearest that a byte can hold.
+// storeBytes stores a vector of 32-bit integers as bytes, with saturation.
 func (w *writer) storeBytes(v reg.VecVirtual, m operand.Mem) {
 	if w.Wide() {
 		w.VPMOVSDB(v, m)

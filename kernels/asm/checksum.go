@@ -8,17 +8,17 @@ import (
 	"github.com/mmcloughlin/avo/reg"
 )
 
-// castagnoli is the polynomial of CRC32C without its highest term, x³² first.
+// castagnoli is the CRC32C polynomial without its x³² term, most significant bit first.
 const castagnoli = 0x1EDC6F41
 
-// checksum writes CRC32C over four vectors at a time, by carry-less multiplication (Gopal et
-// al. 2009, Fast CRC Computation for Generic Polynomials Using PCLMULQDQ). What has been read
-// is a polynomial; moving it over the vectors that follow is a multiplication by a power of x,
-// of which the remainder is a constant. Only AVX-512 has the instruction for a whole vector.
+// checksum emits a CRC32C kernel that folds four vectors at a time with carry-less multiplication (Gopal et al.
+// 2009, Fast CRC Computation for Generic Polynomials Using PCLMULQDQ). The data read so far is a polynomial.
+// Shifting it past the following vectors multiplies it by a power of x, whose remainder is a constant. Only AVX-512
+// has the instruction for a whole vector.
 //
 //	acc₀ acc₁ acc₂ acc₃      each · x²⁰⁴⁸ + the next four vectors, until all is read,
-//	     ↓    ↓    ↓         then · x⁵¹² + its neighbour: one vector of four parts,
-//	     p₀ → p₁ → p₂ → p₃   each · x¹²⁸ + its neighbour: 16 bytes, for the CRC32 instruction
+//	     ↓    ↓    ↓         then · x⁵¹² + its neighbor: one vector of four parts,
+//	     p₀ → p₁ → p₂ → p₃   each · x¹²⁸ + its neighbor: 16 bytes, for the CRC32 instruction
 func (w *writer) checksum() {
 	if !w.Wide() {
 		return
@@ -27,7 +27,7 @@ func (w *writer) checksum() {
 	w.Function(name)
 	w.Attributes(attr.NOSPLIT)
 	w.SignatureExpr("func(crc uint32, src *byte, n int) uint32")
-	w.Doc(name + " continues a CRC32C, which is inverted, over n bytes: a multiple of 256, and not 0.")
+	w.Doc(name + " updates an inverted CRC32C with n bytes. n is a positive multiple of 256.")
 	w.Pragma("noescape")
 	crc := w.Load(w.Param("crc"), w.GP32())
 	src := w.pointer("src", w.Width)
@@ -77,14 +77,14 @@ func (w *writer) checksum() {
 	w.End()
 }
 
-// power is the constants that move 128 bits by a distance: for their lower and higher half.
+// power holds the constants that shift a 128-bit polynomial by a fixed distance, one for each 64-bit half.
 type power struct{ lo, hi reg.VecVirtual }
 
 func (w *writer) powers(distance int) power {
 	return power{w.constant64(remainder(distance + 32)), w.constant64(remainder(distance - 32))}
 }
 
-// move is the sum of what is in from, moved, and next.
+// move shifts from by the given power, adds next, and stores the result in to.
 func (w *writer) move(to, from reg.VecVirtual, by power, next reg.VecVirtual) reg.VecVirtual {
 	lo, hi := w.Vector(), w.Vector()
 	w.VPCLMULQDQ(operand.U8(0x00), by.lo, from, lo)
@@ -97,8 +97,8 @@ func (w *writer) move(to, from reg.VecVirtual, by power, next reg.VecVirtual) re
 	return to
 }
 
-// remainder is that of xⁿ, with its bits in the order of a CRC's, and shifted as the product
-// of two such numbers needs it.
+// remainder returns xⁿ modulo the polynomial, bit-reflected and shifted as carry-less multiplication of reflected
+// operands requires.
 func remainder(n int) uint64 {
 	r := uint64(1)
 	for range n {

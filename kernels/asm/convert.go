@@ -5,10 +5,10 @@ import (
 	"github.com/mmcloughlin/avo/reg"
 )
 
-// chunk is how many elements the conversions, and magnitude, take at a time.
+// chunk is the number of elements that the conversions and magnitude process at a time.
 const chunk = 16
 
-// conversions writes the conversions from and to float32.
+// conversions emits the conversions from and to float32.
 func (w *writer) conversions() {
 	w.convert("float16ToFloat32", 2, 4, func(dst, src operand.Mem) {
 		w.store(w.loadF16(src), dst)
@@ -34,7 +34,8 @@ func (w *writer) conversions() {
 	w.narrowBF16()
 }
 
-// convert writes a function of which step converts per elements, of from and to bytes each.
+// convert emits a conversion kernel. Each call of step converts per elements. from and to are the element sizes in
+// bytes.
 func (w *writer) convert(name string, from, to int, step func(dst, src operand.Mem), per int) {
 	w.Begin(name, "func(dst, src *byte, n int)", "converts n elements, a multiple of 16.")
 	dst, src := w.pointer("dst", chunk*to), w.pointer("src", chunk*from)
@@ -46,7 +47,7 @@ func (w *writer) convert(name string, from, to int, step func(dst, src operand.M
 	w.End()
 }
 
-// narrow64 rounds float64s to half as many bytes of float32s.
+// narrow64 rounds a vector of float64s to a half-width vector of float32s.
 func (w *writer) narrow64(v reg.VecVirtual, half reg.Register) {
 	if w.Wide() {
 		w.VCVTPD2PS(v, half)

@@ -5,14 +5,14 @@ import (
 	"github.com/mmcloughlin/avo/reg"
 )
 
-// factors writes what combines every element of a vector with the same number.
+// factors emits the kernels that multiply or divide every element by a scalar.
 func (w *writer) factors() {
 	for _, f := range []struct {
 		name, doc      string
 		single, double func(...operand.Op)
 	}{
-		{"scale", "multiplies n bytes, a multiple of its vectors' length, by a number.", w.VMULPS, w.VMULPD},
-		{"divide", "divides n bytes, a multiple of its vectors' length, by a number.", w.VDIVPS, w.VDIVPD},
+		{"scale", "multiplies n bytes, a multiple of the vector size, by a scalar.", w.VMULPS, w.VMULPD},
+		{"divide", "divides n bytes, a multiple of the vector size, by a scalar.", w.VDIVPS, w.VDIVPD},
 	} {
 		w.factor(f.name+"Float32", f.doc, w.Width, func(v reg.VecVirtual) func(m operand.Mem) {
 			combine := w.canonical32(f.single)
@@ -33,8 +33,7 @@ func (w *writer) factors() {
 	}
 }
 
-// factor writes a function whose computation is in float32. make emits the constants of the
-// body it returns.
+// factor emits a kernel that computes in float32. make emits the constants and returns the loop body.
 func (w *writer) factor(name, doc string, step int, make func(v reg.VecVirtual) func(operand.Mem)) {
 	w.Begin(name, "func(dst *byte, n int, by float64)", doc)
 	dst := w.pointer("dst", step)

@@ -5,21 +5,20 @@ import (
 	"github.com/mmcloughlin/avo/reg"
 )
 
-// operation computes x op y. What it needs in registers it has loaded when it was made.
+// An operation emits x op y. Its constants were loaded into registers when it was created.
 type operation func(x, y reg.VecVirtual) reg.VecVirtual
 
-// operations are a type's reductions, each made by a function that emits its constants. A
-// missing one is the same as another type's.
+// operations holds the reductions of one element type. Each function emits its constants and returns the operation.
+// A nil function means that another type's kernel is used.
 type operations struct {
 	name                   string
 	sum, product, min, max func() operation
 	load                   func(m operand.Mem) reg.VecVirtual
 	store                  func(v reg.VecVirtual, m operand.Mem)
-	step                   int // bytes that one load takes
+	step                   int // bytes per load
 }
 
-// folds writes the reductions of all types. Wrapping sums and products of uint8 are
-// those of int8.
+// folds emits the reductions for all types. uint8 shares the wrapping sum and product of int8.
 func (w *writer) folds() {
 	float32s := operations{
 		name: "Float32", step: w.Width, load: w.load, store: w.store,
@@ -61,7 +60,7 @@ func (w *writer) fold(op string, o operations, make func() operation) {
 	if make == nil {
 		return
 	}
-	w.Begin(op+o.name, "func(dst, a, b *byte, n int)", "folds n bytes, a multiple of its vectors' length.")
+	w.Begin(op+o.name, "func(dst, a, b *byte, n int)", "reduces n bytes, a multiple of the vector size.")
 	dst, a, b := w.pointer("dst", o.step), w.pointer("a", o.step), w.pointer("b", o.step)
 	combine := make()
 	w.loop(o.step, []pointer{dst, a, b}, func(i int) {
@@ -80,7 +79,7 @@ func (w *writer) product32() operation { return w.canonical32(w.VMULPS) }
 func (w *writer) sum64() operation     { return w.canonical64(w.VADDPD) }
 func (w *writer) product64() operation { return w.canonical64(w.VMULPD) }
 
-// canonical32 is an instruction whose NaNs are all made the same one.
+// canonical32 wraps an instruction so that every NaN result becomes the canonical quiet NaN.
 func (w *writer) canonical32(instruction func(...operand.Op)) operation {
 	nan := w.constant32(quietNaN32)
 	return func(x, y reg.VecVirtual) reg.VecVirtual {
@@ -97,9 +96,9 @@ func (w *writer) canonical64(instruction func(...operand.Op)) operation {
 	}
 }
 
-// VMINPS returns Intel's second source where its sources are equal zeros or one is a NaN. So
-// the minimum both ways round differs in a zero's sign only, and the or of the two has the
-// minus sign; the and of two maxima has the plus sign. NaNs are put in at the end.
+// VMINPS returns its second source (in Intel's order) if both sources are zeros or one is a NaN. Apart from NaNs,
+// the two operand orders can therefore differ only in the sign of a zero. ORing the two minima gives -0, and ANDing
+// the two maxima gives +0. NaNs are blended in at the end.
 
 func (w *writer) min32() operation { return w.bothWays32(w.VMINPS, w.or) }
 func (w *writer) max32() operation { return w.bothWays32(w.VMAXPS, w.and) }
@@ -129,10 +128,10 @@ func (w *writer) loadF16(m operand.Mem) reg.VecVirtual {
 	return v
 }
 
-// storeF16 rounds to nearest even, whatever the processor's rounding mode.
+// storeF16 rounds to nearest even, regardless of the CPU's rounding mode.
 func (w *writer) storeF16(v reg.VecVirtual, m operand.Mem) { w.VCVTPS2PH(operand.U8(0), v, m) }
 
-// pairs makes an operation on float32s one on BF16s.
+// pairs turns an operation on float32s into an operation on BF16s.
 func (w *writer) pairs(make func() operation) func() operation {
 	return func() operation {
 		combine, each := make(), w.bothOfPairs()
@@ -142,11 +141,11 @@ func (w *writer) pairs(make func() operation) func() operation {
 	}
 }
 
-// widening takes one of each pair of BF16s as a float32.
+// A widening extracts one BF16 of each pair as a float32.
 type widening func(v reg.VecVirtual) reg.VecVirtual
 
-// bothOfPairs returns what computes a vector of BF16s from the float32s that compute returns
-// for either half of the pairs:
+// bothOfPairs returns a function that calls compute for the even and for the odd BF16s, as float32s, and packs the
+// results into a vector of BF16s:
 //
 //	| odd  even | odd  even | …     a vector of BF16
 //	| even    0 | even    0 | …     shifted up: half of them as float32
@@ -162,8 +161,8 @@ func (w *writer) bothOfPairs() func(compute func(widening) reg.VecVirtual) reg.V
 	}
 }
 
-// roundBF16 rounds float32s so that their upper halves are the nearest BF16s, ties to even.
-// Of NaNs it is right for those without payload in the lower half.
+// roundBF16 rounds float32s so that their upper halves are the nearest BF16s, ties to even. It is correct for a NaN
+// only if the lower half has no payload bits.
 func (w *writer) roundBF16(v, one, bias reg.VecVirtual) reg.VecVirtual {
 	last := w.and(one, w.Binary(w.VPSRLD, operand.U8(16), v))
 	return w.Binary(w.VPADDD, w.Binary(w.VPADDD, bias, last), v)
@@ -180,8 +179,8 @@ func (w *writer) productInt8() operation {
 	}
 }
 
-// productInt64 multiplies in halves: x·y = xl·yl + 2³²(xl·yh + xh·yl) modulo 2⁶⁴. AVX-512 has
-// an instruction for it that is no faster on most processors.
+// productInt64 multiplies 32-bit halves: x·y = xl·yl + 2³²(xl·yh + xh·yl) modulo 2⁶⁴. AVX-512 has a dedicated
+// instruction, but it is no faster on most CPUs.
 func (w *writer) productInt64() operation {
 	half := operand.U8(32)
 	return func(x, y reg.VecVirtual) reg.VecVirtual {
@@ -193,7 +192,7 @@ func (w *writer) productInt64() operation {
 	}
 }
 
-// AVX2 has no minimum of int64s, but a comparison.
+// AVX2 has no int64 minimum instruction, so minInt64 compares and blends.
 
 func (w *writer) minInt64() operation {
 	return func(x, y reg.VecVirtual) reg.VecVirtual {

@@ -7,13 +7,13 @@ import (
 	"github.com/gorun-ml/gorun/kernels/internal/assembly"
 )
 
-// magnitude writes the search for the largest magnitude among float32s: without their
-// signs, their bits are ordered as they are themselves, then infinity, then NaNs.
+// magnitude emits a kernel that finds the largest absolute value among float32s. With the sign cleared, the bit
+// patterns sort like the values, followed by infinity and then NaNs.
 func (w *writer) magnitude() {
 	w.Begin("magnitudeFloat32", "func(src *byte, n int) uint32", "returns the largest bits, without the sign, of n elements, a multiple of 16.")
 	src := w.pointer("src", chunk*4)
 	unsigned := w.constant32(0x7FFF_FFFF)
-	var most [assembly.Turns]reg.VecVirtual // each waits for itself only
+	var most [assembly.Turns]reg.VecVirtual // independent accumulators avoid a dependency chain
 	for i := range most {
 		most[i] = w.constant32(0)
 	}
@@ -29,8 +29,8 @@ func (w *writer) magnitude() {
 	w.End()
 }
 
-// largest is the largest of a vector's 32-bit numbers: the upper half is folded onto the
-// lower one until one number is left.
+// largest returns the maximum of a vector's 32-bit elements. It repeatedly folds the upper half onto the lower
+// half.
 func (w *writer) largest(v reg.VecVirtual) reg.GPVirtual {
 	other := w.YMM()
 	if w.Wide() {

@@ -7,10 +7,10 @@ import (
 	"github.com/gorun-ml/gorun/kernels/internal/assembly"
 )
 
-// writer writes folds, conversions and copies.
+// writer emits the reduction, conversion and copy kernels.
 type writer struct{ assembly.Writer }
 
-// half is the register's lower half.
+// half returns the lower half of the register.
 func (w *writer) half(v reg.VecVirtual) reg.Register {
 	if w.Wide() {
 		return v.AsY()
@@ -18,7 +18,7 @@ func (w *writer) half(v reg.VecVirtual) reg.Register {
 	return v.AsX()
 }
 
-// pointer walks through memory, by step bytes a vector.
+// A pointer is an address register that advances by step bytes per vector.
 type pointer struct {
 	reg.Register
 	step int
@@ -28,11 +28,11 @@ func (w *writer) pointer(param string, step int) pointer {
 	return pointer{w.Argument(param), step}
 }
 
-// at is the memory of the i-th vector from where p stands.
+// at returns the address of the i-th vector after p.
 func (p pointer) at(i int) operand.Mem { return operand.Mem{Base: p.Register, Disp: i * p.step} }
 
-// loop runs body until the count n is used up. A run of body takes unit of n, of which n is a multiple, and
-// works on the i-th vector from where the pointers stand.
+// loop emits a loop that runs until the count n is exhausted. Each call of body consumes unit of n and processes
+// the i-th vector after the pointers. n must be a multiple of unit.
 func (w *writer) loop(unit int, pointers []pointer, body func(i int)) {
 	w.Loop(unit, body, func(vectors int) {
 		for _, p := range pointers {
@@ -41,14 +41,14 @@ func (w *writer) loop(unit int, pointers []pointer, body func(i int)) {
 	})
 }
 
-// constant32 is a vector of copies of a 32-bit pattern.
+// constant32 broadcasts a 32-bit pattern to a vector.
 func (w *writer) constant32(pattern uint32) reg.VecVirtual {
 	r := w.GP32()
 	w.MOVL(operand.U32(pattern), r)
 	return w.broadcast32(r)
 }
 
-// broadcast32 is a vector of copies of r.
+// broadcast32 broadcasts r to a vector.
 func (w *writer) broadcast32(r reg.Register) reg.VecVirtual {
 	x, v := w.XMM(), w.Vector()
 	w.VMOVD(r, x)
@@ -56,7 +56,7 @@ func (w *writer) broadcast32(r reg.Register) reg.VecVirtual {
 	return v
 }
 
-// constant64 is a vector of copies of a 64-bit pattern.
+// constant64 broadcasts a 64-bit pattern to a vector.
 func (w *writer) constant64(pattern uint64) reg.VecVirtual {
 	r, x, v := w.GP64(), w.XMM(), w.Vector()
 	w.MOVQ(operand.U64(pattern), r)
@@ -96,7 +96,7 @@ func (w *writer) or(x, y operand.Op) reg.VecVirtual {
 // unordered is the predicate of a comparison that is true if either side is a NaN.
 const unordered = operand.U8(3)
 
-// unlessNaN32 is v where x and y, float32s, are both numbers, and instead where they are not.
+// unlessNaN32 returns v in the lanes where neither x nor y is a float32 NaN, and instead in the other lanes.
 func (w *writer) unlessNaN32(x, y, v, instead reg.VecVirtual) reg.VecVirtual {
 	out := w.Vector()
 	if w.Wide() {

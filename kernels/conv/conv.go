@@ -1,38 +1,36 @@
-// Package conv convolves images of single precision on one thread: the result, the gradient
-// of the input and the gradient of the filter, for processors with AVX-512 or AVX2, and in Go
-// for others.
+// Package conv implements single-threaded float32 2D convolution: the forward pass, the input gradient and the
+// filter gradient. It uses AVX-512 or AVX2 where available, and pure Go elsewhere.
 //
-// Images lie as torch has them: image after image, channel after channel, row after row.
-// No matrix of patches is ever built. A tile's sums stay in registers; its pixels are read
-// through a table of where each channel and place of the filter finds them, in a copy of a
-// part of the input that has the padding and fits the cache. In that copy a vector is either
-// consecutive pixels of a row or, where rows are short, the same pixel of as many images: see
-// pass.
+// Tensors use PyTorch's NCHW layout. The convolution is direct and never builds an im2col matrix. Part of the input
+// is copied, with its padding, into a buffer that fits the cache. Each tile keeps its sums in registers and reads
+// that buffer through a table of offsets, one per channel and filter position. A vector in the buffer holds either
+// consecutive pixels of a row or, if rows are short, the same pixel of several images.
 //
-// Filters of 3×3 that go over many channels pixel by pixel multiply less than half as often, by
-// Winograd's way: see winograd.go.
+// 3×3 filters with stride 1 and many channels use the Winograd algorithm, which needs less than half as many
+// multiplications.
 //
-// Results differ by rounding between instruction sets.
+// Rounding differs between instruction sets.
 package conv
 
 import "fmt"
 
-// Shape is the shape of a convolution. The input is Batch × In × H × W, the filter
-// Out × In/Groups × KH × KW, the result Batch × Out × OutH × OutW.
+// A Shape describes a convolution. The input is Batch × In × H × W, the filter is Out × In/Groups × KH × KW, and
+// the output is Batch × Out × OutH × OutW.
 type Shape struct {
 	Batch, In, Out            int
 	H, W, KH, KW              int
-	Stride, Padding, Dilation [2]int // down, across
+	Stride, Padding, Dilation [2]int // vertical, horizontal
 	Groups                    int
 }
 
-// OutH is the height of the result.
+// OutH returns the output height.
 func (s Shape) OutH() int { return Size(s.H, s.KH, s.Stride[0], s.Padding[0], s.Dilation[0]) }
 
-// OutW is the width of the result.
+// OutW returns the output width.
 func (s Shape) OutW() int { return Size(s.W, s.KW, s.Stride[1], s.Padding[1], s.Dilation[1]) }
 
-// Size is how many places a window of k has on size numbers with padding on both sides, or 0.
+// Size returns the output size along one axis, for an input of the given size and a window of k elements. It
+// returns 0 if the window does not fit.
 func Size(size, k, stride, padding, dilation int) int {
 	room := size + 2*padding - dilation*(k-1) - 1
 	if room < 0 {
@@ -41,7 +39,7 @@ func Size(size, k, stride, padding, dilation int) int {
 	return room/stride + 1
 }
 
-// Check says what is wrong with s.
+// Check returns an error if s is invalid.
 func (s Shape) Check() error {
 	for _, d := range []int{s.Batch, s.In, s.Out, s.H, s.W, s.KH, s.KW, s.Stride[0], s.Stride[1], s.Dilation[0], s.Dilation[1], s.Groups} {
 		if d < 1 {
@@ -52,7 +50,7 @@ func (s Shape) Check() error {
 		return fmt.Errorf("convolution %+v: padding must not be negative", s)
 	}
 	if s.In%s.Groups != 0 || s.Out%s.Groups != 0 {
-		return fmt.Errorf("convolution of %d channels to %d: %d groups don't divide them", s.In, s.Out, s.Groups)
+		return fmt.Errorf("convolution of %d channels to %d: both must be divisible by the %d groups", s.In, s.Out, s.Groups)
 	}
 	if s.OutH() < 1 || s.OutW() < 1 {
 		return fmt.Errorf("convolution: a filter of %d×%d, dilation %v, doesn't fit %d×%d with padding %v", s.KH, s.KW, s.Dilation, s.H, s.W, s.Padding)
@@ -64,8 +62,8 @@ func (s Shape) input() int  { return s.Batch * s.In * s.H * s.W }
 func (s Shape) filter() int { return s.Out * s.In / s.Groups * s.KH * s.KW }
 func (s Shape) result() int { return s.Batch * s.Out * s.OutH() * s.OutW() }
 
-// Forward computes the result of x and filter: bias, one number for each channel, is added
-// where it isn't nil, then what is below 0 becomes 0 if relu.
+// Forward convolves x with filter and writes the result to out. If bias is not nil, it adds one value per output
+// channel. If relu is set, it then applies ReLU.
 func Forward(w *Workspace, s Shape, x, filter, bias []float32, relu bool, out []float32) {
 	if w.Filters != nil {
 		w.Filters.forward(w, s, x, filter, bias, relu, out)
@@ -78,7 +76,7 @@ func Forward(w *Workspace, s Shape, x, filter, bias []float32, relu bool, out []
 	s.forward(fastest, best, w, x, filter, bias, relu, out)
 }
 
-// GradientX computes the gradient of the input from g, that of the result.
+// GradientX computes the input gradient dx from the output gradient g.
 func GradientX(w *Workspace, s Shape, g, filter, dx []float32) {
 	if fastest.suits(s) {
 		fastest.winogradX(w, s, g, filter, dx)
@@ -87,7 +85,7 @@ func GradientX(w *Workspace, s Shape, g, filter, dx []float32) {
 	s.gradientX(fastest, best, w, g, filter, dx)
 }
 
-// GradientFilter computes the gradient of the filter from g, that of the result.
+// GradientFilter computes the filter gradient df from the output gradient g.
 func GradientFilter(w *Workspace, s Shape, x, g, df []float32) {
 	if fastest.suits(s) {
 		fastest.winogradFilter(w, s, x, g, df)
@@ -96,7 +94,7 @@ func GradientFilter(w *Workspace, s Shape, x, g, df []float32) {
 	s.gradientFilter(fastest, w, x, g, df)
 }
 
-// Accelerated says whether this processor has assembly here.
+// Accelerated reports whether the package has assembly kernels for this CPU.
 func Accelerated() bool { return fastest.kind != portable }
 
 func (s Shape) forward(l *level, f form, w *Workspace, x, filter, bias []float32, relu bool, out []float32) {
@@ -128,7 +126,7 @@ func (s Shape) gradientX(l *level, f form, w *Workspace, g, filter, dx []float32
 		x: g, out: dx,
 	}
 	w.taps, w.phases = w.taps[:0], w.phases[:0]
-	// Of the places of the filter, a pixel meets those from which a step leads to it.
+	// An input pixel receives gradient only from the filter positions that align with it at this stride.
 	for y := range s.Stride[0] {
 		for x := range s.Stride[1] {
 			first := len(w.taps)
@@ -150,11 +148,11 @@ func (s Shape) gradientX(l *level, f form, w *Workspace, g, filter, dx []float32
 
 func (s Shape) fitBias(bias []float32) {
 	if bias != nil && len(bias) < s.Out {
-		panic(fmt.Sprintf("conv: the bias has %d numbers, want %d", len(bias), s.Out))
+		panic(fmt.Sprintf("conv: the bias has %d elements, want %d", len(bias), s.Out))
 	}
 }
 
-// fit panics unless everything has room for s.
+// fit panics if s is invalid or a slice is too short for it.
 func (s Shape) fit(input, filter, result []float32) {
 	if err := s.Check(); err != nil {
 		panic("conv: " + err.Error())
@@ -164,7 +162,7 @@ func (s Shape) fit(input, filter, result []float32) {
 		got, want int
 	}{{"input", len(input), s.input()}, {"filter", len(filter), s.filter()}, {"result", len(result), s.result()}} {
 		if has.got < has.want {
-			panic(fmt.Sprintf("conv: the %s has %d numbers, want %d", has.name, has.got, has.want))
+			panic(fmt.Sprintf("conv: the %s has %d elements, want %d", has.name, has.got, has.want))
 		}
 	}
 }

@@ -1,12 +1,12 @@
 package conv
 
-// gradientFilter goes over some images at a time. Their part of g is transposed, so that a
-// vector is channels of the result; their part of x gets its padding:
+// gradientFilter processes a few images at a time. It transposes their part of g, so that a vector holds output
+// channels, and pads their part of x:
 //
 //	df[channel, place][out] += x[pixel's position + place's] · g[pixel][out]    over pixels
 //
-// Both lie so that a part that stays in the first-level cache is read from one end to the
-// other: g and the sums in strips of some vectors of out.
+// g and the sums are stored in strips that are a few vectors of output channels wide. A strip fits the L1 cache and
+// is read sequentially.
 func (s Shape) gradientFilter(l *level, w *Workspace, x, g, df []float32) {
 	s.fit(x, df, g)
 	f := filterPass{Shape: s, l: l, w: w, in: s.In / s.Groups, out: s.Out / s.Groups, pixels: s.OutH() * s.OutW()}
@@ -19,7 +19,7 @@ func (s Shape) gradientFilter(l *level, w *Workspace, x, g, df []float32) {
 		for first := 0; first < s.Batch; first += f.chunk {
 			f.images = min(f.chunk, s.Batch-first)
 			f.fill(x, first, group)
-			f.turn(g, first, group)
+			f.transposeGradient(g, first, group)
 			f.multiply(first == 0)
 		}
 		for o := 0; o < f.out; o += f.strip() {
@@ -30,33 +30,33 @@ func (s Shape) gradientFilter(l *level, w *Workspace, x, g, df []float32) {
 	}
 }
 
-// pixelsAtOnce is over how many pixels a tile adds up between two visits to its sums.
+// pixelsAtOnce is the number of pixels that a tile accumulates before it writes its sums to memory.
 const pixelsAtOnce = 256
 
-// filterPass is the gradient of a filter while it is computed.
+// filterPass holds the state of a filter gradient computation.
 type filterPass struct {
 	Shape
 	l            *level
 	w            *Workspace
 	in, out      int // channels in a group
-	places       int // channels of the input times places of the filter
-	pixels       int // of the result, an image
-	wide         int // out, in whole vectors
-	high, across int // of x with its padding
+	places       int // input channels times filter positions
+	pixels       int // output pixels per image
+	wide         int // out, rounded up to whole vectors
+	high, across int // height and width of the padded x
 	chunk        int // images at a time
-	images       int // in this chunk
+	images       int // images in this chunk
 	source       []float32
 	turned       []float32
 	sums         []float32
 }
 
-// strip is how many channels of the result lie together.
+// strip returns the number of output channels that are stored contiguously.
 func (f *filterPass) strip() int { return f.l.lanes * f.l.filter.vectors }
 
-// widthOf is how many numbers wide the strip from channel o is.
+// widthOf returns the width of the strip that starts at channel o.
 func (f *filterPass) widthOf(o int) int { return min(f.strip(), f.wide-o) }
 
-// fill copies the chunk's part of x with padding, and says where each pixel finds its own.
+// fill copies the chunk's part of x with padding, and records the input offset of each output pixel.
 func (f *filterPass) fill(x []float32, first, group int) {
 	places := grow(&f.w.places, f.chunk*f.pixels)
 	at := 0
@@ -94,8 +94,8 @@ func (f *filterPass) pad(to, from []float32) {
 	clear(to[(f.Padding[0]+f.H)*f.across:])
 }
 
-// turn transposes the chunk's part of g.
-func (f *filterPass) turn(g []float32, first, group int) {
+// transposeGradient transposes the chunk's part of g.
+func (f *filterPass) transposeGradient(g []float32, first, group int) {
 	f.turned = grow(&f.w.filter, f.chunk*f.pixels*f.wide)
 	for n := range f.images {
 		from := g[((first+n)*f.Groups+group)*f.out*f.pixels:]
@@ -131,7 +131,8 @@ func (f *filterPass) multiply(fresh bool) {
 	}
 }
 
-// place is where the first pixel finds what channel and place k of the filter multiplies.
+// place returns the input offset that filter element k (a channel and a position) multiplies for the first output
+// pixel.
 func (f *filterPass) place(k int) int {
 	square := f.KH * f.KW
 	c, at := k/square, k%square

@@ -5,15 +5,15 @@ import (
 	"unsafe"
 )
 
-// Filters keeps what convolutions make of their filters before they begin, for filters that never
-// change and whose memory stays theirs. That is up to 16/9 of a filter's size. Any number of
-// workspaces may share it.
+// Filters caches packed or Winograd-transformed filters. Use it only for filters that never change and whose memory
+// is never reused. A cached filter takes up to 16/9 of its original size. Any number of workspaces may share one
+// cache.
 type Filters struct {
 	mu   sync.Mutex
 	made map[prepared][]float32
 }
 
-// prepared is a filter and the way in which it is used.
+// prepared is the cache key: a filter and how it is used.
 type prepared struct {
 	filter      *float32
 	in, out     int
@@ -22,7 +22,7 @@ type prepared struct {
 	byWinograds bool
 }
 
-// forward is Forward with the filter as it was made before, if it was.
+// forward is like Forward, but uses the cached filter if there is one, and caches it otherwise.
 func (f *Filters) forward(w *Workspace, s Shape, x, filter, bias []float32, relu bool, out []float32) {
 	key := prepared{unsafe.SliceData(filter), s.In, s.Out, s.KH, s.KW, s.Groups, fastest.suits(s)}
 	f.mu.Lock()

@@ -23,8 +23,8 @@ func supported() []*level {
 	return all
 }
 
-// image branches, because a call through a variable would put every tile on the heap; so do
-// gradient and square.
+// image dispatches with a switch because an indirect call would make every tile escape to the heap. The methods
+// below do the same.
 func (l *level) image(t *tile) {
 	switch l.kind {
 	case avx512:
@@ -47,7 +47,7 @@ func (l *level) gradient(t *filterTile) {
 	}
 }
 
-// square is not called without assembly.
+// square must not be called at the portable level.
 func (l *level) square(q *square) {
 	if l.kind == avx512 {
 		transposeAVX512((*byte)(unsafe.Pointer(q)))

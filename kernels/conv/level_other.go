@@ -16,4 +16,4 @@ func (l *level) result(*sandwich)       { panic(none) }
 func (l *level) spread(*sandwich)       { panic(none) }
 func (l *level) gather(*sandwich)       { panic(none) }
 
-const none = "conv: there is no assembly for this processor"
+const none = "conv: there is no assembly for this CPU"

@@ -1,20 +1,21 @@
 package conv
 
-// pass is a convolution or the gradient of its input: they differ in what is a step apart.
-// The result has rows channels a group, each the sum over depth channels of the source.
+// A pass is a forward convolution or an input gradient. The two differ in whether the stride applies to the source
+// or to the result. Each group of the result has rows channels, and each of them is a sum over depth source
+// channels.
 //
-// A phase is those pixels of the result that are whole steps toStep apart:
+// A phase is a set of result pixels that are multiples of toStep apart:
 //
 //	result[y + i·toStep] = Σ source[i·fromStep + tap] · weight[tap]    over channels and taps
 //
-// Parts of the source are copied, with zeros around them, so that all of this is additions
-// of offsets. The copy has one of two forms, that which wastes less (best):
+// Parts of the source are copied with zero padding, so that all indexing reduces to adding offsets. The copy uses
+// whichever of two layouts wastes less work (see best):
 //
 //	pixels  [channel][y][x]         one image; a vector is pixels of a row, the last cut short
 //	images  [channel][y][x][image]  a vector's images; any step, any width
 type pass struct {
 	images, groups      int
-	rows, depth, places int // places of the filter
+	rows, depth, places int // places is the number of filter positions
 	from, to            area
 	fromStep, toStep    [2]int
 	x, out, bias        []float32
@@ -23,30 +24,30 @@ type pass struct {
 
 type area struct{ h, w int }
 
-// tap is a place of the filter: where it meets the source, and which it is.
+// A tap is a filter position: its offset in the source and its index in the filter.
 type tap struct{ dy, dx, at int }
 
-// phase has the pixels of the result from y, x; taps are those of the workspace from, to.
+// A phase covers the result pixels that start at (y, x). taps is a range of the workspace's taps.
 type phase struct {
 	y, x  int
 	taps  [2]int
-	table [2]int // from, to
+	table [2]int // range of the workspace's table
 }
 
-// entry is where, in bytes, one channel and tap finds its pixels and its weights.
+// An entry holds the byte offsets of the pixels and the weights for one channel and tap.
 type entry struct{ source, weight int32 }
 
-// flatten makes rows one long row where nothing is around pixels.
+// flatten treats each image as one long row if the filter is 1×1, without padding or stride.
 func (p *pass) flatten(w *Workspace) {
 	if p.places == 1 && w.taps[0] == (tap{}) && p.fromStep == [2]int{1, 1} && p.toStep == p.fromStep {
 		p.from, p.to = area{1, p.from.h * p.from.w}, area{1, p.to.h * p.to.w}
 	}
 }
 
-// packFilter puts blocks of two tiles' rows side by side: weight after weight of a row's sum.
-// Of a filter rows × depth × places those of a block are a matrix to transpose; turned, it is
-// depth × rows × places, and there is one matrix for each of depth.
-func (p *pass) packFilter(l *level, w *Workspace, filter []float32, turned bool) {
+// packFilter packs the filter into blocks that are two tiles high, with the rows of a block interleaved weight by
+// weight. For a rows × depth × places filter, each block is one matrix to transpose. If transposed is set, the
+// filter is depth × rows × places, and each depth index has its own matrix.
+func (p *pass) packFilter(l *level, w *Workspace, filter []float32, transposed bool) {
 	if w.made {
 		return
 	}
@@ -55,8 +56,8 @@ func (p *pass) packFilter(l *level, w *Workspace, filter []float32, turned bool)
 	packed := grow(&w.filter, p.groups*blocks*weights*width)
 	for g := range p.groups {
 		from, to := filter[g*p.rows*weights:], packed[g*blocks*weights*width:]
-		// The filter is read from one end to the other: it may be larger than all caches.
-		if turned {
+		// Read the filter sequentially, because it may be larger than all caches.
+		if transposed {
 			for c := range p.depth {
 				for b := range blocks {
 					l.transpose(to[(b*weights+c*p.places)*width:], width, from[(c*p.rows+b*width)*p.places:], p.places, min(width, p.rows-b*width), p.places)
@@ -70,29 +71,29 @@ func (p *pass) packFilter(l *level, w *Workspace, filter []float32, turned bool)
 	}
 }
 
-// sourceBytes is how much of the source is copied at a time. It is more than the second-level
-// cache, but only a part of its channels is in use at once.
+// sourceBytes is the amount of source data that is copied at a time. It exceeds the L2 cache, but only some of the
+// channels are in use at any moment.
 const sourceBytes = 2 << 20
 
-// slab is a part of a pass: rows of the result that are computed from one copy of the source.
+// A slab is the part of a pass that is computed from one copy of the source: a range of result rows.
 type slab struct {
 	*pass
 	w      *Workspace
 	l      *level
 	lanes  int  // images in the copy
-	first  int  // image
-	group  int  //
+	first  int  // index of the first image
+	group  int  // index of the channel group
 	y0, y1 int  // rows of the result
 	direct bool // results are written in place
 
-	dy, dx        int // the smallest of all taps
+	dy, dx        int // smallest offsets of any tap
 	height, width int // of the copy
-	rowStep       int // between rows of the copy, in numbers
-	columns       int // of pixels that are a step apart lie together
-	cStep         int // between channels of the result, in bytes
+	rowStep       int // row stride of the copy, in elements
+	columns       int // number of pixels, one stride apart, that are stored contiguously
+	cStep         int // channel stride of the result, in bytes
 }
 
-// form is which of the two the copy of the source has.
+// form selects one of the two layouts of the source copy.
 type form int
 
 const (
@@ -101,7 +102,7 @@ const (
 	byImages
 )
 
-// run goes over images, groups and rows.
+// run iterates over images, groups and rows.
 func (p *pass) run(l *level, f form, w *Workspace) {
 	s := slab{pass: p, w: w, l: l, lanes: 1}
 	if f == best {
@@ -122,18 +123,18 @@ func (p *pass) run(l *level, f form, w *Workspace) {
 	}
 }
 
-// best decides between the forms: by the part of vectors that is used, and what copies cost
-// beside the products, both in products of a vector.
+// best chooses the cheaper layout. It estimates the cost of unused vector lanes and of copying, both in units of
+// one vector multiplication.
 func (p *pass) best(l *level, w *Workspace) form {
 	across := (p.to.w + p.toStep[1] - 1) / p.toStep[1]
 	products := float64(p.rows) * float64(p.depth) * float64(len(w.taps)) / float64(len(w.phases)) * float64(p.to.h*p.to.w)
 	numbers := float64(p.depth*p.from.h*p.from.w + p.rows*p.to.h*p.to.w)
 	used := func(n int) float64 { return float64((n+l.lanes-1)/l.lanes*l.lanes) / float64(n) }
-	const copied = 1.5 // products that a transposed number costs
+	const copied = 1.5 // cost of transposing one element, in multiplications
 	imagesCost := used(p.images) * (products + copied*numbers*float64(l.lanes)/8)
 	pixelsCost := used(across) * products
 	if p.toStep[1] > 1 || p.fromStep[1] > 1 {
-		pixelsCost += 3 * copied * numbers * float64(l.lanes) / 8 // one number at a time
+		pixelsCost += 3 * copied * numbers * float64(l.lanes) / 8 // strided copies are not vectorized
 	}
 	if imagesCost < pixelsCost {
 		return byImages
@@ -141,7 +142,7 @@ func (p *pass) best(l *level, w *Workspace) form {
 	return byPixels
 }
 
-// measure decides how the copy lies, and how many rows of the result one serves.
+// measure sets the dimensions of the copy and returns the number of result rows that one copy covers.
 func (s *slab) measure() (high int) {
 	taps := s.w.taps
 	low, top := tap{}, tap{}
@@ -178,12 +179,12 @@ func (s *slab) measure() (high int) {
 	} else {
 		grow(&s.w.result, s.rows*s.cStep/4)
 	}
-	// A vector is read to its end, whatever of it is used.
+	// Leave room for a whole vector, which is loaded even if only part of it is used.
 	grow(&s.w.source, s.depth*s.height*s.rowStep+s.l.lanes)
 	return high
 }
 
-// resultRow is how many numbers a row of the copy of the result has.
+// resultRow returns the number of elements per row of the result buffer.
 func (s *slab) resultRow() int {
 	if s.lanes > 1 {
 		return s.to.w * s.lanes
@@ -191,7 +192,7 @@ func (s *slab) resultRow() int {
 	return (s.to.w + s.toStep[1] - 1) / s.toStep[1] * s.toStep[1]
 }
 
-// tables says for each phase where its channels and taps find what they multiply.
+// tables builds each phase's table of source and weight offsets, with one entry per channel and tap.
 func (s *slab) tables() {
 	s.w.table = s.w.table[:0]
 	for i := range s.w.phases {
@@ -208,7 +209,7 @@ func (s *slab) tables() {
 	}
 }
 
-// column is where column x of the copy lies in its row.
+// column returns the offset of column x within a row of the copy.
 func (s *slab) column(x int) int {
 	if s.lanes > 1 {
 		return x * s.lanes

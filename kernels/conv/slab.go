@@ -2,11 +2,11 @@ package conv
 
 import "unsafe"
 
-// tableLength is about how many products one visit of a tile adds up: so much of the source
-// and of the weights stays in the first-level cache while all rows pass.
+// tableLength is the approximate number of products that a tile accumulates per call. That much of the source and
+// the weights stays in the L1 cache while all rows are processed.
 const tableLength = 288
 
-// compute copies the slab's source, multiplies, and puts the results where they belong.
+// compute copies the slab's source, multiplies, and stores the results.
 func (s *slab) compute() {
 	if s.lanes > 1 {
 		s.fillImages()
@@ -25,22 +25,22 @@ func (s *slab) compute() {
 	}
 }
 
-// sourceChannel is channel c of the slab's first image.
+// sourceChannel returns source channel c of the slab's first image.
 func (s *slab) sourceChannel(c int) []float32 {
 	size := s.from.h * s.from.w
 	return s.x[((s.first*s.groups+s.group)*s.depth+c)*size:]
 }
 
-// resultChannel likewise.
+// resultChannel returns result channel r of the slab's first image.
 func (s *slab) resultChannel(r int) []float32 {
 	size := s.to.h * s.to.w
 	return s.out[((s.first*s.groups+s.group)*s.rows+r)*size:]
 }
 
-// sourceRows is the first row of the source in the copy.
+// sourceRow returns the first source row in the copy.
 func (s *slab) sourceRow() int { return s.y0/s.toStep[0]*s.fromStep[0] + s.dy }
 
-// fillPixels copies one image, pixels that are a step apart side by side.
+// fillPixels copies one image so that pixels one stride apart become adjacent.
 func (s *slab) fillPixels() {
 	step := s.fromStep[1]
 	top := s.sourceRow()
@@ -77,7 +77,7 @@ func (s *slab) fillPixels() {
 	}
 }
 
-// fillImages copies a vector's images, pixel by pixel.
+// fillImages copies one image per vector lane, interleaved pixel by pixel.
 func (s *slab) fillImages() {
 	images := min(s.lanes, s.images-s.first)
 	apart := s.groups * s.depth * s.from.h * s.from.w
@@ -95,7 +95,7 @@ func (s *slab) fillImages() {
 				continue
 			}
 			if n == s.width && n == s.from.w {
-				// Rows lie next to each other on both sides.
+				// The rows are contiguous in both the source and the copy.
 				run := min(s.height-i, s.from.h-y)
 				s.l.transpose(row, s.lanes, channel[y*s.from.w:], apart, images, run*n)
 				i += run - 1
@@ -110,7 +110,7 @@ func (s *slab) fillImages() {
 	}
 }
 
-// drainImages writes the results of a vector's images where they belong.
+// drainImages copies the interleaved results back to the separate output images.
 func (s *slab) drainImages() {
 	images := min(s.lanes, s.images-s.first)
 	apart := s.groups * s.rows * s.to.h * s.to.w
@@ -120,8 +120,7 @@ func (s *slab) drainImages() {
 	}
 }
 
-// drainPixels writes the results of one image, whose pixels lie phase by phase, where they
-// belong.
+// drainPixels copies the results of one image, which are grouped by phase, to the output.
 func (s *slab) drainPixels() {
 	step, width := s.toStep[1], s.resultRow()
 	columns := width / step
@@ -140,8 +139,8 @@ func (s *slab) drainPixels() {
 	}
 }
 
-// multiply computes the slab's pixels of a phase: a part of the depth after the other, for
-// each all tiles, and in each all rows.
+// multiply computes the slab's pixels for one phase. From the outside in, it loops over chunks of the depth, tiles
+// and rows.
 func (s *slab) multiply(ph *phase) {
 	down := (s.y1 - s.y0 - ph.y + s.toStep[0] - 1) / s.toStep[0]
 	across := (s.to.w - ph.x + s.toStep[1] - 1) / s.toStep[1]
@@ -165,14 +164,14 @@ func (s *slab) multiply(ph *phase) {
 	}
 }
 
-// tiles goes over the vectors of a phase's pixels, some at a time.
+// tiles iterates over a phase's pixels, a few vectors at a time.
 func (s *slab) tiles(t *tile, ph *phase, down, across int, biased bool) {
 	var c [maxVectors]*float32
 	source, result := s.w.source, s.w.result
 	if s.direct {
 		result = s.resultChannel(0)[s.y0*s.to.w:]
 	}
-	width := s.l.lanes // pixels a vector
+	width := s.l.lanes // pixels per vector
 	if s.lanes > 1 {
 		width = 1
 	}
@@ -195,7 +194,7 @@ func (s *slab) tiles(t *tile, ph *phase, down, across int, biased bool) {
 	}
 }
 
-// vector is where the copy of the source has what pixel i, j of a phase begins with.
+// vector returns the offset in the source copy at which pixel (i, j) of a phase starts.
 func (s *slab) vector(i, j int) int {
 	if s.lanes > 1 {
 		return i*s.fromStep[0]*s.rowStep + j*s.fromStep[1]*s.lanes
@@ -203,7 +202,7 @@ func (s *slab) vector(i, j int) int {
 	return i*s.fromStep[0]*s.rowStep + j
 }
 
-// place is where the result of pixel i, j of a phase goes, from the slab's first row.
+// place returns the result offset of pixel (i, j) of a phase, relative to the slab's first row.
 func (s *slab) place(ph *phase, i, j int) int {
 	y := ph.y + i*s.toStep[0]
 	switch {
@@ -234,7 +233,7 @@ func (s *slab) rowsOf(t *tile, c *[maxVectors]*float32, biased bool) {
 	}
 }
 
-// zero is the result of a phase that no place of the filter reaches.
+// zero clears the result of a phase that has no taps.
 func (s *slab) zero(ph *phase, down, across int) {
 	result := s.w.result
 	if s.direct {

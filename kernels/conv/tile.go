@@ -5,22 +5,22 @@ import (
 	"unsafe"
 )
 
-// maxVectors is the most that a tile of any level has.
+// maxVectors is the maximum number of vectors in a tile, at any level.
 const maxVectors = 3
 
-// tile is a part of the result small enough for its sums to stay in registers: pixels of some
-// vectors, for some channels, its rows. The assembly knows where the fields lie.
+// A tile is a part of the result whose sums fit in registers: a few vectors of pixels for a few channels, which are
+// its rows. The assembly depends on the field offsets.
 type tile struct {
-	a             *float32 // weights, one a row
+	a             *float32 // weights, one per row
 	b, c          [maxVectors]*float32
 	table         *entry
 	depth         int
 	rows, vectors int
-	cStep         int // between rows, in bytes
+	cStep         int // row stride in bytes
 	bias          *float32
 	accumulate    flag
 	relu          flag
-	masks         [maxVectors]mask // of what is stored
+	masks         [maxVectors]mask // the lanes to store
 }
 
 // flag is 0 or 1.
@@ -33,22 +33,22 @@ func flagOf(b bool) flag {
 	return 0
 }
 
-// mask has a bit, or on AVX2 a word, for each number of a vector.
+// A mask has one bit per vector lane, or one 32-bit word per lane on AVX2.
 type mask [8]uint32
 
-// filterTile is a part of the gradient of a filter: some places, its rows, of some vectors of
-// channels of the result.
+// A filterTile is a part of the filter gradient: a few filter elements, which are its rows, for a few vectors of
+// output channels.
 type filterTile struct {
 	x             [6]*float32 // the first pixel of each row
 	g, c          *float32
-	table         *int32 // how far from there each pixel is, in bytes
+	table         *int32 // byte offset of each pixel from x
 	depth         int    // pixels
 	rows, vectors int
-	gStep, cStep  int // between pixels, between rows
+	gStep, cStep  int // pixel stride of g and row stride of c
 	fresh         flag
 }
 
-// square is a part of a matrix to transpose.
+// A square is a block of a matrix to transpose.
 type square struct {
 	from, to         *float32
 	fromStep, toStep int // in bytes
@@ -56,10 +56,10 @@ type square struct {
 	load, store      mask
 }
 
-// level is the size of the tiles that suit one kind of processor, and what computes them.
+// A level holds the tile sizes and selects the kernels for one instruction set.
 type level struct {
 	name          string
-	lanes         int // numbers a vector
+	lanes         int // elements per vector
 	rows, vectors int // of the largest tile
 	filter        struct{ rows, vectors int }
 	kind          int
@@ -71,17 +71,17 @@ const (
 	avx512
 )
 
-// levels are those that this processor can run, the fastest last.
+// levels lists the levels that this CPU supports, with the fastest last.
 var levels = supported()
 
 var fastest = levels[len(levels)-1]
 
 var inGo = &level{name: "portable", lanes: portableLanes, rows: 4, vectors: 1, filter: struct{ rows, vectors int }{4, 1}, kind: portable}
 
-// portableLanes is as wide as vectors in Go are.
+// portableLanes is the vector width of the pure Go kernels.
 const portableLanes = 8
 
-// setMask lets the first n numbers of a vector through.
+// setMask enables the first n lanes.
 func (l *level) setMask(m *mask, n int) {
 	if l.kind == avx512 {
 		m[0] = 1<<n - 1

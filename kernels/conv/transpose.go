@@ -1,9 +1,8 @@
 package conv
 
-// transpose writes rows × cols numbers of from, whose rows lie fromStep apart, into to as
-// cols × rows.
+// transpose writes the rows × cols matrix from into to as cols × rows. fromStep and toStep are the row strides.
 func (l *level) transpose(to []float32, toStep int, from []float32, fromStep, rows, cols int) {
-	// What the last square reads and writes is there.
+	// Check the bounds of the last block, because the assembly does not.
 	_, _ = to[(cols-1)*toStep+rows-1], from[(rows-1)*fromStep+cols-1]
 	if l.kind == portable {
 		for i := range rows {

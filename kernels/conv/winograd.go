@@ -6,48 +6,48 @@ import (
 	"github.com/gorun-ml/gorun/kernels/gemm"
 )
 
-// Filters of 3×3 are applied to 2×2 pixels of the result at a time, from 4×4 of the input, with 16
-// multiplications in place of 36 (F(2×2, 3×3) of Lavin and Gray, Fast Algorithms for Convolutional
-// Neural Networks, 2016):
+// The Winograd algorithm applies a 3×3 filter to a 4×4 square of the input and produces 2×2 output pixels, with 16
+// multiplications instead of 36 (F(2×2, 3×3) in Lavin and Gray, Fast Algorithms for Convolutional Neural Networks,
+// 2016):
 //
 //	result = Aᵀ·[(G·filter·Gᵀ) ⊙ (Bᵀ·input·B)]·A
 //
-// summed over channels between the brackets, which makes 16 products of matrices of it: squares ×
-// channels by channels × channels. The gradients go the same way back. A vector is channels, so
-// images are transposed on their way in and out.
+// The term in brackets is summed over the channels. That turns it into 16 matrix multiplications, each (squares ×
+// channels) by (channels × channels). The gradients apply the same steps in reverse. A vector holds channels, so
+// images are transposed on input and on output.
 
-// side is how many numbers a square of the input is wide, and each has as many matrices as numbers.
+// side is the width of an input square. Each element of the square has its own matrix multiplication.
 const (
 	side     = 4
 	matrices = side * side
 )
 
-// squaresAtOnce is how many squares are multiplied at a time: enough for what is made of the filter
-// to be used well, few enough for what is made of them to stay in the caches.
+// squaresAtOnce is the number of squares that are multiplied at a time. It is large enough to reuse the transformed
+// filter well, and small enough for the transformed squares to stay in cache.
 const squaresAtOnce = 256
 
-// sandwich is m·x·mᵀ for matrices x of vectors, of which there are some side by side. The assembly
-// knows the matrices m, and where the fields lie.
+// sandwich holds the arguments of a transform m·x·mᵀ, where each element of x consists of one or more vectors. The
+// assembly has the matrices m built in and depends on the field offsets.
 type sandwich struct {
 	from, to     *float32
-	fromRow      int // in bytes, as those that follow
+	fromRow      int // this and the following strides are in bytes
 	fromCol      int
 	toRow, toCol int
 	vectors      int
-	least        float32 // of the result
+	least        float32 // lower bound for the result
 }
 
-// suits says whether s is done this way on l.
+// suits reports whether l uses the Winograd algorithm for s.
 func (l *level) suits(s Shape) bool {
 	const (
-		fewest = 32      // channels, for the way in and out to be worth it
-		most   = 64 * 64 // pixels of an image, whose squares are all multiplied at once
+		fewest = 32      // minimum number of channels for the transforms to pay off
+		most   = 64 * 64 // maximum pixels per image, because all its squares are multiplied together
 	)
 	return s.H*s.W <= most && l.kind != portable && s.KH == 3 && s.KW == 3 && s.Stride == [2]int{1, 1} && s.Dilation == [2]int{1, 1} && s.Groups == 1 &&
 		s.In >= fewest && s.Out >= fewest && s.In%l.lanes == 0 && s.Out%l.lanes == 0 && s.Padding[0] < 3 && s.Padding[1] < 3
 }
 
-// winograd computes the result.
+// winograd computes the forward pass.
 func (l *level) winograd(w *Workspace, s Shape, x, filter, bias []float32, relu bool, out []float32) {
 	s.fit(x, filter, out)
 	s.fitBias(bias)
@@ -55,14 +55,14 @@ func (l *level) winograd(w *Workspace, s Shape, x, filter, bias []float32, relu 
 	l.convolve(w, s.Batch, area{s.H, s.W}, area{s.OutH(), s.OutW()}, s.Padding, s.In, s.Out, x, bias, relu, out)
 }
 
-// winogradX is the gradient of the input: the result's is convolved with the filter turned by 180°.
+// winogradX computes the input gradient. It convolves the output gradient with the filter rotated by 180°.
 func (l *level) winogradX(w *Workspace, s Shape, g, filter, dx []float32) {
 	s.fit(dx, filter, g)
 	l.filterBack(w, s, filter)
 	l.convolve(w, s.Batch, area{s.OutH(), s.OutW()}, area{s.H, s.W}, [2]int{s.KH - 1 - s.Padding[0], s.KW - 1 - s.Padding[1]}, s.Out, s.In, g, nil, false, dx)
 }
 
-// squares is how images of some channels are cut.
+// squares describes how images are divided into squares.
 type squares struct {
 	l        *level
 	w        *Workspace
@@ -78,10 +78,11 @@ func (l *level) cut(w *Workspace, of area, padding [2]int, channels int) squares
 
 func (q *squares) each() int { return q.count[0] * q.count[1] }
 
-// images is how many are gone through at a time, of all.
+// images returns how many images to process at a time, out of all.
 func (q *squares) images(all int) int { return min(all, (squaresAtOnce+q.each()-1)/q.each()) }
 
-// convolve leads images of depth channels from x to out, by the filter's matrices.
+// convolve convolves the images in x, which have depth channels, with the transformed filter and writes them to
+// out.
 func (l *level) convolve(w *Workspace, images int, from, to area, padding [2]int, depth, channels int, x, bias []float32, relu bool, out []float32) {
 	q := l.cut(w, to, padding, depth)
 	chunk := q.images(images)
@@ -97,13 +98,13 @@ func (l *level) convolve(w *Workspace, images int, from, to area, padding [2]int
 	}
 	for first := 0; first < images; first += chunk {
 		n := min(chunk, images-first)
-		q.take(x[first*depth*from.h*from.w:], from, n, high)
+		q.transformInput(x[first*depth*from.h*from.w:], from, n, high)
 		for i := range matrices {
 			p := gemm.Product{
 				M: n * q.each(), N: channels, K: depth, Alpha: 1,
 				A: w.input[i*high*depth:], LDA: depth, B: w.filter[i*depth*channels:], LDB: channels, C: sums[i*high*channels:], LDC: channels,
 			}
-			if i == side+1 { // all four pixels have this one, once
+			if i == side+1 { // this matrix contributes exactly once to each of the four output pixels
 				p.Bias = bias
 			}
 			gemm.Multiply(&w.product, p)
@@ -115,13 +116,13 @@ func (l *level) convolve(w *Workspace, images int, from, to area, padding [2]int
 				back.to = &pixels[(i/q.count[1]*2*wide+i%q.count[1]*2)*channels]
 				l.result(&back)
 			}
-			l.turnBack(out[(first+image)*channels*to.h*to.w:], to, pixels, wide, channels)
+			l.toChannelsFirst(out[(first+image)*channels*to.h*to.w:], to, pixels, wide, channels)
 		}
 	}
 }
 
-// take makes matrices of the input of n images, high rows apart.
-func (q *squares) take(x []float32, from area, n, high int) {
+// transformInput transforms n input images into the 16 matrices, which are stored high rows apart.
+func (q *squares) transformInput(x []float32, from area, n, high int) {
 	wide, tall := 2*q.count[1]+2, 2*q.count[0]+2
 	input, pixels := grow(&q.w.input, matrices*high*q.channels), grow(&q.w.source, tall*wide*q.channels)
 	s := sandwich{
@@ -130,7 +131,7 @@ func (q *squares) take(x []float32, from area, n, high int) {
 	}
 	clear(pixels)
 	for image := range n {
-		q.l.turn(pixels[(q.padding[0]*wide+q.padding[1])*q.channels:], wide, x[image*q.channels*from.h*from.w:], from, q.channels)
+		q.l.toChannelsLast(pixels[(q.padding[0]*wide+q.padding[1])*q.channels:], wide, x[image*q.channels*from.h*from.w:], from, q.channels)
 		for i := range q.each() {
 			s.from = &pixels[(i/q.count[1]*2*wide+i%q.count[1]*2)*q.channels]
 			s.to = &input[(image*q.each()+i)*q.channels]
@@ -139,9 +140,9 @@ func (q *squares) take(x []float32, from area, n, high int) {
 	}
 }
 
-// turn has the channels of each pixel of an image side by side, in rows of wide pixels. It goes from
-// one end of a vector's channels to the other, which processors foresee.
-func (l *level) turn(to []float32, wide int, from []float32, of area, channels int) {
+// toChannelsLast converts an image to channels-last layout, with wide pixels per row. It reads each group of
+// channels sequentially, which suits the hardware prefetcher.
+func (l *level) toChannelsLast(to []float32, wide int, from []float32, of area, channels int) {
 	size := of.h * of.w
 	for c := 0; c < channels; c += l.lanes {
 		if wide == of.w {
@@ -154,8 +155,8 @@ func (l *level) turn(to []float32, wide int, from []float32, of area, channels i
 	}
 }
 
-// turnBack is the way back.
-func (l *level) turnBack(to []float32, of area, from []float32, wide, channels int) {
+// toChannelsFirst is the inverse of toChannelsLast.
+func (l *level) toChannelsFirst(to []float32, of area, from []float32, wide, channels int) {
 	size := of.h * of.w
 	for c := 0; c < channels; c += l.lanes {
 		if wide == of.w {
@@ -168,7 +169,7 @@ func (l *level) turnBack(to []float32, of area, from []float32, wide, channels i
 	}
 }
 
-// filterFor makes matrices of the filter, input channels by result channels.
+// filterFor transforms the filter into matrices of input channels × output channels.
 func (l *level) filterFor(w *Workspace, s Shape, filter []float32) {
 	if w.made {
 		return
@@ -187,8 +188,8 @@ func (l *level) filterFor(w *Workspace, s Shape, filter []float32) {
 	}
 }
 
-// filterBack makes matrices of the filter turned by 180°, result channels by input channels, which
-// leads from the gradient of the result to that of the input.
+// filterBack transforms the filter, rotated by 180°, into matrices of output channels × input channels. They map
+// the output gradient to the input gradient.
 func (l *level) filterBack(w *Workspace, s Shape, filter []float32) {
 	places := s.KH * s.KW
 	turned, matrix := grow(&w.source, places*s.In), s.In*s.Out
@@ -204,7 +205,7 @@ func (l *level) filterBack(w *Workspace, s Shape, filter []float32) {
 	}
 }
 
-// winogradFilter is the gradient of the filter.
+// winogradFilter computes the filter gradient.
 func (l *level) winogradFilter(w *Workspace, s Shape, x, g, df []float32) {
 	s.fit(x, df, g)
 	result, places, matrix := area{s.OutH(), s.OutW()}, s.KH*s.KW, s.In*s.Out
@@ -218,11 +219,11 @@ func (l *level) winogradFilter(w *Workspace, s Shape, x, g, df []float32) {
 	}
 	for first := 0; first < s.Batch; first += chunk {
 		n := min(chunk, s.Batch-first)
-		q.take(x[first*s.In*s.H*s.W:], area{s.H, s.W}, n, high)
+		q.transformInput(x[first*s.In*s.H*s.W:], area{s.H, s.W}, n, high)
 		pixels := grow(&w.source, 2*q.count[0]*wide*s.Out)
 		clear(pixels)
 		for image := range n {
-			l.turn(pixels, wide, g[(first+image)*s.Out*result.h*result.w:], result, s.Out)
+			l.toChannelsLast(pixels, wide, g[(first+image)*s.Out*result.h*result.w:], result, s.Out)
 			for i := range q.each() {
 				t.from = &pixels[(i/q.count[1]*2*wide+i%q.count[1]*2)*s.Out]
 				t.to = &given[(image*q.each()+i)*s.Out]

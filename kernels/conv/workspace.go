@@ -2,14 +2,14 @@ package conv
 
 import "github.com/gorun-ml/gorun/kernels/gemm"
 
-// Workspace is the memory that convolutions need while they run. It grows to what they need
-// and is kept by the caller, for one convolution at a time. Its zero value is ready.
+// A Workspace holds scratch memory for convolutions and grows as needed. Reuse it across calls, but for only one
+// convolution at a time. The zero value is ready to use.
 type Workspace struct {
-	// Filters, if not nil, has what Forward makes of its filter, which must never change then.
+	// Filters, if not nil, caches the filters that Forward prepares. Those filters must then never change.
 	Filters *Filters
 
-	made   bool      // filter is ready
-	filter []float32 // weights in the order that tiles take them
+	made   bool      // filter is already prepared
+	filter []float32 // weights in the order in which tiles read them
 	source []float32 // a part of the input, with its padding
 	result []float32 // a part of the result, if it isn't written in place
 	taps   []tap
@@ -17,14 +17,14 @@ type Workspace struct {
 	table  []entry
 	places []int32
 
-	// Of Winograd's way.
+	// Used by the Winograd algorithm.
 	input, sums []float32 // matrices of the input, and of the result or its gradient
 	product     gemm.Workspace
 
-	sourceBytes int // instead of the constant, for tests
+	sourceBytes int // overrides the constant, for tests
 }
 
-// grow is n numbers that hold anything, in memory that is taken anew only where it is short.
+// grow returns n uninitialized elements of *memory, which it reallocates only if it is too short.
 func grow[T any](memory *[]T, n int) []T {
 	if len(*memory) < n {
 		*memory = make([]T, n)

@@ -2,14 +2,14 @@ package cuda
 
 import "fmt"
 
-// Heads are the sizes of an attention as op.Attention has it: at each of so many places of a
-// row lie the queries of all heads, then the keys, then the values, Size numbers each.
+// Heads holds the dimensions of an op.Attention. Each of the Rows sequences has Places positions. Each position
+// stores the queries of all Count heads, then the keys, then the values, with Size elements each.
 type Heads struct {
 	Rows, Count, Places, Size int
 	Causal                    bool
 }
 
-// attention has the kernels for heads of up to so many numbers.
+// attention lists the kernels by the largest head size that they support.
 var attention = []struct {
 	size                   int
 	forward, queries, keys string
@@ -19,8 +19,8 @@ var attention = []struct {
 	{128, "attention128", "attentionGradientQueries128", "attentionGradientKeys128"},
 }
 
-// Attention is softmax(q·kᵀ/√size)·v for each row and head. It leaves the logarithm of each
-// query's sum in saved: rows × heads × places.
+// Attention computes softmax(q·kᵀ/√size)·v for each row and head. It stores each query's log-sum-exp in saved,
+// which is rows × heads × places.
 func Attention(s *Stream, dst, saved, qkv Pointer, h Heads) error {
 	by, err := h.kernels()
 	if err != nil {
@@ -29,8 +29,8 @@ func Attention(s *Stream, dst, saved, qkv Pointer, h Heads) error {
 	return s.launch(s.device.rounded(attention[by].forward), s.device.tiles(h), h.sizes(append(s.list[:0], at(dst), at(saved), at(qkv)))...)
 }
 
-// AttentionGradient is the gradient of qkv, from the result, what was saved, and g, the
-// gradient of the result.
+// AttentionGradient computes the gradient of qkv from Attention's result and saved values, and from the output
+// gradient g.
 func AttentionGradient(s *Stream, dst, result, saved, qkv, g Pointer, h Heads) error {
 	by, err := h.kernels()
 	if err != nil {
@@ -47,20 +47,20 @@ func AttentionGradient(s *Stream, dst, result, saved, qkv, g Pointer, h Heads) e
 	return s.launch(s.device.rounded(attention[by].keys), s.device.tiles(h), list...)
 }
 
-// kernels are those for h, by their place in the table.
+// kernels returns the index of the entry in attention that fits h.
 func (h Heads) kernels() (int, error) {
 	if n := h.Rows * h.Count * h.Places; 4*n > scratchBytes {
-		return 0, fmt.Errorf("attention of %d × %d × %d queries: a GPU takes %d at a time", h.Rows, h.Count, h.Places, scratchBytes/4)
+		return 0, fmt.Errorf("attention of %d × %d × %d queries: the GPU kernels support at most %d", h.Rows, h.Count, h.Places, scratchBytes/4)
 	}
 	for i, a := range attention {
 		if h.Size <= a.size {
 			return i, nil
 		}
 	}
-	return 0, fmt.Errorf("attention with heads of %d numbers: a GPU takes at most 128", h.Size)
+	return 0, fmt.Errorf("attention with head size %d: the GPU kernels support at most 128", h.Size)
 }
 
-// tiles are the blocks for h: of 32 places, or of 64 where tensor cores multiply.
+// tiles returns the grid for h. A block covers 32 positions, or 64 with tensor cores.
 func (d *Device) tiles(h Heads) grid {
 	if d.Rounding != Exact {
 		return grid{(h.Places + 63) / 64, h.Count, h.Rows, 128}

@@ -1,42 +1,46 @@
 package cuda
 
-// Channels are Rows × Channels × Pixels. A mask has a weight for each row: one of 0 is padding,
-// and may hold anything.
+// Channels describes a batch norm input of Rows × Channels × Pixels. The functions that take a mask expect one
+// weight per row. A row with weight 0 is padding and may hold any values.
 type Channels struct {
 	Rows, Channels, Pixels int
 	Eps                    float32 // added to variances
 }
 
-// BatchMoments is, for each channel, Σ weight, Σ weight·mean of (x − shift), and that of
-// (x − shift)²: 3 × channels.
+// BatchMoments computes three sums for each channel: Σ weight, Σ weight·mean(x − shift) and Σ weight·mean((x −
+// shift)²). dst is 3 × channels.
 func BatchMoments(s *Stream, dst, x, mask, shift Pointer, c Channels) error {
 	return s.launch("batchMoments", c.each(), at(dst), at(x), at(mask), at(shift), size(c.Rows), size(c.Channels), size(c.Pixels))
 }
 
-// Statistics are what a batch norm goes by: in training the moments, made with mean as their
-// shift, and where they are 0 the running mean and variance.
+// Statistics holds the statistics that a batch norm uses. In training, these are Moments, computed with Mean as the
+// shift. If Moments is 0, they are the running Mean and Variance.
 type Statistics struct{ Moments, Mean, Variance Pointer }
 
-// BatchNorm normalises each channel, multiplies it by its gain and adds its offset, then ReLU
-// if asked for.
+// BatchNorm normalizes each channel, multiplies it by its gain and adds its offset. If relu is set, it then applies
+// ReLU.
 func BatchNorm(s *Stream, dst, x, gain, offset Pointer, by Statistics, relu bool, c Channels) error {
-	if err := s.launch("batchNormFactors", s.over(c.Channels), at(s.scratch), at(gain), at(offset), at(by.Moments), at(by.Mean), at(by.Variance), size(c.Channels), number(c.Eps)); err != nil {
+	err := s.launch("batchNormFactors", s.over(c.Channels), at(s.scratch), at(gain), at(offset),
+		at(by.Moments), at(by.Mean), at(by.Variance), size(c.Channels), number(c.Eps))
+	if err != nil {
 		return err
 	}
 	return s.launch("batchNorm", s.over(c.count()), at(dst), at(x), at(s.scratch), size(c.count()), size(c.Channels), size(c.Pixels), whether(relu))
 }
 
-// BatchNormSums is, for each channel, the sum of g, the gradient of the result, and that of g
-// times the normalised x: 2 × channels, the gradients of offset and gain.
+// BatchNormSums computes, for each channel, the sum of the output gradient g and the sum of g times the normalized
+// x. These are the gradients of the offset and the gain. dst is 2 × channels.
 func BatchNormSums(s *Stream, dst, x, mask, g Pointer, by Statistics, c Channels) error {
 	return s.launch("batchNormSums", c.each(), at(dst), at(x), at(mask), at(g), at(by.Moments), at(by.Mean),
 		size(c.Rows), size(c.Channels), size(c.Pixels), number(c.Eps))
 }
 
-// BatchNormGradient is the gradient of x, with those sums over all rows that the moments are
-// of.
+// BatchNormGradient computes the gradient of x. sums is the result of BatchNormSums over the same rows as the
+// moments.
 func BatchNormGradient(s *Stream, dst, x, mask, g, gain, sums Pointer, by Statistics, c Channels) error {
-	if err := s.launch("batchNormGradientFactors", s.over(c.Channels), at(s.scratch), at(gain), at(sums), at(by.Moments), at(by.Mean), size(c.Channels), size(c.Pixels), number(c.Eps)); err != nil {
+	err := s.launch("batchNormGradientFactors", s.over(c.Channels), at(s.scratch), at(gain), at(sums),
+		at(by.Moments), at(by.Mean), size(c.Channels), size(c.Pixels), number(c.Eps))
+	if err != nil {
 		return err
 	}
 	return s.launch("batchNormGradient", s.over(c.count()), at(dst), at(x), at(mask), at(g), at(s.scratch), size(c.count()), size(c.Channels), size(c.Pixels))

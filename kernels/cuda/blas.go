@@ -5,7 +5,7 @@ import (
 	"unsafe"
 )
 
-// blas is NVIDIA's cuBLAS, for products of matrices.
+// blas holds the cuBLAS functions, which are used for matrix multiplication.
 type blas struct{ symbols [blasFunctions]uintptr }
 
 const (
@@ -22,9 +22,8 @@ var blasNames = [blasFunctions]string{
 	"cublasCreate_v2", "cublasDestroy_v2", "cublasSetStream_v2", "cublasSetWorkspace_v2", "cublasGemmEx", "cublasGemmStridedBatchedEx",
 }
 
-// UseBLAS leaves the products of streams that are made from now on to cuBLAS. Library is its
-// path, or empty for that of the system, whatever its version. After an error the device goes
-// on with its own kernels.
+// UseBLAS makes streams created after this call use cuBLAS for matrix multiplication. library is the path of the
+// library, or empty for any installed version. If UseBLAS fails, the device keeps using gorun's kernels.
 func (d *Device) UseBLAS(library string) error {
 	libraries := []string{library}
 	if library == "" {
@@ -35,7 +34,7 @@ func (d *Device) UseBLAS(library string) error {
 		b := new(blas)
 		err := load(library, blasNames[:], b.symbols[:])
 		if err == nil {
-			err = b.begins()
+			err = b.probe()
 		}
 		if err == nil {
 			d.blas = b
@@ -48,8 +47,8 @@ func (d *Device) UseBLAS(library string) error {
 	return fmt.Errorf("cuBLAS can't be used: %w", first)
 }
 
-// begins finds out whether the library can use this driver, which may be older than it needs.
-func (b *blas) begins() error {
+// probe checks that the library works with this driver, which may be too old for it.
+func (b *blas) probe() error {
 	var handle uintptr
 	if err := b.call(blasCreate, uintptr(unsafe.Pointer(&handle))); err != nil {
 		return err
@@ -57,31 +56,31 @@ func (b *blas) begins() error {
 	return b.call(blasDestroy, handle)
 }
 
-// call runs one of the functions, as Device.call does.
+// call calls a cuBLAS function, like Device.call.
 //
 //go:uintptrescapes
 func (b *blas) call(f int, arguments ...uintptr) error {
 	if code := int32(invoke(b.symbols[f], arguments...)); code != 0 {
-		return fmt.Errorf("%w: %s ended with status %d", ErrLaunch, blasNames[f], code)
+		return fmt.Errorf("%w: %s returned status %d", ErrLaunch, blasNames[f], code)
 	}
 	return nil
 }
 
-// blasHandle is the library's state for a stream. Its zero value is none.
+// blasHandle holds the cuBLAS state of one stream. The zero value means that the stream does not use cuBLAS.
 type blasHandle struct {
 	of        *blas
 	at        uintptr
 	arguments [23]uintptr
-	factors   [2]float32 // alpha and beta, while they are read
+	factors   [2]float32 // alpha and beta, which cuBLAS reads by pointer
 }
 
-// handle makes one that works in the stream's scratch: it allocates nothing later.
+// handle creates a handle whose workspace is the stream's scratch buffer, so that it never allocates later.
 func (b *blas) handle(s *Stream) (blasHandle, error) {
 	h := blasHandle{of: b}
 	if err := b.call(blasCreate, uintptr(unsafe.Pointer(&h.at))); err != nil {
 		return blasHandle{}, err
 	}
-	return h, joined(b.call(blasSetStream, h.at, s.handle), b.call(blasSetWorkspace, h.at, uintptr(s.scratch), scratchBytes))
+	return h, firstError(b.call(blasSetStream, h.at, s.handle), b.call(blasSetWorkspace, h.at, uintptr(s.scratch), scratchBytes))
 }
 
 func (h *blasHandle) close() error {
@@ -91,8 +90,8 @@ func (h *blasHandle) close() error {
 	return h.of.call(blasDestroy, h.at)
 }
 
-// multiply is MultiplyBatch. To the library, which has columns after columns, all matrices are
-// transposed: Cᵀ = op(B)ᵀ·op(A)ᵀ.
+// multiply implements MultiplyBatch. cuBLAS is column-major and sees every matrix transposed, so it computes Cᵀ =
+// op(B)ᵀ·op(A)ᵀ.
 func (h *blasHandle) multiply(s *Stream, p *Product, count, stepA, stepB, stepC int) error {
 	if p.M == 0 || p.N == 0 || count == 0 {
 		return nil
@@ -120,7 +119,7 @@ func (h *blasHandle) multiply(s *Stream, p *Product, count, stepA, stepB, stepC 
 	return s.launch("finish", s.over(n), at(p.C), size(n), size(p.M), size(p.N), size(p.LDC), size(stepC), at(p.Bias), whether(p.ReLU))
 }
 
-// The library's words: CUBLAS_OP_N and T; CUBLAS_COMPUTE_32F, 32F_FAST_TF32 and 32F_FAST_16BF.
+// cuBLAS constants: CUBLAS_OP_N and T; CUBLAS_COMPUTE_32F, 32F_FAST_TF32 and 32F_FAST_16BF.
 var (
 	operation   = map[bool]uintptr{false: 0, true: 1}
 	computeType = [roundings]uintptr{Exact: 68, TF32: 77, BFloat16: 75}

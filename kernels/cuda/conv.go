@@ -2,18 +2,18 @@ package cuda
 
 import "github.com/gorun-ml/gorun/kernels/conv"
 
-// Convolve is the result of x and filter, as conv.Forward has it: bias, one number for each
-// channel, is added where it isn't 0, then what is below 0 becomes 0 if relu.
+// Convolve convolves x with filter, like conv.Forward. If bias is not 0, it adds one value per output channel. If
+// relu is set, it then applies ReLU.
 func Convolve(s *Stream, dst, x, filter, bias Pointer, relu bool, c conv.Shape) error {
 	return convolution(s, "convolve", c, c.Out, c.OutH()*c.OutW(), at(dst), at(x), at(filter), at(bias), whether(relu))
 }
 
-// ConvolveGradientX is the gradient of x from g, that of the result.
+// ConvolveGradientX computes the gradient of x from the output gradient g.
 func ConvolveGradientX(s *Stream, dst, g, filter Pointer, c conv.Shape) error {
 	return convolution(s, "convolveGradientX", c, c.In, c.H*c.W, at(dst), at(g), at(filter))
 }
 
-// convolution makes tiles of 64 channels and 128 pixels.
+// convolution launches a kernel over tiles of 64 channels and 128 pixels.
 func convolution(s *Stream, kernel string, c conv.Shape, channels, pixels int, places ...argument) error {
 	if err := c.Check(); err != nil {
 		return err
@@ -22,7 +22,7 @@ func convolution(s *Stream, kernel string, c conv.Shape, channels, pixels int, p
 	return s.launch(s.device.rounded(kernel), g, shape(append(s.list[:0], places...), c)...)
 }
 
-// ConvolveGradientFilter is the gradient of the filter from g, that of the result.
+// ConvolveGradientFilter computes the filter gradient from the output gradient g.
 func ConvolveGradientFilter(s *Stream, dst, x, g Pointer, c conv.Shape) error {
 	if err := c.Check(); err != nil {
 		return err
@@ -43,7 +43,7 @@ func ConvolveGradientFilter(s *Stream, dst, x, g Pointer, c conv.Shape) error {
 		number(1), number(0), at(0), whether(false), at(s.scratch), size(parts))
 }
 
-// shape appends that of a convolution to the arguments of a kernel.
+// shape appends the dimensions of c to a kernel's arguments.
 func shape(to []argument, c conv.Shape) []argument {
 	return append(to, size(c.Batch), size(c.In), size(c.Out), size(c.H), size(c.W), size(c.KH), size(c.KW), size(c.Stride[0]), size(c.Stride[1]),
 		size(c.Padding[0]), size(c.Padding[1]), size(c.Dilation[0]), size(c.Dilation[1]), size(c.Groups), size(c.OutH()), size(c.OutW()))

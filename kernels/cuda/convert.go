@@ -6,8 +6,8 @@ import (
 	"github.com/gorun-ml/gorun/kernels"
 )
 
-// Convert is by·src in another type, rounded as kernels.Convert does. One of the types is
-// kernels.Float32, the other that, kernels.Float16, BFloat16 or Block8.
+// Convert multiplies src by the factor by and converts it to another type, rounding like kernels.Convert. One of
+// the two types must be kernels.Float32. The other may be Float32, Float16, BFloat16 or Block8.
 func Convert(s *Stream, dst Pointer, to kernels.Type, src Pointer, from kernels.Type, by float32, n int) error {
 	switch {
 	case to == kernels.Float32 && from == kernels.Float32:
@@ -21,5 +21,5 @@ func Convert(s *Stream, dst Pointer, to kernels.Type, src Pointer, from kernels.
 	case to == kernels.Float32 && from == kernels.Block8:
 		return s.launch("fromBlocks", s.over(n), at(dst), at(src), number(by), size(n))
 	}
-	return fmt.Errorf("a GPU converts no %v to %v", from, to)
+	return fmt.Errorf("cannot convert %v to %v on a GPU", from, to)
 }

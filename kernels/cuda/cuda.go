@@ -1,14 +1,12 @@
-// Package cuda runs the arithmetic of a training step on NVIDIA GPUs: one function for each
-// kernel, as the packages beside it have them for processors, on memory of the device.
+// Package cuda runs training kernels on NVIDIA GPUs. It has one function per kernel, like the CPU packages next to
+// it, and operates on device memory. Start with Open and Device.NewStream.
 //
-// The driver's library is opened when a device is first asked for, so that one binary starts
-// everywhere; that takes a build with the tag gpu. No C compiler, header or toolkit is needed:
-// the kernels, written in CUDA C, are embedded as PTX, which the driver compiles for the
-// device at hand.
+// GPU support requires the build tag gpu. The driver library is loaded on first use, so the same binary also starts
+// on machines without a GPU. No C compiler, header or CUDA toolkit is needed. The kernels are written in CUDA C and
+// embedded as PTX, which the driver compiles for the device.
 //
-// Work is queued on streams. Functions return before it is done, and a fault in it is the
-// error of a later call. Numbers are float32, as everywhere; what must be exact over many of
-// them is summed in float64.
+// Work is enqueued on streams. Functions return before the work is done, so a later call reports any failure.
+// Values are float32. Long sums that need more precision are accumulated in float64.
 package cuda
 
 import (
@@ -16,44 +14,48 @@ import (
 	"unsafe"
 )
 
-// Info is what is known of a device before it is opened.
+// Info describes a device. It is available without opening the device.
 type Info struct {
-	Ordinal int // what Open takes; CUDA_VISIBLE_DEVICES chooses and orders devices
+	Ordinal int // the argument to Open; CUDA_VISIBLE_DEVICES selects and orders the devices
 	Name    string
-	Memory  uint64 // bytes in all
+	Memory  uint64 // total bytes
 	Major   int    // the compute capability
 	Minor   int
 	PCI     string // 0000:3b:00.0
-	Driver  int    // the newest CUDA that the driver knows: 12040 is 12.4
+	Driver  int    // newest CUDA version that the driver supports: 12040 is 12.4
 
-	mode int32 // which processes may use it
+	mode int32 // compute mode, which restricts the processes that may use the device
 }
 
-// Compute modes, of CUcomputemode.
+// Compute modes, from CUcomputemode.
 const prohibited, exclusiveProcess = 2, 3
 
-// Restriction says why ranks may be unable to use the device, and the remedy; "" if any number of them can.
+// Restriction explains why ranks may be unable to use the device, and how to fix that. It returns "" if any number
+// of ranks can share the device.
 func (i Info) Restriction() string {
-	name, ok := map[int32]string{prohibited: "PROHIBITED, which lets no process use it", exclusiveProcess: "EXCLUSIVE_PROCESS, which lets one process use it"}[i.mode]
+	name, ok := map[int32]string{
+		prohibited:       "PROHIBITED, which lets no process use it",
+		exclusiveProcess: "EXCLUSIVE_PROCESS, which lets one process use it",
+	}[i.mode]
 	if !ok {
 		return ""
 	}
 	return fmt.Sprintf("GPU %d is in compute mode %s: start no more ranks than there are free GPUs, or run nvidia-smi -c DEFAULT", i.Ordinal, name)
 }
 
-// String is i in a line for people.
+// String returns a one-line description of the device.
 func (i Info) String() string {
 	return fmt.Sprintf("%s, %.0f GiB, compute capability %d.%d, CUDA %d.%d", i.Name, float64(i.Memory)/(1<<30), i.Major, i.Minor, i.Driver/1000, i.Driver%1000/10)
 }
 
-// Oldest versions that can be used: kernels are PTX 7.8 for compute capability 8.0.
+// The oldest supported versions. The kernels are PTX 7.8 for compute capability 8.0.
 const (
 	oldestDriver     = 11080
 	oldestCapability = 8
 )
 
-// Devices lists the devices of this machine. An error says why none can be used. Library is
-// the path of the driver's library, or empty for the system's.
+// Devices lists this machine's devices, or returns an error that explains why none is usable. library is the path
+// of the driver library, or empty for the system's.
 func Devices(library string) ([]Info, error) {
 	d, err := open(library)
 	if err != nil {
@@ -64,7 +66,7 @@ func Devices(library string) ([]Info, error) {
 		return nil, err
 	}
 	if count == 0 {
-		return nil, fmt.Errorf("%w: the driver sees no device: look at CUDA_VISIBLE_DEVICES", ErrUnavailable)
+		return nil, fmt.Errorf("%w: the driver sees no device: check CUDA_VISIBLE_DEVICES", ErrUnavailable)
 	}
 	all := make([]Info, count)
 	for i := range all {

@@ -8,27 +8,26 @@ import (
 	"unsafe"
 )
 
-// Device is an open device. Its methods, and those of what it makes, are called from the
-// operating system thread that has opened it or was given to Attach: a goroutine has one for
-// itself after runtime.LockOSThread.
+// A Device is an open GPU. Its methods, and those of the objects that it creates, must be called from the OS thread
+// that opened it or that called Attach. Use runtime.LockOSThread to keep a goroutine on that thread.
 type Device struct {
 	Info
-	// Rounding lets the device round the numbers that products, convolutions and attention
-	// multiply, as its tensor cores take them: several times as fast. Sums are as precise as ever.
+	// Rounding lets matrix multiplication, convolution and attention round their operands so that they can use
+	// tensor cores, which is several times faster. Accumulation keeps full precision.
 	Rounding Rounding
 
 	*driver
 	blas       *blas
-	processors int // how many blocks run at a time, at least
+	processors int // number of multiprocessors; at least this many blocks run concurrently
 	context    uintptr
 	module     uintptr
 	owned      map[string]io.Closer
-	wrong      []byte // a mistake, in memory that kernels write and the host reads
+	wrong      []byte // error report, in memory that kernels write and the host reads
 }
 
-// Open makes a device ready and compiles the kernels for it, which takes a second or two the
-// first time on a machine and little later: the driver keeps them. Processes, and libraries in
-// this one, may share a device.
+// Open initializes a device and compiles the kernels for it. That takes a second or two the first time on a
+// machine, after which the driver caches them. Other processes, and other libraries in this process, may share the
+// device.
 func Open(library string, ordinal int) (*Device, error) {
 	driver, err := open(library)
 	if err != nil {
@@ -39,7 +38,7 @@ func Open(library string, ordinal int) (*Device, error) {
 		return nil, err
 	}
 	if info.Major < oldestCapability {
-		return nil, fmt.Errorf("%w: GPU %d is a %s with compute capability %d.%d: 8.0 is needed", ErrUnavailable, ordinal, info.Name, info.Major, info.Minor)
+		return nil, fmt.Errorf("%w: GPU %d is a %s with compute capability %d.%d; 8.0 or higher is required", ErrUnavailable, ordinal, info.Name, info.Major, info.Minor)
 	}
 	d := &Device{Info: info, driver: driver}
 	var processors int32
@@ -49,13 +48,13 @@ func Open(library string, ordinal int) (*Device, error) {
 	}
 	d.processors = int(processors)
 	if err := d.call(primaryCtxRetain, uintptr(unsafe.Pointer(&d.context)), uintptr(ordinal)); err != nil {
-		if why := info.Restriction(); why != "" { // drivers differ in the error that they give for it
+		if why := info.Restriction(); why != "" { // drivers return different errors for this case
 			return nil, fmt.Errorf("%w: %s (%v)", ErrUnavailable, why, err)
 		}
 		return nil, fmt.Errorf("GPU %d: %w", ordinal, err)
 	}
 	if err := d.prepare(); err != nil {
-		return nil, fmt.Errorf("GPU %d: %w", ordinal, joined(err, d.Close()))
+		return nil, fmt.Errorf("GPU %d: %w", ordinal, firstError(err, d.Close()))
 	}
 	return d, nil
 }
@@ -74,12 +73,11 @@ func (d *Device) prepare() error {
 	return err
 }
 
-// compile has the driver make code for the device of kernels. Its error has what the driver's
-// compiler says first.
+// compile compiles and loads PTX. Its error includes the first line of the compiler's log.
 func (d *Device) compile(ptx string) (module uintptr, err error) {
 	const errorLog, errorLogBytes = 5, 6 // of CUjit_option
 	log := new([1024]byte)
-	var pinned runtime.Pinner // as the list of values is no pointer to it
+	var pinned runtime.Pinner // values refers to log only through a uintptr
 	pinned.Pin(log)
 	defer pinned.Unpin()
 	options := [...]int32{errorLog, errorLogBytes}
@@ -98,23 +96,23 @@ func (d *Device) Attach() error { return d.call(ctxSetCurrent, d.context) }
 // Synchronize waits for all streams.
 func (d *Device) Synchronize() error { return d.call(ctxSynchronize) }
 
-// Close gives the device back, after its streams, events, graphs and memory have been.
+// Close releases the device. Release its streams, events, graphs and memory first.
 func (d *Device) Close() error {
 	var free, unload error
 	if d.wrong != nil {
 		free = d.FreeHost(d.wrong)
 	}
 	for _, made := range d.owned {
-		unload = joined(unload, made.Close())
+		unload = firstError(unload, made.Close())
 	}
 	if d.module != 0 {
-		unload = joined(unload, d.call(moduleUnload, d.module))
+		unload = firstError(unload, d.call(moduleUnload, d.module))
 	}
-	return joined(free, unload, d.call(primaryCtxRelease, uintptr(d.Ordinal)))
+	return firstError(free, unload, d.call(primaryCtxRelease, uintptr(d.Ordinal)))
 }
 
-// joined is the first error: those that follow a device's first are its echo.
-func joined(errs ...error) error {
+// firstError returns the first non-nil error. Later device errors are only consequences of it.
+func firstError(errs ...error) error {
 	for _, err := range errs {
 		if err != nil {
 			return err

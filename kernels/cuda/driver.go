@@ -6,10 +6,10 @@ import (
 	"unsafe"
 )
 
-// driver is the library's functions.
+// driver holds the addresses of the driver library's functions.
 type driver struct{ symbols [functions]uintptr }
 
-// function names one of the driver's.
+// function identifies a driver function.
 type function int
 
 const (
@@ -111,10 +111,10 @@ var names = [functions]string{
 	launchKernel:       "cuLaunchKernel",
 }
 
-// systemLibrary is where drivers leave it.
+// systemLibrary is the name under which the driver is installed.
 const systemLibrary = "libcuda.so.1"
 
-// open loads the library and wakes the driver.
+// open loads the library and initializes the driver.
 func open(library string) (*driver, error) {
 	if library == "" {
 		library = systemLibrary
@@ -131,13 +131,13 @@ func open(library string) (*driver, error) {
 		return nil, err
 	}
 	if version < oldestDriver {
-		return nil, fmt.Errorf("%w: the driver knows CUDA %d.%d: install one for 11.8 or newer", ErrUnavailable, version/1000, version%1000/10)
+		return nil, fmt.Errorf("%w: the driver supports only CUDA %d.%d; install a driver for 11.8 or newer", ErrUnavailable, version/1000, version%1000/10)
 	}
 	return d, nil
 }
 
-// call runs one of the driver's functions. A pointer among its arguments is converted in the
-// list of arguments, which keeps what it points to in its place until the call returns.
+// call calls a driver function. Convert pointers to uintptr directly in the argument list, which keeps their
+// targets alive and in place until the call returns.
 //
 //go:uintptrescapes
 func (d *driver) call(f function, arguments ...uintptr) error {
@@ -156,7 +156,7 @@ func (d *driver) status(f function, code int) error {
 	return fmt.Errorf("%s: %w", strings.TrimSuffix(names[f], "_v2"), s)
 }
 
-// goString copies a string of C's.
+// goString copies a C string.
 func goString(p *byte) string {
 	n := 0
 	for *(*byte)(unsafe.Add(unsafe.Pointer(p), n)) != 0 {

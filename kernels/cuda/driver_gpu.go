@@ -9,15 +9,15 @@ import (
 	"github.com/ebitengine/purego"
 )
 
-// ptx is the kernels, as generate makes them of src.
+// ptx holds the kernels, compiled from src by the generate script.
 //
 //go:embed kernels.ptx
 var ptx string
 
-// Supported says whether this program was built to use GPUs.
+// Supported reports whether this program was built with GPU support.
 const Supported = true
 
-// load opens a library and finds functions in it.
+// load opens a library and looks up the named functions.
 func load(library string, names []string, symbols []uintptr) error {
 	handle, err := purego.Dlopen(library, purego.RTLD_NOW|purego.RTLD_GLOBAL)
 	if err != nil {
@@ -25,13 +25,13 @@ func load(library string, names []string, symbols []uintptr) error {
 	}
 	for i, name := range names {
 		if symbols[i], err = purego.Dlsym(handle, name); err != nil {
-			return fmt.Errorf("%s has no %s: install a newer one", library, name)
+			return fmt.Errorf("%s has no %s: install a newer version", library, name)
 		}
 	}
 	return nil
 }
 
-// invoke calls a function of C.
+// invoke calls a C function.
 //
 //go:uintptrescapes
 func invoke(symbol uintptr, arguments ...uintptr) uintptr {

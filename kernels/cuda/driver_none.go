@@ -4,16 +4,16 @@ package cuda
 
 import "errors"
 
-// ptx is left out.
+// ptx is omitted from builds without GPU support.
 const ptx = ""
 
-// Supported says whether this program was built to use GPUs.
+// Supported reports whether this program was built with GPU support.
 const Supported = false
 
-// load has nothing to load with.
+// load always fails in builds without GPU support.
 func load(string, []string, []uintptr) error {
 	return errors.New("this program was built without support for GPUs: build it with -tags gpu, for linux/amd64")
 }
 
-// invoke is not to be called.
+// invoke must not be called.
 func invoke(uintptr, ...uintptr) uintptr { panic("cuda: built without the tag gpu") }

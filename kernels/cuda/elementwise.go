@@ -1,9 +1,9 @@
 package cuda
 
-// Function is a function of one number.
+// A Function is a unary elementwise function.
 type Function int
 
-// Functions. ArgumentOf says what their gradients need.
+// The unary functions. MapGradient documents which values their gradients need.
 const (
 	Abs Function = iota
 	Sign
@@ -26,26 +26,26 @@ const (
 	Erf
 	Softplus
 	GELU
-	GELUTanh // its approximation by a hyperbolic tangent
+	GELUTanh // the tanh approximation of GELU
 	SiLU
 	ReLU
 )
 
-// Map is f of n numbers. Dst may be x.
+// Map applies f to n elements. dst may be x.
 func Map(s *Stream, f Function, dst, x Pointer, n int) error {
 	return s.launch("map", s.over(n), size(int(f)), at(dst), at(x), size(n))
 }
 
-// MapGradient is g times the slope of f, where the argument is x and the result y. Exp, Root,
-// Inverse, Tanh, Sigmoid, Expm1 and ReLU read y only, others x only: what isn't read may be 0.
+// MapGradient computes g times the derivative of f, where x is f's input and y its output. Exp, Root, Inverse,
+// Tanh, Sigmoid, Expm1 and ReLU read only y, and the other functions read only x. The unused pointer may be 0.
 func MapGradient(s *Stream, f Function, dst, g, x, y Pointer, n int) error {
 	return s.launch("mapGradient", s.over(n), size(int(f)), at(dst), at(g), at(x), at(y), size(n))
 }
 
-// Combination makes one number of two.
+// A Combination is a binary elementwise function.
 type Combination int
 
-// Combinations. A comparison is 1 where it holds and 0 elsewhere.
+// The binary functions. A comparison yields 1 if it is true and 0 otherwise.
 const (
 	Add Combination = iota
 	Subtract
@@ -60,25 +60,25 @@ const (
 	Unequal
 )
 
-// Operand is so many numbers, which are repeated where the result has more: a bias for each
-// row, or a single number.
+// An Operand is an array of N elements. If the result is longer, the array is repeated, which broadcasts a bias
+// over rows or a scalar over everything.
 type Operand struct {
 	At Pointer
 	N  int
 }
 
-// Combine is f of n pairs of numbers. Dst may be an operand that isn't repeated.
+// Combine applies f to n pairs of elements. dst may be an operand that is not repeated.
 func Combine(s *Stream, f Combination, dst Pointer, n int, a, b Operand) error {
 	return s.launch("combine", s.over(n), size(int(f)), at(dst), size(n), at(a.At), size(a.N), at(b.At), size(b.N))
 }
 
-// CombineGradient is g times the slope of f with respect to operand of, 0 or 1. Where that is
-// repeated in f, the gradient is yet to be summed.
+// CombineGradient computes g times the derivative of f with respect to the operand with index of, 0 or 1. If that
+// operand is repeated, the caller must still sum the gradient.
 func CombineGradient(s *Stream, f Combination, of int, dst, g Pointer, n int, a, b Operand) error {
 	return s.launch("combineGradient", s.over(n), size(int(f)), size(of), at(dst), at(g), size(n), at(a.At), size(a.N), at(b.At), size(b.N))
 }
 
-// Scale is by·x. Dst may be x.
+// Scale computes by·x. dst may be x.
 func Scale(s *Stream, dst, x Pointer, by float32, n int) error {
 	return s.launch("scale", s.over(n), at(dst), at(x), number(by), size(n))
 }

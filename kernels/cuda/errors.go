@@ -5,29 +5,29 @@ import (
 	"fmt"
 )
 
-// What callers tell apart, by errors.Is.
+// Errors that callers can test for with errors.Is.
 var (
-	// ErrUnavailable is where this build or machine has no GPU that can be used: go on without.
+	// ErrUnavailable means that this build or machine has no usable GPU. The caller can continue without one.
 	ErrUnavailable = errors.New("no GPU")
-	// ErrMemory is where the device has not enough left. The device can still be used.
+	// ErrMemory means that the device is out of memory. The device remains usable.
 	ErrMemory = errors.New("out of GPU memory")
-	// ErrLaunch is a kernel that failed. Where it had begun to run, everything on the device
-	// fails from then on, until another process opens it.
+	// ErrLaunch means that a kernel failed. If the kernel had started, all later operations on the device fail
+	// until a new process opens it.
 	ErrLaunch = errors.New("GPU kernel failed")
-	// ErrLost is a device that does not answer any more.
+	// ErrLost means that the device has stopped responding.
 	ErrLost = errors.New("GPU lost")
 )
 
-// Status is a result of the driver's, other than success.
+// A Status is an error code from the driver.
 type Status struct {
 	Code int
-	Text string // the driver's
+	Text string // the driver's description
 }
 
-// Error is the driver's text.
+// Error returns the driver's description and the code.
 func (s *Status) Error() string { return fmt.Sprintf("%s (CUDA error %d)", s.Text, s.Code) }
 
-// Is sorts codes into what callers tell apart. The numbers are those of CUresult.
+// Is maps CUresult codes to this package's sentinel errors.
 func (s *Status) Is(target error) bool {
 	switch s.Code {
 	case 2: // out of memory
@@ -36,7 +36,7 @@ func (s *Status) Is(target error) bool {
 		return target == ErrLaunch
 	case 101, 201, 214, 220, 226, 709, 999: // invalid, ECC, NVLink, contained, unknown
 		return target == ErrLost
-	case 3, 34, 35, 36, 46, 100, 803, 804: // not initialized, a stub, drivers that don't fit, taken, no device
+	case 3, 34, 35, 36, 46, 100, 803, 804: // not initialized, stub library, driver mismatch, device busy, no device
 		return target == ErrUnavailable
 	}
 	return false

@@ -1,18 +1,17 @@
 package cuda
 
-// Table is Outer × Size × Inner numbers, of which parts along the middle axis are taken or
-// given by their number. A table of rows is Table{1, rows, n}.
+// A Table describes a tensor of Outer × Size × Inner elements that is indexed along its middle axis. An embedding
+// table is Table{1, rows, n}.
 type Table struct{ Outer, Size, Inner int }
 
-// Gather is the parts whose numbers places lists, count of them: Outer × count × Inner.
+// Gather copies the slices of x at the count indices in places. dst is Outer × count × Inner.
 func Gather(s *Stream, dst, x, places Pointer, count int, t Table) error {
 	n := t.Outer * count * t.Inner
 	return s.launch("gather", s.over(n), at(dst), at(x), at(places), size(n), size(count), size(t.Size), size(t.Inner), s.device.report())
 }
 
-// Scatter is Gather's gradient: a table of zeros to which each part of g, Outer × count × Inner,
-// is added at its place. Places may be listed more than once. The order of additions is that of
-// the list.
+// Scatter computes the gradient of Gather. It zeroes dst and adds each slice of g, which is Outer × count × Inner,
+// at its index. Indices may repeat. Slices are added in the order of places.
 func Scatter(s *Stream, dst, g, places Pointer, count int, t Table) error {
 	if err := s.Fill(dst, 0, t.Outer*t.Size*t.Inner); err != nil {
 		return err

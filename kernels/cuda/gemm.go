@@ -1,23 +1,23 @@
 package cuda
 
-// Product is C = Alpha·op(A)·op(B) + Beta·C + Bias, then ReLU if asked for, as in package
-// gemm: op(A) is M × K, op(B) is K × N, C is M × N; all lie row after row, LDA, LDB and LDC
-// numbers apart. C must overlap neither A nor B nor Bias.
+// A Product describes C = Alpha·op(A)·op(B) + Beta·C + Bias, optionally followed by ReLU, as in package gemm. op(A)
+// is M × K, op(B) is K × N, and C is M × N. All matrices are row-major, with row strides LDA, LDB and LDC in
+// elements. C must not overlap A, B or Bias.
 type Product struct {
 	M, N, K        int
 	TransA, TransB bool
-	Alpha, Beta    float32 // with a Beta of 0, what C held is not read
+	Alpha, Beta    float32 // if Beta is 0, C is not read
 	A, B, C        Pointer
 	LDA, LDB, LDC  int
-	Bias           Pointer // one a column, or 0
+	Bias           Pointer // one value per column, or 0
 	ReLU           bool
 }
 
 // Multiply computes p.
 func Multiply(s *Stream, p Product) error { return MultiplyBatch(s, p, 1, 0, 0, 0) }
 
-// MultiplyBatch computes p for count matrices that lie stepA, stepB and stepC numbers apart,
-// the first of which p describes. A step of 0 uses the same A or B for all.
+// MultiplyBatch computes count products. p describes the first, and the matrices of the following products are
+// stepA, stepB and stepC elements apart. A step of 0 reuses the same A or B.
 func MultiplyBatch(s *Stream, p Product, count, stepA, stepB, stepC int) error {
 	if s.blas.of != nil {
 		return s.blas.multiply(s, &p, count, stepA, stepB, stepC)
@@ -34,15 +34,15 @@ func MultiplyBatch(s *Stream, p Product, count, stepA, stepB, stepC int) error {
 		number(p.Alpha), number(p.Beta), at(p.Bias), whether(p.ReLU), at(s.scratch), size(t.parts))
 }
 
-// tiling is how a product is shared out among blocks: squares of size × size, which a kernel
-// makes, and parts that each line of numbers to be summed is cut into.
+// A tiling describes how a product is divided among blocks. The kernel computes tiles of size × size, and the K
+// dimension is split into parts.
 type tiling struct {
 	kernel      string
 	size, parts int
 }
 
-// tiling chooses larger squares, which read less, where they are enough to keep the device
-// busy, and cuts long lines where there are too few squares of either size.
+// tiling chooses the larger tiles, which read less memory, if there are enough of them to keep the device busy. If
+// there are too few tiles of either size, it splits the K dimension.
 func (d *Device) tiling(m, n, k, count int) tiling {
 	squares := func(size int) int { return (m + size - 1) / size * ((n + size - 1) / size) * count }
 	if squares(128) >= d.processors {
@@ -51,17 +51,17 @@ func (d *Device) tiling(m, n, k, count int) tiling {
 	return tiling{"multiply64", 64, d.parts(squares(64), k, m*n*count)}
 }
 
-// parts is how many to cut a sum of length numbers into where there are so many tiles. The
-// parts of all results have to fit into a stream's scratch.
+// parts returns how many parts to split a sum of the given length into, for the given number of tiles. All partial
+// results must fit in a stream's scratch buffer.
 func (d *Device) parts(tiles, length, results int) int {
 	return max(1, min(2*d.processors/max(tiles, 1), length/128, scratchBytes/max(4*results, 1)))
 }
 
-// Rounding is what numbers are rounded to before they are multiplied.
+// Rounding is the format that operands are rounded to before they are multiplied.
 type Rounding int
 
-// Tensor cores take TF32, of 11 bits, and twice as many at once of BFloat16, of 8. What isn't rounded
-// has 24 and is multiplied without them.
+// Exact keeps all 24 significant bits and does not use tensor cores. TF32 keeps 11 bits. BFloat16 keeps 8 bits, and
+// tensor cores process it at twice the rate of TF32.
 const (
 	Exact Rounding = iota
 	TF32
@@ -69,10 +69,10 @@ const (
 	roundings
 )
 
-// rounded is the form of a kernel that suits d.Rounding.
+// rounded returns the name of the kernel variant for d.Rounding.
 func (d *Device) rounded(kernel string) string { return forms[kernel][d.Rounding] }
 
-// forms are the names of the kernels that multiply.
+// forms holds the variant names of the kernels that support rounding.
 var forms = formsOf("multiply64", "multiply128", "convolve", "convolveGradientX", "convolveGradientFilter",
 	"attention32", "attentionGradientQueries32", "attentionGradientKeys32",
 	"attention64", "attentionGradientQueries64", "attentionGradientKeys64",

@@ -7,23 +7,23 @@ import (
 	"unsafe"
 )
 
-// grid is how many blocks of how many threads run a kernel.
+// A grid is a kernel's launch configuration: the number of blocks, and the threads per block.
 type grid struct {
 	x, y, z int
 	threads int
 }
 
-// most is how many blocks the first dimension of a grid may have, and the others.
+// The maximum number of blocks in the first dimension of a grid, and in the other two.
 const most, mostBeside = 1<<31 - 1, 1<<16 - 1
 
-// over covers n numbers with blocks of 256 threads: no more than the device runs at a time.
-// Threads go on to the next number that nobody has.
+// over returns a grid of 256-thread blocks for n elements, with no more blocks than the device runs concurrently.
+// The kernel covers the remaining elements with a grid-stride loop.
 func (s *Stream) over(n int) grid { return grid{min((n+255)/256, 8*s.device.processors), 1, 1, 256} }
 
-// argument is one of a kernel's, 8 bytes whatever its type.
+// An argument is a kernel argument. It takes 8 bytes regardless of its type.
 type argument struct {
 	bits uint64
-	size bool // worth telling where the launch fails
+	size bool // the value is a size, which error messages include
 }
 
 func at(p Pointer) argument     { return argument{bits: uint64(p)} }
@@ -37,11 +37,11 @@ func whether(holds bool) argument {
 	return argument{}
 }
 
-// maxCells is how many 8-byte cells the arguments of a kernel take at most. An argument of
-// more than one, a struct, comes last.
+// maxCells is the maximum number of 8-byte cells for a kernel's arguments. A struct argument, which takes several
+// cells, must come last.
 const maxCells = 64
 
-// launch queues a kernel. Without blocks there is nothing to do.
+// launch enqueues a kernel. It does nothing if the grid is empty.
 func (s *Stream) launch(kernel string, g grid, arguments ...argument) error {
 	if g.x == 0 || g.y == 0 || g.z == 0 {
 		return nil
@@ -58,7 +58,7 @@ func (s *Stream) launch(kernel string, g grid, arguments ...argument) error {
 	}
 	for i, a := range arguments {
 		if a.size && a.bits > math.MaxInt32 {
-			return fmt.Errorf("GPU kernel %s%s: kernels count to 2³¹", kernel, sizes(arguments))
+			return fmt.Errorf("GPU kernel %s%s: sizes must be less than 2³¹", kernel, sizes(arguments))
 		}
 		s.cells[i] = a.bits
 	}
@@ -69,16 +69,18 @@ func (s *Stream) launch(kernel string, g grid, arguments ...argument) error {
 	return nil
 }
 
-// find looks a kernel up, the first time.
+// find looks up a kernel and caches it.
 func (s *Stream) find(kernel string) (f uintptr, err error) {
-	if err := s.device.call(moduleGetFunction, uintptr(unsafe.Pointer(&f)), s.device.module, uintptr(unsafe.Pointer(unsafe.StringData(kernel+"\x00")))); err != nil {
+	err = s.device.call(moduleGetFunction, uintptr(unsafe.Pointer(&f)), s.device.module,
+		uintptr(unsafe.Pointer(unsafe.StringData(kernel+"\x00"))))
+	if err != nil {
 		return 0, fmt.Errorf("GPU kernel %s: %w", kernel, err)
 	}
 	s.kernels[kernel] = f
 	return f, nil
 }
 
-// sizes lists those among the arguments.
+// sizes formats the size arguments for an error message.
 func sizes(arguments []argument) string {
 	var of []string
 	for _, a := range arguments {

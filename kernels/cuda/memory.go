@@ -5,14 +5,14 @@ import (
 	"unsafe"
 )
 
-// Pointer is a place in a device's memory. The host can't look there. 0 is nowhere.
+// A Pointer is an address in device memory, which the host cannot dereference. 0 is the null pointer.
 type Pointer uint64
 
-// At is where the i-th float32 number from p on lies.
+// At returns the address of the i-th float32 after p.
 func (p Pointer) At(i int) Pointer { return p + Pointer(4*i) }
 
-// Alloc is so many bytes of the device's memory, from a multiple of 256 on. They hold
-// anything. It waits for the device, so it has no place in a step.
+// Alloc allocates uninitialized device memory, aligned to 256 bytes. It waits for the device, so do not call it
+// during a training step.
 func (d *Device) Alloc(bytes int) (Pointer, error) {
 	var p Pointer
 	if err := d.call(memAlloc, uintptr(unsafe.Pointer(&p)), uintptr(max(bytes, 1))); err != nil {
@@ -21,7 +21,7 @@ func (d *Device) Alloc(bytes int) (Pointer, error) {
 	return p, nil
 }
 
-// Free gives memory back, once no queued work needs it. It may wait for that.
+// Free releases device memory once no enqueued work needs it. It may block until then.
 func (d *Device) Free(p Pointer) error {
 	if p == 0 {
 		return nil
@@ -29,16 +29,14 @@ func (d *Device) Free(p Pointer) error {
 	return d.call(memFree, uintptr(p))
 }
 
-// Room is how much of the device's memory is free, for all its processes, and how much there
-// is.
+// Room returns the free and the total memory of the device, across all processes.
 func (d *Device) Room() (free, total uint64, err error) {
 	err = d.call(memGetInfo, uintptr(unsafe.Pointer(&free)), uintptr(unsafe.Pointer(&total)))
 	return free, total, err
 }
 
-// AllocHost is memory of the host that the device reads and writes without a detour: copies
-// of other memory pass through a buffer of the driver's and aren't asynchronous. It is to be
-// given back by FreeHost.
+// AllocHost allocates pinned host memory, which the device can access directly. Copies of unpinned memory go
+// through a driver buffer and are not asynchronous. Release the memory with FreeHost.
 func (d *Device) AllocHost(bytes int) ([]byte, error) {
 	var p *byte
 	if err := d.call(memHostAlloc, uintptr(unsafe.Pointer(&p)), uintptr(max(bytes, 1)), portable); err != nil {
@@ -47,16 +45,15 @@ func (d *Device) AllocHost(bytes int) ([]byte, error) {
 	return unsafe.Slice(p, max(bytes, 1))[:bytes], nil
 }
 
-// portable memory is pinned for all devices. The flags of both ways to pin have it at 1.
+// portable is the flag that pins memory for all devices. It is 1 for both cuMemHostAlloc and cuMemHostRegister.
 const portable = 1
 
-// FreeHost gives memory of AllocHost back.
+// FreeHost releases memory from AllocHost.
 func (d *Device) FreeHost(p []byte) error {
 	return d.call(memFreeHost, uintptr(unsafe.Pointer(unsafe.SliceData(p))))
 }
 
-// Pin makes memory that there is, mapped from a file for instance, what AllocHost's is, until
-// Unpin. Whole pages are pinned.
+// Pin pins existing host memory, such as a mapped file, until Unpin is called. It pins whole pages.
 func (d *Device) Pin(p []byte) error {
 	if err := d.call(memHostRegister, uintptr(unsafe.Pointer(unsafe.SliceData(p))), uintptr(len(p)), portable); err != nil {
 		return fmt.Errorf("pin %d bytes: %w", len(p), err)

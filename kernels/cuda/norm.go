@@ -1,25 +1,24 @@
 package cuda
 
-// Norm is a layer norm of rows of N numbers: (x − mean)/√(variance + Eps)·gain + offset. As an
-// RMS norm it leaves the mean alone, and has neither offset nor means.
+// A Norm describes a layer norm over rows of N elements: (x − mean)/√(variance + Eps)·gain + offset. If RMS is set,
+// the mean is not subtracted, and the offset and means arguments are unused.
 type Norm struct {
 	Rows, N int
 	Eps     float32
 	RMS     bool
 }
 
-// Normalize is the norm of x. It leaves 1/√(variance + Eps) of each row in rates, and its mean
-// in means.
+// Normalize normalizes x. It stores each row's 1/√(variance + Eps) in rates and its mean in means.
 func Normalize(s *Stream, dst, rates, means, x, gain, offset Pointer, n Norm) error {
 	return s.launch("normalize", blocks(n.Rows, n.N), at(dst), at(rates), at(means), at(x), at(gain), at(offset), size(n.N), number(n.Eps), whether(n.RMS))
 }
 
-// NormalizeGradient is the gradient of x from g, that of the result. Dst may be g.
+// NormalizeGradient computes the gradient of x from the output gradient g. dst may be g.
 func NormalizeGradient(s *Stream, dst, g, x, gain, rates, means Pointer, n Norm) error {
 	return s.launch("normalizeGradient", blocks(n.Rows, n.N), at(dst), at(g), at(x), at(gain), at(rates), at(means), size(n.N), whether(n.RMS))
 }
 
-// GainGradient is the gradient of the gain. That of the offset is the sum of g's rows.
+// GainGradient computes the gradient of the gain. The gradient of the offset is the sum of g's rows.
 func GainGradient(s *Stream, dst, g, x, rates, means Pointer, n Norm) error {
 	shared := grid{(n.N + 31) / 32, 1, 1, 1024}
 	shared.y = s.device.shares(shared.x, 32*n.Rows, n.N)

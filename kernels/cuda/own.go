@@ -2,13 +2,13 @@ package cuda
 
 import "io"
 
-// Handles are a stream's device, and the driver's CUcontext and CUstream, for other bindings of CUDA.
+// Handles returns the stream's device, CUcontext and CUstream, for use with other CUDA bindings.
 func (s *Stream) Handles() (d *Device, context, stream uintptr) {
 	return s.device, s.device.context, s.handle
 }
 
-// Own returns what open has made for a key on this device, and calls it the first time only. The device
-// closes it, before its context ends.
+// Own returns the object stored under key on this device, and calls open to create it on first use. The device
+// closes the object before it releases its context.
 func Own[T io.Closer](d *Device, key string, open func() (T, error)) (T, error) {
 	if made, ok := d.owned[key].(T); ok {
 		return made, nil

@@ -5,60 +5,60 @@ import (
 	"unsafe"
 )
 
-// MostPeers is how many ranks of a host can add up what they have on their devices.
+// MostPeers is the maximum number of ranks on a host that can sum their device buffers directly.
 const MostPeers = 8
 
-// Key lets another process of the host open memory of a device.
+// A Key is a CUDA IPC handle. It lets another process on the host open device memory.
 type Key [64]byte
 
-// Key is that of memory from Alloc, all of it. The other processes have to close it before it is
-// freed. Devices give memory in pieces of 2 MiB: what is smaller may lie in one with other
-// memory, which is open then too.
+// Key returns the IPC handle for a whole allocation from Alloc. Other processes must close the memory before it is
+// freed. Devices allocate in units of 2 MiB, so a smaller allocation may share a unit with other memory, which is
+// then exposed too.
 func (d *Device) Key(p Pointer) (k Key, err error) {
 	if err := d.call(ipcGetMemHandle, uintptr(unsafe.Pointer(&k)), uintptr(p)); err != nil {
-		return k, fmt.Errorf("memory for other processes: %w", err)
+		return k, fmt.Errorf("share memory with other processes: %w", err)
 	}
 	return k, nil
 }
 
-// OpenPeer is memory of another process, on this device or one that reaches it.
+// OpenPeer maps another process's memory. It must be on this device or on one with peer access to it.
 func (d *Device) OpenPeer(k Key) (p Pointer, err error) {
 	const reachDevices = 1
 	w := *(*[len(k) / 8]uintptr)(unsafe.Pointer(&k))
-	// C passes a struct of this size on the stack: after six arguments, which are in registers.
+	// C passes a struct of this size on the stack, so fill the six register arguments first.
 	if err := d.call(ipcOpenMemHandle, uintptr(unsafe.Pointer(&p)), reachDevices, 0, 0, 0, 0, w[0], w[1], w[2], w[3], w[4], w[5], w[6], w[7]); err != nil {
-		return 0, fmt.Errorf("memory of another process: %w", err)
+		return 0, fmt.Errorf("open memory of another process: %w", err)
 	}
 	return p, nil
 }
 
-// ClosePeer undoes OpenPeer, after what was queued.
+// ClosePeer waits for enqueued work and then unmaps memory from OpenPeer.
 func (d *Device) ClosePeer(p Pointer) error {
-	return joined(d.Synchronize(), d.call(ipcCloseMemHandle, uintptr(p)))
+	return firstError(d.Synchronize(), d.call(ipcCloseMemHandle, uintptr(p)))
 }
 
-// ShareOf is the part of n numbers, a multiple of 4, that a rank adds up for all of its host: from
-// first up to end, multiples of 4 too.
+// ShareOf returns the range [first, end) of n elements that a rank sums on behalf of its host. n must be a multiple
+// of 4, and so are first and end.
 func ShareOf(n, rank, ranks int) (first, end int) {
 	return n / 4 * rank / ranks * 4, n / 4 * (rank + 1) / ranks * 4
 }
 
-// SumPeers does a rank's part of adding up n numbers that lie at a place of each of a host's ranks:
-// it makes its share of the sums and leaves them with all. So everybody has the same bits, once all
-// ranks have done their part. None may begin before all have their numbers.
+// SumPeers performs this rank's part of an all-reduce of n elements within a host. of holds each rank's buffer. The
+// rank sums its share and writes the result to every buffer, so all buffers are bit-identical once every rank has
+// finished. No rank may start before all buffers are ready.
 func SumPeers(s *Stream, of []Pointer, rank, n int) error {
 	return s.sumPeers("sumPeers", of, rank, n)
 }
 
-// SumShare leaves this rank's share of the sums at to, and what the ranks have as it is. A stream for
-// copies will do.
+// SumShare writes this rank's share of the sums to to, and leaves the ranks' buffers unchanged. It also works on a
+// stream from NewCopies.
 func SumShare(s *Stream, to Pointer, of []Pointer, rank, n int) error {
 	return s.sumPeers("sumShare", of, rank, n, at(to))
 }
 
 func (s *Stream) sumPeers(kernel string, of []Pointer, rank, n int, more ...argument) error {
 	if len(of) > MostPeers || n%4 != 0 {
-		return fmt.Errorf("GPUs add up multiples of 4 numbers of at most %d ranks, not %d of %d", MostPeers, n, len(of))
+		return fmt.Errorf("a GPU sum needs a multiple of 4 elements and at most %d ranks, got %d elements and %d ranks", MostPeers, n, len(of))
 	}
 	first, end := ShareOf(n, rank, len(of))
 	list := s.list[:0]

@@ -1,10 +1,10 @@
 package cuda
 
-// Window goes over planes, rows × channels of them, of H × W numbers, and has OutH × OutW
-// places there.
+// A Window describes a pooling operation. The input has Planes (rows × channels) planes of H × W elements, and each
+// output plane is OutH × OutW.
 type Window struct {
 	Planes, H, W, OutH, OutW int
-	Kernel, Stride, Padding  [2]int // down, across
+	Kernel, Stride, Padding  [2]int // vertical, horizontal
 }
 
 func (w Window) launch(s *Stream, kernel string, n int, places ...Pointer) error {
@@ -20,23 +20,23 @@ func (w Window) results() int { return w.Planes * w.OutH * w.OutW }
 
 func (w Window) pixels() int { return w.Planes * w.H * w.W }
 
-// MaxPool is the largest number at each place, and where in its plane that was found, as a
-// float32. Of equal ones it is the first; a NaN is the largest.
+// MaxPool computes the maximum of each window and stores its index within the plane in found, as a float32. On a
+// tie, the first element wins. NaN counts as the largest value.
 func MaxPool(s *Stream, dst, found, x Pointer, w Window) error {
 	return w.launch(s, "maxPool", w.results(), dst, found, x)
 }
 
-// MaxPoolGradient sends each gradient to where its maximum was found.
+// MaxPoolGradient routes each gradient to the position of its maximum.
 func MaxPoolGradient(s *Stream, dst, found, g Pointer, w Window) error {
 	return w.launch(s, "maxPoolGradient", w.pixels(), dst, found, g)
 }
 
-// AvgPool is the mean at each place. Padding counts as zeros.
+// AvgPool computes the mean of each window. Padding counts as zeros.
 func AvgPool(s *Stream, dst, x Pointer, w Window) error {
 	return w.launch(s, "avgPool", w.results(), dst, x)
 }
 
-// AvgPoolGradient spreads each gradient over what it is the mean of.
+// AvgPoolGradient distributes each gradient evenly over its window.
 func AvgPoolGradient(s *Stream, dst, g Pointer, w Window) error {
 	return w.launch(s, "avgPoolGradient", w.pixels(), dst, g)
 }

@@ -20,7 +20,7 @@ func TestRacesAreFound(t *testing.T) {
 			name := append([]byte(kernel), 0)
 			b.ask("fakeKernel", uintptr(unsafe.Pointer(&f)), uintptr(unsafe.Pointer(&name[0])))
 			b.stream.kernels[kernel] = f
-			err := joined(b.stream.launch(kernel, grid{2, 1, 1, 64}, at(x)), b.stream.Synchronize())
+			err := firstError(b.stream.launch(kernel, grid{2, 1, 1, 64}, at(x)), b.stream.Synchronize())
 			b.order("") // all is well again
 			if careful && err != nil || !careful && !errors.Is(err, ErrLaunch) {
 				t.Errorf("the error is %v", err)

@@ -5,25 +5,25 @@ import (
 	"slices"
 )
 
-// Reduction makes one number of many.
+// A Reduction combines many values into one.
 type Reduction int
 
-// Reductions.
+// The reductions.
 const (
 	Sum Reduction = iota
 	Max
 	Mean
 )
 
-// Reduce is f along some axes of a tensor of the given shape: along axis i where bit i of axes
-// is set. What dst gets has the other axes.
+// Reduce reduces a tensor of the given shape with f, along each axis i whose bit is set in axes. dst has the
+// remaining axes.
 func Reduce(s *Stream, f Reduction, dst, x Pointer, shape []int, axes uint) error {
 	kept, along, err := split(shape, axes)
 	if err != nil {
 		return fmt.Errorf("reduce %v: %w", slices.Clone(shape), err)
 	}
 	outputs, n := kept.count(), along.count()
-	// Neighbours are read by neighbouring threads: those of one result, or of many.
+	// Coalesce reads: adjacent threads read adjacent elements, which belong to one output or to several.
 	across, threads := 1, blocks(1, n).threads
 	if kept.n > 0 && kept.a[kept.n-1] == 1 {
 		across, threads = 32, 256
@@ -40,14 +40,13 @@ func Reduce(s *Stream, f Reduction, dst, x Pointer, shape []int, axes uint) erro
 	return s.launch("reduceParts", s.over(outputs), size(int(f)), at(dst), at(s.scratch), size(outputs), size(n), size(g.y))
 }
 
-// shares is how many blocks share the numbers of a result, n of them, where there would be so
-// many blocks otherwise. Each leaves a float64 for a result in a stream's scratch.
+// shares returns how many blocks to split each output's n elements across, given the number of blocks without
+// splitting. Each block writes one float64 per output to the stream's scratch buffer.
 func (d *Device) shares(blocks, n, results int) int {
 	return max(1, min(4*d.processors/max(blocks, 1), n/1024, scratchBytes/max(8*results, 1)))
 }
 
-// MaxGradient is the gradient of Reduce by Max: g, wherever x is as large as top, its maximum,
-// and 0 elsewhere.
+// MaxGradient computes the gradient of a Max reduction. It is g where x equals the maximum top, and 0 elsewhere.
 func MaxGradient(s *Stream, dst, x, top, g Pointer, shape []int, axes uint) error {
 	var w walk
 	step, reduced := 1, 1
@@ -69,7 +68,7 @@ func MaxGradient(s *Stream, dst, x, top, g Pointer, shape []int, axes uint) erro
 	return s.launch("maxGradient", s.over(n), w.arguments(append(s.list[:0], at(dst), at(x), at(top), at(g), size(n)))...)
 }
 
-// split is the way over the axes that stay, and that over those which go.
+// split returns one walk over the axes that remain and one over the axes that are reduced.
 func split(shape []int, axes uint) (kept, along walk, err error) {
 	step := 1
 	for _, n := range shape {

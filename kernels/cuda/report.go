@@ -5,24 +5,24 @@ import (
 	"unsafe"
 )
 
-// report is what a kernel writes where a number names a class or a row that isn't there. The
-// host sees it after the stream: a device can't say more than that something is wrong.
+// A report is written by a kernel that finds a label or row index out of range. The host reads it after
+// synchronizing, because a device fault carries no details.
 type report struct {
-	kind  int32 // 0 where nothing is wrong
+	kind  int32 // 0 if there is no error
 	value float32
 	at    int64
 	limit int64
 }
 
-// kinds of mistakes, as the kernels count them.
+// kinds names the error kinds, as numbered by the kernels.
 var kinds = [...]string{1: "label", 2: "index"}
 
-// report is the argument for kernels that may write one.
+// report returns the kernel argument that points to the device's report.
 func (d *Device) report() argument {
 	return at(Pointer(uintptr(unsafe.Pointer(unsafe.SliceData(d.wrong)))))
 }
 
-// reported is what kernels have reported since it was asked for last.
+// reported returns and clears the error that kernels have reported since the last call.
 func (d *Device) reported() error {
 	r := (*report)(unsafe.Pointer(unsafe.SliceData(d.wrong)))
 	if r == nil || r.kind == 0 {

@@ -35,7 +35,7 @@ func TestStreamsAndGraphs(t *testing.T) {
 	// y = 2x on one stream, x = y + y on the other, x = x/2 on the first: x doubles.
 	step := func() error {
 		s := b.stream
-		return joined(
+		return firstError(
 			Scale(s, y, x, 2, n), s.Record(forth), other.Wait(forth),
 			Combine(other, Add, x, n, Operand{y, n}, Operand{y, n}), other.Record(back), s.Wait(back),
 			Scale(s, x, x, 0.5, n))
@@ -139,11 +139,11 @@ func TestFaults(t *testing.T) {
 			x := b.room(10)
 			b.must(Scale(b.stream, x, x, 1, 10))
 			b.must(b.stream.Synchronize())
-			return joined(Scale(b.stream, x, x, 1, 10), b.stream.Synchronize())
+			return firstError(Scale(b.stream, x, x, 1, 10), b.stream.Synchronize())
 		}},
 		{"delay=1", ErrLaunch, "an illegal memory access", func(b *bench) error {
 			x := b.room(1024)
-			return joined(Scale(b.stream, x, x, 1, 1025), b.stream.Synchronize())
+			return firstError(Scale(b.stream, x, x, 1, 1025), b.stream.Synchronize())
 		}},
 		{"lose=20", ErrLost, "GPU kernel scale(10): cuLaunchKernel: unknown error", func(b *bench) error {
 			x := b.room(10)

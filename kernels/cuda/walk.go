@@ -5,18 +5,18 @@ import (
 	"slices"
 )
 
-// maxAxes is how many dimensions a tensor may have where they are listed.
+// maxAxes is the maximum number of dimensions in a walk.
 const maxAxes = 8
 
-// walk goes over a tensor number after number and keeps two positions, which move by a and b
-// along each axis. The kernels have the same.
+// A walk iterates over a tensor and tracks two offsets, with strides a and b along each axis. The kernels define
+// the same struct.
 type walk struct {
 	n          int
 	size, a, b [maxAxes]int
 }
 
-// add appends an axis, which is merged with the one before where both positions allow: fewer
-// are faster.
+// add appends an axis. It merges the axis with the previous one if both strides allow, because fewer axes are
+// faster.
 func (w *walk) add(size, a, b int) error {
 	if size == 1 {
 		return nil
@@ -26,14 +26,14 @@ func (w *walk) add(size, a, b int) error {
 		return nil
 	}
 	if w.n == maxAxes {
-		return fmt.Errorf("a tensor of more than %d dimensions is not for a GPU", maxAxes)
+		return fmt.Errorf("the GPU kernels support at most %d dimensions", maxAxes)
 	}
 	w.size[w.n], w.a[w.n], w.b[w.n] = size, a, b
 	w.n++
 	return nil
 }
 
-// count is how many numbers it passes.
+// count returns the number of elements.
 func (w *walk) count() int {
 	n := 1
 	for _, size := range w.size[:w.n] {
@@ -42,7 +42,7 @@ func (w *walk) count() int {
 	return n
 }
 
-// arguments appends w to those of a kernel.
+// arguments appends w to a kernel's arguments.
 func (w *walk) arguments(to []argument) []argument {
 	to = append(to, size(w.n))
 	for _, list := range [...]*[maxAxes]int{&w.size, &w.a, &w.b} {
@@ -53,11 +53,11 @@ func (w *walk) arguments(to []argument) []argument {
 	return to
 }
 
-// Axis is one of a tensor's, and how many numbers further a step along it leads in two places.
+// An Axis holds the size of a tensor dimension and its stride, in elements, in the destination and in the source.
 type Axis struct{ Size, To, From int }
 
-// Arrange copies a tensor number after number between places that differ in their order: a
-// transpose, a broadcast (From is 0 where x is repeated), a part, or a part put in its place.
+// Arrange performs a strided copy from x to dst. It can transpose, broadcast (From is 0 along a repeated axis),
+// extract a slice or write into a slice.
 func Arrange(s *Stream, dst, x Pointer, axes ...Axis) error {
 	var w walk
 	for _, a := range axes {

@@ -2,18 +2,18 @@ package gemm
 
 import "math"
 
-// A processor with AVX512-BF16 adds two products of bfloat16 to a sum of float32 where it adds
-// one of float32 otherwise. Two numbers that belong to the same sum lie in the place of one, so
-// that a product is that of matrices half as deep, whose numbers are pairs.
+// With AVX512-BF16, one instruction adds two bfloat16 products to each float32 sum, instead of one float32 product.
+// Two values that belong to the same sum are packed into the space of one float32. The multiplication then runs on
+// matrices of pairs, with half the depth.
 
-// worthPairs is from how many rows and columns of C on that is faster, and worthBoth from how
-// many together: A and B are gone over once more.
+// Packing pairs takes an extra pass over A and B. It pays off if C has at least worthPairs rows and worthPairs
+// columns, and at least worthBoth rows and columns together.
 const (
 	worthPairs = 32
 	worthBoth  = 96
 )
 
-// multiplyPairs computes p, of numbers that are rounded, if this processor is the faster for it.
+// multiplyPairs computes p with bfloat16 operands if that is faster on this CPU, and reports whether it did.
 func multiplyPairs(w *Workspace, p *Product) bool {
 	if paired == nil || p.M < worthPairs || p.N < worthPairs || p.M+p.N < worthBoth || p.K < 2 || p.Alpha == 0 {
 		return false
@@ -27,8 +27,8 @@ func multiplyPairs(w *Workspace, p *Product) bool {
 	return true
 }
 
-// pairs makes pairs of x, which holds depth numbers for each of n sums: row after row, or one
-// column each.
+// pairs packs x into pairs. x holds depth elements for each of n sums, with one sum per row, or one per column if
+// columns is set.
 func pairs(memory *[]float32, x []float32, step, n, depth int, columns bool) (made []float32, width int) {
 	half := (depth + 1) / 2
 	if len(*memory) < n*half {
@@ -56,7 +56,7 @@ func pairs(memory *[]float32, x []float32, step, n, depth int, columns bool) (ma
 	return made, half
 }
 
-// pairRow makes pairs of neighbours. The last vector has some numbers again.
+// pairRow packs adjacent elements into pairs. The last vector may overlap the previous one.
 func pairRow(dst, src []float32) {
 	const numbers = 32
 	even := len(src) &^ 1
@@ -75,7 +75,7 @@ func pairRow(dst, src []float32) {
 	}
 }
 
-// pairRows makes pairs of what lies in the same column of two rows.
+// pairRows packs the elements in the same column of two rows into pairs.
 func pairRows(dst, first, second []float32) {
 	const numbers = 16
 	n := len(dst)
@@ -89,7 +89,7 @@ func pair(first, second float32) float32 {
 	return math.Float32frombits(round(second)<<16 | round(first))
 }
 
-// round is the upper half of v's bits, to nearest even.
+// round returns the bits of v as a bfloat16, rounded to nearest even.
 func round(v float32) uint32 {
 	b := math.Float32bits(v)
 	if v != v {

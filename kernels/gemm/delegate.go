@@ -2,13 +2,13 @@ package gemm
 
 import "github.com/gorun-ml/gorun/kernels/gemm/openblas"
 
-// least is the product of M, N and K from which a library that packs both matrices is faster.
+// least is the value of M·N·K from which a library that packs both matrices is faster.
 const least = 1 << 16
 
-// Library is what larger products are left to, "" for nothing.
+// Library returns the name of the BLAS library that computes large products, or "" if there is none.
 func Library() string { return openblas.Name() }
 
-// delegate has a library compute p, where there is one and it is worth a call.
+// delegate computes p with the BLAS library if one is linked and p is large enough. It reports whether it did.
 func delegate(p *Product) bool {
 	if !openblas.Linked || p.M*p.N*p.K < least || p.Alpha == 0 {
 		return false
@@ -26,7 +26,7 @@ func delegate(p *Product) bool {
 	return true
 }
 
-// finish does what a library leaves to do.
+// finish applies the bias and ReLU, which BLAS does not support.
 func (p *Product) finish(bias []float32) {
 	if bias == nil && !p.ReLU {
 		return

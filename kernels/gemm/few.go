@@ -6,19 +6,19 @@ import (
 	"github.com/gorun-ml/gorun/kernels/vec"
 )
 
-// A product of few rows takes as long as B needs to come from memory. So B is read once, where it
-// lies and in its own order, and what comes next is prefetched at an even pace. AVX2 keeps up
-// with memory, so processors with AVX-512 run the same code.
+// A product with few rows is limited by the time to read B from memory. These kernels therefore read B once, in
+// place and in storage order, and prefetch at a steady rate. AVX2 is enough to saturate memory bandwidth, so CPUs
+// with AVX-512 run the same code.
 
-// strip is up to stripRows rows of A, and a part of B. The assembly knows where the fields lie;
-// steps are in bytes.
+// A strip is up to stripRows rows of A and a part of B. The assembly depends on the field offsets. Steps are in
+// bytes.
 type strip struct {
 	a                       *float32
 	b                       unsafe.Pointer
 	sums                    *float32
 	rowStep, bStep, sumStep int
 	rows, depth, count      int
-	ahead                   uintptr // what to prefetch, which may lie behind B
+	ahead                   uintptr // address to prefetch, which may be past the end of B
 	aheadStep               int
 	half                    bool // B is bfloat16
 }
@@ -29,16 +29,16 @@ const (
 	stripLanes   = 8
 	stripCols    = stripVectors * stripLanes
 
-	fewRows    = 16             // up to which packing costs more than it saves
-	largeB     = 1 << 21        // numbers from which B is not expected in a cache
-	smallB     = 1 << 14        // below which it is, even with Workspace.FewRows
-	sweepDepth = 8              // rows of B that are read side by side
-	sweepCols  = 32 * stripCols // whose sums stay in the first-level cache
+	fewRows    = 16             // up to this many rows, packing costs more than it saves
+	largeB     = 1 << 21        // from this many elements, B is assumed not to be in cache
+	smallB     = 1 << 14        // below this size, B is assumed to be in cache, even with Workspace.FewRows
+	sweepDepth = 8              // rows of B that are read together
+	sweepCols  = 32 * stripCols // columns whose sums fit the L1 cache
 	dotCols    = 64 * stripVectors
 	dotsAhead  = 4096 // bytes
 )
 
-// few computes p without packing B, if that is faster.
+// few computes p without packing B if that is faster, and reports whether it did.
 func (l *level) few(w *Workspace, p *Product) bool {
 	switch {
 	case p.TransA || p.Alpha != 1 || p.Beta != 0 && p.Beta != 1:
@@ -48,7 +48,7 @@ func (l *level) few(w *Workspace, p *Product) bool {
 		return true
 	case p.TransB || l.kind != avx2 && l.kind != avx512 || p.M > fewRows || p.N < stripCols:
 		return false
-	case p.B16 == nil && (p.N*p.K < smallB || p.N*p.K < largeB && !w.FewRows): // tiles are faster in a cache
+	case p.B16 == nil && (p.N*p.K < smallB || p.N*p.K < largeB && !w.FewRows): // tiles are faster if B is in cache
 		return false
 	}
 	whole := p.N / stripCols * stripCols
@@ -63,7 +63,7 @@ func (l *level) few(w *Workspace, p *Product) bool {
 	return true
 }
 
-// start is a strip of p with sums that lie cols apart, and the size of B's numbers.
+// start returns a strip for p whose sums have row stride cols, and the element size of B.
 func (p *Product) start(cols int) (s strip, size int) {
 	size = 4
 	if p.B16 != nil {
@@ -72,7 +72,7 @@ func (p *Product) start(cols int) (s strip, size int) {
 	return strip{rowStep: 4 * p.LDA, bStep: size * p.LDB, sumStep: 4 * cols, half: p.B16 != nil}, size
 }
 
-// address is where number i of B lies.
+// address returns the address of element i of B.
 func (p *Product) address(i int) unsafe.Pointer {
 	if p.B16 != nil {
 		return unsafe.Pointer(&p.B16[i])
@@ -80,8 +80,8 @@ func (p *Product) address(i int) unsafe.Pointer {
 	return unsafe.Pointer(&p.B[i])
 }
 
-// sweep multiplies by a B that is not transposed. It adds in the order of the tiles, so its
-// results are theirs, bit for bit.
+// sweep multiplies by a B that is not transposed. It adds in the same order as the tiles, so the results are
+// bit-identical.
 func sweep(w *Workspace, p *Product) {
 	sums := grown(&w.sums, p.M*p.N)
 	s, size := p.start(p.N)
@@ -98,18 +98,18 @@ func sweep(w *Workspace, p *Product) {
 				s.sweep()
 			}
 		}
-		p.take(sums, p.N, from == 0, to == p.K)
+		p.accumulate(sums, p.N, from == 0, to == p.K)
 	}
 }
 
-// dots multiplies by a transposed B: each number of C is the product of two rows.
+// dots multiplies by a transposed B. Each element of C is the dot product of two rows.
 func (l *level) dots(w *Workspace, p *Product) {
 	block := max(stripRows, blockBytes/4/p.K/stripRows*stripRows)
 	for i := 0; i < p.M; i += block {
 		for j := 0; j < p.N; j += dotCols {
 			part := p.Columns(j, min(j+dotCols, p.N))
 			part.M, part.A, part.C = min(block, p.M-i), part.A[i*p.LDA:], part.C[i*p.LDC:]
-			step := part.N + stripVectors // a strip stores four numbers
+			step := part.N + stripVectors // a strip stores four values
 			sums, done := grown(&w.sums, part.M*step), 0
 			if l.kind == portable || p.K < stripLanes {
 				clear(sums)
@@ -119,12 +119,13 @@ func (l *level) dots(w *Workspace, p *Product) {
 			if done < p.K {
 				part.plainDots(sums, step, done)
 			}
-			part.take(sums, step, true, true)
+			part.accumulate(sums, step, true, true)
 		}
 	}
 }
 
-// vectorDots sets sums to the products of the rows' whole vectors, and says how many numbers those have.
+// vectorDots sets sums to the dot products over the rows' whole vectors, and returns the number of elements
+// covered.
 func (p *Product) vectorDots(sums []float32, step int) int {
 	s, size := p.start(step)
 	passes := (p.M + stripRows - 1) / stripRows
@@ -144,7 +145,7 @@ func (p *Product) vectorDots(sums []float32, step int) int {
 	return s.depth * stripLanes
 }
 
-// plainDots adds the products of the rows' numbers from the given one on.
+// plainDots adds the rest of the dot products, starting at element from.
 func (p *Product) plainDots(sums []float32, step, from int) {
 	for j := range p.N {
 		for i := range p.M {
@@ -163,8 +164,8 @@ func (p *Product) plainDots(sums []float32, step, from int) {
 	}
 }
 
-// take adds to C the sums over a part of the depth, whose rows lie step apart.
-func (p *Product) take(sums []float32, step int, first, last bool) {
+// accumulate adds to C the partial sums for one range of the depth. step is the row stride of sums.
+func (p *Product) accumulate(sums []float32, step int, first, last bool) {
 	for i := range p.M {
 		c, row := p.C[i*p.LDC:][:p.N], sums[i*step:][:p.N]
 		if first && p.Beta == 0 {
@@ -181,7 +182,7 @@ func (p *Product) take(sums []float32, step int, first, last bool) {
 	}
 }
 
-// grown is n numbers of memory, which is replaced if it has fewer.
+// grown returns n elements of *memory, which it reallocates if it is too short.
 func grown(memory *[]float32, n int) []float32 {
 	if len(*memory) < n {
 		*memory = make([]float32, n)

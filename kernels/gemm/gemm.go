@@ -1,34 +1,32 @@
-// Package gemm multiplies matrices of single precision on one thread: the product that a
-// training step is made of, for processors with AVX-512 or AVX2, and in Go for others.
+// Package gemm implements single-threaded float32 matrix multiplication. It uses AVX-512 or AVX2 where available,
+// and pure Go elsewhere.
 //
-// A product is cut into tiles whose sums stay in registers (Goto and van de Geijn, Anatomy
-// of High-Performance Matrix Multiplication, 2008). Unlike there, A is packed only where it is
-// large and transposed: a tile broadcasts its numbers from any stride. B is packed only where it is
-// transposed, or where so many rows of C use it that packing is cheap beside them. A B of
-// bfloat16 is widened as it is packed. Products of few rows read B where it lies (few.go).
+// A product is divided into tiles whose sums stay in registers (Goto and van de Geijn, Anatomy of High-Performance
+// Matrix Multiplication, 2008). Unlike in that paper, A is packed only if it is large and transposed, because a
+// tile can broadcast its elements at any stride. B is packed only if it is transposed, or if enough rows of C use
+// it to amortize the cost. A bfloat16 B is widened while it is packed. Products with few rows read B in place.
 //
-// Results differ by rounding between instruction sets. Built with the tag openblas, larger
-// products are left to that library.
+// Rounding differs between instruction sets. With the build tag openblas, large products use OpenBLAS.
 package gemm
 
 import "fmt"
 
-// Product is C = Alpha·op(A)·op(B) + Beta·C + Bias, then ReLU if asked for. op(A) is M × K,
-// op(B) is K × N, C is M × N; all lie row after row, LDA, LDB and LDC numbers apart. C must
-// overlap neither A nor B nor Bias.
+// A Product describes C = Alpha·op(A)·op(B) + Beta·C + Bias, optionally followed by ReLU. op(A) is M × K, op(B) is
+// K × N, and C is M × N. All matrices are row-major, with row strides LDA, LDB and LDC in elements. C must not
+// overlap A, B or Bias.
 type Product struct {
 	M, N, K        int
 	TransA, TransB bool
-	Alpha, Beta    float32 // with a Beta of 0, what C held is not read
+	Alpha, Beta    float32 // if Beta is 0, C is not read
 	A, B, C        []float32
 	LDA, LDB, LDC  int
-	Bias           []float32 // one a column, or nil
+	Bias           []float32 // one value per column, or nil
 	ReLU           bool
-	B16            []uint16 // if not nil, it stands in the place of B: numbers of bfloat16
+	B16            []uint16 // if not nil, bfloat16 values that replace B
 }
 
-// Columns is the part of p that computes the columns of C from first up to end. Threads with a
-// Workspace each may compute such parts, and the results are those of the whole.
+// Columns returns the part of p that computes columns [first, end) of C. Several goroutines, each with its own
+// Workspace, can compute such parts and get the same result as the whole product.
 func (p Product) Columns(first, end int) Product {
 	at := first
 	if p.TransB {
@@ -46,19 +44,19 @@ func (p Product) Columns(first, end int) Product {
 	return p
 }
 
-// Workspace is the memory that products pack B into. It grows to what they need and is kept
-// by the caller, for one product at a time. Its zero value is ready.
+// A Workspace holds scratch memory for packing and grows as needed. Reuse it across calls, but for only one product
+// at a time. The zero value is ready to use.
 type Workspace struct {
-	// BFloat16 lets a processor that is faster with it round the numbers of A and B to
-	// bfloat16, which has 8 bits. Sums have those of float32.
+	// BFloat16 allows A and B to be rounded to bfloat16 (8 significant bits) on CPUs where that is faster. Sums are
+	// still accumulated in float32.
 	BFloat16 bool
 
-	// FewRows is for products whose A mostly has few rows, as in generating text. A transposed B is
-	// then read where it lies. A row's result is the same bits whichever rows are beside it.
+	// FewRows optimizes for an A that usually has few rows, as in text generation. A transposed B is then read in
+	// place. Each row's result is bit-identical regardless of the other rows.
 	FewRows bool
 
 	panel []float32
-	a, b  []float32 // rounded, or widened
+	a, b  []float32 // rounded or widened operands
 	sums  []float32
 
 	gathered []float32 // a block of a transposed A
@@ -72,11 +70,11 @@ func Multiply(w *Workspace, p Product) {
 	MultiplyUnaided(w, p)
 }
 
-// MultiplyUnaided is Multiply without the library that a build may have, to be compared with it.
+// MultiplyUnaided is like Multiply, but never uses a BLAS library. It exists for comparisons with that library.
 func MultiplyUnaided(w *Workspace, p Product) { fastest.multiply(w, &p) }
 
-// MultiplyBatch computes p for count matrices that lie stepA, stepB and stepC numbers apart,
-// the first of which p describes. A step of 0 uses the same A or B for all.
+// MultiplyBatch computes count products. p describes the first, and the matrices of the following products are
+// stepA, stepB and stepC elements apart. A step of 0 reuses the same A or B.
 func MultiplyBatch(w *Workspace, p Product, count, stepA, stepB, stepC int) {
 	a, b, b16, c := p.A, p.B, p.B16, p.C
 	for i := range count {
@@ -90,22 +88,22 @@ func MultiplyBatch(w *Workspace, p Product, count, stepA, stepB, stepC int) {
 	}
 }
 
-// depth is how many numbers of a row of A a tile takes at most: so many rows of a panel of
-// B stay in the second-level cache while all rows of A pass.
+// depth is the maximum number of elements that a tile reads from a row of A. A panel of B with that many rows stays
+// in the L2 cache while all rows of A are processed.
 const depth = 384
 
-// packFrom is how many times a panel of B must be used to be packed if it needn't be.
+// packFrom is the number of times that a panel of B must be used for optional packing to pay off.
 const packFrom = 6
 
-// gatherFrom is how many columns of C must use a large transposed A for it to be copied. Where it lies,
-// each number that a tile reads of a row is in another line of the cache, and often in another page.
+// gatherFrom is the number of columns of C from which a large transposed A is packed. Without packing, each element
+// that a tile reads for a row is in a different cache line, and often in a different page.
 const gatherFrom = 384
 
-// blockBytes is how much of A passes all of B before the next: so much stays in the second-level cache,
-// and a processor knows the places of its pages, and of those of C.
+// blockBytes is the size of the block of A that is multiplied by all of B before the next block. It fits the L2
+// cache, and its pages and those of C fit the TLB.
 const blockBytes = 256 << 10
 
-// multiply takes A block by block.
+// multiply computes p, one block of A at a time.
 func (l *level) multiply(w *Workspace, p *Product) {
 	p.check()
 	if p.M == 0 || p.N == 0 {
@@ -120,7 +118,7 @@ func (l *level) multiply(w *Workspace, p *Product) {
 	}
 	block := blockBytes / 4 / min(depth, p.K) / l.rows * l.rows
 	gather := p.TransA && p.M > block && p.N >= gatherFrom
-	// Each block packs all of B again, which a small last one isn't worth.
+	// Each block packs all of B again, which is not worthwhile for a small last block.
 	if p.TransA && !gather || p.M <= block+2*block/3 {
 		block = p.M
 	}
@@ -135,8 +133,8 @@ func (l *level) multiply(w *Workspace, p *Product) {
 	}
 }
 
-// block takes B panel by panel, as wide as a tile, and all rows of A for each. With gather, it
-// first copies a transposed A in the order in which tiles read it.
+// block multiplies all rows of A by one tile-wide panel of B at a time. If gather is set, it first packs a
+// transposed A in the order in which the tiles read it.
 func (l *level) block(w *Workspace, p *Product, gather bool) {
 	width := l.lanes * l.vectors
 	pack := p.TransB || p.B16 != nil || p.M >= packFrom*l.rows && p.N > width
@@ -196,7 +194,7 @@ func (l *level) block(w *Workspace, p *Product, gather bool) {
 	}
 }
 
-// withoutProduct is what is left of p where nothing is multiplied.
+// withoutProduct computes p for the case that K or Alpha is 0.
 func (p *Product) withoutProduct() {
 	for i := range p.M {
 		row := p.C[i*p.LDC:][:p.N]
@@ -222,10 +220,10 @@ func (p *Product) check() {
 	}
 	fits := func(name string, has, ld, rows, cols int) {
 		if ld < cols {
-			panic(fmt.Sprintf("gemm: rows of %s lie %d numbers apart and hold %d", name, ld, cols))
+			panic(fmt.Sprintf("gemm: %s has a row stride of %d but %d columns", name, ld, cols))
 		}
 		if rows > 0 && cols > 0 && has < (rows-1)*ld+cols {
-			panic(fmt.Sprintf("gemm: %s has %d numbers, want %d", name, has, (rows-1)*ld+cols))
+			panic(fmt.Sprintf("gemm: %s has %d elements, want %d", name, has, (rows-1)*ld+cols))
 		}
 	}
 	turned := func(turned bool, rows, cols int) (int, int) {
@@ -244,13 +242,13 @@ func (p *Product) check() {
 	}
 	fits("C", len(p.C), p.LDC, p.M, p.N)
 	if p.Bias != nil && len(p.Bias) < p.N {
-		panic(fmt.Sprintf("gemm: the bias has %d numbers, want %d", len(p.Bias), p.N))
+		panic(fmt.Sprintf("gemm: the bias has %d elements, want %d", len(p.Bias), p.N))
 	}
 }
 
-// Accelerated says whether this processor has assembly here. Where it hasn't, a general BLAS
-// is faster.
+// Accelerated reports whether the package has assembly kernels for this CPU. If not, a general BLAS library is
+// faster.
 func Accelerated() bool { return fastest.kind != portable }
 
-// Rounds says whether Workspace.BFloat16 makes a difference to this processor.
+// Rounds reports whether Workspace.BFloat16 has an effect on this CPU.
 func Rounds() bool { return paired != nil }

@@ -21,7 +21,7 @@ func supported() []*level {
 	return all
 }
 
-// paired is the level that multiplies pairs, nil where the processor doesn't.
+// paired is the level that multiplies bfloat16 pairs, or nil if the CPU does not support that.
 var paired = func() *level {
 	if !cpu.X86.HasAVX512BF16 || fastest.kind != avx512 {
 		return nil
@@ -31,7 +31,7 @@ var paired = func() *level {
 	return &l
 }()
 
-// run branches, because a call through a variable would put every tile on the heap.
+// run dispatches with a switch because an indirect call would make every tile escape to the heap.
 func (l *level) run(t *tile) {
 	switch l.kind {
 	case bfloat16:
@@ -45,7 +45,7 @@ func (l *level) run(t *tile) {
 	}
 }
 
-// turn transposes a vector's number of rows that lie srcStep numbers apart.
+// turn transposes l.lanes rows that are srcStep elements apart.
 func (l *level) turn(dst, src []float32, dstStep, srcStep, fours int) {
 	if l.kind >= avx512 {
 		turnAVX512(&dst[0], &src[0], 4*dstStep, 4*srcStep, fours)
@@ -54,7 +54,7 @@ func (l *level) turn(dst, src []float32, dstStep, srcStep, fours int) {
 	turnAVX2(&dst[0], &src[0], 4*dstStep, 4*srcStep, fours)
 }
 
-// copyRows copies rows as wide as a tile, from where they lie srcStep numbers apart.
+// copyRows copies rows of one tile's width that are srcStep elements apart.
 func (l *level) copyRows(dst, src []float32, dstStep, srcStep, rows int) {
 	if l.kind >= avx512 {
 		copyRowsAVX512(&dst[0], &src[0], 4*dstStep, 4*srcStep, rows)
@@ -63,7 +63,7 @@ func (l *level) copyRows(dst, src []float32, dstStep, srcStep, rows int) {
 	copyRowsAVX2(&dst[0], &src[0], 4*dstStep, 4*srcStep, rows)
 }
 
-// widenRows copies rows of whole vectors of bfloat16 as float32.
+// widenRows converts rows of whole vectors from bfloat16 to float32.
 func widenRows(dst []float32, src []uint16, dstStep, srcStep, rows, vectors int) {
 	widenRowsAVX2(&dst[0], &src[0], 4*dstStep, 2*srcStep, rows, vectors)
 }

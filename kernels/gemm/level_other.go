@@ -4,7 +4,7 @@ package gemm
 
 func supported() []*level { return []*level{inGo} }
 
-// paired is for processors that multiply pairs.
+// paired is always nil on this architecture.
 var paired *level
 
 func roundRow(dst, src *float32, n int)            {}
@@ -12,7 +12,7 @@ func roundRows(dst, first, second *float32, n int) {}
 
 func (l *level) run(t *tile) { t.plain() }
 
-// turn and copyRows are for levels with vectors.
+// The following stubs are never called at the portable level.
 func (l *level) turn(dst, src []float32, dstStep, srcStep, fours int) {}
 
 func (l *level) copyRows(dst, src []float32, dstStep, srcStep, rows int) {}

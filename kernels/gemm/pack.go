@@ -2,8 +2,8 @@ package gemm
 
 import "math"
 
-// pack copies a panel of op(B), from row k and column j: row after row, as far apart as a tile
-// is wide.
+// pack copies the panel of op(B) that starts at row k and column j. The copy is row-major, with a stride of one
+// tile's width.
 func (l *level) pack(panel []float32, p *Product, k, depth, j, cols int) {
 	width := l.lanes * l.vectors
 	if !p.TransB {
@@ -19,7 +19,7 @@ func (l *level) pack(panel []float32, p *Product, k, depth, j, cols int) {
 	c, fours := 0, depth/4
 	if l.kind != portable && fours > 0 && cols >= l.lanes {
 		for ; c < cols; c += l.lanes {
-			c = min(c, cols-l.lanes) // the last vector has some columns again
+			c = min(c, cols-l.lanes) // the last vector overlaps the previous one
 			from := p.B[(j+c)*p.LDB+k:]
 			l.turn(panel[c:], from, width, p.LDB, fours)
 			for i := range l.lanes {
@@ -29,7 +29,7 @@ func (l *level) pack(panel []float32, p *Product, k, depth, j, cols int) {
 			}
 		}
 	}
-	// Four columns at a time fill a quarter of a cache line with every visit.
+	// Copying four columns at a time fills a quarter of a cache line per write.
 	for ; c+4 <= cols; c += 4 {
 		from := p.B[(j+c)*p.LDB+k:]
 		b0, b1, b2, b3 := from[:depth], from[p.LDB:][:depth], from[2*p.LDB:][:depth], from[3*p.LDB:][:depth]
@@ -46,11 +46,10 @@ func (l *level) pack(panel []float32, p *Product, k, depth, j, cols int) {
 	}
 }
 
-// gather copies so many rows of a transposed A, from row k: each tile's columns after those of the
-// tile before.
+// gather packs depth rows of a transposed A, starting at row k, so that the data of each tile is contiguous.
 func (l *level) gather(w *Workspace, p *Product, k, depth int) {
 	to := grown(&w.gathered, (p.M+l.rows)*depth)
-	const together = 8 // rows, so that whole lines of the cache are written at once
+	const together = 8 // rows per pass, so that whole cache lines are written together
 	for first := 0; first < depth; first += together {
 		for i := 0; i < p.M; i += l.rows {
 			n := min(l.rows, p.M-i)
@@ -61,7 +60,7 @@ func (l *level) gather(w *Workspace, p *Product, k, depth int) {
 	}
 }
 
-// packHalves is pack for a B of bfloat16. What is transposed is widened first, and then turned.
+// packHalves is pack for a bfloat16 B. A transposed B is first widened and then transposed.
 func (l *level) packHalves(w *Workspace, p *Product, k, depth, j, cols int) {
 	if !p.TransB {
 		l.widen(w.panel, p.B16[k*p.LDB+j:], l.lanes*l.vectors, p.LDB, depth, cols)
@@ -72,7 +71,7 @@ func (l *level) packHalves(w *Workspace, p *Product, k, depth, j, cols int) {
 	l.pack(w.panel, &wide, 0, depth, 0, cols)
 }
 
-// widen copies rows of bfloat16 as float32.
+// widen converts rows of bfloat16 to float32.
 func (l *level) widen(dst []float32, src []uint16, dstStep, srcStep, rows, cols int) {
 	done := 0
 	if l.kind != portable && cols >= stripLanes {

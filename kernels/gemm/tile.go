@@ -5,24 +5,23 @@ import (
 	"unsafe"
 )
 
-// tile is a part of C small enough for its sums to stay in registers. The assembly knows
-// where the fields lie; steps are in bytes.
+// A tile is a part of C whose sums fit in registers. The assembly depends on the field offsets. Steps are in bytes.
 type tile struct {
 	a, b, c, bias      *float32
-	rowStep, depthStep int // in A
-	bStep, cStep       int // between rows
-	depth, whole       int // of depth, how often reading a vector beyond the tile's last column is safe
+	rowStep, depthStep int // strides of A
+	bStep, cStep       int // row strides of B and C
+	depth, whole       int // whole is the number of depth steps that may read past the tile's last column
 	rows, vectors      int
-	mask               [8]uint64 // of the last vector: a bit, or on AVX2 a word, for each number
+	mask               [8]uint64 // for the last vector: one bit per lane, or one word per lane on AVX2
 	alpha, beta        float32
 	relu               uint32
 	cols               int
 }
 
-// level is the size of the tiles that suit one kind of processor, and what computes them.
+// A level holds the tile size and selects the kernels for one instruction set.
 type level struct {
 	name          string
-	lanes         int // numbers a vector
+	lanes         int // elements per vector
 	rows, vectors int // of the largest tile
 	kind          int
 }
@@ -31,15 +30,15 @@ const (
 	portable = iota
 	avx2
 	avx512
-	bfloat16 // pairs of them, in AVX-512
+	bfloat16 // bfloat16 pairs, with AVX-512
 )
 
-// levels are those that this processor can run, the fastest last.
+// levels lists the levels that this CPU supports, with the fastest last.
 var levels = supported()
 
 var fastest = levels[len(levels)-1]
 
-// columns sets how wide the tile is.
+// columns sets the width of the tile.
 func (l *level) columns(t *tile, cols int) {
 	t.cols = cols
 	t.vectors = (cols + l.lanes - 1) / l.lanes
@@ -57,8 +56,8 @@ func (l *level) columns(t *tile, cols int) {
 	t.mask[0] = 1<<rest - 1
 }
 
-// load says how often whole vectors of B may be read: what they hold beyond the last column must be
-// there, and counts for nothing.
+// load sets the number of depth steps that may use unmasked loads of B. The lanes past the last column are ignored,
+// but must be readable.
 func (l *level) load(t *tile) {
 	switch {
 	case t.cols == t.vectors*l.lanes:
@@ -99,7 +98,7 @@ func (t *tile) plain() {
 	}
 }
 
-// portableCols is as wide as tiles in Go are: their sums stay in the first-level cache.
+// portableCols is the tile width of the pure Go kernel. Its sums fit the L1 cache.
 const portableCols = 128
 
 var inGo = &level{name: "portable", lanes: portableCols, rows: 4, vectors: 1, kind: portable}

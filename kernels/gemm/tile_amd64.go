@@ -9,7 +9,7 @@ package gemm
 //go:noescape
 func tileAVX2(t *byte)
 
-// turnAVX2 transposes a vector's number of rows of 4·fours numbers; steps are in bytes.
+// turnAVX2 transposes one row of 4·fours elements per vector lane; steps are in bytes.
 //
 //go:noescape
 func turnAVX2(dst *float32, src *float32, dstStep int, srcStep int, fours int)
@@ -39,7 +39,7 @@ func sweepAVX2(t *byte)
 //go:noescape
 func tileAVX512(t *byte)
 
-// turnAVX512 transposes a vector's number of rows of 4·fours numbers; steps are in bytes.
+// turnAVX512 transposes one row of 4·fours elements per vector lane; steps are in bytes.
 //
 //go:noescape
 func turnAVX512(dst *float32, src *float32, dstStep int, srcStep int, fours int)
@@ -54,12 +54,12 @@ func copyRowsAVX512(dst *float32, src *float32, dstStep int, srcStep int, rows i
 //go:noescape
 func tileBFloat16(t *byte)
 
-// roundRow rounds 32·n numbers of a row.
+// roundRow rounds 32·n elements of a row.
 //
 //go:noescape
 func roundRow(dst *float32, src *float32, n int)
 
-// roundRows rounds 16·n numbers of each of two rows, which take turns.
+// roundRows rounds 16·n elements of each of two rows and interleaves them.
 //
 //go:noescape
 func roundRows(dst *float32, first *float32, second *float32, n int)

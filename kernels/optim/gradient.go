@@ -1,14 +1,14 @@
 package optim
 
-// Gradient is a number for each parameter. With a Width it is that of some rows of a table
-// instead, one after the other: a row's number in the table, then Width numbers. None is there
-// twice, and an update leaves the other rows alone.
+// A Gradient holds one value per parameter. If Width is not 0, it is a sparse gradient for some rows of an
+// embedding table. Each entry is then a row index followed by Width values. No row may appear twice, and updates
+// leave all other rows unchanged.
 type Gradient struct {
 	Data  []float32
 	Width int
 }
 
-// each calls update with the runs among n parameters that have a gradient.
+// each calls update for every range of the n parameters that has a gradient.
 func (g Gradient) each(n int, update func(lo, hi int, g []float32)) {
 	if g.Width == 0 {
 		update(0, n, g.Data)

@@ -1,7 +1,6 @@
 package optim
 
-// level is every update in the form that suits one kind of processor. Its functions trust
-// their arguments.
+// A level holds all update kernels for one instruction set. They do not check their arguments.
 type level struct {
 	name      string
 	sgd       func(u SGD, p, g []float32)
@@ -12,7 +11,7 @@ type level struct {
 	squares   func(x []float32, sums *[lanes]float64)
 }
 
-// levels are those that this processor can run, the fastest last.
+// levels lists the levels that this CPU supports, with the fastest last.
 var levels = supported()
 
 // active is the level in use.

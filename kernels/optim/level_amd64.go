@@ -4,10 +4,10 @@ import "github.com/gorun-ml/gorun/kernels/internal/processor"
 
 //go:generate go run ./asm
 
-// assembly is what the generator wrote for vectors of a width.
+// assembly holds the generated kernels for one vector width.
 type assembly struct {
 	name      string
-	elements  int // a vector
+	elements  int // per vector
 	sgd       func(p, g *float32, n int, factor, decay, rate float32)
 	momentum  func(p, g, m *float32, n int, factor, decay, momentum, fresh, own, past, rate float32)
 	adam      func(p, g, m, v *float32, n int, factor, decay, keep, beta1, fresh1, beta2, fresh2, root, epsilon, rate float32)
@@ -32,7 +32,7 @@ func supported() []*level {
 	return all
 }
 
-// level computes whole vectors in assembly and leaves the rest to the portable code.
+// level returns a level that processes whole vectors in assembly and the remaining elements in Go.
 func (s *assembly) level() *level {
 	whole := func(p []float32) int { return len(p) &^ (s.elements - 1) }
 	return &level{

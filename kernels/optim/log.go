@@ -1,13 +1,13 @@
 package optim
 
-// PieceLength is the most parameters that a piece of a Log has. With its moments and a copy of all three, it
-// fits into the second cache.
+// PieceLength is the maximum number of parameters in one piece of a Log. A piece, its two moments and a copy of all
+// three fit the L2 cache.
 const PieceLength = 4096
 
-// Log is a Unit that changes nothing at once. It cuts updates into pieces, which may run later, in any order,
-// and in different processes. All pieces together give the bits that a Processor gives.
+// A Log is a Unit that records updates instead of applying them. It splits them into pieces, which can run later,
+// in any order and in different processes. Running all pieces gives the same bits as a Processor.
 //
-// It refers to the arrays that it was given, and never writes to gradients. Its zero value is empty.
+// A Log keeps references to the slices passed to it and never writes to gradients. The zero value is an empty log.
 type Log struct {
 	updates []logged
 	pieces  []piece
@@ -33,10 +33,10 @@ type logged struct {
 	adam      Adam
 	adaptive  Adaptive
 	direction Direction
-	arrays    [3][]float32 // parameters, and the moments that there are
+	arrays    [3][]float32 // the parameters and up to two moments
 }
 
-// piece is the part of an update from a parameter on, as far as its gradient goes.
+// A piece is the part of an update that covers len(g) parameters, starting at from.
 type piece struct {
 	update, from int
 	g            []float32
@@ -77,7 +77,7 @@ func (l *Log) Adaptive(u Adaptive, p []float32, g Gradient, v []float32) {
 	l.add(logged{kind: kindAdaptive, adaptive: u}, g, p, v)
 }
 
-// LAMB computes its norms at once, on copies, and logs the rest.
+// LAMB computes the norms immediately, on copies of the data, and logs the update.
 func (l *Log) LAMB(u Direction, rate float32, p, g, m, v []float32) {
 	c := &l.norms
 	c.ofP, c.ofG = Squares{}, Squares{}
@@ -87,7 +87,7 @@ func (l *Log) LAMB(u Direction, rate float32, p, g, m, v []float32) {
 	l.add(logged{kind: kindLAMB, direction: u, sgd: c.descent(rate)}, Gradient{Data: g}, p, m, v)
 }
 
-// LARS computes its norms at once, and logs the rest.
+// LARS computes the norms immediately and logs the update.
 func (l *Log) LARS(u Momentum, trust float32, p, g, m []float32) {
 	l.Momentum(l.norms.trusted(u, trust, p, g), p, Gradient{Data: g}, m)
 }
@@ -96,10 +96,10 @@ func (l *Log) copied(scratch int, x []float32) []float32 {
 	return l.scratch[scratch][:copy(l.scratch[scratch][:], x)]
 }
 
-// Pieces is how many there are.
+// Pieces returns the number of pieces.
 func (l *Log) Pieces() int { return len(l.pieces) }
 
-// Changes is the memory that a piece writes to: parameters, and the moments that there are.
+// Changes returns the memory that piece i writes: the parameters and up to two moments.
 func (l *Log) Changes(i int) (arrays [3][]float32) {
 	x := &l.pieces[i]
 	for k, a := range &l.updates[x.update].arrays {
@@ -110,7 +110,7 @@ func (l *Log) Changes(i int) (arrays [3][]float32) {
 	return arrays
 }
 
-// Run does a piece.
+// Run applies piece i.
 func (l *Log) Run(i int) {
 	u, g, a := &l.updates[l.pieces[i].update], l.pieces[i].g, l.Changes(i)
 	switch u.kind {

@@ -1,11 +1,11 @@
-// Package optim is the arithmetic of optimizers: each update passes once over parameters,
-// gradients and what is kept of earlier steps, in AVX-512 or AVX2 where the processor has
-// it and in Go elsewhere. Of finite numbers all give the same bits: products and sums are
-// rounded one by one, and only squares are summed in float64.
+// Package optim implements fused optimizer kernels. Each update makes a single pass over the parameters, gradients
+// and optimizer state. It uses AVX-512 or AVX2 where available, and pure Go elsewhere. For finite inputs, all
+// implementations give bit-identical results, because every multiplication and addition is rounded separately. Only
+// sums of squares use float64.
 //
-// Every update takes the gradient times Factor, so that averaging and clipping need no pass
-// of their own. An update costs the bytes it moves: a parameter's 4 are read and written, a
-// gradient's 4 read, a moment's 4 read and written.
+// Every update multiplies the gradient by Factor, so averaging and clipping need no separate pass. Updates are
+// limited by memory bandwidth. Per element, they read and write 4 bytes of the parameter and of each moment, and
+// read 4 bytes of the gradient.
 package optim
 
 import (
@@ -13,21 +13,21 @@ import (
 	"iter"
 )
 
-// SGD is one step down the gradient, 12 bytes an element:
+// SGD is plain gradient descent. It moves 12 bytes per element:
 //
 //	d = Factor·g + Decay·p
 //	p = p − Rate·d
 type SGD struct{ Factor, Decay, Rate float32 }
 
-// Update moves p, whose gradient is g.
+// Update updates the parameters p with the gradient g.
 func (u SGD) Update(p, g []float32) {
 	check("sgd", len(p), len(g))
-	for lo, hi := range pieces(len(p), atOnce) {
+	for lo, hi := range pieces(len(p), maxPerCall) {
 		active.sgd(u, p[lo:hi], g[lo:hi])
 	}
 }
 
-// Momentum is SGD along a decaying sum of gradients, 20 bytes an element:
+// Momentum is SGD with momentum. It moves 20 bytes per element:
 //
 //	d = Factor·g + Decay·p
 //	m = Momentum·m + Fresh·d
@@ -37,15 +37,15 @@ type Momentum struct {
 	Nesterov                             bool
 }
 
-// Update moves p, whose gradient is g, and m.
+// Update updates the parameters p and the momentum m with the gradient g.
 func (u Momentum) Update(p, g, m []float32) {
 	check("momentum", len(p), len(g), len(m))
-	for lo, hi := range pieces(len(p), atOnce) {
+	for lo, hi := range pieces(len(p), maxPerCall) {
 		active.momentum(u, p[lo:hi], g[lo:hi], m[lo:hi])
 	}
 }
 
-// weights are those of d and of m in the direction of an update.
+// weights returns the coefficients of d and m in the update direction.
 func (u Momentum) weights() (own, past float32) {
 	if u.Nesterov {
 		return 1, u.Momentum
@@ -53,18 +53,17 @@ func (u Momentum) weights() (own, past float32) {
 	return 0, 1
 }
 
-// Moments are the decaying averages of gradients and of their squares, and what makes
-// either an average over the steps so far: First is 1/(1−Beta1ᵗ), Root is 1/√(1−Beta2ᵗ).
-// A Fresh is 1−Beta, rounded once.
+// Moments holds the coefficients for the moving averages of the gradient and its square. First = 1/(1−Beta1ᵗ) and
+// Root = 1/√(1−Beta2ᵗ) are the bias corrections. Fresh1 and Fresh2 are 1−Beta1 and 1−Beta2, each rounded only once.
 type Moments struct {
 	Beta1, Fresh1, Beta2, Fresh2 float32
 	First, Root                  float32
 	Epsilon                      float32
 }
 
-// Adam is the update of Kingma and Ba (2015), algorithm 1, 28 bytes an element. Decay is
-// part of the gradient, as there; Keep shrinks the parameter beside it (Loshchilov and
-// Hutter 2019, AdamW) and is 1 where it shouldn't:
+// Adam is algorithm 1 of Kingma and Ba (2015). It moves 28 bytes per element. Decay is L2 regularization, which is
+// added to the gradient. Keep is the decoupled weight decay of AdamW (Loshchilov and Hutter 2019), and is 1 for no
+// decay:
 //
 //	d = Factor·g + Decay·p
 //	m = Beta1·m + Fresh1·d
@@ -75,16 +74,16 @@ type Adam struct {
 	Moments
 }
 
-// Update moves p, whose gradient is g, and the moments m and v.
+// Update updates the parameters p and the moments m and v with the gradient g.
 func (u Adam) Update(p, g, m, v []float32) {
 	check("adam", len(p), len(g), len(m), len(v))
-	for lo, hi := range pieces(len(p), atOnce) {
+	for lo, hi := range pieces(len(p), maxPerCall) {
 		active.adam(u, p[lo:hi], g[lo:hi], m[lo:hi], v[lo:hi])
 	}
 }
 
-// Direction is the first half of LAMB (You et al. 2020, algorithm 2), 28 bytes an element.
-// What is to be subtracted from p takes the gradient's place:
+// Direction is the first pass of LAMB (You et al. 2020, algorithm 2). It moves 28 bytes per element and overwrites
+// the gradient with the update direction:
 //
 //	m = Beta1·m + Fresh1·Factor·g
 //	v = Beta2·v + Fresh2·(Factor·g)²
@@ -94,11 +93,11 @@ type Direction struct {
 	Moments
 }
 
-// directionLength is how many numbers a Direction takes at once: 32 KiB in four slices.
+// directionLength is the number of elements that a Direction processes at a time: 32 KiB across four slices.
 const directionLength = 2048
 
-// Update replaces g and moves the moments m and v. It adds the squares of p and of the new
-// g to two sums, while both are in the cache.
+// Update overwrites g and updates the moments m and v. While the data is in cache, it adds the squares of p to ofP
+// and the squares of the new g to ofG.
 func (u Direction) Update(p, g, m, v []float32, ofP, ofG *Squares) {
 	check("direction", len(p), len(g), len(m), len(v))
 	for lo, hi := range pieces(len(p), directionLength) {
@@ -108,8 +107,8 @@ func (u Direction) Update(p, g, m, v []float32, ofP, ofG *Squares) {
 	}
 }
 
-// Adaptive divides by the root of an average, or sum, of squares, 20 bytes an element: it is
-// RMSProp with a Beta below 1, and AdaGrad where Beta and Fresh are 1.
+// Adaptive divides the gradient by the square root of an average or sum of squared gradients. It is RMSProp if Beta
+// is less than 1, and AdaGrad if Beta and Fresh are 1. It moves 20 bytes per element:
 //
 //	d = Factor·g + Decay·p
 //	v = Beta·v + Fresh·d²
@@ -118,18 +117,19 @@ type Adaptive struct {
 	Factor, Decay, Beta, Fresh, Epsilon, Rate float32
 }
 
-// Update moves p, whose gradient is g, and v.
+// Update updates the parameters p and the accumulator v with the gradient g.
 func (u Adaptive) Update(p, g, v []float32) {
 	check("adaptive", len(p), len(g), len(v))
-	for lo, hi := range pieces(len(p), atOnce) {
+	for lo, hi := range pieces(len(p), maxPerCall) {
 		active.adaptive(u, p[lo:hi], g[lo:hi], v[lo:hi])
 	}
 }
 
-// atOnce is the most numbers that a kernel is given, so that others get its processor soon.
-const atOnce = 1 << 18
+// maxPerCall is the maximum number of elements per kernel call. Assembly cannot be preempted, so longer calls would
+// delay other goroutines.
+const maxPerCall = 1 << 18
 
-// pieces cuts n numbers.
+// pieces splits [0, n) into ranges no longer than most.
 func pieces(n, most int) iter.Seq2[int, int] {
 	return func(yield func(lo, hi int) bool) {
 		for lo := 0; lo < n && yield(lo, min(lo+most, n)); lo += most {
@@ -140,7 +140,7 @@ func pieces(n, most int) iter.Seq2[int, int] {
 func check(update string, n int, others ...int) {
 	for _, other := range others {
 		if other != n {
-			panic(fmt.Sprintf("optim: %s of %d parameters with slices of %d: want as many in each", update, n, other))
+			panic(fmt.Sprintf("optim: %s of %d parameters with slices of %d: want equal lengths", update, n, other))
 		}
 	}
 }

@@ -2,7 +2,7 @@ package optim
 
 import "math"
 
-// Conversions keep compilers from fusing products with sums.
+// The explicit float32 conversions prevent the compiler from fusing multiplications with additions.
 
 var portable = level{
 	name: "portable",
@@ -60,5 +60,5 @@ func (u *Moments) next(first, second, d float32) (float32, float32) {
 	return first, second
 }
 
-// root is rounded once: of a float32, the float64 root has bits enough.
+// root returns the correctly rounded square root. float64 has enough bits to avoid double rounding errors.
 func root(x float32) float32 { return float32(math.Sqrt(float64(x))) }

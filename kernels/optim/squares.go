@@ -2,19 +2,18 @@ package optim
 
 import "math"
 
-// lanes is how many sums there are side by side, whatever the processor: the order of
-// additions is the same everywhere, and so are the bits of the result.
+// lanes is the number of partial sums. It is the same on every CPU, so the order of additions and the result are
+// too.
 const lanes = 32
 
-// Squares sums the squares of numbers in float64, where the square of a float32 is exact.
-// Its zero value is an empty sum. The result depends on the numbers and on where each Add
-// begins, not on the processor.
+// Squares accumulates a sum of squares in float64, where the square of a float32 is exact. The zero value is an
+// empty sum. The result depends on the values and on how they are split across calls to Add, but not on the CPU.
 type Squares struct{ sums [lanes]float64 }
 
 // Add adds the squares of x.
 func (s *Squares) Add(x []float32) { active.squares(x, &s.sums) }
 
-// Sum is the sum so far.
+// Sum returns the sum so far.
 func (s *Squares) Sum() float64 {
 	sums := s.sums
 	for n := lanes / 2; n > 0; n /= 2 {
@@ -25,5 +24,5 @@ func (s *Squares) Sum() float64 {
 	return sums[0]
 }
 
-// Norm is its root.
+// Norm returns the square root of Sum.
 func (s *Squares) Norm() float64 { return math.Sqrt(s.Sum()) }

@@ -4,27 +4,27 @@
 
 package optim
 
-// sgdAVX2 updates n elements, a multiple of its vectors'.
+// sgdAVX2 updates n elements, a multiple of the number of lanes.
 //
 //go:noescape
 func sgdAVX2(p *float32, grad *float32, n int, factor float32, decay float32, rate float32)
 
-// momentumAVX2 updates n elements, a multiple of its vectors'.
+// momentumAVX2 updates n elements, a multiple of the number of lanes.
 //
 //go:noescape
 func momentumAVX2(p *float32, grad *float32, m *float32, n int, factor float32, decay float32, momentum float32, fresh float32, own float32, past float32, rate float32)
 
-// adamAVX2 updates n elements, a multiple of its vectors'.
+// adamAVX2 updates n elements, a multiple of the number of lanes.
 //
 //go:noescape
 func adamAVX2(p *float32, grad *float32, m *float32, v *float32, n int, factor float32, decay float32, keep float32, beta1 float32, fresh1 float32, beta2 float32, fresh2 float32, root float32, epsilon float32, rate float32)
 
-// directionAVX2 updates n elements, a multiple of its vectors'.
+// directionAVX2 updates n elements, a multiple of the number of lanes.
 //
 //go:noescape
 func directionAVX2(p *float32, grad *float32, m *float32, v *float32, n int, factor float32, decay float32, beta1 float32, fresh1 float32, beta2 float32, fresh2 float32, first float32, root float32, epsilon float32)
 
-// adaptiveAVX2 updates n elements, a multiple of its vectors'.
+// adaptiveAVX2 updates n elements, a multiple of the number of lanes.
 //
 //go:noescape
 func adaptiveAVX2(p *float32, grad *float32, v *float32, n int, factor float32, decay float32, beta float32, fresh float32, epsilon float32, rate float32)
@@ -34,27 +34,27 @@ func adaptiveAVX2(p *float32, grad *float32, v *float32, n int, factor float32, 
 //go:noescape
 func squaresAVX2(x *float32, n int, sums *float64)
 
-// sgdAVX512 updates n elements, a multiple of its vectors'.
+// sgdAVX512 updates n elements, a multiple of the number of lanes.
 //
 //go:noescape
 func sgdAVX512(p *float32, grad *float32, n int, factor float32, decay float32, rate float32)
 
-// momentumAVX512 updates n elements, a multiple of its vectors'.
+// momentumAVX512 updates n elements, a multiple of the number of lanes.
 //
 //go:noescape
 func momentumAVX512(p *float32, grad *float32, m *float32, n int, factor float32, decay float32, momentum float32, fresh float32, own float32, past float32, rate float32)
 
-// adamAVX512 updates n elements, a multiple of its vectors'.
+// adamAVX512 updates n elements, a multiple of the number of lanes.
 //
 //go:noescape
 func adamAVX512(p *float32, grad *float32, m *float32, v *float32, n int, factor float32, decay float32, keep float32, beta1 float32, fresh1 float32, beta2 float32, fresh2 float32, root float32, epsilon float32, rate float32)
 
-// directionAVX512 updates n elements, a multiple of its vectors'.
+// directionAVX512 updates n elements, a multiple of the number of lanes.
 //
 //go:noescape
 func directionAVX512(p *float32, grad *float32, m *float32, v *float32, n int, factor float32, decay float32, beta1 float32, fresh1 float32, beta2 float32, fresh2 float32, first float32, root float32, epsilon float32)
 
-// adaptiveAVX512 updates n elements, a multiple of its vectors'.
+// adaptiveAVX512 updates n elements, a multiple of the number of lanes.
 //
 //go:noescape
 func adaptiveAVX512(p *float32, grad *float32, v *float32, n int, factor float32, decay float32, beta float32, fresh float32, epsilon float32, rate float32)

@@ -1,14 +1,14 @@
 package vec
 
-// What batch norm does to the pixels of a channel, which share mean, gain and offset.
+// Batch norm kernels. They process the pixels of one channel, which share a mean, a gain and an offset.
 
-// Affine is scale·x + shift.
+// Affine sets dst to scale·x + shift.
 func Affine(dst, x []float32, scale, shift float32) { fastest.affine.on(dst, x, scale, shift) }
 
-// AffineReLU is the larger of scale·x + shift and 0.
+// AffineReLU sets dst to max(scale·x + shift, 0).
 func AffineReLU(dst, x []float32, scale, shift float32) { fastest.affineReLU.on(dst, x, scale, shift) }
 
-// SumsAbout adds up g, and g·(x − mean).
+// SumsAbout returns Σ g and Σ g·(x − mean).
 func SumsAbout(x, g []float32, mean float32) (sum, product float32) {
 	if len(x) == 0 {
 		return 0, 0
@@ -16,7 +16,7 @@ func SumsAbout(x, g []float32, mean float32) (sum, product float32) {
 	return fastest.sumsAbout(&x[0], &g[:len(x)][0], mean, len(x))
 }
 
-// Combine is a·x + b·y + c.
+// Combine sets dst to a·x + b·y + c.
 func Combine(dst, x, y []float32, a, b, c float32) {
 	if n := len(dst); n > 0 {
 		fastest.combine(&dst[0], &x[:n][0], &y[:n][0], a, b, c, n)

@@ -2,11 +2,11 @@ package vec
 
 import "unsafe"
 
-// Dots sets dst[i] to the sum of x·row, for row which[i] of rows, which are as long as x. A row's
-// result doesn't depend on which others are chosen.
+// Dots sets dst[i] to the dot product of x and row which[i] of rows. Each row has len(x) elements. A row's result
+// does not depend on which other rows are selected.
 func Dots(dst, x, rows []float32, which []int32) { fastest.dots.on(dst, x, rows, which) }
 
-// SquaredDistances is like Dots, but adds up (x − row)².
+// SquaredDistances is like Dots, but computes Σ (x − row)².
 func SquaredDistances(dst, x, rows []float32, which []int32) {
 	fastest.squaredDistances.on(dst, x, rows, which)
 }
@@ -22,8 +22,8 @@ func (f chosen) on(dst, x, rows []float32, which []int32) {
 	}
 	for len(dst) > 0 {
 		count := len(dst)
-		if count*len(x) > atOnce {
-			count = max(atOnce/len(x), 1)
+		if count*len(x) > maxPerCall {
+			count = max(maxPerCall/len(x), 1)
 			pause()
 		}
 		f(&dst[0], &x[0], &rows[0], &which[0], count, len(x))
@@ -31,7 +31,7 @@ func (f chosen) on(dst, x, rows []float32, which []int32) {
 	}
 }
 
-// portableChosen makes a kernel of what compares x with one row.
+// portableChosen builds a kernel from a function that compares x with one row.
 func portableChosen(compare func(x, y *float32, n int) float32) chosen {
 	return func(dst, x, rows *float32, which *int32, count, n int) {
 		out := slice(dst, count)

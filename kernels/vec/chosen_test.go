@@ -8,7 +8,7 @@ import (
 func TestChosenRows(t *testing.T) {
 	r := rand.New(rand.NewPCG(3, 4))
 	eachLevel(t, func(t *testing.T, l *level) {
-		for _, n := range append(r.Perm(100), atOnce/3) {
+		for _, n := range append(r.Perm(100), maxPerCall/3) {
 			x, rows, which := normals(r, n), normals(r, 5*n), make([]int32, 1+(n+3)%11)
 			for i := range which {
 				which[i] = r.Int32N(5)

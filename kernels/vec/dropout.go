@@ -2,8 +2,8 @@ package vec
 
 import "math/bits"
 
-// Dropout is x/(1−p), or 0 with a probability of p, of numbers that hang from the key and an
-// element's place alone: the same on every processor.
+// Dropout sets each element of dst to 0 with probability p, and to x/(1−p) otherwise. The mask depends only on key
+// and the element's index, so it is the same on every CPU.
 func Dropout(dst, x []float32, key uint64, p float32) {
 	if len(dst) > 0 {
 		fastest.drop(dst, x[:len(dst)], key, p)
@@ -19,10 +19,10 @@ func (l *level) drop(dst, x []float32, key uint64, p float32) {
 	dropFrom(whole, dst, x, key0, key1, keep, scale)
 }
 
-// dropFrom drops what lies from some element on.
+// dropFrom applies dropout to the elements from index first on.
 func dropFrom(first int, dst, x []float32, key0, key1 uint32, keep, scale float32) {
 	for i := first; i < len(dst); i++ {
-		// Of 32 elements the first half takes the first words, the second half the second.
+		// In each group of 32 elements, the first 16 use the first output word and the others use the second.
 		random, second := threefry(key0, key1, uint32(i/32*16+i%16), 0)
 		if i%32 >= 16 {
 			random = second
@@ -43,7 +43,8 @@ func threefry(key0, key1, a, b uint32) (uint32, uint32) {
 	for round := range uint32(13) {
 		a += b
 		b = bits.RotateLeft32(b, [8]int{13, 15, 26, 6, 17, 29, 16, 24}[round%8]) ^ a
-		if four := (round + 1) / 4; round%4 == 3 {
+		four := (round + 1) / 4
+		if round%4 == 3 {
 			a += key[four%3]
 			b += key[(four+1)%3] + four
 		}

@@ -1,64 +1,64 @@
 package vec
 
-// Exp is eˣ.
+// Exp sets dst to eˣ.
 func Exp(dst, x []float32) { fastest.exp.on(dst, x) }
 
-// Log is the natural logarithm: −∞ of 0, NaN of what is below.
+// Log sets dst to the natural logarithm of x, which is −∞ for 0 and NaN for negative values.
 func Log(dst, x []float32) { fastest.log.on(dst, x) }
 
-// Tanh is the hyperbolic tangent.
+// Tanh sets dst to the hyperbolic tangent of x.
 func Tanh(dst, x []float32) { fastest.tanh.on(dst, x) }
 
-// TanhGradient is g times the derivative of Tanh where its result is y.
+// TanhGradient sets dst to g times the derivative of Tanh, given its output y.
 func TanhGradient(dst, y, g []float32) { fastest.tanhGradient.on(dst, y, g) }
 
-// Sigmoid is 1/(1 + e⁻ˣ).
+// Sigmoid sets dst to 1/(1 + e⁻ˣ).
 func Sigmoid(dst, x []float32) { fastest.sigmoid.on(dst, x) }
 
-// SigmoidGradient is g times the derivative of Sigmoid where its result is y.
+// SigmoidGradient sets dst to g times the derivative of Sigmoid, given its output y.
 func SigmoidGradient(dst, y, g []float32) { fastest.sigmoidGradient.on(dst, y, g) }
 
-// Erf is the error function.
+// Erf sets dst to the error function of x.
 func Erf(dst, x []float32) { fastest.erf.on(dst, x) }
 
-// GELU is x·Φ(x) (Hendrycks and Gimpel 2016), where Φ is the normal distribution. Φ is within
-// 2⁻²² of the true value.
+// GELU sets dst to x·Φ(x) (Hendrycks and Gimpel 2016), where Φ is the standard normal CDF. Φ is accurate to within
+// 2⁻²².
 func GELU(dst, x []float32) { fastest.gelu.on(dst, x) }
 
-// GELUGradient is g times the derivative of GELU at x.
+// GELUGradient sets dst to g times the derivative of GELU at x.
 func GELUGradient(dst, x, g []float32) { fastest.geluGradient.on(dst, x, g) }
 
-// GELUTanh is the approximation of GELU by ½x(1 + tanh(√(2/π)(x + 0.044715x³))).
+// GELUTanh sets dst to the GELU approximation ½x(1 + tanh(√(2/π)(x + 0.044715x³))).
 func GELUTanh(dst, x []float32) { fastest.geluTanh.on(dst, x) }
 
-// GELUTanhGradient is g times the derivative of GELUTanh at x.
+// GELUTanhGradient sets dst to g times the derivative of GELUTanh at x.
 func GELUTanhGradient(dst, x, g []float32) { fastest.geluTanhGradient.on(dst, x, g) }
 
-// SiLU is x/(1 + e⁻ˣ).
+// SiLU sets dst to x/(1 + e⁻ˣ).
 func SiLU(dst, x []float32) { fastest.silu.on(dst, x) }
 
-// SiLUGradient is g times the derivative of SiLU at x.
+// SiLUGradient sets dst to g times the derivative of SiLU at x.
 func SiLUGradient(dst, x, g []float32) { fastest.siluGradient.on(dst, x, g) }
 
-// ReLU is the larger of x and 0.
+// ReLU sets dst to max(x, 0).
 func ReLU(dst, x []float32) { fastest.relu.on(dst, x) }
 
-// ReLUGradient is g where y, a result of ReLU, is above 0, and 0 elsewhere.
+// ReLUGradient sets dst to g where the ReLU output y is positive, and to 0 elsewhere.
 func ReLUGradient(dst, y, g []float32) { fastest.reluGradient.on(dst, y, g) }
 
-// Add is x + y.
+// Add sets dst to x + y.
 func Add(dst, x, y []float32) { fastest.add.on(dst, x, y) }
 
-// Sub is x − y.
+// Sub sets dst to x − y.
 func Sub(dst, x, y []float32) { fastest.sub.on(dst, x, y) }
 
-// Mul is x·y.
+// Mul sets dst to x·y.
 func Mul(dst, x, y []float32) { fastest.mul.on(dst, x, y) }
 
-// Div is x/y.
+// Div sets dst to x/y.
 func Div(dst, x, y []float32) { fastest.div.on(dst, x, y) }
 
-// Scale is a·x.
+// Scale sets dst to a·x.
 func Scale(dst, x []float32, a float32) { fastest.scale.on(dst, x, a) }
 
 // AddScaled adds a·x to dst.

@@ -63,7 +63,7 @@ func (f unary) on1(dst, x, _ []float32) { f.on(dst, x) }
 
 // TestLongArraysAreCut has no kernel keep its processor for long, and all of an array computed.
 func TestLongArraysAreCut(t *testing.T) {
-	x := make([]float32, 2*atOnce+5)
+	x := make([]float32, 2*maxPerCall+5)
 	for i := range x {
 		x[i] = float32(i)
 	}
@@ -72,8 +72,8 @@ func TestLongArraysAreCut(t *testing.T) {
 		most = max(most, n)
 		fastest.add(dst, x, y, n)
 	}).on(dst, x, x)
-	if most > atOnce {
-		t.Errorf("%d numbers at once, want at most %d", most, atOnce)
+	if most > maxPerCall {
+		t.Errorf("%d numbers at once, want at most %d", most, maxPerCall)
 	}
 	for i, got := range dst {
 		if want := 2 * float32(i); got != want {

@@ -1,9 +1,9 @@
 package vec
 
-// Of a row x, x̂ = (x − mean)·rate is what lies between the statistics and the weights of a
-// layer norm. With a mean of 0 it is that of an RMS norm.
+// In this file, x̂ = (x − mean)·rate is a layer norm's normalized row, before the gain and offset are applied. With
+// a mean of 0, it is the normalized row of an RMS norm.
 
-// Normalize is x̂·gain + offset, or without an offset x·rate·gain.
+// Normalize sets dst to (x − mean)·rate·gain + offset. If offset is nil, it sets dst to x·rate·gain.
 func Normalize(dst, x, gain, offset []float32, mean, rate float32) {
 	n := len(dst)
 	switch {
@@ -15,7 +15,7 @@ func Normalize(dst, x, gain, offset []float32, mean, rate float32) {
 	}
 }
 
-// NormSums adds up g·gain, and g·gain·x̂.
+// NormSums returns Σ g·gain and Σ g·gain·x̂, where x̂ = (x − mean)·rate.
 func NormSums(x, gain, g []float32, mean, rate float32) (sum, product float32) {
 	n := len(x)
 	if n == 0 {
@@ -24,15 +24,15 @@ func NormSums(x, gain, g []float32, mean, rate float32) (sum, product float32) {
 	return fastest.normSums(&x[0], &gain[:n][0], &g[:n][0], mean, rate, n)
 }
 
-// NormGradient is rate·(g·gain − a − b·x̂): the gradient of x, with the means of NormSums as a
-// and b.
+// NormGradient sets dst to rate·(g·gain − a − b·x̂), where x̂ = (x − mean)·rate. That is the gradient of x if a and
+// b are the results of NormSums divided by the row length.
 func NormGradient(dst, x, gain, g []float32, mean, rate, a, b float32) {
 	if n := len(dst); n > 0 {
 		fastest.normGradient(&dst[0], &x[:n][0], &gain[:n][0], &g[:n][0], mean, rate, a, b, n)
 	}
 }
 
-// AddNormalized adds g·x̂ to dst: a row's part in the gradient of the gain.
+// AddNormalized adds g·(x − mean)·rate to dst, which is one row's contribution to the gradient of the gain.
 func AddNormalized(dst, x, g []float32, mean, rate float32) {
 	if n := len(dst); n > 0 {
 		fastest.addNormalized(&dst[0], &x[:n][0], &g[:n][0], mean, rate, n)

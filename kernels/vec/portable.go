@@ -5,8 +5,8 @@ import (
 	"unsafe"
 )
 
-// inGo is what assembly is compared with, and what runs where there is none. Functions are
-// computed in double precision.
+// inGo is the pure Go level: the reference for the assembly, and the fallback on other CPUs. It evaluates functions
+// in float64.
 var inGo = &level{
 	name: "portable",
 
@@ -114,7 +114,7 @@ func combination(f func(x, y float32) float32) binary {
 	}
 }
 
-// derivative makes a gradient of f, a derivative.
+// derivative builds a gradient kernel from the derivative f.
 func derivative(f func(float64) float64) binary {
 	return combination(func(x, y float32) float32 { return y * float32(f(float64(x))) })
 }
@@ -123,12 +123,11 @@ func sigmoid(x float64) float64 { return 1 / (1 + math.Exp(-x)) }
 
 func normal(x float64) float64 { return math.Erfc(-x*math.Sqrt2/2) / 2 }
 
-// finite and finiteBelow keep the product of an infinity and of a 0 that stands for something
-// vanishing faster from being a NaN.
+// finite and finiteBelow clamp infinities. That prevents ∞·0 from giving NaN where the true limit is 0.
 func finite(x float64) float64      { return min(finiteBelow(x), math.MaxFloat32) }
 func finiteBelow(x float64) float64 { return max(x, -math.MaxFloat32) }
 
-// Of the approximation of GELU by tanh, ½(1 + tanh u) = σ(2u) where 2u = x(a + bx²).
+// In the tanh approximation of GELU, ½(1 + tanh u) = σ(2u), where 2u = x(a + bx²).
 const (
 	geluA = 1.5957691216057308 // 2·√(2/π)
 	geluB = geluA * 0.044715

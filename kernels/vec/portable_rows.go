@@ -2,7 +2,7 @@ package vec
 
 import "math"
 
-// Sums over a row are in double precision here: there are no partial sums.
+// These kernels accumulate in float64 instead of using partial sums.
 
 func portableSum(x *float32, n int) float32 {
 	sum := 0.0
@@ -37,7 +37,7 @@ func portableLargest(x *float32, n int) float32 {
 	return most
 }
 
-// portableExpShifted keeps nothing but the sum if dst is nil.
+// portableExpShifted computes only the sum if dst is nil.
 func portableExpShifted(dst, x *float32, shift float32, n int) float32 {
 	sum := 0.0
 	for i, v := range slice(x, n) {

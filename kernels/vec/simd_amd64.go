@@ -4,102 +4,102 @@
 
 package vec
 
-// expAVX2 is eˣ.
+// expAVX2 computes eˣ.
 //
 //go:noescape
 func expAVX2(dst *float32, x *float32, n int)
 
-// logAVX2 is the natural logarithm.
+// logAVX2 computes the natural logarithm.
 //
 //go:noescape
 func logAVX2(dst *float32, x *float32, n int)
 
-// tanhAVX2 is the hyperbolic tangent.
+// tanhAVX2 computes the hyperbolic tangent.
 //
 //go:noescape
 func tanhAVX2(dst *float32, x *float32, n int)
 
-// sigmoidAVX2 is 1/(1 + e⁻ˣ).
+// sigmoidAVX2 computes 1/(1 + e⁻ˣ).
 //
 //go:noescape
 func sigmoidAVX2(dst *float32, x *float32, n int)
 
-// erfAVX2 is the error function.
+// erfAVX2 computes the error function.
 //
 //go:noescape
 func erfAVX2(dst *float32, x *float32, n int)
 
-// geluAVX2 is x·Φ(x).
+// geluAVX2 computes x·Φ(x).
 //
 //go:noescape
 func geluAVX2(dst *float32, x *float32, n int)
 
-// geluTanhAVX2 is x·½(1 + tanh(√(2/π)(x + 0.044715x³))).
+// geluTanhAVX2 computes x·½(1 + tanh(√(2/π)(x + 0.044715x³))).
 //
 //go:noescape
 func geluTanhAVX2(dst *float32, x *float32, n int)
 
-// siluAVX2 is x/(1 + e⁻ˣ).
+// siluAVX2 computes x/(1 + e⁻ˣ).
 //
 //go:noescape
 func siluAVX2(dst *float32, x *float32, n int)
 
-// reluAVX2 is the larger of x and 0.
+// reluAVX2 computes the larger of x and 0.
 //
 //go:noescape
 func reluAVX2(dst *float32, x *float32, n int)
 
-// addAVX2 is x + y.
+// addAVX2 computes x + y.
 //
 //go:noescape
 func addAVX2(dst *float32, x *float32, y *float32, n int)
 
-// subAVX2 is x − y.
+// subAVX2 computes x − y.
 //
 //go:noescape
 func subAVX2(dst *float32, x *float32, y *float32, n int)
 
-// mulAVX2 is x·y.
+// mulAVX2 computes x·y.
 //
 //go:noescape
 func mulAVX2(dst *float32, x *float32, y *float32, n int)
 
-// divAVX2 is x/y.
+// divAVX2 computes x/y.
 //
 //go:noescape
 func divAVX2(dst *float32, x *float32, y *float32, n int)
 
-// reluGradientAVX2 is y where x, a result, is above 0, and else 0.
+// reluGradientAVX2 computes y where the forward output x is positive, and 0 elsewhere.
 //
 //go:noescape
 func reluGradientAVX2(dst *float32, x *float32, y *float32, n int)
 
-// tanhGradientAVX2 is y·(1 − x²) of a result x.
+// tanhGradientAVX2 computes y·(1 − x²), where x is the forward output.
 //
 //go:noescape
 func tanhGradientAVX2(dst *float32, x *float32, y *float32, n int)
 
-// sigmoidGradientAVX2 is y·x(1 − x) of a result x.
+// sigmoidGradientAVX2 computes y·x(1 − x), where x is the forward output.
 //
 //go:noescape
 func sigmoidGradientAVX2(dst *float32, x *float32, y *float32, n int)
 
-// geluGradientAVX2 is y times the derivative at x.
+// geluGradientAVX2 computes y times the derivative at x.
 //
 //go:noescape
 func geluGradientAVX2(dst *float32, x *float32, y *float32, n int)
 
-// geluTanhGradientAVX2 is y times the derivative at x.
+// geluTanhGradientAVX2 computes y times the derivative at x.
 //
 //go:noescape
 func geluTanhGradientAVX2(dst *float32, x *float32, y *float32, n int)
 
-// siluGradientAVX2 is y times the derivative at x.
+// siluGradientAVX2 computes y times the derivative at x.
 //
 //go:noescape
 func siluGradientAVX2(dst *float32, x *float32, y *float32, n int)
 
-// scaleAVX2 is a·x.
+// scaleAVX2 computes a·x.
 //
 //go:noescape
 func scaleAVX2(dst *float32, x *float32, a float32, n int)
@@ -109,12 +109,12 @@ func scaleAVX2(dst *float32, x *float32, a float32, n int)
 //go:noescape
 func addScaledAVX2(dst *float32, x *float32, a float32, n int)
 
-// addRowsAVX2 adds rows of n numbers to dst, four at a time.
+// addRowsAVX2 adds rows of n elements to dst, four at a time.
 //
 //go:noescape
 func addRowsAVX2(dst *float32, x *float32, rows int, n int)
 
-// sumAVX2 adds up.
+// sumAVX2 returns the sum of x.
 //
 //go:noescape
 func sumAVX2(x *float32, n int) float32
@@ -134,17 +134,17 @@ func sumDeviationsAVX2(x *float32, mean float32, n int) float32
 //go:noescape
 func dotAVX2(x *float32, y *float32, n int) float32
 
-// largestAVX2 is the maximum, −∞ of nothing, NaN where there is one.
+// largestAVX2 returns the maximum: −∞ if n is 0, and NaN if x contains a NaN.
 //
 //go:noescape
 func largestAVX2(x *float32, n int) float32
 
-// softmaxAVX2 is eˣ over their sum. It returns the largest x, and the sum without that factor.
+// softmaxAVX2 computes eˣ / Σ eˣ. It returns the largest x and Σ exp(x − largest).
 //
 //go:noescape
 func softmaxAVX2(dst *float32, x *float32, n int) (most float32, sum float32)
 
-// expShiftedAVX2 is eˣ⁻ˢʰⁱᶠᵗ. It returns the sum.
+// expShiftedAVX2 computes eˣ⁻ˢʰⁱᶠᵗ. It returns the sum.
 //
 //go:noescape
 func expShiftedAVX2(dst *float32, x *float32, shift float32, n int) float32
@@ -154,17 +154,17 @@ func expShiftedAVX2(dst *float32, x *float32, shift float32, n int) float32
 //go:noescape
 func sumExpAVX2(x *float32, shift float32, n int) float32
 
-// softmaxGradientAVX2 is y·(g − Σ y·g) of a result y.
+// softmaxGradientAVX2 computes y·(g − Σ y·g), where y is the forward output.
 //
 //go:noescape
 func softmaxGradientAVX2(dst *float32, y *float32, given *float32, n int)
 
-// normalizeAVX2 is x̂·gain + offset.
+// normalizeAVX2 computes x̂·gain + offset.
 //
 //go:noescape
 func normalizeAVX2(dst *float32, x *float32, gain *float32, offset *float32, mean float32, rate float32, n int)
 
-// normalizeGainAVX2 is x·rate·gain.
+// normalizeGainAVX2 computes x·rate·gain.
 //
 //go:noescape
 func normalizeGainAVX2(dst *float32, x *float32, gain *float32, rate float32, n int)
@@ -174,7 +174,7 @@ func normalizeGainAVX2(dst *float32, x *float32, gain *float32, rate float32, n 
 //go:noescape
 func normSumsAVX2(x *float32, gain *float32, given *float32, mean float32, rate float32, n int) (sum float32, product float32)
 
-// normGradientAVX2 is rate·(g·gain − a − b·x̂).
+// normGradientAVX2 computes rate·(g·gain − a − b·x̂).
 //
 //go:noescape
 func normGradientAVX2(dst *float32, x *float32, gain *float32, given *float32, mean float32, rate float32, a float32, b float32, n int)
@@ -184,12 +184,12 @@ func normGradientAVX2(dst *float32, x *float32, gain *float32, given *float32, m
 //go:noescape
 func addNormalizedAVX2(dst *float32, x *float32, given *float32, mean float32, rate float32, n int)
 
-// affineAVX2 is scale·x + shift.
+// affineAVX2 computes scale·x + shift.
 //
 //go:noescape
 func affineAVX2(dst *float32, x *float32, scale float32, shift float32, n int)
 
-// affineReLUAVX2 is the larger of scale·x + shift and 0.
+// affineReLUAVX2 computes the larger of scale·x + shift and 0.
 //
 //go:noescape
 func affineReLUAVX2(dst *float32, x *float32, scale float32, shift float32, n int)
@@ -199,12 +199,12 @@ func affineReLUAVX2(dst *float32, x *float32, scale float32, shift float32, n in
 //go:noescape
 func sumsAboutAVX2(x *float32, given *float32, mean float32, n int) (sum float32, product float32)
 
-// combineAVX2 is a·x + b·y + c.
+// combineAVX2 computes a·x + b·y + c.
 //
 //go:noescape
 func combineAVX2(dst *float32, x *float32, y *float32, a float32, b float32, c float32, n int)
 
-// dropoutAVX2 is x·scale where the upper 24 of its random bits are below keep, and else 0. n is a multiple of 32.
+// dropoutAVX2 computes x·scale where the upper 24 of its random bits are below keep, and 0 elsewhere. n is a multiple of 32.
 //
 //go:noescape
 func dropoutAVX2(dst *float32, x *float32, key0 uint32, key1 uint32, keep float32, scale float32, n int)
@@ -219,102 +219,102 @@ func dotsAVX2(dst *float32, x *float32, rows *float32, which *int32, count int, 
 //go:noescape
 func squaredDistancesAVX2(dst *float32, x *float32, rows *float32, which *int32, count int, n int)
 
-// expAVX512 is eˣ.
+// expAVX512 computes eˣ.
 //
 //go:noescape
 func expAVX512(dst *float32, x *float32, n int)
 
-// logAVX512 is the natural logarithm.
+// logAVX512 computes the natural logarithm.
 //
 //go:noescape
 func logAVX512(dst *float32, x *float32, n int)
 
-// tanhAVX512 is the hyperbolic tangent.
+// tanhAVX512 computes the hyperbolic tangent.
 //
 //go:noescape
 func tanhAVX512(dst *float32, x *float32, n int)
 
-// sigmoidAVX512 is 1/(1 + e⁻ˣ).
+// sigmoidAVX512 computes 1/(1 + e⁻ˣ).
 //
 //go:noescape
 func sigmoidAVX512(dst *float32, x *float32, n int)
 
-// erfAVX512 is the error function.
+// erfAVX512 computes the error function.
 //
 //go:noescape
 func erfAVX512(dst *float32, x *float32, n int)
 
-// geluAVX512 is x·Φ(x).
+// geluAVX512 computes x·Φ(x).
 //
 //go:noescape
 func geluAVX512(dst *float32, x *float32, n int)
 
-// geluTanhAVX512 is x·½(1 + tanh(√(2/π)(x + 0.044715x³))).
+// geluTanhAVX512 computes x·½(1 + tanh(√(2/π)(x + 0.044715x³))).
 //
 //go:noescape
 func geluTanhAVX512(dst *float32, x *float32, n int)
 
-// siluAVX512 is x/(1 + e⁻ˣ).
+// siluAVX512 computes x/(1 + e⁻ˣ).
 //
 //go:noescape
 func siluAVX512(dst *float32, x *float32, n int)
 
-// reluAVX512 is the larger of x and 0.
+// reluAVX512 computes the larger of x and 0.
 //
 //go:noescape
 func reluAVX512(dst *float32, x *float32, n int)
 
-// addAVX512 is x + y.
+// addAVX512 computes x + y.
 //
 //go:noescape
 func addAVX512(dst *float32, x *float32, y *float32, n int)
 
-// subAVX512 is x − y.
+// subAVX512 computes x − y.
 //
 //go:noescape
 func subAVX512(dst *float32, x *float32, y *float32, n int)
 
-// mulAVX512 is x·y.
+// mulAVX512 computes x·y.
 //
 //go:noescape
 func mulAVX512(dst *float32, x *float32, y *float32, n int)
 
-// divAVX512 is x/y.
+// divAVX512 computes x/y.
 //
 //go:noescape
 func divAVX512(dst *float32, x *float32, y *float32, n int)
 
-// reluGradientAVX512 is y where x, a result, is above 0, and else 0.
+// reluGradientAVX512 computes y where the forward output x is positive, and 0 elsewhere.
 //
 //go:noescape
 func reluGradientAVX512(dst *float32, x *float32, y *float32, n int)
 
-// tanhGradientAVX512 is y·(1 − x²) of a result x.
+// tanhGradientAVX512 computes y·(1 − x²), where x is the forward output.
 //
 //go:noescape
 func tanhGradientAVX512(dst *float32, x *float32, y *float32, n int)
 
-// sigmoidGradientAVX512 is y·x(1 − x) of a result x.
+// sigmoidGradientAVX512 computes y·x(1 − x), where x is the forward output.
 //
 //go:noescape
 func sigmoidGradientAVX512(dst *float32, x *float32, y *float32, n int)
 
-// geluGradientAVX512 is y times the derivative at x.
+// geluGradientAVX512 computes y times the derivative at x.
 //
 //go:noescape
 func geluGradientAVX512(dst *float32, x *float32, y *float32, n int)
 
-// geluTanhGradientAVX512 is y times the derivative at x.
+// geluTanhGradientAVX512 computes y times the derivative at x.
 //
 //go:noescape
 func geluTanhGradientAVX512(dst *float32, x *float32, y *float32, n int)
 
-// siluGradientAVX512 is y times the derivative at x.
+// siluGradientAVX512 computes y times the derivative at x.
 //
 //go:noescape
 func siluGradientAVX512(dst *float32, x *float32, y *float32, n int)
 
-// scaleAVX512 is a·x.
+// scaleAVX512 computes a·x.
 //
 //go:noescape
 func scaleAVX512(dst *float32, x *float32, a float32, n int)
@@ -324,12 +324,12 @@ func scaleAVX512(dst *float32, x *float32, a float32, n int)
 //go:noescape
 func addScaledAVX512(dst *float32, x *float32, a float32, n int)
 
-// addRowsAVX512 adds rows of n numbers to dst, four at a time.
+// addRowsAVX512 adds rows of n elements to dst, four at a time.
 //
 //go:noescape
 func addRowsAVX512(dst *float32, x *float32, rows int, n int)
 
-// sumAVX512 adds up.
+// sumAVX512 returns the sum of x.
 //
 //go:noescape
 func sumAVX512(x *float32, n int) float32
@@ -349,17 +349,17 @@ func sumDeviationsAVX512(x *float32, mean float32, n int) float32
 //go:noescape
 func dotAVX512(x *float32, y *float32, n int) float32
 
-// largestAVX512 is the maximum, −∞ of nothing, NaN where there is one.
+// largestAVX512 returns the maximum: −∞ if n is 0, and NaN if x contains a NaN.
 //
 //go:noescape
 func largestAVX512(x *float32, n int) float32
 
-// softmaxAVX512 is eˣ over their sum. It returns the largest x, and the sum without that factor.
+// softmaxAVX512 computes eˣ / Σ eˣ. It returns the largest x and Σ exp(x − largest).
 //
 //go:noescape
 func softmaxAVX512(dst *float32, x *float32, n int) (most float32, sum float32)
 
-// expShiftedAVX512 is eˣ⁻ˢʰⁱᶠᵗ. It returns the sum.
+// expShiftedAVX512 computes eˣ⁻ˢʰⁱᶠᵗ. It returns the sum.
 //
 //go:noescape
 func expShiftedAVX512(dst *float32, x *float32, shift float32, n int) float32
@@ -369,17 +369,17 @@ func expShiftedAVX512(dst *float32, x *float32, shift float32, n int) float32
 //go:noescape
 func sumExpAVX512(x *float32, shift float32, n int) float32
 
-// softmaxGradientAVX512 is y·(g − Σ y·g) of a result y.
+// softmaxGradientAVX512 computes y·(g − Σ y·g), where y is the forward output.
 //
 //go:noescape
 func softmaxGradientAVX512(dst *float32, y *float32, given *float32, n int)
 
-// normalizeAVX512 is x̂·gain + offset.
+// normalizeAVX512 computes x̂·gain + offset.
 //
 //go:noescape
 func normalizeAVX512(dst *float32, x *float32, gain *float32, offset *float32, mean float32, rate float32, n int)
 
-// normalizeGainAVX512 is x·rate·gain.
+// normalizeGainAVX512 computes x·rate·gain.
 //
 //go:noescape
 func normalizeGainAVX512(dst *float32, x *float32, gain *float32, rate float32, n int)
@@ -389,7 +389,7 @@ func normalizeGainAVX512(dst *float32, x *float32, gain *float32, rate float32, 
 //go:noescape
 func normSumsAVX512(x *float32, gain *float32, given *float32, mean float32, rate float32, n int) (sum float32, product float32)
 
-// normGradientAVX512 is rate·(g·gain − a − b·x̂).
+// normGradientAVX512 computes rate·(g·gain − a − b·x̂).
 //
 //go:noescape
 func normGradientAVX512(dst *float32, x *float32, gain *float32, given *float32, mean float32, rate float32, a float32, b float32, n int)
@@ -399,12 +399,12 @@ func normGradientAVX512(dst *float32, x *float32, gain *float32, given *float32,
 //go:noescape
 func addNormalizedAVX512(dst *float32, x *float32, given *float32, mean float32, rate float32, n int)
 
-// affineAVX512 is scale·x + shift.
+// affineAVX512 computes scale·x + shift.
 //
 //go:noescape
 func affineAVX512(dst *float32, x *float32, scale float32, shift float32, n int)
 
-// affineReLUAVX512 is the larger of scale·x + shift and 0.
+// affineReLUAVX512 computes the larger of scale·x + shift and 0.
 //
 //go:noescape
 func affineReLUAVX512(dst *float32, x *float32, scale float32, shift float32, n int)
@@ -414,12 +414,12 @@ func affineReLUAVX512(dst *float32, x *float32, scale float32, shift float32, n 
 //go:noescape
 func sumsAboutAVX512(x *float32, given *float32, mean float32, n int) (sum float32, product float32)
 
-// combineAVX512 is a·x + b·y + c.
+// combineAVX512 computes a·x + b·y + c.
 //
 //go:noescape
 func combineAVX512(dst *float32, x *float32, y *float32, a float32, b float32, c float32, n int)
 
-// dropoutAVX512 is x·scale where the upper 24 of its random bits are below keep, and else 0. n is a multiple of 32.
+// dropoutAVX512 computes x·scale where the upper 24 of its random bits are below keep, and 0 elsewhere. n is a multiple of 32.
 //
 //go:noescape
 func dropoutAVX512(dst *float32, x *float32, key0 uint32, key1 uint32, keep float32, scale float32, n int)

@@ -2,7 +2,7 @@ package vec
 
 import "math"
 
-// Softmax is eˣ over the sum of them. It returns log Σ eˣ.
+// Softmax sets dst to eˣ / Σ eˣ and returns log Σ eˣ.
 func Softmax(dst, x []float32) (logSum float32) {
 	if len(dst) == 0 {
 		return float32(math.Inf(-1))
@@ -10,23 +10,23 @@ func Softmax(dst, x []float32) (logSum float32) {
 	return logOf(fastest.softmax(&dst[0], &x[:len(dst)][0], len(dst)))
 }
 
-// SoftmaxGradient is y·(g − Σ y·g): what the gradient g of a softmax y is to its argument.
+// SoftmaxGradient sets dst to y·(g − Σ y·g), the input gradient of a softmax with output y and output gradient g.
 func SoftmaxGradient(dst, y, g []float32) {
 	if n := len(dst); n > 0 {
-		fastest.softmaxGradient(&dst[0], &y[:n][0], &g[:n][0], n) // its sum is over all of them
+		fastest.softmaxGradient(&dst[0], &y[:n][0], &g[:n][0], n) // not split into chunks, because the sum covers all elements
 	}
 }
 
-// LogSumExp is log Σ eˣ.
+// LogSumExp returns log Σ eˣ.
 func LogSumExp(x []float32) float32 {
 	most := Max(x)
 	return logOf(most, SumExp(x, most))
 }
 
-// SumExp adds up eˣ⁻ˢʰⁱᶠᵗ.
+// SumExp returns Σ exp(x − shift).
 func SumExp(x []float32, shift float32) float32 { return fastest.sumExp.of(x, shift) }
 
-// ExpShifted is eˣ⁻ˢʰⁱᶠᵗ: the softmax again, where shift is log Σ eˣ. It returns the sum.
+// ExpShifted sets dst to exp(x − shift) and returns the sum. If shift is log Σ eˣ, the result is the softmax.
 func ExpShifted(dst, x []float32, shift float32) float32 {
 	if len(dst) == 0 {
 		return 0
@@ -34,7 +34,7 @@ func ExpShifted(dst, x []float32, shift float32) float32 {
 	return fastest.expShifted(&dst[0], &x[:len(dst)][0], shift, len(dst))
 }
 
-// logOf is the logarithm of sum·e^most.
+// logOf returns the logarithm of sum·e^most.
 func logOf(most, sum float32) float32 {
 	if math.IsInf(float64(most), 0) {
 		return most

@@ -2,16 +2,16 @@ package vec
 
 import "math"
 
-// Sum adds up x.
+// Sum returns Σ x.
 func Sum(x []float32) float32 { return fastest.sum.of(x) }
 
-// SumSquares adds up x².
+// SumSquares returns Σ x².
 func SumSquares(x []float32) float32 { return fastest.sumSquares.of(x) }
 
-// SumDeviations adds up (x − mean)².
+// SumDeviations returns Σ (x − mean)².
 func SumDeviations(x []float32, mean float32) float32 { return fastest.sumDeviations.of(x, mean) }
 
-// Dot adds up x·y.
+// Dot returns Σ x·y.
 func Dot(x, y []float32) float32 {
 	if len(x) == 0 {
 		return 0
@@ -19,7 +19,7 @@ func Dot(x, y []float32) float32 {
 	return fastest.dot(&x[0], &y[:len(x)][0], len(x))
 }
 
-// Max is the largest of x: −∞ if there is none, NaN if one is.
+// Max returns the largest element of x. It returns −∞ if x is empty, and NaN if x contains a NaN.
 func Max(x []float32) float32 {
 	if len(x) == 0 {
 		return float32(math.Inf(-1))
@@ -27,14 +27,14 @@ func Max(x []float32) float32 {
 	return fastest.largest.of(x)
 }
 
-// SumRows adds all rows of x, which are as long as dst, to dst.
+// SumRows adds all rows of x to dst. Each row has len(dst) elements.
 func SumRows(dst, x []float32) {
 	if n := len(dst); n > 0 && len(x) >= n {
 		fastest.addRows(&dst[0], &x[0], len(x)/n, n)
 	}
 }
 
-// AddRow is x with row added to each of its rows.
+// AddRow sets dst to x with row added to each of its rows.
 func AddRow(dst, x, row []float32) {
 	for n := len(row); len(dst) > 0; dst, x = dst[n:], x[n:] {
 		fastest.add.on(dst[:n], x, row)

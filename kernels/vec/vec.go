@@ -1,14 +1,13 @@
-// Package vec computes on arrays of single precision what a training step does beside its
-// products: functions and their gradients, sums, softmax, norms, dropout. It does so on one
-// thread, with AVX-512 or AVX2 where the processor has them, and in Go elsewhere.
+// Package vec implements the float32 kernels that training needs besides matrix multiplication: activation
+// functions and their gradients, sums, softmax, normalization and dropout. They are single-threaded and use AVX-512
+// or AVX2 where available, and pure Go elsewhere.
 //
-// Functions write as many numbers as dst holds and panic where another array is shorter. An
-// array may be dst itself but must not overlap it otherwise. Results differ by rounding
-// between instruction sets: exp, log, tanh, sigmoid and erf are within 4 units in the last
-// place of the true value, denormals included.
+// Functions write len(dst) elements and panic if an input is shorter. An input may be dst itself, but must not
+// otherwise overlap it. Rounding differs between instruction sets. exp, log, tanh, sigmoid and erf are accurate to
+// within 4 ulp, including for denormals.
 package vec
 
-// The kinds of kernels. They trust their arguments.
+// Kernel signatures. Kernels do not check their arguments.
 type (
 	unary    func(dst, x *float32, n int)
 	binary   func(dst, x, y *float32, n int)
@@ -19,7 +18,7 @@ type (
 	chosen   func(dst, x, rows *float32, which *int32, count, n int)
 )
 
-// level is everything this package computes, in the form that suits one kind of processor.
+// A level holds all of this package's kernels for one instruction set.
 type level struct {
 	name string
 
@@ -45,18 +44,17 @@ type level struct {
 	dropout                                                         func(dst, x *float32, key0, key1 uint32, keep, scale float32, n int)
 }
 
-// levels are those that this processor can run, the fastest last.
+// levels lists the levels that this CPU supports, with the fastest last.
 var levels = supported()
 
 var fastest = levels[len(levels)-1]
 
-// atOnce is the most numbers that a kernel is given. While it runs, nothing else gets its
-// processor, of which a rank may have one, and no garbage is collected; and memory that is new
-// may take 10 µs a page.
-const atOnce = 1 << 18
+// maxPerCall is the maximum number of elements per kernel call. Assembly cannot be preempted, so a call blocks
+// garbage collection and occupies what may be the rank's only CPU. Touching new memory can also take 10 µs per
+// page.
+const maxPerCall = 1 << 18
 
-// pause is where something else can get the processor, if it has been waiting for it: calls of
-// assembly are no such place, but the beginning of a function that calls another is.
+// pause is a preemption point. A call into assembly is not one, but the prologue of a non-leaf function is.
 //
 //go:noinline
 func pause() { nothing() }
@@ -65,8 +63,8 @@ func pause() { nothing() }
 func nothing() {}
 
 func (f unary) on(dst, x []float32) {
-	for x = x[:len(dst)]; len(dst) > atOnce; dst, x = dst[atOnce:], x[atOnce:] {
-		f(&dst[0], &x[0], atOnce)
+	for x = x[:len(dst)]; len(dst) > maxPerCall; dst, x = dst[maxPerCall:], x[maxPerCall:] {
+		f(&dst[0], &x[0], maxPerCall)
 		pause()
 	}
 	if len(dst) > 0 {
@@ -75,8 +73,8 @@ func (f unary) on(dst, x []float32) {
 }
 
 func (f binary) on(dst, x, y []float32) {
-	for x, y = x[:len(dst)], y[:len(dst)]; len(dst) > atOnce; dst, x, y = dst[atOnce:], x[atOnce:], y[atOnce:] {
-		f(&dst[0], &x[0], &y[0], atOnce)
+	for x, y = x[:len(dst)], y[:len(dst)]; len(dst) > maxPerCall; dst, x, y = dst[maxPerCall:], x[maxPerCall:], y[maxPerCall:] {
+		f(&dst[0], &x[0], &y[0], maxPerCall)
 		pause()
 	}
 	if len(dst) > 0 {
@@ -85,8 +83,8 @@ func (f binary) on(dst, x, y []float32) {
 }
 
 func (f scaled) on(dst, x []float32, a float32) {
-	for x = x[:len(dst)]; len(dst) > atOnce; dst, x = dst[atOnce:], x[atOnce:] {
-		f(&dst[0], &x[0], a, atOnce)
+	for x = x[:len(dst)]; len(dst) > maxPerCall; dst, x = dst[maxPerCall:], x[maxPerCall:] {
+		f(&dst[0], &x[0], a, maxPerCall)
 		pause()
 	}
 	if len(dst) > 0 {
@@ -95,8 +93,8 @@ func (f scaled) on(dst, x []float32, a float32) {
 }
 
 func (f affine) on(dst, x []float32, scale, shift float32) {
-	for x = x[:len(dst)]; len(dst) > atOnce; dst, x = dst[atOnce:], x[atOnce:] {
-		f(&dst[0], &x[0], scale, shift, atOnce)
+	for x = x[:len(dst)]; len(dst) > maxPerCall; dst, x = dst[maxPerCall:], x[maxPerCall:] {
+		f(&dst[0], &x[0], scale, shift, maxPerCall)
 		pause()
 	}
 	if len(dst) > 0 {

@@ -7,7 +7,7 @@ import (
 	"github.com/gorun-ml/gorun/kernels/internal/assembly"
 )
 
-// Where the fields of conv's filterTile lie.
+// Field offsets in conv.filterTile.
 const (
 	filterX       = 0 // a pointer for each row
 	filterG       = 48
@@ -21,8 +21,8 @@ const (
 	filterFresh   = 112
 )
 
-// gradient writes a tile of the filter's gradient: a pixel of the input for each row, from
-// where a table says, times a vector of the channels of the result's gradient.
+// gradient emits the kernel for one tile of the filter gradient. For each row, it loads an input pixel through an
+// offset table and multiplies it by a vector of output gradient channels.
 func (w *writer) gradient() {
 	w.start("gradient", "computes a tile of the gradient of a filter.")
 	w.Each(w.filter, filterRows, filterVectors, func(name string, s assembly.Size) {

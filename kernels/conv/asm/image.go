@@ -7,7 +7,7 @@ import (
 	"github.com/gorun-ml/gorun/kernels/internal/assembly"
 )
 
-// Where the fields of conv's tile lie.
+// Field offsets in conv.tile.
 const (
 	tileA          = 0
 	tileB          = 8  // a pointer for each vector
@@ -23,8 +23,8 @@ const (
 	tileMasks      = 120 // 32 bytes for each vector
 )
 
-// image writes a tile of a convolution: vectors of pixels come from where a table says, and
-// are multiplied by weights, one for each row.
+// image emits the kernel for one tile of a convolution. It loads vectors of pixels through an offset table and
+// multiplies them by one weight per row.
 func (w *writer) image() {
 	w.start("image", "computes a tile of a convolution.")
 	w.Each(w.tile, tileRows, tileVectors, func(name string, s assembly.Size) {
@@ -65,8 +65,8 @@ func (w *writer) image() {
 	})
 }
 
-// prefetch asks for the results that the sums are added to, which have had the time of the
-// other tiles to leave the first-level cache.
+// prefetch prefetches the outputs that the sums will be added to. Other tiles may have evicted them from the L1
+// cache.
 func (w *writer) prefetch(c []reg.GPVirtual, s assembly.Size) {
 	cStep := w.Word(tileCStep)
 	for v := range c {
@@ -78,7 +78,7 @@ func (w *writer) prefetch(c []reg.GPVirtual, s assembly.Size) {
 	}
 }
 
-// finish adds what the results held and the bias, stores the sums, and returns.
+// finish adds the previous outputs and the bias, stores the sums, and returns.
 func (w *writer) finish(name string, s assembly.Size, sums []reg.VecVirtual, masked bool) {
 	cStep := w.Word(tileCStep)
 	masks := make([]reg.Register, s.Vectors)
@@ -91,7 +91,7 @@ func (w *writer) finish(name string, s assembly.Size, sums []reg.VecVirtual, mas
 		if w.Wide() || !masked {
 			return masks[v]
 		}
-		return w.Mask(tileMasks + 32*v) // there are no registers to keep them in
+		return w.Mask(tileMasks + 32*v) // no registers are free to hold the masks
 	}
 
 	w.CMPQ(w.At(tileAccumulate), operand.U8(0))
@@ -124,7 +124,7 @@ func (w *writer) finish(name string, s assembly.Size, sums []reg.VecVirtual, mas
 	zero := w.Vector()
 	w.Zero(zero)
 	for _, v := range sums {
-		w.VMAXPS(v, zero, v) // of 0 and a NaN, the NaN
+		w.VMAXPS(v, zero, v) // this operand order propagates NaN
 	}
 	w.Label("linear_" + name)
 

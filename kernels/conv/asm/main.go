@@ -1,5 +1,5 @@
-// Command asm writes the assembly of package conv: every kernel is described once, over
-// vectors of a width, and generated for AVX2 (32 bytes) and AVX-512 (64 bytes).
+// Command asm generates the assembly for package conv. Each kernel is described once, independent of the vector
+// width, and emitted for AVX2 (32 bytes) and AVX-512 (64 bytes).
 package main
 
 import (
@@ -34,13 +34,13 @@ func generate() (assembly.Files, error) {
 	return w.Files("conv", "tile")
 }
 
-// set is the tiles that fill the registers of a width.
+// set holds the tile sizes that fill the register file at one vector width.
 type set struct {
 	width        int
 	tile, filter assembly.Size
 }
 
-// writer writes functions of one argument, a struct.
+// writer emits functions whose only argument is a pointer to a struct.
 type writer struct {
 	assembly.Writer
 	set

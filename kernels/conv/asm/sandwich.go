@@ -8,7 +8,7 @@ import (
 	"github.com/mmcloughlin/avo/reg"
 )
 
-// Where the fields of conv's sandwich lie.
+// Field offsets in conv.sandwich.
 const (
 	sandwichFrom    = 0
 	sandwichTo      = 8
@@ -20,8 +20,8 @@ const (
 	sandwichLeast   = 56
 )
 
-// The matrices of F(2×2, 3×3). Each row has a positive number to begin with, for which the signs of
-// the last of ofInput and the last column of ofResult are not those of the paper.
+// The transform matrices of Winograd's F(2×2, 3×3). Every row needs a positive coefficient to start its sum, so the
+// last row of ofInput and the last column of ofResult have the opposite sign from the paper.
 var (
 	ofInput  = [][]float64{{1, 0, -1, 0}, {0, 1, 1, 0}, {0, -1, 1, 0}, {0, -1, 0, 1}}
 	ofFilter = [][]float64{{1, 0, 0}, {.5, .5, .5}, {.5, -.5, .5}, {0, 0, 1}}
@@ -38,8 +38,8 @@ func transposed(m [][]float64) [][]float64 {
 	return t
 }
 
-// sandwich writes m·x·mᵀ for a small matrix x whose elements are vectors. Numbers below the least
-// become that where there is one.
+// sandwich emits m·x·mᵀ for a small matrix x whose elements are vectors. If least is set, the results are clamped
+// to the lower bound in the argument struct.
 func (w *writer) sandwich(name string, m [][]float64, least bool) {
 	w.start(name, "multiplies small matrices of vectors from both sides.")
 	var half, floor reg.VecVirtual
@@ -77,7 +77,7 @@ func (w *writer) sandwich(name string, m [][]float64, least bool) {
 		for j, right := range m {
 			v := w.combine(right, half, func(k int) operand.Op { return mixed[k] })
 			if least {
-				w.VMAXPS(v, floor, v) // a NaN stays one
+				w.VMAXPS(v, floor, v) // this operand order propagates NaN
 			}
 			w.VMOVUPS(v, to(row, j))
 		}
@@ -90,7 +90,8 @@ func (w *writer) sandwich(name string, m [][]float64, least bool) {
 	w.End()
 }
 
-// columns returns where element j of a row is, of up to 4 whose distance a field holds.
+// columns returns a function that addresses element j of a row. A row has at most 4 elements, and field holds their
+// stride.
 func (w *writer) columns(field, n int) func(row reg.GPVirtual, j int) operand.Mem {
 	step := w.Word(field)
 	thrice := w.GP64()
@@ -102,7 +103,7 @@ func (w *writer) columns(field, n int) func(row reg.GPVirtual, j int) operand.Me
 	}
 }
 
-// combine adds up vectors, each times 0, 1, −1, a half or minus a half.
+// combine emits a linear combination of vectors. Each factor is 0, ±1 or ±½.
 func (w *writer) combine(factors []float64, half reg.VecVirtual, of func(k int) operand.Op) reg.VecVirtual {
 	sum := w.Vector()
 	begun := false

@@ -5,7 +5,7 @@ import (
 	"github.com/mmcloughlin/avo/reg"
 )
 
-// Where the fields of conv's square lie.
+// Field offsets in conv.square.
 const (
 	squareFrom     = 0
 	squareTo       = 8
@@ -17,8 +17,7 @@ const (
 	squareStore    = 80
 )
 
-// transpose writes the transposition of a square of as many rows as a vector has numbers, or
-// less.
+// transpose emits the transposition of a block of up to n × n elements, where n is the number of lanes.
 func (w *writer) transpose() {
 	n := w.Width / 4
 	w.start("transpose", "transposes a square, or a part of one.")
@@ -29,7 +28,7 @@ func (w *writer) transpose() {
 	for i := range v {
 		w.LoadMasked(operand.Mem{Base: from}, load, v[i])
 		if i < n-1 {
-			// After the last row that there is, that is read again.
+			// Past the last valid row, keep reading that row.
 			w.DECQ(rows)
 			w.CMOVQEQ(zero, step)
 			w.ADDQ(step, from)
@@ -40,7 +39,7 @@ func (w *writer) transpose() {
 		w.VUNPCKLPS(v[i+1], v[i], pairs[i])
 		w.VUNPCKHPS(v[i+1], v[i], pairs[i+1])
 	}
-	// fours[4j+c] has column c of every four, from rows 4j to 4j+3.
+	// fours[4j+c] holds column c of each group of four columns, for rows 4j to 4j+3.
 	fours := w.Vectors(n)
 	for i := 0; i < n; i += 4 {
 		w.VUNPCKLPD(pairs[i+2], pairs[i], fours[i])

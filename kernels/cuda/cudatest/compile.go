@@ -17,8 +17,8 @@ import (
 // Build compiles the fake driver, unless the cache has it, and returns its path.
 func Build(compiler string) (string, error) { return BuildWith(compiler) }
 
-// BuildWith is Build for a driver that also runs the kernels in some files of CUDA C. They are extern "C",
-// and use what driver/language.h has of the language.
+// BuildWith is like Build, but also compiles in the kernels of the given CUDA C files. They must be extern "C" and
+// use only the language subset in driver/language.h.
 func BuildWith(compiler string, own ...string) (string, error) {
 	cache, err := os.UserCacheDir()
 	if err != nil {
@@ -47,7 +47,7 @@ func BuildWith(compiler string, own ...string) (string, error) {
 	}
 	if _, err := os.Stat(object); err != nil {
 		parts, _ := fs.Glob(files, "driver/*.cpp")
-		if err := compile(compiler, dir, watched("kernels.cu", "kernels.o"), watched("driver/careless.cu", "careless.o"),
+		if err := compile(compiler, dir, instrumented("kernels.cu", "kernels.o"), instrumented("driver/careless.cu", "careless.o"),
 			append(parts, "kernels.o", "careless.o", "-r", "-nostdlib", "-o", "common.o")); err != nil {
 			return "", err
 		}
@@ -55,26 +55,27 @@ func BuildWith(compiler string, own ...string) (string, error) {
 			return "", err
 		}
 	}
-	if err := compile(compiler, dir, watched("own.cu", "own.o"), []string{object, "own.o", "-shared", "-o", "fake.so"}); err != nil {
+	if err := compile(compiler, dir, instrumented("own.cu", "own.o"), []string{object, "own.o", "-shared", "-o", "fake.so"}); err != nil {
 		return "", err
 	}
 	return library, os.Rename(filepath.Join(dir, "fake.so"), library)
 }
 
-// watched compiles kernels, which alone have their accesses to memory watched (race.cpp).
-func watched(source, object string) []string {
+// instrumented returns the compiler arguments for kernel code, the only code whose memory accesses are checked (see
+// race.cpp).
+func instrumented(source, object string) []string {
 	return []string{"-c", "-fsanitize=thread", "-o", object, "-x", "c++", source}
 }
 
 // compile runs the compiler in dir, once for each list of arguments.
 func compile(compiler, dir string, runs ...[]string) error {
-	// Products and sums are rounded one by one, as the kernels ask for where it matters.
+	// Disable FMA contraction. The kernels request separate rounding where it matters.
 	how := []string{"-std=c++17", "-O2", "-ffp-contract=off", "-fPIC", "-pthread", "-fvisibility=hidden", "-I", "driver"}
 	for _, what := range runs {
 		command := exec.Command(compiler, slices.Concat(how, what)...)
 		command.Dir = dir
 		if out, err := command.CombinedOutput(); err != nil {
-			return fmt.Errorf("compile the driver for tests: %w\n%s", err, out)
+			return fmt.Errorf("compile the fake CUDA driver: %w\n%s", err, out)
 		}
 	}
 	return nil
@@ -82,7 +83,7 @@ func compile(compiler, dir string, runs ...[]string) error {
 
 var kernelName = regexp.MustCompile(`__global__\s+void\s+(\w+)`)
 
-// registered is the text of files, followed by what makes their kernels known to the driver.
+// registered returns the contents of the files, each followed by code that registers its kernels with the driver.
 func registered(paths []string) (source []byte, err error) {
 	for _, path := range paths {
 		text, err := os.ReadFile(path)

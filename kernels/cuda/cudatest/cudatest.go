@@ -1,16 +1,21 @@
-// Package cudatest has a driver for package cuda where there is no GPU: a library with the
-// driver's functions, which runs the very kernels that devices do, compiled for the processor.
+// Package cudatest provides a fake CUDA driver for testing package cuda without a GPU. It is a shared library that
+// implements the driver API and runs the real kernels, compiled for the CPU.
 //
-// It does what devices do to careless programs. Device memory can't be touched by the host, and
-// has borders that kernels can't touch either. It holds NaN until it is written. Streams run
-// beside each other and as late as they like, graphs in any order that their events allow,
-// blocks forwards or backwards, warps together or ahead of each other.
+// The fake driver exposes the same mistakes as a real device. The host cannot access device memory, and allocations
+// have guard regions that kernels cannot access either. Memory holds NaN until it is written. Streams run
+// concurrently and with arbitrary delays. Graphs run in any order that their events allow, blocks run forward or
+// backward, and warps may run ahead of each other.
 //
-// The variable FAKE_CUDA has orders for it, such as "devices=2 memory=1000000 lose=70": how many
-// devices there are, with how many bytes; the seed of random delays (delay); which launch of a
-// kernel fails (launch); from which call on devices don't answer (lose); the version of
-// CUDA that it knows (driver); the compute mode (mode); and whether processes can't open each other's memory
-// (strangers, unmapped), or get other memory in its place (iommu). Its function fakeObey takes others later.
+// The environment variable FAKE_CUDA configures the driver, for example "devices=2 memory=1000000 lose=70". The
+// library's function fakeObey changes the settings later. They are:
+//   - devices, memory: the number of devices and their size in bytes
+//   - delay: the seed for random delays
+//   - launch: the kernel launch that fails
+//   - lose: the call from which the devices stop responding
+//   - driver: the supported CUDA version
+//   - mode: the compute mode
+//   - strangers, unmapped: processes cannot open each other's memory
+//   - iommu: opening another process's memory yields the wrong memory
 package cudatest
 
 import (
@@ -22,19 +27,19 @@ import (
 //go:embed driver
 var files embed.FS
 
-// Variable names the library of a real driver, libcuda.so.1 for instance, for tests to run on
-// a device.
+// Variable is the environment variable that makes tests run on a real GPU. Set it to the driver library, such as
+// libcuda.so.1.
 const Variable = "GORUN_CUDA_DRIVER"
 
-// Library is the path of the driver for tests: the one that the variable names, or the fake
-// one, which is compiled where it hasn't been. Without a compiler the test is skipped, but not
-// in CI. Environment is os.Getenv.
+// Library returns the path of the driver to test with: the one that Variable names, or else the fake driver, which
+// it compiles if necessary. Without a compiler, it skips the test, or fails it in CI. Pass os.Getenv as
+// environment.
 func Library(t testing.TB, environment func(string) string) (path string, fake bool) {
 	t.Helper()
 	return LibraryWith(t, environment)
 }
 
-// LibraryWith is Library for a fake driver that also runs the kernels in some files of CUDA C.
+// LibraryWith is like Library, but the fake driver also includes the kernels of the given CUDA C files.
 func LibraryWith(t testing.TB, environment func(string) string, own ...string) (path string, fake bool) {
 	t.Helper()
 	if real := environment(Variable); real != "" {
@@ -42,9 +47,9 @@ func LibraryWith(t testing.TB, environment func(string) string, own ...string) (
 	}
 	compiler, err := exec.LookPath("g++")
 	if err != nil && environment("CI") == "true" {
-		t.Fatalf("the driver for tests without a GPU needs a C++ compiler: apt-get install g++ (%v)", err)
+		t.Fatalf("the fake CUDA driver needs a C++ compiler: apt-get install g++ (%v)", err)
 	} else if err != nil {
-		t.Skipf("needs a GPU, named by %s=libcuda.so.1, or g++ to do without (%v)", Variable, err)
+		t.Skipf("needs a GPU (set %s=libcuda.so.1), or g++ to build the fake driver (%v)", Variable, err)
 	}
 	if path, err = BuildWith(compiler, own...); err != nil {
 		t.Fatal(err)

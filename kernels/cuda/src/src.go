@@ -1,4 +1,4 @@
-// Package src holds the kernels of package cuda as they are written, in CUDA C.
+// Package src embeds the CUDA C source of package cuda's kernels.
 package src
 
 import (
@@ -8,16 +8,16 @@ import (
 	"io/fs"
 )
 
-// Files are the kernels and what they include.
+// Files holds the kernel sources and their headers.
 //
 //go:embed *.cu *.h
 var Files embed.FS
 
-// Digest is what tells one state of the files from another. Package cuda's PTX begins with
-// that of the files it was made of.
+// Digest returns a checksum of the source files. The PTX in package cuda starts with the digest of the sources that
+// it was compiled from.
 func Digest() string {
 	h := sha256.New()
-	names, _ := fs.Glob(Files, "*.*") // of an embedded folder: in order, and without errors
+	names, _ := fs.Glob(Files, "*.*") // sorted, and cannot fail on an embed.FS
 	for _, name := range names {
 		text, _ := Files.ReadFile(name)
 		h.Write(text)

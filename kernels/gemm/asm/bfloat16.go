@@ -10,24 +10,24 @@ import (
 	"github.com/mmcloughlin/avo/reg"
 )
 
-// What follows multiplies pairs of numbers of 16 bits. Go's assembler knows neither of the two
-// instructions for them, so that others stand in their places until registers are given out:
-// those have as many operands, read and write the same ones, and are used for nothing else.
+// The code below multiplies pairs of bfloat16 values. Go's assembler supports neither of the two instructions that
+// it needs, so placeholder instructions are used until registers have been allocated. The placeholders read and
+// write the same operands and appear nowhere else.
 
-// multiplyPairs adds the products of 16 pairs to as many sums.
+// multiplyPairs adds the dot products of 16 pairs to 16 sums.
 func (w *writer) multiplyPairs(a, b, sum reg.VecVirtual) { w.VPDPBUSD(a, b, sum) }
 
-// round is 32 numbers rounded to 16 bits.
+// round converts 32 float32s to bfloat16.
 func (w *writer) round(low, high, to reg.VecVirtual) { w.VPMULTISHIFTQB(low, high, to) }
 
 var stand = regexp.MustCompile(`(VPDPBUSD|VPMULTISHIFTQB) +Z(\d+), Z(\d+), Z(\d+)`)
 
-// encode puts the bytes of the true instructions where others stand for them (Intel 64 and IA-32
-// Architectures Software Developer's Manual, volume 2, 2.7.1: the EVEX prefix).
+// encode replaces the placeholders with the machine code of the real instructions (Intel 64 and IA-32 Architectures
+// Software Developer's Manual, volume 2, 2.7.1: the EVEX prefix).
 func encode(code []byte) []byte {
 	return stand.ReplaceAllFunc(code, func(found []byte) []byte {
 		part := stand.FindSubmatch(found)
-		var z [3]uint32 // in the order of Go: the last is written
+		var z [3]uint32 // in Go's operand order: the last is the destination
 		for i := range z {
 			n, _ := strconv.Atoi(string(part[2+i]))
 			z[i] = uint32(n)
@@ -45,10 +45,10 @@ func encode(code []byte) []byte {
 	})
 }
 
-// pairs writes what makes pairs: of the numbers of one row, or of two rows' numbers in the same
-// column.
+// pairs emits the kernels that pack pairs, either from adjacent elements of one row or from the same column of two
+// rows.
 func (w *writer) pairs() {
-	w.BeginAlone("roundRow", "func(dst, src *float32, n int)", "rounds 32·n numbers of a row.")
+	w.BeginAlone("roundRow", "func(dst, src *float32, n int)", "rounds 32·n elements of a row.")
 	dst, src, n := w.Argument("dst"), w.Argument("src"), w.Argument("n")
 	w.Label("row")
 	low, high, both := w.ZMM(), w.ZMM(), w.ZMM()
@@ -67,7 +67,7 @@ func (w *writer) pairs() {
 	for i := range 32 {
 		w.AppendDatum(operand.U16(i/2 + i%2*16))
 	}
-	w.BeginAlone("roundRows", "func(dst, first, second *float32, n int)", "rounds 16·n numbers of each of two rows, which take turns.")
+	w.BeginAlone("roundRows", "func(dst, first, second *float32, n int)", "rounds 16·n elements of each of two rows and interleaves them.")
 	dst, a, b, n := w.Argument("dst"), w.Argument("first"), w.Argument("second"), w.Argument("n")
 	turns := w.ZMM()
 	w.VMOVUPS(order, turns)

@@ -7,7 +7,7 @@ import (
 	"github.com/mmcloughlin/avo/reg"
 )
 
-// Where the fields of gemm's strip lie.
+// Field offsets in gemm.strip.
 const (
 	stripA = 8 * iota
 	stripB
@@ -23,13 +23,13 @@ const (
 	stripHalf
 )
 
-// A strip has 12 sums, 3 vectors of B and one of A: all of AVX2's registers.
+// A strip uses 12 sums, 3 vectors of B and one of A, which fills all AVX2 registers.
 const (
 	fewRows    = 4
 	fewVectors = 3
 )
 
-// few writes a function with a loop for each number of rows, and for either type of B.
+// few emits a function with a separate loop for each row count and each element type of B.
 func (w *writer) few(name, does string, body func(name string, rows, size int)) {
 	w.Begin(name, "func(t *byte)", does)
 	w.Fields = w.Writer.Fields()
@@ -57,7 +57,7 @@ func (w *writer) few(name, does string, body func(name string, rows, size int)) 
 	}
 }
 
-// numbers reads a vector of B, whose numbers have size bytes.
+// numbers loads a vector of B as float32. size is the element size of B in bytes.
 func (w *writer) numbers(from operand.Mem, size int) reg.VecVirtual {
 	v := w.Vector()
 	if size == 4 {
@@ -69,7 +69,7 @@ func (w *writer) numbers(from operand.Mem, size int) reg.VecVirtual {
 	return v
 }
 
-// spread is up to four rows that lie step bytes apart.
+// spread addresses up to four rows that are step bytes apart.
 type spread struct{ first, fourth, step reg.GPVirtual }
 
 func (w *writer) spread(first, step reg.GPVirtual, rows int) spread {
@@ -99,14 +99,14 @@ func (w *writer) advance(s spread, bytes int) {
 	}
 }
 
-// prefetch asks for as much of B as a turn of a loop reads.
+// prefetch prefetches as much of B as one loop iteration reads.
 func (w *writer) prefetch(ahead reg.GPVirtual, size int) {
 	for at := 0; at < fewVectors*w.Width/4*size; at += 64 {
 		w.PREFETCHT0(operand.Mem{Base: ahead, Disp: at})
 	}
 }
 
-// dots writes the products of rows of A with three rows of a transposed B, vector by vector.
+// dots emits the vectorized dot products of rows of A with three rows of a transposed B.
 func (w *writer) dots(name string, rows, size int) {
 	a, b := w.spread(w.Word(stripA), w.Word(stripRowStep), rows), w.spread(w.Word(stripB), w.Word(stripBStep), fewVectors)
 	depth, ahead, aheadStep := w.Word(stripDepth), w.Word(stripAhead), w.Word(stripAheadStep)
@@ -132,7 +132,8 @@ func (w *writer) dots(name string, rows, size int) {
 	w.DECQ(depth)
 	w.JNZ(operand.LabelRef("depth_" + name))
 
-	// Each sum's lanes are added in the same order. A fourth number is stored behind the three.
+	// The lanes of every sum are added in the same order. The store writes a fourth, unused value after the three
+	// results.
 	to := w.spread(w.Word(stripSums), w.Word(stripSumStep), rows)
 	for r := range rows {
 		s := sums[r*fewVectors:]
@@ -145,8 +146,7 @@ func (w *writer) dots(name string, rows, size int) {
 	}
 }
 
-// sweep writes the pass along some rows of B, three vectors at a time, which continues the sums
-// that lie in memory.
+// sweep emits a pass along several rows of B, three vectors at a time, that adds to the sums in memory.
 func (w *writer) sweep(name string, rows, size int) {
 	to := w.spread(w.Word(stripSums), w.Word(stripSumStep), rows)
 	rowStep, bStep, column, count := w.Word(stripRowStep), w.Word(stripBStep), w.Word(stripB), w.Word(stripCount)

@@ -1,5 +1,5 @@
-// Command asm writes the assembly of package gemm: one tile of a matrix product, described
-// once and generated for AVX2 and AVX-512.
+// Command asm generates the assembly for package gemm. The tile kernel is described once and emitted for AVX2 and
+// AVX-512.
 package main
 
 import (
@@ -43,11 +43,11 @@ func generate() (assembly.Files, error) {
 	return files, err
 }
 
-// writer writes the parts of a product.
+// writer emits the matrix multiplication kernels.
 type writer struct {
 	assembly.Writer
 	assembly.Fields
-	most   assembly.Size // of the largest tile, which fills the registers
-	paired bool          // numbers of 16 bits, two a step
-	mask   reg.Register  // of the last vector of a row
+	most   assembly.Size // the largest tile, which fills the registers
+	paired bool          // operands are pairs of bfloat16
+	mask   reg.Register  // mask for the last vector of a row
 }

@@ -2,8 +2,8 @@ package main
 
 import "github.com/mmcloughlin/avo/operand"
 
-// copyRows writes the copy of rows as wide as a tile. A call for each would take longer than
-// what it copies.
+// copyRows emits a kernel that copies rows of one tile's width. A call per row would cost more than the copy
+// itself.
 func (w *writer) copyRows() {
 	w.Begin("copyRows", "func(dst, src *float32, dstStep, srcStep, rows int)", "copies rows of a tile's width; steps are in bytes.")
 	dst, src, dstStep, srcStep, rows := w.Argument("dst"), w.Argument("src"), w.Argument("dstStep"), w.Argument("srcStep"), w.Argument("rows")
@@ -20,7 +20,7 @@ func (w *writer) copyRows() {
 	w.End()
 }
 
-// widenRows writes the copy of rows of bfloat16 as float32.
+// widenRows emits a kernel that converts rows of bfloat16 to float32.
 func (w *writer) widenRows() {
 	w.Begin("widenRows", "func(dst *float32, src *uint16, dstStep, srcStep, rows, vectors int)", "widens rows of bfloat16; steps are in bytes.")
 	dst, src, dstStep, srcStep := w.Argument("dst"), w.Argument("src"), w.Argument("dstStep"), w.Argument("srcStep")

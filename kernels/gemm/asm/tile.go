@@ -9,7 +9,7 @@ import (
 	"github.com/gorun-ml/gorun/kernels/internal/assembly"
 )
 
-// Where the fields of gemm's tile lie.
+// Field offsets in gemm.tile.
 const (
 	atA = 8 * iota
 	atB
@@ -29,7 +29,7 @@ const (
 	atReLU  = atBeta + 4
 )
 
-// tile writes a function with a loop for each number of rows and vectors.
+// tile emits a function with a separate loop for each tile size.
 func (w *writer) tile() {
 	does := fmt.Sprintf("computes one tile of at most %d rows and %d vectors.", w.most.Rows, w.most.Vectors)
 	if w.paired {
@@ -42,7 +42,7 @@ func (w *writer) tile() {
 	w.Each(w.most, atRows, atVectors, w.product)
 }
 
-// maskOf is the mask of vector v of a row, nil where all of it is there.
+// maskOf returns the mask for vector v of a row, or nil if the vector is complete.
 func (w *writer) maskOf(v, vectors int, masked bool) reg.Register {
 	if masked && v == vectors-1 {
 		return w.mask
@@ -50,8 +50,8 @@ func (w *writer) maskOf(v, vectors int, masked bool) reg.Register {
 	return nil
 }
 
-// product writes the loop over the depth, which holds all sums in registers, and what becomes of them.
-// With AVX2 it reads whole vectors for as long as it may.
+// product emits the loop over the depth, which keeps all sums in registers, and the code that stores them. With
+// AVX2, it uses unmasked loads for as long as that is safe.
 func (w *writer) product(name string, s assembly.Size) {
 	rows, vectors := s.Rows, s.Vectors
 	sums := w.Vectors(rows * vectors)
@@ -79,9 +79,9 @@ func (w *writer) product(name string, s assembly.Size) {
 	w.Parts(name, []int{atMask}, func(name string, masked bool) { w.finish(name, rows, vectors, sums, masked) })
 }
 
-// operands are where a tile's next numbers of A and B lie, and how many there are.
+// operands holds the registers with a tile's positions in A and B, their strides and the remaining depth.
 type operands struct {
-	a                                []reg.GPVirtual // for every three rows: an address takes a step once or twice
+	a                                []reg.GPVirtual // one per three rows, because an address can add the stride once or twice
 	b                                reg.GPVirtual
 	rowStep, depthStep, bStep, depth reg.GPVirtual
 }
@@ -97,7 +97,7 @@ func (w *writer) operands(rows int) operands {
 	return d
 }
 
-// depth writes a loop over d.depth numbers of each row of A, which ends at 0.
+// depth emits a loop over d.depth elements of each row of A. It counts d.depth down to 0.
 func (w *writer) depth(label string, d operands, sums []reg.VecVirtual, vectors int, masked bool) {
 	w.Label(label)
 	bs := w.Vectors(vectors)
@@ -127,7 +127,7 @@ func (w *writer) depth(label string, d operands, sums []reg.VecVirtual, vectors 
 	w.JNZ(operand.LabelRef(label))
 }
 
-// finish scales the sums, adds what C held and the bias, stores them, and returns.
+// finish scales the sums, adds the previous C and the bias, stores the result, and returns.
 func (w *writer) finish(name string, rows, vectors int, sums []reg.VecVirtual, masked bool) {
 	alpha := w.Vector()
 	w.VBROADCASTSS(w.At(atAlpha), alpha)
@@ -139,7 +139,7 @@ func (w *writer) finish(name string, rows, vectors int, sums []reg.VecVirtual, m
 
 	bits := w.GP32()
 	w.MOVL(w.At(atBeta), bits)
-	w.ADDL(bits, bits) // -0 is 0
+	w.ADDL(bits, bits) // shift out the sign, so that -0 counts as 0
 	w.JZ(operand.LabelRef("fresh_" + name))
 	w.MOVQ(w.At(atC), c)
 	beta := w.Vector()
@@ -172,7 +172,7 @@ func (w *writer) finish(name string, rows, vectors int, sums []reg.VecVirtual, m
 	zero := w.Vector()
 	w.Zero(zero)
 	for _, s := range sums {
-		w.VMAXPS(s, zero, s) // of 0 and a NaN, the NaN
+		w.VMAXPS(s, zero, s) // this operand order propagates NaN
 	}
 	w.Label("linear_" + name)
 

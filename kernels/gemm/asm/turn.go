@@ -5,18 +5,17 @@ import (
 	"github.com/mmcloughlin/avo/reg"
 )
 
-// turn writes the transposition of as many rows as a vector has numbers, four numbers of each
-// at a time. Every 16 bytes of a register take part of another row, so that transposing them
-// four by four leaves a whole row of the result in each of four registers:
+// turn emits a kernel that transposes one row per vector lane, four columns at a time. Each 16-byte part of a
+// register is loaded from a different row, so 4×4 transposes leave a complete output row in each of four registers:
 //
 //	row 0: a0 a1 a2 a3 | row 4: … | row 8: … | row 12: …        a0 b0 c0 d0 | e0 … | … | …
 //	row 1: b0 b1 b2 b3 | row 5: … | …                     →     a1 b1 c1 d1 | e1 … | … | …
 //	row 2: c0 c1 c2 c3 | …                                      a2 b2 c2 d2 | …
 //	row 3: d0 d1 d2 d3 | …                                      a3 b3 c3 d3 | …
 func (w *writer) turn() {
-	w.Begin("turn", "func(dst, src *float32, dstStep, srcStep, fours int)", "transposes a vector's number of rows of 4·fours numbers; steps are in bytes.")
+	w.Begin("turn", "func(dst, src *float32, dstStep, srcStep, fours int)", "transposes one row of 4·fours elements per vector lane; steps are in bytes.")
 	dst, dstStep, srcStep, fours := w.Argument("dst"), w.Argument("dstStep"), w.Argument("srcStep"), w.Argument("fours")
-	rows := []reg.GPVirtual{w.Argument("src")} // every fourth
+	rows := []reg.GPVirtual{w.Argument("src")} // every fourth row
 	for len(rows) < w.Width/16 {
 		next := w.GP64()
 		w.LEAQ(operand.Mem{Base: rows[len(rows)-1], Index: srcStep, Scale: 4}, next)

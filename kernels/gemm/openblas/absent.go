@@ -2,13 +2,13 @@
 
 package openblas
 
-// Linked tells whether the library is there.
+// Linked reports whether OpenBLAS is linked in.
 const Linked = false
 
-// Name is empty.
+// Name returns "".
 func Name() string { return "" }
 
-// Multiply is not to be called.
+// Multiply panics, because OpenBLAS is not linked in.
 func Multiply(transA, transB bool, m, n, k int, alpha float32, a []float32, lda int, b []float32, ldb int, beta float32, c []float32, ldc int) {
 	panic("built without the tag openblas")
 }

@@ -1,7 +1,6 @@
 //go:build openblas
 
-// Package openblas is the library's product of matrices, in builds with the tag openblas. In
-// others it is empty.
+// Package openblas wraps OpenBLAS's matrix multiplication. Without the build tag openblas, it contains only stubs.
 package openblas
 
 /*
@@ -18,26 +17,27 @@ import (
 	"sync"
 )
 
-// Linked tells whether the library is there.
+// Linked reports whether OpenBLAS is linked in.
 const Linked = true
 
-// alone gives the library one thread, which is what a rank has to compute on.
+// alone limits OpenBLAS to one thread, because a rank computes on one thread.
 var alone = sync.OnceFunc(func() { C.openblas_set_num_threads(1) })
 
-// Name is the library's version, and the processor whose kernels it has chosen.
+// Name returns the OpenBLAS version and the CPU type whose kernels it selected.
 func Name() string {
 	version := strings.Fields(C.GoString(C.openblas_get_config()))
 	return strings.Join(version[:min(2, len(version))], " ") + " for " + C.GoString(C.openblas_get_corename())
 }
 
-// The words of cblas.
+// CBLAS constants.
 const (
 	rowMajor = 101
 	plain    = 111
 	turned   = 112
 )
 
-// Multiply is C = alpha·op(A)·op(B) + beta·C, of m × k by k × n. None of the three is empty.
+// Multiply computes C = alpha·op(A)·op(B) + beta·C, where op(A) is m × k and op(B) is k × n. No matrix may be
+// empty.
 func Multiply(transA, transB bool, m, n, k int, alpha float32, a []float32, lda int, b []float32, ldb int, beta float32, c []float32, ldc int) {
 	alone()
 	C.cblas_sgemm(rowMajor, form(transA), form(transB), C.int(m), C.int(n), C.int(k), C.float(alpha),

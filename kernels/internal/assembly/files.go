@@ -10,10 +10,10 @@ import (
 	"github.com/mmcloughlin/avo/printer"
 )
 
-// Files are what a generator writes into its package's folder, by name.
+// Files maps the names of generated files to their contents.
 type Files map[string][]byte
 
-// Files compiles what was written for a package: name_amd64.s, and name_amd64.go with its declarations.
+// Files compiles the emitted functions into name_amd64.s, and their declarations into name_amd64.go.
 func (w *Writer) Files(pkg, name string) (Files, error) {
 	file, err := w.Result()
 	if err != nil {
@@ -34,7 +34,7 @@ func (w *Writer) Files(pkg, name string) (Files, error) {
 	return Files{name + "_amd64.s": code, name + "_amd64.go": stubs}, nil
 }
 
-// Write writes the files to the working directory. Its arguments are what a generator returns.
+// Write writes the files to the working directory, or returns err if it is not nil.
 func Write(files Files, err error) error {
 	for name, text := range files {
 		if err == nil {
@@ -44,7 +44,7 @@ func Write(files Files, err error) error {
 	return err
 }
 
-// Stale returns an error if a folder doesn't have these files as they are.
+// Stale returns an error if the files in dir differ from f.
 func (f Files) Stale(dir string) error {
 	for name, want := range f {
 		got, err := os.ReadFile(filepath.Join(dir, name))
@@ -52,7 +52,7 @@ func (f Files) Stale(dir string) error {
 			return err
 		}
 		if !bytes.Equal(got, want) {
-			return fmt.Errorf("%s is not what its generator writes: run go generate in its folder", name)
+			return fmt.Errorf("%s is out of date: run go generate in its directory", name)
 		}
 	}
 	return nil

@@ -7,26 +7,26 @@ import (
 	"github.com/mmcloughlin/avo/reg"
 )
 
-// Fields is the argument of a function that takes one struct, whose fields its caller knows the places of.
+// Fields accesses the fields of a function's struct argument by byte offset.
 type Fields struct {
 	*Writer
 	args reg.GPVirtual
 }
 
-// Fields begins to read the parameter t.
+// Fields loads the struct pointer from the parameter t.
 func (w *Writer) Fields() Fields { return Fields{w, w.Argument("t")} }
 
-// At is the memory of a field.
+// At returns the address of a field.
 func (f Fields) At(at int) operand.Mem { return operand.Mem{Base: f.args, Disp: at} }
 
-// Word is a register with what a field of 64 bits holds.
+// Word loads a 64-bit field into a register.
 func (f Fields) Word(at int) reg.GPVirtual {
 	r := f.GP64()
 	f.MOVQ(f.At(at), r)
 	return r
 }
 
-// Mask is the mask that a field of 32 bytes holds: bits, or on AVX2 words.
+// Mask loads a mask from a 32-byte field, which holds one bit per lane, or one word per lane on AVX2.
 func (f Fields) Mask(at int) reg.Register {
 	if f.Wide() {
 		bits, k := f.GP32(), f.K()
@@ -39,13 +39,13 @@ func (f Fields) Mask(at int) reg.Register {
 	return m
 }
 
-// Parts writes body, which returns, for vectors that fields name the masks of. With AVX2 it writes one more
-// for whole vectors: on some processors (Zen 1) a masked load takes the place of two products, and a masked
-// store that of ten.
+// Parts emits body, which must return, for vectors whose masks are in the given fields. With AVX2, it emits a
+// second, unmasked version for whole vectors. On some CPUs (Zen 1), a masked load costs as much as two
+// multiplications, and a masked store as much as ten.
 func (f Fields) Parts(name string, masks []int, body func(name string, masked bool)) {
 	if !f.Wide() {
 		for _, at := range masks {
-			f.CMPL(f.At(at+f.Width-4), operand.U8(0)) // the last number's word
+			f.CMPL(f.At(at+f.Width-4), operand.U8(0)) // the mask word of the last lane
 			f.JE(operand.LabelRef("parts_" + name))
 		}
 		body("whole_"+name, false)
@@ -54,7 +54,7 @@ func (f Fields) Parts(name string, masks []int, body func(name string, masked bo
 	body(name, true)
 }
 
-// LoadMasked reads the numbers of a vector that a mask names; the others are 0. Without a mask it reads all.
+// LoadMasked loads the lanes that mask selects and zeroes the others. A nil mask loads all lanes.
 func (w *Writer) LoadMasked(from operand.Mem, mask reg.Register, to reg.VecVirtual) {
 	if mask == nil {
 		w.VMOVUPS(from, to)
@@ -65,7 +65,7 @@ func (w *Writer) LoadMasked(from operand.Mem, mask reg.Register, to reg.VecVirtu
 	}
 }
 
-// StoreMasked writes the numbers of a vector that a mask names, and nothing else. Without a mask it writes all.
+// StoreMasked stores only the lanes that mask selects. A nil mask stores all lanes.
 func (w *Writer) StoreMasked(from reg.VecVirtual, mask reg.Register, to operand.Mem) {
 	if mask == nil {
 		w.VMOVUPS(from, to)
@@ -76,11 +76,11 @@ func (w *Writer) StoreMasked(from reg.VecVirtual, mask reg.Register, to operand.
 	}
 }
 
-// Size is that of a tile.
+// Size is the size of a tile.
 type Size struct{ Rows, Vectors int }
 
-// Each writes body for each size up to most, and the jumps to the one that two fields ask for, so that
-// edges cost what they hold. Body ends its function.
+// Each emits body for every tile size up to most, and a dispatch on the fields at atRows and atVectors. Edge tiles
+// therefore do no extra work. body must end with a return.
 func (f Fields) Each(most Size, atRows, atVectors int, body func(name string, s Size)) {
 	rows, vectors := f.Word(atRows), f.Word(atVectors)
 	for r := most.Rows; r > 0; r-- {

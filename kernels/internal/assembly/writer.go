@@ -1,5 +1,5 @@
-// Package assembly writes functions over vectors: described once, and generated for AVX2 and for AVX-512.
-// Each package under kernels has a generator that is built on it.
+// Package assembly helps generate SIMD functions that are described once and emitted for both AVX2 and AVX-512. The
+// generators under kernels are built on it.
 package assembly
 
 import (
@@ -16,24 +16,23 @@ const (
 	AVX512 = 64
 )
 
-// Writer writes functions over vectors of Width bytes. Its methods hide where AVX2 and AVX-512 differ, so
-// that what is built on them need not know.
+// A Writer emits functions for vectors of Width bytes. Its methods hide the differences between AVX2 and AVX-512.
 type Writer struct {
 	*build.Context
 	Width int
 }
 
-// New begins the assembly of a package.
+// New returns a Writer for one package's assembly.
 func New() Writer {
 	w := Writer{Context: build.NewContext()}
 	w.ConstraintExpr("amd64")
 	return w
 }
 
-// Wide says whether vectors are AVX-512's.
+// Wide reports whether w emits AVX-512.
 func (w *Writer) Wide() bool { return w.Width == AVX512 }
 
-// Begin starts a function that has a twin in the other width.
+// Begin starts a function that exists for both widths, and appends AVX2 or AVX512 to its name.
 func (w *Writer) Begin(name, signature, doc string) {
 	if w.Wide() {
 		name += "AVX512"
@@ -43,7 +42,7 @@ func (w *Writer) Begin(name, signature, doc string) {
 	w.BeginAlone(name, signature, doc)
 }
 
-// BeginAlone starts a function without a twin.
+// BeginAlone starts a function that exists for only one width.
 func (w *Writer) BeginAlone(name, signature, doc string) {
 	w.Function(name)
 	w.Attributes(attr.NOSPLIT)
@@ -52,13 +51,13 @@ func (w *Writer) BeginAlone(name, signature, doc string) {
 	w.Pragma("noescape")
 }
 
-// End returns to the caller. SSE code is slow while upper halves are dirty.
+// End emits a return. It first clears the upper register halves, which would otherwise slow down SSE code.
 func (w *Writer) End() {
 	w.VZEROUPPER()
 	w.RET()
 }
 
-// Vector is a fresh register.
+// Vector returns a new vector register.
 func (w *Writer) Vector() reg.VecVirtual {
 	if w.Wide() {
 		return w.ZMM()
@@ -66,7 +65,7 @@ func (w *Writer) Vector() reg.VecVirtual {
 	return w.YMM()
 }
 
-// Vectors is n fresh registers.
+// Vectors returns n new vector registers.
 func (w *Writer) Vectors(n int) []reg.VecVirtual {
 	all := make([]reg.VecVirtual, n)
 	for i := range all {
@@ -75,20 +74,20 @@ func (w *Writer) Vectors(n int) []reg.VecVirtual {
 	return all
 }
 
-// Argument is a register with a parameter of 64 bits: a pointer or a count.
+// Argument loads a 64-bit parameter, a pointer or a count, into a register.
 func (w *Writer) Argument(param string) reg.GPVirtual {
 	return w.Load(w.Param(param), w.GP64()).(reg.GPVirtual)
 }
 
-// Copies is a vector of copies of a float32 parameter. Load knows no instruction for the upper half of
-// AVX-512's registers.
+// Copies broadcasts a float32 parameter to a vector. It avoids avo's Load, which does not support the upper 16
+// AVX-512 registers.
 func (w *Writer) Copies(param string) reg.VecVirtual {
 	v := w.Vector()
 	w.VBROADCASTSS(w.Address(w.Param(param)), v)
 	return v
 }
 
-// Address is where a parameter or a result lies.
+// Address returns the address of a parameter or a result.
 func (w *Writer) Address(c gotypes.Component) operand.Mem {
 	b, err := c.Resolve()
 	if err != nil {
@@ -97,8 +96,8 @@ func (w *Writer) Address(c gotypes.Component) operand.Mem {
 	return b.Addr
 }
 
-// Binary appends an instruction of three registers and returns where its result is. The first operand is
-// Go assembly's first: Intel's last.
+// Binary emits a three-operand instruction and returns its result register. The operands are in Go assembly order,
+// which is the reverse of Intel's.
 func (w *Writer) Binary(instruction func(...operand.Op), x, y operand.Op) reg.VecVirtual {
 	v := w.Vector()
 	instruction(x, y, v)
@@ -114,12 +113,12 @@ func (w *Writer) Zero(v reg.VecVirtual) {
 	}
 }
 
-// Turns is how often a loop runs its body at once, while it lasts.
+// Turns is the unroll factor of Loop.
 const Turns = 4
 
-// Loop runs body until the parameter n is used up, four times a turn while it lasts. A run of body takes
-// unit of n, of which n is a multiple, and works on the i-th piece from where the pointers stand; advance
-// moves them by so many pieces.
+// Loop emits a loop that runs until the parameter n is exhausted, unrolled four times while enough remains. Each
+// call of body consumes unit of n and processes the i-th piece after the pointers. n must be a multiple of unit.
+// advance moves the pointers by the given number of pieces.
 func (w *Writer) Loop(unit int, body func(i int), advance func(pieces int)) {
 	n := w.Argument("n")
 	turn := func(times int) {

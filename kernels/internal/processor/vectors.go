@@ -1,20 +1,20 @@
-// Package processor says which vectors this machine computes with. It is decided here for all kernels, so
-// that none of them runs where its neighbours do not.
+// Package processor detects the CPU's vector instruction set. All kernel packages use it, so that they make the
+// same choice.
 package processor
 
 import "golang.org/x/sys/cpu"
 
-// Vectors are the instructions that assembly is generated for.
+// Vectors identifies a vector instruction set.
 type Vectors int
 
-// The kinds of vectors. A processor that has one has those before it.
+// The supported instruction sets. Each one implies those before it.
 const (
 	None Vectors = iota
 	AVX2
 	AVX512
 )
 
-// Widest asks the processor, and whether the operating system saves its registers.
+// Widest returns the widest instruction set that both the CPU and the operating system support.
 func Widest() Vectors {
 	x := &cpu.X86
 	switch {

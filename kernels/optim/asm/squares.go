@@ -5,11 +5,11 @@ import (
 	"github.com/mmcloughlin/avo/reg"
 )
 
-// lanes is how many sums of squares there are side by side, whatever the width of a vector.
+// lanes is the number of partial sums, regardless of the vector width.
 const lanes = 32
 
-// squares adds the square of every number to the sum of its lane, in float64: that of a
-// float32 is exact there, so it makes no difference that product and sum are fused.
+// squares emits a kernel that adds each element's square to its lane's sum, in float64. The square of a float32 is
+// exact in float64, so using FMA does not change the result.
 func (w *writer) squares() {
 	w.Begin("squares", "func(x *float32, n int, sums *float64)", "adds the squares of n elements, a multiple of 32, to 32 sums.")
 	x, at := w.Argument("x"), w.Argument("sums")

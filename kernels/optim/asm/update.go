@@ -2,13 +2,12 @@ package main
 
 import "github.com/mmcloughlin/avo/reg"
 
-// gradient is what every update begins with: the gradient as it is meant, and the parameter
-// that decays with it.
+// gradient returns the scaled gradient plus the weight decay term, which is the first step of an update.
 func (m memory) gradient(c constants, p reg.VecVirtual) reg.VecVirtual {
 	return m.plus(m.times(m.load("grad"), c["factor"]), m.times(p, c["decay"]))
 }
 
-// moments moves both averages and returns them.
+// moments updates both moving averages and returns them.
 func (m memory) moments(c constants, d reg.VecVirtual) (first, second reg.VecVirtual) {
 	first = m.plus(m.times(m.load("m"), c["beta1"]), m.times(d, c["fresh1"]))
 	m.store(first, "m")
@@ -36,7 +35,9 @@ func (w *writer) momentum() {
 }
 
 func (w *writer) adam() {
-	w.update("adam", []string{"p", "grad", "m", "v"}, []string{"factor", "decay", "keep", "beta1", "fresh1", "beta2", "fresh2", "root", "epsilon", "rate"}, func(m memory, c constants) {
+	w.update("adam", []string{"p", "grad", "m", "v"}, []string{
+		"factor", "decay", "keep", "beta1", "fresh1", "beta2", "fresh2", "root", "epsilon", "rate",
+	}, func(m memory, c constants) {
 		p := m.load("p")
 		first, second := m.moments(c, m.gradient(c, p))
 		d := m.over(first, m.plus(m.times(m.root(second), c["root"]), c["epsilon"]))
@@ -44,9 +45,11 @@ func (w *writer) adam() {
 	})
 }
 
-// direction leaves what LAMB would subtract where the gradient was.
+// direction emits the first pass of LAMB, which overwrites the gradient with the update direction.
 func (w *writer) direction() {
-	w.update("direction", []string{"p", "grad", "m", "v"}, []string{"factor", "decay", "beta1", "fresh1", "beta2", "fresh2", "first", "root", "epsilon"}, func(m memory, c constants) {
+	w.update("direction", []string{"p", "grad", "m", "v"}, []string{
+		"factor", "decay", "beta1", "fresh1", "beta2", "fresh2", "first", "root", "epsilon",
+	}, func(m memory, c constants) {
 		first, second := m.moments(c, m.times(m.load("grad"), c["factor"]))
 		d := m.over(m.times(first, c["first"]), m.plus(m.times(m.root(second), c["root"]), c["epsilon"]))
 		m.store(m.plus(d, m.times(m.load("p"), c["decay"])), "grad")

@@ -10,14 +10,14 @@ import (
 	"github.com/gorun-ml/gorun/kernels/internal/assembly"
 )
 
-// writer writes updates of parameters.
+// writer emits the optimizer kernels.
 type writer struct{ assembly.Writer }
 
-// update writes a function over slices of n elements each, a multiple of its vectors', and
-// numbers that are the same for all elements.
+// update emits a kernel that takes the named slices of n elements each, and the named scalars. n must be a multiple
+// of the number of lanes.
 func (w *writer) update(name string, slices, numbers []string, body func(m memory, c constants)) {
 	w.Begin(name, fmt.Sprintf("func(%s *float32, n int, %s float32)", strings.Join(slices, ", "), strings.Join(numbers, ", ")),
-		"updates n elements, a multiple of its vectors'.")
+		"updates n elements, a multiple of the number of lanes.")
 	pointers := map[string]reg.Register{}
 	for _, s := range slices {
 		pointers[s] = w.Argument(s)
@@ -34,10 +34,10 @@ func (w *writer) update(name string, slices, numbers []string, body func(m memor
 	w.End()
 }
 
-// constants are vectors of copies of a number, by name.
+// constants holds the broadcast scalars by name.
 type constants map[string]reg.VecVirtual
 
-// memory is one vector of every slice.
+// memory addresses the current vector of every slice.
 type memory struct {
 	*writer
 	pointers map[string]reg.Register
@@ -56,13 +56,12 @@ func (m memory) load(slice string) reg.VecVirtual {
 
 func (m memory) store(v reg.VecVirtual, slice string) { m.VMOVUPS(v, m.at(slice)) }
 
-// Products and sums are rounded one by one, never fused: so the results are the portable
-// code's, bit by bit.
+// Multiplications and additions are never fused, so the results are bit-identical to the portable code.
 
 func (w *writer) times(x, y reg.VecVirtual) reg.VecVirtual { return w.Binary(w.VMULPS, x, y) }
 func (w *writer) plus(x, y reg.VecVirtual) reg.VecVirtual  { return w.Binary(w.VADDPS, x, y) }
 
-// minus is x − y, over is x / y: Go assembly has the second operand first.
+// minus emits x − y, and over emits x / y. Go assembly lists the second operand first.
 func (w *writer) minus(x, y reg.VecVirtual) reg.VecVirtual { return w.Binary(w.VSUBPS, y, x) }
 func (w *writer) over(x, y reg.VecVirtual) reg.VecVirtual  { return w.Binary(w.VDIVPS, y, x) }
 

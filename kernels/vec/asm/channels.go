@@ -1,13 +1,13 @@
 package main
 
-// channels writes the parts of batch norm, which does the same to all numbers of a channel.
+// channels emits the batch norm kernels, which apply the same coefficients to all elements of a channel.
 func (w *writer) channels() {
 	for _, f := range []struct {
 		name, doc string
 		last      func(v vector) vector
 	}{
-		{"affine", "is scale·x + shift.", func(v vector) vector { return v }},
-		{"affineReLU", "is the larger of scale·x + shift and 0.", func(v vector) vector { return w.max(v, w.zero()) }},
+		{"affine", "computes scale·x + shift.", func(v vector) vector { return v }},
+		{"affineReLU", "computes the larger of scale·x + shift and 0.", func(v vector) vector { return w.max(v, w.zero()) }},
 	} {
 		w.Begin(f.name, "func(dst, x *float32, scale, shift float32, n int)", f.doc)
 		dst, x := w.Argument("dst"), w.Argument("x")
@@ -24,11 +24,11 @@ func (w *writer) channels() {
 		w.VADDPS(h, sums[p.i], sums[p.i])
 		w.VFMADD231PS(h, w.sub(w.load(x, p), mean), products[p.i])
 	})
-	w.give(w.combine(sums, w.add), 0)
-	w.give(w.combine(products, w.add), 1)
+	w.setResult(w.combine(sums, w.add), 0)
+	w.setResult(w.combine(products, w.add), 1)
 	w.End()
 
-	w.Begin("combine", "func(dst, x, y *float32, a, b, c float32, n int)", "is a·x + b·y + c.")
+	w.Begin("combine", "func(dst, x, y *float32, a, b, c float32, n int)", "computes a·x + b·y + c.")
 	dst, x, y := w.Argument("dst"), w.Argument("x"), w.Argument("y")
 	a, b, c := w.Copies("a"), w.Copies("b"), w.Copies("c")
 	w.loop(w.Argument("n"), 4, func(p place) {

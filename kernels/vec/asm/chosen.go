@@ -5,11 +5,11 @@ import (
 	"github.com/mmcloughlin/avo/reg"
 )
 
-// together is how many chosen rows a kernel reads at once. They share the loads of x, and wait for
-// memory at the same time.
+// together is the number of selected rows that a kernel reads at a time. They share the loads of x, and their
+// memory latencies overlap.
 const together = 4
 
-// chosen writes what compares one array with rows that lie anywhere in a matrix.
+// chosen emits the kernels that compare one array with arbitrary rows of a matrix.
 func (w *writer) chosen() {
 	w.eachChosen("dots", "adds up x·row for each chosen row.", func(x, row, acc vector) { w.VFMADD231PS(x, row, acc) })
 	w.eachChosen("squaredDistances", "adds up (x − row)² for each chosen row.", func(x, row, acc vector) {
@@ -18,8 +18,8 @@ func (w *writer) chosen() {
 	})
 }
 
-// eachChosen writes a function that adds up a term for each chosen row. It prefetches the next rows
-// meanwhile. The last row stands in for those beyond it, so that all are summed in the same order.
+// eachChosen emits a kernel that sums a term over each selected row while it prefetches the next rows. Indices past
+// the end repeat the last row, so that every row is summed in the same order.
 func (w *writer) eachChosen(name, doc string, term func(x, row, acc vector)) {
 	w.Begin(name, "func(dst, x, rows *float32, which *int32, count, n int)", doc)
 	x, first := w.Argument("x"), w.GP64()

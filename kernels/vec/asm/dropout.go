@@ -6,16 +6,16 @@ import (
 	"github.com/mmcloughlin/avo/reg"
 )
 
-// dropout writes Threefry-2×32 with 13 rounds (Salmon et al. 2011, Parallel Random Numbers: As
-// Easy as 1, 2, 3), a function of a key and of the element's number alone, and what is dropped
-// by it. Of 32 elements the first half takes the first words, the second half the second.
+// dropout emits the dropout kernel. Its random bits come from Threefry-2×32 with 13 rounds (Salmon et al. 2011,
+// Parallel Random Numbers: As Easy as 1, 2, 3), and depend only on the key and the element's index. In each group
+// of 32 elements, the first 16 use the first output word and the others use the second.
 func (w *writer) dropout() {
 	w.Begin("dropout", "func(dst, x *float32, key0, key1 uint32, keep, scale float32, n int)",
-		"is x·scale where the upper 24 of its random bits are below keep, and else 0. n is a multiple of 32.")
+		"computes x·scale where the upper 24 of its random bits are below keep, and 0 elsewhere. n is a multiple of 32.")
 	dst, x := w.Argument("dst"), w.Argument("x")
 	var key [3]vector
 	for i, name := range []string{"key0", "key1"} {
-		key[i] = w.Copies(name) // bits are bits
+		key[i] = w.Copies(name) // the broadcast also works for integers
 	}
 	key[2] = w.xor(w.xor(key[0], key[1]), w.bits(0x1BD11BDA))
 	keep, scale := w.Copies("keep"), w.Copies("scale")
@@ -36,20 +36,21 @@ func (w *writer) dropout() {
 	w.End()
 }
 
-// drop decides by random bits.
+// drop keeps or zeroes each element according to its random bits.
 func (w *writer) drop(random, keep, scale vector, x, dst reg.GPVirtual, p place) {
 	w.VPSRLD(operand.U8(8), random, random)
 	w.VCVTDQ2PS(random, random)
 	w.store(w.where(w.compare(random, less, keep), w.mul(w.load(x, p), scale)), dst, p)
 }
 
-// threefry is both words for a counter whose upper half is 0.
+// threefry returns both output words for a counter whose upper half is 0.
 func (w *writer) threefry(key [3]vector, counter vector) (a, b vector) {
 	a, b = w.addInts(counter, key[0]), w.copy(key[1])
 	for round := range 13 {
 		w.VPADDD(b, a, a)
 		b = w.xor(w.rotate(b, [8]int{13, 15, 26, 6, 17, 29, 16, 24}[round%8]), a)
-		if four := (round + 1) / 4; round%4 == 3 {
+		four := (round + 1) / 4
+		if round%4 == 3 {
 			w.VPADDD(key[four%3], a, a)
 			b = w.addInts(b, w.addInts(key[(four+1)%3], w.bits(uint32(four))))
 		}
@@ -59,7 +60,7 @@ func (w *writer) threefry(key [3]vector, counter vector) (a, b vector) {
 
 func (w *writer) addInts(x, y vector) vector { return w.Binary(w.VPADDD, y, x) }
 
-// rotate turns each 32 bits to the left.
+// rotate rotates each 32-bit lane left.
 func (w *writer) rotate(x vector, by int) vector {
 	v := w.Vector()
 	if w.Wide() {
@@ -72,7 +73,7 @@ func (w *writer) rotate(x vector, by int) vector {
 	return w.or(v, right)
 }
 
-// iota is 0, 1, 2, … as integers.
+// iota returns the address of the integers 0, 1, 2, ….
 func (w *writer) iota() operand.Mem {
 	m, ok := w.constants[iotaKey]
 	if !ok {
@@ -86,5 +87,5 @@ func (w *writer) iota() operand.Mem {
 	return m
 }
 
-// iotaKey is where constants keeps the iota, beside the stepsKey.
+// iotaKey is the key of the iota table in writer.constants, next to stepsKey.
 const iotaKey = stepsKey - 1

@@ -2,24 +2,23 @@ package main
 
 import "github.com/mmcloughlin/avo/reg"
 
-// elementwise writes what computes each number from those at its place in one or two arrays.
-// Gradients are of a function's argument or result, whichever they need, and the gradient of
-// its result.
+// elementwise emits the unary and binary elementwise kernels. A gradient kernel takes the function's input or
+// output, whichever it needs, and the output gradient.
 func (w *writer) elementwise() {
 	for _, f := range []struct {
 		name, doc string
-		unroll    int // of what takes little more than loading and storing
+		unroll    int // greater than 1 for kernels dominated by loads and stores
 		compute   func(x vector) vector
 	}{
-		{"exp", "is eˣ.", 1, w.exp},
-		{"log", "is the natural logarithm.", 1, w.log},
-		{"tanh", "is the hyperbolic tangent.", 1, w.tanh},
-		{"sigmoid", "is 1/(1 + e⁻ˣ).", 1, w.sigmoid},
-		{"erf", "is the error function.", 1, w.erf},
-		{"gelu", "is x·Φ(x).", 1, w.gelu},
-		{"geluTanh", "is x·½(1 + tanh(√(2/π)(x + 0.044715x³))).", 1, w.geluTanh},
-		{"silu", "is x/(1 + e⁻ˣ).", 1, w.silu},
-		{"relu", "is the larger of x and 0.", 4, func(x vector) vector { return w.max(x, w.zero()) }},
+		{"exp", "computes eˣ.", 1, w.exp},
+		{"log", "computes the natural logarithm.", 1, w.log},
+		{"tanh", "computes the hyperbolic tangent.", 1, w.tanh},
+		{"sigmoid", "computes 1/(1 + e⁻ˣ).", 1, w.sigmoid},
+		{"erf", "computes the error function.", 1, w.erf},
+		{"gelu", "computes x·Φ(x).", 1, w.gelu},
+		{"geluTanh", "computes x·½(1 + tanh(√(2/π)(x + 0.044715x³))).", 1, w.geluTanh},
+		{"silu", "computes x/(1 + e⁻ˣ).", 1, w.silu},
+		{"relu", "computes the larger of x and 0.", 4, func(x vector) vector { return w.max(x, w.zero()) }},
 	} {
 		w.Begin(f.name, "func(dst, x *float32, n int)", f.doc)
 		dst, x := w.Argument("dst"), w.Argument("x")
@@ -32,22 +31,22 @@ func (w *writer) elementwise() {
 		unroll    int
 		compute   func(x, y vector) vector
 	}{
-		{"add", "is x + y.", 4, w.add},
-		{"sub", "is x − y.", 4, w.sub},
-		{"mul", "is x·y.", 4, w.mul},
-		{"div", "is x/y.", 4, w.div},
-		{"reluGradient", "is y where x, a result, is above 0, and else 0.", 4, func(x, y vector) vector {
+		{"add", "computes x + y.", 4, w.add},
+		{"sub", "computes x − y.", 4, w.sub},
+		{"mul", "computes x·y.", 4, w.mul},
+		{"div", "computes x/y.", 4, w.div},
+		{"reluGradient", "computes y where the forward output x is positive, and 0 elsewhere.", 4, func(x, y vector) vector {
 			return w.where(w.compare(w.zero(), less, x), y)
 		}},
-		{"tanhGradient", "is y·(1 − x²) of a result x.", 4, func(x, y vector) vector {
+		{"tanhGradient", "computes y·(1 − x²), where x is the forward output.", 4, func(x, y vector) vector {
 			return w.mul(y, w.sub(one(), w.mul(x, x)))
 		}},
-		{"sigmoidGradient", "is y·x(1 − x) of a result x.", 4, func(x, y vector) vector {
+		{"sigmoidGradient", "computes y·x(1 − x), where x is the forward output.", 4, func(x, y vector) vector {
 			return w.mul(y, w.mul(x, w.sub(one(), x)))
 		}},
-		{"geluGradient", "is y times the derivative at x.", 1, func(x, y vector) vector { return w.mul(y, w.geluGradient(x)) }},
-		{"geluTanhGradient", "is y times the derivative at x.", 1, func(x, y vector) vector { return w.mul(y, w.geluTanhGradient(x)) }},
-		{"siluGradient", "is y times the derivative at x.", 1, func(x, y vector) vector { return w.mul(y, w.siluGradient(x)) }},
+		{"geluGradient", "computes y times the derivative at x.", 1, func(x, y vector) vector { return w.mul(y, w.geluGradient(x)) }},
+		{"geluTanhGradient", "computes y times the derivative at x.", 1, func(x, y vector) vector { return w.mul(y, w.geluTanhGradient(x)) }},
+		{"siluGradient", "computes y times the derivative at x.", 1, func(x, y vector) vector { return w.mul(y, w.siluGradient(x)) }},
 	} {
 		w.Begin(f.name, "func(dst, x, y *float32, n int)", f.doc)
 		dst, x, y := w.Argument("dst"), w.Argument("x"), w.Argument("y")
@@ -56,9 +55,9 @@ func (w *writer) elementwise() {
 	}
 }
 
-// scaled writes what has a factor.
+// scaled emits the kernels that take a scalar factor, and addRows.
 func (w *writer) scaled() {
-	w.Begin("scale", "func(dst, x *float32, a float32, n int)", "is a·x.")
+	w.Begin("scale", "func(dst, x *float32, a float32, n int)", "computes a·x.")
 	dst, x, a := w.Argument("dst"), w.Argument("x"), w.Copies("a")
 	w.loop(w.Argument("n"), 4, func(p place) { w.store(w.mul(w.load(x, p), a), dst, p) })
 	w.End()
@@ -68,7 +67,7 @@ func (w *writer) scaled() {
 	w.loop(w.Argument("n"), 4, func(p place) { w.store(w.fma(w.load(x, p), a, w.load(dst, p)), dst, p) })
 	w.End()
 
-	w.Begin("addRows", "func(dst, x *float32, rows, n int)", "adds rows of n numbers to dst, four at a time.")
+	w.Begin("addRows", "func(dst, x *float32, rows, n int)", "adds rows of n elements to dst, four at a time.")
 	dst, x = w.Argument("dst"), w.Argument("x")
 	rows, n := w.Argument("rows"), w.Argument("n")
 	w.times(rows, 4, func() {

@@ -11,7 +11,7 @@ import (
 
 // exp is eˣ = 2ⁱ·eʳ where |r| ≤ ½ log 2.
 func (w *writer) exp(x vector) vector {
-	// Beyond these bounds results are ∞ and 0; a quotient of infinity would be a NaN.
+	// Beyond these bounds, the results are ∞ and 0. Without clamping, an infinite x would produce NaN.
 	x = w.max(w.min(x, w.number(89)), w.number(-105))
 	i := w.round(w.mul(x, w.number(math.Log2E)))
 	r := w.fma(i, w.number(-6.93145752e-1), x)
@@ -22,7 +22,8 @@ func (w *writer) exp(x vector) vector {
 		w.VSCALEFPS(i, p, v)
 		return v
 	}
-	// In two steps, because neither 2¹²⁸ nor a denormal is a factor; only the second can round.
+	// Scale in two steps, because neither 2¹²⁸ nor a denormal can be built as a factor. Only the second step can
+	// round.
 	n, half := w.Vector(), w.Vector()
 	w.VCVTPS2DQ(i, n)
 	w.VPSRAD(operand.U8(1), n, half)
@@ -30,7 +31,7 @@ func (w *writer) exp(x vector) vector {
 	return w.mul(w.mul(p, w.power(half)), w.power(n))
 }
 
-// power is 2ⁿ of integers from −126 to 127.
+// power returns 2ⁿ for integers from −126 to 127.
 func (w *writer) power(n vector) vector {
 	v, one := w.Vector(), w.number(1)
 	w.VPSLLD(operand.U8(23), n, v)
@@ -48,7 +49,7 @@ func (w *writer) round(x vector) vector {
 	return v
 }
 
-// log takes x apart into m·2ⁱ where ⅔ ≤ m < 4/3, whose logarithm is a polynomial of m − 1.
+// log splits x into m·2ⁱ with ⅔ ≤ m < 4/3, and approximates log m by a polynomial in m − 1.
 func (w *writer) log(a vector) vector {
 	tiny := w.compare(a, less, w.bits(0x0080_0000))
 	x := w.choose(tiny, w.mul(a, w.number(1<<23)), a)
@@ -69,7 +70,7 @@ func (w *writer) log(a vector) vector {
 	r = w.horner(r, m, 0.333331972, -0.5)
 	r = w.fma(r, s, m)
 	r = w.fma(i, w.number(math.Ln2), r)
-	// Where there is no logarithm: −∞ of 0, ∞ of ∞, NaN of the negative and of NaN.
+	// Special cases: log 0 is −∞, log ∞ is ∞, and negative or NaN inputs give NaN.
 	r = w.choose(w.compare(a, equal, w.number(float32(math.Inf(1)))), a, r)
 	r = w.choose(w.compare(a, equal, w.zero()), w.number(float32(math.Inf(-1))), r)
 	r = w.choose(w.compare(a, less, w.zero()), w.bits(quietNaN), r)
@@ -90,7 +91,8 @@ func (w *writer) tanh(x vector) vector {
 	return w.choose(w.compare(t, less, w.number(0.55)), near, far)
 }
 
-// sigmoid is 1/(1 + e⁻ˣ), without the overflow: e⁻|ˣ|, or 1, over 1 + e⁻|ˣ|.
+// sigmoid computes 1/(1 + e⁻ˣ) without overflow. The denominator is 1 + e⁻|ˣ|, and the numerator is e⁻|ˣ| for
+// negative x and 1 otherwise.
 func (w *writer) sigmoid(x vector) vector {
 	e := w.exp(w.or(x, w.bits(1<<31)))
 	top := w.choose(w.compare(x, less, w.zero()), e, w.number(1))
@@ -104,7 +106,7 @@ func (w *writer) erf(x vector) vector {
 	return w.choose(isFar, far, near)
 }
 
-// erfParts are erf(x) near 0, 1 − |erf(x)| elsewhere, and where that is.
+// erfParts returns erf(x) for x near 0, 1 − |erf(x)| for other x, and the mask that selects the latter.
 func (w *writer) erfParts(x vector) (near, far vector, isFar condition) {
 	t := w.abs(x)
 	s := w.mul(x, x)
@@ -117,8 +119,7 @@ func (w *writer) erfParts(x vector) (near, far vector, isFar condition) {
 	return near, far, w.compare(w.number(475.0/512), less, t)
 }
 
-// normal is Φ(x) = ½(1 + erf(x/√2)), the share of a normal distribution that is below x. In
-// the lower tail it takes no difference of nearly equal numbers.
+// normal computes the normal CDF, Φ(x) = ½(1 + erf(x/√2)). It avoids cancellation in the lower tail.
 func (w *writer) normal(x vector) vector {
 	half := w.number(0.5)
 	near, far, isFar := w.erfParts(w.mul(x, w.number(math.Sqrt2/2)))
@@ -127,11 +128,10 @@ func (w *writer) normal(x vector) vector {
 	return w.choose(isFar, far, w.fma(near, half, half))
 }
 
-// The product of an infinity and a 0 that stands for something vanishing faster is kept from
-// being a NaN by finite.
+// finite clamps x to the finite range. That prevents ∞·0 from giving NaN where the true limit is 0.
 func (w *writer) finite(x vector) vector { return w.clamp(x, math.MaxFloat32) }
 
-// finiteBelow is x, which may be ∞ but not −∞.
+// finiteBelow replaces −∞ with the lowest finite value.
 func (w *writer) finiteBelow(x vector) vector { return w.max(x, w.number(-math.MaxFloat32)) }
 
 // gelu is x·Φ(x) (Hendrycks and Gimpel 2016).
@@ -145,7 +145,7 @@ func (w *writer) geluGradient(x vector) vector {
 	return w.fma(x, density, w.normal(x))
 }
 
-// Of the approximation by tanh, ½(1 + tanh u) = σ(2u) where 2u = x(a + bx²).
+// In the tanh approximation, ½(1 + tanh u) = σ(2u), where 2u = x(a + bx²).
 const (
 	geluA = 1.5957691216057308 // 2·√(2/π)
 	geluB = geluA * 0.044715

@@ -8,20 +8,20 @@ import (
 	"github.com/mmcloughlin/avo/reg"
 )
 
-// place is a vector's place in a turn of a loop. The last one of a loop may be cut short.
+// A place identifies a vector within an unrolled loop iteration. cut marks the partial vector at the end.
 type place struct {
 	i   int
 	cut bool
 }
 
-// label is a name that the function doesn't have yet.
+// label returns a unique label.
 func (w *writer) label(name string) string {
 	w.labels++
 	return fmt.Sprintf("%s_%d", name, w.labels)
 }
 
-// loop runs body for all of n numbers, vector by vector, unroll of them a turn while they
-// last.
+// loop emits body for all n elements, one vector at a time. It is unrolled unroll times while enough elements
+// remain.
 func (w *writer) loop(n reg.GPVirtual, unroll int, body func(p place)) {
 	w.index = w.GP64()
 	w.XORQ(w.index, w.index)
@@ -52,7 +52,7 @@ func (w *writer) loop(n reg.GPVirtual, unroll int, body func(p place)) {
 	w.Label(done)
 }
 
-// first is a mask of the first n numbers of a vector. It changes n.
+// first returns a mask for the first n lanes. It overwrites n.
 func (w *writer) first(n reg.GPVirtual) reg.Register {
 	if w.Wide() {
 		bits, k := w.GP32(), w.K()
@@ -68,8 +68,8 @@ func (w *writer) first(n reg.GPVirtual) reg.Register {
 	return m
 }
 
-// steps are a vector of ones and then one of zeros: what lies n numbers before the zeros is
-// a mask of n.
+// steps returns the address of a vector of ones followed by a vector of zeros. Loading from n elements before the
+// zeros gives a mask for n lanes.
 func (w *writer) steps() operand.Mem {
 	const ones = 8
 	m, ok := w.constants[stepsKey]
@@ -88,14 +88,14 @@ func (w *writer) steps() operand.Mem {
 	return m
 }
 
-// stepsKey is where constants keeps the steps: a NaN that nobody asks for.
+// stepsKey is the key of the steps table in writer.constants. It is a NaN pattern that no kernel uses.
 const stepsKey = 0xFFFF_FFFF
 
 func (w *writer) memory(base reg.GPVirtual, p place) operand.Mem {
 	return operand.Mem{Base: base, Index: w.index, Scale: 4, Disp: p.i * w.Width}
 }
 
-// load reads a vector of a loop. Beyond the end there are zeros.
+// load loads the vector at p. Lanes past the end are zero.
 func (w *writer) load(base reg.GPVirtual, p place) vector {
 	v := w.Vector()
 	switch m := w.memory(base, p); {
@@ -120,7 +120,7 @@ func (w *writer) store(v vector, base reg.GPVirtual, p place) {
 	}
 }
 
-// inside is x, with zeros beyond the end.
+// inside returns x with the lanes past the end set to zero.
 func (w *writer) inside(x vector, p place) vector {
 	if !p.cut {
 		return x
@@ -128,7 +128,7 @@ func (w *writer) inside(x vector, p place) vector {
 	return w.where(w.mask, x)
 }
 
-// insideOr is x, with y beyond the end.
+// insideOr returns x with the lanes past the end taken from y.
 func (w *writer) insideOr(x, y vector, p place) vector {
 	if !p.cut {
 		return x
@@ -136,7 +136,7 @@ func (w *writer) insideOr(x, y vector, p place) vector {
 	return w.choose(w.mask, x, y)
 }
 
-// accumulators are n vectors that start as v.
+// accumulators returns n vectors initialized to v.
 func (w *writer) accumulators(n int, v vector) []vector {
 	all := make([]vector, n)
 	for i := range all {
@@ -145,7 +145,7 @@ func (w *writer) accumulators(n int, v vector) []vector {
 	return all
 }
 
-// combine folds all numbers of all vectors into one, of which it returns copies.
+// combine reduces all lanes of all vectors with op and returns the result in every lane.
 func (w *writer) combine(all []vector, op func(x, y vector) vector) vector {
 	for len(all) > 1 {
 		half := len(all) / 2
@@ -175,10 +175,10 @@ func (w *writer) combine(all []vector, op func(x, y vector) vector) vector {
 	return op(v, swapped(0b10_11_00_01))
 }
 
-// give is a function's result, of which v has copies.
-func (w *writer) give(v vector, result int) { w.VMOVSS(v.AsX(), w.Address(w.ReturnIndex(result))) }
+// setResult stores the first lane of v as the function's result with the given index.
+func (w *writer) setResult(v vector, result int) { w.VMOVSS(v.AsX(), w.Address(w.ReturnIndex(result))) }
 
-// times runs body for every so many of rows, while there are as many. It counts rows down.
+// times emits a loop that runs body and subtracts many from rows, for as long as rows >= many.
 func (w *writer) times(rows reg.GPVirtual, many int, body func()) {
 	more, enough := w.label("rows"), w.label("no_rows")
 	w.Label(more)
@@ -190,7 +190,7 @@ func (w *writer) times(rows reg.GPVirtual, many int, body func()) {
 	w.Label(enough)
 }
 
-// after is where the n numbers at base end.
+// after returns the address n elements after base.
 func (w *writer) after(base, n reg.GPVirtual) reg.GPVirtual {
 	next := w.GP64()
 	w.LEAQ(operand.Mem{Base: base, Index: n, Scale: 4}, next)

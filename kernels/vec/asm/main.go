@@ -1,5 +1,5 @@
-// Command asm writes the assembly of package vec: every kernel is described once, over
-// vectors of a width, and generated for AVX2 (32 bytes) and AVX-512 (64 bytes).
+// Command asm generates the assembly for package vec. Each kernel is described once, independent of the vector
+// width, and emitted for AVX2 (32 bytes) and AVX-512 (64 bytes).
 package main
 
 import (

@@ -1,12 +1,12 @@
 package main
 
-// rows writes what a row's numbers share a sum or a maximum in.
+// rows emits the softmax kernels, which need a sum or a maximum over a whole row.
 func (w *writer) rows() {
 	w.Begin("softmax", "func(dst, x *float32, n int) (most, sum float32)",
-		"is eˣ over their sum. It returns the largest x, and the sum without that factor.")
+		"computes eˣ / Σ eˣ. It returns the largest x and Σ exp(x − largest).")
 	dst, x, n := w.Argument("dst"), w.Argument("x"), w.Argument("n")
 	most := w.largest(x, n)
-	w.give(most, 0)
+	w.setResult(most, 0)
 	acc := w.zero()
 	w.loop(n, 1, func(p place) {
 		e := w.exp(w.sub(w.load(x, p), most))
@@ -14,12 +14,12 @@ func (w *writer) rows() {
 		w.VADDPS(w.inside(e, p), acc, acc)
 	})
 	sum := w.combine([]vector{acc}, w.add)
-	w.give(sum, 1)
+	w.setResult(sum, 1)
 	share := w.div(w.number(1), sum)
 	w.loop(n, 4, func(p place) { w.store(w.mul(w.load(dst, p), share), dst, p) })
 	w.End()
 
-	w.Begin("expShifted", "func(dst, x *float32, shift float32, n int) float32", "is eˣ⁻ˢʰⁱᶠᵗ. It returns the sum.")
+	w.Begin("expShifted", "func(dst, x *float32, shift float32, n int) float32", "computes eˣ⁻ˢʰⁱᶠᵗ. It returns the sum.")
 	dst, x = w.Argument("dst"), w.Argument("x")
 	shift := w.Copies("shift")
 	acc = w.zero()
@@ -28,7 +28,7 @@ func (w *writer) rows() {
 		w.store(e, dst, p)
 		w.VADDPS(w.inside(e, p), acc, acc)
 	})
-	w.give(w.combine([]vector{acc}, w.add), 0)
+	w.setResult(w.combine([]vector{acc}, w.add), 0)
 	w.End()
 
 	w.Begin("sumExp", "func(x *float32, shift float32, n int) float32", "adds up eˣ⁻ˢʰⁱᶠᵗ.")
@@ -38,10 +38,10 @@ func (w *writer) rows() {
 	w.loop(w.Argument("n"), 1, func(p place) {
 		w.VADDPS(w.inside(w.exp(w.sub(w.load(x, p), shift)), p), acc, acc)
 	})
-	w.give(w.combine([]vector{acc}, w.add), 0)
+	w.setResult(w.combine([]vector{acc}, w.add), 0)
 	w.End()
 
-	w.Begin("softmaxGradient", "func(dst, y, given *float32, n int)", "is y·(g − Σ y·g) of a result y.")
+	w.Begin("softmaxGradient", "func(dst, y, given *float32, n int)", "computes y·(g − Σ y·g), where y is the forward output.")
 	dst, y, g, n := w.Argument("dst"), w.Argument("y"), w.Argument("given"), w.Argument("n")
 	sums := w.accumulators(4, w.zero())
 	w.loop(n, 4, func(p place) { w.VFMADD231PS(w.load(y, p), w.load(g, p), sums[p.i]) })
@@ -50,11 +50,11 @@ func (w *writer) rows() {
 	w.End()
 }
 
-// norms writes the parts of layer norm, of which x̂ = (x − mean)·rate is what lies between.
-// With a mean of 0 they are those of RMS norm.
+// norms emits the layer norm kernels. x̂ = (x − mean)·rate is the normalized input. With a mean of 0, the same
+// kernels compute RMS norm.
 func (w *writer) norms() {
 	w.Begin("normalize", "func(dst, x, gain, offset *float32, mean, rate float32, n int)",
-		"is x̂·gain + offset.")
+		"computes x̂·gain + offset.")
 	dst, x, gain, offset := w.Argument("dst"), w.Argument("x"), w.Argument("gain"), w.Argument("offset")
 	mean, rate := w.Copies("mean"), w.Copies("rate")
 	w.loop(w.Argument("n"), 4, func(p place) {
@@ -63,7 +63,7 @@ func (w *writer) norms() {
 	})
 	w.End()
 
-	w.Begin("normalizeGain", "func(dst, x, gain *float32, rate float32, n int)", "is x·rate·gain.")
+	w.Begin("normalizeGain", "func(dst, x, gain *float32, rate float32, n int)", "computes x·rate·gain.")
 	dst, x, gain = w.Argument("dst"), w.Argument("x"), w.Argument("gain")
 	rate = w.Copies("rate")
 	w.loop(w.Argument("n"), 4, func(p place) {
@@ -81,12 +81,12 @@ func (w *writer) norms() {
 		w.VADDPS(h, sums[p.i], sums[p.i])
 		w.VFMADD231PS(h, w.sub(w.load(x, p), mean), products[p.i])
 	})
-	w.give(w.combine(sums, w.add), 0)
-	w.give(w.mul(w.combine(products, w.add), rate), 1)
+	w.setResult(w.combine(sums, w.add), 0)
+	w.setResult(w.mul(w.combine(products, w.add), rate), 1)
 	w.End()
 
 	w.Begin("normGradient", "func(dst, x, gain, given *float32, mean, rate, a, b float32, n int)",
-		"is rate·(g·gain − a − b·x̂).")
+		"computes rate·(g·gain − a − b·x̂).")
 	dst, x, gain, g = w.Argument("dst"), w.Argument("x"), w.Argument("gain"), w.Argument("given")
 	mean, rate = w.Copies("mean"), w.Copies("rate")
 	a, slope := w.Copies("a"), w.negative(w.mul(w.Copies("b"), rate))

@@ -6,10 +6,10 @@ import (
 	"github.com/mmcloughlin/avo/reg"
 )
 
-// sums writes what makes one number of an array. Thirty-two partial sums or more keep the
-// rounding small.
+// sums emits the kernels that reduce an array to one value. They use at least 32 partial sums to limit rounding
+// error.
 func (w *writer) sums() {
-	w.sum("sum", "func(x *float32, n int) float32", "adds up.", func() func(p place, acc vector) {
+	w.sum("sum", "func(x *float32, n int) float32", "returns the sum of x.", func() func(p place, acc vector) {
 		x := w.Argument("x")
 		return func(p place, acc vector) { w.VADDPS(w.load(x, p), acc, acc) }
 	})
@@ -32,24 +32,24 @@ func (w *writer) sums() {
 		return func(p place, acc vector) { w.VFMADD231PS(w.load(y, p), w.load(x, p), acc) }
 	})
 
-	w.Begin("largest", "func(x *float32, n int) float32", "is the maximum, −∞ of nothing, NaN where there is one.")
+	w.Begin("largest", "func(x *float32, n int) float32", "returns the maximum: −∞ if n is 0, and NaN if x contains a NaN.")
 	x := w.Argument("x")
-	w.give(w.largest(x, w.Argument("n")), 0)
+	w.setResult(w.largest(x, w.Argument("n")), 0)
 	w.End()
 }
 
-// sum writes a function that starts from 0. make loads its parameters and returns what adds
-// the numbers at a place.
+// sum emits a kernel that accumulates from 0. make loads the parameters and returns a function that adds one
+// vector's terms.
 func (w *writer) sum(name, signature, doc string, make func() func(p place, acc vector)) {
 	w.Begin(name, signature, doc)
 	term := make()
 	acc := w.accumulators(4, w.zero())
 	w.loop(w.Argument("n"), 4, func(p place) { term(p, acc[p.i]) })
-	w.give(w.combine(acc, w.add), 0)
+	w.setResult(w.combine(acc, w.add), 0)
 	w.End()
 }
 
-// largest writes the loop that finds a maximum, of which it returns copies.
+// largest emits a loop that finds the maximum, and returns it in every lane.
 func (w *writer) largest(x, n reg.GPVirtual) vector {
 	lowest := w.number(float32(math.Inf(-1)))
 	acc := w.accumulators(4, lowest)

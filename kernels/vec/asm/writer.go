@@ -13,26 +13,25 @@ import (
 // vector is a register of float32s.
 type vector = reg.VecVirtual
 
-// writer writes functions over rows of numbers. Arithmetic leaves its operands as they are and returns a
-// fresh register.
+// writer emits functions over float32 arrays. Its arithmetic methods leave their operands unchanged and return a
+// new register.
 type writer struct {
 	assembly.Writer
 	constants map[uint32]operand.Mem
 	labels    int
-	index     reg.GPVirtual // of the number that a loop has reached
-	mask      reg.Register  // of the numbers that are left, in the last vector of a loop
+	index     reg.GPVirtual // index of the loop's current element
+	mask      reg.Register  // the valid lanes of a loop's last vector
 }
 
 func newWriter() *writer {
 	return &writer{Writer: assembly.New(), constants: make(map[uint32]operand.Mem)}
 }
 
-// lanes is how many numbers a vector holds.
+// lanes returns the number of elements per vector.
 func (w *writer) lanes() int { return w.Width / 4 }
 
-// bits is copies of a 32-bit pattern. They are loaded anew wherever they are used: that is
-// cheap beside what else happens there, and sixteen registers don't hold the constants of an
-// error function.
+// bits broadcasts a 32-bit pattern. Constants are reloaded at every use. That is relatively cheap, and the
+// constants of erf would not fit in sixteen registers.
 func (w *writer) bits(pattern uint32) vector {
 	m, ok := w.constants[pattern]
 	if !ok {
@@ -52,7 +51,7 @@ func (w *writer) zero() vector {
 	return v
 }
 
-// copy is x in a register of its own.
+// copy returns x in a new register.
 func (w *writer) copy(x vector) vector {
 	v := w.Vector()
 	w.VMOVAPS(x, v)
@@ -67,11 +66,11 @@ func (w *writer) and(x, y vector) vector { return w.Binary(w.VANDPS, y, x) }
 func (w *writer) or(x, y vector) vector  { return w.Binary(w.VORPS, y, x) }
 func (w *writer) xor(x, y vector) vector { return w.Binary(w.VXORPS, y, x) }
 
-// min and max are x if that is a NaN.
+// min and max return x if x is NaN.
 func (w *writer) min(x, y vector) vector { return w.Binary(w.VMINPS, x, y) }
 func (w *writer) max(x, y vector) vector { return w.Binary(w.VMAXPS, x, y) }
 
-// clamp is x between ±bound, and a NaN still a NaN.
+// clamp limits x to ±bound and preserves NaN.
 func (w *writer) clamp(x vector, bound float32) vector {
 	return w.max(w.min(x, w.number(bound)), w.number(-bound))
 }
@@ -88,7 +87,7 @@ func (w *writer) polynomial(x vector, c ...float32) vector {
 	return w.horner(w.number(c[0]), x, c[1:]...)
 }
 
-// horner goes on with p, a polynomial of x, by further coefficients.
+// horner continues evaluating the polynomial p at x with further coefficients.
 func (w *writer) horner(p, x vector, c ...float32) vector {
 	for _, c := range c {
 		next := w.number(c)
@@ -103,20 +102,20 @@ func (w *writer) abs(x vector) vector { return w.and(x, w.bits(0x7FFF_FFFF)) }
 // negative is −x.
 func (w *writer) negative(x vector) vector { return w.xor(x, w.bits(1<<31)) }
 
-// withSign is x, which is not negative, with the sign of s.
+// withSign returns x, which must not be negative, with the sign of s.
 func (w *writer) withSign(x, s vector) vector { return w.or(x, w.and(s, w.bits(1<<31))) }
 
-// The predicates of comparisons, which are false of NaNs but for unordered.
+// Comparison predicates. All except unordered are false if an operand is NaN.
 const (
 	equal     = operand.U8(0x00)
 	less      = operand.U8(0x11)
 	unordered = operand.U8(0x03)
 )
 
-// condition says of each number of a vector whether something holds.
+// A condition is a per-lane mask.
 type condition = reg.Register
 
-// compare is x predicate y.
+// compare returns the mask of the lanes where x predicate y holds.
 func (w *writer) compare(x vector, predicate operand.U8, y vector) condition {
 	if w.Wide() {
 		k := w.K()

@@ -1,6 +1,6 @@
-// Command build prints the path of the driver for tests, which it compiles where that wasn't
-// done: a program whose LD_LIBRARY_PATH has a link to it called libcuda.so.1 has a GPU.
-// Its arguments are files of CUDA C with further kernels.
+// Command build compiles the fake CUDA driver, unless it is cached, and prints its path. A program sees a GPU if
+// its LD_LIBRARY_PATH contains a link to that file named libcuda.so.1. The arguments are CUDA C files with
+// additional kernels.
 package main
 
 import (

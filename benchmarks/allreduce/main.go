@@ -1,5 +1,5 @@
-// Command allreduce times in-place float32 sums, under gorun -np N or from the bare
-// environment RANK WORLD_SIZE MASTER_ADDR MASTER_PORT. Package bench says how.
+// Command allreduce times in-place float32 all-reduce. Run it under gorun -np N, or set RANK, WORLD_SIZE,
+// MASTER_ADDR and MASTER_PORT. Package bench describes the method.
 package main
 
 import (

@@ -1,9 +1,8 @@
 //go:build linux
 
-// Command conv measures convolutions over the shapes that training asks for, on one thread:
-// the result, the gradient of the input and the gradient of the filter. It writes the
-// shortest times as CSV; torch_conv.py beside it writes the same lines for torch. Times are
-// the thread's processor time, so that what else runs on the machine counts little.
+// Command conv benchmarks single-threaded convolutions with shapes from real models: the forward pass, the input
+// gradient and the filter gradient. It prints the fastest times as CSV, and torch_conv.py prints the same table for
+// PyTorch. It measures thread CPU time, so other load on the machine has little effect.
 package main
 
 import (
@@ -17,13 +16,13 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// layer is a convolution of a model: square images and filters.
+// A layer is one convolution of a model, with square images and filters.
 type layer struct {
 	model                                  string
 	in, out, size, kernel, stride, padding int
 }
 
-// layers are the same in torch_conv.py.
+// layers must match the list in torch_conv.py.
 var layers = []layer{
 	{"lenet", 1, 20, 28, 5, 1, 0},
 	{"lenet", 20, 50, 12, 5, 1, 0},
@@ -48,8 +47,8 @@ func (l layer) shape(batch int) conv.Shape {
 }
 
 func main() {
-	batch := flag.Int("batch", 64, "images")
-	span := flag.Duration("t", 200*time.Millisecond, "time for each of a shape's three")
+	batch := flag.Int("batch", 64, "images per batch")
+	span := flag.Duration("t", 200*time.Millisecond, "measurement time per shape and pass")
 	flag.Parse()
 	runtime.LockOSThread()
 	fmt.Println("engine,model,in,out,size,kernel,stride,batch,pass,ms,gflops")
@@ -76,7 +75,7 @@ func main() {
 	}
 }
 
-// shortest is the shortest time of calls of f for a span, three at least.
+// shortest calls f repeatedly for span, and at least three times, and returns the shortest time.
 func shortest(span time.Duration, f func()) time.Duration {
 	f()
 	least, calls := time.Duration(math.MaxInt64), 0
@@ -88,7 +87,7 @@ func shortest(span time.Duration, f func()) time.Duration {
 	return least
 }
 
-// threadTime is the processor time that this thread has had.
+// threadTime returns the CPU time that this thread has used.
 func threadTime() time.Duration {
 	var t unix.Timespec
 	if err := unix.ClockGettime(unix.CLOCK_THREAD_CPUTIME_ID, &t); err != nil {

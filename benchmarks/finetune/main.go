@@ -1,11 +1,11 @@
-// Command finetune measures fine-tuning by gorun beside torch, transformers and PEFT. The two take
-// turns, with one thread a rank, the same weights, the same samples in the same order, and AdamW.
+// Command finetune compares fine-tuning in gorun with PyTorch, Transformers and PEFT. The two sides run
+// alternately, with one thread per rank, the same weights, the same samples in the same order, and AdamW.
 //
 //	go run ./benchmarks/finetune -python PYTHON                     # GPT-2: time, memory, two ranks, a kill
 //	go run ./benchmarks/finetune -python PYTHON -data reviews.tsv   # DistilBERT: accuracy
 //
-// It prints a line of JSON for each run. Memory is measured on Linux only.
-// examples/sentiment/reviews.sh writes the sentences.
+// It prints one line of JSON per run. Memory is measured only on Linux. examples/sentiment/reviews.sh creates
+// reviews.tsv.
 package main
 
 import (
@@ -32,10 +32,10 @@ import (
 //go:embed peer.py
 var peer []byte
 
-// afterKill is how many steps a job goes on for after a rank is killed.
+// afterKill is the number of steps that a job runs after a rank is killed.
 const afterKill = 3
 
-// bench is what is measured.
+// bench holds the benchmark's settings.
 type bench struct {
 	gorun, python, model, data, loras string
 	length, batch, steps, test        int
@@ -51,19 +51,19 @@ func main() {
 		return
 	}
 	var b bench
-	flag.StringVar(&b.gorun, "gorun", "bin/gorun", "the launcher")
-	flag.StringVar(&b.python, "python", "", "a Python with torch, transformers and peft; without, only gorun is measured")
-	flag.StringVar(&b.data, "data", "", "`table` with the columns sentence and label; with it a classifier is trained")
-	flag.StringVar(&b.model, "model", "", "a folder or a name on the hub (default gpt2; with -data, distilbert)")
-	flag.StringVar(&b.loras, "lora", "", "`ranks` of adapters on c_attn, where 0 is all weights (default 8,0; with -data, 0)")
-	flag.IntVar(&b.length, "length", 0, "tokens of a sample (default 256; with -data, 32)")
-	flag.IntVar(&b.batch, "batch", 0, "samples a rank and step (default 1; with -data, 16)")
-	flag.IntVar(&b.steps, "steps", 0, "of a run, with two to warm up (default 7; with -data, 50)")
-	flag.IntVar(&b.ranks, "ranks", 0, "of a further run, in which one is killed; 1 for no such run (default 2; with -data, 1)")
-	flag.IntVar(&b.test, "test", 1000, "sentences to test with")
-	flag.IntVar(&b.rounds, "rounds", 1, "times that all runs are made")
+	flag.StringVar(&b.gorun, "gorun", "bin/gorun", "path of the gorun launcher")
+	flag.StringVar(&b.python, "python", "", "Python interpreter with torch, transformers and peft; if empty, only gorun is measured")
+	flag.StringVar(&b.data, "data", "", "train a classifier on this `table`, which has the columns sentence and label")
+	flag.StringVar(&b.model, "model", "", "model directory or Hugging Face Hub name (default gpt2; with -data, distilbert)")
+	flag.StringVar(&b.loras, "lora", "", "LoRA `ranks` for c_attn; 0 trains all weights (default 8,0; with -data, 0)")
+	flag.IntVar(&b.length, "length", 0, "sequence length in tokens (default 256; with -data, 32)")
+	flag.IntVar(&b.batch, "batch", 0, "batch size per rank (default 1; with -data, 16)")
+	flag.IntVar(&b.steps, "steps", 0, "steps per run, including two warm-up steps (default 7; with -data, 50)")
+	flag.IntVar(&b.ranks, "ranks", 0, "number of ranks for an extra run in which one rank is killed; 1 skips that run (default 2; with -data, 1)")
+	flag.IntVar(&b.test, "test", 1000, "number of test sentences")
+	flag.IntVar(&b.rounds, "rounds", 1, "number of times to repeat all runs")
 	flag.BoolVar(&b.dropout, "dropout", false, "keep the model's dropout; the two sides' losses then differ")
-	picture := flag.String("plot", "", "SVG `file` to draw the steps into")
+	picture := flag.String("plot", "", "SVG `file` for a plot of the steps")
 	flag.Parse()
 	ctx, stop := signal.NotifyContext(context.Background(), os.Interrupt, syscall.SIGTERM)
 	defer stop()
@@ -90,7 +90,7 @@ func (b bench) withDefaults() bench {
 	return b
 }
 
-// prepare makes what all runs have in common.
+// prepare creates the task and the files that all runs share.
 func (b bench) prepare(ctx context.Context, dir string) (t task, err error) {
 	if min(b.length, b.batch, b.ranks, b.test, b.rounds) < 1 || b.steps <= warm {
 		return t, fmt.Errorf("-steps must be above %d, and -length, -batch, -ranks, -test and -rounds above 0", warm)
@@ -102,7 +102,8 @@ func (b bench) prepare(ctx context.Context, dir string) (t task, err error) {
 	defer file.Close()
 	file.Length = b.length
 	t = task{Model: filepath.Join(dir, "start"), Rate: 1e-4}
-	if n := (b.steps + afterKill) * b.batch * b.ranks; b.data == "" {
+	n := (b.steps + afterKill) * b.batch * b.ranks
+	if b.data == "" {
 		t.Train = randomText(n, b.length, max(1, file.Family().Vocabulary))
 	} else {
 		all, err := sentences(file, b.data, b.test+n)
@@ -114,13 +115,13 @@ func (b bench) prepare(ctx context.Context, dir string) (t task, err error) {
 	return t, errors.Join(saveStart(file, t.Model, b.dropout), os.WriteFile(filepath.Join(dir, "peer.py"), peer, 0o600))
 }
 
-// runs lists the runs in their order, as results that lack their figures.
+// runs lists the runs in order, as results without measurements.
 func (b bench) runs() (all []result, err error) {
 	for range b.rounds {
 		for word := range strings.SplitSeq(b.loras, ",") {
 			r := result{Model: filepath.Base(b.model), Length: b.length, Batch: b.batch, Dropout: b.dropout}
 			if r.LoRA, err = strconv.Atoi(word); err != nil || r.LoRA < 0 {
-				return nil, fmt.Errorf("-lora %s: want ranks with commas between them, such as 8,0", b.loras)
+				return nil, fmt.Errorf("-lora %s: want comma-separated ranks, such as 8,0", b.loras)
 			}
 			r.Trainer, r.Ranks = "torch", 1
 			if b.python != "" {
@@ -151,7 +152,7 @@ func (b bench) run(ctx context.Context, out, progress io.Writer) ([]result, erro
 	if err != nil {
 		return nil, err
 	}
-	debug.FreeOSMemory() // of the model that was saved
+	debug.FreeOSMemory() // release the model that prepare loaded
 	for i, r := range results {
 		fmt.Fprintf(progress, "run %d of %d: %s, LoRA %d, %d × %d samples\n", i+1, len(results), r.Trainer, r.LoRA, r.Ranks, r.Batch)
 		command := []string{b.gorun, "-np", strconv.Itoa(r.Ranks), "-x", "GOMAXPROCS=1", self, "rank"}

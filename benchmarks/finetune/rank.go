@@ -14,13 +14,13 @@ import (
 	"github.com/gorun-ml/gorun/worker/pretrained"
 )
 
-// record is a line of a task's log: one step of one rank, or the accuracy after the last.
+// A record is a line of a task's log: one step of one rank, or the final accuracy.
 type record struct {
 	PID        int      `json:"pid"`
 	Rank       int      `json:"rank"`
 	Size       int      `json:"size"`
 	Generation uint64   `json:"generation"`
-	Step       int      `json:"step"`  // from 1; 0 beside an accuracy
+	Step       int      `json:"step"`  // starts at 1; 0 in an accuracy record
 	Began      float64  `json:"began"` // Unix seconds
 	Ended      float64  `json:"ended"`
 	Loss       float64  `json:"loss"`
@@ -29,7 +29,7 @@ type record struct {
 
 func now() float64 { return float64(time.Now().UnixMicro()) / 1e6 }
 
-// batches has one step in each epoch, so that a step's samples are the task's, whatever the shuffle.
+// batches presents each step as its own epoch, so that shuffling cannot change which samples a step uses.
 type batches struct{ task }
 
 func (b batches) Len() int { return b.Batch }
@@ -46,7 +46,7 @@ func (s sample) fill(inputs [][]float32) error {
 	return nil
 }
 
-// rank does the task in a file, as one rank of a job.
+// rank runs the task in the given file as one rank of a job.
 func rank(ctx context.Context, path string) error {
 	var t task
 	if err := readJSON(path, &t); err != nil {

@@ -15,11 +15,11 @@ type result struct {
 	Model    string    `json:"model"`
 	LoRA     int       `json:"lora"` // 0 for all weights
 	Length   int       `json:"length"`
-	Batch    int       `json:"batch"` // a rank
+	Batch    int       `json:"batch"` // per rank
 	Ranks    int       `json:"ranks"`
 	Dropout  bool      `json:"dropout"`
-	Step     float64   `json:"step_s"` // the median, after warming up and before a kill
-	RSS      int64     `json:"rss_mb"` // of all ranks together
+	Step     float64   `json:"step_s"` // median, after the warm-up and before a kill
+	RSS      int64     `json:"rss_mb"` // sum over all ranks
 	PSS      int64     `json:"pss_mb"`
 	Accuracy *float64  `json:"accuracy,omitempty"`
 	Kill     *kill     `json:"kill,omitempty"`
@@ -27,11 +27,11 @@ type result struct {
 	Losses   []float64 `json:"losses"`
 }
 
-// kill is what a killed rank has cost.
+// kill holds the cost of killing a rank.
 type kill struct {
-	// Resumed is from the kill until the survivor begins a step again.
+	// Resumed is the time from the kill until the surviving rank starts its next step.
 	Resumed float64 `json:"resumed_s"`
-	// Whole is from the kill until a step begins on as many ranks as before, if one does.
+	// Whole is the time from the kill until a step starts with the original number of ranks, or nil if none does.
 	Whole *float64 `json:"whole_s"`
 	// Lost is how much later the job ended than the median step predicts.
 	Lost float64 `json:"lost_s"`
@@ -39,7 +39,7 @@ type kill struct {
 
 func rounded(x float64) float64 { return math.Round(x*1e4) / 1e4 }
 
-// measured adds what a trial shows.
+// measured returns r with the measurements from t.
 func (r result) measured(t *trial) result {
 	r.RSS, r.PSS = t.rss/1e6, t.pss/1e6
 	var steps []record // of rank 0, which survives
@@ -70,7 +70,7 @@ func (r result) measured(t *trial) result {
 	return r
 }
 
-// draw has a row for each way to train, with the steps' times and their losses.
+// draw plots the step times and the losses, with one row of charts per LoRA setting.
 func draw(out io.Writer, results []result) error {
 	var charts []plot.Chart
 	rows := map[int]int{}

@@ -15,26 +15,26 @@ import (
 	"github.com/gorun-ml/gorun/worker/pretrained"
 )
 
-// task is all that a trainer is told. The ranks of gorun and peer.py read it as JSON.
+// A task fully describes one training run. gorun's ranks and peer.py read it as JSON.
 type task struct {
-	Model   string   `json:"model"` // a folder
+	Model   string   `json:"model"` // a directory
 	Classes []string `json:"classes"`
 	LoRA    int      `json:"lora"`
-	Batch   int      `json:"batch"` // over all ranks
+	Batch   int      `json:"batch"` // global batch size
 	Steps   int      `json:"steps"`
-	Rate    float64  `json:"rate"`  // of the first step; it falls to zero in a line
-	Train   []sample `json:"train"` // in their order
+	Rate    float64  `json:"rate"`  // initial learning rate; decays linearly to zero
+	Train   []sample `json:"train"` // in training order
 	Test    []sample `json:"test"`
 	Log     string   `json:"log"` // where each rank appends its records
 }
 
-// sample is tokens with the token that follows each, or with one class.
+// A sample is a token sequence. Its targets are either the next token for each position or a single class.
 type sample struct {
 	Tokens  []float32 `json:"tokens"`
 	Targets []float32 `json:"targets"`
 }
 
-// randomText is samples of random tokens. What a step costs doesn't depend on them.
+// randomText returns samples of random tokens. The cost of a step does not depend on the tokens.
 func randomText(n, length, vocabulary int) []sample {
 	random := rand.New(rand.NewPCG(1, 0))
 	samples := make([]sample, n)
@@ -48,8 +48,8 @@ func randomText(n, length, vocabulary int) []sample {
 	return samples
 }
 
-// sentences are n shuffled samples from a table with the columns sentence and label.
-// The file gets the table's classes.
+// sentences returns n shuffled samples from a table with the columns sentence and label. It sets file.Classes to
+// the table's classes.
 func sentences(file *pretrained.File, path string, n int) ([]sample, error) {
 	table, err := csv.Open(path, csv.Options{})
 	if err != nil {
@@ -79,7 +79,7 @@ func sentences(file *pretrained.File, path string, n int) ([]sample, error) {
 	return samples, nil
 }
 
-// untrained stands for a session that has made no step.
+// untrained is a stand-in for a session that has not trained yet.
 type untrained struct{ model *model.Model }
 
 func (untrained) Rank() int              { return 0 }
@@ -92,8 +92,8 @@ func (u untrained) Trained() (all []checkpoint.Tensor) {
 	return all
 }
 
-// saveStart writes the model that both sides start from, with its new head if it has one.
-// Without dropout they compute the same numbers, because nothing else is random.
+// saveStart saves the model that both sides start from, including any new head. Dropout is the only source of
+// randomness, so without it both sides compute the same values.
 func saveStart(file *pretrained.File, dir string, dropout bool) error {
 	m, err := model.Of(file.Net())
 	if err != nil {

@@ -13,18 +13,18 @@ import (
 	"time"
 )
 
-// warm is how many steps don't count for the time. The second is the first that has all its memory.
+// warm is the number of warm-up steps, which are not timed. Memory is fully allocated only in the second step.
 const warm = 2
 
-// trial is what was seen of one trainer's run.
+// A trial holds the observations of one run.
 type trial struct {
 	records  []record
-	rss, pss int64   // most bytes of all ranks together
+	rss, pss int64   // peak bytes, summed over all ranks
 	killed   float64 // when a rank was killed, in Unix seconds; 0 for never
 }
 
-// runTrial runs a command, whose last argument becomes the task's file. If killAfter is not 0,
-// it kills rank 1 as soon as that rank has completed so many steps.
+// runTrial runs command with the task's file as an extra argument. If killAfter is not 0, it kills rank 1 as soon
+// as that rank has completed killAfter steps.
 func runTrial(ctx context.Context, dir string, command []string, t task, killAfter int) (*trial, error) {
 	t.Log = filepath.Join(dir, "log")
 	path := filepath.Join(dir, "task.json")
@@ -61,7 +61,7 @@ func runTrial(ctx context.Context, dir string, command []string, t task, killAft
 	}
 }
 
-// read takes the log's new records. A line that is not whole yet is taken the next time.
+// read reads the log's new records. An incomplete line is left for the next call.
 func (r *trial) read(path string) {
 	text, _ := os.ReadFile(path)
 	lines := bytes.SplitAfter(text, []byte("\n"))
@@ -74,8 +74,8 @@ func (r *trial) read(path string) {
 	}
 }
 
-// watch measures the ranks' memory until one is killed. RSS is the kernel's own peak. PSS counts shared
-// pages once. It is sampled, and only in the last step of warming up, because reading it costs time.
+// watch measures the ranks' memory until a rank is killed. RSS is the peak that the kernel records. PSS counts
+// shared pages once. It is sampled only during the last warm-up step, because reading it is slow.
 func (r *trial) watch(killAfter int) {
 	if r.killed != 0 {
 		return
@@ -97,7 +97,7 @@ func (r *trial) watch(killAfter int) {
 	r.rss, r.pss = max(r.rss, rss<<10), max(r.pss, pss<<10)
 }
 
-// kilobytes is a field of a process's file in /proc, or 0 if there is none.
+// kilobytes returns a field of a process's file in /proc, or 0 if it is missing.
 func kilobytes(pid int, file, field string) (n int64) {
 	text, _ := os.ReadFile(fmt.Sprintf("/proc/%d/%s", pid, file))
 	if _, rest, ok := strings.Cut(string(text), "\n"+field); ok {

@@ -1,7 +1,6 @@
-// Command gemm measures the product of matrices over the shapes that training asks for,
-// on one thread: ours, gonum's and, built with -tags openblas, OpenBLAS's. It takes turns
-// between them and writes the medians as CSV. OPENBLAS_NUM_THREADS=1 in the environment gives
-// OpenBLAS one thread.
+// Command gemm benchmarks single-threaded matrix multiplication with shapes from real models. It compares gorun
+// with gonum and, if built with -tags openblas, with OpenBLAS. It alternates between them and prints the medians as
+// CSV. Set OPENBLAS_NUM_THREADS=1 to limit OpenBLAS to one thread.
 package main
 
 import (
@@ -21,8 +20,8 @@ type shape struct {
 	form    string // op(A), op(B)
 }
 
-// shapes are one step's products. Form "tn" is Aᵀ·B, the gradient of a weight; "nt" is
-// A·Bᵀ, the gradient of an input.
+// shapes lists the multiplications of a training step. Form "tn" is Aᵀ·B, a weight gradient. Form "nt" is A·Bᵀ, an
+// input gradient.
 var shapes = []shape{
 	{"mlp", 64, 512, 784, "nn"},
 	{"mlp", 64, 256, 512, "nn"},
@@ -67,7 +66,7 @@ type contender struct {
 
 var workspace gemm.Workspace
 
-// strides are how far apart the rows of A and B lie.
+// strides returns the row strides of A and B.
 func (s shape) strides() (lda, ldb int) {
 	lda, ldb = s.k, s.n
 	if s.form[0] == 't' {
@@ -93,7 +92,7 @@ func gonums(s shape, a, b, c []float32) {
 	gonum.Implementation{}.Sgemm(turned[s.form[0]], turned[s.form[1]], s.m, s.n, s.k, 1, a, lda, b, ldb, 0, c, s.n)
 }
 
-// rounds is how often each contender has its turn, of about span each.
+// Each contender runs rounds times, for about span each time.
 const (
 	rounds = 9
 	span   = 5 * time.Millisecond
@@ -135,7 +134,7 @@ func main() {
 	}
 }
 
-// rate is the GFLOPS of calls of f for a span.
+// rate calls f repeatedly for span and returns the GFLOPS.
 func rate(s shape, f func()) float64 {
 	f()
 	start, calls := time.Now(), 0

@@ -1,5 +1,5 @@
-// Command generate measures how fast a model reads prompts and writes text, and prints a line of CSV
-// for each number of streams. run.sh has it take turns with transformers and llama.cpp.
+// Command generate measures prompt processing and text generation throughput, and prints a line of CSV for each
+// number of concurrent streams. run.sh alternates it with Transformers and llama.cpp.
 package main
 
 import (
@@ -16,12 +16,12 @@ import (
 )
 
 var (
-	name    = flag.String("model", "openai-community/gpt2", "a `FOLDER`, or a name on the hub")
+	name    = flag.String("model", "openai-community/gpt2", "model `DIRECTORY` or Hugging Face Hub name")
 	half    = flag.Bool("bfloat16", false, "keep the weights in bfloat16")
-	threads = flag.Int("threads", 1, "that compute")
-	prompt  = flag.Int("prompt", 16, "`TOKENS` of each prompt")
-	tokens  = flag.Int("tokens", 24, "that each stream writes after its first")
-	where   = flag.Bool("where", false, "print the model's folder, and measure nothing")
+	threads = flag.Int("threads", 1, "number of compute threads")
+	prompt  = flag.Int("prompt", 16, "prompt length in `TOKENS`")
+	tokens  = flag.Int("tokens", 24, "number of tokens to generate per stream, after the first")
+	where   = flag.Bool("where", false, "print the model's directory and exit")
 )
 
 func main() {
@@ -51,7 +51,7 @@ func measure() error {
 		return err
 	}
 	defer model.Close()
-	if _, err := write(model, 1, 2); err != nil { // which brings the weights into memory
+	if _, err := write(model, 1, 2); err != nil { // warm up, which pages in the weights
 		return err
 	}
 	for _, streams := range []int{1, 8} {
@@ -68,7 +68,8 @@ func measure() error {
 	return nil
 }
 
-// write is the seconds in which so many streams get so many tokens each. The prompts are peer.py's.
+// write generates the given number of tokens on each of the concurrent streams and returns the time in seconds. It
+// uses the same prompts as peer.py.
 func write(model *generate.Model, streams, tokens int) (float64, error) {
 	began, errs := time.Now(), make([]error, streams)
 	var all sync.WaitGroup
@@ -81,7 +82,7 @@ func write(model *generate.Model, streams, tokens int) (float64, error) {
 			result, err := model.Generate(context.Background(), r, nil)
 			errs[s] = err
 			if err == nil && len(result.Tokens) != tokens {
-				errs[s] = fmt.Errorf("stream %d has ended after %d tokens of %d: take another length of prompt", s, len(result.Tokens), tokens)
+				errs[s] = fmt.Errorf("stream %d stopped after %d of %d tokens; choose another prompt length", s, len(result.Tokens), tokens)
 			}
 		})
 	}

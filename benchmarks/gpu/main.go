@@ -1,6 +1,6 @@
-// Command gpu measures what a GPU does with our kernels where time goes: products of matrices,
-// and copies on the device and between it and the host. limits.py asks the same of torch, which
-// has NVIDIA's own libraries. Each prints lines of JSON. It needs a build with -tags gpu.
+// Command gpu benchmarks the GPU operations that dominate training time: matrix multiplication, copies on the
+// device, and copies between the device and the host. limits.py measures the same in PyTorch, which uses NVIDIA's
+// libraries. Both print JSON lines. Build it with -tags gpu.
 package main
 
 import (
@@ -14,9 +14,9 @@ import (
 )
 
 var (
-	ordinal = flag.Int("device", 0, "`number` of the GPU")
-	size    = flag.Int("size", 4096, "rows and columns of the largest matrices; a copy has as many bytes as 16 of them")
-	rounds  = flag.Int("rounds", 10, "`times` that each is done, after a first one")
+	ordinal = flag.Int("device", 0, "`index` of the GPU")
+	size    = flag.Int("size", 4096, "rows and columns of the largest matrices; each copy is the size of 16 such matrices")
+	rounds  = flag.Int("rounds", 10, "`number` of timed repetitions, after one warm-up")
 )
 
 // figure is a line of output.
@@ -31,7 +31,7 @@ type figure struct {
 
 func main() {
 	flag.Parse()
-	runtime.LockOSThread() // which the device is attached to
+	runtime.LockOSThread() // the device is attached to this thread
 	if err := run(); err != nil {
 		fmt.Fprintf(os.Stderr, "gpu: %v\n", err)
 		os.Exit(1)
@@ -69,7 +69,7 @@ type bench struct {
 	lines        *json.Encoder
 }
 
-// time is how many milliseconds do takes the device, in the mean.
+// time returns the mean device time of do in milliseconds.
 func (b *bench) time(do func() error) (ms float64, err error) {
 	if err := do(); err != nil {
 		return 0, err
@@ -97,7 +97,7 @@ func (b *bench) print(f figure) error {
 	return b.lines.Encode(f)
 }
 
-// products are of square matrices: exact, and with what tensor cores round.
+// products times n × n multiplications in each precision.
 func (b *bench) products(n int) error {
 	var of [3]cuda.Pointer
 	for i := range of {
@@ -125,7 +125,7 @@ func (b *bench) products(n int) error {
 	return nil
 }
 
-// copies are of so many bytes. One on the device reads and writes them.
+// copies times copies of the given size. A copy on the device counts twice, because it both reads and writes.
 func (b *bench) copies(bytes int) error {
 	host, err := b.device.AllocHost(bytes)
 	if err != nil {

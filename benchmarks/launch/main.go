@@ -1,10 +1,10 @@
-// Command launch times the start of a job: its ranks join, sum once, and end.
+// Command launch measures job startup time. Its ranks join, run one all-reduce, and exit.
 //
 //	LAUNCH_T0=$(date +%s%N) gorun -np 64 -x LAUNCH_T0 bin/launch
 //
-// Rank 0 prints when the first and the last rank came to each phase, in milliseconds since
-// LAUNCH_T0, or else since the first rank began. Hosts must have one clock, as those have
-// that are namespaces or addresses of one machine.
+// Rank 0 prints when the first and the last rank reached each phase, in milliseconds since LAUNCH_T0 or, if that is
+// unset, since the first rank started. All hosts must share one clock, as network namespaces or addresses on one
+// machine do.
 package main
 
 import (
@@ -31,7 +31,7 @@ func main() {
 	})
 }
 
-// origin is the time that phases are counted from; zero where nobody says.
+// origin returns the time in LAUNCH_T0, or the zero time if it is unset.
 func origin(lookup func(string) (string, bool)) (time.Time, error) {
 	text, set := lookup("LAUNCH_T0")
 	if !set || text == "" {
@@ -44,7 +44,7 @@ func origin(lookup func(string) (string, bool)) (time.Time, error) {
 	return time.Unix(0, ns), nil
 }
 
-// phases of a rank, in their order.
+// phases lists a rank's phases in order.
 var phases = []string{"began", "joined", "summed"}
 
 func sumOnce(s *worker.Session, since, began time.Time) error {
@@ -60,7 +60,7 @@ func sumOnce(s *worker.Session, since, began time.Time) error {
 	first, last := make([]float64, len(phases)), make([]float64, len(phases))
 	for i, at := range []time.Time{began, joined, summed} {
 		last[i] = float64(at.UnixMicro())
-		first[i] = -last[i] // the least is the most of the negative
+		first[i] = -last[i] // negated, so that Max finds the minimum
 	}
 	for _, t := range [][]float64{first, last} {
 		if err := s.Comm().AllReduce(kernels.Of(t), kernels.Max); err != nil {

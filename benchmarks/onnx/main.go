@@ -1,6 +1,6 @@
-// Command onnx measures how long gorun's engine and ONNX Runtime take for the same models, one thread
-// each, in turns: a ResNet-18 for images of 224 × 224, an encoder of BERT-base's size for 128 tokens, or
-// the files that are named. run.sh fetches ONNX Runtime and builds this with it.
+// Command onnx compares the inference time of gorun's engine and ONNX Runtime. They run alternately, on one thread
+// each. The models are the files given as arguments or, by default, a ResNet-18 for 224 × 224 images and a
+// BERT-base-sized encoder for 128 tokens. run.sh downloads ONNX Runtime and builds this command with it.
 package main
 
 import (
@@ -21,10 +21,10 @@ import (
 )
 
 var (
-	library = flag.String("library", "", "`FILE` of ONNX Runtime")
-	rounds  = flag.Int("rounds", 10, "times that each computes a batch; the fastest counts")
-	batches = flag.String("batches", "1,8", "`ROWS` of the batches")
-	lines   = flag.Bool("json", false, "print a line of JSON a measurement")
+	library = flag.String("library", "", "ONNX Runtime library `FILE`")
+	rounds  = flag.Int("rounds", 10, "number of runs per batch; the fastest is reported")
+	batches = flag.String("batches", "1,8", "comma-separated batch `SIZES`")
+	lines   = flag.Bool("json", false, "print one line of JSON per measurement")
 )
 
 // result is a measurement.
@@ -33,8 +33,8 @@ type result struct {
 	Rows  int     `json:"rows"`
 	Gorun float64 `json:"gorun_ms"`
 	Other float64 `json:"onnxruntime_ms"`
-	Ratio float64 `json:"ratio"`      // gorun's time as a part of the other's
-	Off   float64 `json:"difference"` // of the answers, as a part of the largest number
+	Ratio float64 `json:"ratio"`      // gorun's time divided by ONNX Runtime's
+	Off   float64 `json:"difference"` // largest output difference, relative to the largest output
 }
 
 func main() {
@@ -47,7 +47,7 @@ func main() {
 
 func measure(files []string) error {
 	if !onnxruntime.Supported {
-		return errors.New("this was built without ONNX Runtime: benchmarks/onnx/run.sh builds it with")
+		return errors.New("built without ONNX Runtime; build it with benchmarks/onnx/run.sh")
 	}
 	sizes, err := numbers(*batches)
 	if err != nil {
@@ -75,7 +75,7 @@ func measure(files []string) error {
 		}
 		for _, rows := range sizes {
 			if first := theirs.Inputs()[0]; !first.Batched() && first.Shape[0] != rows {
-				continue // ONNX Runtime takes as many as the model says
+				continue // ONNX Runtime accepts only the model's fixed batch size
 			}
 			r, err := compare(ours, theirs, inputs(ours.Inputs(), rows))
 			if err != nil {
@@ -95,7 +95,7 @@ func measure(files []string) error {
 	return nil
 }
 
-// compare has both compute a batch in turns.
+// compare runs a batch on both engines alternately.
 func compare(ours, theirs serving.Engine, in []serving.Tensor) (result, error) {
 	fastest := [2]time.Duration{time.Hour, time.Hour}
 	var answers [2][]serving.Tensor
@@ -117,7 +117,7 @@ func compare(ours, theirs serving.Engine, in []serving.Tensor) (result, error) {
 	return r, err
 }
 
-// models are those in files, or the two that are made here.
+// models returns the models in files, or the two built-in models if there are no files.
 func models(files []string) (list []subject) {
 	for _, path := range files {
 		name := strings.TrimSuffix(filepath.Base(path), filepath.Ext(path))

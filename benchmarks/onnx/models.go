@@ -20,7 +20,7 @@ var made = []subject{
 	{"BERT-base", func() ([]byte, error) { return written(nn.Shape{128}, encoder(12, 768, 12)) }},
 }
 
-// resNet is that of He et al. 2015 for images of 224 × 224 pixels.
+// resNet returns ResNet-18 (He et al. 2015) for images of 224 × 224 pixels.
 func resNet() nn.Layer {
 	net := nn.Sequential{
 		nn.Name("conv1", nn.Conv2D{Out: 64, Kernel: 7, Stride: 2, Padding: 3, NoBias: true}),
@@ -34,7 +34,7 @@ func resNet() nn.Layer {
 	return append(net, nn.GlobalAvgPool2D{}, nn.Name("fc", nn.Linear{Out: 1000}))
 }
 
-// encoder is a transformer whose places look at all others.
+// encoder returns a transformer with bidirectional attention.
 func encoder(blocks, width, heads int) nn.Layer {
 	all := make(nn.Sequential, blocks)
 	for i := range all {
@@ -48,8 +48,7 @@ func encoder(blocks, width, heads int) nn.Layer {
 	}
 }
 
-// written is a network with the weights that training begins with: what it costs doesn't depend on
-// them.
+// written exports a network with its initial weights as ONNX. Inference time does not depend on the weights.
 func written(input nn.Shape, layer nn.Layer) ([]byte, error) {
 	net := nn.Net{Input: input, Layer: layer, Loss: nn.SquaredError{}, Seed: 1}
 	m, err := model.Of(net)

@@ -13,10 +13,10 @@ import (
 	"github.com/gorun-ml/gorun/serving/v2"
 )
 
-// length stands for an open dimension that is no rows.
+// length is the size used for dynamic dimensions other than the batch dimension.
 const length = 128
 
-// inputs are a batch: small whole numbers for what takes tokens, waves for the rest.
+// inputs returns a batch with small integers for token inputs and a sine wave for all others.
 func inputs(specs []serving.Spec, rows int) []serving.Tensor {
 	in := make([]serving.Tensor, len(specs))
 	for k, s := range specs {
@@ -37,7 +37,7 @@ func inputs(specs []serving.Spec, rows int) []serving.Tensor {
 			case !tokens:
 				t.Data = binary.LittleEndian.AppendUint32(t.Data, math.Float32bits(float32(math.Sin(float64(i)/100))))
 			default:
-				t.Data, _ = v2.AppendNumber(t.Data, strconv.Itoa(1+i*7%100), s.Type) // fits each type
+				t.Data, _ = v2.AppendNumber(t.Data, strconv.Itoa(1+i*7%100), s.Type) // the value fits every type
 			}
 		}
 		in[k] = t
@@ -45,8 +45,8 @@ func inputs(specs []serving.Spec, rows int) []serving.Tensor {
 	return in
 }
 
-// difference is the largest between two answers, as a part of their largest number. More than
-// rounding is an error: they don't compute the same.
+// difference returns the largest difference between two outputs, relative to the largest value. It returns an error
+// if the difference is too large to be rounding.
 func difference(a, b []serving.Tensor) (float64, error) {
 	most, largest := 0., 0.
 	for k := range a {
@@ -61,14 +61,14 @@ func difference(a, b []serving.Tensor) (float64, error) {
 			y := float64(math.Float32frombits(binary.LittleEndian.Uint32(b[k].Data[i:])))
 			most, largest = max(most, approx.Diff(x, y)), max(largest, math.Abs(y))
 			if x != x || y != y {
-				return 0, fmt.Errorf("output %s is no number", a[k].Name)
+				return 0, fmt.Errorf("output %s contains NaN", a[k].Name)
 			}
 		}
 	}
 	if off := most / max(largest, 1e-30); off < 1e-3 {
 		return off, nil
 	}
-	return 0, fmt.Errorf("the answers differ by %g, and their largest number is %g", most, largest)
+	return 0, fmt.Errorf("the outputs differ by %g, and their largest value is %g", most, largest)
 }
 
 func numbers(list string) ([]int, error) {
@@ -76,7 +76,7 @@ func numbers(list string) ([]int, error) {
 	for text := range strings.SplitSeq(list, ",") {
 		n, err := strconv.Atoi(text)
 		if err != nil || n < 1 {
-			return nil, fmt.Errorf("-batches %s: want numbers above 0, as in 1,8", list)
+			return nil, fmt.Errorf("-batches %s: want positive integers, such as 1,8", list)
 		}
 		out = append(out, n)
 	}

@@ -15,10 +15,10 @@ import (
 	"github.com/gorun-ml/gorun/worker/optimizer"
 )
 
-// hostMemory is the line in which a job says what its ranks hold.
+// hostMemory is the format of the log line in which a job reports its ranks' memory.
 const hostMemory = "Pss: copy %g, shared %g, gradients %g, private %g"
 
-// measureHost is the memory of 4 ranks on a host, their step, and what a killed one costs.
+// measureHost measures the memory of 4 ranks on one host, their step time, and the cost of killing one of them.
 func measureHost(ctx context.Context, b *bench) ([][]string, error) {
 	rows, steps := [][]string{row("ShareState", "one copy MB", "shared state MB", "private MB", "gradients MB", "step ms", "kill s", "last loss")}, "40"
 	if b.quick {
@@ -49,13 +49,13 @@ func measureHost(ctx context.Context, b *bench) ([][]string, error) {
 	return rows, nil
 }
 
-// hostRank trains 8 million parameters with AdamW. Half way, a rank kills itself.
+// hostRank trains 8 million parameters with AdamW. Halfway through, one rank kills itself.
 func hostRank(ctx context.Context, args []string) error {
 	const width, batch = 1024, 16
 	state := &worker.State{Optimizer: &optimizer.AdamW{}, Rate: worker.Constant(1e-4)}
 	flags := flag.NewFlagSet("host", flag.ContinueOnError)
-	flags.BoolVar(&state.ShareState, "share", false, "one copy of the state")
-	steps := flags.Int("steps", 40, "steps")
+	flags.BoolVar(&state.ShareState, "share", false, "share one copy of the state among the ranks")
+	steps := flags.Int("steps", 40, "number of steps")
 	var layers nn.Sequential
 	for range 8 {
 		layers = append(layers, nn.Linear{Out: width}, nn.ReLU{})
@@ -95,8 +95,8 @@ func hostRank(ctx context.Context, args []string) error {
 	})
 }
 
-// proportionalSets is this process's Pss in megabytes: of the shared state, of gradients and transport, and of
-// its private memory. Files, such as the program, are left out.
+// proportionalSets returns this process's PSS in megabytes, split into shared state, gradient and transport
+// buffers, and private memory. Mapped files, such as the executable, are excluded.
 func proportionalSets() (mb [3]float64, err error) {
 	maps, err := os.ReadFile("/proc/self/smaps")
 	kind := -1

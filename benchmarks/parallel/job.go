@@ -13,19 +13,19 @@ import (
 	"time"
 )
 
-// jobWithin bounds a job.
-const jobWithin = 2 * time.Minute
+// jobTimeout is the time limit for one job.
+const jobTimeout = 2 * time.Minute
 
-// bench is what a part is measured with.
+// bench holds the settings for measuring a part.
 type bench struct {
 	gorun string
-	quick bool   // the part is only tried
-	part  string // that is being measured
+	quick bool   // run only a smoke test
+	part  string // the part being measured
 }
 
-// step is what is used of a line of gorun's --metrics.
+// step holds the relevant fields of a line of gorun's --metrics output.
 type step struct {
-	T           float64 // Unix seconds at its end
+	T           float64 // end of the step, in Unix seconds
 	Step        int
 	Generation  int
 	Size        int
@@ -36,13 +36,14 @@ type step struct {
 	OptimizerMS float64 `json:"optimizer_ms"`
 }
 
-// outcome is what a job leaves behind.
+// outcome holds a finished job's metrics and output.
 type outcome struct {
 	steps  []step
 	output []byte // of gorun and its ranks
 }
 
-// job has gorun run the part's rank function with args, to its end. flags are gorun's: "-np", "4".
+// job runs the part's rank function with args under gorun and waits for it. flags are passed to gorun, such as
+// "-np", "4".
 func (b *bench) job(ctx context.Context, flags []string, args ...string) (o outcome, err error) {
 	dir, err := os.MkdirTemp("", "parallel-")
 	if err != nil {
@@ -67,13 +68,13 @@ func (b *bench) job(ctx context.Context, flags []string, args ...string) (o outc
 	return o, nil
 }
 
-// call runs gorun on the part's rank function, with dir for all that it keeps, and returns its output.
+// call runs gorun on the part's rank function and returns its output. gorun keeps all its files in dir.
 func (b *bench) call(ctx context.Context, dir string, flags, args []string) ([]byte, error) {
 	self, err := os.Executable()
 	if err != nil {
 		return nil, err
 	}
-	ctx, cancel := context.WithTimeout(ctx, jobWithin)
+	ctx, cancel := context.WithTimeout(ctx, jobTimeout)
 	defer cancel()
 	cmd := exec.CommandContext(ctx, b.gorun, slices.Concat(flags, []string{self, "rank", b.part}, args)...)
 	cmd.Env = append(os.Environ(), "XDG_RUNTIME_DIR="+dir, "XDG_CONFIG_HOME="+dir, "XDG_STATE_HOME="+dir)
@@ -85,7 +86,7 @@ func (b *bench) call(ctx context.Context, dir string, flags, args []string) ([]b
 	return output, nil
 }
 
-// stepMS is the median time between two steps, in milliseconds, after the first quarter of them.
+// stepMS returns the median step time in milliseconds, ignoring the first quarter of the steps.
 func (o outcome) stepMS() (float64, error) {
 	var times []float64
 	for i := 1 + len(o.steps)/4; i < len(o.steps); i++ {

@@ -16,7 +16,8 @@ import (
 // killedAfter is the step after which a rank is killed.
 const killedAfter = 8
 
-// measureKill times the pause from the kill -9 of a rank that has a twin to the end of the next step.
+// measureKill sends SIGKILL to a rank that has a data-parallel peer, and measures the time until the next step
+// completes.
 func measureKill(ctx context.Context, b *bench) ([][]string, error) {
 	dir, err := os.MkdirTemp("", "parallel-")
 	if err != nil {
@@ -43,7 +44,7 @@ func measureKill(ctx context.Context, b *bench) ([][]string, error) {
 			killed, err := strconv.ParseFloat(string(text), 64)
 			next := slices.IndexFunc(o.steps, func(s step) bool { return s.Generation > 1 && s.Step != killedAfter })
 			if err != nil || next < 0 {
-				return nil, fmt.Errorf("%s has made no step after the kill at %s: %s", t.division(), text, o.output)
+				return nil, fmt.Errorf("%s completed no step after the kill at %s: %s", t.division(), text, o.output)
 			}
 			pauses, lost = append(pauses, o.steps[next].T-killed/1e6), lost+max(0, killedAfter+1-o.steps[next].Step)
 		}
@@ -52,7 +53,7 @@ func measureKill(ctx context.Context, b *bench) ([][]string, error) {
 	return rows, nil
 }
 
-// killOne has rank 1 of the first generation note the time and kill itself.
+// killOne makes rank 1 of the first generation record the time and kill itself.
 func killOne(t transformer, s *worker.Session) error {
 	if s.Generation() > 1 || s.Rank() != 1 || s.StepsDone() != killedAfter {
 		return nil

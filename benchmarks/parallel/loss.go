@@ -8,7 +8,7 @@ import (
 	"github.com/gorun-ml/gorun/topology"
 )
 
-// measureLoss compares the losses of divisions with those of one rank, step by step.
+// measureLoss compares the loss at each step under several parallel layouts with the loss on a single rank.
 func measureLoss(ctx context.Context, b *bench) ([][]string, error) {
 	t := transformer{Width: 64, Blocks: 4, Places: 16, Batch: 16, Steps: 100}
 	if b.quick {
@@ -27,7 +27,7 @@ func measureLoss(ctx context.Context, b *bench) ([][]string, error) {
 			return nil, err
 		}
 		if len(o.steps) != t.Steps {
-			return nil, fmt.Errorf("%s has reported %d steps of %d", t.division(), len(o.steps), t.Steps)
+			return nil, fmt.Errorf("%s reported %d of %d steps", t.division(), len(o.steps), t.Steps)
 		}
 		if whole == nil {
 			whole = o.steps

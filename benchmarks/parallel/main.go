@@ -1,9 +1,9 @@
-// Command parallel measures models that are larger than one rank. Each part prints a table, and
-// keeps it as parallel-PART.csv.
+// Command parallel benchmarks the training of models that are too large for one rank. Each part of the benchmark
+// prints a table and saves it as parallel-PART.csv.
 //
 //	parallel -part loss,memory -gorun bin/gorun -out benchmarks/results
 //
-// A part that needs processes has gorun start this program again, as "parallel rank PART …".
+// If a part needs ranks, gorun starts them by running this program as "parallel rank PART …".
 package main
 
 import (
@@ -23,16 +23,16 @@ import (
 	"github.com/gorun-ml/gorun/worker"
 )
 
-// part is one measurement, in a file of its own.
+// A part is one measurement.
 type part struct {
 	name string
-	// measure returns a table, whose first row names the columns.
+	// measure returns a table whose first row is the header.
 	measure func(ctx context.Context, b *bench) ([][]string, error)
-	// rank is the training program that bench.job starts; nil where the part starts none.
+	// rank is the training program that bench.job starts, or nil if the part starts no job.
 	rank func(ctx context.Context, args []string) error
 }
 
-// parts is all of them, in the order in which they run.
+// parts returns all parts in the order in which they run.
 func parts() []part {
 	return []part{
 		// name, measure, rank
@@ -42,7 +42,7 @@ func parts() []part {
 		{"recompute", measureRecompute, nil},
 		{"sharded", measureSharded, shardedRank},
 		{"loss", measureLoss, transformerRank(nil)},
-		{"memory", measureMemory, transformerRank(tellPeak)},
+		{"memory", measureMemory, transformerRank(logPeak)},
 		{"kill", measureKill, transformerRank(killOne)},
 		{"predict", measurePredictions, transformerRank(nil)},
 	}
@@ -85,10 +85,10 @@ func find(name string) (part, error) {
 func run() error {
 	var b bench
 	flags := flag.NewFlagSet("parallel", flag.ExitOnError)
-	chosen := flags.String("part", strings.Join(names(), ","), "`names` of what to measure")
-	out := flags.String("out", "benchmarks/results", "`folder` for the tables; none are kept if it is empty")
+	chosen := flags.String("part", strings.Join(names(), ","), "comma-separated `names` of the parts to run")
+	out := flags.String("out", "benchmarks/results", "`directory` for the tables; if empty, they are not saved")
 	flags.StringVar(&b.gorun, "gorun", "bin/gorun", "gorun's `binary`")
-	flags.BoolVar(&b.quick, "quick", false, "only try each part: few steps, and no table is kept")
+	flags.BoolVar(&b.quick, "quick", false, "smoke test: run only a few steps and save no tables")
 	if err := flags.Parse(os.Args[1:]); err != nil {
 		return err
 	}
@@ -131,7 +131,7 @@ func keep(path string, rows [][]string) error {
 	return errors.Join(csv.NewWriter(f).WriteAll(rows), f.Close())
 }
 
-// row is a row of a table. Fractions keep four digits.
+// row formats a table row. Floats get four significant digits.
 func row(cells ...any) []string {
 	texts := make([]string, len(cells))
 	for i, cell := range cells {
@@ -143,5 +143,5 @@ func row(cells ...any) []string {
 	return texts
 }
 
-// median is the middle one of some numbers.
+// median returns the median of numbers.
 func median(numbers []float64) float64 { return slices.Sorted(slices.Values(numbers))[len(numbers)/2] }

@@ -10,7 +10,7 @@ import (
 	"github.com/gorun-ml/gorun/worker"
 )
 
-// measureMemory compares the peak of the largest rank's resident memory with that of one rank alone.
+// measureMemory compares the largest peak RSS of any rank with the peak RSS of a single-rank job.
 func measureMemory(ctx context.Context, b *bench) ([][]string, error) {
 	t := transformer{Width: 768, Blocks: 8, Places: 32, Batch: 4, Steps: 2}
 	if b.quick {
@@ -26,7 +26,7 @@ func measureMemory(ctx context.Context, b *bench) ([][]string, error) {
 		var kib float64
 		_, said, _ := strings.Cut(string(o.output), "peak KiB ")
 		if _, err := fmt.Sscan(said, &kib); err != nil {
-			return nil, fmt.Errorf("%s has told no peak: %s", t.division(), o.output)
+			return nil, fmt.Errorf("%s did not report its peak memory: %s", t.division(), o.output)
 		}
 		if whole == 0 {
 			whole = kib
@@ -36,8 +36,8 @@ func measureMemory(ctx context.Context, b *bench) ([][]string, error) {
 	return rows, nil
 }
 
-// tellPeak says after the last step how much the largest rank has had in memory.
-func tellPeak(t transformer, s *worker.Session) error {
+// logPeak logs the largest peak RSS of any rank after the last step.
+func logPeak(t transformer, s *worker.Session) error {
 	if s.StepsDone() < t.Steps {
 		return nil
 	}

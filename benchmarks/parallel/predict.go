@@ -11,7 +11,8 @@ import (
 	"github.com/gorun-ml/gorun/internal/sizing"
 )
 
-// measurePredictions runs divisions as gorun plan has priced them, and compares the times of their steps.
+// measurePredictions compares the step times that gorun plan predicts for several parallel layouts with measured
+// times.
 func measurePredictions(ctx context.Context, b *bench) ([][]string, error) {
 	t := transformer{Width: 192, Blocks: 4, Places: 64, Batch: 16, Steps: 12}
 	recomputed := t.on(1, 1, 2)
@@ -21,7 +22,7 @@ func measurePredictions(ctx context.Context, b *bench) ([][]string, error) {
 		{t.on(4, 1, 1), t.on(1, 4, 1), t.on(1, 1, 4), t.on(1, 2, 2)},
 		{t.on(8, 1, 1), t.on(2, 2, 2), t.on(1, 2, 4)},
 	}
-	rounds := 3 // of planning and running in turn, because the machine's speed drifts
+	rounds := 3 // alternate planning and running, because the machine's speed drifts
 	if b.quick {
 		worlds, rounds = [][]transformer{worlds[0][:3]}, 1
 	}
@@ -49,13 +50,14 @@ func measurePredictions(ctx context.Context, b *bench) ([][]string, error) {
 	return rows, nil
 }
 
-// asPlanned runs t with the plan's micro-batches, and returns the milliseconds of a step.
+// asPlanned runs t with the plan's number of micro-batches. It returns the predicted and the measured step time in
+// milliseconds.
 func (t *transformer) asPlanned(ctx context.Context, b *bench, plan sizing.Plan) (predicted, measured float64, err error) {
 	i := slices.IndexFunc(plan.Options, func(o sizing.Option) bool {
 		return o.Split == t.Split && o.Stages == t.Stages && o.Recompute == t.Recompute && !o.ShardOptimizer
 	})
 	if i < 0 {
-		return 0, 0, fmt.Errorf("gorun plan has not priced %s", t.division())
+		return 0, 0, fmt.Errorf("gorun plan has no estimate for %s", t.division())
 	}
 	t.Accumulate = plan.Options[i].Accumulate
 	o, err := t.run(ctx, b)
@@ -66,7 +68,7 @@ func (t *transformer) asPlanned(ctx context.Context, b *bench, plan sizing.Plan)
 	return plan.Options[i].Step.Total, measured, err
 }
 
-// plan is what gorun plan says about t on this host.
+// plan returns the output of gorun plan for t on this host.
 func (t transformer) plan(ctx context.Context, b *bench) (p sizing.Plan, err error) {
 	dir, err := os.MkdirTemp("", "parallel-")
 	if err != nil {

@@ -15,8 +15,9 @@ import (
 	"github.com/gorun-ml/gorun/worker/optimizer"
 )
 
-// measureSharded compares ShardParameters with replicas, for a GPT of 14 million parameters and AdamW. Memory
-// is the largest rank's proportional set size after the last step, in which shared pages count once.
+// measureSharded compares ShardParameters (FSDP) with full replicas, for a GPT with 14 million parameters and
+// AdamW. Memory is the largest proportional set size of any rank after the last step, which counts shared pages
+// once.
 func measureSharded(ctx context.Context, b *bench) ([][]string, error) {
 	sizes, steps := []int{2, 4, 8}, "5"
 	if b.quick {
@@ -43,7 +44,7 @@ func measureSharded(ctx context.Context, b *bench) ([][]string, error) {
 	return rows, nil
 }
 
-// shardedRank trains with one of the two states, for some steps.
+// shardedRank trains with replicated or sharded parameters for the given number of steps.
 func shardedRank(ctx context.Context, args []string) error {
 	const batch, places, words = 8, 16, 256
 	var state string
@@ -66,7 +67,7 @@ func shardedRank(ctx context.Context, args []string) error {
 		for step := range s.Steps(worker.Sampler{Samples: batch * steps, Batch: batch, Epochs: 1}) {
 			_, err := s.Train(step, counting)
 			if err == nil && s.StepsDone() == steps {
-				err = tellResident(s)
+				err = logResident(s)
 			}
 			if err != nil {
 				return err
@@ -76,8 +77,8 @@ func shardedRank(ctx context.Context, args []string) error {
 	})
 }
 
-// tellResident says how much the largest rank has in memory. It is collective.
-func tellResident(s *worker.Session) error {
+// logResident logs the largest PSS of any rank. It is collective.
+func logResident(s *worker.Session) error {
 	text, err := os.ReadFile("/proc/self/smaps_rollup")
 	if err != nil {
 		return err
@@ -94,7 +95,7 @@ func tellResident(s *worker.Session) error {
 	return nil
 }
 
-// numberAfter is the number that follows a label in a text.
+// numberAfter returns the number that follows label in text.
 func numberAfter(text, label string) (n int64, err error) {
 	_, rest, _ := strings.Cut(text, label)
 	if _, err := fmt.Sscan(rest, &n); err != nil {

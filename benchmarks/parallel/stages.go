@@ -15,17 +15,18 @@ import (
 	"github.com/gorun-ml/gorun/worker/optimizer"
 )
 
-// stagedWords is few, so that the blocks are nearly all the work, and stages can be even.
+// stagedWords is the vocabulary size. It is small so that the transformer blocks dominate and the stages can be
+// balanced.
 const stagedWords = 64
 
 func stagedModel() (*model.Model, error) {
 	return model.Of(nn.Net{Input: nn.Shape{64}, Loss: nn.CrossEntropy{}, Layer: nn.GPT{Vocabulary: stagedWords, Width: 128, Heads: 4, Blocks: 8}})
 }
 
-// measureIdle is the share of a step, without the optimizer, in which 2 stages don't compute.
+// measureIdle measures the pipeline bubble of 2 stages: the idle fraction of a step, excluding the optimizer.
 func measureIdle(ctx context.Context, b *bench) ([][]string, error) {
 	cases := [][2]string{{"1f1b", "2"}, {"1f1b", "4"}, {"1f1b", "8"}, {"gpipe", "4"}, {"interleaved", "4"}, {"zero-bubble", "4"}}
-	rounds, steps := 5, "12" // cases take turns, because a core that is slower for a while makes the other one idle
+	rounds, steps := 5, "12" // the cases alternate, because a temporarily slow core makes the other one idle
 	if b.quick {
 		cases, rounds, steps = cases[:1], 1, "3"
 	}
@@ -36,7 +37,7 @@ func measureIdle(ctx context.Context, b *bench) ([][]string, error) {
 			if err != nil {
 				return nil, err
 			}
-			// The metrics have the means of the stages' times.
+			// The metrics are averaged over the stages.
 			for _, s := range o.steps[len(o.steps)/4:] {
 				idle[i] = append(idle[i], (s.WaitMS+s.CommMS)/(s.WaitMS+s.CommMS+s.ComputeMS))
 			}
@@ -88,7 +89,8 @@ func idleRank(ctx context.Context, args []string) error {
 	})
 }
 
-// measureRecompute is the memory and the time of a backward pass over 16 rows, without and with recomputation.
+// measureRecompute measures the memory and the time of a backward pass over 16 rows, without and with activation
+// checkpointing.
 func measureRecompute(_ context.Context, b *bench) ([][]string, error) {
 	rows, passes := [][]string{row("recompute", "planned MB", "pass ms")}, 9
 	if b.quick {
@@ -111,18 +113,18 @@ func measureRecompute(_ context.Context, b *bench) ([][]string, error) {
 		if err != nil {
 			return nil, err
 		}
-		m.Params() // which get their memory now
+		m.Params() // allocates the parameters
 		before := heap()
 		if err := m.Compile(16); err != nil {
 			return nil, err
 		}
 		models[i], planned[i] = m, heap()-before
 	}
-	for range passes { // in turn, because the machine's speed drifts
+	for range passes { // alternate, because the machine's speed drifts
 		for i, m := range models {
 			began := time.Now()
 			if _, err := m.Backward(func(int, []float32) {}); err != nil {
-				return nil, fmt.Errorf("a pass: %w", err)
+				return nil, fmt.Errorf("backward pass: %w", err)
 			}
 			times[i] = append(times[i], 1000*time.Since(began).Seconds())
 		}

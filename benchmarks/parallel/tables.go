@@ -15,10 +15,11 @@ import (
 	"github.com/gorun-ml/gorun/worker/optimizer"
 )
 
-// A step of the tables' part is that of examples/spam: 64 samples of 256 numbers, some 9,000 different ones.
+// A step matches examples/spam: 64 samples of 256 IDs, of which about 9,000 are distinct.
 const tableBatch, tableLooks = 64, 256
 
-// measureTables times a step of 2 ranks with a Sparse table, and with a Divided one of as many and twice the rows.
+// measureTables times a step on 2 ranks with a sparse embedding table, and with row-sharded tables of the same and
+// of twice the size.
 func measureTables(ctx context.Context, b *bench) ([][]string, error) {
 	rows, steps := 1<<20, 600
 	if b.quick {
@@ -39,14 +40,15 @@ func measureTables(ctx context.Context, b *bench) ([][]string, error) {
 		}
 		heap := regexp.MustCompile(`heap of (\d+) MB`).FindSubmatch(o.output)
 		if heap == nil {
-			return nil, fmt.Errorf("the job did not say how large its heap is: %s", o.output)
+			return nil, fmt.Errorf("the job did not report its heap size: %s", o.output)
 		}
 		table = append(table, row(c.kind, c.rows, ms, string(heap[1])))
 	}
 	return table, nil
 }
 
-// hashedWords are samples of which 55 % of the numbers are any of a table's rows, and the others 100 common ones.
+// hashedWords generates samples in which 55 % of the IDs are uniform over the table's rows. The rest come from 100
+// common IDs.
 type hashedWords struct{ samples, rows int }
 
 func (h hashedWords) Len() int { return h.samples }
@@ -64,7 +66,8 @@ func (h hashedWords) Row(sample int, inputs ...[]float32) error {
 	return nil
 }
 
-// tablesRank takes the kind of table, its rows, and the steps.
+// tablesRank trains with an embedding table. Its arguments are the kind of table, the number of rows and the number
+// of steps.
 func tablesRank(ctx context.Context, args []string) error {
 	var rows, steps int
 	if len(args) != 3 {

@@ -15,27 +15,27 @@ import (
 	"github.com/gorun-ml/gorun/worker/optimizer"
 )
 
-// transformer is a GPT that learns to continue counted sequences, and how ranks share it. It is the one
-// argument of its ranks, as JSON.
+// transformer describes a GPT that learns to continue arithmetic sequences, and its parallel layout. The ranks
+// receive it as JSON in their only argument.
 type transformer struct {
 	Width, Blocks, Places, Batch, Steps int
 
 	Ranks, Split, Stages, Accumulate int
 	Pipeline                         topology.PipelineKind
 	Recompute                        bool
-	File                             string // for what a rank has to tell
+	File                             string // a file that a rank reports to
 }
 
-// transformerWords is the size of its vocabulary.
+// transformerWords is the vocabulary size.
 const transformerWords = 256
 
-// on is t for so many replicas, parts and stages.
+// on returns t with the given numbers of replicas, tensor-parallel shards and pipeline stages.
 func (t transformer) on(replicas, split, stages int) transformer {
 	t.Ranks, t.Split, t.Stages = replicas*split*stages, split, stages
 	return t
 }
 
-// division names the replicas, parts and stages.
+// division describes t's parallel layout.
 func (t transformer) division() string {
 	text := fmt.Sprintf("%d×%d×%d", t.Ranks/t.Split/t.Stages, t.Split, t.Stages)
 	if t.Stages > 1 {
@@ -48,16 +48,16 @@ func (t transformer) division() string {
 }
 
 func (t transformer) argument() string {
-	text, _ := json.Marshal(t) // numbers and texts can always be written
+	text, _ := json.Marshal(t) // cannot fail for numbers and strings
 	return string(text)
 }
 
-// run trains it as a job.
+// run trains t as a job.
 func (t transformer) run(ctx context.Context, b *bench) (outcome, error) {
 	return b.job(ctx, []string{"-np", strconv.Itoa(t.Ranks)}, t.argument())
 }
 
-// transformerRank is the ranks' program. It calls after, unless that is nil, whenever a step is done.
+// transformerRank returns the ranks' program. If after is not nil, it is called after every step.
 func transformerRank(after func(t transformer, s *worker.Session) error) func(context.Context, []string) error {
 	return func(ctx context.Context, args []string) error {
 		var t transformer
@@ -88,7 +88,8 @@ func transformerRank(after func(t transformer, s *worker.Session) error) func(co
 	}
 }
 
-// counted is a sequence that counts from somewhere by one, two or three, and its continuation.
+// counted generates a sequence with a random start and an increment of 1, 2 or 3. The target is the same sequence
+// shifted by one position.
 func counted(sample int, inputs ...[]float32) error {
 	random := rand.NewPCG(uint64(sample), 0)
 	first, by := int(random.Uint64()%transformerWords), 1+int(random.Uint64()%3)

@@ -2,7 +2,7 @@ package plot
 
 import "fmt"
 
-// AllReduce is the chart of measured all-reduces: time against size, both logarithmic.
+// AllReduce returns a log-log chart of all-reduce time against size.
 func AllReduce(m *Measured, ours string, limits []Limit) Chart {
 	c := Chart{
 		Title: fmt.Sprintf("All-reduce over %d ranks, float32 sum in place", m.Ranks),

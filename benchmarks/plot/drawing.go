@@ -1,4 +1,4 @@
-// Package plot reads what benchmarks have measured, and makes charts and tables of it.
+// Package plot reads benchmark results and renders them as charts and tables.
 package plot
 
 import (
@@ -28,5 +28,5 @@ const (
 // DrawSVG draws a chart.
 func DrawSVG(out io.Writer, c Chart) error { return plot.DrawSVG(out, c) }
 
-// Size is bytes as people write them: 4 B, 64 KiB.
+// Size formats a number of bytes, such as 4 B or 64 KiB.
 func Size(bytes int64) string { return plot.Size(bytes) }

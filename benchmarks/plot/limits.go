@@ -8,13 +8,13 @@ import (
 	"strings"
 )
 
-// ReadLimits reads what a machine can do at best, lines of name,value,unit, and makes of it
-// the least times of an all-reduce over that many ranks for the sizes:
+// ReadLimits reads hardware limits as lines of name,value,unit. From them, it derives lower bounds on the
+// all-reduce time for the given ranks and sizes:
 //
-//	shm all-reduce np=2 1024 KiB shared buffers,49,us     as it is, likewise private buffers
+//	shm all-reduce np=2 1024 KiB shared buffers,49,us     used as is; the same for private buffers
 //	loopback TCP both ways at once each way,2.1,GB/s      each rank sends 2(n−1)/n of the data, from 16 MiB on
 //
-// Two processes were at work for the second; more ranks share what those had.
+// The TCP bandwidth was measured with two processes. More ranks are assumed to share the same total.
 func ReadLimits(in io.Reader, ranks int, sizes []int64) ([]Limit, error) {
 	shared := Limit{"limit, shared buffers", map[int64]float64{}}
 	private := Limit{"limit, copies", map[int64]float64{}}
@@ -53,7 +53,7 @@ func ReadLimits(in io.Reader, ranks int, sizes []int64) ([]Limit, error) {
 	}
 	if rate > 0 && ranks > 1 {
 		for _, bytes := range sizes {
-			if bytes >= 16<<20 { // what is shorter stays in the caches
+			if bytes >= 16<<20 { // smaller messages stay in cache
 				tcp.Times[bytes] = float64(ranks-1) * float64(bytes) / rate * 1e-3
 			}
 		}
@@ -65,7 +65,7 @@ func ReadLimits(in io.Reader, ranks int, sizes []int64) ([]Limit, error) {
 		}
 	}
 	if len(limits) == 0 {
-		return nil, fmt.Errorf("plot: limits: there is nothing about all-reduces of %d ranks or loopback TCP", ranks)
+		return nil, fmt.Errorf("plot: limits: no entry for all-reduces of %d ranks or loopback TCP", ranks)
 	}
 	return limits, nil
 }

@@ -10,7 +10,7 @@ import (
 	"strings"
 )
 
-// Measured is the times of all-reduces, a median over repeats for each peer and size.
+// Measured holds the median all-reduce time for each peer (a library being compared) and size.
 type Measured struct {
 	Ranks int
 	Peers []string         // in order of first appearance
@@ -24,15 +24,14 @@ type cell struct {
 	bytes int64
 }
 
-// Time is a peer's median in µs, if it was measured.
+// Time returns a peer's median time in µs, and whether it was measured.
 func (m *Measured) Time(peer string, bytes int64) (us float64, ok bool) {
 	us, ok = m.times[cell{peer, bytes}]
 	return us, ok
 }
 
-// ReadMeasured reads lines of peer,np,bytes,iters,min_us,median_us,…; a header may come
-// first and any number of fields may follow. Lines of another number of ranks are left out,
-// where ranks is not 0.
+// ReadMeasured reads CSV lines of peer,np,bytes,iters,min_us,median_us. A header and extra fields are allowed. If
+// ranks is not 0, lines with another number of ranks are skipped.
 func ReadMeasured(in io.Reader, ranks int) (*Measured, error) {
 	m := &Measured{Ranks: ranks, times: make(map[cell]float64), raw: make(map[cell][]float64)}
 	r := csv.NewReader(in)
@@ -55,9 +54,9 @@ func ReadMeasured(in io.Reader, ranks int) (*Measured, error) {
 	}
 	if len(m.Peers) == 0 {
 		if ranks > 0 {
-			return nil, fmt.Errorf("plot: there is no line of %d ranks", ranks)
+			return nil, fmt.Errorf("plot: no measurements for %d ranks", ranks)
 		}
-		return nil, errors.New("plot: there is no line of times")
+		return nil, errors.New("plot: no measurements")
 	}
 	for at, times := range m.raw {
 		m.times[at] = median(times)
@@ -88,7 +87,7 @@ func (m *Measured) add(fields []string, ranks int) error {
 	case m.Ranks == 0:
 		m.Ranks = np
 	case m.Ranks != np:
-		return fmt.Errorf("np %d after np %d: say which", np, m.Ranks)
+		return fmt.Errorf("np %d after np %d: choose one number of ranks", np, m.Ranks)
 	}
 	at := cell{fields[0], bytes}
 	if !slices.Contains(m.Peers, at.peer) {
@@ -101,7 +100,7 @@ func (m *Measured) add(fields []string, ranks int) error {
 	return nil
 }
 
-// Lines is a line a peer, those ours whose names begin with ours.
+// Lines returns one chart line per peer. It highlights the peers whose names start with ours.
 func (m *Measured) Lines(ours string) []Line {
 	var lines []Line
 	for _, peer := range m.Peers {
@@ -118,13 +117,13 @@ func (m *Measured) Lines(ours string) []Line {
 
 func isOurs(peer, ours string) bool { return ours != "" && strings.HasPrefix(peer, ours) }
 
-// Limit is what a machine can do at best for some of the sizes, in µs.
+// A Limit holds hardware lower bounds, in µs, for some of the sizes.
 type Limit struct {
 	Name  string
 	Times map[int64]float64
 }
 
-// Line is the limit as a line of a chart.
+// Line returns the limit as a chart line.
 func (l Limit) Line() Line {
 	line := Line{Name: l.Name, Dashed: true}
 	for bytes, us := range l.Times {
@@ -142,7 +141,7 @@ func median(x []float64) float64 {
 	return sorted[len(sorted)/2]
 }
 
-// Only is the same without the peers that are not ours.
+// Only returns a copy of m with only the peers whose names start with ours.
 func (m *Measured) Only(ours string) *Measured {
 	only := *m
 	only.Peers = nil

@@ -75,26 +75,26 @@ func TestDrawingsAndTablesLookAsTheyDid(t *testing.T) {
 
 func TestBadFilesAreRefused(t *testing.T) {
 	for text, want := range map[string]string{
-		"":                         "no line of times",
-		"peer,np\n":                "no line of times",
+		"":                         "no measurements",
+		"peer,np\n":                "no measurements",
 		"a,2\n":                    "line 1: 2 fields: want peer,np",
 		"a,two,4,1,1,1\n":          `line 1: np "two"`,
 		"a,2,-4,1,1,1\n":           `bytes "-4"`,
 		"a,2,4,1,1,0\n":            `median_us "0"`,
 		"a,2,4,1,1,NaN\n":          `median_us "NaN"`,
-		"a,2,4,1,1,1\na,4,4,1,1,1": "line 2: np 4 after np 2: say which",
+		"a,2,4,1,1,1\na,4,4,1,1,1": "line 2: np 4 after np 2: choose one number of ranks",
 	} {
 		if _, err := ReadMeasured(strings.NewReader(text), 0); err == nil || !strings.Contains(err.Error(), want) {
 			t.Errorf("%q: got %v, want %q", text, err, want)
 		}
 	}
-	if _, err := ReadMeasured(strings.NewReader("a,2,4,1,1,1\n"), 8); err == nil || !strings.Contains(err.Error(), "no line of 8 ranks") {
+	if _, err := ReadMeasured(strings.NewReader("a,2,4,1,1,1\n"), 8); err == nil || !strings.Contains(err.Error(), "no measurements for 8 ranks") {
 		t.Errorf("got %v", err)
 	}
 	if _, err := ReadLimits(strings.NewReader("loopback TCP both ways,fast,GB/s\n"), 2, nil); err == nil || !strings.Contains(err.Error(), `value "fast"`) {
 		t.Errorf("got %v", err)
 	}
-	if _, err := ReadLimits(strings.NewReader("name,value,unit\n"), 2, nil); err == nil || !strings.Contains(err.Error(), "nothing about") {
+	if _, err := ReadLimits(strings.NewReader("name,value,unit\n"), 2, nil); err == nil || !strings.Contains(err.Error(), "no entry for") {
 		t.Errorf("got %v", err)
 	}
 }

@@ -9,9 +9,9 @@ import (
 	"strings"
 )
 
-// Table writes times as a Markdown table: a row a peer, a column a size, the best of each
-// size bold. Ours are followed by their time over that of the best of the others: below 1
-// we are faster. Limits come last.
+// Table writes the times as a Markdown table with one row per peer and one column per size. The best time for each
+// size is bold. For peers whose names start with ours, it adds the ratio to the best other peer, where less than 1
+// means faster. The limits come last.
 func Table(out io.Writer, m *Measured, ours string, limits []Limit) error {
 	b := bufio.NewWriter(out)
 	fmt.Fprintf(b, "| np %d, µs |", m.Ranks)
@@ -45,7 +45,7 @@ func Table(out io.Writer, m *Measured, ours string, limits []Limit) error {
 	return b.Flush()
 }
 
-// cell is a time, bold if none is less, with the ratio where it is ours.
+// cell formats one time for Table.
 func (m *Measured) cell(peer string, bytes int64, ours string) string {
 	us, ok := m.Time(peer, bytes)
 	if !ok {
@@ -70,7 +70,7 @@ func (m *Measured) cell(peer string, bytes int64, ours string) string {
 	return text
 }
 
-// micros is microseconds with one decimal below a thousand and in groups of three above.
+// micros formats microseconds with one decimal below 1000, and with digit grouping above.
 func micros(us float64) string {
 	if us < 1000 {
 		return strconv.FormatFloat(us, 'f', 1, 64)

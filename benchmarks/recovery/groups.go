@@ -11,18 +11,18 @@ import (
 	"github.com/gorun-ml/gorun/benchmarks/plot"
 )
 
-// group is the repetitions of one thing, seconds ascending.
+// A group holds the repetitions of one system, case and model. seconds is sorted.
 type group struct {
 	name    string
 	ours    bool
 	seconds []float64
-	named   []float64 // of those, until a rank that hangs was named; ascending too
-	after   []float64 // and after that
-	none    int       // repetitions without a step
-	lost    int       // most steps that were lost in one
+	named   []float64 // time until a stalled rank was detected, sorted
+	after   []float64 // time from that detection to the next step, sorted
+	none    int       // repetitions that never completed another step
+	lost    int       // most steps lost in any repetition
 }
 
-// groups puts results together, in the order in which things first come.
+// groups groups the results in order of first appearance.
 func groups(all []Result) []group {
 	var gs []group
 	for _, r := range all {
@@ -51,21 +51,21 @@ func groups(all []Result) []group {
 	return gs
 }
 
-// percentile is the least of the seconds, ascending, that p of 100 repetitions stay within.
+// percentile returns the p-th percentile of the sorted seconds.
 func percentile(seconds []float64, p float64) float64 {
 	i := int(math.Ceil(p/100*float64(len(seconds)))) - 1
 	return seconds[max(i, 0)]
 }
 
-func (g group) says() []string {
+func (g group) summary() []string {
 	var s []string
 	if n := len(g.seconds); n > 0 {
 		s = append(s, fmt.Sprintf("%d times", n), fmt.Sprintf("median %.3f s", percentile(g.seconds, 50)),
 			fmt.Sprintf("p99 %.3f s", percentile(g.seconds, 99)), fmt.Sprintf("at most %d steps lost", g.lost))
 	}
 	if len(g.named) > 0 {
-		s = append(s, fmt.Sprintf("named after %.3f s in the median, %.3f s at most", percentile(g.named, 50), percentile(g.named, 100)),
-			fmt.Sprintf("a step %.3f s after that, %.3f s at most", percentile(g.after, 50), percentile(g.after, 100)))
+		s = append(s, fmt.Sprintf("stall detected after %.3f s (max %.3f s)", percentile(g.named, 50), percentile(g.named, 100)),
+			fmt.Sprintf("next step %.3f s later (max %.3f s)", percentile(g.after, 50), percentile(g.after, 100)))
 	}
 	if g.none > 0 {
 		s = append(s, fmt.Sprintf("%d times no step within the limit", g.none))
@@ -73,7 +73,7 @@ func (g group) says() []string {
 	return s
 }
 
-// drawTo draws how many repetitions had recovered after how long.
+// drawTo plots the cumulative distribution of the recovery times.
 func drawTo(path string, all []Result) error {
 	c := plot.Chart{
 		Title: "From a fault to the next completed step, 4 ranks on one machine",

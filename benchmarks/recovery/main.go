@@ -1,20 +1,19 @@
-// Command recovery times how long a job is without a step after a fault: from the fault to the
-// first step that all ranks of the next generation have completed.
+// Command recovery measures recovery time: the time from a fault until all ranks of the next generation have
+// completed a step.
 //
 //	recovery -case worker -reps 20 -json
 //
 // The cases:
 //
 //	worker   kill -9 of one of 4 ranks
-//	hang     SIGSTOP of one of 4 ranks; what is measured contains "named", the time until
-//	         gorun has named the rank and ended it, which -stall bounds
+//	hang     SIGSTOP of one of 4 ranks; the result includes "named", the time until
+//	         gorun has detected and killed the rank, which -stall bounds
 //	host     kill -9 of everything that runs on one of 3 hosts with 4 ranks: its agent and its
-//	         ranks. Hosts are loopback addresses, so that its network doesn't fall silent
+//	         ranks. Hosts are loopback addresses, so that the host's network stays up
 //
-// The ranks train examples/mnist, or with -state BYTES a model of that much state. Where a
-// Python has torch, torchrun is measured in turn with gorun, on a network of the same shape that
-// saves its state every tenth step, since its ranks all start anew. Seconds are null where no
-// step came within -limit.
+// The ranks train examples/mnist or, with -state BYTES, a model with that much state. If a Python with torch is
+// available, gorun alternates with torchrun. torchrun trains a network of the same shape and saves a checkpoint
+// every ten steps, because it restarts all ranks. The seconds field is null if no step completed within -limit.
 package main
 
 import (
@@ -34,7 +33,7 @@ import (
 	"time"
 )
 
-// usage is the exit status of wrong flags and bad files.
+// usage is the exit status for invalid flags or files.
 const usage = 64
 
 func main() {
@@ -52,13 +51,13 @@ type Result struct {
 	System     string   `json:"system"`
 	Case       string   `json:"case"`
 	Model      string   `json:"model"`
-	Seconds    *float64 `json:"seconds"` // null: there was no step within the limit
+	Seconds    *float64 `json:"seconds"` // null if no step completed within the limit
 	StepsLost  int      `json:"steps_lost"`
 	Generation int      `json:"generation"`
-	Named      *float64 `json:"named,omitempty"` // seconds until a rank that hangs was named and ended
+	Named      *float64 `json:"named,omitempty"` // seconds until a stalled rank was detected and killed
 }
 
-// bench is what the flags ask for.
+// bench holds the flag values.
 type bench struct {
 	fault  string
 	reps   int
@@ -77,18 +76,18 @@ type bench struct {
 func options(args []string, out io.Writer) (b bench, err error) {
 	flags := flag.NewFlagSet("recovery", flag.ContinueOnError)
 	flags.SetOutput(io.Discard)
-	flags.StringVar(&b.fault, "case", "worker", "what goes wrong: worker, hang or host")
+	flags.StringVar(&b.fault, "case", "worker", "fault to inject: worker, hang or host")
 	flags.IntVar(&b.reps, "reps", 5, "repetitions")
-	flags.BoolVar(&b.json, "json", false, "print one JSON line a repetition, no summary")
-	flags.StringVar(&b.gorun, "gorun", "", "gorun's binary; the one beside this, or in PATH, if not given")
+	flags.BoolVar(&b.json, "json", false, "print one JSON line per repetition instead of a summary")
+	flags.StringVar(&b.gorun, "gorun", "", "path of gorun (default: next to this program, or in PATH)")
 	flags.IntVar(&b.spares, "spares", 0, "gorun's --spares")
 	flags.DurationVar(&b.stall, "stall", time.Second, "gorun's --stall, for -case hang")
-	flags.Int64Var(&b.state, "state", 0, "train a model of so many bytes of state instead of MNIST")
+	flags.Int64Var(&b.state, "state", 0, "train a model with this many bytes of state instead of MNIST")
 	flags.StringVar(&b.source, "mnist", "examples/mnist/train.go", "the program that trains MNIST, for gorun")
-	flags.StringVar(&b.python, "python", "", `a python that has torch, or "none"; looked for if not given`)
-	flags.DurationVar(&b.limit, "limit", time.Minute, "give a repetition up after so long without a step")
-	flags.StringVar(&b.from, "from", "", "measure nothing, read what -json has printed")
-	flags.StringVar(&b.svg, "svg", "", "draw the repetitions to this file")
+	flags.StringVar(&b.python, "python", "", `Python interpreter with torch, or "none" (default: search for one)`)
+	flags.DurationVar(&b.limit, "limit", time.Minute, "give up on a repetition if no step completes for this long")
+	flags.StringVar(&b.from, "from", "", "read earlier -json output from this file instead of measuring")
+	flags.StringVar(&b.svg, "svg", "", "plot the repetitions to this file")
 	err = flags.Parse(args)
 	switch {
 	case errors.Is(err, flag.ErrHelp):
@@ -137,7 +136,7 @@ func run(ctx context.Context, args []string, out, errs io.Writer) int {
 	return 0
 }
 
-// results measures, or reads what was measured.
+// results runs the benchmark, or reads earlier results.
 func (b *bench) results(ctx context.Context, out, errs io.Writer) ([]Result, error) {
 	if b.from != "" {
 		f, err := os.Open(b.from)
@@ -184,7 +183,7 @@ func read(in io.Reader) ([]Result, error) {
 	}
 }
 
-// peers are who is measured in turn.
+// peers returns the measurement functions of the systems to compare.
 func (b *bench) peers(errs io.Writer) ([]func(context.Context) (Result, error), error) {
 	if b.gorun == "" {
 		b.gorun = "gorun"
@@ -195,11 +194,11 @@ func (b *bench) peers(errs io.Writer) ([]func(context.Context) (Result, error), 
 		}
 	}
 	if _, err := exec.LookPath(b.gorun); err != nil {
-		return nil, fmt.Errorf("%w: make build, or name it with -gorun", err)
+		return nil, fmt.Errorf("%w: run make build, or set -gorun", err)
 	}
 	peers := []func(context.Context) (Result, error){b.ours}
 	if b.python == "none" || b.fault == "host" {
-		return peers, nil // torchrun's agents wait for their default of minutes
+		return peers, nil // torchrun's agents would wait for their default timeout of several minutes
 	}
 	python := b.python
 	if python == "" {
@@ -211,14 +210,14 @@ func (b *bench) peers(errs io.Writer) ([]func(context.Context) (Result, error), 
 		}
 	}
 	if python == "" {
-		fmt.Fprintln(errs, "recovery: no python3 here has torch: torchrun is not measured")
+		fmt.Fprintln(errs, "recovery: no python3 with torch found; skipping torchrun")
 		return peers, nil
 	}
 	b.python = python
 	return append(peers, b.torchrun), nil
 }
 
-// model names what is trained.
+// model returns the model's name for the results.
 func (b *bench) model() string {
 	if b.state == 0 {
 		return "mnist"
@@ -226,8 +225,8 @@ func (b *bench) model() string {
 	return fmt.Sprintf("%d MB", b.state/1e6)
 }
 
-// result says what came of a repetition: before is the last step of the old generation, and
-// after the first of the new one, at -1 if there was none.
+// result builds the Result of a repetition. before is the last step of the old generation. after is the first step
+// of the new generation, or -1 if there was none.
 func (b *bench) result(system string, seconds float64, before, after, generation int) Result {
 	r := Result{System: system, Case: b.fault, Model: b.model(), Generation: generation}
 	if after >= 0 {
@@ -238,6 +237,6 @@ func (b *bench) result(system string, seconds float64, before, after, generation
 
 func summarise(out io.Writer, all []Result) {
 	for _, g := range groups(all) {
-		fmt.Fprintf(out, "%-36s %s\n", g.name, strings.Join(g.says(), " · "))
+		fmt.Fprintf(out, "%-36s %s\n", g.name, strings.Join(g.summary(), " · "))
 	}
 }

@@ -15,11 +15,10 @@ import (
 	"time"
 )
 
-// settled is how many steps a job makes before something goes wrong: half-way between two that
-// torchrun's ranks save.
+// settled is the number of steps before the fault. It is halfway between two of torchrun's checkpoints.
 const settled = 55
 
-// step is what is used of a line of --metrics.
+// step holds the relevant fields of a line of --metrics output.
 type step struct {
 	T          float64
 	Generation int
@@ -27,7 +26,7 @@ type step struct {
 	Step       int
 }
 
-// stage is where one repetition of gorun takes place: folders of its own, and what was started.
+// stage holds the temporary directory and the processes of one repetition.
 type stage struct {
 	*bench
 	dir     string
@@ -35,7 +34,7 @@ type stage struct {
 	started []*started
 }
 
-// started is a process that was started, in a group of its own.
+// started is a child process that runs in its own process group.
 type started struct {
 	cmd  *exec.Cmd
 	log  string
@@ -88,7 +87,7 @@ func (b *bench) ours(ctx context.Context) (r Result, err error) {
 	return r, err
 }
 
-// named is how long after at the job had named a rank as lost.
+// named returns the seconds from at until the job reported the rank as lost.
 func (s *stage) named(ctx context.Context, m member, at time.Time) (*float64, error) {
 	ask := exec.CommandContext(ctx, s.gorun, "events", "--json", m.Job)
 	ask.Env = s.env
@@ -129,7 +128,7 @@ func (b *bench) outcome(all []step, at time.Time) Result {
 	return b.result(name, 0, before, -1, 1)
 }
 
-// program is what gorun runs.
+// program returns the command that gorun runs.
 func (b *bench) program() []string {
 	if b.state == 0 {
 		return []string{b.source, "--epochs", "1000"}
@@ -156,18 +155,18 @@ func (s *stage) start(name string, args ...string) (*started, error) {
 		return nil, err
 	}
 	go func() {
-		_ = p.cmd.Wait() // how it ends is in its log
+		_ = p.cmd.Wait() // the log shows how it exited
 		close(p.gone)
 	}()
 	s.started = append(s.started, p)
 	return p, nil
 }
 
-// clear ends what was started and removes its files.
+// clear stops the started processes and removes their files.
 func (s *stage) clear() error {
 	for i := len(s.started) - 1; i >= 0; i-- {
 		p := s.started[i]
-		_ = syscall.Kill(p.cmd.Process.Pid, syscall.SIGTERM) // fails where it has ended
+		_ = syscall.Kill(p.cmd.Process.Pid, syscall.SIGTERM) // fails if it has already exited
 		late := time.NewTimer(10 * time.Second)
 		select {
 		case <-p.gone:
@@ -180,7 +179,7 @@ func (s *stage) clear() error {
 	return os.RemoveAll(s.dir)
 }
 
-// poll calls done until it is true, for as long as a process lives and ctx lasts.
+// poll calls done until it returns true, p exits, or ctx is done.
 func poll(ctx context.Context, p *started, done func() (bool, error)) error {
 	again := time.NewTicker(5 * time.Millisecond)
 	defer again.Stop()
@@ -192,14 +191,14 @@ func poll(ctx context.Context, p *started, done func() (bool, error)) error {
 		case <-again.C:
 		case <-p.gone:
 			said, _ := os.ReadFile(p.log) // empty if it can't be read
-			return fmt.Errorf("%s ended too early: %s", filepath.Base(p.cmd.Path), bytes.TrimSpace(said))
+			return fmt.Errorf("%s exited too early: %s", filepath.Base(p.cmd.Path), bytes.TrimSpace(said))
 		case <-ctx.Done():
 			return context.Cause(ctx)
 		}
 	}
 }
 
-// await waits until the completed steps are as they have to be, and returns them.
+// await waits until the completed steps satisfy enough, and returns them.
 func (s *stage) await(ctx context.Context, job *started, enough func([]step) bool) (all []step, err error) {
 	path, read := filepath.Join(s.dir, "metrics"), 0
 	err = poll(ctx, job, func() (bool, error) {
@@ -216,7 +215,7 @@ func (s *stage) await(ctx context.Context, job *started, enough func([]step) boo
 			return false, err
 		}
 		text := make([]byte, int(info.Size())-read)
-		n, _ := f.ReadAt(text, int64(read)) // what isn't there yet comes next time
+		n, _ := f.ReadAt(text, int64(read)) // the next poll reads the rest
 		whole := bytes.LastIndexByte(text[:n], '\n') + 1
 		read += whole
 		for line := range bytes.Lines(text[:whole]) {
@@ -233,7 +232,7 @@ func (s *stage) await(ctx context.Context, job *started, enough func([]step) boo
 	return all, err
 }
 
-// member is a rank as gorun ps --json has it.
+// member is a rank as printed by gorun ps --json.
 type member struct {
 	Job  string
 	Rank int
@@ -241,7 +240,7 @@ type member struct {
 	PID  int
 }
 
-// inject does what goes wrong to rank 2, or to its host, and returns when.
+// inject injects the fault into rank 2 or its host, and returns the time at which it did.
 func (s *stage) inject(ctx context.Context) (m member, at time.Time, err error) {
 	ask := exec.CommandContext(ctx, s.gorun, "ps", "--json")
 	ask.Env = s.env
@@ -271,7 +270,7 @@ func (s *stage) inject(ctx context.Context) (m member, at time.Time, err error) 
 	return m, at, fmt.Errorf("gorun ps: no rank 2 in %s", out)
 }
 
-// hosts starts three agents on addresses of this machine, and returns where to join them.
+// hosts starts three agents on loopback addresses and returns the address to join.
 func (s *stage) hosts(ctx context.Context) (join string, err error) {
 	for i := range 3 {
 		args := []string{"agent", "--name", hostName(i), "--bind", fmt.Sprintf("127.0.0.%d", i+2), "--port", "0", "--slots", "4"}
@@ -304,7 +303,7 @@ func (s *stage) hosts(ctx context.Context) (join string, err error) {
 
 func hostName(i int) string { return fmt.Sprintf("recovery%d", i+1) }
 
-// killHost kills a host's agent and all that comes of it.
+// killHost kills a host's agent and all its descendants.
 func (s *stage) killHost(host string) (time.Time, error) {
 	for _, p := range s.started {
 		if filepath.Base(p.log) != host+".log" {
@@ -322,10 +321,10 @@ func (s *stage) killHost(host string) (time.Time, error) {
 		}
 		return now, nil
 	}
-	return time.Time{}, fmt.Errorf("rank 2 is on %s, which is none of the agents", host)
+	return time.Time{}, fmt.Errorf("rank 2 is on %s, which is not one of the agents", host)
 }
 
-// descendants are the processes below one.
+// descendants returns all descendants of a process.
 func descendants(pid int) ([]int, error) {
 	out, err := exec.Command("ps", "-e", "-o", "pid=,ppid=").Output()
 	if err != nil {

@@ -10,12 +10,12 @@ import (
 	"github.com/gorun-ml/gorun/worker/optimizer"
 )
 
-// rank trains a model of a given size, as a rank of the job that is measured.
+// rank runs one rank of the measured job, which trains a model of a given size.
 func rank(args []string) {
-	bytes := flag.Int64("bytes", 100e6, "of parameters and momentum together")
+	bytes := flag.Int64("bytes", 100e6, "total size of the parameters and the momentum")
 	os.Args = append(os.Args[:1], args...)
 	worker.Main(func(ctx context.Context) error {
-		n := int(max(*bytes, 8) / 8) // numbers of 4 bytes, twice
+		n := int(max(*bytes, 8) / 8) // 4 bytes each for the weight and its momentum
 		state := &worker.State{Model: &block{weights: make([]float32, n)}, Optimizer: &optimizer.SGD{Momentum: 0.9}, Rate: worker.Constant(0.01)}
 		return worker.Run(ctx, state, func(_ context.Context, s *worker.Session) error {
 			for step := range s.Steps(worker.Sampler{Samples: 1 << 16, Batch: 64, Epochs: 1000, Seed: 1}) {
@@ -31,10 +31,10 @@ func rank(args []string) {
 	})
 }
 
-// block is a model of many weights that are all drawn towards the mean of the samples.
+// block is a model whose weights all converge to the mean of the samples.
 type block struct {
 	weights      []float32
-	gradient     []float32 // where it is sent from
+	gradient     []float32 // the worker's send buffer
 	inputs, mask []float32
 }
 

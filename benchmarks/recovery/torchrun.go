@@ -16,7 +16,7 @@ import (
 //go:embed torchrun.py
 var script []byte
 
-// torchStep is a step that all 4 ranks have completed, at the time of the last.
+// A torchStep is a step that all 4 ranks have completed, with the time at which the last one did.
 type torchStep struct {
 	step
 	pids map[int]int // by rank
@@ -34,11 +34,11 @@ func (b *bench) torchrun(ctx context.Context) (r Result, err error) {
 		"OMP_NUM_THREADS=1", "RECOVERY_DIR="+dir, "RECOVERY_STATE="+strconv.FormatInt(b.state, 10))}
 	var seen []torchStep
 	defer func() {
-		// Its ranks don't end with it, and one may be stopped.
+		// torchrun's ranks outlive it, and one of them may be stopped.
 		for _, t := range seen {
 			for _, pid := range t.pids {
 				if line, _ := os.ReadFile(fmt.Sprintf("/proc/%d/cmdline", pid)); bytes.Contains(line, []byte(dir)) {
-					_ = syscall.Kill(pid, syscall.SIGKILL) // it may just have ended
+					_ = syscall.Kill(pid, syscall.SIGKILL) // it may have just exited
 				}
 			}
 		}
@@ -88,8 +88,7 @@ func (b *bench) torchrun(ctx context.Context) (r Result, err error) {
 	return b.result("torchrun", 0, before, -1, 1), nil
 }
 
-// torchSteps reads lines of time, restart, step, rank and pid, and puts those of a step
-// together.
+// torchSteps parses lines of time, restart, step, rank and pid, and groups them by step.
 func torchSteps(text []byte) []torchStep {
 	open := map[[2]int]*torchStep{}
 	var whole []torchStep

@@ -1,11 +1,11 @@
-// Command scaling predicts all-reduces and training steps on a cluster that need not be
-// there, from one rank to all of its ranks:
+// Command scaling predicts all-reduce and training step times on a hypothetical cluster, from one rank up to all of
+// its ranks:
 //
 //	scaling -cluster "1024x8 rate=100Gbit/s latency=10us rack=32 oversubscription=4" -bytes 100MiB -compute 150ms -svg scaling.svg
 //
-// It prints ranks,hosts,bytes,algorithm,predicted_us,measured_us,efficiency. The algorithm is
-// what topology.Select chooses, or shared memory where all ranks are on one host and that is
-// faster. The efficiency is that of a training step whose batch grows with the ranks.
+// It prints ranks,hosts,bytes,algorithm,predicted_us,measured_us,efficiency. The algorithm is the choice of
+// topology.Select, or shared memory if all ranks are on one host and that is faster. The efficiency is for weak
+// scaling, where the batch grows with the number of ranks.
 package main
 
 import (
@@ -24,7 +24,7 @@ import (
 
 func main() { os.Exit(run(os.Args[1:], os.Stdout, os.Stderr)) }
 
-// usage is the exit status of wrong flags and bad files.
+// usage is the exit status for invalid flags or files.
 const usage = 64
 
 func run(args []string, out, errs io.Writer) int {
@@ -42,7 +42,7 @@ func run(args []string, out, errs io.Writer) int {
 	return 0
 }
 
-// job is what the flags ask for.
+// job holds the flag values.
 type job struct {
 	cluster  topology.Cluster
 	ranks    []int
@@ -58,13 +58,13 @@ func options(args []string, out io.Writer) (job, error) {
 	flags := flag.NewFlagSet("scaling", flag.ContinueOnError)
 	flags.SetOutput(io.Discard)
 	cluster := flags.String("cluster", "1024x8 rate=10Gbit/s", "hosts x ranks, then any of rate, latency, rack, oversubscription, cores, memory")
-	ranks := flags.String("ranks", "", "numbers of ranks, apart by commas; powers of two up to the cluster's if not given")
-	bytes := flags.String("bytes", "64MiB", "sizes of the all-reduce, that is of a step's gradients, apart by commas")
-	flags.DurationVar(&j.step.Compute, "compute", 0, "what a step takes without communication; 0: no efficiency")
-	flags.Float64Var(&j.step.Overlap, "overlap", 0, "part of -compute under which communication hides, 0 to 1")
-	flags.StringVar(&j.measured, "measured", "", "CSV file of peer,np,bytes,iters,min_us,median_us to put beside")
-	flags.StringVar(&j.ours, "ours", "gorun", "the peer in -measured whose name begins so")
-	flags.StringVar(&j.svg, "svg", "", "draw the efficiency, or the time where there is none, to this file")
+	ranks := flags.String("ranks", "", "comma-separated numbers of ranks (default: powers of two up to the cluster size)")
+	bytes := flags.String("bytes", "64MiB", "comma-separated all-reduce sizes (the size of a step's gradients)")
+	flags.DurationVar(&j.step.Compute, "compute", 0, "step time without communication; 0 omits the efficiency")
+	flags.Float64Var(&j.step.Overlap, "overlap", 0, "fraction of -compute that overlaps with communication, 0 to 1")
+	flags.StringVar(&j.measured, "measured", "", "CSV file of peer,np,bytes,iters,min_us,median_us to compare with")
+	flags.StringVar(&j.ours, "ours", "gorun", "name prefix of the peer to use from -measured")
+	flags.StringVar(&j.svg, "svg", "", "plot the efficiency (or the time, without -compute) to this file")
 	err := flags.Parse(args)
 	switch {
 	case errors.Is(err, flag.ErrHelp):

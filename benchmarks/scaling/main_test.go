@@ -55,7 +55,7 @@ func TestTimesAreDrawnWithoutAStep(t *testing.T) {
 func TestWrongUsageIsOneLine(t *testing.T) {
 	raw := filepath.Join("testdata", "measured.csv")
 	for want, args := range map[string][]string{
-		"scaling: cluster \"many\": want hosts and ranks":   {"-cluster", "many"},
+		"scaling: cluster \"many\": must start with the number of hosts": {"-cluster", "many"},
 		"-ranks 0: want 1 to 32":                            {"-cluster", "8x4", "-ranks", "0"},
 		"-ranks 6: hosts have 4 ranks":                      {"-cluster", "8x4", "-ranks", "4,6"},
 		"-bytes lots: want a size":                          {"-bytes", "lots"},
@@ -65,7 +65,7 @@ func TestWrongUsageIsOneLine(t *testing.T) {
 		"\"more\": want flags only":                         {"more"},
 		"flag provided but not defined: -speed":             {"-speed", "9"},
 		"-measured " + raw + ": no peer's name begins with": {"-cluster", "4", "-ranks", "4", "-measured", raw, "-ours", "kungfu"},
-		"there is no line of 2 ranks":                       {"-cluster", "4", "-ranks", "2", "-measured", raw},
+		"no measurements for 2 ranks":                       {"-cluster", "4", "-ranks", "2", "-measured", raw},
 		"no such file":                                      {"-measured", "missing.csv"},
 	} {
 		var out, errs bytes.Buffer

@@ -8,7 +8,7 @@ import (
 	"github.com/gorun-ml/gorun/topology"
 )
 
-// numbers reads numbers of ranks that the cluster can have.
+// numbers parses a list of rank counts that are valid for the cluster.
 func numbers(text string, c topology.Cluster) ([]int, error) {
 	all := c.Hosts * c.Ranks
 	var ranks []int
@@ -26,7 +26,7 @@ func numbers(text string, c topology.Cluster) ([]int, error) {
 	for _, word := range strings.Split(text, ",") {
 		n, err := strconv.Atoi(strings.TrimSpace(word))
 		if err != nil || n < 1 || n > all {
-			return nil, fmt.Errorf("-ranks %s: want 1 to %d, apart by commas", word, all)
+			return nil, fmt.Errorf("-ranks %s: want 1 to %d, separated by commas", word, all)
 		}
 		if _, err := c.Of(n); err != nil {
 			return nil, fmt.Errorf("-ranks %d: hosts have %d ranks: want fewer, or a multiple", n, c.Ranks)
@@ -36,7 +36,7 @@ func numbers(text string, c topology.Cluster) ([]int, error) {
 	return ranks, nil
 }
 
-// sizes reads sizes like 4, 64KiB, 1MiB.
+// sizes parses a list of sizes such as 4, 64KiB, 1MiB.
 func sizes(text string) ([]int64, error) {
 	var all []int64
 	for _, word := range strings.Split(text, ",") {
@@ -57,7 +57,7 @@ func sizes(text string) ([]int64, error) {
 	return all, nil
 }
 
-// The longer names come before those that they end with.
+// "B" comes last because it is a suffix of the other units.
 var units = []struct {
 	name  string
 	bytes int64

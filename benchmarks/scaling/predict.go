@@ -19,11 +19,11 @@ type point struct {
 	bytes                int64
 	algorithm            string
 	predicted            time.Duration
-	measured             float64 // µs, 0 if not
-	efficiency, achieved float64 // of a step as predicted and as measured, 0 where there is none
+	measured             float64 // µs, or 0 if not measured
+	efficiency, achieved float64 // predicted and measured scaling efficiency, or 0 if unknown
 }
 
-// predict tells progress of every point before it begins.
+// predict computes all points, and calls progress before each one.
 func (j job) predict(beside measured, progress func(ranks int, bytes int64)) ([]point, error) {
 	var points []point
 	for _, size := range j.bytes {
@@ -46,11 +46,10 @@ func (j job) predict(beside measured, progress func(ranks int, bytes int64)) ([]
 	return points, nil
 }
 
-// measured is what was measured with each number of ranks.
+// measured holds the measurements by number of ranks.
 type measured map[int]*plot.Measured
 
-// readMeasured reads lines of the peer whose name begins with ours; a file without any is
-// refused.
+// readMeasured reads the lines of the peers whose names start with ours. It returns an error if there are none.
 func readMeasured(path, ours string, ranks []int) (measured, error) {
 	if path == "" {
 		return nil, nil
@@ -79,7 +78,7 @@ func readMeasured(path, ours string, ranks []int) (measured, error) {
 	return nil, fmt.Errorf("-measured %s: %w", path, last)
 }
 
-// time is the best of what was measured, or 0.
+// time returns the best measured time, or 0.
 func (m measured) time(ranks int, bytes int64) float64 {
 	best := 0.0
 	if of := m[ranks]; of != nil {
@@ -109,8 +108,7 @@ func writeCSV(out io.Writer, points []point) error {
 	return err
 }
 
-// chart draws efficiency against ranks, or time where there is no efficiency. What was
-// measured has marks.
+// chart plots efficiency against ranks, or time if there is no efficiency. Measured points have markers.
 func (j job) chart(points []point) plot.Chart {
 	c := plot.Chart{
 		Title: "Predicted all-reduces, float32 sum; marks: measured",

@@ -12,11 +12,11 @@ import (
 	"github.com/gorun-ml/gorun/worker/nn"
 )
 
-// pixels and classes are those of MNIST.
+// The input and output sizes of MNIST.
 const pixels, classes = 784, 10
 
-// saveBundle adds a perceptron to the bundle dir. Its weights are those that training begins
-// with, by seed: what a request costs doesn't depend on them.
+// saveBundle adds a perceptron to the bundle in dir. It has random initial weights, because the cost of a request
+// does not depend on them.
 func saveBundle(dir string, hidden []int, seed uint64) (version int, err error) {
 	layers := nn.Sequential{}
 	for i, n := range hidden {
@@ -35,8 +35,8 @@ func saveBundle(dir string, hidden []int, seed uint64) (version int, err error) 
 	return export.Save(dir, export.Trained{Net: net, Tensors: tensors})
 }
 
-// replace adds version after version to the bundle dir, each when the server has the one
-// before.
+// replace adds new versions to the bundle in dir. It waits for the server to load each version before it adds the
+// next.
 func replace(t target, dir string, hidden []int, times int) error {
 	for i := range times {
 		version, err := saveBundle(dir, hidden, uint64(i)+2)
@@ -52,8 +52,8 @@ func replace(t target, dir string, hidden []int, times int) error {
 			if status == http.StatusOK {
 				break
 			}
-			if time.Since(begin) > patience {
-				return fmt.Errorf("version %d of %s is not served after %v: does the server serve this folder?", version, dir, patience)
+			if time.Since(begin) > responseTimeout {
+				return fmt.Errorf("version %d of %s is not served after %v: does the server serve this directory?", version, dir, responseTimeout)
 			}
 		}
 	}

@@ -13,22 +13,22 @@ import (
 	"time"
 )
 
-// target is a server and the request that it is asked, as bytes: making them must not take
-// the server's time.
+// A target is a server address and a request. The request is encoded in advance, so that the client does not take
+// CPU time from the server.
 type target struct {
 	address string
 	request []byte
 }
 
-// connection is kept over requests.
+// A connection is reused across requests.
 type connection struct {
 	net.Conn
 	from    *bufio.Reader
 	request []byte
 }
 
-// patience is how long an answer may take.
-const patience = time.Minute
+// responseTimeout is the time limit for a response.
+const responseTimeout = time.Minute
 
 func parseTarget(text string) (target, error) {
 	u, err := url.Parse(text)
@@ -40,7 +40,7 @@ func parseTarget(text string) (target, error) {
 	return target{address: u.Host, request: append([]byte(head), body...)}, nil
 }
 
-// row is a request of one picture, of which, as of written digits, a fifth is ink.
+// row returns a request body with one image. A fifth of its pixels are nonzero, as in handwritten digits.
 func row() []byte {
 	r := rand.New(rand.NewPCG(1, 2))
 	pixels := make([]string, pixels)
@@ -61,9 +61,10 @@ func (t target) connect() (*connection, error) {
 	return &connection{c, bufio.NewReader(c), t.request}, nil
 }
 
-// ask returns the answer of a request that succeeded, and whether it is the connection's last.
-func (c *connection) ask() (answer []byte, last bool, err error) {
-	if err := c.SetDeadline(time.Now().Add(patience)); err != nil {
+// send sends the request. It returns the body of a successful response, and whether the server is closing the
+// connection.
+func (c *connection) send() (answer []byte, last bool, err error) {
+	if err := c.SetDeadline(time.Now().Add(responseTimeout)); err != nil {
 		return nil, false, err
 	}
 	if _, err := c.Write(c.request); err != nil {
@@ -81,7 +82,7 @@ func (c *connection) ask() (answer []byte, last bool, err error) {
 	return body, response.Close, err
 }
 
-// status is what the server answers to GET.
+// status returns the HTTP status of a GET request.
 func (t target) status(path string) (int, error) {
 	response, err := http.Get("http://" + t.address + path)
 	if err != nil {
@@ -96,6 +97,6 @@ func (t target) once() ([]byte, error) {
 		return nil, err
 	}
 	defer c.Close()
-	answer, _, err := c.ask()
+	answer, _, err := c.send()
 	return answer, err
 }

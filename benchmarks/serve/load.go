@@ -9,23 +9,23 @@ import (
 	"time"
 )
 
-// load is clients that ask until it ends.
+// A load is a set of clients that send requests until they are stopped.
 type load struct {
 	clients []*client
 	running sync.WaitGroup
 	end     context.CancelFunc
 }
 
-// client is one connection's work. Its lock is for reset and result, which look in seldom.
+// A client sends requests on one connection. Its mutex is contended only by the rare calls to reset and result.
 type client struct {
 	target target
 	mu     sync.Mutex
 	took   []time.Duration
 	failed int
-	why    error // the first failure's
+	why    error // the first failure
 }
 
-// result is what a load has seen.
+// result holds the measurements of a load.
 type result struct {
 	Server   string  `json:"server"`
 	Clients  int     `json:"clients"`
@@ -40,7 +40,7 @@ type result struct {
 }
 
 func (r result) String() string {
-	return fmt.Sprintf("%s %d clients: %d requests in %.1f s, %d failed %s; %.0f a second, p50 %.2f ms, p99 %.2f ms",
+	return fmt.Sprintf("%s %d clients: %d requests in %.1f s, %d failed %s; %.0f per second, p50 %.2f ms, p99 %.2f ms",
 		r.Server, r.Clients, r.Requests, r.Seconds, r.Failed, r.Why, r.Rate, r.P50, r.P99)
 }
 
@@ -55,8 +55,8 @@ func startLoad(ctx context.Context, t target, clients int) *load {
 	return l
 }
 
-// work asks, on a new connection after a failure. When the server closes the connection and
-// says that it is not ready, the client leaves, as a load balancer does.
+// work sends requests in a loop and reconnects after a failure. If the server closes the connection and reports
+// that it is not ready, the client stops, as a load balancer would.
 func (c *client) work(ctx context.Context) {
 	var conn *connection
 	for ctx.Err() == nil {
@@ -67,7 +67,7 @@ func (c *client) work(ctx context.Context) {
 			conn, err = c.target.connect()
 		}
 		if err == nil {
-			_, last, err = conn.ask()
+			_, last, err = conn.send()
 		}
 		took := time.Since(begin)
 		if (err != nil || last) && conn != nil {
@@ -77,8 +77,11 @@ func (c *client) work(ctx context.Context) {
 		c.mu.Lock()
 		if err == nil {
 			c.took = append(c.took, took)
-		} else if c.failed++; c.why == nil {
-			c.why = err
+		} else {
+			c.failed++
+			if c.why == nil {
+				c.why = err
+			}
 		}
 		c.mu.Unlock()
 		if last {
@@ -92,12 +95,12 @@ func (c *client) work(ctx context.Context) {
 	}
 }
 
-// during lets the clients ask for so long; nobody is left to answer if all fail.
+// during lets the clients run for the given time. It returns an error if no request succeeded.
 func (l *load) during(long time.Duration) error {
 	<-time.After(long)
 	r := l.result(long)
 	if r.Requests == 0 {
-		return fmt.Errorf("nothing was answered in %v: %s", long, r.Why)
+		return fmt.Errorf("no request succeeded in %v: %s", long, r.Why)
 	}
 	return nil
 }
@@ -110,7 +113,7 @@ func (l *load) reset() {
 	}
 }
 
-// result is what has been seen since reset.
+// result returns the measurements since the last reset.
 func (l *load) result(span time.Duration) result {
 	r := result{Clients: len(l.clients), Seconds: span.Seconds()}
 	var all []time.Duration
@@ -130,13 +133,13 @@ func (l *load) result(span time.Duration) result {
 	return r
 }
 
-// stop ends the clients and waits for them.
+// stop stops the clients and waits for them.
 func (l *load) stop() {
 	l.end()
 	l.running.Wait()
 }
 
-// percentile is the least of sorted that p of 100 do not exceed, in milliseconds.
+// percentile returns the p-th percentile of sorted, in milliseconds.
 func percentile(sorted []time.Duration, p int) float64 {
 	if len(sorted) == 0 {
 		return 0

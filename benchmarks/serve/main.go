@@ -1,12 +1,11 @@
-// Command serve asks an inference server as fast as it answers, and says how fast that is.
+// Command serve is a load generator that measures the throughput and latency of an inference server.
 //
 //	serve -save DIR -hidden 128               # a bundle of a perceptron, 784 → 128 → 10
-//	serve -url URL -once                      # its answer to one row
+//	serve -url URL -once                      # print the response for one row
 //	serve -url URL -clients 32 -time 5s -json
 //	serve -url URL -clients 32 -reload DIR -reloads 100 -drain PID
 //
-// A client is a connection: it asks by KServe's first protocol, waits for the answer and asks
-// again.
+// Each client has one connection. It sends a KServe V1 request, waits for the response, and sends the next.
 package main
 
 import (
@@ -30,17 +29,17 @@ func main() {
 
 func run(args []string) error {
 	f := flag.NewFlagSet("serve", flag.ContinueOnError)
-	save := f.String("save", "", "write a bundle to `DIR` and end")
-	hidden := f.String("hidden", "128", "neurons of the bundle's hidden layers: `N,...`")
-	url := f.String("url", "", "ask `URL`, http://HOST:PORT/PATH")
-	once := f.Bool("once", false, "print the answer to one request")
-	name := f.String("name", "", "`NAME` of the server in what is printed")
-	clients := f.Int("clients", 1, "connections")
-	warm := f.Duration("warm", time.Second, "ask for so long before measuring")
-	long := f.Duration("time", 5*time.Second, "measure for so long")
-	reload := f.String("reload", "", "meanwhile replace the bundle `DIR`, which the server serves")
-	reloads := f.Int("reloads", 0, "how often; measure until it is done")
-	drain := f.Int("drain", 0, "then tell the process `PID` to end, and wait for the clients to have left")
+	save := f.String("save", "", "write a bundle to `DIR` and exit")
+	hidden := f.String("hidden", "128", "sizes of the bundle's hidden layers: `N,...`")
+	url := f.String("url", "", "send requests to `URL`, http://HOST:PORT/PATH")
+	once := f.Bool("once", false, "print the response to one request")
+	name := f.String("name", "", "`NAME` of the server in the output")
+	clients := f.Int("clients", 1, "number of concurrent connections")
+	warm := f.Duration("warm", time.Second, "warm-up time before measuring")
+	long := f.Duration("time", 5*time.Second, "measurement time")
+	reload := f.String("reload", "", "add new versions to the served bundle `DIR` during the measurement")
+	reloads := f.Int("reloads", 0, "number of versions to add; the measurement lasts until all are loaded")
+	drain := f.Int("drain", 0, "afterwards, send SIGTERM to `PID` and wait for all clients to disconnect")
 	lines := f.Bool("json", false, "print a line of JSON")
 	if err := f.Parse(args); err != nil {
 		return err
@@ -99,7 +98,7 @@ func numbers(list string) ([]int, error) {
 	for _, text := range strings.Split(list, ",") {
 		n, err := strconv.Atoi(text)
 		if err != nil || n < 1 {
-			return nil, fmt.Errorf("-hidden %s: want numbers above 0, as in 2048,2048", list)
+			return nil, fmt.Errorf("-hidden %s: want positive integers, such as 2048,2048", list)
 		}
 		out = append(out, n)
 	}

@@ -8,15 +8,15 @@ import (
 	"github.com/gorun-ml/gorun/worker"
 )
 
-// guards is how many milliseconds of a step go into noticing values that are not finite and ranks
-// that have come to differ: workers read each gradient that may not be finite, and hash a part of
-// the state, all of it in 100 steps. The last batch is gone through again for it.
+// guards returns the milliseconds per step that go into detecting non-finite values and diverged ranks. A worker
+// scans every gradient that might be non-finite, and hashes part of the state, so that it covers all of it in 100
+// steps. guards measures this by running the last batch again.
 func guards(m worker.Model) (float64, error) {
 	const rounds = 21
-	sure, _ := m.(worker.Sure)
+	sure, _ := m.(worker.FiniteChecker)
 	params, state := m.Params(), 0
 	for _, p := range params {
-		state += 2 * len(p.Data.Bytes) // with the momentum
+		state += 2 * len(p.Data.Bytes) // including the momentum
 	}
 	took := make([]time.Duration, rounds)
 	for i := range took {

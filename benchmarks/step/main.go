@@ -1,10 +1,9 @@
-// Command step times whole training steps of four models, by itself or under gorun -np N:
+// Command step times complete training steps of four models. Run it alone or under gorun -np N:
 //
 //	bin/step -model lenet
 //	bin/gorun -np 2 bin/step -model resnet18 -batch 64
 //
-// torch_step.py does the same in torch, from the same weights on the same samples, and run.sh
-// runs both in turns.
+// torch_step.py does the same in PyTorch, with the same weights and samples. run.sh alternates between the two.
 package main
 
 import (
@@ -18,21 +17,21 @@ import (
 
 var (
 	o       options
-	initial = flag.String("save-initial", "", "safetensors `file` for the initial weights; then do nothing else")
+	initial = flag.String("save-initial", "", "write the initial weights to this safetensors `file` and exit")
 	curve   = flag.String("losses", "", "`file` for the loss of each step")
-	asJSON  = flag.Bool("json", false, "print one line of JSON instead of one for people")
+	asJSON  = flag.Bool("json", false, "print one line of JSON instead of text")
 )
 
 func main() {
 	flag.StringVar(&o.model, "model", "mlp", "`name`: mlp, lenet, resnet18 or transformer")
-	flag.IntVar(&o.batch, "batch", 64, "samples a step, over all ranks")
-	flag.IntVar(&o.steps, "steps", 50, "how many")
-	flag.IntVar(&o.pool, "pool", 8, "batches of samples, after which they come again")
+	flag.IntVar(&o.batch, "batch", 64, "global batch size, across all ranks")
+	flag.IntVar(&o.steps, "steps", 50, "number of steps")
+	flag.IntVar(&o.pool, "pool", 8, "number of distinct batches, which are then repeated")
 	flag.Float64Var(&o.rate, "rate", 0.01, "learning rate")
 	flag.StringVar(&o.wire, "wire", "float32", "`type` that gradients are sent in: float32, float16, bfloat16 or block8")
-	flag.BoolVar(&o.shard, "shard", false, "divide what the optimizer keeps among the ranks")
-	flag.BoolVar(&o.tf32, "tf32", false, "let a GPU round what it multiplies to 11 bits")
-	flag.BoolVar(&o.half, "bfloat16", false, "let a GPU round what it multiplies to 8 bits, or a processor that is faster with it")
+	flag.BoolVar(&o.shard, "shard", false, "shard the optimizer state across the ranks")
+	flag.BoolVar(&o.tf32, "tf32", false, "allow TF32 (11 significant bits) multiplication on a GPU")
+	flag.BoolVar(&o.half, "bfloat16", false, "allow bfloat16 (8 significant bits) multiplication on a GPU, or on a CPU where it is faster")
 	worker.Main(run)
 }
 

@@ -11,21 +11,24 @@ import (
 	"github.com/gorun-ml/gorun/worker/optimizer"
 )
 
-// options are what is trained, and how.
+// options holds the flag values.
 type options struct {
 	model string
-	batch int // over all ranks
+	batch int // global batch size
 	steps int
-	pool  int // batches
+	pool  int // number of distinct batches
 	rate  float64
-	wire  string // what gradients are sent in; "" for float32
-	shard bool   // the optimizer's memory
+	wire  string // the type that gradients are sent in; "" means float32
+	shard bool   // shard the optimizer state
 	tf32  bool
-	half  bool // products of bfloat16
+	half  bool // multiply in bfloat16
 }
 
-// wires are the values of options.wire.
-var wires = map[string]kernels.Type{"": kernels.Float32, "float32": kernels.Float32, "float16": kernels.Float16, "bfloat16": kernels.BFloat16, "block8": kernels.Block8}
+// wires maps the values of options.wire to types.
+var wires = map[string]kernels.Type{
+	"": kernels.Float32, "float32": kernels.Float32,
+	"float16": kernels.Float16, "bfloat16": kernels.BFloat16, "block8": kernels.Block8,
+}
 
 // prepare makes the model and its samples.
 func (o options) prepare() (*worker.State, *samples, error) {
@@ -46,12 +49,15 @@ func (o options) prepare() (*worker.State, *samples, error) {
 	if err != nil {
 		return nil, nil, err
 	}
-	state := &worker.State{Model: model, Optimizer: &optimizer.SGD{Momentum: 0.9}, Rate: worker.Constant(o.rate), Wire: wire, ShardOptimizer: o.shard, TF32: o.tf32, BFloat16: o.half}
+	state := &worker.State{
+		Model: model, Optimizer: &optimizer.SGD{Momentum: 0.9}, Rate: worker.Constant(o.rate),
+		Wire: wire, ShardOptimizer: o.shard, TF32: o.tf32, BFloat16: o.half,
+	}
 	return state, newSamples(net.Input, o.batch, min(o.pool, o.steps), m.sample), nil
 }
 
-// measure trains. An epoch has one step, so that the samples of a step are the same in every
-// program, in whatever order.
+// measure trains and times the steps. Each epoch has one step, so shuffling cannot change which samples a step
+// uses, and both programs train on the same batches.
 func (o options) measure(s *worker.Session, data *samples) (result, []float64, error) {
 	took, losses := make([]time.Duration, 0, o.steps), make([]float64, 0, o.steps)
 	memory := newMemory(warm(o.steps))
@@ -74,5 +80,5 @@ func (o options) measure(s *worker.Session, data *samples) (result, []float64, e
 	return r, losses, nil
 }
 
-// warm is how many steps don't count.
+// warm returns the number of warm-up steps, which are not timed.
 func warm(steps int) int { return min(steps/4, 5) }

@@ -5,7 +5,7 @@ import "github.com/gorun-ml/gorun/worker/nn"
 // tokens is the length of the transformer's sequences.
 const tokens = 64
 
-// models are what is timed, by name. torch_step.py has the same.
+// models lists the benchmarked models by name. It must match torch_step.py.
 var models = map[string]struct {
 	net    func() nn.Net
 	sample func(i int, shape nn.Shape) (input, target []float32)

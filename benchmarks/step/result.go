@@ -22,14 +22,14 @@ type result struct {
 	Batch     int     `json:"batch"`
 	Median    float64 `json:"ms_median"`
 	P90       float64 `json:"ms_p90"`
-	Guards    float64 `json:"ms_guards"` // what of it watches over values and ranks
+	Guards    float64 `json:"ms_guards"` // time per step spent on finiteness and divergence checks
 	PerSecond float64 `json:"samples_per_s"`
-	Allocated uint64  `json:"alloc_bytes"` // a step
+	Allocated uint64  `json:"alloc_bytes"` // per step
 	First     float64 `json:"loss_first"`
 	Last      float64 `json:"loss_last"`
 }
 
-// newResult takes sorted times.
+// newResult builds a result. took must be sorted.
 func newResult(model, device string, ranks, batch int, took []time.Duration, allocated uint64, losses []float64) result {
 	median := ms(took[len(took)/2])
 	return result{
@@ -39,7 +39,7 @@ func newResult(model, device string, ranks, batch int, took []time.Duration, all
 	}
 }
 
-// build is the compiler's version, and the library that multiplies.
+// build returns the Go version and the BLAS library, if any.
 func build() string {
 	return strings.TrimRight(runtime.Version()+" "+gemm.Library(), " ")
 }
@@ -51,14 +51,14 @@ func (r result) line(asJSON bool) string {
 	}
 	line, err := json.Marshal(r)
 	if err != nil {
-		panic(err) // a loss that is not finite ends training before
+		panic(err) // a non-finite loss would have stopped training earlier
 	}
 	return string(line)
 }
 
 func ms(d time.Duration) float64 { return float64(d.Microseconds()) / 1e3 }
 
-// memory counts what is allocated from a step on.
+// memory counts the bytes allocated from a given step on.
 type memory struct {
 	from  int
 	began uint64
@@ -74,7 +74,7 @@ func (m *memory) before(step int) {
 	}
 }
 
-// each is the bytes a step, after so many.
+// each returns the bytes allocated per step, given the number of steps.
 func (m *memory) each(steps int) uint64 {
 	runtime.ReadMemStats(&m.stats)
 	return (m.stats.TotalAlloc - m.began) / uint64(max(steps, 1))

@@ -2,8 +2,8 @@ package main
 
 import "github.com/gorun-ml/gorun/worker/nn"
 
-// samples are made up, by arithmetic that torch_step.py repeats: some batches, which come
-// again and again. An epoch has one of them.
+// samples is a synthetic data set that torch_step.py reproduces exactly. It cycles through a few batches, one per
+// epoch.
 type samples struct {
 	batch           int
 	inputs, targets [][]float32
@@ -18,10 +18,10 @@ func newSamples(shape nn.Shape, batch, pool int, draw func(i int, shape nn.Shape
 	return s
 }
 
-// Len is the size of an epoch.
+// Len returns the size of an epoch.
 func (s *samples) Len() int { return s.batch }
 
-// Row is that of the first epoch.
+// Row copies a sample of the first epoch.
 func (s *samples) Row(sample int, inputs ...[]float32) error { return s.RowIn(0, sample, inputs...) }
 
 // RowIn copies a sample.
@@ -32,7 +32,7 @@ func (s *samples) RowIn(epoch, sample int, inputs ...[]float32) error {
 	return nil
 }
 
-// image is a class's pattern in noise, and the class.
+// image returns a class-specific pattern with added noise, and its class.
 func image(i int, shape nn.Shape) (input, target []float32) {
 	size := shape.Size()
 	label := mix(uint64(i)) % 10
@@ -45,8 +45,8 @@ func image(i int, shape nn.Shape) (input, target []float32) {
 	return input, []float32{float32(label)}
 }
 
-// text is tokens of which three in four follow from the one before, and the same shifted by
-// one.
+// text returns a token sequence in which three of four tokens follow from the previous one. The target is the same
+// sequence shifted by one.
 func text(i int, shape nn.Shape) (input, target []float32) {
 	length := shape.Size()
 	tokens, token := make([]float32, length+1), uint64(0)
@@ -61,7 +61,7 @@ func text(i int, shape nn.Shape) (input, target []float32) {
 	return tokens[:length], tokens[1:]
 }
 
-// mix is the finaliser of splitmix64.
+// mix is the finalizer of splitmix64.
 func mix(z uint64) uint64 {
 	z += 0x9e3779b97f4a7c15
 	z = (z ^ z>>30) * 0xbf58476d1ce4e5b9
@@ -69,5 +69,5 @@ func mix(z uint64) uint64 {
 	return z ^ z>>31
 }
 
-// unit is a number from 0 to 1.
+// unit hashes z to a number in [0, 1).
 func unit(z uint64) float32 { return float32(mix(z)>>40) / (1 << 24) }

@@ -1,4 +1,5 @@
-// Command sweep is the program whose flags compare.py searches: a small network on a part of Fashion-MNIST.
+// Command sweep trains a small network on part of Fashion-MNIST. compare.py runs hyperparameter searches over its
+// flags.
 package main
 
 import (
@@ -16,12 +17,12 @@ import (
 )
 
 var (
-	folder   = flag.String("data", "", "`folder` with the IDX files images and labels")
-	epochs   = flag.Int("epochs", 27, "passes over the training data")
-	rate     = flag.Float64("lr", 0.01, "learning rate of the first step; it falls to zero")
-	momentum = flag.Float64("momentum", 0.9, "of SGD")
-	decay    = flag.Float64("decay", 0, "of the weights")
-	hidden   = flag.Int("hidden", 64, "units of the hidden layer")
+	folder   = flag.String("data", "", "`directory` with the IDX files images and labels")
+	epochs   = flag.Int("epochs", 27, "number of training epochs")
+	rate     = flag.Float64("lr", 0.01, "initial learning rate; decays to zero")
+	momentum = flag.Float64("momentum", 0.9, "SGD momentum")
+	decay    = flag.Float64("decay", 0, "weight decay")
+	hidden   = flag.Int("hidden", 64, "size of the hidden layer")
 )
 
 func main() { worker.Main(train) }

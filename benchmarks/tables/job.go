@@ -18,15 +18,15 @@ import (
 // ours is gorun's name among the tools.
 const ours = "gorun"
 
-// Files in a task's folder.
+// Files in a task's directory.
 const (
 	resultFile = "result.json"
-	victimFile = "victim" // the last rank's process
+	victimFile = "victim" // the PID of the last rank
 	stepsFile  = "steps.jsonl"
 )
 
-// job has gorun learn, with an empty cache. With killAfter, it kills a rank after so many steps,
-// and returns what that has cost.
+// job runs a task under gorun with an empty cache. If killAfter is positive, it kills a rank after that many steps
+// and returns the resulting pause.
 func (b *bench) job(ctx context.Context, t task, killAfter int) (m measured, pause float64, err error) {
 	if t.Folder, err = os.MkdirTemp(b.scratch, "job-"); err != nil {
 		return m, 0, err
@@ -72,7 +72,7 @@ type step struct {
 	Generation int
 }
 
-// readSteps leaves out a line that isn't whole yet.
+// readSteps reads the metrics file and skips any incomplete line.
 func readSteps(path string) (all []step) {
 	text, _ := os.ReadFile(path)
 	for line := range bytes.Lines(text) {
@@ -84,25 +84,26 @@ func readSteps(path string) (all []step) {
 	return all
 }
 
-// kill kills the last rank, if the job has done so many steps.
+// kill kills the last rank if the job has completed the given number of steps, and reports whether it did.
 func kill(folder string, after int) bool {
 	var pid int
 	return len(readSteps(filepath.Join(folder, stepsFile))) >= after &&
 		readJSON(filepath.Join(folder, victimFile), &pid) == nil && pid > 1 && syscall.Kill(pid, syscall.SIGKILL) == nil
 }
 
-// pauseOf adds up how much longer than the median step each first step of a new generation took.
+// pauseOf returns the total time by which the first step of each new generation exceeded the median step.
 func pauseOf(steps []step) (float64, error) {
 	var usual, first []float64
 	for i := 1; i < len(steps); i++ {
-		if took := steps[i].T - steps[i-1].T; steps[i].Generation == steps[i-1].Generation {
+		took := steps[i].T - steps[i-1].T
+		if steps[i].Generation == steps[i-1].Generation {
 			usual = append(usual, took)
 		} else {
 			first = append(first, took)
 		}
 	}
 	if len(first) == 0 || len(usual) == 0 {
-		return 0, errors.New("the job was over before its rank was killed")
+		return 0, errors.New("the job finished before its rank was killed")
 	}
 	slices.Sort(usual)
 	pause := 0.0

@@ -1,10 +1,10 @@
-// Command tables measures gorun's learners of tables beside XGBoost, LightGBM, scikit-learn, hnswlib
-// and Spark's MLlib. They take turns, with the same files and the same number of threads.
+// Command tables compares gorun's tabular learners with XGBoost, LightGBM, scikit-learn, hnswlib and Spark MLlib.
+// The tools run alternately, with the same files and the same number of threads.
 //
 //	benchmarks/tables/run.sh                      # all parts; installs the peers
 //	benchmarks/tables/run.sh -parts trees,kill
 //
-// It prints a line of CSV for each run, and leaves those lines and a plot in benchmarks/results.
+// It prints one line of CSV per run, and saves the CSV and a plot in benchmarks/results.
 package main
 
 import (
@@ -24,10 +24,10 @@ import (
 	"github.com/gorun-ml/gorun/worker"
 )
 
-// bench is one call of the command.
+// bench holds the flags and the state of one invocation.
 type bench struct {
 	gorun, python   string
-	data, results   string // folders
+	data, results   string // directories
 	parts           string
 	threads, rounds int
 	short           bool
@@ -46,15 +46,15 @@ func main() {
 		return
 	}
 	b := bench{out: os.Stdout}
-	cache, _ := os.UserCacheDir() // without one, the data lie in the working directory
-	flag.StringVar(&b.gorun, "gorun", "bin/gorun", "the launcher")
-	flag.StringVar(&b.python, "python", "python3", "a Python with the peers")
-	flag.StringVar(&b.data, "data", filepath.Join(cache, "gorun", "benchmark-tables"), "`folder` that keeps the tables, 1.5 GB")
-	flag.StringVar(&b.results, "results", "benchmarks/results", "`folder` for the lines and the plot")
-	flag.StringVar(&b.parts, "parts", partNames(), "what to measure")
-	flag.IntVar(&b.threads, "threads", 2, "threads of a peer, and ranks of gorun, which have one each")
-	flag.IntVar(&b.rounds, "rounds", 1, "times that all runs are made")
-	flag.BoolVar(&b.short, "short", false, "tiny tables, to see that all works; the results' names end in -short")
+	cache, _ := os.UserCacheDir() // on error, the data goes in the working directory
+	flag.StringVar(&b.gorun, "gorun", "bin/gorun", "path of the gorun launcher")
+	flag.StringVar(&b.python, "python", "python3", "Python interpreter with the libraries to compare against")
+	flag.StringVar(&b.data, "data", filepath.Join(cache, "gorun", "benchmark-tables"), "cache `directory` for the data sets (1.5 GB)")
+	flag.StringVar(&b.results, "results", "benchmarks/results", "`directory` for the CSV and the plot")
+	flag.StringVar(&b.parts, "parts", partNames(), "comma-separated parts to run")
+	flag.IntVar(&b.threads, "threads", 2, "number of threads for other libraries, and of single-threaded ranks for gorun")
+	flag.IntVar(&b.rounds, "rounds", 1, "number of times to repeat all runs")
+	flag.BoolVar(&b.short, "short", false, "smoke test with tiny tables; the result file names end in -short")
 	flag.Parse()
 	ctx, stop := signal.NotifyContext(context.Background(), os.Interrupt, syscall.SIGTERM)
 	defer stop()
@@ -64,7 +64,7 @@ func main() {
 	}
 }
 
-// chosen are the parts that -parts names.
+// chosen returns the parts selected by -parts.
 func (b *bench) chosen() (some []part, err error) {
 	for name := range strings.SplitSeq(b.parts, ",") {
 		at := slices.IndexFunc(parts, func(p part) bool { return p.name == name })
@@ -79,7 +79,7 @@ func (b *bench) chosen() (some []part, err error) {
 	return some, nil
 }
 
-// run goes on after a part that fails, and keeps what was measured.
+// run runs the selected parts. It continues after a part fails, and saves all results.
 func (b *bench) run(ctx context.Context) error {
 	chosen, err := b.chosen()
 	if err != nil {
@@ -88,7 +88,7 @@ func (b *bench) run(ctx context.Context) error {
 	if err := errors.Join(os.MkdirAll(b.data, 0o700), os.MkdirAll(b.results, 0o777)); err != nil {
 		return err
 	}
-	if b.scratch, err = os.MkdirTemp(b.data, "run-"); err != nil { // on a disk: /tmp may be memory
+	if b.scratch, err = os.MkdirTemp(b.data, "run-"); err != nil { // use the data directory, because /tmp may be in memory
 		return err
 	}
 	defer os.RemoveAll(b.scratch)
@@ -107,7 +107,7 @@ func (b *bench) run(ctx context.Context) error {
 	return errors.Join(append(failed, b.keep())...)
 }
 
-// measure gives a part a Python of its own, so that no other part runs beside Spark's Java.
+// measure runs a part with its own Python process, so that Spark's JVM is not still running during other parts.
 func (b *bench) measure(ctx context.Context, p part) (err error) {
 	if b.peers, err = startPython(ctx, b.python, b.scratch, b.threads); err != nil {
 		return err

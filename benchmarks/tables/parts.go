@@ -7,7 +7,7 @@ import (
 	"strings"
 )
 
-// part is some tasks, and how each is measured.
+// A part is a list of tasks and the way to measure them.
 type part struct {
 	name    string
 	measure func(ctx context.Context, b *bench, p part, t task) error
@@ -17,7 +17,7 @@ type part struct {
 
 var (
 	sklearn = []string{"scikit-learn"}
-	// generated has a task of each kind that Spark has too.
+	// generated has one task of each kind that Spark also supports.
 	generated = []task{
 		boosted("generated", million, 20), logistic("generated", million, 1e-4), clusters("generated", million), components("generated", million, 10),
 	}
@@ -70,11 +70,11 @@ func oneAndMore(ctx context.Context, b *bench, p part, t task) error {
 	return nil
 }
 
-// killed runs gorun undisturbed, and again with a rank that is killed half-way.
+// killed runs gorun once without faults, and once with a rank killed halfway through.
 func killed(ctx context.Context, b *bench, p part, t task) error {
 	t.Threads = max(b.threads, 2)
 	if b.short {
-		t.Trees = 400 // or it is over before the kill
+		t.Trees = 400 // otherwise the job finishes before the kill
 	}
 	if err := beside(ctx, b, p, t); err != nil {
 		return err
@@ -86,7 +86,7 @@ func killed(ctx context.Context, b *bench, p part, t task) error {
 	return err
 }
 
-// searched builds each tool's graph, and searches it more and more broadly.
+// searched builds each tool's index and searches it with increasing ef.
 func searched(ctx context.Context, b *bench, p part, t task) error {
 	truth, err := b.peers.ask("nearest", t)
 	if err != nil {
@@ -105,7 +105,7 @@ func searched(ctx context.Context, b *bench, p part, t task) error {
 	return nil
 }
 
-// recall is the share of the true neighbours that were found.
+// recall returns the fraction of the true nearest neighbors that were found.
 func recall(found, truth []int) float64 {
 	hits := 0
 	for i, one := range found {
@@ -124,7 +124,7 @@ func (b *bench) learn(ctx context.Context, tool string, t task) (m measured, err
 	return m, err
 }
 
-// settings are those of a task, in few words.
+// settings returns a short description of the task's hyperparameters.
 func (t task) settings() string {
 	switch t.Kind {
 	case "trees":

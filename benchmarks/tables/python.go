@@ -15,7 +15,7 @@ import (
 //go:embed *.py
 var sources embed.FS
 
-// python is a process that runs peers.py. It waits for a request while gorun is measured.
+// python is a process that runs peers.py. It is idle while gorun is measured.
 type python struct {
 	cmd      *exec.Cmd
 	requests io.WriteCloser
@@ -44,18 +44,18 @@ func startPython(ctx context.Context, program, scratch string, threads int) (p *
 	return p, p.cmd.Start()
 }
 
-// ask has it do something, or measure the peer of that name.
+// ask sends a request and returns the response. do is a command or the name of a library to measure.
 func (p *python) ask(do string, with any) (m measured, err error) {
 	if err = json.NewEncoder(p.requests).Encode(map[string]any{"do": do, "t": with}); err == nil {
 		err = p.replies.Decode(&m)
 	}
 	if err != nil {
-		return m, fmt.Errorf("%s: Python has not answered: %w", do, err)
+		return m, fmt.Errorf("%s: no response from Python: %w", do, err)
 	}
 	return m, nil
 }
 
 func (p *python) close() error {
-	_ = p.requests.Close() // Wait says how it has ended
+	_ = p.requests.Close() // Wait reports how it exited
 	return p.cmd.Wait()
 }

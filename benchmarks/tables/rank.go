@@ -23,16 +23,16 @@ import (
 	"github.com/gorun-ml/gorun/worker"
 )
 
-// model is what all kinds have.
+// model is the interface that all kinds of model implement.
 type model interface{ ONNX() (*onnx.Model, error) }
 
-// scorer is a model of any kind but neighbours.
+// scorer is implemented by every kind of model except nearest neighbors.
 type scorer interface {
 	Predict(b table.Block, scores []float32)
 	Outputs() int
 }
 
-// rank is one of gorun's. Its times count from its first generation.
+// rank runs one gorun rank. Its times are measured from its first generation.
 func rank(ctx context.Context, path string) error {
 	var t task
 	if err := readJSON(path, &t); err != nil {
@@ -64,7 +64,7 @@ func rank(ctx context.Context, path string) error {
 		if err != nil {
 			return err
 		}
-		m, err := bill(s, began, read)
+		m, err := totalUsage(s, began, read)
 		if err != nil {
 			return err
 		}
@@ -76,7 +76,7 @@ func rank(ctx context.Context, path string) error {
 			}
 			defer test.Close()
 		}
-		return leave(s, t, learnt, test, m)
+		return writeResults(s, t, learnt, test, m)
 	})
 }
 
@@ -94,7 +94,7 @@ func fit(s *worker.Session, rows *table.Table, t task) (model, error) {
 	return neighbours.Fit(s, rows, neighbours.Options{Links: t.Links, BuildEffort: t.Effort, K: nearest})
 }
 
-// mark waits for all ranks, and notes the clock and this rank's processor time, unless they are noted.
+// mark waits for all ranks. If at is not set yet, it records the wall-clock time and this rank's CPU time there.
 func mark(s *worker.Session, at *spent) error {
 	if err := s.AllSum(kernels.Of([]float64{0})); err != nil || at[0] != 0 {
 		return err
@@ -105,8 +105,8 @@ func mark(s *worker.Session, at *spent) error {
 	return err
 }
 
-// bill adds up what all ranks have taken until now. It lacks what a killed rank took.
-func bill(s *worker.Session, began, read spent) (measured, error) {
+// totalUsage sums the resources that all ranks have used so far. A killed rank's usage is not included.
+func totalUsage(s *worker.Session, began, read spent) (measured, error) {
 	var now spent
 	if err := mark(s, &now); err != nil {
 		return measured{}, err
@@ -122,21 +122,21 @@ func bill(s *worker.Session, began, read spent) (measured, error) {
 	return measured{Read: spent{read[0] - began[0], all[0]}, Fit: spent{now[0] - read[0], all[1]}, Resident: all[2], Heap: all[3]}, err
 }
 
-// leave writes the answers for the test, and the result.
-func leave(s *worker.Session, t task, learnt model, test *table.Table, m measured) error {
+// writeResults writes the predictions for the test set and the result file.
+func writeResults(s *worker.Session, t task, learnt model, test *table.Table, m measured) error {
 	blocks, err := test.Share(s)
 	if err != nil {
 		return err
 	}
 	if graph, ok := learnt.(*neighbours.Model); ok {
-		m.Searches, err = ask(s, graph, test, blocks, t.Breadths)
+		m.Searches, err = searchAll(s, graph, test, blocks, t.Breadths)
 	} else {
 		err = score(learnt.(scorer), blocks, t.Scores)
 	}
 	if err != nil || s.Rank() != 0 {
 		return err
 	}
-	if t.Kind != "neighbours" { // whose model is as large as its table
+	if t.Kind != "neighbours" { // that model is as large as its table
 		graph, err := learnt.ONNX()
 		if err != nil {
 			return err
@@ -163,8 +163,8 @@ func score(m scorer, blocks []table.Block, path string) error {
 	return errors.Join(err, f.Close())
 }
 
-// ask has rank 0 search for the neighbours of all rows of the test.
-func ask(s *worker.Session, m *neighbours.Model, test *table.Table, blocks []table.Block, breadths []int) (all []search, err error) {
+// searchAll makes rank 0 search for the neighbors of every test row.
+func searchAll(s *worker.Session, m *neighbours.Model, test *table.Table, blocks []table.Block, breadths []int) (all []search, err error) {
 	width := len(test.Columns())
 	queries := make([]float32, test.Rows()*width)
 	for _, b := range blocks {

@@ -15,14 +15,15 @@ type row struct {
 	part, tool string
 	task       task
 	measured
-	pause   float64 // seconds that a killed rank has cost
-	breadth int     // of a search
-	rate    float64 // its queries a second
+	pause   float64 // seconds lost to a killed rank
+	breadth int     // ef of a search
+	rate    float64 // queries per second of a search
 }
 
-const header = "part,kind,data,rows,settings,tool,version,threads,read_s,fit_s,read_cpu_s,fit_cpu_s,measure,value,resident_mb,heap_mb,model,pause_s,ef,queries_per_s"
+const header = "part,kind,data,rows,settings,tool,version,threads,read_s,fit_s,read_cpu_s,fit_cpu_s," +
+	"measure,value,resident_mb,heap_mb,model,pause_s,ef,queries_per_s"
 
-// measures say what a kind's quality is.
+// measures names the quality metric for each kind of task.
 var measures = map[string]string{"trees": "error", "linear": "loss", "kmeans": "inertia", "pca": "explained", "neighbours": "recall"}
 
 func (r row) String() string {
@@ -43,7 +44,7 @@ func (b *bench) add(r row) {
 	fmt.Fprintln(b.out, r)
 }
 
-// keep writes the lines and the plot. Those of only some parts get names of their own.
+// keep writes the CSV and the plot. If only some parts ran, their names are added to the file names.
 func (b *bench) keep() error {
 	if len(b.rows) == 0 {
 		return nil
@@ -74,7 +75,7 @@ func (b *bench) keep() error {
 	return os.WriteFile(name+suffix+".svg", []byte(svg.String()), 0o666)
 }
 
-// charts has one for each task of a part, with a line for each tool.
+// charts returns one chart per task of each part, with one line per tool.
 func charts(rows []row) (all []plot.Chart) {
 	for _, r := range rows {
 		if r.part == "kill" {
@@ -100,7 +101,7 @@ func charts(rows []row) (all []plot.Chart) {
 	return all
 }
 
-// drawn is the chart that a row belongs to, its line, and its place.
+// drawn returns the chart, the line and the point for a row.
 func (r row) drawn() (c plot.Chart, line string, at plot.Point) {
 	t := r.task
 	c = plot.Chart{Title: t.Kind + ", " + t.Data, Note: t.settings()}

@@ -7,7 +7,7 @@ import (
 	"path/filepath"
 )
 
-// task is what is learnt, from what. gorun's ranks and the peers read the same.
+// A task describes a model to fit and its data. gorun's ranks and the other libraries read the same task.
 type task struct {
 	Kind string `json:"kind"`
 	Data string `json:"data"`
@@ -21,40 +21,40 @@ type task struct {
 	Iterations int     `json:"iterations"`
 	K          int     `json:"k"`      // clusters or components
 	Links      int     `json:"links"`  // HNSW's M
-	Effort     int     `json:"effort"` // and its ef while it is built
+	Effort     int     `json:"effort"` // HNSW's ef_construction
 	Breadths   []int   `json:"breadths"`
 
 	Threads int    `json:"threads"`
 	Train   string `json:"train"`
 	Test    string `json:"test"`
-	Scores  string `json:"scores"` // file for gorun's raw scores of the test, float32
-	Folder  string `json:"folder"` // for what else its ranks leave
+	Scores  string `json:"scores"` // file for gorun's raw float32 scores on the test set
+	Folder  string `json:"folder"` // directory for the ranks' other output
 }
 
-// measured is what a run has taken and found.
+// measured holds the cost and the results of a run.
 type measured struct {
 	Version  string   `json:"version"`
 	Read     spent    `json:"read"`
 	Fit      spent    `json:"fit"`
 	Quality  float64  `json:"quality"`
 	Searches []search `json:"searches"`
-	// Of gorun alone:
-	Resident float64 `json:"resident"` // most bytes of all ranks, with the mapped table
-	Heap     float64 `json:"heap"`     // bytes that their Go has taken from the system
+	// Only for gorun:
+	Resident float64 `json:"resident"` // peak bytes, summed over the ranks, including the mapped table
+	Heap     float64 `json:"heap"`     // bytes that the ranks' Go runtimes obtained from the OS
 	Model    string  `json:"model"`    // digest
 }
 
-// spent is seconds on the clock, and of all processors.
+// spent holds wall-clock seconds and total CPU seconds.
 type spent [2]float64
 
-// search is the neighbours of all rows of the test.
+// A search holds the neighbors found for all test rows.
 type search struct {
 	Breadth int     `json:"breadth"`
 	Seconds float64 `json:"seconds"`
-	Found   []int   `json:"found"` // nearest for each row
+	Found   []int   `json:"found"` // nearest entries per row
 }
 
-// nearest is how many neighbours are asked for.
+// nearest is the number of neighbors per query.
 const nearest = 10
 
 // Rows of the tables.
@@ -80,8 +80,8 @@ func components(data string, rows, k int) task {
 	return task{Kind: "pca", Data: data, Rows: rows, K: k}
 }
 
-// prepare makes a task's files. Trees and neighbours are tested on other rows; the others are
-// judged by what they minimise.
+// prepare creates a task's files. Trees and nearest neighbors are evaluated on held-out rows, and the other models
+// by their training objective.
 func (b *bench) prepare(t task) (_ task, err error) {
 	tested := map[string]int{"trees": 200_000, "neighbours": 1000}[t.Kind]
 	if b.short {
@@ -99,7 +99,7 @@ func (b *bench) prepare(t task) (_ task, err error) {
 	return t, err
 }
 
-// file has a table made where it isn't there, and reads it once, so that nobody waits for the disk.
+// file creates a table if it is missing, and reads it once so that it is in the page cache for every tool.
 func (b *bench) file(name string, test bool, rows int) (string, error) {
 	path := filepath.Join(b.data, fmt.Sprintf("%s-%d.parquet", name, rows))
 	if test {

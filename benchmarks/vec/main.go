@@ -1,5 +1,5 @@
-// Command vec measures the kernels of package vec, and the fold of an all-reduce, on one thread,
-// in a cache and in main memory, beside a copy of the same array.
+// Command vec benchmarks the kernels of package vec and the all-reduce sum kernel on one thread. It measures them
+// in cache and in main memory, and compares them with a plain copy.
 package main
 
 import (
@@ -12,9 +12,9 @@ import (
 )
 
 func main() {
-	numbers := flag.Int("n", 16<<20, "numbers an array in main memory")
-	cached := flag.Int("cached", 16<<10, "numbers an array in a cache")
-	rounds := flag.Int("rounds", 20, "times each kernel runs; the fastest counts")
+	numbers := flag.Int("n", 16<<20, "elements per array for the main memory test")
+	cached := flag.Int("cached", 16<<10, "elements per array for the cache test")
+	rounds := flag.Int("rounds", 20, "number of runs per kernel; the fastest is reported")
 	flag.Parse()
 	fmt.Println("kernel,cached_GBps,memory_GBps,memory_of_copy,cached_ns_per_number")
 	names, inCache := measure(*cached, *rounds, 100)
@@ -25,17 +25,16 @@ func main() {
 	}
 }
 
-// result is the fastest run of a kernel, which moves so many bytes a number.
+// result is the fastest run of a kernel. bytes is the memory traffic per element.
 type result struct {
 	bytes, numbers int
 	best           time.Duration
 }
 
-// GBps counts what is read and what is written once.
+// GBps returns the bandwidth, counting each byte read or written once.
 func (r result) GBps() float64 { return float64(r.bytes*r.numbers) / r.best.Seconds() / 1e9 }
 
-// measure runs all kernels in turn, round after round, so that what else the machine does
-// meets all of them. The copy comes first.
+// measure runs all kernels in alternation, so that background load affects them equally. The copy comes first.
 func measure(n, rounds, times int) (names []string, results []result) {
 	dst, x, y := make([]float32, n), make([]float32, n), make([]float32, n)
 	for i := range x {
@@ -91,7 +90,7 @@ func measure(n, rounds, times int) (names []string, results []result) {
 	return names, results
 }
 
-// each calls f for rows of n numbers.
+// each calls f for each row of n elements.
 func each(dst, x []float32, n int, f func(dst, x []float32)) {
 	for ; len(dst) >= n; dst, x = dst[n:], x[n:] {
 		f(dst[:n], x[:n])

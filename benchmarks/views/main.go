@@ -1,9 +1,9 @@
-// Command views measures what views cost: the launcher's own processor time a step, without them, with
-// each and with all. It needs Linux.
+// Command views measures the overhead of monitoring integrations such as TensorBoard and MLflow. It reports the
+// launcher's CPU time per step with none of them, with each one, and with all. It requires Linux.
 //
 //	views [-repeat N] GORUN [FLAGS] PROGRAM [ARGS...]
 //
-// A server in this process stands for MLflow, a collector and a webhook. It takes everything.
+// An in-process server stands in for MLflow, an OpenTelemetry collector and a webhook. It accepts every request.
 package main
 
 import (
@@ -23,13 +23,14 @@ import (
 	"time"
 )
 
-// setup is some views: flags of gorun, and variables.
+// A setup is the gorun flags and environment variables that enable some integrations.
 type setup struct {
 	name       string
 	flags, env []string
 }
 
-// setups begin with no view at all, because a user without a state folder keeps no runs.
+// setups returns the setups to compare. The first has no integrations at all, because run history is disabled
+// without a state directory.
 func setups(server, dir string) []setup {
 	each := []setup{
 		{"kept runs", nil, []string{"XDG_STATE_HOME=" + dir}},
@@ -47,7 +48,7 @@ func setups(server, dir string) []setup {
 }
 
 func main() {
-	repeat := flag.Int("repeat", 5, "jobs for each row, of which the median counts")
+	repeat := flag.Int("repeat", 5, "number of jobs per row; the median is reported")
 	flag.Parse()
 	if flag.NArg() < 2 || *repeat < 1 {
 		fmt.Fprintln(os.Stderr, "usage: views [-repeat N] GORUN [FLAGS] PROGRAM [ARGS...]")
@@ -59,14 +60,14 @@ func main() {
 	}
 }
 
-// measure runs all setups at once, because what a step costs depends on how busy the machine is.
+// measure runs all setups concurrently, because the cost of a step depends on the machine's load.
 func measure(command []string, repeat int) error {
 	dir, err := os.MkdirTemp("", "views")
 	if err != nil {
 		return err
 	}
 	defer os.RemoveAll(dir)
-	server := httptest.NewServer(http.HandlerFunc(take))
+	server := httptest.NewServer(http.HandlerFunc(handleAll))
 	defer server.Close()
 	all := setups(server.URL, dir)
 	micros, rates, more := make([][]float64, len(all)), make([][]float64, len(all)), make([][]float64, len(all))
@@ -98,15 +99,15 @@ func measure(command []string, repeat int) error {
 
 func median(x []float64) float64 { return slices.Sorted(slices.Values(x))[len(x)/2] }
 
-// take answers as MLflow does about a run, and with nothing to all others.
-func take(w http.ResponseWriter, r *http.Request) {
-	_, _ = io.Copy(io.Discard, r.Body) // the sender hears of an error
+// handleAll responds to MLflow requests with a fixed run, and to all other requests with an empty body.
+func handleAll(w http.ResponseWriter, r *http.Request) {
+	_, _ = io.Copy(io.Discard, r.Body) // the client sees any error
 	if strings.Contains(r.URL.Path, "/mlflow/") {
 		fmt.Fprint(w, `{"experiment":{"experiment_id":"0"},"run":{"info":{"run_id":"1","experiment_id":"0"}}}`)
 	}
 }
 
-// run does one job. A view that complains has not done its work, which is an error.
+// run runs one job. Any warning is an error, because it means that an integration did not do its work.
 func (s setup) run(command []string, verdict string) (microsAStep, stepsASecond float64, err error) {
 	var said strings.Builder
 	cmd := exec.Command(command[0], slices.Concat([]string{"--log-level", "warn", "--verdict", verdict}, s.flags, command[1:])...)

@@ -7,4 +7,6 @@ import (
 	"time"
 )
 
-func ownTime(int) (time.Duration, error) { return 0, errors.New("only Linux tells a child's own time") }
+func ownTime(int) (time.Duration, error) {
+	return 0, errors.New("measuring a child's own CPU time requires Linux")
+}

@@ -76,8 +76,8 @@ func TestCheckOptions(t *testing.T) {
 		`transport "rdma": want one of inproc, auto, shm, tcp`:  func(o *Options) { o.Transport = "rdma" },
 		`there is no all-reduce algorithm "square": choose one`: func(o *Options) { o.Algorithm = "square" },
 		`there is no all-reduce algorithm "foo": choose one`:    func(o *Options) { o.Algorithm, o.Transport = "foo", InProcess },
-		"leave out -algorithm":                                  func(o *Options) { o.Explain, o.Algorithm = true, "ring" },
-		"choose another -transport":                             func(o *Options) { o.Explain, o.Transport = true, InProcess },
+		"omit -algorithm":           func(o *Options) { o.Explain, o.Algorithm = true, "ring" },
+		"choose another -transport": func(o *Options) { o.Explain, o.Transport = true, InProcess },
 	} {
 		o := good
 		change(&o)

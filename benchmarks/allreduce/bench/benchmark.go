@@ -11,15 +11,15 @@ import (
 
 const maxIters = 10000
 
-// benchmark is one rank's end of a run.
+// benchmark holds one rank's state for a run.
 type benchmark struct {
 	*Options
 	comm      *collective.Comm
 	transport string
-	links     topology.Links // what communication is taken to cost
+	links     topology.Links // the cost model for communication
 }
 
-// all benches every size on one rank.
+// all benchmarks every size on this rank.
 func (b *benchmark) all(sizes []int) error {
 	if b.Header && !b.JSON && !b.Explain && b.comm.Rank() == 0 {
 		fmt.Println(columns)
@@ -38,7 +38,8 @@ func (b *benchmark) size(bytes int) (err error) {
 		return err
 	}
 	defer func() {
-		if bad := free(); err == nil {
+		bad := free()
+		if err == nil {
 			err = bad
 		}
 	}()
@@ -52,7 +53,7 @@ func (b *benchmark) size(bytes int) (err error) {
 	return err
 }
 
-// vector is the memory that is summed, and what gives it back.
+// vector allocates the buffer to reduce and returns a function that frees it.
 func (b *benchmark) vector(bytes int) (x []float32, free func() error, err error) {
 	if b.Alloc == allocSlice {
 		return make([]float32, bytes/4), func() error { return nil }, nil
@@ -63,7 +64,7 @@ func (b *benchmark) vector(bytes int) (x []float32, free func() error, err error
 	}
 	x = kernels.As[float32](kernels.Vector{Type: kernels.Float32, Bytes: p[:bytes]})
 	return x, func() error {
-		// Others may still fold out of it until they have the result.
+		// Other ranks may read the buffer until they have the result.
 		if err := b.comm.Barrier(); err != nil {
 			return err
 		}
@@ -71,12 +72,12 @@ func (b *benchmark) vector(bytes int) (x []float32, free func() error, err error
 	}, nil
 }
 
-// bench returns the seconds of each timed call.
+// bench returns the duration of each timed call in seconds.
 func bench(c *collective.Comm, x []float32, seconds float64) ([]float64, error) {
 	if err := check(c, x); err != nil {
 		return nil, err
 	}
-	clear(x) // in place, sums of sums would overflow: time zeros, check around it
+	clear(x) // repeated in-place sums would overflow, so time zeros and check before and after
 	few, err := timed(c, x, 3)
 	if err != nil {
 		return nil, err
@@ -92,8 +93,7 @@ func bench(c *collective.Comm, x []float32, seconds float64) ([]float64, error) 
 	return t, check(c, x)
 }
 
-// timed calls all-reduce iters times and returns how long each call took on the rank where
-// it took longest.
+// timed runs iters all-reduces and returns the duration of each on its slowest rank.
 func timed(c *collective.Comm, x []float32, iters int) ([]float64, error) {
 	t := make([]float64, iters)
 	v := kernels.Of(x)
@@ -107,7 +107,7 @@ func timed(c *collective.Comm, x []float32, iters int) ([]float64, error) {
 	return t, c.AllReduce(kernels.Of(t), kernels.Max)
 }
 
-// check sums small integers, which any order of summation sums exactly.
+// check verifies an all-reduce of small integers, whose sum is exact in any order.
 func check(c *collective.Comm, x []float32) error {
 	for i := range x {
 		x[i] = float32((c.Rank() + 1) * (1 + i%13))

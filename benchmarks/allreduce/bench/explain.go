@@ -14,15 +14,14 @@ import (
 )
 
 const (
-	// rounds is how often each algorithm is timed in turn, so that all meet the same
-	// disturbances.
+	// rounds is the number of times that each algorithm is timed. The algorithms alternate, so that noise affects
+	// them equally.
 	rounds = 5
-	// hopeless is how many times slower than the best prediction an algorithm has to be
-	// predicted so that nobody waits for it.
+	// An algorithm is skipped if its predicted time is more than hopeless times the best prediction.
 	hopeless = 10
 )
 
-// Explanation is why an algorithm was chosen for a size, and whether that was right.
+// An Explanation records why an algorithm was chosen for a size, and whether it was the fastest.
 type Explanation struct {
 	Bytes     int     `json:"bytes"`
 	Chosen    string  `json:"chosen"`
@@ -31,15 +30,15 @@ type Explanation struct {
 	Measured  float64 `json:"measured_us"`
 	Error     float64 `json:"error_percent"` // of the prediction
 	Best      string  `json:"best"`
-	Regret    float64 `json:"regret_percent"` // how much longer the chosen took than the best
+	Regret    float64 `json:"regret_percent"` // how much slower the chosen algorithm was than the best
 	Tried     []Trial `json:"tried"`
 }
 
-// Trial is one algorithm.
+// A Trial is the result for one algorithm.
 type Trial struct {
 	Algorithm string  `json:"algorithm"`
 	Predicted float64 `json:"predicted_us"`
-	Measured  float64 `json:"measured_us"` // 0 where it was not tried
+	Measured  float64 `json:"measured_us"` // 0 if it was skipped
 
 	times []float64
 }
@@ -79,16 +78,16 @@ func (b *benchmark) explain(x []float32) error {
 	return e.write(os.Stdout)
 }
 
-// predict is the microseconds that an algorithm should take.
+// predict returns an algorithm's predicted time in microseconds.
 func (b *benchmark) predict(name string, bytes int) float64 {
 	n, err := topology.Find(topology.AllReduce, name)
-	if err != nil { // it sends no messages
+	if err != nil { // a shared-memory algorithm, which sends no messages
 		return micros(topology.SharedTime(b.comm.Size(), int64(bytes), b.links, b.Alloc == allocSlice))
 	}
 	return micros(topology.Estimate(b.comm.World(), n.Algorithm(0), int64(bytes), b.links))
 }
 
-// try times an algorithm once more, having checked in the first round that it sums.
+// try times an algorithm for one more round. In the first round, it also checks the result.
 func (b *benchmark) try(t *Trial, x []float32, first bool) error {
 	c, err := b.comm.With(t.Algorithm)
 	if err != nil {
@@ -141,7 +140,7 @@ func (b *benchmark) judge(bytes int, chosen string, trials []Trial) Explanation 
 	return e
 }
 
-// why is the reason for the choice, in words.
+// why returns the reason for the choice.
 func (b *benchmark) why(bytes int, chosen string) string {
 	if _, err := topology.Find(topology.AllReduce, chosen); err != nil {
 		return "all ranks reach each other's memory"
@@ -149,7 +148,7 @@ func (b *benchmark) why(bytes int, chosen string) string {
 	return topology.Select(b.comm.World(), topology.Collective{Kind: topology.AllReduce}, int64(bytes), b.links).Why
 }
 
-// write shows an explanation to people.
+// write prints the explanation in human-readable form.
 func (e Explanation) write(out io.Writer) error {
 	fmt.Fprintf(out, "%s: %s, because: %s\n", sizeText(e.Bytes), e.Chosen, e.Why)
 	predicted := "not predicted"
@@ -174,7 +173,7 @@ func (e Explanation) write(out io.Writer) error {
 
 func micros(d time.Duration) float64 { return float64(d.Nanoseconds()) / 1e3 }
 
-// timeText is microseconds with three digits.
+// timeText formats a time in microseconds with three significant digits.
 func timeText(us float64) string {
 	switch {
 	case us >= 1e5:

@@ -1,6 +1,6 @@
-// Package bench times in-place float32 sums the way the usual peers are timed: check the
-// result, warm up, then call after call without a barrier, each timed on every rank; an
-// iteration takes as long as on its slowest rank.
+// Package bench times in-place float32 all-reduce, with the same method that is used for the libraries it is
+// compared with. It checks the result, warms up, and then times back-to-back calls on every rank, without barriers.
+// The time of an iteration is the time of its slowest rank.
 package bench
 
 import (
@@ -16,64 +16,65 @@ import (
 // Options are the benchmark's flags.
 type Options struct {
 	Sizes     string
-	Seconds   float64 // of timed calls a size
-	Name      string  // in the first column
+	Seconds   float64 // measurement time per size
+	Name      string  // printed in the first column
 	Transport string
 	Alloc     string
 	Algorithm string
 	Encrypt   bool
-	Ranks     int // of transport inproc where only one process was started
+	Ranks     int // number of ranks for transport inproc, if only one process was started
 	Header    bool
 	JSON      bool
 	Explain   bool
 }
 
-// InProcess is the transport beside the worker's: all ranks are goroutines of rank 0.
+// InProcess is an additional transport that runs all ranks as goroutines in rank 0's process.
 const InProcess = "inproc"
 
-// The memory that is summed.
+// The kinds of buffer to reduce.
 const (
-	allocShared = "shared" // Comm.Alloc's
-	allocSlice  = "slice"  // make's
+	allocShared = "shared" // from Comm.Alloc
+	allocSlice  = "slice"  // from make
 )
 
 // Flags declares the flags.
 func (o *Options) Flags(fs *flag.FlagSet) {
-	fs.StringVar(&o.Sizes, "s", "4,1K,64K,1M,16M,64M", "`SIZES` in bytes")
-	fs.Float64Var(&o.Seconds, "t", 1, "`SECONDS` of timed calls a size")
-	fs.StringVar(&o.Name, "p", "gorun", "`NAME` in the first column")
-	fs.StringVar(&o.Transport, "transport", "", "by this `MEANS`: auto, shm or tcp; or inproc: all ranks\nas goroutines of one process (default:\n$GORUN_TRANSPORT, else auto)")
-	fs.StringVar(&o.Alloc, "alloc", allocShared, "sum `MEMORY` that ranks of a host can share, or a slice\nof Go's")
-	fs.StringVar(&o.Algorithm, "algorithm", "", "use that of this `NAME` whatever the size")
-	fs.BoolVar(&o.Encrypt, "encrypt", false, "encrypt what goes over TCP")
-	fs.BoolVar(&o.Header, "header", false, "print the names of the columns first")
-	fs.BoolVar(&o.JSON, "json", false, "an object a size instead, for machines")
-	fs.BoolVar(&o.Explain, "explain", false, "say why the algorithm was chosen, how long it was\npredicted to take, and try all others")
-	fs.IntVar(&o.Ranks, "ranks", 2, "`N` goroutines, for -transport inproc without other ranks")
+	fs.StringVar(&o.Sizes, "s", "4,1K,64K,1M,16M,64M", "comma-separated `SIZES` in bytes")
+	fs.Float64Var(&o.Seconds, "t", 1, "`SECONDS` to measure each size for")
+	fs.StringVar(&o.Name, "p", "gorun", "`NAME` to print in the first column")
+	fs.StringVar(&o.Transport, "transport", "", "`TRANSPORT` to use: auto, shm, tcp, or inproc, which runs\n"+
+		"all ranks as goroutines of one process (default:\n$GORUN_TRANSPORT, else auto)")
+	fs.StringVar(&o.Alloc, "alloc", allocShared, "`KIND` of buffer: shared (memory that the ranks of a\nhost share) or slice (a Go slice)")
+	fs.StringVar(&o.Algorithm, "algorithm", "", "use the algorithm with this `NAME` for all sizes")
+	fs.BoolVar(&o.Encrypt, "encrypt", false, "encrypt TCP traffic")
+	fs.BoolVar(&o.Header, "header", false, "print the column names first")
+	fs.BoolVar(&o.JSON, "json", false, "print one JSON object per size instead of CSV")
+	fs.BoolVar(&o.Explain, "explain", false, "explain the choice of algorithm, show its predicted\ntime, and measure all other algorithms")
+	fs.IntVar(&o.Ranks, "ranks", 2, "run `N` goroutines if -transport inproc is used in a\nsingle process")
 }
 
-// Check refuses what makes no sense.
+// Check validates the options.
 func (o *Options) Check() error {
 	_, err := ParseSizes(o.Sizes)
 	switch {
 	case err != nil:
 		return err
-	case !(o.Seconds > 0): // not a number neither
+	case !(o.Seconds > 0): // also rejects NaN
 		return fmt.Errorf("-t %v: want more than 0 seconds", o.Seconds)
 	case o.Ranks < 1:
 		return fmt.Errorf("-ranks %d: want at least 1", o.Ranks)
 	case o.Alloc != allocShared && o.Alloc != allocSlice:
 		return fmt.Errorf("-alloc %s: want %s or %s", o.Alloc, allocShared, allocSlice)
 	case o.Explain && o.Algorithm != "":
-		return errors.New("-explain tries all algorithms: leave out -algorithm")
+		return errors.New("-explain tries all algorithms: omit -algorithm")
 	case o.Transport == InProcess && o.Encrypt:
-		return errors.New("-encrypt needs ranks of their own processes: choose another -transport")
+		return errors.New("-encrypt needs one process per rank: choose another -transport")
 	case o.Transport == InProcess && o.Explain:
-		return errors.New("-explain needs ranks of their own processes: choose another -transport")
+		return errors.New("-explain needs one process per rank: choose another -transport")
 	}
 	network := o.network()
 	if network.Transport == InProcess {
-		network.Transport = "" // the worker has none of that name
+		network.Transport = "" // the worker has no such transport
 	}
 	if err := network.Check(); err != nil {
 		return errors.New(strings.Replace(err.Error(), "want one of ", "want one of "+InProcess+", ", 1))
@@ -81,13 +82,13 @@ func (o *Options) Check() error {
 	return nil
 }
 
-// network is how ranks in processes of their own communicate. A benchmark shows today's
-// costs, whatever an earlier job has measured.
+// network returns the settings for ranks in separate processes. It always measures the links again instead of using
+// an earlier job's measurements.
 func (o *Options) network() worker.Network {
 	return worker.Network{Transport: o.Transport, Algorithm: o.Algorithm, Encrypt: o.Encrypt, Measure: true}
 }
 
-// Run is one rank of the benchmark.
+// Run runs one rank of the benchmark.
 func (o *Options) Run(ctx context.Context) error {
 	if err := o.Check(); err != nil {
 		return worker.BadInput(err)

@@ -7,11 +7,11 @@ import (
 	"slices"
 )
 
-// columns are those of a result as CSV. algbw is bytes over the median, busbw is
-// algbw·2(n−1)/n, which a perfect all-reduce keeps at the bandwidth of one link whatever n.
+// columns is the CSV header. algbw is the size divided by the median time. busbw is algbw·2(n−1)/n, which for an
+// ideal all-reduce equals the link bandwidth at any n.
 const columns = "peer,np,bytes,iters,min_us,median_us,p99_us,algbw_GBs,busbw_GBs"
 
-// Result is one size, as -json writes it.
+// A Result is the measurement for one size, as printed by -json.
 type Result struct {
 	Name      string  `json:"name"`
 	Ranks     int     `json:"np"`
@@ -28,7 +28,7 @@ type Result struct {
 	BusBW     float64 `json:"busbw_GBs"`
 }
 
-// result is a line of output: CSV or JSON.
+// result formats one line of output as CSV or JSON.
 func (b *benchmark) result(bytes int, t []float64) string {
 	r := measured(b.Name, b.comm.Size(), bytes, t)
 	if !b.JSON {
@@ -49,7 +49,7 @@ func measured(name string, np, bytes int, t []float64) Result {
 	}
 }
 
-// digits keeps four decimals: a tenth of a nanosecond, where it is microseconds.
+// digits rounds to four decimal places, which for microseconds is a tenth of a nanosecond.
 func digits(x float64) float64 { return math.Round(x*1e4) / 1e4 }
 
 func (r Result) row() string {
@@ -60,7 +60,7 @@ func (r Result) row() string {
 func line(x any) string {
 	text, err := json.Marshal(x)
 	if err != nil {
-		panic("bench: " + err.Error()) // numbers and words only
+		panic("bench: " + err.Error()) // the value holds only numbers and strings
 	}
 	return string(text)
 }

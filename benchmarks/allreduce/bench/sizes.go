@@ -6,7 +6,7 @@ import (
 	"strings"
 )
 
-// ParseSizes reads 4,64K,16M: bytes, in multiples of a float32.
+// ParseSizes parses a list of byte sizes such as 4,64K,16M. Each must be a multiple of 4, the size of a float32.
 func ParseSizes(list string) ([]int, error) {
 	var sizes []int
 	for _, text := range strings.Split(list, ",") {
@@ -19,14 +19,14 @@ func ParseSizes(list string) ([]int, error) {
 		}
 		n, err := strconv.Atoi(digits)
 		if err != nil || n < 1 || n > 1<<(40-shift) || n<<shift%4 != 0 {
-			return nil, fmt.Errorf("-s %s: %q is not a size: a multiple of 4 bytes, such as 4, 64K or 16M", list, text)
+			return nil, fmt.Errorf("-s %s: %q is not a size: want a multiple of 4 bytes, such as 4, 64K or 16M", list, text)
 		}
 		sizes = append(sizes, n<<shift)
 	}
 	return sizes, nil
 }
 
-// sizeText is bytes as people write them.
+// sizeText formats a size in B, KiB or MiB.
 func sizeText(bytes int) string {
 	switch {
 	case bytes >= 1<<20 && bytes%(1<<20) == 0:

@@ -1,5 +1,5 @@
-// Command draw makes an SVG or a Markdown table of measured all-reduces: the lines of
-// peer,np,bytes,iters,min_us,median_us,… that benchmarks of all peers write.
+// Command draw turns all-reduce measurements into an SVG chart or a Markdown table. Its input is the CSV that all
+// the all-reduce benchmarks write: peer,np,bytes,iters,min_us,median_us,….
 package main
 
 import (
@@ -14,7 +14,7 @@ import (
 
 func main() { os.Exit(run(os.Args[1:], os.Stdout, os.Stderr)) }
 
-// usage is the exit status of wrong flags and bad files.
+// usage is the exit status for invalid flags or files.
 const usage = 64
 
 func run(args []string, out, errs io.Writer) int {
@@ -30,11 +30,11 @@ func run(args []string, out, errs io.Writer) int {
 func draw(args []string, out io.Writer) error {
 	flags := flag.NewFlagSet("draw", flag.ContinueOnError)
 	flags.SetOutput(io.Discard)
-	np := flags.Int("np", 0, "the lines of that many ranks; 0: all, which must have one number")
-	ours := flags.String("ours", "gorun", "ours are the peers whose names begin so")
-	limits := flags.String("limits", "", "file of what the machine can do at best, name,value,unit")
+	np := flags.Int("np", 0, "use only the rows with this number of ranks; 0 uses all rows, which must have the same np")
+	ours := flags.String("ours", "gorun", "name prefix of the results to highlight")
+	limits := flags.String("limits", "", "CSV file of hardware limits: name,value,unit")
 	table := flags.Bool("table", false, "write a Markdown table instead of an SVG")
-	to := flags.String("o", "", "file to write; standard output if not given")
+	to := flags.String("o", "", "output file (default: standard output)")
 	err := flags.Parse(args)
 	switch {
 	case errors.Is(err, flag.ErrHelp):

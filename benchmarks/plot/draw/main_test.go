@@ -21,8 +21,8 @@ func TestDraw(t *testing.T) {
 		{[]string{"-np", "2", "-o", svg, raw}, 0, ""},
 		{[]string{"-h"}, 0, "draw [flags] CSV"},
 		{nil, 64, "draw: 0 files: want one CSV file"},
-		{[]string{raw}, 64, "np 4 after np 2: say which"},
-		{[]string{"-np", "8", raw}, 64, "there is no line of 8 ranks"},
+		{[]string{raw}, 64, "np 4 after np 2: choose one number of ranks"},
+		{[]string{"-np", "8", raw}, 64, "no measurements for 8 ranks"},
 		{[]string{"-colour", raw}, 64, "draw: flag provided but not defined: -colour"},
 		{[]string{"missing.csv"}, 64, "missing.csv: no such file"},
 	} {

@@ -9,7 +9,7 @@ import (
 	"github.com/gorun-ml/gorun/worker/program"
 )
 
-var _ worker.Staged = (*Model)(nil)
+var _ worker.PipelineModel = (*Model)(nil)
 
 // slot holds one micro-batch of a chunk, from its forward pass to its last gradient.
 type slot struct {

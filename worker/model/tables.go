@@ -13,7 +13,7 @@ import (
 	"github.com/gorun-ml/gorun/worker/program"
 )
 
-var _ worker.Tabled = (*Model)(nil)
+var _ worker.HasEmbeddingTables = (*Model)(nil)
 
 // lookUps holds the row-sharded embedding tables of a network. The passes never access a table. Instead, the rows
 // that a batch looks up form a leaf that the session fills. These leaves are differentiated like parameters, with

@@ -194,6 +194,11 @@ var forTests = []string{"collective/transport/transporttest", "internal/approx",
 // inTests are arrows that only tests may follow, because they point up.
 var inTests = rules{
 	"worker/graph": {"serving", "serving/engine", "serving/export", "serving/onnx"}, // every operator is exported and served
+
+	// Runnable examples.
+	"worker":           {"worker/data", "worker/model", "worker/nn", "worker/optimizer"},
+	"worker/optimizer": {"worker/model", "worker/nn"},
+	"serving/engine":   {"serving/export", "worker/nn"},
 }
 
 // outside says who may import modules that would otherwise spread.

@@ -59,7 +59,7 @@ func TestRanksOnGPU(t *testing.T) {
 	whole := runJob(t, 2, batch, samples, 1, nil)
 	whole.follows(t, processors, steps, 1e-5)
 	whole.check(t, 2, batch, samples, 1)
-	if !strings.Contains(whole.said, "2 ranks of this host share GPU 0") || !strings.Contains(whole.said, "gradients are added up on the GPUs") {
+	if !strings.Contains(whole.said, "2 ranks on this host share GPU 0") || !strings.Contains(whole.said, "gradients are added up on the GPUs") {
 		t.Errorf("gorun did not say that ranks share a GPU, and add up there:\n%s", whole.said)
 	}
 
@@ -76,7 +76,7 @@ func TestRanksOnGPU(t *testing.T) {
 func TestGPUsThatMissEachOther(t *testing.T) {
 	const batch, samples, steps = 32, 160, 5
 	processors := runJob(t, 2, batch, samples, 1, nil)
-	for order, want := range map[string]string{"iommu": "with the IOMMU on: see gorun doctor", "unmapped": "CUDA error 205"} {
+	for order, want := range map[string]string{"iommu": "with the IOMMU on: run gorun doctor", "unmapped": "CUDA error 205"} {
 		t.Run(order, func(t *testing.T) {
 			onGPU(t, "export FAKE_CUDA="+order+"=1")
 			j := runJob(t, 2, batch, samples, 1, nil)

@@ -336,7 +336,7 @@ func TestKilledRankLosesNothing(t *testing.T) {
 	disturbed := runJob(t, 4, batch, samples, epochs, func(gorun, runtime string) { kill(t, gorun, runtime, victim, at) })
 	disturbed.follows(t, undisturbed, steps, 1e-4)
 	disturbed.check(t, 4, batch, samples, epochs)
-	if !strings.Contains(disturbed.said, "was ended by SIGKILL") || !strings.Contains(disturbed.said, "generation 2: ") {
+	if !strings.Contains(disturbed.said, "was killed by SIGKILL") || !strings.Contains(disturbed.said, "generation 2: ") {
 		t.Errorf("gorun said nothing of the killed rank:\n%s", disturbed.said)
 	}
 }

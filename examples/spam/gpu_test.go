@@ -81,7 +81,7 @@ func TestCheckpointsOfGPUs(t *testing.T) {
 			if err != nil {
 				t.Fatalf("%v:\n%s", err, said)
 			}
-			onGPU, resumed := strings.Contains(string(said), "2 ranks of this host share GPU 0"), strings.Contains(string(said), "5 steps done")
+			onGPU, resumed := strings.Contains(string(said), "2 ranks on this host share GPU 0"), strings.Contains(string(said), "5 steps done")
 			if onGPU != (on == "cuda") || resumed != (i == 1) {
 				t.Errorf("epoch %d on %s: gorun said\n%s", 1+i, on, said)
 			}

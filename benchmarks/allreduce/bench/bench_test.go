@@ -74,8 +74,8 @@ func TestCheckOptions(t *testing.T) {
 		"-ranks 0":                          func(o *Options) { o.Ranks = 0 },
 		"-alloc heap: want shared or slice": func(o *Options) { o.Alloc = "heap" },
 		`transport "rdma": want one of inproc, auto, shm, tcp`:  func(o *Options) { o.Transport = "rdma" },
-		`there is no all-reduce algorithm "square": choose one`: func(o *Options) { o.Algorithm = "square" },
-		`there is no all-reduce algorithm "foo": choose one`:    func(o *Options) { o.Algorithm, o.Transport = "foo", InProcess },
+		`unknown all-reduce algorithm "square"; choose one`: func(o *Options) { o.Algorithm = "square" },
+		`unknown all-reduce algorithm "foo"; choose one`:    func(o *Options) { o.Algorithm, o.Transport = "foo", InProcess },
 		"omit -algorithm":           func(o *Options) { o.Explain, o.Algorithm = true, "ring" },
 		"choose another -transport": func(o *Options) { o.Explain, o.Transport = true, InProcess },
 	} {

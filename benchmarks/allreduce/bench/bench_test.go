@@ -73,9 +73,9 @@ func TestCheckOptions(t *testing.T) {
 		"-t NaN: want more":                 func(o *Options) { o.Seconds = math.NaN() },
 		"-ranks 0":                          func(o *Options) { o.Ranks = 0 },
 		"-alloc heap: want shared or slice": func(o *Options) { o.Alloc = "heap" },
-		`transport "rdma": want one of inproc, auto, shm, tcp`:  func(o *Options) { o.Transport = "rdma" },
-		`unknown all-reduce algorithm "square"; choose one`: func(o *Options) { o.Algorithm = "square" },
-		`unknown all-reduce algorithm "foo"; choose one`:    func(o *Options) { o.Algorithm, o.Transport = "foo", InProcess },
+		`transport "rdma": want one of inproc, auto, shm, tcp`: func(o *Options) { o.Transport = "rdma" },
+		`unknown all-reduce algorithm "square"; choose one`:    func(o *Options) { o.Algorithm = "square" },
+		`unknown all-reduce algorithm "foo"; choose one`:       func(o *Options) { o.Algorithm, o.Transport = "foo", InProcess },
 		"omit -algorithm":           func(o *Options) { o.Explain, o.Algorithm = true, "ring" },
 		"choose another -transport": func(o *Options) { o.Explain, o.Transport = true, InProcess },
 	} {

@@ -17,8 +17,8 @@ func TestSteadyStepAllocatesNothing(t *testing.T) {
 	t.Run("sharded", func(t *testing.T) { allocatesNothing(t, 3, kernels.Float32, true) })
 }
 
-// allocatesNothing has some ranks of this process train a network, with their gradients
-// clipped. Once they are under way, none allocates anything.
+// allocatesNothing trains a network with gradient clipping on several ranks in this process, and checks that steps
+// do not allocate after a warm-up.
 func allocatesNothing(t *testing.T, ranks int, wire kernels.Type, sharded bool) {
 	const warm, measured = 20, 40
 	var before, after runtime.MemStats
@@ -32,7 +32,7 @@ func allocatesNothing(t *testing.T, ranks int, wire kernels.Type, sharded bool) 
 				if _, err := s.Train(step, data.row); err != nil {
 					return err
 				}
-				// All ranks are here, or on their way here from the same step's end.
+				// All ranks have finished the same step, and are at or about to reach this point.
 				switch step.Number {
 				case warm:
 					together.Done()
@@ -61,7 +61,7 @@ func allocatesNothing(t *testing.T, ranks int, wire kernels.Type, sharded bool) 
 	for _, err := range errs {
 		t.Error(err)
 	}
-	// As testing.AllocsPerRun counts: what the runtime does now and then is not the step's.
+	// Round down like testing.AllocsPerRun, so that occasional allocations by the runtime are not counted.
 	if n := after.Mallocs - before.Mallocs; n/measured > 0 {
 		t.Errorf("%d steps of %d ranks have allocated %d times, %d bytes", measured, ranks, n, after.TotalAlloc-before.TotalAlloc)
 	}

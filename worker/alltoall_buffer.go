@@ -12,7 +12,7 @@ import (
 type allToAllBuffer[T kernels.Element] struct {
 	out, in         []T
 	sends, receives []int
-	sealed, coming  int // elements sealed in out, and expected in in
+	sealed, coming  int // number of elements sealed in the out buffer, and expected in the in buffer
 }
 
 func (m *allToAllBuffer[T]) begin() {

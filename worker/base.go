@@ -42,8 +42,8 @@ func (st *State) base() (frozen []Tensor, digest string) {
 	return nil, ""
 }
 
-// checkBase rejects a checkpoint that was trained with different frozen weights. Its tensors would load without
-// error.
+// checkBase rejects a checkpoint that was trained with different frozen weights. Without this check, its tensors
+// would load without an error.
 func (st *State) checkBase(m checkpoint.Meta) error {
 	_, own := st.base()
 	if saved := m.Extra[baseNote]; saved != own && own != "" {

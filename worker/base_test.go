@@ -10,7 +10,7 @@ import (
 	"github.com/gorun-ml/gorun/internal/control"
 )
 
-// based is a regression beside frozen weights that only have a digest.
+// based is a regression model with a frozen base that has a digest but no tensors.
 type based struct {
 	*regression
 	digest string
@@ -24,7 +24,7 @@ type descent struct{}
 func (descent) Init([]Tensor) ([]Tensor, error)        { return nil, nil }
 func (descent) Step(float64, []Tensor, []Tensor) error { return nil }
 
-// beside trains with a digest for each rank.
+// beside trains a job with one rank per digest, each with that digest for its frozen weights.
 func beside(t *testing.T, saves control.Checkpointing, digests ...string) error {
 	errs, _ := RunCluster(t, len(digests), saves, func(r *Rank) error {
 		st := &State{Model: based{newRegression(2, 2, 1), digests[r.Slot]}, Optimizer: descent{}, Rate: Constant(1)}
@@ -72,11 +72,11 @@ func TestWhatWouldFit(t *testing.T) {
 	}
 }
 
-// endless is a regression whose Backward waits until it is given up, if it is told to.
+// endless is a regression model whose Backward can be made to block until it is canceled.
 type endless struct {
 	*regression
 	ended func() error
-	waits func() <-chan struct{} // nil where this Backward doesn't
+	waits func() <-chan struct{} // nil if Backward should not block
 }
 
 func (m *endless) EndBy(ended func() error) { m.ended = ended }

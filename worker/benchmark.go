@@ -16,7 +16,7 @@ import (
 // and pretrained write nothing. A program that writes results in another way should skip that too.
 func (s *Session) Benchmark() bool { return s.p.guards.Benchmark }
 
-// setup describes this rank to a benchmark, after its last step.
+// setup describes this rank's host, CPUs and network for a benchmark report. It is called after the last step.
 func (s *Session) setup() *control.Setup {
 	setup := &control.Setup{
 		Host: s.p.self.Host, Cores: s.p.cores, Machine: machineID(), MachineCores: runtime.NumCPU(),

@@ -12,7 +12,7 @@ import (
 	"github.com/gorun-ml/gorun/kernels"
 )
 
-// settler is a regression that writes its gradients where it is told, and asks for a draw.
+// settler is a regression model that implements GradientBinder, Seeder and Noticer.
 type settler struct {
 	*regression
 	own   [2][]float32
@@ -32,8 +32,8 @@ func (m *settler) Draw(seed uint64, epoch int, samples []int) {
 
 func (m *settler) Notice() string { return "nothing to see" }
 
-// A model that leaves its gradients in the buckets trains like one whose gradients are
-// copied, through a death and more than one session; afterwards it has memory of its own.
+// A model that writes its gradients directly into the buckets trains like a model whose gradients are copied, even
+// across a rank failure and several sessions. Afterwards it uses its own memory again.
 func TestBoundGradients(t *testing.T) {
 	for _, accumulate := range []int{1, 2} {
 		p := Sampler{Samples: 90, Batch: 16, Epochs: 3, Seed: 5}

@@ -8,20 +8,20 @@ import (
 	"github.com/gorun-ml/gorun/internal/approx"
 )
 
-// book is what a simulated job must not contradict, as far as it has come.
+// book records the history of a simulated job so far, against which later events are checked.
 type book struct {
 	steps  *ledger
 	begun  map[[2]int]int // (step, generation) -> ranks
-	leaves map[uint64]int // generation -> its last step: who began it knew of a planned end
-	stops  map[uint64]int // the same of a stop
-	origin *float32       // of the states that were finished with
+	leaves map[uint64]int // generation -> its last allowed step, the first that a rank began while knowing of a planned resize
+	stops  map[uint64]int // the same for a stop request
+	origin *float32       // initial value of the states that ranks finished with
 }
 
 func newBook() book {
 	return book{steps: newLedger(), begun: map[[2]int]int{}, leaves: map[uint64]int{}, stops: map[uint64]int{}}
 }
 
-// whole checks that a rank's state is that of an undisturbed run after so many steps.
+// whole checks that a rank's state equals that of an undisturbed run after the given number of steps.
 func (d *simulatedLauncher) whole(s *simulatedRank, steps int) {
 	got, want := s.model.account(s.state), s.spot.account
 	if !d.plan.sampler.ScaleBatch {
@@ -44,7 +44,7 @@ func (d *simulatedLauncher) whole(s *simulatedRank, steps int) {
 			want.digest[i][0] = 0
 		}
 	}
-	for i, sum := range got.added { // exact unless a batch is no power of two
+	for i, sum := range got.added { // exact only if the batch size is a power of two
 		if approx.Equal(sum, want.added[i], 0.01) {
 			want.added[i] = sum
 		}
@@ -54,7 +54,7 @@ func (d *simulatedLauncher) whole(s *simulatedRank, steps int) {
 	}
 }
 
-// enters notes that a rank has all that its generation starts from.
+// enters records that a rank has received the state that its generation starts from.
 func (d *simulatedLauncher) enters(s *simulatedRank, session *Session) {
 	d.mu.Lock()
 	defer d.mu.Unlock()
@@ -67,7 +67,7 @@ func (d *simulatedLauncher) enters(s *simulatedRank, session *Session) {
 	if s.applied > 0 && session.StepsDone() > s.applied {
 		d.seen.caught++
 	}
-	if !d.plan.loses && session.st.gone() { // the last that had the state has died while it gave it away
+	if !d.plan.loses && session.st.gone() { // the last rank with the state died while sending it
 		if s.applied > 0 {
 			d.broken("rank %s had applied %d steps, and lacks a part of the state in generation %d", s.id, s.applied, session.Generation())
 		}
@@ -81,7 +81,7 @@ func (d *simulatedLauncher) enters(s *simulatedRank, session *Session) {
 	}
 }
 
-// begins notes that a rank begins a step, which it must not where it knows better.
+// begins records that a rank begins a step, and checks that no known stop or new generation forbids that step.
 func (d *simulatedLauncher) begins(s *simulatedRank, session *Session, step Step) {
 	d.mu.Lock()
 	defer d.mu.Unlock()
@@ -125,7 +125,7 @@ func (d *simulatedLauncher) begins(s *simulatedRank, session *Session, step Step
 	}
 }
 
-// applies notes that a rank has applied a step.
+// applies records that a rank has applied a step.
 func (d *simulatedLauncher) applies(s *simulatedRank, session *Session, step Step) {
 	d.mu.Lock()
 	defer d.mu.Unlock()
@@ -139,7 +139,7 @@ func (d *simulatedLauncher) applies(s *simulatedRank, session *Session, step Ste
 	d.book.steps.applied[step.Number] = max(d.book.steps.applied[step.Number], key[1])
 	s.applied, s.appliedIn = step.Number+1, session.Generation()
 	if s.appliedIn == d.gen.ID {
-		d.earlier = nil // its ranks have left it: that they had finished there, if they had, is no end of the job
+		d.earlier = nil // the ranks have left the earlier generation, so finishing there does not end the job
 	}
 	s.spot = d.spots.apply(d.plan.sampler, step.Number, key[1], session.replicas())
 	if s.updates() {
@@ -155,7 +155,8 @@ func (d *simulatedLauncher) applies(s *simulatedRank, session *Session, step Ste
 	}
 }
 
-// strike kills s or another rank and, where that is at most half of them, all of its host.
+// strike kills s or another rank. It also kills the other ranks on the victim's host, unless that host has more
+// than half of all ranks.
 func (d *simulatedLauncher) strike(s *simulatedRank) {
 	d.strikes++
 	victims := []*simulatedRank{s}
@@ -175,7 +176,7 @@ func (d *simulatedLauncher) strike(s *simulatedRank) {
 	}
 }
 
-// finishes checks a state that a rank has finished with.
+// finishes checks a rank's final state.
 func (d *simulatedLauncher) finishes(s *simulatedRank) {
 	d.seen.finished++
 	d.whole(s, s.applied)
@@ -197,7 +198,7 @@ func (d *simulatedLauncher) finishes(s *simulatedRank) {
 	}
 }
 
-// close checks what must hold of the whole run.
+// close checks the invariants of the whole run.
 func (d *simulatedLauncher) close() {
 	if d.gen.Done && !d.t.Failed() {
 		d.book.steps.upTo(d.won)

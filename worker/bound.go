@@ -26,8 +26,8 @@ func (st *State) boundNodes() []string {
 	return nil
 }
 
-// withBoundNodes adds the current values of the bound nodes that a checkpoint lacks. Earlier versions did
-// not save them.
+// withBoundNodes adds the current values of any bound nodes that a checkpoint lacks. Checkpoints written by earlier
+// versions of gorun do not contain bound nodes.
 func (st *State) withBoundNodes(got []checkpoint.Tensor) []checkpoint.Tensor {
 	bound := st.boundNodes()
 	for _, t := range st.model {

@@ -24,7 +24,8 @@ func (m *withNode) Absorb([]float32, int)    {}
 func (m *withNode) BoundNodes() []string     { return []string{"node"} }
 func (m *withNode) SetBatchSize(samples int) { m.batches = append(m.batches, samples) }
 
-// A job resumes from a checkpoint without its bound nodes. They come from rank 0 and are not averaged.
+// A job can resume from a checkpoint that lacks its bound nodes. Their values then come from rank 0, and are not
+// averaged.
 func TestBoundNodesMayBeMissingFromACheckpoint(t *testing.T) {
 	saves := control.Checkpointing{Dir: t.TempDir(), Resume: true}
 	data := newWaves(10, 5)

@@ -33,8 +33,8 @@ func (b *bucket) sent() kernels.Vector {
 //	backward order   b3  w3 | b2   w2 | b1   w1  loss
 //	                 bucket0  bucket1   bucket2
 //
-// The last bucket also holds the summed loss and an Observer's statistics. It holds nothing else if gradients are
-// sent in lower precision or bypass the host.
+// The last bucket also holds the summed loss and an Observer's statistics. If gradients are sent in lower precision
+// or bypass host memory, the last bucket holds no gradients.
 type buckets struct {
 	list   []bucket
 	of     []int // parameter -> bucket, or -1 for a sparse gradient

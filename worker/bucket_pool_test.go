@@ -9,7 +9,7 @@ import (
 	"github.com/gorun-ml/gorun/kernels"
 )
 
-// ledgered is memory that knows what hasn't been given back.
+// ledgered is an allocator that tracks the memory that has not been freed.
 type ledgered map[*byte]int
 
 func (l ledgered) Alloc(bytes int) ([]byte, error) {
@@ -26,8 +26,8 @@ func (l ledgered) Free(p []byte) error {
 	return nil
 }
 
-// TestBucketsAreOfReservedMemory cuts the same gradients into buckets again and again, as sessions
-// do, at times into others than before.
+// TestBucketsAreOfReservedMemory repeatedly divides the same gradients into buckets, as successive sessions do,
+// sometimes with a different layout than before.
 func TestBucketsAreOfReservedMemory(t *testing.T) {
 	given := ledgered{}
 	s := &bucketPool{allocator: given}

@@ -13,7 +13,7 @@ import (
 )
 
 // A catalog records which ranks hold which shards of a partitioned state. It is identical on all ranks. It is built
-// from the ranks' own reports, so it does not depend on roles.
+// from the ranks' own reports, so it does not depend on their mesh coordinates.
 type catalog struct {
 	tensors []catalogEntry
 	index   map[string]int // tensor name -> index in tensors

@@ -15,7 +15,7 @@ import (
 	"github.com/gorun-ml/gorun/worker/checkpoint"
 )
 
-// cutModel is only its cuts.
+// cutModel is a model that implements only Cuts.
 type cutModel struct {
 	Model
 	cuts []Cut
@@ -23,7 +23,7 @@ type cutModel struct {
 
 func (m cutModel) Cuts() []Cut { return m.cuts }
 
-// countingUp is a cut of a tensor whose elements are their own numbers.
+// countingUp returns a shard of a tensor in which each element equals its index.
 func countingUp(name string, whole []int, c Cut) Tensor {
 	x := make([]float32, size(Tensor{Shape: whole, Data: kernels.Vector{Type: kernels.Float32}})/4)
 	for i := range x {
@@ -35,9 +35,10 @@ func countingUp(name string, whole []int, c Cut) Tensor {
 	return Tensor{name, whole, kernels.Of(c.Take(x))}
 }
 
-// cutSession has one of two parts of a large matrix, rows of a table that no other rank has, and a bias.
+// cutSession returns a session that holds one of two shards of a large matrix, table rows that no other rank has,
+// and a bias.
 func cutSession(c *collective.Comm, tmp string) *Session {
-	matrix, table := []int{401, 3 * 301}, []int{3, 2} // more than a window; fewer rows than ranks
+	matrix, table := []int{401, 3 * 301}, []int{3, 2} // larger than collectWindow; fewer rows than ranks
 	cuts := []Cut{cut.Even(matrix, 1, 3, 1, c.Rank()%2, 2), cut.Even(table, 0, 1, 1, c.Rank(), c.Size())}
 	st := &State{Split: 2, Model: cutModel{cuts: cuts}}
 	st.model = []Tensor{countingUp("w", matrix, cuts[0]), countingUp("table", table, cuts[1]), countingUp("b", []int{5}, Cut{})}
@@ -46,7 +47,7 @@ func cutSession(c *collective.Comm, tmp string) *Session {
 	return &Session{p: p, comm: c, rank: c.Rank(), size: c.Size(), st: st}
 }
 
-// Rank 0 has whole tensors in a file without a name, or on the heap where it can make none.
+// Rank 0 stores the full tensors in an unlinked file, or on the heap if it cannot create one.
 func TestCollectingCuts(t *testing.T) {
 	tmp := t.TempDir()
 	collectivetest.Run(t, 5, func(t testing.TB, rank int, c *collective.Comm) {
@@ -61,7 +62,7 @@ func TestCollectingCuts(t *testing.T) {
 					t.Errorf("%s %v has other numbers", g.Name, g.Shape)
 				}
 			}
-			// A disk that fails holds nobody up.
+			// A failing disk does not block any rank.
 			if into.file != nil {
 				into.file.Close()
 			}
@@ -75,7 +76,7 @@ func TestCollectingCuts(t *testing.T) {
 	}
 }
 
-// Each byte is written once, and ranks that hold the same share the writing.
+// Each byte is written once, and ranks that hold the same shard divide the writing among them.
 func TestHoldersShareTheWriting(t *testing.T) {
 	dir, written := t.TempDir(), make([]int64, 4)
 	collectivetest.Run(t, len(written), func(t testing.TB, rank int, c *collective.Comm) {

@@ -16,8 +16,8 @@ import (
 	"github.com/gorun-ml/gorun/internal/rendezvous"
 )
 
-// Cluster runs the ranks of a job as goroutines of a test: the real loop, rendezvous,
-// collectives and an in-process fabric, without processes. It plays the launcher.
+// Cluster runs the ranks of a job as goroutines in a test, and acts as their launcher. It uses the real training
+// loop, rendezvous and collectives over an in-process fabric.
 type Cluster struct {
 	t       testing.TB
 	size    int
@@ -34,7 +34,7 @@ type Cluster struct {
 	live     map[int]*Rank // by slot
 	started  int
 	finished map[string]bool
-	why      string // of all generations
+	why      string // the reasons for all generations, one per line
 	errs     []error
 	said     []string
 	saved    []control.Saved
@@ -47,15 +47,15 @@ type Rank struct {
 	Slot    int
 	Ctx     context.Context
 	P       *process
-	Hear    func(control.Report) // what this rank reports; set before Run
+	Hear    func(control.Report) // receives this rank's reports; set before Run
 	cluster *Cluster
 	kill    context.CancelCauseFunc
 	fabric  *inproc.Fabric
 	dead    bool
 }
 
-// RunCluster starts size ranks, each calling train (which calls Rank.Run), and returns what
-// they failed with once all have ended. control may kill ranks meanwhile.
+// RunCluster starts size ranks, each calling train (which calls Rank.Run), and returns their errors once all have
+// exited. meddle, if not nil, runs meanwhile and may kill ranks.
 func RunCluster(t testing.TB, size int, saves control.Checkpointing, train func(r *Rank) error, meddle func(c *Cluster)) ([]error, *Cluster) {
 	t.Helper()
 	c := &Cluster{
@@ -76,7 +76,7 @@ func RunCluster(t testing.TB, size int, saves control.Checkpointing, train func(
 	return c.errs, c
 }
 
-// Run is worker.Run for this rank.
+// Run is like worker.Run, for this rank.
 func (r *Rank) Run(st *State, train func(ctx context.Context, s *Session) error) error {
 	return r.P.run(r.Ctx, st, train)
 }
@@ -104,7 +104,7 @@ func (c *Cluster) start(slot int) {
 	})
 }
 
-// Kill ends the rank of a slot as kill -9 would, and starts another in its place.
+// Kill kills the rank in a slot as kill -9 would, and starts a replacement.
 func (c *Cluster) Kill(slot int) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -112,7 +112,7 @@ func (c *Cluster) Kill(slot int) {
 	c.decide()
 }
 
-// lose is Kill before anybody has decided what follows. The cluster is locked.
+// lose is like Kill, but does not decide on the next generation. The caller must hold c.mu.
 func (c *Cluster) lose(slot int) {
 	r := c.live[slot]
 	if r == nil || r.dead || c.current.Done {
@@ -125,7 +125,7 @@ func (c *Cluster) lose(slot int) {
 	c.start(slot)
 }
 
-// killAll ends all ranks at once. The cluster is locked.
+// killAll kills all ranks simultaneously. The caller must hold c.mu.
 func (c *Cluster) killAll() {
 	for slot := range c.size {
 		c.lose(slot)
@@ -133,14 +133,14 @@ func (c *Cluster) killAll() {
 	c.decide()
 }
 
-// savedNow is what was saved so far.
+// savedNow returns the checkpoints reported so far.
 func (c *Cluster) savedNow() []control.Saved {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	return slices.Clone(c.saved)
 }
 
-// decide is what the launcher does after every event.
+// decide commits a new generation if one is needed, as the launcher does after every event.
 func (c *Cluster) decide() {
 	var seen []rendezvous.Sighting
 	for _, s := range c.seen {
@@ -162,14 +162,14 @@ func (c *Cluster) commit(next rendezvous.Generation) {
 	c.finished = map[string]bool{}
 }
 
-// Generation is the newest committed generation's number.
+// Generation returns the number of the newest committed generation.
 func (c *Cluster) Generation() uint64 {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	return c.current.ID
 }
 
-// clusterJob is a rank's line to its cluster. A dead rank's words are not heard.
+// clusterJob is a rank's connection to its Cluster. Messages from a dead rank are dropped.
 type clusterJob struct {
 	c *Cluster
 	r *Rank
@@ -219,7 +219,7 @@ func (j clusterJob) Saved(_ context.Context, s control.Saved) error {
 
 func (j clusterJob) Stranded(_ context.Context, s control.Stranded) error {
 	return j.heard(func() {
-		if len(j.c.errs) > 0 { // a rank has failed, and with it the job
+		if len(j.c.errs) > 0 { // a rank has failed, so the job has failed
 			j.r.kill(errors.New("another rank has failed"))
 			return
 		}

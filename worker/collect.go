@@ -125,9 +125,9 @@ func (x *collector) tensor(i int, t checkpoint.Tensor, cuts []*Cut) error {
 	return nil
 }
 
-// A wholeCopy stores full tensors in an unlinked memory-mapped file. They use memory only while they are read, and
-// the OS can reclaim it. Every gather reuses the same mapping. The program may keep references to it, so it is
-// never unmapped.
+// A wholeCopy stores full tensors in an unlinked memory-mapped file. The tensors occupy RAM only while they are
+// read, and the OS can reclaim that RAM. Every gather reuses the same mapping. The mapping is never unmapped,
+// because the program may keep references to it.
 type wholeCopy struct {
 	file    *os.File // nil if no file could be mapped; memory is then on the heap
 	memory  []byte

@@ -26,8 +26,8 @@ const (
 )
 
 // limitsFor chooses the smallest power-of-two bucket size for which fixed overhead is at most maxLatencyFraction of
-// the all-reduce time. It fits alpha + beta·bytes to the best algorithms at the smallest and largest size. shared
-// means that all ranks share memory.
+// the all-reduce time. It fits alpha + beta·bytes to the times of the best algorithms at the smallest and the
+// largest bucket size. If shared is true, all ranks share memory.
 func limitsFor(w topology.World, l topology.Links, shared bool) bucketLimits {
 	if w.Size() == 1 {
 		return bucketLimits{maxBucket, maxBucket} // nothing is sent

@@ -7,7 +7,7 @@ import (
 	"github.com/gorun-ml/gorun/topology"
 )
 
-// Buckets grow with what an all-reduce costs whatever its size, and stay within bounds.
+// Bucket sizes grow with the fixed overhead of an all-reduce, and stay within their bounds.
 func TestLimitsFollowFromCost(t *testing.T) {
 	slow := topology.TenGigabit()
 	slow.Remote.Latency = 20 * time.Millisecond

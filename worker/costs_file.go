@@ -115,7 +115,7 @@ func (k *costsFile) keep(key string, links topology.Links, now time.Time) topolo
 	defer k.drop()
 	text, err := json.MarshalIndent(cachedCosts{costsFormat, key, now, probe.Encode(links)}, "", "  ")
 	if err != nil {
-		panic("worker: " + err.Error()) // strings and numbers cannot fail
+		panic("worker: " + err.Error()) // marshaling strings and numbers cannot fail
 	}
 	if _, err = k.file.Write(append(text, '\n')); err != nil {
 		return links

@@ -20,8 +20,8 @@ type Progress struct {
 }
 
 // Sum runs one step of an algorithm without gradients, such as k-means or boosted trees. It sums vectors over all
-// ranks in place, and then calls apply, which updates State.Extra or calls Keep. apply must do the same on every
-// rank and must not communicate. The ranks compare what it changed, and the job fails if they diverge. Sum is
+// ranks in place, and then calls apply, which updates State.Extra or calls Keep. apply must make the same changes
+// on every rank and must not communicate. The ranks compare those changes, and the job fails if they differ. Sum is
 // collective.
 //
 // As with Train, the step is either applied on all ranks or repeated in the next generation. It is reported to the
@@ -97,7 +97,8 @@ func (s *Session) AllSum(vectors ...kernels.Vector) error {
 	})
 }
 
-// runCollectives runs collectives between two periods of the program's own work, and records the timings.
+// runCollectives calls collectives and records its duration as communication time. The time before the call is
+// recorded as compute time.
 func (s *Session) runCollectives(collectives func() error) error {
 	if s.err != nil {
 		return s.err

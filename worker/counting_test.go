@@ -13,7 +13,8 @@ import (
 	"github.com/gorun-ml/gorun/kernels"
 )
 
-// countUp keeps a byte a step, which all ranks sum: step k's is k. It first asks for a name that stays empty.
+// countUp appends one byte per step to its kept data. The byte is summed over all ranks, and equals k in step k.
+// countUp first requests a name that is never stored.
 func countUp(s *Session, name string, steps int, extra []int64) error {
 	if _, err := s.Kept("later"); err != nil {
 		return err

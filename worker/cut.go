@@ -23,8 +23,8 @@ const (
 // A shardHolder is a partitioning in which ranks hold shards of tensors. Checkpoints and Trained reassemble them.
 type shardHolder interface {
 	partitioning
-	// parts returns everything that this rank holds, at most one shard per tensor. The result is fixed for a
-	// generation.
+	// parts returns all tensors that this rank holds, with at most one shard per tensor. The result does not change
+	// during a generation.
 	parts(st *State) ([]checkpoint.Part, error)
 }
 
@@ -46,8 +46,8 @@ func (st *State) parts() ([]checkpoint.Part, error) {
 	return withCuts(st.all, st.model, cuts), nil
 }
 
-// withCuts pairs the model's tensors with their cuts. Moments, averaged weights and best weights get the cut of
-// their parameter. Missing trailing cuts are zero.
+// withCuts pairs each tensor in all with its Cut. Optimizer moments, averaged weights and best weights get the Cut
+// of their parameter. If cuts is shorter than model, the remaining tensors are replicated.
 func withCuts(all, model []Tensor, cuts []Cut) []checkpoint.Part {
 	owners, parts := ownersOf(model), make([]checkpoint.Part, len(all))
 	for i, t := range all {

@@ -69,8 +69,8 @@ func (p *process) openDevice(st *State) error {
 	return m.ComputeOn(gpu)
 }
 
-// needsCPU reports whether the model must stay on the CPU. That is so if it has sparse embedding tables, which are
-// too large to copy in each step, and the optimizer can update them only on the CPU.
+// needsCPU reports whether the model must stay on the CPU. This is the case if the model has sparse embedding
+// tables and the optimizer runs only on the CPU, because the tables are too large to copy in each step.
 func (st *State) needsCPU() bool {
 	_, moves := st.Optimizer.(DeviceOptimizer)
 	return !moves && len(sparseParams(st.Model)) > 0

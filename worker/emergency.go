@@ -35,7 +35,7 @@ type emergency struct {
 	fellBack bool         // this rank has published a checkpoint in fallback
 	failure  error        // the error to exit with after the checkpoint; nil while training
 	since    time.Time    // when that failure occurred
-	covered  atomic.Int64 // the step that needs no further save attempt
+	covered  atomic.Int64 // the last step for which no further save needs to be attempted
 	writing  atomic.Bool  // the ranks are writing a blocking checkpoint
 	running  sync.Mutex   // held during Run
 }
@@ -52,8 +52,7 @@ func (e *emergency) enter() (leave func()) {
 // wait blocks until canceling the program's context cannot lose a checkpoint.
 func (e *emergency) wait() { e.enter()() }
 
-// survives reports whether the process takes part in the next generation after its session has
-// ended with err.
+// survives reports whether the process joins the next generation after its session ended with err.
 func (p *process) survives(st *State, err error) bool {
 	e := &p.emergency
 	switch {
@@ -65,8 +64,8 @@ func (p *process) survives(st *State, err error) bool {
 	return p.postpone(st, err)
 }
 
-// postpone defers the failure err until after an emergency checkpoint, and reports whether it did. It does not if
-// the state is already saved or may be corrupt.
+// postpone defers the failure err until after an emergency checkpoint, and reports whether it did so. It returns
+// false if the state is already saved or may be corrupt.
 func (p *process) postpone(st *State, err error) bool {
 	e := &p.emergency
 	st.rollBack()

@@ -7,8 +7,9 @@ import (
 )
 
 // Evaluate runs the model on samples 0 to samples-1, divided among the ranks, and returns the mean of score over
-// them. It is collective. If a new generation repeats a call that followed an earlier epoch, Evaluate returns the
-// earlier result, because the model has changed since.
+// those samples. It is collective. A new generation runs the training function from the top, so it may repeat a
+// call that was made after an earlier epoch. Evaluate then returns the earlier result, because the model has
+// changed since.
 func (s *Session) Evaluate(samples int, read Row, score func(sample int, output []float32) float64) (float64, error) {
 	return s.recorded(func() (float64, error) { return s.evaluate(samples, read, score) })
 }

@@ -77,8 +77,8 @@ type unsaved struct {
 
 func (e unsaved) Unwrap() error { return e.error }
 
-// lost reports whether err ends only the generation, so that this rank can continue. A rank whose device has failed
-// cannot, because its state is gone.
+// lost reports whether err ends only the current generation, so that this rank can join the next one. It returns
+// false for a device failure, because the rank's state is lost with the device.
 func lost(err error) bool {
 	if device.Gone(err) {
 		return false

@@ -9,8 +9,8 @@ import (
 	"github.com/gorun-ml/gorun/internal/rendezvous"
 )
 
-// Only who has lost a connection itself can name whom to: what others tell, and what is only
-// late, says nothing of this rank's own links.
+// A rank names a broken peer only if it lost the connection itself. Failures reported by other ranks, and peers
+// that are only late, reveal nothing about this rank's own links.
 func TestWhoseConnectionIsBroken(t *testing.T) {
 	members := []rendezvous.Member{{ID: "0.1"}, {ID: "1.1"}, {ID: "2.3"}}
 	lost := &transport.PeerError{Rank: 2, Host: "h3", Err: fmt.Errorf("%w: timed out", transport.ErrLost)}

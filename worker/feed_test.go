@@ -6,7 +6,7 @@ import (
 	"testing"
 )
 
-// fed is the inputs of a model, of such widths.
+// fed returns a feed whose inputs have the given widths.
 func fed(widths ...int) *feed {
 	f := &feed{}
 	for _, w := range widths {
@@ -15,7 +15,8 @@ func fed(widths ...int) *feed {
 	return f
 }
 
-// TestPaddingIsLikeASample fills few rows of many: a model may take logarithms of them all.
+// TestPaddingIsLikeASample fills only some rows of a batch. The padding rows must look like samples, because a
+// model may take the logarithm of every row.
 func TestPaddingIsLikeASample(t *testing.T) {
 	m := newRegression(2, 3, 1)
 	if err := m.Compile(4); err != nil {
@@ -43,7 +44,7 @@ func TestPaddingIsLikeASample(t *testing.T) {
 		t.Fatal(err)
 	}
 	want([]float32{1, 1, 0, 0}, 10, 11, 20, 21, 10, 11, 10, 11)
-	if err := f.fill(nil, read); err != nil { // others have the samples of this step
+	if err := f.fill(nil, read); err != nil { // only other ranks have samples in this step
 		t.Fatal(err)
 	}
 	want([]float32{0, 0, 0, 0}, 10, 11, 20, 21, 10, 11, 10, 11)

@@ -10,9 +10,9 @@ import (
 const (
 	probeCount  = 32                     // samples in a fingerprint
 	leastProbes = 4                      // samples that are read regardless of probeBudget
-	probeBudget = 500 * time.Millisecond // after which no further samples are read
-	// digestTolerance is how far two digests of the same row may be apart. It is well above the
-	// rounding differences between CPUs, and well below the effect of another class or token.
+	probeBudget = 500 * time.Millisecond // no further samples are read after this time
+	// digestTolerance is the largest allowed difference between two digests of the same row. It is well above the
+	// rounding differences between CPUs, and well below the effect of a different class or token.
 	digestTolerance = 1e-3
 )
 
@@ -70,8 +70,8 @@ func digestsDiffer(a, b float32) bool {
 	return !isUnread(a) && !isUnread(b) && max(a-b, b-a) > digestTolerance
 }
 
-// prober takes the fingerprint of a data set on one rank. Its methods take the reader as an argument: if it were a
-// field, the closure that a program passes to Train would be allocated in every step.
+// A prober computes the fingerprint of a data set on one rank. Its methods take the reader as an argument, because
+// storing it in a field would make the closure that a program passes to Train escape to the heap in every step.
 type prober struct {
 	samples []int
 	rows    [][]float32 // one per input
@@ -143,8 +143,9 @@ func (p *prober) forget(probe int) {
 	}
 }
 
-// forgetDefaults discards the samples outside of share if they are all identical. Such a reader has loaded only its
-// own share, and returns zeros or another default for the rest.
+// forgetDefaults discards the digests of samples outside this rank's share if they are all identical. That
+// indicates a reader that has loaded only its own share, and returns zeros or another default for all other
+// samples.
 func (p *prober) forgetDefaults(share []int) {
 	var outside []int
 	for probe, sample := range p.samples {
@@ -161,15 +162,15 @@ func (p *prober) forgetDefaults(share []int) {
 	}
 }
 
-// dataDifference is an input of a probe that is not the same in all fingerprints.
+// A dataDifference identifies a probed sample and a model input for which the fingerprints disagree.
 type dataDifference struct {
 	probe, input int
 	reference    int   // the first fingerprint that has the probe
 	others       []int // the fingerprints that differ from it
 }
 
-// compareFingerprints returns the first difference between fingerprints of one length, or nil. It
-// ignores inputs that are random in any of them.
+// compareFingerprints returns the first difference between fingerprints of equal length, or nil. It ignores an
+// input that is marked as random in any fingerprint.
 func compareFingerprints(all []fingerprint, inputs int) *dataDifference {
 	random := make([]bool, inputs)
 	for _, f := range all {

@@ -93,7 +93,7 @@ type generationCosts struct {
 	links topology.Links
 }
 
-// among returns the costs between the given hosts. It reports false unless f covers all of them.
+// among returns the costs between the given hosts. It reports false if f lacks any of the hosts.
 func (f *generationCosts) among(hosts []string) (topology.Links, bool) {
 	if f == nil {
 		return topology.Links{}, false

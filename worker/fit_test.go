@@ -18,8 +18,8 @@ import (
 	"github.com/gorun-ml/gorun/worker/probe"
 )
 
-// linksIn runs a job of three ranks that keep their costs in dir, and returns what each
-// session of each rank took communication to cost.
+// linksIn runs a job with three ranks that cache their communication costs in dir, and returns the costs that each
+// session of each rank used.
 func linksIn(t *testing.T, dir string, network Network, kill bool) []topology.Links {
 	t.Helper()
 	var mu sync.Mutex
@@ -63,8 +63,8 @@ func sameLinks(t *testing.T, all []topology.Links, want topology.Links) {
 	}
 }
 
-// What one job has measured, the next one takes, and so do all ranks and generations, or
-// two runs with one seed would differ. Who asks for it measures anew.
+// Costs measured by one job are reused by the next job, and by all ranks and generations. Otherwise two runs with
+// the same seed would differ. Network.Measure forces a new measurement.
 func TestCostsAreKept(t *testing.T) {
 	dir := filepath.Join(t.TempDir(), "cache")
 	usual := probe.Usual(topology.Uniform(3, 1))
@@ -96,7 +96,7 @@ func TestCostsAreKept(t *testing.T) {
 	}
 }
 
-// A job that encrypts pays more: it takes nothing from one that doesn't.
+// Encryption raises the costs, so a job that encrypts does not reuse the costs of a job that does not.
 func TestCostsOfEncryptionAreItsOwn(t *testing.T) {
 	dir := filepath.Join(t.TempDir(), "cache")
 	plain := linksIn(t, dir, Network{}, false)
@@ -108,7 +108,7 @@ func TestCostsOfEncryptionAreItsOwn(t *testing.T) {
 	sameLinks(t, linksIn(t, dir, Network{}, false), plain[0])
 }
 
-// Where costs can't be kept, every job takes the same ones.
+// If costs cannot be cached, every job uses the same defaults.
 func TestCostsThatCannotBeKept(t *testing.T) {
 	file := filepath.Join(t.TempDir(), "file")
 	if err := os.WriteFile(file, nil, 0o600); err != nil {
@@ -122,7 +122,7 @@ func TestCostsThatCannotBeKept(t *testing.T) {
 	}
 }
 
-// Old and damaged files are as good as none; the earlier of two jobs at once wins.
+// Expired and corrupt files are ignored. Of two concurrent jobs, the first to cache its costs wins.
 func TestRecall(t *testing.T) {
 	dir, now := t.TempDir(), time.Now()
 	path := costsPath(dir, "here")
@@ -162,7 +162,7 @@ func TestRecall(t *testing.T) {
 	}
 }
 
-// Which number a host has changes with who survives; what its links cost doesn't.
+// A host's number depends on which ranks survive, but the costs of its links stay the same.
 func TestLinksFollowHosts(t *testing.T) {
 	members := func(hosts ...string) (gen rendezvous.Generation) {
 		for _, h := range hosts {
@@ -183,7 +183,7 @@ func TestLinksFollowHosts(t *testing.T) {
 	}
 }
 
-// Those who are left when a host is lost know what their links cost.
+// After a host is lost, the remaining hosts keep the costs of their links.
 func TestLinksOfSurvivors(t *testing.T) {
 	four := &generationCosts{hosts: []string{"a", "b", "c", "d"}, links: topology.Links{FoldGBps: 7, Pairs: map[[2]int]topology.Link{
 		{0, 1}: {GBps: 1}, {0, 2}: {GBps: 2}, {1, 2}: {GBps: 3}, {2, 3}: {GBps: 4}, {3, 1}: {GBps: 5},

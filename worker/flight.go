@@ -18,7 +18,7 @@ import (
 // maxFlights is the number of flight records kept per job and host. Older ones are removed.
 const maxFlights = 128
 
-// errPanicked is the result of a function that did not return.
+// errPanicked is the error recorded for a function that panicked instead of returning.
 var errPanicked = errors.New("panicked")
 
 // recordFailure writes a flight record with the last operations of a session that failed with err.

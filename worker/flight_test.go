@@ -14,7 +14,8 @@ import (
 	"github.com/gorun-ml/gorun/internal/control"
 )
 
-// Records are whole, private, and bounded: the oldest of a job go.
+// Flight records are complete, readable only by their owner, and limited in number. A job's oldest records are
+// removed.
 func TestFlightRecords(t *testing.T) {
 	dir := filepath.Join(t.TempDir(), "job")
 	record := control.Flight{
@@ -36,7 +37,7 @@ func TestFlightRecords(t *testing.T) {
 		if err := writeFlight(dir, record); err != nil {
 			t.Fatal(err)
 		}
-		old := time.Unix(int64(g), 0) // files of the same instant have no order
+		old := time.Unix(int64(g), 0) // files with equal timestamps would have no defined order
 		if err := os.Chtimes(filepath.Join(dir, fmt.Sprintf("rank-2-generation-%d.jsonl", g)), old, old); err != nil {
 			t.Fatal(err)
 		}
@@ -82,7 +83,7 @@ func TestFlightRecordThatCantBeWritten(t *testing.T) {
 	}
 }
 
-// The parts of a step follow each other without a gap, fill it, and are what its report says.
+// The spans of a step are contiguous, cover the whole step, and match its report.
 func TestTimelineIsTheBill(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		var line timeline
@@ -113,7 +114,7 @@ func TestTimelineIsTheBill(t *testing.T) {
 	})
 }
 
-// BenchmarkTimeline is what a step pays for gorun trace: seven parts and the step itself.
+// BenchmarkTimeline measures the per-step overhead of gorun trace, which records seven spans and the step itself.
 func BenchmarkTimeline(b *testing.B) {
 	var line timeline
 	begun := time.Now()

@@ -37,8 +37,8 @@ func (s *Session) Waiting(on bool) {
 	}
 }
 
-// FixRanks sets whether the program depends on the current set of ranks. While it does, the job is not resized, and
-// the loss of a rank makes the job fail.
+// FixRanks sets whether the program depends on the current set of ranks. While fixed is true, the job is not
+// resized, and the loss of a rank makes the job fail.
 func (s *Session) FixRanks(fixed bool) error {
 	if s.p.fixed == fixed || !s.p.elastic {
 		return nil
@@ -111,8 +111,8 @@ func (s *Session) checkHeld() error {
 	return BadInput(errors.New("--checkpoint: this program neither saves nor resumes, because it trains outside hvd.elastic.run"))
 }
 
-// prepareSave makes the state ready to be saved. It is collective. Rank 0 writes all of a foreign state, because it
-// may differ between ranks, for example in batch normalization statistics.
+// prepareSave makes the state ready to be saved. It is collective. Rank 0 alone writes a Foreign state, because the
+// state may differ between ranks, for example in batch normalization statistics.
 func (s *Session) prepareSave() (err error) {
 	if len(s.st.kept) > 0 { // the sizes may have changed
 		return s.beginSaving()

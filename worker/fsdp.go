@@ -11,7 +11,7 @@ import (
 	"github.com/gorun-ml/gorun/worker/checkpoint"
 )
 
-// The versions of a parameter, which are the first tensors of its shard.
+// Indices of a parameter's versions, which are stored as the first tensors of its shard.
 const (
 	trainedVersion = iota
 	bestVersion    // only with Validation.KeepBest
@@ -24,8 +24,9 @@ const (
 //	barrier   all holders have their sums and know the learning rate
 //	update    local on each holder
 //
-// No rank applies a step before all ranks can. A rank that was interrupted in the barrier applies the step in the
-// next generation, if another rank did. So shards need no second version for rollback.
+// No rank applies a step until all ranks are able to. If a rank is interrupted in the barrier and another rank has
+// applied the step, the interrupted rank applies it in the next generation. Shards therefore need no second copy
+// for rollback.
 type fsdpState struct {
 	*sharded
 	sums     []Tensor      // summed gradients of the local shards
@@ -34,7 +35,7 @@ type fsdpState struct {
 	runner   *fsdpRunner   // nil between sessions
 }
 
-// pendingUpdate is an update that only waits for the barrier.
+// A pendingUpdate is an optimizer update that is ready to be applied once the barrier completes.
 type pendingUpdate struct {
 	steps        int // step count after the update; 0 for none
 	rate, factor float64
@@ -142,7 +143,8 @@ func (o *fsdpState) join(c *collective.Comm, st *State, all []syncStatus, from i
 	return o.spread(c, has, max(st.step, 1))
 }
 
-// start fills each rank's parts from a checkpoint, or else with the initial values of rank from. It is collective.
+// start initializes each rank's shards from a checkpoint or, if there is none, from the initial values of rank
+// from. It is collective.
 func (o *fsdpState) start(c *collective.Comm, st *State, all []syncStatus, from int) (err error) {
 	ranks := make([]int, c.Size())
 	for r := range ranks {

@@ -20,8 +20,8 @@ type Loan interface {
 	PlaceParam(param int, data []float32)
 	// PlaceGradient sets the memory to which a parameter's gradient is written.
 	PlaceGradient(param int, data []float32)
-	// Run executes the instructions. It calls before ahead of each instruction, and stops if before returns an
-	// error.
+	// Run executes the instructions. It calls the function before prior to each instruction, and stops if that call
+	// returns an error.
 	Run(before func(instruction int) error) error
 }
 

@@ -18,7 +18,7 @@ type fsdpRunner struct {
 	s         *Session
 	groups    []paramGroup
 	schedules map[Loan]*passSchedule
-	buffer    []byte // memory of the window
+	buffer    []byte // backing memory of the window, the buffer that all parameter groups share
 	version   int    // version of the parameters that an evaluation uses
 
 	// The current pass.
@@ -100,9 +100,9 @@ func (l *fsdpRunner) run(pass Loan) error {
 	return l.syncBefore(len(l.plan.syncPoints) - 1)
 }
 
-// startBackground starts a goroutine that runs the collectives concurrently with the pass. The returned function
-// waits for it. It exits even after an error, because the other ranks either start the same collectives or close
-// the mesh.
+// startBackground starts a goroutine that runs the collectives concurrently with the pass, and returns a function
+// that waits for the goroutine. The goroutine exits even after an error, because the other ranks either start the
+// same collectives or close the mesh.
 func (l *fsdpRunner) startBackground() (join func()) {
 	l.orders, l.done = make(chan int, len(l.plan.leases)), make(chan error, len(l.plan.leases))
 	var courier sync.WaitGroup

@@ -11,7 +11,8 @@ type paramGroup struct {
 	size   int // in elements
 }
 
-// groupParams divides the parameters into groups of at most most elements. A single parameter may be larger.
+// groupParams divides the parameters into groups, each limited to most elements. A parameter that exceeds the limit
+// gets its own group.
 func groupParams(sizes, order, owner []int, most int) (all []paramGroup) {
 	for _, i := range order {
 		if n := len(all); n == 0 || owner[all[n-1].params[0]] != owner[i] || all[n-1].size+sizes[i] > most {
@@ -70,8 +71,10 @@ func newPassSchedule(uses []Use, parcels []paramGroup) *passSchedule {
 		}
 	}
 	gradients := gradientLeases(uses, parcels, of)
-	t := &passSchedule{leases: slices.Concat(parameterLeases(uses, parcels, of), gradients),
-		syncPoints: make([]syncPoint, len(uses)+1), trains: len(gradients) > 0}
+	t := &passSchedule{
+		leases:     slices.Concat(parameterLeases(uses, parcels, of), gradients),
+		syncPoints: make([]syncPoint, len(uses)+1), trains: len(gradients) > 0,
+	}
 	t.window = placeLeases(t.leases)
 	slices.SortStableFunc(t.leases, func(a, b lease) int { return cmp.Compare(a.startsAt(), b.startsAt()) })
 	for k, l := range t.leases {

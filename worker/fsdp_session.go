@@ -37,7 +37,8 @@ func (s *Session) activateFSDP() error {
 	return nil
 }
 
-// borrow runs a pass of the model.
+// borrow runs a forward or backward pass on behalf of the model. It is the callback passed to
+// ShardableModel.Borrow.
 func (o *fsdpState) borrow(pass Loan) error {
 	if l := o.runner; l != nil && l.s.whole.working {
 		return l.run(pass)

@@ -12,7 +12,7 @@ import (
 
 func (m *tally) Borrow(run func(Loan) error) { m.lender, m.loan = run, &tallyLoan{tally: m} }
 
-// tallyLoan is a tally's Backward: an instruction for each parameter.
+// tallyLoan is a tally's backward pass as a Loan, with one instruction per parameter.
 type tallyLoan struct {
 	*tally
 	placed [3][]float32
@@ -46,7 +46,7 @@ func (l *tallyLoan) Run(before func(int) error) error {
 	return nil
 }
 
-// account is a, but for the parts that are here.
+// account returns a, with the entries for the local shards replaced by their actual values.
 func (o *fsdpState) account(a account) account {
 	at, known := 0, false
 	for i, p := range o.sharded.parts {
@@ -64,8 +64,8 @@ func (o *fsdpState) account(a account) account {
 	return a
 }
 
-// TestShardedParametersOutliveAnyRank loses one rank or host at a time. In half of the schedules that is in
-// the moment in which the first rank has applied a step, so that others have to apply it afterwards.
+// TestShardedParametersOutliveAnyRank kills one rank or host at a time. In half of the schedules this happens just
+// as the first rank has applied a step, so that the other ranks must apply it in the next generation.
 func TestShardedParametersOutliveAnyRank(t *testing.T) {
 	testsize.Long(t)
 	var all tallies
@@ -90,7 +90,8 @@ func TestShardedParametersOutliveAnyRank(t *testing.T) {
 	}
 }
 
-// TestShardedParametersAreWholeOrLost plays any schedules: a job may begin anew, but never from a mixture.
+// TestShardedParametersAreWholeOrLost runs arbitrary schedules. A job may restart from the beginning, but never
+// continues from a mixture of states.
 func TestShardedParametersAreWholeOrLost(t *testing.T) {
 	for k := range seedCount() / 16 {
 		s := newSchedule(*seedFrom + 5e6 + uint64(k))
@@ -99,8 +100,9 @@ func TestShardedParametersAreWholeOrLost(t *testing.T) {
 	}
 }
 
-// TestItinerariesOverwriteNothingInUse walks through random passes. Collectives run as early as they may, or
-// as late: either way each instruction finds its parcels, and each gradient leaves once and intact.
+// TestItinerariesOverwriteNothingInUse simulates random passes, with collectives running either as early or as late
+// as allowed. In both cases each instruction must find its parameter groups in the window, and each gradient must
+// be sent once and intact.
 func TestItinerariesOverwriteNothingInUse(t *testing.T) {
 	for seed := range uint64(500) {
 		r := rand.New(rand.NewPCG(seed, 1))
@@ -171,7 +173,8 @@ func TestItinerariesOverwriteNothingInUse(t *testing.T) {
 	}
 }
 
-// TestTheWindowHoldsAFewParcels has 40 layers use a parcel each, forwards and backwards.
+// TestTheWindowHoldsAFewParcels runs a forward and a backward pass over 40 layers, each with its own parameter
+// group.
 func TestTheWindowHoldsAFewParcels(t *testing.T) {
 	const layers, size = 40, 160
 	parcels, uses := make([]paramGroup, layers), make([]Use, 2*layers)
@@ -179,7 +182,7 @@ func TestTheWindowHoldsAFewParcels(t *testing.T) {
 		parcels[i], uses[i], uses[2*layers-1-i] = paramGroup{[]int{i}, size}, Use{Params: []int{i}}, Use{[]int{i}, []int{i}}
 	}
 	way := newPassSchedule(uses, parcels)
-	if way.window > 5*size || len(way.leases) != 3*layers-2 { // the last two stay for the backward pass
+	if way.window > 5*size || len(way.leases) != 3*layers-2 { // the last two groups stay resident for the backward pass
 		t.Errorf("a window of %d parcels and %d collectives, want at most 5 and %d", way.window/size, len(way.leases), 3*layers-2)
 	}
 }

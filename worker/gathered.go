@@ -21,10 +21,11 @@ type Gatherable interface {
 	WholeBy(whole func() ([]Tensor, error))
 }
 
-// Only rank 0 saves and exports, and the other ranks do not know when it will. So all ranks send it their weights
-// when a loop over Steps ends. They cannot do that before the first loop, where it would slow every recovery, or
-// after the program breaks out of a loop, because one rank may have left with an error. In those cases rank 0
-// broadcasts, before each collective Session call, whether it needs the weights:
+// Only rank 0 saves and exports the model, and the other ranks cannot know when it will do so. All ranks therefore
+// send their weights to rank 0 when a loop over Steps ends. They do not send them before the first loop, because
+// that would slow every recovery. They also cannot send them after the program breaks out of a loop, because one
+// rank may have left with an error. In those two cases, rank 0 broadcasts before each collective Session call
+// whether it needs the weights:
 //
 //	rank 0    break   Save: "yes", gathers   Mean
 //	others    break   Mean: "yes", send      Mean
@@ -73,8 +74,8 @@ func (s *Session) working(now bool) (was bool) {
 	return was
 }
 
-// enterLoop is called before a loop over Steps. It wraps yield so that the program owns the model during the loop
-// body. It is collective.
+// enterLoop is called before a loop over Steps. It wraps yield so that, during the loop body, calls to the model
+// count as the program's and not the session's. It is collective.
 func (s *Session) enterLoop(yield func(Step) bool) func(Step) bool {
 	if !s.st.inParts() {
 		return yield
@@ -108,7 +109,8 @@ func (s *Session) exitLoop() {
 	}
 }
 
-// offerWhole gathers outdated weights if rank 0 wants them. An error ends the session. It is collective.
+// offerWhole gathers the full weights on rank 0 if its copy is outdated and rank 0 passes wanted = true. An error
+// ends the session. It is collective.
 func (s *Session) offerWhole(wanted bool) {
 	if !s.whole.owed || s.err != nil {
 		return

@@ -68,7 +68,7 @@ func (p *process) generation(ctx context.Context, gen rendezvous.Generation, ran
 	close(over)
 	watching.Wait()
 	switch {
-	case err == nil: // the launcher decides what comes next
+	case err == nil: // the launcher decides whether another generation follows
 		w := <-next
 		if following.Done { // the planned generation never started
 			w.gen = following
@@ -140,8 +140,10 @@ func (p *process) rejoin(ctx, watch context.Context, end context.CancelCauseFunc
 			unexplained.Reset(0)
 		case <-unexplained.C:
 			// No rank has died, so this rank has to request a new generation.
-			s := control.Stranded{Member: p.self.ID, Generation: gen.ID, Detail: err.Error(), Why: again.why,
-				Peer: peer, Damaged: corruptLink(err, p.self.ID, gen.Members)}
+			s := control.Stranded{
+				Member: p.self.ID, Generation: gen.ID, Detail: err.Error(), Why: again.why,
+				Peer: peer, Damaged: corruptLink(err, p.self.ID, gen.Members),
+			}
 			if p.emergency.failure != nil {
 				s.Unsaved = p.phases.steps() + st.step
 			}
@@ -152,9 +154,9 @@ func (p *process) rejoin(ctx, watch context.Context, end context.CancelCauseFunc
 	}
 }
 
-// awaitStep returns when the current step ends, after which a planned generation begins. The step may take any
-// amount of time. But this rank may be waiting for a hung rank that is not in the next generation and that nothing
-// else monitors, so awaitStep also returns after a long wait for peers.
+// awaitStep waits for the current step to end before a planned generation begins. The step may take any amount of
+// time. awaitStep also returns if this rank has been blocked on its peers for a long time, because it may be
+// waiting for a hung rank that is not in the next generation and that nothing else monitors.
 func (p *process) awaitStep(ctx context.Context, over <-chan struct{}) {
 	look := time.NewTicker(plannedLook)
 	defer look.Stop()

@@ -40,7 +40,7 @@ func (p *process) checkGuards() error {
 	return nil
 }
 
-// guardLayout returns the guard settings that all ranks must share, as a line of the layout.
+// guardLayout returns the guard settings as a line of the layout, the text that must be identical on all ranks.
 func (p *process) guardLayout() string {
 	return fmt.Sprintf("on NaN %s, state verified every %d steps\n", p.guards.OnNaN, p.guards.VerifyEvery)
 }

@@ -13,10 +13,9 @@ import (
 	"github.com/gorun-ml/gorun/internal/control"
 )
 
-// guarded trains the regression on size ranks with guards. before is called on every rank
-// before every step, with what may go wrong there; what it returns is read in the place of
-// the rank's samples, unless it is nil. It returns what ranks ended with, the ledger and the
-// last parameters of those that finished.
+// guarded trains the regression model on size ranks with the given guards. before is called on every rank before
+// every step, and may inject faults. If it returns a non-nil Row, that Row reads the step's samples. guarded
+// returns the ranks' errors, the cluster, the ledger, and the final parameters of the ranks that finished.
 func guarded(t *testing.T, size int, p Sampler, saves control.Checkpointing, g control.Guards, before func(s *Session, m *regression, o *heavyBall, step int) Row) ([]error, *Cluster, *ledger, map[int][]float32) {
 	t.Helper()
 	data := newWaves(p.Samples, 5)
@@ -34,7 +33,7 @@ func guarded(t *testing.T, size int, p Sampler, saves control.Checkpointing, g c
 				}
 				if _, err := l.train(s, step, read); err != nil {
 					if e := (*NonFiniteError)(nil); errors.As(err, &e) || errors.As(err, new(disagreement)) {
-						r.P.elastic = false // there is no launcher to end what waits for a new generation
+						r.P.elastic = false // there is no launcher to stop ranks that wait for a new generation
 					}
 					return err
 				}
@@ -48,7 +47,7 @@ func guarded(t *testing.T, size int, p Sampler, saves control.Checkpointing, g c
 	return errs, c, l, weights
 }
 
-// nan is a row without a sensible target.
+// nan reads a sample whose target is NaN.
 func nan(_ int, in ...[]float32) error {
 	in[0][0], in[1][0] = 0, float32(math.NaN())
 	return nil
@@ -91,8 +90,8 @@ func TestSkippedStepChangesNothing(t *testing.T) {
 
 func TestSkipsInARowEnd(t *testing.T) {
 	p := Sampler{Samples: 64, Batch: 8, Epochs: 4, Seed: 1}
-	// A good step between makes a new row: steps 3 to 12 are skipped, 13 is fine, and of 14 to
-	// 24 the last is one too many.
+	// A finite step resets the count of consecutive skips. Steps 3 to 12 are skipped, step 13 is applied, steps 14
+	// to 23 are skipped, and step 24 exceeds the limit.
 	errs, _, _, _ := guarded(t, 2, p, control.Checkpointing{}, control.Guards{OnNaN: control.OnNaNSkip}, func(s *Session, _ *regression, _ *heavyBall, step int) Row {
 		if s.Rank() == 1 && step >= 2 && step != 12 {
 			return nan
@@ -110,8 +109,8 @@ func TestSkipsInARowEnd(t *testing.T) {
 	}
 }
 
-// TestGoBack has a value that isn't finite in each of two generations: the job goes back to a
-// checkpoint, and then follows the undisturbed trajectory.
+// TestGoBack injects a non-finite value in each of two generations. The job must roll back to a checkpoint, and
+// then follow the undisturbed trajectory.
 func TestGoBack(t *testing.T) {
 	p := Sampler{Samples: 200, Batch: 20, Epochs: 6, Seed: 8}
 	undisturbed, want := fit(t, 3, p, 1, nil)
@@ -119,7 +118,8 @@ func TestGoBack(t *testing.T) {
 		t.Run(fmt.Sprintf("rank %d", rank), func(t *testing.T) {
 			saves := control.Checkpointing{Dir: t.TempDir(), Every: 7, Keep: 2}
 			errs, c, l, weights := guarded(t, 3, p, saves, control.Guards{OnNaN: control.OnNaNRestore}, func(s *Session, _ *regression, _ *heavyBall, step int) Row {
-				// The 30th would be the same one again, where the disk was slow and the checkpoint is of then.
+				// Avoid step 30 in generation 2. If the disk was slow, the job may resume right there, and the same
+				// step would fail twice.
 				if s.Rank() == rank && (step == 30 && s.Generation() == 1 || step >= 28 && step != 30 && s.Generation() == 2) {
 					return nan
 				}
@@ -182,7 +182,8 @@ func TestGoBackInVain(t *testing.T) {
 	}
 }
 
-// TestNewcomersCount kills a rank between steps that are skipped.
+// TestNewcomersCount kills a rank between two skipped steps. Its replacement must have the same count of skipped
+// steps.
 func TestNewcomersCount(t *testing.T) {
 	p := Sampler{Samples: 80, Batch: 8, Epochs: 3, Seed: 1}
 	data := newWaves(p.Samples, 5)
@@ -198,7 +199,7 @@ func TestNewcomersCount(t *testing.T) {
 				if step.Number == 6 && s.Generation() == 1 {
 					reach()
 					if r.Slot == 2 {
-						<-r.Ctx.Done() // until it is killed
+						<-r.Ctx.Done() // block until the rank is killed
 						return context.Cause(r.Ctx)
 					}
 				}
@@ -229,7 +230,7 @@ func TestNewcomersCount(t *testing.T) {
 	}
 }
 
-// velocity is all of the optimizer's memory.
+// velocity returns all of the optimizer's state.
 func (o *heavyBall) velocity() []float32 {
 	var all []float32
 	for _, v := range o.v {

@@ -49,7 +49,7 @@ func (p *process) heartbeat(every time.Duration, tell func(control.Pulse) error)
 			_ = tell(control.Pulse{
 				Member: p.self.ID, Generation: p.gen.Load(), Doing: what, ForMS: ms(since),
 				Step: int(p.at.Load()), Shards: p.shards.Load(),
-			}) // another follows
+			}) // on error, the next heartbeat is sent anyway
 		case <-p.ended:
 			return
 		}

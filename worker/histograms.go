@@ -10,7 +10,7 @@ import (
 	"github.com/gorun-ml/gorun/kernels"
 )
 
-// Limits on histograms. One step reads at most a million values, for any model.
+// Limits on histograms. They ensure that one step reads at most a million values, regardless of the model's size.
 const (
 	maxHistograms  = 256  // parameters per step
 	maxSampled     = 4096 // values per parameter

@@ -8,7 +8,7 @@ import (
 	"github.com/gorun-ml/gorun/internal/rendezvous"
 )
 
-// Two network namespaces of one machine are two hosts, in messages and to the algorithms.
+// Network namespaces on one machine count as separate hosts, both in messages and for choosing algorithms.
 func TestNamespacesAreHosts(t *testing.T) {
 	var gen rendezvous.Generation
 	for rank := range 8 {

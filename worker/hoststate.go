@@ -19,7 +19,8 @@ type Relocatable interface {
 	Relocate(move func([]float32) []float32) error
 }
 
-// hostState is the single copy of the state that the ranks of a host share. Each rank maps it through a window:
+// hostState is the single copy of the state that the ranks of a host share. Each rank maps it into a fixed address
+// range, its window:
 //
 //	[ parameters | their average | the best ones | moments ]
 //

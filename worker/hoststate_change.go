@@ -52,7 +52,7 @@ func (h *hostState) commit(work [segment.Phases]segment.Work) error {
 	return nil
 }
 
-// fencedOut converts a fenced write into the end of the generation.
+// fencedOut converts the error of a fenced write into errSuperseded, which ends the generation.
 func fencedOut(err error) error {
 	if errors.Is(err, segment.ErrFenced) {
 		return errSuperseded
@@ -126,8 +126,8 @@ func (h *hostState) averageUpdate(st *State) segment.Work {
 	return &h.follows
 }
 
-// keepBest commits a copy of the weights if the validation values are the best so far. It runs before the values
-// are recorded, because they must not be recorded without the copy.
+// keepBest commits a copy of the weights if the validation metrics are the best so far. It runs before the metrics
+// are recorded, so that a new best result is never recorded without its weights.
 func (h *hostState) keepBest(st *State, values []float64) error {
 	r := st.record
 	if h == nil || !r.KeepBest {

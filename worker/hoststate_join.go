@@ -127,7 +127,7 @@ func (h *hostState) joinLocal(st *State, mates []syncStatus) error {
 	return h.complete(st, next, func() error { return catchUp(h.local, st, mates, keeper, nil) })
 }
 
-// finish makes one rank complete an interrupted change. It is collective on the host.
+// finish completes an interrupted change to the shared state. One rank does the work. It is collective on the host.
 func (h *hostState) finish() error {
 	if h.segment != nil {
 		if err := h.fence(); err != nil {
@@ -153,8 +153,8 @@ func (h *hostState) finish() error {
 	return nil
 }
 
-// send broadcasts the segment of the group's first rank to the others, one per host. They return their new
-// segments.
+// send broadcasts the segment of the group's first rank to the rest of the group, which has one rank per host. On
+// the receiving ranks, it returns the new segment.
 func (h *hostState) send(c *collective.Comm, group []int) (next *segment.Segment, err error) {
 	if len(group) == 1 || !slices.Contains(group, c.Rank()) {
 		return nil, nil
@@ -177,8 +177,9 @@ func (h *hostState) send(c *collective.Comm, group []int) (next *segment.Segment
 	return segment.Create(h.bytes, broadcast)
 }
 
-// offer makes the host's ranks open the owner's segment: fresh if the owner passes one, otherwise its current
-// segment. It returns the segment, or nil on ranks that already map it. It is collective on the host.
+// offer makes the host's ranks open a segment of rank owner. That segment is fresh if the owner passes a non-nil
+// fresh, and the owner's current segment otherwise. offer returns the segment, or nil on ranks that already map it.
+// It is collective on the host.
 func (h *hostState) offer(owner int, fresh *segment.Segment) (next *segment.Segment, err error) {
 	var offer segment.Offer
 	next = fresh
@@ -206,8 +207,8 @@ func (h *hostState) offer(owner int, fresh *segment.Segment) (next *segment.Segm
 	return next, nil
 }
 
-// complete calls receive to transfer the private part of the state. A rank that received it adopts next, if not
-// nil.
+// complete calls receive to transfer the per-rank part of the state. A rank that received this part then switches
+// to the segment next, unless next is nil.
 func (h *hostState) complete(st *State, next *segment.Segment, receive func() error) error {
 	all, ready, step := st.all, st.ready, st.step
 	st.all = h.own

@@ -17,7 +17,7 @@ import (
 	"github.com/gorun-ml/gorun/kernels/optim"
 )
 
-// relocated is a regression whose parameters can be shared.
+// relocated is a regression model that implements Relocatable.
 type relocated struct{ *regression }
 
 func (m relocated) Relocate(move func([]float32) []float32) error {
@@ -25,7 +25,8 @@ func (m relocated) Relocate(move func([]float32) []float32) error {
 	return nil
 }
 
-// slowing is SGD with momentum on a Unit, with a counter that shows in the result.
+// slowing is SGD with momentum on an optim.Unit. It divides the rate by its step counter, so that the counter
+// affects the result.
 type slowing struct {
 	unit  optim.Unit
 	steps []int64
@@ -60,7 +61,8 @@ func (o *slowing) Relocate(move func([]float32) []float32) error {
 	return nil
 }
 
-// mortalLog lets a rank die before a step is committed, before its share, and before and after a piece.
+// mortalLog provides points at which a test can kill a rank: before a step is committed, before the rank writes its
+// share, and before and after each piece.
 type mortalLog struct {
 	updateLog
 	point func()
@@ -70,14 +72,14 @@ func (l mortalLog) Reset()      { l.point(); l.updateLog.Reset() }
 func (l mortalLog) Pieces() int { l.point(); return l.updateLog.Pieces() }
 func (l mortalLog) Run(i int)   { l.point(); l.updateLog.Run(i); l.point() }
 
-// waveRows is waves as a Validation's Data.
+// waveRows adapts waves for use as Validation.Data.
 type waveRows struct{ *waves }
 
 func (w waveRows) Len() int                             { return len(w.y) }
 func (w waveRows) Row(i int, inputs ...[]float32) error { return w.row(i, inputs...) }
 
-// hostJob is four steps on a rank for each letter of hosts. A batch is one sample, so that the order of ranks
-// changes no bit.
+// A hostJob trains four steps, with one rank per letter of hosts. Each batch has one sample, so that the result
+// does not depend on the order of the ranks.
 type hostJob struct {
 	hosts  string
 	shared bool
@@ -86,7 +88,7 @@ type hostJob struct {
 	before func(r *Rank, st *State, step int)
 }
 
-// run returns the state that all ranks end with, and the score of the best weights.
+// run returns the score of the best weights followed by the final state, which must be the same on all ranks.
 func (j hostJob) run(t *testing.T) ([]byte, *Cluster) {
 	t.Helper()
 	data := newWaves(4, 5)
@@ -115,7 +117,7 @@ func (j hostJob) run(t *testing.T) ([]byte, *Cluster) {
 		}
 		var score float64
 		err = r.Run(st, func(_ context.Context, s *Session) (err error) {
-			defer func() { // of a rank that is killed, whose goroutines end as after an error
+			defer func() { // recover the panic of a killed rank, so that its goroutines exit as after an error
 				if p := recover(); p != nil {
 					err = fmt.Errorf("panic: %v", p)
 				}
@@ -152,8 +154,8 @@ func (j hostJob) run(t *testing.T) ([]byte, *Cluster) {
 	return ends[0], c
 }
 
-// TestSharedStateOutlivesItsRanks kills each rank at each point of an update: the bits are those of one
-// rank that shares nothing.
+// TestSharedStateOutlivesItsRanks kills each rank at each point of an update. The result must be bit-identical to
+// that of a single rank without ShareState.
 func TestSharedStateOutlivesItsRanks(t *testing.T) {
 	testsize.Long(t)
 	want, _ := hostJob{hosts: "a"}.run(t)
@@ -179,7 +181,7 @@ func TestSharedStateOutlivesItsRanks(t *testing.T) {
 	}
 }
 
-// A rank that was replaced while it hung, and then wakes up, cannot write its host's shared state.
+// A rank that hangs, is replaced, and then wakes up cannot write its host's shared state.
 func TestAReplacedRankCannotWriteSharedState(t *testing.T) {
 	var hung atomic.Bool
 	resumed, tried := make(chan struct{}), make(chan struct{})

@@ -34,8 +34,9 @@ func (k kept) find(name string) int {
 // Kept returns the data that Keep stored under name, in this or an earlier generation, or nil if there is none. All
 // ranks must request the same names in the same order.
 //
-// The name should encode the settings of the computation. A job that resumes with different settings then requests
-// a new name before it has requested the checkpoint's latest one, and Kept fails instead of mixing the results.
+// The name should encode the settings of the computation. If a job resumes with different settings, it then
+// requests an unknown name before it has requested the name most recently stored in the checkpoint. Kept detects
+// this and fails instead of mixing the results.
 func (s *Session) Kept(name string) ([]byte, error) {
 	if s.err != nil {
 		return nil, s.err
@@ -101,7 +102,7 @@ func (k kept) names() []byte {
 	for i, e := range k {
 		names[i] = e.name
 	}
-	text, _ := json.Marshal(names) // only strings
+	text, _ := json.Marshal(names) // cannot fail for strings
 	return text
 }
 
@@ -135,7 +136,7 @@ func keptIn(m checkpoint.Meta, all []checkpoint.Tensor) (k kept, rest []checkpoi
 	return k, rest, nil
 }
 
-// broadcast returns root's k on all ranks, without modifying their own. entries is the length of root's k.
+// broadcast returns root's k on all ranks. It does not modify k on any rank. entries is the length of root's k.
 func (k kept) broadcast(c *collective.Comm, root, entries int) (kept, error) {
 	if entries == 0 {
 		return nil, nil

@@ -14,9 +14,9 @@ import (
 //	step wait time changes a lot ──► control vector ──► all ranks measure ──► a log line names the link
 //	                                                    └─► the next generation measures all costs again
 
-// efforts are three levels of measurement: a quick check, one that outlasts other activity on a host, and a
-// confirmation before a link is reported as slow. On an overloaded host the second level has few round trips, and
-// all may be late.
+// efforts lists three levels of link measurement: a quick check, a measurement long enough to outlast other
+// activity on a host, and a confirmation before a link is reported as slow. The confirmation is needed because on
+// an overloaded host the second level completes few round trips, and all of them may be delayed.
 var efforts = []probe.Effort{
 	{Least: 1, Most: 3, For: 5 * time.Millisecond},
 	{Least: 2, Most: 64, For: 250 * time.Millisecond},

@@ -3,12 +3,12 @@ package worker
 import "time"
 
 const (
-	watchFor   = time.Second // minimum observation: this long and watchSteps steps, all slow
+	watchFor   = time.Second // a slowdown must last at least this long, and for at least watchSteps steps
 	watchSteps = 3
-	farTimes   = 3                // "far longer" is this factor, plus farBy
+	farTimes   = 3                // a wait is much longer than another if it exceeds it by this factor, plus farBy
 	farBy      = time.Millisecond // smaller delays are ignored
 	calmTimes  = 20               // pause after a measurement, in multiples of its duration
-	againTimes = 200              // the same, if steps stay equally slow
+	againTimes = 200              // like calmTimes, but applies if steps stay equally slow
 	againLeast = 10 * time.Second
 )
 
@@ -53,7 +53,7 @@ func (w *linkWatch) step(waited time.Duration, now time.Time) {
 	}
 }
 
-// measured notes a measurement that has just ended.
+// measured records that a measurement has just finished, and sets the earliest time for the next one.
 func (w *linkWatch) measured(slow bool, took time.Duration, now time.Time) {
 	w.due, w.unknown, w.slow, w.steps = false, false, slow, 0
 	w.calm, w.again = now.Add(calmTimes*took), now.Add(max(againTimes*took, againLeast))

@@ -38,7 +38,7 @@ const protocol = "gorun/1"
 
 // Timeouts for process startup and shutdown.
 const (
-	joinTimeout = 2 * time.Minute // for the control plane, or rank 0 of a bare job, to answer
+	joinTimeout = 2 * time.Minute // for a response from the control plane, or from rank 0 of a job without a launcher
 	stopGrace   = 5 * time.Second // after a signal, if no launcher sets a grace period
 	leaveGrace  = 5 * time.Second // for the final messages to the launcher
 )
@@ -85,7 +85,7 @@ func run(f func(ctx context.Context) error, parseFlags func(program string) (hel
 		if p.rank.Load() >= 0 {
 			again := signals
 			if p.grace > 0 {
-				again = nil // only the launcher ends its ranks immediately
+				again = nil // under a launcher, ignore repeated signals; only the launcher may end a rank immediately
 			}
 			select {
 			case <-again:
@@ -133,7 +133,7 @@ func run(f func(ctx context.Context) error, parseFlags func(program string) (hel
 // help prints the program's usage, once per job.
 func (p *process) help(ctx context.Context) (status int) {
 	if p.self.Slot == 0 {
-		os.Args[0] = filepath.Base(os.Args[0]) // what package flag shows
+		os.Args[0] = filepath.Base(os.Args[0]) // package flag prints this name in the usage message
 		flag.CommandLine.SetOutput(os.Stdout)
 		flag.Usage()
 	}
@@ -199,7 +199,7 @@ func fromEnvironment(ctx context.Context, otherwise func(context.Context) (*proc
 	p.network, p.guards, p.profile, p.scale, p.device, p.lookup = network, guards, profile, scale, device, os.LookupEnv
 	p.algorithm = network.Algorithm
 	p.driver = os.Getenv("GORUN_CUDA_DRIVER")
-	if os.Getenv(control.StepsOnlyVariable) == "true" { // the program keeps its state to itself
+	if os.Getenv(control.StepsOnlyVariable) == "true" { // the program only reports steps, and manages its own state
 		p.self.Gang, p.saves, p.emergency.possible = true, control.Checkpointing{}, false
 		p.guards.OnNaN, p.scale = control.OnNaNStop, false
 	}
@@ -212,7 +212,7 @@ func fromEnvironment(ctx context.Context, otherwise func(context.Context) (*proc
 	return p.start(), nil
 }
 
-// exitPlanning ends a process that has described its model to gorun plan, or has failed to.
+// exitPlanning exits a process that was started by gorun plan. err is nil if the process has described its model.
 func exitPlanning(err error) {
 	if err != nil {
 		fmt.Fprintf(os.Stderr, "%s: %v\n", filepath.Base(os.Args[0]), err)

@@ -12,7 +12,7 @@ import (
 // A model and its data are defined separately. If they do not match, the job fails before the first step with a
 // message that describes both, because restarting ranks would not help.
 
-// A numbering is the Index of one input.
+// A numbering holds the valid index range of one model input.
 type numbering struct {
 	input int
 	Index
@@ -61,7 +61,8 @@ func (f *feed) takes() string {
 	return fmt.Sprintf("the model takes %d inputs (values per sample: %s)", len(f.inputs), strings.Join(each, ", "))
 }
 
-// match rejects a data set that does not fit the model, as far as its optional methods reveal.
+// match rejects a data set that does not fit the model's inputs. It uses the data set's optional methods, if any,
+// to check this.
 func (f *feed) match(d Data) error {
 	w, ok := d.(interface{ Widths() []int })
 	if !ok {

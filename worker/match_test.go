@@ -8,14 +8,14 @@ import (
 	"github.com/gorun-ml/gorun/internal/control"
 )
 
-// numberedModel takes only some numbers for its second input.
+// numberedModel accepts only class indices in its second input.
 type numberedModel struct{ *regression }
 
 func (numberedModel) Indices() []Index {
 	return []Index{{}, {Below: 3, Negative: true, What: "classes"}}
 }
 
-// columns is a data set that tells its widths, and has one label.
+// columns is a data set that reports its widths. All of its samples have the same label.
 type columns struct {
 	widths []int
 	label  float32
@@ -28,13 +28,13 @@ func (c columns) Row(_ int, in ...[]float32) error {
 	return nil
 }
 
-// silent is one that doesn't.
+// silent is a data set that does not report its widths.
 type silent struct{ read Row }
 
 func (silent) Len() int                                    { return 64 }
 func (s silent) Row(sample int, inputs ...[]float32) error { return s.read(sample, inputs...) }
 
-// What doesn't match is refused before the first step, with both sides.
+// Data that does not match the model is rejected before the first step, with a message that describes both.
 func TestDataThatTheModelCantTake(t *testing.T) {
 	third := func(_ int, in ...[]float32) error { in[2][0] = 1; return nil }
 	wide := func(_ int, in ...[]float32) error { in[0][5] = 1; return nil }
@@ -44,7 +44,7 @@ func TestDataThatTheModelCantTake(t *testing.T) {
 	for name, c := range map[string]struct {
 		data Data
 		row  Row
-		want []string // none: it is taken
+		want []string // empty if the data is accepted
 	}{
 		"it matches":                   {data: columns{[]int{5, 1}, 2}},
 		"a label that doesn't count":   {data: columns{[]int{5, 1}, -1}},

@@ -21,8 +21,8 @@ func (p *process) checkState(st *State) error {
 	return p.counts.check(st, nil, int64(ram.Total()))
 }
 
-// checkSteps rejects batches whose activations do not fit next to the state. GPUs and budgets have their own
-// checks.
+// checkSteps rejects batches whose activations do not fit in host memory together with the state. It skips ranks on
+// a GPU and models with a memory budget, which are checked elsewhere.
 func (s *Session) checkSteps(p Sampler) error {
 	if s.p.gpu != nil || s.budget.host > 0 {
 		return nil
@@ -30,8 +30,9 @@ func (s *Session) checkSteps(p Sampler) error {
 	return rankCounts{s.size, s.localRanks()}.check(s.st, &p, int64(ram.Total()))
 }
 
-// check returns an error with advice if the ranks need more than host bytes. It assumes that all hosts are like
-// this one. Without a sampler, a micro-batch has one row. A model that cannot be described passes.
+// check returns an error with advice if this host's ranks need more memory than host, which is in bytes. It assumes
+// that all hosts are like this one. If p is nil, it assumes micro-batches of one row. It accepts any model that
+// cannot be described.
 func (at rankCounts) check(st *State, p *Sampler, host int64) error {
 	if _, describes := st.Model.(describer); !describes || st.Optimizer == nil || host == 0 {
 		return nil
@@ -67,7 +68,7 @@ func (at rankCounts) check(st *State, p *Sampler, host int64) error {
 		return err
 	}
 	for i := 0; p == nil && i < len(plan.Options); i++ {
-		plan.Options[i].Accumulate = 0 // which depends on the batch
+		plan.Options[i].Accumulate = 0 // omit this advice, because it depends on the batch size
 	}
 	return BadInput(fmt.Errorf("a rank needs %v, and this host has %v for each: %s; gorun plan compares divisions", needs, ram.Bytes(room), plan.Advice()))
 }
@@ -88,9 +89,9 @@ func (at rankCounts) least(st *State, d *sizing.Description) float64 {
 	}
 	here, ranks := float64(max(at.here, 1)), float64(max(at.ranks, 1))
 	switch {
-	case st.ShardParameters: // a starting rank has all initial values
+	case st.ShardParameters: // at startup, each rank holds the initial values of all parameters
 		return here * params * max(1, min(ranks, 2)*(2+d.Moments)/ranks)
-	case st.ShareState: // each rank has its gradients
+	case st.ShareState: // each rank still has its own gradients
 		return params * (1 + d.Moments + here)
 	case tables > 0:
 		copies := rowCopies(at.ranks, st.SecondCopy)

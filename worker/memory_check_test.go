@@ -7,7 +7,7 @@ import (
 	"github.com/gorun-ml/gorun/internal/sizing"
 )
 
-// sketched is a model of 1 GiB, which keeps 64 MiB for each row. It can only be described.
+// sketched is a model with 1 GiB of parameters and 64 MiB of activations per row. It implements only Describe.
 type sketched struct{ Model }
 
 func (sketched) Describe(r sizing.Request, d *sizing.Description) error {
@@ -40,7 +40,7 @@ func TestShortMemoryIsSaidWithWhatWouldFit(t *testing.T) {
 	}
 }
 
-// tabled is sketched with a divided table of 8 GiB.
+// tabled is like sketched, with a row-sharded table of 8 GiB.
 type tabled struct{ HasEmbeddingTables }
 
 func (tabled) Describe(r sizing.Request, d *sizing.Description) error {
@@ -51,7 +51,7 @@ func (tabled) DividedTables() []Table { return []Table{{Rows: 1 << 24, Width: 12
 func TestShortMemoryIsSaidOfWhatPlansLeaveOut(t *testing.T) {
 	for want, c := range map[string]struct {
 		st  State
-		gib int64 // that 4 of 16 ranks need at least
+		gib int64 // minimum memory for a host with 4 of the 16 ranks
 	}{
 		"ShardParameters": {State{Model: sketched{}, ShardParameters: true}, 4},
 		"ShareState":      {State{Model: sketched{}, ShareState: true}, 5},

@@ -11,7 +11,7 @@ import (
 	"github.com/gorun-ml/gorun/kernels"
 )
 
-// counted knows what of a fabric's memory is in use.
+// counted is a fabric that tracks its live allocations.
 type counted struct {
 	transport.Fabric
 	mu    sync.Mutex
@@ -39,7 +39,7 @@ func (c *counted) Free(p []byte) error {
 	return c.Fabric.Free(p)
 }
 
-// Sessions give back their buckets, however they end: generations don't add up.
+// Sessions free their buckets however they end, so memory use does not grow with the number of generations.
 func TestBucketsAreFreed(t *testing.T) {
 	const kills = 20
 	p := Sampler{Samples: 64, Batch: 16, Epochs: 100, Seed: 1}
@@ -56,7 +56,7 @@ func TestBucketsAreFreed(t *testing.T) {
 		m := newRegression(5, 8, 1)
 		st := &State{Model: m, Optimizer: &heavyBall{}, Rate: Constant(0.01), BucketBytes: 64}
 		return r.Run(st, func(_ context.Context, s *Session) error {
-			// The second loop begins where the first has ended.
+			// The second loop starts where the first one ended.
 			for range 2 {
 				for step := range s.Steps(p) {
 					if _, err := l.train(s, step, data.row); err != nil {
@@ -99,14 +99,14 @@ func (n *noMemory) Alloc(bytes int) ([]byte, error) {
 
 func (n *noMemory) Free([]byte) error { n.left++; return nil }
 
-// Where memory ends, what was had of it is given back.
+// If an allocation fails, the buckets allocated so far are freed.
 func TestBucketsWithoutMemory(t *testing.T) {
 	params := []Tensor{{Name: "a", Data: kernels.Of(make([]float32, 4))}, {Name: "b", Data: kernels.Of(make([]float32, 4))}}
 	n := &noMemory{left: 1}
 	if _, err := newBuckets(bucketContents{params: params, order: []int{0, 1}}, bucketLimits{16, 16}, n); !errors.Is(err, errNoMemory) {
 		t.Fatal(err)
 	}
-	if n.left != 0 { // -1 was refused, 1 came back
+	if n.left != 0 { // the failed allocation made it -1, and freeing the first bucket added 1
 		t.Errorf("%d allocations are left, want all but the refused", n.left)
 	}
 	b, err := newBuckets(bucketContents{params: params, order: []int{0, 1}}, bucketLimits{16, 16}, &noMemory{left: 2})

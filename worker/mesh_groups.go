@@ -27,11 +27,11 @@ type meshGroups struct {
 	pipeline          *pipeline        // nil if stages is nil
 	ties              []tie
 	alike             []int // model tensors that are replicated in the tensor-parallel group
-	counted           []int // the parameters that this role adds to the norm
+	counted           []int // parameters that this mesh coordinate contributes to the gradient norm
 
 	pipe  *collective.Pipe // from active to passive peers; nil if there are none
-	feeds bool             // this rank sends its sums into it
-	feed  int              // the role whose sums it receives, or nobody
+	feeds bool             // this rank sends its summed gradients through pipe
+	feed  int              // the mesh coordinate whose summed gradients this rank receives, or nobody
 
 	doing   *activity
 	timings *stepTimings // during a pass, else nil
@@ -40,7 +40,7 @@ type meshGroups struct {
 
 // A tie is a model tensor that several stages share.
 type tie struct {
-	index   int   // among this role's tensors, or -1
+	index   int   // index among this mesh coordinate's tensors, or -1
 	stages  []int // ranks in the tied group
 	tensor  described
 	trained bool
@@ -104,8 +104,8 @@ func (t *meshGroups) scores() bool {
 	return t == nil || t.role.Part == 0 && t.role.Stage == t.role.Stages-1
 }
 
-// findTies finds the tensors that are shared with other roles. It returns the stages with tied tensors, if this
-// stage is one of them.
+// findTies finds the tensors that are shared with other mesh coordinates. If this pipeline stage has tied tensors,
+// it returns all stages that have any.
 func (t *meshGroups) findTies(own roleTensors) (among []int) {
 	stages := t.roles.ties(t.role.Part)
 	for i, x := range own.Tensors[:own.Model] {

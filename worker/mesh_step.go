@@ -9,18 +9,18 @@ import (
 
 // meshStep holds the per-step buffers of a model-parallel rank.
 type meshStep struct {
-	words    []int64 // the control vector, then roleWords per role
-	length   float64 // gradient norm over all roles
+	words    []int64 // the control vector, followed by roleWords elements per mesh coordinate
+	length   float64 // gradient norm over all mesh coordinates
 	squares  optim.Squares
 	gathered []float32 // a tied gradient of each stage
 	own      pendingSums
-	passive  pendingSums // for the role that this rank backs up
+	passive  pendingSums // for the mesh coordinate that this rank backs up
 	fed      *buckets    // receives those sums
 	ahead    []byte      // updated buffers to send to the passive peer
 }
 
-// Per-role fields of the control vector. Other roles send the minimum value, so the max-reduction yields the role's
-// own.
+// Fields that the control vector has for each mesh coordinate. Ranks at other coordinates send the minimum value,
+// so the max-reduction yields the values sent by that coordinate's ranks.
 const (
 	roleLoss = iota
 	roleSquares
@@ -29,8 +29,8 @@ const (
 	roleWords
 )
 
-// pendingSums holds everything but the lastUpdate that is needed to apply a step to a role. The gradients are in
-// buckets, which the pool keeps until the next generation has allocated its own.
+// pendingSums holds the data that is needed, together with the lastUpdate, to apply a step at one mesh coordinate.
+// The gradients are in buckets, which the pool keeps until the next generation has allocated its own.
 type pendingSums struct {
 	st      *State
 	grads   []Tensor
@@ -44,7 +44,7 @@ type lastUpdate [3]float64
 const (
 	lastRate = iota
 	lastFactor
-	lastApplied // 1, or 0 where the step was skipped
+	lastApplied // 1, or 0 if the step was skipped
 )
 
 func (r *roles) initStepper(x *stepper) (err error) {
@@ -55,7 +55,7 @@ func (r *roles) initStepper(x *stepper) (err error) {
 	x.groups = t
 	t.meshStep = meshStep{words: make([]int64, words+roleWords*r.count()), own: pendingSums{st: st, grads: x.buckets.grads, seen: x.buckets.seen}}
 	if t.feeds {
-		if x.observer != nil { // else its buffers never change
+		if x.observer != nil { // the buffers of any other model never change
 			t.ahead = make([]byte, bytesIn(st.model[len(x.params):]))
 		}
 		if err := t.pipe.Send(kernels.Of([]int64{int64(len(t.ahead))})); err != nil {
@@ -81,7 +81,7 @@ func (r *roles) initStepper(x *stepper) (err error) {
 	return nil
 }
 
-// freeCopy releases the buckets of a backup role.
+// freeCopy releases the buckets for the mesh coordinate that this rank backs up.
 func (t *meshGroups) freeCopy() error {
 	if t.fed == nil || t.spare() {
 		return nil
@@ -89,7 +89,7 @@ func (t *meshGroups) freeCopy() error {
 	return t.fed.free()
 }
 
-// reduce is stepper.reduce for a divided model.
+// reduce is the model-parallel version of stepper.reduce.
 func (t *meshGroups) reduce(x *stepper, step Step, read Row, w controlVector) (controlVector, error) {
 	t.pending = t.pending[:0]
 	if !t.spare() {
@@ -123,15 +123,15 @@ func (t *meshGroups) reduce(x *stepper, step Step, read Row, w controlVector) (c
 	return all, err
 }
 
-// complete returns when this rank has the sums for all states that it holds.
+// complete waits until this rank has the summed gradients for all states that it holds.
 func (t *meshGroups) complete(x *stepper, weight int) error {
 	if !t.spare() {
 		x.start(len(x.buckets.list) - 1)
 		if err := x.route.finish(true); err != nil {
 			return err
 		}
-		// With three or more replicas, the summation order depends on the offset in the bucket. Replicated tensors
-		// would drift apart within a tensor-parallel group.
+		// With three or more replicas, the summation order depends on the offset in the bucket. Without this
+		// broadcast, replicated tensors would drift apart within a tensor-parallel group.
 		if t.replicas > 2 {
 			if err := t.fromFirstPart(x.buckets.grads); err != nil {
 				return err
@@ -153,8 +153,8 @@ func (t *meshGroups) complete(x *stepper, weight int) error {
 	return nil
 }
 
-// sumTies sums the gradients of tied parameters. More than two are added in stage order, so that all replicas get
-// bit-identical results on any hosts.
+// sumTies sums the gradients of tied parameters. If more than two stages take part, the gradients are added in
+// stage order, so that all replicas get bit-identical results regardless of their hosts.
 func (t *meshGroups) sumTies(grads []Tensor) error {
 	for _, x := range t.ties {
 		if !x.trained {
@@ -186,8 +186,8 @@ func (t *meshGroups) sumTies(grads []Tensor) error {
 	return nil
 }
 
-// relay sends the sums to a passive peer, and receives those of the role that this rank backs up. Sends and
-// receives alternate by bucket, because backup ranks form a ring.
+// relay sends this rank's summed gradients to its passive peer, and receives those of the mesh coordinate that this
+// rank backs up. Sends and receives alternate by bucket, because backup ranks form a ring.
 func (t *meshGroups) relay(x *stepper, weight int) (err error) {
 	var out, in int
 	if t.feeds {
@@ -214,8 +214,8 @@ func (t *meshGroups) relay(x *stepper, weight int) (err error) {
 	return err
 }
 
-// foresee computes an Observer's buffers after this step into ahead, without changing them. A passive peer has no
-// model to compute them with.
+// foresee computes the values that an Observer's buffers will have after this step and stores them in t.ahead. The
+// buffers are left unchanged. The values are for the passive peer, which has no model to compute them with.
 func (t *meshGroups) foresee(x *stepper, weight int) {
 	buffers, at := x.st.model[len(x.params):], 0
 	for _, b := range buffers {
@@ -229,8 +229,8 @@ func (t *meshGroups) foresee(x *stepper, weight int) {
 	}
 }
 
-// agree reduces the control vector over all ranks, together with the whole model's loss and gradient norm, and
-// whether data-parallel peers differ.
+// agree reduces the control vector over all ranks. The same all-reduce computes the whole model's loss and gradient
+// norm, and detects whether data-parallel peers have diverged.
 func (t *meshGroups) agree(x *stepper, w controlVector) (all controlVector, err error) {
 	for i := range t.words {
 		t.words[i] = math.MinInt64

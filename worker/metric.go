@@ -10,8 +10,9 @@ import (
 // Validation reports the mean over all samples, except for Accuracy.
 type Metric func(output, target []float32) float64
 
-// weight returns how much a sample counts in the mean of m: the fraction of its targets that count for Accuracy,
-// and 1 for any other metric, which may be one of whole samples, such as an exact match.
+// weight returns a sample's weight in the mean of m. For Accuracy, this is the fraction of the sample's targets
+// that are not ignored. For any other metric it is 1, because the metric may score the sample as a whole, as exact
+// match does.
 func (m Metric) weight(output, target []float32) float64 {
 	if len(output) == len(target) || reflect.ValueOf(m).Pointer() != reflect.ValueOf(Accuracy).Pointer() {
 		return 1

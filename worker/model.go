@@ -64,13 +64,14 @@ type Scorer interface {
 // of other models are copied there.
 type GradientBinder interface {
 	Model
-	// BindGradients makes Backward write the gradient of parameter i to grads[i], also after later calls to
-	// Compile. Backward passes that memory to ready and must not access it afterwards. If grads is nil, the model
-	// uses its own memory again. It also does so for each nil entry, as for Sparse parameters.
+	// BindGradients makes Backward write the gradient of parameter i to grads[i]. The binding survives later calls
+	// to Compile. Backward passes that memory to ready and must not access it afterwards. If grads is nil, the
+	// model uses its own memory again. The model also uses its own memory for each nil entry, such as that of a
+	// Sparse parameter.
 	BindGradients(grads [][]float32)
 }
 
-// FiniteChecker is a Model that can vouch for a gradient being finite, which saves a scan for NaN and infinity.
+// FiniteChecker is a Model that can report that a gradient is finite, which saves a scan for NaN and infinity.
 type FiniteChecker = Sure
 
 // Sure is the original name of [FiniteChecker], which documents it.
@@ -114,9 +115,9 @@ type Seeder = Drawer
 // Drawer is the original name of [Seeder], which documents it.
 type Drawer interface {
 	Model
-	// Draw sets the inputs from which the next Backward derives its random numbers. They must depend on nothing
-	// else, so that a sample gets the same random numbers on any rank. samples holds the sample index of each row,
-	// and any further rows are padding. It is valid until Backward returns.
+	// Draw sets the values from which the next Backward derives its random numbers. The random numbers must depend
+	// on nothing else, so that a sample gets the same ones on any rank. samples holds the sample index of each row,
+	// and any further rows are padding. The slice is valid until Backward returns.
 	Draw(seed uint64, epoch int, samples []int)
 }
 
@@ -136,8 +137,8 @@ type Summer interface {
 // a step that cannot be applied.
 type Interruptible interface {
 	Model
-	// EndBy sets a function that Backward polls. If it returns an error, Backward returns that error. nil removes
-	// it.
+	// EndBy sets a function that Backward polls for cancellation. If the function returns an error, Backward
+	// returns that error. Passing nil removes the function.
 	EndBy(ended func() error)
 }
 
@@ -148,7 +149,7 @@ type DeviceModel = Portable
 type Portable interface {
 	Model
 	// ComputeOn makes later calls to Compile target d, and discards what was compiled before. Params, Inputs and
-	// gradients stay in host memory, where they identify their copies on d.
+	// gradients keep their host memory, whose addresses identify the corresponding copies on d.
 	ComputeOn(d program.Device) error
 	// Device returns the device chosen by the last Compile. It differs from the argument of ComputeOn if that
 	// device lacks an operator.
@@ -172,7 +173,7 @@ type Spent struct {
 	Time     time.Duration
 }
 
-// A Noticer is a Model that may have a one-line note for the user after Compile.
+// A Noticer is a Model that can provide a one-line note to show to the user after Compile.
 type Noticer interface {
 	Model
 	// Notice returns the note, or "" if there is none.

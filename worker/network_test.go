@@ -31,7 +31,7 @@ func TestNetworkFromEnvironment(t *testing.T) {
 			t.Errorf("%v: %+v, %q; want %+v, %q", c.env, got, text, c.want, c.err)
 		}
 	}
-	// A program may ask for it where the environment does not; it can't take it back.
+	// A program can enable encryption if the environment does not, but cannot disable it.
 	if n := (Network{Encrypt: true}).over(Network{}); !n.Encrypt {
 		t.Error("the program's wish is lost")
 	}
@@ -40,7 +40,8 @@ func TestNetworkFromEnvironment(t *testing.T) {
 	}
 }
 
-// The environment names the algorithm for gradients. A program that names another one wins, with a warning.
+// The environment selects the algorithm for gradients. A program that selects a different one takes precedence,
+// with a warning.
 func TestNamedAlgorithm(t *testing.T) {
 	const warning = "warning: algorithm parameter-server is not used, because the program sets Network.Algorithm to tree"
 	for named, want := range map[string]string{"": "parameter-server", "tree": "tree"} {

@@ -12,11 +12,11 @@ import (
 	"github.com/gorun-ml/gorun/kernels"
 )
 
-// census is a tally that also adds up, without gradients, the numbers of the samples it sees.
+// census is a tally that is also an Observer. It sums the indices of the samples that it sees.
 type census struct {
 	*tally
 	seen  [1]float32
-	total [2]float32 // of the samples' numbers; of the samples
+	total [2]float32 // sum of the sample indices, and number of samples
 }
 
 func (m *census) Buffers() []Tensor {
@@ -31,7 +31,7 @@ func (m *census) Observed() []float32 {
 	return m.seen[:]
 }
 
-// Backward's loss is not a number where a sample isn't one of ours.
+// Backward returns a NaN loss if any input is at least strange, which no real sample index is.
 func (m *census) Backward(ready func(int, []float32)) (float64, error) {
 	loss, err := m.tally.Backward(ready)
 	if slices.Max(m.x) >= strange {
@@ -47,8 +47,8 @@ func (m *census) Absorb(sum []float32, samples int) {
 	m.total[1] += float32(samples)
 }
 
-// What ranks observe counts once, whoever saw it, whichever rank dies; a step that is skipped
-// leaves nothing.
+// Each observation counts exactly once, regardless of which rank made it and which rank dies. A skipped step
+// contributes nothing.
 func TestObserved(t *testing.T) {
 	const size, samples, epochs, killedAt, skippedAt = 3, 50, 4, 7, 12
 	p := Sampler{Samples: samples, Batch: 10, Epochs: epochs, Seed: 1}
@@ -58,7 +58,7 @@ func TestObserved(t *testing.T) {
 	errs, _ := RunCluster(t, size, control.Checkpointing{}, func(r *Rank) error {
 		r.P.guards = control.Guards{OnNaN: control.OnNaNSkip}
 		m := &census{tally: newTally(r.Slot, func() {})}
-		m.total[0] = float32(1e6 * r.Slot) // rank 0's initial values count
+		m.total[0] = float32(1e6 * r.Slot) // only rank 0's initial values are used
 		st := &State{Model: m, Optimizer: &chronicle{}, Rate: Constant(1), Accumulate: 2, BucketBytes: 8}
 		return r.Run(st, func(_ context.Context, s *Session) error {
 			for step := range s.Steps(p) {

@@ -24,13 +24,15 @@ type Outcome struct {
 	Samples      int // on this rank
 	Epoch        int // from 1; 0 if unknown
 	Steps        int // total for the run; 0 if unknown
-	// Comm, Optimizer and Wait (for slower ranks) are parts of the step's time. The rest counts as computing.
+	// Comm, Optimizer and Wait are the time that the step spent communicating, in the optimizer, and waiting for
+	// slower ranks. The rest of the step counts as compute time.
 	Comm, Optimizer, Wait time.Duration
 	// Epochs, StepOfEpoch (from 1) and StepsPerEpoch are for the progress line; 0 if unknown.
 	Epochs, StepOfEpoch, StepsPerEpoch int
-	// Skipped marks a step that Session.NotFinite has told the program to skip.
+	// Skipped reports that the program skipped the step's update because Session.NotFinite returned nil.
 	Skipped bool
-	// ReducedBytes is how much the program has all-reduced in the step without the session's communicator.
+	// ReducedBytes is the number of bytes that the program all-reduced in this step without using the session's
+	// communicator.
 	ReducedBytes int64
 }
 
@@ -95,7 +97,7 @@ func (s *Session) EndStep(o Outcome, meet func() error) error {
 		return s.fail(err)
 	}
 	s.saving.stale = int(sums[totalSnapshots]) < s.size
-	pauses := sums[totalBeyond] > 0 // without BeginEpoch, only a step of the next epoch shows that one is over
+	pauses := sums[totalBeyond] > 0 // without BeginEpoch, the end of an epoch is detected only at the first step of the next
 	pauses = pauses || s.atMaxSteps()
 	switch {
 	case all[wordStop] != 0:

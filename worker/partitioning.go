@@ -34,7 +34,8 @@ type customSaver interface {
 	restore(st *State, got []checkpoint.Tensor) error
 }
 
-// setPartitioning sets the state's partitioning. field names the State field that requested it.
+// setPartitioning sets the state's partitioning. The argument field is the name of the State field that requested
+// it.
 func (st *State) setPartitioning(h partitioning, field string) error {
 	if st.held != nil {
 		return incompatible(st.heldBy, field)

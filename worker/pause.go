@@ -6,12 +6,12 @@ import (
 	"github.com/gorun-ml/gorun/internal/control"
 )
 
-// paused ends a job that has reached the limit of --stop-after or --max-steps. It is an ErrStopped, so the
+// paused is the error that ends a job at the limit of --stop-after or --max-steps. It wraps ErrStopped, so the
 // session's later calls fail, and a model that is not fully trained is neither saved nor exported.
 type paused struct {
-	epochs int             // the limit of --stop-after; 0 if the job has reached that of --max-steps
+	epochs int             // the value of --stop-after; 0 if the job reached --max-steps
 	values *control.Values // the program's custom metrics, on rank 0
-	setup  *control.Setup  // in a benchmark
+	setup  *control.Setup  // set only in a benchmark
 }
 
 func (e paused) Error() string {
@@ -61,11 +61,11 @@ func (s *Session) pause() error {
 	return e
 }
 
-// saveAtLimit writes a checkpoint if the job keeps any. It returns only when all ranks have called it,
-// because the first rank that exits starts the grace period of the others.
+// saveAtLimit writes a checkpoint if checkpoints are enabled. It returns only after all ranks have called it,
+// because the first rank to exit starts the grace period for all other ranks.
 func (s *Session) saveAtLimit() error {
 	switch {
-	case s.p.saves.Dir == "", s.st.step == 0 && s.atMaxSteps(): // the phase before has saved its end
+	case s.p.saves.Dir == "", s.st.step == 0 && s.atMaxSteps(): // the previous phase has already saved its final state
 		s.Waiting(true)
 		defer s.Waiting(false)
 		return s.comm.Barrier()

@@ -12,7 +12,7 @@ import (
 	"github.com/gorun-ml/gorun/kernels"
 )
 
-// wantMaxSteps checks that all ranks have ended at the limit, with a checkpoint of that step.
+// wantMaxSteps checks that all ranks stopped at the --max-steps limit, with a checkpoint of that step.
 func wantMaxSteps(t *testing.T, errs []error, c *Cluster, step int) {
 	t.Helper()
 	if len(errs) != c.size {
@@ -38,7 +38,7 @@ func TestMaxStepsStopsAndResumes(t *testing.T) {
 		errs, c, _, _ := guarded(t, 3, p, saves, control.Guards{MaxSteps: 5}, nothing)
 		wantMaxSteps(t, errs, c, 5)
 	}
-	errs, _, _, got := guarded(t, 3, p, saves, control.Guards{MaxSteps: 16}, nothing) // all of its steps
+	errs, _, _, got := guarded(t, 3, p, saves, control.Guards{MaxSteps: 16}, nothing) // the limit equals the job's total steps
 	if errs != nil || len(want[0]) == 0 || !slices.Equal(got[0], want[0]) {
 		t.Errorf("the resumed job has ended with %v and weights %v, want %v", errs, got[0], want[0])
 	}
@@ -80,7 +80,7 @@ func (c *stepCounter) Restore(ts []Tensor) error {
 	return nil
 }
 
-// runCounter counts up to total steps on two ranks. It returns the steps that rank 0 has applied in this job.
+// runCounter counts up to total steps on two ranks. applied is the number of steps that rank 0 applied in this job.
 func runCounter(t *testing.T, saves control.Checkpointing, g control.Guards, total int) (errs []error, c *Cluster, applied int) {
 	t.Helper()
 	errs, c = RunCluster(t, 2, saves, func(r *Rank) error {

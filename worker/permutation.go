@@ -6,8 +6,8 @@ import (
 )
 
 // A permutation is the sample order of an epoch. Every rank computes it independently. It equals the result of
-// rand.Perm, but is faster for large data sets, where rand.Perm has a cache miss per element: it prefetches the
-// next positions to swap, and uses 4-byte indices if possible.
+// rand.Perm, but is faster for large data sets, where rand.Perm has a cache miss per element. The speedup comes
+// from prefetching the next positions to swap, and from using 4-byte indices if possible.
 type permutation struct {
 	epoch int
 	few   []uint32
@@ -57,7 +57,7 @@ func shuffle(o *permutation, samples int, seed uint64, epoch int) *permutation {
 	return o
 }
 
-// deal appends positions [lo, hi) of the permutation to to.
+// deal appends positions [lo, hi) of the permutation to the given slice.
 func (o *permutation) deal(to []int, lo, hi int) []int {
 	if o.many != nil {
 		return append(to, o.many[lo:hi]...)

@@ -6,7 +6,7 @@ import (
 	"testing"
 )
 
-// What was trained with one version goes on with another: the order is rand.Perm's.
+// The order must equal that of rand.Perm, so that a job started with one version of gorun can resume with another.
 func TestOrderIsThatOfPerm(t *testing.T) {
 	var reused *permutation
 	for _, samples := range []int{1, 2, 3, ahead - 1, ahead, ahead + 1, ahead + 2, 1000, 100_003} {
@@ -22,7 +22,7 @@ func TestOrderIsThatOfPerm(t *testing.T) {
 	}
 }
 
-// A session goes on with the order of the one before it where that is the same.
+// A session reuses the previous session's sample order if that order still applies.
 func TestOrderIsKept(t *testing.T) {
 	p := Sampler{Samples: 100, Batch: 10, Epochs: 2, Seed: 3}
 	was := newShares(p, position{}, nil)

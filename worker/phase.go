@@ -11,22 +11,22 @@ import (
 	"github.com/gorun-ml/gorun/worker/checkpoint"
 )
 
-// Each call of Run is a phase of the job. A phase counts its steps and epochs from 0, as a job of its
-// own would. Reports and checkpoints count on through the whole job.
+// Each call to Run is a phase of the job. A phase counts its steps and epochs from 0, as a separate job would.
+// Reports and checkpoints use cumulative counts over the whole job.
 //
-// A process that starts late, as a replacement or in a resumed job, begins with the program's first
-// Run like any other. It learns from its peers or from a checkpoint which phases have finished and
-// what they left behind, and replays those by itself (phase_replay.go) until it has caught up.
+// A process that starts late, as a replacement or in a resumed job, still begins with the program's first call to
+// Run. It gets the list of finished phases and their results from its peers or from a checkpoint. It then replays
+// those phases locally (see phase_replay.go) until it has caught up.
 
 // phases tracks a process's progress through the phases of its job.
 type phases struct {
 	history
-	at         int         // calls of Run that have returned
+	at         int         // number of calls to Run that have returned
 	last       *phase      // result of the last call; the next call moves it to history
-	state      *State      // of that call
-	failure    error       // of that call
+	state      *State      // the State passed to the last call
+	failure    error       // the error returned by the last call
 	replayed   bool        // this process has not trained the last finished phase itself
-	collective atomic.Bool // the program has used collectives of its own in this phase
+	collective atomic.Bool // the program has run its own collectives in this phase
 }
 
 // history records the finished phases of a job. It is the same on all ranks.
@@ -40,13 +40,13 @@ type history struct {
 type phase struct {
 	Steps      int               `json:"steps"`
 	Epochs     int               `json:"epochs"`
-	Results    []uint64          `json:"results,omitempty"`    // the bits of Session.results
-	Validated  map[string]uint64 `json:"validated,omitempty"`  // the bits of Session.Validated
-	Collective bool              `json:"collective,omitempty"` // as phases.collective
-	Folder     string            `json:"folder,omitempty"`     // beside the checkpoints, with the tensors
+	Results    []uint64          `json:"results,omitempty"`    // Session.results, as float64 bits
+	Validated  map[string]uint64 `json:"validated,omitempty"`  // Session.Validated, as float64 bits
+	Collective bool              `json:"collective,omitempty"` // see phases.collective
+	Folder     string            `json:"folder,omitempty"`     // directory next to the checkpoints that stores the tensors
 
-	tensors []checkpoint.Tensor // the weights, State.Extra and what steps have kept
-	stored  bool                // this process knows that they are in Folder
+	tensors []checkpoint.Tensor // the weights, State.Extra and the data stored by Session.Keep
+	stored  bool                // this process has written the tensors to Folder, or read them from it
 }
 
 // Name prefixes of a finished phase's tensors. Session.Keep data uses keptPrefix.
@@ -59,7 +59,7 @@ const (
 // errBehind ends a session in which some rank has to replay a finished phase.
 var errBehind = restartError{"ranks that have just started replay the phases that the job has finished"}
 
-// behind reports whether the job has finished the phase that the program is in.
+// behind reports whether the job has already finished the phase that this process is in.
 func (h *phases) behind() bool { return h.at < len(h.Finished) }
 
 // steps returns the number of steps before the program's current phase.
@@ -81,7 +81,8 @@ func (h *phases) epochs() (n int) {
 // jobStep returns the number of steps that the job has applied, in all of its phases.
 func (s *Session) jobStep() int { return s.p.phases.steps() + s.st.step }
 
-// renumber makes the steps and epochs of a report those of the job. A 0 stands for unknown, and stays.
+// renumber converts a report's steps and epochs from per-phase to job-wide counts. A 0 means unknown and is left
+// unchanged.
 func (h *phases) renumber(r *control.Report) {
 	shift := func(n *int, by int) {
 		if *n > 0 {
@@ -94,7 +95,7 @@ func (h *phases) renumber(r *control.Report) {
 	shift(&r.Epochs, h.epochs())
 }
 
-// outline describes the phase that the session has finished. Its tensors are the live ones: they are
+// outline returns the results of the phase that the session has finished. The tensors alias live memory, and are
 // copied only if another phase follows.
 func (s *Session) outline() *phase {
 	st := s.st
@@ -123,13 +124,13 @@ func prefixed(prefix string, ts []Tensor) []checkpoint.Tensor {
 	return out
 }
 
-// leave records that Run returns err.
+// leave records that Run is returning err.
 func (h *phases) leave(st *State, err error) {
 	h.at++
 	h.state, h.failure = st, err
 }
 
-// enterPhase readies the process for a call of Run with st.
+// enterPhase prepares the process for a call to Run with st.
 func (p *process) enterPhase(st *State) error {
 	h := &p.phases
 	if h.at == 0 {
@@ -167,8 +168,8 @@ func (st *State) rewind() {
 	}
 }
 
-// beginPhase is Session.first for a later phase that has no checkpoint: it starts from the State as the
-// program has prepared it.
+// beginPhase replaces Session.first for a later phase that has no checkpoint. The phase starts from the State as
+// the program has prepared it.
 func (s *Session) beginPhase() error {
 	h := &s.p.phases
 	if h.replayed {

@@ -18,18 +18,19 @@ import (
 	"github.com/gorun-ml/gorun/worker/checkpoint"
 )
 
-// mostResults bounds how many results of Evaluate and Mean a phase keeps for a replay.
+// mostResults is the maximum number of results of Evaluate and Mean that a phase stores for a replay.
 const mostResults = 10_000
 
-// Replaying reports whether the program is catching up by repeating work that the job has already finished: an
-// earlier call to Run, or the code after a loop over earlier data. Evaluate then returns its earlier results, and
-// Save, Log and exports do nothing. The program should skip its other side effects too.
+// Replaying reports whether the program is catching up by repeating work that the job has already finished. That
+// work is either an earlier call to Run, or the code after a loop over an earlier data set. During a replay,
+// Evaluate returns its earlier results, and Save, Log and exports do nothing. The program should skip its other
+// side effects too.
 func (s *Session) Replaying() bool {
 	return s.replay != nil || s.sampler != nil && s.series < s.st.position.Series.Number
 }
 
-// recorded returns the result of a collective call. Outside of loops it keeps that result for a
-// replay, and in a replay it returns the kept result instead.
+// recorded runs a collective call and returns its result. Outside of loops over Steps, it stores the result for a
+// later replay. During a replay, it returns the stored result without running the call.
 func (s *Session) recorded(call func() (float64, error)) (float64, error) {
 	if s.replay == nil {
 		x, err := call()
@@ -54,8 +55,8 @@ func (f *phase) validated() map[string]float64 {
 	return named
 }
 
-// agreeOnPhase gives all ranks the history of the rank that has come furthest. It returns errBehind on
-// all of them if any has a phase to replay. It is collective.
+// agreeOnPhase sends the history of the rank in the latest phase to all ranks. If any rank has a phase to replay,
+// it returns errBehind on all ranks. It is collective.
 func (s *Session) agreeOnPhase() error {
 	if s.gen.ID == 1 {
 		return nil
@@ -76,11 +77,13 @@ func (s *Session) agreeOnPhase() error {
 	if h.at < furthest {
 		h.history = known
 	}
-	// No rank may ask for the next generation, which would end this one, before all have the history.
+	// The barrier keeps any rank from requesting the next generation, which would end this one, before all ranks
+	// have the history.
 	return cmp.Or(s.comm.Barrier(), error(errBehind))
 }
 
-// broadcast sends root's history to all ranks, and returns it on those that keep it.
+// broadcast sends root's history to all ranks and returns it. A receiving rank discards the tensors unless keep is
+// true.
 func (h history) broadcast(c *collective.Comm, root int, keep bool) (history, error) {
 	type outline struct {
 		Phase int
@@ -102,7 +105,7 @@ func (h history) broadcast(c *collective.Comm, root int, keep bool) (history, er
 				head.Tensors, sent = append(head.Tensors, outline{i, t.Name, t.Shape, t.Data.Type, len(t.Data.Bytes)}), append(sent, t.Data)
 			}
 		}
-		text, _ = json.Marshal(head) // only numbers and strings
+		text, _ = json.Marshal(head) // cannot fail for numbers and strings
 	}
 	length := []int64{int64(len(text))}
 	if err := c.Broadcast(kernels.Of(length), root); err != nil {
@@ -129,8 +132,9 @@ func (h history) broadcast(c *collective.Comm, root int, keep bool) (history, er
 	return head.History, err
 }
 
-// replay calls train for a phase that the job has finished, without any other rank. If the program
-// used collectives of its own there, it runs as a job of one rank, so that they give whole results.
+// replay calls train for a phase that the job has already finished, without communicating with other ranks. If the
+// program ran its own collectives in that phase, the replay runs as a single-rank job, so that those collectives
+// give complete results.
 func (p *process) replay(ctx context.Context, st *State, train func(context.Context, *Session) error) error {
 	f := p.phases.Finished[p.phases.at]
 	p.phases.replayed = true

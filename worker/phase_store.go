@@ -18,7 +18,7 @@ func (h *phases) note(m checkpoint.Meta) {
 		return
 	}
 	h.Saved = true
-	text, _ := json.Marshal(h.history) // only numbers and strings
+	text, _ := json.Marshal(h.history) // cannot fail for numbers and strings
 	m.Extra[phasesNote] = string(text)
 }
 
@@ -74,7 +74,7 @@ func (p *process) storePhases(ctx context.Context) error {
 	return nil
 }
 
-// loadPhase reads what storePhases has written.
+// loadPhase reads the tensors that storePhases wrote for f.
 func (p *process) loadPhase(ctx context.Context, f *phase) error {
 	if f.Folder == "" {
 		return nil

@@ -45,7 +45,7 @@ func newPipeline(t *meshGroups) (*pipeline, error) {
 	if r.Chunks == 1 && r.Stage == 0 {
 		before = topology.None
 	}
-	// No schedule has more messages in flight. A pipe allocates buffers only as needed.
+	// This is an upper bound on the messages in flight for any schedule. A pipe allocates buffers only as needed.
 	buffers := r.Chunks * t.microBatches(math.MaxInt)
 	var err error
 	if p.activations, err = t.stages.Pipe("activations", next, before, buffers); err != nil {

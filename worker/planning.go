@@ -20,10 +20,11 @@ type describer interface {
 	Describe(r sizing.Request, d *sizing.Description) error
 }
 
-// planning is a process that gorun plan has started. It describes its State instead of training it.
+// planning holds the state of a process started by gorun plan. Such a process describes its State instead of
+// training it.
 type planning struct {
 	dir     string      // holds the request and the description
-	exit    func(error) // ends the process, because what follows training would save an untrained model
+	exit    func(error) // exits the process, because the code after training would save an untrained model
 	request sizing.Request
 	of      *State // nil until Run is called
 }
@@ -97,8 +98,8 @@ const (
 	usualAdd    = 0.5
 )
 
-// describeOptimizer runs the optimizer on one matrix. It may use the state's own optimizer only if timed is set,
-// because then no training follows.
+// describeOptimizer runs the optimizer on one matrix to find the size of its state and, if timed is set, its speed.
+// It may use the state's own optimizer instance only if timed is set, because no training follows in that case.
 func (st *State) describeOptimizer(d *sizing.Description, timed bool) error {
 	d.UpdateNS, d.AddNS = usualUpdate, usualAdd
 	o, side := st.Optimizer, 32

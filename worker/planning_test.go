@@ -10,7 +10,7 @@ import (
 	"github.com/gorun-ml/gorun/internal/control"
 )
 
-// gorun plan runs a program without its model until it asks for steps.
+// gorun plan runs a program without its model until the program calls Steps.
 func TestAProgramThatIsPlannedEvaluatesAndSavesNothing(t *testing.T) {
 	path := filepath.Join(t.TempDir(), "model.safetensors")
 	for want, planned := range map[string]*planning{"saves the model before it trains": {}, "Evaluate needs a State with a Model": nil} {

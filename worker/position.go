@@ -30,8 +30,8 @@ func (st *State) scaleBatch(p Sampler, size int) Sampler {
 	return p
 }
 
-// find returns the epoch of step t, and the samples and steps of that epoch that precede it. The job has had size
-// ranks since from.
+// find returns the epoch of step t, and the number of samples and steps of that epoch that precede the step. size
+// is the job's number of ranks since the position from.
 func (p Sampler) find(from position, t, size int) (epoch, used, done int) {
 	t -= from.Step
 	if t < p.steps(p.Samples-from.Used, size) {
@@ -55,7 +55,7 @@ func (p Sampler) total(from position, size int) int {
 	return from.Step + p.steps(p.Samples-from.Used, size) + (p.Epochs-1-from.Epoch)*p.steps(p.Samples, size)
 }
 
-// moved returns the position from which size ranks continue after step steps.
+// moved returns the position from which a job with size ranks continues, given the number of steps applied so far.
 func (p Sampler) moved(from position, step, size, ramp int) position {
 	switch {
 	case !p.ScaleBatch:
@@ -111,7 +111,7 @@ func positionFrom(w []int64) position {
 const positionKey = "position"
 
 func (from position) store(m checkpoint.Meta) {
-	text, _ := json.Marshal(from) // numbers that are finite
+	text, _ := json.Marshal(from) // cannot fail for finite numbers
 	m.Extra[positionKey] = string(text)
 }
 

@@ -9,7 +9,7 @@ import (
 
 const (
 	leastPrefault = 4 << 20 // smaller buffers are not worth prefaulting
-	mostPrefault  = 8 << 20 // per call, because new mappings block meanwhile
+	mostPrefault  = 8 << 20 // bytes per madvise call, because the call blocks new mappings
 )
 
 // prefault faults in the pages of the given buffers, which would otherwise happen one by one on first write. For a

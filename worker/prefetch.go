@@ -25,7 +25,7 @@ var errReadEnough = errors.New("the loop over Steps has ended")
 // next one starts prefetching at its current step.
 type prefetch struct {
 	read   sampleReader
-	shares *shares // used only by the reader that is dealing
+	shares *shares // used only by the reader that is running deal
 	rank   int
 	size   int
 	end    int   // one past the last step

@@ -13,12 +13,12 @@ import (
 	"time"
 )
 
-// slow is Data whose rows say what they are, each after a while.
+// slow is Data whose rows contain their sample index and epoch. Reading a row can be made to take time.
 type slow struct {
 	samples int
 	takes   func(sample int) time.Duration
 	bad     map[int]bool
-	reading atomic.Int64 // at once
+	reading atomic.Int64 // number of concurrent reads
 	most    atomic.Int64
 }
 
@@ -40,8 +40,8 @@ func (d *slow) RowIn(epoch, sample int, inputs ...[]float32) error {
 	return nil
 }
 
-// Whatever the generations are, and however long a row takes, each step gets the rows of the
-// sampler's samples in the sampler's order.
+// Each step gets the rows of the sampler's samples in the sampler's order, regardless of generation changes and of
+// how long a row takes to read.
 func TestPrefetchFollowsTheSampler(t *testing.T) {
 	for seed := range uint64(60) {
 		synctest.Test(t, func(t *testing.T) {
@@ -62,7 +62,7 @@ func TestPrefetchFollowsTheSampler(t *testing.T) {
 						break
 					}
 					check(t, a, newShares(p, position{}, nil).step(at, rank, size))
-					lapse(time.Duration(r.IntN(3))*time.Millisecond, nil) // it computes
+					lapse(time.Duration(r.IntN(3))*time.Millisecond, nil) // simulate computing the step
 					at++
 				}
 				a.join()
@@ -74,7 +74,7 @@ func TestPrefetchFollowsTheSampler(t *testing.T) {
 	}
 }
 
-// check takes a step's rows and compares them with what they have to be.
+// check fetches a step's rows and compares them with the expected ones.
 func check(t *testing.T, a *prefetch, want Step) {
 	t.Helper()
 	step, err := a.step(want.Number)
@@ -96,8 +96,8 @@ func check(t *testing.T, a *prefetch, want Step) {
 	}
 }
 
-// A sample that can't be read fails the step that needs it and none before, by the first of
-// several.
+// An unreadable sample fails the step that needs it, and no earlier step. If a step has several, the error names
+// the first.
 func TestPrefetchFailsWhereItMust(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		p := Sampler{Samples: 60, Batch: 10, Epochs: 1, Seed: 4}
@@ -122,12 +122,12 @@ func TestPrefetchFailsWhereItMust(t *testing.T) {
 	})
 }
 
-// A step waits only for what could not be read while others were computed.
+// A step waits only for rows that could not be read while earlier steps were computed.
 func TestStepWaitsForASlowReaderOnly(t *testing.T) {
 	const computing = 40 * time.Millisecond
 	for _, c := range []struct{ row, first, later time.Duration }{
-		{2 * time.Millisecond, 20 * time.Millisecond, 0},                     // 20 a step
-		{6 * time.Millisecond, 60 * time.Millisecond, 20 * time.Millisecond}, // 60 a step
+		{2 * time.Millisecond, 20 * time.Millisecond, 0},                     // 20 ms per step
+		{6 * time.Millisecond, 60 * time.Millisecond, 20 * time.Millisecond}, // 60 ms per step
 	} {
 		synctest.Test(t, func(t *testing.T) {
 			p := Sampler{Samples: 100, Batch: 10, Epochs: 1, Readers: 1, Data: &slow{samples: 100, takes: func(int) time.Duration { return c.row }}}
@@ -149,7 +149,7 @@ func TestStepWaitsForASlowReaderOnly(t *testing.T) {
 	}
 }
 
-// Who waits for rows hears that the generation has ended, and why.
+// When the generation ends, a call that is waiting for rows returns the cause.
 func TestPrefetchEndsWithItsGeneration(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		ctx, cancel := context.WithCancelCause(t.Context())
@@ -170,7 +170,7 @@ func TestPrefetchEndsWithItsGeneration(t *testing.T) {
 	})
 }
 
-// TestTrainReadsData trains on Data, which gives the losses of the same rows read by a Row.
+// TestTrainReadsData checks that training on Data gives the same losses as reading the same samples with a Row.
 func TestTrainReadsData(t *testing.T) {
 	data := newWaves(50, 5)
 	p := Sampler{Batch: 8, Epochs: 2, Seed: 3}
@@ -239,7 +239,7 @@ func TestTrainIsToldOnceHowToRead(t *testing.T) {
 	}
 }
 
-// A step's rows are read into memory that is there.
+// A step's rows are read into preallocated memory.
 func TestPrefetchAllocatesNothing(t *testing.T) {
 	p := Sampler{Samples: 1000, Batch: 10, Epochs: 100, Data: &slow{samples: 1000}}
 	a := newPrefetch(t.Context(), newShares(p, position{}, nil), 0, 1, 0, fed(2, 1))
@@ -254,13 +254,13 @@ func TestPrefetchAllocatesNothing(t *testing.T) {
 		}
 		at++
 	}
-	// Each epoch's order is drawn into new memory: 3 pieces in 100 steps.
+	// Shuffling for a new epoch may allocate, but at most 3 times per 100 steps, which rounds down to 0.
 	if n := testing.AllocsPerRun(1000, next); n > 0 {
 		t.Errorf("%v allocations a step, want 0", n)
 	}
 }
 
-// The cost of handing a step over whose rows cost nothing.
+// BenchmarkPrefetch measures the overhead of handing over a step whose rows take no time to read.
 func BenchmarkPrefetch(b *testing.B) {
 	for _, readers := range []int{1, 2} {
 		b.Run(fmt.Sprintf("readers=%d", readers), func(b *testing.B) {

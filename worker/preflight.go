@@ -21,10 +21,10 @@ func CheckSave(path string) func() error {
 	}
 }
 
-// Preflight checks run before the first step, for things that would otherwise fail only after the last. They never
-// reject a job whose ranks already hold trained steps, because that would lose work.
+// Preflight checks run before the first step, and detect problems that would otherwise cause a failure only after
+// the last step. They never reject a job whose ranks have already trained, because that would lose work.
 
-// preflightCheckpoints refuses a job whose checkpoints could not be written. It is collective.
+// preflightCheckpoints rejects a job that would be unable to write checkpoints. It is collective.
 func (s *Session) preflightCheckpoints() error {
 	if s.gen.ID != 1 || s.p.planning != nil {
 		return nil
@@ -32,8 +32,8 @@ func (s *Session) preflightCheckpoints() error {
 	return asRefusal(s.probeCheckpoints())
 }
 
-// preflightOutput refuses a call of Run whose result could not be saved. It follows synchronise, which
-// tells all ranks whether any of them has trained yet. It is collective.
+// preflightOutput rejects a call to Run that would be unable to save its result. It runs after synchronise, which
+// determines whether any rank has trained yet. It is collective.
 func (s *Session) preflightOutput() error {
 	if s.st.inherited || s.p.planning != nil {
 		return nil
@@ -48,7 +48,7 @@ func (s *Session) preflightOutput() error {
 	return nil
 }
 
-// asRefusal marks an error of firstFailure as a preflightError, unless it is a lost connection.
+// asRefusal wraps an error from firstFailure in a preflightError, unless the error is a lost connection.
 func asRefusal(err error) error {
 	if errors.As(err, new(unsaved)) {
 		return preflightError{err}
@@ -56,7 +56,7 @@ func asRefusal(err error) error {
 	return err
 }
 
-// preflightError refuses a job on all ranks. Nothing has run yet, so it leaves no flight record.
+// A preflightError rejects a job on all ranks. No flight record is written for it, because nothing has run yet.
 type preflightError struct{ error }
 
 func (e preflightError) Unwrap() error { return e.error }
@@ -81,9 +81,9 @@ func (s *Session) probeCheckpoints() error {
 	return s.firstFailure(own)
 }
 
-// firstFailure returns to all ranks the error of the lowest rank that has one. It is collective.
+// firstFailure returns, on all ranks, the error of the lowest rank whose own error is not nil. It is collective.
 func (s *Session) firstFailure(own error) error {
-	failed := []int64{0} // the world size minus that rank
+	failed := []int64{0} // the world size minus the lowest failed rank
 	if own != nil {
 		failed[0] = int64(s.size - s.rank)
 	}
@@ -93,9 +93,9 @@ func (s *Session) firstFailure(own error) error {
 	return s.unsaved(s.size-int(failed[0]), own)
 }
 
-// outputChecks returns the program's CheckOutput, or else the checks of an export.Flag that names a directory. A
-// failure of network causes only a warning, because the program may export a network other than State.Model. Either
-// result may be nil.
+// outputChecks returns the program's CheckOutput or, if that is nil, the checks of an export.Flag that names a
+// directory. If the network check fails, the caller only warns, because the program may export a network other than
+// State.Model. Either result may be nil.
 func (s *Session) outputChecks() (output, network func() error) {
 	output = s.st.CheckOutput
 	flag.VisitAll(func(f *flag.Flag) {
@@ -119,7 +119,7 @@ func (s *Session) outputChecks() (output, network func() error) {
 	return output, network
 }
 
-// checkOutput has rank 0, which saves the model, run the check. It is collective.
+// checkOutput runs check on rank 0, which is the rank that saves the model. It is collective.
 func (s *Session) checkOutput(check func() error) error {
 	var own error
 	if s.rank == 0 {
@@ -132,8 +132,8 @@ func (s *Session) checkOutput(check func() error) error {
 	return err
 }
 
-// warnOfExport warns if the program's notes or the network check show that the model cannot be exported. Without
-// either, an export may never be attempted, so a custom operator causes only a note.
+// warnOfExport warns if State.Notes or the network check shows that the model cannot be exported. If there is no
+// such evidence, the program may never attempt an export, so a custom operator causes only a note.
 func (s *Session) warnOfExport(network func() error) {
 	const warning = "warning: this model can be trained, but exporting it may fail: %v"
 	if s.rank != 0 {

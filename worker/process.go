@@ -38,7 +38,7 @@ type process struct {
 	profile  bool           // time the model's operators
 	scale    bool           // --scale-batch is set
 	flight   string         // directory for flight records; "" for none
-	buckets  *bucketPool    // where buckets come from
+	buckets  *bucketPool    // allocates bucket memory
 	device   control.Device // the requested device
 	driver   string         // path of the driver library; "" for the default
 	gpu      *device.GPU    // nil on the CPU
@@ -56,9 +56,9 @@ type process struct {
 	before *generationCosts          // the costs of the last generation
 
 	histograms histogramPace
-	holds      map[string]io.Closer // for the program, by Session.Hold
+	holds      map[string]io.Closer // resources opened by Session.Hold
 
-	rates    linkRecords // of the links between hosts
+	rates    linkRecords // measured rates of the links between hosts
 	outdated bool        // a link has changed since costs were measured
 
 	stopOnce sync.Once
@@ -72,13 +72,13 @@ type process struct {
 
 	emergency emergency
 	phases    phases
-	next      rendezvous.Generation           // the newest generation that this process knows and has not joined
-	member    uint64                          // the newest generation that it was in; 0 for none
+	next      rendezvous.Generation           // the newest known generation that this process has not joined
+	member    uint64                          // the newest generation that this process was a member of; 0 for none
 	shards    atomic.Pointer[[]control.Shard] // for heartbeats
 
 	recorder recorder
 	flying   atomic.Bool         // a flight record is being written
-	archive  *checkpoint.Archive // nil before it was needed, as is saver
+	archive  *checkpoint.Archive // archive and saver are nil until first needed
 	saver    *checkpoint.Saver
 	forked   string        // the run that the job has forked into; "" if it hasn't
 	told     bool          // skipped checkpoints were reported

@@ -9,8 +9,7 @@ import (
 	"github.com/gorun-ml/gorun/internal/rendezvous"
 )
 
-// A rank has one processor while it trains beside as many others as there are cores, unless it
-// waits for files.
+// If every core runs a rank, GOMAXPROCS is 1 during training, unless the rank spends much time waiting for files.
 func TestConfine(t *testing.T) {
 	defer runtime.GOMAXPROCS(runtime.GOMAXPROCS(0))
 	s := &Session{st: &State{}, p: &process{cores: 4, share: true, self: rendezvous.Member{Host: "h"}}, stepper: &stepper{sums: sums{late: true}}}
@@ -59,7 +58,7 @@ func TestReadingIsTimed(t *testing.T) {
 			if _, err := a.rows(step); err != nil {
 				t.Fatal(err)
 			}
-			lapse(200*time.Millisecond, nil) // it computes
+			lapse(200*time.Millisecond, nil) // simulate computing the step
 			if _, err := a.step(step + 1); err != nil {
 				t.Fatal(err)
 			}

@@ -7,7 +7,7 @@ import (
 	"time"
 )
 
-// profiled is the number of operator kinds that are listed individually.
+// profiled is the number of operator kinds that the profile lists individually.
 const profiled = 20
 
 // logProfile logs the operator timings of rank 0.

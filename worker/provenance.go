@@ -14,13 +14,13 @@ import (
 type stepRange struct {
 	generation uint64
 	ranks      int
-	from       int // steps that were applied before
+	from       int // number of steps applied before this generation
 }
 
 // mostStretches limits the number of stepRanges kept. The oldest are dropped.
 const mostStretches = 64
 
-// passed appends next to was, dropping a preceding range that has no steps.
+// passed appends next to the list was. It first drops the list's last range if that range has no steps.
 func passed(was []stepRange, next stepRange) []stepRange {
 	if n := len(was); n > 0 && (was[n-1].from == next.from || was[n-1].generation == next.generation) {
 		if was[n-1].generation == next.generation {
@@ -38,7 +38,7 @@ func passed(was []stepRange, next stepRange) []stepRange {
 // For a partitioned model, Trained returns a full copy, which is available only on rank 0 and outside of loops over
 // Steps. Otherwise it ends the session and returns nil.
 func (s *Session) Trained() []checkpoint.Tensor {
-	if s.p.planning != nil { // nothing may be saved of a model that the session doesn't have
+	if s.p.planning != nil { // under gorun plan the session has no model, so nothing may be saved
 		s.fail(errors.New("it saves the model before it trains"))
 		return nil
 	}

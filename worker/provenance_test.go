@@ -11,7 +11,7 @@ func TestStretchesOfAJob(t *testing.T) {
 		{1, 4, 0},
 		{1, 4, 0}, // two loops over Steps
 		{2, 3, 120},
-		{3, 2, 120}, // generation 2 did no step
+		{3, 2, 120}, // generation 2 applied no step
 		{5, 4, 300},
 	} {
 		got = passed(got, next)

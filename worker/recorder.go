@@ -33,7 +33,7 @@ func (r *recorder) begin(c *collective.Comm) {
 	r.comm = c
 }
 
-// end keeps the session's operations, which its communicator forgets when it is closed.
+// end copies the session's operations, because the communicator discards them when it is closed.
 func (r *recorder) end() {
 	r.mu.Lock()
 	defer r.mu.Unlock()
@@ -53,7 +53,7 @@ func (p *process) flightNow() *control.Flight {
 		f.Operations = append(f.Operations, operations(r.comm, r.head.Generation, r.began)...)
 	}
 	f.Head.Steps, f.Head.Why = int(p.at.Load()), "asked for"
-	if p.complete(f) { // the generation before may have ended long ago
+	if p.complete(f) { // drop operations of the previous generation that predate the oldest span
 		f.Operations = slices.DeleteFunc(f.Operations, func(o control.FlightOperation) bool {
 			return o.Generation != r.head.Generation && o.Begun < f.Spans[0].Begun
 		})

@@ -8,8 +8,8 @@ import (
 	"github.com/gorun-ml/gorun/kernels"
 )
 
-// regression is a two-layer network y = w2·tanh(w1·x) with squared error, small enough to
-// be written out: the Model that tests of the loop train.
+// regression is the Model that the training loop's tests use. It is a two-layer network y = w2·tanh(w1·x) with
+// squared error, small enough to write by hand.
 type regression struct {
 	in, hidden int
 	rows       int
@@ -17,7 +17,7 @@ type regression struct {
 	x, y, mask []float32
 	h, out     []float32
 	g1, g2     []float32
-	fail       error // what Backward returns
+	fail       error // the error that Backward returns
 }
 
 func newRegression(in, hidden int, seed uint64) *regression {

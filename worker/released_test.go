@@ -12,7 +12,7 @@ import (
 	"github.com/gorun-ml/gorun/worker/probe"
 )
 
-// Link costs that earlier releases have kept are used, and say what they said.
+// Link costs cached by earlier releases are still used, and are read with the same values.
 func TestReleasedCosts(t *testing.T) {
 	files, err := filepath.Glob("testdata/released/*/links-*.json")
 	if err != nil || len(files) == 0 {
@@ -36,7 +36,7 @@ func TestReleasedCosts(t *testing.T) {
 		if err := errors.Join(json.Unmarshal(kept.Links, &was), json.Unmarshal(probe.Encode(links), &is)); err != nil {
 			t.Fatal(err)
 		}
-		for name, value := range was { // later releases may add more
+		for name, value := range was { // later releases may add fields
 			if !reflect.DeepEqual(is[name], value) {
 				t.Errorf("%s: %s is read as %v, want %v", file, name, is[name], value)
 			}

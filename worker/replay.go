@@ -24,15 +24,15 @@ import (
 type stage int64
 
 const (
-	inBody    stage = iota // in the rest of the loop's body
+	inBody    stage = iota // in the part of the loop body that follows Train
 	afterBody              // after the loop body
 	nextStep               // the next step was begun
 )
 
-// lastStepInfo is what the next generation needs to know about the last applied step.
+// lastStepInfo describes the last applied step, for use by the next generation.
 type lastStepInfo struct {
 	stage  stage
-	led    bool // this rank has been rank 0 since, so it did the once-per-job work
+	led    bool // this rank has been rank 0 since that step, so it did the once-per-job work
 	epoch  int
 	weight int
 	loss   float64
@@ -46,8 +46,8 @@ func aftermathFrom(w []int64) lastStepInfo {
 	return lastStepInfo{stage: stage(w[0]), epoch: int(w[1]), weight: int(w[2]), loss: math.Float64frombits(uint64(w[3]))}
 }
 
-// agreedStage returns the stage that all ranks resume from. It is that of the former rank 0, which alone logs and
-// saves. If that rank is lost, the loop body runs again.
+// agreedStage returns the stage that all ranks resume from. It uses the stage of the former rank 0, because only
+// that rank logs and saves. If that rank is lost, the loop body runs again.
 func agreedStage(all []syncStatus, step int) stage {
 	for _, s := range all {
 		if s.ready && s.step == step && s.after.led {
@@ -78,7 +78,7 @@ func (s *Session) moveOn(total int) {
 }
 
 // completed records the end of a loop body. Planned generations start here, so that no rank leaves in the middle of
-// one.
+// a loop body.
 func (s *Session) completed() {
 	if s.err != nil {
 		return
@@ -95,8 +95,8 @@ func (s *Session) completed() {
 	s.replan()
 }
 
-// leftLoop records the end of a loop over Steps with total steps. The code after it is a repeat if a later step was
-// already applied or started.
+// leftLoop records the end of a loop over Steps that has total steps. If a later step was already applied or
+// started, the code after the loop has already run in an earlier generation.
 func (s *Session) leftLoop(epochs, total int) {
 	s.past = total < s.st.step || total == s.st.step && s.st.step > 0 && s.resumes == nextStep
 	s.loop, s.calls = epochs, 0
@@ -104,8 +104,8 @@ func (s *Session) leftLoop(epochs, total int) {
 
 // A score is a result of Evaluate between two loops over Steps.
 type score struct {
-	Series int    `json:"series,omitempty"` // of the loop before
-	Epochs int    `json:"epochs"`           // of that loop
+	Series int    `json:"series,omitempty"` // series number of the preceding loop
+	Epochs int    `json:"epochs"`           // number of epochs of that loop
 	Call   int    `json:"call"`             // index of the call since that loop
 	Value  string `json:"value"`            // a string, because it may be NaN
 }
@@ -136,7 +136,7 @@ func (s *Session) recall(call int) (value float64, known bool, err error) {
 	}
 	own := []int64{0, math.MinInt64}
 	if at >= 0 {
-		value, _ = strconv.ParseFloat(s.st.scores[at].Value, 64) // as remember has written it
+		value, _ = strconv.ParseFloat(s.st.scores[at].Value, 64) // cannot fail, because remember formatted the value
 		own = []int64{1, int64(math.Float64bits(value))}
 	}
 	s.p.doing.set(waits)
@@ -160,7 +160,7 @@ const (
 
 // aftermathNote is a lastStepInfo as stored in a manifest.
 type aftermathNote struct {
-	Completed bool   `json:"completed"` // the loop's body
+	Completed bool   `json:"completed"` // the loop body has finished
 	Weight    int    `json:"weight"`
 	Loss      string `json:"loss"`
 }

@@ -13,8 +13,8 @@ import (
 	"github.com/gorun-ml/gorun/internal/testsize"
 )
 
-// validating is a program that evaluates its model after each epoch. It tells meddle what it is
-// about to do.
+// validating is a program that evaluates its model after each epoch. Before each step and each evaluation, it calls
+// meddle with a description of that action.
 type validating func(s *Session, data *waves, epochs int, meddle func(what string) error) error
 
 const perEpoch = 8 // steps
@@ -33,7 +33,7 @@ func validate(s *Session, data *waves, epoch int, meddle func(what string) error
 	return nil
 }
 
-// inLoop validates within the only loop over Steps.
+// inLoop validates inside a single loop over Steps.
 func inLoop(s *Session, data *waves, epochs int, meddle func(what string) error) error {
 	p := validated()
 	p.Epochs = epochs
@@ -54,7 +54,7 @@ func inLoop(s *Session, data *waves, epochs int, meddle func(what string) error)
 	return s.Err()
 }
 
-// loopEach has a loop over Steps for each epoch, and validates between them.
+// loopEach runs one loop over Steps per epoch, and validates between the loops.
 func loopEach(s *Session, data *waves, epochs int, meddle func(what string) error) error {
 	for epoch := 1; epoch <= epochs; epoch++ {
 		p := validated()
@@ -77,8 +77,8 @@ func loopEach(s *Session, data *waves, epochs int, meddle func(what string) erro
 	return nil
 }
 
-// run has ranks of a job validate, and the victim do something once at one point. It returns what
-// they logged.
+// run runs the program on three ranks. The rank in slot victim calls do once, when it reaches point. run returns
+// the logged epoch lines and the ranks' errors.
 func (v validating) run(t *testing.T, saves control.Checkpointing, epochs, victim int, point string, do func(c *Cluster, r *Rank) error) ([]string, []error) {
 	t.Helper()
 	data := newWaves(64, 5)
@@ -100,7 +100,7 @@ func (v validating) run(t *testing.T, saves control.Checkpointing, epochs, victi
 	return slices.DeleteFunc(c.said, func(line string) bool { return !strings.HasPrefix(line, "epoch") }), errs
 }
 
-// What a program does between two steps is done once, whenever a rank is lost.
+// Code between two steps takes effect exactly once, no matter when a rank is lost.
 func TestEpochsAreValidatedOnce(t *testing.T) {
 	testsize.Long(t)
 	const epochs = 3
@@ -117,7 +117,7 @@ func TestEpochsAreValidatedOnce(t *testing.T) {
 						c.Kill(r.Slot)
 						return errors.New("killed")
 					})
-					if victim == 0 && strings.HasPrefix(point, "step") { // nobody knows what rank 0 had done
+					if victim == 0 && strings.HasPrefix(point, "step") { // no survivor knows how far rank 0 got, so a line may repeat
 						got = slices.Compact(got)
 					}
 					if len(errs) > 0 || !slices.Equal(got, want) {
@@ -129,7 +129,7 @@ func TestEpochsAreValidatedOnce(t *testing.T) {
 	}
 }
 
-// A job that is stopped and resumed does so too, and remembers the scores of epochs before.
+// A job that is stopped and resumed also validates each epoch once, and remembers the scores of earlier epochs.
 func TestAResumedJobValidatesWhatIsLeft(t *testing.T) {
 	const epochs = 3
 	for name, program := range map[string]validating{"in the loop": inLoop, "between loops": loopEach} {

@@ -18,9 +18,9 @@ type Replicated interface {
 	Drop()
 }
 
-// NotFinite applies --on-nan to a step of a Replicated state in which a gradient was not finite. It is
-// collective, and comes before the step's snapshot. If it returns nil, the program skips the step's updates
-// and calls EndStep with Outcome.Skipped.
+// NotFinite applies the --on-nan policy to a step of a Replicated state in which a gradient was NaN or infinite. It
+// is collective, and must be called before the step's snapshot is taken. If it returns nil, the program must skip
+// the step's updates and call EndStep with Outcome.Skipped set.
 func (s *Session) NotFinite(rank int, what string) error {
 	r, ok := s.st.Foreign.(Replicated)
 	if !ok {
@@ -36,7 +36,8 @@ func (s *Session) NotFinite(rank int, what string) error {
 	return nil
 }
 
-// Verifies reports whether ranks are to compare their state and their data. It is false with --verify-every 0.
+// Verifies reports whether the ranks should check that their state and their data match. It returns false with
+// --verify-every 0.
 func (s *Session) Verifies() bool { return s.p.guards.VerifyEvery > 0 }
 
 // prepareReplicated makes the step's control vector carry a hash of the latest snapshot.
@@ -59,8 +60,8 @@ func (s *Session) prepareReplicated(o Outcome) {
 	}
 }
 
-// repairReplicated gives ranks whose snapshot differs that of the majority. A difference that keeps coming
-// back, or that no majority decides, ends the job. It is collective.
+// repairReplicated overwrites any snapshot that differs from the majority's. The job fails if the difference keeps
+// recurring, or if there is no majority. It is collective.
 func (s *Session) repairReplicated(all controlVector) error {
 	r, ok := s.st.Foreign.(Replicated)
 	if !ok || !s.verifier.differs(all) {

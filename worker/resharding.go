@@ -21,7 +21,7 @@ type holders struct {
 
 func (h holders) of(rank int) []byte { return h.has[rank*h.parts : (rank+1)*h.parts] }
 
-// source returns a rank that holds the shard, or -1. It varies with the shard, to spread the load.
+// source returns a rank that holds the shard, or -1. The choice of rank varies with the shard, to spread the load.
 func (h holders) source(part int) int {
 	var ranks []int
 	for r := range len(h.has) / h.parts {
@@ -127,16 +127,17 @@ func (d *sharded) settle(c *collective.Comm, ready, behind bool) (holders, error
 	if !ready {
 		d.clear()
 	}
-	// With real sharding, a step that one rank applied was done or skipped by all. Otherwise the rank that applied
-	// it has all shards, and this rank keeps its old ones until it receives them.
+	// If the shards are distributed, a step that one rank applied was computed or skipped by all ranks. Otherwise
+	// the rank that applied the step has all shards, and this rank keeps its old shards until it receives the new
+	// ones.
 	return d.survey(c, !behind || d.apart)
 }
 
-// spread sends each rank its shards of the state after step steps. It is collective.
+// spread sends each rank its shards. step is the number of steps applied so far. It is collective.
 func (d *sharded) spread(c *collective.Comm, has holders, step int) (err error) {
 	d.ahead = false // ranks that were behind have caught up
 	d.lost = -1
-	if step > 0 { // before the first step, each rank can initialize its own
+	if step > 0 { // before the first step, each rank can initialize its own shards
 		for i, worth := range has.of(c.Rank()) {
 			if worth == 0 { // the shard is for outdated parameters
 				d.drop(i)
@@ -194,7 +195,7 @@ func (d *sharded) sizes() []int {
 	return sizes
 }
 
-// wants reports whether part i belongs on a rank.
+// wants reports whether shard i is assigned to rank.
 func (d *sharded) wants(rank, i int) bool { return slices.Contains(d.homes[i], rank) }
 
 // A move is a transfer of a shard to a rank that lacks it.
@@ -211,8 +212,8 @@ func (d *sharded) moves(has holders) (all []move) {
 	return all
 }
 
-// exchange performs the moves in rounds. Received shards take effect only once all have arrived. It returns when
-// that is so on all ranks, and senders keep their copies until then.
+// exchange performs the moves in rounds. Received shards take effect only once all of them have arrived. exchange
+// returns after every rank has received its shards, and senders keep their copies until then.
 func (d *sharded) exchange(c *collective.Comm, moves []move) (err error) {
 	fresh := map[int]part{}
 	for len(moves) > 0 {
@@ -273,7 +274,7 @@ func (d *sharded) round(c *collective.Comm, moves []move, fresh map[int]part) er
 	return nil
 }
 
-// handOver lets departing ranks send the parts that only they hold.
+// handOver sends the shards that only departing ranks hold to the remaining ranks.
 func (d *sharded) handOver(c *collective.Comm, staying []int) error {
 	has, err := d.survey(c, true)
 	if err != nil {

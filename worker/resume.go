@@ -31,7 +31,7 @@ func (s *Session) firstBy(read latest, restore func([]checkpoint.Tensor) error) 
 		return err
 	}
 	s.st.lineage = s.p.mark
-	s.p.archive.Sweep(s.ctx) // no rank writes yet, unless other jobs started earlier
+	s.p.archive.Sweep(s.ctx) // no rank of this job is writing yet, but other jobs may be
 	if !c.Resume && s.gen.ID == 1 {
 		return nil
 	}
@@ -40,7 +40,7 @@ func (s *Session) firstBy(read latest, restore func([]checkpoint.Tensor) error) 
 		s.Log("warning: skipped a checkpoint: %v", why)
 	}
 	if errors.Is(err, checkpoint.ErrNone) && s.p.phases.at == 0 {
-		if s.gen.ID == 1 { // make a mistyped directory visible
+		if s.gen.ID == 1 { // log it, so that the user notices a mistyped directory
 			s.Log("no checkpoint in %s yet: starting from the beginning", c.Dir)
 		}
 		return nil
@@ -107,7 +107,7 @@ func (s *Session) firstBy(read latest, restore func([]checkpoint.Tensor) error) 
 	return nil
 }
 
-// reportFork warns when a checkpoint was published as part of another run than the job's last one.
+// reportFork warns if a checkpoint was published under a different run than the job's previous checkpoint.
 func (p *process) reportFork(m checkpoint.Meta, run string) {
 	if before := cmp.Or(p.forked, m.Lineage, m.Run); run != before {
 		p.forked = run

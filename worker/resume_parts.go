@@ -9,9 +9,10 @@ import (
 	"github.com/gorun-ml/gorun/worker/checkpoint"
 )
 
-// resumeParts is first for a partitioned state. Rank 0 reads a checkpoint and broadcasts it piece by piece, and
-// each rank keeps what falls in its shards. So a rank needs memory for only one extra piece, and only rank 0 needs
-// access to the directory. If there is no checkpoint, the tensors are unchanged. It is collective.
+// resumeParts is the counterpart of Session.first for a partitioned state. Rank 0 reads a checkpoint and broadcasts
+// it piece by piece, and each rank keeps the data that belongs to its shards. A rank therefore needs memory for
+// only one extra piece, and only rank 0 needs access to the directory. If there is no checkpoint, the tensors are
+// unchanged. It is collective.
 func (s *Session) resumeParts() (resumed bool, err error) {
 	st := s.st
 	if s.p.saves.Dir == "" {
@@ -57,7 +58,7 @@ type checkpointStreamer struct {
 
 // Fields of the header that precedes each piece. The final header has no tensor.
 const (
-	pieceTensor = iota // its number in the catalog, noCheckpoint or checkpointDealt
+	pieceTensor = iota // the tensor's catalog index, or noCheckpoint, or checkpointDealt
 	pieceAxis
 	pieceBlocks // 0 for the zero Cut
 	pieceFrom
@@ -69,7 +70,7 @@ const (
 	noCheckpoint, checkpointDealt = -1, -2
 )
 
-// deal is rank 0's side.
+// deal reads the checkpoint and broadcasts its pieces. It runs on rank 0.
 func (d *checkpointStreamer) deal() error {
 	want, err := d.catalog.whole()
 	if err != nil {
@@ -87,14 +88,15 @@ func (d *checkpointStreamer) deal() error {
 	case err != nil:
 		return err
 	case d.resumed:
-		last[pieceTensor], d.s.st.torn = checkpointDealt, true // until all ranks have all of it
+		last[pieceTensor], d.s.st.torn = checkpointDealt, true // the state is torn until all ranks have the whole checkpoint
 	case d.dealt: // the checkpoint was removed while it was read
 		return errTorn
 	}
 	return d.s.comm.Broadcast(kernels.Of(last[:]), 0)
 }
 
-// send broadcasts a piece. It skips pieces of a different model, which are reported after verification.
+// send broadcasts a piece. It skips a piece that does not match the model; that mismatch is reported after the
+// checkpoint has been verified.
 func (d *checkpointStreamer) send(p checkpoint.Piece) error {
 	i, ok := d.catalog.index[p.Name]
 	if !ok || d.catalog.tensors[i].Data.Type != p.Data.Type || !slices.Equal(d.catalog.tensors[i].Shape, p.Shape) {
@@ -110,7 +112,7 @@ func (d *checkpointStreamer) send(p checkpoint.Piece) error {
 	return d.share(i, p)
 }
 
-// receive is the other ranks' side.
+// receive receives the pieces that rank 0 broadcasts. It runs on all other ranks.
 func (d *checkpointStreamer) receive() error {
 	var w [pieceWords]int64
 	var room []int64 // aligned for any type

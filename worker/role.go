@@ -6,7 +6,7 @@ import "fmt"
 // ranks that together hold one copy of the model form a replica. Ranks with the same Role are data-parallel peers.
 // The zero Role is the whole model.
 type Role struct {
-	Part, Parts   int // tensor-parallel shard, from 0, and degree
+	Part, Parts   int // tensor-parallel shard index (from 0) and tensor-parallel degree
 	Stage, Stages int // pipeline stage, from 0, and number of stages
 	Chunks        int // chunks per stage; more than 1 with an interleaved schedule
 }

@@ -5,14 +5,14 @@ import (
 	"slices"
 )
 
-// nobody stands for no rank, and for no role.
+// nobody is the placeholder for "no rank" and for "no role".
 const nobody = -1
 
 // A roleAssignment maps ranks to roles for a generation. Roles are numbered stage × parts + part.
 type roleAssignment struct {
 	ranks   [][]int    // by replica and role
 	byRank  []rankRole // by rank
-	passive []int      // by role: a rank that applies its updates without computing samples, or nobody
+	passive []int      // by role: the passive peer, a rank that applies updates without computing samples; or nobody
 }
 
 // A rankRole is a rank's role and replica. A spare's replica equals the number of replicas.
@@ -33,17 +33,17 @@ func (d roleAssignment) peers(role int) (ranks []int) {
 type roleAssigner struct {
 	parts int
 	hosts []int   // by rank
-	role  []int   // by rank, so far
-	needs []int   // by role: ranks that it still lacks
-	on    [][]int // by host and role: ranks so far
+	role  []int   // by rank: the role assigned so far
+	needs []int   // by role: number of ranks still needed
+	on    [][]int // by host and role: number of ranks assigned so far
 }
 
-// assignRoles gives each rank a role. holds is the role whose state each rank has, or nobody. hosts is each rank's
-// host.
+// assignRoles gives each rank a role (a mesh coordinate). holds[r] is the role whose state rank r has, or nobody.
+// hosts[r] is the host of rank r.
 //
 // Ranks keep their roles if possible, to minimize transfers. Other ranks get the missing roles, with each
-// tensor-parallel group on one host if possible. Ranks beyond whole replicas are spares. If second is set, a role
-// with only one rank is also backed up on an active rank of another role.
+// tensor-parallel group on one host if possible. Ranks left over after forming complete replicas are spares. If
+// second is set, a role with only one rank is also backed up on an active rank of another role.
 func assignRoles(parts, stages int, holds, hosts []int, second bool) roleAssignment {
 	roles := parts * stages
 	replicas, spares := len(holds)/roles, len(holds)%roles
@@ -196,8 +196,8 @@ func (d *roleAssigner) replicas(n int) [][]int {
 	return ranks
 }
 
-// pair assigns a backup rank, on another host if possible, to each role of a single replica that has no spare.
-// Hosts are numbered by role, so that the pairs survive a renumbering of the ranks.
+// pair is used if there is a single replica. It assigns a backup rank, on another host if possible, to each role
+// that has no spare. Hosts are numbered by role, so that the pairs survive a renumbering of the ranks.
 func (d roleAssignment) pair(hosts []int) {
 	ranks := d.ranks[0]
 	numbers := make([]int, len(ranks))

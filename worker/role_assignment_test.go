@@ -32,7 +32,8 @@ func TestRosters(t *testing.T) {
 	}
 }
 
-// TestAnyRoster deals roles to any ranks: each has one place, and no more of them change their role than must.
+// TestAnyRoster assigns roles for random inputs. Each rank must get exactly one position, and no more ranks may
+// change their role than necessary.
 func TestAnyRoster(t *testing.T) {
 	r := rand.New(rand.NewPCG(27, 1))
 	for range 2000 {
@@ -71,7 +72,8 @@ func TestAnyRoster(t *testing.T) {
 	}
 }
 
-// TestPartsShareAHost has hosts with room for whole stages, whose ranks come in any order.
+// TestPartsShareAHost checks that each tensor-parallel group is placed on one host if the hosts have room for whole
+// groups, for any order of the ranks.
 func TestPartsShareAHost(t *testing.T) {
 	r := rand.New(rand.NewPCG(27, 2))
 	for range 500 {

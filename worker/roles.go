@@ -11,10 +11,11 @@ import (
 	"github.com/gorun-ml/gorun/topology"
 )
 
-// roles is the partitioning for tensor and pipeline parallelism. The State holds the tensors of one role.
+// roles is the partitioning for tensor and pipeline parallelism. The State holds the tensors of one role, that is,
+// one mesh coordinate.
 //
-// Each role has only its own gradients, so no rank can supply a step that another role missed. Ranks therefore keep
-// their summed gradients, and exchange the control vector last:
+// Each role has only its own gradients, so a rank that missed a step cannot get the result from another role. Ranks
+// therefore keep their summed gradients, and exchange the control vector last:
 //
 //	gradient sums    over data-parallel peers and tied stages; also sent to passive peers
 //	control vector   over all ranks; receiving it proves that all ranks have their sums

@@ -13,12 +13,12 @@ import (
 // roleTensors describes a role's tensors to ranks with other roles.
 type roleTensors struct {
 	Tensors       []described // all but State.Extra: parameters first, then buffers
-	Params, Model int         // how many are parameters, and parameters or buffers
-	Order         []int       // of the backward pass
+	Params, Model int         // number of parameters, and number of parameters plus buffers
+	Order         []int       // gradient order of the backward pass
 	Base          string      // the digest of frozen weights
 }
 
-// described is a tensor without its memory.
+// described holds a tensor's metadata, without its data.
 type described struct {
 	Name  string
 	Shape []int
@@ -37,12 +37,13 @@ func (r *roles) describe(st *State) roleTensors {
 	return d
 }
 
-// find is the index of the model's tensor with a name, or -1.
+// find returns the index of the model tensor with the given name, or -1.
 func (d roleTensors) find(name string) int {
 	return slices.IndexFunc(d.Tensors[:d.Model], func(t described) bool { return t.Name == name })
 }
 
-// list all-gathers the tensors of all roles, and fails if data-parallel peers disagree on them. It is collective.
+// list all-gathers the tensor descriptions of all roles, and fails if data-parallel peers disagree on them. It is
+// collective.
 func (r *roles) list(c *collective.Comm, st *State) error {
 	own, err := json.Marshal(r.describe(st))
 	if err != nil {
@@ -101,7 +102,7 @@ func (r *roles) ties(part int) map[string][]int {
 
 // A backupModel holds the tensors of a role that this rank stores but does not compute.
 type backupModel struct {
-	Observer        // nil
+	Observer        // always nil; embedded only to satisfy the interface
 	params, buffers []Tensor
 }
 

@@ -45,7 +45,8 @@ func (r *roles) join(c *collective.Comm, st *State, all []syncStatus, from int, 
 	if anew {
 		st.ready = false
 		clear(r.copies)
-		// No rank may have an older state while another still has this one.
+		// The barrier ensures that no rank goes back to an older state while another rank still has the current
+		// one.
 		if err := c.Barrier(); err != nil {
 			return err
 		}
@@ -73,7 +74,7 @@ func (r *roles) join(c *collective.Comm, st *State, all []syncStatus, from int, 
 // applies the step now. It is collective.
 func (r *roles) advance(c *collective.Comm, st *State, all []syncStatus, step int) error {
 	abreast := st.ready && st.step == step
-	lead := []int64{math.MinInt64} // the first rank that has concluded the newest validation
+	lead := []int64{math.MinInt64} // elects the lowest rank that has completed the latest validation
 	if abreast {
 		st.after.stage = agreedStage(all, step)
 		lead[0] = int64(c.Size() - c.Rank())
@@ -95,13 +96,13 @@ func (r *roles) advance(c *collective.Comm, st *State, all []syncStatus, step in
 		}
 	}
 	if st.ready && st.best != nil && st.record.counts[bestStep] == int64(step) {
-		return st.keepBest() // this rank may have missed the results
+		return st.keepBest() // this rank may have missed the validation results
 	}
 	return nil
 }
 
-// adopt broadcasts root's counters and common tensors, atomically. An up-to-date rank keeps its State.Extra, as it
-// does without roles. It is collective.
+// adopt broadcasts root's counters and common tensors, and applies them atomically. An up-to-date rank keeps its
+// own State.Extra, as it does without model parallelism. It is collective.
 func (r *roles) adopt(c *collective.Comm, st *State, root int, abreast bool) error {
 	counts, last, common := st.counts(), r.last, st.common()
 	var data []byte

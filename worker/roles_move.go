@@ -104,8 +104,9 @@ func broadcastAmong(c *collective.Comm, ranks []int, tensors []Tensor) (err erro
 	return nil
 }
 
-// handOver transfers the roles that only departing ranks hold. A remaining rank with a remaining data-parallel peer
-// switches to such a role. If there is none, a remaining rank keeps a backup for a future rank.
+// handOver transfers the roles that only departing ranks hold. If possible, a remaining rank switches to such a
+// role, provided that it has a data-parallel peer that also remains. Otherwise a remaining rank keeps a backup of
+// the role for a future rank.
 func (r *roles) handOver(c *collective.Comm, staying []int) error {
 	st := r.state
 	has, err := r.survey(c, st)

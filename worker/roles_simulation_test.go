@@ -7,7 +7,8 @@ import (
 	"github.com/gorun-ml/gorun/internal/testsize"
 )
 
-// Take leaves a tally the parameters of one part; it has no rows of the others. All begin with the same values.
+// Take keeps only the parameters of one tensor-parallel shard, and leaves the other parameters empty. All ranks
+// start with the same values.
 func (m *tally) Take(r Role) error {
 	*m = *newTally(1, m.pause)
 	for i := range m.params {
@@ -30,7 +31,8 @@ func (m *tally) Cuts() (cuts []Cut) {
 
 func (m *tally) SumParts(func([]float32) error) {}
 
-// divided is a schedule whose ranks hold parts, each on two ranks at least, and are lost one at a time.
+// divided returns a schedule with tensor parallelism. Each shard is on at least two ranks, and ranks are lost one
+// at a time.
 func divided(seed uint64, parts, ranks int) schedule {
 	s := newSchedule(seed)
 	s.sharded, s.parts, s.ranks, s.hosts = false, parts, ranks, []int{1, 99}[seed%2]
@@ -44,8 +46,8 @@ func divided(seed uint64, parts, ranks int) schedule {
 	return s
 }
 
-// TestEveryRoleIsLostAtEveryStep kills each rank in the very moment in which the first rank has applied a step. Others
-// may have applied it or not. The roles are on twins, on a spare, or in second copies.
+// TestEveryRoleIsLostAtEveryStep kills each rank just as the first rank has applied a step. The other ranks may or
+// may not have applied it. Each role is backed up on a data-parallel peer, on a spare, or by State.SecondCopy.
 func TestEveryRoleIsLostAtEveryStep(t *testing.T) {
 	testsize.Long(t)
 	const steps = 4
@@ -66,7 +68,7 @@ func TestEveryRoleIsLostAtEveryStep(t *testing.T) {
 	}
 }
 
-// TestRolesOutliveAnySchedule plays deaths, broken connections, silences, resizes and stops.
+// TestRolesOutliveAnySchedule simulates rank deaths, broken connections, unresponsive ranks, resizes and stops.
 func TestRolesOutliveAnySchedule(t *testing.T) {
 	testsize.Long(t)
 	var all tallies

@@ -24,13 +24,13 @@ func (e lostRole) Error() string {
 
 func (e lostRole) Unwrap() error { return checkpoint.ErrNone }
 
-// tooFew ends a job that has fewer ranks than a replica.
+// tooFew is the error that ends a job with fewer ranks than one replica needs.
 type tooFew struct{ error }
 
 func (e tooFew) Unwrap() error { return e.error }
 
-// enough rejects a generation with too few ranks for the model. After the first generation it waits first, because
-// a lost rank may be replaced.
+// enough rejects a generation with too few ranks for the model. In generations after the first, it waits before
+// failing, because a lost rank may be replaced.
 func (s *Session) enough() error {
 	r := s.st.roles
 	if r == nil || s.size >= r.count() {

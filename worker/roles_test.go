@@ -12,7 +12,8 @@ import (
 	"github.com/gorun-ml/gorun/internal/control"
 )
 
-// tallyInParts trains a tally in two parts, and checks each rank's parameters against the steps that are to count.
+// tallyInParts trains a tally with Split: 2, and checks that each rank's parameters reflect all steps except
+// skipped.
 func tallyInParts(t *testing.T, ranks int, guards control.Guards, skipped int, before func(s *Session, m *tally)) (said string) {
 	p := Sampler{Samples: 48, Batch: 8, Epochs: 1}
 	var want account
@@ -71,7 +72,8 @@ func TestAllRolesSkipAStepThatIsNotFiniteInOne(t *testing.T) {
 	}
 }
 
-// TestARoleIsKeptForANewcomer has the only rank with a role leave, and another come in its place, as when a host is drained.
+// TestARoleIsKeptForANewcomer replaces the only rank that holds a role with a new rank, as happens when a host is
+// drained.
 func TestARoleIsKeptForANewcomer(t *testing.T) {
 	collectivetest.Run(t, 2, func(t testing.TB, rank int, c *collective.Comm) {
 		must := func(err error) {

@@ -29,8 +29,8 @@ type inspector interface {
 	inspect() (param int, err error)
 }
 
-// findRoute returns the fastest route for this session. bound means that the model writes its gradients into the
-// buckets. apart means that the GPUs may sum them directly, and makes the call collective.
+// findRoute returns the fastest route for this session. If bound is true, the model writes its gradients into the
+// buckets. If apart is true, the GPUs may sum the gradients by peer access, and the call is collective.
 func (x *stepper) findRoute(bound, apart bool) (route, error) {
 	p := x.st.placement
 	if p == nil {

@@ -26,7 +26,8 @@ func (m *mirrored) hold(one func(x []byte) error) error {
 	return nil
 }
 
-// share is hold for gradients that are copied between GPU and host, in lower precision if packed is set.
+// share is like hold, for gradients that are copied between GPU and host. If packed is set, they are copied in
+// lower precision.
 func (m *mirrored) share(packed bool) error {
 	i := 0
 	return m.hold(func(x []byte) error {
@@ -94,7 +95,7 @@ func (m *mirrored) inspect() (param int, err error) {
 type packedRoute struct {
 	mirrored
 	*sums
-	scaling *scaling // of this step
+	scaling *scaling // gradient scale of this step
 	clips   bool     // the host needs the sums too, for their norm
 }
 
@@ -128,7 +129,7 @@ func (r *packedRoute) close() error { return r.release() }
 // aloneRoute leaves gradients on the GPU where they were computed.
 type aloneRoute struct {
 	mirrored
-	*sums // of the loss
+	*sums // all-reduces only the loss
 }
 
 func (r *aloneRoute) ready(int) error                { return nil }

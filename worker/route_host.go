@@ -5,7 +5,7 @@ package worker
 //	gradients ──pack──► all-reduce ──unpack──► optimizer, on a GPU after an upload
 type hostRoute struct {
 	*sums
-	scaling *scaling  // of this step
+	scaling *scaling  // gradient scale of this step
 	gpu     *mirrored // receives the sums; nil if the parameters are on the host
 }
 

@@ -16,7 +16,7 @@ import (
 // of all ranks are known to be finite.
 type peerRoute struct {
 	mirrored
-	*sums // of the loss
+	*sums // all-reduces only the loss
 	clips bool
 }
 

@@ -20,15 +20,17 @@ import (
 //	                        ╲  ╱                      ╲  ╱
 //	         rank 3   a3 b3 ──► b2+b3 ── rail 1 ──► b ──► a b
 //
-// So with k ranks per host, only 1/k of the gradients crosses each GPU's host link and each rail. A rank's own
-// gradients stay unchanged until all are known to be finite. finish then performs the last column.
+// With k ranks per host, only 1/k of the gradients crosses each GPU's host link and each rail. A rank's own
+// gradients stay unchanged until all gradients are known to be finite. finish then performs the all-gather, which
+// is the last step in the diagram.
 type railRoute struct {
 	peerRoute
 	rail *collective.Comm
 	step *stepper
 }
 
-// ready performs the first two columns. The device continues the backward pass while ready waits for other ranks.
+// ready reduce-scatters bucket k and starts the all-reduce over the rail. The device continues the backward pass
+// while ready waits for other ranks.
 func (r *railRoute) ready(k int) error {
 	bill, doing := &r.step.timings, r.step.doing
 	bill.record(&bill.compute)

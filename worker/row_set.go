@@ -10,7 +10,7 @@ type rowSet struct {
 	shift int
 }
 
-// reset empties the set and makes room for most rows.
+// reset empties the set and allocates space for the given maximum number of rows.
 func (s *rowSet) reset(most int) {
 	size := bits.Len(uint(max(2*most-1, 1)))
 	s.list, s.cells, s.shift = s.list[:0], resized(s.cells, 1<<size), 32-size
@@ -27,7 +27,7 @@ func (s *rowSet) cell(row int32) *int32 {
 	}
 }
 
-// add returns the row's place in list.
+// add inserts row if it is new, and returns its index in list.
 func (s *rowSet) add(row int32) int32 {
 	c := s.cell(row)
 	if *c == 0 {

@@ -9,7 +9,7 @@ import (
 // Rows is the sparse gradient of an embedding table. It stores only the rows that may be nonzero.
 type Rows struct {
 	Width int // elements per row
-	// Packed holds the rows back to back. Each is its index in the table, followed by Width values.
+	// Packed holds the rows back to back. Each row is stored as its index in the table, followed by Width values.
 	Packed []float32
 }
 
@@ -33,7 +33,7 @@ func newRowSum(rows, width int) rowSum {
 	return rowSum{Rows{Width: width}, make([]int32, rows)}
 }
 
-// clear takes time proportional to the number of stored rows.
+// clear removes all rows, in time proportional to the number of stored rows.
 func (s *rowSum) clear() {
 	for i := range s.Len() {
 		number, _ := s.At(i)
@@ -42,7 +42,8 @@ func (s *rowSum) clear() {
 	s.Packed = s.Packed[:0]
 }
 
-// add skips all-zero rows. They come from padding, which varies with the number of ranks.
+// add adds the rows of r to the sum. It skips all-zero rows, because they come from padding, which varies with the
+// number of ranks.
 func (s *rowSum) add(r Rows) {
 	for i := range r.Len() {
 		number, grad := r.At(i)

@@ -19,8 +19,8 @@ const (
 	meshTimeout   = 30 * time.Second // for the ranks of a committed generation to connect
 	rejoinTimeout = 2 * time.Minute  // for the next generation, after a loss
 	plannedLook   = time.Second      // poll interval for the step before a planned generation
-	deathNews     = time.Second      // for a death notice that explains a lost connection
-	hearsayNews   = deathNews / 2    // extra delay, so that a direct witness reports first
+	deathNews     = time.Second      // for a notice of a rank's death that explains a lost connection
+	hearsayNews   = deathNews / 2    // extra delay, so that a rank that saw the failure directly reports it first
 	endNews       = 10 * time.Second // for the other ranks to finish, before this one begins a planned generation
 )
 
@@ -62,7 +62,7 @@ func Run(ctx context.Context, st *State, train func(ctx context.Context, s *Sess
 	return errors.Join(err, p.close(ctx))
 }
 
-// run is one phase of the job.
+// run runs one phase of the job.
 func (p *process) run(ctx context.Context, st *State, train func(context.Context, *Session) error) error {
 	if st == nil {
 		st = &State{}
@@ -84,13 +84,13 @@ func (p *process) run(ctx context.Context, st *State, train func(context.Context
 	}
 	p.phases.leave(st, err)
 	if e, ok := errors.AsType[paused](err); ok && e.kind() == control.KindMaxSteps {
-		p.fail(ctx, err) // the job succeeds, whatever the program does with the error
+		p.fail(ctx, err) // the job succeeds regardless of what the program does with the error
 	}
 	return err
 }
 
-// join takes part in the job's generations until the phase has finished, or until it turns out that
-// the job has finished it before.
+// join takes part in the job's generations until the phase has finished. It returns early if the job turns out to
+// have finished this phase already.
 func (p *process) join(ctx context.Context, st *State, train func(context.Context, *Session) error) (err error) {
 	if err := p.checkState(st); err != nil {
 		return err
@@ -136,7 +136,7 @@ func (p *process) join(ctx context.Context, st *State, train func(context.Contex
 		switch member := p.member > 0; {
 		case (!ranked || gen.Done) && p.emergency.failure != nil:
 			return p.emergency.failure
-		// Or all ranks finished before the first step of that generation.
+		// This rank is also released if all ranks finished before the first step of the planned generation.
 		case !ranked && member && (gen.Planned || gen.Done && gen.ID == p.member+1):
 			return ErrReleased
 		case !ranked && member:
@@ -183,7 +183,8 @@ func (p *process) prefault(st *State) (end func()) {
 	}
 }
 
-// await is Watch for a process that is in no generation. A stop request ends it immediately.
+// await waits for the next generation in a process that is not a member of the current one. A stop request ends the
+// wait immediately.
 func (p *process) await(ctx context.Context, after uint64) (rendezvous.Generation, error) {
 	ctx, cancel := context.WithCancelCause(ctx)
 	defer cancel(nil)

@@ -18,13 +18,13 @@ import (
 	"github.com/gorun-ml/gorun/internal/control"
 )
 
-// ledger counts which samples the steps of a run consumed, over all incarnations.
+// A ledger records which samples each step of a run consumed, across all rank restarts.
 type ledger struct {
 	mu      sync.Mutex
 	tried   map[[2]int][]int // (step, generation) -> samples of all ranks that tried it
 	applied map[int]int      // step -> newest generation that applied it
-	losses  map[int]float64  // step -> loss as applied last
-	done    chan int         // steps as they are applied, for who wants to meddle
+	losses  map[int]float64  // step -> loss when it was last applied
+	done    chan int         // receives each applied step, for tests that inject faults
 }
 
 func newLedger() *ledger {
@@ -50,8 +50,8 @@ func (l *ledger) train(s *Session, step Step, read Row) (float64, error) {
 	return loss, err
 }
 
-// upTo leaves out what later generations have done, which had begun anew when a rank out of sight had
-// finished already.
+// upTo discards the steps of generations after gen. Such a generation restarted training when an unreachable rank
+// had in fact already finished.
 func (l *ledger) upTo(gen int) {
 	for step, last := range l.applied {
 		for last > gen || last > 0 && l.tried[[2]int{step, last}] == nil {
@@ -61,7 +61,7 @@ func (l *ledger) upTo(gen int) {
 	}
 }
 
-// check fails unless every step was applied once and every sample used once an epoch.
+// check fails unless every step was applied once and every sample was used once per epoch.
 func (l *ledger) check(t *testing.T, p Sampler) {
 	t.Helper()
 	step := 0
@@ -81,22 +81,21 @@ func (l *ledger) check(t *testing.T, p Sampler) {
 	}
 }
 
-// fit trains the regression on size ranks and returns the ledger and every rank's last
-// parameters.
+// fit trains the regression model on size ranks, and returns the ledger and every rank's final parameters.
 func fit(t *testing.T, size int, p Sampler, accumulate int, meddle func(*Cluster, *ledger)) (*ledger, map[int][]float32) {
 	t.Helper()
 	return fitAs(t, size, p, control.Checkpointing{}, func(st *State) { st.Accumulate = accumulate }, func(*Rank, Step) {}, meddle)
 }
 
-// fitAs is fit with checkpoints, states that are as somebody wants them, and something to do before
-// each step.
+// fitAs is like fit, with checkpoint settings, a function that customizes each rank's State, and a function that is
+// called before each step.
 func fitAs(t *testing.T, size int, p Sampler, saves control.Checkpointing, as func(*State), before func(*Rank, Step), meddle func(*Cluster, *ledger)) (*ledger, map[int][]float32) {
 	t.Helper()
 	data := newWaves(p.Samples, 5)
 	l := newLedger()
 	weights := map[int][]float32{}
 	errs, _ := RunCluster(t, size, saves, func(r *Rank) error {
-		m := newRegression(5, 8, uint64(r.Slot)+1) // other initial values on every rank: rank 0's count
+		m := newRegression(5, 8, uint64(r.Slot)+1) // initial values differ between ranks; only rank 0's are used
 		st := &State{Model: m, Optimizer: &heavyBall{}, Rate: Constant(0.01), BucketBytes: 64}
 		as(st)
 		return r.Run(st, func(_ context.Context, s *Session) error {
@@ -171,7 +170,7 @@ func TestOneSeedOneResult(t *testing.T) {
 	sameBits(t, b, 4)
 }
 
-// TestKilledRankLosesNothing kills a random rank at a random step, several times a run.
+// TestKilledRankLosesNothing kills a random rank at a random step, several times per run.
 func TestKilledRankLosesNothing(t *testing.T) {
 	p := Sampler{Samples: 600, Batch: 20, Epochs: 10, Seed: 4} // 300 steps
 	undisturbed, _ := fit(t, 4, p, 1, nil)
@@ -197,8 +196,8 @@ func TestKilledRankLosesNothing(t *testing.T) {
 	}
 }
 
-// TestBrokenConnectionsAreMadeAnew ends a mesh under ranks that live: nobody died, and
-// training goes on in a new generation.
+// TestBrokenConnectionsAreMadeAnew closes the mesh while all ranks are alive. Training must continue in a new
+// generation, although no rank died.
 func TestBrokenConnectionsAreMadeAnew(t *testing.T) {
 	p := Sampler{Samples: 200, Batch: 20, Epochs: 6, Seed: 4}
 	undisturbed, _ := fit(t, 3, p, 1, nil)
@@ -223,7 +222,7 @@ func TestBrokenConnectionsAreMadeAnew(t *testing.T) {
 	}
 	near(t, l, undisturbed, 1e-4)
 	l.check(t, p)
-	if c.current.ID != 3 || !strings.Contains(c.current.Why+c.why, "connecting anew") {
+	if c.current.ID != 3 || !strings.Contains(c.current.Why+c.why, "lost connections to live ranks; reconnecting") {
 		t.Errorf("ended in generation %d (%s)", c.current.ID, c.why)
 	}
 }
@@ -252,7 +251,7 @@ func TestEvaluateAndMean(t *testing.T) {
 	}
 }
 
-// TestDisagreement lets one rank differ; all must end at once with the same explanation.
+// TestDisagreement gives one rank a different model. All ranks must fail immediately, with the same explanation.
 func TestDisagreement(t *testing.T) {
 	for _, odd := range []int{0, 2} {
 		errs, _ := RunCluster(t, 4, control.Checkpointing{}, func(r *Rank) error {
@@ -344,7 +343,7 @@ func TestStopEndsAllAfterTheSameStep(t *testing.T) {
 			mu.Lock()
 			stopAt = append(stopAt, s.StepsDone())
 			mu.Unlock()
-			return nil // Run must know all the same
+			return nil // Run must report the stop anyway
 		})
 	}, func(*Cluster) { <-asked })
 	if len(errs) != 4 {
@@ -364,7 +363,7 @@ func TestStopEndsAllAfterTheSameStep(t *testing.T) {
 	}
 }
 
-// TestResume stops a run and goes on from its checkpoint, on other ranks.
+// TestResume stops a run and resumes it from its checkpoint with a different number of ranks.
 func TestResume(t *testing.T) {
 	p := Sampler{Samples: 200, Batch: 20, Epochs: 6, Seed: 8}
 	want, _ := fit(t, 2, p, 1, nil)
@@ -373,7 +372,7 @@ func TestResume(t *testing.T) {
 	got := newLedger()
 	run := func(size int, resume bool, until int) []error {
 		errs, _ := RunCluster(t, size, control.Checkpointing{Dir: dir, Every: 7, Keep: 3, Resume: resume}, func(r *Rank) error {
-			r.P.elastic = false // there is no launcher to end what waits for a new generation
+			r.P.elastic = false // there is no launcher to stop ranks that wait for a new generation
 			st := &State{Model: newRegression(5, 8, uint64(r.Slot)+1), Optimizer: &heavyBall{}, Rate: Constant(0.01)}
 			return r.Run(st, func(_ context.Context, s *Session) error {
 				for step := range s.Steps(p) {
@@ -396,7 +395,7 @@ func TestResume(t *testing.T) {
 	if errs := run(3, true, -1); len(errs) != 0 {
 		t.Fatal(errs)
 	}
-	if len(got.losses) != 60-28 { // it was stopped after the 28th
+	if len(got.losses) != 60-28 { // the first run stopped after step 28
 		t.Fatalf("the resumed run did %d steps, want those after the checkpoint of step 28", len(got.losses))
 	}
 	for step, loss := range got.losses {
@@ -411,8 +410,8 @@ func TestResume(t *testing.T) {
 	}
 }
 
-// TestResumeInAnotherWorld has the batch grow with the world, which a checkpoint remembers:
-// the rest of the epoch is used, each sample once.
+// TestResumeInAnotherWorld resumes a job with ScaleBatch on a different number of ranks. The checkpoint records the
+// position in the epoch, so each remaining sample is used exactly once.
 func TestResumeInAnotherWorld(t *testing.T) {
 	p := Sampler{Samples: 200, Batch: 7, Epochs: 4, Seed: 8, ScaleBatch: true}
 	data, l, dir := newWaves(p.Samples, 5), newLedger(), t.TempDir()
@@ -436,20 +435,21 @@ func TestResumeInAnotherWorld(t *testing.T) {
 		if until >= 0 && len(errs) != size || until < 0 && len(errs) > 0 {
 			t.Fatalf("%d ranks: %v", size, errs)
 		}
-		// The generations of several runs have the same number: the newest of them counts.
+		// Every run has generation number 1, so forget the steps after the last checkpoint. The next run repeats
+		// them.
 		for step := range until {
 			if step >= until-until%6 {
 				delete(l.tried, [2]int{step, 1})
 			}
 		}
 	}
-	run(2, 21) // 14 a step: in the second epoch, from the checkpoint of step 18
+	run(2, 21) // 14 samples per step: the next run resumes in the second epoch, from the checkpoint of step 18
 	run(3, 33)
 	run(1, -1)
 	l.check(t, p)
 }
 
-// TestFencedRankStops lets the job go on without a rank that is alive.
+// TestFencedRankStops makes the job continue without a rank that is still alive.
 func TestFencedRankStops(t *testing.T) {
 	data := newWaves(4000, 5)
 	errs, _ := RunCluster(t, 2, control.Checkpointing{}, func(r *Rank) error {
@@ -477,7 +477,7 @@ func TestFencedRankStops(t *testing.T) {
 	}
 }
 
-// TestPlannedChangeCostsNoStep makes a job smaller in the middle of a step.
+// TestPlannedChangeCostsNoStep shrinks a job in the middle of a step.
 func TestPlannedChangeCostsNoStep(t *testing.T) {
 	data := newWaves(4000, 5)
 	var tried [1000]atomic.Int32 // by rank 0

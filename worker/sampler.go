@@ -62,7 +62,7 @@ func (p Sampler) check() error {
 	return nil
 }
 
-// global is the number of samples a full step consumes in a world of size ranks.
+// global returns the number of samples that a full step consumes in a job with size ranks.
 func (p Sampler) global(size int) int {
 	if p.ScaleBatch {
 		return p.Batch * size
@@ -87,7 +87,8 @@ type shares struct {
 	mine  []int // this rank's samples in the current step
 }
 
-// newShares returns the shares for p. It reuses the epoch order of was, from an earlier session, which may be nil.
+// newShares returns the shares for p. If possible, it reuses the epoch order cached in was, which is from an
+// earlier session and may be nil.
 func newShares(p Sampler, from position, was *shares) *shares {
 	s := &shares{Sampler: p, from: from}
 	if was != nil && was.Samples == p.Samples && was.Seed == p.Seed {

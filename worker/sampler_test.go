@@ -79,7 +79,7 @@ func TestSchedules(t *testing.T) {
 	}
 }
 
-// A step that comes again has the samples that it had, dealt out to the ranks that are left.
+// A repeated step has the same samples as before, redistributed over the remaining ranks.
 func TestAStepThatComesAgainHasItsSamples(t *testing.T) {
 	for _, p := range []Sampler{{Samples: 23, Batch: 5, Epochs: 3, Seed: 7}, {Samples: 10, Batch: 10, Epochs: 2}, {Samples: 3, Batch: 8, Epochs: 2}} {
 		from := position{}

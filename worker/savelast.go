@@ -12,9 +12,9 @@ import (
 	"github.com/gorun-ml/gorun/worker/checkpoint"
 )
 
-// saveLoop saves the state as soon as a loop over Steps has ended, before the program can fail in
-// what follows. If that checkpoint cannot be written the program continues, because it may save its
-// model elsewhere, and saveEnd tries again. It is collective.
+// saveLoop saves the state as soon as a loop over Steps has ended, in case the code after the loop fails. If the
+// checkpoint cannot be written, the program continues, because it may save its model elsewhere. saveEnd then tries
+// again. It is collective.
 func (s *Session) saveLoop() {
 	if s.err != nil || s.p.saves.Dir == "" || s.past || s.st.step == 0 || s.st.gone() {
 		return
@@ -24,13 +24,13 @@ func (s *Session) saveLoop() {
 	}
 }
 
-// saveEnd saves the state that the program has ended with, if it has trained. It is collective.
+// saveEnd saves the program's final state, if the program has trained. It is collective.
 func (s *Session) saveEnd() error {
 	switch {
 	case s.p.saves.Dir == "" || s.st.step == 0 && s.p.phases.at > 0:
 	case s.shares != nil && !s.st.gone():
 		if len(s.st.Extra) > 0 {
-			s.p.saved.Store(nil) // the program may have changed them since its loop
+			s.p.saved.Store(nil) // the program may have changed Extra since its last loop
 		}
 		return s.saveLast(s.st.after.epoch)
 	case s.st.Model == nil && s.st.Foreign == nil && s.st.step > 0:
@@ -62,7 +62,7 @@ func (s *Session) saveLast(epoch int) error {
 	case err != nil:
 		return err
 	case s.rank == 0 && e.fellBack:
-		_ = os.RemoveAll(e.fallback) // the checkpoint directory has a newer one; on error the copy stays
+		_ = os.RemoveAll(e.fallback) // the checkpoint directory has a newer checkpoint; on error the fallback copy remains
 	}
 	e.covered.Store(int64(s.jobStep()))
 	return err
@@ -93,15 +93,15 @@ func (s *Session) saveFallback() (path string, lost error) {
 			_ = saver.Retain(s.ctx, s.try()) // at worst an older copy stays
 		}
 	}
-	_, lost = s.broadcastBool(0, true) // no rank exits before it is published
+	_, lost = s.broadcastBool(0, true) // keeps all ranks from exiting before the checkpoint is published
 	return path, lost
 }
 
-// progressEvery is how often a checkpoint that the ranks wait for is checked for progress.
+// progressEvery is the interval at which the progress of a blocking checkpoint is polled.
 const progressEvery = 10 * time.Second
 
-// showProgress tells the launcher and the user whenever this rank has written more of its shard,
-// until the function that it returns is called.
+// showProgress periodically reports to the launcher and the user if this rank has written more of its shard. It
+// stops when the returned function is called.
 func (s *Session) showProgress() (end func()) {
 	ctx, cancel := context.WithCancel(s.ctx)
 	var ended sync.WaitGroup
@@ -133,7 +133,7 @@ func (s *Session) showProgress() (end func()) {
 	}
 }
 
-// writeLast is saveLast without its reports.
+// writeLast writes and publishes the checkpoint for saveLast, which handles the reporting and the fallback.
 func (s *Session) writeLast(epoch int) error {
 	v, w := &s.saving, s.p.saver
 	s.p.doing.set(saves)

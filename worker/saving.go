@@ -22,10 +22,11 @@ import (
 // fenceWithin limits the wait for the job's current generation number.
 const fenceWithin = 10 * time.Second
 
-// settleWithin bounds how long an evaluation waits for a checkpoint that is being written.
+// settleWithin limits how long an evaluation waits for a checkpoint that is being written.
 const settleWithin = 10 * time.Second
 
-// staleAfter is the maximum age of that answer. This process may have been suspended since, and replaced.
+// staleAfter is the maximum age of the job's reply to a query for its generation number. An older reply cannot be
+// trusted, because this process may have been suspended and replaced in the meantime.
 const staleAfter = time.Second
 
 // saving is a session's checkpoint state, which is the same on all ranks. At most one checkpoint is in progress:
@@ -43,7 +44,7 @@ type saving struct {
 	owed  bool             // a checkpoint is due
 	stale bool             // a foreign state has no snapshot of this step, so the checkpoint must wait
 	early bool             // publishSoon began publishing after the control vector reported no rank busy
-	tried int              // the step of the checkpoint that publishSoon has waited for; it does so only once
+	tried int              // the step of the last checkpoint that publishSoon waited for; it waits only once per checkpoint
 	taken int              // number of background checkpoints
 	held  time.Duration    // total time for which they delayed steps
 }
@@ -92,7 +93,7 @@ func (p *process) newest(ctx context.Context, first bool, read latest) (checkpoi
 	return read(ctx, run)
 }
 
-// latest reads the newest checkpoint of a run, as Archive.Latest does.
+// latest is a function that reads the newest checkpoint of a run, as Archive.Latest does.
 type latest func(ctx context.Context, run string) (checkpoint.Found, error)
 
 // shared returns run if the checkpoint location also holds other runs, and "" otherwise.
@@ -207,7 +208,7 @@ func (s *Session) checkpoint(step Step, all controlVector) error {
 	start := time.Now()
 	defer func() { v.held += time.Since(start) }()
 	if v.open {
-		return s.publishWritten() // and rank 0 is busy until it has published
+		return s.publishWritten() // rank 0 then counts as busy until it has published
 	}
 	if v.stale {
 		return nil
@@ -260,9 +261,9 @@ func (s *Session) publishNow() error {
 	return s.publishWritten()
 }
 
-// publishSoon settles a checkpoint that is being written, unless that takes longer than
-// settleWithin. It comes before work without steps, during which the checkpoint would otherwise
-// stay unpublished. It is collective.
+// publishSoon waits for the checkpoint being written and publishes it, unless the wait exceeds settleWithin. It is
+// called before work that has no steps, such as an evaluation, during which the checkpoint would otherwise stay
+// unpublished. It is collective.
 func (s *Session) publishSoon() error {
 	v := &s.saving
 	if !v.open || v.tried == v.meta.Step {

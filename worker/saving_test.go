@@ -17,7 +17,7 @@ import (
 	"github.com/gorun-ml/gorun/worker/checkpoint"
 )
 
-// regress is a rank's State for the tests here.
+// regress returns a rank's State for the tests in this file.
 func regress(slot int) *State {
 	return &State{Model: newRegression(5, 8, uint64(slot)+1), Optimizer: &heavyBall{}, Rate: Constant(0.01), BucketBytes: 64}
 }
@@ -42,9 +42,9 @@ func undergo(t *testing.T, size int, p Sampler, saves control.Checkpointing, bef
 	return errs, c, l
 }
 
-// idle returns when a rank is not busy with a checkpoint: so the next step finds it written,
-// and the one after that finds it published.
-func idle(r *Rank) { _ = r.P.saver.Wait(r.Ctx) } // the rank was killed, or all is well
+// idle waits until a rank has no checkpoint work in progress. If it is called before every step, a checkpoint is
+// written by the next step and published by the step after that.
+func idle(r *Rank) { _ = r.P.saver.Wait(r.Ctx) } // fails only if the rank was killed
 
 func newestOf(t *testing.T, dir string) checkpoint.Found {
 	t.Helper()
@@ -59,7 +59,7 @@ func newestOf(t *testing.T, dir string) checkpoint.Found {
 	return f
 }
 
-// Each rank writes a part, of every checkpoint, and its parts add up to the state once.
+// Each rank writes a shard of every checkpoint, and together the shards hold the state exactly once.
 func TestEveryRankWritesItsPart(t *testing.T) {
 	dir := t.TempDir()
 	p := Sampler{Samples: 200, Batch: 20, Epochs: 3, Seed: 8}
@@ -80,7 +80,7 @@ func TestEveryRankWritesItsPart(t *testing.T) {
 	}
 }
 
-// A checkpoint after a time is taken after the same step on all ranks: rank 0's clock counts.
+// A time-based checkpoint is taken after the same step on all ranks, because only rank 0's clock is used.
 func TestCheckpointsByTime(t *testing.T) {
 	dir := t.TempDir()
 	p := Sampler{Samples: 600, Batch: 20, Epochs: 1, Seed: 8}
@@ -109,8 +109,8 @@ func TestCheckpointsByTime(t *testing.T) {
 	}
 }
 
-// A run that was not asked to resume goes back to no other run's checkpoint, be it newer,
-// where all of its ranks die at once; and it removes none.
+// If all ranks die simultaneously in a run that was started without --resume, the run does not roll back to another
+// run's checkpoint, even a newer one. It does not remove that checkpoint either.
 func TestAllRanksDieBesideAnotherRunsCheckpoints(t *testing.T) {
 	dir := t.TempDir()
 	p := Sampler{Samples: 200, Batch: 20, Epochs: 6, Seed: 8}
@@ -152,11 +152,11 @@ func TestAllRanksDieBesideAnotherRunsCheckpoints(t *testing.T) {
 	}
 }
 
-// A rank dies while a checkpoint is under way: it is made up for at once, not after another
-// interval.
+// If a rank dies while a checkpoint is being written, a replacement checkpoint is taken immediately, not after
+// another interval.
 func TestACheckpointThatIsGivenUpIsMadeUpFor(t *testing.T) {
 	p := Sampler{Samples: 200, Batch: 20, Epochs: 8, Seed: 8}
-	var begun sync.WaitGroup // by all: each has taken its part
+	var begun sync.WaitGroup // done when every rank has copied its shard
 	begun.Add(3)
 	errs, c, _ := undergo(t, 3, p, control.Checkpointing{Dir: t.TempDir(), Every: 40, Keep: 9}, func(r *Rank, s *Session, step int) {
 		idle(r)
@@ -182,10 +182,10 @@ func TestACheckpointThatIsGivenUpIsMadeUpFor(t *testing.T) {
 	}
 }
 
-// spoil has no checkpoint be written to a folder from now on.
+// spoil makes all further checkpoints in dir fail.
 func spoil(t *testing.T, dir string) {
 	t.Helper()
-	// Where a step's folder should be, there is a file.
+	// Put a file where each step's directory would go.
 	for step := range 100 {
 		path := filepath.Join(dir, fmt.Sprintf("step-%09d", step))
 		if _, err := os.Stat(path); err == nil {
@@ -197,8 +197,8 @@ func spoil(t *testing.T, dir string) {
 	}
 }
 
-// Where the last checkpoint can't be written all ranks end with the same cause; those on the
-// way only warn.
+// If the final checkpoint cannot be written, all ranks fail with the same cause. Failures of earlier checkpoints
+// only cause warnings.
 func TestTheLastCheckpointMustNotFail(t *testing.T) {
 	dir := t.TempDir()
 	p := Sampler{Samples: 200, Batch: 20, Epochs: 3, Seed: 8}
@@ -224,8 +224,7 @@ func TestTheLastCheckpointMustNotFail(t *testing.T) {
 	}
 }
 
-// Ranks of a generation that is no longer the job's publish nothing, however much of a
-// checkpoint they have written.
+// Ranks of a superseded generation publish nothing, no matter how much of a checkpoint they have written.
 func TestOldGenerationsPublishNothing(t *testing.T) {
 	store := newSolo(1, func(string) {})
 	p := &process{job: store}
@@ -257,8 +256,8 @@ func TestOldGenerationsPublishNothing(t *testing.T) {
 	}
 }
 
-// A rank dies while checkpoints are under way all the time: the trajectory is the undisturbed
-// one, and the folder has nothing but whole checkpoints.
+// Ranks die while checkpoints are written continuously. The trajectory must match the undisturbed one, and the
+// directory must contain only complete checkpoints.
 func TestKilledWhileSaving(t *testing.T) {
 	p := Sampler{Samples: 600, Batch: 20, Epochs: 4, Seed: 4}
 	undisturbed, _ := fit(t, 3, p, 1, nil)
@@ -303,8 +302,8 @@ func TestKilledWhileSaving(t *testing.T) {
 	}
 }
 
-// BenchmarkCheckpointHold is how long all ranks' steps are held for a checkpoint of 100 MB: the
-// copy of their parts, and the word on what they have written. Four ranks share the machine.
+// BenchmarkCheckpointHold measures how long a checkpoint of 100 MB delays the steps of all ranks. The delay
+// consists of copying the shards and exchanging their checksums. Four ranks share the machine.
 func BenchmarkCheckpointHold(b *testing.B) {
 	const ranks = 4
 	data := newWaves(64, 5)
@@ -329,7 +328,7 @@ func BenchmarkCheckpointHold(b *testing.B) {
 			mu.Lock()
 			defer mu.Unlock()
 			held, taken = held+s.saving.held, taken+s.saving.taken
-			return nil // it was stopped, and Run knows
+			return nil // Run reports the stop anyway
 		})
 	}, nil)
 	for _, err := range errs {

@@ -27,7 +27,7 @@ func WarmUp(steps int, next Schedule) Schedule {
 	}
 }
 
-// Decay multiplies the rate of next by factor once per every steps.
+// Decay multiplies the rate of next by factor at regular intervals. every is the length of an interval, in steps.
 func Decay(every int, factor float64, next Schedule) Schedule {
 	return func(step, size int) float64 {
 		rate := next(step, size)
@@ -64,7 +64,7 @@ func OneCycle(steps int, next Schedule) Schedule {
 	}
 }
 
-// anneal interpolates from from to to along half a cosine. After steps steps it returns to.
+// anneal interpolates between from and to along half a cosine period. Once step reaches steps, the result is to.
 func anneal(from, to, step, steps float64) float64 {
 	if step >= steps {
 		return to

@@ -6,7 +6,7 @@ import (
 	"github.com/gorun-ml/gorun/internal/approx"
 )
 
-// The rates are those of torch's CosineAnnealingLR, PolynomialLR and OneCycleLR.
+// The rates match PyTorch's CosineAnnealingLR, PolynomialLR and OneCycleLR.
 func TestSchedulesAreTorchs(t *testing.T) {
 	for name, c := range map[string]struct {
 		Schedule

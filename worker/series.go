@@ -1,27 +1,27 @@
 package worker
 
-// series is a run of loops over Steps that count their epochs together. A loop continues the
-// series of the loop before it if it has the same sampler and more epochs, as where a program has a
-// loop for each epoch. Any other loop starts a new series, and so trains all of its epochs:
+// A series is a sequence of loops over Steps that share one epoch count. A loop continues the series of the
+// previous loop if it has the same sampler and more epochs, as in a program with one loop per epoch. Any other loop
+// starts a new series, and therefore trains all of its epochs:
 //
 //	Steps(a, Epochs: 1)   series 0, epoch 0
 //	Steps(a, Epochs: 3)   series 0, epochs 1 and 2
 //	Steps(a, Epochs: 1)   series 1, epoch 3
 //	Steps(b, Epochs: 2)   series 2, epochs 4 and 5
 //
-// A training function starts from its first line in every generation, and skips the loops of the
-// series before the one that the state is in.
+// The training function restarts from its first line in every generation, and skips the loops of any series that
+// the state has already completed.
 type series struct {
 	Number int `json:"number"`
-	Step   int `json:"step"`  // steps before it
-	Epoch  int `json:"epoch"` // epochs before it
+	Step   int `json:"step"`  // steps before the series
+	Epoch  int `json:"epoch"` // epochs before the series
 }
 
 // start returns the position before the series's first step.
 func (g series) start() position { return position{Step: g.Step, Epoch: g.Epoch, Series: g} }
 
-// enterSeries finds the series of a loop with sampler p, and starts it if it is new. It reports
-// false for a series that the state has left behind.
+// enterSeries determines the series of a loop with sampler p, and starts the series if it is new. It reports false
+// if the state is already past that series.
 func (s *Session) enterSeries(p Sampler) (current bool) {
 	st, before := s.st, s.sampler
 	otherData := before != nil && !sameTrajectory(*before, p)
@@ -45,7 +45,7 @@ func (s *Session) enterSeries(p Sampler) (current bool) {
 	return true
 }
 
-// sampled returns the sampler of the series that the state is in, or nil if this rank has not seen it.
+// sampled returns the sampler of the state's current series, or nil if this rank has not seen that sampler.
 func (st *State) sampled() *Sampler {
 	if st.batches == nil || st.batches.Samples == 0 || st.batchesOf != st.position.Series.Number {
 		return nil

@@ -86,7 +86,7 @@ func TestAJobResumesInItsLoop(t *testing.T) {
 	}
 }
 
-// A loop over earlier data is over, even if the resumed job gives it more epochs.
+// A finished loop over earlier data is not trained again, even if the resumed job gives it more epochs.
 func TestAnEarlierLoopKeepsItsScore(t *testing.T) {
 	saves, data := control.Checkpointing{Dir: t.TempDir(), Keep: 1, Resume: true}, newWaves(40, 5)
 	var scores []float64
@@ -115,7 +115,8 @@ func TestAnEarlierLoopKeepsItsScore(t *testing.T) {
 	}
 }
 
-// A job that resumes with fewer epochs than were done must not say that it has saved without doing so.
+// A job that resumes with fewer epochs than were already trained must still write the model that it reports as
+// saved.
 func TestSaveAfterALoopThatWasDoneBefore(t *testing.T) {
 	saves := control.Checkpointing{Dir: t.TempDir(), Keep: 1, Resume: true}
 	for _, epochs := range []int{3, 1} {

@@ -30,7 +30,7 @@ type Session struct {
 	rank, size int
 	mesh       transport.Mesh
 	comm       *collective.Comm
-	groups     *meshGroups // nil where each rank holds the whole model
+	groups     *meshGroups // nil without model parallelism
 	links      topology.Links
 	watch      *linkWatch // nil on one host
 	st         *State
@@ -41,32 +41,32 @@ type Session struct {
 	saving     saving
 	catalog    *catalog // of a partitioned state; built on first use
 	whole      wholeWeights
-	verifier   *stateVerifier // nil where the state is not verified
-	repairs    int            // of a Replicated state
+	verifier   *stateVerifier // nil if the state is not verified
+	repairs    int            // number of repairs of a Replicated state
 	summary    []string
 	bundle     *control.Bundle // the last export
-	abreast    bool            // all ranks end after the same step
-	leaving    bool            // they end once the loop body has finished
+	abreast    bool            // all ranks end the session after the same step
+	leaving    bool            // the session ends once the loop body has finished
 	resumes    stage           // where earlier generations stopped; past nextStep once this one has applied a step
 	repeats    bool            // the current step is a repeat
-	past       bool            // the program repeats what an earlier generation has completed
+	past       bool            // the program is repeating code that an earlier generation has completed
 	loop       int             // Epochs of the last loop over Steps that has ended; 0 for none, or in a loop
 	sampler    *Sampler        // of the last loop over Steps that has begun; nil before the first
-	series     int             // of that loop
+	series     int             // series number of that loop
 	results    []float64       // of Evaluate and Mean outside of loops, for a replay of this phase
 	inTrain    bool            // stays true if Train panics
 	inLoop     bool
-	skipped    []string // paths that Save has not written since the last loop began, because it was past
+	skipped    []string // paths that Save skipped since the last loop began, because past was set
 	replay     *phase   // the finished phase that the program is repeating; nil in any other session
 	calls      int      // Evaluate calls since the last loop
 	err        error
 
-	loops       int          // loops over Steps that have begun
-	dataChecked int          // the last of them whose data was compared
+	loops       int          // number of loops over Steps that have begun
+	dataChecked int          // the last loop whose data was compared between ranks
 	sumVerifier *sumVerifier // nil unless the steps of Sum are verified
 
-	held       control.Report // of the last step, until it is sent
-	ownTimings stepTimings    // of the step under way, where the state has no Model
+	held       control.Report // the last step's report, until it is sent
+	ownTimings stepTimings    // timings of the current step, if the state has no Model
 	asked      []string       // names that Kept was called with
 	applying   bool           // within the apply of Sum
 	counts     bool           // Sum has applied a step
@@ -101,8 +101,8 @@ func (s *Session) Err() error {
 	return s.superseded()
 }
 
-// fail ends the session and records its first error. If the generation has ended, that is recorded as the cause,
-// whichever call noticed it.
+// fail ends the session and records its first error. If err only reflects the end of the generation, fail records
+// the cause of that end instead, regardless of which call noticed it.
 func (s *Session) fail(err error) error {
 	if s.err != nil {
 		return s.err

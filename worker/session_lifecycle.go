@@ -127,7 +127,7 @@ func (s *Session) live(train func(context.Context, *Session) error) (err error) 
 		return s.fail(err)
 	}
 	s.p.at.Store(int64(s.jobStep()))
-	if !s.st.inherited { // from a checkpoint, or from the beginning
+	if !s.st.inherited { // the state is from a checkpoint or has its initial values
 		s.p.emergency.covered.Store(int64(s.jobStep()))
 	}
 	if err := s.preflightOutput(); err != nil {
@@ -141,7 +141,7 @@ func (s *Session) live(train func(context.Context, *Session) error) (err error) 
 		if err := s.beginSaving(); err != nil {
 			return s.fail(err)
 		}
-		if s.atMaxSteps() { // the program would apply another step before it calls EndStep
+		if s.atMaxSteps() { // otherwise the program would apply another step before it calls EndStep
 			return s.fail(s.pause())
 		}
 	}
@@ -205,7 +205,7 @@ func (s *Session) finish() error {
 	return nil
 }
 
-// over handles a planned generation that was to start after a step that will never run. It waits for the launcher's
+// over handles a planned generation that was announced after this rank's last step. It waits for the launcher's
 // decision, and reports whether the job is done because all ranks finished.
 func (s *Session) over() bool {
 	ctx, cancel := context.WithTimeout(s.ctx, endNews)

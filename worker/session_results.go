@@ -8,9 +8,9 @@ import (
 	"github.com/gorun-ml/gorun/worker/checkpoint"
 )
 
-// Save writes the model's weights to a safetensors file, atomically and on rank 0 only, and adds the path to the
-// job's summary line. If a new generation repeats a call that followed an earlier epoch, the existing file is left
-// unchanged.
+// Save writes the model's weights to a safetensors file and adds the path to the job's summary line. Only rank 0
+// writes the file, and it does so atomically. If a new generation repeats a call that was made after an earlier
+// epoch, the existing file is left unchanged.
 func (s *Session) Save(path string) error {
 	if s.err != nil {
 		return s.err
@@ -67,8 +67,8 @@ func (s *Session) Exported(folder, sha256 string) {
 	s.bundle = &control.Bundle{Host: s.p.self.Host, Path: folder, SHA256: sha256}
 }
 
-// Log prints a line once for the whole job. Only rank 0's calls take effect. It prints nothing while a new
-// generation repeats code that followed an earlier epoch.
+// Log prints a line once for the whole job. Only rank 0's calls take effect. Log prints nothing while a new
+// generation repeats code that already ran after an earlier epoch.
 func (s *Session) Log(format string, args ...any) {
 	if s.rank == 0 && s.err == nil && !s.past {
 		s.p.job.Say(s.ctx, fmt.Sprintf(format, args...)) // best effort

@@ -13,8 +13,9 @@ import (
 // yielded first, with Again set. Train then returns its loss without applying anything, so that the rest of the
 // body can run.
 //
-// A later loop with the same Samples, Batch and Seed and more Epochs continues up to that epoch. Any other later
-// loop trains all of its Epochs. Step and epoch numbers keep counting across loops.
+// A program may have several loops. If a later loop has the same Samples, Batch and Seed as the previous one and
+// more Epochs, it continues training until that total number of epochs. Any other later loop trains all of its
+// Epochs. Step and epoch numbers keep counting across loops.
 func (s *Session) Steps(p Sampler) iter.Seq[Step] {
 	return func(yield func(Step) bool) {
 		if s.replay != nil {
@@ -109,7 +110,7 @@ func (s *Session) begin(p Sampler) (current bool, err error) {
 	return true, s.prepareLoop(p)
 }
 
-// prepareLoop compiles the model for this rank's share and lays out the buckets.
+// prepareLoop compiles the model for this rank's share of the batch and lays out the buckets.
 func (s *Session) prepareLoop(p Sampler) (err error) {
 	fresh := s.st.step == s.st.position.Series.Step
 	if err := s.checkRate(); err != nil {
@@ -202,7 +203,7 @@ func (s *Session) returnToHost() {
 	}
 }
 
-// sameTrajectory reports whether step numbers mean the same samples in both.
+// sameTrajectory reports whether a and b select the same samples for each step.
 func sameTrajectory(a, b Sampler) bool {
 	return a.Samples == b.Samples && a.Batch == b.Batch && a.Seed == b.Seed && a.ScaleBatch == b.ScaleBatch
 }

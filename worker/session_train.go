@@ -10,8 +10,8 @@ import (
 // sampler's prefetched Data. It runs the forward and backward passes, averages the gradients over all ranks
 // concurrently with the backward pass, and applies them.
 //
-// Train returns the mean loss over the global batch. If the loss ignores some targets, it is the mean over the
-// other targets, or 0 if there are none.
+// Train returns the mean loss over the global batch. If the loss ignores some targets, the mean is over the
+// remaining targets, and is 0 if all are ignored.
 //
 // Train is collective. The step is either applied on all ranks or, if a rank was lost, repeated in the next
 // generation. With gorun's --on-nan skip, a non-finite step is counted but changes nothing, and the loss may be

@@ -22,19 +22,19 @@ import (
 //	barrier         every update is complete and has a copy on another rank
 //	copy            the new parameters replace the old ones, and the step is applied
 //
-// So if any one rank is lost, the others have the full state: after the step if any of them applied it, and
-// otherwise before it.
+// If any single rank is lost, the survivors therefore have the full state. It is the state after the step if any
+// survivor applied the step, and the state before the step otherwise.
 type sharded struct {
 	settings ShardableOptimizer
 	params   []Tensor
 	parts    []part   // one per parameter
-	order    []int    // of the parameters, in the backward pass
-	least    int      // sizing.LeastSharded
+	order    []int    // parameter order in the backward pass
+	least    int      // minimum number of ranks for sharding; normally sizing.LeastSharded
 	apart    bool     // this generation has enough ranks to shard
 	owner    []int    // by shard: the rank that supplies it
 	homes    [][]int  // by shard: the ranks that hold it
 	ahead    bool     // the local optimizers have done a step that was not applied
-	scratch  []Tensor // a parameter while it is updated
+	scratch  []Tensor // holds a copy of a parameter while it is updated
 	versions []string // prefixes of the parameter copies that precede each shard's optimizer tensors
 	lost     int      // a shard that no rank holds, or -1; same on all ranks
 }
@@ -43,7 +43,7 @@ type sharded struct {
 type part struct {
 	optimizer Optimizer
 	tensors   []Tensor
-	bytes     int    // of the tensors
+	bytes     int    // total size of the tensors
 	before    []byte // their contents before the step
 }
 
@@ -120,7 +120,7 @@ func (p *part) remember() {
 	}
 }
 
-// recall undoes the step.
+// recall restores the state that remember saved, which undoes the step.
 func (p *part) recall() {
 	at := 0
 	for _, t := range p.tensors {

@@ -14,10 +14,10 @@ import (
 	"github.com/gorun-ml/gorun/internal/control"
 )
 
-// shardedOf3 has a state's optimizer be sharded, where there are 3 ranks or more.
+// shardedOf3 enables optimizer sharding for jobs with 3 or more ranks.
 func shardedOf3(st *State) { st.ShardOptimizer, st.least = true, 3 }
 
-// stops are steps before which all ranks wait for each other, and for somebody to meddle.
+// stops holds the steps before which all ranks wait for each other, and for the test to inject a fault.
 type stops map[int]stop
 
 type stop struct{ there, over chan struct{} }
@@ -30,7 +30,7 @@ func newStops(size int, steps ...int) stops {
 	return all
 }
 
-// before is what a rank does before a step.
+// before blocks a rank before a step that is a stop, until the test releases it.
 func (all stops) before(_ *Rank, step Step) {
 	if s, ok := all[step.Number]; ok {
 		select {
@@ -41,7 +41,7 @@ func (all stops) before(_ *Rank, step Step) {
 	}
 }
 
-// at meddles when all ranks have come to a step, and lets them go on.
+// at waits until all ranks have reached a step, calls meddle, and then releases the ranks.
 func (all stops) at(step int, meddle func()) {
 	s := all[step]
 	for range cap(s.there) {
@@ -51,8 +51,8 @@ func (all stops) at(step int, meddle func()) {
 	close(s.over)
 }
 
-// TestShardedFollowsWhole trains with the optimizer's memory divided, and ranks lost on the way: the
-// bits are those of ranks that have all of it.
+// TestShardedFollowsWhole trains with sharded optimizer state, with and without losing ranks. The results must
+// match those of unsharded training, bit for bit if no rank is lost.
 func TestShardedFollowsWhole(t *testing.T) {
 	p := Sampler{Samples: 600, Batch: 20, Epochs: 6, Seed: 4} // 180 steps
 	lostAt := []int{40, 80, 120}
@@ -79,8 +79,8 @@ func TestShardedFollowsWhole(t *testing.T) {
 	}
 }
 
-// TestBothWithAPartAreLost loses two ranks at once that alone had some of the optimizer's memory: all
-// go back to the newest checkpoint, and say why.
+// TestBothWithAPartAreLost simultaneously kills the only two ranks that hold an optimizer shard. All ranks must
+// roll back to the newest checkpoint, and report why.
 func TestBothWithAPartAreLost(t *testing.T) {
 	const lostAt = 50
 	p := Sampler{Samples: 600, Batch: 20, Epochs: 4, Seed: 4} // 120 steps
@@ -88,7 +88,7 @@ func TestBothWithAPartAreLost(t *testing.T) {
 	var c *Cluster
 	stops := newStops(4, lostAt)
 	got, weights := fitAs(t, 4, p, control.Checkpointing{Dir: t.TempDir(), Every: 10, Keep: 3}, shardedOf3, func(r *Rank, step Step) {
-		idle(r) // so that there is a checkpoint by then
+		idle(r) // ensures that a checkpoint exists by then
 		stops.before(r, step)
 	}, func(cluster *Cluster, _ *ledger) {
 		c = cluster
@@ -110,8 +110,8 @@ func TestBothWithAPartAreLost(t *testing.T) {
 	}
 }
 
-// TestCheckpointsAreTheSame goes on from a checkpoint with the optimizer's memory divided, on more
-// ranks, and then without again.
+// TestCheckpointsAreTheSame resumes an unsharded job's checkpoint with optimizer sharding on more ranks, and then
+// resumes again without sharding.
 func TestCheckpointsAreTheSame(t *testing.T) {
 	p := Sampler{Samples: 200, Batch: 20, Epochs: 6, Seed: 8} // 60 steps
 	want, _ := fit(t, 2, p, 1, nil)
@@ -142,8 +142,8 @@ func TestCheckpointsAreTheSame(t *testing.T) {
 	near(t, got, want, 1e-4)
 }
 
-// TestWhoIsBehindKeepsWhatItHas has one of three ranks, which have everything each, apply a step that
-// the others haven't, and then be lost before they have it too.
+// TestWhoIsBehindKeepsWhatItHas has three ranks that each hold all optimizer shards. One rank applies a step that
+// the other two have not, and is lost before they receive it.
 func TestWhoIsBehindKeepsWhatItHas(t *testing.T) {
 	collectivetest.Run(t, 3, func(t testing.TB, rank int, c *collective.Comm) {
 		st := &State{Model: newRegression(5, 8, 1), Optimizer: &heavyBall{}, Rate: Constant(1), ShardOptimizer: true}
@@ -152,7 +152,7 @@ func TestWhoIsBehindKeepsWhatItHas(t *testing.T) {
 		}
 		for _, x := range []struct {
 			behind bool
-			want   []byte // two parts of each rank
+			want   []byte // two shards per rank
 		}{{rank > 0, []byte{1, 1, 0, 0, 0, 0}}, {false, []byte{1, 1, 1, 1, 1, 1}}} {
 			if has, err := st.sharded.settle(c, true, x.behind); err != nil || !slices.Equal(has.has, x.want) {
 				t.Errorf("rank %d, behind %v: the ranks have %v, want %v: %v", rank, x.behind, has.has, x.want, err)
@@ -161,8 +161,8 @@ func TestWhoIsBehindKeepsWhatItHas(t *testing.T) {
 	})
 }
 
-// TestNewerParametersHaveNoOlderMemory has a rank get the parameters of a step that it missed, and
-// another one be lost before it gets what the optimizer has for them.
+// TestNewerParametersHaveNoOlderMemory covers a rank that receives the parameters of a step that it missed. Another
+// rank is lost before the matching optimizer state arrives, so the rank must drop its outdated optimizer state.
 func TestNewerParametersHaveNoOlderMemory(t *testing.T) {
 	collectivetest.Run(t, 3, func(t testing.TB, rank int, c *collective.Comm) {
 		st := &State{Model: newRegression(5, 8, 1), Optimizer: &heavyBall{}, Rate: Constant(1), ShardOptimizer: true}
@@ -174,7 +174,7 @@ func TestNewerParametersHaveNoOlderMemory(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		if rank == 0 { // what it does instead ends the exchange for all
+		if rank == 0 { // a mismatched collective makes the exchange fail on all ranks
 			if c.Barrier() == nil {
 				t.Error("the others took part in a barrier")
 			}

@@ -33,8 +33,8 @@ func shardOf(i, n int) control.Shard {
 	return control.Shard{From: float64(i) / float64(n), To: float64(i+1) / float64(n)}
 }
 
-// shardsOf returns the pieces of n for which has is true, with neighbours merged. The first shard may be
-// empty: a rank that holds nothing must not look like a full replica.
+// shardsOf returns those of the n pieces for which has is true, with adjacent pieces merged. The first element may
+// be an empty shard, so that a rank that holds nothing is not mistaken for a full replica.
 func shardsOf(n int, has func(i int) bool) []control.Shard {
 	held := []control.Shard{{}}
 	for i := range n {

@@ -8,7 +8,7 @@ import (
 	"github.com/gorun-ml/gorun/internal/control"
 )
 
-// shardCensus collects the shards that ranks name in their heartbeats.
+// shardCensus collects the shards that ranks report in their heartbeats.
 type shardCensus struct {
 	mu   sync.Mutex
 	held map[*process][]control.Shard
@@ -20,7 +20,7 @@ func (c *shardCensus) add(p *process) {
 	c.held[p] = p.heldShards()
 }
 
-// copies returns, for 100 points of the state, how many ranks hold it.
+// copies samples the state at 100 points, and returns the number of ranks that hold each point.
 func (c *shardCensus) copies() []int {
 	n := make([]int, 100)
 	for _, shards := range c.held {

@@ -14,8 +14,8 @@ import (
 	"github.com/gorun-ml/gorun/internal/rendezvous"
 )
 
-// simulatedLauncher is the launcher of a simulated job: it hears of its ranks late, decides by
-// rendezvous.Next, and starts anew what was lost.
+// simulatedLauncher is the launcher of a simulated job. It receives messages from its ranks with a delay, decides
+// on generations with rendezvous.Next, and restarts lost ranks.
 type simulatedLauncher struct {
 	t       *testing.T
 	plan    schedule
@@ -23,32 +23,33 @@ type simulatedLauncher struct {
 	store   *rendezvous.Memory
 	ranks   sync.WaitGroup
 	over    chan struct{} // closed when no rank is left and none will be started
-	want    []account     // after every step of an undisturbed run, where that is the same in all worlds
+	want    []account     // expected state after each step, if that does not depend on the number of ranks
 
 	mu           sync.Mutex
 	gen          rendezvous.Generation
 	earlier      []rendezvous.Generation
-	won          int // the generation that the job has ended with
+	won          int // the generation in which the job finished
 	np           int
-	slots        map[int]*simulatedRank // newest of each
+	slots        map[int]*simulatedRank // the newest rank in each slot
 	incarnations map[string]*simulatedRank
 	started      int
-	left         int  // ranks that have not ended
-	stopping     bool // no generation follows, and nothing is started
+	left         int  // ranks that have not exited
+	stopping     bool // no further generation is committed, and no rank is started
 	ended        bool // over is closed
 	book         book
 	spots        spots
 	rates        map[[2]int]float64
 	seen         tallies
-	strikes      int // so far
+	strikes      int // number of calls to strike so far
 }
 
-// tallies is what has happened in a schedule, so that a test can tell a dull one.
+// tallies counts the events in a schedule, so that a test can detect schedules that exercise too little.
 type tallies struct {
 	generations, planned, lost, fenced, released, stopped, finished int
-	failed, redone                                                  int // steps begun again, by a rank, which none or some had applied
-	caught                                                          int // survivors that got a step from others which those had applied
-	torn                                                            int // ranks that ended as they had nothing to begin from
+	// Steps that a rank began again; failed if no rank had applied the step, redone otherwise.
+	failed, redone int
+	caught         int // survivors that received a step that only other ranks had applied
+	torn           int // ranks that exited because they had no state to start from
 }
 
 func newSimulatedLauncher(t *testing.T, s schedule) *simulatedLauncher {
@@ -59,15 +60,15 @@ func newSimulatedLauncher(t *testing.T, s schedule) *simulatedLauncher {
 	}
 }
 
-// training says whether there may be another generation. The launcher is locked, here and below.
+// training reports whether another generation may follow. The caller must hold d.mu, as for most methods below.
 func (d *simulatedLauncher) training() bool { return !d.stopping && !d.gen.Done }
 
-// broken notes that an invariant does not hold.
+// broken reports a violated invariant.
 func (d *simulatedLauncher) broken(format string, args ...any) {
 	d.t.Errorf("at %v: "+format, append([]any{time.Since(d.plan.began)}, args...)...)
 }
 
-// fill starts what is missing, and lets go of who has no rank and is one too many.
+// fill starts processes until there are d.np, and releases surplus processes that have no rank.
 func (d *simulatedLauncher) fill() {
 	if !d.training() {
 		return
@@ -105,7 +106,7 @@ func (d *simulatedLauncher) policy() rendezvous.Policy {
 	return p
 }
 
-// decide is what follows from every event.
+// decide runs after every event, and commits a new generation if one is needed.
 func (d *simulatedLauncher) decide() {
 	d.fill()
 	if d.training() {
@@ -158,7 +159,7 @@ func (d *simulatedLauncher) commit(next rendezvous.Generation) {
 	d.fill()
 }
 
-// register, stranded and finish are letters as the launcher takes them.
+// register, strand and finish handle the messages that ranks send to the launcher.
 func (d *simulatedLauncher) register(s *simulatedRank) {
 	if s.gone || s.registered || d.stopping {
 		return
@@ -180,7 +181,7 @@ func (d *simulatedLauncher) finish(s *simulatedRank, l control.Finish) {
 	if !d.training() {
 		return
 	}
-	for _, g := range append(d.earlier, d.gen) { // a planned change may wait for a step that never comes
+	for _, g := range append(d.earlier, d.gen) { // a planned generation may be waiting for a step that never runs
 		if !slices.ContainsFunc(g.Members, func(m rendezvous.Member) bool { return d.incarnations[m.ID].finished != g.ID }) {
 			d.won = int(g.ID)
 			d.commit(rendezvous.Generation{ID: d.gen.ID + 1, Members: g.Members, Done: true})
@@ -190,7 +191,7 @@ func (d *simulatedLauncher) finish(s *simulatedRank, l control.Finish) {
 	}
 }
 
-// exited is told when a rank's process has ended, which is known to the launcher only later.
+// exited is called when a rank's process has exited. The launcher learns of it after a delay.
 func (d *simulatedLauncher) exited(s *simulatedRank, err error) {
 	lapse(s.within("exit", d.plan.letter), nil)
 	d.mu.Lock()
@@ -206,8 +207,8 @@ func (d *simulatedLauncher) exited(s *simulatedRank, err error) {
 	d.decide()
 }
 
-// calm returns when all ranks that there should be have applied another two steps, or when there are
-// none to come: what was wrong before is mended then.
+// calm waits until the job has recovered from earlier faults. It returns when all expected ranks have applied two
+// more steps, or when training is over.
 func (d *simulatedLauncher) calm() {
 	d.mu.Lock()
 	last := 0
@@ -218,7 +219,7 @@ func (d *simulatedLauncher) calm() {
 	for {
 		d.mu.Lock()
 		if d.plan.parts > len(d.gen.Members) {
-			d.decide() // the ranks wait for newcomers, which may have settled
+			d.decide() // the ranks are waiting for new ranks, whose settle time may have passed
 		}
 		calm := !d.training() || d.left == 0
 		if g := d.gen; g.ID > 0 && len(g.Members) == d.np {
@@ -243,7 +244,7 @@ func (d *simulatedLauncher) calm() {
 	}
 }
 
-// meddle makes a disturbance happen.
+// meddle injects a disturbance.
 func (d *simulatedLauncher) meddle(e disturbance) {
 	d.mu.Lock()
 	defer d.mu.Unlock()
@@ -273,13 +274,13 @@ func (d *simulatedLauncher) meddle(e disturbance) {
 	}
 }
 
-// stop asks all to end, and has none started any more.
+// stop asks all ranks to stop, and prevents new ranks from starting.
 func (d *simulatedLauncher) stop() {
 	if !d.training() {
 		return
 	}
 	d.stopping = true
-	for _, s := range d.incarnations { // who was taken for dead is told once it can be reached
+	for _, s := range d.incarnations { // a rank that was presumed dead gets the command once it is reachable
 		if !s.dead {
 			s.order(control.Command{Stop: true})
 		}
@@ -287,7 +288,7 @@ func (d *simulatedLauncher) stop() {
 	d.decide()
 }
 
-// expire ends what has not ended in time.
+// expire fails the test and kills all ranks of a job that has not finished in time.
 func (d *simulatedLauncher) expire() {
 	d.mu.Lock()
 	defer d.mu.Unlock()

@@ -15,13 +15,13 @@ import (
 	"github.com/gorun-ml/gorun/internal/rendezvous"
 )
 
-// simulatedRank is one incarnation of a rank in a simulated job: a process, its line to the launcher and
-// what is known of it. Its fields below p are guarded by the launcher's lock.
+// simulatedRank is one incarnation of a rank in a simulated job. It holds the process, its connection to the
+// launcher, and its status. The fields below p are guarded by the launcher's lock.
 type simulatedRank struct {
 	launcher *simulatedLauncher
 	id       string
 	slot     int
-	number   uint64 // of incarnations
+	number   uint64 // incarnation number, counted over all slots
 	ctx      context.Context
 	cancel   context.CancelCauseFunc
 	fabric   *inproc.Fabric
@@ -31,22 +31,22 @@ type simulatedRank struct {
 	state    *State
 	p        *process
 
-	// As the launcher sees it.
+	// The status as the launcher sees it.
 	registered, gone, released bool
 	since                      time.Time
 	stranded, finished         uint64
 
-	// As it is.
-	dead, cut, taken bool // taken: for dead, wrongly
-	ended            bool // its process has
+	// The actual status.
+	dead, cut, taken bool // cut: unreachable; taken: wrongly presumed dead
+	ended            bool // the process has exited
 	healed           chan struct{}
-	mesh             transport.Mesh // newest
+	mesh             transport.Mesh // the newest mesh
 	hangs            time.Duration
 	heard            rendezvous.Generation
-	heardAt, toldAt  time.Time // of heard, and of a stop
+	heardAt, toldAt  time.Time // when it received heard, and when it received a stop request
 	applied          int       // steps in its state
-	appliedIn        uint64    // the generation of the last of them
-	spot             spot      // that it must have come to, where the batch grows with the world
+	appliedIn        uint64    // the generation that applied the last of those steps
+	spot             spot      // expected position, if the batch grows with the number of ranks
 	drawn            map[string]uint64
 }
 
@@ -69,7 +69,7 @@ func (d *simulatedLauncher) start(slot int) {
 	}).start()
 	d.slots[slot], d.incarnations[s.id] = s, s
 	d.ranks.Go(func() {
-		if s.number > uint64(d.plan.ranks) { // the first start is told apart by nothing
+		if s.number > uint64(d.plan.ranks) { // only replacements have a startup delay
 			lapse(s.within("start", d.plan.startup), s.ctx.Done())
 		}
 		err := s.live()
@@ -80,7 +80,7 @@ func (d *simulatedLauncher) start(slot int) {
 	})
 }
 
-// live is a training program.
+// live runs the rank's training program.
 func (s *simulatedRank) live() error {
 	s.state = &State{
 		Model: s.model, Optimizer: s.notes, Rate: Scaled(Constant(1)), Ramp: 3, BucketBytes: 8,
@@ -98,7 +98,7 @@ func (s *simulatedRank) live() error {
 			if step.Again {
 				continue
 			}
-			if session.ctx.Err() == nil { // else Train refuses
+			if session.ctx.Err() == nil { // otherwise Train rejects the step
 				s.launcher.begins(s, session, step)
 			}
 			_, err := session.Train(step, read...)
@@ -122,7 +122,7 @@ func (s *simulatedRank) updates() bool {
 	return d == nil || slices.ContainsFunc(d.parts, func(p part) bool { return p.optimizer != nil })
 }
 
-// numbered is Data that are the samples' numbers. For a rank, to read one takes time.
+// numbered is Data in which each sample's value is its index. If rank is set, reading a sample takes time.
 type numbered struct{ rank *simulatedRank }
 
 func (d numbered) Len() int { return d.rank.launcher.plan.sampler.Samples }
@@ -135,13 +135,14 @@ func (d numbered) Row(sample int, x ...[]float32) error {
 	return nil
 }
 
-// unexpected says why a rank must not end with err, "" where it may. The launcher is locked.
+// unexpected returns why the rank must not exit with err, or "" if it may. The caller must hold the launcher's
+// lock.
 func (s *simulatedRank) unexpected(err error) string {
 	d := s.launcher
 	switch {
 	case s.dead:
 		return ""
-	case errors.Is(err, ErrFenced) && (s.taken || s.released): // released, and has heard of a later generation first
+	case errors.Is(err, ErrFenced) && (s.taken || s.released): // a released rank may learn of a later generation first
 		d.seen.fenced++
 		return ""
 	case errors.Is(err, ErrStopped) && d.stopping:
@@ -153,7 +154,7 @@ func (s *simulatedRank) unexpected(err error) string {
 	case s.cut && err != nil && !errors.Is(err, ErrReleased):
 		return ""
 	case errors.Is(err, ErrReleased):
-		if s.taken && !s.heard.Planned && s.p.rank.Load() >= 0 { // else it had no rank to lose
+		if s.taken && !s.heard.Planned && s.p.rank.Load() >= 0 { // otherwise it never had a rank to lose
 			return "which was replaced: it must be told so"
 		}
 		d.seen.released++
@@ -165,7 +166,7 @@ func (s *simulatedRank) unexpected(err error) string {
 	return "for no reason"
 }
 
-// within is a random part of most, the same in each replay.
+// within returns a random duration below most, which is the same in each replay of the schedule.
 func (s *simulatedRank) within(what string, most time.Duration) time.Duration {
 	s.launcher.mu.Lock()
 	n := s.drawn[what]
@@ -174,7 +175,7 @@ func (s *simulatedRank) within(what string, most time.Duration) time.Duration {
 	return s.launcher.plan.draw(most, what, s.number, n)
 }
 
-// compute is the time that a part of the backward pass takes.
+// compute simulates the time taken by one part of the backward pass.
 func (s *simulatedRank) compute() {
 	d := s.within("compute", s.launcher.plan.compute)
 	s.launcher.mu.Lock()
@@ -183,7 +184,7 @@ func (s *simulatedRank) compute() {
 	lapse(d, s.ctx.Done())
 }
 
-// kill ends the rank as kill -9 would. The launcher is locked, here and below.
+// kill kills the rank as kill -9 would. The caller must hold the launcher's lock, as for the next three methods.
 func (s *simulatedRank) kill() {
 	if s.dead || s.gone && !s.taken {
 		return
@@ -193,15 +194,15 @@ func (s *simulatedRank) kill() {
 	s.cancel(errKilledSeat)
 }
 
-// unplug breaks the connections of a rank that lives.
+// unplug breaks the connections of a live rank.
 func (s *simulatedRank) unplug() {
 	if m := s.mesh; m != nil && !s.dead && !s.gone {
 		m.Close(fmt.Errorf("%w: a cable was pulled", transport.ErrLost))
 	}
 }
 
-// cutOff has no letters come or go for a while. The launcher takes the rank for dead where that
-// lasts.
+// cutOff blocks all messages between the rank and the launcher for the given time. If that exceeds the launcher's
+// patience, the launcher presumes the rank dead.
 func (s *simulatedRank) cutOff(length time.Duration) {
 	s.cut, s.healed = true, make(chan struct{})
 	d := s.launcher
@@ -220,7 +221,7 @@ func (s *simulatedRank) cutOff(length time.Duration) {
 	})
 }
 
-// order sends a command on its way.
+// order sends a command to the rank asynchronously.
 func (s *simulatedRank) order(c control.Command) {
 	s.launcher.ranks.Go(func() {
 		lapse(s.within("order", s.launcher.plan.letter), nil)
@@ -235,7 +236,8 @@ func (s *simulatedRank) order(c control.Command) {
 	})
 }
 
-// passes returns when letters come and go, or with ctx. The launcher is not locked.
+// passes waits until messages can reach the launcher again, or until ctx is done. The caller must not hold the
+// launcher's lock.
 func (s *simulatedRank) passes(ctx context.Context) {
 	s.launcher.mu.Lock()
 	healed := s.healed
@@ -248,7 +250,7 @@ func (s *simulatedRank) passes(ctx context.Context) {
 	}
 }
 
-// noted is a fabric that remembers its newest mesh.
+// noted is a fabric that records its newest mesh.
 type noted struct {
 	transport.Fabric
 	rank *simulatedRank
@@ -268,9 +270,9 @@ func (f *noted) Mesh(ctx context.Context, gen uint64, self int, peers []transpor
 	return calm{m}, nil
 }
 
-// calm is a mesh whose quiet lane is left alone. It belongs to the watch over disagreements,
-// which sends with a lock held: in a bubble time stands still while another waits for that
-// lock, so no frame of it may wait for the time.
+// calm is a mesh that adds no delay to the quiet lane. That lane belongs to the monitor for mismatched collectives,
+// which sends while holding a lock. Time does not advance in a synctest bubble while another goroutine waits for
+// that lock, so a delayed frame would block forever.
 type calm struct{ transport.Mesh }
 
 func (m calm) Conn(peer, lane int) (transport.Conn, error) {
@@ -284,7 +286,7 @@ func (m calm) Conn(peer, lane int) (transport.Conn, error) {
 func (m calm) Done() <-chan struct{} { return m.Mesh.(interface{ Done() <-chan struct{} }).Done() }
 func (m calm) Err() error            { return m.Mesh.(interface{ Err() error }).Err() }
 
-// calmWindow is one whose ranks reach each other's memory.
+// calmWindow is a calm mesh whose ranks can access each other's memory.
 type calmWindow struct {
 	transport.Window
 	calm calm
@@ -294,8 +296,8 @@ func (m calmWindow) Conn(peer, lane int) (transport.Conn, error) { return m.calm
 func (m calmWindow) Done() <-chan struct{}                       { return m.calm.Done() }
 func (m calmWindow) Err() error                                  { return m.calm.Err() }
 
-// line is a rank's way to the launcher: letters take their time, may arrive twice, and arrive
-// although their sender has stopped waiting for the answer.
+// line is a rank's connection to the launcher. Messages are delayed, may arrive twice, and arrive even if their
+// sender has stopped waiting for the reply.
 type line struct{ *simulatedRank }
 
 func (l line) tell(ctx context.Context, handle func()) error {
@@ -355,7 +357,7 @@ func (l line) Watch(ctx context.Context, after uint64) (rendezvous.Generation, e
 	if ctx.Err() != nil {
 		return rendezvous.Generation{}, context.Cause(ctx)
 	}
-	if l.cut { // what is read after a silence is the newest
+	if l.cut { // after being cut off, a rank reads the newest generation
 		gen = l.launcher.store.Current()
 	}
 	l.heard, l.heardAt = gen, time.Now()

@@ -30,44 +30,44 @@ func few(n int) int {
 	return n
 }
 
-// schedule is a simulated job and what happens to it. It follows from its seed alone; which
-// of two goroutines goes first that are ready in the same instant does not.
+// A schedule describes a simulated job and the faults that it suffers. It is determined by its seed alone. The
+// order in which goroutines run when they are ready at the same instant is not deterministic.
 type schedule struct {
 	seed          uint64
 	ranks, hosts  int
 	elastic       bool
-	window        bool   // ranks of a host reach each other's memory
-	algorithm     string // choosing one takes longer than all else
+	window        bool   // ranks on a host can access each other's memory
+	algorithm     string // fixed, because selecting one would dominate the run time
 	sampler       Sampler
-	compute       time.Duration // of a part of the backward pass, at most; so are the others
+	compute       time.Duration // maximum time for one part of the backward pass; the next three are also maximums
 	frame, letter time.Duration
 	startup       time.Duration
-	patience      time.Duration // until a rank that is cut off is taken for dead
+	patience      time.Duration // time until an unreachable rank is presumed dead
 	settle        time.Duration
-	reading       time.Duration // of a sample, at most, where samples are read ahead
-	sharded       bool          // each rank has a part of the optimizer's memory
-	scattered     bool          // and of the parameters
-	least         int           // where there are as many ranks
-	loses         bool          // it may lose both copies of a part, and begins anew then
-	parts         int           // State.Split, with second copies
-	ambush        int           // when the first rank has applied so many steps, it or another is killed
-	raid          bool          // and one more when the first rank is ready to go on
+	reading       time.Duration // maximum time to read a sample, if samples are prefetched
+	sharded       bool          // State.ShardOptimizer
+	scattered     bool          // State.ShardParameters
+	least         int           // minimum number of ranks for optimizer sharding
+	loses         bool          // the job may lose both copies of a shard, and then restarts from the beginning
+	parts         int           // State.Split, with State.SecondCopy
+	ambush        int           // when the first rank has applied this many steps, it or another rank is killed
+	raid          bool          // kill one more rank when the first rank is ready to resume
 	disturbances  []disturbance
 	began         time.Time
 }
 
-// disturbance is one thing that goes wrong, or is asked for.
+// A disturbance is one fault or one request, such as a resize.
 type disturbance struct {
 	what   string
-	after  time.Duration // the one before it or, if it follows, the next generation's commit
+	after  time.Duration // delay after the previous disturbance or, if follow is set, after the next generation's commit
 	follow bool
-	calm   bool          // it waits until a step was applied by all that should be there
+	calm   bool          // first wait until all expected ranks are applying steps
 	n      int           // which rank, or how many ranks
-	length time.Duration // that it lasts
+	length time.Duration // how long the disturbance lasts
 }
 
-// tookAtMost bounds a job of a schedule, in simulated time, once nothing disturbs it any
-// more: ranks that lost their peers wait for 2 minutes, and may do so once each generation.
+// tookAtMost limits the simulated time that a job may take after its last disturbance. Ranks that lost their peers
+// wait for 2 minutes, and may do so once per generation.
 const tookAtMost = 10 * time.Minute
 
 func newSchedule(seed uint64) schedule {
@@ -75,11 +75,11 @@ func newSchedule(seed uint64) schedule {
 	upTo := func(d time.Duration) time.Duration { return time.Duration(1 + r.Int64N(int64(d))) }
 	s := schedule{
 		seed: seed, ranks: 1 + r.IntN(5), hosts: 1 + r.IntN(4), elastic: r.IntN(3) == 0, window: r.IntN(8) == 0, algorithm: []string{"ring", "ring", "tree", "halving-doubling"}[r.IntN(4)],
-		// Weights of steps are powers of two, so that averages are exact.
+		// Batch sizes are powers of two, so that averages are exact.
 		sampler: Sampler{Samples: 8*(1+r.IntN(4)) + []int{0, 1, 2, 4}[r.IntN(4)], Batch: 8, Epochs: 1 + r.IntN(4), Seed: seed},
 		compute: upTo(5 * time.Millisecond), frame: upTo(3 * time.Millisecond), letter: upTo(30 * time.Millisecond),
 		startup: upTo(100 * time.Millisecond), patience: upTo(200 * time.Millisecond), settle: upTo(30 * time.Millisecond),
-		sharded: seed%4 == 3, least: 99, // which nobody must notice
+		sharded: seed%4 == 3, least: 99, // never enough ranks to shard, so the setting must have no effect
 	}
 	if seed%4 == 2 {
 		s.sampler.ScaleBatch, s.sampler.Batch = true, 2
@@ -108,7 +108,7 @@ func newSchedule(seed uint64) schedule {
 	return s
 }
 
-// draw is a random part of most, the same whenever the n-th one is asked for.
+// draw returns a pseudorandom duration below most. The same arguments always give the same result.
 func (s schedule) draw(most time.Duration, what string, who, n uint64) time.Duration {
 	h := fnv.New64a()
 	fmt.Fprint(h, s.seed, what, who, n)
@@ -128,7 +128,7 @@ func (s schedule) String() string {
 	return b.String()
 }
 
-// play runs the job of a schedule to its end, in a synctest bubble.
+// play runs a schedule's job to completion. It must be called in a synctest bubble.
 func (s schedule) play(t *testing.T) tallies {
 	s.began = time.Now()
 	d := newSimulatedLauncher(t, s)
@@ -143,7 +143,7 @@ func (s schedule) play(t *testing.T) tallies {
 	for _, e := range s.disturbances {
 		if e.follow {
 			ctx, cancel := context.WithTimeout(context.Background(), 5*time.Second)
-			_, _ = d.store.Watch(ctx, d.store.Current().ID) // or none comes
+			_, _ = d.store.Watch(ctx, d.store.Current().ID) // times out if no generation follows
 			cancel()
 		}
 		if e.calm {
@@ -158,7 +158,7 @@ func (s schedule) play(t *testing.T) tallies {
 		select {
 		case <-tick.C:
 			d.mu.Lock()
-			d.decide() // newcomers may have settled
+			d.decide() // the settle time for new ranks may have passed
 			d.mu.Unlock()
 		case <-d.over:
 			over = true
@@ -171,21 +171,22 @@ func (s schedule) play(t *testing.T) tallies {
 	return d.seen
 }
 
-// TestSimulatedJobs plays random schedules of deaths, broken connections, silences, resizes and
-// stops against the loop of Run, with the real rendezvous, collectives and an in-process
-// fabric whose frames take their time. What must hold is in book_test.go; goroutines that
-// are left, or that wait for each other, end the bubble with an error.
+// TestSimulatedJobs runs random schedules of rank deaths, broken connections, unresponsive ranks, resizes and stops
+// against the loop of Run. It uses the real rendezvous and collectives, over an in-process fabric that delays
+// frames. The invariants are in book_test.go. Leaked or deadlocked goroutines make the synctest bubble fail.
 //
-// It has found what is mended now: ranks that went on with a mixture of two states after the
-// sender of the newest was killed (seed 23), a rank that, alone in its generation, went on
-// after it had heard of a later one (seed 677), and newcomers that began anew, but with samples
-// of where a lost state had been (seed 10058946). What it finds, of faults put in by hand:
+// Some seeds guard against bugs that this test has found:
+//   - seed 23: ranks continue with a mixture of two states after the sender of the newest state is killed
+//   - seed 677: a rank that is alone in its generation continues after it has learned of a later generation
+//   - seed 10058946: new ranks restart from the beginning, but with the sample position of a lost state
 //
-//	apply a step before the control word has come       seed 11
-//	go on in a session that another generation follows  seed 0
-//	wait for another rank where one was replaced        seed 5
-//	take the oldest state in the place of the newest    seed 316 or 348
-//	go on after a step that a planned change follows    seed 29
+// It also detects these deliberately injected bugs:
+//
+//	apply a step before the control vector arrives      seed 11
+//	continue a session after its generation has ended   seed 0
+//	keep waiting for a rank that was replaced           seed 5
+//	adopt the oldest state instead of the newest        seed 316 or 348
+//	keep training past the step of a planned resize     seed 29
 func TestSimulatedJobs(t *testing.T) {
 	var all tallies
 	for k := range seedCount() {
@@ -198,8 +199,8 @@ func TestSimulatedJobs(t *testing.T) {
 	}
 }
 
-// TestResizesWaitForLongSteps has a job grow or shrink in the midst of a step that takes minutes:
-// it is not done twice.
+// TestResizesWaitForLongSteps grows or shrinks a job in the middle of a step that takes minutes. The step must not
+// be repeated.
 func TestResizesWaitForLongSteps(t *testing.T) {
 	for _, np := range []int{1, 3} {
 		s := newSchedule(0)
@@ -213,15 +214,15 @@ func TestResizesWaitForLongSteps(t *testing.T) {
 	}
 }
 
-// TestSchedulesThatFailed plays those anew that aren't among the first.
+// TestSchedulesThatFailed replays seeds that once failed and that are outside the default range.
 func TestSchedulesThatFailed(t *testing.T) {
 	for _, seed := range []uint64{677, 10058946, 31000158, 31015418, 40015059, 40047107} {
 		synctest.Test(t, func(t *testing.T) { newSchedule(seed).play(t) })
 	}
 }
 
-// TestAllWhoHaveTheStateAreLost has a rank join two others, which die while it receives what they
-// have. Whatever it has by then, the job begins anew from the initial values of one process.
+// TestAllWhoHaveTheStateAreLost adds a rank to a job with two ranks, and kills both while the new rank receives
+// their state. However much it has received, the job must restart from the initial values of a single process.
 func TestAllWhoHaveTheStateAreLost(t *testing.T) {
 	testsize.Long(t)
 	var all tallies
@@ -241,9 +242,9 @@ func TestAllWhoHaveTheStateAreLost(t *testing.T) {
 	t.Logf("%+v", all)
 }
 
-// TestAShardedStateOutlivesAnyRank plays schedules in which ranks share what the optimizer keeps,
-// and are lost one at a time. In half of them that is in the very moment in which the first rank has
-// applied a step, and in a quarter again when the first is ready to do the next.
+// TestAShardedStateOutlivesAnyRank runs schedules with optimizer sharding in which ranks are lost one at a time. In
+// half of the schedules, a rank is lost just as the first rank has applied a step. In a quarter, another is lost
+// when the first rank is ready for the next step.
 func TestAShardedStateOutlivesAnyRank(t *testing.T) {
 	testsize.Long(t)
 	var all tallies
@@ -268,8 +269,8 @@ func TestAShardedStateOutlivesAnyRank(t *testing.T) {
 	}
 }
 
-// TestAShardedStateIsWholeOrLost plays any schedules: now and then all is lost, and the job begins
-// anew, but never from a mixture.
+// TestAShardedStateIsWholeOrLost runs arbitrary schedules. Occasionally the state is lost and the job restarts from
+// the beginning, but it never continues from a mixture of states.
 func TestAShardedStateIsWholeOrLost(t *testing.T) {
 	testsize.Long(t)
 	var all tallies
@@ -284,8 +285,8 @@ func TestAShardedStateIsWholeOrLost(t *testing.T) {
 	}
 }
 
-// TestSimulatedJobsReadAhead plays schedules whose ranks read ahead what then, as often as not,
-// is another rank's: each step must still consume its own samples.
+// TestSimulatedJobsReadAhead runs schedules with prefetching. After a generation change, prefetched samples often
+// belong to another rank, but each step must still consume the right samples.
 func TestSimulatedJobsReadAhead(t *testing.T) {
 	for k := range (seedCount() + 3) / 4 {
 		s := newSchedule(*seedFrom + 1e6 + uint64(k))

@@ -49,9 +49,9 @@ func (known linkRecords) clone() linkRecords {
 	return other
 }
 
-// judge records rates. It returns messages about the slowest link that has become slow and the slowest that has
-// recovered. A link counts as slow only if its upper bound is far below another lower bound, which a busy host
-// cannot cause.
+// judge records rates. It returns a message about the slowest link that has become slow, and another about the
+// slowest link that has recovered. A link counts as slow only if the upper bound of its bandwidth is far below the
+// lower bound of another measurement. A busy host alone cannot cause that.
 func (known linkRecords) judge(rates []probe.Rate, hosts []string) (slowed, mended string) {
 	rates = slices.SortedStableFunc(slices.Values(rates), byRate)
 	for _, r := range rates {

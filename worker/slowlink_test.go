@@ -16,13 +16,13 @@ import (
 	"github.com/gorun-ml/gorun/worker/probe"
 )
 
-// One job measures again and again.
+// The cases are successive measurements in one job.
 func TestSlowLink(t *testing.T) {
 	const bounds = ": it limits the speed of all ranks"
 	known := linkRecords{}
 	for i, x := range []struct {
 		gbps  [3]float64
-		noise float64 // from the lower bound to the upper
+		noise float64 // ratio of the upper bound to the lower bound
 		want  string
 	}{
 		{[3]float64{1.2, 0.3, 0.9}, 1, ""},
@@ -43,7 +43,7 @@ func TestSlowLink(t *testing.T) {
 	}
 }
 
-// Measuring costs a job next to nothing whose links are as they were.
+// A job whose links do not change spends almost no time measuring them.
 func TestLinksAreSeldomMeasuredInVain(t *testing.T) {
 	const ms, took = time.Millisecond, 100 * time.Millisecond
 	for what, x := range map[string]struct {
@@ -70,7 +70,7 @@ func TestLinksAreSeldomMeasuredInVain(t *testing.T) {
 	}
 }
 
-// paced is a fabric whose frames take their time.
+// paced is a fabric that delays its frames.
 type paced struct {
 	transport.Fabric
 	takes func(from, to, bytes int) time.Duration
@@ -103,7 +103,8 @@ func (c *pacedConn) Send(t transport.Tag, p []byte) error {
 	return c.Conn.Send(t, p)
 }
 
-// The links of a host get slow while a job trains, and are mended. Each time the job says so and plans anew.
+// A host's links slow down during training, and later recover. The job must report each change and select its
+// algorithms again.
 func TestLinksChangeWhileAJobTrains(t *testing.T) {
 	dir := t.TempDir()
 	synctest.Test(t, func(t *testing.T) {
@@ -151,11 +152,12 @@ func TestLinksChangeWhileAJobTrains(t *testing.T) {
 	})
 }
 
-// A host that is busy while links are measured delays a few long messages. That makes no link slow.
+// A host that is busy during a link measurement delays a few large messages. No link must be reported as slow
+// because of that.
 func TestAMomentOfLoadMakesNoLinkSlow(t *testing.T) {
 	dir := t.TempDir()
 	synctest.Test(t, func(t *testing.T) {
-		var until atomic.Int64 // of the load, which begins with the first measurement of rates
+		var until atomic.Int64 // end time of the load, which starts with the first bandwidth measurement
 		takes := func(from, to, bytes int) time.Duration {
 			if bytes == 256<<10 && until.Load() == -1 {
 				until.CompareAndSwap(-1, time.Now().Add(1500*time.Millisecond).UnixNano())

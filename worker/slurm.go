@@ -16,7 +16,8 @@ import (
 	"github.com/gorun-ml/gorun/internal/platform"
 )
 
-// joinStep makes this task a rank of the job that the step's tasks with the same program and arguments form.
+// joinStep joins this Slurm task to a job as a rank. The job consists of all tasks in the step that have the same
+// program and arguments.
 func joinStep(ctx context.Context, step platform.Step, args []string, stdout, stderr io.Writer) (*process, error) {
 	key, err := platform.ReadKey(step.KeyFile)
 	if err != nil {
@@ -75,7 +76,8 @@ func stepNotes(step platform.Step, seat control.Seat) (lines []string) {
 	return lines
 }
 
-// printing is the job of a rank 0 that prints its log and summary itself, as a process that trains alone does.
+// printing wraps the job of rank 0 in a Slurm step, so that the rank prints its log and summary itself, as a
+// process that trains alone does.
 type printing struct {
 	*control.Bare
 	out io.Writer

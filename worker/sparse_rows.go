@@ -31,7 +31,7 @@ type sparseRows struct {
 // table is a parameter with a sparse gradient.
 type table struct {
 	name string
-	own  rowSum // of this rank
+	own  rowSum // this rank's gradient
 	all  rowSum // summed over all ranks; unused with a single rank
 }
 

@@ -19,9 +19,10 @@ import (
 
 const tableRows, tableWidth, tableLooks = 60, 3, 4
 
-// lookup is a Model that sums rows of a table, weighs the sum, and has a squared error.
+// lookup is a Model that sums rows of an embedding table and takes the dot product with a weight vector. Its loss
+// is the squared error.
 type lookup struct {
-	whole         bool // the table's gradient is all of it
+	whole         bool // the table's gradient is dense
 	rows          int
 	table, weight []float32
 	x, y, mask    []float32
@@ -107,8 +108,8 @@ func (m *lookup) Backward(ready func(int, []float32)) (loss float64, err error) 
 
 func (m *lookup) Forward() (Tensor, error) { return m.Inputs()[1], nil }
 
-// look is a sample: rows of the lower half of the table, some of them twice, never row 0,
-// which padding has.
+// look reads a sample, which looks up rows in the lower half of the table, some of them twice. It never uses row 0,
+// which padding uses.
 func look(sample int, in ...[]float32) error {
 	for i := range in[0] {
 		in[0][i] = float32(1 + (sample*(7+i/2)+i*i)%(tableRows/2-1))
@@ -117,7 +118,7 @@ func look(sample int, in ...[]float32) error {
 	return nil
 }
 
-// lazyBall is a heavyBall whose velocities rest in rows that are not touched.
+// lazyBall is a heavyBall that leaves the velocities of untouched rows unchanged.
 type lazyBall struct{ heavyBall }
 
 func (o *lazyBall) StepScaled(rate, factor float64, params, grads []Tensor) error {
@@ -148,8 +149,8 @@ func (o *lazyBall) StepRows(rate, factor float64, params, grads []Tensor, rows [
 	return nil
 }
 
-// lookAt trains a lookup on size ranks, and returns what it is at the end. Where kill is not
-// 0, rank 1 dies before that step.
+// lookAt trains a lookup on size ranks, and returns the ledger and each rank's final parameters. If kill is not 0,
+// rank 1 dies before that step.
 func lookAt(t *testing.T, size int, p Sampler, saves control.Checkpointing, st State, whole bool, kill int) (*ledger, map[int][]float32) {
 	t.Helper()
 	l, weights := newLedger(), map[int][]float32{}
@@ -188,8 +189,8 @@ func alike(t *testing.T, got, want []float32) {
 	}
 }
 
-// With rows of gradients, any number of ranks follows one, whose share leaves padding, through
-// a death too; nothing is clipped but what would be with one rank.
+// With sparse gradients, any number of ranks gives the same results as one rank, including with padded batches,
+// with gradient clipping, and after a rank dies.
 func TestSparseGradientsFollowOneRank(t *testing.T) {
 	p := Sampler{Samples: 90, Batch: 16, Epochs: 4, Seed: 3}
 	for _, st := range []State{{}, {Accumulate: 2, ClipNorm: 0.2}} {
@@ -205,7 +206,7 @@ func TestSparseGradientsFollowOneRank(t *testing.T) {
 	}
 }
 
-// What was saved in the middle is gone on from, on another number of ranks.
+// A checkpoint from the middle of training can be resumed on a different number of ranks.
 func TestSparseGradientsResume(t *testing.T) {
 	p := Sampler{Samples: 90, Batch: 16, Epochs: 4, Seed: 3}
 	_, want := lookAt(t, 1, p, control.Checkpointing{}, State{}, false, 0)
@@ -221,8 +222,8 @@ func TestSparseGradientsResume(t *testing.T) {
 	alike(t, got[0], want[0])
 }
 
-// The first step is that of a whole gradient, and so is its norm. Later ones aren't: rows that
-// were touched once rest.
+// The first step and its gradient norm equal those with a dense gradient. Later steps differ, because a sparse
+// update does not apply momentum to rows that the step did not touch.
 func TestSparseGradientIsThatOfTheTable(t *testing.T) {
 	p := Sampler{Samples: 16, Batch: 16, Epochs: 1, Seed: 3}
 	st := State{ClipNorm: 0.1}
@@ -238,7 +239,7 @@ func TestSparseGradientIsThatOfTheTable(t *testing.T) {
 	}
 }
 
-// Only a SparseOptimizer optimizer gets rows.
+// Sparse gradients require a SparseOptimizer.
 func TestSparseGradientsNeedALazyOptimizer(t *testing.T) {
 	st := &State{Model: newLookup(1, false), Optimizer: &heavyBall{}, Rate: Constant(1)}
 	if err := st.prepare(); err == nil || !strings.Contains(err.Error(), "the gradient of table is sparse, which *worker.heavyBall does not support") {
@@ -250,7 +251,7 @@ func TestSparseGradientsNeedALazyOptimizer(t *testing.T) {
 	}
 }
 
-// Rows with one number are one; zeros are none, and nothing is left of the step before.
+// Rows with the same index are merged, all-zero rows are dropped, and clear removes the previous step's rows.
 func TestRowSum(t *testing.T) {
 	s := newRowSum(10, 2)
 	for range 2 {
@@ -274,7 +275,7 @@ func TestRowSum(t *testing.T) {
 	}
 }
 
-// Once memory has grown, steps of two ranks with a table allocate nothing.
+// Once the buffers have grown, steps on two ranks with a sparse table do not allocate.
 func TestSparseGradientsAllocateNothing(t *testing.T) {
 	const warm, measured = 30, 60
 	var before, after runtime.MemStats
@@ -288,7 +289,7 @@ func TestSparseGradientsAllocateNothing(t *testing.T) {
 				if step.Number != warm && step.Number != warm+measured-1 {
 					continue
 				}
-				// All ranks are here.
+				// Wait until all ranks have reached this point.
 				if err := s.Comm().Barrier(); err != nil {
 					return err
 				}

@@ -2,14 +2,14 @@ package worker
 
 import "testing"
 
-// spot is how far a job has come whose batch grows with its world, in the plainest way to
-// know it: by walking there.
+// A spot is the progress of a job whose batch grows with its number of ranks. It is a reference implementation,
+// which simply advances one step at a time.
 type spot struct {
 	account
 	epoch, used int
 }
 
-// next is after one more step of size ranks.
+// next returns the spot after one more step on size ranks.
 func (s spot) next(p Sampler, size int) spot {
 	hi := min(s.used+p.Batch*size, p.Samples)
 	s.consume(shuffle(nil, p.Samples, p.Seed, s.epoch).deal(nil, s.used, hi))
@@ -20,12 +20,12 @@ func (s spot) next(p Sampler, size int) spot {
 	return s
 }
 
-// spots is where a job was, by steps and generation: what a step consumes depends on the
-// generations that did those before.
+// spots records a job's progress by step count and generation, because the samples of a step depend on the
+// generations that ran the earlier steps.
 type spots map[[2]int]spot
 
-// enter is where generation gen begins with so many steps done: where the newest before it
-// was then.
+// enter returns the spot at which generation gen starts, given the number of steps done. That is where the latest
+// earlier generation was after the same number of steps.
 func (m spots) enter(steps, gen int) spot {
 	var s spot
 	for g := 1; g <= gen && steps > 0; g++ {
@@ -43,7 +43,7 @@ func (m spots) apply(p Sampler, steps, gen, size int) spot {
 	return s
 }
 
-// TestABatchThatGrowsUsesEverySampleOnce has the world change after every so many steps.
+// TestABatchThatGrowsUsesEverySampleOnce changes the number of ranks at regular intervals.
 func TestABatchThatGrowsUsesEverySampleOnce(t *testing.T) {
 	p := Sampler{Samples: 53, Batch: 2, Epochs: 5, Seed: 4, ScaleBatch: true}
 	for _, worlds := range [][]int{{1, 2, 3, 4}, {7, 1}, {2, 2, 30, 1, 5}} {
@@ -105,7 +105,7 @@ func TestTheRateFollowsAWorldThatHasGrown(t *testing.T) {
 	shrunk := p.moved(at, 11, 1, 4)
 	at = shrunk
 	expect(11, 0.5)
-	at = p.moved(p.moved(position{World: 2, Ranks: 2}, 12, 4, 4), 14, 5, 4) // before it was there
+	at = p.moved(p.moved(position{World: 2, Ranks: 2}, 12, 4, 4), 14, 5, 4) // grow again before the ramp has finished
 	expect(14, 1.5)
 	expect(18, 2.5)
 	if at = p.moved(at, 14, 4, 4); rate.at(14, at.ranks(14, 4)) != 1.5 {

@@ -32,12 +32,14 @@ type State struct {
 	// Use math.Inf(1) to report the norm without clipping.
 	ClipNorm float64
 	// ShardOptimizer shards the optimizer state (ZeRO-1) if there are at least 5 ranks. For fault tolerance, each
-	// shard is stored in two versions on two ranks, on different hosts if possible. So with 16 ranks, each needs a
-	// quarter of the memory. It requires a ShardableOptimizer.
+	// shard is stored on two ranks, on different hosts if possible, and both ranks also keep its previous version.
+	// With 16 ranks, each rank thus needs a quarter of the unsharded optimizer memory. It requires a
+	// ShardableOptimizer.
 	ShardOptimizer bool
-	// ShardParameters also shards parameters and gradients (FSDP, ZeRO-3). Each shard is stored on two ranks, and
-	// other ranks hold it only while they use it. With Adam, each of n ranks needs 2/n of the memory. It requires a
-	// ShardableModel and a ShardableOptimizer. Afterwards Model.Params holds no values.
+	// ShardParameters shards parameters and gradients as well as the optimizer state (FSDP, ZeRO-3). Each shard is
+	// stored on two ranks, and other ranks hold it only while they use it. With Adam, each of n ranks needs 2/n of
+	// the memory. It requires a ShardableModel and a ShardableOptimizer. Once the parameters are sharded,
+	// Model.Params holds no values.
 	ShardParameters bool
 	// Split is the tensor-parallel degree, and Stages is the number of pipeline stages. 0 means 1. Each replica of
 	// the model takes Split × Stages ranks. They require a Splittable model and a ShardableOptimizer.
@@ -48,8 +50,9 @@ type State struct {
 	// backward pass recomputes the rest. It saves memory, costs time, and gives bit-identical results. For
 	// individual layers, see nn.Recompute.
 	Recompute bool
-	// SecondCopy keeps an up-to-date backup of each Role on another rank if there is only one replica. Losing a
-	// rank then loses no steps, but each rank needs twice the memory for parameters, gradients and moments.
+	// SecondCopy keeps an up-to-date backup of each mesh coordinate (see [Role]) on another rank if there is only
+	// one replica. Losing a rank then loses no steps, but each rank needs twice the memory for parameters,
+	// gradients and moments.
 	SecondCopy bool
 	// ShareState keeps one copy of the parameters and moments per host, in shared memory, and each rank updates a
 	// part of it. Model and Optimizer must be Relocatable. The program must not write to parameters during Run.
@@ -62,15 +65,15 @@ type State struct {
 	// TF32 lets GPUs use tensor cores for matrix multiplication, convolution and attention, by rounding the inputs
 	// to 11 significant bits. That is several times faster. Sums, parameters and everything else stay float32.
 	TF32 bool
-	// BFloat16 rounds those inputs to 8 significant bits instead, unless TF32 is set. Tensor cores then have twice
-	// the throughput. CPUs with AVX512-BF16 also use it for matrix multiplication, which is up to twice as fast.
-	// Other CPUs ignore it.
+	// BFloat16 is like TF32, but rounds the inputs to 8 significant bits, which doubles the throughput of tensor
+	// cores. On a GPU, TF32 takes precedence if both are set. CPUs with AVX512-BF16 also use bfloat16 for matrix
+	// multiplication, which is up to twice as fast. Other CPUs ignore it.
 	BFloat16 bool
 	// Network configures how the ranks communicate.
 	Network Network
-	// SkipDataCheck turns off the check that all ranks read the same data, for which each rank reads a few
-	// extra samples in the first step of a loop. Set it if ranks have different data on purpose, or if
-	// reading a sample has side effects.
+	// SkipDataCheck disables the check that all ranks read the same data. For that check, each rank reads a few
+	// extra samples in the first step of a loop. Set SkipDataCheck if ranks intentionally have different data, or
+	// if reading a sample has side effects.
 	SkipDataCheck bool
 	// Extra holds the program's own tensors, which are sent to new ranks and saved with the parameters. In a
 	// program that uses Session.Sum, they are also compared between ranks.
@@ -88,16 +91,16 @@ type State struct {
 	step       int          // steps applied
 	ready      bool         // holds valid training state: from another rank, a checkpoint, or its own steps
 	source     int          // the rank with the newest state when the generation began
-	inherited  bool         // that rank was ready
+	inherited  bool         // the source rank was ready
 	torn       bool         // partly overwritten, so unusable even as initial values
 	optimizer  []Tensor     // optimizer state, unless it is sharded
 	held       partitioning // nil if all state is replicated
 	heldBy     string       // the State field that requested held
-	sharded    *sharded     // held, if it has this type
-	roles      *roles       // the same
+	sharded    *sharded     // same as held, if held has this type
+	roles      *roles       // same as held, if held has this type
 	least      int          // overrides sizing.LeastSharded in tests
-	host       *hostState   // held, if it has this type
-	tables     *tables      // the same
+	host       *hostState   // same as held, if held has this type
+	tables     *tables      // same as held, if held has this type
 	kept       kept
 	model      []Tensor     // parameters, then an Observer's buffers
 	all        []Tensor     // the model's, then the optimizer's, then Extra
@@ -106,7 +109,7 @@ type State struct {
 	world      int          // replicas in the last step
 	worlds     []stepRange  // the generations that trained this state
 	position   position     // used if the batch grows with the job
-	scales     bool         // Rate is that of one rank
+	scales     bool         // Rate is for one rank, and is multiplied by the number of ranks
 	lineage    string       // the run ID stored in checkpoints
 	after      lastStepInfo // of the last step
 	scores     []score      // of evaluations between loops over Steps
@@ -116,11 +119,11 @@ type State struct {
 	best       weights
 	reported   values
 	bad        badSteps
-	scaling    scaling     // where Wire is float16
+	scaling    scaling     // used if Wire is float16
 	shares     *shares     // from the last session
 	noticed    bool        // the model's Notice was logged
-	data       *dataRecord // of the training data; nil if it was not checked
-	written    []bool      // of a sumVerifier, over all generations
+	data       *dataRecord // fingerprint of the training data; nil if it was not checked
+	written    []bool      // sumVerifier.written, preserved across generations
 	placement  *placement
 	fsdp       *fsdpState
 	copies     *[2]wholeCopy // on rank 0 of a partitioned model: the trained and the chosen weights

@@ -22,11 +22,11 @@ const (
 	wordCheckpoint        // 1: save after this step
 	wordSaving            // 1 + a rank that is still writing the previous checkpoint
 	wordNonFinite         // the non-finite value, as rank << 32 | stepper.nonFiniteCode
-	wordHash              // of a part of the state
-	wordInverse           // its complement
-	wordWork              // longest work of a rank in this step, in nanoseconds
+	wordHash              // hash of a slice of the state
+	wordInverse           // bitwise complement of that hash
+	wordWork              // longest work time of any rank in this step, in nanoseconds
 	wordLinks             // 1: measure the links between hosts after this step
-	wordTargets           // targets per sample, if a rank has ignored some in this step
+	wordTargets           // targets per sample, if any rank ignored targets in this step
 	words
 )
 
@@ -38,24 +38,24 @@ const oddSum = math.MaxInt64
 type stepper struct {
 	sums
 	route         route
-	limits        bucketLimits // of the buckets
-	groups        *meshGroups  // nil where each rank holds the whole model
+	limits        bucketLimits // bucket size limits
+	groups        *meshGroups  // nil without model parallelism
 	hidden        inspector    // the route, if gradients bypass the host
 	doing         *activity
 	st            *State
 	observer      Observer      // the model, if it implements the interface
-	finiteChecker FiniteChecker // the same
+	finiteChecker FiniteChecker // the model, if it implements the interface
 	params        []Tensor
 	owned         [][]int // by bucket and rank: elements owned, with ShardOptimizer
 	sparse        *sparseRows
-	tables        *tableStep // nil without divided tables
+	tables        *tableStep // nil without row-sharded tables
 	feed          *feed
 	ahead         *prefetch // nil if Train is given a Row
 	word          controlVector
 	ignored       ignoredTargets
 	timings       stepTimings
 	scaling       scaling // of the gradients that are sent in this step
-	norm          float64 // of the averaged gradients, where it was computed
+	norm          float64 // norm of the averaged gradients, if it was computed
 	squares       optim.Squares
 	failed        error // error from a gradient callback
 	nonFiniteCode int64 // this rank's non-finite value: 0 none, 1 the loss, 2 + a parameter index

@@ -28,8 +28,8 @@ func (m *counting) Backward(ready func(int, []float32)) (float64, error) {
 	return m.tally.Backward(ready)
 }
 
-// A model sums over the ranks of each generation, while one dies; a sum that waits for the
-// dead one ends like a step that does.
+// A model all-reduces over the ranks of each generation, and one rank dies. An all-reduce that is waiting for the
+// dead rank fails in the same way as a step does.
 func TestModelSumsOverRanks(t *testing.T) {
 	const size, killedAt = 3, 7
 	p := Sampler{Samples: 60, Batch: 10, Epochs: 3, Seed: 1}

@@ -22,8 +22,8 @@ func (s *sums) begin() {
 	clear(s.handles)
 }
 
-// start begins a bucket's all-reduce. If no core is free or there is only one rank, it defers the all-reduce to
-// wait.
+// start begins a bucket's all-reduce. If no core is free or there is only one rank, the all-reduce is deferred
+// until wait is called.
 func (s *sums) start(k int) {
 	b := &s.buckets.list[k]
 	if b.due = s.late || s.comm.Size() == 1; !b.due {

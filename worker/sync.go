@@ -17,7 +17,7 @@ type syncStatus struct {
 	ready  bool
 	torn   bool
 	step   int
-	digest uint64 // of layout
+	digest uint64 // digest of the state's layout
 	at     position
 	after  lastStepInfo
 }
@@ -43,7 +43,7 @@ func newest(all []syncStatus) (rank int, behind bool) {
 // A step is applied only after all ranks have contributed to it. So survivors of a failure differ by at most one
 // step, and the most advanced one has that step's complete result.
 func synchronise(c *collective.Comm, st *State, layout string, first func() error) error {
-	st.boundNodes() // brings them up to date, since they may be sent
+	st.boundNodes() // updates the bound nodes, since they may be sent to other ranks
 	all, err := gather(c, syncStatus{ready: st.ready, torn: st.torn, step: st.step, digest: digest(layout), at: st.position, after: st.after})
 	if err != nil {
 		return err
@@ -101,12 +101,12 @@ func catchUp(c *collective.Comm, st *State, all []syncStatus, from int, first fu
 	return err
 }
 
-// errTorn ends a process whose partly overwritten state would be the source for all other ranks. Its replacement
-// becomes the source instead.
+// errTorn ends a process that would have to supply the state to all other ranks, but whose own state is partly
+// overwritten. The process that replaces it becomes the source instead.
 var errTorn = errors.New("the job's state was lost with the ranks that had it, and there is no checkpoint")
 
-// takers returns from and the ranks that lack its state, in order. The other ranks skip the transfer, which saves
-// time and memory bandwidth.
+// takers returns, in rank order, the source rank from and all ranks that lack its state. The remaining ranks skip
+// the transfer, which saves time and memory bandwidth.
 func takers(all []syncStatus, from int) (group []int) {
 	for r, s := range all {
 		if r == from || !s.ready || s.step != all[from].step {
@@ -117,9 +117,9 @@ func takers(all []syncStatus, from int) (group []int) {
 }
 
 // stream broadcasts root's state to all ranks of c. A rank keeps its old state until the new one is complete,
-// because root may be lost meanwhile. That includes initial values, which are needed if all ranks with state are
-// lost. If other ranks also have root's state (spared), initial values are overwritten in place, because allocating
-// a second copy would dominate recovery time.
+// because root may be lost during the transfer. This applies even to initial values, which are needed if all ranks
+// with trained state are lost. If spared is true, ranks outside c also have root's state. Initial values are then
+// overwritten in place, because allocating a second copy would dominate recovery time.
 func stream(c *collective.Comm, st *State, root int, spared bool) error {
 	counts := st.counts()
 	if err := c.Broadcast(kernels.Of(counts), root); err != nil {
@@ -177,7 +177,7 @@ func (st *State) counts() []int64 {
 		st.position.words(), st.after.words(), wordsOf(st.lineage), []int64{int64(len(st.kept))})
 }
 
-// nameWords is how many words hold the name of a run.
+// nameWords is the number of int64 words that encode the name of a run.
 const nameWords = 8
 
 func wordsOf(name string) []int64 {
@@ -225,8 +225,8 @@ func gather(c *collective.Comm, s syncStatus) ([]syncStatus, error) {
 	return all, nil
 }
 
-// agree compares the layouts. Where they differ, ranks exchange them in full, so that the
-// error can name the tensor.
+// agree checks that all ranks have the same layout. If the digests differ, the ranks exchange their full layouts,
+// so that the error can name the tensor.
 func agree(c *collective.Comm, all []syncStatus, layout string) error {
 	other := -1
 	for r, s := range all {

@@ -16,13 +16,13 @@ import (
 	"github.com/gorun-ml/gorun/topology"
 )
 
-// trained is a state of two tensors full of a number.
+// trained returns a state with two tensors that are filled with value.
 func trained(step int, ready bool, value float32) *State {
 	full := func(n int) kernels.Vector { return kernels.Of(slices.Repeat([]float32{value}, n)) }
 	return &State{step: step, ready: ready, all: []Tensor{{Name: "a", Data: full(1000)}, {Name: "b", Data: full(7)}}}
 }
 
-// values are the different numbers in a state.
+// values returns the distinct values in a state.
 func (st *State) values() []float32 {
 	var all []float32
 	for _, t := range st.all {
@@ -31,7 +31,8 @@ func (st *State) values() []float32 {
 	return slices.Compact(all)
 }
 
-// Who lacks the newest state gets it, from one that has it, and nobody else waits for that.
+// Ranks that lack the newest state receive it from a rank that has it. The other ranks do not wait for the
+// transfer.
 func TestTheNewestStateGoesToWhoLacksIt(t *testing.T) {
 	ready := func(step int) syncStatus { return syncStatus{ready: true, step: step} }
 	for _, c := range []struct {
@@ -54,9 +55,9 @@ func TestTheNewestStateGoesToWhoLacksIt(t *testing.T) {
 		st := trained(9, true, 9)
 		switch rank {
 		case 1:
-			st = trained(8, true, 8) // was about to apply the step
+			st = trained(8, true, 8) // this rank was about to apply the step
 		case 3:
-			st = trained(0, false, 0) // has just been started
+			st = trained(0, false, 0) // this rank has just started
 		}
 		err := synchronise(c, st, "", func() error { return errors.New("begun anew") })
 		if err != nil || st.step != 9 || !st.ready || !slices.Equal(st.values(), []float32{9}) {
@@ -85,7 +86,7 @@ func TestANewRankGetsTheLineage(t *testing.T) {
 	})
 }
 
-// A rank that is lost while it gives its state leaves the others with theirs.
+// If a rank is lost while it sends its state, the receivers keep their old state.
 func TestHalfAStateIsWorthNothing(t *testing.T) {
 	network := inproc.NewNetwork()
 	peers := []transport.Peer{{Rank: 0, ID: "0", Host: "h", Addr: "0"}, {Rank: 1, ID: "1", Host: "h", Addr: "1"}}
@@ -108,7 +109,8 @@ func TestHalfAStateIsWorthNothing(t *testing.T) {
 					if err != nil {
 						return err
 					}
-					_ = c.AllReduce(kernels.Of([]int64{1}), kernels.Sum) // returns once the other has noticed that this is no broadcast
+					// Returns once the other rank has detected that this is not a broadcast.
+					_ = c.AllReduce(kernels.Of([]int64{1}), kernels.Sum)
 					return errors.Join(mesh.Close(lost), c.Close(), f.Close())
 				}
 				if err := stream(c, st, 0, true); err == nil {

@@ -36,7 +36,7 @@ func (t *tables) join(c *collective.Comm, st *State, all []syncStatus, from int,
 		return err
 	}
 	if t.step, t.summed = st.step, 0; t.last.step > t.step {
-		t.last = tableUpdate{} // of a step that will be done again
+		t.last = tableUpdate{} // discard the update of a step that will be repeated
 	}
 	ranks := make([]int, c.Size())
 	for r := range ranks {
@@ -45,7 +45,7 @@ func (t *tables) join(c *collective.Comm, st *State, all []syncStatus, from int,
 	return t.handOver(c, ranks)
 }
 
-// reaches reports whether the local shards are at step, or hold the gradients to reach it.
+// reaches reports whether the local shards are at step, or hold the gradients needed to advance to it.
 func (t *tables) reaches(step int) bool {
 	return t.step == step || t.step+1 == step && t.summed == step
 }
@@ -87,8 +87,8 @@ func (t *tables) survey(c *collective.Comm, step int) (has [][]portion, err erro
 	return has, nil
 }
 
-// catchUp completes what other ranks did before a rank was lost: applying a step, or saving the best rows. It is
-// collective.
+// catchUp performs the work that other ranks completed just before a rank was lost, which is applying a step or
+// saving the best rows. It is collective.
 func (t *tables) catchUp(c *collective.Comm) error {
 	st := t.st
 	if !t.reaches(st.step) {

@@ -7,7 +7,7 @@ import (
 	"github.com/gorun-ml/gorun/kernels/vec"
 )
 
-// When an owner sends a row.
+// The times at which a row's owner can send it.
 const (
 	rowEarly byte = iota // during the previous step, which does not change it
 	rowLate              // when the step begins
@@ -19,7 +19,7 @@ type tableLookUp struct {
 	*tables
 	lane   *collective.Lane
 	asked  []askedRows    // by table
-	served [][]servedRows // by share, then by table
+	served [][]servedRows // by local shard, then by table
 	ids    allToAllBuffer[int32]
 	counts allToAllBuffer[int32]
 	whens  allToAllBuffer[byte]
@@ -31,15 +31,15 @@ type askedRows struct {
 	set           rowSet
 	places        []int32   // position in set of each index in each micro-batch
 	of            [][]int32 // positions in set, grouped by table shard
-	when          []byte    // by position in set, like the next two
+	when          []byte    // by position in set, as are values and grads
 	values, grads []float32
 }
 
 // servedRows holds the rows that all ranks request from a local range. Indices are relative to the range.
 type servedRows struct {
 	set  rowSet
-	to   [][]int32 // places in set, by rank
-	when []byte    // by place
+	to   [][]int32 // by rank: positions in set
+	when []byte    // by position in set
 }
 
 // newLookUp returns a lookup that contacts the given number of holders per row. Gradients go to all of them.
@@ -62,7 +62,8 @@ func (l *tableLookUp) forget() {
 	}
 }
 
-// note adds the rows that the model's inputs look up, for micro-batch part of parts.
+// note records the rows that the model's inputs look up. part is the index of the micro-batch, and parts is the
+// number of micro-batches.
 func (l *tableLookUp) note(part, parts int) error {
 	numbers, err := l.model.Numbers()
 	if err != nil {
@@ -84,7 +85,8 @@ func (l *tableLookUp) note(part, parts int) error {
 	return nil
 }
 
-// ask sends the row requests to the holders. All rows start as late. It is collective.
+// ask sends the row requests to the ranks that hold the rows. All rows are initially marked rowLate. It is
+// collective.
 func (l *tableLookUp) ask() error {
 	for k, table := range l.list {
 		a := &l.asked[k]
@@ -187,8 +189,8 @@ func (l *tableLookUp) advise(before *tableLookUp) error {
 	return err
 }
 
-// fetch transfers the early or the late rows from their owners, from the best or the current weights. It is
-// collective.
+// fetch transfers the rows marked with when (rowEarly or rowLate) from their owners. It reads the best weights if
+// best is set, and the current weights otherwise. It is collective.
 func (l *tableLookUp) fetch(when byte, best bool) error {
 	l.rows.begin()
 	for peer, parts := range l.holds {

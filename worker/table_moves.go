@@ -5,8 +5,9 @@ import "slices"
 // movedNumbers is the approximate number of table elements per move, not counting moments.
 const movedNumbers = 1 << 18
 
-// dealRows assigns each of ranks a shard to own, and a shard to back up, from another host if possible. A rank
-// keeps its current shard even if it was renumbered. Other ranks get nothing.
+// dealRows assigns each of the given ranks a shard to own and, if copies is more than 1, a shard to back up. The
+// backup is of a shard on another host if possible. A rank keeps its current shard even if the rank was renumbered.
+// Ranks that are not in the list get nothing.
 func dealRows(ranks, hosts []int, has [][]portion, copies int) (holds [][]int) {
 	holds, owners := make([][]int, len(has)), slices.Repeat([]int{-1}, len(ranks))
 	for _, r := range ranks {
@@ -37,7 +38,7 @@ func dealRows(ranks, hosts []int, has [][]portion, copies int) (holds [][]int) {
 // A rowMove is a transfer of table rows to a rank that lacks them.
 type rowMove struct {
 	table, from, to int
-	source          int // the rank
+	source          int // the sending rank
 	out, in         portion
 }
 
@@ -57,7 +58,8 @@ func rowMoves(list []Table, has [][]portion, rank int, in portion) (moves []rowM
 	return moves, -1
 }
 
-// rowSource returns a move for the rows starting at at, from the first holder found when searching from rank.
+// rowSource returns a move for the rows that begin at row index at. The source is the first rank that holds them,
+// searching upward from rank.
 func rowSource(table Table, has [][]portion, rank, at int) (rowMove, bool) {
 	for i := range has {
 		source := (rank + i) % len(has)

@@ -8,13 +8,13 @@ import (
 	"github.com/gorun-ml/gorun/kernels"
 )
 
-// A portion identifies shard part of parts of every table.
+// A portion identifies one shard of every table. part is the shard's index, and parts is the number of shards.
 type portion struct{ part, parts int }
 
 // of returns the portion's row range in t.
 func (p portion) of(t Table) (from, to int) { return cut.Share(t.Rows, p.part, p.parts) }
 
-// partOf returns the shard that contains row, if rows rows are divided into parts shards.
+// partOf returns the index of the shard that contains row, given the total number of rows and shards.
 func partOf(row, rows, parts int) int {
 	each, longer := rows/parts, rows%parts
 	if row < longer*(each+1) {

@@ -14,8 +14,8 @@ import (
 //	step t      late rows of t | pass                          | gradients | control vector | update
 //	beside it                  | asks for t+1, gets early rows |
 //
-// A row is late if step t looks it up on any rank, because t may change it. So no row is ever stale.
-// A nil tableStep has no tables.
+// A row is late if step t looks it up on any rank, because step t may change it. This ensures that no row is ever
+// stale. The tableStep is nil if the model has no row-sharded tables.
 type tableStep struct {
 	*tables
 	x         *stepper
@@ -26,9 +26,9 @@ type tableStep struct {
 	failed    error // error from the background lookup
 
 	inputs  *rowBuffers // of this step
-	read    rowBuffers  // where the sampler has no Data
+	read    rowBuffers  // used if the sampler has no Data
 	part    int
-	squares [1]float64 // of the gradients of all ranks
+	squares [1]float64 // sum of squares of the table gradients over all ranks
 	ready   func(table int, grad []float32)
 	beside  func()
 }

@@ -9,9 +9,9 @@ import (
 	"github.com/gorun-ml/gorun/worker/checkpoint"
 )
 
-// HasEmbeddingTables is a Model with embedding tables that are sharded by row across the ranks. The model holds
-// none of their rows. Before each pass, the session asks which rows the inputs need, fetches them, and supplies
-// them.
+// HasEmbeddingTables is a Model with embedding tables that are sharded by row across the ranks. The model itself
+// holds none of their rows. Before each pass, the session calls Numbers to find the rows that the inputs need,
+// fetches those rows, and writes them to the buffers that Supply returns.
 type HasEmbeddingTables = Tabled
 
 // Tabled is the original name of [HasEmbeddingTables], which documents it.
@@ -37,8 +37,8 @@ type Table struct {
 // dividedTables is the name for row-sharded tables in error messages.
 const dividedTables = "an Embedding that is Divided"
 
-// leastCopied is the number of ranks from which rows get a backup by default. With two ranks, each would hold
-// everything.
+// leastCopied is the minimum number of ranks at which rows get a backup by default. With two ranks, backups would
+// make each rank hold all rows.
 const leastCopied = 3
 
 // tables is the partitioning for row-sharded embedding tables. With n ranks, each table is divided into n row
@@ -54,7 +54,7 @@ type tables struct {
 	st    *State
 	model HasEmbeddingTables
 	list  []Table
-	s     *Session // the current one
+	s     *Session // the current session
 
 	shares []*tableShare // local shards: the owned one, then the backup; more during a handover
 	holds  [][]int       // by rank: its shard numbers, in that order

@@ -8,8 +8,8 @@ import (
 	"github.com/gorun-ml/gorun/kernels"
 )
 
-// tally is a Model whose gradients are whole numbers, so that their sums are exact and the
-// same however many ranks add them up.
+// tally is a Model whose gradients are integers, so that their sums are exact and do not depend on the number of
+// ranks.
 type tally struct {
 	rows    int
 	x, mask []float32
@@ -17,16 +17,17 @@ type tally struct {
 	grads   [3][]float32
 	lender  func(Loan) error
 	loan    *tallyLoan
-	pause   func() // computing takes time
+	pause   func() // simulates compute time
 	role    Role
 }
 
 var tallySizes = []int{3, 2, 1}
 
-// originStep is between the initial values of two incarnations, and more than training adds.
+// originStep is the difference between the initial values of successive incarnations. It is larger than anything
+// that training adds.
 const originStep = 1024
 
-// newTally has initial values that tell whose they are.
+// newTally returns a tally whose initial values identify the incarnation.
 func newTally(incarnation int, pause func()) *tally {
 	m := &tally{pause: pause}
 	for i, n := range tallySizes {
@@ -38,7 +39,7 @@ func newTally(incarnation int, pause func()) *tally {
 	return m
 }
 
-// pull is what a sample adds to the gradient of a parameter's element.
+// pull returns a sample's contribution to the gradient of one element of a parameter.
 func pull(sample, param, element int) float32 {
 	h := uint64(sample+1)*0x9e3779b97f4a7c15 ^ uint64(param*8+element+1)*0xbf58476d1ce4e5b9
 	return float32(int(h>>40%17) - 8)
@@ -85,14 +86,14 @@ func (m *tally) Backward(ready func(int, []float32)) (float64, error) {
 
 func (m *tally) Forward() (Tensor, error) { return m.Inputs()[0], nil }
 
-// chronicle is an Optimizer that adds gradients up and keeps a digest of all that it was
-// given for each parameter, in order: a step that is left out, done twice or done in part shows.
+// chronicle is an Optimizer that adds gradients to the parameters, and keeps an order-dependent digest of each
+// parameter's gradients. The digest reveals a step that was omitted, repeated or partly applied.
 type chronicle struct {
 	entries []entry
-	rate    *float64 // the last one, of all that have come of one
+	rate    *float64 // the last learning rate; shared with the optimizers that Another returns
 }
 
-// entry is a digest, and of how many steps.
+// An entry holds a digest and the number of steps that it covers.
 type entry [2]int64
 
 func (o *chronicle) Another() Optimizer { return &chronicle{rate: o.rate} }
@@ -125,8 +126,8 @@ func note(digest int64, g float32) int64 {
 	return digest*6364136223846793005 + int64(math.Float32bits(g+0)) + 1
 }
 
-// account is a state as numbers: what was added to the initial values, whose those are, and
-// the digests, of parameters that this rank has an optimizer for.
+// An account summarizes a state. It holds the initial value, which identifies the incarnation that supplied it, the
+// amounts added to that value, and the digests of the parameters for which this rank has an optimizer.
 type account struct {
 	origin float32
 	added  [6]float32
@@ -137,12 +138,12 @@ func (m *tally) account(st *State) (a account) {
 	n := 0
 	for i, p := range m.params {
 		copy(a.added[n:], p)
-		for k := len(p); k < tallySizes[i]; k++ { // another part's
+		for k := len(p); k < tallySizes[i]; k++ { // elements of another tensor-parallel shard
 			a.added[n+k] = originStep
 		}
 		n += tallySizes[i]
 		switch {
-		case st.fsdp != nil: // which has an account of its own
+		case st.fsdp != nil: // see fsdpState.account
 		case st.sharded == nil:
 			a.digest[i] = st.Optimizer.(*chronicle).entries[i]
 		case st.sharded.parts[i].optimizer != nil:
@@ -156,7 +157,7 @@ func (m *tally) account(st *State) (a account) {
 	return a
 }
 
-// undisturbed is the account after every step of a run, from 0, in plain loops.
+// undisturbed returns the expected account after each step of a run, starting with 0 steps. It uses plain loops.
 func undisturbed(p Sampler) []account {
 	s, a := newShares(p, position{}, nil), account{}
 	accounts := []account{a}
@@ -167,7 +168,7 @@ func undisturbed(p Sampler) []account {
 	return accounts
 }
 
-// consume is a step with these samples.
+// consume applies a step with the given samples.
 func (a *account) consume(samples []int) {
 	n := 0
 	for i, size := range tallySizes {
@@ -185,7 +186,7 @@ func (a *account) consume(samples []int) {
 	}
 }
 
-// lapse lets d pass, or less where ended is closed before.
+// lapse waits for the duration d, or until ended is closed.
 func lapse(d time.Duration, ended <-chan struct{}) {
 	timer := time.NewTimer(d)
 	defer timer.Stop()

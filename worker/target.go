@@ -11,8 +11,8 @@ import (
 type modelInput struct {
 	name    string
 	width   int
-	feature bool // the output is computed from it
-	classes bool // the loss takes it for class numbers
+	feature bool // the model's output is computed from this input
+	classes bool // the loss treats this input as class indices
 }
 
 // targetCandidates returns the inputs that can be the target for an output of the given width.
@@ -27,7 +27,7 @@ func targetCandidates(inputs []modelInput, output int) []int {
 		case in.feature || in.width == 0:
 		case in.classes || in.width == output:
 			exact = append(exact, i)
-		case output%in.width == 0: // it may hold class numbers
+		case output%in.width == 0: // the input may hold class indices
 			dividing = append(dividing, i)
 		}
 	}
@@ -115,7 +115,7 @@ func (s *Session) inferTarget() (int, error) {
 				name, choice))
 		}
 	}
-	// A metric of the program's own may ignore its target, or rely on getting the last input.
+	// A custom metric may ignore its target, or rely on getting the last input.
 	s.Log("warning: validation metrics get the last input, %s, as their target, but several inputs fit: %s",
 		inputs[last].name, choice)
 	return last, nil

@@ -31,7 +31,7 @@ func TestTargetCandidates(t *testing.T) {
 	}
 }
 
-// thirdInput is a model of the program's own with one more input.
+// thirdInput is a custom model with one extra input.
 type thirdInput struct {
 	*regression
 	data []float32

@@ -5,17 +5,17 @@ import (
 	"github.com/gorun-ml/gorun/kernels"
 )
 
-// A loss with ignored targets is the mean over the targets that count in the global batch, like torch's with
-// ignore_index. The model weights each row by the fraction of its targets that count, so the sums of losses and
-// gradients are divided by
+// A loss with ignored targets is the mean over the non-ignored targets in the global batch, as with PyTorch's
+// ignore_index. The model weights each row by the fraction of its targets that are not ignored, so the sums of
+// losses and gradients are divided by
 //
 //	samples - ignored targets of all ranks / targets per sample
 //
 // The control vector reports whether any rank ignored a target. Only then are the counts summed, in a separate
 // all-reduce, because an extra element in a bucket would change the order in which its gradients are summed.
 
-// targetIgnorer is a Model whose loss is a mean over the targets in one input, of which negative ones are ignored.
-// Backward weights each row by the fraction of its targets that count.
+// targetIgnorer is a Model whose loss is a mean over the targets in one input, ignoring negative targets. Backward
+// weights each row by the fraction of its targets that are not ignored.
 type targetIgnorer interface {
 	IgnorableTargets() (input int, ok bool)
 }
@@ -43,7 +43,7 @@ func (f *feed) lossWeight(row int) float64 {
 	return countedFraction(f.targets.data[row*f.targets.width:][:f.targets.width])
 }
 
-// countedFraction returns the fraction of some class numbers that are not ignored.
+// countedFraction returns the fraction of the given class indices that are not ignored.
 func countedFraction(classes []float32) float64 {
 	return float64(len(classes)-negatives(classes)) / float64(len(classes))
 }
@@ -59,12 +59,12 @@ func negatives(values []float32) (n int) {
 
 // ignoredTargets counts the targets that a step ignores.
 type ignoredTargets struct {
-	count   [1]int64 // of this rank, and after sum of all ranks
-	samples float64  // after sum: the count in units of a sample's targets
+	count   [1]int64 // this rank's count; after sum, the count over all ranks
+	samples float64  // after sum: the count divided by the number of targets per sample
 }
 
-// countIgnored adds the ignored targets of the micro-batch whose loss was just computed. Of the ranks that hold
-// one replica of a divided model, only one counts them.
+// countIgnored counts the ignored targets of the micro-batch whose loss was just computed. With model parallelism,
+// only one rank of each replica counts them.
 func (x *stepper) countIgnored(rows int) {
 	if x.groups.scores() {
 		x.ignored.count[0] += int64(x.feed.ignoredIn(0, rows))
@@ -78,7 +78,8 @@ func (x *stepper) markIgnored(w *controlVector) {
 	}
 }
 
-// sum adds up the counts of all ranks, if their control vector says that there are any. It is collective.
+// sum adds up the counts of all ranks, if the reduced control vector shows that any target was ignored. It is
+// collective.
 func (t *ignoredTargets) sum(world *collective.Comm, all *controlVector) error {
 	if all[wordTargets] == 0 {
 		return nil
@@ -88,8 +89,8 @@ func (t *ignoredTargets) sum(world *collective.Comm, all *controlVector) error {
 	return err
 }
 
-// divisor returns what a step's sums of losses and gradients are divided by. If no target counts, the sums are 0,
-// and so is the result of dividing them.
+// divisor returns the divisor for a step's sums of losses and gradients. If all targets were ignored, the sums are
+// 0 and divisor returns 1.
 func (t *ignoredTargets) divisor(samples int) float64 {
 	if t.all(samples) {
 		return 1
@@ -97,5 +98,5 @@ func (t *ignoredTargets) divisor(samples int) float64 {
 	return float64(samples) - t.samples
 }
 
-// all reports whether every target of a global batch of this many samples was ignored.
+// all reports whether every target was ignored in a global batch with the given number of samples.
 func (t *ignoredTargets) all(samples int) bool { return t.samples > 0 && t.samples == float64(samples) }

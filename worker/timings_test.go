@@ -9,7 +9,7 @@ import (
 	"github.com/gorun-ml/gorun/internal/control"
 )
 
-// sleeper is a regression whose backward pass takes a while, and so do its ends.
+// sleeper is a regression model whose backward pass takes a fixed time.
 type sleeper struct {
 	*regression
 	pass time.Duration
@@ -20,7 +20,7 @@ func (m sleeper) Backward(ready func(int, []float32)) (float64, error) {
 	return m.regression.Backward(ready)
 }
 
-// slowBall is an optimizer that takes a while.
+// slowBall is an optimizer whose step takes a fixed time.
 type slowBall struct {
 	heavyBall
 	takes time.Duration
@@ -31,7 +31,7 @@ func (o *slowBall) Step(rate float64, params, grads []Tensor) error {
 	return o.heavyBall.Step(rate, params, grads)
 }
 
-// In a bubble's time nothing but sleep lasts: every entry can be foretold.
+// In a synctest bubble only sleeping takes time, so every timing is predictable.
 func TestBill(t *testing.T) {
 	const ms = time.Millisecond
 	synctest.Test(t, func(t *testing.T) {
@@ -61,7 +61,7 @@ func TestBill(t *testing.T) {
 					walls[s.Rank()] = float64(time.Since(began)) / 1e6
 					lapse(ms, nil)
 				}
-				s.release() // as the return does
+				s.release() // send the last report, as returning from this function would
 				heard[s.Rank()] = reports
 				return nil
 			})

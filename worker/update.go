@@ -8,8 +8,8 @@ import (
 	"github.com/gorun-ml/gorun/kernels/optim"
 )
 
-// apply averages the gradients over a global batch of weight samples, clips them, and runs the optimizer. Unless
-// the optimizer is sharded, any failure here occurs on all ranks.
+// apply averages the gradients over the global batch, clips them, and runs the optimizer. weight is the number of
+// samples in that batch. Unless the optimizer is sharded, any failure here occurs on all ranks.
 func (x *stepper) apply(weight int) (loss float64, err error) {
 	x.timings.record(&x.timings.other)
 	defer x.timings.record(&x.timings.optimizer)

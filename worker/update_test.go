@@ -11,7 +11,7 @@ import (
 	"github.com/gorun-ml/gorun/kernels"
 )
 
-// fusedBall is a heavyBall that multiplies gradients itself, and keeps what it was given.
+// fusedBall is a heavyBall that implements Fused, and records the factors that it receives.
 type fusedBall struct {
 	heavyBall
 	factors []float64
@@ -25,7 +25,7 @@ func (o *fusedBall) StepScaled(rate, factor float64, params, grads []Tensor) err
 	return o.heavyBall.Step(rate, params, grads)
 }
 
-// keenBall writes the norm of every gradient that it is given down.
+// keenBall records the gradient norm of every step.
 type keenBall struct {
 	heavyBall
 	norms []float64
@@ -42,7 +42,7 @@ func (o *keenBall) Step(rate float64, params, grads []Tensor) error {
 	return o.heavyBall.Step(rate, params, grads)
 }
 
-// ratedBall writes the rate of every step down.
+// ratedBall records the learning rate of every step.
 type ratedBall struct {
 	heavyBall
 	rates []float64
@@ -53,7 +53,7 @@ func (o *ratedBall) Step(rate float64, params, grads []Tensor) error {
 	return o.heavyBall.Step(rate, params, grads)
 }
 
-// A program that knows nothing of it trains with a batch and a rate that grow with the world.
+// With --scale-batch, the batch and the learning rate of an unmodified program grow with the number of ranks.
 func TestABatchIsScaledForAProgram(t *testing.T) {
 	data := newWaves(64, 4)
 	var rated [2]ratedBall
@@ -128,8 +128,8 @@ func TestFusedOptimizersGetTheFactor(t *testing.T) {
 	}
 }
 
-// The last batch of an epoch is shorter than the others. Its loss and gradients are averaged over the
-// samples that it has.
+// The last batch of an epoch may be shorter than the others. Its loss and gradients are averaged over its actual
+// number of samples.
 func TestAShortBatchIsAveragedOverItsSamples(t *testing.T) {
 	const samples = 10
 	full, want := fit(t, 1, Sampler{Samples: samples, Batch: samples, Epochs: 3}, 1, nil)
@@ -164,7 +164,7 @@ func TestClipNorm(t *testing.T) {
 	if clipped == 0 || clipped == len(norms[0]) {
 		t.Errorf("%d of %d steps were clipped: the test tells nothing", clipped, len(norms[0]))
 	}
-	// The clipped steps are the same whoever multiplies.
+	// Clipped steps give the same result with and without a Fused optimizer.
 	plain, _, _ = trainTwo(t, limit, func() Optimizer { return &heavyBall{} })
 	fused, _, _ := trainTwo(t, limit, func() Optimizer { return &fusedBall{} })
 	if !slices.Equal(plain[0], fused[0]) {

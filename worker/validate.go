@@ -23,7 +23,7 @@ func (st *State) prepareValidation() ([]Tensor, error) {
 		last: make([]float64, len(names)), best: make([]float64, len(names)),
 	}
 	st.record = r
-	// The names keep a checkpoint from being resumed with other metrics, or another goal.
+	// The tensor names encode the metrics and the goal, so that a checkpoint cannot be resumed with different ones.
 	tensors := []Tensor{{"validation.by." + r.goal(), []int{recordCounts}, kernels.Of(r.counts)}}
 	for i, name := range names {
 		tensors = append(tensors,
@@ -33,8 +33,8 @@ func (st *State) prepareValidation() ([]Tensor, error) {
 	return tensors, nil
 }
 
-// Validated returns the metrics of the last validation or, if Evaluate uses the best weights, the metrics of those.
-// It is empty before the first validation.
+// Validated returns the metrics of the last validation. If Evaluate uses the best weights, it returns the metrics
+// of those weights instead. The map is empty before the first validation.
 func (s *Session) Validated() map[string]float64 {
 	if s.replay != nil {
 		return s.replay.validated()

@@ -10,8 +10,8 @@ import (
 	"strings"
 )
 
-// ValidationLoss is the name of the mean loss over the validation data. If the loss ignores some targets, it is
-// the mean over those that count, so a language model's perplexity is its exponential.
+// ValidationLoss is the name of the metric for the mean loss over the validation data. If the loss ignores some
+// targets, the mean is over the remaining targets, so a language model's perplexity is exp(val_loss).
 const ValidationLoss = "val_loss"
 
 // Validation makes Train evaluate the model periodically, on all ranks together. The results are part of the state,
@@ -21,8 +21,8 @@ type Validation struct {
 	Metrics Metrics // reported in addition to a Scorer's ValidationLoss
 	Every   int     // interval in steps; 0 means after each epoch. The last step is always validated.
 
-	// Target is the name of the input that Metrics get as their target. By default it is the last input.
-	// With more than two inputs it is the one that fits the model's output; set Target if several do.
+	// Target is the name of the input that Metrics get as their target. The default is the last input or, if the
+	// model has more than two inputs, the input that fits the model's output. Set Target if several inputs fit.
 	Target string
 
 	// Maximize or Minimize names the metric that determines the best model. The default is to minimize
@@ -95,7 +95,7 @@ type record struct {
 	counts     []int64
 	last, best []float64 // by name
 	since      int64     // the step after which training switched data, which resets patience
-	target     *int      // the position of the input that metrics get; nil until it is chosen
+	target     *int      // index of the input that metrics get as their target; nil until it is chosen
 }
 
 // Indices into record.counts. Steps count from 1, and 0 means none.
@@ -103,12 +103,13 @@ const (
 	dueStep = iota
 	doneStep
 	bestStep
-	sinceBest // validations
+	sinceBest // number of validations since the best one
 	reductions
 	recordCounts
 )
 
-// absorb records the results of the pending validation, and reports whether they are the best so far. NaN never is.
+// absorb records the results of the pending validation, and reports whether they are the best so far. A NaN result
+// never counts as the best.
 func (r *record) absorb(values []float64) (better bool) {
 	c := r.counts
 	if c[doneStep] <= r.since {

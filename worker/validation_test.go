@@ -18,13 +18,14 @@ import (
 	"github.com/gorun-ml/gorun/kernels"
 )
 
-// wavesData is waves as Data.
+// wavesData adapts waves to the Data interface.
 type wavesData struct{ *waves }
 
 func (d wavesData) Len() int                              { return len(d.y) }
 func (d wavesData) Row(sample int, in ...[]float32) error { return d.row(sample, in...) }
 
-// scripted is a job whose validations have given results: the third is the best, and the sixth the last.
+// scripted is a job whose validations have predetermined results. The third is the best, and the sixth triggers
+// early stopping.
 type scripted struct {
 	saves control.Checkpointing
 	// meddle is called on one rank, once: in the validation after a step, or in that step's loop body.
@@ -124,7 +125,8 @@ func TestValidationsAreNeitherSkippedNorRepeated(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			reported := map[int]bool{}
 			got, errs := j.run(t, reported)
-			for j.saves.Resume = true; j.saves.Dir != "" && j.victim > -2; j.victim-- { // the second time it has stopped early
+			// Resume twice; by the second time the job has already stopped early.
+			for j.saves.Resume = true; j.saves.Dir != "" && j.victim > -2; j.victim-- {
 				got, errs = scripted{saves: j.saves, victim: -1}.run(t, reported)
 			}
 			if len(errs) > 0 || !reflect.DeepEqual(got, want) {

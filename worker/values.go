@@ -12,7 +12,7 @@ import (
 
 // Limits on custom metrics.
 const (
-	mostValues    = 64 // names
+	mostValues    = 64 // number of distinct names
 	mostNameBytes = 64
 )
 

@@ -43,7 +43,7 @@ func TestValuesGoWithTheStepBefore(t *testing.T) {
 	}
 }
 
-// The body of the step after which rank 0 is lost comes again, and its values are no mistake.
+// If rank 0 is lost after a step, that step's loop body runs again. Reporting its metrics again causes no warning.
 func TestValuesOfABodyThatComesAgain(t *testing.T) {
 	var killed atomic.Bool
 	errs, c := RunCluster(t, 2, control.Checkpointing{}, func(r *Rank) error {
@@ -53,7 +53,7 @@ func TestValuesOfABodyThatComesAgain(t *testing.T) {
 					return err
 				}
 				s.Report("n", 1)
-				if _, err := s.Mean(1, 1); err != nil { // both have applied the step
+				if _, err := s.Mean(1, 1); err != nil { // after this, both ranks have applied the step
 					return err
 				}
 				if s.Rank() == 0 && s.StepsDone() == 2 && !killed.Swap(true) {

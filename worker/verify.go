@@ -19,8 +19,9 @@ const maxRepairs = 3
 //	step     0      1      2      3   |  4 …
 //	state [ w1   |  w1 b1| w2    | velocity ]  with every = 4
 //
-// So each step costs the same, and the whole state is compared once per every steps. State.Extra is not compared,
-// because it may legitimately differ between ranks. Programs without a model use a sumVerifier instead.
+// Each step therefore costs the same, and the whole state is compared once in each period of v.every steps.
+// State.Extra is not compared, because it may legitimately differ between ranks. Programs without a model use a
+// sumVerifier instead.
 type stateVerifier struct {
 	tensors []Tensor // parameters, then the optimizer's
 	at      *placement
@@ -123,7 +124,7 @@ func (s *Session) repair() (mended bool, err error) {
 	if err := s.st.placement.moveToHost(); err != nil { // repairs happen in host memory
 		return false, err
 	}
-	defer func() { // the step is done again
+	defer func() { // the step is then recomputed on the device
 		if err == nil {
 			err = s.st.placement.moveToDevice()
 		}
@@ -151,7 +152,8 @@ func (s *Session) repair() (mended bool, err error) {
 	return len(splits) > 0, nil
 }
 
-// replaceMinority gives the ranks in the minority of each split the majority's tensor. It is collective.
+// replaceMinority overwrites each mismatched tensor on the ranks in the minority with the majority's values. It is
+// collective.
 func (s *Session) replaceMinority(splits []mismatch, tensors []Tensor) error {
 	for _, x := range splits {
 		if slices.Contains(x.odd(), s.rank) {
@@ -186,7 +188,7 @@ func (s *Session) alike() (groups [][]int) {
 	return groups
 }
 
-// splits returns, on all ranks, the tensors that differ within such a group. It is collective.
+// splits returns, on all ranks, the tensors that differ within any group that alike returns. It is collective.
 func (s *Session) splits() (splits []mismatch, err error) {
 	most := len(s.verifier.tensors)
 	if s.groups != nil {

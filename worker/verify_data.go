@@ -11,8 +11,8 @@ import (
 	"github.com/gorun-ml/gorun/kernels"
 )
 
-// confirmReads is how often a sample that differs is read again. Two reads do not reveal an
-// augmentation that is applied only now and then.
+// confirmReads is the number of times that a sample is read again after it was found to differ. Two reads are not
+// enough to detect an augmentation that is applied only occasionally.
 const confirmReads = 16
 
 const dataCauses = "the usual causes are iteration over a Go map, an unseeded shuffle, and different files"
@@ -20,13 +20,13 @@ const dataCauses = "the usual causes are iteration over a Go map, an unseeded sh
 // dataNote is the key of a dataRecord in a checkpoint's notes.
 const dataNote = "data_digests"
 
-// dataRecord is the fingerprint of the training data, as checkpoints keep it.
+// A dataRecord is the fingerprint of the training data, as stored in checkpoints.
 type dataRecord struct {
 	Series  int    `json:"series"`
 	Loop    int    `json:"loop"`    // counts the program's loops over Steps, from 1
 	Digests []byte `json:"digests"` // a fingerprint
 
-	resumed bool // it is from a checkpoint, and has not been compared yet
+	resumed bool // the record is from a checkpoint, and has not been compared yet
 }
 
 // store adds r to the notes of a checkpoint. A nil record adds nothing.
@@ -37,8 +37,8 @@ func (r *dataRecord) store(notes map[string]string) {
 	}
 }
 
-// restoreData takes the record from a checkpoint's notes, if there is one. A process that has
-// trained already keeps its own.
+// restoreData loads the dataRecord from a checkpoint's notes, if there is one. A process that has already trained
+// keeps its own record.
 func (st *State) restoreData(notes map[string]string) error {
 	text, ok := notes[dataNote]
 	if !ok || st.data != nil && !st.data.resumed {
@@ -48,11 +48,11 @@ func (st *State) restoreData(notes map[string]string) error {
 	return json.Unmarshal([]byte(text), st.data)
 }
 
-// checkData refuses a job whose ranks read different data, or whose data is not that of the checkpoint
-// it resumes from. read is Train's reader, or nil for the sampler's Data. It is collective.
+// checkData rejects a job whose ranks read different data, or whose data differs from that of the checkpoint it
+// resumes from. read is the reader passed to Train, or nil to use the sampler's Data. It is collective.
 //
-// It runs in a loop's first step of each generation, before that step is applied. The step's own
-// reads come first, so a reader that walks through a preloaded batch is not disturbed.
+// It runs in the first step of each loop in each generation, before that step is applied. The step reads its own
+// samples first, so that a reader that iterates over a preloaded batch is not disturbed.
 func (s *Session) checkData(step Step, read Row) error {
 	if s.dataChecked == s.loops {
 		return nil
@@ -93,7 +93,7 @@ func (s *Session) checkData(step Step, read Row) error {
 	return nil
 }
 
-// probe takes this rank's fingerprint of a data set.
+// probe computes this rank's fingerprint of a data set.
 func (s *Session) probe(read Row, samples int) *prober {
 	p, began := newProber(samples, s.stepper.feed.widths()), time.Now()
 	p.readAll(read, func() bool {
@@ -103,7 +103,7 @@ func (s *Session) probe(read Row, samples int) *prober {
 	return p
 }
 
-// gatherAll returns own of every rank, which must all have one length. It is collective.
+// gatherAll all-gathers own, which must have the same length on every rank. It is collective.
 func gatherAll[T int64 | float32](s *Session, own []T) ([]T, error) {
 	s.Waiting(true)
 	defer s.Waiting(false)
@@ -177,12 +177,12 @@ func (s *Session) confirmedDifference(p *prober, read Row, pick func(ranks []fin
 	}
 }
 
-// compareCheckpoint compares the training data with that of the checkpoint that the job has just resumed
+// compareCheckpoint compares the training data with the fingerprint in the checkpoint that the job has just resumed
 // from, if any. It is collective.
 //
-// A difference is an error only if fixed is set, which means that the samples come from a Data, and the
-// loop is the one that saved the checkpoint. Train's reader may depend on the step, and another loop may
-// have other data, so in those cases it is a warning.
+// A difference is an error only if the samples come from a Data (fixed is set) and the current loop is the one that
+// saved the checkpoint. Otherwise it is a warning, because the reader passed to Train may depend on the step, and a
+// different loop may use different data.
 func (s *Session) compareCheckpoint(p *prober, read Row, fixed bool) error {
 	saved := make(fingerprint, len(p.digests))
 	loop := int64(0)
@@ -211,7 +211,7 @@ func (s *Session) compareCheckpoint(p *prober, read Row, fixed bool) error {
 	return BadInput(disagreement{holder, fmt.Errorf("%s (if the change is intended, resume once with --verify-every 0)", detail)})
 }
 
-// listRanks names ranks, or the first few of many.
+// listRanks formats a list of ranks for a message. It shortens a long list to the first few ranks.
 func listRanks(ranks []int) string {
 	const most = 4
 	var names []string

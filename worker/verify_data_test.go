@@ -17,7 +17,7 @@ import (
 
 var verifying = control.Guards{VerifyEvery: control.DefaultVerifyEvery}
 
-// rowsOf is a Row as Data.
+// rowsOf adapts a Row to the Data interface.
 type rowsOf struct {
 	samples int
 	read    Row
@@ -37,14 +37,15 @@ func twoClasses(first int) Row {
 	}
 }
 
-// dataProgram is what one process of a test job trains on.
+// dataProgram holds the training setup of one process in a test job.
 type dataProgram struct {
 	state   *State
 	sampler Sampler
 	reader  func(step Step) Row // nil for the sampler's Data
 }
 
-// dataJob trains for 8 steps. change adapts the program of each process; they are numbered as they start.
+// dataJob returns a job that trains for 8 steps. change customizes each process's program. Processes are numbered
+// in the order in which they start.
 func dataJob(ranks int, change func(process int, p *dataProgram)) *seattest.Job {
 	var started atomic.Int64
 	return &seattest.Job{Ranks: ranks, Guards: verifying, Main: func(ctx context.Context) error {
@@ -152,7 +153,7 @@ func TestUnusualReadersAreAccepted(t *testing.T) {
 			reads := 0
 			p.reader = altering(func(x, _ []float32) {
 				reads++
-				if process == 1 && (reads == 5 || reads == 6) { // the first after the share of 4
+				if process == 1 && (reads == 5 || reads == 6) { // the first two reads after the rank's share of 4 samples
 					x[0]++
 				}
 			})
@@ -265,7 +266,7 @@ func TestProbeSamples(t *testing.T) {
 	}
 }
 
-// A checkpoint of any version must resume with the same data.
+// The digest must not change, so that a checkpoint from any version resumes with the same data.
 func TestRowDigestIsStable(t *testing.T) {
 	nan, inf := float32(math.NaN()), float32(math.Inf(-1))
 	got, want := rowDigest([]float32{1, -2, 300, 0, nan, inf}), 40.70988

@@ -9,28 +9,30 @@ import (
 	"golang.org/x/sys/cpu"
 )
 
-// fullChecks is how many steps of Sum compare the whole state at the start of a generation and after a
-// repair. State that a new rank did not receive shows in these steps.
+// fullChecks is the number of steps of Sum that compare the whole state, at the start of a generation and after a
+// repair. These steps reveal state that a new rank did not receive.
 const fullChecks = 3
 
-// sumVerifier compares State.Extra and the kept data of a program that steps by Sum.
+// A sumVerifier compares State.Extra and the Session.Keep data between the ranks of a program that uses
+// Session.Sum.
 //
-// Like stateVerifier it hashes another part of the state in each step, and the next step's control vector
-// carries the hash. It hashes before and after apply, because only what apply writes must be the same
-// on all ranks: a program may use other tensors of Extra for values of its own.
+// Like stateVerifier, it hashes a different slice of the state in each step, and the next step's control vector
+// carries the hash. It hashes both before and after apply, because only tensors that apply writes must be identical
+// on all ranks. A program may use other tensors of Extra for per-rank values.
 type sumVerifier struct {
 	every    int
-	full     int   // steps that still compare everything
-	hash     int64 // of the last step's part
+	full     int   // remaining steps that compare the whole state
+	hash     int64 // hash of the last step's slice
 	repaired bool  // a rank's tensors were replaced in this generation
 
 	// These have an entry per tensor of Extra, and a last one for all kept data.
 	before, after []int64
-	written       []bool // apply has changed it on this rank
-	ignored       []bool // it may differ, and a warning has said so
+	written       []bool // apply has changed the tensor on this rank
+	ignored       []bool // the tensor may differ, and a warning was logged
 }
 
-// beginVerifyingSums readies the verifier for a new generation. It stays nil if nothing is to be compared.
+// beginVerifyingSums sets up the sumVerifier for a new generation. The verifier stays nil if there is nothing to
+// compare.
 func (s *Session) beginVerifyingSums() {
 	st := s.st
 	if st.Model != nil || st.Foreign != nil || s.size == 1 || s.p.guards.VerifyEvery == 0 {
@@ -47,7 +49,7 @@ func (s *Session) beginVerifyingSums() {
 	}
 }
 
-// hashParts hashes part number part of parts of each tensor into hashes.
+// hashParts divides each tensor into parts slices, and stores the hash of the slice with index part in hashes.
 func (v *sumVerifier) hashParts(hashes []int64, st *State, part, parts int) {
 	hash := func(seed uint32, data []byte) int64 {
 		return int64(kernels.CRC32C(seed, data[len(data)*part/parts:len(data)*(part+1)/parts]))
@@ -73,7 +75,7 @@ func (v *sumVerifier) mark(w *controlVector) {
 	}
 }
 
-// watch calls apply, and hashes the state around it. all is the step's control vector.
+// watch calls apply, and hashes the state before and after the call. all is the step's reduced control vector.
 func (v *sumVerifier) watch(st *State, all controlVector, apply func() Progress) Progress {
 	if v == nil {
 		return apply()
@@ -106,8 +108,8 @@ func (s *Session) verifySum() error {
 	return s.compareSums(!v.repaired)
 }
 
-// verifyLastSum compares the state that the program has ended with. It is too late for a repair: the
-// program has used that state. It is collective.
+// verifyLastSum compares the program's final state between ranks. A difference is always an error, because the
+// program has already used that state. It is collective.
 func (s *Session) verifyLastSum() error {
 	v := s.sumVerifier
 	if v == nil || s.st.step == 0 {
@@ -117,9 +119,9 @@ func (s *Session) verifyLastSum() error {
 	return s.compareSums(false)
 }
 
-// compareSums compares the ranks' hashes of the whole state. Ranks in the minority get the majority's
-// tensors. The job then continues if mayContinue is set, and otherwise ends with a state that can be saved.
-// It is collective.
+// compareSums compares the ranks' hashes of the whole state. Ranks in the minority receive the majority's tensors.
+// The job then continues if mayContinue is set. Otherwise it fails, but its repaired state can be saved. It is
+// collective.
 func (s *Session) compareSums(mayContinue bool) error {
 	v := s.sumVerifier
 	splits, err := s.sumSplits()
@@ -150,8 +152,8 @@ func (s *Session) compareSums(mayContinue bool) error {
 	return nil
 }
 
-// sumSplits returns the tensors that differ between ranks although they must not. It warns of those
-// that may differ, and ignores them from then on. It is collective.
+// sumSplits returns the tensors that must be identical on all ranks but differ. If a tensor that is allowed to
+// differ does so, sumSplits logs a warning and ignores the tensor from then on. It is collective.
 func (s *Session) sumSplits() (wrong []mismatch, err error) {
 	v := s.sumVerifier
 	own := append(slices.Clone(v.after), cpuKind())
@@ -202,7 +204,7 @@ func followsCPUs(x mismatch, cpus []int64) bool {
 	return true
 }
 
-// cpuKind is the same for CPUs whose floating-point code gives the same bits.
+// cpuKind returns a value that is equal for CPUs that produce bit-identical floating-point results.
 func cpuKind() int64 {
 	return int64(digest(fmt.Sprint(runtime.GOARCH, cpu.X86.HasFMA, cpu.X86.HasAVX2, cpu.X86.HasAVX512F)))
 }

@@ -13,14 +13,15 @@ import (
 	"github.com/gorun-ml/gorun/kernels"
 )
 
-// sumRank is one process of a program that steps by Sum.
+// sumRank is one process of a program that uses Session.Sum.
 type sumRank struct {
 	*Session
 	weights, own []float64 // in State.Extra
 	moment       float64   // not in the state
 }
 
-// sumJob does 30 steps. Each applies a momentum update and then calls inApply; between runs before each.
+// sumJob returns a job with 30 steps. Each step applies a momentum update and then calls inApply. between is called
+// before each step.
 func sumJob(ranks, every int, between, inApply func(r *sumRank)) *seattest.Job {
 	return &seattest.Job{Ranks: ranks, Guards: control.Guards{VerifyEvery: every}, Main: func(ctx context.Context) error {
 		r := &sumRank{weights: make([]float64, 8), own: make([]float64, 1)}

@@ -16,7 +16,7 @@ import (
 
 func floats(t Tensor) []float32 { return kernels.As[float32](t.Data) }
 
-// TestHashCoversAll flips each byte of a state in turn: exactly one of the steps notices.
+// TestHashCoversAll flips a bit in each byte of a state in turn. Exactly one step's hash must change.
 func TestHashCoversAll(t *testing.T) {
 	r := rand.New(rand.NewPCG(3, 3))
 	for range 50 {
@@ -43,7 +43,7 @@ func TestHashCoversAll(t *testing.T) {
 				if noticed != 1 {
 					t.Fatalf("byte %d of tensor %s of %d bytes: %d of %d steps notice, want 1", i, x.Name, v.bytes, noticed, every)
 				}
-				for step := range before { // from now on it is as it should be
+				for step := range before { // use the modified state as the new baseline
 					before[step] = v.hash(step)
 				}
 			}
@@ -55,9 +55,9 @@ func TestCompare(t *testing.T) {
 	for _, x := range []struct {
 		name  string
 		size  int
-		sums  []int64 // of two tensors a rank
+		sums  []int64 // checksums of two tensors per rank
 		want  []mismatch
-		right int // -1: nobody knows
+		right int // the rank to repair from; -1 if there is no majority
 	}{
 		{"alike", 3, []int64{5, 6, 5, 6, 5, 6}, nil, 0},
 		{"one of three", 3, []int64{5, 6, 5, 7, 5, 6}, []mismatch{{1, [][]int{{0, 2}, {1}}}}, 0},
@@ -79,8 +79,8 @@ func TestCompare(t *testing.T) {
 	}
 }
 
-// TestFlippedBit has a bit of one rank flip: where all is compared in each step, training
-// goes on as if nothing had been.
+// TestFlippedBit flips a bit on one rank. If the whole state is compared in each step, training continues as if
+// nothing had happened.
 func TestFlippedBit(t *testing.T) {
 	p := Sampler{Samples: 200, Batch: 20, Epochs: 4, Seed: 8}
 	undisturbed, want := fit(t, 3, p, 1, nil)
@@ -95,7 +95,7 @@ func TestFlippedBit(t *testing.T) {
 		{"parameter of rank 2", 2, 1, func(m *regression, _ *heavyBall) { flipBit(&m.w2[7]) }, "w2"},
 		{"velocity", 1, 1, func(_ *regression, o *heavyBall) { flipBit(&floats(o.v[0])[0]) }, "optimizer.w1.velocity"},
 		{"several", 1, 1, func(m *regression, o *heavyBall) { flipBit(&m.w1[0]); flipBit(&m.w2[0]) }, "w1 and 1 more tensors"},
-		// It is not finite before its turn to be compared comes.
+		// The NaN makes the step non-finite before this slice of the state is due to be compared.
 		{"not a number", 1, 1000, func(m *regression, _ *heavyBall) { m.w2[1] = float32(math.NaN()) }, "w2"},
 	} {
 		t.Run(x.name, func(t *testing.T) {
@@ -119,8 +119,8 @@ func TestFlippedBit(t *testing.T) {
 	}
 }
 
-// TestFlippedBitIsFound compares a part in each step, so that it takes until the turn of
-// what has flipped.
+// TestFlippedBitIsFound compares one slice of the state per step, so a flipped bit is found only when its slice is
+// compared.
 func TestFlippedBitIsFound(t *testing.T) {
 	p := Sampler{Samples: 200, Batch: 20, Epochs: 4, Seed: 8}
 	const every, at = 11, 9
@@ -162,11 +162,11 @@ func TestNoMajority(t *testing.T) {
 	}
 }
 
-// flipBit changes a number, but not by so much that training fails.
+// flipBit changes a value, but not so much that training fails.
 func flipBit(x *float32) { *x = math.Float32frombits(math.Float32bits(*x) ^ 1<<21) }
 
-// BenchmarkVerify is what a step pays for the comparison: 100 MiB of state, all of it in the
-// default interval. For scale, the optimizer's pass over the same state.
+// BenchmarkVerify measures the per-step cost of comparing 100 MiB of state once per default interval. For
+// reference, it also measures an optimizer step over the same state.
 func BenchmarkVerify(b *testing.B) {
 	params := []Tensor{{Name: "w", Data: kernels.Of(make([]float32, 50<<18))}}
 	grads := []Tensor{{Name: "w", Data: kernels.Of(make([]float32, 50<<18))}}

@@ -8,7 +8,8 @@ import (
 	"github.com/gorun-ml/gorun/kernels"
 )
 
-// weights holds alternative values for the model's tensors, in the same order: the moving average, or the best.
+// weights holds alternative values for the model's tensors, in the same order. They are either the moving average
+// or the weights of the best validation.
 type weights []Tensor
 
 // prepareWeights allocates the averaged and the best weights, and returns their tensors.
@@ -20,7 +21,7 @@ func (st *State) prepareWeights() (tensors []Tensor, err error) {
 	like := func(prefix string) (w weights) {
 		w = weights{} // non-nil even if the model has only row-sharded tables
 		for _, t := range st.model {
-			if slices.Contains(bound, t.Name) { // always has its current value
+			if slices.Contains(bound, t.Name) { // a bound node has no copy, and always has its current value
 				w = append(w, t)
 				continue
 			}

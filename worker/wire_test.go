@@ -15,7 +15,7 @@ import (
 	"github.com/gorun-ml/gorun/worker/checkpoint"
 )
 
-// loud is a regression whose gradients are too large by a factor.
+// loud is a regression model whose gradients are multiplied by a factor.
 type loud struct {
 	*regression
 	by float32
@@ -28,8 +28,8 @@ func (m *loud) Backward(ready func(int, []float32)) (float64, error) {
 	})
 }
 
-// sent trains a loud regression, at a rate that makes up for it, whose gradients are sent as
-// wire. exponents has what each rank multiplied by before each step, by generation.
+// sent is the result of send, which trains a loud model with a given wire type and a learning rate that compensates
+// for the factor. exponents holds each rank's scaling exponent before each step, by step and generation.
 type sent struct {
 	*ledger
 	weights   map[int][]float32
@@ -50,7 +50,7 @@ func send(t *testing.T, size int, p Sampler, saves control.Checkpointing, wire k
 					once.Do(func() { k.cluster.Kill(k.Slot) })
 				}
 				key := [2]int{step.Number, int(s.Generation())}
-				if !step.Again { // which is after it
+				if !step.Again { // a repeated step already has the exponent from after the step
 					r.mu.Lock()
 					r.exponents[key] = append(r.exponents[key], st.scaling.exponent)
 					r.mu.Unlock()
@@ -68,7 +68,7 @@ func send(t *testing.T, size int, p Sampler, saves control.Checkpointing, wire k
 	return r, errs
 }
 
-// exponent is the one before a step, of which all ranks have the same.
+// exponent returns the scaling exponent before a step, and checks that all ranks had the same one.
 func (r sent) exponent(t *testing.T, step int) (e int) {
 	t.Helper()
 	found := false
@@ -89,8 +89,8 @@ func (r sent) exponent(t *testing.T, step int) (e int) {
 	return e
 }
 
-// Gradients of any size train like float32's, but for what 16 bits round, also through a
-// death: the ranks multiply by the same, which fits after the first step.
+// With a low-precision wire type, gradients of any magnitude train as in float32, up to rounding, even if a rank
+// dies. All ranks use the same scale, which avoids overflow after the first step.
 func TestWire(t *testing.T) {
 	p := Sampler{Samples: 90, Batch: 16, Epochs: 4, Seed: 5}
 	plain, _ := fit(t, 1, p, 1, nil)
@@ -99,7 +99,7 @@ func TestWire(t *testing.T) {
 		by       float32
 		size     int
 		kill     int
-		from, to int // exponents before the first step and the last
+		from, to int // exponents before the first and the last step
 	}{
 		{wire: kernels.BFloat16, by: 0x1p60, size: 3},
 		{wire: kernels.BFloat16, by: 1, size: 2, kill: 9},
@@ -130,7 +130,7 @@ func TestWire(t *testing.T) {
 	}
 }
 
-// What the gradients are multiplied by is gone on from, on another number of ranks.
+// The gradient scale is restored from a checkpoint, even on a different number of ranks.
 func TestWireResumes(t *testing.T) {
 	p := Sampler{Samples: 90, Batch: 16, Epochs: 1, Seed: 5}
 	saves := control.Checkpointing{Dir: t.TempDir(), Keep: 1}
@@ -148,7 +148,7 @@ func TestWireResumes(t *testing.T) {
 	}
 }
 
-// A sum that no power of two makes fit is not finite, on all ranks.
+// A sum that overflows at every scale is reported as non-finite on all ranks.
 func TestWireOverflows(t *testing.T) {
 	_, errs := send(t, 2, Sampler{Samples: 32, Batch: 16, Epochs: 1, Seed: 5}, control.Checkpointing{}, kernels.Float16, 0x1p120, 0)
 	if len(errs) != 2 {
@@ -202,7 +202,7 @@ func TestScaling(t *testing.T) {
 	}
 }
 
-// In 16 bits, a bucket holds twice as many numbers, and the loss is in one of its own.
+// With a 16-bit wire type, a bucket holds twice as many elements, and the loss gets its own bucket.
 func TestBucketsOf16Bits(t *testing.T) {
 	var params []Tensor
 	for range 6 {

@@ -13,7 +13,7 @@ import (
 	"github.com/gorun-ml/gorun/kernels"
 )
 
-// steady is operations as a training step repeats them.
+// steady holds the operations that a training step repeats.
 var steady = map[string]func(c *collective.Comm, x, all kernels.Vector, counts []int) error{
 	"all-reduce": func(c *collective.Comm, x, _ kernels.Vector, _ []int) error { return c.AllReduce(x, kernels.Sum) },
 	"started all-reduces": func(c *collective.Comm, x, all kernels.Vector, _ []int) error {
@@ -61,7 +61,7 @@ func TestNoAllocations(t *testing.T) {
 		{"shm+tcp", twoHosts(), []int{4}},
 	} {
 		for _, n := range over.ranks {
-			for _, size := range []int{1, 5_000, 100_000} { // each with the time that ranks have to end
+			for _, size := range []int{1, 5_000, 100_000} { // a subtest per size, so that each has its own timeout
 				t.Run(fmt.Sprintf("%s/np %d/%d elements", over.name, n, size), func(t *testing.T) { testNoAllocations(t, over.setup, n, size) })
 			}
 		}
@@ -85,9 +85,9 @@ func testNoAllocations(t *testing.T, setup collectivetest.Setup, n, size int) {
 			for range 2 {
 				once()
 			}
-			// All ranks are in this process, and all of its allocations are counted: also those
-			// of a timer or a collection now and then, and of a rank that for the first time has
-			// to sleep until another goes on. They end; a call's own would not.
+			// All ranks run in this process, so the count includes one-off allocations: timers, garbage
+			// collections, and the first time that a rank sleeps to wait for another. Those disappear on a retry,
+			// but a call's own allocations do not.
 			allocs := []int64{1}
 			for attempt := 0; allocs[0] > 0 && attempt < attempts; attempt++ {
 				allocs[0] = allocations(runs, once)
@@ -102,8 +102,8 @@ func testNoAllocations(t *testing.T, setup collectivetest.Setup, n, size int) {
 	})
 }
 
-// allocations is how often the process allocates while f runs once. testing.AllocsPerRun leaves
-// one processor to all ranks, which then wait for each other's time slices.
+// allocations returns the process's average number of allocations per call of f. testing.AllocsPerRun is unsuitable
+// because it sets GOMAXPROCS to 1, which makes ranks wait for each other's time slices.
 func allocations(runs int, f func()) int64 {
 	f()
 	var before, after runtime.MemStats
@@ -115,7 +115,7 @@ func allocations(runs int, f func()) int64 {
 	return int64(after.Mallocs-before.Mallocs) / int64(runs)
 }
 
-// connect returns when all connections are there that are made beside the operations.
+// connect waits until all ranks have established their background connections.
 func connect(t testing.TB, c *collective.Comm) {
 	t.Helper()
 	for all := []int32{0}; all[0] == 0; {

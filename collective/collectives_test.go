@@ -13,17 +13,17 @@ import (
 	"github.com/gorun-ml/gorun/topology"
 )
 
-// shape is how the parts of the operations under test look.
+// shape describes the arguments of an operation under test.
 type shape struct {
 	typ  kernels.Type
 	op   kernels.Op
-	size int // of an all-reduce; elsewhere of a rank's part
+	size int // elements in an all-reduce, or per rank in other operations
 	root int
 }
 
 func (s shape) String() string { return fmt.Sprintf("%d %s %s root %d", s.size, s.typ, s.op, s.root) }
 
-// shapes is every type and every reduction at one size, and all sizes with a type each.
+// shapes returns every type and reduction at one size, and every size with one type.
 func shapes(n int) []shape {
 	var all []shape
 	for i, t := range allTypes {
@@ -52,8 +52,7 @@ func (s shape) blank(n int) kernels.Vector {
 	return vector(s.typ, n*s.size, func(int) float64 { return 99 })
 }
 
-// operations are run one after the other over the same communicator; each compares what it
-// got with the dumb version.
+// operations run in sequence on the same communicator. Each compares its result with the reference implementation.
 var operations = map[string]func(c *collective.Comm, s shape) error{
 	"all-reduce": func(c *collective.Comm, s shape) error {
 		x := s.in(c.Rank())
@@ -169,13 +168,12 @@ var operations = map[string]func(c *collective.Comm, s shape) error{
 	"barrier": func(c *collective.Comm, _ shape) error { return c.Barrier() },
 }
 
-// concatenated is all ranks' input.
+// concatenated returns the inputs of all ranks, in rank order.
 func (s shape) concatenated(n int) kernels.Vector {
 	return joined(s.typ, n, s.in)
 }
 
-// worlds is how many ranks there are to be: each number or, with the race detector, those
-// that make a difference.
+// worlds returns the world sizes to test: the whole range, or a representative subset if testsize.Small is true.
 func worlds(from, to int) (sizes []int) {
 	for n := from; n <= to; n++ {
 		if !testsize.Small() || n <= 3 || n == 5 || n == 8 {
@@ -201,7 +199,7 @@ func TestOperations(t *testing.T) {
 	}
 }
 
-// Long messages go in pieces, through every algorithm there is.
+// Every algorithm handles long messages, which are sent in pieces.
 func TestAlgorithms(t *testing.T) {
 	for _, a := range topology.Algorithms() {
 		t.Run(a.Kind.String()+"/"+a.Name, func(t *testing.T) {
@@ -209,7 +207,7 @@ func TestAlgorithms(t *testing.T) {
 				collectivetest.Run(t, n, func(t testing.TB, rank int, c *collective.Comm) {
 					largest := 300_007
 					if n > 4 || testsize.Small() && n != 3 {
-						largest /= 8 // pieces have been seen
+						largest /= 8 // smaller worlds already cover pieces
 					}
 					if err := force(c, a, 0, 1, n-1, 100, 1001, largest/parts(a.Kind, n)); err != nil {
 						t.Fatal(err)
@@ -220,7 +218,7 @@ func TestAlgorithms(t *testing.T) {
 	}
 }
 
-// force runs an algorithm for vectors of some sizes.
+// force runs algorithm a on vectors of the given sizes.
 func force(c *collective.Comm, a topology.Named, sizes ...int) error {
 	if err := c.Force(a.Kind, a.Name); err != nil {
 		return err
@@ -239,9 +237,9 @@ func force(c *collective.Comm, a topology.Named, sizes ...int) error {
 	return nil
 }
 
-// testOver is what depends on how the bytes move: every operation with every type and with short
-// and long messages, and every algorithm with messages of one frame and of several pieces. All
-// shapes in worlds of all sizes are for TestOperations and TestAlgorithms.
+// testOver runs the checks that depend on the transport: every operation with every type and with short and long
+// messages, and every algorithm with single-frame and multi-piece messages. TestOperations and TestAlgorithms cover
+// all shapes and world sizes.
 func testOver(t *testing.T, setup collectivetest.Setup, sizes ...int) {
 	for _, n := range sizes {
 		t.Run(fmt.Sprint("np ", n), func(t *testing.T) {
@@ -268,7 +266,7 @@ func testOver(t *testing.T, setup collectivetest.Setup, sizes ...int) {
 	}
 }
 
-// parts is how many parts of the size of a rank's an operation moves.
+// parts returns the size of an operation's full vector, as a multiple of one rank's part.
 func parts(k topology.Kind, n int) int {
 	switch k {
 	case topology.AllReduce, topology.Broadcast, topology.Reduce:
@@ -277,7 +275,7 @@ func parts(k topology.Kind, n int) int {
 	return n
 }
 
-// All ranks must hold the same bits, whatever the order in which an algorithm folds.
+// All ranks must get bitwise identical results, regardless of the algorithm's reduction order.
 func TestResultsAreBitwiseEqual(t *testing.T) {
 	testEqual(t, collectivetest.Setup{}, worlds(2, 9)...)
 }

@@ -2,10 +2,10 @@ package collective
 
 import "testing"
 
-// TestTrial has a machine on which one way to copy is faster, and then the other.
+// TestTrial simulates a machine whose faster copy method changes from round to round.
 func TestTrial(t *testing.T) {
 	var tr trial
-	for round, faster := range []bool{true, false, false, true} { // past the caches
+	for round, faster := range []bool{true, false, false, true} { // whether bypassing the caches is faster
 		ways := map[bool]int{}
 		for i := range trialPeriod {
 			past, trying := tr.next()
@@ -20,7 +20,7 @@ func TestTrial(t *testing.T) {
 			if past == faster {
 				took = 1
 			}
-			if i < 2 { // disturbed
+			if i < 2 { // noisy measurements
 				took *= 10
 			}
 			if trying {

@@ -24,8 +24,8 @@ import (
 	"github.com/gorun-ml/gorun/topology"
 )
 
-// Messages that are just short of frames, just over, and several of them with a rest, on
-// plans that send what they fold into, and on plans that don't.
+// Messages just under a frame, just over a frame, and of several frames plus a remainder are reduced correctly,
+// whether or not the plan sends from the buffer that it reduces into.
 func TestDrivenSizes(t *testing.T) {
 	const piece = collective.PieceBytes / 4
 	for _, n := range []int{2, 3, 4} {
@@ -43,7 +43,7 @@ func TestDrivenSizes(t *testing.T) {
 	}
 }
 
-// A rank whose connections only block works with ranks that drive theirs.
+// A rank with blocking connections interoperates with ranks that use non-blocking flows.
 func TestDrivenBesideBlocking(t *testing.T) {
 	setup := collectivetest.Setup{Fabric: func(rank int) (transport.Fabric, error) {
 		c := tcp.Config{Job: "test", Version: "test", CRC32C: kernels.CRC32C}
@@ -68,7 +68,7 @@ func TestDrivenBarrier(t *testing.T) {
 					if rank == late && turn == 0 {
 						ready.Wait()
 						for range 1000 {
-							runtime.Gosched() // the others may go wrong meanwhile
+							runtime.Gosched() // give the other ranks a chance to leave too early
 						}
 					} else if turn == 0 {
 						ready.Done()
@@ -86,7 +86,7 @@ func TestDrivenBarrier(t *testing.T) {
 	}
 }
 
-// driven is ranks over TCP whose meshes the test holds.
+// driven is a set of TCP ranks whose meshes the test controls.
 type driven struct {
 	fabrics []*tcp.Fabric
 	peers   []transport.Peer
@@ -127,7 +127,7 @@ func (d *driven) run(t *testing.T, gen uint64, f func(rank int, m transport.Mesh
 	all.Wait()
 }
 
-// A rank that dies while all are in the middle of operations is known to all at once.
+// When a rank dies in the middle of an operation, all other ranks detect it promptly.
 func TestRankDiesDriven(t *testing.T) {
 	testsize.Long(t)
 	for _, bytes := range []int{4, 64 << 10, 8 << 20} {
@@ -171,7 +171,7 @@ func TestRankDiesDriven(t *testing.T) {
 	}
 }
 
-// A mesh that is closed while its rank waits for a peer ends the operation, there and on all.
+// Closing a mesh while an operation is in progress aborts the operation on all ranks.
 func TestCloseEndsDriven(t *testing.T) {
 	for _, bytes := range []int{4, 8 << 20} {
 		why := errors.New("told to stop")
@@ -184,7 +184,7 @@ func TestCloseEndsDriven(t *testing.T) {
 			ready.Done()
 			ready.Wait()
 			if rank == 2 {
-				m.Close(why) // without it the others can't end
+				m.Close(why) // the other ranks cannot finish without this one
 				return
 			}
 			err := c.AllReduce(floats(bytes/4), kernels.Sum)
@@ -195,7 +195,7 @@ func TestCloseEndsDriven(t *testing.T) {
 	}
 }
 
-// Generations whose lanes were driven leave nothing behind, however they end.
+// Generations that use non-blocking lanes leak no goroutines or descriptors, whether they succeed or fail.
 func TestDrivenGenerationsLeakNothing(t *testing.T) {
 	testsize.Long(t)
 	generations := 40
@@ -215,7 +215,7 @@ func TestDrivenGenerationsLeakNothing(t *testing.T) {
 			}
 			ready.Done()
 			ready.Wait()
-			fails := gen%10 == 8 // not the last, whose connections would be kept for the next
+			fails := gen%10 == 8 // never the last generation, whose connections would be kept for reuse
 			if fails && rank == 1 {
 				m.Close(errors.New("again"))
 			} else if err := c.Barrier(); fails && !errors.Is(err, transport.ErrAborted) {
@@ -240,7 +240,7 @@ func TestDrivenGenerationsLeakNothing(t *testing.T) {
 func descriptorsOpen() int {
 	entries, err := os.ReadDir("/proc/self/fd")
 	if err != nil {
-		return 0 // not on this system
+		return 0 // this system has no /proc
 	}
 	return len(entries)
 }

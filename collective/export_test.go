@@ -5,8 +5,8 @@ import (
 	"github.com/gorun-ml/gorun/topology"
 )
 
-// Force makes c use an algorithm for an operation whatever the size. All ranks call it
-// before the operation's first use.
+// Force makes c use the named algorithm for operation k at every size. All ranks must call it before they first use
+// the operation.
 func (c *Comm) Force(k topology.Kind, name string) error {
 	n, err := topology.Find(k, name)
 	if err != nil {
@@ -26,13 +26,13 @@ func (c *Comm) Force(k topology.Kind, name string) error {
 	return nil
 }
 
-// Shares tells whether c's all-reduces run through shared memory.
+// Shares reports whether c's all-reduces use shared memory.
 func (c *Comm) Shares() bool { return c.shares }
 
-// Costs is what messages are taken to cost.
+// Costs returns the link costs that c assumes.
 func (c *Comm) Costs() topology.Links { return *c.options.Links }
 
-// Connected tells whether the watch's connections are there.
+// Connected reports whether all of the watch's connections are established.
 func (c *Comm) Connected() bool {
 	for _, l := range c.core.watch.links {
 		l.mu.Lock()
@@ -45,7 +45,8 @@ func (c *Comm) Connected() bool {
 	return true
 }
 
-// Noting returns what notes the beginning and the end of an operation, of a rank on its own.
+// Noting returns a function that records the start and end of one operation on a single-rank communicator, and a
+// function that closes the communicator.
 func Noting() (note, end func()) {
 	c := New(nil, topology.Uniform(1, 1), 0, Options{})
 	l, seq := c.lanes[1], uint32(0)
@@ -54,5 +55,5 @@ func Noting() (note, end func()) {
 		c.core.watch.end(l.record, false)
 		seq++
 	}
-	return note, func() { _ = c.Close() } // a test is over
+	return note, func() { _ = c.Close() } // the test is over
 }

@@ -17,7 +17,7 @@ import (
 	"github.com/gorun-ml/gorun/topology"
 )
 
-// When a process dies in the middle of an operation, all others learn which.
+// When a process dies in the middle of an operation, every other rank's error names it.
 func TestLostRank(t *testing.T) {
 	for _, bytes := range []int{8, 4 << 20} {
 		for victim := range 4 {
@@ -52,7 +52,7 @@ func lose(t *testing.T, n, victim, size int) {
 				t.Errorf("rank %d: %v", r, err)
 			}
 			if r == victim {
-				// The others wait in the operation.
+				// Wait until the other ranks block in the operation.
 				synctest.Wait()
 				fabrics[r].Kill()
 				return
@@ -75,7 +75,7 @@ func lose(t *testing.T, n, victim, size int) {
 	all.Wait()
 }
 
-// What a rank gives as its reason is what the others report.
+// When a rank aborts, the other ranks report its reason.
 func TestRankGivesUp(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		net := inproc.NewNetwork()
@@ -112,7 +112,7 @@ func TestRankGivesUp(t *testing.T) {
 	})
 }
 
-// A wrong argument is the caller's own affair: nothing is sent, the communicator lives.
+// An invalid argument fails locally: nothing is sent, and the communicator remains usable.
 func TestWrongArguments(t *testing.T) {
 	collectivetest.Run(t, 2, func(t testing.TB, rank int, c *collective.Comm) {
 		two := floats(2)

@@ -21,25 +21,25 @@ import (
 	"github.com/gorun-ml/gorun/topology"
 )
 
-// bad is a world in which something goes wrong with what rank 0 sends.
+// bad is a test case that injects a fault into rank 0's traffic.
 type bad struct {
 	name  string
 	world place
-	// put puts the fault upon a rank, or into the way to it, and has made called when it is
-	// made. nil: rank 0 dies.
+	// put injects the fault into a rank's fabric or its network path, and arranges for made to be called when the
+	// fault occurs. If put is nil, rank 0 is killed.
 	put func(rank int, f transport.Fabric, made func()) (transport.Fabric, error)
-	// ends is what all ranks end with. nil: they don't, and all sums are right.
+	// ends is the error expected on all ranks. If it is nil, all ranks must finish with correct sums.
 	ends error
-	// soon is how long it may take until all ranks know, beyond what the machine is late by.
+	// soon is the time limit for all ranks to detect the fault, excluding scheduling delay.
 	soon time.Duration
 }
 
-// place is where the ranks live.
+// place describes the ranks' hosts and transport.
 type place struct {
 	hosts   []int
 	shares  bool
 	encrypt bool
-	inside  *inproc.Network // nil where they have sockets
+	inside  *inproc.Network // nil if the ranks use sockets
 }
 
 func (p *place) fabric(rank int) (transport.Fabric, error) {
@@ -60,7 +60,7 @@ const (
 	anywhere  = time.Second
 )
 
-// network is rank 0 behind a network with faults; its sockets are what they always are.
+// network puts rank 0 behind a faulty relay. Its own sockets are unmodified.
 func network(b faulty.Bytes) func(rank int, f transport.Fabric, made func()) (transport.Fabric, error) {
 	return func(rank int, f transport.Fabric, made func()) (transport.Fabric, error) {
 		if rank != 0 {
@@ -71,7 +71,7 @@ func network(b faulty.Bytes) func(rank int, f transport.Fabric, made func()) (tr
 	}
 }
 
-// wrapped is rank 0 with faults in its frames and ticks.
+// wrapped injects faults into rank 0's frames and ticks.
 func wrapped(p faulty.Plan) func(rank int, f transport.Fabric, made func()) (transport.Fabric, error) {
 	return func(rank int, f transport.Fabric, made func()) (transport.Fabric, error) {
 		if rank != 0 {
@@ -116,7 +116,7 @@ func badWorlds() (all []bad) {
 	return all
 }
 
-// Whatever goes wrong on the way, no sum is wrong, no rank hangs, and all soon know why.
+// Under every fault, no sum is wrong, no rank hangs, and all ranks promptly report the cause.
 func TestFaults(t *testing.T) {
 	testsize.Long(t)
 	for _, b := range badWorlds() {
@@ -127,9 +127,9 @@ func TestFaults(t *testing.T) {
 func (b bad) test(t *testing.T) {
 	ctx, cancel := context.WithTimeoutCause(t.Context(), time.Minute, errors.New("the ranks hang"))
 	defer cancel()
-	watched, stop := context.WithCancelCause(ctx) // by whom it is noticed that nothing moves
+	watched, stop := context.WithCancelCause(ctx) // for the rank that detects a stall
 	defer stop(nil)
-	var at atomic.Pointer[time.Time] // the first fault was made then
+	var at atomic.Pointer[time.Time] // time of the first fault
 	made := func() {
 		if now := time.Now(); at.CompareAndSwap(nil, &now) && b.ends == errStuck {
 			stop(errStuck)

@@ -11,11 +11,11 @@ import (
 	"github.com/gorun-ml/gorun/kernels"
 )
 
-// A rank knows its last operations: those of all lanes, in their order, and which of them
-// has not ended.
+// The flight recorder holds a rank's most recent operations from all lanes, in order, with their start and end
+// times.
 func TestFlight(t *testing.T) {
 	const reduces = 300
-	loopback().Run(t, 2, func(t testing.TB, rank int, c *collective.Comm) { // where time passes
+	loopback().Run(t, 2, func(t testing.TB, rank int, c *collective.Comm) { // TCP, so that the clock is real
 		if f := c.Flight(); len(f) != 0 {
 			t.Fatalf("before any operation: %+v", f)
 		}
@@ -71,7 +71,7 @@ func TestFlightShowsWhatHasFailed(t *testing.T) {
 	})
 }
 
-// What it costs to note an operation.
+// BenchmarkFlight measures the cost of recording one operation.
 func BenchmarkFlight(b *testing.B) {
 	note, end := collective.Noting()
 	defer end()

@@ -12,7 +12,7 @@ import (
 	"github.com/gorun-ml/gorun/kernels"
 )
 
-// Short and long vectors of mixed types, more than go into one buffer.
+// AllReduceAll handles short and long vectors of mixed types that exceed one fusion buffer.
 func TestAllReduceAll(t *testing.T) {
 	for _, setup := range []collectivetest.Setup{{}, loopback(), memory()} {
 		for _, n := range []int{1, 2, 3} {
@@ -45,7 +45,7 @@ func TestAllReduceAll(t *testing.T) {
 	}
 }
 
-// Ranks whose vectors are as long together, but are not the same ones, are told so.
+// Ranks that pass different vectors with the same total length get a mismatch error.
 func TestSeveralVectorsDiffer(t *testing.T) {
 	both := func(first, second string, n int) []collective.Named {
 		return []collective.Named{{Name: first, Vector: floats(n)}, {Name: second, Vector: floats(20 - n)}}
@@ -65,7 +65,7 @@ func TestSeveralVectorsDiffer(t *testing.T) {
 						xs = odd
 					}
 					err := c.AllReduceAll(xs, kernels.Sum)
-					if err == nil { // the other has found out first
+					if err == nil { // the other rank detected the mismatch first
 						err = c.Barrier()
 					}
 					if !errors.Is(err, transport.ErrMismatch) {

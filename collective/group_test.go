@@ -12,7 +12,7 @@ import (
 	"github.com/gorun-ml/gorun/topology"
 )
 
-// Rows and columns of a grid of ranks, at once and on the same goroutines.
+// Row and column groups of a grid of ranks run concurrently on the same goroutines.
 func TestGridOfGroups(t *testing.T) {
 	const rows, columns = 2, 3
 	collectivetest.Run(t, rows*columns, func(t testing.TB, rank int, c *collective.Comm) {
@@ -21,7 +21,7 @@ func TestGridOfGroups(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		column, err := c.Sub([]int{columns + col, col}) // turned round
+		column, err := c.Sub([]int{columns + col, col}) // in reverse order
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -59,7 +59,7 @@ func TestGridOfGroups(t *testing.T) {
 	})
 }
 
-// Close gives a group's connections back; without it they run out, which all members learn.
+// Close releases a group's connections. Without Close they run out, and all members get an error.
 func TestGroupsAreLimited(t *testing.T) {
 	collectivetest.Run(t, 3, func(t testing.TB, rank int, c *collective.Comm) {
 		for i := range 20 {
@@ -95,7 +95,7 @@ func TestGroupsAreLimited(t *testing.T) {
 	})
 }
 
-// A group's messages cost what those of its hosts do.
+// A group uses the link costs of its own hosts.
 func TestAGroupHasItsOwnLinks(t *testing.T) {
 	near, far := topology.Link{GBps: 10}, topology.Link{GBps: 0.1}
 	links := topology.TenGigabit()
@@ -160,7 +160,7 @@ func TestGroupsThatDisagree(t *testing.T) {
 			ranks = []int{0, 2, 1}
 		}
 		g, err := c.Sub(ranks)
-		if err == nil { // the others may not have heard
+		if err == nil { // the mismatch may not have been reported yet
 			err = g.Barrier()
 			g.Close()
 		}
@@ -170,13 +170,13 @@ func TestGroupsThatDisagree(t *testing.T) {
 	})
 }
 
-// A mismatch inside a group names ranks as the mesh does.
+// A mismatch inside a group is reported with the mesh's rank numbers.
 func TestMismatchInGroup(t *testing.T) {
 	collectivetest.Run(t, 5, func(t testing.TB, rank int, c *collective.Comm) {
 		var err error
 		if rank > 0 {
 			var g *collective.Comm
-			// The others may be ahead, and in disagreement before this rank is in the group.
+			// The other ranks may be ahead and hit the mismatch before this rank has joined the group.
 			if g, err = c.Sub([]int{4, 3, 2, 1}); err == nil {
 				defer g.Close()
 				if rank == 3 {

@@ -10,7 +10,7 @@ import (
 	"github.com/gorun-ml/gorun/kernels"
 )
 
-// reduce checks one all-reduce on a lane, told from others by salt.
+// reduce runs and checks one all-reduce on a lane. salt distinguishes its data from that of other calls.
 func reduce(l *collective.Lane, n, rank, size, salt int) error {
 	x := make([]int64, size)
 	for i := range x {
@@ -87,7 +87,7 @@ func TestStartedOperationsRunInOrder(t *testing.T) {
 				data = append(data, x)
 				handles = append(handles, l.StartNamed(fmt.Sprintf("bucket %d", k), kernels.Of(x), kernels.Sum))
 			}
-			// Waits for those started before, and comes after them on all ranks.
+			// A blocking call waits for the operations started earlier, and runs after them on all ranks.
 			if err := reduce(l, n, rank, 17, 99); err != nil {
 				t.Fatal(err)
 			}

@@ -19,7 +19,7 @@ import (
 	"github.com/gorun-ml/gorun/topology"
 )
 
-// held is what a process holds of what could leak.
+// held counts the process's resources that could leak.
 type held struct {
 	goroutines, descriptors, mappings int
 	heap, resident                    int64 // bytes
@@ -28,7 +28,7 @@ type held struct {
 func holds(t *testing.T) held {
 	t.Helper()
 	runtime.GC()
-	runtime.GC() // finalizers have run in between
+	runtime.GC() // collect what the finalizers released
 	var m runtime.MemStats
 	runtime.ReadMemStats(&m)
 	fds, err := os.ReadDir("/proc/self/fd")
@@ -58,7 +58,7 @@ func holds(t *testing.T) held {
 
 var busy = flag.Int("busy", 25, "do 1,000 all-reduces in every so many'th generation; in all of them (1) they take some minutes")
 
-// 100 generations leave everything where it was, those that do 1,000 all-reduces and those that do few.
+// Resource usage does not grow over 100 generations, some with 1,000 all-reduces and some with few.
 func TestNothingLeaks(t *testing.T) {
 	testsize.Long(t)
 	for name, s := range map[string]struct {
@@ -123,7 +123,7 @@ func TestNothingLeaks(t *testing.T) {
 	}
 }
 
-// live is one rank's generation.
+// live runs one generation on one rank.
 func live(ctx context.Context, f transport.Fabric, gen uint64, rank int, peers []transport.Peer, w topology.World, reduces int) error {
 	mesh, err := f.Mesh(ctx, gen, rank, peers)
 	if err != nil {
@@ -148,7 +148,7 @@ func live(ctx context.Context, f transport.Fabric, gen uint64, rank int, peers [
 			return err
 		}
 	}
-	// Nobody leaves before all have ended.
+	// No rank may close until all have finished.
 	if err := c.Barrier(); err != nil {
 		return err
 	}

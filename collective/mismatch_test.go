@@ -18,11 +18,11 @@ import (
 
 func floats(n int) kernels.Vector { return kernels.Of(make([]float32, n)) }
 
-// Whatever one rank does differently, all ranks end at once and somebody says which two
-// differ and how.
+// In each case, one rank makes a different call. All ranks must fail promptly, and at least one error must say
+// which two ranks differ and how.
 var mismatches = []struct {
 	name   string
-	odd    func(c *collective.Comm) error // one rank
+	odd    func(c *collective.Comm) error // called by one rank
 	others func(c *collective.Comm) error
 	says   []string
 }{
@@ -109,10 +109,10 @@ var mismatches = []struct {
 	},
 }
 
-// One rank calls an operation that the others have left before, or leave later: nobody would
-// ever come.
+// One rank calls an operation that the other ranks never call, because they leave before or after it starts. The
+// call must fail instead of waiting forever.
 func TestAnOperationThatOthersNeverBegin(t *testing.T) {
-	const long = 30 * time.Second // of the bubble's time
+	const long = 30 * time.Second // on the synctest clock
 	for _, n := range []int{2, 3, 8} {
 		for _, odd := range []int{0, n - 1} {
 			for _, first := range []bool{false, true} {
@@ -151,7 +151,7 @@ func gatherV(c *collective.Comm, from int) error {
 	return c.AllGatherV(floats(10), counts, floats(counts[c.Rank()]))
 }
 
-// toAllV sends and expects n elements each.
+// toAllV exchanges n elements with every rank.
 func toAllV(c *collective.Comm, n int) error {
 	counts := make([]int, c.Size())
 	for r := range counts {
@@ -167,10 +167,10 @@ func testMismatch(t *testing.T, setup collectivetest.Setup, sizes []int) {
 		for _, n := range sizes {
 			for odd := range n {
 				if (testsize.Small() || setup.Fabric != nil) && odd > 0 && odd < n-1 {
-					continue // it is in the place of the last one
+					continue // the last rank covers this case
 				}
 				if m.name == "counts" && (odd == 0) != (n == 2) {
-					continue // the odd rank's counts must suit its own src
+					continue // the odd rank's counts must match its own src
 				}
 				t.Run(fmt.Sprintf("%s/%d of %d", m.name, odd, n), func(t *testing.T) {
 					var mu sync.Mutex
@@ -178,8 +178,7 @@ func testMismatch(t *testing.T, setup collectivetest.Setup, sizes []int) {
 					setup.Run(t, n, func(t testing.TB, rank int, c *collective.Comm) {
 						var err error
 						for range 3 {
-							// The last one may have ended on other ranks, which are ahead
-							// and in disagreement.
+							// The last barrier can fail if other ranks have already passed it and hit the mismatch.
 							err = errors.Join(err, c.Barrier())
 						}
 						begin, lateness := time.Now(), late.Watch()
@@ -191,9 +190,9 @@ func testMismatch(t *testing.T, setup collectivetest.Setup, sizes []int) {
 							err = run(c)
 						}
 						for range 8 {
-							// This rank's part was over before anyone could know. The next
-							// operation tells in which those who disagree exchange a frame, at
-							// the latest one in which all do; their word takes a moment.
+							// This rank may have finished before the mismatch was detected. It surfaces in the next
+							// operation in which the disagreeing ranks exchange a frame, which an all-to-all
+							// guarantees. The abort then takes a moment to arrive.
 							if err == nil {
 								err = toAllV(c, 1)
 							}

@@ -17,7 +17,7 @@ import (
 	"github.com/gorun-ml/gorun/topology"
 )
 
-// Every kind of schedule runs to its end over pipes, and each message is the one that was meant.
+// Every kind of pipeline schedule runs to completion over pipes and delivers the right messages.
 func TestPipesCarrySchedules(t *testing.T) {
 	for name, setup := range map[string]collectivetest.Setup{"inproc": {}, "tcp": loopback(), "encrypted": encrypted(), "shm": memory(), "two hosts": twoHosts()} {
 		for _, n := range []int{2, 3} {
@@ -103,7 +103,7 @@ func TestPipesRefuseAnotherLength(t *testing.T) {
 	})
 }
 
-// Rank 1 dies while rank 0 waits for room to send to it, and rank 2 for its message.
+// Rank 1 dies while rank 0 is blocked sending to it and rank 2 is blocked receiving from it.
 func TestPipesEndWithTheirPeer(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		net := inproc.NewNetwork()

@@ -10,7 +10,7 @@ import (
 	"github.com/gorun-ml/gorun/collective/collectivetest"
 )
 
-// schedule runs random operations, the same on all ranks because they have one seed.
+// schedule runs random operations. All ranks use the same seed, so they run the same sequence.
 func schedule(t testing.TB, c *collective.Comm, seed uint64, operationsToRun, largest int) {
 	r := rand.New(rand.NewPCG(seed, 0))
 	names := make([]string, 0, len(operations))

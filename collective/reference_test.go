@@ -8,8 +8,8 @@ import (
 	"github.com/gorun-ml/gorun/kernels"
 )
 
-// The dumb versions: every rank's input is a function of its rank and the index, so the
-// result is computed from scratch, in float64, on values that all types hold exactly.
+// This file holds the reference implementations. Each input element is a function of the rank and the index, so any
+// rank can compute the expected result in float64. All types represent the values exactly.
 
 var allTypes = []kernels.Type{
 	kernels.Float32, kernels.Float64, kernels.Float16, kernels.BFloat16,
@@ -18,11 +18,11 @@ var allTypes = []kernels.Type{
 
 var allOps = []kernels.Op{kernels.Sum, kernels.Product, kernels.Min, kernels.Max, kernels.Average}
 
-// period is after how many elements input repeats: a prime, so that no piece of a vector looks
-// right in the place of another.
+// period is the number of elements after which input repeats. It is prime so that a misplaced piece of a vector
+// cannot look correct.
 const period = 509
 
-// input is element i of a rank's vector. Products stay powers of two.
+// input returns element i of a rank's vector. Products are always powers of two.
 func input(op kernels.Op, rank, i int) float64 {
 	h := uint32(rank*7919+i%period)*2654435761 + uint32(rank)
 	if op == kernels.Product {
@@ -31,7 +31,7 @@ func input(op kernels.Op, rank, i int) float64 {
 	return float64(h >> 20 % 11)
 }
 
-// reduced is element i of the reduction over n ranks.
+// reduced returns element i of the reduction over n ranks.
 func reduced(op kernels.Op, n, i int) float64 {
 	v := input(op, 0, i)
 	for r := 1; r < n; r++ {
@@ -53,7 +53,7 @@ func reduced(op kernels.Op, n, i int) float64 {
 	return v
 }
 
-// vector makes a vector of a type from numbers that repeat as input does.
+// vector returns a vector of type t with elements f(i). f must have the same period as input.
 func vector(t kernels.Type, n int, f func(i int) float64) kernels.Vector {
 	v := numbered(t, min(n, period), f)
 	if n <= period {
@@ -66,7 +66,7 @@ func vector(t kernels.Type, n int, f func(i int) float64) kernels.Vector {
 	return kernels.Vector{Type: t, Bytes: all}
 }
 
-// joined is vectors of a type, one after the other.
+// joined concatenates vectors of type t.
 func joined(t kernels.Type, parts int, part func(i int) kernels.Vector) kernels.Vector {
 	all := kernels.Vector{Type: t}
 	for i := range parts {
@@ -75,7 +75,7 @@ func joined(t kernels.Type, parts int, part func(i int) kernels.Vector) kernels.
 	return all
 }
 
-// numbered makes a vector of a type from any numbers.
+// numbered returns a vector of type t with elements f(i), for any f.
 func numbered(t kernels.Type, n int, f func(i int) float64) kernels.Vector {
 	switch t {
 	case kernels.Float32:
@@ -92,7 +92,7 @@ func numbered(t kernels.Type, n int, f func(i int) float64) kernels.Vector {
 		return made(n, func(i int) int32 { return int32(f(i)) })
 	case kernels.Int64:
 		return made(n, func(i int) int64 { return int64(f(i)) })
-	case kernels.Block8: // its numbers are all the same
+	case kernels.Block8: // all values within a block are equal
 		x := make([]float32, n*numbers)
 		for i := range x {
 			x[i] = float32(f(i / numbers))
@@ -105,7 +105,7 @@ func numbered(t kernels.Type, n int, f func(i int) float64) kernels.Vector {
 	}
 }
 
-// numbers is how many an element of Block8 has.
+// numbers is the number of values in one Block8 element.
 const numbers = 31
 
 func made[T kernels.Element](n int, f func(i int) T) kernels.Vector {
@@ -116,7 +116,7 @@ func made[T kernels.Element](n int, f func(i int) T) kernels.Vector {
 	return kernels.Of(x)
 }
 
-// at is element i as text.
+// at formats element i.
 func at(v kernels.Vector, i int) string {
 	switch e := v.Slice(i, i+1); v.Type {
 	case kernels.Float32:
@@ -142,7 +142,7 @@ func at(v kernels.Vector, i int) string {
 	}
 }
 
-// differs returns the first element in which got is not want, and says so.
+// differs returns an error that describes the first difference between got and want, or nil.
 func differs(got, want kernels.Vector) error {
 	if got.Len() != want.Len() {
 		return fmt.Errorf("%d elements, want %d", got.Len(), want.Len())
@@ -159,7 +159,7 @@ func differs(got, want kernels.Vector) error {
 	return nil
 }
 
-// hostile is a float32 whose sums depend on the order.
+// hostile returns float32 values whose sum depends on the order of addition.
 func hostile(rank, i int) float32 {
 	h := uint64(rank*1_000_003+i)*0x9e3779b97f4a7c15 + 1
 	h ^= h >> 29

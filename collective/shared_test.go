@@ -10,7 +10,7 @@ import (
 	"github.com/gorun-ml/gorun/kernels"
 )
 
-// placed is v in memory that other ranks reach, or not.
+// placed copies v to shared memory if reached is true. Otherwise it returns v.
 func placed(t testing.TB, c *collective.Comm, v kernels.Vector, reached bool) kernels.Vector {
 	t.Helper()
 	if !reached {
@@ -24,13 +24,13 @@ func placed(t testing.TB, c *collective.Comm, v kernels.Vector, reached bool) ke
 	return kernels.Vector{Type: v.Type, Bytes: p}
 }
 
-// sharedSizes are bytes around what changes how a shared all-reduce runs.
+// sharedSizes are byte counts near the thresholds at which a shared-memory all-reduce changes its method.
 var sharedSizes = []int{0, 8, 24, 32, 8 << 10, 16 << 10, 16<<10 + 8, 64 << 10, 300_000, 1<<20 + 24, 2_500_008}
 
-// placing puts a vector into memory that other ranks reach, or leaves it where it is.
+// A placing either copies a vector to shared memory or returns it unchanged.
 type placing func(v kernels.Vector) kernels.Vector
 
-// sharedOperations send nothing where ranks share memory.
+// sharedOperations are the operations that send no messages when ranks share memory.
 var sharedOperations = []func(c *collective.Comm, s shape, place placing) error{
 	func(c *collective.Comm, s shape, place placing) error {
 		x := place(s.in(c.Rank()))
@@ -50,7 +50,7 @@ var sharedOperations = []func(c *collective.Comm, s shape, place placing) error{
 		}
 		return differs(dst, vector(s.typ, s.size, func(i int) float64 { return reduced(s.op, c.Size(), base+i) }))
 	},
-	// What the result lies on is still needed by others.
+	// dst overlaps a part of src that other ranks still need.
 	func(c *collective.Comm, s shape, place placing) error {
 		src, base := place(s.whole(c.Size(), c.Rank())), c.Rank()*s.size
 		dst := src.Slice(0, s.size)
@@ -69,7 +69,7 @@ var sharedOperations = []func(c *collective.Comm, s shape, place placing) error{
 	func(c *collective.Comm, s shape, place placing) error {
 		counts, total := make([]int, c.Size()), 0
 		for r := range counts {
-			counts[r] = s.size * r / (c.Size() - 1) // from none to all
+			counts[r] = s.size * r / (c.Size() - 1) // from empty to the full size
 			total += counts[r]
 		}
 		dst := place(vector(s.typ, total, func(int) float64 { return 99 }))
@@ -91,8 +91,7 @@ var sharedOperations = []func(c *collective.Comm, s shape, place placing) error{
 	},
 }
 
-// testShared runs operations on vectors of all sizes, wherever they lie, over and over on one
-// lane.
+// testShared runs many operations on one lane, with vectors of all sizes in shared and private memory.
 func testShared(t *testing.T, setup collectivetest.Setup, n int, seed uint64) {
 	setup.Run(t, n, func(t testing.TB, rank int, c *collective.Comm) {
 		if !c.Shares() {
@@ -110,7 +109,7 @@ func testShared(t *testing.T, setup collectivetest.Setup, n int, seed uint64) {
 				return v
 			}
 			run := r.IntN(len(sharedOperations))
-			if 0 < run && run < len(sharedOperations)-1 { // on parts
+			if 0 < run && run < len(sharedOperations)-1 { // operations on per-rank parts
 				s.size /= n
 			}
 			if err := sharedOperations[run](c, s, place); err != nil {
@@ -138,7 +137,7 @@ func TestShared(t *testing.T) {
 	}
 }
 
-// Groups come and go on the same boards, whose clocks go on.
+// Successive groups reuse the same boards, whose tick counters keep advancing.
 func TestSharedGroups(t *testing.T) {
 	collectivetest.Run(t, 4, func(t testing.TB, rank int, c *collective.Comm) {
 		for round := range 6 {

@@ -11,7 +11,7 @@ import (
 	"github.com/gorun-ml/gorun/topology"
 )
 
-// memory is ranks that share memory, as separate processes would.
+// memory returns a setup whose ranks share memory in the way that separate processes do.
 func memory() collectivetest.Setup {
 	return collectivetest.Setup{Fabric: func(int) (transport.Fabric, error) {
 		inner, err := tcp.Listen(tcp.Config{Job: "test", Version: "test"})
@@ -22,7 +22,7 @@ func memory() collectivetest.Setup {
 	}}
 }
 
-// twoHosts is the same on two hosts, with sockets between them.
+// twoHosts is like memory, but with two hosts connected by sockets.
 func twoHosts() collectivetest.Setup {
 	s := memory()
 	s.World = func(n int) topology.World { return topology.Uniform(n, 2) }

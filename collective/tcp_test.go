@@ -11,10 +11,10 @@ import (
 	"github.com/gorun-ml/gorun/kernels"
 )
 
-// loopback is ranks that talk through sockets.
+// loopback returns a setup whose ranks communicate over TCP.
 func loopback() collectivetest.Setup { return sockets(tcp.Config{Job: "test", Version: "test"}) }
 
-// encrypted is ranks that talk through sockets in secret.
+// encrypted returns a setup whose ranks communicate over encrypted TCP.
 func encrypted() collectivetest.Setup {
 	return sockets(tcp.Config{Job: "test", Version: "test", Encrypt: true})
 }
@@ -44,11 +44,11 @@ func BenchmarkAllReduce(b *testing.B) {
 	}
 }
 
-// benchmark times all-reduces of float32 sums; rank 0 keeps the time.
+// benchmark times float32 sum all-reduces. Rank 0 controls the timer.
 func benchmark(b *testing.B, setup collectivetest.Setup, n, bytes int) {
 	setup.Run(b, n, func(t testing.TB, rank int, c *collective.Comm) {
 		x := kernels.Of(make([]float32, bytes/4))
-		// The first makes the connections.
+		// Warm up. The first call establishes the connections.
 		for range 3 {
 			if err := c.AllReduce(x, kernels.Sum); err != nil {
 				t.Fatal(err)

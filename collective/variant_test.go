@@ -9,8 +9,8 @@ import (
 	"github.com/gorun-ml/gorun/kernels"
 )
 
-// Every algorithm can be had beside the one that is chosen, again and again: each gives back
-// its lanes.
+// With provides every algorithm alongside the default one. It can be called repeatedly because Close releases the
+// variant's lanes.
 func TestWith(t *testing.T) {
 	collectivetest.Run(t, 3, func(t testing.TB, rank int, c *collective.Comm) {
 		names := c.Algorithms()

@@ -5,7 +5,7 @@ import "testing"
 func TestHostName(t *testing.T) {
 	for _, c := range []struct{ machine, bind, want string }{
 		{"vm", "127.0.0.1", "vm"},
-		{"vm", "127.0.0.2", "vm"}, // all of loopback is one stack
+		{"vm", "127.0.0.2", "vm"}, // all loopback addresses share one network stack
 		{"vm", "::1", "vm"},
 		{"vm", "::ffff:127.0.0.1", "vm"},
 		{"vm", "0.0.0.0", "vm"},

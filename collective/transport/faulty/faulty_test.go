@@ -40,7 +40,7 @@ func TestHealthyWindows(t *testing.T) {
 	})
 }
 
-// sharing opens fabrics whose ranks share memory, and have p's faults.
+// sharing opens shared-memory fabrics with p's faults.
 func sharing(p faulty.Plan) transporttest.Make {
 	return func(t *testing.T, n int) []transport.Fabric {
 		var fabrics []transport.Fabric
@@ -67,7 +67,7 @@ func TestHealthySharedMemory(t *testing.T) {
 	t.Run("windows", func(t *testing.T) { transporttest.RunWindows(t, sharing(faulty.Plan{Window: true})) })
 }
 
-// A plan that does not ask for it hides that ranks reach each other's memory.
+// Unless Plan.Window is set, the wrapper hides the mesh's Window interface.
 func TestHiddenWindow(t *testing.T) {
 	f := faulty.Wrap(inproc.NewNetwork().Fabric("0"), faulty.Plan{})
 	m, err := f.Mesh(t.Context(), 1, 0, []transport.Peer{{Host: "h", Addr: "0"}})
@@ -80,7 +80,7 @@ func TestHiddenWindow(t *testing.T) {
 	}
 }
 
-// listen opens n fabrics; rank 0's lanes have b's faults.
+// listen opens n fabrics and injects b's faults into rank 0's lanes.
 func listen(t *testing.T, n int, encrypt bool, b faulty.Bytes) []transport.Fabric {
 	t.Helper()
 	var fabrics []transport.Fabric
@@ -99,7 +99,7 @@ func listen(t *testing.T, n int, encrypt bool, b faulty.Bytes) []transport.Fabri
 	return fabrics
 }
 
-// behind opens fabrics that their peers find behind a network with b's faults.
+// behind opens fabrics that peers reach through a relay with b's faults.
 func behind(b faulty.Bytes, encrypt bool) transporttest.Make {
 	return func(t *testing.T, n int) []transport.Fabric {
 		var fabrics []transport.Fabric
@@ -119,7 +119,7 @@ func behind(b faulty.Bytes, encrypt bool) transporttest.Make {
 	}
 }
 
-// Frames that come in pieces, or late, are frames.
+// Fragmented and delayed frames arrive intact.
 func TestBadNetwork(t *testing.T) {
 	testsize.Long(t)
 	pieces := faulty.Bytes{Seed: 7, Pieces: 5000}
@@ -131,8 +131,8 @@ func TestBadNetwork(t *testing.T) {
 	})
 }
 
-// talk lets two ranks exchange frames of n bytes, rank 2 listen to rank 1, and returns how
-// it ended for each.
+// talk sends frames of n bytes from rank 0 to rank 1 while rank 2 waits for a frame from rank 1. It returns each
+// rank's error.
 func talk(t *testing.T, ctx context.Context, fabrics []transport.Fabric, gen uint64, n int) []error {
 	var peers []transport.Peer
 	for rank, f := range fabrics {
@@ -175,9 +175,9 @@ func talk(t *testing.T, ctx context.Context, fabrics []transport.Fabric, gen uin
 	return errs
 }
 
-// Every byte of a frame is under a checksum: header, payload, and the checksum itself.
+// Checksums cover every byte of a frame: the header, the payload and the checksum itself.
 func TestFlipsAreFound(t *testing.T) {
-	const n = 9000 // more than travels with its header
+	const n = 9000 // too large to be sent together with the header
 	var at []int64
 	for i := int64(1); i <= 36; i++ {
 		at = append(at, i)
@@ -188,10 +188,10 @@ func TestFlipsAreFound(t *testing.T) {
 	}
 }
 
-// So is every byte of an encrypted frame, by the tags of its records and by their lengths.
+// Record tags and lengths protect every byte of an encrypted frame.
 func TestFlipsOfRecordsAreFound(t *testing.T) {
 	const n = 9000
-	for at := int64(1); at <= 8+36+16+8; at++ { // the header's record, and the head of the next
+	for at := int64(1); at <= 8+36+16+8; at++ { // the header's record and the start of the next record
 		flipped(t, true, n, at)
 	}
 	const frame = 8 + 36 + 16 + 8 + n + 16
@@ -200,8 +200,8 @@ func TestFlipsOfRecordsAreFound(t *testing.T) {
 	}
 }
 
-// flipped has two ranks end because a bit of the byte at, from 1, of what rank 0 sends in
-// frames of n bytes is not what it was.
+// flipped flips a bit in byte number at (counting from 1) of rank 0's stream of n-byte frames. It checks that the
+// other two ranks fail with ErrCorrupt.
 func flipped(t *testing.T, encrypt bool, n int, at int64) {
 	t.Helper()
 	fabrics := listen(t, 3, encrypt, faulty.Bytes{Seed: uint64(at), FlipAt: at})
@@ -242,7 +242,8 @@ func TestStallLastsUntilTheEnd(t *testing.T) {
 	}
 }
 
-// bubble runs talk over goroutines, rank 0 with faults, and returns what the clock says.
+// bubble runs talk in a synctest bubble with p's faults on rank 0, and passes the errors and the elapsed time to
+// check.
 func bubble(t *testing.T, p faulty.Plan, n int, check func(errs []error, took time.Duration)) {
 	synctest.Test(t, func(t *testing.T) {
 		network := inproc.NewNetwork()

@@ -11,7 +11,7 @@ import (
 	"github.com/gorun-ml/gorun/collective/transport"
 )
 
-// A rank that waits for a frame blocks durably, so a test's clock may run.
+// A rank that waits for a frame blocks durably, so the synctest clock can advance.
 func TestWaitsInBubble(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		network := NewNetwork()
@@ -54,7 +54,7 @@ func TestWaitsInBubble(t *testing.T) {
 	})
 }
 
-// A mesh that ends late does nothing to who has its address by then.
+// Closing an old mesh does not affect a newer mesh that has taken over its address.
 func TestLateEnd(t *testing.T) {
 	network := NewNetwork()
 	peers := []transport.Peer{{Rank: 0, Host: "h", Addr: "0"}, {Rank: 1, Host: "h", Addr: "1"}}

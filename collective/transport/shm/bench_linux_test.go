@@ -7,7 +7,7 @@ import (
 	"github.com/gorun-ml/gorun/collective/transport"
 )
 
-// BenchmarkTick is an exchange of four bytes between two processes.
+// BenchmarkTick measures a four-byte exchange between two processes.
 func BenchmarkTick(b *testing.B) {
 	r := startRanks(b, 2, Config{Require: true})
 	r.join(1, r.others[0])
@@ -57,7 +57,7 @@ func BenchmarkRing(b *testing.B) {
 	}
 }
 
-// BenchmarkBarrier has more and more processes wait for each other.
+// BenchmarkBarrier measures a barrier across increasing numbers of processes.
 func BenchmarkBarrier(b *testing.B) {
 	for _, n := range []int{2, 4, 8} {
 		b.Run(fmt.Sprint(n), func(b *testing.B) {

@@ -5,7 +5,7 @@ import (
 	"testing"
 )
 
-// TestHeap takes and gives at random and checks against a map of all pages.
+// TestHeap allocates and frees random blocks and checks the heap against a map of all pages.
 func TestHeap(t *testing.T) {
 	const page, from, to = 4096, 8 << 20, 64 << 20
 	h := newHeap(from, to, page)

@@ -19,7 +19,7 @@ import (
 
 const asRank = "serve-as-rank"
 
-// The test binary is also the program of the ranks that are processes of their own.
+// TestMain lets the test binary also run as a rank in a child process.
 func TestMain(m *testing.M) {
 	if len(os.Args) > 1 && os.Args[1] == asRank {
 		if err := serve(); err != nil {
@@ -31,7 +31,7 @@ func TestMain(m *testing.M) {
 	os.Exit(m.Run())
 }
 
-// patience bounds what takes milliseconds where there is a core for it.
+// patience is the timeout for operations that take milliseconds on an idle machine.
 const patience = 2 * time.Minute
 
 func testPeers(addrs []string) []transport.Peer {
@@ -54,7 +54,7 @@ func openFabric(c Config) (*Fabric, error) {
 	return f, err
 }
 
-// serve does what it reads, one command a line, and answers each with a line.
+// serve executes one command per line of standard input and prints a one-line response to each.
 func serve() error {
 	f, err := openFabric(Config{Require: true})
 	if err != nil {
@@ -88,7 +88,7 @@ func (r *servant) do(line string) error {
 		var gen uint64
 		fmt.Sscan(rest, &gen, &r.rank)
 		ctx, cancel := context.WithTimeout(context.Background(), patience)
-		_ = cancel // the mesh ends with it
+		_ = cancel // canceling would close the mesh
 		m, err := r.fabric.Mesh(ctx, gen, r.rank, testPeers(strings.Fields(rest)[2:]))
 		if err != nil {
 			return err
@@ -120,7 +120,7 @@ func (r *servant) do(line string) error {
 	return fmt.Errorf("unknown: %q", line)
 }
 
-// echo returns frames to rank 0.
+// echo sends the frames that it receives back to rank 0.
 func echo(m *Mesh, lane, size, rounds int) error {
 	c, err := m.Conn(0, lane)
 	if err != nil {
@@ -138,7 +138,7 @@ func echo(m *Mesh, lane, size, rounds int) error {
 	return nil
 }
 
-// ticks exchanges ticks with another rank, that carry four bytes.
+// ticks exchanges ticks that carry four bytes with another rank.
 func ticks(m *Mesh, self, other, lane, from, rounds int) error {
 	b, err := m.Board(lane)
 	if err != nil {
@@ -157,7 +157,7 @@ func ticks(m *Mesh, self, other, lane, from, rounds int) error {
 	return nil
 }
 
-// barriers has all n ranks wait for each other.
+// barriers runs barriers across all n ranks.
 func barriers(m *Mesh, self, n, from, rounds int) error {
 	b, err := m.Board(1)
 	if err != nil {
@@ -174,7 +174,7 @@ func barriers(m *Mesh, self, n, from, rounds int) error {
 	return nil
 }
 
-// ranks is rank 0, which is this process, and others that are not.
+// ranks holds rank 0, which runs in this process, and the other ranks, which are child processes.
 type ranks struct {
 	t      testing.TB
 	fabric *Fabric
@@ -247,7 +247,7 @@ func (o *other) done() {
 	}
 }
 
-// join has this process and the others join generation gen.
+// join makes this process and the given ranks join generation gen.
 func (r *ranks) join(gen uint64, others ...*other) {
 	r.t.Helper()
 	addrs := []string{r.fabric.Addr()}
@@ -269,7 +269,7 @@ func (r *ranks) join(gen uint64, others ...*other) {
 	}
 }
 
-// mapped is what of the shared memory of any rank is mapped here.
+// mapped returns this process's mappings of any rank's shared memory.
 func mapped(t testing.TB) string {
 	b, err := os.ReadFile("/proc/self/maps")
 	if err != nil {
@@ -317,7 +317,7 @@ func TestProcesses(t *testing.T) {
 		o.done()
 	}
 
-	// One is killed while the others wait for it and for each other.
+	// Kill rank 2 while the other ranks wait for it and for each other.
 	a.say("tick 2 1 100")
 	board, _ := r.mesh.Board(3)
 	failed := make(chan error)
@@ -328,7 +328,7 @@ func TestProcesses(t *testing.T) {
 	if took, by := time.Since(start), lateness(); took > 100*time.Millisecond+by {
 		t.Errorf("a death was seen after %v on a machine that is late by %v", took, by)
 	}
-	told := transport.Abort(0, err) // rank 1 may have seen it first
+	told := transport.Abort(0, err) // rank 1 may have detected the loss first
 	if told.Rank != 2 || !errors.Is(err, transport.ErrLost) {
 		t.Errorf("got %v, want rank 2 to be lost", err)
 	}
@@ -359,7 +359,7 @@ func TestProcesses(t *testing.T) {
 	}
 }
 
-// A rank that a new generation has left behind can't write to the memory of those in it.
+// A rank that was dropped from the new generation cannot write to the memory of that generation's members.
 func TestLateWriter(t *testing.T) {
 	r := startRanks(t, 3, Config{Require: true})
 	a, b := r.others[0], r.others[1]

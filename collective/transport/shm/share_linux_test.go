@@ -15,7 +15,7 @@ import (
 	"github.com/gorun-ml/gorun/collective/transport/tcp"
 )
 
-// joinAll has fabrics join a generation on the hosts named, one letter a rank.
+// joinAll makes the fabrics join a generation. hosts has one letter per rank, which names the rank's host.
 func joinAll(t *testing.T, gen uint64, hosts string, fabrics ...*Fabric) ([]*Mesh, []error) {
 	t.Helper()
 	var peers []transport.Peer
@@ -48,7 +48,8 @@ func closeAll(t *testing.T, meshes []*Mesh) {
 	ranks.Wait()
 }
 
-// Ranks 0, 2 and 3 share a host, 1 and 4 another. Frames go round, near and far in turns.
+// Ranks 0, 2 and 3 share one host, and ranks 1 and 4 another. Frames travel around a ring of local and remote
+// links.
 func TestHosts(t *testing.T) {
 	const n = 5
 	var fabrics []*Fabric
@@ -99,7 +100,7 @@ func TestHosts(t *testing.T) {
 	}
 }
 
-// Where one rank can't share, none of its host does, and all know why.
+// If one rank cannot share memory, no rank on its host does, and each reports the reason.
 func TestOneCannot(t *testing.T) {
 	fabrics := []*Fabric{open(t, Config{}), open(t, Config{}), open(t, Config{Forbid: true}), open(t, Config{})}
 	meshes, errs := joinAll(t, 1, "xxxy", fabrics...)
@@ -127,7 +128,7 @@ func TestOneCannot(t *testing.T) {
 	}
 	closeAll(t, meshes)
 
-	// And then it has gone.
+	// Sharing resumes once that rank has left.
 	meshes, errs = joinAll(t, 2, "xxx", fabrics[0], fabrics[1], fabrics[3])
 	if err := errors.Join(errs...); err != nil {
 		t.Fatal(err)
@@ -201,7 +202,7 @@ func TestReach(t *testing.T) {
 	}
 }
 
-// However much memory a host has, there are addresses for that of all neighbours.
+// The address space is large enough to map all neighbors, however much memory the host has.
 func TestAddressesForAllNeighbours(t *testing.T) {
 	a, err := newArena(maxReach)
 	if err != nil {
@@ -220,7 +221,7 @@ func TestAddressesForAllNeighbours(t *testing.T) {
 	}
 }
 
-// kept is how many bytes of memory the fabric takes.
+// kept returns the number of bytes of memory that the fabric occupies.
 func (f *Fabric) kept(t *testing.T) int64 {
 	var stat unix.Stat_t
 	if err := unix.Fstat(f.arena.fd, &stat); err != nil {
@@ -229,7 +230,7 @@ func (f *Fabric) kept(t *testing.T) int64 {
 	return stat.Blocks * 512
 }
 
-// A rank goes on without its neighbour, which still reads what it was sent before.
+// A rank can still read pending frames after their sender has moved to a new generation without it.
 func TestWhoIsLeftBehindReadsOn(t *testing.T) {
 	fabrics := []*Fabric{open(t, Config{Require: true}), open(t, Config{Require: true})}
 	meshes, errs := joinAll(t, 1, "xx", fabrics...)
@@ -264,7 +265,7 @@ func TestLeaks(t *testing.T) {
 	var kept int64
 	for gen := range uint64(100) {
 		members := fabrics
-		if gen%10 == 9 { // one stays away, so that its view of the memory must be taken away
+		if gen%10 == 9 { // drop one rank, so that its access to the memory must be revoked
 			members = fabrics[:2]
 		}
 		meshes, errs := joinAll(t, gen+1, "xxx", members...)

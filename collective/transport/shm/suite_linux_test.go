@@ -9,7 +9,7 @@ import (
 	"github.com/gorun-ml/gorun/collective/transport/transporttest"
 )
 
-// open returns a fabric on a tcp fabric of its own.
+// open returns a fabric that wraps a new TCP fabric.
 func open(t *testing.T, c Config) *Fabric {
 	t.Helper()
 	inner, err := tcp.Listen(tcp.Config{Job: "7f3a", Secret: [32]byte{1, 2, 3}, Version: "v1"})
@@ -41,7 +41,7 @@ func TestSuite(t *testing.T) {
 	t.Run("hosts", func(t *testing.T) { transporttest.Run(t, fabrics(Config{Require: true})) })
 	t.Run("windows", func(t *testing.T) { transporttest.RunWindows(t, fabrics(Config{Require: true})) })
 	t.Run("flows", func(t *testing.T) { transporttest.RunFlows(t, fabrics(Config{Require: true})) })
-	// Nobody looks by itself: who is not woken misses the test's end.
+	// With polling effectively disabled, a missed wakeup makes the test time out.
 	t.Run("flows, soundly", func(t *testing.T) { transporttest.RunFlows(t, fabrics(Config{Require: true, Nap: time.Hour})) })
 	t.Run("not sharing", func(t *testing.T) { transporttest.RunNear(t, fabrics(Config{Forbid: true})) })
 }

@@ -9,8 +9,7 @@ import (
 	"github.com/gorun-ml/gorun/collective/transport"
 )
 
-// BenchmarkRoundTrip sends a frame there and back over loopback, with blocking calls and as
-// one that drives its flows does.
+// BenchmarkRoundTrip measures a frame's round trip over loopback, with blocking calls and with non-blocking flows.
 func BenchmarkRoundTrip(b *testing.B) {
 	for name, m := range map[string]struct {
 		spin              time.Duration
@@ -25,8 +24,8 @@ func BenchmarkRoundTrip(b *testing.B) {
 	}
 }
 
-// BenchmarkJoin has ranks begin a generation after one that has failed, until all of them have
-// sent each other a frame: with the connections that there were, and without.
+// BenchmarkJoin measures the time from starting a generation after a failure until all ranks have exchanged a
+// frame, with and without connection reuse.
 func BenchmarkJoin(b *testing.B) {
 	for _, n := range []int{4, 16} {
 		for _, encrypted := range []bool{false, true} {
@@ -126,7 +125,7 @@ func roundTrip(b *testing.B, n int, spin time.Duration, driven, encrypted bool) 
 	m.Close(nil)
 }
 
-// turn sends p and receives it, or the other way round.
+// turn sends p and then receives it, or the reverse if first is false.
 func turn(c transport.Conn, p []byte, driven, first bool) error {
 	var idle transport.Waiting
 	for _, sends := range []bool{first, !first} {

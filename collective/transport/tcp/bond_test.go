@@ -13,14 +13,14 @@ import (
 	"github.com/gorun-ml/gorun/collective/transport"
 )
 
-// survivors are fabrics that go from generation to generation.
+// survivors is a set of fabrics that persist across generations.
 type survivors struct {
 	t       testing.TB
 	fabrics []*Fabric
 	meshes  []*Mesh
 }
 
-// join has all join a generation, each with the rank that is its place.
+// join makes all fabrics join a generation. Each fabric's index is its rank.
 func (s *survivors) join(gen uint64) {
 	s.t.Helper()
 	var addrs []string
@@ -53,7 +53,7 @@ func (s *survivors) each(f func(rank int) error) {
 	ranks.Wait()
 }
 
-// talk has each rank send p to each other, on a lane, and returns how that ended.
+// talk makes each rank send p to every other rank on a lane, and returns their errors.
 func (s *survivors) talk(p []byte, lane int) error {
 	errs := make([]error, len(s.fabrics))
 	s.each(func(rank int) error {
@@ -66,7 +66,7 @@ func (s *survivors) talk(p []byte, lane int) error {
 			}
 			c, err := s.meshes[rank].Conn(peer, lane)
 			if err == nil {
-				sends.Go(func() { c.Send(transport.Tag{}, p) }) // Recv finds out
+				sends.Go(func() { c.Send(transport.Tag{}, p) }) // Recv reports any failure
 				err = c.Recv(transport.Tag{}, got, nil)
 			}
 			if err != nil {
@@ -82,7 +82,7 @@ func (s *survivors) talk(p []byte, lane int) error {
 	return errors.Join(errs...)
 }
 
-// connections names those of a mesh: to whom, on which lane, by its ends.
+// connections describes each connection of a rank's mesh by peer, lane and endpoints.
 func (s *survivors) connections(rank int) (all []string) {
 	m := s.meshes[rank]
 	m.mu.Lock()
@@ -97,8 +97,8 @@ func (s *survivors) connections(rank int) (all []string) {
 	return all
 }
 
-// Who survives a generation begins the next on the connections that there are, whatever was on
-// its way on them, and whatever its rank is now.
+// Surviving ranks reuse their connections in the next generation, even if data was in flight and their rank numbers
+// change.
 func TestBonds(t *testing.T) {
 	for name, encrypt := range map[string]bool{"plain": false, "encrypted": true} {
 		t.Run(name, func(t *testing.T) {
@@ -116,7 +116,7 @@ func TestBonds(t *testing.T) {
 			for gen := uint64(2); gen < 5; gen++ {
 				talked := make(chan error, 1)
 				go func() { talked <- s.talk(large, 0) }()
-				if gen%2 == 0 { // the world gets smaller, and ranks change
+				if gen%2 == 0 { // shrink the world, which renumbers the ranks
 					s.fabrics[1].Kill()
 				} else {
 					s.meshes[1].Close(errors.New("try again"))
@@ -166,7 +166,7 @@ func failed(t *testing.T) *survivors {
 	return s
 }
 
-// Who wants a lane when the generation has failed doesn't disturb the next one.
+// Requesting a lane from a failed generation does not disturb the next generation.
 func TestLateLanes(t *testing.T) {
 	s := failed(t)
 	if _, err := s.meshes[0].Conn(1, 5); err == nil {
@@ -178,7 +178,7 @@ func TestLateLanes(t *testing.T) {
 	}
 }
 
-// A bond that one side has lost, or uses for another generation, holds nobody up.
+// Joining does not hang if one side has lost a bond or uses it for a different generation.
 func TestBrokenBonds(t *testing.T) {
 	for lost := range 2 {
 		t.Run(fmt.Sprintf("lost by rank %d", lost), func(t *testing.T) {
@@ -211,7 +211,7 @@ func TestBrokenBonds(t *testing.T) {
 				}
 				first <- err
 			}()
-			if ahead == 0 { // who dials is told; who waits is told nothing
+			if ahead == 0 { // only the dialer learns that its generation is stale
 				if err := <-behind; !errors.Is(err, transport.ErrStale) {
 					t.Errorf("rank 1 ends with %v, want to hear that generation 2 is over", err)
 				}

@@ -12,7 +12,7 @@ import (
 	"github.com/gorun-ml/gorun/internal/late"
 )
 
-// Strangers who connect and say nothing, little, or nonsense do not disturb a job.
+// Unauthenticated clients that send nothing, a partial greeting or garbage do not disturb a job.
 func TestFlood(t *testing.T) {
 	t.Run("plain", func(t *testing.T) { testFlood(t, testConfig()) })
 	t.Run("encrypted", func(t *testing.T) { testFlood(t, secretly(testConfig())) })
@@ -48,7 +48,7 @@ func testFlood(t *testing.T, c Config) {
 		case 2:
 			s.Write([]byte(strings.Repeat("GET / HTTP/1.1\r\n", 10)))
 		case 3:
-			s.Write([]byte("\x16\x03\x01\x3f\xff\x01\xff\xff\xff")) // a TLS greeting of 16 MiB
+			s.Write([]byte("\x16\x03\x01\x3f\xff\x01\xff\xff\xff")) // a TLS ClientHello that claims 16 MiB
 		}
 		strangers = append(strangers, s)
 	}
@@ -68,7 +68,7 @@ func testFlood(t *testing.T, c Config) {
 			t.Fatal(err)
 		}
 	}
-	// A new lane and a new generation come through the flood as well.
+	// A new lane and a new generation can also connect during the flood.
 	if _, err := meshes[1].Conn(0, 1); err != nil {
 		t.Error(err)
 	}
@@ -95,7 +95,7 @@ func testFlood(t *testing.T, c Config) {
 	}
 }
 
-// drip writes a byte at a time, slower than the handshake's bound allows.
+// A client that sends one byte at a time is disconnected at the handshake timeout.
 func TestSlowLoris(t *testing.T) {
 	t.Run("plain", func(t *testing.T) { testSlowLoris(t, testConfig(), greeting) })
 	t.Run("encrypted", func(t *testing.T) { testSlowLoris(t, secretly(testConfig()), "\x16\x03\x01\x10\x00") })
@@ -123,7 +123,7 @@ func testSlowLoris(t *testing.T, c Config, greeting string) {
 	}
 }
 
-// A peer that has proved itself and then claims a huge frame gets no memory for it.
+// No memory is allocated for a huge frame that an authenticated peer announces.
 func TestHugeFrames(t *testing.T) {
 	for _, kind := range []uint8{kindData, kindAbort, kindBye, 77} {
 		f := listen(t, testConfig())
@@ -152,7 +152,7 @@ func TestHugeFrames(t *testing.T) {
 	}
 }
 
-// enter does the handshake as rank 1 of generation 1.
+// enter performs the handshake as rank 1 of generation 1.
 func enter(t *testing.T, f *Fabric, lane uint16) net.Conn {
 	t.Helper()
 	c, err := net.Dial("tcp", f.Addr())

@@ -51,7 +51,7 @@ func add(dst, src []byte) {
 	}
 }
 
-// One goroutine a rank sends and receives frames of all sizes at once.
+// One goroutine per rank sends and receives frames of all sizes concurrently.
 func TestFlowBothWays(t *testing.T) {
 	sizes := []int{
 		0, 1, 27, smallBytes - 1, smallBytes, smallBytes + 1, 0, 3, inBytes, pieceBytes - 64,
@@ -59,7 +59,7 @@ func TestFlowBothWays(t *testing.T) {
 	}
 	var frames [2][][]byte
 	for rank := range frames {
-		for i, n := range append(sizes, sizes...) { // each both ways of receiving
+		for i, n := range append(sizes, sizes...) { // each size is received once with a fold and once without
 			frames[rank] = append(frames[rank], noise(uint64(2*i+rank), n))
 		}
 	}
@@ -90,8 +90,8 @@ func TestFlowBothWays(t *testing.T) {
 	}
 }
 
-// exchange sends the frames out to the other rank while it receives what that sends, which
-// must be want. Every other frame is folded.
+// exchange sends the frames in out while it receives the peer's frames, which must equal want. Every second frame
+// is received with a fold.
 func exchange(w transport.Waiter, end transport.Flow, out, want [][]byte) error {
 	var got []byte
 	var idle transport.Waiting
@@ -143,7 +143,7 @@ func exchange(w transport.Waiter, end transport.Flow, out, want [][]byte) error 
 	return nil
 }
 
-// Frames may go either way in turns, and the first that is pushed finds a Recv under way.
+// Blocking and non-blocking calls can alternate on a lane, even if a Recv is in progress during the first Push.
 func TestFlowBesideBlockingCalls(t *testing.T) {
 	t.Run("plain", func(t *testing.T) { testFlowBesideBlockingCalls(t, testConfig()) })
 	t.Run("encrypted", func(t *testing.T) {
@@ -197,7 +197,7 @@ func pushAll(w transport.Waiter, f transport.Flow, p []byte) error {
 	}
 }
 
-// The end of the mesh ends all calls on flows with its cause, those that wait too.
+// Closing the mesh makes all calls on flows return its cause, including blocked calls.
 func TestFlowsEndWithTheMesh(t *testing.T) {
 	for _, spin := range []time.Duration{-1, time.Hour, -2} {
 		c := testConfig()
@@ -287,7 +287,7 @@ func TestFlowsEndWithTheMesh(t *testing.T) {
 	}
 }
 
-// A lane can be waited for before it is used.
+// Wait works on a lane that has not been used yet.
 func TestWaitFirst(t *testing.T) {
 	c := testConfig()
 	c.Spin = -1
@@ -306,7 +306,7 @@ func TestWaitFirst(t *testing.T) {
 	}
 }
 
-// A connection that something is wrapped around offers blocking calls alone.
+// A wrapped connection supports only blocking calls.
 func TestWrappedLanesAreNoFlows(t *testing.T) {
 	c := testConfig()
 	c.Wrap = func(c net.Conn) net.Conn { return struct{ net.Conn }{c} }

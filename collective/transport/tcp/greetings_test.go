@@ -9,7 +9,7 @@ import (
 	"github.com/gorun-ml/gorun/collective/transport"
 )
 
-// A rank that has many to dial begins few handshakes at once, with the next ones first.
+// A rank with many peers limits its concurrent handshakes and dials the nearest ranks first.
 func TestHandshakesAreBegunByAndBy(t *testing.T) {
 	const ranks = 40
 	silent, err := net.Listen("tcp", "127.0.0.1:0")
@@ -30,7 +30,7 @@ func TestHandshakesAreBegunByAndBy(t *testing.T) {
 		_, err := f.Mesh(ctx, 1, ranks-1, peers)
 		joined <- err
 	}()
-	// Nobody is answered, so that those who come first stay for as long as they may.
+	// Never respond, so that the first handshakes hold their slots until they time out.
 	for range maxHandshakes {
 		c, err := silent.Accept()
 		if err != nil {
@@ -45,7 +45,7 @@ func TestHandshakesAreBegunByAndBy(t *testing.T) {
 		if err := h.decode(&b); err != nil {
 			t.Fatal(err)
 		}
-		if h.to < ranks-1-2*maxHandshakes { // they start in order, and may overtake each other
+		if h.to < ranks-1-2*maxHandshakes { // dials start in order but may arrive out of order
 			t.Errorf("rank %d is dialled among the first, want those next to rank %d", h.to, ranks-1)
 		}
 	}

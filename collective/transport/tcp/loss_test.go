@@ -15,7 +15,7 @@ import (
 	"github.com/gorun-ml/gorun/internal/late"
 )
 
-// TestMain lets the test's program be a rank that another process can kill.
+// TestMain lets the test binary run as a rank in a child process that a test can kill.
 func TestMain(m *testing.M) {
 	if os.Getenv("GORUN_TCP_TEST_RANK") != "" {
 		victim()
@@ -24,8 +24,8 @@ func TestMain(m *testing.M) {
 	os.Exit(m.Run())
 }
 
-// victim is rank 1 of 3. It reads its peers' addresses, joins, opens a lane to rank 0 and
-// waits for what does not come.
+// victim runs rank 1 of 3. It reads its peers' addresses, joins, opens a lane to rank 0 and waits for a frame that
+// never arrives.
 func victim() {
 	f, err := Listen(testConfig())
 	if err != nil {
@@ -129,8 +129,7 @@ func TestKilledProcess(t *testing.T) {
 	}
 }
 
-// A rank that is late in receiving is not lost, however little silence is tolerated: its
-// kernel answers.
+// A slow receiver is not considered lost, however short Config.Silence is, because its kernel still responds.
 func TestLateReceiver(t *testing.T) {
 	c := testConfig()
 	c.Silence = 300 * time.Millisecond
@@ -167,7 +166,7 @@ func TestLateReceiver(t *testing.T) {
 	}
 }
 
-// A listener that has gone is a lost rank, named soon, not at the end of the context.
+// A peer whose listener is closed is promptly reported as lost, without waiting for the context to expire.
 func TestNobodyListens(t *testing.T) {
 	a, b := listen(t, testConfig()), listen(t, testConfig())
 	peers := threePeers(a.Addr(), b.Addr())

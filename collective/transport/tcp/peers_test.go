@@ -11,7 +11,7 @@ import (
 	"github.com/gorun-ml/gorun/internal/late"
 )
 
-// beside joins generation 1 as rank 0 beside a rank 1 that the test plays.
+// beside joins generation 1 as rank 0. The test acts as rank 1 on the returned connection.
 func beside(t *testing.T) (*Fabric, *Mesh, net.Conn) {
 	t.Helper()
 	f := listen(t, testConfig())
@@ -30,7 +30,7 @@ func beside(t *testing.T) (*Fabric, *Mesh, net.Conn) {
 	return f, m.(*Mesh), c
 }
 
-// A peer that is stopped, and so never takes the abort, holds Close up for a bounded time.
+// A stopped peer, which never reads the abort, delays Close only for a bounded time.
 func TestStoppedPeer(t *testing.T) {
 	_, m, c := beside(t)
 	start, lateness := time.Now(), late.Watch()
@@ -53,7 +53,7 @@ func TestStoppedPeer(t *testing.T) {
 	}
 }
 
-// The second that claims to be a rank is refused, the first is left alone.
+// A second peer that claims the same rank is rejected, and the first is unaffected.
 func TestDuplicateRank(t *testing.T) {
 	f, m, first := beside(t)
 	for _, lane := range []uint16{controlLane, 5} {
@@ -83,7 +83,7 @@ func TestDuplicateRank(t *testing.T) {
 	}
 }
 
-// Who is of this generation but asks for what cannot be is sent away.
+// An authenticated peer with an invalid hello is rejected.
 func TestWrongGuests(t *testing.T) {
 	f, m, _ := beside(t)
 	for name, h := range map[string]hello{

@@ -13,7 +13,7 @@ import (
 	"github.com/gorun-ml/gorun/collective/transport"
 )
 
-// deaf is an address that answers no connection: its queue is full, and nobody empties it.
+// deaf returns an address at which connection attempts time out, because its accept queue is full.
 func deaf(t *testing.T) string {
 	fd, err := syscall.Socket(syscall.AF_INET, syscall.SOCK_STREAM, 0)
 	if err != nil {
@@ -39,8 +39,7 @@ func deaf(t *testing.T) string {
 	return ""
 }
 
-// TestOutOfReach has a rank join whose peer doesn't answer at all: that is known long before
-// the time for joining is over, and names the peer.
+// A join fails with an error that names an unresponsive peer, long before the join's deadline.
 func TestOutOfReach(t *testing.T) {
 	c := testConfig()
 	c.Handshake = 100 * time.Millisecond

@@ -8,7 +8,7 @@ import (
 	"github.com/gorun-ml/gorun/collective/transport"
 )
 
-// halves are the two ends of one direction.
+// halves returns the sending and receiving ends of one direction.
 func halves(t testing.TB, secret string, most uint64) (out, in *sealed) {
 	t.Helper()
 	var ends [2]*sealed
@@ -23,7 +23,7 @@ func halves(t testing.TB, secret string, most uint64) (out, in *sealed) {
 	return ends[0], ends[1]
 }
 
-// record seals p alone.
+// record encrypts p as a single record.
 func record(t testing.TB, s *sealed, p []byte) []byte {
 	t.Helper()
 	s.sendBuf = s.sendBuf[:0]
@@ -33,7 +33,7 @@ func record(t testing.TB, s *sealed, p []byte) []byte {
 	return bytes.Clone(s.sendBuf)
 }
 
-// opened opens a record.
+// opened decrypts a record.
 func opened(s *sealed, record []byte) ([]byte, error) {
 	nonce, err := s.in.next()
 	if err != nil {
@@ -42,7 +42,7 @@ func opened(s *sealed, record []byte) ([]byte, error) {
 	return s.in.aead.Open(nil, nonce, record[recordHead:], record[:recordHead])
 }
 
-// Keys are renewed on both sides after the same record, and no two records look alike.
+// Both sides rotate keys after the same record, and no two ciphertexts are equal.
 func TestKeysAreRenewed(t *testing.T) {
 	out, in := halves(t, "secret", 3)
 	seen := map[string]bool{}
@@ -59,12 +59,12 @@ func TestKeysAreRenewed(t *testing.T) {
 			t.Fatalf("record %d: %q, %v", i, got, err)
 		}
 	}
-	if len(keys) != 7 { // 20 records, 3 a key
+	if len(keys) != 7 { // 20 records, 3 per key
 		t.Errorf("%d keys were used for 20 records, want 7", len(keys))
 	}
 }
 
-// Records that are repeated, left out, swapped, cut, or of another lane or direction are refused.
+// Repeated, dropped, reordered and truncated records are rejected, as are records from another lane or direction.
 func TestRecordsHaveTheirPlace(t *testing.T) {
 	for name, second := range map[string]func(a, b, c []byte) []byte{
 		"repeated": func(a, _, _ []byte) []byte { return a },
@@ -84,7 +84,7 @@ func TestRecordsHaveTheirPlace(t *testing.T) {
 	}
 }
 
-// Two connections between the same ranks, and the directions of one, have keys of their own.
+// Each connection between two ranks has a separate key for each direction.
 func TestLanesHaveTheirOwnKeys(t *testing.T) {
 	_, meshes := flowing(t, secretly(testConfig()))
 	secrets := map[string]bool{}
@@ -102,8 +102,8 @@ func TestLanesHaveTheirOwnKeys(t *testing.T) {
 	}
 }
 
-// FuzzRecord reads whatever comes as records: it never panics, takes no memory, and accepts
-// nothing but what the other end has sealed.
+// FuzzRecord checks that reading arbitrary bytes as records never panics, never grows the buffer, and accepts only
+// what the other end encrypted.
 func FuzzRecord(f *testing.F) {
 	out, _ := halves(f, "secret", 9)
 	p := noise(1, 100)

@@ -21,8 +21,8 @@ func secretly(c Config) Config {
 	return c
 }
 
-// Whoever listens in between two ranks reads what they send, what they say, and why they
-// give up; of ranks that encrypt they read nothing.
+// An eavesdropper can read payloads, handshakes and abort reasons on a plain connection, and none of them on an
+// encrypted one.
 func TestWhatCrosses(t *testing.T) {
 	for name, encrypt := range map[string]bool{"plain": false, "encrypted": true} {
 		t.Run(name, func(t *testing.T) {
@@ -82,11 +82,11 @@ func TestWhatCrosses(t *testing.T) {
 	}
 }
 
-// A rank that encrypts and one that does not find out at once, whoever dials.
+// If only one of two ranks encrypts, the mismatch is detected immediately, whichever rank dials.
 func TestMixedEncryption(t *testing.T) {
 	for name, c := range map[string]struct {
 		configs [2]Config
-		want    string // of rank 1, which dials
+		want    string // error expected on rank 1, the dialer
 	}{
 		"the dialer alone":   {[2]Config{testConfig(), secretly(testConfig())}, errWeEncrypt.Error()},
 		"the acceptor alone": {[2]Config{secretly(testConfig()), testConfig()}, errTheyEncrypt.Error()},
@@ -97,7 +97,8 @@ func TestMixedEncryption(t *testing.T) {
 			if err := errs[1]; !errors.Is(err, transport.ErrVersion) || !strings.HasSuffix(err.Error(), c.want) || strings.Contains(err.Error(), "\n") {
 				t.Errorf("the dialer ends with %v, want %q", err, c.want)
 			}
-			// The acceptor, whose peer has proved nothing, waits; it knows whom it turned away.
+			// The acceptor keeps waiting because the dialer never authenticated, but its error mentions the
+			// rejection.
 			if err := errs[0]; !errors.Is(err, context.Canceled) || !strings.Contains(err.Error(), "--encrypt") {
 				t.Errorf("the acceptor ends with %v, want that it says what is wrong", err)
 			}
@@ -105,8 +106,7 @@ func TestMixedEncryption(t *testing.T) {
 	}
 }
 
-// Whoever has no key, or that of another job, is sent away before anything is said, and so
-// is who replays what was said to someone else.
+// A client with no key, another job's key or another protocol is rejected before the greeting.
 func TestStrangersOfAnEncryptedJob(t *testing.T) {
 	c := secretly(testConfig())
 	c.Handshake = 10 * time.Second
@@ -124,7 +124,7 @@ func TestStrangersOfAnEncryptedJob(t *testing.T) {
 			t.Fatal(err)
 		}
 		client = client.Clone()
-		client.VerifyConnection = nil // a stranger takes anyone for the other rank
+		client.VerifyConnection = nil // this client does not verify the server
 		s := tls.Client(raw, client)
 		if s.Handshake() == nil {
 			h := hello{gen: 1, from: 1, lane: controlLane, version: "v1"}
@@ -139,7 +139,7 @@ func TestStrangersOfAnEncryptedJob(t *testing.T) {
 	}
 }
 
-// An encrypted handshake gives its reader nothing of what follows it.
+// The TLS handshake's reader does not consume bytes beyond the handshake.
 func TestRecordsEndWithTheHandshake(t *testing.T) {
 	a, b := net.Pipe()
 	go func() {

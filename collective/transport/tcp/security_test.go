@@ -15,10 +15,10 @@ import (
 	"github.com/gorun-ml/gorun/collective/transport"
 )
 
-// limit bounds what takes milliseconds where there is a core for it.
+// limit is the timeout for operations that take milliseconds on an idle machine.
 const limit = 2 * time.Minute
 
-// pair is two fabrics and what they are to each other.
+// pair returns two fabrics and their peer list.
 func pair(t *testing.T, a, b Config) (fabrics []*Fabric, peers []transport.Peer) {
 	t.Helper()
 	for rank, c := range []Config{a, b} {
@@ -29,7 +29,7 @@ func pair(t *testing.T, a, b Config) (fabrics []*Fabric, peers []transport.Peer)
 	return fabrics, peers
 }
 
-// joinBoth joins generation gen on both, within a bound.
+// joinBoth joins generation gen on both fabrics, with a timeout.
 func joinBoth(t *testing.T, within time.Duration, gen uint64, fabrics []*Fabric, peers []transport.Peer) (meshes []transport.Mesh, errs []error) {
 	t.Helper()
 	ctx, cancel := context.WithTimeout(t.Context(), within)
@@ -63,7 +63,7 @@ func testOtherSecret(t *testing.T, c Config) {
 	}
 }
 
-// Who was turned away before a rank begins to wait for it is named too.
+// A rank's error mentions a rejected peer even if the rejection happened before the rank started to join.
 func TestTurnedAwayEarly(t *testing.T) {
 	a, b := testConfig(), testConfig()
 	b.Secret[0]++
@@ -82,8 +82,8 @@ func TestTurnedAwayEarly(t *testing.T) {
 	}
 }
 
-// joinApart is a join of generation 1 that must fail: rank 1, which dials, ends by itself;
-// rank 0 waits until rank 1 has ended and was turned away.
+// joinApart runs a join of generation 1 that must fail. Rank 1, the dialer, fails on its own. Rank 0 is canceled
+// once it has rejected rank 1.
 func joinApart(t *testing.T, fabrics []*Fabric, peers []transport.Peer) (errs [2]error) {
 	t.Helper()
 	ctx, cancel := context.WithCancel(t.Context())
@@ -117,7 +117,7 @@ func TestOtherVersion(t *testing.T) {
 	a, b := testConfig(), testConfig()
 	b.Version = "v2"
 	fabrics, peers := pair(t, a, b)
-	for range 2 { // whoever comes first
+	for range 2 { // either rank may arrive first
 		_, errs := joinBoth(t, 10*time.Second, fabrics[0].newest+1, fabrics, peers)
 		for rank, err := range errs {
 			if rank == 0 && errors.Is(err, transport.ErrAborted) {
@@ -134,7 +134,7 @@ func TestOtherVersion(t *testing.T) {
 	}
 }
 
-// An acceptor that knows nothing must not be taken for a peer.
+// An acceptor that does not know the secret must not be mistaken for a peer.
 func TestFalseAcceptor(t *testing.T) {
 	f := listen(t, testConfig())
 	stranger, err := net.Listen("tcp", "127.0.0.1:0")
@@ -158,7 +158,7 @@ func TestFalseAcceptor(t *testing.T) {
 		io.ReadFull(c, proof[:])
 		verdict := make([]byte, replyBytes)
 		verdict[0] = byte(statusTaken)
-		copy(verdict[16:], proof[:]) // reflected
+		copy(verdict[16:], proof[:]) // echo the dialer's own proof
 		c.Write(verdict)
 	}()
 	peers := []transport.Peer{{Rank: 0, Addr: stranger.Addr().String()}, {Rank: 1, Addr: f.Addr()}}
@@ -167,7 +167,7 @@ func TestFalseAcceptor(t *testing.T) {
 	}
 }
 
-// recorder keeps what a connection has written.
+// recorder records the bytes written to a connection.
 type recorder struct {
 	net.Conn
 	wrote []byte
@@ -213,7 +213,7 @@ func TestReplay(t *testing.T) {
 	}
 }
 
-// A proof for one thing is no proof for another.
+// A proof depends on the role, the job and every field of the handshake.
 func TestProofIsBound(t *testing.T) {
 	key, err := jobKey([32]byte{1}, "job")
 	if err != nil {

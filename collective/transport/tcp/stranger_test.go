@@ -13,7 +13,7 @@ import (
 	"github.com/gorun-ml/gorun/internal/testsize"
 )
 
-// Strangers at a rank's port don't disturb a job, whose next generation can be joined.
+// Unauthenticated clients on a rank's port neither disturb the job nor prevent the next generation from forming.
 func TestStrangers(t *testing.T) {
 	testsize.Long(t)
 	for name, encrypt := range map[string]bool{"plain": false, "encrypted": true} {
@@ -38,8 +38,8 @@ func attack(t *testing.T, encrypt bool) {
 		t.Fatal(err)
 	}
 	sent := uint32(0)
-	// A member proves the secret, though it asks for a generation that is over; those who
-	// are there already exchange a message meanwhile.
+	// member authenticates with the secret, though for a stale generation. It then checks that the existing ranks
+	// can still exchange a message.
 	member := func(addr string) error {
 		c, err := net.Dial("tcp", addr)
 		if err != nil {

@@ -8,9 +8,9 @@ import (
 
 func TestNeighbours(t *testing.T) {
 	peers := map[int]transport.Peer{
-		1: {Host: "a", Addr: "10.0.0.9:1"},          // of this host
-		2: {Host: "a/10.0.0.3", Addr: "10.0.0.3:1"}, // of this machine, in another network
-		3: {Host: "b", Addr: "10.0.0.1:2"},          // said to be another, at this one's address
+		1: {Host: "a", Addr: "10.0.0.9:1"},          // same host
+		2: {Host: "a/10.0.0.3", Addr: "10.0.0.3:1"}, // same machine, different network
+		3: {Host: "b", Addr: "10.0.0.1:2"},          // different host name, same address
 		4: {Host: "b", Addr: "10.0.0.4:1"},
 		5: {Host: "ab", Addr: "10.0.0.5:1"},
 	}

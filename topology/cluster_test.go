@@ -57,11 +57,11 @@ func FuzzParseCluster(f *testing.F) {
 	})
 }
 
-// What leaves a rack shares its uplink.
+// All traffic that leaves a rack shares its uplink.
 func TestRacksShareTheirUplinks(t *testing.T) {
 	c := Cluster{Hosts: 8, Ranks: 1, GBps: 1, Rack: 4, Oversubscription: 4}
 	var plans []Plan
-	for rank := range 8 { // all of rack 0 send to rack 1
+	for rank := range 8 { // every host in rack 0 sends to rack 1
 		steps := []Step{send((rank+4)%8, Span{0, 0, 1})}
 		if rank >= 4 {
 			steps = []Step{recv(rank-4, Span{0, 0, 1}, false)}

@@ -9,7 +9,7 @@ import (
 	"github.com/gorun-ml/gorun/internal/approx"
 )
 
-// noisy is samples of a known cost, each a little off, some far off, as a busy machine gives.
+// noisy returns samples of a known cost with small noise and some outliers, as on a busy machine.
 func noisy(random *rand.Rand, cost func(bytes int64) float64) []Sample {
 	var samples []Sample
 	for bytes := int64(4); bytes <= 64<<20; bytes *= 4 {
@@ -33,7 +33,7 @@ func TestFitFindsWhatTheSamplesWereMadeOf(t *testing.T) {
 	pair := func(l Link) func(int64) float64 {
 		return func(bytes int64) float64 { return float64(l.Latency+2*want.Overhead) + transferNs(bytes, l.GBps) }
 	}
-	each := func(gbps float64) func(int64) float64 { // of 4 ranks
+	each := func(gbps float64) func(int64) float64 { // 4 ranks share the bandwidth
 		return func(bytes int64) float64 { return 20e3 + transferNs(4*bytes, gbps) }
 	}
 	got, residual, err := Fit(Probes{
@@ -75,7 +75,7 @@ func TestFitOfLittle(t *testing.T) {
 	if rate, _, err := FitRate([]Sample{{1000, 500}}); err != nil || !approx.Equal(rate, 2, 2e-9) {
 		t.Errorf("one point: %v, %v", rate, err)
 	}
-	// Noise can make longer messages faster: that is no limit, not a negative one.
+	// Noise can make longer messages faster. That must yield unlimited bandwidth, not a negative one.
 	if link, _, err := FitLink([]Sample{{4, 1000}, {400, 990}}); err != nil || link.GBps != 0 || link.Latency < 990 || link.Latency > 1000 {
 		t.Errorf("falling times: %v, %v", link, err)
 	}

@@ -10,7 +10,7 @@ import (
 	"github.com/gorun-ml/gorun/internal/testsize"
 )
 
-// The processor's time is what counts: the clock's says how busy the machine is.
+// The limit applies to CPU time, because wall time depends on the machine's load.
 func TestRingOf1024IsVerifiedInTwoSeconds(t *testing.T) {
 	testsize.Long(t)
 	if testsize.Race {

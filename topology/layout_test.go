@@ -7,8 +7,8 @@ import (
 	"github.com/gorun-ml/gorun/internal/testsize"
 )
 
-// layouts is worlds of n ranks: one host, one rank a host, even and uneven blocks, a big
-// host with small ones, round robin.
+// layouts returns worlds of n ranks: one host, one rank per host, even and uneven blocks, one large host with small
+// ones, and round robin.
 func layouts(n int) []layout {
 	uneven, big, robin := make([]int, n), make([]int, n), make([]int, n)
 	for r, host, left := 0, 0, 1; r < n; r++ {
@@ -36,7 +36,7 @@ type layout struct {
 	World
 }
 
-// someLayouts is all layouts of few ranks and one of many, another for each number.
+// someLayouts returns all layouts for small n. For large n it returns one layout, which varies with n.
 func someLayouts(n int) []layout {
 	all, few := layouts(n), 32
 	if testsize.Small() {

@@ -2,7 +2,7 @@ package topology
 
 import "testing"
 
-// A message goes whole, in two pieces, or in as many of the largest size as it takes.
+// A message is sent whole, in two pieces, or in as many maximum-size pieces as needed.
 func TestPiece(t *testing.T) {
 	const most = 256 << 10
 	for _, x := range []struct{ bytes, piece, pieces int64 }{

@@ -7,7 +7,7 @@ import (
 	"testing"
 )
 
-// mutation changes one step of a plan, and says whether what is left must be wrong.
+// A mutation changes one step of a plan. If deadly is true, the result is always an invalid plan.
 type mutation struct {
 	name   string
 	deadly bool
@@ -83,7 +83,7 @@ func shifted(s *Span, random *rand.Rand) bool {
 	return *s != was
 }
 
-// mutant is plans with one step of one rank changed, the rest untouched.
+// mutant returns a copy of plans with one step of one rank changed.
 func mutant(plans []Plan, m mutation, random *rand.Rand) ([]Plan, string) {
 	plans = slices.Clone(plans)
 	p := &plans[random.IntN(len(plans))]
@@ -100,8 +100,8 @@ func mutant(plans []Plan, m mutation, random *rand.Rand) ([]Plan, string) {
 	return plans, fmt.Sprintf("rank %d track %d step %d: %s", p.Rank, t, i, m.name)
 }
 
-// checkMutant says what is wrong with Verify's opinion of a mutant: a deadly change must
-// be rejected, and what is accepted must work in whatever order things happen.
+// checkMutant checks Verify's result for a mutant. A deadly mutation must be rejected, and an accepted mutant must
+// work in any execution order.
 func checkMutant(c Collective, plans []Plan, m mutation, what string, random *rand.Rand) error {
 	if Verify(c, plans) != nil {
 		return nil
@@ -141,8 +141,7 @@ func TestMutantsAreRejected(t *testing.T) {
 	}
 }
 
-// FuzzVerify looks for plans that Verify accepts and that do not work, over worlds and
-// mutants of all algorithms.
+// FuzzVerify searches mutants of all algorithms in random worlds for incorrect plans that Verify accepts.
 func FuzzVerify(f *testing.F) {
 	f.Add(uint8(0), uint8(4), uint8(2), uint64(1), uint8(0))
 	f.Add(uint8(12), uint8(7), uint8(3), uint64(2), uint8(9))

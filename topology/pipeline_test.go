@@ -21,13 +21,14 @@ func pipelineOf(t testing.TB, kind PipelineKind, stages, chunks, micro int) Sche
 	return s
 }
 
-// The papers' bubbles, in a stage's time for one micro-batch: 3 forward, 4 and 2 backward.
+// Bubbles match the published formulas. Per stage and micro-batch, the forward pass takes 3 time units, the input
+// gradients 4 and the weight gradients 2.
 func TestPipelinesAreVerifiedAndIdleAsThePapersSay(t *testing.T) {
 	const f, b, w = 3, 4, 2
 	for _, c := range []struct {
 		kind   PipelineKind
 		chunks int
-		bubble float64 // for each stage but one
+		bubble float64 // multiplied by the number of stages minus one
 	}{
 		{GPipe, 1, f + b + w},
 		{OneForwardOneBackward, 1, f + b + w},
@@ -98,7 +99,7 @@ func TestWrongPipelinesAreRejected(t *testing.T) {
 				s.Actions[0][i].Slot = 0
 			}
 		},
-		// The first stage waits for a gradient before it sends what the second wants first.
+		// The first stage waits for a gradient before it sends the activations that the second stage needs first.
 		"waits forever to receive": func(s *Schedule) {
 			*s = pipelineOf(t, OneForwardOneBackward, 2, 1, 8)
 			s.Actions[1] = pipelineOf(t, GPipe, 2, 1, 8).Actions[1]
@@ -114,11 +115,11 @@ func TestWrongPipelinesAreRejected(t *testing.T) {
 	}
 }
 
-// breadthFirst takes all micro-batches through a chunk before the next, which needs many buffers.
+// breadthFirst runs all micro-batches through one chunk before the next chunk, which needs many buffers.
 func breadthFirst(s Schedule) (all [][]Action) {
 	stages := s.Stages
 	for stage := range stages {
-		s.Stages = s.MicroBatches // makes one round
+		s.Stages = s.MicroBatches // forces a single round
 		forward, backward, _ := s.rounds()
 		s.Stages = stages
 		all = append(all, s.withMessages(stage, s.assignSlots(append(forward, backward...))))

@@ -6,33 +6,33 @@ import (
 	"testing"
 )
 
-// running is the dumb version that checks the clever one: it carries plans out on real
-// numbers, doing whatever can be done next in random order.
+// running is a simple reference executor that cross-checks Verify. It runs plans on real values, performing the
+// ready operations in random order.
 type running struct {
 	plans  []Plan
 	random *rand.Rand
-	wait   bool       // a message leaves only when its receiver has come to it
-	bounds [][2][]int // [rank][buffer]: first element of each chunk, and the end
+	wait   bool       // a send blocks until the receiver reaches the matching step
+	bounds [][2][]int // [rank][buffer]: start of each chunk, followed by the end
 	data   [][2][]float32
-	lanes  map[[3]int][][]float32 // from, to, track: messages on their way
+	lanes  map[[3]int][][]float32 // messages in flight, by sender, receiver and track
 	at     [][]place
 }
 
-// place is how far a track has come.
+// place is a track's progress.
 type place struct {
 	step                  int
 	begun, sent, received bool
-	early                 []float32 // what is sent, where receiving overwrites it
+	early                 []float32 // copy of the data to send, if the receive overwrites it
 }
 
 func newRunning(c Collective, plans []Plan, random *rand.Rand) *running {
 	r := &running{plans: plans, random: random, lanes: make(map[[3]int][][]float32)}
 	n, chunks := len(plans), plans[0].Chunks
-	lengths := make([][]int, n) // of what rank s has in chunk c
+	lengths := make([][]int, n) // lengths[s][c] is the length of rank s's chunk c
 	for s := range lengths {
 		lengths[s] = make([]int, chunks)
 		for c := range lengths[s] {
-			lengths[s][c] = random.IntN(4) // none at all, too
+			lengths[s][c] = random.IntN(4) // may be empty
 		}
 	}
 	for rank := range n {
@@ -49,7 +49,7 @@ func newRunning(c Collective, plans []Plan, random *rand.Rand) *running {
 		data := [2][]float32{make([]float32, mine[len(mine)-1]), make([]float32, theirs[len(theirs)-1])}
 		for chunk := range chunks {
 			for i := mine[chunk]; i < mine[chunk+1]; i++ {
-				data[0][i] = -1e6 // what nobody may use
+				data[0][i] = -1e6 // poison value that must not be used
 				if c.holds(rank, chunk) {
 					data[0][i] = 1 + random.Float32()
 				}
@@ -66,7 +66,7 @@ func (r *running) cells(rank int, s Span) []float32 {
 	return r.data[rank][s.Buf][b[s.Lo]:b[s.Hi]]
 }
 
-// run carries everything out, or says where it got stuck.
+// run executes all plans, or returns an error that says where they are stuck.
 func (r *running) run() error {
 	type track struct{ rank, track int }
 	var tracks []track
@@ -95,7 +95,7 @@ func (r *running) run() error {
 	}
 }
 
-// try does one thing of a track: begin its step, send, receive, or go on to the next.
+// try performs one action on a track: it begins a step, sends, receives, or advances to the next step.
 func (r *running) try(rank, track int) (bool, error) {
 	p := &r.at[rank][track]
 	steps := r.plans[rank].Tracks[track]
@@ -151,7 +151,7 @@ func (r *running) try(rank, track int) (bool, error) {
 	return false, nil
 }
 
-// mayLeave says whether a message may be sent to a peer now.
+// mayLeave reports whether a message can be sent to a peer yet.
 func (r *running) mayLeave(rank, track, to int) bool {
 	if !r.wait || track >= len(r.at[to]) {
 		return true
@@ -160,7 +160,7 @@ func (r *running) mayLeave(rank, track, to int) bool {
 	return q.begun && !q.received && r.plans[to].Tracks[track][q.step].RecvFrom == rank && len(r.lanes[[3]int{rank, to, track}]) == 0
 }
 
-// runs carries plans out and compares what the collective promises with plain sums.
+// runs executes plans and compares the collective's outputs with directly computed results.
 func runs(c Collective, plans []Plan, wait bool, random *rand.Rand) error {
 	r := newRunning(c, plans, random)
 	r.wait = wait

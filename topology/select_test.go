@@ -19,16 +19,16 @@ func find(t *testing.T, k Kind, name string) Algorithm {
 	return n.Algorithm(0)
 }
 
-// The model has to agree with the closed forms where these hold.
+// The cost model must agree with the closed-form formulas where they apply.
 func TestEstimateOfARing(t *testing.T) {
 	const n, bytes = 8, 64 << 20
 	l := Links{Remote: Link{20 * time.Microsecond, 1}, NICGBps: 1}
 	got := Estimate(Uniform(n, n), Ring, bytes, l)
-	want := 2 * (n - 1) * (20*time.Microsecond + time.Duration(bytes/n)) // 1 GB/s is 1 ns a byte
+	want := 2 * (n - 1) * (20*time.Microsecond + time.Duration(bytes/n)) // 1 GB/s is 1 ns per byte
 	if diff := got - want; diff < -want/100 || diff > want/100 {
 		t.Errorf("%d ranks on hosts of their own: %v, want %v", n, got, want)
 	}
-	l.FoldGBps = 2 // half of the steps fold
+	l.FoldGBps = 2 // half of the steps reduce
 	want += (n - 1) * bytes / n / 2
 	if got = Estimate(Uniform(n, n), Ring, bytes, l); got < want-want/100 || got > want+want/100 {
 		t.Errorf("with the time for folding: %v, want %v", got, want)
@@ -42,8 +42,7 @@ func TestEstimateOfDoubling(t *testing.T) {
 	}
 }
 
-// Four ranks of a host send over one link: sharing it costs what it would take one rank to
-// send everything.
+// When four ranks of a host share one link, they take as long as one rank that sends all the data.
 func TestHostsShareTheirLinks(t *testing.T) {
 	w := World{Hosts: []int{0, 0, 0, 0, 1, 1, 1, 1}}
 	var plans []Plan
@@ -71,7 +70,7 @@ func TestHostsShareTheirLinks(t *testing.T) {
 func TestEstimateRanksAlgorithmsAsThePapersDo(t *testing.T) {
 	flat, hosts := Uniform(16, 16), Uniform(32, 4)
 	links := TenGigabit()
-	links.Handoff = 0 // papers know nothing of goroutines
+	links.Handoff = 0 // the papers' models have no goroutine handoff cost
 	for _, c := range []struct {
 		w              World
 		bytes          int64
@@ -96,7 +95,7 @@ func TestEstimateRanksAlgorithmsAsThePapersDo(t *testing.T) {
 			t.Errorf("%v, %s: %s %v, %s %v: want the first to be faster", c.w, size(c.bytes), c.faster, fast, c.slower, slow)
 		}
 	}
-	// On large data nothing is much better than a ring.
+	// For large messages, no algorithm is much better than a ring.
 	best := Select(flat, Collective{}, 256<<20, Gigabit())
 	if best.Name != "ring" {
 		t.Errorf("256 MiB over 16 hosts: %s", best.Why)
@@ -214,8 +213,8 @@ func TestAgendaIsInOrder(t *testing.T) {
 	}
 }
 
-// Several rings hide latency in the prediction, and on a busy host they don't: they are for
-// networks that hold a connection to a part of what a host has.
+// In the model, multiple rings hide latency, but on a busy host they do not. Select therefore chooses them only if
+// one connection is limited to a fraction of the host's bandwidth.
 func TestSeveralRingsAreForDividedLinks(t *testing.T) {
 	w, l := Uniform(4, 4), Gigabit()
 	l.Remote.Latency = 200 * time.Microsecond

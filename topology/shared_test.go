@@ -16,8 +16,8 @@ func TestSharedMemoryCostsTicksAndBytes(t *testing.T) {
 		{1, 2, 1 << 20, false, 0},
 		{2, 2, 0, false, 2 * time.Microsecond},
 		{2, 2, 16e6, false, 2*time.Microsecond + 2*time.Millisecond},   // 32 MB each at 16 GB/s
-		{4, 2, 16e6, false, 2*time.Microsecond + 4*time.Millisecond},   // in turns
-		{4, 0, 16e6, false, 2*time.Microsecond + 4*time.Millisecond},   // 128 MB in all at 32 GB/s
+		{4, 2, 16e6, false, 2*time.Microsecond + 4*time.Millisecond},   // ranks share the cores
+		{4, 0, 16e6, false, 2*time.Microsecond + 4*time.Millisecond},   // 128 MB in total at 32 GB/s
 		{2, 2, 16e6, true, 2*time.Microsecond + 5500*time.Microsecond}, // 88 MB each
 	} {
 		l.Cores = c.cores

@@ -10,12 +10,12 @@ import (
 	"github.com/gorun-ml/gorun/internal/testsize"
 )
 
-// exactly simulates all ranks.
+// exactly simulates all ranks, without approximations.
 func exactly(w World, a Algorithm, bytes int64, l Links) float64 {
 	return newTimeline(w, Plans(w, a), bytes, l).run(math.Inf(1))
 }
 
-// clusters is costs with and without racks, few cores and long messages in pieces.
+// clusters returns link costs with and without racks, with few cores, and with and without splitting long messages.
 func clusters(hosts int) []Links {
 	racks := TenGigabit()
 	racks.RackGBps, racks.Racks = 1.5, make([]int, hosts)
@@ -29,8 +29,8 @@ func clusters(hosts int) []Links {
 	return []Links{TenGigabit(), racks, cores, whole, Loopback()}
 }
 
-// Whatever Estimate leaves out must not be seen. It leaves out nothing in small worlds, so
-// that turning and thinned are asked here directly.
+// Simulating only a representative subset of ranks must give the same time as simulating all. Estimate uses no
+// subset in small worlds, so the test calls findSymmetry directly.
 func TestPartsOfAWorldStandForAllOfIt(t *testing.T) {
 	worst := 0.0
 	worlds := []World{Uniform(48, 48), Uniform(16, 4), Uniform(64, 8), Uniform(128, 16), Uniform(96, 12)}
@@ -42,7 +42,7 @@ func TestPartsOfAWorldStandForAllOfIt(t *testing.T) {
 		for number, l := range clusters(len(w.ByHost())) {
 			for _, bytes := range []int64{4, 4096, 40000, 1 << 20, 100e6} {
 				if bytes < 4*int64(w.Size()) && w.Size() < 48 {
-					continue // too few to stand for anything
+					continue // too few ranks to be representative
 				}
 				for _, n := range AlgorithmsFor(AllReduce) {
 					a := n.Algorithm(0)
@@ -58,9 +58,9 @@ func TestPartsOfAWorldStandForAllOfIt(t *testing.T) {
 					if !part.complete() {
 						t.Errorf("%v, links %d, %s, %s: %d ranks do not stand for all", w, number, size(bytes), n.Name, turn.few)
 					}
-					// Without an element for every rank the ranks differ: then a few more
-					// elements are taken, and a direct exchange feels that in small worlds. It also feels who
-					// of those that send at the same time is first at a rack's uplink.
+					// With fewer elements than ranks, the ranks differ, so the approximation adds a few elements.
+					// That affects a direct exchange in small worlds. A direct exchange also depends on the order
+					// in which concurrent senders reach a rack's uplink.
 					tolerance := 0.01
 					switch {
 					case bytes < 4*int64(w.Size()):
@@ -81,7 +81,7 @@ func TestPartsOfAWorldStandForAllOfIt(t *testing.T) {
 	t.Logf("off by at most %.3f %% where all ranks do alike", 100*worst)
 }
 
-// In worlds of up to 128 ranks Estimate is what all ranks take, even and uneven.
+// For up to 128 ranks, Estimate matches a full simulation in both even and uneven layouts.
 func TestEstimateIsExactWhereItMatters(t *testing.T) {
 	random := rand.New(rand.NewPCG(1, 8))
 	times := 6
@@ -100,8 +100,8 @@ func TestEstimateIsExactWhereItMatters(t *testing.T) {
 	}
 }
 
-// Pieces let what is passed on begin before all of it is in: a chain of a long message takes
-// little more than one hop.
+// With pieces, a rank can forward a message before it has fully arrived, so a long message crosses a chain in
+// little more than the time of one hop.
 func TestPiecesArePassedOnAsTheyCome(t *testing.T) {
 	w := Uniform(8, 8)
 	l := Links{Remote: Link{10 * time.Microsecond, 1}, NICGBps: 1}
@@ -116,14 +116,13 @@ func TestPiecesArePassedOnAsTheyCome(t *testing.T) {
 	}
 }
 
-// With as many cores as it takes ranks do not slow each other down, and with one they take
-// turns.
+// With enough cores, ranks do not slow each other down. With one core, they take turns.
 func TestRanksTakeTurnsOnCores(t *testing.T) {
 	w := Uniform(4, 1)
 	l := Links{CopyGBps: 1, Overhead: 0}
 	free := Estimate(w, Ring, 4e6, l)
 	l.Cores = 1
-	// Each of 4 ranks sends 6 messages of 1 MB and takes in as many.
+	// Each of the 4 ranks sends and receives 6 messages of 1 MB.
 	if got, want := Estimate(w, Ring, 4e6, l), 48*time.Millisecond; got != want {
 		t.Errorf("on one core: %v, want %v", got, want)
 	}
@@ -153,8 +152,8 @@ func TestThinnedRingsAreAboutAsLong(t *testing.T) {
 	}
 }
 
-// Links that were measured one by one are never quite the same. A large world still turns on
-// them, or every rank would play all of it whenever it chooses an algorithm.
+// Individually measured links are never identical. A large world must still count as symmetric, or every rank would
+// simulate the whole world each time it chooses an algorithm.
 func TestLinksThatAreAboutTheSameTurn(t *testing.T) {
 	w, l := Uniform(256, 256).indexed(), TenGigabit()
 	l.Pairs = map[[2]int]Link{}

@@ -37,7 +37,7 @@ func BenchmarkSelectOf(b *testing.B) {
 	}
 }
 
-// processor reports the processor's time, which a busy machine does not change.
+// processor reports the CPU time per operation, which does not depend on the machine's load.
 func processor(b *testing.B, before time.Duration) {
 	b.Helper()
 	b.ReportMetric(1e3*(processorTime(b)-before).Seconds()/float64(b.N), "cpu-ms/op")

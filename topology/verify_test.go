@@ -5,7 +5,7 @@ import (
 	"testing"
 )
 
-// plansOf is plans of one track a rank over one chunk a rank, or as many as given.
+// plansOf returns plans with one track per rank and the given number of chunks.
 func plansOf(chunks int, tracks ...[]Step) []Plan {
 	plans := make([]Plan, len(tracks))
 	for rank, steps := range tracks {
@@ -29,7 +29,7 @@ func TestVerifySaysWhatIsWrong(t *testing.T) {
 		name  string
 		of    Collective
 		plans []Plan
-		want  string // empty: nothing
+		want  string // "" for no error
 	}{
 		{"nobody", Collective{}, nil, "there are no plans"},
 		{"no such operation", Collective{Kind: 99}, plansOf(1, nil), "Kind(99) over 1 ranks: unknown kind 99"},

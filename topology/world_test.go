@@ -24,7 +24,7 @@ func TestUniformWorlds(t *testing.T) {
 }
 
 func TestOrderKeepsHostsTogether(t *testing.T) {
-	w := World{Hosts: []int{7, 2, 7, 0, 2}} // some ranks of a larger world
+	w := World{Hosts: []int{7, 2, 7, 0, 2}} // a subset of a larger world's ranks
 	if got := fmt.Sprint(w.ByHost()); got != "[[0 2] [1 4] [3]]" {
 		t.Errorf("by host: %s", got)
 	}
@@ -73,7 +73,7 @@ func TestTreesAreTrees(t *testing.T) {
 	}
 }
 
-// No rank is an inner node of both trees, and neither is higher than it has to be.
+// No rank is an inner node of both trees, and the trees have minimal height.
 func TestDoubleTreesShareNoInnerNode(t *testing.T) {
 	for n := 1; n <= 150; n++ {
 		for pos := range n {

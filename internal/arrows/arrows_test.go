@@ -8,9 +8,9 @@ import (
 	"testing"
 )
 
-// layout says what each folder may import of this module. A rule holds for everything
-// below its folder that has no rule of its own; a folder may import what is under the same
-// rule. Test files may also import whatever those folders in turn may.
+// layout lists the directories of this module that each directory may import. A rule also applies to subdirectories
+// that have no rule of their own. Directories under the same rule may import each other. Test files may also import
+// transitive dependencies.
 var layout = rules{
 	"topology":             {},
 	"kernels":              {},
@@ -33,67 +33,69 @@ var layout = rules{
 	"learn/cluster":        {"learn/internal/memory", "kernels", "learn", "learn/internal", "learn/internal/ranks", "learn/table", "serving/onnx", "worker"},
 	"learn/factors":        {"learn/internal/memory", "kernels", "learn", "learn/internal", "learn/table", "serving/onnx", "worker"},
 	"learn/learntest":      {"internal/control", "internal/seat", "worker"},
-	"learn/neighbours":     {"learn/internal/memory", "internal/hnsw", "internal/nearest", "kernels", "learn", "learn/table", "serving/baseline", "serving/loader", "serving/onnx", "serving/server", "worker"}, // loader and server: its tests,
-	"learn/table":          {"learn/internal/memory", "internal/tablefile", "internal/text/near", "internal/disk", "internal/text", "kernels", "learn/internal/ranks", "worker", "worker/data", "worker/data/parquet"},
-	"learn/trees":          {"learn/internal", "learn/internal/memory", "internal/exact", "internal/forest", "kernels", "learn", "learn/internal/ranks", "learn/learntest", "learn/table", "serving", "serving/engine", "serving/onnx", "worker"}, // the engine for its tests
-	"internal/logs":        {},
-	"internal/awake":       {},
-	"internal/location":    {},
-	"internal/access":      {},
-	"internal/mirror":      {"internal/disk", "internal/location", "internal/store"},
-	"internal/platform":    {},
-	"internal/openai":      {"serving/chat"},
-	"internal/forecast":    {"topology"},
-	"internal/plot":        {},
-	"internal/ports":       {},
-	"internal/spot":        {},
-	"internal/settings":    {},
-	"internal/startup":     {},
-	"internal/text":        {"internal/text/bom"},
-	"internal/tablefile":   {"internal/mirror", "internal/text", "internal/text/bom", "worker/data", "worker/data/parquet"},
-	"internal/text/bom":    {},
-	"internal/text/near":   {},
-	"internal/deployment":  {"examples", "worker/data"},
-	"internal/elsewhere":   {},
-	"internal/docs":        {},
-	"internal/testsize":    {},
-	"internal/stranger":    {},
-	"internal/control":     {"internal/awake", "internal/address", "internal/checksum", "internal/rendezvous", "internal/pinned", "internal/ports", "internal/wiretap", "internal/gate"},
-	"internal/family":      {"internal/settings", "worker/nn", "worker/op", "collective", "worker", "worker/model", "serving/export"}, // the last four for its tests
-	"internal/address":     {},
-	"internal/checksum":    {},
-	"internal/approx":      {},
-	"internal/arrows":      {},
-	"internal/autodiff":    {},
-	"internal/pinned":      {"internal/gate"},
-	"internal/replica":     {"internal/pinned"},
-	"internal/wiretap":     {},
-	"internal/disk":        {},
-	"internal/hnsw":        {"kernels"},
-	"internal/nearest":     {"internal/hnsw", "kernels", "serving", "serving/onnx"},
-	"internal/hub":         {"internal/disk", "internal/weights"},
-	"internal/weights":     {"internal/disk", "kernels", "worker/checkpoint", "worker/data"},
-	"learn":                {"kernels", "learn/learntest", "learn/table", "serving", "serving/baseline", "serving/bundle", "serving/engine", "serving/export", "serving/onnx", "serving/predict", "worker"},
-	"serving":              {},
-	"serving/onnx":         {"serving"},
-	"serving/queue":        {"serving"},
-	"serving/repository":   {"serving/baseline", "serving", "serving/queue", "serving/explain"},
-	"serving/v2":           {"kernels", "serving"},
-	"serving/rows":         {"internal/text", "internal/text/bom", "serving", "serving/v2"},
-	"serving/rpc":          {"serving", "serving/queue", "serving/repository"},
-	"serving/texts":        {"worker/data", "serving", "serving/bundle", "serving/v2"},
-	"serving/tabular":      {"internal/text/near", "internal/text", "serving", "serving/bundle", "serving/v2", "serving/engine", "serving/onnx"}, // the engine: its tests
-	"serving/canary":       {"serving", "serving/queue", "serving/repository"},
-	"serving/follow":       {"internal/disk", "serving/canary", "serving/loader", "serving/promotion", "serving/registry", "serving/repository", "serving/signature", "serving", "serving/bundle", "serving/engine", "serving/evaluate", "serving/onnx"}, // the last five for its tests
-	// worker/data/parquet: its tests, which read what is kept.
+	// Loader and server for its tests.
+	"learn/neighbours":    {"learn/internal/memory", "internal/hnsw", "internal/nearest", "kernels", "learn", "learn/table", "serving/baseline", "serving/loader", "serving/onnx", "serving/server", "worker"},
+	"learn/table":         {"learn/internal/memory", "internal/tablefile", "internal/text/near", "internal/disk", "internal/text", "kernels", "learn/internal/ranks", "worker", "worker/data", "worker/data/parquet"},
+	"learn/trees":         {"learn/internal", "learn/internal/memory", "internal/exact", "internal/forest", "kernels", "learn", "learn/internal/ranks", "learn/learntest", "learn/table", "serving", "serving/engine", "serving/onnx", "worker"}, // the engine for its tests
+	"internal/logs":       {},
+	"internal/awake":      {},
+	"internal/location":   {},
+	"internal/access":     {},
+	"internal/mirror":     {"internal/disk", "internal/location", "internal/store"},
+	"internal/platform":   {},
+	"internal/openai":     {"serving/chat"},
+	"internal/forecast":   {"topology"},
+	"internal/plot":       {},
+	"internal/ports":      {},
+	"internal/spot":       {},
+	"internal/settings":   {},
+	"internal/startup":    {},
+	"internal/text":       {"internal/text/bom"},
+	"internal/tablefile":  {"internal/mirror", "internal/text", "internal/text/bom", "worker/data", "worker/data/parquet"},
+	"internal/text/bom":   {},
+	"internal/text/near":  {},
+	"internal/deployment": {"examples", "worker/data"},
+	"internal/elsewhere":  {},
+	"internal/docs":       {},
+	"internal/testsize":   {},
+	"internal/stranger":   {},
+	"internal/control":    {"internal/awake", "internal/address", "internal/checksum", "internal/rendezvous", "internal/pinned", "internal/ports", "internal/wiretap", "internal/gate"},
+	"internal/family":     {"internal/settings", "worker/nn", "worker/op", "collective", "worker", "worker/model", "serving/export"}, // the last four for its tests
+	"internal/address":    {},
+	"internal/checksum":   {},
+	"internal/approx":     {},
+	"internal/arrows":     {},
+	"internal/autodiff":   {},
+	"internal/pinned":     {"internal/gate"},
+	"internal/replica":    {"internal/pinned"},
+	"internal/wiretap":    {},
+	"internal/disk":       {},
+	"internal/hnsw":       {"kernels"},
+	"internal/nearest":    {"internal/hnsw", "kernels", "serving", "serving/onnx"},
+	"internal/hub":        {"internal/disk", "internal/weights"},
+	"internal/weights":    {"internal/disk", "kernels", "worker/checkpoint", "worker/data"},
+	"learn":               {"kernels", "learn/learntest", "learn/table", "serving", "serving/baseline", "serving/bundle", "serving/engine", "serving/export", "serving/onnx", "serving/predict", "worker"},
+	"serving":             {},
+	"serving/onnx":        {"serving"},
+	"serving/queue":       {"serving"},
+	"serving/repository":  {"serving/baseline", "serving", "serving/queue", "serving/explain"},
+	"serving/v2":          {"kernels", "serving"},
+	"serving/rows":        {"internal/text", "internal/text/bom", "serving", "serving/v2"},
+	"serving/rpc":         {"serving", "serving/queue", "serving/repository"},
+	"serving/texts":       {"worker/data", "serving", "serving/bundle", "serving/v2"},
+	// The engine for its tests.
+	"serving/tabular": {"internal/text/near", "internal/text", "serving", "serving/bundle", "serving/v2", "serving/engine", "serving/onnx"},
+	"serving/canary":  {"serving", "serving/queue", "serving/repository"},
+	"serving/follow":  {"internal/disk", "serving/canary", "serving/loader", "serving/promotion", "serving/registry", "serving/repository", "serving/signature", "serving", "serving/bundle", "serving/engine", "serving/evaluate", "serving/onnx"}, // the last five for its tests
+	// worker/data/parquet is for its tests, which read the prediction log.
 	"serving/kept":   {"internal/text", "kernels", "serving", "serving/bundle", "serving/predict", "serving/queue", "serving/repository", "worker/data/parquet"},
 	"serving/trace":  {},
 	"serving/access": {"internal/text/bom"},
 	"serving/audit":  {"internal/disk"},
-	// internal/weights: its tests, of models in bfloat16.
+	// internal/weights is for its tests of bfloat16 models.
 	"serving/generate": {"internal/family", "internal/settings", "internal/text/bom", "internal/weights", "kernels", "worker/data", "worker/nn", "worker/op", "worker/pretrained", "worker/program"},
 	"serving/chat":     {},
-	// serving/bundle and serving/texts: its tests, of models that take texts.
+	// serving/bundle and serving/texts are for its tests of models with text input.
 	"serving/server":             {"internal/text", "serving/canary", "serving/baseline", "serving/drift", "kernels", "serving/access", "serving/audit", "internal/openai", "serving/chat", "serving/generate", "internal/text/bom", "serving", "serving/bundle", "serving/queue", "serving/repository", "serving/rows", "serving/rpc", "serving/texts", "serving/trace", "serving/v2", "serving/tabular", "serving/explain"},
 	"serving/engine":             {"internal/nearest", "serving", "serving/onnx", "kernels", "worker/op", "worker/program", "worker/translate"},
 	"serving/export":             {"internal/platform", "internal/mirror", "internal/store", "kernels", "worker/data", "serving", "serving/baseline", "serving/bundle", "serving/onnx", "worker/checkpoint", "worker/nn", "worker/op", "worker/graph", "worker/model", "serving/engine", "worker", "worker/optimizer"}, // the last two for its tests
@@ -164,15 +166,15 @@ var layout = rules{
 	"launcher/view/tensorboard": {"internal/control", "internal/location", "internal/store", "launcher/job", "launcher/journal", "launcher/view", "launcher/view/scalars", "launcher/words"},
 	"launcher/view/mlflow":      {"internal/mirror", "internal/checksum", "internal/control", "launcher/job", "launcher/view", "launcher/view/scalars", "launcher/words"},
 	"launcher/view/otel":        {"internal/control", "launcher/job", "launcher/journal", "launcher/view", "launcher/view/scalars"},
-	// What linear models, k-means and PCA are tested with.
+	// Helpers for linear models, k-means and PCA, and for their tests.
 	"learn/internal/ranks":      {"kernels", "worker"},
 	"learn/internal/memory":     {"internal/ram", "kernels", "learn/internal/ranks", "worker"},
 	"learn/internal/drifttest":  {"kernels", "learn", "learn/learntest", "learn/neighbours", "learn/table", "learn/trees", "serving", "serving/drift", "serving/engine", "serving/loader", "serving/repository", "worker"},
 	"learn/internal/matrixtest": {"internal/approx", "kernels", "learn", "learn/learntest", "learn/table", "serving", "serving/engine", "worker"},
-	// What all transports are tested with.
+	// The test suite shared by all transports.
 	"collective/transport/transporttest": {"collective/transport", "internal/late"},
-	// gorun is its own benchmark, so that whoever has it can measure: it starts itself anew
-	// for the ranks, which alone use the worker.
+	// gorun includes the benchmark so that any installation can run it. It re-executes itself as the ranks, and
+	// only those processes use the worker.
 	"launcher/gorun":             {"internal/hub", "internal/tablefile", "serving/rows", "launcher/internal/scaling", "launcher/internal/jobstore", "internal/disk", "serving/canary", "serving/follow", "serving/drift", "serving/access", "serving/audit", "launcher/view/notify", "internal/ram", "internal/sizing", "learn", "learn/cluster", "learn/encode", "learn/factors", "learn/linear", "learn/neighbours", "learn/table", "learn/trees", "internal/mirror", "launcher/kube", "internal/store", "internal/address", "internal/location", "launcher/sweep", "internal/plot", "internal/logs", "internal/ports", "internal/startup", "internal/text", "internal/text/bom", "launcher", "internal/checksum", "internal/platform", "internal/control", "launcher/cluster", "launcher/hosts", "launcher/journal", "launcher/machine", "launcher/queue", "launcher/reach", "launcher/steer", "launcher/view", "launcher/words", "topology", "worker", "worker/checkpoint", "benchmarks/allreduce/bench", "serving/baseline", "serving/bundle", "serving/chat", "serving/generate", "worker/pretrained", "serving/engine", "serving/export", "serving/image", "serving/kept", "serving/loader", "serving/predict", "serving/promotion", "serving/evaluate", "serving/quantize", "serving/registry", "serving/repository", "serving/server", "serving/signature", "serving/trace", "launcher/trace", "internal/text/near", "serving/explain"},
 	"examples":                   {"worker/dist", "serving", "serving/engine", "worker", "worker/graph", "worker/model", "worker/nn", "worker/op", "kernels", "worker/optimizer", "worker/data", "worker/checkpoint", "internal/ports", "serving/bundle", "serving/export", "serving/onnx", "worker/imported", "serving/texts", "worker/pretrained", "serving/generate", "worker/cukernel"},
 	"examples/flights":           {"learn", "learn/table", "learn/trees", "serving/bundle", "serving/export", "worker"},
@@ -188,10 +190,10 @@ var layout = rules{
 	"benchmarks":                 {"internal/forecast", "internal/plot", "benchmarks/allreduce/bench", "worker", "worker/graph", "worker/model", "worker/nn", "worker/optimizer", "collective", "collective/transport", "kernels", "topology"},
 }
 
-// forTests are folders that tests of any folder may import, and nothing else.
+// forTests lists the directories that any test may import, but non-test code may not.
 var forTests = []string{"collective/transport/transporttest", "internal/approx", "internal/browser", "internal/late", "learn/internal/matrixtest", "learn/learntest", "internal/settings/settingstest", "internal/store/storetest", "internal/stranger", "internal/testsize", "worker/op/optest"}
 
-// inTests are arrows that only tests may follow, because they point up.
+// inTests lists imports that only tests may use, because they run against the dependency order.
 var inTests = rules{
 	"worker/graph": {"serving", "serving/engine", "serving/export", "serving/onnx"}, // every operator is exported and served
 
@@ -201,35 +203,35 @@ var inTests = rules{
 	"serving/engine":   {"serving/export", "worker/nn"},
 }
 
-// outside says who may import modules that would otherwise spread.
+// outside restricts third-party modules to the directories that may import them.
 var outside = rules{
-	// serving/export: its tests, of graphs that are written by hand.
+	// serving/export is listed for its tests of hand-written graphs.
 	"gorgonia.org/":                   {"worker/graph", "worker/dist", "worker/internal/inside", "worker/cukernel", "examples", "serving/export"},
 	"github.com/nats-io/":             {"internal/control", "launcher"},
 	"github.com/hashicorp/memberlist": {"launcher/membership"},
 	"github.com/hashicorp/raft":       {"internal/replica"},
 	"github.com/spf13/":               {"launcher/gorun"},
 	"github.com/rs/zerolog":           {"internal/logs", "launcher", "launcher/gorun", "launcher/journal"},
-	"github.com/parquet-go/":          {"worker/data/parquet", "serving/kept", "learn/table"}, // learn/table: its tests, which write metadata
-	"github.com/xuri/":                {"internal/tablefile"},
-	"github.com/mmcloughlin/avo/":     {"kernels"},
-	"github.com/aws/":                 {"internal/store/credentials", "internal/store"}, // the latter for its tests
-	"golang.org/x/oauth2":             {"internal/store/credentials"},
-	"github.com/johannesboyne/":       {"internal/store/storetest"},
-	"github.com/coreos/go-oidc":       {"serving/server", "internal/deployment"},
-	"go.opentelemetry.io/":            {"launcher/view/otel"},
-	"github.com/ardanlabs/jinja":      {"serving/chat"},
-	"golang.org/x/image/":             {"worker/data/images"},
-	"oras.land/":                      {"serving/registry"},
-	// launcher/gorun, serving/follow and serving/promotion: their tests, which run a registry.
+	// learn/table for its tests, which write metadata.
+	"github.com/parquet-go/":      {"worker/data/parquet", "serving/kept", "learn/table"},
+	"github.com/xuri/":            {"internal/tablefile"},
+	"github.com/mmcloughlin/avo/": {"kernels"},
+	"github.com/aws/":             {"internal/store/credentials", "internal/store"}, // the latter for its tests
+	"golang.org/x/oauth2":         {"internal/store/credentials"},
+	"github.com/johannesboyne/":   {"internal/store/storetest"},
+	"github.com/coreos/go-oidc":   {"serving/server", "internal/deployment"},
+	"go.opentelemetry.io/":        {"launcher/view/otel"},
+	"github.com/ardanlabs/jinja":  {"serving/chat"},
+	"golang.org/x/image/":         {"worker/data/images"},
+	"oras.land/":                  {"serving/registry"},
+	// launcher/gorun, serving/follow and serving/promotion are listed for their tests, which run a registry.
 	"github.com/google/go-containerregistry": {"serving/registry", "serving/image", "serving/follow", "serving/promotion", "launcher/gorun", "internal/deployment"},
 }
 
-// entries are the files outside of main packages that may read the environment and end the
-// process.
+// entries lists the files outside main packages that may read the environment and exit the process.
 var entries = []string{"internal/mirror/environment.go", "internal/platform/environment.go", "internal/settings/environment.go", "internal/settings/settingstest/settingstest.go", "learn/table/environment.go", "worker/data/images/environment.go", "worker/main.go", "worker/dist/job.go", "worker/pretrained/environment.go"}
 
-// TestLayout reads every Go file of the module, whatever it is built for.
+// TestLayout checks every Go file in the module, regardless of build constraints.
 func TestLayout(t *testing.T) {
 	root := moduleRoot(t)
 	c := checker{module: "github.com/gorun-ml/gorun", layout: layout, forTests: forTests, inTests: inTests, outside: outside, entries: entries}
@@ -265,7 +267,7 @@ func TestLayout(t *testing.T) {
 	}
 }
 
-// moduleRoot is the folder of go.mod, which must not send anyone to a folder of its author.
+// moduleRoot returns the directory of go.mod. It also checks that go.mod replaces no module with a local directory.
 func moduleRoot(t *testing.T) string {
 	t.Helper()
 	dir, err := os.Getwd()

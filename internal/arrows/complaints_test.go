@@ -5,7 +5,7 @@ import (
 	"testing"
 )
 
-// Each complaint is made where it must be, and nowhere else.
+// The checker reports exactly the expected violations.
 func TestComplaints(t *testing.T) {
 	c := checker{
 		module:  "m",

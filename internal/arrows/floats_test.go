@@ -8,9 +8,9 @@ import (
 
 // unsafeComparison returns the call of math.Abs in n that lets NaN pass a check, or nil.
 //
-// All code is refused math.Abs(a-b) > bound. Code that checks results is also refused any other
-// math.Abs(a-b), since a variable or a running maximum can carry it to such a comparison, and
-// math.Abs(x) > bound as the condition of a failure.
+// math.Abs(a-b) > bound is rejected everywhere. In code that checks results, any other math.Abs(a-b) is rejected
+// too, since a variable or a running maximum can carry it to such a comparison. So is math.Abs(x) > bound as the
+// condition for failing a test.
 func unsafeComparison(n ast.Node, checksResults bool) (found *ast.CallExpr) {
 	switch n := n.(type) {
 	case *ast.CallExpr:

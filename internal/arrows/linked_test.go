@@ -9,34 +9,34 @@ import (
 	"testing"
 )
 
-// linked says which modules a program may link. Each is compiled on a new machine before the first
-// step of training: an import too many costs everybody seconds, and gorgonia costs half a minute.
+// linked lists the modules that each program may link. A new machine must compile them all before the first
+// training step. An extra import costs every user seconds, and gorgonia costs half a minute.
 var linked = []struct {
 	program, tags string
 	modules       []string
 }{
-	// A network of layers does without gorgonia.
+	// A network built from layers does not need gorgonia.
 	{"./examples/fashion", "train", trainingModules},
 	// A program may run without gorun, so it finds its own credentials for object stores.
 	{"./examples/fashion", "", slices.Concat(trainingModules, credentialModules)},
-	// What make train builds: the program, and the launcher.
+	// make train builds the program and the launcher.
 	{"./examples/mnist", "train", slices.Concat(trainingModules, gorgoniaModules)},
 	{"./launcher/gorun", "train", []string{
 		"github.com/antithesishq/antithesis-sdk-go", "github.com/klauspost/compress", "github.com/minio/highwayhash",
 		"github.com/nats-io/jwt/v2", "github.com/nats-io/nats-server/v2", "github.com/nats-io/nats.go", "github.com/nats-io/nkeys",
 		"github.com/nats-io/nuid", "github.com/spf13/cobra", "github.com/spf13/pflag",
-		"github.com/rs/zerolog", "github.com/mattn/go-colorable", "github.com/mattn/go-isatty", // all that gorun says
+		"github.com/rs/zerolog", "github.com/mattn/go-colorable", "github.com/mattn/go-isatty", // for gorun's own output
 		"golang.org/x/crypto", "golang.org/x/sync", "golang.org/x/sys", "golang.org/x/term", "golang.org/x/time",
 	}},
 }
 
-// trainingModules are what the worker and the export of a model need.
+// trainingModules are the modules that the worker and model export need.
 var trainingModules = []string{
 	"github.com/klauspost/compress", "github.com/nats-io/nats.go", "github.com/nats-io/nkeys", "github.com/nats-io/nuid",
 	"golang.org/x/crypto", "golang.org/x/sys", "google.golang.org/protobuf",
 }
 
-// credentialModules are the clouds' libraries for credentials, which the tag train leaves out.
+// credentialModules are the cloud providers' credential libraries, which the train build tag excludes.
 var credentialModules = []string{
 	"cloud.google.com/go/compute/metadata", "golang.org/x/oauth2", "github.com/aws/smithy-go", awsSDK, awsSDK + "/config",
 	awsSDK + "/credentials", awsSDK + "/feature/ec2/imds", awsSDK + "/internal/configsources", awsSDK + "/internal/endpoints/v2",
@@ -75,7 +75,7 @@ func TestWhatProgramsLink(t *testing.T) {
 	}
 }
 
-// The table's rows for make train hold only if both of its builds have the tag.
+// The rows of linked for make train are valid only if both of its builds use the tag.
 func TestMakeTrainHasTheTag(t *testing.T) {
 	text, err := os.ReadFile(filepath.Join(moduleRoot(t), "Makefile"))
 	if err != nil {

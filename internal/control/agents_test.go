@@ -12,7 +12,7 @@ import (
 	"time"
 )
 
-// agents serves the agents of a test's job, which tell what they say to the channel.
+// agents serves the agents of a test job and sends their news to the returned channel.
 func agents(t *testing.T, j *job) (*Agents, <-chan AgentNews) {
 	t.Helper()
 	news := make(chan AgentNews, 64)
@@ -30,7 +30,7 @@ func TestOrdersReachTheirAgentOnceAndInOrder(t *testing.T) {
 	ctx, cancel := context.WithTimeout(t.Context(), 20*time.Second)
 	defer cancel()
 	const total = 100
-	go func() { // ends by itself
+	go func() { // exits on its own
 		for i := range total {
 			a.Order("h2", AgentOrder{Signal: &SignalOrder{Member: "1.1", Signal: i}})
 			a.Order("h3", AgentOrder{Signal: &SignalOrder{Member: "2.1", Signal: -1}})
@@ -99,7 +99,7 @@ func TestFetch(t *testing.T) {
 	if err := c.Fetch(t.Context(), strings.Repeat("0", 64), &got); err == nil || !strings.Contains(err.Error(), "no such file") {
 		t.Errorf("a file that wasn't offered: %v", err)
 	}
-	// It changes under the hands of the launcher.
+	// The file changes after the launcher has offered it.
 	if err := os.WriteFile(path, slices.Concat([]byte("not"), content[3:]), 0o600); err != nil {
 		t.Fatal(err)
 	}

@@ -14,7 +14,7 @@ import (
 	"github.com/gorun-ml/gorun/internal/rendezvous"
 )
 
-// freePort is a port that was free just now.
+// freePort returns a port that was free at the time of the call.
 func freePort(t testing.TB) int {
 	t.Helper()
 	free, err := ports.Free("127.0.0.1", 1)
@@ -48,7 +48,7 @@ func TestBareJobFromStartToEnd(t *testing.T) {
 	var done sync.WaitGroup
 	var secrets [size][SecretBytes]byte
 	var jobs [size]string
-	start := make([]chan struct{}, size) // ranks start from the last to the first
+	start := make([]chan struct{}, size) // ranks start in reverse order
 	for r := range start {
 		start[r] = make(chan struct{})
 	}
@@ -144,8 +144,8 @@ func TestBareRefusals(t *testing.T) {
 	}
 }
 
-// A process whose welcome came too late says hello again, perhaps before its first connection is
-// seen to have ended.
+// A process that timed out waiting for its welcome sends hello again, possibly before the server notices that its
+// first connection has closed.
 func TestBareComesAgain(t *testing.T) {
 	port := freePort(t)
 	zero := enter(t, 0, 2, port)
@@ -189,7 +189,7 @@ func TestBareNobodyThere(t *testing.T) {
 	}
 }
 
-// What one rank does ends the watches of the others.
+// When one rank fails or disconnects, the other ranks' watches fail.
 func TestBareEndsWithARank(t *testing.T) {
 	for _, x := range []struct {
 		name string

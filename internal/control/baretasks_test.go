@@ -12,7 +12,7 @@ import (
 	"github.com/gorun-ml/gorun/internal/ports"
 )
 
-// dialed is what DialStep has returned to a task.
+// dialed holds the results of one task's call to DialStep.
 type dialed struct {
 	bare *Bare
 	seat Seat

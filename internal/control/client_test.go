@@ -16,7 +16,7 @@ import (
 	"github.com/gorun-ml/gorun/internal/rendezvous"
 )
 
-// overhear signals each message on a subject of the job.
+// overhear signals heard for each message on one of the job's subjects.
 func (j *job) overhear(subject string, heard chan<- struct{}) {
 	j.t.Helper()
 	nc := j.connect()
@@ -44,7 +44,7 @@ func TestDialRefused(t *testing.T) {
 	if !errors.Is(err, cause) || !strings.Contains(err.Error(), "is the launcher still running?") {
 		t.Errorf("without a broker: %v", err)
 	}
-	// A broker that serves another job knows nothing of this one.
+	// A broker that serves another job does not respond for this one.
 	ctx, cancel = context.WithTimeoutCause(t.Context(), 50*time.Millisecond, cause)
 	defer cancel()
 	if _, err := Dial(ctx, Env{Job: "j2", Broker: j.addr}, j.secret); !errors.Is(err, cause) {
@@ -98,7 +98,7 @@ func generation(id uint64) rendezvous.Generation {
 	return rendezvous.Generation{ID: id, Members: []rendezvous.Member{{ID: "m0", Host: "h1", Addr: "a:1"}}, Why: "for the test"}
 }
 
-// A watch outlives the hub's poll, by asking again.
+// A watch outlasts the hub's poll timeout by repeating its request.
 func TestWatchIsALongPoll(t *testing.T) {
 	j := startJob(t)
 	polls := make(chan struct{}, 100)
@@ -134,7 +134,7 @@ func TestClientSurvivesARestartOfTheBroker(t *testing.T) {
 		result <- seen{g, err}
 	}()
 	j.stop()
-	// While the broker is away: reports and letters wait, commands are kept.
+	// While the broker is down, reports, requests and commands are queued.
 	if err := c.Report(Report{Step: 1}); err != nil {
 		t.Errorf("report while the broker is away: %v", err)
 	}
@@ -164,7 +164,7 @@ func TestClientSurvivesARestartOfTheBroker(t *testing.T) {
 	}
 }
 
-// What was asked is in force for who comes later, where it makes sense.
+// A stop command also reaches clients that connect later.
 func TestCommands(t *testing.T) {
 	j := startJob(t)
 	early := j.dial("m0")
@@ -225,7 +225,7 @@ func TestClosedHubEndsWatches(t *testing.T) {
 		result <- err
 	}()
 	<-held
-	// The hub's copy comes on another connection: each answer gives it time to arrive.
+	// The hub receives the request on another connection. Each round trip gives it time to arrive.
 	for len(j.hub.watchers) == 0 {
 		if _, err := c.order(t.Context()); err != nil {
 			t.Fatal(err)
@@ -264,7 +264,7 @@ func TestClosedClient(t *testing.T) {
 	}
 }
 
-// Close sends the reports that were made before.
+// Close flushes pending reports.
 func TestCloseFlushes(t *testing.T) {
 	j := startJob(t)
 	c := j.dial("m0")
@@ -281,7 +281,7 @@ func TestCloseFlushes(t *testing.T) {
 	}
 }
 
-// Steps that fill messages are told without the pauses in which fewer are gathered.
+// When reports fill a whole message, it is sent without waiting for the batching interval.
 func TestShortStepsAreAllTold(t *testing.T) {
 	j := startJob(t)
 	life, stop := context.WithCancel(t.Context())
@@ -306,7 +306,7 @@ func TestShortStepsAreAllTold(t *testing.T) {
 	}
 }
 
-// A letter whose answer was lost is sent again, and handled once.
+// A request that is resent because its response was lost is handled only once.
 func TestLettersAreHandledOnce(t *testing.T) {
 	j := startJob(t)
 	nc := j.connect()
@@ -397,7 +397,7 @@ func TestLongTextsAreCut(t *testing.T) {
 }
 
 func TestReportAllocatesNothing(t *testing.T) {
-	p := newReporter(t.Context(), nil) // nobody sends: the queue fills, then reports are dropped
+	p := newReporter(t.Context(), nil) // no sender runs, so the queue fills and reports are then dropped
 	r := Report{Member: "m0", Step: 3, Loss: 0.5}
 	if n := testing.AllocsPerRun(1000, func() { p.add(r) }); n > 0 {
 		t.Errorf("a report allocates %.1f times", n)
@@ -414,7 +414,7 @@ func TestKeysDiffer(t *testing.T) {
 	}
 }
 
-// A broker that accepts and says nothing must not hold Dial for ever.
+// Dial must not hang on a broker that accepts the connection but never responds.
 func TestDialToASilentPort(t *testing.T) {
 	l, err := net.Listen("tcp", "127.0.0.1:0")
 	if err != nil {

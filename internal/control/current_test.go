@@ -9,11 +9,11 @@ import (
 	"github.com/gorun-ml/gorun/internal/rendezvous"
 )
 
-// What is written for good depends on the generation that counts: a hub that is cut off from
-// who leads must not name the one it knows.
+// Durable writes depend on the current generation, so a hub that is cut off from the leader must not answer Current
+// with its own stale generation.
 func TestOnlyWhoLeadsNamesTheGenerationThatCounts(t *testing.T) {
 	j := startJob(t)
-	j.hub.role = func() Role { return Follows } // before anybody asks
+	j.hub.role = func() Role { return Follows } // before the first request
 	commit(t, j.store, 1)
 	c := j.dial("m0")
 	if g, err := c.Watch(t.Context(), 0); err != nil || g.ID != 1 {

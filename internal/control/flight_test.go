@@ -7,7 +7,7 @@ import (
 	"time"
 )
 
-// Ranks of older releases and spares stay silent. Records may be longer than a message.
+// Flights tolerates spares and ranks of older releases, which do not respond, and records that exceed one message.
 func TestFlights(t *testing.T) {
 	j := startJob(t)
 	v := j.visit(j.addr)

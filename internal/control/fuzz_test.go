@@ -43,7 +43,7 @@ func FuzzHub(f *testing.F) {
 	})
 }
 
-// checker is a handler that checks what reaches it.
+// checker is a handler that validates its arguments.
 type checker struct{ t *testing.T }
 
 func (c checker) Registered(m rendezvous.Member) error {
@@ -66,7 +66,7 @@ func (checker) Current() error            { return nil }
 func (checker) Pulsed(Pulse)              {}
 func (checker) Said(string, string) error { return nil }
 
-// FuzzReply reads arbitrary answers, as a worker would.
+// FuzzReply decodes arbitrary responses as a worker would.
 func FuzzReply(f *testing.F) {
 	f.Add([]byte(`{}`))
 	f.Add([]byte(`{"code":"conflict","error":"x"}`))
@@ -81,7 +81,7 @@ func FuzzReply(f *testing.F) {
 	})
 }
 
-// FuzzBare lets a stranger say anything to rank 0's port.
+// FuzzBare sends arbitrary bytes to rank 0's port.
 func FuzzBare(f *testing.F) {
 	f.Add([]byte(`{"id":1,"op":"hello","body":{"rank":1,"size":2}}` + "\n" + `{"id":2,"op":"register","body":{"id":"r1","slot":1}}` + "\n"))
 	f.Add([]byte(`{"op":"hello","body":{"rank":-1,"size":2}}` + "\n"))
@@ -102,7 +102,7 @@ func FuzzBare(f *testing.F) {
 	})
 }
 
-// FuzzEnv reads an environment that somebody has meddled with.
+// FuzzEnv parses arbitrary values of the environment variables.
 func FuzzEnv(f *testing.F) {
 	f.Add("7f3a", "3", "100", "true")
 	f.Add("", "x", "-1", "")
@@ -115,7 +115,7 @@ func FuzzEnv(f *testing.F) {
 	})
 }
 
-// What Environ writes, ParseEnv reads.
+// ParseEnv reads back the variables that Environ writes.
 func TestEnvRoundTrip(t *testing.T) {
 	want := Env{
 		Job: "7f3a", Broker: "127.0.0.1:4222", Member: "2.1", Host: "h1", Slot: 2, Bind: "127.0.0.1", SecretFD: 3, Stall: 5 * time.Second,

@@ -76,7 +76,7 @@ func (b *testBroker) dial(member string) *Client {
 	return c
 }
 
-// log records what a Hub's handler was told, as channels.
+// log is a Hub handler that sends the arguments of each call to a channel.
 type log struct {
 	members  chan rendezvous.Member
 	reports  chan Report
@@ -103,7 +103,7 @@ func (l *log) Current() error                       { return nil }
 func (l *log) Pulsed(Pulse)                         {}
 func (l *log) Said(member, line string) error       { l.lines <- member + ": " + line; return nil }
 
-// job is a hub on a broker of its own.
+// job is a hub with its own broker.
 type job struct {
 	*testBroker
 	log   *log
@@ -170,8 +170,8 @@ func TestWorkerTellsTheHub(t *testing.T) {
 	}
 }
 
-// Ranks that report faster than the launcher takes it in hold up nobody: a newcomer is heard
-// at once, and a rank's own words come after its reports.
+// Ranks that report faster than the launcher can process do not block other requests. A new rank registers
+// promptly, while each rank's own requests still follow its reports.
 func TestReportsHoldUpNobody(t *testing.T) {
 	b := startTestBroker(t)
 	h := &slow{log: newLog(), gate: make(chan struct{})}
@@ -181,7 +181,7 @@ func TestReportsHoldUpNobody(t *testing.T) {
 	}
 	t.Cleanup(func() { _ = hub.Close() })
 	open := sync.OnceFunc(func() { close(h.gate) })
-	t.Cleanup(open) // else the hub doesn't end
+	t.Cleanup(open) // otherwise the hub cannot close
 	const ranks = 3
 	var all []*Client
 	for r := range ranks {
@@ -199,13 +199,13 @@ func TestReportsHoldUpNobody(t *testing.T) {
 	}
 	told := make(chan error, 1)
 	go func() { told <- newcomer.Register(t.Context(), rendezvous.Member{ID: "n", Host: "h", Addr: "1"}) }()
-	if _, err := letters.NextMsg(30 * time.Second); err != nil { // reports count from when the broker has it
+	if _, err := letters.NextMsg(30 * time.Second); err != nil { // start counting reports once the broker has the request
 		t.Fatal(err)
 	}
 	taken := 0
 	for registered := false; !registered; {
 		select {
-		case h.gate <- struct{}{}: // one report is taken in
+		case h.gate <- struct{}{}: // let the hub process one report
 			taken++
 		case <-h.members:
 			registered = true
@@ -228,11 +228,11 @@ func TestReportsHoldUpNobody(t *testing.T) {
 	}
 }
 
-// slow takes a report in when the gate lets it.
+// slow is a handler that processes one report for each value received from gate.
 type slow struct {
 	*log
 	gate chan struct{}
-	last atomic.Int64 // step that rank 0 reported
+	last atomic.Int64 // last step that rank 0 reported
 }
 
 func (s *slow) Reported(r Report) {

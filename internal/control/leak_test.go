@@ -9,7 +9,7 @@ import (
 	"time"
 )
 
-// TestMain fails where something that was closed still runs.
+// TestMain fails if the tests leak goroutines.
 func TestMain(m *testing.M) {
 	status := m.Run()
 	if left := leftRunning(5 * time.Second); status == 0 && left != "" {
@@ -19,8 +19,8 @@ func TestMain(m *testing.M) {
 	os.Exit(status)
 }
 
-// leftRunning returns a goroutine of this package, or of the broker or its clients, that is
-// still there when within has passed. The libraries don't wait for all of theirs to end.
+// leftRunning returns the stack of a goroutine of this package or of NATS that is still running after the timeout,
+// or "". The timeout is needed because the libraries do not wait for all their goroutines to exit.
 func leftRunning(within time.Duration) string {
 	tick := time.NewTicker(10 * time.Millisecond)
 	defer tick.Stop()

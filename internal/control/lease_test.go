@@ -10,8 +10,8 @@ import (
 	"time"
 )
 
-// Whoever leads renews leases, whichever of the hubs it is; where none of them does, a client
-// that its broker answers all the same ends.
+// Whichever hub is the leader renews leases. Without a leader, a client shuts down even though its broker still
+// responds.
 func TestALeaseEndsWithTheLast(t *testing.T) {
 	j := startJob(t)
 	var first, second atomic.Bool
@@ -24,7 +24,7 @@ func TestALeaseEndsWithTheLast(t *testing.T) {
 			return Follows
 		}
 	}
-	j.hub.role = role(&first) // before anybody asks
+	j.hub.role = role(&first) // before the first request
 	other, err := NewSharedHub(j.connect(), "j1", j.store, j.log, role(&second))
 	if err != nil {
 		t.Fatal(err)
@@ -59,12 +59,13 @@ func TestALeaseEndsWithTheLast(t *testing.T) {
 	if !errors.Is(err, ErrLost) || !strings.Contains(err.Error(), "the job's leader was unreachable for 300ms") {
 		t.Errorf("nobody leads, and a watch ends with %v", err)
 	}
-	if took := time.Since(start); took > 10*time.Second { // the broker's own bound, and a poll
+	if took := time.Since(start); took > 10*time.Second { // the broker's own timeout plus one poll
 		t.Errorf("it took %v", took)
 	}
 }
 
-// Nobody leads for most of a term. Then one attempt is answered, and no other.
+// There is no leader for most of a lease term, and then exactly one renewal succeeds. It must be valid for a full
+// term.
 func TestALeaseIsWholeAfterAnElection(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		start, answered := time.Now(), time.Time{}

@@ -18,7 +18,7 @@ func TestLinkGivesUpAfterAWhile(t *testing.T) {
 		if up.Err() == nil || l.current().Err() == nil {
 			t.Error("what was asked over the connection is still waiting")
 		}
-		l.down(nil) // a failed attempt: the time goes on from the first
+		l.down(nil) // a failed reconnect does not reset the timer
 		<-l.life.Done()
 		if took := time.Since(began); took != goneAfter {
 			t.Errorf("gave up after %v, want %v", took, goneAfter)
@@ -68,8 +68,8 @@ func TestPause(t *testing.T) {
 	}
 }
 
-// The library tells that a connection is down from another goroutine: it may do so when it is known
-// already that the launcher only stands still.
+// The NATS library reports a disconnect from another goroutine, possibly after the client has determined that the
+// launcher is only paused. The link must keep waiting in that case.
 func TestABrokerThatStandsStillIsNotGivenUp(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		var l link

@@ -8,11 +8,11 @@ import (
 	"github.com/gorun-ml/gorun/internal/rendezvous"
 )
 
-// Answers of any size arrive: those that ranks wait for, and those of commands.
+// Responses of any size reach both ranks and command-line clients.
 func TestLongAnswers(t *testing.T) {
 	j := startJob(t)
 	c := j.dial("m0")
-	state := make([]string, 40_000) // as many ranks
+	state := make([]string, 40_000) // one entry per rank
 	for i := range state {
 		state[i] = fmt.Sprintf("rank %d of a host with a name that is rather long", i)
 	}

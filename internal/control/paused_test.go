@@ -10,7 +10,7 @@ import (
 )
 
 func TestAPausedBrokerIsToldFromOthers(t *testing.T) {
-	paused, err := net.Listen("tcp", "127.0.0.1:0") // only its kernel answers
+	paused, err := net.Listen("tcp", "127.0.0.1:0") // only the kernel responds
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -11,14 +11,14 @@ import (
 	"github.com/gorun-ml/gorun/internal/rendezvous"
 )
 
-// recorder has written up to step 2, and never more.
+// recorder is a handler that always reports step 2 as the last step written.
 type recorder struct {
 	*log
 }
 
 func (r *recorder) Recorded() (Receipt, bool) { return Receipt{Keep: true, Step: 2}, true }
 
-// steps are those that were reported so far.
+// steps returns the steps reported so far.
 func (l *log) steps() (all []int) {
 	for len(l.reports) > 0 {
 		all = append(all, (<-l.reports).Step)
@@ -26,7 +26,7 @@ func (l *log) steps() (all []int) {
 	return all
 }
 
-// A hub ends with steps that it has taken and not written. The next has heard none of them.
+// When a hub closes with steps that it has received but not written, the client resends them to the next hub.
 func TestTheNextHubGetsWhatIsNotWritten(t *testing.T) {
 	for _, how := range []string{"it announces its turn", "it sees a gap"} {
 		t.Run(how, func(t *testing.T) {
@@ -62,7 +62,7 @@ func TestTheNextHubGetsWhatIsNotWritten(t *testing.T) {
 	}
 }
 
-// Each of the first six messages arrives, is lost, or loses its answer, in every combination.
+// Each of the first six messages is delivered, is lost, or has its response lost, in every combination.
 func TestReportsArriveOnceWhateverIsLost(t *testing.T) {
 	for schedule := range 3 * 3 * 3 * 3 * 3 * 3 {
 		synctest.Test(t, func(t *testing.T) {
@@ -102,7 +102,7 @@ func TestKeptReportsAreBounded(t *testing.T) {
 	}
 }
 
-// FuzzBatch wants a header that was read to be written as one that means the same.
+// FuzzBatch checks that a parsed header survives a round trip.
 func FuzzBatch(f *testing.F) {
 	for _, seed := range []string{"a 0 0", "a 7 5", "a 5 7", "a -1", ""} {
 		f.Add(seed)

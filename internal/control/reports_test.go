@@ -7,7 +7,7 @@ import (
 	"testing"
 )
 
-// TestReportsInARow sends reports with something in every field, and then each beginning of them.
+// TestReportsInARow encodes reports with every field set, and decodes the whole encoding and every prefix of it.
 func TestReportsInARow(t *testing.T) {
 	r := rand.New(rand.NewPCG(1, 1))
 	var want []Report

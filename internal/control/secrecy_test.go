@@ -11,7 +11,7 @@ import (
 	"github.com/gorun-ml/gorun/internal/wiretap"
 )
 
-// tapped listens in on the way to a broker.
+// tapped returns a proxy that records the traffic to and from a broker.
 func tapped(t *testing.T, addr string) *wiretap.Tap {
 	t.Helper()
 	tap, err := wiretap.Listen(addr)
@@ -22,7 +22,7 @@ func tapped(t *testing.T, addr string) *wiretap.Tap {
 	return tap
 }
 
-// Whoever listens in between a rank and the launcher reads nothing.
+// An eavesdropper cannot read the traffic between a rank and the launcher.
 func TestControlIsSecret(t *testing.T) {
 	j := startJob(t)
 	tap := tapped(t, j.addr)
@@ -46,7 +46,7 @@ func TestControlIsSecret(t *testing.T) {
 	}
 }
 
-// Without TLS they would: what the test above looks for is there to be found.
+// Without TLS, the strings that TestControlIsSecret looks for are visible, so that test is able to fail.
 func TestPlainControlIsHeard(t *testing.T) {
 	s, err := server.NewServer(&server.Options{Host: "127.0.0.1", Port: -1, NoLog: true, NoSigs: true})
 	if err != nil {
@@ -73,7 +73,7 @@ func TestPlainControlIsHeard(t *testing.T) {
 	}
 }
 
-// A seed that is none is an error, not a panic.
+// An invalid seed causes an error, not a panic.
 func TestLoginWithABadSeed(t *testing.T) {
 	for _, seed := range []string{"", "S", "SUA", BrokerSeed([SecretBytes]byte{})[:20], BrokerUser([SecretBytes]byte{})} {
 		if nc, err := nats.Connect("nats://127.0.0.1:1", Login(seed)); err == nil || errors.Is(err, nats.ErrNoServers) {

@@ -9,7 +9,7 @@ import (
 	"testing"
 )
 
-// dup makes a descriptor that nobody but the caller knows of, as an inherited one is.
+// dup returns a descriptor that no os.File owns, like an inherited descriptor.
 func dup(f *os.File) (int, error) { return syscall.Dup(int(f.Fd())) }
 
 func TestReadSecret(t *testing.T) {

@@ -10,7 +10,7 @@ import (
 	"time"
 )
 
-// steerable is a hub that serves commands with functions of a test.
+// steerable starts a hub that serves commands with the functions in s.
 func steerable(t *testing.T, s Steering) *job {
 	t.Helper()
 	j := startJob(t)
@@ -66,12 +66,12 @@ func TestVisitorAsks(t *testing.T) {
 			}
 			asked++
 			if asked == 1 {
-				return StopReply{}, ErrElsewhere // which has it ask again
+				return StopReply{}, ErrElsewhere // makes the client retry
 			}
 			return StopReply{Grace: 5 * time.Second}, nil
 		},
 	})
-	v := j.visit("127.0.0.1:9," + j.addr) // nobody is at the first
+	v := j.visit("127.0.0.1:9," + j.addr) // nothing listens at the first address
 	ctx := t.Context()
 	log, err := v.Log(ctx, LogRequest{From: 7, Rank: &rank, Notes: true})
 	if err != nil || len(log.Lines) != 1 || string(log.Lines[0].Text) != "\xff\x00[3] a\n" || log.Lines[0].Origin != FromStderr || log.Next != 8 || log.After != 9 || log.Missed != 2 || log.Live != "epoch 1" || log.End != nil {
@@ -94,8 +94,7 @@ func TestVisitorAsks(t *testing.T) {
 	}
 }
 
-// A request that is held is answered when there is something, and one that is held while the
-// broker goes away is made again.
+// A long poll returns when data is available, and is repeated if the broker restarts while it waits.
 func TestVisitorOutlivesABroker(t *testing.T) {
 	held, lines := make(chan struct{}, 2), make(chan struct{})
 	j := steerable(t, Steering{Log: func(ctx context.Context, _ LogRequest) LogReply {
@@ -137,7 +136,7 @@ func TestVisitorGivesUp(t *testing.T) {
 	if _, err := Visit(ctx, "a.b", j.addr, BrokerSeed(j.secret)); err == nil {
 		t.Error("job a.b was accepted")
 	}
-	// Nobody serves steering: also where the request asks to be held.
+	// Without a steering handler, even a long poll fails promptly.
 	v := j.visit(j.addr)
 	began := time.Now()
 	if _, err := v.Log(ctx, LogRequest{Hold: time.Hour}); !errors.Is(err, ErrSilent) {
@@ -158,7 +157,7 @@ func TestVisitorGivesUp(t *testing.T) {
 	}
 }
 
-// Those who are held hear of the end, and many of them hold up nobody.
+// Closing the hub answers all pending long polls, and many of them do not block each other.
 func TestTheEndFreesVisitors(t *testing.T) {
 	const visitors = 20
 	held := make(chan struct{}, visitors)
@@ -185,7 +184,7 @@ func TestTheEndFreesVisitors(t *testing.T) {
 	all.Wait()
 }
 
-// What isn't a request is told so, and ends nothing.
+// A malformed request gets an error response, and the hub keeps serving.
 func TestSteeringRefusesNonsense(t *testing.T) {
 	j := steerable(t, Steering{})
 	nc := j.connect()

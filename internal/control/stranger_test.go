@@ -11,7 +11,7 @@ import (
 	"github.com/gorun-ml/gorun/internal/testsize"
 )
 
-// Strangers at rank 0's port don't disturb a job whose ranks have still to come.
+// Unauthenticated clients on rank 0's port do not disturb a job that is still waiting for ranks.
 func TestStrangersAtTheBareRendezvous(t *testing.T) {
 	testsize.Long(t)
 	port := freePort(t)
@@ -20,20 +20,20 @@ func TestStrangersAtTheBareRendezvous(t *testing.T) {
 		t.FailNow()
 	}
 	defer func() { _ = rank0.Close() }() // the job is over
-	// One that is no rank yet: it says hello, hears the secret, and leaves before it is one.
+	// hear sends hello, receives the secret, and disconnects without registering as a rank.
 	hear := func(addr string) error {
 		raw, err := net.Dial("tcp", addr)
 		if err != nil {
 			return err
 		}
-		defer func() { _ = raw.Close() }() // all was said
+		defer func() { _ = raw.Close() }() // the exchange is complete
 		w, err := greet(newLineConn(raw), hello{Rank: 1, Size: 3})
 		if err == nil && w.Job != rank0.Job() {
 			err = fmt.Errorf("it was welcomed to job %s, want %s", w.Job, rank0.Job())
 		}
 		return err
 	}
-	// That the last one has left may not be known yet.
+	// Retry, because the server may not have noticed yet that the previous client disconnected.
 	member := func(addr string) error {
 		again := time.NewTicker(10 * time.Millisecond)
 		defer again.Stop()

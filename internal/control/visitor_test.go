@@ -7,7 +7,8 @@ import (
 	"github.com/gorun-ml/gorun/internal/rendezvous"
 )
 
-// A keeper that is cut off from the others may still be reached by a command, and what it knows is old.
+// A command may reach a coordinator replica that is cut off from the others and has stale state. It must switch to
+// the leader's broker.
 func TestAVisitorLeavesABrokerThatReachesNoLeader(t *testing.T) {
 	t.Parallel()
 	for name, role := range map[string]Role{"absent": Absent, "follows": Follows, "leaderless": Leaderless} {
@@ -49,7 +50,7 @@ func visitApart(t *testing.T, role Role) *Visitor {
 			t.Fatal(err)
 		}
 		t.Cleanup(v.Close)
-		if v.nc.ConnectedAddr() == apart.addr { // it draws one
+		if v.nc.ConnectedAddr() == apart.addr { // Visit picks a broker at random
 			return v
 		}
 	}

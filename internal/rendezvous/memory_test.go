@@ -72,7 +72,7 @@ func TestMemoryWatch(t *testing.T) {
 				}
 			})
 		}
-		synctest.Wait() // all wait
+		synctest.Wait() // until all watchers are blocked
 		for id := uint64(1); id <= 2; id++ {
 			if err := m.Commit(t.Context(), id-1, generation(id)); err != nil {
 				t.Fatal(err)
@@ -102,8 +102,7 @@ func TestMemoryWatch(t *testing.T) {
 	})
 }
 
-// Many propose at once: one of each generation's proposals wins, and everybody who follows
-// the chain sees it grow by one at a time.
+// With concurrent proposers, exactly one proposal wins each generation, and generation IDs increase by one.
 func TestMemoryHasOneChain(t *testing.T) {
 	const proposers, length = 8, 200
 	m, ctx := NewMemory(), t.Context()

@@ -10,12 +10,12 @@ import (
 
 var epoch = time.Date(2026, 1, 1, 0, 0, 0, 0, time.UTC)
 
-// at is a time in seconds after epoch.
+// at returns the time that is the given number of seconds after epoch.
 func at(seconds float64) time.Time {
 	return epoch.Add(time.Duration(seconds * float64(time.Second)))
 }
 
-// member makes the member "SLOT.N" with a pid made of both.
+// member returns the member "SLOT.N", with a PID derived from slot and n.
 func member(slot, n int) Member {
 	return Member{
 		ID: fmt.Sprintf("%d.%d", slot, n), Host: "h1", Addr: fmt.Sprintf("h1:%d", 1000*n+slot),
@@ -59,7 +59,7 @@ func join(parts ...[]Sighting) []Sighting {
 	return seen
 }
 
-// ids are the members' IDs in order of rank.
+// ids returns the members' IDs in rank order.
 func ids(g Generation) string {
 	var s []string
 	for _, m := range g.Members {
@@ -166,7 +166,7 @@ func TestNext(t *testing.T) {
 		},
 		{"after the last generation nothing comes", Generation{ID: 7, Members: four.Members, Done: true}, all(Dead, 0, a, b, c, d), 100, fixed(4), "", ""},
 
-		// Contradictions and what is out of date.
+		// Contradictory and stale sightings.
 		{
 			"dead is final, whoever says otherwise and later", four,
 			join(all(Dead, 50, c), []Sighting{sight(c, Registered, 90), sight(c, Registered, 99).by("h2")}, registered(a, b, d), all(Registered, 100, c2)),
@@ -291,7 +291,7 @@ func TestNext(t *testing.T) {
 	}
 }
 
-// history makes up what could be seen of some slots' members, with contradictions.
+// history generates random, possibly contradictory sightings of the members in some slots.
 type history struct {
 	random *rand.Rand
 	now    float64
@@ -316,7 +316,7 @@ func (h *history) step() {
 		h.seen = append(h.seen, sight(member(slot, n), state, h.now-h.random.Float64()*3).by(by).failed(n-1))
 	}
 	if len(h.seen) > 40 {
-		h.seen = h.seen[10:] // what is forgotten isn't unseen
+		h.seen = h.seen[10:] // forget old sightings, whose effects remain
 	}
 }
 
@@ -345,7 +345,7 @@ func TestNextKeepsItsPromises(t *testing.T) {
 	}
 }
 
-// checkNext asks for the next generation and checks what holds for every one.
+// checkNext calls Next and checks the invariants that every generation must satisfy.
 func checkNext(t *testing.T, prev Generation, seen []Sighting, now time.Time, p Policy, random *rand.Rand) (Generation, bool) {
 	t.Helper()
 	next, why, ok := Next(prev, seen, now, p)
@@ -406,7 +406,7 @@ func checkNext(t *testing.T, prev Generation, seen []Sighting, now time.Time, p 
 		t.Errorf("generation %d is followed at once by %d (%s), with nothing new seen", next.ID, after.ID, said)
 	}
 
-	// Who suspects everybody changes nothing: at most, newcomers wait.
+	// An observer that suspects every member removes none. At most it delays new members.
 	doubted := append([]Sighting(nil), seen...)
 	for _, s := range seen {
 		doubted = append(doubted, Sighting{Member: s.Member, By: "paranoid", State: Suspect, Since: now})

@@ -22,7 +22,7 @@ func BenchmarkPropose(b *testing.B) {
 					}
 					return
 				}
-				lead, _ = leader(b, members) // the machine is so busy that another leads
+				lead, _ = leader(b, members) // leadership can change on a busy machine
 			}
 		}
 	}
@@ -34,7 +34,7 @@ func BenchmarkPropose(b *testing.B) {
 	})
 	b.Run("three, 64 at once", func(b *testing.B) {
 		propose := three(b)
-		b.SetParallelism(32) // of 2 cores
+		b.SetParallelism(32) // times 2 cores
 		b.RunParallel(func(p *testing.PB) {
 			for p.Next() {
 				propose()

@@ -10,8 +10,8 @@ import (
 	"testing"
 )
 
-// TestMembersComeAndGo begins with one member, adds others late, so that they need a
-// snapshot, and replaces one that has died.
+// TestMembersComeAndGo starts with one member, adds others late enough that they need a snapshot, and replaces a
+// dead member.
 func TestMembersComeAndGo(t *testing.T) {
 	n := newNetwork(t)
 	members := startMembers(t, n, "a")
@@ -36,7 +36,7 @@ func TestMembersComeAndGo(t *testing.T) {
 		l := n.listen(t, name)
 		m := startMember(t, n, Config{Self: name, Listener: l})
 		add(t, members, name, l.Addr().String())
-		add(t, members, name, l.Addr().String()) // which is nothing
+		add(t, members, name, l.Addr().String()) // adding it again is a no-op
 		members[name] = m
 	}
 	same(t, 6401, slice(members)...)
@@ -76,17 +76,17 @@ func TestMembersComeAndGo(t *testing.T) {
 		})
 	}
 
-	// A planned leave: another leads at once, and the one that has left may end.
+	// A planned departure: leadership transfers immediately, and the removed member can then stop.
 	handOver(t, members)
 	lead, _ = leader(t, members)
-	remove(t, members, lead.name) // itself
+	remove(t, members, lead.name) // the leader removes itself
 	lead.stop(t)
 	delete(members, lead.name)
 	propose(t, members, "two are left")
 	same(t, 6403, slice(members)...)
 }
 
-// handOver has whoever leads hand over.
+// handOver makes the current leader transfer leadership.
 func handOver(t *testing.T, members map[string]*member) {
 	t.Helper()
 	lead, term := leader(t, members)
@@ -99,7 +99,7 @@ func handOver(t *testing.T, members map[string]*member) {
 	ended(t, term)
 }
 
-// says says whether an error has the text in it.
+// says reports whether err's message contains text.
 func says(err error, text string) bool { return err != nil && strings.Contains(err.Error(), text) }
 
 func firstLast(t *testing.T, m *member) (first, last uint64) {
@@ -115,7 +115,7 @@ func firstLast(t *testing.T, m *member) (first, last uint64) {
 	return first, last
 }
 
-// TestTransferPassesOverTheDead hands over while one of the others is down.
+// A leadership transfer succeeds while one follower is down.
 func TestTransferPassesOverTheDead(t *testing.T) {
 	members := startMembers(t, newNetwork(t), "a", "b", "c")
 	lead := propose(t, members, "0")

@@ -18,7 +18,7 @@ func TestAllApplyTheSameSequence(t *testing.T) {
 	members := startMembers(t, newNetwork(t), "a", "b", "c")
 	lead, term := leader(t, members)
 	const clients, each = 8, 50
-	results := make([]map[int]string, clients) // what was proposed, by what was answered
+	results := make([]map[int]string, clients) // proposed entries by returned position
 	var proposing sync.WaitGroup
 	for c := range clients {
 		results[c] = map[int]string{}
@@ -28,7 +28,7 @@ func TestAllApplyTheSameSequence(t *testing.T) {
 				r, err := lead.Propose(within(t, limit), []byte(entry))
 				if err == nil {
 					results[c][r.(int)] = entry
-				} else if term.Err() == nil && !errors.Is(err, ErrLost) { // else the machine is too busy
+				} else if term.Err() == nil && !errors.Is(err, ErrLost) { // a busy machine can cause a change of leader
 					t.Errorf("client %d: %v", c, err)
 				}
 			}
@@ -77,7 +77,7 @@ func TestLeaderIsCutOff(t *testing.T) {
 			first, term := leader(t, members)
 			n.isolate(t, first.name, h)
 			began := time.Now()
-			// One that it can't hand on: nobody may be told that it is done.
+			// An entry that the leader cannot replicate must not be acknowledged.
 			lost := make(chan error, 1)
 			go func() {
 				_, err := first.Propose(within(t, limit), []byte("lost"))
@@ -107,8 +107,8 @@ func TestLeaderIsCutOff(t *testing.T) {
 	}
 }
 
-// TestGoesOnWithTheOneThatIsBack cuts a follower off for long enough that raft would look
-// for it again only after seconds, and then lets the other one die.
+// TestGoesOnWithTheOneThatIsBack isolates a follower until raft's retry backoff reaches seconds, reconnects it, and
+// then stops the other follower.
 func TestGoesOnWithTheOneThatIsBack(t *testing.T) {
 	testsize.Long(t)
 	n := newNetwork(t)
@@ -134,7 +134,7 @@ func TestGoesOnWithTheOneThatIsBack(t *testing.T) {
 	same(t, 22, lead, followers[0])
 }
 
-// TestSlowMember holds one member's machine: the others don't wait for it.
+// A member whose state machine is blocked does not hold up the other members.
 func TestSlowMember(t *testing.T) {
 	n := newNetwork(t)
 	members := startMembers(t, n, "a", "b", "c")
@@ -184,7 +184,7 @@ func TestTwoOfThreeAreDown(t *testing.T) {
 	}
 }
 
-// TestProposalEndsWithItsContext has a leader that can't hear the others.
+// Canceling the context ends a proposal on an isolated leader.
 func TestProposalEndsWithItsContext(t *testing.T) {
 	n := newNetwork(t)
 	members := startMembers(t, n, "a", "b", "c")

@@ -9,8 +9,7 @@ import (
 	"time"
 )
 
-// TestMain is also what tests start as processes of their own: members. It fails where
-// something that was closed still runs.
+// TestMain lets the test binary run as a member in a child process. It fails if the tests leak goroutines.
 func TestMain(m *testing.M) {
 	if len(os.Args) > 1 && os.Args[1] == "member" {
 		os.Exit(process())
@@ -23,8 +22,8 @@ func TestMain(m *testing.M) {
 	os.Exit(status)
 }
 
-// leftRunning returns a goroutine of this package, of TLS or of raft that is still there
-// when within has passed. The library doesn't wait for all of its own to end.
+// leftRunning returns the stack of a goroutine of this package, TLS or raft that is still running after the
+// timeout, or "". The timeout is needed because raft does not wait for all its goroutines to exit.
 func leftRunning(within time.Duration) string {
 	tick := time.NewTicker(10 * time.Millisecond)
 	defer tick.Stop()

@@ -14,21 +14,21 @@ import (
 
 var testSeed = bytes.Repeat([]byte{7}, 32)
 
-// limit is what a test waits for something that takes a second where there is a core.
+// limit is the timeout for operations that take about a second on an idle machine.
 const limit = time.Minute
 
-// sequence is a Machine that keeps what it was given, in its order.
+// sequence is a Machine that records its entries in order.
 type sequence struct {
 	mu       sync.Mutex
 	entries  []string
-	changed  chan struct{} // closed with the next entry
+	changed  chan struct{} // closed when the next entry is applied
 	restored int
 	gate     chan struct{} // if not nil, Apply waits until it is closed
 }
 
 func newSequence() *sequence { return &sequence{changed: make(chan struct{})} }
 
-// Apply returns how many entries there are.
+// Apply appends the entry and returns the number of entries.
 func (s *sequence) Apply(_ uint64, entry []byte) any {
 	s.mu.Lock()
 	gate := s.gate
@@ -75,7 +75,8 @@ func (s *sequence) restores() int {
 	return s.restored
 }
 
-// distinct are the entries without repeats: what may have been lost is proposed again.
+// distinct returns the entries without consecutive duplicates, which arise when a possibly lost entry is proposed
+// again.
 func (s *sequence) distinct() []string { return slices.Compact(s.all()) }
 
 // await waits until there are n distinct entries.
@@ -98,14 +99,14 @@ func (s *sequence) await(t testing.TB, n int) {
 	}
 }
 
-// member is one of a test.
+// member is a group member under test.
 type member struct {
 	*Group
 	name string
 	seq  *sequence
 }
 
-// logs is where raft's words go while a test runs.
+// logs forwards raft's output to the test log while the test runs.
 type logs struct {
 	mu   sync.Mutex
 	t    testing.TB
@@ -144,7 +145,7 @@ func startMembers(t testing.TB, n *network, names ...string) map[string]*member 
 	return members
 }
 
-// startMember starts a member that is closed with the test.
+// startMember starts a member that is closed when the test ends.
 func startMember(t testing.TB, n *network, c Config) *member {
 	t.Helper()
 	m := &member{name: c.Self, seq: newSequence()}
@@ -164,7 +165,7 @@ func startMember(t testing.TB, n *network, c Config) *member {
 	return m
 }
 
-// stop closes the member, which must not take long.
+// stop closes the member, and fails the test if that hangs.
 func (m *member) stop(t testing.TB) {
 	t.Helper()
 	done := make(chan error, 1)
@@ -179,7 +180,7 @@ func (m *member) stop(t testing.TB) {
 	}
 }
 
-// leader waits until one of the members leads, and returns it with its term.
+// leader waits until one of the members is the leader, and returns it with its term.
 func leader(t testing.TB, members map[string]*member) (*member, context.Context) {
 	t.Helper()
 	ctx, cancel := context.WithTimeout(context.Background(), limit)
@@ -208,8 +209,8 @@ func leader(t testing.TB, members map[string]*member) (*member, context.Context)
 	}
 }
 
-// propose proposes an entry wherever one leads, until it is done. One that may have been
-// lost is proposed again.
+// propose proposes an entry to the current leader until it is acknowledged. It retries even if the outcome is
+// unknown.
 func propose(t testing.TB, members map[string]*member, entry string) *member {
 	t.Helper()
 	ctx, cancel := context.WithTimeout(context.Background(), limit)
@@ -225,7 +226,7 @@ func propose(t testing.TB, members map[string]*member, entry string) *member {
 		}
 		select {
 		case <-term.Done():
-		case <-time.After(10 * time.Millisecond): // a hand-over that goes on
+		case <-time.After(10 * time.Millisecond): // a leadership transfer may be in progress
 		}
 		if ctx.Err() != nil {
 			t.Fatalf("not proposed after %v: %v", limit, err)
@@ -251,7 +252,7 @@ func same(t testing.TB, n int, members ...*member) {
 	}
 }
 
-// without returns the members that are not those.
+// without returns a copy of members without the given names.
 func without[M any](members map[string]M, names ...string) map[string]M {
 	left := map[string]M{}
 	for name, m := range members {
@@ -262,7 +263,7 @@ func without[M any](members map[string]M, names ...string) map[string]M {
 	return left
 }
 
-// slice returns them in the order of their names.
+// slice returns the members sorted by name.
 func slice(members map[string]*member) []*member {
 	var all []*member
 	for _, m := range members {
@@ -272,7 +273,7 @@ func slice(members map[string]*member) []*member {
 	return all
 }
 
-// eventually waits until something is the case.
+// eventually waits until is returns true.
 func eventually(t testing.TB, what string, is func() bool) {
 	t.Helper()
 	tick := time.NewTicker(5 * time.Millisecond)
@@ -294,20 +295,20 @@ func ended(t testing.TB, term context.Context) {
 	}
 }
 
-// within is a context for a call that must not hang.
+// within returns a context that times out after d.
 func within(t testing.TB, d time.Duration) context.Context {
 	ctx, cancel := context.WithTimeoutCause(context.Background(), d, fmt.Errorf("no answer within %v", d))
 	t.Cleanup(cancel)
 	return ctx
 }
 
-// remove removes a member, by whoever leads.
+// remove removes a member through the current leader.
 func remove(t testing.TB, members map[string]*member, name string) {
 	t.Helper()
 	change(t, members, name+" is removed", func(lead *member) error { return lead.Remove(within(t, limit), name) })
 }
 
-// add adds a member, by whoever leads.
+// add adds a member through the current leader.
 func add(t testing.TB, members map[string]*member, name, addr string) {
 	t.Helper()
 	change(t, members, name+" is added", func(lead *member) error { return lead.Add(within(t, limit), name, addr) })

@@ -7,14 +7,14 @@ import (
 	"time"
 )
 
-// network is what lies between members of a test: for each two of them, in each direction, a
-// relay that can be cut and slowed down.
+// network connects the members of a test. It has one relay per ordered pair of members, which can be cut or slowed
+// down.
 type network struct {
 	mu     sync.Mutex
 	relays map[[2]string]*relay // from, to
-	addrs  map[string]string    // of members, by name
-	names  map[string]string    // the other way round
-	direct bool                 // nothing lies between
+	addrs  map[string]string    // member addresses by name
+	names  map[string]string    // member names by address
+	direct bool                 // bypass the relays
 }
 
 func newNetwork(t testing.TB) *network {
@@ -29,7 +29,7 @@ func newNetwork(t testing.TB) *network {
 	return n
 }
 
-// listen makes a member's listener.
+// listen creates a member's listener.
 func (n *network) listen(t testing.TB, name string) net.Listener {
 	t.Helper()
 	l, err := net.Listen("tcp", "127.0.0.1:0")
@@ -43,7 +43,7 @@ func (n *network) listen(t testing.TB, name string) net.Listener {
 	return l
 }
 
-// members are the addresses of some.
+// members returns the addresses of the named members.
 func (n *network) members(names ...string) map[string]string {
 	n.mu.Lock()
 	defer n.mu.Unlock()
@@ -54,7 +54,7 @@ func (n *network) members(names ...string) map[string]string {
 	return members
 }
 
-// route returns how a member reaches an address.
+// route returns a function that maps a peer's address to the address that member from should dial.
 func (n *network) route(t testing.TB, from string) func(string) string {
 	return func(addr string) string {
 		n.mu.Lock()
@@ -75,7 +75,7 @@ func (n *network) between(t testing.TB, from, to string) *relay {
 	if n.relays[key] == nil {
 		l, err := net.Listen("tcp", "127.0.0.1:0")
 		if err != nil {
-			panic(err) // not the test's goroutine
+			panic(err) // t.Fatal is not allowed outside the test's goroutine
 		}
 		r := &relay{l: l, to: n.addrs[to], conns: map[net.Conn]bool{}, open: make(chan struct{}), over: make(chan struct{})}
 		close(r.open)
@@ -85,13 +85,13 @@ func (n *network) between(t testing.TB, from, to string) *relay {
 	return n.relays[key]
 }
 
-// how a link is cut.
+// how is the state of a link.
 type how int
 
 const (
 	whole  how = iota
-	silent     // nothing comes through, nobody is told
-	broken     // connections are broken off, and new ones refused
+	silent     // traffic stalls without an error
+	broken     // connections are closed, and new ones are refused
 )
 
 // isolate cuts or heals the links between a member and all others, in both directions.
@@ -120,7 +120,7 @@ func (n *network) heal() {
 	}
 }
 
-// relay passes connections on to a member.
+// relay forwards connections to a member.
 type relay struct {
 	l       net.Listener
 	to      string
@@ -200,7 +200,7 @@ func (r *relay) accept() {
 	}
 }
 
-// keep says whether a connection may be.
+// keep tracks a connection and reports whether it is allowed.
 func (r *relay) keep(c net.Conn) bool {
 	r.mu.Lock()
 	defer r.mu.Unlock()
@@ -218,7 +218,7 @@ func (r *relay) drop(c net.Conn) {
 	_ = c.Close()
 }
 
-// pass waits until something may pass, and says whether it may.
+// pass blocks while the link is silent or delayed, and reports whether traffic may pass.
 func (r *relay) pass() bool {
 	for {
 		r.mu.Lock()

@@ -19,10 +19,9 @@ import (
 	"time"
 )
 
-// process is a member that a test has started as a process of its own. Its listener is the
-// descriptor 3; its configuration is the first line of standard input. Every other line is
-// an entry to propose. It prints, for each entry, "done ENTRY" or
-// "failed ENTRY", and everything it has applied when standard input ends.
+// process runs a member in a child process. Its listener is descriptor 3, and its configuration is the first line
+// of standard input. Each further line is an entry to propose, for which it prints "done ENTRY" or "failed ENTRY".
+// At the end of the input it prints all applied entries.
 func process() int {
 	in := bufio.NewScanner(os.Stdin)
 	var c Config
@@ -73,7 +72,7 @@ func process() int {
 	return 0
 }
 
-// child is a process, as its test sees it.
+// child is the test's handle on a member process.
 type child struct {
 	name  string
 	cmd   *exec.Cmd
@@ -82,13 +81,13 @@ type child struct {
 	ended chan struct{}
 }
 
-// said is a line of a child.
+// said is a line of a child's output.
 type said struct {
 	by   *child
 	line string
 }
 
-// startChildren starts a group of processes, which tell all on one channel.
+// startChildren starts a group of processes and returns one channel with all their output.
 func startChildren(t testing.TB, names ...string) (map[string]*child, chan said) {
 	t.Helper()
 	addrs, files := map[string]string{}, map[string]*os.File{}
@@ -142,11 +141,11 @@ func startChildren(t testing.TB, names ...string) (map[string]*child, chan said)
 	return children, heard
 }
 
-func (c *child) tell(line string) { _, _ = fmt.Fprintln(c.in, line) } // one that is dead doesn't hear it
+func (c *child) tell(line string) { _, _ = fmt.Fprintln(c.in, line) } // fails if the child is dead
 
-func (c *child) signal(s syscall.Signal) { _ = c.cmd.Process.Signal(s) } // it may have ended
+func (c *child) signal(s syscall.Signal) { _ = c.cmd.Process.Signal(s) } // the child may have exited
 
-// hear waits for a line that somebody says.
+// hear waits for an output line that satisfies what.
 func hear(t testing.TB, heard chan said, what func(said) bool) said {
 	t.Helper()
 	timeout := time.After(limit)
@@ -162,7 +161,7 @@ func hear(t testing.TB, heard chan said, what func(said) bool) said {
 	}
 }
 
-// proposeTo proposes an entry to all processes until one has it done, and returns that.
+// proposeTo proposes an entry to all processes until one acknowledges it, and returns that process.
 func proposeTo(t testing.TB, heard chan said, children map[string]*child, entry string) *child {
 	t.Helper()
 	for {
@@ -179,12 +178,11 @@ func proposeTo(t testing.TB, heard chan said, children map[string]*child, entry 
 		if s.line == "done "+entry {
 			return s.by
 		}
-		<-time.After(10 * time.Millisecond) // nobody leads
+		<-time.After(10 * time.Millisecond) // no leader yet
 	}
 }
 
-// TestLeaderIsKilled kills the leading process, and then has the next stand still for less
-// than the lease.
+// TestLeaderIsKilled kills the leader's process, and then pauses the next leader for less than the lease.
 func TestLeaderIsKilled(t *testing.T) {
 	children, heard := startChildren(t, "a", "b", "c")
 	var first *child
@@ -207,8 +205,7 @@ func TestLeaderIsKilled(t *testing.T) {
 	}
 
 	for _, c := range children {
-		// What is applied is known to the other one with the next sign of life; only the
-		// last entries may still be missing.
+		// The follower learns of commits with the next heartbeat, so it may lack only the last entries.
 		_ = c.in.Close()
 	}
 	var all []string
@@ -228,8 +225,8 @@ func TestLeaderIsKilled(t *testing.T) {
 	}
 }
 
-// BenchmarkElection kills the leading one of three processes, and measures until another
-// has an entry acknowledged.
+// BenchmarkElection kills the leader of three processes and measures the time until a new leader acknowledges an
+// entry.
 func BenchmarkElection(b *testing.B) {
 	var took []time.Duration
 	for b.Loop() {
@@ -253,8 +250,7 @@ func BenchmarkElection(b *testing.B) {
 	report("max-ms", 1)
 }
 
-// BenchmarkPause has the leading one of three processes stand still for 0.5 s, again and
-// again, and counts how often another leads afterwards.
+// BenchmarkPause repeatedly pauses the leader of three processes for 0.5 s and counts the changes of leader.
 func BenchmarkPause(b *testing.B) {
 	children, heard := startChildren(b, "a", "b", "c")
 	lead := proposeTo(b, heard, children, "before")
@@ -267,7 +263,7 @@ func BenchmarkPause(b *testing.B) {
 			changes++
 			lead = next
 		}
-		<-time.After(200 * time.Millisecond) // as if it had been running all the time
+		<-time.After(200 * time.Millisecond) // let the group settle
 	}
 	b.ReportMetric(float64(changes), "changes")
 }

@@ -15,10 +15,9 @@ import (
 
 var seed = flag.Uint64("seed", 0, "of TestRandomFailures; 0 draws one")
 
-// TestRandomFailures cuts links and kills members at random while several clients propose.
-// Afterwards there is one sequence: each member has applied a prefix of it, what was
-// acknowledged is in it once, what was not once at most, and each client's entries are in
-// the order in which it has proposed them.
+// TestRandomFailures cuts links and kills members at random while several clients propose. Afterwards every member
+// must have applied a prefix of the same sequence. That sequence contains each acknowledged entry exactly once,
+// other entries at most once, and each client's entries in the order proposed.
 func TestRandomFailures(t *testing.T) {
 	testsize.Long(t)
 	if *seed == 0 {
@@ -83,7 +82,7 @@ func TestRandomFailures(t *testing.T) {
 		}
 	}
 	for entry, n := range times {
-		if n > 1 && entry != "end" { // which is proposed until it is acknowledged
+		if n > 1 && entry != "end" { // "end" is retried until it is acknowledged
 			t.Errorf("%s was applied %d times", entry, n)
 		}
 	}
@@ -93,7 +92,7 @@ func TestRandomFailures(t *testing.T) {
 	}
 }
 
-// world is a group to which bad things happen.
+// world is a group under fault injection.
 type world struct {
 	t       *testing.T
 	network *network
@@ -104,21 +103,21 @@ type world struct {
 	made  int
 }
 
-// members are those that have not been killed.
+// members returns the members that have not been killed.
 func (w *world) members() map[string]*member {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	return without(w.alive)
 }
 
-// client proposes one entry after the other and returns those that were acknowledged. One
-// that was refused is proposed elsewhere; one that may be lost is left.
+// client proposes entries in sequence and returns the acknowledged ones. It retries a rejected entry on another
+// member, but not an entry whose outcome is unknown.
 func (w *world) client(ctx context.Context, number int) (acknowledged []string) {
 	for i := 1; ctx.Err() == nil; {
 		entry := fmt.Sprintf("%d-%d", number, i)
 		tried := false
 		for _, m := range w.members() {
-			_, err := m.Propose(context.Background(), []byte(entry)) // ends with the lease
+			_, err := m.Propose(context.Background(), []byte(entry)) // returns when the lease expires at the latest
 			switch {
 			case err == nil:
 				acknowledged = append(acknowledged, entry)
@@ -134,7 +133,7 @@ func (w *world) client(ctx context.Context, number int) (acknowledged []string) 
 				break
 			}
 		}
-		if !tried { // nobody leads
+		if !tried { // no leader
 			select {
 			case <-time.After(5 * time.Millisecond):
 			case <-ctx.Done():
@@ -144,11 +143,11 @@ func (w *world) client(ctx context.Context, number int) (acknowledged []string) 
 	return acknowledged
 }
 
-// fail has something happen, and lets it be for a while.
+// fail injects a random fault and heals it after a random time.
 func (w *world) fail(random *rand.Rand, step int) {
 	all := slice(w.members())
 	victim := all[random.IntN(len(all))]
-	if random.IntN(2) == 0 { // whoever leads, if it is known
+	if random.IntN(2) == 0 { // target the leader, if there is one
 		for _, m := range all {
 			if m.terms.present() != nil {
 				victim = m
@@ -190,7 +189,7 @@ func (w *world) fail(random *rand.Rand, step int) {
 	}
 }
 
-// replace puts a new member in the place of one that was killed.
+// replace replaces a killed member with a new one.
 func (w *world) replace(name string) {
 	w.mu.Lock()
 	next := fmt.Sprintf("m%d", w.made)

@@ -2,7 +2,8 @@ package replica
 
 import "testing"
 
-// The survivor of three goes on with all that it had, each entry once, whether it led or followed.
+// The sole survivor of three members recovers with all its entries, each exactly once, whether it was the leader or
+// a follower.
 func TestTheSurvivorRecovers(t *testing.T) {
 	for _, led := range []bool{true, false} {
 		n := newNetwork(t)

@@ -17,8 +17,8 @@ import (
 	"github.com/gorun-ml/gorun/internal/pinned"
 )
 
-// TestStrangersChangeNothing lets those who lack the key, and one who has it and talks
-// nonsense, at a member of a group that goes on meanwhile.
+// A group keeps working while clients without the key, and an authenticated client that sends garbage, connect to
+// its leader.
 func TestStrangersChangeNothing(t *testing.T) {
 	members := startMembers(t, newNetwork(t), "a", "b", "c")
 	lead := propose(t, members, "0")
@@ -31,7 +31,7 @@ func TestStrangersChangeNothing(t *testing.T) {
 		}
 		return c
 	}
-	// closed waits until the member has closed the connection, and returns what came.
+	// closed waits until the member closes the connection, and returns the bytes received.
 	closed := func(c net.Conn) []byte {
 		t.Helper()
 		_ = c.SetReadDeadline(time.Now().Add(limit))
@@ -56,7 +56,7 @@ func TestStrangersChangeNothing(t *testing.T) {
 	})
 	t.Run("another key", func(t *testing.T) {
 		stranger := pinned.New(bytes.Repeat([]byte{8}, 32), protocol).Client
-		stranger.VerifyConnection = nil // it takes any member
+		stranger.VerifyConnection = nil // this client does not verify the server
 		for _, config := range []*tls.Config{stranger, {InsecureSkipVerify: true, NextProtos: []string{protocol}}, pinned.New(testSeed, "gorun-replica-0").Client} {
 			c := tls.Client(dial(), config)
 			_, _ = c.Write([]byte{0})
@@ -99,11 +99,11 @@ func TestStrangersChangeNothing(t *testing.T) {
 	})
 	propose(t, members, "1")
 	same(t, 2, slice(members)...)
-	// Connections among members come and go; those of 200 strangers would be seen.
+	// The margin allows for connections between members, but not for 200 leaked connections.
 	eventually(t, "strangers have left nothing", func() bool { return runtime.NumGoroutine() < before+50 })
 }
 
-// TestFramesAreBounded has a member send more than a frame may have.
+// Reading fails when a member sends more than the maximum frame size.
 func TestFramesAreBounded(t *testing.T) {
 	a, b := net.Pipe()
 	s := &stream{links: map[*link]struct{}{}}
@@ -131,7 +131,7 @@ func TestFramesAreBounded(t *testing.T) {
 	}
 }
 
-// TestPatience fails what is sent to a member until a heartbeat gets through.
+// On the leader, a failed send waits for a successful heartbeat to that member and is then retried.
 func TestPatience(t *testing.T) {
 	w := newTransport(nil)
 	failed := errors.New("refused")
@@ -156,7 +156,7 @@ func TestPatience(t *testing.T) {
 		return w.beat["b"] != nil
 	}
 	eventually(t, "it waits", waits)
-	w.reached("a") // another
+	w.reached("a") // a different member
 	if !waits() {
 		t.Error("it doesn't wait for b any more")
 	}
@@ -188,7 +188,7 @@ func TestPatience(t *testing.T) {
 	}
 }
 
-// TestSnapshotIsSeenWhenItIsWhole, and never replaces a newer one.
+// A snapshot becomes visible only when it is complete, and never replaces a newer one.
 func TestSnapshotIsSeenWhenItIsWhole(t *testing.T) {
 	s := &snapshots{}
 	write := func(index uint64, text string) func() {

@@ -12,7 +12,7 @@ func TestAClockThatLeavesOutPauses(t *testing.T) {
 		{0, 0},
 		{time.Second, time.Second},
 		{3 * time.Second, 3 * time.Second},
-		{time.Hour, 3 * time.Second}, // stopped, or its machine was
+		{time.Hour, 3 * time.Second}, // the process or its machine was paused
 		{time.Hour + 2*time.Second, 5 * time.Second},
 		{9 * time.Hour, 5 * time.Second},
 	} {

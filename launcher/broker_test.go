@@ -54,7 +54,7 @@ func TestBrokerCarriesTheControlPlane(t *testing.T) {
 	}
 }
 
-// silent is a handler for tests that aren't about what workers say.
+// silent is a handler that ignores all messages from workers.
 type silent struct{}
 
 func (silent) Registered(rendezvous.Member) error { return nil }
@@ -74,7 +74,7 @@ func TestBrokerRefusesStrangers(t *testing.T) {
 	}
 	t.Cleanup(b.close)
 	for name, options := range map[string][]nats.Option{
-		"in plain":    {nats.Timeout(100 * time.Millisecond)}, // it hears nothing
+		"in plain":    {nats.Timeout(100 * time.Millisecond)}, // the broker does not respond
 		"without key": {nats.Secure(&tls.Config{InsecureSkipVerify: true, NextProtos: []string{"gorun-control-1"}}), nats.TLSHandshakeFirst()},
 	} {
 		if nc, err := nats.Connect("nats://"+b.addr(), options...); err == nil {
@@ -109,7 +109,8 @@ func TestBrokerSaysWhyItCannotStart(t *testing.T) {
 	}
 }
 
-// What is closed leaves no goroutine behind. The libraries don't wait for all of theirs.
+// Closing the broker and the membership leaks no goroutines. The test polls because the libraries do not wait for
+// all of theirs to exit.
 func TestBrokerAndMembershipLeaveNothingRunning(t *testing.T) {
 	b, err := startBroker(t.Context(), "127.0.0.1", [control.SecretBytes]byte{1})
 	if err != nil {

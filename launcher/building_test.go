@@ -5,7 +5,7 @@ import (
 	"testing"
 )
 
-// What go build -v says becomes a line for people, and leaves what is wrong.
+// The output of go build -v is split into a progress line and error text.
 func TestBuilding(t *testing.T) {
 	b := buildState{name: "examples/mnist", done: map[string]bool{}}
 	b.stale = map[string]bool{}
@@ -29,7 +29,7 @@ func TestBuilding(t *testing.T) {
 			t.Errorf("after %q: %q, want %q", strings.TrimSpace(c.hear), b.line(), want)
 		}
 	}
-	// Two of the three were compiled before go list looked.
+	// Two of the three packages were compiled before go list ran.
 	b.stale = map[string]bool{"command-line-arguments": true, "example.org/late": true}
 	if got := b.line(); !strings.Contains(got, ": 3 of 4 packages ·") {
 		t.Errorf("%q, want 3 of 4 packages", got)

@@ -19,8 +19,7 @@ import (
 	"github.com/gorun-ml/gorun/launcher/hosts"
 )
 
-// TestMain is also the processes that tests start: a launcher, and job agents whose clocks
-// are wrong.
+// TestMain lets the test binary run in a child process as a launcher, or as a job agent with a skewed clock.
 func TestMain(m *testing.M) {
 	if len(os.Args) > 2 && os.Args[1] == "job-agent" {
 		ahead, err := time.ParseDuration(os.Args[2])
@@ -41,7 +40,7 @@ func TestMain(m *testing.M) {
 	os.Exit(m.Run())
 }
 
-// clocks are by how much those of the hosts are ahead.
+// clocks holds how far each host's clock is ahead.
 var clocks = map[string]string{"early": "1h", "late": "-1h", "right": "4s"}
 
 // launchOverClocks runs a job with a rank on each host.
@@ -57,7 +56,7 @@ func launchOverClocks(runtime string) int {
 	}, nil)
 }
 
-// child is a job agent that was started here in place of another host.
+// child is a local job agent that stands in for one on another host.
 type child struct {
 	process *os.Process
 	in      io.Closer
@@ -81,9 +80,9 @@ func startJobAgent(ahead string, config []byte) (Booted, error) {
 	c := &child{process: cmd.Process, in: in, ended: make(chan struct{})}
 	_, bad := in.Write(config)
 	line, err := bufio.NewReader(out).ReadString('\n')
-	go func() { // Close joins it
+	go func() { // Close waits for this goroutine
 		defer close(c.ended)
-		_ = cmd.Wait() // its words were shown
+		_ = cmd.Wait() // its errors went to standard error
 	}()
 	if err = errors.Join(bad, err); err != nil || strings.TrimSpace(line) != AgentReady {
 		return nil, errors.Join(fmt.Errorf("said %q", line), err, c.Close())
@@ -105,7 +104,7 @@ func TestALaunchWarnsOfWrongClocks(t *testing.T) {
 	if err != nil {
 		t.Fatalf("%v\n%s", err, out)
 	}
-	for host, off := range map[string]string{"early": "(1h0m0s|59m[0-9]+s)", "late": "-1h0m[0-9]+s"} { // a word may take a while
+	for host, off := range map[string]string{"early": "(1h0m0s|59m[0-9]+s)", "late": "-1h0m[0-9]+s"} { // allow for message latency
 		want := "(?m)^gorun: warning: the clock of host " + host + " is " + off + " off; this only affects the timestamps that it writes$"
 		if n := len(regexp.MustCompile(want).FindAll(out, -1)); n != 1 {
 			t.Errorf("%d lines are %s, want one:\n%s", n, want, out)

@@ -18,7 +18,7 @@ import (
 	"github.com/gorun-ml/gorun/launcher/job"
 )
 
-// lasting is a job agent, or a keeper, that its launcher leaves to its host.
+// lasting is a job agent or coordinator that keeps running after its launcher exits.
 type lasting struct {
 	*child
 	left chan struct{}
@@ -31,23 +31,23 @@ func (l lasting) Leave() error {
 	return nil
 }
 
-// Close ends one that was not left.
+// Close stops a process on which Leave was not called.
 func (l lasting) Close() error {
 	defer close(l.left)
 	return l.end()
 }
 
 func (l lasting) end() error {
-	_ = l.process.Signal(syscall.SIGTERM) // it may have ended
+	_ = l.process.Signal(syscall.SIGTERM) // it may have exited
 	return l.child.Close()
 }
 
-// detachOn leaves a job to keepers on hosts, each with a rank that does nothing, and returns
-// them and the agents by the names that they gossip by.
+// detachOn starts a detached job with one idle rank on each named host. It returns the coordinators and agents by
+// gossip name.
 func detachOn(t *testing.T, verdict string, names ...string) map[string]lasting {
 	t.Helper()
 	for _, folder := range []string{"XDG_RUNTIME_DIR", "XDG_STATE_HOME", "XDG_CACHE_HOME"} {
-		t.Setenv(folder, filepath.Join(t.TempDir(), "own")) // made for this user alone
+		t.Setenv(folder, filepath.Join(t.TempDir(), "own")) // gorun creates it with private permissions
 	}
 	var mu sync.Mutex
 	there := map[string]lasting{}
@@ -58,7 +58,7 @@ func detachOn(t *testing.T, verdict string, names ...string) map[string]lasting 
 				return nil, err
 			}
 			l := lasting{b.(*child), make(chan struct{})}
-			t.Cleanup(func() { _ = l.end() }) // its status is another's to tell
+			t.Cleanup(func() { _ = l.end() }) // the exit status does not matter here
 			mu.Lock()
 			defer mu.Unlock()
 			there[prefix+names[0]] = l
@@ -81,8 +81,8 @@ func detachOn(t *testing.T, verdict string, names ...string) map[string]lasting 
 	return there
 }
 
-// As long as one keeper is left the job goes on. When the host of the last is about to go it
-// ends, in a way that it can go on from.
+// A job continues as long as one coordinator replica remains. When the last replica's host shuts down, the job ends
+// with a status that allows resuming.
 func TestAJobEndsWellWithItsLastKeeper(t *testing.T) {
 	testsize.Long(t)
 	for _, names := range [][]string{{"h1"}, {"h1", "h2", "h3"}} {
@@ -97,7 +97,7 @@ func TestAJobEndsWellWithItsLastKeeper(t *testing.T) {
 				if err := keeper.process.Signal(leaveSignal); err != nil {
 					t.Fatal(err)
 				}
-				if i == len(names)-1 { // as its agent would tell both
+				if i == len(names)-1 { // the host's agent would signal both processes
 					if err := there[host].process.Signal(leaveSignal); err != nil {
 						t.Fatal(err)
 					}
@@ -123,7 +123,7 @@ func TestAJobEndsWellWithItsLastKeeper(t *testing.T) {
 	}
 }
 
-// A job may last for longer than programs are kept in the cache of a host.
+// A coordinator keeps its own copy of the program, because a job can outlive the host's program cache.
 func TestAKeeperHasTheProgramToItself(t *testing.T) {
 	t.Setenv("XDG_CACHE_HOME", t.TempDir())
 	secret := [control.SecretBytes]byte{1, 2, 3}

@@ -31,7 +31,8 @@ func TestTheNextChangeOfKeepers(t *testing.T) {
 	}
 }
 
-// Whatever earlier leaders have left half done, changes end, and with the best voters that there are.
+// From any half-finished state that earlier leaders may leave, membership changes converge on the best available
+// voters.
 func TestKeepersSettleFromAnyState(t *testing.T) {
 	r := rand.New(rand.NewPCG(1, 1))
 	some := func(all ...string) []string {

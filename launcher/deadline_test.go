@@ -40,7 +40,7 @@ func TestSlurmsDeadline(t *testing.T) {
 	const config = "KillOnBadExit           = 0\nKillWait                = 30 sec\nOverTimeLimit           = "
 	for _, c := range []struct {
 		name, config, state string
-		end, want           time.Duration // from the signal
+		end, want           time.Duration // relative to the signal
 	}{
 		{"cancelled", config + "0 min", "COMPLETING", 0, 25 * time.Second},
 		{"a warning", config + "0 min", "RUNNING", 5 * time.Minute, 5*time.Minute + 25*time.Second},

@@ -17,9 +17,9 @@ import (
 	"github.com/gorun-ml/gorun/launcher/process"
 )
 
-// stage stands in for processes: a test plays them, and says what becomes of each.
+// stage is a fake process manager. The test decides what happens to each process.
 type stage struct {
-	starts  chan string // members, as they are started
+	starts  chan string // member IDs, in start order
 	fail    error
 	signals func(member string, s syscall.Signal)
 }
@@ -40,8 +40,8 @@ func (s *stage) endAll()                                  {}
 func (s *stage) dismiss(string)                           {}
 func (s *stage) end(string)                               {}
 
-// perform runs an engine over a stage in a bubble of its own, and returns what it said.
-// Processes that are deaf end by SIGKILL only.
+// perform runs an engine on a stage in a synctest bubble, and returns its verdict and output. If deaf is true,
+// processes ignore all signals except SIGKILL.
 func perform(t *testing.T, deaf bool, play func(e *engine, g *stage, store *rendezvous.Memory)) (v job.Verdict, said string) {
 	t.Helper()
 	synctest.Test(t, func(t *testing.T) {
@@ -155,7 +155,8 @@ func TestEngineEndsWhereTheLauncherCanNotGoOn(t *testing.T) {
 	}
 }
 
-// Keepers take long to agree on some events, and the follower's clock is a little fast.
+// The job's clock stays accurate when the coordinators are slow to commit some events and the follower's clock runs
+// slightly fast.
 func TestTheJobsTimeIsNotSetBack(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		leader, follower, start := newEngine(), newEngine(), time.Now()
@@ -179,7 +180,7 @@ func TestTheJobsTimeIsNotSetBack(t *testing.T) {
 	})
 }
 
-// A keeper hears a rank while it catches up on events of a minute ago.
+// A coordinator receives a rank's report while it is replaying events from a minute ago.
 func TestClocksAreComparedAnewAfterCatchingUp(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		e, now := newEngine(), time.Now()

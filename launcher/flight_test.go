@@ -11,7 +11,7 @@ import (
 
 func TestFlightsAreForgotten(t *testing.T) {
 	state := t.TempDir()
-	forgetFlights(state) // there is none
+	forgetFlights(state) // nothing to remove yet
 	for i := range pastFlights + 3 {
 		dir := filepath.Join(state, "flight", fmt.Sprintf("job%02d", i))
 		if err := os.MkdirAll(dir, 0o700); err != nil {

@@ -13,7 +13,7 @@ func TestProgramsAreBuiltForGPUs(t *testing.T) {
 		{"", "linux", "amd64", true, false},
 		{"auto", "linux", "amd64", true, true},
 		{"cpu", "linux", "amd64", true, false},
-		{"cuda", "linux", "amd64", false, true}, // other hosts may have it
+		{"cuda", "linux", "amd64", false, true}, // other hosts may have the driver
 		{"cuda:1", "linux", "amd64", false, true},
 		{"cuda", "linux", "arm64", true, false},
 		{"auto", "darwin", "arm64", true, false},

@@ -10,8 +10,7 @@ import (
 	"github.com/gorun-ml/gorun/launcher/job"
 )
 
-// A program is built anew while a job runs: what starts later, on this host or another, is still
-// the one that the job began with.
+// If the program is rebuilt while a job runs, ranks that start later on any host still run the original binary.
 func TestAJobKeepsItsProgram(t *testing.T) {
 	secret := [control.SecretBytes]byte{1, 2, 3}
 	b, hub := plane(t, secret)

@@ -42,7 +42,7 @@ func FuzzLetter(f *testing.F) {
 func TestALetterThatDoesNotComeIsNotWaitedForForEver(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		r, w := io.Pipe()
-		defer func() { _ = w.Close() }() // so that the reader ends
+		defer func() { _ = w.Close() }() // unblock the reader
 		var said bytes.Buffer
 		if status := (JobAgent{Version: "v", In: r, Out: io.Discard, Err: &said}).Run(); status != control.StatusTemporary || !strings.Contains(said.String(), "no configuration from a launcher on standard input within 10s") {
 			t.Errorf("status %d, %q", status, said.String())

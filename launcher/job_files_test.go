@@ -18,7 +18,7 @@ import (
 	"github.com/gorun-ml/gorun/launcher/process"
 )
 
-// farHost is a job's agents, and the supplies of another host, with the real control plane between.
+// farHost returns a job's agent server and a remote host's stager, connected by the real control plane.
 func farHost(t *testing.T) (*control.Agents, *stager) {
 	t.Helper()
 	secret := [control.SecretBytes]byte{1, 2, 3}
@@ -49,12 +49,12 @@ func write(t *testing.T, path, text string) {
 	}
 }
 
-// What is under the same path on the other host is used there, and what isn't is sent. Here one
-// folder is that of both hosts, and is changed between the launcher's look and the agent's.
+// A remote host uses its own file if an identical one exists at the same path, and fetches the file otherwise. One
+// directory stands in for both hosts, and is modified between the launcher's read and the agent's.
 func TestSamePath(t *testing.T) {
 	for _, c := range []struct {
 		name  string
-		there string // what the other host has in place of the file; "" for nothing
+		there string // the remote host's contents of the file; "" if it is missing
 		same  bool
 	}{
 		{"same", "#!/bin/sh\necho hi\n", true},
@@ -106,7 +106,8 @@ func TestSamePath(t *testing.T) {
 				if is, err := os.ReadFile(got); err != nil || string(is) != text || filepath.Base(got) != "run.sh" {
 					t.Errorf("runs %s with %q (%v), want %q", got, is, err, text)
 				}
-				// The author writes on: a rank that is started again runs from where the others do.
+				// If the user edits the file later, a restarted rank still runs from the same path as the other
+				// ranks.
 				if c.same {
 					write(t, path, "#!/bin/sh\necho later\n")
 					if again, err := s.ready(l.task); err != nil || again.Path != o.Path || !slices.Equal(again.Args, o.Args) {
@@ -118,7 +119,7 @@ func TestSamePath(t *testing.T) {
 	}
 }
 
-// A script is put beside the files that were sent for it, where the folder is the job's own.
+// In a job's own working directory, a script is placed next to the files that were sent with it.
 func TestAScriptIsBesideItsFiles(t *testing.T) {
 	agents, s := farHost(t)
 	t.Chdir(t.TempDir())
@@ -128,7 +129,7 @@ func TestAScriptIsBesideItsFiles(t *testing.T) {
 	if err := l.offer(agents); err != nil {
 		t.Fatal(err)
 	}
-	for range 2 { // ranks
+	for range 2 { // once per rank
 		o, err := s.ready(l.task)
 		if err != nil || !slices.Equal(o.Args, l.Args) {
 			t.Fatalf("arguments are %q (%v), want %q", o.Args, err, l.Args)
@@ -141,7 +142,7 @@ func TestAScriptIsBesideItsFiles(t *testing.T) {
 	}
 }
 
-// A name stands for the file that the launcher has found in PATH, where that is the same there.
+// A bare program name resolves to the launcher's PATH match if the remote host has an identical file there.
 func TestProgramsInPath(t *testing.T) {
 	path := filepath.Join(t.TempDir(), "python")
 	write(t, path, "#!/bin/sh\n")
@@ -154,7 +155,7 @@ func TestProgramsInPath(t *testing.T) {
 		t.Errorf("runs %s (%v), want %s", o.Path, err, path)
 	}
 	write(t, path, "#!/bin/zsh\n")
-	s = newStager(s.folder, "", s.fetch) // of another host
+	s = newStager(s.folder, "", s.fetch) // a second remote host
 	there := t.TempDir()
 	t.Setenv("PATH", there)
 	if _, err := s.ready(l.task); err == nil || err.Error() != "python: not in PATH on that host: install it, or give gorun its path" {
@@ -166,7 +167,7 @@ func TestProgramsInPath(t *testing.T) {
 	}
 }
 
-// Arguments, variables and files arrive as they are, whatever their names, number and size.
+// Arguments, environment variables and files arrive unchanged, whatever their names, number and size.
 func TestAllArrives(t *testing.T) {
 	agents, s := farHost(t)
 	t.Chdir(t.TempDir())
@@ -218,7 +219,7 @@ func TestAllArrives(t *testing.T) {
 		t.Errorf("an empty folder is missing: %v", err)
 	}
 
-	// What a rank has changed stays, also when another is started.
+	// Starting another rank does not overwrite files that a rank has changed.
 	write(t, filepath.Join(o.Dir, "single"), "changed")
 	if _, err := s.ready(l.task); err != nil {
 		t.Fatal(err)
@@ -248,7 +249,7 @@ func TestFilesThatCannotBeSent(t *testing.T) {
 	}
 }
 
-// A keeper has all that agents may ask for, after the launcher is gone.
+// A coordinator has every file that agents may request after the launcher has exited.
 func TestAKeeperPassesOnWhatRanksNeed(t *testing.T) {
 	agents, s := farHost(t)
 	t.Chdir(t.TempDir())
@@ -295,7 +296,7 @@ func TestArgumentsThatAreTooLong(t *testing.T) {
 			t.Errorf("%v\nwant %s", got, c.want)
 		}
 	}
-	// The kernel agrees.
+	// The kernel enforces the same limit.
 	a := process.NewAgent(nil, func(bool, int, []byte, []byte) {}, func(job.Event) {})
 	_, err := a.Start(process.Spec{Member: "0.1", Path: "/bin/true", Env: []string{"BIG=" + strings.Repeat("x", process.LongestString)}})
 	if err == nil || !strings.Contains(err.Error(), "variable BIG has 131076 bytes") {

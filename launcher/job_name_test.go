@@ -11,13 +11,13 @@ import (
 	"github.com/gorun-ml/gorun/launcher/journal"
 )
 
-// TestNamesOfKnownJobs draws names that a running job and a finished one have, and then a free one.
+// drawName skips the names of running and finished jobs.
 func TestNamesOfKnownJobs(t *testing.T) {
 	runtime, state := filepath.Join(t.TempDir(), "run"), t.TempDir()
 	for _, x := range []struct{ id, running, ended, want string }{
 		{"", "f048", "0001", "abcd"},
 		{"12", "12-f048", "12-0001", "12-abcd"},
-		{"13", "f048", "12-f048", "13-f048"}, // others of the same end
+		{"13", "f048", "12-f048", "13-f048"}, // the same suffix with another prefix is allowed
 	} {
 		entry, err := joblist.Enter(runtime, joblist.Entry{Job: x.running, PID: os.Getpid()})
 		if err != nil {
@@ -34,7 +34,7 @@ func TestNamesOfKnownJobs(t *testing.T) {
 	}
 }
 
-// TestNamesRunOut has every draw give a name that is taken.
+// drawName returns even if every name that it draws is taken.
 func TestNamesRunOut(t *testing.T) {
 	if got := drawName("", map[string]bool{"0000": true}, zeros{}); got != "0000" {
 		t.Errorf("it is named %s, want 0000", got)

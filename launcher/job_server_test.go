@@ -20,7 +20,7 @@ import (
 	"github.com/gorun-ml/gorun/launcher/steer"
 )
 
-// served is a Server behind a broker, as commands of other processes reach it.
+// served is a Server behind a broker, as commands in other processes see it.
 type served struct {
 	*journal.Server
 	out    *journal.Output
@@ -49,12 +49,12 @@ func serve(t *testing.T) *served {
 	if err := errors.Join(hub.ServeSteering(s.Steering()), hub.ServePS(func() any { return []job.RankState{} })); err != nil {
 		t.Fatal(err)
 	}
-	nobody := "127.0.0.1:9" // brokers may be several, of which some are gone
+	nobody := "127.0.0.1:9" // some of a job's brokers may be down
 	s.job = steer.Found{Entry: joblist.Entry{Job: "j1", PID: os.Getpid(), Broker: nobody + "," + b.addr(), Seed: control.BrokerSeed(secret)}, Host: "h1", Here: true}
 	return s
 }
 
-// following waits until so many followers have asked.
+// following waits until the server has n followers.
 func (s *served) following(t *testing.T, n int) {
 	t.Helper()
 	tick := time.NewTicker(5 * time.Millisecond)
@@ -70,7 +70,7 @@ func (s *served) following(t *testing.T, n int) {
 	}
 }
 
-// lineWriter takes lines, and tells of each.
+// lineWriter collects output and signals each write.
 type lineWriter struct {
 	mu   sync.Mutex
 	text bytes.Buffer
@@ -137,15 +137,15 @@ func TestLogsOfAJob(t *testing.T) {
 			t.Errorf("%s: %q and %q (%v), want %q and %q", c.name, &stdout, &stderr, err, c.stdout, c.stderr)
 		}
 	}
-	s.Server.Close(s.ending) // nobody follows: it doesn't wait
+	s.Server.Close(s.ending) // returns immediately without followers
 	var stdout, stderr bytes.Buffer
 	if err := steer.Logs(t.Context(), s.job, steer.LogOptions{Follow: true}, &stdout, &stderr); err != nil || stdout.String() != "[0] a\n[0] b\n[1] d\n" {
 		t.Errorf("after the end: %q (%v)", &stdout, err)
 	}
 }
 
-// Who follows a job sees all of it to its end; the launcher waits for that, and for nobody
-// who has lost interest.
+// Followers receive all output up to the end of the job. The launcher waits for them, but not for followers that
+// have left.
 func TestFollowersSeeTheEnd(t *testing.T) {
 	s := serve(t)
 	s.write(0, false, "first")
@@ -179,7 +179,7 @@ func TestFollowersSeeTheEnd(t *testing.T) {
 	s.following(t, 0)
 }
 
-// may has a job of three ranks, that can have five at most.
+// may simulates a job of three ranks that can grow to five.
 func (s *served) may(np int) (was int, err error) {
 	if np > 5 {
 		return 3, refuse("its hosts have slots for 5")
@@ -205,7 +205,7 @@ func TestResizeIsPassedOnOrRefused(t *testing.T) {
 	}
 }
 
-// A reader that is behind is told how many lines it has missed.
+// A reader that falls behind is told how many lines it missed.
 func TestASlowReaderIsToldWhatItMissed(t *testing.T) {
 	s := serve(t)
 	small, err := journal.NewBacklog(filepath.Join(t.TempDir(), "output"), 128<<10)
@@ -265,7 +265,7 @@ func TestStopAJob(t *testing.T) {
 	}
 }
 
-// Status and line of those that can't be asked.
+// Each way in which a job can be unreachable has its own exit status and message.
 func TestJobsThatCannotBeAsked(t *testing.T) {
 	s := serve(t)
 	status := func(f steer.Found, want int, text string) {
@@ -309,7 +309,7 @@ func TestJobsThatCannotBeAsked(t *testing.T) {
 	}
 }
 
-// Ctrl-C ends the showing at once, whatever the job does.
+// Ctrl-C detaches immediately, whatever the job is doing.
 func TestAttachLetsGo(t *testing.T) {
 	s := serve(t)
 	s.write(0, false, "hello")
@@ -317,7 +317,7 @@ func TestAttachLetsGo(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	defer func() { _ = out.Close() }() // read by its name
+	defer func() { _ = out.Close() }() // the test reads it by name
 	signals := make(chan os.Signal, 1)
 	status := 0
 	over := make(chan struct{})

@@ -12,7 +12,7 @@ import (
 	"github.com/gorun-ml/gorun/launcher/hosts"
 )
 
-// known is a network in which names lead somewhere.
+// known returns fake lookup results for host names.
 func known(t *testing.T, all map[string]struct{ host, port, via, addrs string }) map[string]destination {
 	t.Helper()
 	places := map[string]destination{}
@@ -38,7 +38,7 @@ func TestIdentify(t *testing.T) {
 		"tunnel":            {"127.0.0.1", "2222", "", "127.0.0.1"},
 		"another tunnel":    {"127.0.0.1", "2223", "", "127.0.0.1"},
 		"box":               {"10.9.0.1", "2222", "", "10.9.0.1"},
-		"behind":            {"10.9.0.1", "22", "gate", "10.9.0.1"}, // in a network that has the address too
+		"behind":            {"10.9.0.1", "22", "gate", "10.9.0.1"}, // the same address in a different network
 		"node2":             {"node2", "22", "", "10.9.0.2"},
 		"node2.example.com": {"node2.example.com", "22", "", "10.9.0.2"},
 		"ann@10.9.0.2":      {"10.9.0.2", "22", "", "10.9.0.2"},
@@ -86,7 +86,7 @@ func TestIdentify(t *testing.T) {
 	}
 }
 
-// Agents say which machine they are on, whatever their names lead to.
+// Hosts are merged if their agents report the same machine, whatever their names resolve to.
 func TestUnite(t *testing.T) {
 	l := &launch{Options: Options{NP: 5}, host: "node1"}
 	listed := []hosts.Host{{Name: "node1", Slots: 1}, {Name: "node2", Slots: 2}, {Name: "node3", Slots: 1}, {Name: "node2-ib", Slots: 1}}

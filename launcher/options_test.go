@@ -26,7 +26,7 @@ func TestResumeCommand(t *testing.T) {
 		{[]string{"--resume", "-np", "4"}, []string{"train.go", "--resume"}, true, "77b0", "gorun --resume=77b0 -np 4 train.go --resume"},
 		{[]string{"--resume=96bf", "-np", "4"}, []string{"train.go"}, true, "77b0", "gorun --resume=77b0 -np 4 train.go"},
 		{[]string{"-np", "4", "--"}, []string{"train"}, false, "", "gorun -np 4 --resume -- train"},
-		{[]string{"-np", "4"}, []string{"train.go"}, true, "", "gorun -np 4 train.go"}, // asked for by other means
+		{[]string{"-np", "4"}, []string{"train.go"}, true, "", "gorun -np 4 train.go"}, // resuming was requested without the flag
 	} {
 		o := Options{Command: slices.Concat(c.typed, c.program), ProgramAt: len(c.typed)}
 		o.Checkpoint.Resume = c.resumes

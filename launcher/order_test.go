@@ -8,7 +8,7 @@ import (
 	"github.com/gorun-ml/gorun/launcher/job"
 )
 
-// What ranks are told has to leave the launcher the time that its user allows.
+// The timeouts passed to ranks must cover the timeouts that the user gave the launcher.
 func TestRanksAreAsPatientAsTheLauncher(t *testing.T) {
 	l := &launch{Options: Options{Bind: DefaultBind, StartTimeout: 10 * time.Minute, ElasticTimeout: time.Minute, Grace: 40 * time.Second}, host: "h", sites: &sites{}}
 	o, err := l.order(job.Start{Member: "0.1", Place: job.Place{Host: "h", First: "h"}})

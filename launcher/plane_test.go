@@ -7,7 +7,7 @@ import (
 	"github.com/gorun-ml/gorun/internal/rendezvous"
 )
 
-// plane is a broker and the hub of job j1 on it, until the test ends.
+// plane starts a broker and the hub of job j1. Both are closed when the test ends.
 func plane(t *testing.T, secret [control.SecretBytes]byte) (*broker, *control.Hub) {
 	t.Helper()
 	b, err := startBroker(t.Context(), DefaultBind, secret)
@@ -18,7 +18,7 @@ func plane(t *testing.T, secret [control.SecretBytes]byte) (*broker, *control.Hu
 	return b, hubOn(t, b)
 }
 
-// hubOn is the hub of job j1 on a broker.
+// hubOn starts the hub of job j1 on a broker.
 func hubOn(t *testing.T, b *broker) *control.Hub {
 	t.Helper()
 	nc, err := b.connect()

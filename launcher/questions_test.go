@@ -13,7 +13,7 @@ import (
 	"github.com/gorun-ml/gorun/launcher/journal"
 )
 
-// The cluster's agent is too slow to tell its free slots the first time.
+// The first query of the cluster's free slots times out.
 func TestAResizeOutlastsASlowAgent(t *testing.T) {
 	must := func(err error) {
 		t.Helper()

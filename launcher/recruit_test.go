@@ -11,7 +11,7 @@ import (
 	"github.com/gorun-ml/gorun/launcher/job"
 )
 
-// scouted looks for two slots on hosts that are tried by boot, until ctx ends.
+// scouted tries to recruit two slots from the named hosts until ctx is done. boot simulates starting an agent.
 func scouted(ctx context.Context, boot func(ctx context.Context, host string) error, names ...string) {
 	var listed []hosts.Host
 	for _, name := range names {
@@ -25,7 +25,7 @@ func scouted(ctx context.Context, boot func(ctx context.Context, host string) er
 	newRemoteAgents(l, func(job.Event) {}, nil, 0).recruit(ctx, want, agentConfig{Lasting: true})
 }
 
-// unreachable takes as long as ssh to a host that is off.
+// unreachable fails as slowly as ssh does for a host that is down.
 func unreachable(ctx context.Context) error {
 	select {
 	case <-time.After(5 * time.Second):
@@ -57,7 +57,8 @@ func TestAHostAfterUnreachableOnesIsUsed(t *testing.T) {
 	})
 }
 
-// Ranks whose host is about to go have six seconds to find another. A host that is sent a gorun may take longer.
+// Ranks on a host that is shutting down have six seconds to find another host. Uploading gorun to one candidate can
+// take longer, so it must not block the next candidate.
 func TestASlowHostDelaysTheNextByASecond(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
@@ -78,7 +79,7 @@ func TestASlowHostDelaysTheNextByASecond(t *testing.T) {
 	})
 }
 
-// The pause begins when a host has failed, not when it was tried: else there is none.
+// The backoff starts when an attempt fails, not when it begins. Otherwise a slow failure would use it up.
 func TestAnUnreachableHostIsLeftAlone(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		ctx, cancel := context.WithTimeout(t.Context(), time.Minute)

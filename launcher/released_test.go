@@ -15,8 +15,8 @@ import (
 	"github.com/gorun-ml/gorun/launcher/steer"
 )
 
-// Scripts read these: every JSON field of a release is there and of the same kind, and statuses mean
-// what they meant. The lists only grow: testdata/released has one for each release.
+// Scripts depend on these: every released JSON field must still exist with the same type, and exit statuses must
+// keep their meaning. testdata/released has one list per release, and the lists only grow.
 func TestReleasedFields(t *testing.T) {
 	now := []string{
 		fmt.Sprint("status usage ", control.StatusUsage), fmt.Sprint("status no-host ", control.StatusNoHost),

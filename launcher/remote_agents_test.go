@@ -12,7 +12,7 @@ import (
 	"github.com/gorun-ml/gorun/launcher/hosts"
 )
 
-// Who waits for a host that doesn't answer may press Ctrl-C.
+// Ctrl-C interrupts the wait for an unresponsive host.
 func TestASignalEndsTheWaitForHosts(t *testing.T) {
 	signals := make(chan os.Signal, 1)
 	boot := func(ctx context.Context, _ []string, _ []int, _ []byte) (Booted, error) {
@@ -25,7 +25,7 @@ func TestASignalEndsTheWaitForHosts(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	defer func() { _ = stderr.Close() }() // it is read by name
+	defer func() { _ = stderr.Close() }() // the test reads it by name
 	status := Run(Options{
 		Program: "true", NP: 1, StartTimeout: DefaultStartTimeout, Grace: DefaultGrace, Bind: DefaultBind,
 		Hosts: []hosts.Host{{Name: "far", Slots: 1}}, Reach: Reach{Each: boot, Addr: func(string) (string, error) { return "127.0.0.1", nil }},

@@ -19,8 +19,8 @@ import (
 	"github.com/gorun-ml/gorun/internal/testsize"
 )
 
-// Strangers at the broker disturb neither ranks that are there nor those that come, also
-// where there is not room for all of them.
+// Unauthenticated clients of the broker disturb neither connected nor new ranks, even if they exceed the connection
+// limit.
 func TestStrangersAtTheBroker(t *testing.T) {
 	testsize.Long(t)
 	for name, most := range map[string]int{"with room for all": 0, "with room for 200": 200} {
@@ -61,7 +61,7 @@ func TestStrangersAtTheBroker(t *testing.T) {
 				}
 				return c.Close()
 			}
-			hello := []byte{22, 3, 1, 2, 0, 1, 0, 1, 0xfc, 3, 3} // the beginning of one of TLS
+			hello := []byte{22, 3, 1, 2, 0, 1, 0, 1, 0xfc, 3, 3} // the start of a TLS ClientHello
 			stranger.Attack(t, stranger.Port{
 				Addr: b.addr(), Member: member, Patience: authTimeoutSeconds * time.Second, Memory: 64 << 20,
 				Openings: [][]byte{hello, []byte("CONNECT {"), []byte("PUB job 1000\r\n")},
@@ -71,7 +71,7 @@ func TestStrangersAtTheBroker(t *testing.T) {
 	}
 }
 
-// Where a job has several brokers, they meet at a port of its own.
+// A job's brokers connect to each other on a separate port, which must also withstand unauthenticated clients.
 func TestStrangersAtTheBrokersOwnPort(t *testing.T) {
 	testsize.Long(t)
 	secret := [control.SecretBytes]byte{1, 2, 3}
@@ -85,14 +85,14 @@ func TestStrangersAtTheBrokersOwnPort(t *testing.T) {
 	}
 	t.Cleanup(b.close)
 	ends := pinned.New(control.BrokersKey(secret), brokersProtocol)
-	member := func(addr string) error { // one that is greeted, and goes
+	member := func(addr string) error { // connects, reads the greeting and disconnects
 		ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
 		defer cancel()
 		c, err := ends.Dial(ctx, addr)
 		if err != nil {
 			return err
 		}
-		defer func() { _ = c.Close() }() // all was said
+		defer func() { _ = c.Close() }() // the exchange is complete
 		_ = c.SetDeadline(time.Now().Add(time.Minute))
 		line, err := bufio.NewReader(c).ReadString('\n')
 		if err == nil && !strings.HasPrefix(line, "INFO ") {

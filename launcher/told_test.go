@@ -15,8 +15,8 @@ import (
 	"github.com/gorun-ml/gorun/launcher/journal"
 )
 
-// Once all is written that a job leaves behind, a keeper that comes to lead writes nothing
-// more, also one that knows of it from another's memory alone.
+// Once a job's final outputs are written, a new leader writes nothing more, even if it knows of the end only from a
+// snapshot.
 func TestNobodyWritesAfterTheEnd(t *testing.T) {
 	path := filepath.Join(t.TempDir(), "m.jsonl")
 	newKeeper := func() *coordinator {
@@ -66,13 +66,13 @@ func TestNobodyWritesAfterTheEnd(t *testing.T) {
 	}
 }
 
-// A keeper that leads may be gone before it has told the others of the last steps, and a rank that
-// waits reports no more: who leads next tells of them.
+// A leader may die before it has replicated the last step reports, and a waiting rank does not report again.
+// Followers therefore keep reports until they are committed, so that the next leader can propose them.
 func TestReportsAreKeptUntilTold(t *testing.T) {
 	far, near := control.Report{Member: "a", Generation: 2, Step: 9}, control.Report{Member: "b", Generation: 2, Step: 7}
 	k := &coordinator{engine: newEngine()}
 	k.news, k.share = map[string]control.Report{"a": far, "b": near}, k.propose
-	k.commitReports() // another leads
+	k.commitReports() // this replica is not the leader
 	if len(k.news) != 2 {
 		t.Fatalf("a keeper that doesn't lead forgets: %v are left", k.news)
 	}
@@ -89,7 +89,7 @@ func TestReportsAreKeptUntilTold(t *testing.T) {
 	}
 }
 
-// dismissals takes down who is told to end.
+// dismissals records the agents that are told to exit.
 type dismissals struct {
 	starter
 	agents []string

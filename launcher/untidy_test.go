@@ -10,7 +10,7 @@ func TestUntidy(t *testing.T) {
 		"../b/b.go:9:2: missing go.sum entry for module providing package example.com/d (imported by example.com/b); to add:\n\tgo get example.com/b@v0.0.0\n": "missing go.sum entry for module providing package example.com/d",
 		"go: example.com/d@v1.0.0: missing go.sum entry for go.mod file; to add it:\n\tgo mod download example.com/d\n":                                        "missing go.sum entry for go.mod file",
 
-		// go mod tidy is no remedy for these.
+		// go mod tidy does not fix these.
 		"a.go:2:8: no required module provides package example.com/b: go.mod file not found in current directory or any parent directory; see 'go help modules'\n": "",
 		"a.go:2:8: package nosuch is not in std (/usr/lib/go/src/nosuch)\n":                                                                                        "",
 		"./a.go:5:2: undefined: b\n": "",

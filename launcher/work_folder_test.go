@@ -12,7 +12,7 @@ import (
 	"github.com/gorun-ml/gorun/launcher/job"
 )
 
-// Folders of processes that were killed go with the next job, those of others stay.
+// The next job removes the directories of killed processes and leaves other directories alone.
 func TestFoldersOfTheDeadAreRemoved(t *testing.T) {
 	dir := t.TempDir()
 	t.Setenv("TMPDIR", dir)
@@ -22,7 +22,7 @@ func TestFoldersOfTheDeadAreRemoved(t *testing.T) {
 			t.Fatal(err)
 		}
 	}
-	if err := os.WriteFile(filepath.Join(dead, heldFile), nil, 0o600); err != nil { // its lock went with it
+	if err := os.WriteFile(filepath.Join(dead, heldFile), nil, 0o600); err != nil { // unlocked, because its owner is dead
 		t.Fatal(err)
 	}
 	one, removeOne, err := workFolder("7f3a")
@@ -53,7 +53,8 @@ func TestFoldersOfTheDeadAreRemoved(t *testing.T) {
 	}
 }
 
-// Each job that starts removes the folders of killed ones, and must leave those of others that start.
+// A starting job removes the directories of killed jobs, but must not remove those of jobs that are starting
+// concurrently.
 func TestFoldersOfJobsThatStartTogether(t *testing.T) {
 	t.Setenv("TMPDIR", t.TempDir())
 	var jobs sync.WaitGroup
@@ -75,7 +76,8 @@ func TestFoldersOfJobsThatStartTogether(t *testing.T) {
 	jobs.Wait()
 }
 
-// The sweep removes what gorun gave to the ranks of a killed agent, and keeps what they saved.
+// The sweep removes the files that gorun staged for a killed agent's ranks, and keeps the files that the ranks
+// saved.
 func TestSweepKeepsSavedFiles(t *testing.T) {
 	dir := t.TempDir()
 	for _, name := range []string{"gorun-saved-1", "gorun-idle-1"} {
@@ -89,7 +91,7 @@ func TestSweepKeepsSavedFiles(t *testing.T) {
 		write(t, filepath.Join(s.folder, heldFile), "")
 	}
 	work := filepath.Join(dir, "gorun-saved-1", ranksFolder)
-	write(t, filepath.Join(work, "changed"), "other") // of the same size
+	write(t, filepath.Join(work, "changed"), "other") // same size as the original
 	write(t, filepath.Join(work, "weights"), "trained")
 	sweep(dir)
 	sweep(dir)

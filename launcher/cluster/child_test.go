@@ -15,7 +15,7 @@ import (
 	"github.com/gorun-ml/gorun/internal/late"
 )
 
-// freeOn waits until a host's free slots, as another host hears of them, are so many.
+// freeOn waits until r sees the given numbers of free slots and jobs on host.
 func freeOn(t *testing.T, r *running, host string, free, jobs int) {
 	t.Helper()
 	eventually(t, limit, "the slots are told", func() bool {
@@ -37,7 +37,7 @@ func TestJobAgentsAreStartedAndEnded(t *testing.T) {
 	eventually(t, limit, "both are known", func() bool { return a.knows() == 2 })
 	c := find(t, a.Addr())
 
-	long := `{"job":"` + strings.Repeat("x", 200<<10) + `"}` // more than a pipe takes
+	long := `{"job":"` + strings.Repeat("x", 200<<10) + `"}` // larger than a pipe's buffer
 	first, err := c.Start(t.Context(), "h2", 3, []byte(long))
 	if err != nil {
 		t.Fatal(err)
@@ -63,7 +63,7 @@ func TestJobAgentsAreStartedAndEnded(t *testing.T) {
 	default:
 	}
 
-	// The daemon's end is the job agents' end.
+	// Stopping the daemon stops its job agents.
 	b.stop()
 	<-b.over
 	if b.err != nil {
@@ -84,7 +84,7 @@ func TestJobAgentsAreStartedAndEnded(t *testing.T) {
 	wants(t, err, ErrNobody, "h2")
 }
 
-// A job may start where another has just ended: gossip need not have told of it.
+// A job can use the slots of a job that has just ended, without waiting for gossip.
 func TestSlotsOfAJobThatEndedAreFreeAtOnce(t *testing.T) {
 	a := start(t, options("h1", "127.0.0.1"))
 	start(t, options("h2", "127.0.0.2", a.Addr()))
@@ -122,7 +122,7 @@ func TestLastingAgentsAreLeftToTheirHost(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	// One that isn't left ends with its client, as all others do.
+	// A lasting agent on which Leave was not called exits with its client, like any other agent.
 	for range 2 {
 		if err := left.Leave(); err != nil {
 			t.Fatal(err)
@@ -138,7 +138,7 @@ func TestLastingAgentsAreLeftToTheirHost(t *testing.T) {
 	if got, err := os.ReadFile(said); !errors.Is(err, os.ErrNotExist) {
 		t.Errorf("the one that was left has ended: %q, %v", got, err)
 	}
-	// It ends with the daemon, in an orderly way.
+	// The agent that was left running shuts down gracefully with the daemon.
 	a.stop()
 	<-a.over
 	if a.err != nil {
@@ -166,7 +166,7 @@ func TestAnotherGorunIsRefused(t *testing.T) {
 	if Status(err) != 76 {
 		t.Errorf("status %d, want 76", Status(err))
 	}
-	// What counts is the file as it is now.
+	// The digest reflects the file's current contents.
 	if err := os.WriteFile(other, []byte("of today, and longer"), 0o755); err != nil {
 		t.Fatal(err)
 	}
@@ -267,7 +267,7 @@ func TestJobAgentsThatFail(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		_ = a.conn.NetConn().Close() // without a word
+		_ = a.conn.NetConn().Close() // without an End request
 		freeOn(t, r, "h1", 4, 0)
 		<-a.Ended()
 		wants(t, a.Err(), ErrLost, "h1")
@@ -288,7 +288,7 @@ func TestJobAgentsThatFail(t *testing.T) {
 	})
 }
 
-// A job agent whose daemon is killed notices by itself, and so does who asked for it.
+// When a daemon is killed, the client that started a job agent on it notices promptly.
 func TestADaemonThatIsKilled(t *testing.T) {
 	letters := filepath.Join(t.TempDir(), "letter")
 	o := options("h1", "127.0.0.1")
@@ -322,17 +322,18 @@ func pidIn(t *testing.T, file string) int {
 	return pid
 }
 
-// parentOf is the process that has started another.
+// parentOf returns the PID of a process's parent.
 func parentOf(t *testing.T, pid int) int {
 	t.Helper()
-	pgid, err := syscall.Getpgid(pid) // its parent leads the group
+	pgid, err := syscall.Getpgid(pid) // the parent is the process group leader
 	if err != nil {
 		t.Fatal(err)
 	}
 	return pgid
 }
 
-// gone waits until a process has ended. Its parent has, so that another one reaps it.
+// gone waits until a process has exited. A zombie counts, because the parent is dead and another process has to
+// reap it.
 func gone(t *testing.T, pid int) {
 	t.Helper()
 	eventually(t, limit, "the process is gone", func() bool {

@@ -36,7 +36,7 @@ func TestHostsFindEachOther(t *testing.T) {
 	})
 	eventually(t, time.Second, "h1 has logged", func() bool { return a.said("host h3 has joined at " + c.Addr() + ": 4 slots") })
 
-	byJoin := find(t, "127.0.0.9", b.Addr()) // nobody is at the first
+	byJoin := find(t, "127.0.0.9", b.Addr()) // nothing listens at the first address
 	byTrace, err := Find(t.Context(), nil, testKey, Caller{Runtime: folder})
 	if err != nil {
 		t.Fatal(err)
@@ -54,7 +54,7 @@ func TestHostsFindEachOther(t *testing.T) {
 		}
 	}
 
-	// One that is asked to end leaves.
+	// A daemon that is stopped leaves the cluster.
 	c.stop()
 	<-c.over
 	if c.err != nil {
@@ -97,7 +97,7 @@ func TestAnotherKeyIsRefused(t *testing.T) {
 	if Status(err) != 77 {
 		t.Errorf("status %d, want 77", Status(err))
 	}
-	// Gossip itself lets nobody in either.
+	// The gossip layer also rejects the wrong key.
 	m, err := membership.Start(membership.Config{Group: groupName, Host: "h3", Bind: "127.0.0.3", Key: Key{9}.derive("gorun cluster gossip key")})
 	if err != nil {
 		t.Fatal(err)
@@ -109,13 +109,12 @@ func TestAnotherKeyIsRefused(t *testing.T) {
 	}
 }
 
-// oneLine is an error of gossip's library without the lines it adds.
+// oneLine joins the lines of an error from the gossip library.
 func oneLine(err error) error {
 	return messageError{cause: err, text: strings.ReplaceAll(fmt.Sprint(err), "\n", " ")}
 }
 
-// Hosts that start before the one they are to join do so when it is there, and one that is
-// lost is joined again when it comes back.
+// A host that starts before its join target keeps retrying, and joins once the target is up.
 func TestHostsThatWereNotThereAreJoinedLater(t *testing.T) {
 	testsize.Long(t)
 	first := start(t, options("h1", "127.0.0.1"))
@@ -131,8 +130,8 @@ func TestHostsThatWereNotThereAreJoinedLater(t *testing.T) {
 	t.Logf("joined after %v", took)
 }
 
-// One name may stand for all hosts, be that of who looks it up as well, and lead elsewhere when
-// a host comes back at another address: so do those of headless services in Kubernetes.
+// One DNS name may resolve to all hosts, including the host that looks it up, and may change when a host returns
+// with a new address. Kubernetes headless services behave this way.
 func TestANameOfAllHosts(t *testing.T) {
 	var mu sync.Mutex
 	var pods []string
@@ -141,7 +140,7 @@ func TestANameOfAllHosts(t *testing.T) {
 		defer mu.Unlock()
 		pods = addresses
 	}
-	first := start(t, options("h1", "127.0.0.1")) // for a port that all can have
+	first := start(t, options("h1", "127.0.0.1")) // find a port that all hosts can use
 	_, port, _ := splitAddr(first.Addr())
 	first.stop()
 	<-first.over
@@ -177,7 +176,7 @@ func TestPortsThatAreTakenAreNamed(t *testing.T) {
 	_, o.Port, _ = splitAddr(a.Addr())
 	_, err := Listen(o)
 	wants(t, err, ErrListen, fmt.Sprint(o.Port+1), "--port")
-	o.Port-- // its orders would go to the other's gossip
+	o.Port-- // its control port would collide with the other's gossip port
 	_, err = Listen(o)
 	wants(t, err, ErrListen, "--port")
 	_, err = Listen(options("h3", "192.0.2.1"))
@@ -208,7 +207,7 @@ func TestOptionsThatMakeNoSense(t *testing.T) {
 	}
 }
 
-// startProcess starts a daemon as a process of its own.
+// startProcess starts a daemon in a child process.
 func startProcess(t *testing.T, o Options) (*exec.Cmd, string) {
 	t.Helper()
 	o.Log = nil
@@ -241,7 +240,7 @@ func startProcess(t *testing.T, o Options) (*exec.Cmd, string) {
 	return cmd, addr
 }
 
-// processOptions are those that JSON can carry.
+// processOptions returns the options that can be encoded as JSON.
 func processOptions(o Options) map[string]any {
 	return map[string]any{"Key": o.Key, "Name": o.Name, "Bind": o.Bind, "Join": o.Join, "Slots": o.Slots, "Version": o.Version, "Child": o.Child, "Runtime": o.Runtime}
 }
@@ -261,11 +260,11 @@ func TestADeadHostIsKnownAndASlowOneIsNotDead(t *testing.T) {
 		if err := victim.Process.Signal(syscall.SIGSTOP); err != nil {
 			t.Fatal(err)
 		}
-		<-time.After(time.Second) // the length of the stop is what is tested
+		<-time.After(time.Second) // the pause under test
 		if err := victim.Process.Signal(syscall.SIGCONT); err != nil {
 			t.Fatal(err)
 		}
-		<-time.After(1500 * time.Millisecond) // a suspicion that wasn't taken back would have come true
+		<-time.After(1500 * time.Millisecond) // long enough for an unrefuted suspicion to expire
 		for _, r := range all {
 			if r.said("host h4 at " + addr + " is lost") {
 				t.Fatalf("%s has taken a host for dead that was stopped for 1 s", r.o.Name)
@@ -287,12 +286,11 @@ func TestADeadHostIsKnownAndASlowOneIsNotDead(t *testing.T) {
 	}
 }
 
-// crowded is how many hosts TestManyHostsReachOneView starts: more than a few dozen keep a
-// small machine, on which other tests run too, busy with watching itself.
+// crowded is the number of hosts that TestManyHostsReachOneView starts. With more than a few dozen, failure
+// detection alone saturates a small machine that also runs other tests.
 var crowded = flag.Int("hosts", 16, "hosts in one process")
 
-// With a process's worth of processors for all hosts, and other tests beside it, one of
-// several attempts has to keep the bounds.
+// All hosts share one machine's CPUs with other tests, so only one of several attempts must meet the time limits.
 func TestManyHostsReachOneView(t *testing.T) {
 	testsize.Long(t)
 	n := *crowded
@@ -311,8 +309,9 @@ func TestManyHostsReachOneView(t *testing.T) {
 	}
 }
 
-// crowd starts n hosts that join one of them, and kills one. It returns how long it took after the last
-// had started until all knew all, and until all knew of the death.
+// crowd starts n hosts that join one seed host, and then kills one host. It returns the time from the last start
+// until all hosts knew each other, the time until all detected the death, and the number of hosts that wrongly
+// declared a host lost.
 func crowd(t *testing.T, n int) (view, death time.Duration, lost int) {
 	t.Helper()
 	seed := start(t, options("h0", "127.0.0.1"))
@@ -327,7 +326,7 @@ func crowd(t *testing.T, n int) (view, death time.Duration, lost int) {
 	}
 	view = time.Since(began)
 
-	// They stay, for longer than it takes to lose one.
+	// Wait longer than the failure timeout, to catch false positives.
 	<-time.After(2 * time.Second)
 	for _, r := range all {
 		if r.said("is lost") {
@@ -343,7 +342,7 @@ func crowd(t *testing.T, n int) (view, death time.Duration, lost int) {
 	}
 	death = time.Since(killed)
 	for _, r := range all {
-		r.stop() // all at once
+		r.stop() // concurrently
 	}
 	for _, r := range all {
 		<-r.over

@@ -30,7 +30,7 @@ func TestADrainedHostTakesNoJobAgents(t *testing.T) {
 	freeOn(t, a, "h2", 3, 1)
 	wants(t, c.Drain(t.Context(), "h9", false), ErrUsage, "no host h9 in the cluster: its hosts are h1, h2")
 
-	// Job agents are told when the host is about to go.
+	// Job agents are notified when their host is about to shut down.
 	b.Leave(context.Background())
 	select {
 	case <-first.Ended():

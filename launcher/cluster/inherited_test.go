@@ -7,7 +7,7 @@ import (
 	"testing"
 )
 
-// own is what a host says of itself.
+// own returns the daemon's information about its own host.
 func (r *running) own() HostInfo {
 	for _, h := range r.status().Hosts {
 		if h.Name == r.o.Name {
@@ -17,8 +17,8 @@ func (r *running) own() HostInfo {
 	return HostInfo{}
 }
 
-// A daemon that is killed leaves job agents that run on. The next one counts their slots, gives them
-// back when they end, and ends them as its own.
+// Job agents outlive a killed daemon. The next daemon adopts them: it counts their slots, frees the slots when they
+// exit, and stops them when it shuts down.
 func TestSlotsAreTrueAfterADaemonWasKilled(t *testing.T) {
 	folder, said := filepath.Join(t.TempDir(), "run"), t.TempDir()
 	o := options("h1", "127.0.0.1")

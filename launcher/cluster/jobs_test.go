@@ -12,7 +12,7 @@ import (
 	"github.com/gorun-ml/gorun/launcher/joblist"
 )
 
-// enter lists a job in a daemon's folder, as a launcher does.
+// enter registers a job in a daemon's runtime directory, as a launcher does.
 func enter(t *testing.T, dir string, e joblist.Entry) {
 	t.Helper()
 	held, err := joblist.Enter(dir, e)
@@ -54,7 +54,7 @@ func TestJobsOfAllHosts(t *testing.T) {
 	if b := jobs[0]; b.Host != "h2" || b.Addr != "127.0.0.2" || b.Broker != "127.0.0.2:4712,127.0.0.2:4713,10.0.0.7:4714" || b.Local() {
 		t.Errorf("job bb02: %+v", b)
 	}
-	// One that doesn't answer is named, and costs no more than its time.
+	// An unresponsive host is reported by name and delays the result only by its timeout.
 	if len(missing) != 1 || !strings.HasPrefix(missing[0].Error(), "cannot list the jobs of host h4: ") || strings.Contains(missing[0].Error(), "\n") {
 		t.Errorf("missing %v, want host h4", missing)
 	}
@@ -63,8 +63,8 @@ func TestJobsOfAllHosts(t *testing.T) {
 	}
 }
 
-// A host tells as many jobs as an answer takes, and says that there are more; a folder that
-// others can write to tells none.
+// A host lists as many jobs as fit in one response and reports how many remain. It lists none if its runtime
+// directory is accessible to other users.
 func TestJobsThatCannotBeTold(t *testing.T) {
 	o := options("h1", "127.0.0.1")
 	o.Runtime = filepath.Join(t.TempDir(), "run")
@@ -91,7 +91,7 @@ func TestJobsThatCannotBeTold(t *testing.T) {
 	}
 }
 
-// Who hears that a job has ended, once its slots are free, can start another.
+// Vacated returns only when a job's slots are free, so that the caller can start another job.
 func TestSlotsOfAJobAreAwaited(t *testing.T) {
 	a := start(t, options("h1", "127.0.0.1"))
 	c := find(t, a.Addr())
@@ -102,7 +102,7 @@ func TestSlotsOfAJobAreAwaited(t *testing.T) {
 	if n := c.taken(t.Context(), "aa01", []string{"h1"}); n != 3 {
 		t.Errorf("job aa01 has %d slots, want 3", n)
 	}
-	c.Vacated(t.Context(), "bb02", []string{"h1", "h9"}) // it never had any
+	c.Vacated(t.Context(), "bb02", []string{"h1", "h9"}) // this job never held slots
 	free := make(chan int)
 	go func() {
 		c.Vacated(t.Context(), "aa01", []string{"h1"})

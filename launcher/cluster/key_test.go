@@ -54,7 +54,7 @@ func TestKeyIsMadeOnceAndKeptPrivate(t *testing.T) {
 	}
 }
 
-// Only root lends keys, and only to others.
+// A key file may be group-readable only if root owns it and the reader is another user.
 func TestLentKeys(t *testing.T) {
 	for _, c := range []struct {
 		owner, user int

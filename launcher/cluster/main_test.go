@@ -18,11 +18,11 @@ import (
 	"time"
 )
 
-// limit is for what takes seconds at most where there is a core.
+// limit is the timeout for operations that take at most seconds on an idle machine.
 const limit = 2 * time.Minute
 
-// TestMain is also what tests start as processes of their own: job agents and daemons. It
-// fails where something that was closed still runs.
+// TestMain lets the test binary run as a job agent or a daemon in a child process. It fails if the tests leak
+// goroutines.
 func TestMain(m *testing.M) {
 	if len(os.Args) > 2 && os.Args[1] == "process" {
 		os.Exit(process(os.Args[2], os.Args[3:]))
@@ -35,10 +35,10 @@ func TestMain(m *testing.M) {
 	os.Exit(status)
 }
 
-// process is one that a test has started.
+// process is the main function of a test's child process.
 func process(what string, args []string) int {
 	switch what {
-	case "agent": // a job agent that leaves its configuration in a file
+	case "agent": // a job agent that writes its configuration to a file
 		config, err := bufio.NewReader(os.Stdin).ReadString('\n')
 		if err == nil && len(args) > 0 {
 			err = os.WriteFile(args[0], []byte(config), 0o600)
@@ -51,7 +51,7 @@ func process(what string, args []string) int {
 		fmt.Println(Ready)
 		_, _ = io.Copy(io.Discard, os.Stdin)
 		return 0
-	case "lasting": // until SIGTERM; its configuration is the file in which it says so
+	case "lasting": // runs until SIGTERM, and records that in the file that its configuration names
 		end := make(chan os.Signal, 1)
 		signal.Notify(end, syscall.SIGTERM)
 		config, err := bufio.NewReader(os.Stdin).ReadString('\n')
@@ -64,7 +64,7 @@ func process(what string, args []string) int {
 			return 1
 		}
 		return 0
-	case "leaves": // when its host is about to go
+	case "leaves": // exits when its host is about to shut down
 		gone := make(chan os.Signal, 1)
 		signal.Notify(gone, leaveSignal)
 		fmt.Println(Ready)
@@ -74,9 +74,9 @@ func process(what string, args []string) int {
 		fmt.Fprintln(os.Stderr, "first words")
 		fmt.Fprintln(os.Stderr, "no libgorun here")
 		return 3
-	case "silent": // until it is killed
+	case "silent": // blocks until it is killed
 		forever()
-	case "stubborn": // ready, but it doesn't end, nor does what it has started
+	case "stubborn": // becomes ready, but neither it nor its child exits
 		cmd := exec.Command(os.Args[0], "process", "silent")
 		if err := cmd.Start(); err != nil {
 			return 1
@@ -86,7 +86,7 @@ func process(what string, args []string) int {
 		}
 		fmt.Println(Ready)
 		forever()
-	case "daemon": // of the options on its standard input
+	case "daemon": // reads its options from standard input
 		var o Options
 		if err := json.NewDecoder(os.Stdin).Decode(&o); err != nil {
 			fmt.Fprintln(os.Stderr, err)
@@ -108,15 +108,15 @@ func process(what string, args []string) int {
 	return 2
 }
 
-// forever waits for what nobody sends: the runtime must not take it for a deadlock.
+// forever blocks on a signal that is never sent, so that the runtime does not report a deadlock.
 func forever() {
 	c := make(chan os.Signal, 1)
 	signal.Notify(c, syscall.SIGUSR1)
 	<-c
 }
 
-// leftRunning returns a goroutine of this package, or of gossip, that is still there when
-// within has passed. The library doesn't wait for all of its own to end.
+// leftRunning returns the stack of a goroutine of this package or memberlist that is still running after the
+// timeout, or "". The timeout is needed because memberlist does not wait for all its goroutines to exit.
 func leftRunning(within time.Duration) string {
 	tick := time.NewTicker(10 * time.Millisecond)
 	defer tick.Stop()
@@ -135,7 +135,7 @@ func leftRunning(within time.Duration) string {
 	}
 }
 
-// running is a daemon that a test has started in its own process.
+// running is a daemon that runs in the test's process.
 type running struct {
 	*Daemon
 	stop context.CancelFunc
@@ -148,7 +148,7 @@ type running struct {
 
 var testKey = Key{1, 2, 3}
 
-// options are those of a daemon of a test.
+// options returns the options for a test daemon.
 func options(name, bind string, join ...string) Options {
 	return Options{
 		Key: testKey, Name: name, Bind: bind, Join: join, Slots: 4, Cores: 2, MemoryBytes: 8 << 30,
@@ -182,7 +182,7 @@ func start(t *testing.T, o Options) *running {
 	return r
 }
 
-// said says whether a line of the log has the text in it.
+// said reports whether a log line contains text.
 func (r *running) said(text string) bool {
 	r.mu.Lock()
 	defer r.mu.Unlock()
@@ -194,10 +194,10 @@ func (r *running) said(text string) bool {
 	return false
 }
 
-// knows says how many hosts the daemon knows, itself included.
+// knows returns the number of hosts that the daemon knows, including its own.
 func (r *running) knows() int { return len(r.status().Hosts) }
 
-// eventually waits until something is the case, and returns how long it took.
+// eventually waits until is returns true, and returns how long that took.
 func eventually(t *testing.T, within time.Duration, what string, is func() bool) time.Duration {
 	t.Helper()
 	tick := time.NewTicker(5 * time.Millisecond)
@@ -212,7 +212,7 @@ func eventually(t *testing.T, within time.Duration, what string, is func() bool)
 	}
 }
 
-// find asks a daemon.
+// find returns a client of the daemon at one of the addresses.
 func find(t *testing.T, join ...string) *Client {
 	t.Helper()
 	c, err := Find(t.Context(), join, testKey, Caller{Version: "gorun v1 (test)"})
@@ -222,7 +222,7 @@ func find(t *testing.T, join ...string) *Client {
 	return c
 }
 
-// wants checks that an error is of a cause and names what it has to.
+// wants checks that err matches cause, is a single line, and contains all of parts.
 func wants(t *testing.T, err, cause error, parts ...string) {
 	t.Helper()
 	if !errors.Is(err, cause) {

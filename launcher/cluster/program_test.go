@@ -10,7 +10,7 @@ import (
 	"github.com/gorun-ml/gorun/internal/checksum"
 )
 
-// another is a program as this one, with another digest.
+// another returns the path of a copy of the test binary with a different digest.
 func another(t *testing.T) string {
 	t.Helper()
 	from, err := os.Open(os.Args[0])
@@ -35,7 +35,7 @@ func another(t *testing.T) string {
 	return path
 }
 
-// A host takes jobs of another gorun: it is sent that once.
+// A host accepts jobs from a different gorun binary, which is uploaded to it once.
 func TestAnotherGorunIsSent(t *testing.T) {
 	o := options("h1", "127.0.0.1")
 	o.Programs = filepath.Join(t.TempDir(), "programs")
@@ -67,7 +67,7 @@ func TestAnotherGorunIsSent(t *testing.T) {
 		t.Errorf("the host has kept %q (%v), want %s", held, err, sum)
 	}
 
-	// What isn't what was announced is not kept.
+	// An upload that does not match its announced digest is discarded.
 	conn, err := dial(t.Context(), a.Addr(), c.creds)
 	if err != nil {
 		t.Fatal(err)

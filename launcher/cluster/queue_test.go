@@ -11,7 +11,7 @@ import (
 	"github.com/gorun-ml/gorun/launcher/queue"
 )
 
-// Who has slots and who waits is told by any host of the cluster, for as long as it is so.
+// Any host of the cluster reports which jobs currently hold slots and which are queued.
 func TestTheQueueIsKnownEverywhere(t *testing.T) {
 	a := start(t, options("h1", "127.0.0.1"))
 	b := start(t, options("h2", "127.0.0.2", a.Addr()))
@@ -66,7 +66,7 @@ func TestTheQueueIsKnownEverywhere(t *testing.T) {
 	place.Leave()
 	eventually(t, limit, "the place is free", func() bool { return len(ask().Tickets) == 0 })
 
-	// With its host goes the place, and another has room for it.
+	// A queue entry is lost with its host, and the job can enqueue again on another host.
 	if place, err = find(t, a.Addr()).Enqueue(t.Context(), queue.Ticket{ID: "1", Slots: 6}); err != nil {
 		t.Fatal(err)
 	}
@@ -102,7 +102,8 @@ func TestTicketsAreBounded(t *testing.T) {
 	}
 }
 
-// A stop counts only if the job's gorun has heard of it: one that leaves the queue before has begun.
+// A stop takes effect only if the job's launcher receives it. A job that leaves the queue first has already
+// started.
 func TestAStopOfAJobThatWaits(t *testing.T) {
 	var l ledger
 	ticket, stop := queue.Ticket{ID: "1", Slots: 1}, stopRequest{"1", "ann@h1"}

@@ -14,7 +14,7 @@ func TestAJobAgentGivesSlotsBack(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	// Only the first changes anything.
+	// Only the first request has an effect.
 	for _, r := range []shrinkRequest{{"7f3a", "h1", 2}, {"7f3a", "h1", 2}, {"7f3a", "h1", 3}, {"9b1c", "h1", 1}, {"7f3a", "h1+0a", 1}} {
 		if err := c.Shrink(t.Context(), "h1", r.Job, r.Agent, r.Slots); err != nil || d.own().Free != 2 {
 			t.Errorf("after %+v: %d slots are free (%v), want 2", r, d.own().Free, err)

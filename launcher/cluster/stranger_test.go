@@ -34,7 +34,7 @@ func TestStrangersChangeNothing(t *testing.T) {
 	stranger.Attack(t, stranger.Port{
 		Addr: d.controlAddr(), Member: member, Patience: handshakeBound, Memory: 32 << 20,
 		Openings: [][]byte{hello},
-		// Of TLS: a record of 64 KiB that begins a handshake of 16 MiB.
+		// TLS records of up to 64 KiB that start a 16 MiB handshake message.
 		Claims: [][]byte{{22, 3, 1, 0xff, 0xff, 1, 0xff, 0xff, 0xff}, {22, 3, 1, 0x3f, 0xff, 1, 0xff, 0xff, 0xff}},
 	})
 	d.mu.Lock()
@@ -44,14 +44,14 @@ func TestStrangersChangeNothing(t *testing.T) {
 	}
 }
 
-// Who has proved the key may still go wrong: a frame is bounded before memory is taken.
+// A frame's size is checked before memory is allocated, even for an authenticated client.
 func TestAnOversizedFrameOfAMemberIsRefused(t *testing.T) {
 	d := start(t, options("h1", "127.0.0.1"))
 	m, err := dialControl(t.Context(), d.controlAddr(), d.creds)
 	if err != nil {
 		t.Fatal(err)
 	}
-	defer func() { _ = m.Close() }() // the daemon has
+	defer func() { _ = m.Close() }() // the daemon has already closed it
 	if err := binary.Write(m, binary.BigEndian, uint32(1<<31)); err != nil {
 		t.Fatal(err)
 	}
@@ -64,7 +64,7 @@ func TestNoCertificateOrAnothersIsRefused(t *testing.T) {
 	d := start(t, options("h1", "127.0.0.1"))
 	for _, config := range []*tls.Config{{}, newCredentials(Key{9}).client} {
 		config = config.Clone()
-		config.InsecureSkipVerify, config.VerifyConnection = true, nil // it takes any daemon
+		config.InsecureSkipVerify, config.VerifyConnection = true, nil // this client does not verify the server
 		config.NextProtos = []string{protocol}
 		c, err := net.Dial("tcp", d.controlAddr())
 		if err != nil {
@@ -77,7 +77,7 @@ func TestNoCertificateOrAnothersIsRefused(t *testing.T) {
 				t.Errorf("a stranger was answered %+v", a)
 			}
 		}
-		_ = c.Close() // the daemon has
+		_ = c.Close() // the daemon has already closed it
 	}
 }
 

@@ -91,7 +91,7 @@ func FuzzParseFile(f *testing.F) {
 			}
 			return
 		}
-		// A line may end as on any system.
+		// Lines may end in LF, CRLF or CR.
 		if ends := bytes.Count(text, []byte("\n")) + bytes.Count(text, []byte("\r")); len(hosts) == 0 || len(hosts) > 1+ends {
 			t.Errorf("%d hosts after %d line ends", len(hosts), ends)
 		}

@@ -95,7 +95,7 @@ func TestHostString(t *testing.T) {
 	}
 }
 
-// FuzzParseList also writes what was read, which must be read as the same.
+// FuzzParseList also checks that a parsed list survives formatting and parsing again.
 func FuzzParseList(f *testing.F) {
 	for _, s := range []string{"", "h1:4,h2:4", "h1,h1,h2", "anna@[fe80::1%eth0]:4", "h1:auto,h2:*", "[::1],::1", "-x", "h1:0,h1:99999999999", "a,,b", "10.0.0.1:2", "h\x00\xff"} {
 		f.Add(s)

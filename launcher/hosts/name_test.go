@@ -6,7 +6,7 @@ import (
 	"testing"
 )
 
-// A dumb version of what parseName may return: what is safe as an argument of ssh.
+// An independent specification of the names that parseName may return, which are safe as ssh arguments.
 var (
 	safeName = regexp.MustCompile(`^([A-Za-z0-9._][A-Za-z0-9._-]*@)?([A-Za-z0-9_][A-Za-z0-9._-]*|[0-9a-f.:]*:[0-9a-f.:]*(%[A-Za-z0-9._][A-Za-z0-9._-]*)?)$`)
 	longName = 2*maxName + len("@")
@@ -32,7 +32,7 @@ func checkNames(t *testing.T, hosts []Host) {
 	}
 }
 
-// checkError wants one line that a terminal can bear.
+// checkError checks that err is one short line without control characters.
 func checkError(t *testing.T, err error) {
 	t.Helper()
 	if s := err.Error(); s == "" || len(s) > 1000 || strings.ContainsFunc(s, func(r rune) bool { return r < ' ' || r == 0x7f }) {

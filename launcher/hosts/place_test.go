@@ -15,7 +15,7 @@ func withSlots(slots ...int) []Host {
 	return hosts
 }
 
-// shares counts the ranks of each host, which must be in blocks.
+// shares returns the number of ranks on each host, and checks that each host's ranks are contiguous.
 func shares(t *testing.T, hosts []Host, places []int) []int {
 	t.Helper()
 	if !slices.IsSorted(places) {
@@ -34,7 +34,7 @@ func TestPlace(t *testing.T) {
 		np    int
 		p     Policy
 		over  bool
-		want  []int // ranks of each host
+		want  []int // ranks per host
 	}{
 		{[]int{4, 4}, 8, Pack, false, []int{4, 4}},
 		{[]int{4, 4}, 8, Spread, false, []int{4, 4}},
@@ -94,7 +94,7 @@ func TestPlaceRefuses(t *testing.T) {
 	}
 }
 
-// TestPlaceLikeByHand compares with giving out one rank after the other.
+// TestPlaceLikeByHand compares Place with assigning ranks one at a time.
 func TestPlaceLikeByHand(t *testing.T) {
 	r := rand.New(rand.NewPCG(1, 2))
 	for range 2000 {

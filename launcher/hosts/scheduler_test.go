@@ -9,7 +9,7 @@ import (
 	"testing"
 )
 
-// environment is lookup for lines of NAME=VALUE.
+// environment returns a lookup function for lines of NAME=VALUE.
 func environment(lines string) func(string) (string, bool) {
 	return func(name string) (string, bool) {
 		for line := range strings.SplitSeq(lines, "\n") {
@@ -21,7 +21,7 @@ func environment(lines string) func(string) (string, bool) {
 	}
 }
 
-// het is what all processes of a heterogeneous job are told about its two components.
+// het is the environment that describes a heterogeneous job's two components to all its processes.
 const het = `SLURM_JOB_ID=12
 SLURM_HET_SIZE=2
 SLURM_JOB_ID_HET_GROUP_0=12
@@ -169,7 +169,7 @@ func TestFromSchedulerRefuses(t *testing.T) {
 	}
 }
 
-// FuzzFromScheduler gives arbitrary text to every variable of a scheduler and to its file.
+// FuzzFromScheduler puts arbitrary text in a scheduler's environment variables and host file.
 func FuzzFromScheduler(f *testing.F) {
 	for scheduler, seeds := range [][2]string{
 		{"n[1-2]", "2(x2)"},

@@ -43,8 +43,8 @@ func numbered(prefix string, from, to int) (names []string) {
 	return names
 }
 
-// TestExpandNodesLikeSlurm compares with what scontrol show hostnames (Slurm 22.05) made of
-// random lists: a list a line, and its names.
+// TestExpandNodesLikeSlurm compares ExpandNodes with the output of scontrol show hostnames (Slurm 22.05) for random
+// lists. Each line of the file has a list followed by its names.
 func TestExpandNodesLikeSlurm(t *testing.T) {
 	text, err := os.ReadFile("testdata/scontrol.txt")
 	if err != nil {
@@ -98,7 +98,7 @@ func TestExpandNodesRefuses(t *testing.T) {
 	}
 }
 
-// A bound must not depend on how the names are written.
+// The largest allowed list expands in full, however it is written.
 func TestExpandNodesIsQuick(t *testing.T) {
 	var list strings.Builder
 	list.WriteString("n[0")
@@ -156,7 +156,7 @@ func FuzzExpandNodes(f *testing.F) {
 				t.Fatalf("%q: unsafe name %q", list, name)
 			}
 		}
-		// Names that are written out stand for themselves.
+		// Expanding a list of plain names returns the same names.
 		again, err := ExpandNodes(strings.Join(names, ","))
 		if err != nil || !slices.Equal(again, names) {
 			t.Errorf("%q: %q, and those %q, %v", list, names, again, err)

@@ -9,27 +9,27 @@ import (
 	"time"
 )
 
-// cluster is hosts that offer slots, and the job's agents that hold some of them.
+// cluster simulates hosts that offer slots, and the job agents that hold some of those slots.
 type cluster struct {
 	*islands
 	at    map[string]*offering
-	known map[string]string // agent by host, where ranks are started
+	known map[string]string // the agent that starts ranks, by host
 	did   upkeep
-	size  int // that the job was asked to have
+	size  int // requested job size
 }
 
 // offering is a host of a cluster.
 type offering struct {
 	slots   int
-	up      bool           // its gorun agent answers
+	up      bool           // its gorun agent responds
 	drained bool           // by gorun drain
-	goes    bool           // its gorun agent was asked to end
-	agents  map[string]int // the job's, and the slots of each
-	hello   time.Time      // when the newest of them is part of the job: it says nothing before
-	again   time.Time      // when the job looks at it next
+	goes    bool           // its gorun agent was asked to stop
+	agents  map[string]int // slots held by each of the job's agents
+	hello   time.Time      // when the newest agent joins the job and can start sending messages
+	again   time.Time      // earliest time at which the job may recruit it again
 }
 
-// free is the slots that it offers.
+// free returns the number of slots that the host offers.
 func (o *offering) free() int {
 	if !o.up || o.drained || o.goes {
 		return 0
@@ -41,7 +41,7 @@ func (o *offering) free() int {
 	return n
 }
 
-// pick is a host for which something holds; "" for none.
+// pick returns a random host that satisfies fits, or "" if there is none.
 func (c *cluster) pick(fits func(*offering) bool) string {
 	var all []string
 	for _, name := range c.hosts {
@@ -55,7 +55,7 @@ func (c *cluster) pick(fits func(*offering) bool) string {
 	return all[c.r.IntN(len(all))]
 }
 
-// gone ends a job agent and all that it has started, of which the job hears after a while.
+// gone kills a job agent and its processes. The job learns of the loss after a delay.
 func (c *cluster) gone(agent, why string, after time.Duration) {
 	host, _, _ := strings.Cut(agent, "+")
 	if _, there := c.at[host].agents[agent]; !there {
@@ -64,7 +64,7 @@ func (c *cluster) gone(agent, why string, after time.Duration) {
 	delete(c.at[host].agents, agent)
 	for _, p := range c.all() {
 		if p.agent == agent && !p.dead {
-			p.dead = true // nobody tells
+			p.dead = true // no exit is reported
 			if c.trains(p) {
 				c.did.forced++
 				if c.did.kills+c.did.deaths == 0 {
@@ -76,13 +76,13 @@ func (c *cluster) gone(agent, why string, after time.Duration) {
 	c.after(after+c.upTo(100*time.Millisecond), func() { c.tell(HostLost{agent, why}) })
 }
 
-// trains says whether a process is part of the newest generation, and that is not the last.
+// trains reports whether p is a member of the newest generation and the job is still training.
 func (c *cluster) trains(p *islander) bool {
 	g := c.gens[max(len(c.gens)-1, 0):]
 	return len(g) > 0 && !g[0].Done && p.in(g[0])
 }
 
-// starts says by which agent a process is started, where it is there.
+// starts assigns p to its host's agent and reports whether that agent exists.
 func (c *cluster) starts(p *islander) bool {
 	p.agent = cmp.Or(c.known[p.host], p.host)
 	host, _, _ := strings.Cut(p.agent, "+")
@@ -90,7 +90,7 @@ func (c *cluster) starts(p *islander) bool {
 	return there
 }
 
-// carries out what concerns agents.
+// carries performs the acts that concern agents.
 func (c *cluster) carries(a Act) {
 	switch a := a.(type) {
 	case Start:
@@ -102,7 +102,7 @@ func (c *cluster) carries(a Act) {
 		c.after(c.upTo(50*time.Millisecond), func() { c.gone(agent, "its agent has left", 0) })
 	case Note:
 		if host, _, stays := strings.Cut(strings.TrimPrefix(a.Line, staysNote), notDrained); stays {
-			c.at[host].drained = false // as gorun drain has it where a job can't leave
+			c.at[host].drained = false // as gorun drain does when a job cannot leave
 		}
 	case DismissAgent:
 		c.after(c.upTo(50*time.Millisecond), func() { c.gone(a.Agent, "its agent has left", 0) })
@@ -115,7 +115,7 @@ func (c *cluster) carries(a Act) {
 
 func (c *cluster) faults() int { return c.did.kills + c.did.deaths + c.did.forced }
 
-// committed looks at a new generation.
+// committed checks a newly committed generation.
 func (c *cluster) committed() {
 	switch g := c.gens[len(c.gens)-1]; {
 	case g.ID == 1 || g.Done:
@@ -126,7 +126,7 @@ func (c *cluster) committed() {
 	}
 }
 
-// recruit has agents started where the job looks for hosts, as keepers do.
+// recruit starts agents when the job needs hosts, as the coordinator does.
 func (c *cluster) recruit() {
 	want := c.job.Recruits(c.now)
 	for _, s := range want.Shrunk {
@@ -154,7 +154,7 @@ func (c *cluster) recruit() {
 	c.after(500*time.Millisecond, c.recruit)
 }
 
-// room is the slots of hosts that offer them, those that the job has among them.
+// room returns the total slots of the available hosts, including the slots that the job holds.
 func (c *cluster) room() (n int) {
 	for _, host := range c.hosts {
 		if o := c.at[host]; o.up && !o.drained && !o.goes {

@@ -10,7 +10,7 @@ import (
 	"github.com/gorun-ml/gorun/internal/control"
 )
 
-// holding tells the job which of n pieces each of the first ranks holds.
+// holding tells the job which of n shards each of the first ranks holds.
 func (p *play) holding(n int, pieces ...[]int) *play {
 	for slot, own := range pieces {
 		shards := []control.Shard{{}}
@@ -22,7 +22,7 @@ func (p *play) holding(n int, pieces ...[]int) *play {
 	return p
 }
 
-// look has the job hear each rank's last heartbeat, and decide on what is found.
+// look delivers each rank's last heartbeat to s, and passes the stalls that s finds to the job.
 func (p *play) look(s *Stalls, lives map[string]life) *play {
 	for member, l := range lives {
 		s.Hear(control.Pulse{Member: member, Generation: p.job.gen.ID, Shards: new(p.job.members[member].shards), Doing: l.doing, ForMS: float64(l.since.Milliseconds())}, p.now.Add(-l.ago))
@@ -53,7 +53,7 @@ func TestOnlyCopy(t *testing.T) {
 	}
 }
 
-// Heartbeats from before a step describe a wait that is over.
+// Heartbeats sent before a completed step describe a wait that has ended, so they must not get a rank killed.
 func TestARankThatHasComeBackIsNotEnded(t *testing.T) {
 	p, s := started(t, nil), NewStalls(time.Second)
 	p.exit("2.1", killed).exit("1.1", killed).register("1.2", "2.2").wait(time.Minute)
@@ -128,7 +128,7 @@ func TestHowLongAPausedHostIsWaitedFor(t *testing.T) {
 }
 
 func TestAnEmergencyCheckpointWaitsForTheOnlyCopy(t *testing.T) {
-	for pieces, kills := range map[int]bool{0: true, 1: false} { // what rank 2 holds
+	for pieces, kills := range map[int]bool{0: true, 1: false} { // the shard that rank 2 holds
 		p := started(t, func(r *Rules) { r.Checkpoint = true }).holding(2, []int{0}, []int{1 - pieces}, []int{pieces})
 		p.tell(step("0.1", 1, 7), StopAsked{Signal: syscall.SIGTERM}, Stranded{Stranded: control.Stranded{Member: "0.1", Generation: 1, Unsaved: 7}})
 		waits := life{doing: control.Waits, since: 6 * time.Second}

@@ -10,13 +10,13 @@ import (
 	"github.com/gorun-ml/gorun/internal/control"
 )
 
-// fourHosts is eight ranks on four hosts with two slots each, which may become three.
+// fourHosts configures an elastic job of four to eight ranks on four hosts with two slots each.
 func fourHosts(r *Rules) {
 	r.NP, r.MinNP, r.MaxNP, r.ElasticTimeout = 8, 4, 8, time.Minute
 	r.Sites, r.Placed, r.Capacity = []string{"h", "h2", "h3", "h4"}, []int{0, 0, 1, 1, 2, 2, 3, 3}, []int{2, 2, 2, 2}
 }
 
-// elastic is such a job in its first generation.
+// elastic returns a fourHosts job in its first generation.
 func elastic(t *testing.T, change func(*Rules)) *play {
 	t.Helper()
 	p := newPlay(t, func(r *Rules) {
@@ -35,7 +35,7 @@ func elastic(t *testing.T, change func(*Rules)) *play {
 	return p
 }
 
-// members is who is in the newest generation.
+// members returns the member IDs of the newest generation.
 func (p *play) members() string {
 	var ids []string
 	for _, m := range p.job.gen.Members {
@@ -98,7 +98,7 @@ func TestAHostThatIsBackIsUsed(t *testing.T) {
 	if !p.job.gen.Planned {
 		t.Error("it isn't a planned change")
 	}
-	p.tell(HostLost{"h3", "its old agent is gone"}) // whose place another has taken
+	p.tell(HostLost{"h3", "its old agent is gone"}) // this agent has been replaced
 	if n := len(p.job.gen.Members); n != 8 {
 		t.Errorf("%d ranks after the end of an agent that isn't used", n)
 	}
@@ -120,7 +120,7 @@ func TestAJobGrowsOntoNewHosts(t *testing.T) {
 	}
 }
 
-// Who asks for as many ranks as there are wants no more when a host joins.
+// Resizing a job to its current size stops it from growing when a host joins.
 func TestAJobStaysAsBigAsItWasAskedToBe(t *testing.T) {
 	p := elastic(t, func(r *Rules) { r.MaxNP = 11 })
 	p.tell(ResizeAsked{NP: 8, By: "ann"}).want("note gorun resize (ann): the job will have 8 ranks at most")
@@ -179,7 +179,7 @@ func TestAJobThatFindsNoHostsAndKeepsNothingEnds(t *testing.T) {
 	}
 }
 
-// A host that comes and goes is used less and less, and never given up.
+// The cooldown of a flapping host grows with each loss, but the host is never excluded permanently.
 func TestAFlappingHostCoolsDown(t *testing.T) {
 	p := elastic(t, nil)
 	agent, last := "h3", time.Duration(0)
@@ -214,7 +214,7 @@ func TestRanksLeaveAHost(t *testing.T) {
 	}
 	p.tell(DrainAsked{Host: "h3", By: "ann"}).want("note draining host h3 (ann): its 2 ranks move to other hosts, or the job shrinks", "start 8.1", "start 9.1")
 	p.register("8.1")
-	p.wantMembers("0.1 1.1 2.1 3.1 4.1 5.1 6.1 7.1") // until all are there
+	p.wantMembers("0.1 1.1 2.1 3.1 4.1 5.1 6.1 7.1") // unchanged until all replacements have registered
 	p.did = nil
 	p.register("9.1").wantMembers("0.1 1.1 2.1 3.1 6.1 7.1 8.1 9.1")
 	if !p.job.gen.Planned {
@@ -227,7 +227,7 @@ func TestRanksLeaveAHost(t *testing.T) {
 		t.Errorf("drained: %v, %v", done, err)
 	}
 	p.tell(HostLost{"h2", "gone"})
-	p.wantMembers("0.1 1.1 6.1 7.1 8.1 9.1") // h3 has room, and isn't used
+	p.wantMembers("0.1 1.1 6.1 7.1 8.1 9.1") // h3 has free slots but is drained
 	p.tell(DrainAsked{Host: "h3", By: "ann", Undo: true})
 	for _, c := range p.job.candidates() {
 		if c.alive() && !c.registered {
@@ -294,7 +294,7 @@ func TestTheLastHostIsAboutToGo(t *testing.T) {
 	}
 }
 
-// A job of a fixed size moves, where there is room.
+// When the last coordinator's host shuts down, the job saves a checkpoint and stops.
 func TestTheHostOfTheLastKeeperIsAboutToGo(t *testing.T) {
 	p := elastic(t, func(r *Rules) { r.Checkpoint = true })
 	p.exit("7.1", killed)
@@ -321,7 +321,7 @@ func TestRanksOfAJobThatIsNotElasticMove(t *testing.T) {
 	}
 }
 
-// Who is to take the places of ranks that leave can't: they stay.
+// Ranks stay on a draining host if their replacements fail to start.
 func TestRanksStayWhereOthersCannotComeInTheirPlace(t *testing.T) {
 	p := started(t, func(r *Rules) {
 		r.Sites, r.Placed, r.Capacity = []string{"h", "h2"}, []int{0, 0, 1}, []int{3, 2}
@@ -335,13 +335,13 @@ func TestRanksStayWhereOthersCannotComeInTheirPlace(t *testing.T) {
 	}
 }
 
-// fixed is three ranks on two hosts of a cluster that has more.
+// fixed configures three ranks on two hosts of a larger cluster.
 func fixed(r *Rules) {
 	r.Joins = true
 	r.Sites, r.Placed, r.Capacity = []string{"h", "h2"}, []int{0, 0, 1}, []int{2, 1}
 }
 
-// A host that is to be left has no room elsewhere among those that the job uses, but others join.
+// If the job's own hosts have no room for a departing host's ranks, the job recruits more hosts.
 func TestRanksMoveToHostsThatJoin(t *testing.T) {
 	p := started(t, fixed)
 	if r := p.job.Recruits(p.now); r.Slots != 0 {
@@ -370,7 +370,7 @@ func TestRanksMoveToHostsThatJoin(t *testing.T) {
 	}
 }
 
-// No host joins in time: who asked hears why. A host that goes all the same has no ranks by then.
+// If no host joins in time, a drain fails with a reason. If the host is shutting down, its ranks move anyway.
 func TestNoHostJoins(t *testing.T) {
 	p := started(t, fixed)
 	p.tell(DrainAsked{Host: "h", By: "ann"}).wait(roomWithin)
@@ -388,7 +388,7 @@ func TestNoHostJoins(t *testing.T) {
 	}
 }
 
-// A job grows beyond the slots of its hosts as far as others join.
+// A job grows beyond its hosts' slots as other hosts join.
 func TestAJobOfAFixedSizeGrowsOntoOtherHosts(t *testing.T) {
 	p := started(t, fixed)
 	p.tell(ResizeAsked{NP: 5, By: "ann"})
@@ -410,14 +410,14 @@ func TestDamagedFrames(t *testing.T) {
 				told++
 			}
 		}
-		p.job.steps++ // the ranks do one after each
+		p.job.steps++ // the ranks complete a step after each error
 	}
 	if told != 2 {
 		t.Errorf("told %d times of 12 damaged frames, want at the first and at the tenth", told)
 	}
 }
 
-// All ranks are to leave: one stays until those that come have the job's state from it.
+// When all ranks must move, one stays until the new ranks have copied the state from it.
 func TestTheStateMovesWithTheRanks(t *testing.T) {
 	for _, np := range []int{1, 3} {
 		p := newPlay(t, func(r *Rules) {
@@ -444,7 +444,8 @@ func TestTheStateMovesWithTheRanks(t *testing.T) {
 	}
 }
 
-// Ranks of a host that was lost have moved to one that has no slots for them. One leaves it when others join.
+// After a host is lost, its rank moves to a host that is already full. The rank moves again when another host
+// joins.
 func TestACrowdedHostIsRelieved(t *testing.T) {
 	p := started(t, fixed)
 	p.tell(HostLost{"h2", "it doesn't answer any more"}).wait(time.Second)

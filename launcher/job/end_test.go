@@ -11,7 +11,7 @@ import (
 	"github.com/gorun-ml/gorun/internal/control"
 )
 
-// Every rank has finished: what was only to join can't make the job fail, whatever it does.
+// Once every rank has finished, a process that was still waiting to join cannot fail the job, however it exits.
 func TestAFinishedJobNeedsNobodyElse(t *testing.T) {
 	stopped := control.Failure{Member: "3.1", Rank: -1, Kind: control.KindStopped, Detail: "was asked to stop", Status: 75}
 	ways := map[string]func(p *play){
@@ -56,7 +56,7 @@ func TestAFinishedJobNeedsNobodyElse(t *testing.T) {
 	}
 }
 
-// A rank that joins while the others do what comes after their last step is too late.
+// A rank that joins after the other ranks' last step does not keep the job from finishing.
 func TestAGenerationThatNeverBegan(t *testing.T) {
 	p := started(t, nil)
 	p.tell(Reported{control.Report{Member: "0.1", Generation: 1, Step: 90}})
@@ -73,7 +73,7 @@ func TestAGenerationThatNeverBegan(t *testing.T) {
 	}
 }
 
-// Who has left an older generation by doing a step in a newer one finishes that.
+// After a step in a newer generation, ranks must finish in that generation.
 func TestRanksFinishWhereTheyTrain(t *testing.T) {
 	p := started(t, nil)
 	p.finish(1, "0.1")

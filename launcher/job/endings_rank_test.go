@@ -10,18 +10,18 @@ import (
 	"github.com/gorun-ml/gorun/internal/rendezvous"
 )
 
-// modelRank is a process in TestEndings. It does what worker.Run does, as far as the job can tell.
+// modelRank is a process in TestEndings. It models the behavior of worker.Run that the job can observe.
 type modelRank struct {
 	actor
 	host     string
-	step     int              // of the state that it holds
-	covered  int              // the step that needs no further attempt to save it
-	left     uint64           // the newest generation whose session it has ended
-	stopping bool             // it has heard of a stop
-	failure  *control.Failure // that it exits with after an emergency checkpoint
+	step     int              // step of the state that it holds
+	covered  int              // last step that it saved or tried to save
+	left     uint64           // newest generation whose session it has left
+	stopping bool             // it has received a stop request
+	failure  *control.Failure // reported on exit, after an emergency checkpoint
 	errs     bool             // its program fails before the next step
 	hangs    bool
-	workDone bool // after Run
+	workDone bool // it completed its work after Run
 }
 
 var (
@@ -47,7 +47,7 @@ func (w *ending) start(a Start) {
 	})
 }
 
-// send has a rank's message arrive, later than those before it.
+// send delivers a rank's message after a random delay, preserving order.
 func (w *ending) send(p *modelRank, e Event) {
 	if at := w.now.Add(time.Duration(w.r.IntN(20)) * time.Millisecond); at.After(p.free) {
 		p.free = at
@@ -66,7 +66,7 @@ func (w *ending) exit(p *modelRank, how Ending) {
 	}
 }
 
-// watch sends the heartbeats of a second, and has the job look for ranks that hang.
+// watch sends heartbeats and checks for stalled ranks once per second.
 func (w *ending) watch(stalls *Stalls) {
 	for _, p := range w.live() {
 		pulse := control.Pulse{Member: p.member, Generation: p.knows, Doing: control.Saves}
@@ -85,7 +85,7 @@ func (w *ending) watch(stalls *Stalls) {
 
 func (w *ending) current() rendezvous.Generation { return w.gens[len(w.gens)-1] }
 
-// leave ends a rank with a failure, after an emergency checkpoint if it has unsaved steps.
+// leave makes a rank exit with a failure, after an emergency checkpoint if it has unsaved steps.
 func (w *ending) leave(p *modelRank, f control.Failure) {
 	if p.dead || p.hangs {
 		return
@@ -112,7 +112,7 @@ func (w *ending) quit(p *modelRank) {
 	w.exit(p, Ending{Status: f.Status})
 }
 
-// hearStop has a rank stop: after its next step, or without one if that takes too long.
+// hearStop makes a rank stop after its next step, or sooner if the step takes too long.
 func (w *ending) hearStop(p *modelRank) {
 	if p.dead || p.stopping || p.hangs {
 		return
@@ -166,7 +166,7 @@ func (w *ending) learn(p *modelRank, g rendezvous.Generation) {
 	}
 }
 
-// wake has the ranks notice that a peer has left their session.
+// wake makes the ranks notice that a peer has left their session.
 func (w *ending) wake() {
 	if len(w.gens) == 0 {
 		return
@@ -199,7 +199,7 @@ func (w *ending) session(g rendezvous.Generation) (all []*modelRank, ok bool) {
 	return all, true
 }
 
-// proceed has the current generation synchronise, and begin what it does next.
+// proceed synchronizes the current generation's state and starts its next step or save.
 func (w *ending) proceed() {
 	g := w.current()
 	all, ok := w.session(g)
@@ -301,7 +301,7 @@ func (w *ending) save(g rendezvous.Generation, then func()) {
 		case report.Step == w.saved:
 		case w.full:
 			report.Error = diskFailure.Detail
-			w.tell(Saved{report}) // the rank waits for the answer
+			w.tell(Saved{report}) // the rank waits for the response
 		default:
 			w.saved, report.Path = report.Step, fmt.Sprint("step-", report.Step)
 			w.note("step %d is saved", w.saved)

@@ -89,28 +89,28 @@ var endings = map[string]func(w *ending){
 	"slow disk": func(w *ending) { w.files = 2 + w.r.IntN(30) },
 }
 
-// ending is one schedule: a job, its ranks and its checkpoint folder.
+// ending is the state of one schedule: a job, its ranks and its checkpoint directory.
 type ending struct {
 	theater
 	ranks map[string]*modelRank
 	seen  map[string]int
 
-	refused  bool          // ranks cannot write the checkpoint folder at all
-	startup  time.Duration // of a process
+	refused  bool          // ranks cannot write to the checkpoint directory at all
+	startup  time.Duration // time that a process takes to start
 	pause    time.Duration // before the next step
 	errFrom  int           // the step from which the program fails; -1 for none
-	full     bool          // the disk is
-	files    int           // in a checkpoint; each but the first takes a minute
-	forcedAt time.Time     // from when the job may kill its ranks regardless; zero for never
-	ctrlC    int           // times that it was pressed
+	full     bool          // the disk is full
+	files    int           // per checkpoint; each but the first takes a minute
+	forcedAt time.Time     // from this time the job may kill any rank; zero for never
+	ctrlC    int           // number of Ctrl-C presses
 	hostGone bool
 	hungAt   time.Time // when a rank began to hang; zero if none has
 
-	busy        uint64 // the generation that is in a step or a save
-	writing     bool   // it is in a save
+	busy        uint64 // the generation that is running a step or a save
+	writing     bool   // a save is in progress
 	saved       int
-	failedSaves int // that were told
-	saveEvents  int // of kind save-failed
+	failedSaves int // failed saves reported to the job
+	saveEvents  int // save-failed events
 }
 
 func playEnding(seed uint64, seen map[string]int) *ending {
@@ -187,8 +187,8 @@ func (w *ending) judge(v Verdict) {
 	}
 }
 
-// signal sends gorun the same signal n times. Ctrl-C is pressed once at most: after its warning,
-// another one is meant to kill.
+// signal sends gorun the same signal n times. SIGINT is sent at most once per schedule, because repeating Ctrl-C is
+// meant to kill the ranks.
 func (w *ending) signal(n int) {
 	s := []syscall.Signal{syscall.SIGTERM, syscall.SIGHUP, syscall.SIGINT}[w.r.IntN(3)]
 	if s == syscall.SIGINT {
@@ -246,7 +246,7 @@ func (w *ending) act(acts []Act) {
 	}
 }
 
-// deliver sends a signal of the job's to a rank. SIGTERM kills a program without worker.Main.
+// deliver delivers a signal from the job to a rank. SIGTERM kills a program that does not use worker.Main.
 func (w *ending) deliver(p *modelRank, s syscall.Signal) {
 	if p.dead {
 		return

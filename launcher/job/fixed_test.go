@@ -16,7 +16,7 @@ func (p *play) fix(member string, fixed bool) *play {
 
 func TestADeathEndsAJobWithFixedRanks(t *testing.T) {
 	p := spared(t, nil).fix("0.1", true)
-	// A survivor may end before the death is known.
+	// A survivor may exit before the death is reported.
 	p.tell(Failed{control.Failure{Member: "2.1", Generation: 1, Kind: control.KindLost, Status: control.StatusTemporary}})
 	p.exit("2.1", Ending{Status: 1}).want()
 	p.exit("1.1", killed).want("command stop=true checkpoint=false", "SIGTERM 0.1", "SIGTERM 3.1")

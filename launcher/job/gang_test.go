@@ -17,7 +17,7 @@ func startedGang(t *testing.T, change func(*Rules)) *play {
 	}).want("start 0.1", "start 1.1")
 }
 
-// raises ends a candidate whose last exception is the given one, as an agent reports it.
+// raises reports a candidate's exit and last exception, as an agent does.
 func (p *play) raises(member string, e Ending, exception string) *play {
 	tail := Tail{Raised: exception}
 	e.LostPeer = e.Status == 1 && tail.LostPeer()

@@ -9,7 +9,7 @@ import (
 	"github.com/gorun-ml/gorun/internal/control"
 )
 
-// twoHosts is three ranks on h, the launcher's, and h2, which has the first two.
+// twoHosts places the first two ranks on h2 and the third on h, the launcher's host.
 func twoHosts(r *Rules) {
 	r.Sites, r.Placed, r.Capacity = []string{"h2", "h"}, []int{0, 0, 1}, []int{2, 2}
 }
@@ -32,8 +32,8 @@ func TestALostHostsRanksMoveToAnother(t *testing.T) {
 		t.Fatalf("decided %q", p.did)
 	}
 	p.did = nil
-	p.tell(HostLost{"h2", "its agent has ended"}).want() // known
-	p.exit("0.1", killed).want()                         // and so is that
+	p.tell(HostLost{"h2", "its agent has ended"}).want() // already known
+	p.exit("0.1", killed).want()                         // also already known
 	p.finish(2, "2.1", "0.2", "1.2").want("commit 3: 2.1 0.2 1.2 done")
 	p.exit("2.1", well).exit("0.2", well).exit("1.2", well)
 	if v := p.verdict(); !v.OK || v.Restarts != 1 {
@@ -67,7 +67,7 @@ func TestALostHostEndsTheJob(t *testing.T) {
 	}
 }
 
-// The ranks of that host may have been at their work after worker.Run.
+// The lost host's ranks may not have completed their work after worker.Run.
 func TestAHostThatIsLostBeforeItsRanksExitFailsTheJob(t *testing.T) {
 	p := started(t, twoHosts)
 	p.finish(1, "0.1", "1.1", "2.1").want("commit 2: 0.1 1.1 2.1 done")
@@ -114,8 +114,7 @@ func TestPlaces(t *testing.T) {
 	}
 }
 
-// A host that is cut off may train on for a while: nobody begins in its place before it must
-// have noticed.
+// An isolated host may keep training for a while, so no replacement starts until its ranks' leases have expired.
 func TestNobodyBeginsWhileAGenerationMayStillTrain(t *testing.T) {
 	p := started(t, func(r *Rules) { r.Sites, r.Placed, r.Capacity = []string{"h2", "h"}, []int{0, 0, 0}, []int{3, 3} })
 	p.tell(HostLost{"h2", "gone"}).want(

@@ -17,18 +17,17 @@ import (
 	"github.com/gorun-ml/gorun/internal/testsize"
 )
 
-// How many schedules TestIslands plays.
+// voyages is the number of schedules that TestIslands runs.
 var voyages = flag.Int("islands", 500, "play so many random schedules of hosts that are cut off")
 
-// TestIslands plays random schedules of hosts that are cut off, are taken for lost although
-// they live, and come back, and of ranks that die meanwhile, against a job's decisions as
-// keepers make them: the real state machine, at a simulated time. What is said to or by a
-// host that is cut off arrives when it is back. Its ranks train on where all of their
-// generation are there, until their leases end. A number names a schedule for good, as in TestSchedules.
+// TestIslands runs the real job state machine in simulated time against random schedules in which hosts are cut
+// off, are wrongly declared lost and return, while ranks die. Messages to or from an isolated host arrive when it
+// returns. If a whole generation is isolated, it keeps training until its leases expire. As in TestSchedules, a
+// seed identifies a schedule.
 //
-// Of the first 2,000, 271 fail where nothing is fenced, 187 where only starts are, 144 where the
-// fence stands for half as long, 59 where newcomers count as ranks that have the state, and 18
-// where a host that is back counts as lost.
+// Injected bugs make this many of the first 2,000 schedules fail: 271 without fencing, 187 if only starts are
+// fenced, 144 if the fence lasts half as long, 59 if new ranks count as holding the state, and 18 if a returned
+// host counts as lost.
 func TestIslands(t *testing.T) {
 	testsize.Long(t)
 	var all voyage
@@ -48,11 +47,11 @@ func TestIslands(t *testing.T) {
 	}
 }
 
-// TestAllHostsAreCutOff is TestIslands where a cut may leave no host that the keepers reach, and there are
-// checkpoints: the job goes on from one whenever there are hosts again, be it elastic or not.
+// TestAllHostsAreCutOff is like TestIslands, but with checkpoints and with partitions that may isolate every host
+// from the coordinator. The job, elastic or not, must resume from a checkpoint when hosts return.
 //
-// Of the 500, 273 fail where the loss of the last host ends the job, 98 where ranks are started while there
-// is none, 58 where each host that is lost in one fault is a restart, and 37 where nothing is fenced.
+// Injected bugs make this many of the 500 schedules fail: 273 if losing the last host ends the job, 98 if ranks are
+// started while there is no host, 58 if each host lost in one fault counts as a restart, and 37 without fencing.
 func TestAllHostsAreCutOff(t *testing.T) {
 	testsize.Long(t)
 	var all voyage
@@ -72,7 +71,7 @@ func TestAllHostsAreCutOff(t *testing.T) {
 	}
 }
 
-// voyage counts what schedules had in them.
+// voyage counts the events that occurred in schedules.
 type voyage struct{ generations, cuts, rumours, deaths, returns, anew, beyond, hostless int }
 
 func (v *voyage) add(w voyage) {
@@ -86,7 +85,7 @@ func (v *voyage) add(w voyage) {
 	v.hostless += w.hostless
 }
 
-// islands is a job and the hosts around it, of which some may be out of reach.
+// islands simulates a job and its hosts, some of which may be unreachable.
 type islands struct {
 	r     *rand.Rand
 	job   *Job
@@ -98,26 +97,26 @@ type islands struct {
 	saw   voyage
 
 	hosts  []string
-	agents map[string]string   // by host: the one that counts
+	agents map[string]string   // current agent, by host
 	away   map[string]bool     // hosts that are cut off
-	held   map[string][]func() // what is on its way to or from them
-	cut    int                 // counts cuts
+	held   map[string][]func() // undelivered messages to or from those hosts
+	cut    int                 // number of partitions so far
 	whole  bool                // all hosts may be cut off at once
 	procs  map[string]*islander
 	gens   []rendezvous.Generation
-	synced uint64          // the newest generation that has begun
-	moving map[uint64]bool // generations in a step
-	newest uint64          // generation that has done a step
-	done   int             // steps, by the newest state
+	synced uint64          // newest generation that has started
+	moving map[uint64]bool // generations with a step in progress
+	newest uint64          // newest generation that has completed a step
+	done   int             // steps completed in the newest state
 	target int
 
-	cluster *cluster // that the hosts are of, with agents of its own; nil where they are always there
+	cluster *cluster // simulates the hosts' agents; nil if agents are always up
 }
 
 // islander is a process on a host.
 type islander struct {
 	member, host string
-	agent        string // that has started it, in a cluster
+	agent        string // the agent that started it, in a cluster
 	knows        uint64
 	finished     uint64
 	state        int // steps done
@@ -129,7 +128,7 @@ type islander struct {
 
 const (
 	slotsOfIsland = 2
-	leaseAtLeast  = 9 * time.Second // it is for 10 s, and renewed each second
+	leaseAtLeast  = 9 * time.Second // a lease lasts 10 s and is renewed every second
 )
 
 func playIslands(seed uint64, whole bool) (wrong string, saw voyage, log []string) {
@@ -218,7 +217,7 @@ func (w *islands) after(d time.Duration, do func()) {
 	heap.Push(&w.queue, entry{w.now.Add(d), w.seq, do})
 }
 
-// passes has something arrive at or from a host, once it is in reach.
+// passes delivers a message to or from a host after d, or later when the host is reachable again.
 func (w *islands) passes(host string, d time.Duration, do func()) {
 	w.after(d, func() {
 		if w.away[host] {
@@ -229,7 +228,7 @@ func (w *islands) passes(host string, d time.Duration, do func()) {
 	})
 }
 
-// says has a process' message arrive, later than those before it.
+// says delivers a process's message after a random delay, preserving order.
 func (w *islands) says(p *islander, e Event) {
 	at := w.now.Add(w.upTo(20 * time.Millisecond))
 	if at.Before(p.free) {
@@ -241,7 +240,7 @@ func (w *islands) says(p *islander, e Event) {
 
 func (w *islands) tell(e Event) { w.act(w.job.Handle(e, w.now)) }
 
-// all are the processes, in an order that follows from the seed.
+// all returns the processes in a deterministic order.
 func (w *islands) all() []*islander {
 	var all []*islander
 	for _, member := range slices.Sorted(maps.Keys(w.procs)) {
@@ -328,7 +327,7 @@ func (w *islands) commit(g rendezvous.Generation) {
 	}
 }
 
-// has says whether a process is one of a generation's.
+// in reports whether p is a member of g.
 func (p *islander) in(g rendezvous.Generation) bool {
 	return slices.ContainsFunc(g.Members, func(m rendezvous.Member) bool { return m.ID == p.member })
 }
@@ -349,7 +348,7 @@ func (w *islands) learn(p *islander, g rendezvous.Generation) {
 	}
 }
 
-// together says whether a generation's ranks all follow it and reach each other.
+// together reports whether all of g's ranks are alive, are in g and can reach each other.
 func (w *islands) together(g rendezvous.Generation) (all []*islander, ok bool) {
 	for _, m := range g.Members {
 		p := w.procs[m.ID]
@@ -361,9 +360,9 @@ func (w *islands) together(g rendezvous.Generation) (all []*islander, ok bool) {
 	return all, true
 }
 
-// train has each generation begin its next step that can.
+// train starts the next step of every generation that can run one.
 func (w *islands) train() {
-	for _, g := range w.gens[max(len(w.gens)-8, 0):] { // older ones have somebody who has gone on
+	for _, g := range w.gens[max(len(w.gens)-8, 0):] { // older generations have a rank that has moved on
 		all, ok := w.together(g)
 		switch {
 		case !ok || g.Done || w.moving[g.ID]:
@@ -385,7 +384,7 @@ func (w *islands) train() {
 	}
 }
 
-// sync has the ranks of a generation take the newest state there is, or begin anew.
+// sync gives a generation's ranks the newest state that any of them holds, or restarts them from step 0.
 func (w *islands) sync(g rendezvous.Generation, all []*islander) {
 	w.synced = g.ID
 	state, holds := 0, false
@@ -412,7 +411,7 @@ func (w *islands) sync(g rendezvous.Generation, all []*islander) {
 	}
 }
 
-// step ends one that the ranks of a generation have begun.
+// step completes a step that a generation has started.
 func (w *islands) step(g rendezvous.Generation) {
 	w.moving[g.ID] = false
 	if all, ok := w.together(g); ok {
@@ -432,7 +431,8 @@ func (w *islands) step(g rendezvous.Generation) {
 	w.train()
 }
 
-// cutOff takes some hosts out of reach for a while, not all, and not while others are.
+// cutOff isolates some hosts for a while, unless a partition is already in effect. It isolates all hosts only if
+// w.whole is set.
 func (w *islands) cutOff() {
 	if len(w.away) > 0 || len(w.gens) == 0 {
 		return
@@ -449,14 +449,14 @@ func (w *islands) cutOff() {
 		host := w.hosts[i]
 		w.away[host] = true
 		w.note("%s is cut off", host)
-		w.after(time.Second+w.upTo(2*time.Second), func() { // it is missed
+		w.after(time.Second+w.upTo(2*time.Second), func() { // failure detection
 			if w.away[host] && w.cut == this {
 				w.tell(HostLost{w.agents[host], "it doesn't answer any more"})
 			}
 		})
 		for _, p := range w.all() {
 			if p.host == host {
-				w.after(leaseAtLeast+w.upTo(control.LeaseWithin-leaseAtLeast), func() { // its lease ends
+				w.after(leaseAtLeast+w.upTo(control.LeaseWithin-leaseAtLeast), func() { // its lease expires
 					if w.away[host] && w.cut == this {
 						w.end(p, Ending{Status: 1})
 					}
@@ -478,7 +478,7 @@ func (w *islands) cutOff() {
 	})
 }
 
-// rumour has a host that lives be taken for lost.
+// rumour wrongly reports a live host as lost.
 func (w *islands) rumour() {
 	host := w.hosts[w.r.IntN(len(w.hosts))]
 	if len(w.gens) > 0 && len(w.away) == 0 && len(w.job.lost) == 0 {
@@ -488,13 +488,13 @@ func (w *islands) rumour() {
 	}
 }
 
-// recruit offers hosts that are in reach to the job, every half second.
+// recruit offers reachable hosts to the job every half second.
 func (w *islands) recruit() {
 	r := w.job.Recruits(w.now)
 	for _, host := range w.hosts {
 		_, gone := w.job.lost[slices.Index(w.job.Sites, host)]
-		if r.Slots > 0 && !r.Except[host] && !w.away[host] && gone { // else the job has all of its slots
-			w.agents[host] += "+" // an agent of its own each time
+		if r.Slots > 0 && !r.Except[host] && !w.away[host] && gone { // otherwise the job already holds the host's slots
+			w.agents[host] += "+" // a new agent each time
 			w.saw.returns++
 			w.tell(HostUp{host: host, agent: w.agents[host], slots: slotsOfIsland})
 			r = w.job.Recruits(w.now)
@@ -503,7 +503,7 @@ func (w *islands) recruit() {
 	w.after(500*time.Millisecond, w.recruit)
 }
 
-// death kills a process that lives.
+// death kills a random live process.
 func (w *islands) death() {
 	alive := slices.DeleteFunc(w.all(), func(p *islander) bool { return p.dead || p.finished > 0 })
 	if len(w.gens) > 0 && len(alive) > 0 {
@@ -514,7 +514,7 @@ func (w *islands) death() {
 	}
 }
 
-// end has a process end, and the job hear of it.
+// end makes a process exit and reports that to the job.
 func (w *islands) end(p *islander, how Ending) {
 	if p != nil && !p.dead { // it may never have been started
 		p.dead = true

@@ -14,14 +14,13 @@ import (
 	"github.com/gorun-ml/gorun/launcher/words"
 )
 
-// play is a job told of events by a test, at times the test chooses. What it decides is
-// written down, a line an act.
+// play drives a job with events at times that the test chooses, and records each resulting act as a line.
 type play struct {
 	t     *testing.T
 	job   *Job
 	now   time.Time
-	did   []string // since it was last asked
-	story []string // a line an event
+	did   []string // acts since the last check
+	story []string // one line per event
 	pids  int
 }
 
@@ -78,7 +77,7 @@ func (p *play) tell(events ...Event) *play {
 			if e.Rank >= 0 || e.Host != "" {
 				about = fmt.Sprintf(" (rank %d on %s)", e.Rank, e.Host)
 			}
-			if e.Event != control.EventGeneration { // whose reasons are rendezvous.Next's
+			if e.Event != control.EventGeneration { // rendezvous.Next's tests cover those details
 				about += ": " + e.Detail
 			}
 			p.story = append(p.story, fmt.Sprintf("%s g%d n%d s%d%s", e.Event, e.Generation, e.Size, e.Step, about))
@@ -88,7 +87,7 @@ func (p *play) tell(events ...Event) *play {
 	return p
 }
 
-// wait lets the time pass until the job wants to be called again, but no longer than d.
+// wait advances the time by d, and ticks the job at each of its deadlines.
 func (p *play) wait(d time.Duration) *play {
 	end := p.now.Add(d)
 	for {
@@ -108,7 +107,7 @@ func (p *play) wait(d time.Duration) *play {
 	}
 }
 
-// want checks what was decided since the last call.
+// want checks the acts since the last call.
 func (p *play) want(lines ...string) *play {
 	p.t.Helper()
 	if !slices.Equal(p.did, lines) {
@@ -125,7 +124,7 @@ func (p *play) register(members ...string) *play {
 	return p
 }
 
-// exit ends a candidate.
+// exit reports a candidate's exit and its last lines of output.
 func (p *play) exit(member string, e Ending, last ...string) *play {
 	t := Tail{Lines: last}
 	for _, line := range last {
@@ -143,7 +142,7 @@ func (p *play) finish(generation uint64, members ...string) *play {
 	return p
 }
 
-// started is a job whose first generation trains.
+// started returns a job that is training in its first generation.
 func started(t *testing.T, change func(*Rules)) *play {
 	p := newPlay(t, change)
 	p.register("0.1", "1.1", "2.1")
@@ -193,7 +192,7 @@ func TestSurvivorsGoOnWhenADeadRankIsBack(t *testing.T) {
 		t.Fatalf("decided %q", p.did)
 	}
 	p.did = nil
-	// A word about the former generation doesn't end this one.
+	// A finish report for the previous generation does not end this one.
 	p.finish(1, "0.1", "2.1", "1.2").want()
 	p.finish(2, "0.1", "2.1", "1.2").want("commit 3: 0.1 2.1 1.2 done")
 	p.exit("0.1", well).exit("2.1", well).exit("1.2", well)
@@ -209,7 +208,7 @@ func TestLateFinishOfAnOlderGenerationTakesNothingBack(t *testing.T) {
 	p.register("1.2")
 	p.did = nil
 	p.finish(2, "0.1").want()
-	p.finish(1, "0.1").want() // sent again before it was answered, and held up
+	p.finish(1, "0.1").want() // a delayed retransmission
 	p.finish(2, "2.1").want()
 	p.finish(2, "1.2").want("commit 3: 0.1 2.1 1.2 done")
 }
@@ -228,12 +227,12 @@ func TestStrandedRanksConnectAnew(t *testing.T) {
 			fmt.Sprintf("note generation %d: rank 0 (pid 4711 on h) lost connections to live ranks; reconnecting", generation),
 		}
 	}
-	strand(1, "0.1", "2.1") // the second has nothing to add
+	strand(1, "0.1", "2.1") // the second report has no effect
 	p.want(connect(2)...)
 	strand(2, "0.1")
 	p.want(connect(3)...)
 	p.tell(Reported{control.Report{Member: "1.1", Step: 8}})
-	for generation := range 3 { // steps were done: counted from here
+	for generation := range 3 { // a completed step resets the count
 		strand(uint64(3+generation), "0.1")
 		p.want(connect(4 + generation)...)
 	}
@@ -242,8 +241,7 @@ func TestStrandedRanksConnectAnew(t *testing.T) {
 	p.wantCause(75, control.KindLost, "lost its connections again after reconnecting 3 times without completing a step: corrupt frame")
 }
 
-// Ranks of a new generation wait for one that is still in its own code for longer than they may
-// take to connect.
+// A new generation may wait longer than the connection timeout for a rank that is still in its own code.
 func TestWhoWaitsForALateRankIsNoFailure(t *testing.T) {
 	p := started(t, nil)
 	p.exit("2.1", killed).register("2.2")
@@ -260,12 +258,12 @@ func TestWhoWaitsForALateRankIsNoFailure(t *testing.T) {
 	}
 }
 
-// TestRanksStartOver has ranks ask for a new generation more often than connections may fail:
-// they count themselves.
+// Ranks may request new generations more often than the limit on failed connections allows, because they enforce
+// their own limit.
 func TestRanksStartOver(t *testing.T) {
 	p := started(t, nil)
 	for generation := range 5 {
-		for _, m := range []string{"1.1", "0.1"} { // the second has nothing to add
+		for _, m := range []string{"1.1", "0.1"} { // the second report has no effect
 			p.tell(Stranded{control.Stranded{Member: m, Generation: uint64(1 + generation), Detail: "x", Why: "back to step 7"}, ""})
 		}
 		p.want(fmt.Sprintf("commit %d: 0.1 1.1 2.1", 2+generation), fmt.Sprintf("note generation %d: back to step 7", 2+generation))
@@ -299,7 +297,7 @@ func TestARankThatFinishedAndLeftIsNeededAgain(t *testing.T) {
 func TestRestartsBackOffAndEnd(t *testing.T) {
 	p := started(t, nil)
 	for i, pause := range []time.Duration{0, 100 * time.Millisecond, 200 * time.Millisecond} {
-		p.tell(step("0.1", uint64(i+1), i+1)) // so that it isn't the same that happens again
+		p.tell(step("0.1", uint64(i+1), i+1)) // make progress, so that this is not a repeated failure
 		p.exit(memberID(1, i+1), Ending{Status: 3})
 		if pause > 0 {
 			p.did = nil
@@ -344,7 +342,7 @@ func TestNothingIsTriedAgainThatWouldEndTheSame(t *testing.T) {
 		f.Member, f.Detail, f.Step = "2.1", "this is why", 7
 		p.tell(Failed{f})
 		p.want("command stop=true checkpoint=false", "SIGTERM 0.1", "SIGTERM 1.1", "SIGTERM 2.1")
-		// The others' words are consequences.
+		// Failures that other ranks report later are only consequences.
 		p.tell(Failed{control.Failure{Member: "0.1", Kind: control.KindCheckpoint, Status: 74}})
 		p.exit("0.1", Ending{Status: 74}).exit("1.1", well).exit("2.1", Ending{Status: f.Status})
 		p.wantCause(f.Status, f.Kind, "this is why at step 7")
@@ -453,8 +451,8 @@ func TestAReplacementMustRegisterInTime(t *testing.T) {
 	p.wantCause(75, control.KindTimeout, "rank 1 (host h, pid 4714) had not called worker.Run 1m0s after it was started")
 }
 
-// A host that never says whether it has started a rank isn't waited for without end, whether or not
-// ranks join.
+// The start timeout applies to a host that never confirms starting a rank, whether or not the program uses the
+// worker API.
 func TestARankThatIsNeverStarted(t *testing.T) {
 	for name, change := range map[string]func(*Rules){
 		"source":  nil,
@@ -463,7 +461,7 @@ func TestARankThatIsNeverStarted(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			p := newPlay(t, change)
-			p.tell(Started{"1.1", 0}) // the order is on its way
+			p.tell(Started{"1.1", 0}) // requested but not confirmed
 			p.wait(time.Minute)
 			if p.job.phase != stopping || p.job.cause == nil || !strings.HasPrefix(p.job.cause.Detail, "was not started within 1m0s") && name != "source" {
 				t.Errorf("after the start's bound the job is in phase %v for %+v", p.job.phase, p.job.cause)
@@ -472,7 +470,7 @@ func TestARankThatIsNeverStarted(t *testing.T) {
 	}
 }
 
-// What to resume with is left out where resuming is what has failed.
+// The verdict does not suggest resuming from a checkpoint if resuming from it caused the failure.
 func TestVerdictAfterResume(t *testing.T) {
 	resumed := Saved{control.Saved{Step: 40, Path: "ck/step-40", Resumed: true}}
 	for _, c := range []struct {
@@ -533,7 +531,7 @@ func TestSignals(t *testing.T) {
 		p.wait(time.Second).tell(StopAsked{Signal: syscall.SIGHUP}).want() // as a closed terminal does
 		p.tell(StopAsked{Signal: syscall.SIGTERM})
 		p.want("SIGKILL 0.1", "SIGKILL 1.1", "SIGKILL 2.1")
-		// Even what SIGKILL doesn't end doesn't hold up the verdict.
+		// Even a process that survives SIGKILL does not block the verdict.
 		p.wait(DrainWithin)
 		p.wantCause(129, control.KindStopped, "was stopped by SIGHUP")
 	})
@@ -541,7 +539,7 @@ func TestSignals(t *testing.T) {
 		ask := StopAsked{Signal: syscall.SIGTERM, By: "ann@h2"}
 		p := started(t, nil)
 		p.tell(ask).want("note gorun stop (ann@h2): ranks stop after the same step; --now kills them immediately", "command stop=true checkpoint=false")
-		p.tell(ask, ask).want() // it was asked again for want of an answer
+		p.tell(ask, ask).want() // retries after a missing response
 		ask.Now = true
 		p.tell(ask).want("SIGKILL 0.1", "SIGKILL 1.1", "SIGKILL 2.1")
 		p.exit("0.1", killed).exit("1.1", killed).exit("2.1", killed)
@@ -565,7 +563,7 @@ func TestSignals(t *testing.T) {
 		}
 		p.tell(StopAsked{Signal: syscall.SIGINT})
 		p.did = nil
-		p.wait(time.Second).want() // the replacement is not started any more
+		p.wait(time.Second).want() // the pending replacement is not started
 		p.exit("0.1", well).exit("2.1", well)
 		p.wantCause(130, control.KindStopped, "SIGINT")
 	})
@@ -606,8 +604,8 @@ func TestStrangersAreNotHeard(t *testing.T) {
 	p.register("9.9", "0.1").want()
 }
 
-// FuzzJob plays events in any order: the job must neither panic nor spin, and it must end
-// once everything it has started has ended and it was told to stop.
+// FuzzJob sends events in any order. The job must neither panic nor spin, and after a stop request it must end once
+// all its processes have exited.
 func FuzzJob(f *testing.F) {
 	f.Add([]byte{0, 1, 2, 9, 20, 30}, true)
 	f.Add([]byte{40, 41, 42, 3, 70, 71, 72}, false)
@@ -654,7 +652,7 @@ func FuzzJob(f *testing.F) {
 	})
 }
 
-// A scheduler signals gorun and all it has started, in any order.
+// A scheduler signals gorun and all its processes in any order, which must count as one signal.
 func TestASignalOnAllHostsIsOne(t *testing.T) {
 	relayed, own := StopAsked{Signal: syscall.SIGTERM, Relayed: true}, StopAsked{Signal: syscall.SIGTERM}
 	for name, signals := range map[string][]Event{

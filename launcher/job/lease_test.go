@@ -11,13 +11,12 @@ import (
 	"github.com/gorun-ml/gorun/internal/rendezvous"
 )
 
-// TestNeverTwoWorlds plays random cuts of the network against a job's decisions, as keepers
-// make them that have the majority. Ranks on the other side train on, where all of their
-// generation are there, until their leases end, each at its own time: nobody may begin anew
-// before, and somebody must at last.
+// TestNeverTwoWorlds runs random network partitions against the job, whose coordinators keep their majority. If a
+// whole generation is on the other side, it keeps training until its leases expire. No generation may start without
+// its state before then, and one must eventually start.
 //
-// Of the 400, 63 fail where nothing is fenced, 33 where only starts are, 12 where newcomers
-// count as ranks that have the state.
+// Injected bugs make this many of the 400 schedules fail: 63 without fencing, 33 if only starts are fenced, and 12
+// if new ranks count as holding the state.
 func TestNeverTwoWorlds(t *testing.T) {
 	for seed := range uint64(400) {
 		d := newDivide(t, seed)
@@ -28,21 +27,21 @@ func TestNeverTwoWorlds(t *testing.T) {
 	}
 }
 
-// divide is a job whose network is cut in two.
+// divide is a job whose network is partitioned in two.
 type divide struct {
 	*play
 	r      *rand.Rand
 	plans  []plan
-	cut    []string            // hosts on the other side, once it is
-	beyond []rendezvous.Member // the generation that may train there
-	until  time.Time           // and until when it does
-	state  map[string]bool     // members that have it
+	cut    []string            // hosts on the other side of the partition
+	beyond []rendezvous.Member // the generation that may still be training there
+	until  time.Time           // when that generation stops
+	state  map[string]bool     // members that hold the state
 	known  map[string]bool     // members whose start was seen
-	seen   uint64              // the generation that was looked at
+	seen   uint64              // last generation processed
 	log    string
 }
 
-// plan is what is going to happen.
+// plan is a scheduled event.
 type plan struct {
 	at time.Time
 	do func()
@@ -72,7 +71,7 @@ func (d *divide) note(format string, args ...any) {
 	d.log += fmt.Sprintf("\n  %7.3f s  ", d.now.Sub(time.Unix(1000, 0)).Seconds()) + fmt.Sprintf(format, args...)
 }
 
-// within plans something for some time from now.
+// within schedules do after a random delay of less than most.
 func (d *divide) within(most time.Duration, do func()) {
 	d.plans = append(d.plans, plan{d.now.Add(time.Duration(d.r.Int64N(int64(most)))), do})
 }
@@ -123,13 +122,13 @@ func (d *divide) run() {
 	}
 }
 
-// trains has the members of a generation begin to train, if all of them learn of it.
+// trains starts training in a generation, unless one of its members is cut off.
 func (d *divide) trains(g rendezvous.Generation) {
 	anew := true
 	d.note("generation %d of %v", g.ID, g.Members)
 	for _, m := range g.Members {
 		if d.isCut(m.ID) {
-			return // the others wait for it in vain
+			return // the other members never connect
 		}
 		anew = anew && !d.state[m.ID]
 	}
@@ -139,14 +138,14 @@ func (d *divide) trains(g rendezvous.Generation) {
 	for _, m := range g.Members {
 		d.state[m.ID] = true
 	}
-	d.within(2*time.Second, func() { // what they report may come after the next loss
+	d.within(2*time.Second, func() { // the report may arrive after the next loss
 		if d.job.gen.ID == g.ID && !d.isCut(g.Members[0].ID) {
 			d.tell(Reported{control.Report{Member: g.Members[0].ID, Generation: g.ID, Size: len(g.Members), Step: int(g.ID)}})
 		}
 	})
 }
 
-// death ends some process.
+// death kills a random process.
 func (d *divide) death() {
 	all := d.job.candidates()
 	if c := all[d.r.IntN(len(all))]; c.registered && !c.exited && !d.isCut(c.member) {
@@ -155,7 +154,7 @@ func (d *divide) death() {
 	}
 }
 
-// divide cuts some hosts off, which is noticed of each by itself.
+// divide cuts off some hosts. Each host's loss is detected separately.
 func (d *divide) divide() {
 	d.cut = [][]string{{"a"}, {"b"}, {"c"}, {"a", "b"}, {"b", "c"}, {"a", "c"}}[d.r.IntN(6)]
 	d.note("%v cut off", d.cut)

@@ -7,12 +7,12 @@ import (
 	"github.com/gorun-ml/gorun/internal/control"
 )
 
-// cut tells that a member has lost another in a generation.
+// cut reports that a member has lost its connection to a peer in a generation.
 func (p *play) cut(generation uint64, member, peer string) *play {
 	return p.tell(Stranded{control.Stranded{Member: member, Generation: generation, Peer: peer, Detail: "connection lost"}, ""})
 }
 
-// threeHosts is a rank on each of three hosts that are not the launcher's.
+// threeHosts returns a job with one rank on each of three remote hosts.
 func threeHosts(t *testing.T, change func(*Rules)) *play {
 	p := newPlay(t, func(r *Rules) {
 		r.Sites, r.Placed, r.Capacity = []string{"h1", "h2", "h3"}, []int{0, 1, 2}, []int{2, 2, 2}
@@ -31,7 +31,7 @@ func TestAHostIsLeftForABrokenLink(t *testing.T) {
 	if p.job.gen.ID != 2 || len(p.job.lost) > 0 {
 		t.Fatalf("after the first time: generation %d; decided %q", p.job.gen.ID, p.did)
 	}
-	p.cut(1, "2.1", "1.1") // the same, said by the other
+	p.cut(1, "2.1", "1.1") // the same failure, reported by the peer
 	p.did = nil
 	p.cut(2, "2.1", "1.1")
 	p.wantNote("host h3 was lost: h2 and h3 can't reach each other, although both are up: starting its 1 rank on other hosts (restart 1 of 3)")
@@ -43,13 +43,13 @@ func TestAHostIsLeftForABrokenLink(t *testing.T) {
 	if last := lines[len(lines)-2]; !strings.HasPrefix(last, "host-lost") || !strings.Contains(last, "h2 and h3 can't reach each other") {
 		t.Errorf("told %q", lines)
 	}
-	p.tell(HostLost{"h3", "its agent has ended"}) // as it was asked to
+	p.tell(HostLost{"h3", "its agent has ended"}) // as the job requested
 	if again := p.story; len(again) != len(lines) {
 		t.Errorf("told %q", again[len(lines):])
 	}
 }
 
-// The host that more others don't reach is left.
+// The job drops the host that more of the other hosts cannot reach.
 func TestTheWorseHostIsLeft(t *testing.T) {
 	p := threeHosts(t, nil)
 	p.cut(1, "1.1", "2.1").cut(1, "1.1", "0.1").cut(2, "0.1", "1.1").wantNote("host h2 was lost: h1 and h2 can't reach each other")
@@ -60,7 +60,7 @@ func TestTheLaunchersHostIsNotLeft(t *testing.T) {
 	p.cut(1, "1.1", "2.1").cut(2, "1.1", "2.1").wantNote("host h2 was lost: h2 and h3 can't reach each other")
 }
 
-// A link that works again for a step is not broken, nor is one inside a host.
+// A link is not considered broken if it recovers for a step, or if it is within one host.
 func TestLinksThatWorkAreKept(t *testing.T) {
 	p := threeHosts(t, func(r *Rules) { r.Placed = []int{0, 1, 1} })
 	for step := range 20 {
@@ -81,7 +81,7 @@ func TestABrokenLinkEndsAJobWithoutRestarts(t *testing.T) {
 	p.wantCause(control.StatusNoHost, control.KindHost, "was lost with its host: h2 and h3 can't reach each other")
 }
 
-// An elastic job goes on with fewer ranks, and doesn't want the host back at once.
+// An elastic job continues with fewer ranks and does not immediately reuse the dropped host.
 func TestAnElasticJobLeavesABrokenLink(t *testing.T) {
 	p := elastic(t, nil)
 	p.cut(1, "3.1", "5.1").cut(2, "2.1", "4.1").wantMembers("0.1 1.1 2.1 3.1 6.1 7.1")

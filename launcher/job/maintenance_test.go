@@ -14,13 +14,13 @@ import (
 	"github.com/gorun-ml/gorun/internal/testsize"
 )
 
-// How many schedules TestMaintenance plays.
+// repairs is the number of schedules that TestMaintenance runs.
 var repairs = flag.Int("maintenance", 500, "play so many random schedules of a cluster's maintenance")
 
-// TestMaintenance plays random schedules of what people do to a cluster while a job trains there: agents
-// are restarted, hosts are drained, join and leave for good, the job is resized. Every second schedule has
-// faults too. Without one no step may fail, and no process of a generation be killed. When all is quiet
-// the job has the size that it was asked to have, on hosts that offer slots, and holds no others.
+// TestMaintenance runs random schedules of cluster maintenance during training: agents restart, hosts are drained,
+// join and leave permanently, and the job is resized. Every second schedule also has faults. Without a fault, no
+// step may fail and no member of a generation may be killed. Once the cluster is quiet, the job must have its
+// requested size, run only on available hosts, and hold no unused slots.
 func TestMaintenance(t *testing.T) {
 	testsize.Long(t)
 	var all upkeep
@@ -40,11 +40,11 @@ func TestMaintenance(t *testing.T) {
 	}
 }
 
-// upkeep counts what schedules had in them.
+// upkeep counts the events that occurred in schedules.
 type upkeep struct {
 	drains, refused, undone, restarts, resizes, joins, farewells int
-	kills, deaths, forced                                        int // ranks and hosts that ended before they had left
-	moves                                                        int // generations in which a step didn't fail
+	kills, deaths, forced                                        int // hosts and ranks that died without leaving first
+	moves                                                        int // planned generation changes
 }
 
 func (u *upkeep) add(v upkeep) {
@@ -62,9 +62,9 @@ func (u *upkeep) add(v upkeep) {
 }
 
 const (
-	playedFor  = 90 * time.Second // things are done to the cluster
-	quietFor   = time.Minute      // then nothing is
-	leavesIn   = 15 * time.Second // a host's agent that was asked to end waits for ranks
+	playedFor  = 90 * time.Second // duration of the maintenance
+	quietFor   = time.Minute      // quiet period afterwards
+	leavesIn   = 15 * time.Second // how long a stopping agent waits for its ranks to leave
 	endlessRun = 1 << 30          // steps
 )
 
@@ -134,7 +134,8 @@ func playMaintenance(seed uint64) (wrong string, did upkeep, log []string) {
 	return w.wrong, c.did, w.log
 }
 
-// spare is a host that may go: people wait for one before they take the next, and leave the job a host; "" for none.
+// spare returns a host that may be shut down, or "". Like an operator, it takes down one host at a time and leaves
+// the job enough slots.
 func (c *cluster) spare() string {
 	if len(c.gens) == 0 || c.pick(func(o *offering) bool { return !o.up || o.goes }) != "" {
 		return ""
@@ -143,7 +144,7 @@ func (c *cluster) spare() string {
 	return c.pick(func(o *offering) bool { return len(o.agents) == 0 || all-o.slots >= max(c.job.MinNP, 1) })
 }
 
-// drain is gorun drain.
+// drain simulates gorun drain.
 func (c *cluster) drain() {
 	host := c.pick(func(o *offering) bool { return o.up && !o.goes })
 	if host == "" || len(c.gens) == 0 {
@@ -151,7 +152,7 @@ func (c *cluster) drain() {
 	}
 	o := c.at[host]
 	if goes := c.pick(func(o *offering) bool { return o.goes }); goes != "" && c.room()-o.slots < max(c.job.MinNP, 1) {
-		return // people leave the job another host
+		return // an operator would leave the job enough slots
 	}
 	was := o.drained
 	o.drained = true
@@ -168,7 +169,7 @@ func (c *cluster) drain() {
 	}
 }
 
-// undo is gorun drain --undo.
+// undo simulates gorun drain --undo.
 func (c *cluster) undo() {
 	if host := c.pick(func(o *offering) bool { return o.drained }); host != "" {
 		c.did.undone++
@@ -182,7 +183,7 @@ func (c *cluster) reopen(host string) {
 	c.tell(DrainAsked{Host: host, By: "ann", Undo: true})
 }
 
-// resize is gorun resize.
+// resize simulates gorun resize.
 func (c *cluster) resize() {
 	to, free := 1+c.r.IntN(8), 0
 	for _, o := range c.at {
@@ -197,7 +198,7 @@ func (c *cluster) resize() {
 	c.tell(ResizeAsked{to, "ann"})
 }
 
-// restart ends the agent of a host by SIGTERM, and starts it again.
+// restart stops a host's agent with SIGTERM and starts it again.
 func (c *cluster) restart() {
 	if host := c.spare(); host != "" {
 		c.did.restarts++
@@ -205,7 +206,7 @@ func (c *cluster) restart() {
 	}
 }
 
-// farewell is a restart without a start.
+// farewell stops a host's agent permanently.
 func (c *cluster) farewell() {
 	if host := c.spare(); host != "" {
 		c.did.farewells++
@@ -213,7 +214,7 @@ func (c *cluster) farewell() {
 	}
 }
 
-// leave has ranks leave a host whose agent was asked to end, for a time.
+// leave stops a host's agent gracefully, giving its ranks a limited time to move.
 func (c *cluster) leave(host string, back time.Duration) {
 	o := c.at[host]
 	o.goes = true
@@ -241,7 +242,7 @@ func (c *cluster) leave(host string, back time.Duration) {
 	c.after(0, look)
 }
 
-// down has a host's agent away, for good where there is no time after which it is back.
+// down takes a host's agent down. It returns after the duration back, or never if back is 0.
 func (c *cluster) down(host string, back time.Duration) {
 	o := c.at[host]
 	o.up, o.goes, o.drained = false, false, false
@@ -256,7 +257,7 @@ func (c *cluster) down(host string, back time.Duration) {
 	})
 }
 
-// kill ends all that runs on a host.
+// kill kills all processes on a host.
 func (c *cluster) kill() {
 	host := c.spare()
 	others := 0
@@ -265,7 +266,7 @@ func (c *cluster) kill() {
 			others++
 		}
 	}
-	if host == "" || others == 0 { // with the last copy of the state the job begins anew
+	if host == "" || others == 0 { // losing the last copy of the state would restart training
 		return
 	}
 	c.note("%s is killed", host)
@@ -294,7 +295,7 @@ func (c *cluster) join() {
 	c.note("%s joins with %d slots", name, c.at[name].slots)
 }
 
-// rest looks at what has become of the job when nothing has happened for long, and has it finish.
+// rest checks the job's size and placement after the quiet period, and then lets the job finish.
 func (c *cluster) rest() {
 	if c.room() < max(c.job.MinNP, 1) || !c.job.elastic() && c.room() < c.size {
 		for _, host := range c.hosts {

@@ -15,12 +15,12 @@ import (
 	"github.com/gorun-ml/gorun/internal/testsize"
 )
 
-// TestPauses plays random schedules of ranks and hosts that pause, ranks that stay in their own code and
-// ranks that die together, against the real Job and Stalls in simulated time. The state is replicated,
-// divided into roles or sharded, and the simulation keeps its own account of who holds what. It checks that
+// TestPauses runs the real Job and Stalls in simulated time against random schedules of ranks and hosts that pause,
+// ranks that stay in their own code and ranks that die together. The state is replicated, split by mesh coordinate
+// or sharded, and the simulation tracks independently which rank holds which part. It checks that
 //
-//   - the job destroys no only copy before it has waited long, and has said so once,
-//   - a rank or host whose state others have is replaced soon,
+//   - the job destroys the only copy of some state only after a long wait and one warning,
+//   - a rank or host whose state is replicated elsewhere is replaced soon,
 //   - one event costs at most one restart, and
 //   - the job finishes.
 func TestPauses(t *testing.T) {
@@ -51,10 +51,10 @@ type simRank struct {
 	member, host string
 	registered   bool
 	dead         bool
-	generation   uint64    // that it has joined
+	generation   uint64    // the generation that it has joined
 	pieces       uint      // a bit for each piece of the state that it holds
-	busy         bool      // it is held up in its own code, and sends heartbeats
-	from, until  time.Time // it is held up between these
+	busy         bool      // it is blocked in its own code but sends heartbeats
+	from, until  time.Time // the period in which it is blocked
 }
 
 // pauseWorld is a job with its ranks and hosts.
@@ -66,15 +66,15 @@ type pauseWorld struct {
 	log    []string
 	wrong  string
 
-	pieces int                 // of the state
+	pieces int                 // number of pieces of the state
 	layout func(rank int) uint // the pieces that a rank gets
 	ranks  []*simRank
-	hosts  map[string]time.Time // paused ones, and until when
-	paused time.Time            // since when
+	hosts  map[string]time.Time // end of the pause, by paused host
+	paused time.Time            // start of the pause
 	gen    rendezvous.Generation
 	steps  int
-	moved  time.Time      // at the last step
-	said   map[string]int // lines about waiting in this event, by subject
+	moved  time.Time      // time of the last step
+	said   map[string]int // warnings about waiting during this event, by subject
 
 	awaited, expired, replaced int
 }
@@ -85,7 +85,7 @@ func playPauses(seed uint64) *pauseWorld {
 	switch w.r.IntN(3) {
 	case 0: // replicas
 		w.pieces, w.layout = 1, func(int) uint { return 1 }
-	case 1: // roles, with or without data-parallel peers
+	case 1: // model parallelism, with or without data-parallel peers
 		w.pieces = 2 + w.r.IntN(np-1)
 		w.layout = func(rank int) uint { return 1 << (rank % w.pieces) }
 	default: // shards with a second copy
@@ -136,7 +136,7 @@ func (w *pauseWorld) fail(format string, args ...any) {
 	}
 }
 
-// event makes one thing happen to several ranks. It reports whether training should continue soon.
+// event applies one random fault to several ranks. It reports whether training should continue soon.
 func (w *pauseWorld) event() (soon bool) {
 	until := w.now.Add([]time.Duration{simTick, 3 * simStall, 30 * simStall, 110 * simStall, 1000 * simStall}[w.r.IntN(5)])
 	live := slices.DeleteFunc(slices.Clone(w.ranks), func(p *simRank) bool { return p.dead })
@@ -224,7 +224,7 @@ func (w *pauseWorld) rank(member string) *simRank {
 	return w.ranks[slices.IndexFunc(w.ranks, func(p *simRank) bool { return p.member == member })]
 }
 
-// step does one if all ranks of the generation can. Where one is held up, a new generation can't connect.
+// step runs a step if all ranks of the generation can. If one is blocked, a new generation cannot connect.
 func (w *pauseWorld) step() {
 	if w.gen.ID == 0 {
 		return
@@ -307,7 +307,7 @@ func (w *pauseWorld) act(acts []Act) {
 	}
 }
 
-// giveUp ends a process on the job's order, and judges that order.
+// giveUp kills a process at the job's request, and checks that the request was justified.
 func (w *pauseWorld) giveUp(p *simRank) {
 	switch held := w.now.Sub(p.from); {
 	case p.dead:

@@ -72,7 +72,7 @@ func TestHistoryForgetsWhatLaterRecordsSay(t *testing.T) {
 		h.Add(report(1, step), false)
 		h.Add(Record{At: time.UnixMicro(1)}, false)
 	}
-	h.Add(report(1, 1000), true) // which was the moment for something
+	h.Add(report(1, 1000), true) // this report triggered a decision
 	h.Add(saved("a"), false)
 	h.Add(lost, true)
 	for step := range 1000 {

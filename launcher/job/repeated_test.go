@@ -13,7 +13,7 @@ func step(member string, generation uint64, n int) Event {
 	return Reported{control.Report{Member: member, Generation: generation, Step: n}}
 }
 
-// fallen ends a candidate and has the next one of its slot take its place.
+// fallen makes a candidate exit and registers its replacement.
 func (p *play) fallen(generation uint64, member, next string, e Ending) {
 	p.exit(member, e)
 	p.wait(longestPause)
@@ -25,7 +25,7 @@ func (p *play) fallen(generation uint64, member, next string, e Ending) {
 	}
 }
 
-// Kills that have nothing to do with each other don't add up over a month.
+// Unrelated kills that are far apart do not add up to the restart limit.
 func TestRestartsAreForgiven(t *testing.T) {
 	p := started(t, nil)
 	for k := range 8 {
@@ -36,7 +36,7 @@ func TestRestartsAreForgiven(t *testing.T) {
 	if p.job.cause != nil {
 		t.Fatalf("it ended: %v", p.job.cause)
 	}
-	for k := 8; k < 11 && p.job.cause == nil; k++ { // one after the other, they do
+	for k := 8; k < 11 && p.job.cause == nil; k++ { // kills in quick succession do add up
 		p.fallen(uint64(k+1), memberID(1, k+1), memberID(1, k+2), killed)
 	}
 	p.exit("0.1", killed).exit("2.1", killed)
@@ -45,7 +45,7 @@ func TestRestartsAreForgiven(t *testing.T) {
 	}
 }
 
-// A program without steps fails now and then: only --restarts bounds how often.
+// If a program that reports no steps fails occasionally, only --restarts limits the number of failures.
 func TestFailuresWithoutStepsAreForgottenToo(t *testing.T) {
 	p := started(t, func(r *Rules) { r.Restarts = 6 })
 	for k := range 6 {
@@ -69,9 +69,9 @@ func TestWhatFailsAtOneStepIsNotStartedForEver(t *testing.T) {
 		p := started(t, many)
 		p.tell(step("0.1", 1, 119))
 		p.exit("1.1", three)
-		p.tell(step("0.1", 1, 120)) // it was on its way
+		p.tell(step("0.1", 1, 120)) // a delayed report
 		p.register("1.2")
-		p.fallen(2, "2.1", "2.2", three) // whoever has the sample
+		p.fallen(2, "2.1", "2.2", three) // the rank that gets the bad sample
 		p.exit("1.2", three)
 		if want := "rank 1 (host h, pid 4714) failed 3 times at step 120: exited with status 3"; p.job.cause == nil || p.job.status != 3 || p.job.cause.String() != want {
 			t.Errorf("status %d: %v, want %q", p.job.status, p.job.cause, want)
@@ -138,7 +138,7 @@ func TestWhatFailsAtOneStepIsNotStartedForEver(t *testing.T) {
 	})
 }
 
-// They end one by one, and the job goes on without each in a new generation.
+// The ranks exit one at a time, and each exit starts a new generation.
 func TestRanksThatHangTogetherFailOnce(t *testing.T) {
 	p := newPlay(t, func(r *Rules) { r.NP, r.Spares, r.Restarts = 4, 3, 100 })
 	p.register("0.1", "1.1", "2.1", "3.1", "4.1", "5.1", "6.1").tell(step("0.1", 1, 7))
@@ -154,7 +154,7 @@ func TestRanksThatHangTogetherFailOnce(t *testing.T) {
 	}
 }
 
-// A rank that would need as much memory again is not restarted.
+// A rank that would run out of memory again is not restarted.
 func TestOutOfMemoryWithAdviceEndsTheJobAtOnce(t *testing.T) {
 	for _, end := range []Ending{{Status: 137, Signal: syscall.SIGKILL, Starved: true, Limit: 200 << 20}, {Status: statusGoFatal}} {
 		p := started(t, func(r *Rules) { r.MemoryAdvice = "use fewer bins" })

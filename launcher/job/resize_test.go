@@ -15,7 +15,7 @@ import (
 func TestAJobGrowsOnce(t *testing.T) {
 	p := started(t, nil)
 	p.tell(ResizeAsked{NP: 5, By: "ann"}).want("note gorun resize (ann): the job will have 5 ranks instead of 3", "start 3.1", "start 4.1")
-	p.register("3.1").want() // the other one may be near
+	p.register("3.1").want() // wait briefly for the other new rank
 	p.wait(300 * time.Millisecond).register("4.1").want()
 	p.wait(200*time.Millisecond).want("commit 2: 0.1 1.1 2.1 3.1 4.1", "note generation 2: joined by pid 4714 on h as rank 3 and pid 4715 on h as rank 4")
 	if !p.job.gen.Planned {
@@ -35,7 +35,7 @@ func TestAJobShrinksAndGrowsAgain(t *testing.T) {
 	p.tell(ResizeAsked{NP: 1, By: "ann"}).want("note gorun resize (ann): the job will have 1 rank instead of 3", "commit 2: 0.1",
 		"note generation 2: ranks 1 (pid 4712 on h) and 2 (pid 4713 on h) released, the limit is 1; continuing with 1 rank")
 	p.exit("1.1", well).want()
-	p.exit("2.1", Ending{Status: 1}).want() // however they end
+	p.exit("2.1", Ending{Status: 1}).want() // a released rank's exit status does not matter
 	p.tell(ResizeAsked{NP: 2, By: "ann"}).want("note gorun resize (ann): the job will have 2 ranks instead of 1", "start 1.2")
 	p.register("1.2").wait(time.Second)
 	if p.did[0] != "commit 3: 0.1 1.2" {
@@ -63,7 +63,7 @@ func TestAJobThatGrowsLosesARank(t *testing.T) {
 }
 
 func TestAResizeIsTakenBack(t *testing.T) {
-	p := spared(t, nil) // whose slot 3 is the spare's
+	p := spared(t, nil) // slot 3 holds the spare
 	p.tell(ResizeAsked{NP: 5, By: "ann"}).want("note gorun resize (ann): the job will have 5 ranks instead of 3", "start 4.1", "start 5.1")
 	p.register("4.1")
 	p.tell(ResizeAsked{NP: 3, By: "ann"}).want("note gorun resize (ann): the job will have 3 ranks instead of 5", "SIGTERM 5.1", "SIGTERM 4.1")
@@ -74,7 +74,7 @@ func TestAResizeIsTakenBack(t *testing.T) {
 	}
 }
 
-// What goes wrong with a rank that was to make the job bigger is no harm to those that train.
+// The failure of a rank that was started to grow the job does not affect the training ranks.
 func TestAJobThatCannotGrowGoesOn(t *testing.T) {
 	p := started(t, func(r *Rules) { r.Restarts = 0 })
 	p.tell(ResizeAsked{NP: 7, By: "ann"})
@@ -90,8 +90,7 @@ func TestAJobThatCannotGrowGoesOn(t *testing.T) {
 	}
 }
 
-// A rank that makes the job bigger has long been there while others are missed: nothing is
-// to be done until they come.
+// While a new rank is ready but lost ranks have not been replaced yet, the job has no deadline due.
 func TestNothingIsDueWhileRanksAreMissed(t *testing.T) {
 	p := started(t, nil)
 	p.tell(ResizeAsked{NP: 4, By: "ann"})
@@ -125,7 +124,7 @@ func TestResizesThatCannotBe(t *testing.T) {
 	refused(2, "about to end")
 }
 
-// While ranks come and go each that gorun ps shows has a number of its own, and none is shown that was let go.
+// While ranks join and leave, gorun ps shows unique rank numbers and omits released ranks.
 func TestRanksThatAreShown(t *testing.T) {
 	p := started(t, func(r *Rules) { r.MinNP, r.MaxNP, r.ElasticTimeout = 1, 3, time.Minute })
 	shown := func(want ...string) {
@@ -139,9 +138,9 @@ func TestRanksThatAreShown(t *testing.T) {
 		}
 	}
 	shown("0 4711 g1", "1 4712 g1", "2 4713 g1")
-	p.exit("1.1", killed) // the others go on at once
+	p.exit("1.1", killed) // the other ranks continue immediately
 	shown("0 4711 g2", "1 4713 g2", "2 4714 g0")
-	p.tell(ResizeAsked{NP: 1, By: "ann"}) // whose processes take a moment to end
+	p.tell(ResizeAsked{NP: 1, By: "ann"}) // the released processes have not exited yet
 	shown("0 4711 g3")
 }
 

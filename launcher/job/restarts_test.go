@@ -7,7 +7,7 @@ import (
 	"github.com/gorun-ml/gorun/internal/control"
 )
 
-// wantRestarts checks that the job still trains, and how many restarts it has counted.
+// wantRestarts checks that the job is still training and has counted n restarts.
 func (p *play) wantRestarts(n int) {
 	p.t.Helper()
 	if p.job.phase != training || p.job.restarts != n {
@@ -18,10 +18,10 @@ func (p *play) wantRestarts(n int) {
 func TestRanksLostTogetherCountOnce(t *testing.T) {
 	p := started(t, func(r *Rules) { r.Restarts = 2 })
 	p.tell(step("0.1", 1, 50))
-	p.exit("0.1", killed).tell(step("1.1", 1, 51)) // a report that was on its way
+	p.exit("0.1", killed).tell(step("1.1", 1, 51)) // a delayed report
 	p.exit("1.1", killed).exit("2.1", killed).wantRestarts(1)
 
-	// The job goes back to a checkpoint. A step that is done again ends the event too.
+	// The job rolls back to a checkpoint. Repeating an earlier step also ends the failure event.
 	p.register("0.2", "1.2", "2.2").wait(time.Second).tell(step("0.2", 2, 41))
 	p.exit("0.2", killed).wantRestarts(2)
 	p.exit("1.2", killed).wantRestarts(2)
@@ -35,7 +35,7 @@ func TestRanksLostTogetherCountOnce(t *testing.T) {
 func TestRanksThatPauseTogetherCountOnce(t *testing.T) {
 	p := newPlay(t, func(r *Rules) { r.NP, r.Restarts = 6, 1 })
 	p.register("0.1", "1.1", "2.1", "3.1", "4.1", "5.1").tell(step("0.1", 1, 50))
-	for slot := 2; slot < 6; slot++ { // each is found in another generation
+	for slot := 2; slot < 6; slot++ { // each stall is detected in a different generation
 		p.tell(Stalled{member: memberID(slot, 1), why: silentFor(4 * time.Second), silent: true})
 		p.exit(memberID(slot, 1), killed).register(memberID(slot, 2)).wait(4 * time.Second).wantRestarts(1)
 	}

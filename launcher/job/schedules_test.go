@@ -15,19 +15,18 @@ import (
 	"github.com/gorun-ml/gorun/internal/rendezvous"
 )
 
-// How many schedules TestSchedules plays, and the number of the first, of TestIslands too.
+// The number of schedules that TestSchedules runs, and the first seed, which TestIslands also uses.
 var (
 	schedules = flag.Int("schedules", 2000, "play so many random schedules")
 	seedFrom  = flag.Uint64("seed", 0, "the first of them")
 )
 
-// TestSchedules plays random schedules of deaths, resizes and delays against a job's
-// decisions: the real state machine, at a simulated time, with processes that register, follow
-// generations, do steps together and finish. A number names a schedule for good: one that
-// fails is played again by go test ./launcher -run 'TestSchedules$' -schedules 1 -seed 17.
+// TestSchedules runs the real job state machine in simulated time against random schedules of deaths, resizes and
+// delays. Simulated processes register, follow generations, run steps together and finish. A seed identifies a
+// schedule. To replay a failure, run go test ./launcher/job -run 'TestSchedules$' -schedules 1 -seed 17.
 //
-// Of the first 2,000, 727 fail where a dead rank is kept in the next generation, and all where
-// a generation is decided but not committed.
+// If a dead rank is kept in the next generation, 727 of the first 2,000 schedules fail. If a generation is decided
+// but not committed, all fail.
 func TestSchedules(t *testing.T) {
 	for k := range *schedules {
 		seed := *seedFrom + uint64(k)
@@ -39,7 +38,7 @@ func TestSchedules(t *testing.T) {
 	}
 }
 
-// theater is a job and the world around it.
+// theater simulates a job and its processes.
 type theater struct {
 	r     *rand.Rand
 	job   *Job
@@ -51,23 +50,23 @@ type theater struct {
 
 	procs  map[string]*actor
 	gens   []rendezvous.Generation // committed, the newest last
-	steps  int                     // done
+	steps  int                     // completed steps
 	target int
-	moving bool // a step is under way
-	deaths int  // still to come
+	moving bool // a step is in progress
+	deaths int  // maximum number of deaths
 }
 
-// actor is a process.
+// actor is a simulated process.
 type actor struct {
 	member     string
 	registered bool
 	knows      uint64 // the newest generation that it knows
 	finished   uint64
 	dead       bool
-	free       time.Time // its next message arrives after this: they keep their order
+	free       time.Time // earliest arrival of its next message, to preserve order
 }
 
-// agenda is what is to happen, the earliest first.
+// agenda is a priority queue of scheduled events, earliest first.
 type agenda []entry
 
 type entry struct {
@@ -90,7 +89,7 @@ func (a *agenda) Pop() any {
 
 const restartsAllowed = 10
 
-// playSchedule plays one to its end. It says what was wrong, "" for nothing.
+// playSchedule runs one schedule to completion. It returns the first violation, or "", and the log.
 func playSchedule(seed uint64) (wrong string, log []string) {
 	w := &theater{r: rand.New(rand.NewPCG(seed, 1)), now: time.Unix(1000, 0), procs: map[string]*actor{}}
 	np, spares := 1+w.r.IntN(5), w.r.IntN(3)
@@ -150,7 +149,7 @@ func (w *theater) after(ms int, do func()) {
 	heap.Push(&w.queue, entry{w.now.Add(time.Duration(ms) * time.Millisecond), w.seq, do})
 }
 
-// says has an actor's message arrive, later than those before it.
+// says delivers an actor's message after a random delay, preserving order.
 func (w *theater) says(a *actor, e Event) {
 	at := w.now.Add(time.Duration(w.r.IntN(20)) * time.Millisecond)
 	if at.Before(a.free) {
@@ -211,7 +210,7 @@ func (w *theater) commit(g rendezvous.Generation) {
 	}
 }
 
-// learn has a process know of a generation.
+// learn informs a process of a generation.
 func (w *theater) learn(p *actor, g rendezvous.Generation) {
 	if p.dead || g.ID <= p.knows {
 		return
@@ -229,7 +228,7 @@ func (w *theater) learn(p *actor, g rendezvous.Generation) {
 	}
 }
 
-// step begins the next step, or finishes, once all of the newest generation know of it.
+// step starts the next step, or finishes, once all members know of the newest generation.
 func (w *theater) step() {
 	g := w.gens[len(w.gens)-1]
 	all := make([]*actor, len(g.Members))
@@ -263,7 +262,7 @@ func (w *theater) step() {
 	})
 }
 
-// death kills some process that lives, once the ranks have joined and while they train.
+// death kills a random live process if training is in progress.
 func (w *theater) death() {
 	var alive []*actor
 	for _, p := range w.procs {
@@ -280,7 +279,7 @@ func (w *theater) death() {
 	w.end(p, Ending{Status: 137, Signal: syscall.SIGKILL})
 }
 
-// end has a process end, and the job hear of it.
+// end makes a process exit and reports that to the job.
 func (w *theater) end(p *actor, how Ending) {
 	if p == nil || p.dead {
 		return

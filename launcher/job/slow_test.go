@@ -10,8 +10,8 @@ import (
 	"github.com/gorun-ml/gorun/internal/control"
 )
 
-// race has ranks do steps, which take each of them so many milliseconds of its own, and looks
-// every second. It returns what was found.
+// race simulates steps in which rank i does own[i] milliseconds of local work. It checks for stragglers every
+// second and returns those found.
 func race(p *play, s *Paces, steps int, every time.Duration, own ...float64) (found []Slowed) {
 	looked := p.now
 	for range steps {
@@ -63,7 +63,7 @@ func TestWhoIsSlow(t *testing.T) {
 	}
 }
 
-// Ranks that differ from step to step, and by the pauses of a busy machine, are not slow.
+// Jitter between steps and pauses on a busy machine do not make a rank a straggler.
 func TestPausesAreNotSlow(t *testing.T) {
 	p, s := started(t, nil), NewPaces(1.5)
 	for step := range 5000 {
@@ -87,14 +87,15 @@ func TestASlowRankIsToldOfOnce(t *testing.T) {
 	if lines := p.story; len(lines) != 2 || !strings.HasPrefix(lines[1], "slow g1 n3 s0 (rank 2 on h): rank 2 (host h, pid 4713) is 4.1 x slower") {
 		t.Errorf("told %q", lines)
 	}
-	p.tell(Slowed{slowness{Member: "9.9"}}, Slowed{slowness{Member: "1.1", Evict: true}}) // a stranger; nothing is to be replaced
+	// An unknown member, and eviction while it is disabled.
+	p.tell(Slowed{slowness{Member: "9.9"}}, Slowed{slowness{Member: "1.1", Evict: true}})
 	if p.job.evictions != 0 || p.job.drains() {
 		t.Error("a rank was replaced without --evict-slow")
 	}
 }
 
-// evicting is a job on three hosts, the last of them with a slot that is free, of which the
-// slowest rank on the second was found.
+// evicting returns a job on three hosts that has just detected a straggler on the second host. The third host has a
+// free slot.
 func evicting(t *testing.T, change func(*Rules)) (*play, *Paces) {
 	t.Helper()
 	p := started(t, func(r *Rules) {
@@ -123,7 +124,7 @@ func TestASlowRankIsReplacedElsewhere(t *testing.T) {
 		t.Error("it isn't a planned change, or not the only one")
 	}
 	p.exit("1.1", well).want()
-	// The new one is as slow, and has a minute until it is replaced.
+	// The replacement is equally slow, and is replaced only after a minute.
 	race(p, s, 500, 50*time.Millisecond, 10, 10, 41)
 	p.wantNote("41 ms of local work per step instead of 10 ms")
 	if p.job.evictions != 1 {
@@ -139,7 +140,7 @@ func TestASlowRankIsReplacedElsewhere(t *testing.T) {
 	}
 }
 
-// Where no other host has room the new one is on the same, and not on one that is full.
+// If no other host has a free slot, the replacement starts on the straggler's own host.
 func TestASlowRankIsReplacedWhereItWas(t *testing.T) {
 	p, _ := evicting(t, func(r *Rules) { r.Capacity = []int{2, 1, 0}; r.Sites = r.Sites[:2]; r.Capacity = r.Capacity[:2] })
 	if host := p.job.members["3.1"].host; host != "h2" {
@@ -157,7 +158,7 @@ func TestASpareTakesASlowRanksPlace(t *testing.T) {
 	}
 }
 
-// A job replaces no more than so many ranks for it, whatever it is.
+// A job evicts at most maxEvictions stragglers, whatever the cause.
 func TestEvictionsEnd(t *testing.T) {
 	p := started(t, func(r *Rules) { r.EvictSlow = 3 })
 	s := NewPaces(3)
@@ -166,7 +167,7 @@ func TestEvictionsEnd(t *testing.T) {
 		for i := range own {
 			own[i] = 10
 		}
-		own[2] = 50 // whoever has this rank
+		own[2] = 50 // whichever process has this rank
 		race(p, s, 500, 50*time.Millisecond, own...)
 		for _, c := range p.job.candidates() {
 			if !c.registered && !c.exited {
@@ -180,7 +181,7 @@ func TestEvictionsEnd(t *testing.T) {
 	p.wantNote("keeping it, because 3 ranks were already replaced")
 }
 
-// Who was to take the place does not come: the slow one stays, and the job goes on.
+// If the replacement never registers, the straggler stays and the job continues.
 func TestASlowRankStaysForWantOfAnother(t *testing.T) {
 	p, _ := evicting(t, nil)
 	p.wait(time.Minute).wantNote("started as the replacement for a departing rank, had not called worker.Run")
@@ -191,7 +192,7 @@ func TestASlowRankStaysForWantOfAnother(t *testing.T) {
 	}
 }
 
-// It dies before another has taken its place: then it is a death like any.
+// A straggler that dies before it is replaced is handled like any other death.
 func TestASlowRankThatDies(t *testing.T) {
 	p, _ := evicting(t, nil)
 	p.did = nil

@@ -7,7 +7,7 @@ import (
 	"github.com/gorun-ml/gorun/internal/control"
 )
 
-// spared is a job of three ranks and a spare, whose first generation trains.
+// spared returns a job with three ranks and a spare that is training in its first generation.
 func spared(t *testing.T, change func(*Rules)) *play {
 	p := newPlay(t, func(r *Rules) {
 		r.Spares = 1
@@ -16,7 +16,7 @@ func spared(t *testing.T, change func(*Rules)) *play {
 		}
 	})
 	p.register("3.1", "0.1", "1.1").want("start 0.1", "start 1.1", "start 2.1", "start 3.1")
-	p.register("2.1").want("commit 1: 0.1 1.1 2.1") // a spare that is faster begins nothing
+	p.register("2.1").want("commit 1: 0.1 1.1 2.1") // the spare registered first but is not a member
 	return p
 }
 
@@ -27,14 +27,14 @@ func TestASpareTakesADeadRanksPlace(t *testing.T) {
 		"commit 2: 0.1 2.1 3.1", "note generation 2: rank 1 (pid 4712 on h) died; replaced by pid 4714 as rank 2", "label 2.1 1", "label 3.1 2")
 	p.tell(Drained{"1.1", Tail{}}).want("note rank 1 (host h, pid 4712) was killed by SIGKILL at step 120: a spare takes its place, and a new spare is started (restart 1 of 3)")
 	p.register("1.2").want()    // the next spare
-	p.tell(step("0.1", 2, 120)) // what follows is another event
+	p.tell(step("0.1", 2, 120)) // the next death is a separate failure event
 	p.did = nil
 	p.exit("0.1", killed)
 	if p.did[1] != "commit 3: 2.1 3.1 1.2" {
 		t.Fatalf("decided %q", p.did)
 	}
 	p.did = nil
-	// The newest spare is still on its way when all have finished.
+	// The newest spare is still starting when all ranks finish.
 	p.finish(3, "2.1", "3.1", "1.2").want("commit 4: 2.1 3.1 1.2 done", "SIGTERM 0.2")
 	p.exit("0.2", Ending{Status: 143}).exit("2.1", well).exit("3.1", well).exit("1.2", well)
 	if v := p.verdict(); !v.OK || v.Restarts != 2 || v.Generations != 3 {
@@ -77,7 +77,7 @@ func TestAHostWithNothingButASpareIsLost(t *testing.T) {
 	if p.job.phase != training || p.job.restarts != 0 {
 		t.Fatalf("phase %d after %d restarts; decided %q", p.job.phase, p.job.restarts, p.did)
 	}
-	// It was only away: what its agent tells of those that were given up means nothing.
+	// The host was only unreachable. Its agent's reports about abandoned processes are ignored.
 	p.did = nil
 	p.tell(Started{"3.1", 9}, Exited{"3.1", killed}, Drained{"3.1", Tail{}}, NotStarted{"7.7", errors.New("x")}, Exited{"7.7", killed}, Drained{"7.7", Tail{}})
 	if p.job.phase != training {

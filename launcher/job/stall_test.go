@@ -8,11 +8,11 @@ import (
 	"github.com/gorun-ml/gorun/internal/control"
 )
 
-// life is what a rank's last pulse said, and how long ago.
+// life describes a rank's last heartbeat and its age.
 type life struct {
 	ago   time.Duration
 	doing control.Doing
-	since time.Duration // as the pulse said
+	since time.Duration // as reported in the heartbeat
 }
 
 func TestWhoHangs(t *testing.T) {
@@ -58,7 +58,7 @@ func TestWhoHangs(t *testing.T) {
 	}
 }
 
-// Ranks and launcher have stood still for an hour, which only the ranks have counted.
+// The ranks and the launcher were paused for an hour, which only the ranks' clocks counted.
 func TestNobodyHangsForAPause(t *testing.T) {
 	p := started(t, nil)
 	s := NewStalls(5 * time.Second)
@@ -73,8 +73,8 @@ func TestNobodyHangsForAPause(t *testing.T) {
 	}
 }
 
-// A rank has died while the others were in their own code, and the one that took its place
-// waits for them: they are all that is left of what was trained.
+// A rank died while the others were in their own code, and its replacement waits for them. They hold the only
+// copies of the state.
 func TestTheLastWithTheStateIsNotEnded(t *testing.T) {
 	p := started(t, nil)
 	s := NewStalls(5 * time.Second)
@@ -153,7 +153,7 @@ func TestARankThatHangsSaysWhere(t *testing.T) {
 	p := started(t, func(r *Rules) { r.Restarts = 0 })
 	p.tell(Stalled{"1.1", "kept others waiting for 1m0s (it is in its own code)", false, false}).
 		want("note rank 1 (host h, pid 4712) kept others waiting for 1m0s (it is in its own code): dumping its stacks, then killing it", "SIGQUIT 1.1")
-	p.wait(2 * time.Second).want("SIGKILL 1.1") // it has not heard
+	p.wait(2 * time.Second).want("SIGKILL 1.1") // it ignored SIGQUIT
 	for _, m := range []string{"1.1", "0.1", "2.1"} {
 		p.exit(m, killed)
 	}
@@ -162,7 +162,7 @@ func TestARankThatHangsSaysWhere(t *testing.T) {
 	}
 }
 
-// Long before it is ended a rank is named, once, and everybody says where they are.
+// Long before a late rank is killed, it is reported once and all ranks dump their stacks.
 func TestALateRankIsNamed(t *testing.T) {
 	p := started(t, func(r *Rules) { r.Stacks = ", in /f" })
 	late := Stalled{"1.1", "keeps others waiting for 4s (it is in its own code)", false, true}
@@ -170,9 +170,9 @@ func TestALateRankIsNamed(t *testing.T) {
 	p.tell(late).want()
 }
 
-// Two ranks are released: one is stopped, the other still writes a file.
+// Two ranks are released. One is stopped, and the other is still writing a file.
 func TestAReleasedRankThatIsSilentIsKilled(t *testing.T) {
-	for _, waits := range []bool{true, false} { // the rank that stays, for the stopped one
+	for _, waits := range []bool{true, false} { // whether the remaining rank waits for the stopped one
 		p, s := started(t, nil), NewStalls(time.Second)
 		p.tell(step("0.1", 1, 7), ResizeAsked{NP: 1, By: "ann"})
 		began, want := p.now, time.Second

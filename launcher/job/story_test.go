@@ -21,7 +21,7 @@ func TestStory(t *testing.T) {
 		p.tell(Reported{control.Report{Member: "1.1", Step: 120}})
 		p.exit("1.1", killed)
 		p.now = p.now.Add(310 * time.Millisecond)
-		p.register("1.2").tell(Reported{control.Report{Member: "0.1", Generation: 1, Step: 120}}) // it was on its way
+		p.register("1.2").tell(Reported{control.Report{Member: "0.1", Generation: 1, Step: 120}}) // a delayed report
 		p.tell(Reported{control.Report{Member: "0.1", Generation: 2, Step: 121}}, Reported{control.Report{Member: "2.1", Generation: 2, Step: 121}})
 		p.finish(2, "0.1", "2.1", "1.2").exit("0.1", well).exit("2.1", well).exit("1.2", well)
 		want(t, p, "generation g1 n3 s0",
@@ -65,7 +65,7 @@ func TestStory(t *testing.T) {
 			r.Sites, r.Placed, r.Capacity, r.Restarts = []string{"h", "h2"}, []int{0, 0, 1}, []int{2, 2}, 1
 		})
 		p.tell(HostLost{"h2", "its agent has ended"}, HostLost{"h2", "it doesn't answer any more"}, HostLost{"h9", "unheard of"})
-		p.exit("2.2", Ending{Status: 3}) // started after the loss, so it is another event
+		p.exit("2.2", Ending{Status: 3}) // started after the loss, so it is a separate failure event
 		p.wait(time.Minute)
 		want(t, p, "generation g1 n3 s0",
 			"host-lost g1 n3 s0 (rank -1 on h2): its agent has ended: starting its 1 rank on other hosts (restart 1 of 1)",

@@ -30,7 +30,7 @@ func TestVerdictForPeople(t *testing.T) {
 			Verdict{Job: "7f3a", Cause: &Cause{Rank: 0, Host: "h", Kind: control.KindError, Detail: "failed: Save is called in a loop: call it afterwards", Step: 20}},
 			"job 7f3a failed: rank 0 (host h) failed: Save is called in a loop: call it afterwards (at step 20)",
 		},
-		{ // it says itself which step it was
+		{ // the detail already names the step
 			Verdict{Job: "7f3a", Cause: &Cause{Rank: 0, Host: "h", Kind: control.KindNonFinite, Detail: "got a non-finite value: the loss at step 21; mend it", Step: 20}},
 			"job 7f3a failed: rank 0 (host h) got a non-finite value: the loss at step 21; mend it",
 		},

@@ -41,7 +41,7 @@ func TestTheListHasWhatRuns(t *testing.T) {
 	enter(Entry{Job: "a", Seed: "s2", Started: began.Add(time.Minute)})
 	first := Entry{Job: "c", Seed: "s3", PID: 7, Broker: "127.0.0.1:4711", Started: began, Command: "gorun x", Folder: "/tmp/x"}
 	enter(first)
-	for _, host := range []string{"h1", "h2"} { // both keep it: it is one job
+	for _, host := range []string{"h1", "h2"} { // two coordinator replicas of one job
 		enter(Entry{Job: "d", Seed: "s4", Keeper: host, Started: began.Add(time.Hour)})
 	}
 	if jobs := names(t, dir); !slices.Equal(jobs, []string{"c", "b", "a", "d"}) {
@@ -76,7 +76,7 @@ func TestTheListHasWhatRuns(t *testing.T) {
 	none.Leave()
 }
 
-// What a launcher that was killed has left is removed by the next to look, and nothing else.
+// The next reader removes a killed launcher's leftovers, and nothing else.
 func TestLeftoversAreRemoved(t *testing.T) {
 	dir, temp := t.TempDir(), t.TempDir()
 	if err := os.Chmod(dir, 0o700); err != nil {

@@ -26,7 +26,7 @@ func testBacklog(t *testing.T, room int64) *Backlog {
 	return b
 }
 
-// readAll reads from a number on until there is no more.
+// readAll reads all lines, starting at line number from.
 func readAll(b *Backlog, from uint64, want filter) (lines []string, missed uint64) {
 	for {
 		out, next, m := b.read(from, want)
@@ -43,8 +43,7 @@ func readAll(b *Backlog, from uint64, want filter) (lines []string, missed uint6
 	}
 }
 
-// What is kept is the newest of what was added, whole, in order and within its room; what is
-// missing is counted.
+// The backlog keeps the newest lines intact, in order and within its size limit, and counts the dropped lines.
 func TestBacklogKeepsTheNewest(t *testing.T) {
 	const room = 4 * blockBytes
 	for seed := range uint64(20) {
@@ -79,7 +78,7 @@ func TestBacklogKeepsTheNewest(t *testing.T) {
 			t.Errorf("seed %d: %d lines are missing of %d bytes, with room for %d", seed, missed, bytesIn, room)
 		}
 
-		// From any line on, and of one rank only.
+		// Read from a random line, and then filter by rank.
 		from := r.IntN(len(all) + 1)
 		if tail, _ := readAll(b, uint64(from), every); !slices.Equal(tail, all[max(from, int(missed)):]) {
 			t.Errorf("seed %d: from line %d on there are %d lines, want %d", seed, from, len(tail), len(all)-max(from, int(missed)))
@@ -101,7 +100,7 @@ func TestBacklogKeepsTheNewest(t *testing.T) {
 	}
 }
 
-// Lines that gorun has cut are lines, also where they are shown without their rank.
+// A line that gorun has cut is stored with a newline, even if it is shown without a rank prefix.
 func TestBacklogEndsLines(t *testing.T) {
 	b := testBacklog(t, BacklogBytes)
 	for _, text := range []string{"a\n", "b", "", "c\nd"} {
@@ -114,7 +113,7 @@ func TestBacklogEndsLines(t *testing.T) {
 	}
 }
 
-// A reader that falls behind holds up nobody: it is told how many lines it has missed.
+// A slow reader does not block writers, and is told how many lines it missed.
 func TestBacklogIsReadWhileItIsWritten(t *testing.T) {
 	const writers, each = 3, 20_000
 	b := testBacklog(t, 3*blockBytes)
@@ -165,10 +164,10 @@ func TestBacklogIsReadWhileItIsWritten(t *testing.T) {
 	reading.Wait()
 }
 
-// A full disk costs lines, and is said once. Nobody waits for the lines.
+// On a full disk, lines are dropped without blocking and the error is reported once.
 func TestBacklogWithoutRoomOnDisk(t *testing.T) {
 	b := testBacklog(t, BacklogBytes)
-	if err := b.file.Close(); err != nil { // no write succeeds from now on
+	if err := b.file.Close(); err != nil { // makes all later writes fail
 		t.Fatal(err)
 	}
 	line := []byte(strings.Repeat("z", 1023) + "\n")

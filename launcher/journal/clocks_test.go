@@ -7,7 +7,8 @@ import (
 	"github.com/gorun-ml/gorun/internal/approx"
 )
 
-// A host's clock is an hour late, and then set. Its reports take a moment, and sometimes long.
+// A host's clock is an hour behind and is then corrected. Its reports usually arrive quickly, but sometimes take
+// seconds.
 func TestTimesAreThoseOfTheJobsClock(t *testing.T) {
 	c, start := Clocks{}, time.Unix(1_000_000, 0)
 	late := 3600.0

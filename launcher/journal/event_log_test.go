@@ -12,7 +12,7 @@ import (
 	"github.com/gorun-ml/gorun/launcher/job"
 )
 
-// told is an EventLog, a line an event.
+// told returns the events of an EventLog, one per line.
 func told(t *testing.T, s *EventLog) (lines []string) {
 	t.Helper()
 	ended, cancel := context.WithCancel(t.Context())
@@ -53,7 +53,7 @@ func TestTheEndIsTheLastEvent(t *testing.T) {
 	}
 }
 
-// Only the newest events are kept, and who reads is told how many are gone.
+// Only the newest events are kept, and a reader is told how many it missed.
 func TestStoryIsBounded(t *testing.T) {
 	s := newEventLog("7f3a")
 	for n := range StoryEvents + 100 {
@@ -73,7 +73,7 @@ func TestStoryIsBounded(t *testing.T) {
 	}
 }
 
-// Who waits hears of each event, and of the end.
+// Followers receive every event and the end of the job.
 func TestStoryIsFollowed(t *testing.T) {
 	const events = 500
 	s := newEventLog("7f3a")

@@ -13,7 +13,7 @@ import (
 	"testing"
 )
 
-// TestNobodyWaitsForMetrics has metrics go to a pipe that nobody reads for a while.
+// Writing metrics does not block, even to a pipe that has no reader yet.
 func TestNobodyWaitsForMetrics(t *testing.T) {
 	path := filepath.Join(t.TempDir(), "pipe")
 	if err := syscall.Mkfifo(path, 0o600); err != nil {
@@ -21,7 +21,7 @@ func TestNobodyWaitsForMetrics(t *testing.T) {
 	}
 	var m MetricsFile
 	m.Take(path, true)
-	for step := 1; step <= 1000; step++ { // more than a pipe holds
+	for step := 1; step <= 1000; step++ { // more than a pipe's buffer holds
 		if err := m.Write([]Metrics{{Generation: 1, Step: step}}); err != nil {
 			t.Fatal(err)
 		}
@@ -46,7 +46,7 @@ func TestNobodyWaitsForMetrics(t *testing.T) {
 	}
 }
 
-// TestTooManyStepsForAReader says once that steps are missing, and keeps what there is room for.
+// If the reader cannot keep up, excess steps are dropped and the error is reported once.
 func TestTooManyStepsForAReader(t *testing.T) {
 	read, write, err := os.Pipe()
 	if err != nil {
@@ -67,7 +67,7 @@ func TestTooManyStepsForAReader(t *testing.T) {
 	if errs != 1 {
 		t.Errorf("said %d times that steps are missing, want once", errs)
 	}
-	go func() { _, _ = io.Copy(io.Discard, read) }() // until the other end is closed
+	go func() { _, _ = io.Copy(io.Discard, read) }() // until the write end is closed
 	if err := m.Close(); err != nil {
 		t.Error(err)
 	}
@@ -87,8 +87,7 @@ func TestMetricsThatCantBeWritten(t *testing.T) {
 	}
 }
 
-// TestMissingSteps are counted at the end: those between two of a generation, and where the next
-// generation goes on later, but not steps that are done again.
+// Close counts the steps that are missing within a generation or between generations. Repeated steps do not count.
 func TestMissingSteps(t *testing.T) {
 	var m MetricsFile
 	m.Take(filepath.Join(t.TempDir(), "m.jsonl"), true)

@@ -14,7 +14,8 @@ import (
 	"github.com/gorun-ml/gorun/internal/control"
 )
 
-// leading is a keeper that goes on with a file, for a job that began at a second.
+// leading returns the MetricsFile of a leader that takes over an existing file. began is the job's start in Unix
+// seconds.
 func leading(t *testing.T, path string, began int64) *MetricsFile {
 	m := new(MetricsFile)
 	m.Take(path, false)
@@ -46,7 +47,7 @@ func stepsIn(t *testing.T, path string) (all []Metrics) {
 	return all
 }
 
-// One of them hasn't noticed that it leads no more, and their clocks differ.
+// One coordinator has not noticed that it lost leadership, and the two clocks differ.
 func TestTwoKeepersWriteEachStepOnce(t *testing.T) {
 	path := filepath.Join(t.TempDir(), "m.jsonl")
 	const steps = 200

@@ -23,7 +23,7 @@ func Reported(generation uint64, size, rank, step int) control.Report {
 	}
 }
 
-// The rank that the others wait for waits least.
+// The slowest rank is the one with the shortest wait time.
 func TestTheSlowestRankIsNamed(t *testing.T) {
 	l := NewStepReports()
 	var got []Metrics
@@ -55,7 +55,7 @@ func TestAStepIsClosedWhenAllRanksHaveReportedIt(t *testing.T) {
 			t.Fatalf("closed %v with %d of 3 reports", ids(got), rank+1)
 		}
 	}
-	l.Add(Reported(1, 3, 0, 1)) // told twice, counted once
+	l.Add(Reported(1, 3, 0, 1)) // a duplicate counts once
 	got := l.Add(Reported(1, 3, 2, 1))
 	if len(got) != 1 || got[0].CommMS != 1 || got[0].ComputeMS != 10 || got[0].T != 1001.2 || got[0].Samples != 256 {
 		t.Fatalf("closed %+v", got)
@@ -86,7 +86,7 @@ func TestALaterGenerationClosesWhatIsMissing(t *testing.T) {
 	}
 }
 
-// Reports arrive in any order among ranks, in order from each.
+// Each rank's reports arrive in order, but those of different ranks interleave at random.
 func TestStepsAreInOrderWhateverTheRanksDo(t *testing.T) {
 	rng := rand.New(rand.NewPCG(1, 2))
 	l := NewStepReports()
@@ -161,12 +161,12 @@ func TestKeepersWriteMetricsInTurn(t *testing.T) {
 		}
 	}
 	both(1)
-	if err := os.WriteFile(path, []byte(`{"generation":9,"step":9}`+"\n"), 0o600); err != nil { // of another job
+	if err := os.WriteFile(path, []byte(`{"generation":9,"step":9}`+"\n"), 0o600); err != nil { // left by another job
 		t.Fatal(err)
 	}
 	a.Take(path, true)
 	both(2)
-	if err := a.Close(); err != nil { // it has ended
+	if err := a.Close(); err != nil { // the first leader exits
 		t.Fatal(err)
 	}
 	both(3)
@@ -194,14 +194,14 @@ func TestKeepersWriteMetricsInTurn(t *testing.T) {
 		t.Errorf("steps %v were written, want 1 to 5, each once", steps)
 	}
 	<-a.over
-	<-b.over // or it opens the file while its folder is removed
+	<-b.over // otherwise it may open the file while the directory is being removed
 }
 
-// The only rank has moved, and the reports of its last steps come after its successor's, or never.
+// The only rank has moved, and its last reports arrive after its replacement's, or never.
 func TestStepsOfARankThatHasLeftAreWaitedFor(t *testing.T) {
 	l := NewStepReports()
 	var got []Metrics
-	for _, id := range []StepID{{1, 1}, {2, 3}, {1, 2}, {2, 4}, {3, 6}, {3, 7}, {3, 8}, {3, 9}, {3, 10}} { // a step a second
+	for _, id := range []StepID{{1, 1}, {2, 3}, {1, 2}, {2, 4}, {3, 6}, {3, 7}, {3, 8}, {3, 9}, {3, 10}} { // one step per second
 		got = append(got, l.Add(Reported(id.generation, 1, int(id.generation), id.step))...)
 	}
 	if want := []StepID{{1, 1}, {1, 2}, {2, 3}, {2, 4}, {3, 6}, {3, 7}, {3, 8}, {3, 9}, {3, 10}}; !slices.Equal(ids(got), want) {

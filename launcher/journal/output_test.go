@@ -57,7 +57,7 @@ func TestAStuckPipeDoesNotHoldUpTheEnd(t *testing.T) {
 		if took := time.Since(began); took != closeTimeout {
 			t.Errorf("took %v, want %v", took, closeTimeout)
 		}
-		close(stuck.open) // so that the test leaves nothing behind
+		close(stuck.open) // unblock the writer goroutine
 		synctest.Wait()
 	})
 }
@@ -78,7 +78,7 @@ func TestLiveLine(t *testing.T) {
 			}
 			screen.Reset()
 		}
-		for i := range 1000 { // many steps between two looks are one drawing
+		for i := range 1000 { // many updates between two redraws are drawn once
 			o.Progress(fmt.Sprintf("step %d", i))
 		}
 		<-time.After(redraw)
@@ -97,7 +97,7 @@ func TestLiveLine(t *testing.T) {
 	})
 }
 
-// What ranks draw stands above the live line, a row each; what is whole goes above all that.
+// Each rank's progress bar has its own row above the live line. Complete lines are printed above those rows.
 func TestDrawnLinesHavePlacesOnATerminal(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		var screen bytes.Buffer
@@ -125,7 +125,7 @@ func TestDrawnLinesHavePlacesOnATerminal(t *testing.T) {
 		want("\r\x1b[2A\x1b[J[1] 20 %\n[0] 10 % of\nstep 1")
 		o.Rank(terminal, 0, nil, nil)
 		want("\r\x1b[1A\x1b[Jstep 1")
-		o.Moved.Store(true) // what stands there now is a shell's
+		o.Moved.Store(true) // a shell has written to the terminal since
 		o.Rank(terminal, 0, []byte("a\n"), []byte("[0] a\n"))
 		want("[0] a\n\rstep 1\x1b[K")
 		if err := o.Close("the end"); err != nil {
@@ -135,7 +135,7 @@ func TestDrawnLinesHavePlacesOnATerminal(t *testing.T) {
 	})
 }
 
-// In a pipe each look is a line, and the last one is no line twice.
+// In a pipe, each shown state of a progress bar is a line, and the final state is not repeated.
 func TestDrawnLinesInAPipe(t *testing.T) {
 	var out, said bytes.Buffer
 	dir := t.TempDir()
@@ -161,7 +161,7 @@ func TestDrawnLinesInAPipe(t *testing.T) {
 	}
 }
 
-// For machines, all that is shown is records, on a terminal too.
+// In JSON format all output consists of records, even on a terminal.
 func TestRecords(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		var screen bytes.Buffer
@@ -221,11 +221,11 @@ func TestFilesOfRanks(t *testing.T) {
 	want("I am 1\n")
 	write(true)
 	want("I am 1\n")
-	write(false) // a job that is resumed goes on with its files
+	write(false) // a resumed job appends to its files
 	want("I am 1\nI am 1\n")
 }
 
-// broken is a place that output can't go to.
+// broken is a writer that always fails.
 type broken struct{ err error }
 
 func (b broken) Write([]byte) (int, error) { return 0, b.err }
@@ -247,7 +247,7 @@ func TestOutputGoesOnWithoutAReader(t *testing.T) {
 	}
 }
 
-// gate is a terminal that takes nothing until it is opened.
+// gate is a terminal whose writes block until open is closed.
 type gate struct {
 	open chan struct{}
 	bytes.Buffer

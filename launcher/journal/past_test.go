@@ -30,7 +30,7 @@ func TestPastIsBounded(t *testing.T) {
 	if lines := strings.SplitN(string(text), "\n", 3); !strings.Contains(lines[0], `"step":0,`) || !strings.Contains(lines[1], `"step":11,`) {
 		t.Errorf("kept %q and %q first, want steps 0 and 11", lines[0], lines[1])
 	}
-	old := time.Unix(1000, 0) // files of the same instant have no order
+	old := time.Unix(1000, 0) // make sure that it is the oldest file
 	if err := os.Chtimes(filepath.Join(dir, "first.jsonl"), old, old); err != nil {
 		t.Fatal(err)
 	}

@@ -69,7 +69,7 @@ func TestPlainProgressIsSaidEveryTenSeconds(t *testing.T) {
 	}
 }
 
-// Thousands of epochs of a millisecond are not thousands of lines.
+// Thousands of millisecond-long epochs do not print thousands of lines.
 func TestShortEpochsShareLines(t *testing.T) {
 	const epochs = 3000
 	now := time.Unix(0, 0)
@@ -84,7 +84,7 @@ func TestShortEpochsShareLines(t *testing.T) {
 			kept = append(kept, line)
 		}
 	}
-	if want := epochLines + 2 + 1; len(kept) != want { // what is left of 3 s, and the last
+	if want := epochLines + 2 + 1; len(kept) != want { // plus one for each remaining second, plus the final line
 		t.Errorf("%d lines in 3 s, want %d", len(kept), want)
 	}
 	if last := kept[len(kept)-1]; !strings.HasPrefix(last, "epoch 3000/3000 ") {

@@ -10,7 +10,8 @@ import (
 	"github.com/gorun-ml/gorun/launcher/job"
 )
 
-// A follower that has not asked for long is not waited for, nor one that asks no more.
+// Close does not wait for a follower that has long been idle, and waits only a bounded time for one that stops
+// polling.
 func TestTheEndWaitsForNobodyWhoSleeps(t *testing.T) {
 	out, err := NewOutput(&Sink{W: io.Discard}, &Sink{W: io.Discard}, Manner{})
 	if err != nil {
@@ -30,7 +31,7 @@ func TestTheEndWaitsForNobodyWhoSleeps(t *testing.T) {
 	if some, _ := d.following(); some {
 		t.Error("a follower that has not asked for long is waited for")
 	}
-	d.followers["ann"] = &follower{seen: time.Now().Add(time.Hour)} // it has just asked, and asks no more
+	d.followers["ann"] = &follower{seen: time.Now().Add(time.Hour)} // it has just polled but never polls again
 	began := time.Now()
 	d.Close(job.Verdict{Job: "j1", OK: true})
 	if took := time.Since(began); took < StayFor {

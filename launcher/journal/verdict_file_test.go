@@ -14,7 +14,7 @@ func TestVerdictFileIsWholeOrNotThere(t *testing.T) {
 	dir := t.TempDir()
 	name := filepath.Join(dir, "v.json")
 	v := job.Verdict{Job: "7f3a", Status: 3, Cause: &job.Cause{Rank: 2, Host: "h", Kind: control.KindExit, Detail: "exited with status 3", Step: 120}, Generations: 1, Steps: 120, Seconds: 1.5}
-	for range 2 { // the second replaces the first
+	for range 2 { // the second write replaces the first
 		if err := WriteVerdict(v, name); err != nil {
 			t.Fatal(err)
 		}

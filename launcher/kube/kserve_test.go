@@ -9,7 +9,7 @@ import (
 
 func TestKServeUsesOnlyFieldsThatKnativeAllows(t *testing.T) {
 	allowed := []string{
-		"annotations", "minReplicas", "maxReplicas", // KServe's own
+		"annotations", "minReplicas", "maxReplicas", // KServe's own fields
 		"containers", "volumes", "imagePullSecrets", "enableServiceLinks", "serviceAccountName",
 	}
 	for _, user := range []int64{0, Nobody} {

@@ -47,7 +47,7 @@ func written(t testing.TB, d described) []byte {
 	return out.Bytes()
 }
 
-// TestManifests keeps those that scripts/kube gives to an API server.
+// TestManifests checks the golden manifests, which scripts/kube submits to an API server.
 func TestManifests(t *testing.T) {
 	for name, d := range map[string]described{
 		"job": digits(),
@@ -192,7 +192,7 @@ func TestKeysDependOnSeedAndName(t *testing.T) {
 	}
 }
 
-// expanded is what the kubelet makes of a container's text where all variables are set.
+// expanded returns s as the kubelet would expand it if all variables were set.
 func expanded(s string) string { return strings.NewReplacer("$$", "$", "$(", "<variable>").Replace(s) }
 
 func FuzzTextStaysText(f *testing.F) {
@@ -219,7 +219,7 @@ func FuzzTextStaysText(f *testing.F) {
 			}
 		}
 		documents := yaml.NewDecoder(bytes.NewReader(written(t, j)))
-		for range 2 { // the Service, the Job
+		for range 2 { // the Service, then the Job
 			if err := documents.Decode(&job); err != nil {
 				t.Fatal(err)
 			}

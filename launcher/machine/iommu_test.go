@@ -8,13 +8,13 @@ import (
 )
 
 func TestTranslatedGPUs(t *testing.T) {
-	// A device is its class, and what its IOMMU does.
+	// Each device is written as its PCI class and its IOMMU mode.
 	for devices, want := range map[string]string{
 		"0x030200:DMA-FQ 0x030000:DMA":           "for 2 of 2 GPUs",
 		"0x030200:identity 0x030200:DMA":         "for 1 of 2 GPUs",
 		"0x030200:identity 0x030200:identity":    "",
 		"0x030200: 0x030200:":                    "",
-		"0x030000:DMA 0x040300:DMA 0x0c0330:DMA": "", // one card with its sound and USB
+		"0x030000:DMA 0x040300:DMA 0x0c0330:DMA": "", // one GPU with its audio and USB functions
 	} {
 		root := fstest.MapFS{}
 		for i, device := range strings.Fields(devices) {

@@ -30,7 +30,7 @@ func TestPick(t *testing.T) {
 		{"nosuch,eth0,ib0", four, "192.168.0.7"},
 		{"eth0", six, "2001:db8::7"},
 		{"lo,eth0", six, "::1"},
-		{"2001:db8::/32,lo", netip.Addr{}, "127.0.0.1"}, // IPv4 first, where nothing is said
+		{"2001:db8::/32,lo", netip.Addr{}, "127.0.0.1"}, // IPv4 is preferred by default
 		{"2001:db8::/32", netip.Addr{}, "2001:db8::7"},
 		{"2001:db8::/32", four, ""},
 		{"ib0", six, ""},

@@ -9,7 +9,7 @@ func TestCheckRanks(t *testing.T) {
 		np   int
 		over bool
 		m    Limits
-		want string // "" for none
+		want string // "" for no error
 	}{
 		{"fits", 128, false, big, ""},
 		{"cores", 129, false, big, "-np 129: this machine supports at most 128 ranks (64 for each of its 2 cores): lower -np, or pass --oversubscribe"},

@@ -17,11 +17,10 @@ import (
 	"github.com/gorun-ml/gorun/internal/testsize"
 )
 
-// gag is a transport that sends nothing but to one address, once it is on. What comes in is
-// heard.
+// gag is a transport that, when enabled, sends only to one address. It still receives everything.
 type gag struct {
 	*streamLimiter
-	but atomic.Pointer[string] // nil while it is off
+	but atomic.Pointer[string] // the allowed address; nil while disabled
 }
 
 func (g *gag) sends(addr string) bool {
@@ -35,7 +34,7 @@ func (g *gag) WriteTo(b []byte, addr string) (time.Time, error) {
 
 func (g *gag) WriteToAddress(b []byte, a memberlist.Address) (time.Time, error) {
 	if !g.sends(a.Addr) {
-		return time.Now(), nil // lost on the way
+		return time.Now(), nil // drop the packet
 	}
 	return g.streamLimiter.WriteToAddress(b, a)
 }
@@ -47,18 +46,18 @@ func (g *gag) DialAddressTimeout(a memberlist.Address, within time.Duration) (ne
 	return g.streamLimiter.DialAddressTimeout(a, within)
 }
 
-// hasty is a member that takes two others for dead at once.
+// hasty is a member that quickly declares two other members dead.
 type hasty struct {
 	gag    *gag
-	others map[string]string // addresses
-	dead   chan string       // the first of them
+	others map[string]string // addresses by host
+	dead   chan string       // the first host declared dead
 }
 
 func (h *hasty) NotifyJoin(*memberlist.Node)   {}
 func (h *hasty) NotifyUpdate(*memberlist.Node) {}
 
-// NotifyLeave has the word get out, to the other one: it is queued already, and not sent
-// before this returns. Who is said to be dead could refute it before the other has heard of it.
+// NotifyLeave lets the death notice reach only the other host. The notice is already queued, but is not sent until
+// this call returns. If the victim received it too, it could refute the notice before the other host saw it.
 func (h *hasty) NotifyLeave(n *memberlist.Node) {
 	for host, addr := range h.others {
 		if silent := h.gag.but.Load(); host != n.Name && silent != nil && *silent == "" {
@@ -68,8 +67,8 @@ func (h *hasty) NotifyLeave(n *memberlist.Node) {
 	}
 }
 
-// A host that was cut off takes the others for dead, and says so when it is back. They
-// answer each other, and so know better.
+// A host that was cut off declares the others dead and gossips that when it returns. The others can still reach
+// each other, so they ignore the claim.
 func TestMembershipChecksAWordOfADeath(t *testing.T) {
 	b, c := startTestMember(t, "h2", 1), startTestMember(t, "h3", 1)
 	if err := c.Join(t.Context(), b.Addr()); err != nil {
@@ -111,7 +110,7 @@ func TestMembershipChecksAWordOfADeath(t *testing.T) {
 		select {
 		case s := <-witness.Sightings():
 			if s.Host == "h1" {
-				continue // was silent for a while
+				continue // h1 was silent for a while
 			}
 			if s.Host != victim || s.State != rendezvous.Registered {
 				t.Fatalf("%s saw %s in state %d, want %s, which lives, in state %d", witness.self, s.Host, s.State, victim, rendezvous.Registered)
@@ -123,11 +122,11 @@ func TestMembershipChecksAWordOfADeath(t *testing.T) {
 	}
 }
 
-// far is a transport whose packets arrive late, and of which one in so many is lost.
+// far is a transport that delays packets and drops some at random.
 type far struct {
 	*streamLimiter
 	by   time.Duration
-	lose int // 0: none is
+	lose int // drop one in this many packets; 0 for none
 }
 
 func (f far) WriteTo(b []byte, addr string) (time.Time, error) {
@@ -139,11 +138,11 @@ func (f far) WriteToAddress(b []byte, a memberlist.Address) (time.Time, error) {
 		return time.Now(), nil
 	}
 	b = slices.Clone(b)
-	time.AfterFunc(f.by, func() { _, _ = f.streamLimiter.WriteToAddress(b, a) }) // or it is lost, like any packet
+	time.AfterFunc(f.by, func() { _, _ = f.streamLimiter.WriteToAddress(b, a) }) // an error is just a lost packet
 	return time.Now(), nil
 }
 
-// joinFromFar has h2 join, over a transport of its own.
+// joinFromFar makes h2 join m over the transport f.
 func joinFromFar(t *testing.T, m *Membership, f far) *memberlist.Memberlist {
 	t.Helper()
 	logger := log.New(io.Discard, "", 0)
@@ -166,7 +165,7 @@ func joinFromFar(t *testing.T, m *Membership, f far) *memberlist.Memberlist {
 	return list
 }
 
-// Packets that take 50 ms more, come in another order and are lost now and then are no death.
+// A host is not declared dead if its packets are delayed by 50 ms, reordered or occasionally lost.
 func TestABadLinkIsNoDeath(t *testing.T) {
 	testsize.Long(t)
 	m := startTestMember(t, "h1", 1)
@@ -181,7 +180,7 @@ func TestABadLinkIsNoDeath(t *testing.T) {
 	}
 }
 
-// A host on another continent answers later than any probe waits. It is there all the same.
+// A distant host counts as alive even if its latency exceeds the probe timeout.
 func TestAFarHostAnswers(t *testing.T) {
 	near := startTestMember(t, "h1", 1)
 	list := joinFromFar(t, near, far{by: 150 * time.Millisecond})

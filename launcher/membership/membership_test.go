@@ -36,7 +36,7 @@ func expect(t *testing.T, m *Membership, host string, state rendezvous.State) {
 	}
 }
 
-// nothing checks that there is no news.
+// nothing checks that no sighting is pending.
 func nothing(t *testing.T, m *Membership) {
 	t.Helper()
 	select {
@@ -59,7 +59,7 @@ func TestMembershipSeesHostsComeDieAndLeave(t *testing.T) {
 	expect(t, a, "h3", rendezvous.Registered)
 	expect(t, b, "h3", rendezvous.Registered)
 
-	// A crash: the sockets close and nobody is told.
+	// Simulate a crash, which closes the sockets without notice.
 	died := time.Now()
 	if err := b.Vanish(); err != nil {
 		t.Fatal(err)
@@ -76,7 +76,7 @@ func TestMembershipSeesHostsComeDieAndLeave(t *testing.T) {
 	}
 	expect(t, a, "h3", rendezvous.Leaving)
 
-	// The dead one's name may be used again, at another port.
+	// A dead host's name can be reused on another port.
 	again := startTestMember(t, "h2", 1)
 	if err := again.Join(t.Context(), a.Addr()); err != nil {
 		t.Fatal(err)
@@ -100,7 +100,7 @@ func TestMembershipRefusesASecondOfOneName(t *testing.T) {
 		}
 	}
 	nothing(t, a)
-	// The first is untouched.
+	// The first h2 is unaffected.
 	if n := a.list.NumMembers(); n != 2 {
 		t.Errorf("h1 knows %d members, want 2", n)
 	}
@@ -151,7 +151,7 @@ func TestMembershipTellsWhatHostsSayOfThemselves(t *testing.T) {
 	}
 }
 
-// expectMeta waits for the sighting that tells what a host says of itself.
+// expectMeta waits for a sighting of host with the given metadata.
 func expectMeta(t *testing.T, m *Membership, host, meta string) {
 	t.Helper()
 	deadline := time.After(10 * time.Second)
@@ -167,8 +167,8 @@ func expectMeta(t *testing.T, m *Membership, host, meta string) {
 	}
 }
 
-// Two hosts of one name that join different others at the same time: nobody who lets one in
-// knows of the other yet.
+// Two hosts with the same name join through different members concurrently, so neither member knows of the
+// duplicate yet.
 func TestMembershipFindsOutAboutASecondOfOneName(t *testing.T) {
 	a, b := startTestMember(t, "h1", 1), startTestMember(t, "h2", 1)
 	if err := b.Join(t.Context(), a.Addr()); err != nil {
@@ -185,7 +185,7 @@ func TestMembershipFindsOutAboutASecondOfOneName(t *testing.T) {
 	}
 	joining.Wait()
 	if refused[0] != nil || refused[1] != nil {
-		return // one came late enough to be told at once
+		return // one joined late enough to be rejected immediately
 	}
 	select {
 	case err := <-twins[1].Conflict():

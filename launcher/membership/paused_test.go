@@ -7,7 +7,7 @@ import (
 	"github.com/gorun-ml/gorun/internal/rendezvous"
 )
 
-// A paused host is a suspect until it answers again, and dead only when its port closes.
+// A paused host is a suspect until it responds again. It is declared dead only when its port closes.
 func TestAPausedHostIsNotDead(t *testing.T) {
 	a, pause, end := pausable(t, true)
 	next := func(want, after rendezvous.State) {

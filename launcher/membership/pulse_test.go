@@ -12,13 +12,13 @@ import (
 	"github.com/gorun-ml/gorun/internal/testsize"
 )
 
-// decider is a member that looks at all others itself, and has done so.
+// decider returns a member that probes all other members directly, once it has probed each of them.
 func decider(t *testing.T, others ...string) *Membership {
 	t.Helper()
 	return deciderWith(t, false, others...)
 }
 
-// deciderWith is decider with Config.Pauses.
+// deciderWith is like decider, but also sets Config.Pauses.
 func deciderWith(t *testing.T, pauses bool, others ...string) *Membership {
 	t.Helper()
 	m, err := Start(Config{Group: "j1", Host: "h1", Bind: "127.0.0.1", Key: append([]byte{1}, make([]byte, 31)...), Decides: true, Pauses: pauses})
@@ -59,7 +59,8 @@ func TestWhoDecidesMissesADeadProcessWithinASecond(t *testing.T) {
 	}
 }
 
-// A process that stands still for a second is slow, as on a busy machine, and no death: its kernel answers.
+// A process that pauses for a second, as on a busy machine, is not declared dead, because its kernel still
+// responds.
 func TestWhoDecidesWaitsForAProcessThatStandsStill(t *testing.T) {
 	testsize.Long(t)
 	a, still := stoppable(t)
@@ -68,19 +69,19 @@ func TestWhoDecidesWaitsForAProcessThatStandsStill(t *testing.T) {
 	select {
 	case s := <-a.Sightings():
 		t.Fatalf("%s is seen in state %d though it only stands still", s.Host, s.State)
-	case <-quiet: // the length of the stop is what is tested
+	case <-quiet: // the pause under test
 	}
 	still(false)
 	select {
 	case s := <-a.Sightings():
 		t.Fatalf("%s is seen in state %d once it goes on", s.Host, s.State)
-	case <-time.After(2 * time.Second): // a suspicion that wasn't taken back would have come true
+	case <-time.After(2 * time.Second): // long enough for an unrefuted suspicion to expire
 	}
 	still(true)
 	expect(t, a, "h2", rendezvous.Dead)
 }
 
-// A host that loses all packets is out of reach, however many of its ports are open.
+// A TCP probe distinguishes a listening process, an exited process and a host that drops packets.
 func TestKnock(t *testing.T) {
 	open, err := net.Listen("tcp", "127.0.0.1:0")
 	if err != nil {
@@ -100,7 +101,7 @@ func TestKnock(t *testing.T) {
 	if probeTCP(t.Context(), closed.Addr().String()) != ended {
 		t.Error("a process that has ended is taken for present")
 	}
-	// Where nobody accepts and the queue is full, the kernel loses who comes.
+	// A full accept queue makes the kernel drop connection attempts.
 	fd, err := syscall.Socket(syscall.AF_INET, syscall.SOCK_STREAM, 0)
 	if err != nil {
 		t.Fatal(err)

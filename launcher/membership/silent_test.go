@@ -14,8 +14,7 @@ import (
 	"github.com/gorun-ml/gorun/internal/rendezvous"
 )
 
-// hung is a gagged host that does not even answer who comes by TCP: its ports are open, and
-// that is all.
+// hung is a gagged transport that also ignores TCP connections, although its ports stay open.
 type hung struct{ *gag }
 
 func (h hung) StreamCh() <-chan net.Conn {
@@ -25,7 +24,7 @@ func (h hung) StreamCh() <-chan net.Conn {
 	return h.streamLimiter.StreamCh()
 }
 
-// A host that falls silent, and closes nothing, is known to be dead as soon as one that does.
+// A host that goes silent without closing its ports is detected as quickly as one that crashes.
 func TestMembershipMissesASilentHost(t *testing.T) {
 	b, c := startTestMember(t, "h2", 1), startTestMember(t, "h3", 1)
 	if err := c.Join(t.Context(), b.Addr()); err != nil {
@@ -52,7 +51,7 @@ func TestMembershipMissesASilentHost(t *testing.T) {
 	over := make(chan struct{})
 	var unheard sync.WaitGroup
 	t.Cleanup(func() {
-		_ = list.Shutdown() // needs its streams to be taken
+		_ = list.Shutdown() // blocks unless its streams are consumed
 		close(over)
 		unheard.Wait()
 	})
@@ -74,7 +73,7 @@ func TestMembershipMissesASilentHost(t *testing.T) {
 	}
 }
 
-// take takes streams, and answers none until the end.
+// take accepts streams and holds them without responding until over is closed.
 func take(d *streamLimiter, over <-chan struct{}) {
 	for {
 		select {
@@ -86,15 +85,15 @@ func take(d *streamLimiter, over <-chan struct{}) {
 	}
 }
 
-// stoppable is a member that decides, and another, h2, which can be had to say and take nothing while its
-// port is open, as a process that is stopped.
+// stoppable returns a deciding member and a function that pauses or resumes its peer h2. Like a stopped process, a
+// paused h2 keeps its port open but neither sends nor responds.
 func stoppable(t *testing.T) (a *Membership, still func(bool)) {
 	t.Helper()
 	a, still, _ = pausable(t, false)
 	return a, still
 }
 
-// pausable is stoppable with Config.Pauses, and with a function that ends h2.
+// pausable is like stoppable, but also sets Config.Pauses and returns a function that shuts down h2.
 func pausable(t *testing.T, pauses bool) (a *Membership, still func(bool), end func()) {
 	t.Helper()
 	logger := log.New(io.Discard, "", 0)

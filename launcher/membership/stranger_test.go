@@ -21,8 +21,7 @@ import (
 	"github.com/gorun-ml/gorun/internal/testsize"
 )
 
-// Strangers at the gossip's port change nothing for the hosts that see each other, and keep
-// nobody from joining them.
+// Unauthenticated clients on the gossip port neither affect existing members nor prevent new ones from joining.
 func TestStrangers(t *testing.T) {
 	testsize.Long(t)
 	a, b := startPatient(t, "h1"), startPatient(t, "h2")
@@ -43,8 +42,8 @@ func TestStrangers(t *testing.T) {
 		}
 		return sees(a, host)
 	}
-	label := append([]byte{244, 2}, "j1"...)            // the library's header for a group
-	encrypted := append(append([]byte{}, label...), 10) // and for what only the key opens
+	label := append([]byte{244, 2}, "j1"...)            // memberlist's label header
+	encrypted := append(append([]byte{}, label...), 10) // followed by its marker for an encrypted message
 	big := binary.BigEndian.AppendUint32(append([]byte{}, encrypted...), 20<<20)
 	stranger.Attack(t, stranger.Port{
 		Addr: a.Addr(), Member: member, Patience: joinWithin, Memory: 64 << 20,
@@ -56,7 +55,7 @@ func TestStrangers(t *testing.T) {
 	}
 }
 
-// listener is a transport that keeps what is sent by UDP.
+// listener is a transport that records the UDP packets that it sends.
 type listener struct {
 	*memberlist.NetTransport
 	mu   sync.Mutex
@@ -70,7 +69,7 @@ func (l *listener) WriteToAddress(p []byte, to memberlist.Address) (time.Time, e
 	return l.NetTransport.WriteToAddress(p, to)
 }
 
-// overheard is the packets of a host that joins, is probed and leaves.
+// overheard returns the packets sent by a host that joins, is probed and leaves.
 func overheard(t *testing.T, m *Membership) [][]byte {
 	t.Helper()
 	c := memberlist.DefaultLANConfig()
@@ -108,11 +107,10 @@ func overheard(t *testing.T, m *Membership) [][]byte {
 	if len(ear.sent) == 0 {
 		t.Fatal("nothing was overheard")
 	}
-	return slices.Clone(ear.sent) // who is shut down may still answer
+	return slices.Clone(ear.sent) // it may still send responses after Shutdown
 }
 
-// Nonsense by UDP, and packets that are sent again, change nothing either: a host that has
-// left doesn't come back.
+// Garbage and replayed UDP packets have no effect. In particular, they do not revive a host that has left.
 func TestStrangePackets(t *testing.T) {
 	a, b := startPatient(t, "h1"), startPatient(t, "h2")
 	if err := b.Join(t.Context(), a.Addr()); err != nil {
@@ -131,10 +129,10 @@ func TestStrangePackets(t *testing.T) {
 		}
 		for range 4 {
 			for _, p := range packets {
-				_, _ = c.Write(p) // the kernel drops what is too much
+				_, _ = c.Write(p) // the kernel may drop packets
 			}
 		}
-		_ = c.Close() // all was sent
+		_ = c.Close() // everything has been sent
 	}
 	late := startPatient(t, "h3")
 	if err := late.Join(t.Context(), a.Addr()); err != nil {
@@ -153,8 +151,7 @@ func TestStrangePackets(t *testing.T) {
 	}
 }
 
-// patient is a host of a group whose members are not soon taken for dead: what is tested is
-// not how fast this machine is.
+// patient returns a configuration with a long failure timeout, so that tests do not depend on the machine's speed.
 func patient(host string) Config {
 	return Config{Group: "j1", Host: host, Bind: "127.0.0.1", Key: append(make([]byte, 31), 1), Patience: 30}
 }
@@ -169,7 +166,7 @@ func startPatient(t *testing.T, host string) *Membership {
 	return m
 }
 
-// sees waits until a host takes another for alive, and fails where it has taken any for dead.
+// sees waits until m considers host alive. It fails if m has declared any host dead.
 func sees(m *Membership, host string) error {
 	tick := time.NewTicker(10 * time.Millisecond)
 	defer tick.Stop()
@@ -177,7 +174,7 @@ func sees(m *Membership, host string) error {
 		for news := true; news; {
 			select {
 			case s := <-m.Sightings():
-				if s.State == rendezvous.Dead && s.Host != "ghost" { // which leaves without gorun's word for it
+				if s.State == rendezvous.Dead && s.Host != "ghost" { // ghost leaves without gorun's leaving metadata
 					return fmt.Errorf("%s takes %s for dead", m.self, s.Host)
 				}
 			default:

@@ -13,7 +13,7 @@ import (
 	"github.com/gorun-ml/gorun/launcher/job"
 )
 
-// capture runs what a rank writes through a stream.
+// capture writes a rank's output to a Stream in pieces of chop bytes.
 func capture(t *testing.T, written []byte, chop int) (raw, shown string, last job.Tail) {
 	t.Helper()
 	var label atomic.Int32
@@ -25,7 +25,7 @@ func capture(t *testing.T, written []byte, chop int) (raw, shown string, last jo
 			t.Errorf("rank %d, want 7", rank)
 		}
 		if raw == nil {
-			return // a sketch, where the test was slow
+			return // a progress bar preview, which a slow test can trigger
 		}
 		rawBuf.Write(raw)
 		shownBuf.Write(prefixed)
@@ -90,7 +90,7 @@ func TestTailOfStandardError(t *testing.T) {
 	}
 }
 
-// A pipe whose deadline has passed still gives up what is in front of it.
+// Output read before a pipe's deadline expired is still emitted.
 func TestStreamEndsWithItsReader(t *testing.T) {
 	var label atomic.Int32
 	var shown bytes.Buffer
@@ -101,7 +101,7 @@ func TestStreamEndsWithItsReader(t *testing.T) {
 	}
 }
 
-// A progress bar is drawn again and again, and its line ends after an hour.
+// A progress bar's updates are shown promptly, even if its line does not end for an hour.
 func TestADrawnLineIsShownWithinASecond(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		var label atomic.Int32
@@ -113,9 +113,9 @@ func TestADrawnLineIsShownWithinASecond(t *testing.T) {
 				fmt.Fprintf(&shown, "wiped %d\n", rank)
 			}
 		}}
-		look := func() string { // what was shown since the last look
+		look := func() string { // returns the output since the last call
 			synctest.Wait()
-			s.mu.Lock() // lines are shown under it
+			s.mu.Lock() // Emit runs under this lock
 			defer s.mu.Unlock()
 			text := shown.String()
 			shown.Reset()
@@ -130,7 +130,7 @@ func TestADrawnLineIsShownWithinASecond(t *testing.T) {
 		s.write([]byte("\r 10 %"))
 		<-time.After(time.Second)
 		want("[0]  10 %\n")
-		for i := range 10_000 { // a look each ms, for 10 s
+		for i := range 10_000 { // one update per millisecond for 10 s
 			s.write(fmt.Appendf(nil, "\r %d", i))
 			<-time.After(time.Millisecond)
 		}
@@ -144,7 +144,7 @@ func TestADrawnLineIsShownWithinASecond(t *testing.T) {
 		if held := cap(s.partial) + cap(s.raw) + cap(s.out) + cap(s.sketch.before); held > 1000 {
 			t.Errorf("%d bytes are held for a short line", held)
 		}
-		label.Store(3) // the process has got another rank
+		label.Store(3) // the process's rank has changed
 		s.write([]byte("\r done"))
 		<-time.After(time.Second)
 		want("wiped 0\n[3]  done\n")
@@ -170,8 +170,8 @@ func FuzzLines(f *testing.F) {
 	f.Add(bytes.Repeat([]byte("0123456789abcdef"), 9000), 1000)
 	f.Fuzz(func(t *testing.T, written []byte, chop int) {
 		raw, shown, _ := capture(t, written, max(1, chop))
-		// Nothing is lost: without prefixes and the ends that were added, it is what was written. Of lines
-		// that were drawn again only their last look is shown.
+		// Without the added prefixes and newlines, the output equals the input. The exception is a redrawn line, of
+		// which only the final state is shown.
 		var joined strings.Builder
 		for line := range strings.Lines(shown) {
 			rest, ok := strings.CutPrefix(line, "[7] ")
@@ -187,7 +187,7 @@ func FuzzLines(f *testing.F) {
 		want := plain.Replace(string(written))
 		for line := range bytes.Lines(written) {
 			if len(line) > lineBytes {
-				return // it is cut, and what is drawn over a part of it hides that part only
+				return // the line is split, so a redraw hides only one part of it
 			}
 		}
 		if bytes.ContainsRune(written, '\r') {

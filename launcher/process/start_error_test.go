@@ -12,7 +12,7 @@ import (
 	"testing"
 )
 
-// elfProgram is the header of a program for a machine, with a loader where one is named.
+// elfProgram returns the ELF headers of a program for the given machine and loader.
 func elfProgram(t *testing.T, machine elf.Machine, loader string) string {
 	var file bytes.Buffer
 	h := elf.Header64{
@@ -28,7 +28,7 @@ func elfProgram(t *testing.T, machine elf.Machine, loader string) string {
 	return file.String()
 }
 
-// TestUnstarted has the system refuse programs, and reads why.
+// TestUnstarted checks the explanations for programs that the kernel refuses to execute.
 func TestUnstarted(t *testing.T) {
 	if runtime.GOARCH != "amd64" || runtime.GOOS != "linux" {
 		t.Skip("the programs are for Linux on amd64")

@@ -7,7 +7,7 @@ import (
 	"time"
 )
 
-// order is the line as text: each ticket with the slots that are kept for it, ! where it may start.
+// order formats the queue. It lists each ticket with its reserved slots, followed by ! if it may start.
 func order(turns []Turn, open []Host) string {
 	var all []string
 	for _, t := range turns {
@@ -79,7 +79,7 @@ func TestLine(t *testing.T) {
 	}
 }
 
-// A ticket that spreads has its slots kept on all hosts.
+// A ticket with Spread reserves slots on all hosts.
 func TestSpread(t *testing.T) {
 	turns, _ := Line([]Host{{Name: "h1", Slots: 4, Free: 4}, {Name: "h2", Slots: 4, Free: 4}}, nil, nil, []Ticket{{ID: "a", Slots: 4, Spread: true}})
 	if kept := turns[0].Kept; kept["h1"] != 2 || kept["h2"] != 2 {

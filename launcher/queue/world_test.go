@@ -10,14 +10,14 @@ import (
 	"github.com/gorun-ml/gorun/internal/testsize"
 )
 
-// world is a cluster in which time passes by the minute.
+// world simulates a cluster in one-minute steps.
 type world struct {
 	t     *testing.T
 	rng   *rand.Rand
 	hosts []Host
 	runs  []run
 	lines []Ticket
-	takes map[string]time.Duration // that jobs of tickets will take
+	takes map[string]time.Duration // job duration by ticket
 	used  map[string]time.Duration // slot-time by user
 	uses  []Use
 	next  int
@@ -42,7 +42,7 @@ func (w *world) holds() (all []Hold) {
 	return all
 }
 
-// begin is a ticket's job asking hosts for slots: all that it was told of, or none.
+// begin starts a ticket's job if all of its reserved slots are still free.
 func (w *world) begin(t Turn) {
 	for i := range w.hosts {
 		if w.hosts[i].Free < t.Kept[w.hosts[i].Name] {
@@ -62,7 +62,8 @@ func (w *world) begin(t Turn) {
 	w.lines = slices.DeleteFunc(w.lines, func(o Ticket) bool { return o.ID == t.ID })
 }
 
-// minute lets one pass. Who waits decides by what it heard in this minute or the last.
+// minute advances the time by one minute. Each waiting job acts on the queue state of this minute or the previous
+// one.
 func (w *world) minute(before []Turn) []Turn {
 	for i := 0; i < len(w.runs); {
 		r := &w.runs[i]
@@ -99,14 +100,14 @@ func (w *world) minute(before []Turn) []Turn {
 		if i >= len(decided) || !decided[i].Now {
 			continue
 		}
-		if slices.ContainsFunc(w.lines, func(t Ticket) bool { return t.ID == decided[i].ID }) { // else it has begun
+		if slices.ContainsFunc(w.lines, func(t Ticket) bool { return t.ID == decided[i].ID }) { // otherwise it has already started
 			w.begin(decided[i])
 		}
 	}
 	return turns
 }
 
-// whole checks that each free slot is kept for one ticket, or open.
+// whole checks that each free slot is either reserved for exactly one ticket or open.
 func (w *world) whole(turns []Turn, open []Host) {
 	for _, h := range w.hosts {
 		sum := 0
@@ -141,7 +142,7 @@ func newWorld(t *testing.T, seed uint64, sizes ...int) *world {
 	return w
 }
 
-// waiting has a user queue jobs until so many wait.
+// waiting enqueues jobs for a user until n of that user's jobs are waiting.
 func (w *world) waiting(user string, n, least, most int, takes time.Duration, on ...string) {
 	for _, l := range w.lines {
 		if l.User == user {
@@ -153,8 +154,8 @@ func (w *world) waiting(user string, n, least, most int, takes time.Duration, on
 	}
 }
 
-// Users who always want more have the same share over time, however large their jobs are, however long
-// they run and however many they queue.
+// Users with unlimited demand get equal shares over time, regardless of the size, duration and number of their
+// jobs.
 func TestSharesAreEven(t *testing.T) {
 	testsize.Long(t)
 	const days, slots = 5, 24
@@ -183,7 +184,7 @@ func TestSharesAreEven(t *testing.T) {
 	}
 }
 
-// However many others come, each job has its turn: at the latest when what its user has had no longer counts.
+// No job starves. It starts at the latest when its user's past usage has decayed.
 func TestNobodyWaitsForEver(t *testing.T) {
 	testsize.Long(t)
 	const each, longest, most = 3, 2 * time.Hour, 3 * decayTime

@@ -13,7 +13,7 @@ import (
 	"github.com/gorun-ml/gorun/launcher/words"
 )
 
-// lobbyOf opens that of a job of so many nodes, and returns its node 1, whose agent is a shell's script.
+// lobbyOf opens the lobby of a job with count nodes. It also returns node 1, whose agent is a shell script.
 func lobbyOf(t *testing.T, count int, agent string) (*Lobby, Node) {
 	a := Arrival{Nodes: platform.Nodes{Count: count, First: "127.0.0.1"}, Key: make([]byte, 32), Cores: 2, Say: func(string) {}, Warn: func(string) {}}
 	l, err := a.Listen("127.0.0.1")

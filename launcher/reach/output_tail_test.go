@@ -48,7 +48,7 @@ func TestWords(t *testing.T) {
 	}
 }
 
-// How a text is cut into writes makes no difference, and what is kept is bounded.
+// The result does not depend on how the text is split into writes, and memory use is bounded.
 func FuzzWords(f *testing.F) {
 	f.Add([]byte("one\ntwo\r\n\nthree"), 3)
 	f.Add([]byte("\xff\n\n\xc3\xa9 \n"), 1)

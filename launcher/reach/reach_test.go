@@ -45,7 +45,7 @@ func TestStart(t *testing.T) {
 	}
 }
 
-// tellsNobody looks for the secret where any user of a host can read.
+// tellsNobody checks that the secret is in no process's command line or environment.
 func tellsNobody(t *testing.T) {
 	t.Helper()
 	if runtime.GOOS != "linux" {
@@ -67,7 +67,7 @@ func tellsNobody(t *testing.T) {
 
 func TestProgramIsSentOnce(t *testing.T) {
 	s := newStage(t)
-	// The second ssh loses what comes after the script and a thousand bytes.
+	// The second ssh drops all input after the script and 1,000 more bytes, so a second upload would fail.
 	for _, mode := range []string{"near", "cut"} {
 		a, err := s.ssh(mode, "serves").Start(t.Context(), "h1", config)
 		if err != nil {
@@ -157,7 +157,7 @@ func TestNeverReady(t *testing.T) {
 	ssh := s.ssh("far", "silent")
 	ssh.Connect, ssh.bounds = time.Millisecond, timeouts{send: time.Millisecond, ready: time.Millisecond}
 	_, err := ssh.Start(t.Context(), "h1", config)
-	if want := "h1: ssh timed out"; err == nil || !strings.HasPrefix(err.Error(), want) { // perhaps before the shell began
+	if want := "h1: ssh timed out"; err == nil || !strings.HasPrefix(err.Error(), want) { // possibly before the shell started
 		t.Errorf("error is %v, want %s", err, want)
 	}
 }
@@ -179,7 +179,7 @@ func TestStartIsCancelled(t *testing.T) {
 	c.ended(t)
 }
 
-// An agent that doesn't care about its standard input is killed, where it can be.
+// Close kills an agent that ignores the end of its standard input, if it can.
 func TestCloseIsBounded(t *testing.T) {
 	s := newStage(t)
 	ssh := s.ssh("near", "stubborn")
@@ -192,7 +192,7 @@ func TestCloseIsBounded(t *testing.T) {
 	_ = a.Close() // returns no error
 	c.ended(t)
 
-	// Out of reach, with our standard output: Close returns all the same.
+	// Close returns even if the agent cannot be killed and keeps standard output open.
 	ssh.Command[2] = "far"
 	if a, err = ssh.Start(t.Context(), "h1", config); err != nil {
 		t.Fatal(err)
@@ -233,7 +233,7 @@ func TestNoSSH(t *testing.T) {
 }
 
 func TestSrun(t *testing.T) {
-	t.Setenv("SLURM_CPUS_PER_TASK", "2") // which is for ranks, not for agents
+	t.Setenv("SLURM_CPUS_PER_TASK", "2") // meant for ranks, not for agents
 	s := newStage(t)
 	srun := Srun{Environ: os.Environ(), Program: s.self, Args: []string{"as-agent", "serves", s.calls.Addr().String()}}
 	for _, version := range []string{"17.02.11", "17.11.2", "20.02.7", "20.11.9", "25.05.1"} {
@@ -298,7 +298,7 @@ func TestSrunOnAComponent(t *testing.T) {
 	}
 }
 
-// wants checks a Failure.
+// wants checks that err is a Failure with the given status and message prefix.
 func wants(t *testing.T, err error, status int, start string) {
 	t.Helper()
 	var f *Failure

@@ -9,7 +9,7 @@ import (
 	"time"
 )
 
-// shells are login shells, each with the file that it reads also for one command.
+// shells lists login shells, each with the startup file that it reads even for a single command.
 var shells = []struct{ name, rc, variable string }{
 	{"sh", "", ""},
 	{"dash", "", ""},
@@ -23,10 +23,10 @@ var shells = []struct{ name, rc, variable string }{
 	{"busybox-sh", "", ""},
 }
 
-// TestLoginShells starts an agent through each login shell that this machine has, quiet or with a
-// start file that prints. An argument has all characters that shells treat in their own way.
+// TestLoginShells starts an agent through each installed login shell, with and without a startup file that prints.
+// One argument contains the characters that are special to shells.
 func TestLoginShells(t *testing.T) {
-	s := newStage(t) // one for all: gorun is sent there once
+	s := newStage(t) // shared, so that gorun is uploaded once
 	for _, shell := range shells {
 		path, err := exec.LookPath(shell.name)
 		if err != nil {
@@ -68,7 +68,7 @@ func TestLoginShells(t *testing.T) {
 	}
 }
 
-// A start file that waits for input, or starts another shell, is what the message asks about.
+// If the login shell never runs the command, the error suggests that a startup file is waiting for input.
 func TestLoginShellThatDoesNotBegin(t *testing.T) {
 	s := newStage(t)
 	s.tools("cat", "silent=cat >/dev/null")

@@ -19,7 +19,7 @@ import (
 	"time"
 )
 
-// The test binary plays all parts: ssh, srun, and the agent that they start.
+// TestMain lets the test binary act as ssh, srun, and the agent that they start.
 func TestMain(m *testing.M) {
 	if len(os.Args) > 2 {
 		play := map[string]func([]string) error{"as-ssh": asSSH, "as-srun": asSrun, "as-agent": asAgent}[os.Args[1]]
@@ -43,7 +43,7 @@ type status int
 
 func (s status) Error() string { return strconv.Itoa(int(s)) }
 
-// asSSH is ssh MODE OPTIONS -- HOST COMMAND, and runs COMMAND here.
+// asSSH imitates ssh MODE OPTIONS -- HOST COMMAND by running COMMAND locally.
 func asSSH(args []string) error {
 	command := args[len(args)-1]
 	login := cmp.Or(os.Getenv("LOGIN_SHELL"), "/bin/sh")
@@ -56,7 +56,7 @@ func asSSH(args []string) error {
 	case "greets":
 		fmt.Println("Welcome! " + strings.Repeat("All that you do is watched. ", 1000))
 		fmt.Fprintln(os.Stderr, "Authorized users only.")
-	case "far": // outlives this process, as what sshd has started does
+	case "far": // the shell outlives this process, like one started by sshd
 		shell.SysProcAttr = &syscall.SysProcAttr{Setsid: true}
 	case "cut":
 		input = io.LimitReader(os.Stdin, int64(len(remote))+1000)
@@ -71,8 +71,8 @@ func asSSH(args []string) error {
 	if err := shell.Start(); err != nil {
 		return err
 	}
-	go func() { // until this process ends, with its shell
-		_, _ = io.Copy(in, input) // a shell that has ended reads no more
+	go func() { // runs until this process exits with its shell
+		_, _ = io.Copy(in, input) // fails if the shell has exited
 		_ = in.Close()
 	}()
 	err = shell.Wait()
@@ -83,7 +83,7 @@ func asSSH(args []string) error {
 	return err
 }
 
-// asSrun is srun VERSION OPTIONS -- PROGRAM ARGS, one for each task.
+// asSrun imitates srun VERSION OPTIONS -- PROGRAM ARGS by running PROGRAM once per task.
 func asSrun(args []string) error {
 	version := args[0]
 	if args[1] == "--version" {
@@ -91,7 +91,7 @@ func asSrun(args []string) error {
 		return nil
 	}
 	at := slices.Index(args, "--")
-	for _, a := range args[:at] { // 17.02 is before both, and 17.11 before one
+	for _, a := range args[:at] { // 17.02 has neither option, and 17.11 lacks --overlap
 		name, _, _ := strings.Cut(a, "=")
 		if version < "20.11" && name == "--overlap" || version < "17.11" && name == "--cpu-bind" {
 			fmt.Fprintf(os.Stderr, "srun: unrecognized option '%s'\n", a)
@@ -129,8 +129,8 @@ func asSrun(args []string) error {
 	return err
 }
 
-// asAgent is agent MODE ADDR. It calls the test at ADDR with its process ID and its configuration,
-// and the connection lasts as long as it does.
+// asAgent imitates an agent with the arguments MODE ADDR. It connects to the test at ADDR and sends its process ID
+// and configuration. The connection stays open until it exits.
 func asAgent(args []string) error {
 	mode, addr := args[0], args[1]
 	if mode == "dies" {
@@ -152,14 +152,14 @@ func asAgent(args []string) error {
 		fmt.Println(Ready)
 	}
 	switch mode {
-	case "later": // dies when it is told to
+	case "later": // exits when the test tells it to
 		if _, err := bufio.NewReader(conn).ReadString('\n'); err != nil {
 			return err
 		}
 		fmt.Fprintln(os.Stderr, "lost the broker")
 		return status(76)
 	case "stubborn":
-		never := make(chan os.Signal, 1) // without one the runtime could see a deadlock, and end
+		never := make(chan os.Signal, 1) // keeps the runtime from reporting a deadlock
 		signal.Notify(never, syscall.SIGUSR1)
 		<-never
 	}
@@ -167,9 +167,9 @@ func asAgent(args []string) error {
 	return err
 }
 
-const long = 2 * time.Minute // for what should take milliseconds
+const long = 2 * time.Minute // timeout for operations that should take milliseconds
 
-// stage is where agents call.
+// stage accepts connections from fake agents.
 type stage struct {
 	t      *testing.T
 	self   string
@@ -190,11 +190,11 @@ func newStage(t *testing.T) *stage {
 	t.Cleanup(func() { _ = l.Close() })
 	s := &stage{t, self, l.(*net.TCPListener), t.TempDir()}
 	t.Setenv("XDG_CACHE_HOME", s.caches)
-	t.Setenv("GORACE", os.Getenv("GORACE")+" atexit_sleep_ms=0") // who plays a part ends at once
+	t.Setenv("GORACE", os.Getenv("GORACE")+" atexit_sleep_ms=0") // make child processes exit without delay
 	return s
 }
 
-// ssh is one whose far end plays an agent.
+// ssh returns an SSH that starts a fake agent through the fake ssh.
 func (s *stage) ssh(mode, agent string) SSH {
 	return SSH{
 		Command: []string{s.self, "as-ssh", mode},
@@ -203,11 +203,11 @@ func (s *stage) ssh(mode, agent string) SSH {
 	}
 }
 
-// call is an agent that has called.
+// call is a connection from a fake agent.
 type call struct {
 	*net.TCPConn
 	pid    int
-	last   string // of its arguments
+	last   string // its last argument
 	config string
 }
 
@@ -232,7 +232,7 @@ func (s *stage) answer() call {
 	return c
 }
 
-// ended waits for the end of the agent.
+// ended waits for the agent to exit.
 func (c call) ended(t *testing.T) {
 	t.Helper()
 	n, err := c.Read(make([]byte, 1))
@@ -241,7 +241,7 @@ func (c call) ended(t *testing.T) {
 	}
 }
 
-// kept is the program in the cache of the other host, or nothing.
+// kept returns the files in the remote host's program cache.
 func (s *stage) kept() []string {
 	s.t.Helper()
 	all, err := filepath.Glob(filepath.Join(s.caches, "gorun/bin/*/*"))
@@ -252,7 +252,7 @@ func (s *stage) kept() []string {
 	return append(all, hidden...)
 }
 
-// tools makes a PATH of some commands, and of scripts given as name=text.
+// tools sets PATH to a directory with only the named commands, and scripts given as name=text.
 func (s *stage) tools(names ...string) {
 	s.t.Helper()
 	dir := s.t.TempDir()

@@ -22,7 +22,8 @@ func TestRungs(t *testing.T) {
 	}
 }
 
-// ahead counts the trials at a rung that are better than one, and all that have arrived there.
+// ahead returns the number of trials at a rung that are better than the given one, and the number that have reached
+// the rung.
 func ahead(s *study, of *trial, rung int) (better, arrived int) {
 	for _, t := range s.trials {
 		if len(t.values) > rung || t.failed() && t.rung == rung {
@@ -35,7 +36,7 @@ func ahead(s *study, of *trial, rung int) (better, arrived int) {
 	return better, arrived
 }
 
-// Whatever the values, failures, early ends and order of results are, these hold.
+// A study's invariants hold for any values, failures, early finishes and order of results.
 func TestPropertiesOfAStudy(t *testing.T) {
 	for seed := range uint64(150) {
 		random := rand.New(rand.NewPCG(seed, 0))
@@ -128,7 +129,7 @@ func TestEachCombinationIsTriedOnce(t *testing.T) {
 func TestTrialsThatFailAlike(t *testing.T) {
 	for name, x := range map[string]struct {
 		result func(value string, number int) event
-		want   int // trials until it is hopeless; 0 for never
+		want   int // trials until the sweep gives up; 0 for never
 	}{
 		"but for their values": {func(v string, n int) event {
 			return event{Event: failed, Kind: control.KindError, Cause: fmt.Sprint("no ", v, " at step ", n)}
@@ -156,7 +157,7 @@ func TestTrialsThatFailAlike(t *testing.T) {
 	}
 }
 
-// The ratio of two densities means something only if each has the same mass, and is what its draws follow.
+// The ratio of two densities is meaningful only if each integrates to 1 and matches the distribution of its draws.
 func TestDensityIsThatOfDraws(t *testing.T) {
 	s, random := newStudy(t, Plan{Args: []string{"0.0..1", "a,b,c"}, Sampler: "tpe"}, 1), rand.New(rand.NewPCG(1, 1))
 	m := parzen{dims: s.space.dims, width: firstWidth}

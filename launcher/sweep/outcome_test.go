@@ -11,7 +11,7 @@ import (
 	"github.com/gorun-ml/gorun/launcher/job"
 )
 
-// steps has a step that was done twice, half a line, and a value that comes with the next epoch's first step.
+// steps has a repeated step, a truncated line, and a value that is reported with the next epoch's first step.
 const steps = `{"step":1,"epoch":1,"loss":4,"samples":3}
 {"step":2,"epoch":1,"loss":8,"samples":1}
 {"step":2,"epoch":1,"loss":8,"samples":1}
@@ -47,7 +47,7 @@ func TestWhatAVerdictMeans(t *testing.T) {
 		{ended(control.KindCheckpoint, 74, "failed: no space"), "loss", "", fatal, "no space"},
 	} {
 		path, c := filepath.Join(t.TempDir(), subjob.MetricsName), &curve{metric: x.metric}
-		for _, text := range []string{steps[:60], steps + x.more + "\n"} { // it is read while it grows
+		for _, text := range []string{steps[:60], steps + x.more + "\n"} { // read the file while it grows
 			if err := os.WriteFile(path, []byte(text), 0o600); err != nil {
 				t.Fatal(err)
 			}

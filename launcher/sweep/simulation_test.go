@@ -11,7 +11,8 @@ import (
 	"github.com/gorun-ml/gorun/internal/testsize"
 )
 
-// landscape is a program in name only: its loss after some epochs follows from its values. NaN diverges.
+// A landscape is a synthetic objective: the loss is a function of the hyperparameters and the number of epochs. NaN
+// means that the trial diverged.
 type landscape struct {
 	name string
 	args []string
@@ -23,14 +24,14 @@ func parsed(text string) float64 {
 	return x
 }
 
-// Their least loss is 0, after endless epochs.
+// The minimum loss of each landscape is 0, in the limit of infinite epochs.
 var landscapes = []landscape{
 	{"rate and width", []string{"--lr", "0.0001..1log", "--hidden", "64,128,256"}, func(v []string, epochs float64) float64 {
 		lr := math.Log10(parsed(v[0]))
 		if lr > -0.4 {
 			return math.NaN()
 		}
-		// A high rate is ahead at first, and a wide network behind.
+		// A high learning rate looks better early on, and a wide network looks worse.
 		return 0.2*square(lr+1.7) + 0.05*math.Log2(256/parsed(v[1])) + (0.1*-lr+0.0002*parsed(v[1]))/epochs
 	}},
 	{"coupled rate and momentum", []string{"--lr", "0.0001..1log", "--momentum", "0.0..0.99", "--decay", "1e-6..0.1log", "--batch", "16..256log"}, func(v []string, epochs float64) float64 {
@@ -62,7 +63,8 @@ func mustApply(t testing.TB, s *study, e event) {
 	}
 }
 
-// simulate runs a study to its end on some slots, whose legs end in any order. each sees every event first.
+// simulate runs a study to completion on some slots, with running trials finishing in random order. It calls each
+// before it applies an event.
 func simulate(t testing.TB, s *study, slots int, result func(*trial) event, each func(event)) {
 	random := rand.New(rand.NewPCG(s.Seed, 1<<40))
 	var running []*trial
@@ -95,7 +97,7 @@ func valued(value float64) event {
 	return event{Event: reached, Value: &value, Curve: []sample{{1, value}}}
 }
 
-// search returns the mean over seeds of the best trial's loss after endless epochs, and of the epochs trained.
+// search returns the best trial's asymptotic loss and the number of epochs trained, both averaged over seeds.
 // Measurements are noisy.
 func (l landscape) search(t testing.TB, sampler string, trials, slots int) (regret, epochs float64) {
 	const seeds = 100
@@ -115,7 +117,8 @@ func (l landscape) search(t testing.TB, sampler string, trials, slots int) (regr
 	return regret / seeds, epochs / seeds
 }
 
-// The model's trials are better, so more of them are promoted: random search gets as many epochs by more trials.
+// TPE proposes better trials, so more of them are promoted. Random search gets more trials to equalize the total
+// epochs.
 func TestTheModelBeatsRandomSearch(t *testing.T) {
 	testsize.Long(t)
 	const epochsPerRandomTrial = 3.7

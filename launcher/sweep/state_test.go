@@ -15,7 +15,7 @@ import (
 
 var keptPlan = Plan{Program: "train.go", Args: []string{"--lr", "0.0..1"}, Metric: "loss", ASHA: "1:3", Sampler: "random"}
 
-// written is the state of a whole sweep.
+// written returns the state file of a completed sweep.
 func written(t testing.TB) []byte {
 	var text bytes.Buffer
 	line := func(v any) {
@@ -30,7 +30,7 @@ func written(t testing.TB) []byte {
 	return text.Bytes()
 }
 
-// reopened opens a folder whose state is text.
+// reopened opens a sweep directory whose state file contains text.
 func reopened(t *testing.T, text []byte, p Plan) (s *study, dir string, st *state, err error) {
 	s, dir = newStudy(t, p, 3), t.TempDir()
 	if err := os.WriteFile(filepath.Join(dir, stateName), text, 0o600); err != nil {

@@ -16,8 +16,9 @@ import (
 
 const epoch = 1_800_000_000.0
 
-// flown is a rank's record of steps from to to, taken 100 s after the epoch. Each step takes a second, and
-// ends with an all-reduce for which rank 0 waits. Its process began at a time of its own, and its host's clock is ahead.
+// flown returns a rank's flight record for a range of steps, taken 100 s after the epoch. Each step takes a second
+// and ends with an all-reduce in which rank 0 waits. Each rank's process has a different start time, and its host's
+// clock is ahead by the given seconds.
 func flown(rank int, host string, ahead float64, from, to int) control.Flight {
 	began := float64(rank) / 4
 	f := control.Flight{Head: control.FlightHead{
@@ -57,7 +58,7 @@ func draw(t *testing.T, j Job) (map[string][]event, Summary) {
 	return named, summary
 }
 
-// together checks that all ranks end their last step, the 20th, at the same time.
+// together checks that all ranks finish their last step, step 20, at the same time.
 func together(t *testing.T, drawn []event, ranks int) {
 	t.Helper()
 	var ends []int64
@@ -104,7 +105,7 @@ func TestClocksAreAligned(t *testing.T) {
 	})
 }
 
-// What happened long before the records would leave them a sliver of the picture.
+// Events long before the flight records are clipped, so that the records do not shrink to a sliver of the timeline.
 func TestStoryIsClipped(t *testing.T) {
 	named, _ := draw(t, Job{Flights: []control.Flight{flown(0, "a", 0, 10, 20)}, Events: []control.Event{
 		{T: epoch - 3600, Event: control.EventGeneration, Generation: 1},

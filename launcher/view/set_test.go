@@ -16,10 +16,10 @@ import (
 	"github.com/gorun-ml/gorun/launcher/journal"
 )
 
-// recorder is a view that notes what it is shown, and what the user is told. Time is synctest's.
+// recorder is a view that records its batches and the messages for the user. It runs on the synctest clock.
 type recorder struct {
 	mu   sync.Mutex
-	fail func(context.Context) error // nil for a view that works
+	fail func(context.Context) error // nil for a working view
 	seen
 }
 
@@ -64,7 +64,7 @@ func (r *recorder) do(f func()) {
 	f()
 }
 
-// after is what the view has seen when some time has passed.
+// after waits for d and returns the recorded state.
 func (r *recorder) after(d time.Duration) (s seen) {
 	<-time.After(d)
 	synctest.Wait()

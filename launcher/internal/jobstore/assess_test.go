@@ -6,7 +6,7 @@ import (
 	"testing"
 )
 
-// record returns a copy of the job "j". Hosts are single letters.
+// record returns a report with one stored copy of job "j". Host names are single letters.
 func record(attempt int, index uint64, voters, next string) Report {
 	return Report{Copies: []Copy{{Record: Record{ID: "j", Attempt: attempt, Index: index, Voters: strings.Split(voters, ""), Next: strings.Split(next, "")}}}}
 }

@@ -33,7 +33,7 @@ func golden(t *testing.T, name string, got []byte) {
 	}
 }
 
-// cluster invents the hosts of a job.
+// cluster describes the simulated hosts of a job.
 type cluster struct {
 	perHost, cores int
 	oneMachine     bool
@@ -55,7 +55,8 @@ func (c cluster) setups(ranks int) (all []control.Setup) {
 	return all
 }
 
-// simulate runs a plan whose steps a function invents. Each job is 1 % slower than the one before.
+// simulate runs a plan with step timings from the function step. If the plan has repeats, each job is 1 % slower
+// than the previous one.
 func simulate(t *testing.T, plan Plan, c cluster, step func(variant) journal.Metrics) (done []measurement) {
 	t.Helper()
 	for i, v := range plan.schedule() {
@@ -92,7 +93,7 @@ func TestReports(t *testing.T) {
 	for name, x := range map[string]struct {
 		plan    Plan
 		cluster cluster
-		jobs    int // that have run; 0 for all
+		jobs    int // number of completed jobs; 0 for all
 		step    func(variant) journal.Metrics
 	}{
 		"algorithms": {compared, cluster{1, 8, false}, 0, func(v variant) journal.Metrics {
@@ -126,7 +127,7 @@ func TestReports(t *testing.T) {
 			if name == "algorithms" {
 				golden(t, name+".svg", svg.Bytes())
 			}
-			if _, err := json.Marshal(r); err != nil { // a NaN
+			if _, err := json.Marshal(r); err != nil { // fails on NaN
 				t.Error(err)
 			}
 		})
@@ -137,7 +138,7 @@ func TestBottlenecks(t *testing.T) {
 	for _, x := range []struct {
 		want    string
 		cluster cluster
-		at4     journal.Metrics // one rank computes for 100 ms
+		at4     journal.Metrics // step at 4 ranks; a single rank computes for 100 ms
 	}{
 		{"no bottleneck up to 4 ranks: efficiency is 96 %", cluster{4, 4, false}, journal.Metrics{ComputeMS: 25, CommMS: 1}},
 		{"is communication, which takes 50 %", cluster{1, 4, false}, journal.Metrics{ComputeMS: 25, CommMS: 25}},
@@ -194,7 +195,7 @@ func TestScalingFollowsTheReportedSamples(t *testing.T) {
 func TestPredictionsMatchTheRingFormula(t *testing.T) {
 	for _, x := range []struct {
 		weak     bool
-		hiddenMS float64 // of the all-reduce, at any size; negative for an overhead
+		hiddenMS float64 // all-reduce time hidden at every size; negative for overhead
 	}{{true, 0}, {true, 60}, {true, -30}, {false, 0}} {
 		step := func(v variant) journal.Metrics {
 			m := journal.Metrics{Samples: 1024, ComputeMS: 800 / float64(v.ranks), OptimizerMS: 10}

@@ -27,7 +27,8 @@ import (
 	"github.com/gorun-ml/gorun/launcher/view"
 )
 
-// tracker keeps one experiment as MLflow does, with its limits. scripts/views has the real server.
+// tracker is a fake MLflow server with one experiment and MLflow's limits. scripts/views tests against the real
+// server.
 type tracker struct {
 	*httptest.Server
 	t         *testing.T
@@ -35,7 +36,7 @@ type tracker struct {
 	warnings  []string
 
 	mu            sync.Mutex
-	fault         func(route string) int // a status; its negative for one that comes after the work
+	fault         func(route string) int // HTTP status to fail with; negative to fail after processing the request
 	experiment    string
 	runs          int
 	status, login string
@@ -135,7 +136,7 @@ func (s *tracker) serve(route string, r *http.Request, body []byte) object {
 
 var keyForm = regexp.MustCompile(`^[\pL\pN_. /-]+$`)
 
-// valid is MLflow's rule for keys.
+// valid reports whether MLflow accepts key.
 func valid(key string) bool {
 	return keyForm.MatchString(key) && utf8.RuneCountInString(key) <= 250 && path.Clean(key) == key && key != "." && !strings.HasPrefix(key, "..") && key[0] != '/'
 }
@@ -155,7 +156,8 @@ func (s *tracker) open(run view.Run) view.View {
 	return v
 }
 
-// show has a view take batches as a pump does, each with a round of requests, and closes it.
+// show passes batches to a view with retries, as a pump does, forcing a round of requests for each. It then closes
+// the view.
 func (s *tracker) show(v view.View, batches ...view.Batch) (failures int) {
 	s.t.Helper()
 	for _, b := range batches {
@@ -197,7 +199,7 @@ func bundle(t *testing.T) *control.Bundle {
 	return &control.Bundle{Host: "h2", Path: dir, SHA256: fmt.Sprintf("%x", sha256.Sum256([]byte("onnx")))}
 }
 
-// Whichever request fails, and whether or not it was carried out, there is one whole run in the end.
+// Whichever request fails, before or after the server processed it, the result is exactly one complete run.
 func TestARunIsWholeAfterAnyFailure(t *testing.T) {
 	for _, status := range []int{503, -503} {
 		for n, reached := 1, true; reached; n++ {
@@ -216,7 +218,7 @@ func TestARunIsWholeAfterAnyFailure(t *testing.T) {
 			reached = requests >= n
 			loss := s.steps["loss"]
 			if status < 0 {
-				loss = slices.Compact(slices.Sorted(slices.Values(loss))) // MLflow keeps equal points once
+				loss = slices.Compact(slices.Sorted(slices.Values(loss))) // MLflow deduplicates identical points
 			}
 			got := fmt.Sprint(s.runs, s.experiment, s.status, s.params, s.tags["mlflow.source.git.commit"], loss, s.files, s.warnings)
 			if want := "1a&bFINISHEDmap[lr:0.5]3f2a[1 2 3 4 5] map[model/a #?%: model/model.onnx:onnx] []"; got != want {
@@ -229,7 +231,7 @@ func TestARunIsWholeAfterAnyFailure(t *testing.T) {
 func TestAnotherKeeperGoesOnWithTheRun(t *testing.T) {
 	s, inherited := newTracker(t), run
 	inherited.Inherited = true
-	s.show(s.open(inherited), steps(1, 2)) // the one before has made none
+	s.show(s.open(inherited), steps(1, 2)) // the previous leader created no run
 	s.show(s.open(inherited), ending(steps(3, 3), job.Verdict{Cause: &job.Cause{Kind: control.KindStopped}}))
 	if got := fmt.Sprint(s.runs, s.status, s.steps["loss"]); got != "1KILLED[1 2 3]" {
 		t.Errorf("runs, status and steps are %s", got)

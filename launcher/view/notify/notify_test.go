@@ -18,7 +18,7 @@ import (
 	"github.com/gorun-ml/gorun/launcher/view"
 )
 
-// hook is a server that answers with some statuses, and then with 200.
+// hook starts a server that responds with the given statuses, and then with 200.
 func hook(t *testing.T, statuses ...int) (url string, taken func() []message) {
 	var mu sync.Mutex
 	var all []message
@@ -130,7 +130,7 @@ func TestACommandThatHangsIsEndedWithItsChildren(t *testing.T) {
 	ctx, cancel := context.WithCancel(t.Context())
 	ended := make(chan error)
 	go func() { ended <- command{"sleep 3600 >" + fifo + " & wait", os.Environ()}.send(ctx, message{}) }()
-	child, err := os.Open(fifo) // once the child has
+	child, err := os.Open(fifo) // blocks until the child has opened it
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -26,7 +26,7 @@ import (
 	"github.com/gorun-ml/gorun/launcher/view"
 )
 
-// receiver is a collector, over HTTP or gRPC.
+// receiver is a fake collector for HTTP or gRPC.
 type receiver struct {
 	mu      sync.Mutex
 	down    bool
@@ -71,7 +71,7 @@ func (r traceService) Export(_ context.Context, q *tracesv1.ExportTraceServiceRe
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	r.spans = append(r.spans, q.ResourceSpans[0].ScopeSpans[0].Spans...)
-	// This must not make the spans come again.
+	// A partial success must not cause the spans to be resent.
 	return &tracesv1.ExportTraceServiceResponse{PartialSuccess: &tracesv1.ExportTracePartialSuccess{RejectedSpans: 1}}, nil
 }
 
@@ -100,7 +100,7 @@ func (r *receiver) setDown(down bool) {
 	r.down = down
 }
 
-// listen starts a collector, and has the environment name that one and no other.
+// listen starts a collector and makes it the only one configured in the environment.
 func listen(t *testing.T, protocol string) *receiver {
 	for _, variable := range os.Environ() {
 		if name, _, _ := strings.Cut(variable, "="); strings.HasPrefix(name, "OTEL_") {
@@ -128,7 +128,7 @@ func listen(t *testing.T, protocol string) *receiver {
 	return r
 }
 
-// tree has a line for each span: its parent, its seconds and its events.
+// tree returns one line per span, with its start and end in seconds, its parent and its events.
 func (r *receiver) tree() (lines []string) {
 	for _, s := range r.spans {
 		line := fmt.Sprintf("%s %d-%d", s.Name, s.StartTimeUnixNano/1e9, min(s.EndTimeUnixNano/1e9, 999))

@@ -19,7 +19,8 @@ import (
 
 var measure = flag.Bool("measure", false, "measure how soon the page shows steps and events")
 
-// A person with the token watches a job, all of whose texts are markup, until it fails.
+// A user logs in with the token and watches a job until it fails. All of the job's texts contain HTML, which must
+// be escaped.
 func TestInABrowser(t *testing.T) {
 	testsize.Long(t)
 	const markup = `<img src=x onerror="document.title='run'"><b>`
@@ -66,7 +67,7 @@ func TestHowSoon(t *testing.T) {
 	heap := func() int64 {
 		var m runtime.MemStats
 		runtime.GC()
-		runtime.GC() // pools keep their garbage for one more
+		runtime.GC() // sync.Pool contents survive one collection
 		runtime.ReadMemStats(&m)
 		return int64(m.HeapAlloc)
 	}
@@ -83,7 +84,7 @@ func TestHowSoon(t *testing.T) {
 	b.Until(`document.querySelector('#loss .mean')`)
 	var took []time.Duration
 	for i := range 50 {
-		<-time.After(time.Duration(s.random.IntN(200)) * time.Millisecond) // at any moment between two updates
+		<-time.After(time.Duration(s.random.IntN(200)) * time.Millisecond) // start at a random time between two updates
 		began := time.Now()
 		views.Steps(s.steps(1, step+1, step+1000))
 		step += 1000

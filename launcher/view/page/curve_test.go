@@ -9,7 +9,7 @@ import (
 	"github.com/gorun-ml/gorun/internal/approx"
 )
 
-// Each point is what a dumb look at all values of its steps gives, and patches rebuild the curve.
+// Each point matches a brute-force summary of its steps, and applying the patches rebuilds the curve.
 func TestCurve(t *testing.T) {
 	random := rand.New(rand.NewPCG(1, 2))
 	var (
@@ -17,7 +17,7 @@ func TestCurve(t *testing.T) {
 		cursor seen
 		shown  []point
 	)
-	values := []float64{0} // by step
+	values := []float64{0} // indexed by step
 	for range 30_000 {
 		if random.IntN(3000) == 0 {
 			values = values[:1+random.IntN(len(values))]

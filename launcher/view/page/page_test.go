@@ -22,7 +22,7 @@ import (
 	"github.com/gorun-ml/gorun/launcher/view"
 )
 
-// stage is a page, and the job that it asks.
+// stage is a Page with a fake job behind it.
 type stage struct {
 	*Page
 	t      testing.TB
@@ -61,7 +61,7 @@ func open(t testing.TB, address, token string, ranks int) *stage {
 
 func (s *stage) close() { s.Close(context.Background()) }
 
-// Close closes the page once, whether the test or a set of views is first.
+// Close closes the page only once, since both the test and a view.Set may call it.
 func (s *stage) Close(ctx context.Context) (err error) {
 	s.closed.Do(func() { err = s.Page.Close(ctx) })
 	return err
@@ -75,7 +75,7 @@ func (s *stage) show(b view.Batch) {
 	}
 }
 
-// at is when a step is done: each takes 2 ms.
+// at returns the time at which a step completes. Each step takes 2 ms.
 func (s *stage) at(step int) float64 { return float64(s.began.UnixMicro())/1e6 + float64(step)/500 }
 
 func (s *stage) happen(e control.Event) {
@@ -83,7 +83,7 @@ func (s *stage) happen(e control.Event) {
 	s.show(view.Batch{Events: []control.Event{e}})
 }
 
-// steps are those from one to another, with a falling loss and an accuracy now and then.
+// steps returns metrics for a range of steps, with a falling loss and an occasional accuracy.
 func (s *stage) steps(generation uint64, from, to int) (all []journal.Metrics) {
 	for step := from; step <= to; step++ {
 		loss := (0.05 + 2/math.Sqrt(1+float64(step)/2000)) * math.Exp(s.random.NormFloat64()/10)
@@ -117,7 +117,7 @@ func (s *stage) request(path, host, token string) *http.Response {
 	return answer
 }
 
-// got is an update as a page reads it.
+// got is an update as the browser decodes it.
 type got struct {
 	update
 	Curves []struct {
@@ -127,7 +127,7 @@ type got struct {
 	bytes int
 }
 
-// watch opens the stream. What it returns reads updates until one is as wanted.
+// watch opens the update stream. The returned function reads updates until one satisfies wanted.
 func (s *stage) watch() func(wanted func(got) bool) got {
 	lines := bufio.NewReader(s.request("live", "", "").Body)
 	return func(wanted func(got) bool) got {
@@ -180,7 +180,7 @@ func TestLongRunsAreThinned(t *testing.T) {
 func TestARankIsLostAndTheJobGoesBack(t *testing.T) {
 	s := open(t, "127.0.0.1:0", "", 3)
 	s.train(1, 1, 100)
-	s.train(1, 91, 100) // as another keeper may show them
+	s.train(1, 91, 100) // a new leader may repeat steps
 	next := s.watch()
 	if u := next(anyUpdate); u.Whole.Steps != 100 || u.Lately.Parts[0] != 125 || u.Ranks[1].Waited != 0.125 {
 		t.Errorf("whole %+v, lately %+v, ranks %+v", u.Whole, u.Lately, u.Ranks)
@@ -309,7 +309,7 @@ func TestPrometheus(t *testing.T) {
 	}
 }
 
-// BenchmarkStep is what the page costs the launcher for a batch of one step.
+// BenchmarkStep measures the page's overhead in the launcher for a batch of one step.
 func BenchmarkStep(b *testing.B) {
 	s := open(b, "127.0.0.1:0", "", 64)
 	steps := s.steps(1, 1, 1)

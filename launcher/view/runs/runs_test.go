@@ -19,7 +19,8 @@ import (
 
 var started = time.Unix(1e9, 0)
 
-// stretch is steps that take so many seconds each, whose loss is the step's number. Every hundredth has an accuracy.
+// stretch returns a range of steps that each take the given seconds. The loss equals the step number, and every
+// hundredth step has an accuracy.
 func stretch(from, to int, each float64) (b view.Batch) {
 	for step := from; step <= to; step++ {
 		m := journal.Metrics{T: 1e9 + each*float64(step), Step: step, Epoch: (step - 1) / 100, Loss: new(float64(step))}
@@ -33,7 +34,7 @@ func stretch(from, to int, each float64) (b view.Batch) {
 
 var finished = view.Batch{End: &job.Verdict{OK: true}}
 
-// keep shows batches to the view, and reads what it has left.
+// keep passes batches to the view and returns the run that it recorded.
 func keep(t testing.TB, state string, run view.Run, batches ...view.Batch) Kept {
 	t.Helper()
 	run.Started = started
@@ -146,7 +147,7 @@ func TestTable(t *testing.T) {
 	for _, want := range []string{
 		"code 3f2a -", "state finished unfinished", "lr 1 2", "note - x y",
 		"loss at step 100 90.5 90.5", "loss at step 400 390.5 390.5", // means of 20 steps
-		"loss after 20.000 s 195.5 488", // of the last second
+		"loss after 20.000 s 195.5 488", // mean of the last second
 		"loss at the end 350.5 450.5", "accuracy at step 300 0.3 0.3", "accuracy after 5.000 s - 0.1", "accuracy after 20.000 s 0.2 0.5",
 	} {
 		if !slices.Contains(got, want) || strings.Contains(text.String(), "depth") {
@@ -159,7 +160,7 @@ func TestTable(t *testing.T) {
 	}
 }
 
-// FuzzParse also shows what it has read: no file makes that panic or hang.
+// FuzzParse also renders the parsed run, which must neither panic nor hang.
 func FuzzParse(f *testing.F) {
 	state := f.TempDir()
 	keep(f, state, view.Run{Job: "a"}, stretch(99, 101, 1), finished)

@@ -17,8 +17,8 @@ func TestCurves(t *testing.T) {
 		{T: 100.5, Generation: 1, Size: 2, Step: 2, Samples: 8, ComputeMS: 400, CommMS: 100, Skipped: true},
 		{T: 101, Generation: 1, Size: 2, Step: 3, Loss: new(2.0), GradNorm: 7, Samples: 8, ComputeMS: 500, Values: &control.Values{"a": 1, "gorun/ranks": 9}},
 		{T: 101.1, Generation: 1, Size: 2, Step: 4, ComputeMS: 10},
-		{T: 101.2, Generation: 2, Size: 1, Step: 5, ComputeMS: 20}, // a window has one generation
-		{T: 101.3, Generation: 3, Size: 3, Step: 4, ComputeMS: 30}, // step 5 was undone
+		{T: 101.2, Generation: 2, Size: 1, Step: 5, ComputeMS: 20}, // a window never spans generations
+		{T: 101.3, Generation: 3, Size: 3, Step: 4, ComputeMS: 30}, // step 5 was rolled back
 		{T: 101.4, Generation: 3, Size: 3, Step: 5, ComputeMS: 40},
 	} {
 		points = c.Step(points, &m)

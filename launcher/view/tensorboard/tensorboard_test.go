@@ -29,7 +29,7 @@ var run = view.Run{Job: "3a85", Started: time.Unix(1e9, 0), Settings: []view.Set
 
 const runName = "20010909-014640-3a85"
 
-// steps has a loss of 100 times the generation, plus the step.
+// steps returns a batch in which the loss is 100*generation + step.
 func steps(generation, from, to int) (b view.Batch) {
 	for step := from; step <= to; step++ {
 		b.Steps = append(b.Steps, journal.Metrics{T: 1e9 + float64(step)/1e3, Generation: uint64(generation), Size: 2, Step: step, Loss: new(float64(100*generation + step))})
@@ -61,7 +61,7 @@ func finish(t *testing.T, v view.View, batches ...view.Batch) {
 	}
 }
 
-// fields are the values of a message's field, without their lengths.
+// fields returns the values of a protobuf message's field, without their length prefixes.
 func fields(m []byte, field protowire.Number) (all [][]byte) {
 	for len(m) > 0 {
 		number, kind, n := protowire.ConsumeTag(m)
@@ -83,7 +83,7 @@ type entry struct {
 	value []byte
 }
 
-// board is what a reader has by tag. scripts/views has TensorBoard itself read such files.
+// board holds the entries that a reader finds, by tag. scripts/views checks such files with TensorBoard itself.
 type board map[string][]entry
 
 func (b board) read(t *testing.T, file []byte) {
@@ -129,7 +129,7 @@ func readFolder(t *testing.T, dir string) board {
 }
 
 func TestARecordIsWhatTensorBoardWrites(t *testing.T) {
-	const want = "1a00000000000000129bd82d09000000000000f83f10072a0d0a0b0a046c6f7373150000803ec9d07b8d" // by its RecordWriter
+	const want = "1a00000000000000129bd82d09000000000000f83f10072a0d0a0b0a046c6f7373150000803ec9d07b8d" // from TensorBoard's RecordWriter
 	if got := hex.EncodeToString(appendEvent(nil, 1.5, 7, summary, message{}.withScalar("loss", 0.25))); got != want {
 		t.Errorf("the record is\n%s, want\n%s", got, want)
 	}
@@ -237,7 +237,7 @@ func TestAStoreGetsWholeFilesNowAndThen(t *testing.T) {
 	v := must(Open(dir, server.Lookup, run))
 	w := v.(*writer)
 	show(t, v, steps(1, 1, 1))
-	w.written = time.Now().Add(time.Hour) // however slow this machine is
+	w.written = time.Now().Add(time.Hour) // prevent a periodic upload, even on a slow machine
 	show(t, v, steps(1, 2, 2), steps(1, 3, 3))
 	check(1, " 1:101")
 
@@ -251,7 +251,7 @@ func TestAStoreGetsWholeFilesNowAndThen(t *testing.T) {
 	finish(t, v, steps(1, 5, 5))
 	check(3, " 1:101 2:102 3:103 4:104 5:105")
 
-	finish(t, must(Open(dir, server.Lookup, run)), steps(1, 5, 6)) // another keeper
+	finish(t, must(Open(dir, server.Lookup, run)), steps(1, 5, 6)) // a new leader
 	check(4, " 1:101 2:102 3:103 4:104 5:105 6:106")
 }
 
@@ -263,7 +263,7 @@ func TestCheck(t *testing.T) {
 	}
 }
 
-// BenchmarkStep is the cost of one step, of 1,000 a second in batches of 200.
+// BenchmarkStep measures the cost per step at 1,000 steps per second in batches of 200.
 func BenchmarkStep(b *testing.B) {
 	v := must(Open(b.TempDir(), nil, run))
 	defer v.Close(b.Context())

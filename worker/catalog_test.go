@@ -111,7 +111,7 @@ func TestStatesThatMakeNoCheckpoint(t *testing.T) {
 		"named extra.x with different shapes": func(st *State, rank int) {
 			st.all = append(st.all, countingUp("extra.x", []int{1 + rank}, Cut{}))
 		},
-		"shards of table do not form a full tensor: no part has its rows 2 to 3": func(st *State, rank int) {
+		"shards of table do not form a full tensor: no shard contains rows 2 to 3": func(st *State, rank int) {
 			if rank == 1 {
 				st.all = slices.Delete(st.all, 1, 2)
 			}

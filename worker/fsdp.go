@@ -72,7 +72,7 @@ func (st *State) checkFSDP() error {
 // shardParams sets up FSDP for the state. This rank holds no shards yet.
 func (st *State) shardParams(params []Tensor) error {
 	d := &sharded{
-		settings: st.Optimizer.(ShardableOptimizer), params: params, parts: make([]part, len(params)),
+		settings: st.Optimizer.(ShardableOptimizer), params: params, parts: make([]optimizerShard, len(params)),
 		order: st.Model.BackwardOrder(), least: 1, lost: -1, versions: []string{""},
 	}
 	if st.Validation.KeepBest {

@@ -63,16 +63,16 @@ type syncPoint struct {
 	arrive       []int // leases whose parameters are used from here on
 }
 
-func newPassSchedule(uses []Use, parcels []paramGroup) *passSchedule {
+func newPassSchedule(uses []Use, paramGroups []paramGroup) *passSchedule {
 	of := map[int]int{}
-	for k, p := range parcels {
+	for k, p := range paramGroups {
 		for _, i := range p.params {
 			of[i] = k
 		}
 	}
-	gradients := gradientLeases(uses, parcels, of)
+	gradients := gradientLeases(uses, paramGroups, of)
 	t := &passSchedule{
-		leases:     slices.Concat(parameterLeases(uses, parcels, of), gradients),
+		leases:     slices.Concat(parameterLeases(uses, paramGroups, of), gradients),
 		syncPoints: make([]syncPoint, len(uses)+1), trains: len(gradients) > 0,
 	}
 	t.window = placeLeases(t.leases)
@@ -90,14 +90,14 @@ func newPassSchedule(uses []Use, parcels []paramGroup) *passSchedule {
 }
 
 // parameterLeases keeps a group resident between two uses if at most one other group is fetched in between.
-func parameterLeases(uses []Use, parcels []paramGroup, of map[int]int) (all []lease) {
+func parameterLeases(uses []Use, paramGroups []paramGroup, of map[int]int) (all []lease) {
 	type recent struct{ lease, leases int } // a group's latest lease, and the lease count at its last use
 	seen := map[int]recent{}
 	for at, u := range uses {
 		for _, i := range u.Params {
 			r, ok := seen[of[i]]
 			if !ok || len(all) > r.leases+1 && all[r.lease].last < at {
-				l := lease{paramGroup: parcels[of[i]], first: at}
+				l := lease{paramGroup: paramGroups[of[i]], first: at}
 				if r.lease = len(all); r.lease > 0 {
 					l.from = all[r.lease-1].first
 				}
@@ -111,13 +111,13 @@ func parameterLeases(uses []Use, parcels []paramGroup, of map[int]int) (all []le
 }
 
 // gradientLeases returns one lease per group. Each lasts until the next group's gradients are complete.
-func gradientLeases(uses []Use, parcels []paramGroup, of map[int]int) (all []lease) {
+func gradientLeases(uses []Use, paramGroups []paramGroup, of map[int]int) (all []lease) {
 	seen := map[int]int{}
 	for at, u := range uses {
 		for _, i := range u.Gradients {
 			if _, ok := seen[of[i]]; !ok {
 				seen[of[i]] = len(all)
-				all = append(all, lease{paramGroup: parcels[of[i]], gradients: true, first: at, from: at})
+				all = append(all, lease{paramGroup: paramGroups[of[i]], gradients: true, first: at, from: at})
 			}
 			all[seen[of[i]]].last = at
 		}

@@ -106,21 +106,21 @@ func TestShardedParametersAreWholeOrLost(t *testing.T) {
 func TestItinerariesOverwriteNothingInUse(t *testing.T) {
 	for seed := range uint64(500) {
 		r := rand.New(rand.NewPCG(seed, 1))
-		parcels, uses := make([]paramGroup, 1+r.IntN(8)), make([]Use, 1+r.IntN(30))
-		for i := range parcels {
-			parcels[i] = paramGroup{[]int{i}, 1 + r.IntN(50)}
+		groups, uses := make([]paramGroup, 1+r.IntN(8)), make([]Use, 1+r.IntN(30))
+		for i := range groups {
+			groups[i] = paramGroup{[]int{i}, 1 + r.IntN(50)}
 		}
 		for at := range uses {
 			for range r.IntN(5) {
-				uses[at].Params = append(uses[at].Params, r.IntN(len(parcels)))
+				uses[at].Params = append(uses[at].Params, r.IntN(len(groups)))
 			}
 		}
-		for _, i := range r.Perm(len(parcels)) {
+		for _, i := range r.Perm(len(groups)) {
 			at := r.IntN(len(uses))
 			uses[at].Gradients = append(uses[at].Gradients, i)
-			uses = append(uses, Use{[]int{r.IntN(len(parcels))}, []int{i}})
+			uses = append(uses, Use{[]int{r.IntN(len(groups))}, []int{i}})
 		}
-		way, early := newPassSchedule(uses, parcels), seed%2 == 0
+		way, early := newPassSchedule(uses, groups), seed%2 == 0
 		window, placed, written := make([]*lease, way.window), map[[2]int]*lease{}, map[*lease]bool{}
 		fill := func(l *lease) {
 			for k := range l.size {
@@ -177,12 +177,12 @@ func TestItinerariesOverwriteNothingInUse(t *testing.T) {
 // group.
 func TestTheWindowHoldsAFewParcels(t *testing.T) {
 	const layers, size = 40, 160
-	parcels, uses := make([]paramGroup, layers), make([]Use, 2*layers)
+	groups, uses := make([]paramGroup, layers), make([]Use, 2*layers)
 	for i := range layers {
-		parcels[i], uses[i], uses[2*layers-1-i] = paramGroup{[]int{i}, size}, Use{Params: []int{i}}, Use{[]int{i}, []int{i}}
+		groups[i], uses[i], uses[2*layers-1-i] = paramGroup{[]int{i}, size}, Use{Params: []int{i}}, Use{[]int{i}, []int{i}}
 	}
-	way := newPassSchedule(uses, parcels)
+	way := newPassSchedule(uses, groups)
 	if way.window > 5*size || len(way.leases) != 3*layers-2 { // the last two groups stay resident for the backward pass
-		t.Errorf("a window of %d parcels and %d collectives, want at most 5 and %d", way.window/size, len(way.leases), 3*layers-2)
+		t.Errorf("a window of %d groups and %d collectives, want at most 5 and %d", way.window/size, len(way.leases), 3*layers-2)
 	}
 }

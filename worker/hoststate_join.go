@@ -97,23 +97,23 @@ func (h *hostState) join(c *collective.Comm, st *State, all []syncStatus, _ int,
 // joinLocal completes a change that a lost rank left unfinished, and sends the host's state to the local ranks that
 // lack it.
 func (h *hostState) joinLocal(st *State, mates []syncStatus) error {
-	keeper, behind := newest(mates)
-	if !mates[keeper].ready {
+	holder, behind := newest(mates)
+	if !mates[holder].ready {
 		return nil
 	}
 	if err := h.finish(); err != nil {
 		return err
 	}
-	if h.local.Rank() == keeper && h.segment == nil { // its state is from an earlier Run
+	if h.local.Rank() == holder && h.segment == nil { // its state is from an earlier Run
 		if err := h.createSegment(st); err != nil {
 			return err
 		}
 	}
-	next, err := h.offer(keeper, nil)
+	next, err := h.offer(holder, nil)
 	if err != nil {
 		return err
 	}
-	if st.ready && st.step == mates[keeper].step {
+	if st.ready && st.step == mates[holder].step {
 		defer func(after lastStepInfo) { st.after = after }(st.after) // restore it, so that all hosts can agree on it later
 		if next != nil {
 			if err, next = h.adopt(st, next), nil; err != nil {
@@ -124,7 +124,7 @@ func (h *hostState) joinLocal(st *State, mates []syncStatus) error {
 	if !behind {
 		return nil
 	}
-	return h.complete(st, next, func() error { return catchUp(h.local, st, mates, keeper, nil) })
+	return h.complete(st, next, func() error { return catchUp(h.local, st, mates, holder, nil) })
 }
 
 // finish completes an interrupted change to the shared state. One rank does the work. It is collective on the host.

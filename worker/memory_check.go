@@ -51,7 +51,7 @@ func (at rankCounts) check(st *State, p *Sampler, host int64) error {
 	}
 	if least := at.least(st, d); least > float64(host) {
 		return BadInput(fmt.Errorf("with %s the ranks of this host need at least %v, and it has %v: "+
-			"use more hosts with fewer ranks on each, or see what gorun plan says of Split and Stages", st.unpriced(), ram.Bytes(least), ram.Bytes(host)))
+			"use more hosts with fewer ranks on each, or run gorun plan to choose Split and Stages", st.unpriced(), ram.Bytes(least), ram.Bytes(host)))
 	}
 	needs, room, known := sizing.Needs(d, c)
 	if !known || needs.Total <= room || st.ShardParameters || st.ShareState {

@@ -51,10 +51,10 @@ func newMeshGroups(c *collective.Comm, r *roles) (t *meshGroups, err error) {
 	d := r.assignment
 	p := d.byRank[c.Rank()]
 	t = &meshGroups{roles: r, role: r.numbered(p.role), replica: p.replica, replicas: len(d.ranks), world: c}
-	twins := []int{c.Rank()}
+	dataPeers := []int{c.Rank()}
 	var parts, stages, tied []int
 	if !t.spare() {
-		twins, parts = d.peers(p.role)[:t.replicas], d.ranks[p.replica][t.role.Stage*r.parts:][:r.parts]
+		dataPeers, parts = d.peers(p.role)[:t.replicas], d.ranks[p.replica][t.role.Stage*r.parts:][:r.parts]
 		for stage := range r.stages {
 			stages = append(stages, d.ranks[p.replica][stage*r.parts+t.role.Part])
 		}
@@ -62,7 +62,7 @@ func newMeshGroups(c *collective.Comm, r *roles) (t *meshGroups, err error) {
 			tied = append(tied, stages[stage])
 		}
 	}
-	if t.dataParallel, err = c.Sub(twins); err != nil {
+	if t.dataParallel, err = c.Sub(dataPeers); err != nil {
 		return t, err
 	}
 	for _, g := range []struct {
@@ -91,7 +91,7 @@ func newMeshGroups(c *collective.Comm, r *roles) (t *meshGroups, err error) {
 	if t.feed != nobody {
 		from = d.ranks[0][t.feed]
 	}
-	t.pipe, err = c.Pipe("sums for a passive twin", to, from, 2)
+	t.pipe, err = c.Pipe("sums for a passive replica", to, from, 2)
 	return t, err
 }
 

@@ -126,18 +126,18 @@ func (p *pipeline) pass(x *stepper, step Step, read Row) (loss float64, err erro
 
 // act executes one action and records its time. Waiting for a neighbor counts as the pipeline bubble.
 func (p *pipeline) act(a topology.Action, step Step, read Row) (loss float64, err error) {
-	bill, c := &p.x.timings, p.chunks[a.Chunk]
-	entry := &bill.compute
+	times, c := &p.x.timings, p.chunks[a.Chunk]
+	entry := &times.compute
 	p.groups.doing.set(works)
 	switch a.Verb {
 	case topology.ReceiveActivation:
-		entry, err = &bill.wait, p.receive(p.activations, c.In)
+		entry, err = &times.wait, p.receive(p.activations, c.In)
 	case topology.ReceiveGradient:
-		entry, err = &bill.wait, p.receive(p.gradients, c.GradOut)
+		entry, err = &times.wait, p.receive(p.gradients, c.GradOut)
 	case topology.SendActivation:
-		entry, err = &bill.comm, p.send(p.activations)
+		entry, err = &times.comm, p.send(p.activations)
 	case topology.SendGradient:
-		entry, err = &bill.comm, p.send(p.gradients)
+		entry, err = &times.comm, p.send(p.gradients)
 	case topology.Forward:
 		loss, err = p.forward(a, step, read)
 	case topology.Backward, topology.BackwardInput:
@@ -145,7 +145,7 @@ func (p *pipeline) act(a topology.Action, step Step, read Row) (loss float64, er
 	case topology.BackwardWeights:
 		err = p.model.BackwardWeights(a.Chunk, a.Slot, p.ready)
 	}
-	bill.record(entry)
+	times.record(entry)
 	return loss, err
 }
 

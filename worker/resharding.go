@@ -215,7 +215,7 @@ func (d *sharded) moves(has holders) (all []move) {
 // exchange performs the moves in rounds. Received shards take effect only once all of them have arrived. exchange
 // returns after every rank has received its shards, and senders keep their copies until then.
 func (d *sharded) exchange(c *collective.Comm, moves []move) (err error) {
-	fresh := map[int]part{}
+	fresh := map[int]optimizerShard{}
 	for len(moves) > 0 {
 		n, size := 0, 0
 		for n < len(moves) && (n == 0 || size+d.parts[moves[n].part].bytes <= mostMoved) {
@@ -234,7 +234,7 @@ func (d *sharded) exchange(c *collective.Comm, moves []move) (err error) {
 }
 
 // round performs some moves concurrently, and stores received shards in fresh.
-func (d *sharded) round(c *collective.Comm, moves []move, fresh map[int]part) error {
+func (d *sharded) round(c *collective.Comm, moves []move, fresh map[int]optimizerShard) error {
 	rank := c.Rank()
 	var out, in []byte
 	sends, receives := make([]int, c.Size()), make([]int, c.Size())

@@ -187,9 +187,9 @@ func (d *roleAssigner) replicas(n int) [][]int {
 		}
 	}
 	ranks := make([][]int, n)
-	for _, twins := range byRole {
-		slices.SortStableFunc(twins, func(a, b int) int { return cmp.Or(apart[a]-apart[b], d.hosts[a]-d.hosts[b]) })
-		for replica, r := range twins {
+	for _, dataPeers := range byRole {
+		slices.SortStableFunc(dataPeers, func(a, b int) int { return cmp.Or(apart[a]-apart[b], d.hosts[a]-d.hosts[b]) })
+		for replica, r := range dataPeers {
 			ranks[replica] = append(ranks[replica], r)
 		}
 	}

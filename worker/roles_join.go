@@ -41,8 +41,8 @@ func (r *roles) join(c *collective.Comm, st *State, all []syncStatus, from int, 
 		holds[rank] = slices.Index(has.of(rank), heldInModel)
 	}
 	r.assignment = assignRoles(r.parts, r.stages, holds, c.World().Hosts, r.second)
-	anew := has.missing() >= 0
-	if anew {
+	rolledBack := has.missing() >= 0
+	if rolledBack {
 		st.ready = false
 		clear(r.copies)
 		// The barrier ensures that no rank goes back to an older state while another rank still has the current
@@ -62,7 +62,7 @@ func (r *roles) join(c *collective.Comm, st *State, all []syncStatus, from int, 
 	if r.groups, err = newMeshGroups(c, r); err != nil {
 		return err
 	}
-	if anew {
+	if rolledBack {
 		if err := r.begin(c, st, first); err != nil {
 			return err
 		}

@@ -113,18 +113,18 @@ func (r *roles) handOver(c *collective.Comm, staying []int) error {
 	if err != nil {
 		return err
 	}
-	twins, left := make([]int, r.count()), slices.Clone(staying)
+	copies, left := make([]int, r.count()), slices.Clone(staying)
 	for _, rank := range staying {
-		twins[r.assignment.byRank[rank].role]++
+		copies[r.assignment.byRank[rank].role]++
 	}
 	for role := range r.count() {
 		if slices.ContainsFunc(staying, func(rank int) bool { return has.of(rank)[role] != 0 }) {
 			continue
 		}
 		taker := staying[role%len(staying)]
-		if at := slices.IndexFunc(left, func(rank int) bool { return twins[r.assignment.byRank[rank].role] > 1 }); at >= 0 {
+		if at := slices.IndexFunc(left, func(rank int) bool { return copies[r.assignment.byRank[rank].role] > 1 }); at >= 0 {
 			taker, left = left[at], slices.Delete(slices.Clone(left), at, at+1)
-			twins[r.assignment.byRank[taker].role]--
+			copies[r.assignment.byRank[taker].role]--
 			if taker == c.Rank() {
 				if err := r.take(st, role); err != nil {
 					return err

@@ -123,12 +123,12 @@ func (s *Session) logRoute() {
 	}
 	switch s.stepper.route.(type) {
 	case *railRoute:
-		s.Log("note: gradients are added up on the GPUs of each host, and a share of the sums by each of its ranks between hosts")
+		s.Log("note: gradients are reduced on the GPUs of each host, and then each rank all-reduces one slice across hosts")
 	case *peerRoute:
-		s.Log("note: gradients are added up on the GPUs, without the host")
+		s.Log("note: gradients are reduced on the GPUs, without copies to host memory")
 	default:
 		if why := s.st.placement.peerAccessErr; why != nil {
-			s.Log("note: gradients are added up by the host, as not all GPUs reach each other's memory: %v", why)
+			s.Log("note: gradients are reduced in host memory, because not all GPUs have peer access: %v", why)
 		}
 	}
 }

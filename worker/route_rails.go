@@ -32,9 +32,9 @@ type railRoute struct {
 // ready reduce-scatters bucket k and starts the all-reduce over the rail. The device continues the backward pass
 // while ready waits for other ranks.
 func (r *railRoute) ready(k int) error {
-	bill, doing := &r.step.timings, r.step.doing
-	bill.record(&bill.compute)
-	defer bill.record(&bill.comm)
+	times, doing := &r.step.timings, r.step.doing
+	times.record(&times.compute)
+	defer times.record(&times.comm)
 	doing.set(waits)
 	err := r.comm.Barrier() // all ranks have completed the bucket
 	doing.set(works)

@@ -27,20 +27,20 @@ import (
 type sharded struct {
 	settings ShardableOptimizer
 	params   []Tensor
-	parts    []part   // one per parameter
-	order    []int    // parameter order in the backward pass
-	least    int      // minimum number of ranks for sharding; normally sizing.LeastSharded
-	apart    bool     // this generation has enough ranks to shard
-	owner    []int    // by shard: the rank that supplies it
-	homes    [][]int  // by shard: the ranks that hold it
-	ahead    bool     // the local optimizers have done a step that was not applied
-	scratch  []Tensor // holds a copy of a parameter while it is updated
-	versions []string // prefixes of the parameter copies that precede each shard's optimizer tensors
-	lost     int      // a shard that no rank holds, or -1; same on all ranks
+	parts    []optimizerShard // one per parameter
+	order    []int            // parameter order in the backward pass
+	least    int              // minimum number of ranks for sharding; normally sizing.LeastSharded
+	apart    bool             // this generation has enough ranks to shard
+	owner    []int            // by shard: the rank that supplies it
+	homes    [][]int          // by shard: the ranks that hold it
+	ahead    bool             // the local optimizers have done a step that was not applied
+	scratch  []Tensor         // holds a copy of a parameter while it is updated
+	versions []string         // prefixes of the parameter copies that precede each shard's optimizer tensors
+	lost     int              // a shard that no rank holds, or -1; same on all ranks
 }
 
-// A part is the optimizer shard for one parameter. It has no memory on ranks that do not hold it.
-type part struct {
+// A optimizerShard is the optimizer shard for one parameter. It has no memory on ranks that do not hold it.
+type optimizerShard struct {
 	optimizer Optimizer
 	tensors   []Tensor
 	bytes     int    // total size of the tensors
@@ -57,7 +57,7 @@ func newSharded(st *State, params []Tensor) (*sharded, error) {
 			"remove ShardOptimizer, or use an Embedding that is not Sparse", params[sparse[0]].Name))
 	}
 	d := &sharded{
-		settings: settings, params: params, parts: make([]part, len(params)), order: st.Model.BackwardOrder(),
+		settings: settings, params: params, parts: make([]optimizerShard, len(params)), order: st.Model.BackwardOrder(),
 		least: cmp.Or(st.least, sizing.LeastSharded), lost: -1,
 	}
 	return d, d.renew()
@@ -75,8 +75,8 @@ func (d *sharded) renew() (err error) {
 }
 
 // begin returns a freshly initialized shard for parameter i.
-func (d *sharded) begin(i int) (part, error) {
-	p := part{optimizer: d.settings.Another()}
+func (d *sharded) begin(i int) (optimizerShard, error) {
+	p := optimizerShard{optimizer: d.settings.Another()}
 	tensors, err := p.optimizer.Init(d.params[i : i+1])
 	if err != nil {
 		return p, fmt.Errorf("optimizer: %w", err)
@@ -110,7 +110,7 @@ func (d *sharded) drop(i int) {
 }
 
 // remember saves the shard's state before a step.
-func (p *part) remember() {
+func (p *optimizerShard) remember() {
 	if p.before == nil {
 		p.before = make([]byte, p.bytes)
 	}
@@ -121,7 +121,7 @@ func (p *part) remember() {
 }
 
 // recall restores the state that remember saved, which undoes the step.
-func (p *part) recall() {
+func (p *optimizerShard) recall() {
 	at := 0
 	for _, t := range p.tensors {
 		at += copy(t.Data.Bytes, p.before[at:])

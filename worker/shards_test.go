@@ -65,7 +65,7 @@ func TestHeartbeatsNameEveryCopy(t *testing.T) {
 }
 
 func TestShardsOfOtherHoldings(t *testing.T) {
-	parameters := &sharded{order: []int{3, 2, 1, 0}, parts: []part{{}, {optimizer: &chronicle{}}, {optimizer: &chronicle{}}, {}}}
+	parameters := &sharded{order: []int{3, 2, 1, 0}, parts: []optimizerShard{{}, {optimizer: &chronicle{}}, {optimizer: &chronicle{}}, {}}}
 	for name, c := range map[string]struct {
 		held partitioning
 		want []control.Shard

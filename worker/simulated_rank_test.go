@@ -119,7 +119,7 @@ func (s *simulatedRank) updates() bool {
 	if s.state.fsdp != nil {
 		d = s.state.fsdp.sharded
 	}
-	return d == nil || slices.ContainsFunc(d.parts, func(p part) bool { return p.optimizer != nil })
+	return d == nil || slices.ContainsFunc(d.parts, func(p optimizerShard) bool { return p.optimizer != nil })
 }
 
 // numbered is Data in which each sample's value is its index. If rank is set, reading a sample takes time.

@@ -18,7 +18,7 @@ const mostTableRows = 1 << 24
 //
 // Its buffers grow to the size of the largest step and are reused.
 type sparseRows struct {
-	list []table
+	list []sparseParam
 	at   []int   // parameter -> index in list, or -1 for a dense gradient
 	of   []*Rows // parameter -> its gradient over all ranks, or nil
 
@@ -28,8 +28,8 @@ type sparseRows struct {
 	pool   []float32
 }
 
-// table is a parameter with a sparse gradient.
-type table struct {
+// sparseParam is a parameter with a sparse gradient.
+type sparseParam struct {
 	name string
 	own  rowSum // this rank's gradient
 	all  rowSum // summed over all ranks; unused with a single rank
@@ -43,7 +43,7 @@ func newSparseRows(m Model, ranks int) (*sparseRows, error) {
 	}
 	params := m.Params()
 	x := &sparseRows{
-		list: make([]table, len(of)), at: slices.Repeat([]int{-1}, len(params)), of: make([]*Rows, len(params)),
+		list: make([]sparseParam, len(of)), at: slices.Repeat([]int{-1}, len(params)), of: make([]*Rows, len(params)),
 		own: make([]int64, len(of)), counts: make([]int64, len(of)*ranks), cut: make([]int, ranks),
 	}
 	for i, param := range of {

@@ -23,8 +23,8 @@ import (
 	"github.com/gorun-ml/gorun/worker"
 )
 
-// A part is one measurement.
-type part struct {
+// A experiment is one measurement.
+type experiment struct {
 	name string
 	// measure returns a table whose first row is the header.
 	measure func(ctx context.Context, b *bench) ([][]string, error)
@@ -33,8 +33,8 @@ type part struct {
 }
 
 // parts returns all parts in the order in which they run.
-func parts() []part {
-	return []part{
+func parts() []experiment {
+	return []experiment{
 		// name, measure, rank
 		{"host", measureHost, hostRank},
 		{"tables", measureTables, tablesRank},
@@ -74,10 +74,10 @@ func names() (all []string) {
 	return all
 }
 
-func find(name string) (part, error) {
+func find(name string) (experiment, error) {
 	i := slices.Index(names(), name)
 	if i < 0 {
-		return part{}, fmt.Errorf("there is no part %q: choose among %s", name, strings.Join(names(), ", "))
+		return experiment{}, fmt.Errorf("there is no part %q: choose among %s", name, strings.Join(names(), ", "))
 	}
 	return parts()[i], nil
 }

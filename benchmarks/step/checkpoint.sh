@@ -18,6 +18,6 @@ rounds = [range(at - 2, at - 2 + every) for at in range(every, len(steps) - ever
 calm = statistics.median(took[i] for r in rounds for i in r[every // 2:])
 held = statistics.median(sum(steps[i + 1]["save_ms"] for i in r) for r in rounds)
 slower = statistics.median(sum(took[i] - calm for i in r[:every // 2]) for r in rounds)
-print(f"{model}: {calm:.1f} ms a step; a checkpoint holds ranks up for {held:.1f} ms and costs {slower:.1f} ms in all: "
+print(f"{model}: {calm:.1f} ms per step; a checkpoint holds ranks up for {held:.1f} ms and costs {slower:.1f} ms in all: "
       f"{held / 600:.3f} % and {slower / 600:.3f} % of a minute")
 END

@@ -46,7 +46,8 @@ func build() string {
 
 func (r result) line(asJSON bool) string {
 	if !asJSON {
-		return fmt.Sprintf("%s · %s · %d ranks · batch %d · %.2f ms a step (p90 %.2f, guards %.3f) · %.0f samples/s · %d bytes allocated a step · loss %.4f to %.4f",
+		return fmt.Sprintf("%s · %s · %d ranks · batch %d · %.2f ms per step (p90 %.2f, guards %.3f) · %.0f samples/s · "+
+			"%d bytes allocated per step · loss %.4f to %.4f",
 			r.Model, r.Device, r.Ranks, r.Batch, r.Median, r.P90, r.Guards, r.PerSecond, r.Allocated, r.First, r.Last)
 	}
 	line, err := json.Marshal(r)

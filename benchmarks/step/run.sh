@@ -66,7 +66,7 @@ for line in sys.stdin:
 names = {"gorun": "gorun", "openblas": "gorun with OpenBLAS", "torch": "torch", "compiled": "torch.compile"}
 who = [w for w in names if any(w in t for t in times.values())]
 pairs = [(a, b) for a in ("gorun", "openblas") for b in ("torch", "compiled") if a in who and b in who]
-print("| model | ranks |" + "".join(f" {names[w]}, ms a step |" for w in who) + "".join(f" {names[a]} / {names[b]} |" for a, b in pairs) + " gorun, of single ranks | torch, of single ranks |")
+print("| model | ranks |" + "".join(f" {names[w]}, ms per step |" for w in who) + "".join(f" {names[a]} / {names[b]} |" for a, b in pairs) + " gorun, of single ranks | torch, of single ranks |")
 print("|---" * (4 + len(who) + len(pairs)) + "|")
 for (model, size), t in times.items():
     t = {w: statistics.median(v) for w, v in t.items()}

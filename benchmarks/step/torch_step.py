@@ -190,8 +190,8 @@ def allocated(step):
 
 def line(r):
     return (
-        "{model} · {ranks} ranks · batch {batch} · {ms_median:.2f} ms a step (p90 {ms_p90:.2f}) · {samples_per_s:.0f} samples/s"
-        " · {alloc_bytes} bytes allocated a step · loss {loss_first:.4f} to {loss_last:.4f}"
+        "{model} · {ranks} ranks · batch {batch} · {ms_median:.2f} ms per step (p90 {ms_p90:.2f}) · {samples_per_s:.0f} samples/s"
+        " · {alloc_bytes} bytes allocated per step · loss {loss_first:.4f} to {loss_last:.4f}"
     ).format(**r)
 
 

@@ -65,9 +65,9 @@ func main() {
 }
 
 // chosen returns the parts selected by -parts.
-func (b *bench) chosen() (some []part, err error) {
+func (b *bench) chosen() (some []taskGroup, err error) {
 	for name := range strings.SplitSeq(b.parts, ",") {
-		at := slices.IndexFunc(parts, func(p part) bool { return p.name == name })
+		at := slices.IndexFunc(parts, func(p taskGroup) bool { return p.name == name })
 		if at < 0 {
 			return nil, fmt.Errorf("-parts %s: want some of %s", name, partNames())
 		}
@@ -108,7 +108,7 @@ func (b *bench) run(ctx context.Context) error {
 }
 
 // measure runs a part with its own Python process, so that Spark's JVM is not still running during other parts.
-func (b *bench) measure(ctx context.Context, p part) (err error) {
+func (b *bench) measure(ctx context.Context, p taskGroup) (err error) {
 	if b.peers, err = startPython(ctx, b.python, b.scratch, b.threads); err != nil {
 		return err
 	}

@@ -7,10 +7,10 @@ import (
 	"strings"
 )
 
-// A part is a list of tasks and the way to measure them.
-type part struct {
+// A taskGroup is a list of tasks and the way to measure them.
+type taskGroup struct {
 	name    string
-	measure func(ctx context.Context, b *bench, p part, t task) error
+	measure func(ctx context.Context, b *bench, p taskGroup, t task) error
 	peers   []string
 	tasks   []task
 }
@@ -21,7 +21,7 @@ var (
 	generated = []task{
 		boosted("generated", million, 20), logistic("generated", million, 1e-4), clusters("generated", million), components("generated", million, 10),
 	}
-	parts = []part{
+	parts = []taskGroup{
 		{"trees", beside, []string{"xgboost", "lightgbm"}, []task{
 			boosted("fashion", fashionRows, 10), boosted("flights", flightsRows, 100), boosted("generated", million, 100),
 		}},
@@ -49,7 +49,7 @@ func partNames() string {
 }
 
 // beside runs gorun, and then each peer.
-func beside(ctx context.Context, b *bench, p part, t task) error {
+func beside(ctx context.Context, b *bench, p taskGroup, t task) error {
 	for _, tool := range append([]string{ours}, p.peers...) {
 		m, err := b.learn(ctx, tool, t)
 		if err != nil {
@@ -61,7 +61,7 @@ func beside(ctx context.Context, b *bench, p part, t task) error {
 }
 
 // oneAndMore runs gorun on one rank, and on as many as there are threads.
-func oneAndMore(ctx context.Context, b *bench, p part, t task) error {
+func oneAndMore(ctx context.Context, b *bench, p taskGroup, t task) error {
 	for _, t.Threads = range []int{1, max(b.threads, 2)} {
 		if err := beside(ctx, b, p, t); err != nil {
 			return err
@@ -71,7 +71,7 @@ func oneAndMore(ctx context.Context, b *bench, p part, t task) error {
 }
 
 // killed runs gorun once without faults, and once with a rank killed halfway through.
-func killed(ctx context.Context, b *bench, p part, t task) error {
+func killed(ctx context.Context, b *bench, p taskGroup, t task) error {
 	t.Threads = max(b.threads, 2)
 	if b.short {
 		t.Trees = 400 // otherwise the job finishes before the kill
@@ -87,7 +87,7 @@ func killed(ctx context.Context, b *bench, p part, t task) error {
 }
 
 // searched builds each tool's index and searches it with increasing ef.
-func searched(ctx context.Context, b *bench, p part, t task) error {
+func searched(ctx context.Context, b *bench, p taskGroup, t task) error {
 	truth, err := b.peers.ask("nearest", t)
 	if err != nil {
 		return err

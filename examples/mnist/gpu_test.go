@@ -59,7 +59,7 @@ func TestRanksOnGPU(t *testing.T) {
 	whole := runJob(t, 2, batch, samples, 1, nil)
 	whole.follows(t, processors, steps, 1e-5)
 	whole.check(t, 2, batch, samples, 1)
-	if !strings.Contains(whole.said, "2 ranks on this host share GPU 0") || !strings.Contains(whole.said, "gradients are added up on the GPUs") {
+	if !strings.Contains(whole.said, "2 ranks on this host share GPU 0") || !strings.Contains(whole.said, "gradients are reduced on the GPUs") {
 		t.Errorf("gorun did not say that ranks share a GPU, and add up there:\n%s", whole.said)
 	}
 
@@ -81,7 +81,7 @@ func TestGPUsThatMissEachOther(t *testing.T) {
 			onGPU(t, "export FAKE_CUDA="+order+"=1")
 			j := runJob(t, 2, batch, samples, 1, nil)
 			j.follows(t, processors, steps, 1e-5)
-			if !strings.Contains(j.said, "gradients are added up by the host") || !strings.Contains(j.said, want) || strings.Contains(j.said, "lost") {
+			if !strings.Contains(j.said, "gradients are reduced in host memory") || !strings.Contains(j.said, want) || strings.Contains(j.said, "lost") {
 				t.Errorf("gorun did not say %q, or took a GPU for lost:\n%s", want, j.said)
 			}
 		})
@@ -96,14 +96,14 @@ func TestExclusiveGPU(t *testing.T) {
 		t.Fatal(err)
 	}
 	t.Setenv("GORUN_DEVICE", "auto")
-	if j := runJob(t, 1, 32, 64, 1, nil); !strings.Contains(j.said, "trains on the processor: no GPU: GPU 0 is in compute mode EXCLUSIVE_PROCESS") {
+	if j := runJob(t, 1, 32, 64, 1, nil); !strings.Contains(j.said, "trains on the CPU: no GPU: GPU 0 is in compute mode EXCLUSIVE_PROCESS") {
 		t.Errorf("with auto:\n%s", j.said)
 	}
 	t.Setenv("GORUN_DEVICE", "cuda")
 	c := exec.CommandContext(t.Context(), gorun, jobArguments(t, 1, 32, 64, 1)...)
 	c.Env = append(os.Environ(), recordTo+"="+t.TempDir(), "XDG_RUNTIME_DIR="+t.TempDir())
 	said, _ := c.CombinedOutput() // the status tells
-	if c.ProcessState.ExitCode() != 64 || !strings.Contains(string(said), "EXCLUSIVE_PROCESS") || strings.Contains(string(said), "anew") {
+	if c.ProcessState.ExitCode() != 64 || !strings.Contains(string(said), "EXCLUSIVE_PROCESS") || strings.Contains(string(said), "restarting") {
 		t.Errorf("with cuda, status %d:\n%s", c.ProcessState.ExitCode(), said)
 	}
 }
@@ -124,7 +124,7 @@ func TestHostsOfGPUs(t *testing.T) {
 	killed := runJob(t, 4, batch, samples, 1, func(gorun, runtime string) { kill(t, gorun, runtime, 2, 5) })
 	killed.follows(t, processors, steps, 1e-5)
 	killed.check(t, 4, batch, samples, 1)
-	for _, want := range []string{"added up on the GPUs of each host", "is skipped on all ranks: the gradient of ", "generation 2: "} {
+	for _, want := range []string{"reduced on the GPUs of each host", "is skipped on all ranks: the gradient of ", "generation 2: "} {
 		if !strings.Contains(killed.said, want) {
 			t.Errorf("gorun did not say %q:\n%s", want, killed.said)
 		}
@@ -140,7 +140,7 @@ func TestMomentsOfHostsOnGPU(t *testing.T) {
 	whole := runJob(t, 4, batch, samples, 1, nil)
 	whole.follows(t, processors, steps, 1e-4)
 	whole.check(t, 4, batch, samples, 1)
-	if !strings.Contains(whole.said, "added up on the GPUs of each host") {
+	if !strings.Contains(whole.said, "reduced on the GPUs of each host") {
 		t.Errorf("gradients went another way:\n%s", whole.said)
 	}
 }
@@ -189,7 +189,7 @@ func TestCheckpointsOfGPUs(t *testing.T) {
 			}
 			maps.Copy(all.losses, begun.losses)
 			all.follows(t, undisturbed, 2*steps, 1e-5)
-			if !strings.Contains(begun.said+all.said, "not all GPUs reach each other's memory: those of other ranks") {
+			if !strings.Contains(begun.said+all.said, "not all GPUs have peer access: those of other ranks") {
 				t.Errorf("gorun did not say why gradients go through the host:\n%s%s", begun.said, all.said)
 			}
 		})

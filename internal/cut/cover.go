@@ -40,12 +40,12 @@ func Cover(cuts []Cut) error {
 		case c.From < row:
 			return fmt.Errorf("two parts have its rows %d to %d", c.From, min(row, c.To))
 		case c.From > row:
-			return fmt.Errorf("no part has its rows %d to %d", row, c.From)
+			return fmt.Errorf("no shard contains rows %d to %d", row, c.From)
 		}
 		row = c.To
 	}
 	if row < first.Length() {
-		return fmt.Errorf("no part has its rows %d to %d", row, first.Length())
+		return fmt.Errorf("no shard contains rows %d to %d", row, first.Length())
 	}
 	return nil
 }

@@ -38,7 +38,8 @@ func Open(library string, ordinal int) (*Device, error) {
 		return nil, err
 	}
 	if info.Major < oldestCapability {
-		return nil, fmt.Errorf("%w: GPU %d is a %s with compute capability %d.%d; 8.0 or higher is required", ErrUnavailable, ordinal, info.Name, info.Major, info.Minor)
+		return nil, fmt.Errorf("%w: GPU %d is a %s with compute capability %d.%d; 8.0 or higher is required",
+			ErrUnavailable, ordinal, info.Name, info.Major, info.Minor)
 	}
 	d := &Device{Info: info, driver: driver}
 	var processors int32

@@ -107,7 +107,7 @@ var failureTests = []struct{ fault, file, marker string }{
 		"A detached job can be followed and stopped after one of its coordinator replicas dies.",
 	},
 	{"A coordinator replica dies", "launcher/gorun/testdata/script/detach.txtar", "Two coordinator replicas are killed."},
-	{"Two of three coordinator replicas die together", "launcher/keeper_quorum_test.go", "func TestWhoGoesOnWithoutAQuorum"},
+	{"Two of three coordinator replicas die together", "launcher/coordinator_quorum_test.go", "func TestWhoGoesOnWithoutAQuorum"},
 	{
 		"The cluster loses power, or all agents are stopped",
 		"launcher/gorun/testdata/script/power_cycle.txtar",

@@ -49,16 +49,16 @@ func (k *predictionLogFlags) start(models *repository.Repository, s *server.Serv
 		return nil, launcher.Usage(fmt.Sprintf("serve: --keep-for must be positive, and --keep-bytes at least %d", leastBytes))
 	}
 	k.options.Say = say
-	keeper, err := kept.Open(k.dir, k.options)
+	predictionLog, err := kept.Open(k.dir, k.options)
 	if err != nil {
 		return nil, refused("serve: --keep-rows", err)
 	}
-	models.Watch(keeper)
-	s.Register(keeper)
-	s.TakeLabels(keeper)
+	models.Watch(predictionLog)
+	s.Register(predictionLog)
+	s.TakeLabels(predictionLog)
 	// Independent of the server's context, because requests are still served after a signal.
 	ctx, cancel := context.WithCancel(context.Background())
 	var running sync.WaitGroup
-	running.Go(func() { keeper.Run(ctx) })
+	running.Go(func() { predictionLog.Run(ctx) })
 	return func() { cancel(); running.Wait() }, nil
 }

@@ -75,9 +75,9 @@ func (c *inbound) release(n int64) {
 
 // A message records the wire size of a request.
 type message struct {
-	on     *inbound
-	bytes  int64
-	parcel *inflated // nil unless the message was compressed
+	on       *inbound
+	bytes    int64
+	expanded *inflated // nil unless the message was compressed
 }
 
 type (
@@ -114,8 +114,8 @@ func rpcConn(ctx context.Context) *clientConn {
 
 // decompressionError returns the error, if any, from decompressing the request's message.
 func decompressionError(ctx context.Context) error {
-	if m, ok := ctx.Value(messageKey{}).(*message); ok && m.parcel != nil {
-		return m.parcel.err
+	if m, ok := ctx.Value(messageKey{}).(*message); ok && m.expanded != nil {
+		return m.expanded.err
 	}
 	return nil
 }
@@ -137,10 +137,10 @@ func (i *intake) HandleRPC(ctx context.Context, s stats.RPCStats) {
 	case *stats.InPayload:
 		m.bytes += int64(s.WireLength) + int64(s.WireLength)>>9
 		if all := i.packed.take(s.Payload); all != nil {
-			if m.parcel != nil { // an earlier message of the same stream
-				all.bytes += m.parcel.bytes
+			if m.expanded != nil { // an earlier message of the same stream
+				all.bytes += m.expanded.bytes
 			}
-			m.parcel = all
+			m.expanded = all
 		}
 	case *stats.Begin:
 		m.on.mu.Lock()
@@ -148,8 +148,8 @@ func (i *intake) HandleRPC(ctx context.Context, s stats.RPCStats) {
 		m.on.mu.Unlock()
 	case *stats.End:
 		i.ended(s.Error)
-		if m.parcel != nil {
-			i.bodies.held.Add(-m.parcel.bytes)
+		if m.expanded != nil {
+			i.bodies.held.Add(-m.expanded.bytes)
 		}
 		m.on.mu.Lock()
 		m.on.busy--

@@ -138,8 +138,8 @@ func TestPartsThatMakeNoWhole(t *testing.T) {
 		parts  [][]Part
 		damage func(path string) error
 	}{
-		"no part has its rows 2 to 3":    {parts: [][]Part{rows(1, 0, 2), rows(1, 3, 6)}},
-		"no part has its rows 5 to 6":    {parts: [][]Part{rows(1, 0, 2), rows(1, 2, 5)}},
+		"no shard contains rows 2 to 3":  {parts: [][]Part{rows(1, 0, 2), rows(1, 3, 6)}},
+		"no shard contains rows 5 to 6":  {parts: [][]Part{rows(1, 0, 2), rows(1, 2, 5)}},
 		"two parts have its rows 2 to 3": {parts: [][]Part{rows(1, 0, 3), rows(1, 2, 6)}},
 		"cut in different ways":          {parts: [][]Part{rows(0, 0, 3), rows(1, 3, 6)}},
 		"don't continue":                 {parts: append(good, good[0])},

@@ -15,11 +15,11 @@ import (
 type State struct {
 	session *worker.Session
 	name    string
-	parts   []part
+	parts   []section
 	err     error
 }
 
-type part struct {
+type section struct {
 	name string
 	data []byte
 }
@@ -47,19 +47,19 @@ func Array[T any](st *State, name string, n int) []T {
 		st.err = Refuse("the checkpoint has %d bytes for %s, want %d: start without --resume", len(kept), name, size)
 	}
 	if at := unsafe.Pointer(unsafe.SliceData(kept)); len(kept) == size && uintptr(at)%unsafe.Alignof(zero) == 0 {
-		st.parts = append(st.parts, part{name, kept})
+		st.parts = append(st.parts, section{name, kept})
 		return unsafe.Slice((*T)(at), n)
 	}
 	array := make([]T, n)
 	data := unsafe.Slice((*byte)(unsafe.Pointer(unsafe.SliceData(array))), size)
 	copy(data, kept)
-	st.parts = append(st.parts, part{name, data})
+	st.parts = append(st.parts, section{name, data})
 	return array
 }
 
 // Drop leaves an array out of the state, because no later step needs it. Call it within a step.
 func (st *State) Drop(name string) {
-	st.parts[slices.IndexFunc(st.parts, func(p part) bool { return p.name == st.name+"."+name })].data = nil
+	st.parts[slices.IndexFunc(st.parts, func(p section) bool { return p.name == st.name+"."+name })].data = nil
 }
 
 // Step calls apply, which must change the arrays identically on all ranks, and stores them in the session. It is

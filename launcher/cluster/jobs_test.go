@@ -83,7 +83,7 @@ func TestJobsThatCannotBeTold(t *testing.T) {
 		t.Fatal(err)
 	}
 	jobs, missing = find(t, a.Addr()).Jobs(t.Context())
-	if len(jobs) != 0 || len(missing) != 1 || !strings.Contains(missing[0].Error(), "is open to others: chmod 700 it") {
+	if len(jobs) != 0 || len(missing) != 1 || !strings.Contains(missing[0].Error(), "is accessible to other users: chmod 700 it") {
 		t.Errorf("%d jobs, missing %v", len(jobs), missing)
 	}
 	if Here(filepath.Join(t.TempDir(), "none")) {

@@ -112,7 +112,7 @@ func (c *checker) add(name string, source []byte) error {
 			}
 		case *ast.BasicLit:
 			if text, err := strconv.Unquote(n.Value); n.Kind == token.STRING && err == nil && personal(text) {
-				complain(n, "%s is a folder of one machine", n.Value)
+				complain(n, "%s is a path in someone's home directory", n.Value)
 			}
 		}
 		return true
@@ -164,7 +164,7 @@ func personal(text string) bool {
 func (c *checker) end() []string {
 	for dir, ok := range c.documented {
 		if !ok {
-			c.complaints = append(c.complaints, dir+": the package has no comment that says its one idea")
+			c.complaints = append(c.complaints, dir+": the package has no doc comment")
 		}
 	}
 	slices.Sort(c.complaints)

@@ -42,7 +42,7 @@ func TestComplaints(t *testing.T) {
 		"low/a_test.go:3: low imports mid: low imports nothing of this module",
 		"mid/a.go:4: mid imports top: mid may import low",
 		"mid/a.go:5: mid imports low/own: mid may import low",
-		"mid: the package has no comment that says its one idea",
+		"mid: the package has no doc comment",
 		"new/a.go:4: new imports low, but has no rule: give it one in the table of internal/arrows",
 		"top/a.go:3: top imports low: top may import mid",
 		"top/big.go:4: top imports big.org/v2: only mid may",
@@ -53,7 +53,7 @@ func TestComplaints(t *testing.T) {
 		"top/new.go:3: new has no rule: give it one in the table of internal/arrows",
 		"top/place.go:4: strings is imported as \".\": give it a name",
 		"top/place.go:5: import of the folder ../x: use its path in a module",
-		"top/place.go:8: \"/home/ann/x\" is a folder of one machine",
+		"top/place.go:8: \"/home/ann/x\" is a path in someone's home directory",
 		"top/sleep.go:5: time.Sleep: wait for what is to happen, on a channel or a timer that ends with its context",
 	}
 	if got := c.end(); !slices.Equal(got, want) {

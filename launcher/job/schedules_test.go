@@ -32,7 +32,7 @@ func TestSchedules(t *testing.T) {
 		seed := *seedFrom + uint64(k)
 		if why, log := playSchedule(seed); why != "" {
 			t.Run(fmt.Sprint(seed), func(t *testing.T) {
-				t.Errorf("%s; again: go test ./launcher -run 'TestSchedules$' -schedules 1 -seed %d\n  %s", why, seed, strings.Join(log, "\n  "))
+				t.Errorf("%s; again: go test ./launcher/job -run 'TestSchedules$' -schedules 1 -seed %d\n  %s", why, seed, strings.Join(log, "\n  "))
 			})
 		}
 	}

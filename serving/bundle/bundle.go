@@ -73,7 +73,7 @@ func CheckName(dir string) error {
 	return nil
 }
 
-// Versions returns the version numbers in dir in ascending order.
+// Versions returns the version numbers of the bundle dir in ascending order.
 func Versions(dir string) (numbers []int, err error) {
 	if store.IsAddress(dir) {
 		err = withStored(context.Background(), dir, func(s *stored) error {
@@ -98,7 +98,7 @@ func Versions(dir string) (numbers []int, err error) {
 // ModelFile returns the path of a version's model, relative to the bundle.
 func ModelFile(number int) string { return path.Join(strconv.Itoa(number), "model.onnx") }
 
-// Load reads a version's model. The bundle must have passed Verify.
+// Load reads the ONNX model of one version of the bundle dir. The bundle must have passed Verify.
 func Load(dir string, number int) (*onnx.Model, error) {
 	file, err := readModel(dir, number)
 	if err != nil {
@@ -129,7 +129,7 @@ func readModel(dir string, number int) ([]byte, error) {
 	return file, nil
 }
 
-// Name returns the model's name, which is the base name of its directory.
+// Name returns the name of the model in the bundle dir, which is the directory's base name.
 func Name(dir string) string {
 	if whole, err := filepath.Abs(dir); err == nil {
 		dir = whole

@@ -10,8 +10,8 @@ import (
 	"github.com/gorun-ml/gorun/worker/checkpoint"
 )
 
-// CopyVersion copies a version of the bundle from into the bundle dir and returns its new version number. Both
-// bundles must be local directories with the same model name.
+// CopyVersion copies one version from a source bundle (from) to a destination bundle (dir), and returns its version
+// number in the destination. Both bundles must be local directories with the same model name.
 func CopyVersion(dir, from string, version int) (number int, err error) {
 	if err := Verify(from); err != nil {
 		return 0, err
@@ -37,7 +37,8 @@ func CopyVersion(dir, from string, version int) (number int, err error) {
 	return addVersion(dir, m, modules, fill, 0, func() {})
 }
 
-// renumber corrects the version in the metadata of a weights file, if there is one.
+// renumber sets the bundle version number in the metadata of the safetensors file at path. It does nothing if the
+// file is missing or records no version.
 func renumber(path string, number int) error {
 	if _, err := os.Stat(path); os.IsNotExist(err) {
 		return nil

@@ -58,7 +58,7 @@ func (p Port) String() string {
 	return s + "]"
 }
 
-// Describe returns a summary of a version. The bundle must have passed Verify.
+// Describe returns a summary of one version of the bundle dir. The bundle must have passed Verify.
 func Describe(dir string, number int) (Description, error) {
 	d := Description{Model: Name(dir), Version: number}
 	m, err := Load(dir, number)
@@ -113,7 +113,8 @@ func Describe(dir string, number int) (Description, error) {
 	return d, nil
 }
 
-// Ports converts an engine's input or output specs. An engine may accept or return more than the model declares.
+// Ports converts an engine's input or output specs to Ports. An engine may accept or return more than the model
+// declares.
 func Ports(specs []serving.Spec) []Port {
 	names := map[serving.Type]string{serving.FP16: "float16", serving.BF16: "bfloat16", serving.FP32: "float32", serving.FP64: "float64", serving.BYTES: "string"}
 	out := make([]Port, len(specs))

@@ -10,7 +10,7 @@ import (
 	"github.com/gorun-ml/gorun/serving/onnx"
 )
 
-// A Difference describes how two versions differ.
+// A Difference describes how two bundle versions differ. [Compare] returns it.
 type Difference struct {
 	From       Description `json:"from"`
 	To         Description `json:"to"`
@@ -39,7 +39,8 @@ type Measure struct {
 	To   *float64 `json:"to"`
 }
 
-// A Fact is a named string that differs between two versions. From or To is empty if that version lacks it.
+// A Fact is a provenance entry, Go module version or table column that differs between two bundle versions. From or
+// To is empty if that version lacks it.
 type Fact struct {
 	Name string `json:"name"`
 	From string `json:"from"`
@@ -115,7 +116,8 @@ func same(a, b *onnx.Model) bool {
 	return outline(a) == outline(b)
 }
 
-// changes lists the tensors that differ: first the tensors in b, then those that only a has.
+// changes lists the weight tensors that differ between an old version, a, and a new version, b. Tensors that only a
+// has come last.
 func changes(a, b []onnx.Tensor) (out []Change) {
 	before := make(map[string]onnx.Tensor)
 	for _, t := range a {

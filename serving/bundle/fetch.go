@@ -22,7 +22,8 @@ func Fetch(ctx context.Context, address string) (dir string, err error) {
 	return fetch(ctx, address, true)
 }
 
-// Refresh updates the cached copy that Fetch made. If the bundle is unchanged, Refresh does not reread its files.
+// Refresh updates the local copy that [Fetch] made of a bundle in an object store. If the bundle is unchanged,
+// Refresh does not reread its files.
 func Refresh(ctx context.Context, address string) error {
 	_, err := fetch(ctx, address, false)
 	return err
@@ -57,7 +58,7 @@ func fetch(ctx context.Context, address string, check bool) (dir string, err err
 	})
 }
 
-// resolve normalizes dir to a local path or an object store URL.
+// resolve normalizes the location of a bundle to a local path or an object store URL.
 func resolve(dir string) (string, error) {
 	dir, err := mirror.Resolve(dir)
 	if err != nil {
@@ -66,8 +67,8 @@ func resolve(dir string) (string, error) {
 	return dir, nil
 }
 
-// copyTo makes dir contain exactly the listed files. It does not modify the bundle in dir until all downloads have
-// finished.
+// copyTo makes the local directory dir contain exactly the files that the stored bundle's SHA256SUMS lists. It does
+// not modify the bundle in dir until all downloads have finished.
 func (s *stored) copyTo(ctx context.Context, dir string) error {
 	if s.list == nil {
 		return &missingError{s.Address}
@@ -106,7 +107,8 @@ func (s *stored) copyTo(ctx context.Context, dir string) error {
 	return storeFailure(s.Address, err)
 }
 
-// download fetches a listed file from its final location or from the temporary copy that its writer uploaded.
+// download copies the bundle file with the given name to a local file and verifies its checksum. If the object is
+// missing or stale, it tries the temporary copy that the bundle's writer uploaded.
 func (s *stored) download(ctx context.Context, name, file string) error {
 	for _, object := range []string{name, unfinished + s.listed[name]} {
 		err := s.Download(ctx, object, file)

@@ -13,7 +13,8 @@ import (
 	"github.com/gorun-ml/gorun/worker/checkpoint"
 )
 
-// write writes the files of a version.
+// write writes the files of v, such as model.onnx and metrics.json, into the version directory dir. name is the
+// model's name and number its version.
 func (v Version) write(dir, name string, number int) error {
 	model, err := v.File, error(nil)
 	if model == nil {
@@ -85,8 +86,8 @@ func document(v any) ([]byte, error) {
 	return append(text, '\n'), err
 }
 
-// example returns the smallest valid input, filled with zeros and empty strings. It uses the format of MLflow 2.16
-// and later: one array per input name.
+// example returns the contents of input_example.json: the smallest valid input of m, filled with zeros and empty
+// strings. It uses the format of MLflow 2.16 and later, with one array per input name.
 func example(m *onnx.Model) map[string]any {
 	inputs := make(map[string]any)
 	for _, v := range m.Inputs {

@@ -9,7 +9,7 @@ import (
 type Preprocessing struct {
 	// Divide is the divisor for raw values such as pixels. Zero leaves the values unchanged.
 	Divide float32 `json:"divide,omitempty"`
-	// InModel indicates that the model performs the division itself and takes raw values. The field is absent from
+	// InModel indicates that the model divides by Divide itself and takes raw values. The field is absent from
 	// older bundles, whose models do not.
 	InModel bool `json:"in_model,omitempty"`
 	// Columns holds the table column name of each element of a row, in order.
@@ -32,8 +32,8 @@ type Tokenizer struct {
 	File json.RawMessage `json:"file"` // Hugging Face's tokenizer.json
 }
 
-// Hashing maps word n-grams to IDs, computed as 1 + hash % (Buckets-1). Each ID appears once per row, and the row
-// is padded with zeros.
+// Hashing describes the feature hashing of a text model, which maps word n-grams to IDs, computed as 1 + hash %
+// (Buckets-1). Each ID appears once per row, and the row is padded with zeros.
 type Hashing struct {
 	Function string `json:"function"` // "fnv1a-64"
 	NGrams   []int  `json:"ngrams"`   // n-gram lengths; words are joined by a space

@@ -38,8 +38,8 @@ func Prepared(dir string, number int) (p *Preprocessing, err error) {
 	return p, err
 }
 
-// read decodes one of a version's JSON files. A missing file is not an error, because bundles from other programs
-// lack some files.
+// read decodes the named JSON file of a bundle version into the value that the last argument points to. A missing
+// file is not an error, because bundles from other programs lack some files.
 func read(dir string, number int, name string, to any) error {
 	name = strconv.Itoa(number) + "/" + name
 	text, err := readFile(dir, name)

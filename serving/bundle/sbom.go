@@ -19,7 +19,7 @@ import (
 // so that it is reproducible.
 const inventory = "sbom.cdx.json"
 
-// bom is the subset of CycloneDX that this package writes.
+// bom is a software bill of materials (SBOM). It has the subset of the CycloneDX fields that this package writes.
 type bom struct {
 	Format     string       `json:"bomFormat"`
 	Spec       string       `json:"specVersion"`
@@ -58,8 +58,8 @@ const bomModel = "model"
 func bomVersion(number int) string { return "version-" + strconv.Itoa(number) }
 
 // buildBOM returns the SBOM of a bundle with the listed files. modules are the Go modules of the program that wrote
-// the newest version. The modules of other versions are taken from before, as are those of the newest if modules is
-// empty.
+// the newest version. The modules of other versions are copied from the previous SBOM, before, as are those of the
+// newest if modules is empty.
 func buildBOM(name string, listed map[string]string, newest int, modules []debug.Module, before bom) bom {
 	b := bom{
 		Format: "CycloneDX", Spec: "1.5", Version: 1,
@@ -109,7 +109,8 @@ func buildBOM(name string, listed map[string]string, newest int, modules []debug
 	return b
 }
 
-// modules returns the Go modules that each version depends on, keyed by the version's reference.
+// modules returns the Go modules that each bundle version depends on, keyed by the version's SBOM reference (see
+// bomVersion).
 func (b bom) modules() map[string][]component {
 	libraries := make(map[string]component)
 	for _, p := range b.Components {

@@ -15,8 +15,8 @@ import (
 	"github.com/gorun-ml/gorun/internal/store"
 )
 
-// SignatureFile is the name of the file that holds the signature over all other files. The signature covers
-// SHA256SUMS, so it is not listed there.
+// SignatureFile is the name of the file that holds the signature over all other files of a bundle. The signature
+// covers SHA256SUMS, so it is not listed there.
 const SignatureFile = "model.sig"
 
 // maxSignatureBytes limits the size of a signature, which needs about 200 bytes per file.
@@ -68,7 +68,8 @@ func WriteSignature(dir string, text []byte) error {
 	return nil
 }
 
-// AddSignature adds the digest of the bundle's signature file, if there is one, to contents.
+// AddSignature adds the digest of the bundle's signature file, if there is one, to contents, a map of file digests
+// such as [Contents] returns.
 func AddSignature(dir string, contents map[string]string) error {
 	sum, err := FileDigest(filepath.Join(dir, SignatureFile))
 	if errors.Is(err, fs.ErrNotExist) {

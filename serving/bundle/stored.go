@@ -27,7 +27,6 @@ import (
 //	.new-DIGEST …    temporary copies of the bundle-wide files, such as README.md
 //	SHA256SUMS       replaced only if unchanged since it was read; this commits the version
 //	README.md …      readers use the temporary copies until these are written
-//	README.md …               until these are in their places, readers take the copies
 type stored struct {
 	*store.Bucket
 	list    []byte            // contents of SHA256SUMS; nil if the bundle does not exist yet
@@ -39,7 +38,8 @@ type stored struct {
 // slow writer might not know that the number is taken.
 const claim = unfinished + "version-"
 
-// openStored opens a bundle and reads its SHA256SUMS, if there is one. The caller must close the result.
+// openStored opens a bundle in an object store and reads its SHA256SUMS, if there is one. The caller must close the
+// result.
 func openStored(ctx context.Context, address string) (*stored, error) {
 	b, err := store.Open(address, mirror.Here().Lookup)
 	if err != nil {
@@ -62,7 +62,7 @@ func openStored(ctx context.Context, address string) (*stored, error) {
 	return s, nil
 }
 
-// withStored opens a bundle, calls do, and closes the bundle.
+// withStored opens a bundle in an object store, passes it to the function do, and closes it.
 func withStored(ctx context.Context, address string, do func(*stored) error) error {
 	s, err := openStored(ctx, address)
 	if err != nil {
@@ -91,8 +91,8 @@ func (s *stored) versions() (numbers []int) {
 	return slices.Compact(numbers)
 }
 
-// scan lists the objects and finds the highest version number ever used. It returns an error if the prefix holds
-// something other than a bundle.
+// scan lists all objects under the bundle's prefix and finds the highest version number ever used. It returns an
+// error if the prefix holds something other than a bundle.
 func (s *stored) scan(ctx context.Context) (all []store.Object, highest int, err error) {
 	if all, err = s.List(ctx); err != nil {
 		return nil, 0, storeFailure(s.Address, err)
@@ -112,8 +112,8 @@ func (s *stored) scan(ctx context.Context) (all []store.Object, highest int, err
 	return all, highest, nil
 }
 
-// revise calls edit on a temporary directory that represents the bundle, and publishes the result. It retries if
-// another writer commits first.
+// revise modifies a bundle in an object store. It calls edit with an empty temporary directory in which to build
+// the new state, and publishes the result. It retries if another writer commits first.
 func revise(address string, edit func(ctx context.Context, s *stored, dir string, highest int) error) (err error) {
 	const tries = 20
 	ctx := context.Background() // the store applies its own request timeouts
@@ -219,8 +219,9 @@ func (s *stored) publish(ctx context.Context, dir string, before []store.Object)
 	return err
 }
 
-// replaceList returns store.ErrChanged only if another writer was faster, because its caller then
-// uploads everything again.
+// replaceList commits an update by overwriting SHA256SUMS with list, provided that the object is unchanged since it
+// was read. It returns store.ErrChanged only if another writer committed first, because its caller then uploads
+// everything again.
 func (s *stored) replaceList(ctx context.Context, list []byte) error {
 	refused := s.Replace(ctx, sums, s.version, mirror.Body(list))
 	if !errors.Is(refused, store.ErrChanged) {
@@ -236,7 +237,8 @@ func (s *stored) replaceList(ctx context.Context, list []byte) error {
 	return refused
 }
 
-// rescue keeps a version that could not be uploaded in a local folder, and names the folder in the error.
+// rescue saves a version that could not be uploaded in a local directory. It returns the upload error, cause, with
+// that directory's name added.
 func rescue(address string, v Version, cause error) error {
 	dir, err := mirror.Unsent()
 	if err == nil {

@@ -19,7 +19,7 @@ import (
 	"syscall"
 )
 
-// sums is the name of the file that lists the digests of all other files.
+// sums is the name of the bundle file that lists the digests of the bundle's other files.
 const sums = "SHA256SUMS"
 
 // unfinished is the name prefix of files and directories that are still being written.
@@ -131,7 +131,8 @@ func VersionOf(name string) int {
 	return number
 }
 
-// contents verifies a bundle and calls fault for each damaged file. It stops if fault returns an error.
+// contents verifies a bundle and returns the digests of its intact files, by name. It calls fault for each damaged
+// file, and stops if fault returns an error.
 func contents(dir string, fault func(name string, err error) error) (map[string]string, error) {
 	want, own, err := readSums(dir)
 	if err != nil {

@@ -25,7 +25,8 @@ type Table struct {
 	Spellings map[string]Spelling `json:"spellings,omitempty"`
 	// Infinite indicates that infinite values are passed to the model as the largest float32.
 	Infinite bool `json:"infinite,omitempty"`
-	// Numbered replaces Columns if the column names are just consecutive numbers, as in a libsvm file.
+	// Numbered replaces Preprocessing.Columns if the column names are just consecutive numbers, as in a libsvm
+	// file.
 	Numbered *Numbered `json:"numbered,omitempty"`
 	// Sparse indicates that a column omitted from a row is 0.
 	Sparse bool `json:"sparse,omitempty"`
@@ -42,7 +43,8 @@ type Spelling struct {
 	// Unit is the unit written next to the numbers. It does not scale them: 12% is 12. Parquet durations have the
 	// unit "s".
 	Unit string `json:"unit,omitempty"`
-	// Order is "dmy", "mdy" or "ymd". It applies to dates with dots only if Dots is set.
+	// Order is the order of day, month and year in dates: "dmy", "mdy" or "ymd". It applies to dates with dots only
+	// if Dots is set.
 	Order string `json:"date_order,omitempty"`
 	Dots  bool   `json:"dots,omitempty"`
 }
@@ -54,7 +56,7 @@ type Numbered struct {
 	Count  int    `json:"count"`
 }
 
-// Width returns the number of columns.
+// Width returns the number of table columns that the model takes as input.
 func (p *Preprocessing) Width() int {
 	if p.Table != nil && p.Table.Numbered != nil {
 		return p.Table.Numbered.Count
@@ -103,7 +105,8 @@ func columnChanges(from, to *Preprocessing) []Fact {
 	return facts(before, after)
 }
 
-// only describes the first category in list that other lacks. It returns "" if there is none.
+// only returns a phrase such as `, with "red"` that names the first category that is in list but not in the other
+// list. It returns "" if there is none.
 func only(list, other []string) string {
 	known := make(map[string]bool, len(other))
 	for _, category := range other {

@@ -29,7 +29,7 @@ type update struct {
 	dir, temp string
 	listed    map[string]string // digests of the new state, by file name
 	unlock    func()
-	step      func() // called before each externally visible change
+	step      func() // hook for tests, called around each externally visible change
 }
 
 const (
@@ -39,7 +39,8 @@ const (
 	dropped = "dropped-"           // name prefix of the marker file for a version to delete
 )
 
-// begin locks the bundle and recovers any update that a killed writer left behind.
+// begin starts an update of the local bundle dir. It locks the bundle and recovers any update that a killed writer
+// left behind.
 func begin(dir string, step func()) (*update, error) {
 	unlock, err := lock(dir)
 	if err != nil {
@@ -165,7 +166,8 @@ func (u *update) commit(m *onnx.Model, newest int, modules []debug.Module) error
 	return nil
 }
 
-// describe writes the bundle-wide files.
+// describe writes the bundle-wide files (config.pbtxt, README.md, the SBOM and SHA256SUMS) into the staging
+// directory. The arguments are as for commit.
 func (u *update) describe(m *onnx.Model, newest int, modules []debug.Module) error {
 	before, err := readBOM(u.dir)
 	if err != nil {
@@ -187,8 +189,8 @@ func (u *update) describe(m *onnx.Model, newest int, modules []debug.Module) err
 	return errors.Join(add(inventory, inside), replace(filepath.Join(u.temp, sums), sumsOf(u.listed)))
 }
 
-// finish moves the files of a ready update into place, resuming if its writer was killed midway. It also removes
-// incomplete updates that killed writers left behind.
+// finish moves the files of a fully staged update (.new-ready) into place, resuming if its writer was killed
+// midway. It also removes incomplete updates that killed writers left behind.
 func (u *update) finish() error {
 	from := filepath.Join(u.dir, ready)
 	entries, err := os.ReadDir(from)
@@ -229,7 +231,8 @@ func (u *update) finish() error {
 	return nil
 }
 
-// ignoreMissing drops a not-exist error, because a killed writer may already have removed the file.
+// ignoreMissing returns err, or nil if err reports a missing file, because a killed writer may already have removed
+// that file.
 func (u *update) ignoreMissing(err error) error {
 	u.step()
 	if errors.Is(err, fs.ErrNotExist) {

@@ -34,7 +34,8 @@ func write(dir string, v Version, step func()) (number int, err error) {
 	return writeAfter(dir, v, 0, step)
 }
 
-// writeAfter adds a version with a number greater than taken to a local bundle.
+// writeAfter adds v to a local bundle. The new version number is greater than all existing ones, and also greater
+// than the argument taken.
 func writeAfter(dir string, v Version, taken int, step func()) (number int, err error) {
 	var modules []debug.Module
 	if info, ok := debug.ReadBuildInfo(); ok {
@@ -43,8 +44,8 @@ func writeAfter(dir string, v Version, taken int, step func()) (number int, err 
 	return addVersion(dir, v.Model, modules, v.write, taken, step)
 }
 
-// addVersion adds a version of model m and calls fill to write its files. modules lists the Go modules of the
-// program that created the model.
+// addVersion adds a version of model m to a local bundle, and calls fill to write the version's files. modules
+// lists the Go modules of the program that created the model.
 func addVersion(dir string, m *onnx.Model, modules []debug.Module, fill func(folder, name string, number int) error,
 	taken int, step func(),
 ) (number int, err error) {

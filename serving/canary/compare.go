@@ -39,7 +39,8 @@ func takes(v *repository.Version) string {
 	return strings.Join(list, ", ")
 }
 
-// gives describes a version's outputs. It omits the shapes, because a classifier may have gained a class.
+// gives describes a version's outputs by name and type, for comparison with another version's. It omits the shapes,
+// because a classifier may have gained a class.
 func gives(v *repository.Version) string {
 	var list []string
 	for _, s := range v.Queue.Outputs() {
@@ -48,7 +49,8 @@ func gives(v *repository.Version) string {
 	return strings.Join(list, ", ")
 }
 
-// contrast quotes two strings around their first difference, because a table can have thousands of columns.
+// contrast returns a message that quotes the candidate's and the served version's descriptions around their first
+// difference. It shortens them because a table can have thousands of columns.
 func contrast(is, was string) string {
 	same := 0
 	for same < min(len(is), len(was)) && is[same] == was[same] {
@@ -98,13 +100,15 @@ func disagreement(served, candidate []serving.Tensor, servedLabels, labels []str
 	return float64(differ) / float64(max(rows, 1))
 }
 
-// nextRow cuts the first row off a tensor, so that rows of strings are walked only once.
+// nextRow splits t into the data of its first row and the remaining rows. Iterating this way scans a tensor of
+// strings only once.
 func nextRow(t serving.Tensor) (row []byte, rest serving.Tensor) {
 	row = t.Part(0, 1).Data
 	return row, serving.Tensor{Type: t.Type, Shape: append([]int{t.Rows() - 1}, t.Shape[1:]...), Data: t.Data[len(row):]}
 }
 
-// near reports whether two rows are within a Euclidean distance, relative to the longer one.
+// near reports whether the Euclidean distance between rows x and y is at most distance times the larger of their
+// norms.
 func near(x, y []float64, distance float64) bool {
 	if len(x) != len(y) {
 		return false
@@ -116,8 +120,8 @@ func near(x, y []float64, distance float64) bool {
 	return apart <= distance*distance*max(xx, yy)
 }
 
-// floats decodes and appends the elements of data, which must be finite. It appends nothing unless t is a
-// floating-point type.
+// floats decodes the elements of data, which must be finite, and appends them to the given slice. It appends
+// nothing unless t is a floating-point type.
 func floats(to []float64, t serving.Type, data []byte) []float64 {
 	if exponents[t] == 0 {
 		return to
@@ -138,8 +142,8 @@ func floats(to []float64, t serving.Type, data []byte) []float64 {
 	return to
 }
 
-// exponents holds the mask of each type's exponent bits within its last two bytes. In NaN and infinity, all of
-// these bits are set.
+// exponents maps each floating-point type to the mask of the exponent bits within an element's last two bytes. In
+// NaN and infinity, all of these bits are set.
 var exponents = map[serving.Type]uint16{serving.FP16: 0x7c00, serving.BF16: 0x7f80, serving.FP32: 0x7f80, serving.FP64: 0x7ff0}
 
 // finite reports whether all values in out are finite, and so can be encoded as JSON.

@@ -12,7 +12,8 @@ import (
 	"time"
 )
 
-// Rules configure a canary trial and its rollback thresholds.
+// Rules configure a canary trial: how the candidate version's percentage of the requests (its weight) grows, and
+// when the candidate is rolled back.
 type Rules struct {
 	First   int           // initial percentage of requests for the candidate, 1 to 99
 	Shadow  float64       // percentage of the served version's requests mirrored to the candidate
@@ -30,7 +31,8 @@ func Defaults() Rules {
 	return Rules{Answers: 500, Failures: 0.001, Slower: 2, Disagreement: 0.1, Distance: 0.1}
 }
 
-// A Share counts how many of Of requests had some property. A request with several rows can count fractionally.
+// A Share is an observed proportion: Count out of Of requests had some property, such as failing. A request with
+// several rows can count fractionally.
 type Share struct {
 	Count float64 `json:"count"`
 	Of    int     `json:"of"`
@@ -40,11 +42,13 @@ func (s *Share) add(part float64) { s.Count, s.Of = s.Count+part, s.Of+1 }
 
 func (s Share) rate() float64 { return s.Count / float64(max(s.Of, 1)) }
 
-// odds is the log of the likelihood ratio that a rollback requires: 1,000 to 1.
+// odds is the significance threshold for rolling back a candidate: the natural logarithm of a likelihood ratio of
+// 1,000 to 1.
 const odds = 3 * math.Ln10
 
-// beyond reports whether the true rate is significantly above limit. It uses Robbins' mixture test (1970) with
-// Jeffreys' prior. The false positive rate stays below 1 in 1,000 however often the test is repeated.
+// beyond reports whether the true proportion that s estimates is significantly above limit. It uses Robbins'
+// mixture test (1970) with Jeffreys' prior. The false positive rate stays below 1 in 1,000 however often the test
+// is repeated.
 func (s Share) beyond(limit float64) bool {
 	if s.rate() <= limit {
 		return false
@@ -55,13 +59,14 @@ func (s Share) beyond(limit float64) bool {
 	return mixture-yes*math.Log(limit)-no*math.Log1p(-limit) > odds
 }
 
-// atMost returns an upper bound on the rate, three standard deviations above the observed rate. The bound is
-// positive even if the count is zero.
+// atMost returns an upper bound on the true proportion that s estimates, three standard deviations above the
+// observed one. The bound is positive even if the count is zero.
 func (s Share) atMost() float64 {
 	return (s.Count + 3*math.Sqrt(s.Count) + 3) / float64(max(s.Of, 1))
 }
 
-// Evidence holds the counts collected during a trial.
+// Evidence holds the counts of failed, slow and disagreeing responses from which [Decide] judges a candidate
+// version.
 type Evidence struct {
 	Failed       Share `json:"failed"`        // among the candidate's requests, including shadow requests
 	ServedFailed Share `json:"served_failed"` // among the served version's requests during the trial
@@ -69,22 +74,24 @@ type Evidence struct {
 	Disagreed    Share `json:"disagreed"`     // among shadow requests
 }
 
-// A Stage is a candidate's progress at its current weight.
+// A Stage is one step of a canary trial: the candidate's current percentage of the requests, and how many responses
+// and how much time it has had at that percentage.
 type Stage struct {
 	Weight  int // percent
 	Answers int
 	Lasted  time.Duration
 }
 
-// Weights of a candidate, in percent.
+// Special values of a candidate's weight, which is the percentage of the requests that are routed to it.
 const (
 	RolledBack = 0
 	halfway    = 50
 	Promoted   = 100
 )
 
-// Decide returns the candidate's next weight and, if that is RolledBack, the reason. A candidate that looks worse,
-// but not yet significantly, keeps its weight until the evidence is clear.
+// Decide returns the candidate version's next weight (its percentage of the requests) and, if that is RolledBack,
+// the reason. A candidate that looks worse, but not yet significantly, keeps its weight until the evidence is
+// clear.
 func Decide(r Rules, s Stage, e Evidence) (weight int, why string) {
 	switch {
 	case e.Failed.beyond(r.Failures + e.ServedFailed.atMost()):

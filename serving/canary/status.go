@@ -15,13 +15,13 @@ type Rollback struct {
 	Why  string    `json:"why"`
 }
 
-// Candidate is a release on trial.
+// Candidate is a release that is being evaluated as a canary, together with the progress of its trial.
 type Candidate struct {
 	Release
 	Progress
 }
 
-// Status is the state of a model's rollout.
+// Status is the rollout state of a model that follows a tag in a registry.
 type Status struct {
 	Model      string     `json:"model"`
 	Follows    string     `json:"follows"`   // HOST/NAME:TAG

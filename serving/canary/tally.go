@@ -2,10 +2,12 @@ package canary
 
 import "time"
 
-// slack is extra latency that is always tolerated, because a version with little traffic has cold caches.
+// slack is subtracted from a candidate version's latency before it is compared with the served version's, because a
+// version with little traffic has cold caches.
 const slack = time.Millisecond
 
-// A tally counts responses and tracks the resulting weight. It never reads the clock.
+// A tally holds the statistics of a canary trial, and the candidate's resulting weight (percentage of the
+// requests). It never reads the clock.
 type tally struct {
 	rules    Rules
 	stage    Stage
@@ -31,7 +33,8 @@ func (t *tally) served(failed bool, took time.Duration) {
 	t.last = took
 }
 
-// tried is like served, for a response of the candidate.
+// tried counts a response of the candidate version and compares its latency with the served version's latest. took
+// is 0 if the request ended with an error.
 func (t *tally) tried(failed bool, took time.Duration) {
 	t.stage.Answers++
 	t.evidence.Failed.add(one(failed))
@@ -41,7 +44,8 @@ func (t *tally) tried(failed bool, took time.Duration) {
 	}
 }
 
-// shadowed counts a shadow request and, unless it failed, the fraction of its rows that disagreed.
+// shadowed counts a request that was mirrored to the candidate and, unless it failed, the fraction of its rows on
+// which the two versions disagreed.
 func (t *tally) shadowed(failed bool, disagreed float64) {
 	t.evidence.Failed.add(one(failed))
 	if !failed {
@@ -49,7 +53,7 @@ func (t *tally) shadowed(failed bool, disagreed float64) {
 	}
 }
 
-// decide updates the weight and reports whether it changed.
+// decide applies [Decide] to the counts so far, and reports whether the candidate's weight changed.
 func (t *tally) decide(now time.Time) bool {
 	t.stage.Lasted = now.Sub(t.since)
 	weight, why := Decide(t.rules, t.stage, t.evidence)

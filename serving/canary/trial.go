@@ -14,8 +14,9 @@ import (
 	"github.com/gorun-ml/gorun/serving/repository"
 )
 
-// A Trial splits requests between the served version and a candidate. It reevaluates the weight after each
-// candidate response, and a new weight takes effect immediately.
+// A Trial is a canary rollout in progress. It splits requests between the served version and a candidate. It
+// reevaluates the candidate's weight (percentage of the requests) after each candidate response, and a new weight
+// takes effect immediately.
 type Trial struct {
 	served, candidate *repository.Version
 	rules             Rules
@@ -31,13 +32,14 @@ type Trial struct {
 	fallbacks int
 }
 
-// A shadow is a copy of a request and of the served version's response.
+// A shadow is a request to mirror to the candidate version, together with the served version's response to compare
+// against.
 type shadow struct {
 	id      string
 	in, out []serving.Tensor
 }
 
-// Progress is the state of a trial.
+// Progress is the state of a canary [Trial].
 type Progress struct {
 	Weight    int    `json:"weight"`    // the candidate's percentage of the requests
 	Fallbacks int    `json:"fallbacks"` // requests that fell back from the candidate to the served version
@@ -56,8 +58,8 @@ func New(served, candidate *repository.Version, r Rules, tell func(repository.An
 	return t
 }
 
-// Run executes shadow requests, and calls grew for each new weight below Promoted. It returns when the candidate is
-// promoted or rolled back, or when ctx is done.
+// Run executes the requests that are mirrored to the candidate, and calls grew whenever the candidate's weight
+// rises to a value below Promoted. It returns when the candidate is promoted or rolled back, or when ctx is done.
 func (t *Trial) Run(ctx context.Context, grew func(Progress)) Progress {
 	for {
 		select {
@@ -85,7 +87,7 @@ func (t *Trial) progress() Progress {
 	return Progress{Weight: t.tally.stage.Weight, Fallbacks: t.fallbacks, Why: t.tally.why, Evidence: t.tally.evidence}
 }
 
-// count applies change to the tally and reevaluates the weight, unless the trial is over.
+// count applies change to the trial's statistics and reevaluates the candidate's weight, unless the trial is over.
 func (t *Trial) count(change func(*tally)) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
@@ -99,7 +101,8 @@ func (t *Trial) count(change func(*tally)) {
 	}
 }
 
-// Answer runs a request on one of the two versions. It fails only if the served version fails.
+// Answer runs a request on the served version or the candidate, chosen at random by the candidate's weight. It
+// falls back if the candidate fails, so it returns an error only if the served version fails.
 func (t *Trial) Answer(ctx context.Context, v *repository.Version, q repository.Request) repository.Answer {
 	if v != t.served { // the request arrived before or after the trial
 		return v.Answer(ctx, q.In)
@@ -177,7 +180,8 @@ func (t *Trial) inputs(q repository.Request) ([]serving.Tensor, error) {
 	return q.Reread(t.candidate)
 }
 
-// compare runs a shadow request on the candidate and compares the outputs.
+// compare runs a mirrored request on the candidate, and records how much its outputs disagree with the served
+// version's.
 func (t *Trial) compare(ctx context.Context, s shadow) {
 	defer t.shadowing.Store(false)
 	a := t.candidate.Answer(ctx, s.in)
@@ -204,7 +208,7 @@ func unrelated(err error) bool {
 	return errors.Is(err, queue.ErrFull) || errors.Is(err, queue.ErrClosed) || errors.Is(err, context.Canceled) || errors.Is(err, context.DeadlineExceeded)
 }
 
-// timeOf returns the latency of a. The result is 0 if and only if a is an error.
+// timeOf returns the latency of response a. The result is 0 if and only if the request ended with an error.
 func timeOf(a repository.Answer) time.Duration {
 	if a.Err != nil {
 		return 0

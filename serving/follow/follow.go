@@ -21,7 +21,8 @@ import (
 	"github.com/gorun-ml/gorun/serving/signature"
 )
 
-// A Follower follows one tag. The model is named after the last element of the repository name.
+// A Follower serves the model that one registry tag points to, and rolls out a new release whenever the tag moves.
+// The model is named after the last element of the repository name.
 type Follower struct {
 	Tag    *registry.Repository
 	Loader *loader.Loader // provides the model repository and trusted keys, and logs messages that are not Events
@@ -46,11 +47,11 @@ type Follower struct {
 	unfit   *releaseError  // a release that is not pulled again, because it would fail the same way
 	unfitTo signature.Keys // the keys trusted when unfit was set; other keys cause a new pull
 	tried   canary.Release // the last candidate
-	told    bool           // the tag still points to tried, so its trial reports any rollback
+	told    bool           // the tag still points to the last candidate, whose trial reports any rollback
 	resumed bool           // the registry has not responded since the restart
 }
 
-// An Event reports a change in what is served, or a change that was refused.
+// An Event reports a change in which release a Follower serves, or a release that it refused.
 type Event struct {
 	Kind  string // one of the constants below
 	Model string
@@ -59,10 +60,10 @@ type Event struct {
 	Progress *canary.Progress // nil if there was no trial
 }
 
-// The kinds of events.
+// The values of Event.Kind.
 const (
 	Loaded    = "loaded"    // the first release is served
-	Canary    = "canary"    // the candidate's weight changed
+	Canary    = "canary"    // the candidate's percentage of the requests changed
 	Withdrawn = "withdrawn" // the tag moved away from the candidate
 	Promoted  = "promoted"  // a release has taken over
 	Rollback  = "rollback"
@@ -72,7 +73,7 @@ const (
 // ErrState is returned if the state directory cannot be used.
 var ErrState = errors.New("state directory")
 
-// Model returns the name under which the tag is served.
+// Model returns the model name that clients use, which is the last element of the registry repository's name.
 func (f *Follower) Model() string {
 	name := f.Tag.String()
 	name = name[strings.LastIndexByte(name, '/')+1:]
@@ -100,7 +101,8 @@ func (f *Follower) Start(ctx context.Context) error {
 	return err
 }
 
-// Run polls the tag immediately and then at the given interval, until ctx is done.
+// Run polls the registry tag immediately and then at the given interval, until ctx is done. It starts a rollout
+// whenever the tag has moved.
 func (f *Follower) Run(ctx context.Context, every time.Duration) {
 	defer f.Close()
 	for {
@@ -121,7 +123,8 @@ func (f *Follower) Close() {
 	}
 }
 
-// resolve returns the release that the tag points to. A digest is immutable, so it needs no promotion record.
+// resolve asks the registry for the release that the followed tag points to. If the Follower was given a digest
+// instead, resolve returns it without a promotion record, because a digest is immutable.
 func (f *Follower) resolve(ctx context.Context) (promotion.Standing, error) {
 	if digest := f.Tag.Reference(); strings.Contains(digest, ":") {
 		return promotion.Standing{Digest: digest}, nil
@@ -136,7 +139,8 @@ func (f *Follower) resolve(ctx context.Context) (promotion.Standing, error) {
 	return promotion.Current(ctx, f.Tag, f.Loader.Keys(), f.currentState().Seen)
 }
 
-// check resolves the tag once, and starts a rollout if it has moved.
+// check looks up the followed tag in the registry once, and starts a rollout if the tag has moved to another
+// release.
 func (f *Follower) check(ctx context.Context) error {
 	s, err := f.resolve(ctx)
 	if err != nil {

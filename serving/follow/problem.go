@@ -10,7 +10,8 @@ import (
 	"github.com/gorun-ml/gorun/serving/registry"
 )
 
-// poll checks the tag and reports each new problem once.
+// poll checks once whether the registry tag has moved. It reports an error only if the error is new since the last
+// poll.
 func (f *Follower) poll(ctx context.Context) {
 	resumed := f.resumed
 	err := f.check(ctx)
@@ -31,7 +32,8 @@ func (f *Follower) poll(ctx context.Context) {
 
 func isUnreachable(err error) bool { return errors.As(err, new(*registry.TransferError)) }
 
-// isNew records the result of a check, and reports whether it is a new problem.
+// isNew records err, the result of checking the registry tag, for Status. It reports whether err is a problem that
+// has not been reported yet.
 func (f *Follower) isNew(err error) bool {
 	f.mu.Lock()
 	defer f.mu.Unlock()

@@ -24,7 +24,8 @@ func (f *Follower) tell(kind string, r *release, p *canary.Progress, format stri
 	f.Tell(Event{Kind: kind, Model: f.Model(), Release: r.Release, Text: text, Progress: p})
 }
 
-// takeOver routes all new requests to r. Requests in flight finish on the previous release.
+// takeOver makes r the served release and routes all new requests to it. Requests in flight finish on the previous
+// release.
 func (f *Follower) takeOver(ctx context.Context, r *release, why string, p *canary.Progress) {
 	models, old := f.Loader.Models, f.served
 	models.Put(r.version)
@@ -95,7 +96,8 @@ func (f *Follower) beginTrial(ctx context.Context, r *release, recorded bool) {
 	})
 }
 
-// compared describes the checks that a candidate passed. They do not include accuracy.
+// compared returns the log text that lists the canary checks that a promoted candidate passed. They do not include
+// accuracy.
 func compared(e canary.Evidence) string {
 	text := fmt.Sprintf("its failures and latency were within the limits in %d requests", e.Failed.Of)
 	if e.Disagreed.Of > 0 {
@@ -104,8 +106,8 @@ func compared(e canary.Evidence) string {
 	return text
 }
 
-// wayBack tells the user how to point the tag back at the served release after a rollback. A server never moves the
-// tag itself.
+// wayBack returns a message that explains how to point the registry tag back at the served release after a
+// rollback. A server never moves the tag itself.
 func (f *Follower) wayBack(recorded bool) string {
 	if !recorded {
 		return "The tag was not moved back: push the served version to it again"

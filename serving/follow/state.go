@@ -27,17 +27,18 @@ import (
 //	digits-HASH/sha256-…/digits      the bundles being served or on trial
 const stateFile = "state.json"
 
-// tagState is a server's persistent state for one tag.
+// tagState is what a server stores across restarts about one registry tag that it follows: the releases it has
+// served and rolled back.
 type tagState struct {
 	Follows    string            `json:"follows"`
 	Verified   bool              `json:"verified"` // whether signatures were checked
-	Seen       promotion.Mark    `json:"seen"`     // older records are replays
+	Seen       promotion.Mark    `json:"seen"`     // the newest promotion record seen; older ones are replays
 	Served     *canary.Release   `json:"served"`
 	Earlier    []canary.Release  `json:"earlier"` // previously served releases
 	RolledBack []canary.Rollback `json:"rolled_back"`
 }
 
-// A release is a loaded canary.Release.
+// A release is a bundle version from the registry that has been pulled and loaded for serving.
 type release struct {
 	canary.Release
 	version *repository.Version
@@ -49,7 +50,7 @@ func (f *Follower) folder() string {
 	return filepath.Join(f.State, fmt.Sprintf("%s-%x", f.Model(), sum[:6]))
 }
 
-// copyOf returns the directory that contains a release's bundle.
+// copyOf returns the local directory that holds the pulled copy of release r's bundle.
 func (f *Follower) copyOf(r canary.Release) string {
 	return filepath.Join(f.folder(), filepath.Base(strings.ReplaceAll(r.Digest, ":", "-")))
 }
@@ -85,8 +86,8 @@ func (f *Follower) currentState() tagState {
 	return f.memory
 }
 
-// updateState applies change to the state and saves it. If saving fails, the change lasts only until the server
-// exits.
+// updateState applies change to the tag's persistent state and saves it to the state file. If saving fails, the
+// change lasts only until the server exits.
 func (f *Follower) updateState(ctx context.Context, change func(*tagState)) {
 	f.mu.Lock()
 	change(&f.memory)
@@ -98,8 +99,8 @@ func (f *Follower) updateState(ctx context.Context, change func(*tagState)) {
 	}
 }
 
-// write saves the state, merged with any rollbacks and any newer record saved by another server that shares the
-// directory.
+// write saves the tag's state file. It first merges in any rollbacks and any newer promotion record saved by
+// another server that shares the state directory.
 func (f *Follower) write(ctx context.Context) error {
 	unlock, err := disk.Lock(ctx, f.folder(), nil)
 	if err != nil {
@@ -161,7 +162,7 @@ func (f *Follower) load(ctx context.Context, wanted canary.Release, dir string) 
 	return f.Loader.Load(dir, wanted.Version)
 }
 
-// sweep removes the copies that no server is using, except the last good release.
+// sweep deletes the local copies of pulled bundles that no server is using, except that of the last good release.
 func (f *Follower) sweep() {
 	good := f.currentState().Served
 	entries, _ := os.ReadDir(f.folder()) // a leftover copy only wastes space

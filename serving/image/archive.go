@@ -9,8 +9,8 @@ import (
 	"path/filepath"
 )
 
-// Archive writes an OCI layout as a tar file that container engines can load. The file is written atomically, and
-// the same layout produces the same bytes.
+// Archive packs the OCI layout directory named by layout into a tar file that container engines can load. The first
+// path is the output file. It is written atomically, and the same layout produces the same bytes.
 func Archive(ctx context.Context, to, layout string) (err error) {
 	if err := os.MkdirAll(filepath.Dir(to), 0o755); err != nil {
 		return err

@@ -49,7 +49,7 @@ func (l *layout) copyBase(base string, platform ocispec.Platform) (config ocispe
 	return config, layers, nil
 }
 
-// copy copies a file into the layout as a blob.
+// copy copies a local file into the OCI layout as the blob with digest d.
 func (l *layout) copy(file string, d digest.Digest) error {
 	from, err := os.Open(file)
 	if err != nil {

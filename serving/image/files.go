@@ -81,7 +81,8 @@ func collect(all map[string]File, name, file string, above []fs.FileInfo) error 
 	return err
 }
 
-// place adds f, whose local path is from. It returns an error if a different file has the same name.
+// place adds f, keyed by its path in the image, to the map of collected files. It returns an error, which names the
+// local path from, if a different file already has that path.
 func place(all map[string]File, f File, from string) error {
 	if other, taken := all[f.name]; taken && other != f {
 		return fmt.Errorf("%s: another file also maps to /%s/%s in the image: rename one", from, workPath, f.name)
@@ -90,7 +91,8 @@ func place(all map[string]File, f File, from string) error {
 	return nil
 }
 
-// workFiles returns the entries of the working directory. Collect has sorted each directory before its contents.
+// workFiles returns the layer entries for a training image's working directory, /work, and the given files in it.
+// Collect has sorted each directory before its contents.
 func workFiles(files []File) []entry {
 	entries := []entry{{name: workPath + "/", mode: 0o1777}}
 	for _, f := range files {

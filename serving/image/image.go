@@ -36,7 +36,7 @@ const (
 	port        = "8080/tcp"
 )
 
-// An Image describes an image that has been written.
+// An Image describes a container image that [Write] or [Training.Write] has built.
 type Image struct {
 	Digest   string // manifest digest
 	Tag      string // the model's newest version, or "latest" for a training image
@@ -44,9 +44,9 @@ type Image struct {
 	Bytes    int64  // compressed size of the layers
 }
 
-// Write writes a serving image for the bundle in dir to the directory to, as an OCI layout. It verifies the bundle,
-// which must be signed by one of the trusted keys if any are given. The output directory must not exist and is
-// created atomically.
+// Write builds a container image that serves the bundle dir with the gorun binary at path program. It verifies the
+// bundle, which must be signed by one of the trusted keys if any are given. The image is written as an OCI layout
+// to the first path, a directory that must not exist and is created atomically.
 func Write(ctx context.Context, to, dir string, trusted signature.Keys, program string) (made Image, err error) {
 	if _, err := os.Lstat(to); err == nil {
 		return made, fmt.Errorf("%s exists: remove it, or choose another directory", to)
@@ -103,7 +103,8 @@ func Write(ctx context.Context, to, dir string, trusted signature.Keys, program 
 	return made, err
 }
 
-// seal writes the manifest, fills in made's digest and size, and moves the layout into place.
+// seal completes the image: it writes the manifest, records the digest and size in the Image that made points to,
+// and moves the OCI layout to its destination.
 func (l *layout) seal(made *Image, platform ocispec.Platform, config ocispec.Descriptor, layers []ocispec.Descriptor, labels map[string]string) error {
 	manifest, err := l.document(ocispec.MediaTypeImageManifest, ocispec.Manifest{
 		Versioned: specs.Versioned{SchemaVersion: 2}, MediaType: ocispec.MediaTypeImageManifest,

@@ -22,7 +22,8 @@ import (
 	"github.com/gorun-ml/gorun/serving/bundle"
 )
 
-// An entry is a file in a layer, or a directory if it has neither path nor text. All entries are owned by root.
+// An entry is a file in a container image layer, or a directory if it has neither path nor text. All entries are
+// owned by root.
 type entry struct {
 	name string
 	mode int64
@@ -31,7 +32,8 @@ type entry struct {
 	sum  string // expected SHA-256 of path, if it was verified
 }
 
-// programFiles returns the entries that every image needs.
+// programFiles returns the layer entries that every image needs: the gorun binary, copied from the path program,
+// and /etc/passwd, CA certificates and /tmp.
 func programFiles(program string) []entry {
 	return []entry{
 		{name: "etc/", mode: 0o755},
@@ -65,13 +67,13 @@ func bundleFiles(dir string, contents map[string]string) []entry {
 	return entries
 }
 
-// packedLayer is a layer that has been written.
+// packedLayer identifies an image layer that has been written to the OCI layout.
 type packedLayer struct {
 	blob ocispec.Descriptor
 	diff digest.Digest // digest of the uncompressed layer
 }
 
-// layer writes entries as a blob.
+// layer packs entries into a gzipped tar file and stores it as a blob in the OCI layout.
 func (l *layout) layer(ctx context.Context, entries []entry) (p packedLayer, err error) {
 	f, err := os.CreateTemp(l.blobs(), "layer-")
 	if err != nil {

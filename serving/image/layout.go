@@ -48,7 +48,7 @@ func (l *layout) storeBlob(file string, d digest.Digest) error {
 	return os.Rename(file, filepath.Join(l.blobs(), d.Encoded()))
 }
 
-// document writes v as a JSON blob.
+// document encodes v as JSON, stores it as a blob in the OCI layout, and returns its descriptor.
 func (l *layout) document(mediaType string, v any) (ocispec.Descriptor, error) {
 	data, err := json.Marshal(v)
 	if err != nil {

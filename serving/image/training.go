@@ -35,7 +35,7 @@ type Training struct {
 	GPU     bool   // whether NVIDIA's container runtime should add the driver
 }
 
-// Write writes the image to the directory to, as an OCI layout. The directory must not exist and is created
+// Write builds the training image as an OCI layout in the given directory, which must not exist and is created
 // atomically. The same files produce the same digest.
 func (t Training) Write(ctx context.Context, to string) (made Image, err error) {
 	if _, err := os.Lstat(to); err == nil {
@@ -97,7 +97,8 @@ func (t Training) Write(ctx context.Context, to string) (made Image, err error) 
 	return made, err
 }
 
-// platform returns the platform that gorun and the program share.
+// platform returns the image's OS and architecture. It returns an error unless the gorun binary and the training
+// program are built for the same platform.
 func (t Training) platform() (ocispec.Platform, error) {
 	platform, err := platformOf(t.Gorun)
 	if err != nil {

@@ -2,7 +2,7 @@ package loader
 
 import "github.com/gorun-ml/gorun/serving/signature"
 
-// Keys returns the currently trusted keys.
+// Keys returns the public keys that are currently trusted to sign bundles.
 func (l *Loader) Keys() signature.Keys {
 	if rotated := l.rotated.Load(); rotated != nil {
 		return *rotated
@@ -10,8 +10,8 @@ func (l *Loader) Keys() signature.Keys {
 	return l.Trusted
 }
 
-// Trust replaces the trusted keys for what is loaded from now on; loaded versions stay. It may be
-// called at any time. It ignores an empty list, which would admit unsigned bundles.
+// Trust replaces the public keys that are trusted to sign bundles. Versions that are already loaded stay loaded. It
+// may be called at any time. It ignores an empty list, which would admit unsigned bundles.
 func (l *Loader) Trust(keys signature.Keys) {
 	if len(keys) > 0 {
 		l.rotated.Store(&keys)

@@ -76,13 +76,14 @@ func (l *Loader) Add(dir string) error {
 	return err
 }
 
-// knows reports whether name is the model of an added bundle, even one that is not being served.
+// knows reports whether a bundle with the given model name was passed to Add, even if it is not being served.
 func (l *Loader) knows(name string) bool {
 	return slices.ContainsFunc(l.bundles, func(k *trackedBundle) bool { return k.name == name })
 }
 
-// Watch checks the bundles for changes at the given interval, and whenever now receives, until ctx is done. A load
-// failure is reported once, and again on each check triggered by now. Versions that are already loaded stay loaded.
+// Watch reloads changed bundles until ctx is done. It checks them at the given interval, and whenever a value
+// arrives on the channel now. A load failure is reported once, and again on each check that the channel triggers.
+// Versions that are already loaded stay loaded.
 func (l *Loader) Watch(ctx context.Context, every time.Duration, now <-chan struct{}) {
 	tick := time.NewTicker(every)
 	defer tick.Stop()
@@ -106,7 +107,8 @@ func (l *Loader) Watch(ctx context.Context, every time.Duration, now <-chan stru
 // copied does not match its digests yet.
 const settleTime = 100 * time.Millisecond
 
-// check reloads a bundle if it has changed or asked is true, unless the bundle is still changing.
+// check reloads bundle k if it has changed on disk, or if a reload was explicitly requested (asked). It does
+// nothing while the bundle is still changing.
 func (l *Loader) check(ctx context.Context, k *trackedBundle, asked bool) {
 	state := stateOf(k.dir)
 	if state == k.state && !asked {
@@ -143,7 +145,8 @@ func stateOf(dir string) string {
 	return state
 }
 
-// load updates the repository to match the bundle. A version that fails to load does not affect the others.
+// load verifies bundle k, loads its new and changed versions into the model repository, and unloads removed ones. A
+// version that fails to load does not affect the others.
 func (l *Loader) load(k *trackedBundle) error {
 	contents, damaged, err := signature.VerifyEach(k.dir, l.Keys())
 	if err != nil {

@@ -11,7 +11,8 @@ import (
 	"github.com/gorun-ml/gorun/serving/repository"
 )
 
-// A split is a traffic-split file. It assigns requests that do not name a version.
+// A split is the state of the traffic-split file, which distributes requests that name no version among a model's
+// versions.
 type split struct {
 	path    string
 	text    string          // the contents in effect
@@ -39,7 +40,7 @@ func (l *Loader) Share(line string) error {
 	return nil
 }
 
-// awaited returns a message for each version in shares that is not loaded.
+// awaited returns a warning for each version that a model's traffic split, shares, names but that is not loaded.
 func (l *Loader) awaited(model string, shares []repository.Share) (lines []string) {
 	if !l.knows(model) {
 		return []string{"the traffic split names the unknown model " + model}
@@ -60,8 +61,8 @@ func (l *Loader) Split(file string) error {
 	return l.share()
 }
 
-// share applies the file to the repository. If a line is invalid, its model keeps its previous split, as do models
-// that were removed from the file.
+// share reads the traffic-split file and applies it to the model repository. If a line is invalid, its model keeps
+// its previous split, as do models that were removed from the file.
 func (l *Loader) share() error {
 	s := l.split
 	file, err := os.ReadFile(s.path)
@@ -106,8 +107,8 @@ func (l *Loader) share() error {
 	return nil
 }
 
-// reloadSplit reapplies the file while serving. It reports when new contents take effect, and reports each error
-// once.
+// reloadSplit reapplies the traffic-split file, if there is one. It reports when new contents take effect. It
+// reports each error once, and again if the reload was explicitly requested (asked).
 func (l *Loader) reloadSplit(asked bool) {
 	s := l.split
 	if s == nil {

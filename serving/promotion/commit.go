@@ -8,17 +8,17 @@ import (
 	"time"
 )
 
-// lease is how long a claim blocks other promotions. Its owner gives up after half of that time, which leaves the
-// other half for clock skew.
+// lease is how long a claim, the record of a promotion in progress, blocks other promotions of the alias. Its owner
+// gives up after half of that time, which leaves the other half for clock skew.
 const lease = time.Minute
 
 // ErrLost is wrapped by the error of a promotion that lost to a concurrent one. The losing promotion changed
 // nothing.
 var ErrLost = errors.New("nothing was changed: promote again")
 
-// commit writes a record and moves the tag. Registry tags have no compare-and-swap, so concurrent promotions with
-// the same record number use Burns's mutual exclusion algorithm (Burns and Lynch, "Bounds on shared memory for
-// mutual exclusion", 1993):
+// commit writes a promotion record to the registry and moves the alias's tag. Registry tags have no
+// compare-and-swap, so concurrent promotions with the same record number use Burns's mutual exclusion algorithm
+// (Burns and Lynch, "Bounds on shared memory for mutual exclusion", 1993):
 //
 //	claim, then list the tags
 //	a rival is done, or claims with a lower digest   lose
@@ -54,7 +54,8 @@ func (l ledger) commit(ctx context.Context, r *Record, key *ecdsa.PrivateKey) (d
 	return digest, nil
 }
 
-// contend waits until the claim has no rivals left, and then returns nil. It returns ErrLost if a rival wins.
+// contend waits until no concurrent promotion competes for this promotion's record number, and then returns nil.
+// own identifies this promotion's record. It returns ErrLost if a competing promotion wins.
 func (l ledger) contend(ctx context.Context, own slot) error {
 	for pause := firstPause / 8; ; pause = min(2*pause, lastPause) {
 		all, err := l.list(ctx)
@@ -86,8 +87,8 @@ func (l ledger) contend(ctx context.Context, own slot) error {
 	}
 }
 
-// point moves the tag to the record's target. A later promotion may already have moved the tag, so point then
-// rereads the records and follows the newest.
+// point moves the alias's tag to the version that record r promotes. A later promotion may already have moved the
+// tag, so point then rereads the records and follows the newest.
 func (l ledger) point(ctx context.Context, r *Record) error {
 	for {
 		if err := l.alias.At(r.To.Digest).Tag(ctx, r.Alias); err != nil {

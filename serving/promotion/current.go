@@ -9,13 +9,14 @@ import (
 	"github.com/gorun-ml/gorun/serving/signature"
 )
 
-// A Mark identifies the newest record that a follower has seen. The zero value means none.
+// A Mark identifies the newest promotion record that a server following an alias has seen, so that replays of older
+// records can be refused. The zero value means none.
 type Mark struct {
 	Number int    `json:"number"`
 	Digest string `json:"digest"`
 }
 
-// A Standing describes what an alias currently points to.
+// A Standing describes the model version that an alias, a registry tag such as champion, currently points to.
 type Standing struct {
 	Digest  string  // manifest digest; pull alias.At(Digest), because the tag may move
 	Version int     // the version to serve from that bundle; 0, meaning the newest, if there is no record
@@ -30,9 +31,9 @@ const (
 	lastPause  = 400 * time.Millisecond
 )
 
-// Current resolves an alias of the form HOST/NAME:ALIAS. If there are trusted keys, the newest record must be
-// signed by one of them, must not be older than seen, and must match the tag. Otherwise the error wraps ErrRefused.
-// Without keys, the tag itself is trusted.
+// Current returns the model version that an alias of the form HOST/NAME:ALIAS points to. If there are trusted keys,
+// the newest promotion record must be signed by one of them, must not be older than the record that seen marks, and
+// must match the tag. Otherwise the error wraps ErrRefused. Without keys, the tag itself is trusted.
 func Current(ctx context.Context, alias *registry.Repository, trusted signature.Keys, seen Mark) (Standing, error) {
 	if err := CheckAlias(alias.Reference()); err != nil {
 		return Standing{Seen: seen}, err
@@ -62,7 +63,8 @@ func Current(ctx context.Context, alias *registry.Repository, trusted signature.
 	}
 }
 
-// head lists the records and reads the newest, which is nil if there is none.
+// head lists the alias's promotion records and reads the newest, which is nil if there is none. It returns
+// ErrRefused if the history forks, or if the newest record is untrusted or conflicts with the one that seen marks.
 func (l ledger) head(ctx context.Context, seen Mark) (all []slot, head *Entry, err error) {
 	if all, err = l.list(ctx); err != nil {
 		return nil, nil, err
@@ -90,10 +92,12 @@ func (l ledger) head(ctx context.Context, seen Mark) (all []slot, head *Entry, e
 	return all, head, nil
 }
 
-// lookBack limits how many records are read to explain a mismatched tag, because a follower polls repeatedly.
+// lookBack limits how many promotion records are read to explain why an alias's tag does not match its newest
+// record, because a server polls repeatedly.
 const lookBack = 8
 
-// mismatch returns an error that describes how the tag differs from the newest record.
+// mismatch returns the error for an alias whose tag points to digest, which is not the target of the newest
+// promotion record, head.
 func (l ledger) mismatch(ctx context.Context, all []slot, head *Entry, digest string) error {
 	earlier, err := l.find(ctx, all[max(0, len(all)-lookBack):], digest)
 	if err != nil {

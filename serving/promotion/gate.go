@@ -14,7 +14,8 @@ import (
 // ErrGate is wrapped by the error for a version that fails the promotion gate, or that followers would refuse.
 var ErrGate = errors.New("does not pass")
 
-// DefaultTolerance applies if Gate.Tolerance is nil.
+// DefaultTolerance is how much a classifier's secondary metrics may decline in a promotion if [Gate.Tolerance] is
+// nil.
 const DefaultTolerance = 0.01
 
 // A Gate holds the quality thresholds that a version must meet to be promoted, both on all rows and in each group.
@@ -34,7 +35,8 @@ type Gate struct {
 	Tolerance *float64 `json:"tolerance,omitempty"`
 }
 
-// Measured holds the results of a gate's evaluation.
+// Measured holds the test results that a promotion [Gate] judged: the metrics of the new and current versions, the
+// thresholds and the test files.
 type Measured struct {
 	Metric  evaluate.Metric `json:"metric"`
 	Gate    Gate            `json:"gate"`
@@ -71,7 +73,7 @@ func (g Gate) criteria() []criterion {
 	}
 }
 
-// check returns an error if a threshold is invalid.
+// check returns an error if one of the promotion gate's thresholds is invalid.
 func (g Gate) check() error {
 	known := g.Metric == ""
 	for _, c := range g.criteria() {
@@ -96,7 +98,8 @@ func (g Gate) check() error {
 	return nil
 }
 
-// applies returns an error if the gate uses a metric that is not defined for the versions on the whole test set.
+// applies returns an error if the gate uses a metric that cannot be computed on the whole test set, such as
+// accuracy for a regression. fresh and old are the scores of the new and current versions.
 func (g Gate) applies(fresh evaluate.Scores, old *evaluate.Scores, all evaluate.Group) error {
 	switch {
 	case fresh.Metric == evaluate.RMSE && g.MinAccuracy != nil:
@@ -129,7 +132,8 @@ func (g Gate) applies(fresh evaluate.Scores, old *evaluate.Scores, all evaluate.
 	return nil
 }
 
-// rounding is the tolerance for floating-point error, so that 0.98 beats 0.97 by 0.01.
+// rounding is the allowance for floating-point error when metrics are compared, so that 0.98 counts as better than
+// 0.97 by a margin of 0.01.
 const rounding = 1e-12
 
 // judge compares a new version's scores with the thresholds, and with the old version's scores if there are any.
@@ -164,7 +168,8 @@ func (g Gate) judge(fresh evaluate.Scores, old *evaluate.Scores, groups []evalua
 	return m, nil
 }
 
-// fails describes the threshold that f misses, or returns "". main is true if the margins apply to f's metric.
+// fails describes the gate threshold that the test result f misses, or returns "" if f passes. main is true if the
+// gate's margins apply to f's metric.
 func (g Gate) fails(c criterion, f Figure, main bool) string {
 	if c.bound != nil && c.better*(f.New-*c.bound) < -rounding {
 		return fmt.Sprintf("misses %s %v", c.flag, *c.bound)
@@ -190,7 +195,8 @@ func (g Gate) fails(c criterion, f Figure, main bool) string {
 // Number formats a metric value for display.
 func Number(x float64) string { return strconv.FormatFloat(x, 'g', 5, 64) }
 
-// gateError returns an ErrGate that describes the first failing figure, or nil if none fails.
+// gateError returns an ErrGate that describes the first test result in r that misses a threshold, or nil if all
+// pass.
 func (r *Record) gateError() error {
 	failed := slices.DeleteFunc(slices.Concat(r.Measured.Figures, r.Measured.Others), func(f Figure) bool { return f.Fails == "" })
 	if len(failed) == 0 {

@@ -10,7 +10,7 @@ import (
 	"github.com/gorun-ml/gorun/serving/signature"
 )
 
-// Chain is the history of an alias.
+// A Chain is the promotion history of one alias: its records and any problems found in them.
 type Chain struct {
 	Alias   string   `json:"alias"`
 	Digest  string   `json:"digest"`  // the tag's current digest; "" if the tag no longer exists
@@ -18,8 +18,8 @@ type Chain struct {
 	Faults  []string `json:"faults"`  // forks, broken links and other reasons not to trust the chain
 }
 
-// History reads the records of an alias, or of all aliases if repository has no tag. If there are trusted keys, a
-// record that none of them signed is a fault.
+// History reads the promotion records of an alias, or of all aliases if repository has no tag. If there are trusted
+// keys, a record that none of them signed is listed in Chain.Faults.
 func History(ctx context.Context, repository *registry.Repository, trusted signature.Keys) ([]Chain, error) {
 	prefix := tagPrefix
 	if alias := repository.Reference(); alias != "" {
@@ -53,7 +53,9 @@ func History(ctx context.Context, repository *registry.Repository, trusted signa
 	return chains, nil
 }
 
-// faults checks that the completed records form a chain, and that the newest one matches the tag's digest, points.
+// faults returns a message for each problem in an alias's promotion records: a fork, a broken link, or a newest
+// record that does not match points, the digest that the tag points to. If keys is set, an untrusted record is also
+// a problem.
 func faults(records []*Entry, points string, keys bool) (found []string) {
 	done := slices.DeleteFunc(slices.Clone(records), func(e *Entry) bool { return e.State != Done })
 	numbers, stands := make(map[string]int), false

@@ -15,7 +15,7 @@ import (
 	"github.com/gorun-ml/gorun/serving/signature"
 )
 
-// State is the commit state of a record.
+// A State tells whether a promotion record has been committed.
 type State string
 
 // A record starts as Claimed. It then becomes Done, or Lost if a concurrent promotion wins.
@@ -29,7 +29,8 @@ const tagPrefix = "promotion."
 
 var tagForm = regexp.MustCompile(`^promotion\.([A-Za-z][A-Za-z0-9_-]*)\.([1-9][0-9]{0,8})\.([0-9a-f]{16})(?:\.(claimed|lost))?$`)
 
-// A slot is the information about a record that is encoded in its tag.
+// A slot identifies a promotion record by the fields that are encoded in its registry tag,
+// promotion.ALIAS.NUMBER.ID.
 type slot struct {
 	alias  string
 	number int
@@ -39,7 +40,7 @@ type slot struct {
 
 func idOf(digest string) string { return strings.TrimPrefix(digest, "sha256:")[:16] }
 
-// tag returns the tag that marks the record as having the given state.
+// tag returns the registry tag that marks the promotion record s as having the given state.
 func (s slot) tag(state State) string {
 	tag := fmt.Sprintf("%s%s.%d.%s", tagPrefix, s.alias, s.number, s.id)
 	if state != Done {
@@ -48,7 +49,8 @@ func (s slot) tag(state State) string {
 	return tag
 }
 
-// slots parses tags. The result is sorted by alias, number and id, and has each record's latest state.
+// slots parses the registry tags of promotion records and ignores all other tags. The result is sorted by alias,
+// number and id, and has each record's latest state.
 func slots(tags []string) (all []slot) {
 	for _, tag := range tags {
 		if m := tagForm.FindStringSubmatch(tag); m != nil {
@@ -66,7 +68,8 @@ func slots(tags []string) (all []slot) {
 	return slices.CompactFunc(all, func(a, b slot) bool { return order(a, b) == 0 })
 }
 
-// newest returns the completed records with the highest number. There is more than one only after a fork.
+// newest returns the completed promotion records with the highest number. There is more than one only if the
+// history has forked.
 func newest(all []slot) (heads []slot) {
 	for _, s := range all {
 		if s.state != Done {
@@ -80,7 +83,7 @@ func newest(all []slot) (heads []slot) {
 	return heads
 }
 
-// A ledger gives access to the records of an alias.
+// A ledger reads and writes the promotion records of one alias in a registry.
 type ledger struct {
 	alias   *registry.Repository
 	trusted signature.Keys
@@ -100,7 +103,8 @@ func (l ledger) points(ctx context.Context) (string, error) {
 	return digest, err
 }
 
-// read fetches a record and checks that it matches its tag. The caller must check whether the record is trusted.
+// read fetches the promotion record s from the registry and checks that it matches its tag. The caller must check
+// whether the record is trusted.
 func (l ledger) read(ctx context.Context, s slot) (*Entry, error) {
 	var envelope json.RawMessage
 	err := l.alias.At(s.tag(s.state)).Attached(ctx, artifactType, &envelope)
@@ -142,10 +146,11 @@ func (l ledger) find(ctx context.Context, all []slot, digest string) (*Entry, er
 	return nil, nil
 }
 
-// ErrRefused is wrapped by the error for an alias that fails verification against its records.
+// ErrRefused is wrapped by the error for an alias whose promotion records fail verification or do not match its
+// tag.
 var ErrRefused = errors.New("refused")
 
-// refusal is an error that wraps ErrRefused.
+// A refusal explains why an alias failed verification against its promotion records. It wraps ErrRefused.
 type refusal struct{ alias, why string }
 
 // Error returns the alias and the reason.

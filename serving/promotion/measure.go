@@ -19,15 +19,17 @@ import (
 	"github.com/gorun-ml/gorun/serving/signature"
 )
 
-// pulled is a local copy of a version, loaded the same way as a follower loads it. Its queue is closed.
+// pulled is a model version that was downloaded for testing, and loaded the same way as a server would load it. Its
+// queue is closed.
 type pulled struct {
 	named   *registry.Repository
 	dir     string
 	version *repository.Version
 }
 
-// measure evaluates both versions and adds the figures to r. If followers of the alias would refuse the new
-// version, it returns an ErrGate without figures.
+// measure tests the new version and the alias's current one, and stores the results in r.Measured. It returns an
+// ErrGate if the new version misses a threshold. If servers that follow the alias would refuse the new version as
+// incompatible, it returns an ErrGate without testing.
 func (q *Request) measure(ctx context.Context, l ledger, r *Record) (err error) {
 	files, err := q.Test.Files()
 	if err != nil {

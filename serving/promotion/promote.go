@@ -40,7 +40,7 @@ type Outcome struct {
 }
 
 // Promote tests a version, records the promotion and moves the alias. If the error is an ErrGate and the version
-// was tested, the outcome holds the figures.
+// was tested, the outcome holds the test results.
 func Promote(ctx context.Context, q Request) (*Outcome, error) {
 	if err := q.check(); err != nil {
 		return nil, err
@@ -106,9 +106,9 @@ func (q *Request) check() error {
 	return q.Gate.check()
 }
 
-// predecessor returns the record that the next record will follow, or nil if there is none. After a fork, it
-// chooses the branch that the tag points to. Signing may start at any record, but then all later records must be
-// signed.
+// predecessor returns the promotion record that the next record will follow, or nil if there is none. After a fork,
+// it chooses the branch whose target is points, the digest that the tag points to. Signing may start at any record,
+// but then all later records must be signed.
 func (l ledger) predecessor(ctx context.Context, all []slot, points string, signs bool) (head *Entry, err error) {
 	for _, s := range newest(all) {
 		e, err := l.read(ctx, s)
@@ -132,8 +132,9 @@ func (l ledger) predecessor(ctx context.Context, all []slot, points string, sign
 	return head, nil
 }
 
-// neverSigned returns an error if an unsigned record follows signed ones. Such a record would let anyone choose the
-// version that the gate compares against.
+// neverSigned is called if an alias's newest promotion record is unsigned, and returns an error if any completed
+// record is signed. An unsigned record after signed ones would let anyone choose the version that the promotion
+// gate compares against.
 func (l ledger) neverSigned(ctx context.Context, all []slot, unsigned slot) error {
 	for _, s := range slices.Backward(all) {
 		e, err := l.read(ctx, s)
@@ -147,7 +148,8 @@ func (l ledger) neverSigned(ctx context.Context, all []slot, unsigned slot) erro
 	return nil
 }
 
-// back fills in the record of a rollback. The target must have passed the gate before.
+// back marks the promotion record r as a rollback and fills in its version number. It returns an error unless an
+// earlier record shows that the alias has pointed to the same target before.
 func (l ledger) back(ctx context.Context, all []slot, r *Record) error {
 	earlier, err := l.find(ctx, all, r.To.Digest)
 	if err != nil {

@@ -51,7 +51,7 @@ func CheckAlias(name string) error {
 	return nil
 }
 
-// Model is one version of one pushed bundle.
+// A Model identifies one version of a bundle in a registry, as the source or target of a promotion.
 type Model struct {
 	Tag     string `json:"tag,omitempty"` // the tag from which it was promoted
 	Digest  string `json:"digest"`        // the manifest's digest
@@ -91,7 +91,8 @@ type subject struct {
 	Digest map[string]string `json:"digest"`
 }
 
-// seal returns the record's envelope and digest.
+// seal encodes the promotion record as a DSSE envelope, signed with key unless that is nil, and also returns the
+// record's digest.
 func (r *Record) seal(key *ecdsa.PrivateKey) (envelope []byte, digest string, err error) {
 	about := subject{r.Repository, map[string]string{"sha256": strings.TrimPrefix(r.To.Digest, "sha256:")}}
 	payload, err := json.Marshal(statement{statementType, []subject{about}, predicateType, *r})
@@ -106,7 +107,7 @@ func (r *Record) seal(key *ecdsa.PrivateKey) (envelope []byte, digest string, er
 // can derive a different valid signature.
 func digestOf(payload []byte) string { return fmt.Sprintf("sha256:%x", sha256.Sum256(payload)) }
 
-// An Entry is a record read from the registry, with its verification status.
+// An Entry is a promotion record read from the registry, with its verification status.
 type Entry struct {
 	Record
 	Digest  string `json:"digest"`
@@ -116,7 +117,8 @@ type Entry struct {
 	Trusted bool   `json:"trusted"`       // whether one of the trusted keys signed it
 }
 
-// parse reads an envelope.
+// parse decodes a promotion record from its DSSE envelope, and records in the Entry whether one of the trusted keys
+// signed it.
 func parse(envelope []byte, trusted signature.Keys) (*Entry, error) {
 	e, err := signature.Disclose(envelope, trusted)
 	if err != nil {
@@ -133,7 +135,8 @@ func parse(envelope []byte, trusted signature.Keys) (*Entry, error) {
 	return &Entry{Record: r, Digest: digestOf(e.Statement), Signed: e.Signed, Key: e.Key, Trusted: e.Trusted}, nil
 }
 
-// distrust explains why the entry is not trusted.
+// distrust returns a message that explains why the promotion record is not trusted: it is unsigned, or its
+// signature matches no trusted key.
 func (e *Entry) distrust() string {
 	if !e.Signed {
 		return fmt.Sprintf("record %d is not signed", e.Number)

@@ -6,12 +6,12 @@ import (
 	"github.com/opencontainers/go-digest"
 )
 
-// maxCachedBytes limits the total size of a repository's cached documents.
+// maxCachedBytes limits the total size of the manifests and small blobs that a Repository caches.
 const maxCachedBytes = 4 * maxDocumentBytes
 
-// documents caches manifests and small blobs by their verified digests. A follower reads the same
-// ones at every poll, and registries count each GET of a manifest against a pull limit. Tags are
-// still resolved each time, by HEAD, which is free.
+// documents caches manifests and small blobs by their verified digests. A server that follows a tag reads the same
+// ones at every poll, and registries count each GET of a manifest against a pull limit. Tags are still resolved
+// each time, by HEAD, which is free.
 type documents struct {
 	mu    sync.Mutex
 	texts map[digest.Digest][]byte

@@ -2,6 +2,6 @@
 
 package registry
 
-// exchange reports false, because an atomic swap is implemented only on Linux. The caller falls back to two
-// renames.
+// exchange would swap two directories atomically. It always reports false, because that is implemented only on
+// Linux. The caller falls back to two renames.
 func exchange(_, _ string) bool { return false }

@@ -24,8 +24,8 @@ type artifact struct {
 	files map[digest.Digest]string // paths of the bundle's files
 }
 
-// pack builds the artifact for a bundle. contents maps file names to digests. The same bundle produces the same
-// manifest.
+// pack converts the bundle dir to a ModelPack OCI artifact with one layer per file. contents maps file names to
+// digests. The same bundle produces the same manifest.
 func pack(dir string, contents map[string]string) (*artifact, error) {
 	numbers, err := bundle.Versions(dir)
 	if err != nil {
@@ -73,7 +73,7 @@ func pack(dir string, contents map[string]string) (*artifact, error) {
 	return a, err
 }
 
-// add adds v as a JSON blob.
+// add encodes v as JSON, adds it to the artifact as a blob, and returns its descriptor.
 func (a *artifact) add(mediaType string, v any) (ocispec.Descriptor, error) {
 	text, err := json.Marshal(v)
 	d := ocispec.Descriptor{MediaType: mediaType, Digest: digest.FromBytes(text), Size: int64(len(text))}

@@ -35,8 +35,8 @@ func checkDestination(dir string, replace bool) error {
 	return nil
 }
 
-// place moves the bundle fresh to dir, atomically if possible. The previous contents of dir end up at fresh or
-// aside.
+// place moves a downloaded bundle from the directory fresh to dir, atomically if possible. The previous contents of
+// dir end up at one of the other two paths.
 func place(fresh, dir, aside string) error {
 	if exchange(fresh, dir) {
 		return nil
@@ -44,7 +44,8 @@ func place(fresh, dir, aside string) error {
 	return move(fresh, dir, aside)
 }
 
-// move renames dir to aside and then fresh to dir. If the second step fails, it restores dir.
+// move replaces dir with the directory fresh in two renames, keeping the old dir at the third path. If the second
+// rename fails, it restores dir.
 func move(fresh, dir, aside string) error {
 	err := os.Rename(dir, aside)
 	if err != nil && !errors.Is(err, fs.ErrNotExist) {

@@ -126,7 +126,7 @@ func (r *Repository) manifest(ctx context.Context, w *watchdog) (root ocispec.De
 	return root, m, nil
 }
 
-// name returns the model's name from its config.
+// name fetches a bundle's config blob from the registry and returns the model name in it.
 func (r *Repository) name(ctx context.Context, w *watchdog, config ocispec.Descriptor) (string, error) {
 	var model modelspec.Model
 	if err := r.document(ctx, w, config, &model); err != nil {
@@ -164,7 +164,8 @@ func (r *Repository) document(ctx context.Context, w *watchdog, d ocispec.Descri
 // tries is the number of attempts to download a layer whose transfer is interrupted.
 const tries = 3
 
-// file downloads a layer to its path in dir.
+// file downloads one layer, which is one file of a bundle, to its path under dir. It retries an interrupted
+// transfer.
 func (r *Repository) file(ctx context.Context, w *watchdog, layer ocispec.Descriptor, dir string) error {
 	name := layer.Annotations[modelspec.AnnotationFilepath]
 	to := filepath.Join(dir, filepath.FromSlash(name))

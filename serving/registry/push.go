@@ -49,7 +49,8 @@ func PushImage(ctx context.Context, layout, tag string, to *Repository) (digest 
 	return to.upload(ctx, store, tag)
 }
 
-// upload copies the artifact that name refers to in from to the repository.
+// upload copies an artifact or image from a local OCI store to the registry, under r's tag, and returns the
+// manifest's digest. name is its reference in the local store.
 func (r *Repository) upload(ctx context.Context, from oras.ReadOnlyTarget, name string) (digest string, err error) {
 	ctx, watch := newWatchdog(ctx)
 	defer watch.end()
@@ -82,13 +83,13 @@ func (a *artifact) Fetch(_ context.Context, d ocispec.Descriptor) (io.ReadCloser
 	return os.Open(file)
 }
 
-// watchedTarget reports every read from a target to a watchdog.
+// watchedTarget wraps the source of an OCI copy so that every read resets a watchdog's stall timer.
 type watchedTarget struct {
 	oras.ReadOnlyTarget
 	*watchdog
 }
 
-// Fetch opens a blob.
+// Fetch opens a blob of the wrapped target. Each read from the blob resets the watchdog's stall timer.
 func (w watchedTarget) Fetch(ctx context.Context, d ocispec.Descriptor) (io.ReadCloser, error) {
 	blob, err := w.ReadOnlyTarget.Fetch(ctx, d)
 	if err != nil {

@@ -23,7 +23,7 @@ var ErrNotFound = errdef.ErrNotFound
 // ErrNoReferrer is returned for a registry artifact that does not have the form that Attach creates.
 var ErrNoReferrer = errors.New("no referrer of that type")
 
-// maxTags limits the number of tags that are listed.
+// maxTags limits the number of tags that [Repository.Tags] reads from a registry.
 const maxTags = 1 << 20
 
 // At returns a Repository for another tag or digest in the same repository.
@@ -33,7 +33,7 @@ func (r *Repository) At(reference string) *Repository {
 	return &other
 }
 
-// Reference returns the tag or digest.
+// Reference returns the tag or digest that r refers to, without the host and repository name.
 func (r *Repository) Reference() string { return r.ref.Reference }
 
 // Path returns the repository's name without the registry host. It is the same on a mirror.

@@ -32,7 +32,7 @@ type Repository struct {
 	seen   *documents // shared with the repository's other tags
 }
 
-// Plain selects when to use HTTP without TLS.
+// Plain selects when to connect to a registry with plain HTTP instead of HTTPS.
 type Plain int
 
 // The choices for Plain.

@@ -29,13 +29,13 @@ func (w *watchdog) end() {
 	w.stop(nil)
 }
 
-// watchedReader reports each read to a watchdog.
+// watchedReader resets a watchdog's stall timer after each read.
 type watchedReader struct {
 	io.ReadCloser
 	*watchdog
 }
 
-// Read reads and resets the watchdog.
+// Read reads from the wrapped reader and resets the watchdog's stall timer.
 func (m watchedReader) Read(p []byte) (int, error) {
 	n, err := m.ReadCloser.Read(p)
 	m.moved()

@@ -41,7 +41,7 @@ type signature struct {
 	KeyID string `json:"keyid"`
 }
 
-// seal signs a statement.
+// seal signs the in-toto statement s with key and returns the contents of the signature file, a Sigstore bundle.
 func seal(s statement, key *ecdsa.PrivateKey) ([]byte, error) {
 	payload, err := json.Marshal(s)
 	if err != nil {
@@ -64,7 +64,8 @@ func seal(s statement, key *ecdsa.PrivateKey) ([]byte, error) {
 	return append(text, '\n'), err
 }
 
-// open verifies a signature against the trusted keys and returns the signed file digests.
+// open verifies the contents of a signature file against the trusted keys, and returns the signed digests by file
+// name.
 func open(text []byte, trusted Keys) (map[string]string, error) {
 	var in sigstore
 	if err := json.Unmarshal(text, &in); err != nil {

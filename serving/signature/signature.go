@@ -44,7 +44,8 @@ func Verify(dir string, trusted Keys) (contents map[string]string, err error) {
 	return contents, check(dir, trusted, contents, nil)
 }
 
-// VerifyEach is like Verify but tolerates damaged versions, and returns an error for each of them in damaged.
+// VerifyEach is like [Verify] but tolerates damaged versions of the model. It returns their errors in the map
+// damaged, keyed by version number.
 func VerifyEach(dir string, trusted Keys) (contents map[string]string, damaged map[int]error, err error) {
 	if contents, damaged, err = bundle.Sound(dir); err != nil {
 		return nil, nil, err
@@ -52,8 +53,8 @@ func VerifyEach(dir string, trusted Keys) (contents map[string]string, damaged m
 	return contents, damaged, check(dir, trusted, contents, damaged)
 }
 
-// check returns an error unless trusted is empty or one of its keys has signed contents. Files of damaged versions
-// are ignored on both sides.
+// check returns an error unless trusted is empty or one of its keys has signed contents, the digests of the
+// bundle's files. Files of damaged versions are left out of the comparison.
 func check(dir string, trusted Keys, contents map[string]string, damaged map[int]error) error {
 	if len(trusted) == 0 {
 		return nil

@@ -39,7 +39,8 @@ type resource struct {
 	Digest    string `json:"digest"`
 }
 
-// serialization describes how files were mapped to resources.
+// serialization is the part of a model signing predicate that describes how the model's files were hashed into its
+// list of resources.
 type serialization struct {
 	Method        string   `json:"method"`
 	HashType      string   `json:"hash_type"`
@@ -47,7 +48,7 @@ type serialization struct {
 	IgnorePaths   []string `json:"ignore_paths"`
 }
 
-// describe returns the statement for a model. contents maps file names to digests.
+// describe returns the in-toto statement to sign for the named model. contents maps file names to digests.
 func describe(name string, contents map[string]string) statement {
 	s := statement{Type: statementType, PredicateType: predicateType}
 	for _, file := range slices.Sorted(maps.Keys(contents)) {
@@ -58,7 +59,7 @@ func describe(name string, contents map[string]string) statement {
 	return s
 }
 
-// root returns the digest of all file digests, in order.
+// root returns the statement's subject digest: the SHA-256 of the concatenated digests of all its files.
 func (s statement) root() string {
 	h := sha256.New()
 	for _, r := range s.Predicate.Resources {

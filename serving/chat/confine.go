@@ -22,7 +22,8 @@ const (
 	lookEvery    = 2 * time.Millisecond
 )
 
-// confine renders the task in a subprocess.
+// confine renders the chat template in a resource-limited subprocess, which it starts with command, and returns the
+// prompt.
 func (t task) confine(ctx context.Context, command []string) (string, error) {
 	var in bytes.Buffer
 	if err := gob.NewEncoder(&in).Encode(t); err != nil {
@@ -59,7 +60,7 @@ func Confined(in io.Reader, out io.Writer) error {
 	return gob.NewEncoder(out).Encode(t.watch())
 }
 
-// watch renders the task while enforcing the resource limits.
+// watch renders the chat template, and gives up if the process exceeds the CPU time or memory limit.
 func (t task) watch() outcome {
 	began, memory := used()
 	allowed := maxMemory + memoryFactor*uint64(t.size())

@@ -7,14 +7,15 @@ import (
 	"github.com/ardanlabs/jinja"
 )
 
-// A task holds all inputs for rendering one prompt.
+// A task holds everything needed to render one prompt: a chat template's source, the special tokens and the
+// messages.
 type task struct {
 	Source   string
 	Tokens   map[string]string
 	Messages []Message
 }
 
-// An outcome is a prompt or a failure message.
+// An outcome is the result of rendering a chat template: a prompt or a failure message.
 type outcome struct {
 	Prompt   string
 	Failure  string

@@ -10,10 +10,12 @@ import (
 	"github.com/ardanlabs/jinja"
 )
 
-// spreadName is the keyword argument that stands for **mapping in a call of dict or namespace.
+// spreadName is the keyword argument that rewrite substitutes for **mapping in a template's call of dict or
+// namespace, because the Jinja library cannot parse **.
 const spreadName = "_gorun_spread"
 
-// lexeme matches a string, a word or number, **, or any other character that is not white space.
+// lexeme matches one token of a Jinja expression: a string, a word or number, **, or any other character that is
+// not white space.
 var lexeme = regexp.MustCompile(`(?s)"(?:\\.|[^"\\])*"|'(?:\\.|[^'\\])*'|\w+|\*\*|\S`)
 
 // testsWithArgument are Jinja's tests whose argument may follow without parentheses.

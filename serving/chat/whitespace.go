@@ -8,12 +8,13 @@ import (
 	"github.com/ardanlabs/jinja"
 )
 
-// textsName is the template variable that holds the literal text between tags.
+// textsName names the Jinja variable that holds a template's literal text, which liftTexts extracts from between
+// the tags.
 const textsName = "_gorun_texts"
 
-// tag is one of {{ … }}, {% … %} and {# … #}.
+// A tag is a Jinja expression {{ … }}, statement {% … %} or comment {# … #}.
 type tag struct {
-	kind          byte // the second character
+	kind          byte // second character of the opening delimiter
 	body          string
 	before, after byte // the sign inside each delimiter: '-', '+' or 0
 }
@@ -43,7 +44,8 @@ func liftTexts(source string) (lifted string, texts []jinja.Value) {
 	}
 }
 
-// trim strips whitespace from text as the tags on either side specify.
+// trim strips whitespace from the literal text between two Jinja tags, as those tags specify. first is set for the
+// text at the start of the template.
 func trim(text string, left, right tag, first bool) string {
 	switch line := strings.LastIndexByte(text, '\n') + 1; {
 	case right.before == '-':
@@ -67,8 +69,8 @@ func closer(kind byte) string {
 	return string(kind) + "}"
 }
 
-// cutTag splits source around its first tag. If there is no complete tag, t is a tag that trims nothing, and rest
-// is the unterminated tag, if any.
+// cutTag splits a template's source around its first Jinja tag. If there is no complete tag, t is a tag that trims
+// nothing, and rest is the unterminated tag, if any.
 func cutTag(source string) (text string, t tag, rest string, found bool) {
 	for i := 0; i+1 < len(source); i++ {
 		if source[i] != '{' || !strings.ContainsRune("{%#", rune(source[i+1])) {
@@ -91,7 +93,8 @@ func cutTag(source string) (text string, t tag, rest string, found bool) {
 	return source, tag{kind: '{'}, "", false
 }
 
-// tagEnd returns the index of the closing delimiter, ignoring string literals, or -1 if there is none.
+// tagEnd returns the index of a Jinja tag's closing delimiter in the text after its opening delimiter, or -1 if
+// there is none. It skips string literals.
 func tagEnd(inside string, kind byte) int {
 	if kind == '#' {
 		return strings.Index(inside, "#}")

@@ -103,8 +103,8 @@ func (e *Engine) runRowByRow(in []serving.Tensor) (out []serving.Tensor, err err
 	return out, nil
 }
 
-// run computes rows rows with the program compiled for padded rows. If rows is 0, the tensors are used without
-// padding.
+// run runs the model once. It pads the inputs to a batch size of padded, and truncates the outputs to the given
+// number of rows. If rows is 0, the tensors are used without padding.
 func (e *Engine) run(in []serving.Tensor, rows, padded int) ([]serving.Tensor, error) {
 	texts := texts{known: e.model.constants}
 	c, err := e.prepare(in, padded, &texts)

@@ -12,7 +12,8 @@ import (
 	"github.com/gorun-ml/gorun/worker/translate"
 )
 
-// loaded holds the state that all clones of an engine share.
+// loaded holds the state that all clones of an Engine share: the model, its constants and specs, and a cache of
+// translated programs.
 type loaded struct {
 	onnx      *onnx.Model
 	constants *translate.Constants
@@ -69,7 +70,8 @@ func openSizes(declared []onnx.Value) [][2]int {
 	return [][2]int{{1, 1}}
 }
 
-// analyze determines the model's batch mode and output shapes.
+// analyze determines the model's batch mode and output shapes by translating it with trial input sizes. open holds
+// two sizes to try for dynamic dimensions.
 func (l *loaded) analyze(declared []onnx.Value, open [2]int) error {
 	if rows := rowsOf(declared); rows != 0 {
 		two, err := l.translate(declared, 2, open[0])
@@ -100,7 +102,8 @@ func (l *loaded) analyze(declared []onnx.Value, open [2]int) error {
 	return l.declare(declared, p, open)
 }
 
-// rowsOf returns the first dimension that all inputs share, which may be Open. It returns 0 if they share none.
+// rowsOf returns the size of the first (batch) dimension of the declared inputs, which may be serving.Open. It
+// returns 0 unless all inputs have the same size there.
 func rowsOf(declared []onnx.Value) int {
 	rows := 0
 	for i, v := range declared {
@@ -119,8 +122,8 @@ func rowsOf(declared []onnx.Value) int {
 	return rows
 }
 
-// translate builds a program for the given number of rows. If rows is 0, it uses the declared first dimension, or 2
-// if that is dynamic.
+// translate translates the model to a program for the given batch size, using the size open for all other dynamic
+// dimensions. If rows is 0, it uses the declared first dimension, or 2 if that is dynamic.
 func (l *loaded) translate(declared []onnx.Value, rows, open int) (*translate.Program, error) {
 	return translate.Translate(l.onnx, l.constants, sized(declared, rows, open), rows)
 }
@@ -145,8 +148,8 @@ func sized(declared []onnx.Value, rows, open int) []translate.Input {
 	return in
 }
 
-// declare sets the input and output specs. It translates the model again with other sizes to find the output
-// dimensions that depend on dynamic input dimensions.
+// declare sets l.inputs and l.outputs from the declared inputs and the translated program p. It translates the
+// model again with other sizes to find the output dimensions that depend on dynamic input dimensions.
 func (l *loaded) declare(declared []onnx.Value, p *translate.Program, open [2]int) error {
 	l.inputs, l.outputs = specs(declared, l.mode != whole), nil
 	other := p
@@ -177,7 +180,8 @@ func (l *loaded) declare(declared []onnx.Value, p *translate.Program, open [2]in
 	return nil
 }
 
-// specs converts declared values to specs. If rows is true, the first dimension becomes Open.
+// specs converts a model's declared inputs or outputs to specs. If rows is true, the first dimension becomes
+// dynamic (serving.Open).
 func specs(declared []onnx.Value, rows bool) (list []serving.Spec) {
 	for _, v := range declared {
 		s := serving.Spec{Name: v.Name, Type: types[v.Type], Shape: []int{}}

@@ -20,13 +20,15 @@ type compiled struct {
 	in     [][]float32
 }
 
-// The maximum number of cached programs, per engine and shared among all clones.
+// Cache limits: each Engine keeps up to maxCompiled compiled programs, and its clones share up to maxShared
+// translations of the model.
 const (
 	maxCompiled = 16
 	maxShared   = 64
 )
 
-// program returns the compiled program for the shapes of in. If rows > 0, it replaces the first dimension.
+// program returns the model compiled for the shapes of the given inputs, from the cache if possible. If rows > 0,
+// rows replaces the first dimension of each shape.
 func (e *Engine) program(in []serving.Tensor, rows int) (*compiled, error) {
 	if c := e.last; c != nil && c.takes(in, rows) {
 		return c, nil
@@ -64,7 +66,8 @@ func (e *Engine) program(in []serving.Tensor, rows int) (*compiled, error) {
 	return c, nil
 }
 
-// takes reports whether c was compiled for the shapes of in. If rows > 0, their first dimension is ignored.
+// takes reports whether c was compiled for the shapes of the given inputs. If rows > 0, rows replaces the first
+// dimension of each shape.
 func (c *compiled) takes(in []serving.Tensor, rows int) bool {
 	for i, t := range in {
 		if from := min(rows, 1); len(t.Shape) != len(c.shapes[i]) || !slices.Equal(t.Shape[from:], c.shapes[i][from:]) {
@@ -74,7 +77,8 @@ func (c *compiled) takes(in []serving.Tensor, rows int) bool {
 	return c.rows == rows
 }
 
-// program translates the model, or returns a translation that a clone has cached. It sets the types of inputs.
+// program returns the model translated for the shapes of inputs. Translations are cached under key and shared by
+// all clones of the engine. It also fills in the Type of each input.
 func (l *loaded) program(key string, inputs []translate.Input, rows int) (*translate.Program, error) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -94,7 +98,7 @@ func (l *loaded) program(key string, inputs []translate.Input, rows int) (*trans
 	return p, nil
 }
 
-// evict removes arbitrary entries until there is room for one more.
+// evict removes arbitrary entries from a cache until it has fewer entries than the limit, most.
 func evict[T any](all map[string]T, most int) {
 	for key := range all {
 		if len(all) < most {
@@ -104,7 +108,8 @@ func evict[T any](all map[string]T, most int) {
 	}
 }
 
-// compileForRequest translates the model for the values of a single request.
+// compileForRequest compiles the model with one request's inputs as constants, for models whose shapes depend on
+// input values.
 func (e *Engine) compileForRequest(in []serving.Tensor, texts *texts) (*compiled, error) {
 	inputs := make([]translate.Input, len(in))
 	for i, t := range in {
@@ -144,7 +149,8 @@ func repeat(memory []float32, n int) {
 	}
 }
 
-// output returns output i. If rows > 0, it returns only that many rows.
+// output returns a copy of the model's output i after a run. If rows > 0, it returns only that many rows, which
+// drops the padding.
 func (c *compiled) output(i int, s serving.Spec, rows int, texts *texts) serving.Tensor {
 	v := c.Out[i]
 	memory := c.step.Read(v.Program())

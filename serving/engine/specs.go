@@ -48,8 +48,8 @@ func Inputs(m *onnx.Model) (specs []serving.Spec, err error) {
 	return specs, nil
 }
 
-// Spec converts a model's declared input or output. Its first dimension must be the batch dimension, and no other
-// dimension may be dynamic.
+// Spec converts a model's declared input or output to a serving.Spec. Its first dimension must be the batch
+// dimension, and no other dimension may be dynamic.
 func Spec(v onnx.Value) (serving.Spec, error) {
 	s := serving.Spec{Name: v.Name, Type: types[v.Type]}
 	if s.Type == "" {

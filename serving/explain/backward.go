@@ -24,7 +24,7 @@ type gradientProgram struct {
 	free      sync.Pool // of *gradientRunner
 }
 
-// gradientRunner holds the buffers that one goroutine needs to run the program.
+// gradientRunner holds the buffers that one goroutine needs to run a gradientProgram.
 type gradientRunner struct {
 	step program.Step
 	in   [][]float32
@@ -74,7 +74,8 @@ type instruction struct {
 	out program.Value
 }
 
-// differentiate adds the backward pass from a trace's output to its inputs.
+// differentiate appends a backward pass to the traced model t, and compiles a program that computes the output's
+// gradients with respect to the inputs.
 func differentiate(t *translate.Trace, rows int) (*gradientProgram, error) {
 	varies := make(map[program.Value]bool) // values that depend on the inputs
 	for _, v := range t.In {
@@ -127,7 +128,7 @@ func differentiate(t *translate.Trace, rows int) (*gradientProgram, error) {
 	return s, err
 }
 
-// runner returns an idle runner whose seed is all zeros.
+// runner returns an idle gradientRunner from the pool, or a new one. Its seed (the output gradient) is all zeros.
 func (s *gradientProgram) runner() (*gradientRunner, error) {
 	if w, ok := s.free.Get().(*gradientRunner); ok {
 		return w, nil

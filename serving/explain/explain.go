@@ -41,7 +41,7 @@ type Model struct {
 	Baseline        []baseline.Distribution
 }
 
-// Of returns the description of a loaded model.
+// Of returns a Model with the inputs, outputs and Mixes of the loaded model m. The other fields are left unset.
 func Of(m serving.Model) Model {
 	mixer, ok := m.(interface{ Mixes() bool })
 	return Model{Inputs: m.Inputs(), Outputs: m.Outputs(), Mixes: ok && mixer.Mixes()}
@@ -80,7 +80,8 @@ func New(m Model) *Explainer {
 	return e
 }
 
-// graph reads the model's ONNX graph, for methods that need floating-point inputs and outputs.
+// graph parses the model's ONNX graph for TreeSHAP and integrated gradients. It returns an error unless the model
+// has fixed-size FP32 inputs and a floating-point output.
 func (e *Explainer) graph() (*onnx.Model, error) {
 	if e.texts != nil {
 		return nil, errors.New("it takes tokens")
@@ -103,7 +104,8 @@ func (e *Explainer) graph() (*onnx.Model, error) {
 	return onnx.Parse(file)
 }
 
-// Choose returns the method that o selects, or a *serving.BadRequest if o is invalid for the model.
+// Choose returns the attribution method that Explain would use with options o, or a *serving.BadRequest if o is
+// invalid for the model.
 func (e *Explainer) Choose(o Options) (Method, error) {
 	for _, s := range slices.Concat(e.model.Inputs, e.model.Outputs) {
 		if !s.Batched() {
@@ -136,7 +138,7 @@ func (e *Explainer) best(o Options) Method {
 	return Occlusion
 }
 
-// checkMethod returns an error if method m cannot be used.
+// checkMethod returns an error if attribution method m cannot explain this model with options o.
 func (e *Explainer) checkMethod(m Method, o Options) (err error) {
 	switch m {
 	case TreeSHAP:

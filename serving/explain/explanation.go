@@ -28,7 +28,8 @@ type Explanation struct {
 	pixels serving.Tensor // shares the row's memory
 }
 
-// Name returns the name of an attribution: a column, a word, or an input name with an index.
+// Name returns the name of the feature that Attributions[part] belongs to: a column, a word, or an input name with
+// an index.
 func (x *Explanation) Name(part int) string { return x.name(part) }
 
 // Strongest returns the indexes of the n attributions with the largest magnitude, in descending order. It omits

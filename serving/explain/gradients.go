@@ -21,7 +21,8 @@ const (
 	rounding   = 1e-6 // relative to the value; float32 cannot resolve smaller differences
 )
 
-// integrate increases the number of steps until the attributions sum to within the tolerance, up to maxSteps.
+// integrate computes the attributions by integrated gradients. It triples the number of steps, up to maxSteps,
+// until the attributions sum to Value − Base within the tolerance.
 func (q *request) integrate() error {
 	s, err := q.backward()
 	if err != nil {
@@ -68,7 +69,8 @@ func (q *request) integrate() error {
 	}
 }
 
-// add adds the gradients at from + t·way to total, for each t of a batch.
+// add runs one batch of integrated gradients. For each t in points, it computes the gradient at the input from +
+// t·way and adds it to total.
 func (s *gradientProgram) add(w *gradientRunner, total, from, way, points []float64) error {
 	first := 0
 	for _, in := range w.in {

@@ -13,12 +13,13 @@ import (
 // value (Zeiler and Fergus, "Visualizing and Understanding Convolutional Networks", 2014).
 const (
 	maxHidden  = 4096     // features per row; in larger rows, neighbors are hidden together
-	maxText    = 32 << 10 // bytes
+	maxText    = 32 << 10 // size limit of a text to explain, in bytes
 	batchRows  = 32
 	batchBytes = 4 << 20
 )
 
-// hide returns the drop in the output value for each of n variants of the row. add appends a variant to a batch.
+// hide runs the model on n variants of the explained row, each with one feature occluded, and returns the drop in
+// the output value for each. add appends a variant to a batch.
 func (q *request) hide(n int, add func(batch []serving.Tensor, variant int)) ([]float64, error) {
 	size := 1
 	for _, t := range q.row {
@@ -48,7 +49,7 @@ func (q *request) hide(n int, add func(batch []serving.Tensor, variant int)) ([]
 	return lost, nil
 }
 
-// cells holds the elements of a row, in input order.
+// cells holds the encoded elements of all input tensors of one row, concatenated in input order.
 type cells struct {
 	data   []byte
 	starts []int // offset of each element in data, followed by len(data)
@@ -78,8 +79,9 @@ func cellsOf(row []serving.Tensor) (c cells) {
 
 func (c *cells) span(from, to int) []byte { return c.data[c.starts[from]:c.starts[to]] }
 
-// hideCells replaces one column, token or image patch at a time with the reference's values. Elements that already
-// equal the reference are skipped and get 0. The elements of a patch share its attribution equally.
+// hideCells computes occlusion attributions by replacing one column, token or image patch at a time with the
+// reference row's values. Elements that already equal the reference are skipped and get 0. The elements of a patch
+// share its attribution equally.
 func (q *request) hideCells() error {
 	own, usual := cellsOf(q.row), cellsOf(q.reference)
 	q.found.Attributions = make([]float64, elements(q.row))
@@ -114,7 +116,7 @@ func (q *request) hideCells() error {
 // word matches a word and the white space before it.
 var word = regexp.MustCompile(`\s*(\S+)`)
 
-// hideWords leaves out one word at a time.
+// hideWords computes occlusion attributions for a text by leaving out one word at a time.
 func (q *request) hideWords() (err error) {
 	text := string(q.row[0].Data[4:])
 	words := word.FindAllStringSubmatchIndex(text, maxHidden+1)

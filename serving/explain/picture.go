@@ -61,7 +61,7 @@ func (e *Explainer) Pictures() bool {
 	return ok
 }
 
-// pixel returns the row-major index of the pixel that an element belongs to.
+// pixel returns the row-major index of the pixel that contains the input element with the given index.
 func (f frame) pixel(number int) int {
 	if f.last {
 		return number / f.channels

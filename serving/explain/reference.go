@@ -9,7 +9,8 @@ import (
 	"github.com/gorun-ml/gorun/serving/baseline"
 )
 
-// Reference builds a reference row from either a single value for all elements or one value per element.
+// Reference builds a reference row for [Options], the input against which attributions are measured. values holds
+// either a single value for all elements or one value per element.
 func (e *Explainer) Reference(values []float64) ([]serving.Tensor, error) {
 	n, _ := e.Parts()
 	if n == 0 {
@@ -29,7 +30,8 @@ func (e *Explainer) Reference(values []float64) ([]serving.Tensor, error) {
 	})
 }
 
-// filled returns a row with the same shapes as like. It calls value for each element, in order.
+// filled returns a row of tensors with the names, types and shapes of the tensors in like. It calls value, in
+// order, to get each element.
 func filled(like []serving.Tensor, value func(t serving.Tensor, at int) float64) (row []serving.Tensor, err error) {
 	for _, t := range like {
 		t.Data = nil
@@ -43,7 +45,8 @@ func filled(like []serving.Tensor, value func(t serving.Tensor, at int) float64)
 	return row, nil
 }
 
-// setReference chooses the reference row and computes its output value.
+// setReference sets the reference row against which attributions are measured, and computes the model's output for
+// it. If given is nil, it builds a row of neutral values.
 func (q *request) setReference(given []serving.Tensor) (err error) {
 	like := q.row
 	if isText(like) && q.texts != nil {

@@ -9,7 +9,7 @@ import (
 	"github.com/gorun-ml/gorun/serving"
 )
 
-// request holds the state for explaining one row.
+// request holds the state of one Explain call: the input row, the reference row, and the explanation being built.
 type request struct {
 	*Explainer
 	ctx       context.Context
@@ -40,7 +40,7 @@ func (e *Explainer) labels(width int) []string {
 	return e.about.Labels
 }
 
-// class resolves a label or index to an index less than width.
+// class resolves a class label or decimal index to a position in an output row of the given width.
 func (e *Explainer) class(name string, width int) (int, error) {
 	if e.output < 0 {
 		return 0, badRequest("the model has no per-class scores: omit the class")
@@ -58,7 +58,7 @@ func (e *Explainer) class(name string, width int) (int, error) {
 	return 0, badRequest("the model has no class %.40q: want 0 to %d", name, width-1)
 }
 
-// predict runs the model on a batch and returns the explained output.
+// predict runs the model on a batch and returns the output tensor that is being explained.
 func (q *request) predict(in []serving.Tensor) (t serving.Tensor, err error) {
 	if err := context.Cause(q.ctx); err != nil {
 		return t, err
@@ -104,8 +104,9 @@ func (q *request) selectTarget(class string) (err error) {
 	return nil
 }
 
-// values returns the explained value for each row of in. If the model has no floating-point output, as with
-// k-means, the value is 1 if the prediction equals that for the original row, and 0 otherwise.
+// values runs the model on a batch and returns, for each row, the output element that is being explained. If the
+// model has no floating-point output, as with k-means, the value is 1 if the prediction equals that for the
+// original row, and 0 otherwise.
 func (q *request) values(in []serving.Tensor) ([]float64, error) {
 	out, err := q.predict(in)
 	if err != nil {

@@ -13,14 +13,16 @@ import (
 	"github.com/gorun-ml/gorun/serving/onnx"
 )
 
-// trees holds a forest and the mapping from its feature columns to the model's input columns.
+// trees holds what TreeSHAP needs of a tree ensemble model: the forest, and the mapping from its feature columns to
+// the model's input columns.
 type trees struct {
 	forest  *forest.Forest
 	sources []int      // the input column behind each of the forest's columns
 	prepare *sync.Pool // engines that compute the forest's columns; nil if it reads the input directly
 }
 
-// links are the operators that convert scores to predictions while keeping each score tied to its class.
+// links are the ONNX operators that may follow a tree ensemble in a model that TreeSHAP explains. They convert
+// scores to predictions while keeping each score tied to its class.
 var links = []string{"Identity", "Neg", "Concat", "Sigmoid", "Softmax", "Exp", "ArgMax", "Gather"}
 
 func (e *Explainer) readTrees() (*trees, error) {
@@ -95,7 +97,8 @@ func sources(m *onnx.Model, input serving.Spec) []int {
 	return of[m.Outputs[0].Name]
 }
 
-// chosen returns the columns at the constant indexes in places, or nil if places does not hold valid indexes.
+// chosen applies an ONNX Gather to a list of columns: it returns those at the constant indexes in places, or nil if
+// places does not hold valid indexes.
 func chosen(columns []int, places *onnx.Tensor) (some []int) {
 	if places == nil || places.Type != onnx.Int64 {
 		return nil
@@ -110,7 +113,8 @@ func chosen(columns []int, places *onnx.Tensor) (some []int) {
 	return some
 }
 
-// shapley attributes to each input column the sum of the SHAP values of the features derived from it.
+// shapley computes the attributions with TreeSHAP. Each input column gets the sum of the SHAP values of the tree
+// features derived from it.
 func (q *request) shapley() error {
 	t, err := q.trees()
 	if err != nil {

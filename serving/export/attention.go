@@ -54,7 +54,8 @@ func attention(o op.Attention) write {
 	}
 }
 
-// causal returns the additive mask that hides future positions and positions outside the sliding window.
+// causal adds a constant causal attention mask for a sequence of length places, and returns its name. The mask is
+// additive, and hides future positions and positions outside the sliding window.
 func (w *writer) causal(places, window int) string {
 	x := make([]float32, places*places)
 	for i := range places {
@@ -67,8 +68,9 @@ func (w *writer) causal(places, window int) string {
 	return w.constant("mask", x, places, places)
 }
 
-// rotary writes RoPE as x·cos + partner·sin, where an element's partner is the other element of its pair. The first
-// element of a pair has the negative frequency, and elements that are not rotated have frequency 0.
+// rotary exports rotary position embedding (RoPE) as the ONNX nodes for x·cos + partner·sin, where an element's
+// partner is the other element of its pair. The first element of a pair has the negative frequency, and elements
+// that are not rotated have frequency 0.
 func rotary(o op.Rotary) write {
 	return func(w *writer, in []string, operands []nn.Value) string {
 		n, half := operands[0].Shape[2], o.Size/2

@@ -10,8 +10,8 @@ import (
 	"github.com/gorun-ml/gorun/serving/engine"
 )
 
-// measureBaseline returns the distributions of d's inputs and outputs over up to 1,000 samples spread across the
-// data set.
+// measureBaseline computes the bundle's drift baseline: the distributions of model d's inputs and outputs over up
+// to 1,000 samples spread across the data set.
 func (t *Trained) measureBaseline(d *skeleton) ([]baseline.Distribution, error) {
 	s := t.Samples
 	if s == nil || d.foreignInputs() {
@@ -56,7 +56,7 @@ func (t *Trained) measureBaseline(d *skeleton) ([]baseline.Distribution, error) 
 	return baseline.Measure(e, batches)
 }
 
-// checkSamples returns an error if the samples have no column of the right width for an input of d.
+// checkSamples returns an error if t.Samples has no column of the right width for one of the inputs of model d.
 func (t *Trained) checkSamples(d *skeleton) error {
 	if t.Samples == nil || d.foreignInputs() {
 		return nil

@@ -20,7 +20,8 @@ func Check(dir string, t Trained) func() error {
 	}
 }
 
-// checkNetwork returns the error that converting t's network would give, if t has one.
+// checkNetwork returns an error if t.Net cannot be exported to ONNX or does not match t.Samples. It returns nil if
+// t has no network.
 func (t Trained) checkNetwork() error {
 	if t.Net == nil {
 		return nil

@@ -22,7 +22,7 @@ var (
 	}
 )
 
-// formulas are the functions of op.Pointwise for which ONNX has no operator.
+// formulas export the functions of op.Pointwise that have no ONNX operator, by composing other ONNX operators.
 var formulas = map[string]func(w *writer, x string) string{
 	"square": func(w *writer, x string) string { return w.apply("Mul", x, x) },
 	"cube":   func(w *writer, x string) string { return w.apply("Mul", w.apply("Mul", x, x), x) },
@@ -71,8 +71,9 @@ func pairwise(f string) (write, bool) {
 	}, ok
 }
 
-// beforeBroadcast returns what v was broadcast from, aligned with v's last axes. ONNX's arithmetic broadcasts
-// without a copy, so a bias becomes a single Add. It reports false if v is not a broadcast.
+// beforeBroadcast returns the ONNX name of the smaller value that v was broadcast from, reshaped to align with v's
+// last axes. ONNX's arithmetic broadcasts without a copy, so a bias becomes a single Add. It reports false if v is
+// not a broadcast.
 func (w *writer) beforeBroadcast(v nn.Value) (string, bool) {
 	shape := slices.Clone(v.Shape)
 	found := false
@@ -106,8 +107,8 @@ func longAxes(s nn.Shape) []int {
 	return slices.DeleteFunc(span(0, len(s)), func(axis int) bool { return s[axis] == 1 })
 }
 
-// comparison writes a comparison that yields 1 where operator holds and 0 elsewhere. If not is set, the result is
-// inverted.
+// comparison returns a write function for an ONNX comparison operator, such as Less, whose result is 1 where the
+// comparison holds and 0 elsewhere. If the argument not is true, the result is inverted.
 func comparison(operator string, not bool) write {
 	return func(w *writer, in []string, _ []nn.Value) string {
 		holds := w.apply(operator, in...)

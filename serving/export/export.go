@@ -36,7 +36,8 @@ func Network(n Source, name string, weight func(name string) ([]float32, error))
 	return d.Model, fill(d.Model, weight)
 }
 
-// fill sets the values of m's weights.
+// fill sets the data of each weight tensor in m, which it looks up by name with the function weight, and then
+// validates m.
 func fill(m *onnx.Model, weight func(name string) ([]float32, error)) error {
 	for i := range m.Tensors {
 		t := &m.Tensors[i]

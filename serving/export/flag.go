@@ -21,7 +21,7 @@ func Flag(name, usage string) *string {
 	return &f.dir
 }
 
-// folderFlag is the value of a Flag.
+// folderFlag is the flag.Value behind [Flag]. It holds the bundle's directory or object store URL.
 type folderFlag struct{ dir string }
 
 // String returns "", so that the usage message shows no default.
@@ -39,8 +39,9 @@ func (f *folderFlag) Set(text string) error {
 	return bundle.CheckFolder(text)
 }
 
-// OutputChecks returns checks for the directory and for a worker.Model, or nil if the flag is empty. Package worker
-// looks for this method among the flags, because neither package imports the other.
+// OutputChecks returns two checks to run before training: that the bundle directory is writable, and that model, a
+// worker.Model, can be exported. Both are nil if the flag is empty. Package worker looks for this method among the
+// flags, because neither package imports the other.
 func (f *folderFlag) OutputChecks(model any) (folder, network func() error) {
 	if f.dir == "" {
 		return nil, nil

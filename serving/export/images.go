@@ -6,7 +6,8 @@ import (
 	"github.com/gorun-ml/gorun/worker/op"
 )
 
-// writeImageOp returns the function that writes an image operator, and reports whether o is one.
+// writeImageOp returns the function that exports o to ONNX if o is an image operator, such as convolution or
+// pooling. Otherwise it reports false.
 func writeImageOp(o op.Op) (write, bool) {
 	switch o := o.(type) {
 	case op.Conv2D:
@@ -73,14 +74,16 @@ func (w *writer) convolution(o op.Product, operands []nn.Value) (string, bool) {
 	return w.reshape(w.transpose(w.conv(m, image.Of.(string), filters, 1), 0, 2, 3, 1), -1, count), true
 }
 
-// conv applies filters to the patches that m describes.
+// conv appends an ONNX Conv node that applies filters to x, with the kernel size, stride, padding and dilation of
+// m.
 func (w *writer) conv(m op.Im2Col, x, filters string, groups int) string {
 	return w.add("Conv", []string{x, filters}, "",
 		ints("dilations", m.Dilation), integer("group", groups),
 		ints("kernel_shape", m.Kernel), pads(m.Pad), ints("strides", m.Stride))
 }
 
-// selectors returns depthwise filters that each copy one element of a patch, in Im2Col's order.
+// selectors adds constant depthwise filters that each copy one element of an image patch, in Im2Col's order, so
+// that a Conv node can compute Im2Col. It returns the constant's name.
 func (w *writer) selectors(m op.Im2Col, channels int) string {
 	size := m.Kernel[0] * m.Kernel[1]
 	x := make([]float32, channels*size*size)
@@ -90,8 +93,8 @@ func (w *writer) selectors(m op.Im2Col, channels int) string {
 	return w.constant("selectors", x, channels*size, 1, m.Kernel[0], m.Kernel[1])
 }
 
-// convTranspose writes o for x of shape s. ONNX expresses the output size as padding added to the smallest possible
-// size.
+// convTranspose appends an ONNX ConvTranspose node for the input x, whose shape is s. ONNX expresses the output
+// size as padding added to the smallest possible size.
 func (w *writer) convTranspose(o op.ConvTranspose2D, x, filters string, s nn.Shape, kernel [2]int) string {
 	stride, dilation, extra := ones(o.Stride), ones(o.Dilation), [2]int{o.Height, o.Width}
 	for i := range extra {
@@ -101,7 +104,7 @@ func (w *writer) convTranspose(o op.ConvTranspose2D, x, filters string, s nn.Sha
 		ints("kernel_shape", kernel), ints("output_padding", extra), pads(o.Padding), ints("strides", stride))
 }
 
-// then wraps first so that a Relu follows it if relu is set.
+// then returns a write function that calls first and, if relu is set, appends a Relu node to its result.
 func then(relu bool, first write) write {
 	if !relu {
 		return first

@@ -134,7 +134,7 @@ func Checkpoint(dir string, meta checkpoint.Meta, tensors []checkpoint.Tensor) (
 	return version, err == nil, err
 }
 
-// decode returns the network that the notes describe. Its weights have no values yet.
+// decode returns the ONNX graph stored in a checkpoint's notes (see [Notes]). Its weights have no values yet.
 func decode(notes map[string]string) (*onnx.Model, error) {
 	note := notes[noteNetwork]
 	if note == "" {
@@ -163,7 +163,8 @@ func decode(notes map[string]string) (*onnx.Model, error) {
 	return m, nil
 }
 
-// provenance returns a checkpoint's provenance, under the same keys that sessions use.
+// provenance returns the bundle provenance for a model exported from a checkpoint. It uses the same keys as
+// [Session]'s Provenance method.
 func provenance(meta checkpoint.Meta) map[string]string {
 	p := map[string]string{
 		"job": meta.Job, "run": meta.Run, "steps": strconv.Itoa(meta.Step), "seed": strconv.FormatUint(meta.Seed, 10),

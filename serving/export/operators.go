@@ -11,7 +11,7 @@ import (
 // A write function appends the ONNX nodes for an operator and returns the name of the result.
 type write func(w *writer, in []string, operands []nn.Value) string
 
-// writeOp returns the function that writes o, and reports whether o can be exported.
+// writeOp returns the function that appends the ONNX nodes for operator o, and reports whether o can be exported.
 func writeOp(o op.Op) (write, bool) {
 	node := func(operator string, attributes ...onnx.Attribute) (write, bool) {
 		return func(w *writer, in []string, _ []nn.Value) string { return w.add(operator, in, "", attributes...) }, true
@@ -67,7 +67,8 @@ func writeOp(o op.Op) (write, bool) {
 	return nil, false
 }
 
-// product writes a MatMul, or a Conv if gorgonia has lowered a convolution to a matrix multiplication.
+// product exports a matrix multiplication as an ONNX MatMul, or as a Conv if it is a convolution that gorgonia has
+// lowered to a matrix multiplication.
 func product(o op.Product) write {
 	return func(w *writer, in []string, operands []nn.Value) string {
 		if y, ok := w.convolution(o, operands); ok {
@@ -84,7 +85,8 @@ func product(o op.Product) write {
 	}
 }
 
-// scatter multiplies x along the axis by a one-hot matrix of the indices, which adds up repeated ones.
+// scatter exports op.Scatter by multiplying x, along o.Axis, by a one-hot matrix of the indices. Values with the
+// same index are summed.
 func (w *writer) scatter(o op.Scatter, x nn.Value, indices string) string {
 	hot := w.apply("Equal", w.constant("positions", ramp(0, o.Size, 1), o.Size, 1), w.reshape(indices, 1, -1))
 	s := slices.Clone(x.Shape)
@@ -111,7 +113,7 @@ func ramp(from, to, step int) []float32 {
 	return list
 }
 
-// insert pads with zeros.
+// insert exports op.Insert, which places its operand in a slice of a larger tensor of zeros.
 func insert(o op.Insert) write {
 	return func(w *writer, in []string, operands []nn.Value) string {
 		if o.At.Step > 1 {
@@ -125,7 +127,8 @@ func insert(o op.Insert) write {
 	}
 }
 
-// linear writes a single Gemm for a 2-D input with a bias. Otherwise it writes MatMul and Add separately.
+// linear exports op.Linear as a single ONNX Gemm for a 2-D input with a bias. Otherwise it writes MatMul and Add
+// separately.
 func linear(o op.Linear) write {
 	return func(w *writer, in []string, operands []nn.Value) string {
 		var y string

@@ -72,10 +72,11 @@ func (t *Trained) prepare(d *skeleton) (*bundle.Preprocessing, error) {
 	return &p, nil
 }
 
-// preparedPrefix begins the names of the values that scale adds.
+// preparedPrefix is the name prefix of the ONNX values that the function scale adds to normalize an input.
 const preparedPrefix = "prepared"
 
-// scale inserts the steps between an input of m and the nodes that read it.
+// scale builds input normalization into m. It inserts Sub and Div nodes for the scaling steps between the given
+// input and the nodes that read it.
 func scale(m *onnx.Model, input int, steps []data.Scaling) error {
 	row := op.Shape{}
 	for _, d := range m.Inputs[input].Shape[1:] {
@@ -121,8 +122,9 @@ func scale(m *onnx.Model, input int, steps []data.Scaling) error {
 	return nil
 }
 
-// perChannel returns by as a scalar if it has one element. Otherwise it expands by to the shape of a row, with each
-// value covering an equal share of the row.
+// perChannel converts per-channel means or deviations, given in the second argument, to an ONNX constant. A single
+// value becomes a scalar. Several values are expanded to the shape of a row, with each covering an equal share of
+// it.
 func perChannel(row op.Shape, by []float32) (onnx.Tensor, error) {
 	if len(by) == 1 {
 		return onnx.Tensor{Type: onnx.Float32, Shape: []int{}, Data: floats(by)}, nil
@@ -138,7 +140,7 @@ func perChannel(row op.Shape, by []float32) (onnx.Tensor, error) {
 	return onnx.Tensor{Type: onnx.Float32, Shape: row, Data: floats(all)}, nil
 }
 
-// raw undoes the scalings of a sample.
+// raw converts a scaled sample row back to its raw values in place, by undoing the scaling steps.
 func raw(row []float32, steps []data.Scaling) {
 	for _, s := range slices.Backward(steps) {
 		each := len(row) / len(s.Means)

@@ -52,12 +52,13 @@ func writeReduction(o op.Op) (write, bool) {
 	return nil, false
 }
 
-// sum adds up x along the axes, or along all if there are none.
+// sum appends a ReduceSum node that sums x along the given axes, or along all axes if none are given. If keep is
+// set, the summed axes remain with size 1.
 func (w *writer) sum(x string, keep bool, axes ...int) string {
 	return w.add("ReduceSum", []string{x, w.integers(axes...)}, "", keepDims(keep))
 }
 
-// sumOfRow adds up each row of x.
+// sumOfRow appends the ONNX nodes that sum all elements of each row of x.
 func (w *writer) sumOfRow(x string) string { return w.sum(w.reshape(x, 0, -1), false, 1) }
 
 // logLikelihood computes Σ labels·log(softmax(logits)) for each row.

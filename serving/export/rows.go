@@ -25,7 +25,8 @@ var errRows = errors.New("the structure of the network depends on its number of 
 // because a skeleton can differ by accident, if another dimension equals its batch size.
 var rowCounts = [][]int{{2, 3}, {7, 11, 67}, {13, 17, 71}}
 
-// anyRows returns a skeleton with a dynamic batch size, or errRows.
+// anyRows returns the ONNX graph of network n with a dynamic batch size. It returns errRows if the network's
+// structure depends on the batch size.
 func anyRows(n Source) (*skeleton, error) {
 	for _, counts := range rowCounts {
 		var all skeletons
@@ -43,10 +44,11 @@ func anyRows(n Source) (*skeleton, error) {
 	return nil, errRows
 }
 
-// skeletons holds one network, built for increasing batch sizes.
+// skeletons holds the ONNX graphs of one network built for several increasing batch sizes. Comparing them shows
+// what depends on the batch size.
 type skeletons []*skeleton
 
-// generalize rewrites the first skeleton for a dynamic batch size, and reports whether that was possible.
+// generalize rewrites the first graph, all[0], to have a dynamic batch size, and reports whether that was possible.
 func (all skeletons) generalize() bool {
 	first := all[0]
 	for _, d := range all[1:] {
@@ -84,7 +86,8 @@ func (all skeletons) generalize() bool {
 	return true
 }
 
-// open makes those dimensions of the first skeleton's inputs or outputs dynamic that depend on the batch size.
+// open marks the dimensions that depend on the batch size as dynamic, in the inputs or outputs of all[0]. side
+// selects the inputs or the outputs. It reports false if a dimension is not linear in the batch size.
 func (all skeletons) open(side func(*skeleton) []onnx.Value) bool {
 	for i, v := range side(all[0]) {
 		sizes, ok := all.fitAll(collect(all, func(d *skeleton) []int {
@@ -102,12 +105,12 @@ func (all skeletons) open(side func(*skeleton) []onnx.Value) bool {
 	return true
 }
 
-// size is a linear function of the batch size: perRow·rows + fixed.
+// size is a tensor dimension expressed as a linear function of the batch size: perRow·rows + fixed.
 type size struct{ perRow, fixed int }
 
 func (s size) varies() bool { return s.perRow != 0 }
 
-// String returns the name of a dimension of that size.
+// String returns the size as the name of a dynamic ONNX dimension, such as "rows" or "3*rows+1".
 func (s size) String() string {
 	switch {
 	case s == size{perRow: 1}:
@@ -118,7 +121,8 @@ func (s size) String() string {
 	return fmt.Sprintf("%d*rows%+d", s.perRow, s.fixed)
 }
 
-// fitAll returns the sizes that evaluate to lists[i] at the batch size of skeleton i.
+// fitAll fits each element of a list of integers as a linear function of the batch size. lists[i] is the list as it
+// appears in the graph all[i]. It reports false if there is no exact fit.
 func (all skeletons) fitAll(lists [][]int) ([]size, bool) {
 	if slices.ContainsFunc(lists, func(list []int) bool { return len(list) != len(lists[0]) }) {
 		return nil, false
@@ -136,7 +140,8 @@ func (all skeletons) fitAll(lists [][]int) ([]size, bool) {
 	return sizes, true
 }
 
-// solver writes the nodes that compute constants from the number of rows.
+// solver replaces constants that depend on the batch size with ONNX nodes that compute them from a request's number
+// of rows.
 type solver struct {
 	skeletons
 	*writer
@@ -144,7 +149,8 @@ type solver struct {
 	count string            // the number of rows, as a list of one integer
 }
 
-// solve returns a value that equals versions[i] at the batch size of skeleton i.
+// solve appends the nodes that compute a constant for any batch size, and returns the result's name. versions[i] is
+// the constant as it appears in s.skeletons[i]. It reports false if it finds no formula.
 func (s *solver) solve(versions []onnx.Tensor) (string, bool) {
 	shape, ok := s.fitAll(collect(versions, func(t onnx.Tensor) []int { return t.Shape }))
 	switch t := versions[0]; {
@@ -158,7 +164,7 @@ func (s *solver) solve(versions []onnx.Tensor) (string, bool) {
 	return "", false
 }
 
-// solveList solves a shape, or the bounds of a Slice.
+// solveList implements solve for an integer constant, such as a shape or the bounds of a Slice.
 func (s *solver) solveList(name string, lists [][]int) (string, bool) {
 	sizes, ok := s.fitAll(lists)
 	if !ok {
@@ -172,8 +178,8 @@ func (s *solver) solveList(name string, lists [][]int) (string, bool) {
 	return s.list(sizes...), true
 }
 
-// solveFloats solves a constant that is filled with one value, is a scalar that depends on the batch size, or has a
-// slice for each row.
+// solveFloats implements solve for a float constant that is filled with one value, is a scalar that depends on the
+// batch size, or has a slice for each row.
 func (s *solver) solveFloats(shape []size, values [][]float32) (string, bool) {
 	fill := values[0][0]
 	differs := func(x []float32) bool { return slices.ContainsFunc(x, func(v float32) bool { return v != fill }) }
@@ -204,8 +210,8 @@ func (s *solver) solveFloats(shape []size, values [][]float32) (string, bool) {
 	return "", false
 }
 
-// solveRows solves a constant of shape outer × rows × inner in which row r is base + r·step. The step is 0
-// where all rows are the same, and the width of a row for indices into a flattened batch.
+// solveRows implements solve for a constant of shape outer × rows × inner in which row r is base + r·step. The step
+// is 0 where all rows are the same, and the width of a row for indices into a flattened batch.
 func (s *solver) solveRows(outer int, values [][]float32) (string, bool) {
 	rows := s.skeletons[0].rows
 	inner := len(values[0]) / outer / rows
@@ -233,14 +239,15 @@ func (s *solver) solveRows(outer int, values [][]float32) (string, bool) {
 	return s.apply("Add", first, s.apply("Mul", s.reshape(r, 1, -1, 1), s.constant("row_step", step, outer, 1, inner))), true
 }
 
-// list computes sizes from the number of rows.
+// list appends the nodes that evaluate sizes for a request's batch size, and returns the name of the resulting
+// integer vector.
 func (s *solver) list(sizes ...size) string {
 	perRow := s.integers(collect(sizes, func(z size) int { return z.perRow })...)
 	fixed := s.integers(collect(sizes, func(z size) int { return z.fixed })...)
 	return s.apply("Add", s.apply("Mul", s.rowCount(), perRow), fixed)
 }
 
-// rowCount returns the number of rows of a request, as a list of one integer.
+// rowCount returns the name of an ONNX value that holds a request's batch size, as a vector of one integer.
 func (s *solver) rowCount() string {
 	if s.count == "" {
 		inputs := s.skeletons[0].Inputs
@@ -252,13 +259,15 @@ func (s *solver) rowCount() string {
 	return s.count
 }
 
-// onlyVarying returns the first axis that depends on the rows, and whether there is exactly one.
+// onlyVarying returns the first axis of shape that depends on the batch size, and reports whether exactly one axis
+// does.
 func onlyVarying(shape []size) (axis int, only bool) {
 	axis = slices.IndexFunc(shape, size.varies)
 	return axis, axis >= 0 && !slices.ContainsFunc(shape[axis+1:], size.varies)
 }
 
-// inferred returns a shape for Reshape, with -1 at the axis.
+// inferred returns shape as the argument of an ONNX Reshape, with -1 at the given axis so that the runtime infers
+// its size.
 func inferred(shape []size, axis int) []int {
 	list := collect(shape, func(z size) int { return z.fixed })
 	list[axis] = -1
@@ -279,7 +288,7 @@ func floatsOf(t onnx.Tensor) (list []float32) {
 	return list
 }
 
-// collect returns f of each element.
+// collect returns the results of applying f to each element of list.
 func collect[T, U any](list []T, f func(T) U) []U {
 	out := make([]U, len(list))
 	for i, v := range list {

@@ -70,7 +70,8 @@ func Save(dir string, t Trained) (version int, err error) {
 	})
 }
 
-// adapted returns the network if it has frozen weights or adapters.
+// adapted returns t.Net as an nn.Net, and reports whether it has frozen base weights or adapters that must be
+// merged before export.
 func (t *Trained) adapted() (nn.Net, bool) {
 	net, ok := t.Net.(nn.Net)
 	if m, is := t.Net.(interface{ Layers() (nn.Net, bool) }); is {
@@ -79,7 +80,8 @@ func (t *Trained) adapted() (nn.Net, bool) {
 	return net, ok && (net.Base != nil || len(net.Adapters) > 0)
 }
 
-// merge folds frozen weights and adapters into a plain network.
+// merge replaces t.Net and t.Tensors with a plain network and its weights, into which any frozen base weights and
+// adapters are folded.
 func (t *Trained) merge() error {
 	net, ok := t.adapted()
 	if !ok {

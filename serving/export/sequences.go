@@ -8,7 +8,8 @@ import (
 	"github.com/gorun-ml/gorun/worker/op"
 )
 
-// writeSequenceOp returns the function that writes a transformer operator, and reports whether o is one.
+// writeSequenceOp returns the function that exports o to ONNX if o is a transformer operator, such as attention or
+// LayerNorm. Otherwise it reports false.
 func writeSequenceOp(o op.Op) (write, bool) {
 	node := func(operator string, attributes ...onnx.Attribute) (write, bool) {
 		return func(w *writer, in []string, _ []nn.Value) string { return w.add(operator, in, "", attributes...) }, true
@@ -62,7 +63,8 @@ func eps(v float32) float32 {
 	return v
 }
 
-// gelu is x/2·(1 + erf(x/√2)), or x/2·(1 + tanh(√(2/π)·(x + 0.044715·x³))).
+// gelu exports GELU as the ONNX nodes for x/2·(1 + erf(x/√2)), or for its approximation x/2·(1 + tanh(√(2/π)·(x +
+// 0.044715·x³))).
 func gelu(o op.GELU) write {
 	return func(w *writer, in []string, _ []nn.Value) string {
 		x := in[0]

@@ -43,8 +43,8 @@ func FromSession(s Session, dir string, t Trained) error {
 	return once(s, dir, provenance, func() (int, error) { return Save(dir, t) })
 }
 
-// Finished is like FromSession for a model that is already an ONNX graph. v.Provenance is added to the provenance
-// from the session and the program's build.
+// Finished saves a model that is already an ONNX graph to the bundle dir, in the same way as [FromSession].
+// v.Provenance is added to the provenance from the session and the program's build.
 func Finished(s Session, dir string, v bundle.Version) error {
 	if !exports(s) {
 		return nil
@@ -78,7 +78,8 @@ func exports(s Session) bool {
 	return s.Rank() == 0 && !(ok && phase.Replaying())
 }
 
-// once calls write unless this run has already saved the version, and reports the version's location to the job.
+// once calls write to save a bundle version, unless this run has already saved one at the same step. It then
+// reports the version's location to the job.
 func once(s Session, dir string, provenance map[string]string, write func() (int, error)) error {
 	version, done, err := saved(dir, provenance)
 	if err == nil && !done {
@@ -101,7 +102,8 @@ func once(s Session, dir string, provenance map[string]string, write func() (int
 	return nil
 }
 
-// announce reports a version's location to the session if it has an Exported method, as worker.Session does.
+// announce reports the location and digest of a saved bundle version to the session, if the session has an Exported
+// method, as worker.Session does.
 func announce(s Session, dir string, version int) error {
 	job, ok := s.(interface{ Exported(folder, sha256 string) })
 	if !ok {
@@ -121,8 +123,8 @@ func announce(s Session, dir string, version int) error {
 	return err
 }
 
-// saved returns the newest version of dir and reports whether the same run saved it at the same step. It first
-// completes any write that a killed rank had fully staged.
+// saved returns the newest version of the bundle dir, and reports whether it was saved by the run and at the step
+// that the provenance p names. It first completes any write that a killed rank had fully staged.
 func saved(dir string, p map[string]string) (version int, ok bool, err error) {
 	if dir, err = mirror.Resolve(dir); err != nil {
 		return 0, false, fmt.Errorf("bundle %w", err)

@@ -20,11 +20,13 @@ type skeleton struct {
 	ports  []nn.Port // the network's inputs
 }
 
-// foreignInputs reports whether d takes the inputs of an ONNX file in the network, not the network's own.
+// foreignInputs reports whether the exported model takes the inputs of an imported ONNX file that the network uses
+// as a layer, instead of the network's own inputs.
 func (d *skeleton) foreignInputs() bool { return d.writer.inputs != nil }
 
-// outline returns a skeleton with a dynamic batch size. If the network's structure depends on the batch size, as
-// with a loop over rows, the skeleton is built for one row, and servers run the model row by row.
+// outline converts network n to an ONNX graph without weight values, with a dynamic batch size. If the network's
+// structure depends on the batch size, as with a loop over rows, the graph is built for one row, and servers run
+// the model row by row.
 func outline(n Source) (*skeleton, error) {
 	d, err := anyRows(n)
 	if errors.Is(err, errRows) {
@@ -41,7 +43,7 @@ func outline(n Source) (*skeleton, error) {
 	return d, nil
 }
 
-// describe returns the skeleton for a fixed number of rows.
+// describe converts network n to an ONNX graph without weight values, for a fixed batch size of rows.
 func describe(n Source, rows int) (*skeleton, error) {
 	w := &writer{made: make(map[string]step), unknown: make(map[string]error)}
 	built, err := n.Build(w, rows)
@@ -67,7 +69,8 @@ func describe(n Source, rows int) (*skeleton, error) {
 	return &skeleton{Model: m, writer: w, rows: rows, ports: inputs}, nil
 }
 
-// connect returns the graph that computes the outputs from the inputs, which get their final names.
+// connect assembles the recorded nodes into an ONNX graph with the given inputs and outputs. It gives these their
+// public names and drops unused nodes.
 func (w *writer) connect(inputs, outputs []nn.Port) (*onnx.Model, error) {
 	m := &onnx.Model{}
 	final, taken := make(map[string]string), make(map[string]bool)
@@ -135,7 +138,7 @@ func (d *skeleton) nameWeights() error {
 	return nil
 }
 
-// numbered returns name, name_1, name_2 and so on.
+// numbered returns name if i is 0, and otherwise name with the suffix _i, such as output_2.
 func numbered(name string, i int) string {
 	if i == 0 {
 		return name

@@ -10,8 +10,9 @@ import (
 	"github.com/gorun-ml/gorun/worker/nn"
 )
 
-// Whole copies a graph that was imported from an ONNX file, unchanged. The first operand stands for the file's own
-// inputs, and the other operands supply the graph's remaining inputs.
+// Whole exports a layer that was imported from an ONNX file, by copying its graph unchanged. piece is that graph,
+// an *onnx.Model. The first operand stands for the file's own inputs, and the other operands supply the graph's
+// remaining inputs.
 func (w *writer) Whole(piece any, operands []nn.Value) (any, error) {
 	m, ok := piece.(*onnx.Model)
 	if !ok {
@@ -63,7 +64,8 @@ func (w *writer) Whole(piece any, operands []nn.Value) (any, error) {
 	return w.add("Cast", []string{m.Outputs[0].Name}, "", onnx.Attribute{Name: "to", Value: int64(onnx.Float32)}), nil
 }
 
-// adopt gives m the inputs, batch size and operator sets of the ONNX files embedded in it.
+// adopt gives the exported model m the inputs, batch size and operator sets of the imported ONNX files that its
+// network uses as layers.
 func (w *writer) adopt(m *onnx.Model) error {
 	if w.foreign == nil {
 		return nil
@@ -99,7 +101,8 @@ var since = map[string]int{
 	"Erf":       9, "Slice": 10, "LayerNormalization": 17,
 }
 
-// restate rewrites a node from gorun's own layers so that it has the same meaning in m's operator set.
+// restate rewrites a node exported from one of gorun's own layers so that it has the same meaning in m's operator
+// set, which an imported ONNX file has determined.
 func restate(m *onnx.Model, n *onnx.Node) error {
 	set := m.Set("")
 	first, ok := since[n.Op]

@@ -26,7 +26,7 @@ type writer struct {
 	rows    *onnx.Dim    // fixed batch size; nil if dynamic
 }
 
-// step is an operator and its operands.
+// A step records the operator and operands that produced a value of the exported graph.
 type step struct {
 	op       op.Op
 	operands []nn.Value
@@ -39,7 +39,8 @@ const (
 	weightPrefix = "weight:"
 )
 
-// Tensor declares an input or a weight.
+// Tensor implements nn.Backend. It declares an input, a weight or a constant of the ONNX graph and returns its
+// name.
 func (w *writer) Tensor(k nn.Kind, name string, shape nn.Shape, initial func([]float32)) (any, error) {
 	switch k {
 	case nn.Param, nn.State:
@@ -58,7 +59,7 @@ func (w *writer) Tensor(k nn.Kind, name string, shape nn.Shape, initial func([]f
 	return name, nil
 }
 
-// Places returns the position IDs 0, 1, … for each row, for any batch size.
+// Places appends the nodes that compute the position IDs 0, 1, … of a sequence for each row, for any batch size.
 func (w *writer) Places(s nn.Shape) (any, error) {
 	places := make([]float32, s[1])
 	for i := range places {
@@ -96,8 +97,8 @@ func (w *writer) Op(o op.Op, _ nn.Shape, operands []nn.Value) (any, error) {
 	return out, nil
 }
 
-// origin returns the step that computed v's elements, and its result before any Reshape. The step is
-// zero for an input or a weight.
+// origin looks through any Reshape operators and returns the operator call that computed v's elements, and that
+// call's result. The step is zero for an input or a weight.
 func (w *writer) origin(v nn.Value) (step, nn.Value) {
 	for {
 		s := w.made[v.Of.(string)]
@@ -108,7 +109,8 @@ func (w *writer) origin(v nn.Value) (step, nn.Value) {
 	}
 }
 
-// shaped returns v's elements in a shape, with at most one Reshape.
+// shaped returns the name of an ONNX value that holds v's elements in the given shape. It skips earlier Reshapes of
+// v, so at most one is needed.
 func (w *writer) shaped(v nn.Value, shape ...int) string {
 	_, v = w.origin(v)
 	if v.Shape.Equal(shape) {
@@ -117,22 +119,22 @@ func (w *writer) shaped(v nn.Value, shape ...int) string {
 	return w.reshape(v.Of.(string), shape...)
 }
 
-// apply appends a node without attributes.
+// apply appends an ONNX node without attributes and returns the name of its result.
 func (w *writer) apply(operator string, in ...string) string { return w.add(operator, in, "") }
 
-// cast converts x to another type.
+// cast appends an ONNX Cast node that converts x to the given element type, and returns the name of its result.
 func (w *writer) cast(x string, to onnx.Type) string {
 	return w.add("Cast", []string{x}, "", integer("to", int(to)))
 }
 
-// transpose permutes the axes of x.
+// transpose appends an ONNX Transpose node that permutes the axes of x, and returns the name of its result.
 func (w *writer) transpose(x string, axes ...int) string {
 	return w.add("Transpose", []string{x}, "", onnx.Attribute{Name: "perm", Value: wide(axes)})
 }
 
 func integer(name string, v int) onnx.Attribute { return onnx.Attribute{Name: name, Value: int64(v)} }
 
-// add appends a node with one result and returns the result's name.
+// add appends an ONNX node with one result and returns the result's name, which is generated if out is empty.
 func (w *writer) add(operator string, in []string, out string, attributes ...onnx.Attribute) string {
 	name := fmt.Sprintf("%s_%d", operator, len(w.nodes))
 	if out == "" {
@@ -142,7 +144,7 @@ func (w *writer) add(operator string, in []string, out string, attributes ...onn
 	return out
 }
 
-// slice appends a Slice node.
+// slice appends an ONNX Slice node for x and returns the name of its result.
 func (w *writer) slice(x string, s op.Slice) string {
 	return w.add("Slice", []string{x, w.integers(s.Start), w.integers(s.End), w.integers(s.Axis), w.integers(s.Step)}, "")
 }
@@ -152,7 +154,7 @@ func (w *writer) reshape(x string, to ...int) string {
 	return w.add("Reshape", []string{x, w.integers(to...)}, "")
 }
 
-// integers adds a constant int64 vector, such as a shape.
+// integers adds a constant int64 vector, such as a shape, to the ONNX graph and returns its name.
 func (w *writer) integers(list ...int) string {
 	t := onnx.Tensor{Name: fmt.Sprintf("list_%d", len(w.tensors)), Type: onnx.Int64, Shape: []int{len(list)}, Data: []byte{}}
 	for _, v := range list {
@@ -162,7 +164,7 @@ func (w *writer) integers(list ...int) string {
 	return t.Name
 }
 
-// number adds a scalar constant.
+// number adds a float32 scalar constant to the ONNX graph and returns its name.
 func (w *writer) number(v float32) string { return w.constant("number", []float32{v}) }
 
 func (w *writer) constant(kind string, x []float32, shape ...int) string {

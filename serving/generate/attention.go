@@ -27,7 +27,8 @@ func attentionOf(a op.Attention, width, offset int) *attention {
 	}
 }
 
-// cached returns a group's cached keys and values from position place to the end of its page.
+// cached returns the cached keys and values of one KV head (group), from sequence position place to the end of that
+// position's cache page.
 func (a *attention) cached(c *cache, group, place int) (keys, values []float32) {
 	n := pageTokens * a.size
 	both := c.pages[place/pageTokens][a.offset+2*group*n:]
@@ -35,7 +36,7 @@ func (a *attention) cached(c *cache, group, place int) (keys, values []float32) 
 	return both[at:n], both[n+at : 2*n]
 }
 
-// store copies the keys and values of a span into its cache.
+// store copies this layer's keys and values for the tokens in s from qkv into the request's KV cache.
 func (a *attention) store(s span, qkv operand) {
 	for r := range s.count {
 		row := qkv.row(s.row + r)
@@ -47,7 +48,7 @@ func (a *attention) store(s span, qkv operand) {
 	}
 }
 
-// earliest returns the first position that a query at place attends to.
+// earliest returns the first sequence position in the sliding window of a query at position place.
 func (a *attention) earliest(place int) int {
 	if a.window == 0 {
 		return 0
@@ -55,8 +56,9 @@ func (a *attention) earliest(place int) int {
 	return max(0, place+1-a.window)
 }
 
-// attend computes the heads of one group for a span, page by page. Masked positions have weight 0 and do not change
-// the sums, so a row's result does not depend on the span that it is in.
+// attend computes attention for the tokens in s and the query heads that share one KV head (group), reading the KV
+// cache page by page. Masked positions have weight 0 and do not change the sums, so a token's result does not
+// depend on the span that it is in.
 func (a *attention) attend(w *op.Workspace, s span, group int, qkv, out operand) {
 	heads := a.heads / a.groups
 	queries, width := s.count*heads, heads*a.size

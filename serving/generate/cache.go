@@ -1,6 +1,6 @@
 package generate
 
-// pageTokens is the number of sequence positions per page.
+// pageTokens is the number of sequence positions per page of the KV cache.
 const pageTokens = 64
 
 func pagesFor(places int) int { return (places + pageTokens - 1) / pageTokens }
@@ -15,13 +15,13 @@ type cache struct {
 	places int // number of filled positions
 }
 
-// A pool allocates pages on demand and reuses them. Its size is limited by schedule.
+// A pool allocates KV cache pages on demand and reuses them. The function schedule limits how many are in use.
 type pool struct {
 	size int // floats per page
 	free [][]float32
 }
 
-// extend adds pages to c until it has room for the given number of positions.
+// extend adds pages to the KV cache c until it has room for the given number of sequence positions.
 func (p *pool) extend(c *cache, places int) {
 	for len(c.pages) < pagesFor(places) {
 		if len(p.free) == 0 {

@@ -20,8 +20,9 @@ func (s *sampler) penalize(logits []float32, tokens []int, penalty float32) {
 	}
 }
 
-// banned appends the tokens that the model's generation settings forbid as the next token. prompt is the length of
-// the prompt at the start of tokens. The rules follow the logits processors of transformers.
+// banned appends to its first argument the tokens that the model's generation settings forbid as the next token.
+// prompt is the length of the prompt at the start of tokens. The rules follow the logits processors of
+// transformers.
 func (m *Model) banned(to, tokens []int, prompt int) []int {
 	g := &m.generation
 	to = append(to, g.Suppress...)

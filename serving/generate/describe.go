@@ -10,7 +10,7 @@ import (
 	"github.com/gorun-ml/gorun/worker/program"
 )
 
-// code is a model's compiled program for one token.
+// code is a language model's forward pass, compiled for a single token, together with the layout of its KV cache.
 type code struct {
 	*program.Program
 	token, place, output program.Value
@@ -21,8 +21,8 @@ type code struct {
 
 func (c *code) vocabulary() int { return c.Tensors[c.output].Shape.Size() }
 
-// describe compiles f for one row of one token. Weights stored as bfloat16 stay in that type, which gives the same
-// results and halves the memory traffic.
+// describe compiles the pretrained model f for a batch size and sequence length of 1. Weights stored as bfloat16
+// stay in that type, which gives the same results and halves the memory traffic.
 func describe(f *pretrained.File) (*code, error) {
 	length, half := f.Length, f.BFloat16
 	f.Length, f.BFloat16 = 1, half || f.InBFloat16()
@@ -54,13 +54,14 @@ func describe(f *pretrained.File) (*code, error) {
 	return c, nil
 }
 
-// backend builds a program in which all weights are constants.
+// backend is the nn.Backend that builds a language model's inference program, in which all weights are constants.
 type backend struct {
 	program.Builder
 	place program.Value
 }
 
-// Tensor adds an input or a constant.
+// Tensor implements nn.Backend. It adds a tensor to the program as an input if k is nn.Input, and otherwise as a
+// constant.
 func (b *backend) Tensor(k nn.Kind, name string, shape nn.Shape, initial func([]float32)) (any, error) {
 	switch k {
 	case nn.Input:
@@ -73,12 +74,13 @@ func (b *backend) Tensor(k nn.Kind, name string, shape nn.Shape, initial func([]
 	return b.Constant(op.View{Shape: shape, Data: data}), nil
 }
 
-// Stored adds a weight that uses the file's memory directly.
+// Stored adds a weight to the program as a constant that uses the pretrained file's memory without copying it.
 func (b *backend) Stored(_ string, s nn.Shape, values func() []float32) (any, error) {
 	return b.Constant(op.View{Shape: s, Data: values()}), nil
 }
 
-// Places returns the position input. Each row has its own position.
+// Places returns the program input that holds a token's position in its sequence. Each row of a batch has its own
+// position.
 func (b *backend) Places(shape nn.Shape) (any, error) {
 	if !shape.Equal(b.Shape(b.place)) {
 		return nil, fmt.Errorf("unexpected position shape %s for one token", shape.By())
@@ -86,7 +88,7 @@ func (b *backend) Places(shape nn.Shape) (any, error) {
 	return b.place, nil
 }
 
-// Op adds an operator.
+// Op implements nn.Backend. It appends a call of operator o to the program.
 func (b *backend) Op(o op.Op, _ nn.Shape, operands []nn.Value) (any, error) {
 	in := make([]program.Value, len(operands))
 	for i, v := range operands {

@@ -30,7 +30,8 @@ type engine struct {
 	multiply, attends func(part, thread int)
 }
 
-// instruction is an operator with the memory of its operands.
+// An instruction is one operator call of the model's program, bound to the engine's buffers for its operands and
+// result.
 type instruction struct {
 	op    op.Op
 	layer *attention // nil unless op is attention
@@ -97,7 +98,8 @@ func (e *engine) operand(v program.Value) operand {
 	return operand{e.arena[t.Offset*e.mostRows:][:size*e.mostRows], size, size}
 }
 
-// add adds a row to the next run for each token in tokens[first:end].
+// add queues tokens[first:end] of one request for the next forward pass, one batch row per token. It extends the
+// request's KV cache c to hold them.
 func (e *engine) add(c *cache, tokens []int, first, end int) {
 	e.pool.extend(c, end)
 	for place := first; place < end; place++ {
@@ -109,8 +111,9 @@ func (e *engine) add(c *cache, tokens []int, first, end int) {
 	}
 }
 
-// run stores the keys and values of the added rows in their caches, and computes logits for the first wanted rows.
-// wanted must fall on a boundary between calls to add. The other rows stop at the last attention layer.
+// run executes one forward pass over the rows queued by add. It stores their keys and values in the KV caches, and
+// computes logits for as many leading rows as wanted specifies. wanted must fall on a boundary between calls to
+// add. The other rows stop at the last attention layer.
 func (e *engine) run(wanted int) {
 	for at := range e.instructions {
 		i := &e.instructions[at]
@@ -154,8 +157,8 @@ func (e *engine) apply(i *instruction) {
 	}
 }
 
-// partColumns returns the number of columns of p per thread. It is a multiple of the tile size, and large enough to
-// justify waking a thread.
+// partColumns returns how many output columns of the matrix multiplication p each thread computes. It is a multiple
+// of the tile size, and large enough to justify waking a thread.
 func partColumns(p *gemm.Product, threads int) int {
 	const tile, worth = 48, 1 << 16
 	columns := max((p.N+threads-1)/threads, worth/(p.M*p.K), 1)

@@ -35,7 +35,8 @@ var ErrBusy = errors.New("too many requests are waiting: try again later")
 
 var errClosed = errors.New("the model is closed")
 
-// A Model generates text. It is safe for concurrent use.
+// A Model is a loaded language model that generates text for many requests at a time. It is safe for concurrent
+// use.
 type Model struct {
 	tokenizer  *tokens.Tokenizer
 	generation family.Generation
@@ -108,7 +109,7 @@ func prepare(f *pretrained.File, o Options) (*Model, *engine, error) {
 	return m, newEngine(code, l.streams+l.chunk, cmp.Or(o.Threads, runtime.GOMAXPROCS(0))), nil
 }
 
-// maxStreams limits the memory of a batch.
+// maxStreams is the upper limit for Options.Streams and Options.Threads. It bounds the memory of a batch.
 const maxStreams = 1024
 
 // Generate continues the request's prompt. If piece is not nil, Generate calls it with each new piece of text, on
@@ -143,8 +144,8 @@ func (m *Model) enter(s *sequence) error {
 	return nil
 }
 
-// follow passes each piece of s to the callback until s ends. After follow returns, the loop does not modify s's
-// text.
+// follow waits for request s to finish, and passes each new piece of its generated text to the callback. After
+// follow returns, the decoding loop does not modify s's text.
 func (m *Model) follow(ctx context.Context, s *sequence, piece func(string) error) error {
 	defer func() {
 		m.mu.Lock()
@@ -173,7 +174,8 @@ func (m *Model) follow(ctx context.Context, s *sequence, piece func(string) erro
 	return context.Cause(ctx)
 }
 
-// end removes s from the queue. The loop reclaims its pages before the next step. m.mu must be held.
+// end finishes request s with err and removes it from the live requests. The decoding loop reclaims its KV cache
+// pages before the next step. m.mu must be held.
 func (m *Model) end(s *sequence, err error) {
 	if i := slices.Index(m.live, s); i >= 0 {
 		m.live = slices.Delete(m.live, i, i+1)

@@ -25,7 +25,8 @@ func (m *Model) loop(e *engine) {
 	}
 }
 
-// A batch holds the loop's buffers, which are reused across steps.
+// A batch holds the requests of the current decoding step, and the buffers that the decoding loop reuses across
+// steps.
 type batch struct {
 	*engine
 	requests []*sequence
@@ -48,8 +49,8 @@ func (m *Model) newBatch(e *engine) *batch {
 	return b
 }
 
-// gather reclaims the pages of finished requests and collects the live requests. It returns false if the model is
-// closed.
+// gather prepares b for the next decoding step: it frees the KV cache pages of finished requests and collects the
+// live requests. It returns false if the model is closed.
 func (m *Model) gather(b *batch) (open bool) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
@@ -63,7 +64,8 @@ func (m *Model) gather(b *batch) (open bool) {
 	return !m.closed
 }
 
-// step computes the rows chosen by schedule, and samples the next tokens.
+// step runs one decoding step. It runs the model on the tokens that schedule selects, and samples the next token of
+// each request whose known tokens are then all cached.
 func (b *batch) step(l limits) {
 	b.progress = b.progress[:0]
 	for _, s := range b.requests {
@@ -88,7 +90,8 @@ func (b *batch) step(l limits) {
 	b.team.each(len(b.drawing), b.draw)
 }
 
-// publish delivers the new tokens to their requests.
+// publish appends the tokens sampled in the last decoding step to their requests, and ends the requests that are
+// finished or have failed.
 func (m *Model) publish(b *batch) {
 	m.mu.Lock()
 	defer m.mu.Unlock()

@@ -80,7 +80,8 @@ func (r Request) check() error {
 	return nil
 }
 
-// A sequence is a request in progress.
+// A sequence is the state of one generation request in progress: its tokens, sampling settings, KV cache and output
+// text.
 type sequence struct {
 	prompt, most int // prompt length and maximum total length, in tokens
 	choice       choice
@@ -97,7 +98,7 @@ type sequence struct {
 	err    error
 }
 
-// sequence validates and tokenizes a request.
+// sequence validates request r, tokenizes its prompt, and returns its initial generation state.
 func (m *Model) sequence(r Request) (*sequence, error) {
 	if err := r.check(); err != nil {
 		return nil, err

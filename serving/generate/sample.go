@@ -36,7 +36,7 @@ type sampler struct {
 	before     []float32
 }
 
-// Special results of draw.
+// Values that sampler.draw returns instead of a token if the logits are not finite or all tokens are banned.
 const (
 	notFinite = -1
 	allBanned = -2
@@ -112,8 +112,9 @@ func mass(all []candidate) (sum float64) {
 	return sum
 }
 
-// likeliest returns, in no particular order, the smallest set of most likely candidates whose measure reaches
-// enough. It moves them to the front of all, in linear time (quickselect; Hoare 1961, Find).
+// likeliest implements top-k and top-p filtering. It returns, in no particular order, the smallest set of most
+// likely candidates whose measure (their count or their probability mass) is at least the argument enough. It moves
+// them to the front of the slice, in linear time (quickselect; Hoare 1961, Find).
 func likeliest(all []candidate, enough float64, measure func([]candidate) float64) []candidate {
 	in, out := 0, len(all) // all[:in] are kept, and all[out:] are not
 	for in < out {

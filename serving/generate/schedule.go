@@ -4,19 +4,20 @@ package generate
 // throughput, and would delay the requests that are decoding.
 const chunkRows = 64
 
-// limits are the resources available to a step.
+// limits are the resources that the scheduler may use in one decoding step.
 type limits struct {
-	streams int // requests
-	chunk   int // rows for prompts
-	pages   int // total pages of all caches
+	streams int // maximum requests per step
+	chunk   int // maximum prompt tokens per step
+	pages   int // maximum KV cache pages over all requests
 }
 
-// progress holds how many of a request's tokens are known, and how many of them are in its cache.
+// progress holds a request's number of tokens so far (prompt and generated), and how many of them are in its KV
+// cache.
 type progress struct{ known, cached int }
 
-// schedule plans one step. requests must be ordered oldest first. For each request that gets to run, schedule
-// appends to rows the number of tokens to compute, which may be 0. The remaining requests wait and lose their
-// caches.
+// schedule plans one decoding step. requests must be ordered oldest first. For each request that gets to run,
+// schedule appends to rows the number of tokens to compute, which may be 0. The remaining requests wait and lose
+// their KV caches.
 //
 // Memory is not reserved for tokens that may never be generated. When it runs out, the newest request is preempted
 // and recomputes its cache later (Kwon et al. 2023, PagedAttention). It resumes only after an older request has

@@ -7,8 +7,8 @@ import (
 	"github.com/gorun-ml/gorun/worker/data/tokens"
 )
 
-// text is a request's generated text, divided into pieces. A suffix that could be the start of a stop word is held
-// back until later tokens resolve it.
+// text is a request's generated text, divided into the pieces that are streamed to the caller. A suffix that could
+// be the start of a stop word is held back until later tokens resolve it.
 type text struct {
 	tokenizer *tokens.Tokenizer
 	stream    *tokens.Stream
@@ -18,7 +18,8 @@ type text struct {
 	hidden    [][2]int // byte ranges of held-back special tokens, spelled out to match stop words
 }
 
-// committed returns the number of bytes that are in pieces.
+// committed returns the length in bytes of the text that is final and can be streamed. It excludes any suffix that
+// is held back as a possible stop word.
 func (t *text) committed() int {
 	if len(t.ends) == 0 {
 		return 0
@@ -26,7 +27,7 @@ func (t *text) committed() int {
 	return t.ends[len(t.ends)-1]
 }
 
-// piece returns piece i, or nil if it does not exist yet.
+// piece returns the i-th streamed piece of the generated text, or nil if it does not exist yet.
 func (t *text) piece(i int) []byte {
 	switch {
 	case i >= len(t.ends):
@@ -37,8 +38,9 @@ func (t *text) piece(i int) []byte {
 	return t.bytes[t.ends[i-1]:t.ends[i]]
 }
 
-// addToken is like add, for the text of a token. A special token has no text, but a stop word may contain its name.
-// Such a token is spelled out while it could be part of a stop word, and never appears in a piece.
+// addToken decodes a generated token, appends its text, and reports whether a stop word ended the text. A special
+// token has no text, but a stop word may contain its name. Such a token is spelled out while it could be part of a
+// stop word, and is never streamed.
 func (t *text) addToken(token int) (stopped bool) {
 	more := t.stream.Add(token)
 	if more != "" || len(t.stops) == 0 {
@@ -53,7 +55,8 @@ func (t *text) addToken(token int) (stopped bool) {
 	return t.add(name, false)
 }
 
-// unhide removes the special tokens that begin before end, and returns the adjusted end.
+// unhide deletes the special tokens that addToken spelled out for matching stop words, if they begin before the
+// byte offset end. It returns end, adjusted for the deleted bytes.
 func (t *text) unhide(end int) int {
 	for len(t.hidden) > 0 && t.hidden[0][0] < end {
 		from, to := t.hidden[0][0], t.hidden[0][1]
@@ -67,7 +70,8 @@ func (t *text) unhide(end int) int {
 	return end
 }
 
-// add appends more and reports whether a stop word ended the text. If last is true, nothing is held back.
+// add appends a string to the generated text and reports whether a stop word ended the text. A suffix that could
+// begin a stop word is held back, unless last is true.
 func (t *text) add(more string, last bool) (stopped bool) {
 	t.bytes = append(t.bytes, more...)
 	open := t.bytes[t.committed():]
@@ -86,7 +90,8 @@ func (t *text) add(more string, last bool) (stopped bool) {
 	return stopped
 }
 
-// harmless returns the length of the longest prefix of open in which no stop word can begin.
+// harmless returns how many leading bytes of open, the text not yet streamed, cannot be the start of a stop word
+// and so are safe to stream.
 func (t *text) harmless(open []byte) int {
 	for at := range open {
 		for _, word := range t.stops {

@@ -2,7 +2,8 @@ package generate
 
 import "sync"
 
-// A threadPool runs the parts of a job in parallel. A single goroutine submits jobs, and itself acts as thread 0.
+// A threadPool runs the numbered tasks (parts) of a computation on a fixed set of goroutines. A single goroutine
+// submits the work, and itself acts as thread 0.
 type threadPool struct {
 	helpers int
 	job     func(part, thread int)
@@ -28,8 +29,8 @@ func (t *threadPool) do(part, thread int) {
 	t.undone.Done()
 }
 
-// each calls job for every part and waits for all calls to return. The caller runs the parts that no other thread
-// has started, so a thread that gets no CPU time does not delay the job.
+// each calls job in parallel for every task number in [0, parts) and waits for all calls to return. The caller runs
+// the tasks that no other thread has started, so a thread that gets no CPU time does not delay the job.
 func (t *threadPool) each(parts int, job func(part, thread int)) {
 	if t.helpers == 0 || parts < 2 {
 		for part := range parts {

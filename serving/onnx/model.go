@@ -40,10 +40,10 @@ func (m *Model) Set(domain string) int {
 	return OperatorSet
 }
 
-// A Pair is a metadata entry.
+// A Pair is a key and value in a model's metadata.
 type Pair struct{ Key, Value string }
 
-// Value declares an input or an output.
+// A Value declares the name, element type and shape of a graph input or output.
 type Value struct {
 	Name  string
 	Type  Type

@@ -37,8 +37,8 @@ func (m *Model) Until(output Value) *Model {
 	return &part
 }
 
-// Renamed returns a copy of m in which every value, including those in subgraphs, is renamed by to. Tensor data is
-// shared with m.
+// Renamed returns a copy of m in which the name of every value, including those in subgraphs, is replaced by
+// to(name). Tensor data is shared with m.
 func (m *Model) Renamed(to func(name string) string) *Model {
 	all := func(names []string) []string {
 		names = slices.Clone(names)

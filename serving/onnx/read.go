@@ -17,7 +17,7 @@ const (
 	Newest = 29
 )
 
-// domain normalizes the default domain's name to "".
+// domain normalizes an ONNX operator set's domain name: the default domain, "ai.onnx", becomes "".
 func domain(name string) string {
 	if name == "ai.onnx" {
 		return ""

@@ -38,7 +38,8 @@ func (e *editor) dynamic() {
 	e.copyUsedTensors()
 }
 
-// finish multiplies by the scale and adds the bias, if any. The result takes the name of n's output.
+// finish appends the nodes that multiply the integer product of the quantized node n by its scale and add n's bias,
+// if any. The result takes the name of n's output.
 func (e *editor) finish(n *onnx.Node, product, scale string, shape []int) {
 	last := &onnx.Node{Op: "Mul", Name: n.Name, In: []string{product, scale}, Out: n.Out}
 	if len(n.In) > 2 && n.In[2] != "" {

@@ -16,7 +16,7 @@ import (
 	"github.com/gorun-ml/gorun/serving/predict"
 )
 
-// Measured holds the size, accuracy and latency of a variant.
+// Measured holds the size, accuracy and latency of one model in a comparison of quantized variants.
 type Measured struct {
 	Kind     string  `json:"kind"` // "float32" for the original model
 	Bytes    int     `json:"bytes"`
@@ -27,13 +27,13 @@ type Measured struct {
 	Many     float64 `json:"us_32"`        // the same for 32 rows
 }
 
-// A Variant is one of the models in a comparison.
+// A Variant is one of the models that a [Trial] compares, such as the float32 original or a quantized copy.
 type Variant struct {
 	Kind  string
 	Model *onnx.Model
 }
 
-// A Trial specifies the data and engine used to evaluate variants.
+// A Trial specifies the test data and inference engine with which quantized variants of a model are compared.
 type Trial struct {
 	Test         string        // file of test rows
 	Columns      []string      // table columns that feed the model
@@ -42,7 +42,7 @@ type Trial struct {
 	Open         engine.Opener // the inference engine
 }
 
-// Measure reads the files and compares the variants.
+// Measure runs each variant on the trial's test rows and returns its size, accuracy and latency.
 func (t *Trial) Measure(variants ...Variant) ([]Measured, error) {
 	test, labels, err := t.read(variants[0].Model)
 	if err != nil {

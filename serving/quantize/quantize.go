@@ -65,10 +65,10 @@ func Apply(k Kind, m *onnx.Model, samples [][]serving.Tensor) (*onnx.Model, erro
 	return e.to, e.to.Check()
 }
 
-// minElements is the size of the smallest weight worth quantizing.
+// minElements is the minimum number of elements in a weight tensor for it to be quantized.
 const minElements = 64
 
-// editor builds a rewritten copy of a model.
+// editor builds a quantized copy of an ONNX model, node by node.
 type editor struct {
 	from, to *onnx.Model
 	changed  int
@@ -90,14 +90,15 @@ func (e *editor) copyUsedTensors() {
 	}
 }
 
-// node appends a node that is named after n, and returns the name of its result.
+// node appends an ONNX node to the quantized model and returns the name of its result, which is derived from the
+// name of the original node n.
 func (e *editor) node(n *onnx.Node, operator string, in []string, attributes ...onnx.Attribute) string {
 	name := fmt.Sprintf("%s_%s_%d", n.Name, operator, len(e.to.Nodes))
 	e.to.Nodes = append(e.to.Nodes, onnx.Node{Op: operator, Name: name, In: in, Out: []string{name}, Attributes: attributes})
 	return name
 }
 
-// tensor adds a constant.
+// tensor adds the constant t to the quantized model, unless it is already there, and returns its name.
 func (e *editor) tensor(t onnx.Tensor) string {
 	if e.to.Tensor(t.Name) == nil {
 		e.to.Tensors = append(e.to.Tensors, t)
@@ -105,7 +106,7 @@ func (e *editor) tensor(t onnx.Tensor) string {
 	return t.Name
 }
 
-// product is a node that multiplies by a weight.
+// product describes a matrix multiplication or convolution by a constant weight, which can be quantized to 8 bits.
 type product struct {
 	weight *onnx.Tensor
 	axis   int  // the weight's output axis

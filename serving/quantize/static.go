@@ -11,10 +11,11 @@ import (
 	"github.com/gorun-ml/gorun/serving/onnx"
 )
 
-// span is the observed range of a value. It always includes 0.
+// span is the range of an activation tensor's values, as observed during calibration. It always includes 0.
 type span struct{ least, most float32 }
 
-// scale and zero map a span to the integers 0 to 255.
+// scale returns the quantization step that, with the zero point from the method zero, maps the range s to the
+// integers 0 to 255.
 func (s span) scale() float32 {
 	if s.most == s.least {
 		return 1

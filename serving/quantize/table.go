@@ -17,8 +17,9 @@ import (
 // isTabular reports whether a bundle's model was trained on a table.
 func isTabular(p *bundle.Preprocessing) bool { return p != nil && p.Table != nil }
 
-// tables compares tabular models. Each model reads the rows with its own columns and categories. A classifier is
-// correct if it predicts the row's target. Without a target, the first variant's predictions count as correct.
+// tables measures the size, accuracy and latency of variants that were trained on tables. Each model reads the rows
+// with its own columns and categories. A classifier is correct if it predicts the row's target. Without a target,
+// the first variant's predictions count as correct.
 func (t *Trial) tables(variants []Variant, prepared []*bundle.Preprocessing) ([]Measured, error) {
 	all := make([]Measured, len(variants))
 	var first []string

@@ -11,7 +11,7 @@ import (
 // Supported reports whether this program was built with support for loading shared libraries.
 const Supported = true
 
-// load opens the library and returns its entry point, OrtGetApiBase.
+// load opens the ONNX Runtime shared library and returns the address of its entry point, OrtGetApiBase.
 func load(library string) (entry uintptr, err error) {
 	handle, err := purego.Dlopen(library, purego.RTLD_NOW|purego.RTLD_LOCAL)
 	if err != nil {

@@ -21,8 +21,8 @@ type Library struct {
 	threads int
 }
 
-// version is the requested C API version. Later versions only append to the function table. ONNX Runtime 1.12 was
-// the first release to support opset 17.
+// version is the version of ONNX Runtime's C API that this package requests. Later versions only append to the
+// function table. ONNX Runtime 1.12 was the first release to support opset 17.
 const version = 12
 
 // Indexes into the function table, OrtApi in onnxruntime_c_api.h.
@@ -45,8 +45,8 @@ const (
 // defaultNames are the library's file names in releases and system packages.
 var defaultNames = []string{"libonnxruntime.so.1", "libonnxruntime.so"}
 
-// Open loads the library at path. If path is empty, it searches LD_LIBRARY_PATH and the system's library
-// directories. threads is the number of threads used per batch.
+// Open loads the ONNX Runtime shared library at path. If path is empty, it searches LD_LIBRARY_PATH and the
+// system's library directories. threads is the number of threads used per batch.
 func Open(path string, threads int) (*Library, error) { return open(path, threads, version) }
 
 func open(path string, threads int, version uintptr) (*Library, error) {
@@ -89,7 +89,8 @@ func (l *Library) call(f int, arguments ...uintptr) error {
 	return errors.New("ONNX Runtime: " + strings.Join(strings.Fields(why), " ")) // the message may span several lines
 }
 
-// release frees an object that the library allocated.
+// release frees an object that ONNX Runtime allocated. f is the index of the matching release function in the API
+// table.
 func (l *Library) release(f int, what uintptr) { invoke(l.api[f], what) }
 
 // pointer converts an address returned by a C function to a pointer.

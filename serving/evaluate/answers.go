@@ -116,7 +116,7 @@ func largest(row []byte) float64 {
 	return float64(best / 4)
 }
 
-// compare scores the predictions against the labels.
+// compare scores the predictions a against the test set's labels, row by row.
 func (s *Set) compare(a *answers, p *bundle.Preprocessing) (Scores, error) {
 	path, column := cmp.Or(s.Labels, s.Test), s.LabelColumn
 	if p.Table != nil {
@@ -190,8 +190,8 @@ func (a *answers) trueClasses(want []float64, labels []string) (classes []int) {
 
 func finite(x float64) bool { return !math.IsNaN(x) && !math.IsInf(x, 0) }
 
-// truth reads the labels as numbers, and also converts predicted class names to numbers. A name that the model
-// doesn't know becomes NaN, which equals no prediction.
+// truth reads the ground-truth labels from a column of the file at path, as numbers. It also converts the predicted
+// class names in a to numbers. A name that is not a class of the model becomes NaN, which equals no prediction.
 func (a *answers) truth(path, column string, p *bundle.Preprocessing) ([]float64, error) {
 	labels, table := p.Labels, cmp.Or(p.Table, &bundle.Table{})
 	if a.names == nil {

@@ -18,7 +18,8 @@ import (
 	"github.com/gorun-ml/gorun/serving/predict"
 )
 
-// maxGroups limits the groups per column, to catch ID columns given by mistake.
+// maxGroups limits the number of distinct values in a column by which the test rows are grouped, to catch ID
+// columns given by mistake.
 const maxGroups = 1000
 
 // A Set is a test set: rows, their labels, and the groups that they belong to.
@@ -37,7 +38,7 @@ type Group struct {
 	Rows []int
 }
 
-// Score runs a version of a verified bundle on the test set.
+// Score runs one version of the verified bundle dir on the test set, and returns its score on each row.
 func (s *Set) Score(ctx context.Context, dir string, version int) (Scores, error) {
 	m, err := bundle.Load(dir, version)
 	if err != nil {
@@ -69,7 +70,8 @@ func (s *Set) Score(ctx context.Context, dir string, version int) (Scores, error
 	return s.compare(a, cmp.Or(prepared, &bundle.Preprocessing{}))
 }
 
-// Split returns the group of all rows, followed by the named groups. rows is the size of the test set.
+// Split returns the groups of test rows to report metrics for: first all rows, then one group per distinct value of
+// each column in s.Groups. rows is the size of the test set.
 func (s *Set) Split(rows int) ([]Group, error) {
 	groups := []Group{{Rows: make([]int, rows)}}
 	for row := range rows {
@@ -105,7 +107,7 @@ func (s *Set) Split(rows int) ([]Group, error) {
 	return groups, nil
 }
 
-// File is a file of a test set.
+// File identifies one file of a test set by its role, name and digest.
 type File struct {
 	Role   string `json:"role"` // test, labels or groups
 	Name   string `json:"name"` // base name

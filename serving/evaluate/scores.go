@@ -33,7 +33,7 @@ type Scores struct {
 	classes       []int     // the true class of each row; -1 if the model doesn't have it
 }
 
-// Of returns s.Metric over a group's rows.
+// Of returns the model's main metric, accuracy or RMSE, over the test rows in group g.
 func (s Scores) Of(g Group) float64 { return s.By(s.Metric, g) }
 
 // By returns a metric over a group's rows. It returns NaN if the model doesn't have that metric, and for the

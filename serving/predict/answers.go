@@ -59,7 +59,7 @@ func newAnswers(list, labels []string, outputs []serving.Spec) (*answers, error)
 	return a, nil
 }
 
-// specs returns the specs of the prediction columns.
+// specs returns the name, type and shape of each requested prediction column, for a model with the given outputs.
 func (a *answers) specs(outputs []serving.Spec) (list []serving.Spec) {
 	for _, name := range a.list {
 		switch name {

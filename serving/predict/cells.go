@@ -15,13 +15,15 @@ import (
 	"github.com/gorun-ml/gorun/serving/tabular"
 )
 
-// cells is an input for a tabular model, which finds its columns by name.
+// cells reads the input file of a batch prediction for a tabular model, which finds its columns by name. Other
+// models use a source.
 type cells interface {
-	// add adds the rows of a part.
+	// add reads the given part (a range of up to PartRows input rows) and appends its rows to the second argument.
 	add(part int, to *tabular.Rows) error
 }
 
-// adoptTable sets the plan up to read its input by column name if the model is tabular.
+// adoptTable sets the plan up to read its input by column name, if the bundle's preprocessing shows that the model
+// was trained on a table.
 func (p *Plan) adoptTable(prepared *bundle.Preprocessing, inputs []serving.Spec) error {
 	p.reader = tabular.For(prepared, inputs)
 	if p.Tabular = p.reader != nil; p.Tabular && len(p.Columns) > 0 {
@@ -30,7 +32,7 @@ func (p *Plan) adoptTable(prepared *bundle.Preprocessing, inputs []serving.Spec)
 	return nil
 }
 
-// openCells opens an input that has been scanned.
+// openCells returns a reader of the plan's input for a tabular model. The input must already have been scanned.
 func openCells(p *Plan) (cells, error) {
 	if p.cells != nil {
 		return p.cells, nil
@@ -54,7 +56,8 @@ func openCells(p *Plan) (cells, error) {
 	return openCSV(p, nil)
 }
 
-// countCells counts the rows of a file.
+// countCells sets p.Rows to the number of rows in one input file of a tabular model. For a text file, it also
+// records the offset at which each part begins.
 func (p *Plan) countCells() error {
 	switch p.file.Format {
 	case tablefile.CSV:
@@ -68,7 +71,8 @@ func (p *Plan) countCells() error {
 	return nil
 }
 
-// scanCells counts the rows, and finds missing columns and categories that were not seen in training.
+// scanCells reads the whole input of a tabular model before any prediction is computed. It counts the rows, and
+// finds missing columns and categories that were not seen in training.
 func (p *Plan) scanCells() error {
 	if err := p.scanFiles((*Plan).countCells); err != nil {
 		return err
@@ -110,7 +114,8 @@ func (p *Plan) planTable(strict bool) error {
 	return p.checkKeep(p.cells)
 }
 
-// absent adds the input's name and a remedy to an error about missing columns.
+// absent adds the input file's name and a remedy to an error about model columns that the input lacks. It returns
+// nil for a nil error.
 func (p *Plan) absent(err error) error {
 	switch {
 	case err == nil:
@@ -132,15 +137,17 @@ func (p *Plan) fillValues() (fill []float32) {
 	return fill
 }
 
-// collect reads the rows of a part.
+// collect reads one part (a range of up to PartRows input rows) for a tabular model, applying the plan's
+// replacements for missing values.
 func (p *Plan) collect(in cells, part int) (*tabular.Rows, error) {
 	rows := p.reader.Rows()
 	rows.Fill, rows.Spellings = p.fillValues(), p.Spellings
 	return rows, in.add(part, rows)
 }
 
-// split makes a wide model multiply sparse rows directly, if the model begins with a matrix multiplication. If the
-// user chose an engine other than gorun's own, that engine runs the whole model instead.
+// split optimizes a tabular model with many columns that begins with a matrix multiplication. It removes that
+// multiplication from the model so that the worker can compute it on sparse rows. If the user chose an engine other
+// than gorun's own, that engine runs the whole model instead.
 func (w *Worker) split(open engine.Opener) error {
 	p := w.plan
 	if !p.reader.Wide() || p.Engine != "" || p.Reasons != nil {
@@ -179,8 +186,8 @@ func (s *jsonlSource) add(part int, to *tabular.Rows) error {
 	return s.plan.eachLine(part, func(line []byte) error { return to.JSON(s.plan.file.Flatten(line, s.plan.OwnKeys)) })
 }
 
-// Cells reads a file for a tabular model and calls do with the rows of each part. columns gives the file's names
-// for the model's columns, if they differ.
+// Cells reads a file as input for a tabular model, and passes its parsed rows to the callback in chunks of up to
+// [PartRows]. columns gives the file's names for the model's columns, if they differ.
 func Cells(path string, columns []string, prepared *bundle.Preprocessing, inputs []serving.Spec, do func(*tabular.Reader, *tabular.Rows) error) error {
 	_, err := CellsAndUnseen(path, columns, prepared, inputs, do)
 	return err

@@ -6,8 +6,9 @@ import (
 	"syscall"
 )
 
-// A Claim is an exclusive lock on an output. It is released by Close or when the process exits. On file systems
-// without locks it has no effect, which is safe because processes with the same plan write the same data.
+// A Claim is an exclusive lock on the working directory of a batch prediction job, OUTPUT.parts. It is released by
+// Close or when the process exits. On file systems without locks it has no effect, which is safe because processes
+// with the same plan write the same data.
 type Claim struct{ folder *os.File }
 
 func claim(dir string) (*Claim, error) {

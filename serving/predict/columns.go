@@ -14,7 +14,7 @@ import (
 	"github.com/gorun-ml/gorun/worker/data/parquet"
 )
 
-// arrayCells reads an array whose columns are the model's columns, in order.
+// arrayCells reads the input of a tabular model from a NumPy array whose columns are the model's columns, in order.
 type arrayCells struct {
 	plan  *Plan
 	array data.Column
@@ -64,7 +64,7 @@ type parquetCells struct {
 	notes     []string
 }
 
-// parquetColumn locates the values of one of the model's columns.
+// parquetColumn locates the values of one of the model's columns in a Parquet file.
 type parquetColumn struct {
 	at            int // index in the model's input
 	selected      int // index among the cursor's selected columns
@@ -73,7 +73,8 @@ type parquetColumn struct {
 	percent string // % or ‰, if the file declares that unit
 }
 
-// set sets this column of the last row to v.
+// set stores v, with the column's percent sign if it has one, as this column's value in the row that was added
+// last.
 func (c parquetColumn) set(to *tabular.Rows, v float32) error {
 	if c.percent == "" || v != v {
 		return to.Number(c.at, v)
@@ -90,7 +91,8 @@ var kinds = map[tablefile.Type][]string{
 // undeclared names the types whose stored integers have a unit that the model may not have been trained in.
 var undeclared = map[tablefile.Type]string{tablefile.Duration: "durations", tablefile.Date: "dates", tablefile.Time: "times"}
 
-// typeNotes returns the notes of an input's Parquet files, each once.
+// typeNotes returns the notes for the user about Parquet columns whose type differs from the training data's, such
+// as dates read as integers. Its argument is the input's reader. Duplicates are removed.
 func typeNotes(in any) (notes []string) {
 	switch in := in.(type) {
 	case *parquetCells:
@@ -170,7 +172,8 @@ func (s *parquetCells) add(part int, to *tabular.Rows) error {
 	})
 }
 
-// keep reads the columns listed in the plan's Keep.
+// keep returns, as strings, the input columns that Plan.Keep copies to the output, for the rows of one part of the
+// input.
 func (s *parquetCells) keep(part int, columns []string) ([]serving.Tensor, error) {
 	lo, hi := s.plan.span(part)
 	list := textColumns(columns, hi-lo)

@@ -20,7 +20,8 @@ type csvSource struct {
 	at    []int // indexes of the model's columns; for a tabular model, the model index of each file column
 }
 
-// counted reports whether the names are just consecutive numbers from 0 or 1, as some tools write them.
+// counted reports whether a CSV header's column names are just consecutive numbers from 0 or 1, as some tools write
+// them.
 func counted(names []string) bool {
 	from0, from1 := true, true
 	for i, name := range names {
@@ -29,7 +30,8 @@ func counted(names []string) bool {
 	return from0 || from1
 }
 
-// headless reports whether the first row is data rather than a header.
+// headless reports whether the first line of a CSV file, whose fields are names, is data rather than a header.
+// second holds the fields of the next line.
 func headless(names, second []string) bool {
 	numbers := !slices.ContainsFunc(names, func(name string) bool {
 		_, err := strconv.ParseFloat(name, 64)
@@ -119,7 +121,7 @@ func openCSV(p *Plan, specs []serving.Spec) (s *csvSource, err error) {
 	return s, err
 }
 
-// each calls do for the rows of a part.
+// each passes the fields of each CSV row in the given part (a range of up to PartRows rows) to the callback.
 func (s *csvSource) each(part int, do func(fields []string) error) error {
 	rows, err := s.plan.file.Records(s.plan.head, s.plan.place(part), 1)
 	if err != nil {
@@ -159,7 +161,8 @@ func (s *csvSource) read(part int) ([]serving.Tensor, error) {
 	})
 }
 
-// numeric returns the indexes of the columns from which the model takes numbers.
+// numeric returns the indexes of the CSV columns that feed a non-tabular model. For a tabular model, it only checks
+// that the header, names, has the model's columns.
 func (p *Plan) numeric(names []string, specs []serving.Spec) (at []int, err error) {
 	if !p.Tabular {
 		return choose(p.Input, names, p.Columns, specs)

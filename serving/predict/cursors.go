@@ -17,7 +17,7 @@ type cursors struct {
 	idle []cursor // sorted by row
 }
 
-// choice is a leaf column to read, as text or as numbers.
+// A choice selects a leaf column of a Parquet file, and whether to read it as text or as numbers.
 type choice struct {
 	leaf     int
 	texts    bool
@@ -29,7 +29,8 @@ type cursor struct {
 	row int // the next row to read
 }
 
-// read calls do with a cursor that has just read rows [lo, hi). name is the file's name in errors.
+// read reads rows [lo, hi) of the Parquet file at path and passes the cursor that holds them to the callback. name
+// is the file's name in errors.
 func (cs *cursors) read(name, path string, lo, hi int, do func(*parquet.Cursor) error) error {
 	c, err := cs.before(path, lo)
 	if err != nil {
@@ -61,7 +62,7 @@ func (cs *cursors) read(name, path string, lo, hi int, do func(*parquet.Cursor) 
 	return nil
 }
 
-// release closes the idle cursors.
+// release closes the pool's idle Parquet cursors.
 func (cs *cursors) release() {
 	cs.mu.Lock()
 	defer cs.mu.Unlock()
@@ -71,13 +72,14 @@ func (cs *cursors) release() {
 	cs.idle = nil
 }
 
-// upTo returns the number of idle cursors at or before row.
+// upTo returns the number of idle cursors that are positioned at or before row.
 func (cs *cursors) upTo(row int) int {
 	n, _ := slices.BinarySearchFunc(cs.idle, row+1, func(c cursor, row int) int { return c.row - row })
 	return n
 }
 
-// before returns the nearest idle cursor at or before row, or a new cursor positioned at row.
+// before takes from the pool the idle cursor that is closest to row without being past it. If there is none, it
+// opens a new cursor on the Parquet file at path and seeks to row.
 func (cs *cursors) before(path string, row int) (c cursor, err error) {
 	cs.mu.Lock()
 	if n := cs.upTo(row); n > 0 {

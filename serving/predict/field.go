@@ -12,7 +12,8 @@ import (
 	"github.com/gorun-ml/gorun/serving/v2"
 )
 
-// appendField parses a table field and appends it as the element at index column of a row.
+// appendField parses a text field of the input and appends it to out as a tensor element of type t. If the value is
+// missing, it uses the plan's replacement for the given column.
 func (p *Plan) appendField(out []byte, field string, column int, t serving.Type) ([]byte, error) {
 	gap := t != serving.BYTES && text.Missing(field)
 	if gap && len(p.Missing) > 0 {
@@ -35,7 +36,7 @@ func (p *Plan) appendMissing(out []byte, column int, t serving.Type) ([]byte, er
 	return more, nil
 }
 
-// fill replaces the missing values in a row.
+// fill replaces each NaN in an input row with the value that --missing gives for its column, if any.
 func (p *Plan) fill(row []float32) error {
 	if len(p.Missing) == 0 {
 		return nil

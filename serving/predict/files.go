@@ -14,10 +14,10 @@ import (
 	"github.com/gorun-ml/gorun/serving/tabular"
 )
 
-// fail prefixes an error with the input's name.
+// fail prefixes an error with the path of the plan's input.
 func (p *Plan) fail(err error) error { return fmt.Errorf("%s: %w", p.Input, err) }
 
-// openFile opens the plan's file and reads its header.
+// openFile opens the input file f, stores its reader in the plan, and reads its header.
 func (p *Plan) openFile(f tablefile.File, encoding string) (err error) {
 	p.file, err = tablefile.Open(f, tablefile.Options{Encoding: encoding, Names: p.Names, Empty: p.empty, Outer: p.Tabular})
 	if err == nil {
@@ -97,7 +97,8 @@ func (p *Plan) scanMany(files []tablefile.File, count func(*Plan) error) error {
 	return nil
 }
 
-// number sets the first part and first row of each of the Files.
+// number computes, for each file of a multi-file input, the job-wide index of its first row and of its first part
+// (see PartRows).
 func (p *Plan) number() {
 	part, row := 0, 0
 	for _, f := range p.Files {
@@ -106,13 +107,15 @@ func (p *Plan) number() {
 	}
 }
 
-// fileOf returns the index of the file that has a part, and the part's number in that file.
+// fileOf maps a job-wide part number (see PartRows) to the index of the input file that contains the part, and the
+// part's number within that file.
 func (p *Plan) fileOf(part int) (file, local int) {
 	file = sort.Search(len(p.Files), func(k int) bool { return p.Files[k].firstPart > part }) - 1
 	return file, part - p.Files[file].firstPart
 }
 
-// reopen opens the files of a plan that another process has scanned.
+// reopen opens the input files of a plan that another process has scanned and saved. It does nothing if they are
+// already open.
 func (p *Plan) reopen() error {
 	plans := p.Files
 	if plans == nil {
@@ -142,7 +145,8 @@ func (p *Plan) reopen() error {
 	return nil
 }
 
-// joined reads the files of an input as one. It implements source, cells and columnCopier if the files' readers do.
+// joined reads an input that consists of several files as if it were one. It implements source, cells and
+// columnCopier if the files' readers do.
 type joined struct {
 	plan    *Plan
 	readers []any
@@ -160,7 +164,8 @@ func openJoined[T any](p *Plan, open func(*Plan) (T, error)) (*joined, error) {
 	return j, nil
 }
 
-// find is like fileOf. Parts are read in ascending order, so it also releases the resources of earlier files.
+// find returns the index of the input file that contains a part (see PartRows), and the part's number within that
+// file. Parts are read in ascending order, so it also releases the resources of earlier files.
 func (j *joined) find(part int) (file, local int) {
 	file, local = j.plan.fileOf(part)
 	for k := max(file-runtime.GOMAXPROCS(0), 0); k < file; k++ {

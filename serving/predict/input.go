@@ -9,14 +9,14 @@ import (
 	"github.com/gorun-ml/gorun/serving"
 )
 
-// source reads the rows of an input.
+// A source reads the input of a batch prediction as tensors, for a model that is not tabular.
 type source interface {
-	// read returns the model's inputs for the rows of a part, in order.
+	// read returns the model's input tensors for the given part, a range of up to PartRows rows.
 	read(part int) ([]serving.Tensor, error)
 }
 
-// scan counts the input's rows and finds where its parts begin. It reads the whole input, so that unreadable data
-// is reported before any prediction is computed.
+// scan counts the input's rows and finds where each part (see PartRows) begins. It reads the whole input, so that
+// unreadable data is reported before any prediction is computed.
 func (p *Plan) scan(specs []serving.Spec) error {
 	return p.scanFiles(func(f *Plan) (err error) {
 		switch f.file.Format {
@@ -43,7 +43,8 @@ func Rows(path string, columns []string, specs []serving.Spec) ([][]serving.Tens
 	return p.batches(specs)
 }
 
-// batches reads all rows of an input that has been scanned.
+// batches reads all rows of the plan's input as model inputs, in batches of at most PartRows. The input must
+// already have been scanned.
 func (p *Plan) batches(specs []serving.Spec) ([][]serving.Tensor, error) {
 	if len(p.Guessed) > 0 {
 		return nil, fmt.Errorf("%s names none of the model's inputs: specify the input columns, in the model's order", p.Input)
@@ -112,9 +113,9 @@ func includes(names, wanted []string) bool {
 	return !slices.ContainsFunc(wanted, func(name string) bool { return text.Find(names, name) < 0 })
 }
 
-// choose selects one table column for each element of the model's input row. It uses the columns in asked, if any.
-// Otherwise it uses the columns named after the inputs (x, or x.0, x.1 and so on), or all columns if the model has
-// one input.
+// choose returns the index in names, a table's header, of the column that feeds each element of the model's input
+// row. It uses the columns that the user listed (asked), if any. Otherwise it uses the columns named after the
+// inputs (x, or x.0, x.1 and so on), or all columns if the model has one input.
 func choose(path string, names, asked []string, specs []serving.Spec) (at []int, err error) {
 	for _, s := range specs {
 		if slices.Contains(s.Shape[1:], serving.Open) {
@@ -162,9 +163,9 @@ func empty(specs []serving.Spec, rows int) []serving.Tensor {
 	return in
 }
 
-// adopt selects the columns that the bundle names, in the bundle's order, if the table or object has any of them.
-// Any that it lacks are later reported by name. If the bundle names no columns, the kept columns are excluded from
-// the model's input.
+// adopt decides which input columns feed a non-tabular model if the user listed none. names are the input's column
+// names or JSON keys. If they include any column that the bundle names, adopt selects the bundle's columns in
+// order, and missing ones are reported later. If the bundle names no columns, it selects all but those in p.Keep.
 func (p *Plan) adopt(names []string, specs []serving.Spec) error {
 	if p.Tabular || len(p.Columns) > 0 || names == nil || includes(names, columnNames(specs)) {
 		return nil

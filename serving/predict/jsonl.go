@@ -128,7 +128,7 @@ func (s *jsonlSource) read(part int) ([]serving.Tensor, error) {
 	return tensors, err
 }
 
-// gap returns the first row that has a missing value, or -1.
+// gap returns the index of the first row of t that contains a missing value (NaN), or -1 if there is none.
 func gap(t *serving.Tensor) int {
 	size := t.Type.Bytes()
 	if t.Type != serving.FP32 && t.Type != serving.FP64 {
@@ -150,8 +150,8 @@ func firstFloat(t serving.Type, data []byte) float64 {
 	return float64(math.Float32frombits(binary.LittleEndian.Uint32(data)))
 }
 
-// readFields reads rows one value at a time, which is needed if they are keyed by column or may have missing
-// values.
+// readFields returns the model's inputs for one part (see PartRows) of a JSON Lines file. It parses one value at a
+// time, which is needed if the rows are keyed by column or may have missing values.
 func (s *jsonlSource) readFields(part int) ([]serving.Tensor, error) {
 	lo, hi := s.plan.span(part)
 	in := empty(s.specs, hi-lo)
@@ -177,7 +177,7 @@ func (s *jsonlSource) readFields(part int) ([]serving.Tensor, error) {
 	})
 }
 
-// fields returns the values of a row that feed the model, with "null" for a missing value.
+// fields returns, as text, the values in one JSON line that feed the model, with "null" for a missing value.
 func (s *jsonlSource) fields(line []byte) (fields []string, err error) {
 	var values map[string]json.RawMessage
 	if line[0] == '{' {

@@ -12,11 +12,12 @@ import (
 
 // A columnCopier is a source whose columns can be copied unchanged to the output, next to the predictions.
 type columnCopier interface {
-	// keep returns the named columns of a part's rows as strings.
+	// keep returns the named input columns as strings, for the given part (a range of up to PartRows rows).
 	keep(part int, columns []string) ([]serving.Tensor, error)
 }
 
-// checkKeep returns an error if the Keep columns cannot be copied. It runs before any prediction is computed.
+// checkKeep returns an error if the input reader s cannot copy the columns in p.Keep to the output. It runs before
+// any prediction is computed.
 func (p *Plan) checkKeep(s any) error {
 	if len(p.Keep) == 0 {
 		return nil
@@ -36,8 +37,8 @@ func (p *Plan) cannotKeep() error {
 	return fmt.Errorf("%s: columns can be kept only from .csv, .tsv and .jsonl files", p.Input)
 }
 
-// toKeep returns the words that explain in an error why a column was needed. It is empty for Column, which reads a
-// column without keeping it.
+// toKeep returns " to keep", for errors such as `has no column "id" to keep`. It returns "" if p.Keep is empty, as
+// when [Column] reads a column.
 func (p *Plan) toKeep() string {
 	if len(p.Keep) == 0 {
 		return ""
@@ -45,7 +46,7 @@ func (p *Plan) toKeep() string {
 	return " to keep"
 }
 
-// kept returns the specs of the kept columns.
+// kept returns the specs of the input columns that p.Keep copies to the output. All of them are strings.
 func (p *Plan) kept() (list []serving.Spec) {
 	for _, name := range p.Keep {
 		list = append(list, serving.Spec{Name: name, Type: serving.BYTES, Shape: []int{serving.Open}})

@@ -15,7 +15,8 @@ func (s libsvmSource) add(part int, to *tabular.Rows) error {
 	return s.plan.eachLine(part, func(line []byte) error { return to.Libsvm(string(line)) })
 }
 
-// keep returns the columns "label", "qid" or "comment". The comment is the text after a row's #.
+// keep returns the columns to copy to the output for one part (see PartRows) of a libsvm file. Each must be
+// "label", "qid" or "comment", which is the text after a row's #.
 func (s libsvmSource) keep(part int, columns []string) ([]serving.Tensor, error) {
 	for _, name := range columns {
 		if name != "label" && name != "qid" && name != "comment" {

@@ -32,7 +32,8 @@ func (p *Plan) scanLines(check func(line []byte) error) error {
 	}
 }
 
-// eachLine calls do for the rows of a part of JSON Lines or libsvm.
+// eachLine passes each line in the given part (a range of up to PartRows rows) of a JSON Lines or libsvm file to
+// the callback.
 func (p *Plan) eachLine(part int, do func(line []byte) error) error {
 	lines, err := p.file.Lines(p.head, p.place(part))
 	if err != nil {

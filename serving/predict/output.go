@@ -15,7 +15,8 @@ import (
 	"github.com/gorun-ml/gorun/serving/v2"
 )
 
-// An encoder formats predictions. Parts are written without a header, so that they can be concatenated.
+// An encoder formats predictions for the output file. The header is separate from the rows, so that the files of
+// the job's parts (see PartRows) can be concatenated.
 type encoder interface {
 	// head returns the header that precedes all rows.
 	head(rows int) []byte
@@ -54,8 +55,9 @@ func (p *Plan) encoder(outputs []serving.Spec) (*answers, encoder, error) {
 	return a, e, err
 }
 
-// answerName returns the output name of a prediction column, avoiding a clash with a kept column. A table's target
-// is often named label.
+// answerName returns the name of a prediction column in the output. For a tabular model, it adds the prefix
+// "predicted_" if an input column with the same name is copied to the output. A table's target is often named
+// label.
 func (p *Plan) answerName(name string) string {
 	if p.Tabular && slices.Contains(p.Keep, name) {
 		return "predicted_" + name

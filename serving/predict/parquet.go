@@ -10,8 +10,8 @@ import (
 	"github.com/gorun-ml/gorun/worker/data/parquet"
 )
 
-// parquetOutput writes one column per output element, like csvOutput. Parts hold the raw elements row by row, and
-// finish converts them to a Parquet file.
+// parquetOutput is the encoder for Parquet output, with one column per output element, like csvOutput. The
+// intermediate part files hold the raw elements row by row, and finish converts them to a Parquet file.
 type parquetOutput []serving.Spec
 
 func (parquetOutput) head(int) []byte { return nil }
@@ -23,7 +23,7 @@ func (parquetOutput) appendRow(out []byte, outputs []serving.Tensor, i int) ([]b
 	return out, nil
 }
 
-// finish writes the Parquet file from all parts.
+// finish converts the predictions in all of the job's part files to Parquet and writes them to f.
 func (o parquetOutput) finish(f *os.File, p *Plan) error {
 	var columns []parquet.Column
 	names := csvOutput{specs: o}.names()

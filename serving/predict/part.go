@@ -45,7 +45,7 @@ func load(p *Plan, open engine.Opener) (serving.Engine, error) {
 	return texts.Engine{Engine: m, Reader: reader}, nil
 }
 
-// A Worker computes parts of a plan, one at a time.
+// A Worker computes the predictions for a [Plan], one part (a range of up to [PartRows] input rows) at a time.
 type Worker struct {
 	plan    *Plan
 	model   serving.Engine
@@ -96,10 +96,12 @@ func (e *InputError) Error() string { return e.Err.Error() }
 // Unwrap returns the underlying error.
 func (e *InputError) Unwrap() error { return e.Err }
 
-// Part computes a part and writes its file. It is idempotent: every worker writes the same data for a part.
+// Part computes the predictions for the given part (a range of up to [PartRows] input rows) and writes them to the
+// part's file. It is idempotent: every worker writes the same data for a part.
 func (w *Worker) Part(part int) error { return w.part(context.Background(), part) }
 
-// part is like Part, but ctx can cancel explanations, which may take minutes.
+// part computes and writes the predictions for one part of the input, like [Worker.Part]. ctx can cancel
+// explanations, which may take minutes.
 func (w *Worker) part(ctx context.Context, part int) error {
 	answers, err := w.answer(ctx, part)
 	switch disk := (*diskError)(nil); {
@@ -113,8 +115,8 @@ func (w *Worker) part(ctx context.Context, part int) error {
 	return write(w.plan.partFile(part), answers)
 }
 
-// read reads a part and returns a function that builds a batch from a range of its rows. Each batch is valid until
-// the next call.
+// read reads one part of the input (see PartRows) and returns a function that builds a model input batch from a
+// range of its rows. Each batch is valid until the next call.
 func (w *Worker) read(part int) (func(from, to int) []serving.Tensor, error) {
 	var batch []serving.Tensor
 	if w.cells != nil {
@@ -137,7 +139,8 @@ func (w *Worker) read(part int) (func(from, to int) []serving.Tensor, error) {
 	}, err
 }
 
-// answer returns the encoded predictions for a part's rows.
+// answer runs the model on one part of the input (see PartRows) and returns the predictions, encoded for the output
+// file.
 func (w *Worker) answer(ctx context.Context, part int) (out []byte, err error) {
 	batch, err := w.read(part)
 	if err != nil {
@@ -188,7 +191,8 @@ func (w *Worker) answer(ctx context.Context, part int) (out []byte, err error) {
 	return out, nil
 }
 
-// Finish joins the parts into the output file and removes them.
+// Finish joins the predictions in the job's part files into the output file, and then removes the part files. All
+// parts must be complete.
 func (w *Worker) Finish() error {
 	p := w.plan
 	err := create(p.Output, p.folder(), link, func(f *os.File) error {
@@ -234,7 +238,7 @@ func write(path string, data []byte) error {
 	})
 }
 
-// link is like os.Rename but fails if to exists.
+// link moves a file like os.Rename, but fails if the destination exists.
 func link(from, to string) error {
 	switch err := os.Link(from, to); {
 	case err == nil:

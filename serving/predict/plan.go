@@ -28,7 +28,8 @@ import (
 	"github.com/gorun-ml/gorun/serving/texts"
 )
 
-// PartRows is the number of rows per part. The last part of each file may have fewer.
+// PartRows is the number of input rows in a part, the unit of work that a batch prediction job distributes and
+// saves. The last part of each input file may have fewer.
 const PartRows = 1024
 
 // A Plan describes a batch prediction job. All processes that work on the job use the same plan.
@@ -143,7 +144,8 @@ func New(r Request, open engine.Opener) (*Plan, error) {
 	return p, err
 }
 
-// plan implements New, except for explanations.
+// plan validates request r, scans its input and returns the Plan. It does all of [New]'s work except setting up
+// explanations.
 func plan(r Request, open engine.Opener) (*Plan, error) {
 	dir, version := r.Bundle, r.Version
 	contents, err := signature.Verify(dir, r.Trusted)
@@ -237,7 +239,7 @@ func plan(r Request, open engine.Opener) (*Plan, error) {
 	return p, p.checkKeep(s)
 }
 
-// place returns the position in a text file at which a part begins.
+// place returns the position in a text input file at which the given part (see PartRows) begins.
 func (p *Plan) place(part int) text.Place {
 	place := text.Place{File: p.Offsets[part]}
 	if len(p.Skips) > 0 {
@@ -246,7 +248,7 @@ func (p *Plan) place(part int) text.Place {
 	return place
 }
 
-// addPartStart records the position at which the next part begins.
+// addPartStart records the position in a text input file at which the next part (see PartRows) begins.
 func (p *Plan) addPartStart(at text.Place) {
 	p.Offsets = append(p.Offsets, at.File)
 	if p.Table.Encoding != "" {
@@ -254,7 +256,7 @@ func (p *Plan) addPartStart(at text.Place) {
 	}
 }
 
-// Parts returns the number of parts.
+// Parts returns the number of parts, each of up to [PartRows] rows, into which the input is divided.
 func (p *Plan) Parts() int {
 	if n := len(p.Files); n > 0 {
 		return p.Files[n-1].firstPart + p.Files[n-1].Parts()
@@ -262,7 +264,8 @@ func (p *Plan) Parts() int {
 	return (p.Rows + PartRows - 1) / PartRows
 }
 
-// RowsDone returns the number of rows in the completed parts among parts [0, parts).
+// RowsDone returns how many rows of the input's first parts (see [PartRows]) already have their predictions on
+// disk. The argument is the number of parts to consider.
 func (p *Plan) RowsDone(parts int) (rows int) {
 	for part := range parts {
 		if p.Done(part) {
@@ -273,7 +276,7 @@ func (p *Plan) RowsDone(parts int) (rows int) {
 	return rows
 }
 
-// span returns the row range [lo, hi) of a part.
+// span returns the range [lo, hi) of input rows in the given part (see PartRows).
 func (p *Plan) span(part int) (lo, hi int) {
 	if p.Files != nil {
 		file, local := p.fileOf(part)
@@ -286,14 +289,15 @@ func (p *Plan) span(part int) (lo, hi int) {
 
 func (p *Plan) folder() string { return p.Output + ".parts" }
 
-// File names in the parts directory.
+// File names in the job's working directory, OUTPUT.parts.
 const (
 	planName = "plan.json"
 	partName = "part-" // prefix of part files
 	newName  = ".new-" // prefix of temporary files, which may be incomplete
 )
 
-// isPlanFile reports whether a file in the parts directory could have been written by this package.
+// isPlanFile reports whether a file in the job's working directory, OUTPUT.parts, could have been written by this
+// package.
 func isPlanFile(name string) bool {
 	return name == planName || strings.HasPrefix(name, partName) || strings.HasPrefix(name, newName)
 }
@@ -302,14 +306,14 @@ func (p *Plan) partFile(part int) string {
 	return filepath.Join(p.folder(), fmt.Sprintf("%s%08d", partName, part))
 }
 
-// Done reports whether a part's file exists.
+// Done reports whether the predictions for the given part (see [PartRows]) have been written to disk.
 func (p *Plan) Done(part int) bool {
 	_, err := os.Stat(p.partFile(part))
 	return err == nil
 }
 
-// Begin creates the parts directory, or reuses an existing one that has the same plan. It returns the number of
-// completed parts and a lock that excludes other jobs until it is closed.
+// Begin creates the job's working directory, OUTPUT.parts, or resumes from an existing one that has the same plan.
+// It returns the number of completed parts (see [PartRows]) and a lock that excludes other jobs until it is closed.
 func (p *Plan) Begin() (done int, c *Claim, err error) {
 	if err := location.CheckFile(p.Output); err != nil {
 		return 0, nil, err
@@ -340,8 +344,8 @@ func (p *Plan) errOutputExists() error {
 	return fmt.Errorf("%s exists: remove it, or choose another output", p.Output)
 }
 
-// saveOrCompare writes the plan to the parts directory, or compares it with the plan already there. It returns the
-// number of completed parts.
+// saveOrCompare writes the plan to the job's working directory, OUTPUT.parts. It returns an error if the directory
+// holds predictions from a different plan, and otherwise the number of parts that are already complete.
 func (p *Plan) saveOrCompare() (done int, err error) {
 	now, err := json.MarshalIndent(p, "", "\t")
 	if err != nil {
@@ -370,8 +374,8 @@ func (p *Plan) saveOrCompare() (done int, err error) {
 	return done, nil
 }
 
-// checkUnused returns an error if a parts directory without a plan holds anything but temporary files, since the
-// origin of such files is unknown.
+// checkUnused returns an error if the working directory OUTPUT.parts, which has no plan yet, holds anything but
+// temporary files, since the origin of such files is unknown.
 func (p *Plan) checkUnused() error {
 	files, err := os.ReadDir(p.folder())
 	if err != nil {
@@ -385,8 +389,8 @@ func (p *Plan) checkUnused() error {
 	return nil
 }
 
-// remove deletes the plan's files, and also the directory unless it holds unrelated files. The parts are deleted
-// before the plan, so that a part never exists without its plan.
+// remove deletes the job's files from OUTPUT.parts, and also that directory unless it holds unrelated files. The
+// part files are deleted before the plan, so that a part never exists without its plan.
 func (p *Plan) remove() error {
 	files, err := os.ReadDir(p.folder()) // sorted by name, so the plan comes last
 	if err != nil {
@@ -406,13 +410,14 @@ func (p *Plan) remove() error {
 	return os.Remove(p.folder())
 }
 
-// begun reports whether the directory holds parts from any plan.
+// begun reports whether the working directory, OUTPUT.parts, already holds a file of predictions, from this plan or
+// another.
 func (p *Plan) begun() bool {
 	files, err := os.ReadDir(p.folder())
 	return err != nil || slices.ContainsFunc(files, func(f fs.DirEntry) bool { return strings.HasPrefix(f.Name(), partName) })
 }
 
-// Read reads the plan that Begin saved for an output.
+// Read loads the plan that [Plan.Begin] saved for the given output file.
 func Read(output string) (*Plan, error) {
 	path := filepath.Join(output+".parts", planName)
 	file, err := os.ReadFile(path)

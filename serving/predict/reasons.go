@@ -33,7 +33,8 @@ const (
 	fewReasons = 5
 )
 
-// reasons explains the rows of a plan.
+// reasons computes the feature attributions that a batch prediction job writes for each row, as configured by
+// Reasons.
 type reasons struct {
 	Reasons
 	explainer *explain.Explainer
@@ -84,7 +85,7 @@ func (p *Plan) initReasons(m serving.Engine) (*reasons, error) {
 	return r, nil
 }
 
-// choose validates the options and selects the method.
+// choose validates the explanation options and selects the attribution method.
 func (r *reasons) choose() (err error) {
 	r.options = explain.Options{Method: r.Method, Class: r.Class}
 	var values []float64
@@ -165,7 +166,7 @@ func (r *reasons) appendTo(ctx context.Context, m serving.Model, in, answers []s
 	return append(answers, columns...), nil
 }
 
-// append adds a row to the columns.
+// append adds the explanation x of one input row to the explanation columns of the output.
 func (r *reasons) append(columns []serving.Tensor, x *explain.Explanation) {
 	number := func(values ...float64) {
 		for _, v := range values {
@@ -194,7 +195,8 @@ func (r *reasons) append(columns []serving.Tensor, x *explain.Explanation) {
 	}
 }
 
-// draw writes the heat map for a zero-based row. It is written before the row's part.
+// draw writes the attribution heat map of one input row as a PNG file. row is zero-based. The image is written
+// before the row's predictions.
 func (r *reasons) draw(x *explain.Explanation, row int) error {
 	picture, err := x.HeatMap()
 	if err != nil {
@@ -206,7 +208,7 @@ func (r *reasons) draw(x *explain.Explanation, row int) error {
 	return nil
 }
 
-// diskError marks a write failure, which is not an InputError.
+// diskError wraps a failure to write a heat map, so that it is not reported as an InputError.
 type diskError struct{ error }
 
 // makeHeatMaps creates the heat map directory. It must be empty unless the job is being resumed.

@@ -6,8 +6,9 @@ import (
 	"sync/atomic"
 )
 
-// Run computes the missing parts with the given number of concurrent workers. It calls done with the row count of
-// each part that it completes, possibly from several goroutines at a time.
+// Run computes, in this process, all parts (see [PartRows]) of w's plan that are not yet on disk, with the given
+// number of concurrent workers. It calls done with the row count of each part that it completes, possibly from
+// several goroutines at a time.
 func Run(ctx context.Context, w *Worker, workers int, done func(rows int)) error {
 	ctx, stop := context.WithCancelCause(ctx)
 	defer stop(nil)
@@ -38,7 +39,7 @@ func Run(ctx context.Context, w *Worker, workers int, done func(rows int)) error
 	return context.Cause(ctx)
 }
 
-// Rank is one rank of several that share the parts.
+// A Rank is one process of a distributed batch prediction job, as [Share] needs it.
 type Rank interface {
 	Rank() int
 	Size() int
@@ -46,8 +47,9 @@ type Rank interface {
 	Barrier() error
 }
 
-// Share computes this rank's share of the parts. The ranks work in rounds of one part per rank, with a barrier
-// after each round. The barrier detects lost ranks, and the next generation then computes the missing parts.
+// Share computes this rank's share of a distributed batch prediction. The ranks work in rounds of one part (see
+// [PartRows]) per rank, with a barrier after each round. The barrier detects lost ranks, and the next generation of
+// ranks then computes the missing parts.
 func Share(ctx context.Context, w *Worker, r Rank, done func(parts int)) error {
 	for first := 0; first < w.plan.Parts(); first += r.Size() {
 		if part := first + r.Rank(); part < w.plan.Parts() && !w.plan.Done(part) {

@@ -8,8 +8,8 @@ import (
 	"github.com/gorun-ml/gorun/serving/texts"
 )
 
-// scanFor is like scan for a model that may accept text instead of numbers. It returns the engine that matches the
-// input.
+// scanFor scans the plan's input for a model that may accept text instead of numbers. If the input is text, it
+// returns an engine that tokenizes the text with reader. Otherwise it returns m.
 func (p *Plan) scanFor(m serving.Engine, reader *texts.Reader) (serving.Engine, error) {
 	if reader == nil || m.Inputs()[0].Row() == 1 { // one number per row is indistinguishable from a text
 		return m, p.scan(m.Inputs())

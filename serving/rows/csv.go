@@ -126,7 +126,8 @@ func float(t serving.Tensor) (v float64, is bool) {
 	return 0, false
 }
 
-// formulas are the characters with which a formula may begin.
+// formulas are the characters that can make a spreadsheet treat a CSV field as a formula if the field begins with
+// them.
 const formulas = "=+-@\t\r"
 
 // Quote is like [CSV.Quote] with the default settings.
@@ -169,7 +170,8 @@ func CountGuarded(file *bufio.Reader) (count int, err error) {
 	}
 }
 
-// GuardNotice returns a warning that count fields were escaped, with the flag that turns escaping off.
+// GuardNotice returns a warning that count CSV fields were prefixed with an apostrophe to prevent formula
+// injection. It names the flag that turns this off.
 func GuardNotice(count int) string {
 	return fmt.Sprintf("fields that begin with =, +, - or @ were prefixed with an apostrophe, %d in all, "+
 		"so that spreadsheets don't run them: --verbatim-csv leaves them unchanged", count)

@@ -45,12 +45,12 @@ func Parse(rows []json.RawMessage, specs []serving.Spec) ([]serving.Tensor, erro
 	return tensors, nil
 }
 
-// rowless returns the error for a scalar input.
+// rowless returns the error for a model input that is a scalar, which cannot be sent as rows.
 func rowless(spec serving.Spec) error {
 	return fmt.Errorf("input %s is a scalar and has no rows: use the Open Inference Protocol", spec.Name)
 }
 
-// parse appends a row to the tensors.
+// parse decodes one JSON row and appends its values to the model's input tensors, which specs describes.
 func parse(row json.RawMessage, specs []serving.Spec, tensors []serving.Tensor) error {
 	var fields map[string]json.RawMessage
 	if bytes.HasPrefix(row, []byte("{")) {
@@ -93,7 +93,7 @@ func parse(row json.RawMessage, specs []serving.Spec, tensors []serving.Tensor) 
 	return nil
 }
 
-// named converts a row that is keyed by table column names to an array.
+// named converts a JSON row that is keyed by table column names to a JSON array in the order of spec.Columns.
 func named(fields map[string]json.RawMessage, spec serving.Spec) (json.RawMessage, error) {
 	if len(spec.Columns) == 0 || len(spec.Columns) != spec.Row() {
 		return nil, fmt.Errorf("has no %s", spec.Name)

@@ -8,8 +8,8 @@ import (
 	"github.com/gorun-ml/gorun/serving"
 )
 
-// sized returns spec with its variable dimensions set from a row. The first row determines the shape of t, and all
-// later rows must match it.
+// sized returns spec with its dynamic dimensions set to the array lengths in text, one JSON row. The first row
+// determines the shape of the input tensor t, and all later rows must match it.
 func sized(text []byte, spec serving.Spec, t *serving.Tensor) (serving.Spec, error) {
 	if !slices.Contains(spec.Shape[1:], serving.Open) {
 		return spec, nil
@@ -33,7 +33,8 @@ func sized(text []byte, spec serving.Spec, t *serving.Tensor) (serving.Spec, err
 	return spec, nil
 }
 
-// lengths returns the length of the first array at each nesting depth, or 0 for a depth that has no array.
+// lengths returns, for a nested JSON array, the length of the first array at each nesting depth, or 0 for a depth
+// that has no array.
 func lengths(text []byte, depths int) []int {
 	list, closed := make([]int, depths), make([]bool, depths)
 	depth, quoted := 0, false

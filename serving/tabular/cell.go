@@ -9,7 +9,7 @@ import (
 	"github.com/gorun-ml/gorun/internal/text"
 )
 
-// examples has an example value of each kind, for error messages.
+// examples maps each kind of column, such as date or boolean, to an example value for error messages.
 var examples = map[text.Kind]string{text.Date: "2024-01-31", text.Time: "2024-01-31 18:30", text.Clock: "18:30", text.Boolean: "true"}
 
 // read parses a field of a non-categorical column. A missing value is NaN.
@@ -25,7 +25,8 @@ func (r *Reader) read(f text.Format, field string) (float32, text.Signs, error) 
 	return v, signs, err
 }
 
-// format returns the format used to parse a column.
+// format returns the number or date format for parsing a column: that of the training data, unless b.Spellings or
+// b.Commas overrides it.
 func (b *Rows) format(column int) text.Format {
 	f := b.reader.formats[column]
 	if spelling, ok := b.Spellings[column]; ok {
@@ -78,7 +79,8 @@ func (b *Rows) Literal(column int, number string) error {
 	return b.set(column, v)
 }
 
-// observe records a field as evidence of its column's format, during a survey.
+// observe records a field as evidence of its column's number or date format, for Settle. It is used by Rows from
+// [Reader.Survey].
 func (b *Rows) observe(column int, field string) {
 	if b.evidence == nil {
 		b.evidence = make([]text.Evidence, b.reader.Width())
@@ -93,9 +95,9 @@ func (b *Rows) observe(column int, field string) {
 	b.evidence[column].See(text.Parse(field), 0, b.rows)
 }
 
-// Settle determines the decimal marks and date orders of a surveyed file, starting from those of the training data.
-// It returns the Spellings to use for reading the file, and notes on its assumptions. It returns an error for a
-// cell that is still ambiguous or that contradicts its column.
+// Settle determines the decimal marks and date orders of a file that was read into a Rows from [Reader.Survey],
+// starting from those of the training data. It returns the Spellings to use for reading the file, and notes on its
+// assumptions. It returns an error for a cell that is still ambiguous or that contradicts its column.
 func (b *Rows) Settle(given text.Conventions) (spellings map[int]text.Spelling, notes []string, err error) {
 	formats := make([]text.Format, len(b.evidence))
 	for c := range formats {

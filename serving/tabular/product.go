@@ -19,20 +19,23 @@ type Product struct {
 	bias    []float64 // the result for a row of zeros
 }
 
-// A term maps a column's value v to factor·v + offset, or to fill if v is missing.
+// A term is the preprocessing of one input column in a Product. It maps the column's value v to factor·v + offset,
+// or to fill if v is missing.
 type term struct {
 	column               int
 	factor, offset, fill float64
 }
 
-// wide is the minimum number of columns for which a Product saves more than it costs to build.
+// wide is the minimum number of columns for which computing a model's first matrix multiplication on sparse rows
+// (see Product) saves more time than it costs to set up.
 const wide = 1 << 12
 
-// Wide reports whether rows are sparse and have enough columns to make Split worthwhile.
+// Wide reports whether the model's rows are sparse and have enough columns to make [Reader.Split] worthwhile.
 func (r *Reader) Wide() bool { return r.about.Table.Sparse && r.Width() >= wide }
 
-// Split separates the Product at the start of the reader's model from the rest of the graph, which takes the
-// Product's result as input. Both results are nil if the model does not start with such a map.
+// Split divides the model m into the affine map at its start, a [Product] that can be computed on sparse rows, and
+// the rest of the graph, which takes the Product's result as input. Both results are nil if the model does not
+// start with such a map.
 func (r *Reader) Split(m *onnx.Model) (*Product, *onnx.Model) {
 	p := &Product{terms: make([]term, r.Width())}
 	for c := range p.terms {
@@ -83,7 +86,8 @@ func constant[T float32 | int64](m *onnx.Model, n *onnx.Node, k int, of onnx.Typ
 	return numbers
 }
 
-// fold applies a node to the terms. It reports false unless the node treats each column independently.
+// fold merges a preprocessing node of the graph, such as a Scaler or Imputer, into the Product's per-column terms.
+// It reports false unless the node treats each column independently.
 func (p *Product) fold(m *onnx.Model, n *onnx.Node) bool {
 	each := func(numbers any, do func(t *term, v float64)) bool {
 		list, _ := numbers.([]float32)
@@ -122,7 +126,8 @@ func (p *Product) fold(m *onnx.Model, n *onnx.Node) bool {
 	return false
 }
 
-// multiply takes the weights and the bias of a plain Gemm.
+// multiply copies the weights and bias of the Gemm node n into the Product. It reports false unless they are
+// constants of matching size and n has no attributes.
 func (p *Product) multiply(m *onnx.Model, n *onnx.Node) bool {
 	bias := constant[float32](m, n, 2, onnx.Float32, 1)
 	p.weights = constant[float32](m, n, 1, onnx.Float32, 2)
@@ -138,7 +143,8 @@ func (p *Product) multiply(m *onnx.Model, n *onnx.Node) bool {
 	return true
 }
 
-// index maps each column to its term. It reports false if a column has several terms.
+// index builds p.place, which maps each input column to its index in p.terms. It reports false if a column is used
+// more than once.
 func (p *Product) index(columns int) bool {
 	p.place = slices.Repeat([]int{-1}, columns)
 	for j, t := range p.terms {
@@ -150,7 +156,7 @@ func (p *Product) index(columns int) bool {
 	return true
 }
 
-// add adds v times the weights of term j to sums.
+// add adds v times row j of the Product's weight matrix to sums.
 func (p *Product) add(sums []float64, j int, v float64) {
 	for k, w := range p.weights[j*len(sums):][:len(sums)] {
 		sums[k] += v * float64(w)

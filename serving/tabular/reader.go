@@ -14,7 +14,7 @@ import (
 	"github.com/gorun-ml/gorun/serving/bundle"
 )
 
-// A Reader parses rows for one model. It is safe for concurrent use.
+// A Reader parses table rows into the input of one tabular model. It is safe for concurrent use.
 type Reader struct {
 	// Say, if not nil, is called with a warning when a request has a category that was not seen in training. It is
 	// called at most once per column.
@@ -85,7 +85,7 @@ func (r *Reader) Rename(names []string) error {
 	return nil
 }
 
-// Width returns the number of columns.
+// Width returns the number of columns that the model takes.
 func (r *Reader) Width() int { return r.input.Row() }
 
 // Name returns the name of the column at an index in the model's input.
@@ -94,7 +94,7 @@ func (r *Reader) Name(column int) string { return r.about.Column(column) }
 // Categorical reports whether a column is categorical.
 func (r *Reader) Categorical(column int) bool { return r.categories[column] != nil }
 
-// Kind returns a column's kind, as in bundle.Table.Kinds, or "" for plain numbers.
+// Kind returns a column's kind, such as "date" or "boolean" (see bundle.Table.Kinds), or "" for plain numbers.
 func (r *Reader) Kind(column int) string { return string(r.formats[column].Kind) }
 
 // Unit returns a column's unit, such as $ or s, or "" if the training data had none.
@@ -109,10 +109,11 @@ func (r *Reader) Labels() []string { return r.about.Labels }
 // Target returns the column that the model predicts, if any.
 func (r *Reader) Target() string { return r.about.Table.Target }
 
-// batchCells limits the input of a batch to 16 MiB.
+// batchCells is the maximum number of float32 cells in a batch, which limits the batch's input to 16 MiB.
 const batchCells = 4 << 20
 
-// Batch returns the batch size to use, which is most, or less if rows are wide.
+// Batch returns the number of rows per batch: the given maximum, or fewer if the model has so many columns that a
+// batch would exceed 16 MiB.
 func (r *Reader) Batch(most int) int {
 	fit := max(batchCells/r.Width(), 1)
 	return min(most, 1<<(bits.Len(uint(fit))-1)) // engines pad a batch to a power of two

@@ -17,7 +17,8 @@ import (
 // The dense form of a request is limited to requestBytes or four times the request's size, whichever is larger.
 const requestBytes = 64 << 20
 
-// request returns an empty Rows for a request. Such Rows record the text of unseen categories.
+// request returns an empty Rows for parsing an inference request. Unlike other Rows, it records the text of each
+// cell whose category was not seen in training.
 func (r *Reader) request() *Rows { return &Rows{reader: r, requested: true} }
 
 // UnseenCells returns the cells of a request whose categories were not seen in training, ordered by row and then as
@@ -27,7 +28,8 @@ func (b *Rows) UnseenCells() []serving.Cell { return b.unseenCells }
 // Unnamed reports whether a request had a row without column names.
 func (b *Rows) Unnamed() bool { return b.unnamed }
 
-// remember records the text of an unseen category in the last row of a request.
+// remember records, for UnseenCells, a cell of the last row whose category was not seen in training. It does
+// nothing unless the rows come from an inference request.
 func (b *Rows) remember(column int, field string) {
 	if b.requested && column >= 0 {
 		field = strings.Clone(strings.ToValidUTF8(text.Clean(field), "\ufffd"))
@@ -35,7 +37,8 @@ func (b *Rows) remember(column int, field string) {
 	}
 }
 
-// checkSize returns an error if the dense form of the rows is too large for a request of the given size in bytes.
+// checkSize returns an error if the given number of rows, expanded to a dense input tensor, would be too large for
+// a request of the given size in bytes.
 func (r *Reader) checkSize(rows, bytes int) error {
 	if most := max(requestBytes, 4*int64(bytes)) / r.Bytes(1); int64(rows) > max(most, 1) {
 		return fmt.Errorf("the model has %d columns, so a request can have at most %d rows: send fewer", r.Width(), max(most, 1))
@@ -43,7 +46,8 @@ func (r *Reader) checkSize(rows, bytes int) error {
 	return nil
 }
 
-// Objects parses the rows of a request. Each row must be valid JSON.
+// Objects parses the JSON rows of an inference request, each an object or an array (see [Rows.JSON]). Each row must
+// be valid JSON.
 func (r *Reader) Objects(rows []json.RawMessage) (*Rows, error) {
 	size := 0
 	for _, row := range rows {
@@ -150,8 +154,8 @@ func (r *Reader) header(fields []string) (columns []int, headed bool, err error)
 	return columns, true, nil
 }
 
-// isHeader reports whether a line is a header. It is if every field names a column, or if some field names a column
-// and cannot be parsed as a value.
+// isHeader reports whether the first line of a CSV request, with the fields names, is a header. It is a header if
+// every field names a column, or if some field names a column and cannot be parsed as a value.
 func (r *Reader) isHeader(columns []int, names []string) bool {
 	for k, c := range columns {
 		if _, _, err := r.formats[k].Read(names[k]); c >= 0 && errors.Is(err, text.ErrKind) && !r.Categorical(k) {
@@ -161,7 +165,8 @@ func (r *Reader) isHeader(columns []int, names []string) bool {
 	return columns != nil && !slices.Contains(columns, -1)
 }
 
-// Fields adds a row. columns is the result of Find for the row's header.
+// Fields adds a row from its text fields, as in a CSV file. columns gives the model column of each field, as
+// returned by [Reader.Find].
 func (b *Rows) Fields(columns []int, fields []string) error {
 	b.Next()
 	for k, c := range columns {
@@ -172,7 +177,8 @@ func (b *Rows) Fields(columns []int, fields []string) error {
 	return nil
 }
 
-// warnUnseen warns about a request's unseen categories, once per column.
+// warnUnseen calls r.Say about categories in the request b that were not seen in training, once per column over the
+// Reader's lifetime.
 func (r *Reader) warnUnseen(b *Rows) {
 	for _, u := range b.Unseen() {
 		if _, said := r.warned.LoadOrStore([2]any{u.at, u.key}, true); !said && r.Say != nil {

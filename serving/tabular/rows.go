@@ -13,7 +13,8 @@ import (
 	"github.com/gorun-ml/gorun/serving"
 )
 
-// Rows accumulates rows cell by cell. For a sparse model, only the cells that are set use memory.
+// Rows accumulates parsed table rows, cell by cell, as input for a tabular model. For a sparse model, only the
+// cells that are set use memory.
 type Rows struct {
 	// Fill holds the replacements for missing numbers: one for all columns, or one per column. It may be nil.
 	Fill []float32
@@ -48,7 +49,8 @@ type entry struct {
 // Rows returns an empty set of rows.
 func (r *Reader) Rows() *Rows { return &Rows{reader: r} }
 
-// Survey returns a Rows that inspects cells without storing them. Use it to call Unseen, Absent and Settle.
+// Survey returns a Rows for a first pass over a file. It inspects cells without storing them, so that Unseen,
+// Absent and Settle can report on the file.
 func (r *Reader) Survey() *Rows { return &Rows{reader: r, survey: true} }
 
 // Len returns the number of rows.
@@ -202,7 +204,7 @@ func (b *Rows) note(column int, value string) {
 // are followed by JSON keys that may be misspelled column names.
 func (b *Rows) Unseen() []*Unseen { return slices.Concat(b.unseen, b.misspelled()) }
 
-// Where describes the first occurrence.
+// Where returns a message with the row, column and value of the first unseen category.
 func (u *Unseen) Where() string {
 	if u.key {
 		return u.whereKey()
@@ -213,7 +215,7 @@ func (u *Unseen) Where() string {
 	return fmt.Sprintf("row %d, column %q: training never saw %.40q", u.Row, u.Column, u.Values[0])
 }
 
-// String describes where the values occur and how they were handled.
+// String returns a warning that lists the first unseen categories, where they occur and how they were handled.
 func (u *Unseen) String() string {
 	line := u.Where()
 	for _, v := range u.Values[1:min(len(u.Values), shown)] {

@@ -117,7 +117,8 @@ func (r *Reader) Tensors(in []serving.Tensor) (*Rows, error) {
 	return b, nil
 }
 
-// shift removes the first element from t's data, which must not be truncated, and returns it as text.
+// shift removes the first element from t's data and returns it as text. The data must hold at least one complete
+// element.
 func shift(t *serving.Tensor) string {
 	first := serving.Tensor{Type: t.Type, Shape: []int{1}, Data: t.Data}
 	if t.Type == serving.BYTES {

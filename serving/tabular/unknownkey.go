@@ -49,7 +49,8 @@ func (b *Rows) noteUnknownKeys(keys []string, columns []int) {
 	}
 }
 
-// misspelled returns the keys that appear to replace a column, each paired with the most similar such column.
+// misspelled returns the JSON keys that may be misspelled column names, because they match no column and never
+// appear together with some column. Each is paired with the most similar such column.
 func (b *Rows) misspelled() (list []*Unseen) {
 	short := func(name string) string { return name[:min(len(name), comparedBytes)] }
 	for _, s := range b.unknownKeys {

@@ -14,7 +14,7 @@ const (
 	Words = "lower case; a to z, 0 to 9, $ ! % ' - and all beyond ASCII; the first word's pair has nothing before the space"
 )
 
-// hashes reports whether Hash supports the settings in h.
+// hashes reports whether [Hash] implements the feature hashing settings in h.
 func hashes(h bundle.Hashing) bool {
 	return h.Function == FNV1a && h.Words == Words && h.Buckets > 1 && len(h.NGrams) > 0 && slices.Min(h.NGrams) > 0 && slices.Max(h.NGrams) <= maxWords
 }
@@ -22,7 +22,8 @@ func hashes(h bundle.Hashing) bool {
 // maxWords is the maximum length of an n-gram.
 const maxWords = 100
 
-// Hash fills to with the distinct hash buckets of the n-grams in text, in order, until to is full.
+// Hash applies feature hashing to text. It stores the distinct hash buckets of the text's n-grams, in order, in the
+// given slice until that is full.
 func Hash(text string, h bundle.Hashing, to []int) {
 	longest := slices.Max(h.NGrams)
 	last := make([]string, longest) // the most recent words, newest last

@@ -12,7 +12,7 @@ import (
 	"github.com/gorun-ml/gorun/serving/v2"
 )
 
-// A Reader converts text for a model with a single input.
+// A Reader converts strings to the token IDs or hash buckets that a text model with a single input takes.
 type Reader struct {
 	input   serving.Spec
 	numbers func(text string, to []int) error // to is one zeroed row
@@ -109,7 +109,8 @@ func vocabularyOf(tokens []string) vocabulary {
 	return v
 }
 
-// number tokenizes text by greedy longest match. If there are more tokens than fit in to, it keeps the last ones.
+// number tokenizes text by greedy longest match and stores the token IDs in the given slice. If there are more
+// tokens than fit, it keeps the last ones.
 func (v vocabulary) number(text string, to []int) error {
 	if text == "" {
 		return errors.New("it is empty")

@@ -9,14 +9,15 @@ import (
 	"strconv"
 )
 
-// Classes returns the top classes of each row of t, limited to most per row. They are formatted as in Triton's
-// classification extension: value:index:label, or value:index if the index has no label.
+// Classes returns the highest-scoring classes of each row of t. The argument most limits their number per row. They
+// are formatted as in Triton's classification extension: value:index:label, or value:index if the index has no
+// label.
 func Classes(t Tensor, most int, labels []string) (Tensor, error) {
 	return ClassesBy(t, t, most, labels)
 }
 
-// ClassesBy is like Classes for a tensor t that was rounded from exact. It sorts by exact, so the first class is
-// the model's prediction even if rounding produced a tie.
+// ClassesBy is like [Classes] for a tensor t that is a rounded copy of the tensor exact. It sorts by the unrounded
+// scores, so the first class is the model's prediction even if rounding produced a tie.
 func ClassesBy(t, exact Tensor, most int, labels []string) (Tensor, error) {
 	out := Tensor{Name: t.Name, Type: BYTES}
 	if t.Rows() == 0 || t.Type == BYTES || t.Type == BOOL {

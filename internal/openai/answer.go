@@ -37,7 +37,8 @@ func (a Answer) Whole(choices []Choice, u Usage) []byte {
 	return a.body("chat.completion", list, &u)
 }
 
-// Piece returns the stream event that adds text to choice i. If c has a Reason, it is the choice's last event.
+// Piece returns the server-sent event that adds c.Text to choice i of a streamed response. first marks the choice's
+// first event. If c has a Reason, this is the choice's last event.
 func (a Answer) Piece(i int, c Choice, first bool) []byte {
 	delta := fields{}
 	if first {
@@ -49,12 +50,14 @@ func (a Answer) Piece(i int, c Choice, first bool) []byte {
 	return a.body(chunk, []fields{a.choice(i, c, "delta", delta)}, nil)
 }
 
-// Total returns the final usage event, for clients that requested it.
+// Total returns the event that reports the token usage at the end of a streamed response, for clients that
+// requested it.
 func (a Answer) Total(u Usage) []byte { return a.body(chunk, []fields{}, &u) }
 
 const chunk = "chat.completion.chunk"
 
-// choice encodes a choice, with the text for a completion or with message under key for a chat.
+// choice returns entry i of a response's "choices" list. For a completion it holds c.Text, and for a chat it holds
+// message under the given key.
 func (a Answer) choice(i int, c Choice, key string, message fields) fields {
 	f := fields{"index": i, "finish_reason": orNull(c.Reason), "logprobs": nil}
 	if a.Chat {
@@ -77,7 +80,7 @@ func (a Answer) body(kind string, choices []fields, u *Usage) []byte {
 	return marshal(f)
 }
 
-// Model returns a model's entry in the model list.
+// Model returns a model's entry in the response of GET /v1/models.
 func Model(name string, created int64) map[string]any {
 	return fields{"id": name, "object": "model", "created": created, "owned_by": "gorun"}
 }

@@ -9,7 +9,7 @@ import (
 	"github.com/gorun-ml/gorun/serving/chat"
 )
 
-// messages reads a conversation.
+// messages parses the "messages" field of a chat request. Any error is recorded in o.
 func messages(o *object) []chat.Message {
 	const want = "a list of objects with role and content"
 	var list []json.RawMessage
@@ -25,7 +25,8 @@ func messages(o *object) []chat.Message {
 	return all
 }
 
-// ignoredInMessages lists the fields that clients echo back from earlier responses.
+// ignoredInMessages lists the fields of a chat message that are accepted but ignored, because clients echo them
+// back from earlier responses.
 var ignoredInMessages = ignorable{"tool_calls": {"[]"}, "annotations": nil, "refusal": {`""`}, "prompt_cache_breakpoint": nil}
 
 func message(o *object) (m chat.Message, err error) {
@@ -48,7 +49,8 @@ func message(o *object) (m chat.Message, err error) {
 	return m, o.end(ignoredInMessages)
 }
 
-// content reads a string, or a list of text parts, which it joins with newlines.
+// content parses the content of a chat message, which is a string or a list of text parts. It joins the parts with
+// newlines.
 func content(o *object, raw json.RawMessage) (text string) {
 	if json.Unmarshal(raw, &text) == nil {
 		return text

@@ -16,7 +16,8 @@ type object struct {
 	err    error // the first error
 }
 
-// read parses an object. Null fields count as absent.
+// read parses a JSON object, whose path within the request is name. Null fields count as absent, and any error is
+// recorded in the result.
 func read(name string, text []byte) *object {
 	o := &object{name: name}
 	err := json.Unmarshal(text, &o.fields)
@@ -32,7 +33,7 @@ func read(name string, text []byte) *object {
 	return o
 }
 
-// path returns the full name of a field.
+// path returns the full name of one of the object's fields within the request, such as messages[0].role.
 func (o *object) path(field string) string {
 	if o.name == "" {
 		return field
@@ -47,8 +48,8 @@ func (o *object) refuse(field, format string, args ...any) {
 	}
 }
 
-// take decodes a field into to and reports whether it was present. want describes valid values, for the error
-// message.
+// take removes a field from the object, decodes it into the pointer given as the second argument, and reports
+// whether it was present. want describes valid values, for the error message.
 func (o *object) take(field string, to any, want string) bool {
 	return o.takeIf(field, to, want, func() bool { return true })
 }
@@ -63,10 +64,12 @@ func (o *object) takeIf(field string, to any, want string, inRange func() bool) 
 	return there
 }
 
-// ignorable maps unsupported fields to the JSON values at which they can be ignored. A nil list allows any value.
+// ignorable maps the names of unsupported request fields to the JSON values with which they have no effect and so
+// can be ignored. A nil list allows any value.
 type ignorable map[string][]string
 
-// end rejects leftover fields that would affect the response, and returns the first error.
+// end finishes parsing the object and returns its first error. Any field that was not consumed is an error, unless
+// harmless allows its value.
 func (o *object) end(harmless ignorable) error {
 	for _, field := range slices.Sorted(maps.Keys(o.fields)) {
 		values, known := harmless[field]

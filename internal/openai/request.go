@@ -72,7 +72,8 @@ var ignoredSettings = ignorable{
 	"parallel_tool_calls": nil,
 }
 
-// settings reads the parameters that both routes share.
+// settings parses the parameters that completion and chat requests share, such as the model and the sampling
+// settings.
 func (r *Request) settings(o *object, prompts int) {
 	r.N = 1
 	o.take("model", &r.Model, "a name")
@@ -112,10 +113,10 @@ func (r *Request) settings(o *object, prompts int) {
 	}
 }
 
-// oneOrMore is a string, or a list of them.
+// oneOrMore is a list of strings that JSON may give as either an array or a single string.
 type oneOrMore []string
 
-// UnmarshalJSON accepts either form.
+// UnmarshalJSON decodes a single JSON string or an array of strings.
 func (l *oneOrMore) UnmarshalJSON(text []byte) error {
 	if text[0] == '"' {
 		*l = make([]string, 1)
@@ -124,7 +125,8 @@ func (l *oneOrMore) UnmarshalJSON(text []byte) error {
 	return json.Unmarshal(text, (*[]string)(l))
 }
 
-// prompts reads a text, a list of tokens, or a list of either.
+// prompts parses the "prompt" field of a completion request, which is a string, a list of token IDs, or a list of
+// either.
 func prompts(o *object) []Prompt {
 	const want = "want a string, a list of tokens, or a list of either"
 	var raw json.RawMessage

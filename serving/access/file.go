@@ -11,7 +11,8 @@ import (
 // maxFileBytes is the size limit of a roles file.
 const maxFileBytes = 1 << 20
 
-// A File holds the roles from the last valid contents of a roles file.
+// A File holds the access policy of a roles file (see [Parse]). If the file becomes invalid, the last valid policy
+// stays in effect.
 type File struct {
 	path  string
 	roles atomic.Pointer[Roles]

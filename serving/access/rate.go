@@ -13,7 +13,8 @@ import (
 	"golang.org/x/time/rate"
 )
 
-// A Rate is a number of requests per period, all of which may arrive in one burst. The zero Rate means unset.
+// A Rate is a rate limit: a number of requests per period, all of which may arrive in one burst. The zero Rate
+// means unset.
 type Rate struct {
 	requests int
 	period   time.Duration
@@ -60,17 +61,18 @@ func (r Rate) perSecond() float64 {
 // maxCallers is the number of callers that a Limiter tracks. Beyond that, it evicts the least recently seen.
 const maxCallers = 1 << 16
 
-// A Limiter keeps a token bucket for each caller. The zero value is ready to use. It is safe for concurrent use.
+// A Limiter enforces per-caller rate limits with a token bucket for each caller. The zero value is ready to use. It
+// is safe for concurrent use.
 type Limiter struct {
 	mu      sync.Mutex
 	callers map[key]*list.Element
 	recent  list.List // of *bucket, most recently used first
 }
 
-// A key identifies a bucket. It includes the rate, so that a caller cannot refill its buckets by alternating
-// between tokens with different roles.
+// A key identifies one caller's token bucket in a Limiter. It includes the rate, so that a caller cannot refill its
+// buckets by alternating between bearer tokens with different roles.
 type key struct {
-	caller [sha256.Size]byte // hash of the name, which may be long
+	caller [sha256.Size]byte // hash of the caller's name, which may be long
 	rate   Rate
 }
 
@@ -79,8 +81,8 @@ type bucket struct {
 	tokens *rate.Limiter
 }
 
-// Take counts a request and returns 0 if it is allowed. Otherwise it returns how long the caller must wait. Refused
-// requests do not count against the limit.
+// Take counts a request against the caller's rate limit r and returns 0 if it is allowed. Otherwise it returns how
+// long the caller must wait. Refused requests do not count against the limit.
 func (l *Limiter) Take(caller string, r Rate, now time.Time) time.Duration {
 	if r.period == 0 {
 		return 0

@@ -8,7 +8,7 @@ import (
 
 // A Caller is the verified identity of a client.
 type Caller struct {
-	Token       bool           // whether it presented the static token
+	Token       bool           // whether the client presented the server's static bearer token
 	Claims      map[string]any // claims of its OpenID Connect token
 	Certificate []string       // the names in a client certificate
 }
@@ -27,10 +27,12 @@ func (c Caller) String() string {
 	return strings.Join(names, " ")
 }
 
-// These names in a role's "who" list are not claims.
+// In a role's "who" list, token stands for the static bearer token and certificate for the names in a client
+// certificate. Any other name is an OpenID Connect claim.
 const token, certificate = "token", "certificate"
 
-// values returns the values of the named claim, or the names in the certificate.
+// values returns the caller's values for the named OpenID Connect claim. For the name "certificate", it returns the
+// names in the client certificate.
 func (c Caller) values(name string) (values []string) {
 	if name == certificate {
 		return c.Certificate
@@ -77,11 +79,12 @@ type Roles []*role
 type role struct {
 	who    []member
 	may    []Action
-	models []string // patterns
+	models []string // patterns of model names, in which * is a wildcard
 	rate   Rate
 }
 
-// A member matches callers that have a claim value matching pattern. For the static token, pattern is empty.
+// A member is one entry of a role's "who" list. It matches callers whose claim has a value that matches pattern.
+// For the static token, pattern is empty.
 type member struct{ claim, pattern string }
 
 func (m member) is(c Caller) bool {
@@ -91,7 +94,7 @@ func (m member) is(c Caller) bool {
 	return slices.ContainsFunc(c.values(m.claim), func(v string) bool { return match(m.pattern, v) })
 }
 
-// Of returns the roles that c has.
+// Of returns the roles whose "who" list matches caller c.
 func (roles Roles) Of(c Caller) (held Roles) {
 	for _, r := range roles {
 		if slices.ContainsFunc(r.who, func(m member) bool { return m.is(c) }) {

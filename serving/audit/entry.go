@@ -10,7 +10,7 @@ import (
 	"time"
 )
 
-// An Entry records one event.
+// An Entry records one event in the audit log.
 type Entry struct {
 	Event   string `json:"event"` // loaded, promoted, rollback, refused, explain, ...
 	Who     string `json:"who,omitempty"`
@@ -26,7 +26,7 @@ type Entry struct {
 	Count   int    `json:"count,omitempty"` // number of events that the entry summarizes
 }
 
-// A link is an entry together with its position in the hash chain.
+// A link is one line of the audit log: an Entry together with its position in the hash chain.
 type link struct {
 	Line int       `json:"line"`
 	Time time.Time `json:"time"`
@@ -35,7 +35,7 @@ type link struct {
 }
 
 const (
-	// opening is the prefix of every line.
+	// opening is the prefix of every line of the audit log.
 	opening = `{"line":`
 	// A line ends with the SHA-256 of all its bytes before sumField.
 	sumField, closing = `,"sum":"`, `"}`
@@ -45,7 +45,7 @@ const (
 	maxLine = 128 << 10 // enough for all fields, even if every byte is escaped
 )
 
-// seal returns the encoded line, including the newline, and its checksum.
+// seal encodes l as a line of JSON that ends with its own checksum and a newline. It also returns that checksum.
 func (l link) seal() (line []byte, sum string) {
 	for _, text := range []*string{&l.Event, &l.Who, &l.From, &l.Action, &l.Model, &l.Version, &l.Digest, &l.Request, &l.ID, &l.Status, &l.Reason} {
 		if len(*text) > maxText {
@@ -58,7 +58,8 @@ func (l link) seal() (line []byte, sum string) {
 	return append(line, sumField+sum+closing+"\n"...), sum
 }
 
-// unseal decodes a line without its newline. whole reports whether the line is valid and matches its checksum.
+// unseal decodes an audit log line, given without its newline. The result whole reports whether the line is valid
+// and matches its checksum.
 func unseal(line []byte) (l link, sum string, whole bool) {
 	at := len(line) - sealBytes
 	if at < 0 {

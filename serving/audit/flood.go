@@ -9,7 +9,7 @@ const (
 	maxOfOne    = 10  // per caller and window, so that one caller's flood cannot hide other callers
 )
 
-// flood counts the refusals of a window.
+// flood counts the refused requests of the current one-minute window, to limit how many of them are logged.
 type flood struct {
 	timer   *time.Timer // ends the window; nil if no window is open
 	of      map[string]int
@@ -46,7 +46,7 @@ func (l *Log) Refuse(key string, e Entry) {
 	l.keep(e)
 }
 
-// sumUp closes the window and logs the number of omitted refusals.
+// sumUp ends the current window of refused requests, and logs how many of them were left out of the log.
 func (l *Log) sumUp() {
 	f := l.refusals
 	l.refusals = flood{}

@@ -25,7 +25,7 @@ type Log struct {
 	refusals flood
 }
 
-// A Head identifies the last line of a log.
+// A Head identifies the last line of an audit log by its line number and checksum.
 type Head struct {
 	Lines int    `json:"lines"`
 	Sum   string `json:"head"` // checksum of the last line
@@ -61,8 +61,8 @@ var (
 	errForeign = errors.New("the last line is not an audit log entry: check the file with gorun bundle audit, or use another file")
 )
 
-// resume finds the head of the log. A partial line left by a crash is moved into a "torn" entry, so that every line
-// stays valid JSON.
+// resume reads the last line of an existing log, so that new entries continue its hash chain. A partial line left
+// by a crash is moved into a "torn" entry, so that every line stays valid JSON.
 func (l *Log) resume() error {
 	info, err := l.file.Stat()
 	if err != nil {
@@ -106,8 +106,9 @@ func (l *Log) resume() error {
 	return l.write(Entry{Event: "torn", Reason: string(bytes.TrimRight(rest, "\x00"))})
 }
 
-// torn reports whether rest could be a partial line left by a crash. Some file systems pad such a line with zeros.
-// If the line includes part of its checksum, that part must be correct; otherwise the line was modified.
+// torn reports whether rest, the bytes after the log's last newline, could be a partial line left by a crash. Some
+// file systems pad such a line with zeros. If the line includes part of its checksum, that part must be correct;
+// otherwise the line was modified.
 func torn(rest []byte) bool {
 	begun := bytes.TrimRight(rest, "\x00")
 	if sealed, stated, found := bytes.Cut(begun, []byte(sumField)); found && !bytes.HasPrefix([]byte(sumOf(sealed)+closing), stated) {
@@ -135,7 +136,8 @@ func (l *Log) Append(e Entry) {
 	}
 }
 
-// keep writes an entry, or counts it as lost.
+// keep appends e to the log without syncing. If the write fails, it counts e as lost, and a later "lost" entry
+// records the count.
 func (l *Log) keep(e Entry) {
 	if l.file == nil {
 		return
@@ -157,7 +159,7 @@ func (l *Log) keep(e Entry) {
 	}
 }
 
-// write appends either a complete line or nothing.
+// write appends e as the next line of the hash chain. If the write fails, it removes any partial line.
 func (l *Log) write(e Entry) error {
 	line, sum := link{Line: l.head.Lines + 1, Time: time.Now().UTC(), Entry: e, Previous: l.head.Sum}.seal()
 	if _, err := l.file.Write(line); err != nil {
@@ -169,14 +171,14 @@ func (l *Log) write(e Entry) error {
 	return nil
 }
 
-// Head returns the current head of the log.
+// Head returns the number and checksum of the log's last line.
 func (l *Log) Head() Head {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	return l.head
 }
 
-// Close logs the number of omitted refusals, and closes and unlocks the file.
+// Close logs how many refused requests [Log.Refuse] has left out, and closes and unlocks the file.
 func (l *Log) Close() error {
 	if l == nil {
 		return nil

@@ -8,10 +8,10 @@ import (
 	"io"
 )
 
-// A Report describes a log that passed verification.
+// A Report describes an audit log that passed [Verify].
 type Report struct {
 	Head
-	Known int  `json:"known,omitempty"` // number of the line that has the known checksum
+	Known int  `json:"known,omitempty"` // number of the line whose checksum was passed to Verify as known
 	Torn  bool `json:"torn,omitempty"`  // a partial line follows, from a crash or a write in progress
 }
 

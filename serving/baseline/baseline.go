@@ -38,7 +38,7 @@ type Quantiles struct {
 }
 
 const (
-	apart  = 32 // rows up to this width are described per element
+	apart  = 32 // in rows of up to this many elements, each element gets its own Distribution
 	ranges = 20
 )
 
@@ -63,7 +63,8 @@ func MeasureTable(m serving.Model, samples [][]serving.Tensor, categorical []boo
 	return append(inputs.describe(), outputs.describe()...), nil
 }
 
-// A collection groups values by distribution name, in order of first appearance.
+// A collection gathers the elements of tensors, grouped by the name of the Distribution that will summarize them.
+// Names are in order of first appearance.
 type collection struct {
 	names  []string
 	values map[string][]float64
@@ -92,7 +93,7 @@ func (c *collection) add(tensors []serving.Tensor) {
 	}
 }
 
-// number decodes the first element of data.
+// number decodes the first element of data, whose element type is t.
 func number(t serving.Type, data []byte) float64 {
 	switch t {
 	case serving.FP32:
@@ -154,7 +155,8 @@ func describe(name string, x []float64) Distribution {
 	return d
 }
 
-// Shift returns the difference between the means of d and before, in standard deviations of before.
+// Shift returns how far the mean of d is from the mean of the earlier distribution, before, in units of the earlier
+// standard deviation.
 func (d Distribution) Shift(before Distribution) float64 {
 	if d.Mean == before.Mean {
 		return 0

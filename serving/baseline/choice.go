@@ -9,8 +9,9 @@ import (
 	"github.com/gorun-ml/gorun/serving"
 )
 
-// Pick returns the row number of sample i of n, for 0 <= i < n <= rows. It draws one row from each of n
-// equal parts, the same row on every call. A fixed stride would see only one phase of periodic data.
+// Pick returns the row number of sample i in a stratified sample of n rows, for 0 <= i < n <= rows. It draws one
+// row from each of n equal ranges, the same row on every call. A fixed stride would see only one phase of periodic
+// data.
 func Pick(i, n, rows int) int {
 	from, to := int64(i)*int64(rows)/int64(n), int64(i+1)*int64(rows)/int64(n)
 	return int(from + rand.New(rand.NewPCG(uint64(i), 1)).Int64N(to-from))
@@ -21,8 +22,9 @@ const (
 	comparedOutputs = 10  // output elements with which the columns are correlated
 )
 
-// influential returns, in ascending order, the columns of a wide table that correlate most with the
-// model's first floating-point output. A shift in one of them hardly changes a row's mean or spread.
+// influential returns, in ascending order, the columns of a wide table that correlate most with the model's first
+// floating-point output. These columns are tracked individually, because a shift in one of them hardly changes a
+// row's mean or spread.
 func influential(inputs, outputs *side) []int {
 	at := slices.IndexFunc(outputs.specs, func(s serving.Spec) bool { return s.Type == serving.FP32 })
 	if at < 0 || len(inputs.table) <= apartInTable {
@@ -52,7 +54,8 @@ func influential(inputs, outputs *side) []int {
 	return slices.Sorted(slices.Values(columns[:maxInfluential]))
 }
 
-// standardized returns the z-score of element at in each row, or 0 where it is undefined.
+// standardized returns, for each row, the z-score of the element with index at, or 0 where the z-score is
+// undefined.
 func standardized(rows []Row, at int) []float64 {
 	x := make([]float64, len(rows))
 	for i := range rows {

@@ -10,14 +10,14 @@ import (
 	"github.com/gorun-ml/gorun/serving"
 )
 
-// A Statistic reduces a row to a single value.
+// A Statistic names a way to reduce a tensor row to the single value that is monitored for drift.
 type Statistic string
 
 // The statistics of a row.
 const (
 	Number Statistic = "number" // the element at Column.At
 	Mean   Statistic = "mean"   // the mean of the finite elements
-	Spread Statistic = "spread" // their standard deviation
+	Spread Statistic = "spread" // the standard deviation of the finite elements
 	Class  Statistic = "class"  // the index of the largest element
 	Any    Statistic = "any"    // an element that the caller picks at random
 )
@@ -83,7 +83,8 @@ func (c *Column) Range(x float64) int {
 
 func finite(x float64) bool { return x-x == 0 }
 
-// A Row computes statistics of one tensor row. It makes a single pass for both Mean and Spread.
+// A Row is one row of a tensor, from which a [Statistic] can be computed. It makes a single pass for both Mean and
+// Spread.
 type Row struct {
 	Type serving.Type // must have a fixed size
 	Data []byte
@@ -144,7 +145,7 @@ func (r *Row) sum() {
 	r.spread = math.Sqrt(max(squares/n-r.mean*r.mean, 0))
 }
 
-// count chooses c's bins from x, and counts x in them.
+// count builds the histogram c from the values x: it chooses the bins and counts the values in them.
 func (c *Column) count(x []float64, categorical bool) {
 	known := slices.DeleteFunc(slices.Clone(x), func(v float64) bool { return !finite(v) })
 	d := describe("", known)
@@ -184,7 +185,7 @@ func frequent(x []float64) (categories, counted []float64) {
 	return slices.Sorted(slices.Values(categories[:min(len(categories), maxCuts)])), counted
 }
 
-// tally counts each finite value.
+// tally returns how often each finite value occurs in x.
 func tally(x []float64) map[float64]int {
 	times := make(map[float64]int)
 	for _, v := range x {

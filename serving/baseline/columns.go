@@ -18,7 +18,8 @@ func Countable(t serving.Type) bool {
 	return t.Bytes() > 0 && t != serving.FP16 && t != serving.BF16
 }
 
-// A side collects either the inputs or the outputs of a model.
+// A side collects the sample rows of either the inputs or the outputs of a model, from which the baseline is
+// computed.
 type side struct {
 	specs  []serving.Spec
 	output bool
@@ -42,7 +43,8 @@ func (s *side) add(tensors []serving.Tensor) {
 	}
 }
 
-// describe returns the distributions with their Columns. Whole-row statistics go with the row's first distribution.
+// describe returns the distributions of the collected rows, with their Columns. Statistics of a whole row, such as
+// Mean, are attached to the tensor's first distribution.
 func (s *side) describe() []Distribution {
 	all := s.collection.describe()
 	for tensor, rows := range s.rows {
@@ -56,8 +58,8 @@ func (s *side) describe() []Distribution {
 	return all
 }
 
-// columns returns the Columns for a tensor's rows. Variable-width rows get none, because padding would look like
-// drift.
+// columns returns the histograms that serve as the drift reference for a tensor's rows. Variable-width rows get
+// none, because padding would look like drift.
 func (s *side) columns(tensor string, rows []Row) (columns []Column) {
 	width := rows[0].Width()
 	open := func(p serving.Spec) bool {
@@ -112,8 +114,8 @@ func (d Distribution) Coarse() Column {
 	return c
 }
 
-// begin returns the smallest value that falls in histogram bin k. It uses bisection, because integers often lie
-// exactly on an edge, where rounding decides the bin.
+// begin returns the smallest value that falls in bin k of an equal-width histogram over [least, most]. It uses
+// bisection, because integers often lie exactly on an edge, where rounding decides the bin.
 func begin(k int, least, most float64) float64 {
 	width, below, above := (most-least)/ranges, least, most
 	for range 200 {

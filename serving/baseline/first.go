@@ -7,8 +7,8 @@ import (
 	"github.com/gorun-ml/gorun/serving"
 )
 
-// First compares the first requests to a model with its baseline, and stops once it has enough data. It is safe for
-// concurrent use.
+// First checks the first requests to a model for wrongly scaled inputs, by comparing them with the model's
+// baseline. It stops once it has enough data. It is safe for concurrent use.
 type First struct {
 	before []Distribution
 	say    func(why string)
@@ -23,7 +23,8 @@ func NewFirst(before []Distribution, say func(why string)) *First {
 	return &First{before: before, say: say}
 }
 
-// See records the inputs of a request.
+// See records the inputs of a request. Once it has collected enough values, it compares them with the baseline and
+// ignores later requests.
 func (f *First) See(in []serving.Tensor) {
 	if f.enough.Load() {
 		return

@@ -10,7 +10,7 @@ import (
 // For comparison, raw pixels are 255 times the normalized values, and meters are 1,000 times kilometers.
 const suspiciousRatio = 20
 
-// minValues is the number of values needed for a comparison.
+// minValues is the number of values of an input that are needed to compare its scale with the baseline.
 const minValues = 100
 
 // Strange returns a warning if the scale of an input is far from the training data's, which suggests wrong units or

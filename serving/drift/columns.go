@@ -11,12 +11,13 @@ import (
 )
 
 const (
-	maxColumns  = 256 // per version
+	maxColumns  = 256 // monitored columns per model version
 	nameRunes   = 100
 	leastBefore = 30 // rows that a baseline needs for the thresholds to be valid
 )
 
-// A model describes a version's inputs and outputs.
+// A model describes the inputs and outputs of a served model version, for selecting and naming the columns to
+// monitor.
 type model struct {
 	inputs, outputs []serving.Spec
 	columns, labels []string
@@ -29,7 +30,8 @@ type model struct {
 	}
 }
 
-// watched returns the baseline columns that the model has, with unique names.
+// watched returns the columns to monitor for drift: the valid histograms of the baseline that match an input or
+// output of the model. Each gets a unique name.
 func (m *model) watched(before []baseline.Distribution) (columns []column) {
 	var all []baseline.Column
 	for _, d := range before {
@@ -112,7 +114,7 @@ func (m *model) name(c baseline.Column, width int) string {
 	return c.Tensor + "." + strconv.Itoa(c.At)
 }
 
-// ranges returns the names of a column's bins.
+// ranges returns the display names of the histogram bins of column c, such as "below 0.5" or a category's name.
 func (m *model) ranges(c baseline.Column, name string) (names []string) {
 	texts := m.Table.Categories[name]
 	if c.Of == baseline.Class {

@@ -37,7 +37,8 @@ func distance(was, is []float64, rows int, ordered bool) (d Distance) {
 	return d
 }
 
-// limit returns the drift threshold for one column out of columns. The two samples have m and n rows.
+// limit returns the drift thresholds for a histogram with the given number of bins (ranges), when the given number
+// of columns is monitored. The two compared samples have m and n rows.
 //
 // Without drift, PSI is approximately (1/m + 1/n)·χ² with ranges−1 degrees of freedom (Yurdakul and Naranjo 2020).
 // The χ² quantile uses the Wilson-Hilferty approximation, and the KS quantile uses Smirnov's. The false alarm
@@ -52,10 +53,12 @@ func limit(m, n, ranges, columns int) Distance {
 	}
 }
 
-// over returns the larger of the two measures, each taken as a multiple of its threshold.
+// over returns the larger of the ratios of PSI and KS to their thresholds in limit. A result above 1 indicates
+// drift.
 func (d Distance) over(limit Distance) float64 { return max(d.PSI/limit.PSI, d.KS/limit.KS) }
 
-// shares normalizes counts to fractions and stores them in to, which must have the same length.
+// shares converts histogram counts to fractions of their total. It stores them in the first argument, which must be
+// as long as counts, and returns it.
 func shares(to []float64, counts []int) []float64 {
 	sum := 0
 	for _, n := range counts {

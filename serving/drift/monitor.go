@@ -19,15 +19,15 @@ import (
 	"github.com/gorun-ml/gorun/serving/repository"
 )
 
-// Each version counts every row up to a maximum rate, and samples rows above that rate. This bounds the overhead at
-// any load.
+// The monitor counts every row of a model version up to a maximum rate, and samples rows above that rate. This
+// bounds the overhead at any load.
 const (
 	rowEvery    = time.Millisecond
 	numberEvery = 500 * time.Nanosecond // per element; applies to rows of more than 2,000 elements
 	burst       = 10_000                // rows that are counted without sampling after an idle period
 )
 
-// A Monitor watches the versions in a repository for drift. It is safe for concurrent use.
+// A Monitor watches the model versions in a repository for data drift. It is safe for concurrent use.
 type Monitor struct {
 	tell    func(Report)
 	clock   func() time.Duration
@@ -44,7 +44,7 @@ func Watch(models *repository.Repository, tell func(Report)) *Monitor {
 	return m
 }
 
-// A watch is the monitoring state of one version.
+// A watch is the drift monitoring state of one model version.
 type watch struct {
 	model   string
 	version int
@@ -79,7 +79,8 @@ func newWatch(v *repository.Version, now time.Duration) *watch {
 	return w
 }
 
-// watch returns the state for v, creating it on first use. The state is deleted when v is garbage collected.
+// watch returns the drift monitoring state of model version v, creating it on first use. The state is deleted when
+// v is garbage collected.
 func (m *Monitor) watch(v *repository.Version) *watch {
 	key := weak.Make(v)
 	w, known := m.watches.Load(key)
@@ -91,7 +92,8 @@ func (m *Monitor) watch(v *repository.Version) *watch {
 	return w.(*watch)
 }
 
-// Saw counts the rows of a response that was sent to a client. It implements repository.Watcher.
+// Saw adds the rows of a request and its response to the drift histograms, if the response was sent to a client. It
+// implements repository.Watcher.
 func (m *Monitor) Saw(a repository.Answer) {
 	if a.Err != nil || a.Shadow || len(a.In) == 0 {
 		return
@@ -148,8 +150,8 @@ func stride(n int) int {
 	}
 }
 
-// cut points w.row at row at of a request. In a tensor with a different number of rows, it selects the row at the
-// same relative position.
+// cut points w.row at one row of each input and output tensor of a: the row with index at, out of the given number
+// of rows. In a tensor with a different number of rows, it selects the row at the same relative position.
 func (w *watch) cut(a repository.Answer, at, rows int) {
 	row := w.row
 	for _, tensors := range [][]serving.Tensor{a.In, a.Out} {

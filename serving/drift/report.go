@@ -7,12 +7,12 @@ import (
 	"strings"
 )
 
-// A Report compares a version's recent rows with its baseline.
+// A Report compares the recent inputs and outputs of a served model version with its baseline.
 type Report struct {
 	Model   string   `json:"model"`
 	Version int      `json:"version"`
 	Alarm   bool     `json:"alarm"`
-	Rows    int      `json:"rows"`                // in the window
+	Rows    int      `json:"rows"`                // number of recent rows that were compared
 	Why     string   `json:"unwatched,omitempty"` // why the version is not monitored
 	Columns []Column `json:"columns"`
 }

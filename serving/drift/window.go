@@ -17,13 +17,15 @@ const (
 	calm = 0.75
 )
 
-// A block holds a column's counts for one block of rows.
+// A block holds one column's histogram for one block of blockRows consecutive rows. The sliding window consists of
+// such blocks.
 type block struct {
 	counts []int   // per bin
 	sum    float64 // of the finite values
 }
 
-// A column is a baseline column together with its counts from live requests.
+// A column is one monitored feature or statistic: its baseline histogram together with its counts from live
+// requests.
 type column struct {
 	baseline.Column
 	name   string
@@ -57,7 +59,8 @@ func (c *column) count(at int, x float64) {
 	}
 }
 
-// check computes the distances over the ring, whose newest block must be full, and clears the oldest block.
+// check computes the distances between the column's sliding window and its baseline, and then clears the oldest
+// block for reuse. newest is the index of the block that has just filled up.
 func (c *column) check(newest, rows, columns int) {
 	clear(c.window)
 	sum := 0.0
@@ -83,7 +86,8 @@ func (c *column) check(newest, rows, columns int) {
 	}
 }
 
-// A window decides whether a version's alarm is on. It never reads the clock.
+// A window is the sliding window over a model version's recent rows. It decides whether the drift alarm is on, and
+// never reads the clock.
 type window struct {
 	columns []column
 	counted int // total rows counted
@@ -92,7 +96,7 @@ type window struct {
 	calm    int // consecutive checks without a drifted column
 }
 
-// block returns the index of the block in which the next row is counted.
+// block returns the index, in each column's ring of blocks, of the block in which the next row is counted.
 func (w *window) block() int { return w.counted / blockRows % blocks }
 
 // next advances the window after all columns have counted a row. It reports whether the alarm started or ended.

@@ -15,10 +15,11 @@ import (
 	"github.com/gorun-ml/gorun/serving/repository"
 )
 
-// A batch holds the requests that are written to one file.
+// A batch holds the logged requests that will be written to one Parquet file of the prediction log.
 type batch struct{ requests []request }
 
-// A batchKey groups requests whose rows have the same columns.
+// A batchKey groups the logged requests that can share a file: those to one model version whose rows have the same
+// columns.
 type batchKey struct {
 	version *repository.Version
 	form    string
@@ -39,7 +40,8 @@ func (b *batch) rows() (n int) {
 	return n
 }
 
-// The first columns of a rows file. The outputs follow, and then the inputs.
+// The indexes of the first columns in a Parquet file of logged rows. The model's outputs follow, and then its
+// inputs.
 const (
 	idColumn = iota
 	timeColumn
@@ -48,8 +50,8 @@ const (
 	ownColumns
 )
 
-// task is the model metadata stored in a rows file. It allows labels to be joined after the version has been
-// unloaded.
+// task describes a model's prediction task. It is stored in the metadata of each file of logged rows, so that
+// labels can be joined after the model version has been unloaded.
 type task struct {
 	Inputs  int      `json:"inputs"` // number of input columns, which come last
 	Target  string   `json:"target"` // name of the label column
@@ -65,7 +67,7 @@ const (
 	number  = "number"
 )
 
-// encode returns the Parquet file and the ID of each row.
+// encode returns the batch's rows as the contents of a Parquet file, and the ID of each row.
 func (b *batch) encode() (content []byte, ids []string, err error) {
 	first := b.requests[0]
 	var about bundle.Preprocessing

@@ -16,7 +16,7 @@ import (
 	"github.com/gorun-ml/gorun/serving/bundle"
 )
 
-// field is a column of a file.
+// field is the name and type of a column in a Parquet file.
 type field struct {
 	name string
 	node parquet.Node
@@ -46,7 +46,8 @@ func newWriter(to io.Writer, fields []field, options ...parquet.WriterOption) *p
 	return parquet.NewGenericWriter[any](to, append(options, parquet.NewSchema("rows", o), parquet.Compression(&parquet.Snappy))...)
 }
 
-// A column takes its values from a tensor: either a whole row as a list, or a single element.
+// A column is a column of the prediction log that takes its values from an input or output tensor: either a whole
+// row as a list, or a single element.
 type column struct {
 	field
 	tensor, element int
@@ -54,7 +55,8 @@ type column struct {
 	cell            func(float32) parquet.Value // decodes a nullable table column; nil for other columns
 }
 
-// append appends the column's values for one row of tensors. at is the column's index in the file.
+// append appends the column's Parquet values for the given row of the tensors to a Parquet row. The argument at is
+// the column's index in the file.
 func (c column) append(to parquet.Row, at int, tensors []cells, row int) parquet.Row {
 	t := tensors[c.tensor]
 	if c.list {
@@ -78,7 +80,8 @@ func (c column) append(to parquet.Row, at int, tensors []cells, row int) parquet
 	return append(to, parquet.NullValue().Level(0, 0, at))
 }
 
-// tensorColumns returns one column per tensor.
+// tensorColumns returns one prediction log column per tensor. It is a list column unless the tensor has one element
+// per row.
 func tensorColumns(tensors []serving.Tensor) (columns []column) {
 	for i, t := range tensors {
 		c := column{field: field{t.Name, nodeOf(t.Type)}, tensor: i, list: width(t) != 1}
@@ -90,7 +93,8 @@ func tensorColumns(tensors []serving.Tensor) (columns []column) {
 	return columns
 }
 
-// inputColumns returns the columns of the model's training table or, if it had none, one column per tensor.
+// inputColumns returns the prediction log columns for a request's inputs: the columns of the model's training table
+// or, if it had none, one column per tensor.
 func inputColumns(in []serving.Tensor, about *bundle.Preprocessing) (columns []column) {
 	if len(in) != 1 || in[0].Type != serving.FP32 || len(about.Columns) == 0 || width(in[0]) != len(about.Columns) {
 		return tensorColumns(in)
@@ -169,7 +173,7 @@ func nodeOf(t serving.Type) parquet.Node {
 // width returns the number of elements per row of t.
 func width(t serving.Tensor) int { return serving.Spec{Shape: t.Shape}.Row() }
 
-// cells are the elements of a tensor.
+// cells gives access to a tensor's elements as Parquet values.
 type cells struct {
 	of    serving.Type
 	width int

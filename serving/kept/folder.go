@@ -15,7 +15,7 @@ import (
 	"time"
 )
 
-// The subdirectories of each model.
+// The subdirectories of each model's directory in the prediction log. The package comment describes their contents.
 const (
 	rowsFolder     = "rows"
 	labelledFolder = "labelled"
@@ -29,12 +29,12 @@ const (
 	rowBytes   = 64 // memory per row in the ID index
 )
 
-// charge returns how much a file counts toward the size limit. It includes the file's index entries, so that the
-// limit also bounds memory.
+// charge returns how many bytes a file with the given size and row count contributes to the prediction log's size
+// limit. It includes the file's index entries, so that the limit also bounds memory.
 func charge(bytes int64, rows int) int64 { return max(bytes, blockBytes) + int64(rows)*rowBytes }
 
-// A folder tracks the log's files and indexes their rows by ID. Other servers may add and remove files
-// concurrently.
+// A folder tracks the files in the prediction log's directory and indexes their rows by ID. Other servers may add
+// and remove files concurrently.
 type folder struct {
 	dir   string
 	say   func(string)
@@ -43,7 +43,8 @@ type folder struct {
 	index map[uint64]place // by key
 }
 
-// A file names either a rows file, or a pair of files that hold labelled rows and their labels.
+// A file names an item of the prediction log: either a file of logged rows, or a pair of files that hold labeled
+// rows and their labels.
 type file struct{ model, kind, name string }
 
 type entry struct {
@@ -112,7 +113,8 @@ func (f *folder) addRows(model string, oldest time.Time, content []byte, ids []s
 	return nil
 }
 
-// addLabels writes the labelled rows taken from one rows file, and their labels.
+// addLabels writes a pair of Parquet files, the newly labeled rows and their labels, and marks those rows as
+// labeled in the index. All of the rows come from one file of logged rows.
 func (f *folder) addLabels(from *entry, labelled, labels []byte, ids []string) error {
 	e := &entry{file: newFile(from.model, labelsFolder, from.oldest), oldest: from.oldest, bytes: int64(len(labelled) + len(labels))}
 	if err := f.put(e.file, labels); err != nil {
@@ -126,7 +128,8 @@ func (f *folder) addLabels(from *entry, labelled, labels []byte, ids []string) e
 	return nil
 }
 
-// enter adds a file to the index. If several rows have the same ID, the newest wins.
+// enter adds a prediction log file and the IDs of its rows to the index. If several rows have the same ID, the
+// newest wins.
 func (f *folder) enter(e *entry, ids []string) {
 	f.files[e.file] = e
 	for row, id := range ids {
@@ -172,7 +175,8 @@ func (f *folder) scan() {
 	}
 }
 
-// discover indexes a newly found file. It ignores files that no Keeper wrote.
+// discover adds a file that scan has found in the prediction log's directory to the index. It ignores files that no
+// Keeper wrote.
 func (f *folder) discover(of file, found fs.DirEntry) {
 	if strings.HasPrefix(of.name, tempPrefix) {
 		if info, err := found.Info(); err == nil && time.Since(info.ModTime()) > time.Hour {
@@ -205,9 +209,9 @@ func (f *folder) paths(e *entry) []string {
 	return []string{f.path(e.file)}
 }
 
-// trim removes the files that are older than before, and then the oldest remaining files until at most most bytes
-// are left. It returns the bytes left. Labelled rows are more valuable, so they are removed for space only while
-// they use more than half of the limit.
+// trim removes the prediction log files that are older than the given time, and then the oldest remaining files
+// until the total size is within the limit, most. It returns the remaining size in bytes. Labeled rows are more
+// valuable, so they are removed for space only while they use more than half of the limit.
 func (f *folder) trim(before time.Time, most int64) (total int64) {
 	var labelled int64
 	expired := false

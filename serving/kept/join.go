@@ -18,7 +18,8 @@ import (
 	"github.com/gorun-ml/gorun/serving"
 )
 
-// A receipt reports the outcome of the labels in a request.
+// A receipt is the response to an upload of ground-truth labels. It counts the labels by whether they were joined
+// with a logged row.
 type receipt struct {
 	Joined   int      `json:"joined"`
 	Unknown  int      `json:"unknown"`  // no logged row has the ID
@@ -105,7 +106,8 @@ func (k *Keeper) join(model string, labels []label, r *receipt) (err error) {
 	return err
 }
 
-// joinFile writes the rows of one file that received labels.
+// joinFile joins labels, keyed by row index, with the rows of the prediction log file f. It writes the labeled rows
+// to new files, and updates r and the live quality metrics.
 func (k *Keeper) joinFile(e *entry, f *parquet.File, labels map[int32]label, r *receipt) error {
 	var t task
 	described, _ := f.Lookup(taskKey)
@@ -163,8 +165,8 @@ func (k *Keeper) joinFile(e *entry, f *parquet.File, labels map[int32]label, r *
 	return nil
 }
 
-// judge returns a label in its stored form, and the score of the prediction: 1 for the correct class and 0
-// otherwise, or the absolute error for a regression.
+// judge compares a ground-truth label with the logged prediction, answer. It returns the label as a Parquet value,
+// and a score: 1 for the correct class and 0 otherwise, or the absolute error for a regression.
 func (t task) judge(label string, answer parquet.Value) (value parquet.Value, score float64, err error) {
 	switch {
 	case label == "":

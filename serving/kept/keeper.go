@@ -79,7 +79,7 @@ func Open(dir string, o Options) (*Keeper, error) {
 	}, nil
 }
 
-// Saw queues the rows of a response, or counts them as dropped. It never blocks.
+// Saw queues the rows of an answered request for the prediction log, or counts them as dropped. It never blocks.
 func (k *Keeper) Saw(a repository.Answer) {
 	if a.Err != nil || a.Shadow || len(a.In) == 0 || rand.Float64() >= k.options.Share {
 		return
@@ -174,7 +174,7 @@ func (k *Keeper) add(r request) {
 	}
 }
 
-// flush writes all queued and pending rows.
+// flush writes all queued and buffered rows to the prediction log's files.
 func (k *Keeper) flush() {
 	for range len(k.queue) {
 		k.add(<-k.queue)
@@ -219,7 +219,8 @@ func (k *Keeper) store(b *batch) error {
 	return k.folder.addRows(first.version.Model, first.time, content, ids)
 }
 
-// trim removes expired files and makes space for room more bytes.
+// trim removes expired files from the prediction log, and then old files until the given number of additional bytes
+// fits within the size limit.
 func (k *Keeper) trim(room int64) {
 	k.bytes.Set(float64(k.folder.trim(time.Now().Add(-k.options.For), k.options.Bytes-room)))
 }

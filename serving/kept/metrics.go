@@ -57,7 +57,8 @@ func (m *metrics) Collect(to chan<- prometheus.Metric) {
 	}
 }
 
-// score records the scores of a version's predictions. It must be called from a single goroutine.
+// score adds the scores of a model version's newly labeled predictions (see task.judge) to its accuracy or error
+// metrics. It must be called from a single goroutine.
 func (m *metrics) score(model, version, kind string, scores []float64) {
 	if kind == "" {
 		return

@@ -33,7 +33,7 @@ func read(path string, do func(*parquet.File) error) (err error) {
 	return do(f)
 }
 
-// readIDs reads only the first column of a file.
+// readIDs returns the row IDs in a prediction log file. It reads only the first column.
 func readIDs(path string) (ids []string, err error) {
 	err = read(path, func(f *parquet.File) error {
 		for _, group := range f.RowGroups() {

@@ -101,7 +101,7 @@ func (b *batch) compute() (out []serving.Tensor, err error) {
 	return b.model.Run(b.in)
 }
 
-// distribute gives each request its rows of the outputs.
+// distribute splits a batch's output tensors by row and gives each request its own rows.
 func (b *batch) distribute(out []serving.Tensor) error {
 	if len(b.requests) == 1 { // its outputs need not have a batch dimension
 		b.requests[0].out = out

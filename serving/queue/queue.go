@@ -119,7 +119,8 @@ func (q *Queue) run(ctx context.Context, in []serving.Tensor, rows int) ([]servi
 	return r.out, r.err
 }
 
-// enter returns the batch of a free model. If none is free, it queues r and returns nil.
+// enter reserves an idle model replica for request r and returns that replica's batch. If all replicas are busy, it
+// queues r and returns nil.
 func (q *Queue) enter(r *request) (*batch, error) {
 	q.mu.Lock()
 	defer q.mu.Unlock()
@@ -140,8 +141,8 @@ func (q *Queue) enter(r *request) (*batch, error) {
 	return b, nil
 }
 
-// leave hands b's model to a new goroutine if requests are waiting, so that the caller can respond to its own
-// request.
+// leave releases the model replica that batch b belongs to. If requests are waiting, a new goroutine runs them on
+// that replica, so that the caller can respond to its own request.
 func (q *Queue) leave(b *batch) {
 	if q.fill(b) {
 		q.busy.Go(func() {

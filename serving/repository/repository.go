@@ -34,7 +34,8 @@ type Version struct {
 	Explainer *explain.Explainer // nil if the version was not loaded from a bundle
 }
 
-// First inspects the inputs of the first successful requests.
+// First inspects the inputs of the first successful requests to a model version, for example to warn about wrongly
+// scaled values.
 type First interface {
 	See(in []serving.Tensor)
 }
@@ -65,7 +66,8 @@ func (v *Version) Inputs() []serving.Spec {
 	return inputs
 }
 
-// Listed returns the inputs to show in the version's metadata.
+// Listed returns the input specs to show to clients in the model's metadata: the table columns if the version has
+// named columns and a converter (Texts), and otherwise the model's input tensors.
 func (v *Version) Listed() []serving.Spec {
 	if v.Texts != nil && len(v.About().Columns) > 0 {
 		return v.Texts.Specs()
@@ -73,7 +75,7 @@ func (v *Version) Listed() []serving.Spec {
 	return v.Queue.Inputs()
 }
 
-// About returns the version's Data, or the zero Data if it has none.
+// About returns the version's metadata from its bundle, or the zero Data if it has none.
 func (v *Version) About() Data {
 	if v.Data == nil {
 		return Data{}
@@ -213,7 +215,8 @@ func (m model) choose(split []Share) *Version {
 	return m[slices.Max(slices.Collect(maps.Keys(m)))]
 }
 
-// Run runs a request. If the version is replaced in the meantime, Run retries with its replacement.
+// Run runs inference on the named model and returns the version that answered, with its outputs. An empty version
+// selects one by the traffic split. If the version is replaced in the meantime, Run retries with its replacement.
 func (r *Repository) Run(ctx context.Context, name, version string, in []serving.Tensor) (*Version, []serving.Tensor, error) {
 	a := r.Ask(ctx, Request{Model: name, Version: version, In: in})
 	return a.Version, a.Out, a.Err

@@ -19,18 +19,20 @@ type Request struct {
 	ReadFor *Version
 	// Reread parses the request for another version. It is nil if In suits every version with the same inputs.
 	Reread func(*Version) ([]serving.Tensor, error)
-	// Unseen returns Answer.Unseen for the version that answered. It may be nil.
+	// Unseen returns the request's table cells whose categories the given version did not see in training, for
+	// Answer.Unseen. It may be nil.
 	Unseen func(*Version) []serving.Cell
 }
 
-// A Trial routes some of the requests that do not name a version to a candidate version.
+// A Trial is a canary rollout. It routes some of the requests that do not name a version to a candidate version.
 type Trial interface {
 	// Answer handles a request in place of v, the version that Lookup chose. The repository passes the result to
 	// its watchers.
 	Answer(ctx context.Context, v *Version, q Request) Answer
 }
 
-// Try sends a model's requests that do not name a version to t. A nil t ends the trial.
+// Try starts a canary trial: requests to the named model that do not name a version are routed by t. A nil t ends
+// the trial.
 func (r *Repository) Try(name string, t Trial) {
 	if t == nil {
 		r.trials.Delete(name)
@@ -39,8 +41,8 @@ func (r *Repository) Try(name string, t Trial) {
 	r.trials.Store(name, t)
 }
 
-// Ask runs a request. If the version is replaced in the meantime, Ask retries with its replacement. The answer's
-// Version is nil if no version was found.
+// Ask runs an inference request and passes the result to the watchers. If the version is replaced in the meantime,
+// Ask retries with its replacement. The answer's Version is nil if no version was found.
 func (r *Repository) Ask(ctx context.Context, q Request) Answer {
 	for {
 		v := q.ReadFor

@@ -21,16 +21,18 @@ type Answer struct {
 	Shadow  bool          // not sent to a client; another version answered the request
 }
 
-// A Watcher observes the answers of all versions, for every protocol.
+// A Watcher observes the result of every inference request, for all models and protocols. The drift monitor and the
+// prediction log are Watchers.
 type Watcher interface {
-	// Saw is called concurrently on the requests' goroutines, so it must be fast.
+	// Saw receives the result of one request. It is called concurrently on the requests' goroutines, so it must be
+	// fast.
 	Saw(Answer)
 }
 
 // Watch registers w to observe all answers. It must be called before the first request.
 func (r *Repository) Watch(w Watcher) { r.watchers = append(r.watchers, w) }
 
-// Tell passes an answer to all watchers.
+// Tell passes the result of a request to every [Watcher] registered with Watch.
 func (r *Repository) Tell(a Answer) {
 	for _, w := range r.watchers {
 		w.Saw(a)

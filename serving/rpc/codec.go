@@ -19,18 +19,20 @@ type Codec struct {
 	Unpacker Unpacker
 }
 
-// An Unpacker decompresses messages.
+// An Unpacker decompresses gRPC messages for a [Codec], in place of the gRPC library.
 type Unpacker interface {
-	// Unpack returns the message for request, decompressed if necessary.
+	// Unpack returns message, decompressed if necessary. request is the value that the message will be decoded
+	// into.
 	Unpack(message []byte, request any) []byte
-	// Drop is called if the request cannot be decoded after Unpack.
+	// Drop releases whatever Unpack holds for request. It is called if the message cannot be decoded after Unpack.
 	Drop(request any)
 }
 
 // NewCodec returns a Codec without an Unpacker.
 func NewCodec() Codec { return Codec{CodecV2: encoding.GetCodecV2(proto.Name)} }
 
-// Unmarshal decodes a message.
+// Unmarshal decodes a protobuf message, after decompressing it with c.Unpacker if that is set. It rejects an
+// inference request with too many tensors, dimensions, parameters or strings.
 func (c Codec) Unmarshal(data mem.BufferSlice, to any) (err error) {
 	whole := data.MaterializeToBuffer(mem.DefaultBufferPool())
 	defer whole.Free()
@@ -55,7 +57,8 @@ func (c Codec) Unmarshal(data mem.BufferSlice, to any) (err error) {
 // on the wire and still take hundreds of bytes of memory.
 const maxParts = 1 << 16
 
-// checkParts returns an error if an encoded ModelInferRequest has more than maxParts parts.
+// checkParts returns an error if an encoded ModelInferRequest has more than maxParts tensors, dimensions,
+// parameters and strings in total.
 func checkParts(request []byte) error {
 	const inputs, shape, contents, texts = 5, 3, 5, 8 // protobuf field numbers
 	parts := 0

@@ -48,7 +48,8 @@ func tensors(r *pb.ModelInferRequest) ([]serving.Tensor, error) {
 	return in, nil
 }
 
-// tensor returns data as a tensor with the type and shape of t.
+// tensor combines the name, type and shape of the gRPC input t with its raw data. It returns an error if the size
+// of the data does not match.
 func tensor(t *pb.ModelInferRequest_InferInputTensor, data []byte) (serving.Tensor, error) {
 	out := serving.Tensor{Name: t.Name, Type: serving.Type(t.Datatype), Data: data}
 	if out.Type.Bytes() == 0 && out.Type != serving.BYTES {
@@ -71,7 +72,8 @@ func tensor(t *pb.ModelInferRequest_InferInputTensor, data []byte) (serving.Tens
 	return out, nil
 }
 
-// numbers returns the field of c that corresponds to t, as little-endian bytes.
+// numbers returns the elements in a gRPC tensor's typed contents, c, as little-endian bytes. It reads the field for
+// element type t, such as fp32_contents.
 func numbers(t serving.Type, c *pb.InferTensorContents) (data []byte, err error) {
 	order := binary.LittleEndian
 	switch t {
@@ -123,7 +125,8 @@ func numbers(t serving.Type, c *pb.InferTensorContents) (data []byte, err error)
 	return data, nil
 }
 
-// contents returns a tensor's elements in the field that corresponds to its type.
+// contents converts a tensor's data to gRPC's typed contents, using the field for its element type, such as
+// fp32_contents.
 func contents(t serving.Tensor) (*pb.InferTensorContents, error) {
 	c, size, order := &pb.InferTensorContents{}, t.Type.Bytes(), binary.LittleEndian
 	if t.Type == serving.BYTES {

@@ -22,9 +22,10 @@ type Service struct {
 
 	Models  *repository.Repository
 	Version string // gorun's version
-	// Run runs inference.
+	// Run runs inference on the named model, and returns the version that answered and its outputs.
 	Run func(ctx context.Context, model, version string, in []serving.Tensor) (*repository.Version, []serving.Tensor, error)
-	// Exact returns the outputs of Run for a request before rounding. It may be nil, or return nil.
+	// Exact returns the unrounded outputs of the Run call for the request that ctx belongs to. It may be nil, or
+	// return nil.
 	Exact func(ctx context.Context) []serving.Tensor
 	// Warnings returns warnings about the outputs of Run for a request. It may be nil.
 	Warnings func(ctx context.Context) []string

@@ -27,13 +27,14 @@ const (
 
 var errBodies = errors.New("too much request data is in flight: try again later")
 
-// read reads the body of r. The buffer is valid until give is called. Until then the client's connection is marked
-// busy, which protects it from eviction.
+// read reads and decompresses the body of r. The buffer is valid until the caller releases it with give. Until then
+// the client's connection is marked busy, so that the connection limiter does not close it.
 func (b *bodies) read(r *http.Request) (body []byte, give func(), err error) {
 	return b.readUpTo(r, b.each)
 }
 
-// readUpTo is like read, but limits the body to each bytes. Zero means no limit.
+// readUpTo is like bodies.read, but takes the size limit of the decompressed body as an argument, in bytes. Zero
+// means no limit.
 func (b *bodies) readUpTo(r *http.Request, each int64) (body []byte, give func(), err error) {
 	encoding := r.Header.Get("Content-Encoding")
 	from, err := decompress(encoding, r.Body)

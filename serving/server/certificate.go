@@ -24,7 +24,7 @@ type Certificate struct {
 	seen   [3]stamp
 }
 
-// A stamp detects changes to a file.
+// A stamp holds a certificate file's modification time and size, for detecting changes.
 type stamp struct {
 	changed time.Time
 	size    int64
@@ -45,7 +45,7 @@ func (c *Certificate) Config() (*tls.Config, error) {
 	}, nil
 }
 
-// current returns the configuration for a new connection, reloading the files if they have changed.
+// current returns the TLS configuration for a new connection, reloading the certificate files if they have changed.
 func (c *Certificate) current() *tls.Config {
 	c.mu.Lock()
 	defer c.mu.Unlock()

@@ -68,7 +68,8 @@ func (s *Server) complete(w http.ResponseWriter, r *http.Request) {
 	}
 }
 
-// prepare parses a request, looks up its model and, for a chat request, renders the messages into a prompt.
+// prepare parses the body of a text generation request, looks up its model and, for a chat request, renders the
+// messages into a prompt.
 func (s *Server) prepare(ctx context.Context, body []byte, chats bool) (*completion, error) {
 	parse := openai.ParseCompletion
 	if chats {
@@ -114,8 +115,8 @@ func (w *Writer) prompt(ctx context.Context, messages []chat.Message) ([]int, er
 // maxParallelChoices is the number of sequences that one request may generate concurrently.
 const maxParallelChoices = 8
 
-// write generates all choices, n per prompt, and adds their token counts to usage. The first failure cancels the
-// remaining choices.
+// write generates all texts (OpenAI's choices) of the request, c.N per prompt, and adds their token counts to
+// usage. The first failure cancels the remaining ones.
 func (c *completion) write(ctx context.Context, usage *openai.Usage) ([]openai.Choice, error) {
 	seed := rand.Uint64()
 	if c.Seed != nil {
@@ -142,7 +143,7 @@ func (c *completion) write(ctx context.Context, usage *openai.Usage) ([]openai.C
 	return choices, err
 }
 
-// choose generates choice i, and streams it if the client requested streaming.
+// choose generates the request's i-th text (an OpenAI choice), and streams it if the client requested streaming.
 func (c *completion) choose(ctx context.Context, i int, seed uint64) (generate.Result, error) {
 	if ctx.Err() != nil {
 		return generate.Result{}, context.Cause(ctx)

@@ -34,8 +34,8 @@ func decompress(encoding string, body io.Reader) (io.Reader, error) {
 	return r, nil
 }
 
-// encodingError reports a header or checksum error as a mismatch with the Content-Encoding. It returns other
-// errors, such as read errors, unchanged.
+// encodingError rewrites a gzip or zlib header or checksum error to say that the request body does not match its
+// Content-Encoding. It returns other errors, such as read errors, unchanged.
 func encodingError(encoding string, err error) error {
 	corrupt := errors.Is(err, gzip.ErrHeader) || errors.Is(err, gzip.ErrChecksum) ||
 		errors.Is(err, zlib.ErrHeader) || errors.Is(err, zlib.ErrChecksum)

@@ -30,7 +30,8 @@ type connLimiter struct {
 	left  chan struct{} // signals that a connection has closed
 }
 
-// spare is the number of extra connections that are accepted when all other connections are busy.
+// spare is the number of connections that a connLimiter accepts beyond its limit when all others are busy, so that
+// health checks still get through.
 const spare = 64
 
 var errTooManyClients = errors.New("too many clients are being served: try again later")
@@ -77,7 +78,8 @@ func (c *connLimiter) Accept() (net.Conn, error) {
 	}
 }
 
-// enter registers g if there is room, and reports whether it did.
+// enter registers the new connection g, closing an idle one if the limit has been reached. It reports false if
+// there is no room.
 func (c *connLimiter) enter(g *clientConn) bool {
 	c.mu.Lock()
 	n := len(c.conns)
@@ -136,7 +138,8 @@ func (g *clientConn) Close() error {
 	return g.Conn.Close()
 }
 
-// markBusy protects the connection from eviction until done is called. Call it once a request is fully read.
+// markBusy keeps the connection limiter from closing this connection until done is called. Call it once a request
+// is fully read.
 func (g *clientConn) markBusy() (done func(), err error) {
 	if g == nil { // not accepted by a connLimiter
 		return func() {}, nil
@@ -169,8 +172,9 @@ func Listen(ctx context.Context, address string) (net.Listener, error) {
 // lingerTime is how long Accept waits, during shutdown, for TCP handshakes that are already in progress.
 const lingerTime = 100 * time.Millisecond
 
-// end makes Accept return the connections that are already established, and then fail. Once the kernel has
-// completed a handshake, the client may send its request, which would be lost if the listener were simply closed.
+// end begins the listener's shutdown: Accept returns the connections that are already established, and then fails.
+// Once the kernel has completed a handshake, the client may send its request, which would be lost if the listener
+// were simply closed.
 func (c *connLimiter) end() {
 	c.ending.Store(true)
 	l, ok := c.Listener.(*net.TCPListener)
@@ -183,8 +187,8 @@ func (c *connLimiter) end() {
 	}
 }
 
-// linger reports whether connections are still waiting to be accepted, as can happen on a busy machine. If so, it
-// extends the deadline.
+// linger reports whether connections are still waiting to be accepted during shutdown, as can happen on a busy
+// machine. If so, it extends the listener's deadline.
 func (c *connLimiter) linger() bool {
 	l, ok := c.Listener.(*net.TCPListener)
 	return ok && waiting(l) && l.SetDeadline(time.Now().Add(lingerTime)) == nil

@@ -11,7 +11,8 @@ import (
 	"github.com/gorun-ml/gorun/serving/repository"
 )
 
-// ShowDrift serves a monitor's reports, as JSON and as metrics. It must be called before the first request.
+// ShowDrift publishes the data drift reports of monitor m, at GET /v2/models/MODEL/drift and in /metrics. It must
+// be called before the first request.
 func (s *Server) ShowDrift(m *drift.Monitor) {
 	s.drift = m
 	s.Register(driftSeries{s.models, m})
@@ -37,7 +38,8 @@ func (s *Server) showDrift(w http.ResponseWriter, r *http.Request) {
 	answer(w, map[string]any{"versions": reports})
 }
 
-// rangedColumns is the maximum number of columns per version that also get per-bin metrics.
+// rangedColumns is the maximum number of drift-monitored columns per model version for which /metrics also has a
+// series per histogram bin.
 const rangedColumns = 64
 
 // driftSeries collects the drift metrics of the versions that are currently served.

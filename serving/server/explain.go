@@ -30,14 +30,16 @@ const (
 	explainTime    = 20 * time.Second
 )
 
-// turns lets one request be explained at a time. The zero value is ready to use.
+// turns is a lock that lets the server compute one :explain request at a time, with a bounded number waiting. The
+// zero value is ready to use.
 type turns struct {
 	once    sync.Once
 	held    chan struct{}
 	waiting atomic.Int32
 }
 
-// take waits for the caller's turn. It fails if too many requests are already waiting.
+// take waits until the caller may compute an explanation, and returns a function that releases the lock. It fails
+// if too many requests are already waiting.
 func (t *turns) take(ctx context.Context) (give func(), err error) {
 	t.once.Do(func() { t.held = make(chan struct{}, 1) })
 	defer t.waiting.Add(-1)
@@ -112,8 +114,8 @@ func (s *Server) explain(w http.ResponseWriter, r *http.Request) {
 
 const inPNG = "image/png"
 
-// inTurn waits until no other request is being explained, and then explains this one. If the version is replaced in
-// the meantime, inTurn retries with the new version.
+// inTurn waits until no other :explain request is running, and then returns the response body for this one. If the
+// model version is replaced in the meantime, inTurn retries with the new version.
 func (s *Server) inTurn(ctx context.Context, name string, body []byte, media string) ([]byte, error) {
 	give, err := s.explaining.take(ctx)
 	if err != nil {
@@ -198,7 +200,8 @@ func (s *Server) explainBy(ctx context.Context, v *repository.Version, q explain
 	return fmt.Appendf(out[:len(out)-1], `,"version":%q,"explanations":%s}`, v.Name(), list), err
 }
 
-// instancesFor parses rows as :predict does. It also returns the function that encodes their predictions.
+// instancesFor parses the JSON rows of an :explain request into inputs for version v, as :predict does. It also
+// returns the function that encodes their predictions.
 func instancesFor(v *repository.Version, list []json.RawMessage) (in []serving.Tensor, write func([]serving.Tensor) ([]byte, error), err error) {
 	large := fmt.Errorf("the rows exceed %d MiB as tensors: send fewer", explainBytes>>20)
 	if reader, ok := v.Texts.(*tabular.Reader); ok {

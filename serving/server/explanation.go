@@ -7,7 +7,7 @@ import (
 	"github.com/gorun-ml/gorun/serving/v2"
 )
 
-// explanation is the JSON form of an explanation.
+// explanation is the JSON form of one row's explain.Explanation in an :explain response.
 type explanation struct {
 	Method       explain.Method `json:"method"`
 	Output       string         `json:"output"`
@@ -21,7 +21,8 @@ type explanation struct {
 	HeatMap      []byte         `json:"heat_map,omitempty"`
 }
 
-// maxNamed is the default limit on the number of named attributions per row.
+// maxNamed is the number of attributions per row, strongest first, to which an :explain response with feature names
+// is limited by default.
 const maxNamed = 4096
 
 // formatExplanation converts x to its JSON form, with either all attributions in input order or only the strongest.

@@ -19,7 +19,8 @@ type refusal struct {
 	wait   time.Duration // time until the caller may retry
 }
 
-// retryAfter returns the wait in seconds, rounded up.
+// retryAfter returns the value of the Retry-After header: the time until the caller may retry, in seconds, rounded
+// up.
 func (r *refusal) retryAfter() string {
 	return strconv.Itoa(int((r.wait + time.Second - 1) / time.Second))
 }
@@ -67,7 +68,8 @@ func (s *Server) guard(action access.Action, h http.HandlerFunc, check func(*req
 	}
 }
 
-// may returns an error unless the caller may perform action on model.
+// may returns an error unless the client of the request in ctx has a role that allows action on model. Without a
+// roles file, everything is allowed.
 func (s *Server) may(ctx context.Context, action access.Action, model string) error {
 	if s.config.Roles == nil {
 		return nil
@@ -77,7 +79,8 @@ func (s *Server) may(ctx context.Context, action access.Action, model string) er
 	return q.may(action, model)
 }
 
-// sees reports whether the caller may observe model.
+// sees reports whether the client of the request in ctx has the observe permission for model, and so may see it in
+// listings.
 func (s *Server) sees(ctx context.Context, model string) bool {
 	return s.config.Roles == nil || infoFrom(ctx).roles.May(access.Observe, model)
 }
@@ -96,8 +99,8 @@ func (q *requestInfo) maySome(action access.Action) error {
 	return q.lacks(action, "any model")
 }
 
-// lacks returns a 403 error. The error is the same whether or not the model exists, so that callers cannot probe
-// for model names.
+// lacks returns the 403 error for a client that has no role allowing action on the given models. The error is the
+// same whether or not the model exists, so that clients cannot probe for model names.
 func (q *requestInfo) lacks(action access.Action, models string) error {
 	who := q.who
 	if who == "" {

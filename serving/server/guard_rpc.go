@@ -32,7 +32,8 @@ var codesOfRefusals = map[int]codes.Code{
 	http.StatusTooManyRequests: codes.ResourceExhausted,
 }
 
-// admit returns an error if a gRPC request must be refused. Health checks are always admitted.
+// admit authenticates a gRPC request and applies roles and rate limits. It returns a gRPC error if the request is
+// refused. Health checks are always admitted.
 func (s *Server) admit(ctx context.Context, method string, request any) error {
 	q := infoFrom(ctx)
 	var state *tls.ConnectionState

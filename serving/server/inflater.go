@@ -21,13 +21,14 @@ type inflater struct {
 	open   sync.Map // destination request → *inflated
 }
 
-// inflated records the memory used by a decompressed message.
+// inflated records the memory used by a decompressed gRPC message, and any error from decompressing it.
 type inflated struct {
 	bytes int64
 	err   error // to return to the client
 }
 
-// asIs is a pass-through decompressor that leaves the real work to the inflater.
+// asIs is a gRPC decompressor that passes gzip messages through unchanged, so that the inflater can decompress them
+// within the server's memory limit.
 type asIs struct{}
 
 // Do returns the message unchanged.
@@ -36,9 +37,9 @@ func (asIs) Do(r io.Reader) ([]byte, error) { return io.ReadAll(r) }
 // Type returns the name of the encoding.
 func (asIs) Type() string { return "gzip" }
 
-// Unpack decompresses the message for request. An uncompressed message, which never starts with the gzip magic
-// number, is returned unchanged. The memory is counted until the request ends or Drop is called. A decompression
-// error is stored, and the interceptor returns it to the client.
+// Unpack decompresses a gRPC message that will be decoded into request. An uncompressed message, which never starts
+// with the gzip magic number, is returned unchanged. The memory is counted until the request ends or Drop is
+// called. A decompression error is stored, and the interceptor returns it to the client.
 func (p *inflater) Unpack(message []byte, request any) []byte {
 	if !bytes.HasPrefix(message, []byte{0x1f, 0x8b}) {
 		return message
@@ -78,7 +79,8 @@ func (p *inflater) Drop(request any) {
 	}
 }
 
-// take removes and returns the record for request. It returns nil if the message was not compressed.
+// take removes and returns the memory use and error that Unpack recorded for a gRPC request. It returns nil if the
+// message was not compressed.
 func (p *inflater) take(request any) *inflated {
 	all, ok := p.open.LoadAndDelete(request)
 	if !ok {

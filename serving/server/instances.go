@@ -37,8 +37,8 @@ func listed(body []byte) ([]json.RawMessage, error) {
 	return nil, errors.New(`want {"instances": [row, ...]} with at least one row`)
 }
 
-// Adding the column names to every row may expand a data frame to frameBytes, or to frameGrowth times its original
-// size if that is more.
+// splitFrame repeats a pandas data frame's column names in every row. The result may grow to frameBytes, or to
+// frameGrowth times the frame's original size if that is more.
 const frameBytes, frameGrowth = 64 << 20, 16
 
 // splitFrame converts a data frame in pandas' "split" orientation to one object per row. The rows stay arrays if

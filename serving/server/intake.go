@@ -30,7 +30,8 @@ func (i *intake) Accept() (net.Conn, error) {
 	return in, nil
 }
 
-// inbound is a connection that counts the bytes received for unfinished requests.
+// inbound is a gRPC connection that counts the bytes received for unfinished requests toward the server's limit on
+// request memory.
 type inbound struct {
 	net.Conn
 	from *intake
@@ -66,14 +67,16 @@ func (c *inbound) Close() error {
 	return c.Conn.Close()
 }
 
-// release subtracts up to n bytes from the counts. c.mu must be held.
+// release subtracts up to n bytes from the request memory counted for this connection and for the server. c.mu must
+// be held.
 func (c *inbound) release(n int64) {
 	n = min(n, c.held)
 	c.held -= n
 	c.from.bodies.held.Add(-n)
 }
 
-// A message records the wire size of a request.
+// A message records the bytes received for one gRPC request, so that they can be released from the server's memory
+// count when the request ends.
 type message struct {
 	on       *inbound
 	bytes    int64
@@ -120,12 +123,13 @@ func decompressionError(ctx context.Context) error {
 	return nil
 }
 
-// frames is an upper bound on a request's framing overhead, beyond its header and message. It ensures that no fewer
-// bytes are released than were received.
+// frames is an upper bound, in bytes, on a gRPC request's framing overhead beyond its header and message. Adding it
+// ensures that a finished request releases at least as much counted memory as was received for it.
 const frames = 64
 
-// HandleRPC releases a request's bytes when the request ends. When the connection has no requests left, it releases
-// all remaining bytes, which covers pings and frames of any size.
+// HandleRPC implements gRPC's stats.Handler. When a request ends, it releases the request's bytes from the server's
+// memory count. When the connection has no requests left, it releases all remaining bytes, which covers pings and
+// frames of any size.
 func (i *intake) HandleRPC(ctx context.Context, s stats.RPCStats) {
 	m, ok := ctx.Value(messageKey{}).(*message)
 	if !ok {

@@ -13,17 +13,19 @@ import (
 	"github.com/gorun-ml/gorun/serving/v2"
 )
 
-// A Labeller joins ground-truth labels with previously logged rows.
+// A Labeller joins ground-truth labels with the rows in the prediction log.
 type Labeller interface {
 	// Label processes a request body in JSON or CSV and returns the JSON response.
 	Label(ctx context.Context, model string, body []byte, csv bool) ([]byte, error)
 }
 
-// TakeLabels sends incoming labels to l. It also makes the server assign an ID to each request that has none, and
-// return the ID in the response. It must be called before the first request.
+// TakeLabels enables POST /v2/models/MODEL/labels and passes the ground-truth labels that arrive there to l. It
+// also makes the server assign an ID to each request that has none, and return the ID in the response. It must be
+// called before the first request.
 func (s *Server) TakeLabels(l Labeller) { s.labeller = l }
 
-// giveID returns the request's ID, assigning one if necessary. It returns "" if the server does not accept labels.
+// giveID returns the ID by which a client can later send labels for this request, generating one if necessary. It
+// returns "" if the server does not accept labels.
 func (s *Server) giveID(q *requestInfo) string {
 	if s.labeller == nil {
 		return ""
@@ -34,11 +36,13 @@ func (s *Server) giveID(q *requestInfo) string {
 	return q.id
 }
 
-// maxIDBytes is the length of the longest ID that is returned in a header. Rows with a longer ID are not logged.
+// maxIDBytes is the length of the longest request ID that is returned in the X-Request-Id header. Rows with a
+// longer ID are left out of the prediction log.
 const maxIDBytes = 256
 
-// returnID is like giveID, but also sets the X-Request-Id response header if the ID is suitable. An ID from a
-// request body can be any string, and clients reject a header that is too long or has control characters.
+// returnID returns the request's ID (see giveID), and sets it as the X-Request-Id response header if it is a valid
+// header value. An ID from a request body can be any string, and clients reject a header that is too long or has
+// control characters.
 func (s *Server) returnID(w http.ResponseWriter, q *requestInfo) string {
 	id := s.giveID(q)
 	if id != "" && len(id) <= maxIDBytes && !strings.ContainsFunc(id, unicode.IsControl) {

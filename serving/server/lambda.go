@@ -57,8 +57,8 @@ func (s *Server) ServeLambda(ctx context.Context, address string) error {
 	}
 }
 
-// invoke handles one invocation. A payload that is not an HTTP event is treated as the body of a prediction
-// request, and the result is the bare response body or an error.
+// invoke handles one AWS Lambda invocation. A payload that is not an HTTP event is treated as the body of a
+// prediction request, and the result is the bare response body or an error.
 func (s *Server) invoke(ctx context.Context, payload []byte) ([]byte, error) {
 	e, web := parseEvent(payload)
 	if !web {

@@ -183,7 +183,7 @@ func (m *metrics) batches(model, version string) func(queue.Work) {
 	}
 }
 
-// pending collects the number of queued requests.
+// pending is the Prometheus collector for the number of requests in each model version's queue.
 type pending struct{ models *repository.Repository }
 
 var pendingRequests = prometheus.NewDesc("nv_inference_pending_request_count", "Requests waiting for a worker", []string{"model", "version"}, nil)

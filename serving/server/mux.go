@@ -10,8 +10,8 @@ import (
 	"github.com/gorun-ml/gorun/serving/access"
 )
 
-// mux is a router in which every route has a required action. Add routes with Server.route, Server.routeSome or
-// Server.verb.
+// mux is an HTTP router in which every route has an access.Action that the caller's roles must allow. Add routes
+// with Server.route, Server.routeSome or Server.verb.
 type mux struct {
 	routes  *http.ServeMux
 	actions map[string]access.Action // by pattern
@@ -42,10 +42,11 @@ func (s *Server) routeSome(pattern string, action access.Action, h http.HandlerF
 	s.mux.routes.HandleFunc(pattern, s.guardedSome(action, h))
 }
 
-// verbs is the pattern of POST /v1/models/MODEL:VERB.
+// verbs is the ServeMux pattern that matches the KServe V1 routes POST /v1/models/MODEL:VERB, such as :predict.
 const verbs = "POST /v1/models/{verb}"
 
-// verb is like route, for POST /v1/models/MODEL:VERB. The model's name is in the path value "model".
+// verb registers h for POST /v1/models/MODEL:VERB, for callers that may perform action on that model. The model's
+// name is in the path value "model".
 func (s *Server) verb(verb string, action access.Action, h http.HandlerFunc) {
 	if len(s.mux.verbs) == 0 {
 		s.mux.routes.HandleFunc(verbs, s.byVerb)

@@ -72,7 +72,8 @@ func (q *requestInfo) log(ctx context.Context, to *slog.Logger, facts ...slog.At
 	to.LogAttrs(ctx, slog.LevelInfo, "request", facts...)
 }
 
-// routine reports whether r is a polling request. These arrive every few seconds and would flood the log.
+// routine reports whether r is a health check, a metrics scrape or a poll of the model index. These arrive every
+// few seconds and would flood the log.
 func (s *Server) routine(r *http.Request) bool {
 	path := r.URL.Path
 	return path == "/v2/repository/index" || reads(r) && (path == "/metrics" || s.isHealth(path)) // the web page polls the first two

@@ -95,8 +95,9 @@ func healthy(w http.ResponseWriter, _ *http.Request) {
 	answer(w, map[string]bool{"live": true, "ready": true})
 }
 
-// allowed returns a refusal if r must not be served; see identify. Health checks are exempt, because probes seldom
-// have a token. The web page is also exempt, because it shows no data without a token.
+// allowed authenticates the client of r and applies its rate limit. It returns nil if the request may proceed, and
+// otherwise the refusal. Health checks are exempt, because probes seldom have a token. The web page is also exempt,
+// because it shows no data without a token.
 func (s *Server) allowed(r *http.Request, q *requestInfo) *refusal {
 	if reads(r) && (r.URL.Path == "/" || s.isHealth(r.URL.Path)) {
 		return nil

@@ -32,7 +32,7 @@ const (
 	connectionAge = 30 * time.Minute
 )
 
-// ServeRPC is like Serve, but for gRPC.
+// ServeRPC serves gRPC on l until ctx is done, and then shuts down gracefully in the same way as [Server.Serve].
 func (s *Server) ServeRPC(ctx context.Context, l net.Listener, grace time.Duration) error {
 	clients := newConnLimiter(l, s.config.Connections)
 	in := &intake{Listener: clients, bodies: &s.bodies, ended: s.metrics.answeredRPC, packed: inflater{bodies: &s.bodies, most: s.config.Body}}
@@ -116,7 +116,8 @@ func (s *Server) intercept(ctx context.Context, request any, info *grpc.UnarySer
 	return answer, err
 }
 
-// handleBusy calls handler. For an inference request, it protects the connection from eviction during the call.
+// handleBusy calls a gRPC handler. For an inference request, it keeps the connection limiter from closing the
+// connection during the call.
 func handleBusy(ctx context.Context, request any, handler grpc.UnaryHandler) (answer any, err error) {
 	if _, infers := request.(*pb.ModelInferRequest); infers {
 		done, err := rpcConn(ctx).markBusy()
@@ -128,7 +129,8 @@ func handleBusy(ctx context.Context, request any, handler grpc.UnaryHandler) (an
 	return handler(ctx, request)
 }
 
-// interceptStream is like intercept, but has no timeout. The only streams are health watches.
+// interceptStream authorizes and logs a streaming gRPC call. It applies no timeout, because the only streams are
+// health watches.
 func (s *Server) interceptStream(server any, stream grpc.ServerStream, info *grpc.StreamServerInfo, handler grpc.StreamHandler) error {
 	ctx, q := withRequestInfo(stream.Context(), "", "")
 	err := s.admit(ctx, info.FullMethod, nil)

@@ -77,8 +77,8 @@ type Server struct {
 // New returns a server for models.
 func New(models *repository.Repository, c Config) *Server { return NewWriting(models, c) }
 
-// NewWriting is like New, but also serves text generation models. For their requests, Config.Time limits only the
-// reading of the request and each individual write.
+// NewWriting is like [New], but also serves the given text generation models. For their requests, Config.Time
+// limits only the reading of the request and each individual write.
 func NewWriting(models *repository.Repository, c Config, writers ...Writer) *Server {
 	if c.Body == 0 {
 		c.Body = 64 << 20
@@ -203,8 +203,9 @@ func (s *Server) Serve(ctx context.Context, l net.Listener, grace time.Duration)
 	return nil
 }
 
-// notice waits until ctx is done and load balancers have had Config.Notice to react. It returns early if the server
-// fails.
+// notice waits until ctx is done, and then begins the shutdown: it fails readiness checks and waits for
+// Config.Notice, so that load balancers can redirect traffic. It returns early with any error received from the
+// channel failed.
 func (s *Server) notice(ctx context.Context, failed <-chan error) error {
 	select {
 	case err := <-failed:

@@ -32,10 +32,11 @@ func newStream(w http.ResponseWriter, patience time.Duration) *stream {
 // deadline sets the write deadline. It has no effect on a Lambda invocation, which has no connection.
 func (s *stream) deadline(t time.Time) { _ = s.control.SetWriteDeadline(t) }
 
-// startTimeout sets the write deadline for subsequent writes.
+// startTimeout sets the stream's write deadline to writeTimeout from now.
 func (s *stream) startTimeout() { s.deadline(time.Now().Add(s.writeTimeout)) }
 
-// send writes events, each of which must be a single line. It is safe for concurrent use.
+// send writes each argument as a server-sent event and flushes the response. Each event must be a single line. It
+// is safe for concurrent use.
 func (s *stream) send(all ...[]byte) error {
 	s.mu.Lock()
 	defer s.mu.Unlock()

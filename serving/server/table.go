@@ -29,7 +29,8 @@ func (t table) input() []serving.Tensor {
 	return t.rows.Input(0, t.rows.Len(), nil)
 }
 
-// readTable returns a table for version v, filled in by read.
+// readTable parses a request for the tabular model version v. It calls read, which comes from fromBody or
+// fromTensors, to fill in the rows.
 func readTable(v *repository.Version, read func(*table) error) (t table, err error) {
 	reader, ok := v.Texts.(*tabular.Reader)
 	if !ok {
@@ -40,7 +41,7 @@ func readTable(v *repository.Version, read func(*table) error) (t table, err err
 	return t, err
 }
 
-// fromBody returns a function that parses a KServe V1 request.
+// fromBody returns a function for readTable that parses the rows of a KServe V1 request body, in JSON or CSV.
 func fromBody(body []byte, asked format) func(*table) error {
 	return func(t *table) (err error) {
 		if asked.media == inCSV.media {
@@ -55,7 +56,8 @@ func fromBody(body []byte, asked format) func(*table) error {
 	}
 }
 
-// fromTensors returns a function that parses an Open Inference Protocol request.
+// fromTensors returns a function for readTable that parses the rows in the input tensors of an Open Inference
+// Protocol request.
 func fromTensors(in []serving.Tensor) func(*table) error {
 	return func(t *table) (err error) {
 		t.encoded = in
@@ -66,8 +68,9 @@ func fromTensors(in []serving.Tensor) func(*table) error {
 	}
 }
 
-// askTable runs a tabular request of size bytes on q.ReadFor, or on a canary candidate in its place. It returns the
-// request as parsed by the version that answered.
+// askTable runs a request to a tabular model on the version q.ReadFor, or on a canary candidate in its place. size
+// is the request's size in bytes, and read parses it. askTable returns the outputs, and the request as parsed by
+// the version that answered.
 func (s *Server) askTable(ctx context.Context, q repository.Request, size int, read func(*table) error) (table, []serving.Tensor, error) {
 	t, err := readTable(q.ReadFor, read)
 	if err != nil {

@@ -162,14 +162,16 @@ func (s *Server) predictRows(ctx context.Context, name string, body []byte, f, a
 	}
 }
 
-// A format is an encoding of rows.
+// A format is a media type for KServe V1 requests and responses, JSON or CSV, with the functions that parse and
+// encode its rows.
 type format struct {
 	media string
 	parse func(body []byte, specs []serving.Spec) ([]serving.Tensor, error)
 	write encoder
 }
 
-// An encoder encodes a model's outputs. Only CSV encoders use csv.
+// An encoder encodes a model's outputs as a response body. Only CSV encoders use the csv argument, which escapes
+// spreadsheet formulas.
 type encoder func(csv *rows.CSV, outputs []serving.Tensor) ([]byte, error)
 
 func asJSON(write func([]serving.Tensor) ([]byte, error)) encoder {

@@ -84,8 +84,8 @@ func (s *Server) writer(ctx context.Context, name string) (*Writer, error) {
 	return nil, fmt.Errorf("model %.100q: %w: the text generation models are %q", name, repository.ErrUnknown, names)
 }
 
-// describe reports whether name is a Writer. If so, it writes a description that suits both OpenAI clients and
-// KServe probes.
+// describe reports whether name is a text generation model (a Writer). If so, it responds with a description of the
+// model that suits both OpenAI clients and KServe probes.
 func (s *Server) describe(w http.ResponseWriter, name string) bool {
 	if s.named(name) == nil {
 		return false
@@ -96,7 +96,7 @@ func (s *Server) describe(w http.ResponseWriter, name string) bool {
 	return true
 }
 
-// listWriters adds the fields of OpenAI's model list to KServe's model list.
+// listWriters adds the text generation models, in OpenAI's list format, to the KServe response of GET /v1/models.
 func (s *Server) listWriters(ctx context.Context, list map[string]any) {
 	data := []any{}
 	for _, w := range s.writers {

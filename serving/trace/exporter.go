@@ -14,7 +14,7 @@ import (
 	"time"
 )
 
-// Exporter sends spans to a collector.
+// An Exporter sends trace spans to an OpenTelemetry collector.
 type Exporter struct {
 	url, service string
 	say          func(line string)

@@ -62,7 +62,8 @@ func Cut(text []byte, key string) (short []byte, arrays [][]byte, ok bool) {
 	return short, arrays, true
 }
 
-// Pasted returns the array that Cut replaced with index.
+// Pasted returns the original array for a placeholder, such as [0], that [Cut] left in the shortened JSON. arrays
+// is the list that Cut returned.
 func Pasted(index json.RawMessage, arrays [][]byte) (array []byte, ok bool) {
 	if len(index) < 3 {
 		return nil, false
@@ -93,8 +94,8 @@ func Elements(array []byte) (elements []json.RawMessage, ok bool) {
 	return nil, false
 }
 
-// closing returns the index after the bracket that closes the one at i. It returns -1 if there is none, or if the
-// array contains a string or an object.
+// closing returns the index just after the JSON array that opens at text[i]. It returns -1 if the array is not
+// closed, or if it contains a string or an object.
 func closing(text []byte, i int) int {
 	depth := 0
 	for ; i < len(text); i++ {

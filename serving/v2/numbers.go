@@ -13,11 +13,12 @@ import (
 	"github.com/gorun-ml/gorun/serving"
 )
 
-// maxDepth is the maximum nesting depth of arrays.
+// maxDepth is the maximum nesting depth of the JSON arrays that hold a tensor's data.
 const maxDepth = 16
 
 // Numbers parses a flat or nested JSON array into tensor data of type t, in row-major order. It returns an error if
-// there are more than most elements, or if data is anything other than a single array of such elements.
+// the number of elements exceeds the argument most, or if data is anything other than a single array of such
+// elements.
 func Numbers(data []byte, t serving.Type, most int) ([]byte, error) {
 	size := t.Bytes()
 	out := make([]byte, 0, size*min(most, len(data)/2+1)) // a number and its separator take at least two bytes
@@ -118,7 +119,7 @@ func quoted(data []byte) (text string, length int, err error) {
 	return text, length, nil
 }
 
-// The tokens that may come next in an array.
+// Bit flags for the JSON tokens that Numbers accepts next while it parses an array.
 const (
 	opens = 1 << iota
 	closes
@@ -184,7 +185,7 @@ func AppendNumber(out []byte, s string, t serving.Type) ([]byte, error) {
 // halves maps the 16-bit floating-point types to their kernel types.
 var halves = map[serving.Type]kernels.Type{serving.FP16: kernels.Float16, serving.BF16: kernels.BFloat16}
 
-// appendWhole appends the low size bytes of v.
+// appendWhole appends the integer v to out in little-endian order, using the given size in bytes.
 func appendWhole(out []byte, v uint64, size int) []byte {
 	return append(out, binary.LittleEndian.AppendUint64(nil, v)[:size]...)
 }

@@ -58,8 +58,8 @@ type jsonOutput struct {
 // maxInputs limits the number of inputs, and of outputs, in a request.
 const maxInputs = 64
 
-// ParseRequest parses a request body that consists of header bytes of JSON followed by the binary tensors. A header
-// of -1 means that the whole body is JSON. Errors are suitable for the client.
+// ParseRequest parses a request body that consists of JSON followed by any binary tensors. header is the length of
+// the JSON in bytes, or -1 if the whole body is JSON. Errors are suitable for the client.
 func ParseRequest(body []byte, header int) (*Request, error) {
 	if header < 0 {
 		header = len(body)
@@ -108,11 +108,12 @@ func tooManyElements(text []byte) bool {
 	return commas >= maxDecoded
 }
 
-// errNotPlain is never shown to clients. It means that the request must be parsed by the slow path.
+// errNotPlain is returned by the fast path, parsePlain, for a request that must be parsed entirely by
+// encoding/json. It is never shown to clients.
 var errNotPlain = errors.New("not a plain request")
 
-// parsePlain is a fast path that keeps encoding/json from scanning every number. Any error only means that the fast
-// path does not apply.
+// parsePlain is the fast path of ParseRequest. It cuts the numeric arrays out of the JSON, so that encoding/json
+// does not scan every number. Any error only means that the fast path does not apply.
 func parsePlain(body []byte, header int) (*Request, error) {
 	short, arrays, ok := Cut(body[:header], "data")
 	var j jsonRequest
@@ -136,7 +137,8 @@ func parsePlain(body []byte, header int) (*Request, error) {
 	return j.request(body[header:])
 }
 
-// request builds a Request from j and the binary data in rest.
+// request converts the decoded JSON part of a request to a Request. rest is the binary tensor data that follows the
+// JSON.
 func (j *jsonRequest) request(rest []byte) (*Request, error) {
 	if len(j.Inputs) == 0 {
 		return nil, errors.New("the request has no inputs")
@@ -168,7 +170,8 @@ func (j *jsonRequest) request(rest []byte) (*Request, error) {
 	return r, nil
 }
 
-// tensor returns the tensor, with its data from the JSON or from rest.
+// tensor converts one input of a request to a Tensor. Its data comes from the JSON or, for a binary input, is
+// consumed from the front of *rest.
 func (j *jsonTensor) tensor(rest *[]byte) (serving.Tensor, error) {
 	t := serving.Tensor{Name: j.Name, Type: j.Datatype, Shape: j.Shape}
 	size := t.Type.Bytes()

@@ -37,13 +37,13 @@ type StartOrder struct {
 	Env    []byte `json:"env"`  // per-rank environment variables, NUL-separated, added to the task's
 }
 
-// A SignalOrder tells an agent to send a signal to a candidate's process group.
+// A SignalOrder tells an agent to send a signal to a worker's process group.
 type SignalOrder struct {
 	Member string `json:"member"`
 	Signal int    `json:"signal"`
 }
 
-// A LabelOrder sets the rank number that labels a candidate's output.
+// A LabelOrder sets the rank number that labels a worker process's output.
 type LabelOrder struct {
 	Member string `json:"member"`
 	Rank   int    `json:"rank"`
@@ -69,7 +69,7 @@ type AgentNews struct {
 	Paused     bool             `json:"paused,omitempty"`    // the host's rank processes are suspended
 }
 
-// AgentHello is the first message that an agent sends.
+// AgentHello is the first message that a job agent sends to the launcher. It describes the agent's host.
 type AgentHello struct {
 	PID   int     `json:"pid"`
 	Addr  string  `json:"addr"`  // IP address that the host's ranks listen on
@@ -99,19 +99,19 @@ type FolderAccess struct {
 	Closed string `json:"closed,omitempty"` // a checkpoint in the directory that the agent cannot read
 }
 
-// AgentStarted reports that a candidate's process has started.
+// AgentStarted reports that an agent has started a worker process.
 type AgentStarted struct {
 	Member string `json:"member"`
 	PID    int    `json:"pid"`
 }
 
-// AgentNotStarted reports why a candidate's process could not be started.
+// AgentNotStarted reports why an agent could not start a worker process.
 type AgentNotStarted struct {
 	Member string `json:"member"`
 	Error  string `json:"error"`
 }
 
-// AgentExited reports how a candidate's process exited.
+// AgentExited reports how a worker process exited.
 type AgentExited struct {
 	Member string `json:"member"`
 	Status int    `json:"status"`
@@ -124,13 +124,15 @@ type AgentExited struct {
 	LostPeer bool `json:"lost_peer,omitempty"`
 }
 
-// AgentFrozen reports that one of a candidate's processes is suspended. PID is 0 once all are running again.
+// AgentFrozen reports that a worker process or one of its descendants was stopped by a signal. PID is the stopped
+// process, or 0 once all are running again.
 type AgentFrozen struct {
 	Member string `json:"member"`
 	PID    int    `json:"pid"`
 }
 
-// AgentDrained is the last message about a candidate. It carries the tail of the candidate's standard error.
+// AgentDrained reports that all output of an exited worker process has been read. It is the last message about the
+// process, and carries the tail of its standard error.
 type AgentDrained struct {
 	Member string   `json:"member"`
 	Lines  []string `json:"lines,omitempty"`
@@ -171,7 +173,8 @@ const (
 // fileBytes is the maximum number of file bytes in one message.
 const fileBytes = 768 << 10
 
-// Agents is the hub's endpoint for communicating with a job's agents on other hosts.
+// Agents is the launcher's endpoint for communicating with a job's agents on other hosts. It queues orders for
+// them, receives their messages and serves files to them.
 type Agents struct {
 	hub        *Hub
 	deliver    func(AgentNews) error
@@ -285,8 +288,8 @@ func (a *Agents) orders(m *nats.Msg) {
 	})
 }
 
-// news delivers an agent's message exactly once. Every hub of the job delivers output; only the leader delivers
-// other messages.
+// news passes a message from an agent to the ServeAgents callback exactly once. In a detached job, every
+// coordinator replica delivers rank output, but only the leader delivers other messages.
 func (a *Agents) news(m *nats.Msg) {
 	l, err := decode[envelope](m.Data)
 	var n AgentNews
@@ -307,7 +310,7 @@ func (a *Agents) news(m *nats.Msg) {
 	}
 }
 
-// file responds with the next piece of an offered file.
+// file handles an agent's request for the next piece of a file that Offer has published.
 func (a *Agents) file(m *nats.Msg) {
 	if a.hub.role() != Leads {
 		return // only the leader responds, so that the data is sent once

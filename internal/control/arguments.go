@@ -47,5 +47,6 @@ func ParseArguments(text string) (arguments url.Values, ok bool) {
 	return arguments, ok && err == nil
 }
 
-// IsHidden reports whether a parsed argument is a digest.
+// IsHidden reports whether a value from ParseArguments is a hash that EncodeArguments stored in place of the real
+// value.
 func IsHidden(value string) bool { return strings.HasPrefix(value, hiddenPrefix) }

@@ -14,15 +14,15 @@ import (
 
 var _ rendezvous.Store = (*Client)(nil)
 
-// tell calls post with a timeout of ackTimeout.
+// tell sends one message to the launcher and waits until it has been handled, for at most ackTimeout.
 func (c *Client) tell(ctx context.Context, subject string, v any) error {
 	ctx, cancel := withAckTimeout(ctx)
 	defer cancel()
 	return c.post(ctx, subject, v)
 }
 
-// post sends one message and waits until the hub has handled it. The message is handled exactly once, even across
-// reconnects.
+// post sends one message and waits until the launcher's Hub has handled it. The message is handled exactly once,
+// even across reconnects.
 func (c *Client) post(ctx context.Context, subject string, v any) error {
 	// Flush earlier step reports, so that they arrive before this message.
 	if err := c.reports.drain(ctx); err != nil {
@@ -115,8 +115,8 @@ func (c *Client) once(ctx context.Context, subject string, body []byte, within t
 	return c.exchange(ctx, &nats.Msg{Subject: c.prefix + subject, Data: body}, within)
 }
 
-// exchange sends m and waits for the response. It gives up early if the connection breaks or another hub becomes
-// the leader.
+// exchange sends m and waits for the response. It gives up early if the connection breaks or another coordinator
+// replica becomes the leader.
 func (c *Client) exchange(ctx context.Context, m *nats.Msg, within time.Duration) (*nats.Msg, error) {
 	ctx, cancel := context.WithTimeout(ctx, within)
 	defer cancel()

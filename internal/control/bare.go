@@ -228,7 +228,7 @@ func (b *Bare) Watch(ctx context.Context, after uint64) (rendezvous.Generation, 
 	return *r.Generation, nil
 }
 
-// Report does nothing, because there is no launcher to collect reports.
+// Report discards a step report, because there is no launcher to collect it.
 func (b *Bare) Report(Report) error { return nil }
 
 // Fail reports why this rank is failing. The other ranks' Watch calls return that error.
@@ -240,16 +240,17 @@ func (b *Bare) Fail(ctx context.Context, f Failure) error {
 // Finish reports that this rank's training function returned without error.
 func (b *Bare) Finish(ctx context.Context, f Finish) error { return b.tell(ctx, opFinish, f) }
 
-// Stranded does nothing, because a job without a launcher cannot form a replacement generation.
+// Stranded discards a report that this rank has lost its peer connections, because without a launcher the ranks
+// cannot regroup and reconnect.
 func (b *Bare) Stranded(context.Context, Stranded) error { return nil }
 
 // Saved reports that a checkpoint is durable.
 func (b *Bare) Saved(ctx context.Context, s Saved) error { return b.tell(ctx, opSaved, s) }
 
-// Say does nothing, because there is no launcher to print the line.
+// Say discards a message for the user, because there is no launcher to print it.
 func (b *Bare) Say(context.Context, string) error { return nil }
 
-// Commands returns a channel that never receives a command.
+// Commands returns the channel of launcher commands, which never receives a value because there is no launcher.
 func (b *Bare) Commands() <-chan Command { return b.commands }
 
 // Secret returns the job's secret, which rank 0 generates.

@@ -33,7 +33,8 @@ type bareReply struct {
 	Welcome *welcome `json:"welcome,omitempty"`
 }
 
-// hello is the first request on a connection.
+// hello is the first request that a rank sends to rank 0 in a job without a launcher. It identifies the rank and
+// its job.
 type hello struct {
 	Rank int    `json:"rank"`
 	Size int    `json:"size"`
@@ -41,8 +42,8 @@ type hello struct {
 	Job  string `json:"job,omitempty"` // the platform's name for the job
 }
 
-// welcome is the response to hello. It carries the job's secret, because there is no launcher to distribute it.
-// Anyone who can reach rank 0's port can therefore join the job.
+// welcome is rank 0's response that admits a rank to a job without a launcher. It carries the job's secret, because
+// there is no launcher to distribute it. Anyone who can reach rank 0's port can therefore join the job.
 type welcome struct {
 	Job    string            `json:"job"`
 	Secret [SecretBytes]byte `json:"secret"`

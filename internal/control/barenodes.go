@@ -23,8 +23,9 @@ type Node struct {
 	Key          []byte // key shared by all nodes, in the form that pinned.New takes
 }
 
-// DialNodes is like DialBare, for the nodes of a platform. It tolerates a delay before node 0's name resolves, even
-// on node 0 itself. All traffic uses TLS, authenticated by the shared key.
+// DialNodes joins a job without a launcher, as [DialBare] does, on nodes that a platform has started. It tolerates
+// a delay before node 0's name resolves, even on node 0 itself. All traffic uses TLS, authenticated by the shared
+// key.
 func DialNodes(ctx context.Context, n Node) (*Bare, error) {
 	ends, port := pinned.New(n.Key, nodesProtocol), strconv.Itoa(n.Port)
 	var server *bareServer

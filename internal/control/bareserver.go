@@ -25,8 +25,9 @@ const (
 	helloBytes         = 4 << 10         // maximum bytes that a connection may send before its hello is accepted
 )
 
-// bareServer is the control plane server that rank 0 runs when there is no launcher. Each phase of the job has one
-// training generation and a final generation that marks it as done. A lost rank cannot be replaced.
+// bareServer is the control plane server that rank 0 runs when there is no launcher. Each phase of the job (one
+// call of worker.Run) has one training generation and a final generation that marks it as done. A lost rank cannot
+// be replaced.
 type bareServer struct {
 	size     int
 	job      string // the platform's name for the job; "" without a platform
@@ -80,7 +81,8 @@ func (f *limitedConn) Read(p []byte) (int, error) {
 	return n, err
 }
 
-// serveBare listens only on addr, or on all interfaces if addr is "".
+// serveBare starts rank 0's control plane server for a job of size ranks without a launcher. It listens only on
+// addr, or on all interfaces if addr is "".
 func serveBare(ctx context.Context, size int, addr string, port int) (*bareServer, error) {
 	at := net.JoinHostPort(addr, strconv.Itoa(port))
 	l, err := (&net.ListenConfig{KeepAliveConfig: keepAlive}).Listen(ctx, "tcp", at)
@@ -96,7 +98,8 @@ func serveBare(ctx context.Context, size int, addr string, port int) (*bareServe
 	return serveBareOn(l, size, ""), nil
 }
 
-// serveBareOn serves on l and takes ownership of it. job is the platform's name for the job.
+// serveBareOn starts rank 0's control plane server on listener l, and takes ownership of l. job is the platform's
+// name for the job.
 func serveBareOn(l net.Listener, size int, job string) *bareServer {
 	s := &bareServer{
 		size: size, job: job, store: rendezvous.NewMemory(), listener: l,
@@ -309,7 +312,8 @@ func (s *bareServer) register(c *bareConn, m rendezvous.Member) error {
 	return s.store.Commit(s.life, next.ID-1, next)
 }
 
-// nextPhase starts another phase once all ranks have registered for it. The caller must hold mu.
+// nextPhase commits a new training generation once all ranks have called worker.Run again. It fails the job if some
+// rank has exited instead. The caller must hold mu.
 func (s *bareServer) nextPhase() error {
 	waiting := 0
 	for _, c := range s.ranks {

@@ -18,8 +18,9 @@ import (
 // tasksProtocol is the protocol version for the tasks of a scheduler's job step.
 const tasksProtocol = "gorun-tasks-1"
 
-// nextPortAfter is how long a task retries its current ports before it also tries the next one. The first port is
-// almost always correct, and the others may belong to unrelated programs.
+// nextPortAfter is how long a task of a Slurm job step retries the rendezvous ports that it has tried so far,
+// before it also tries the next one. The first port is almost always correct, and the others may belong to
+// unrelated programs.
 const nextPortAfter = time.Second
 
 // A StepTask is one of the processes that a scheduler started together as a job step, without a launcher.
@@ -33,7 +34,7 @@ type StepTask struct {
 	Key          []byte // key shared by all tasks
 }
 
-// A Seat is the rank assignment that a task receives from the roll call.
+// A Seat is the rank assignment that a task of a job step receives once all tasks have met (see [DialStep]).
 type Seat struct {
 	Rank int    `json:"rank"`
 	Size int    `json:"size"`
@@ -84,7 +85,7 @@ func DialStep(ctx context.Context, t StepTask) (*Bare, Seat, error) {
 	return b, seat, nil
 }
 
-// listen listens on the first free port.
+// listen opens the port on which the tasks of the job step meet. It takes the first free port in t.Ports.
 func (t StepTask) listen() (l net.Listener, err error) {
 	for _, port := range t.Ports {
 		if l, err = net.Listen("tcp", net.JoinHostPort(address.ToListen(t.Host), strconv.Itoa(port))); err == nil {
@@ -94,7 +95,7 @@ func (t StepTask) listen() (l net.Listener, err error) {
 	return nil, fmt.Errorf("%w: choose another port with GORUN_FIRST_NODE=%s:PORT", err, t.Host)
 }
 
-// reach connects to the roll call, retrying until ctx is done.
+// reach connects to the task that serves the job step's rendezvous, retrying until ctx is done.
 func (t StepTask) reach(ctx context.Context, ends pinned.Ends) (net.Conn, error) {
 	host, began := address.Seen(ctx, t.Host, net.DefaultResolver.LookupNetIP, address.Outward), time.Now()
 	var why error // error from the first port

@@ -140,7 +140,8 @@ func dialTimeout(brokers string) time.Duration {
 	return 2 * time.Second
 }
 
-// pingEvery returns the ping interval. It is short if there are several brokers, so that clients fail over quickly.
+// pingEvery returns how often a client pings its broker. The interval is short if there are several brokers, so
+// that clients fail over quickly.
 func pingEvery(brokers string) time.Duration {
 	if strings.Contains(brokers, ",") {
 		return 250 * time.Millisecond
@@ -205,7 +206,8 @@ func (c *Client) refreshOrder() {
 	}
 }
 
-// Register offers m as a candidate for a rank. It returns once the launcher has acknowledged it.
+// Register tells the launcher that worker process m is ready to be assigned a rank. It returns once the launcher
+// has acknowledged it.
 func (c *Client) Register(ctx context.Context, m rendezvous.Member) error {
 	if err := checkMember(m); err != nil {
 		return fmt.Errorf("control: %w", err)
@@ -231,8 +233,8 @@ func (c *Client) Watch(ctx context.Context, after uint64) (rendezvous.Generation
 	}
 }
 
-// Current returns the job's current generation according to the leader. In contrast, Watch may be answered by a hub
-// that is partitioned from the leader.
+// Current returns the job's current generation (its membership) according to the leader. In contrast, Watch may be
+// answered by a coordinator replica that is partitioned from the leader.
 func (c *Client) Current(ctx context.Context) (rendezvous.Generation, error) {
 	r, err := c.request(ctx, subjectCurrent, nil, responseTimeout)
 	if err == nil && r.Generation == nil {
@@ -287,7 +289,7 @@ func (c *Client) Stranded(ctx context.Context, s Stranded) error {
 	return c.tell(ctx, subjectStranded, s)
 }
 
-// Saved reports the status of a checkpoint.
+// Saved tells the launcher that a checkpoint is durable, is in progress or has failed.
 func (c *Client) Saved(ctx context.Context, s Saved) error {
 	s.Error = cut(s.Error)
 	return c.tell(ctx, subjectSaved, s)
@@ -298,7 +300,7 @@ func (c *Client) Say(ctx context.Context, line string) error {
 	return c.tell(ctx, subjectSay, sayRequest{Member: c.env.Member, Line: cut(line)})
 }
 
-// PS returns the state of the job as JSON.
+// PS returns the state of the job's ranks as JSON, as gorun ps shows it.
 func (c *Client) PS(ctx context.Context) (json.RawMessage, error) {
 	ctx, cancel := withAckTimeout(ctx)
 	defer cancel()

@@ -13,7 +13,8 @@ type commands struct {
 
 func newCommands() *commands { return &commands{ch: make(chan Command, 1)} }
 
-// received handles an order that was broadcast or refetched after a reconnect.
+// received delivers a launcher command that was broadcast, or refetched after a reconnect. It ignores a command
+// that it has seen before.
 func (c *commands) received(o order) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -24,8 +25,8 @@ func (c *commands) received(o order) {
 	c.offer(o.Command)
 }
 
-// initial handles the order that was current when this client connected. A stop also applies to ranks that join
-// later, but a checkpoint request applies only to the ranks that were present.
+// initial handles the launcher command that was current when this client connected. A stop also applies to ranks
+// that join later, but a checkpoint request applies only to the ranks that were present.
 func (c *commands) initial(o order) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -38,8 +39,8 @@ func (c *commands) initial(o order) {
 	}
 }
 
-// offer merges cmd with any undelivered command. Only the holder of mu sends, so the channel has room once it has
-// been emptied.
+// offer puts cmd on the channel, merged with any command that has not been received yet. Only the holder of mu
+// sends, so the channel has room once it has been emptied.
 func (c *commands) offer(cmd Command) {
 	select {
 	case open := <-c.ch:

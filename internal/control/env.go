@@ -29,7 +29,7 @@ type Env struct {
 	Patience   time.Duration // how long the job may wait for ranks to start or hosts to join
 	Grace      time.Duration // how long ranks have to exit after being asked to
 	Checkpoint Checkpointing
-	Emergency  bool   // the launcher supports emergency generations (older launchers do not)
+	Emergency  bool   // the launcher can regroup surviving ranks to save a last checkpoint (older launchers cannot)
 	Fallback   string // fallback directory for a blocking checkpoint that cannot be written; "" for none
 	Guards     Guards
 	Flight     string // directory for flight records of failed generations; "" for none

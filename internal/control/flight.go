@@ -63,8 +63,8 @@ const (
 	SpansFile  = ".spans"
 )
 
-// ServeFlight responds to flight record requests with the result of take, and does not respond if the result is
-// nil. take may be called from any goroutine.
+// ServeFlight responds to requests for this rank's flight record (its recent collective operations) with the result
+// of take, and does not respond if the result is nil. take may be called from any goroutine.
 //
 // All ranks capture their records concurrently, so that the records cover the same moment. Each rank holds its
 // record until it is fetched, because sending many records together would overflow a connection.
@@ -86,9 +86,9 @@ func (c *Client) ServeFlight(take func() *Flight) error {
 	return nil
 }
 
-// Flights collects the flight records of all ranks. It waits until the given number of ranks have responded, or
-// until within has elapsed. Ranks of older releases don't respond. A rank that exits before its record is fetched
-// is omitted.
+// Flights collects the flight records (recent collective operations) of all ranks. It waits until the given number
+// of ranks have responded, or for at most the duration within. Ranks of older releases don't respond. A rank that
+// exits before its record is fetched is omitted.
 func (v *Visitor) Flights(ctx context.Context, ranks int, within time.Duration) ([]Flight, error) {
 	inbox := v.nc.NewInbox()
 	sub, err := v.nc.SubscribeSync(inbox)

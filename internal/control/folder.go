@@ -23,8 +23,8 @@ const (
 // FilePieceBytes is the maximum size of FilePiece.Data. This many bytes fit in one message when base64-encoded.
 const FilePieceBytes = 512 << 10
 
-// FilePiece is the next part of a file that a rank has saved. Names are bytes because they
-// need not be UTF-8.
+// FilePiece is one chunk of a file that a rank has saved on another host, which the host's agent sends to the
+// launcher. Names are bytes because they need not be UTF-8.
 type FilePiece struct {
 	Name []byte `json:"name"`           // relative to the temporary directory
 	Link []byte `json:"link,omitempty"` // the target, for a symbolic link

@@ -34,11 +34,13 @@ type Handler interface {
 	Saved(s Saved) error
 	Stranded(s Stranded) error
 	Said(member, line string) error
-	// Current returns nil if the generation in the hub's store is up to date.
+	// Current returns nil if the generation in the Hub's rendezvous store is known to be the newest, which on a
+	// coordinator replica requires that it is still the leader.
 	Current() error
 }
 
-// ErrElsewhere means that another of the job's hubs is responsible for the request.
+// ErrElsewhere means that this coordinator replica is not the leader, so another replica's Hub must handle the
+// request.
 var ErrElsewhere = errors.New("control: another hub is responsible for this request")
 
 // A Hub is the launcher's end of a job's control plane. It responds to workers' requests and broadcasts the
@@ -70,7 +72,8 @@ func NewHub(nc *nats.Conn, job string, store rendezvous.Store, h Handler) (*Hub,
 	return NewSharedHub(nc, job, store, h, func() Role { return Leads })
 }
 
-// Role is the leadership state of one of a job's hubs.
+// Role is the leadership state of a Hub. A detached job has one Hub in each coordinator replica, and at most one of
+// them is the leader.
 type Role uint8
 
 // The roles of a hub.
@@ -81,9 +84,9 @@ const (
 	Absent                 // this hub has no job state yet and does not respond
 )
 
-// NewSharedHub returns one of several hubs whose job state is replicated. Every hub serves generations and orders,
-// and receives output and reports. Only the leader handles acknowledged messages, file requests and queries about
-// the job.
+// NewSharedHub returns the Hub for one of a detached job's coordinator replicas. role reports the replica's current
+// leadership state. Every hub serves generations and orders, and receives output and reports. Only the leader
+// handles acknowledged messages, file requests and queries about the job.
 func NewSharedHub(nc *nats.Conn, job string, store rendezvous.Store, h Handler, role func() Role) (*Hub, error) {
 	p, err := prefix(job)
 	if err != nil {
@@ -115,7 +118,8 @@ func NewSharedHub(nc *nats.Conn, job string, store rendezvous.Store, h Handler, 
 	return hub, nil
 }
 
-// leads reports whether this hub should respond to m. If there is no leader, it tells the sender to retry.
+// leads reports whether this hub is the leader, and should therefore respond to m. If there is no leader, it tells
+// the sender to retry.
 func (h *Hub) leads(m *nats.Msg) bool {
 	role := h.role()
 	if role == Leaderless {
@@ -161,7 +165,8 @@ func (h *Hub) serve(subject string, f func(*nats.Msg)) error {
 	return nil
 }
 
-// up handles messages from workers.
+// up dispatches a worker's message on one of the "up.*" subjects, such as a registration, step report or heartbeat,
+// to the Handler.
 func (h *Hub) up(m *nats.Msg) {
 	subject := strings.TrimPrefix(m.Subject, h.prefix)
 	if subject == subjectReport {
@@ -210,11 +215,11 @@ func (h *Hub) current(m *nats.Msg) {
 	h.answer(m, r)
 }
 
-// lastSeqs maps each sender to the sequence number of its last envelope.
+// lastSeqs deduplicates retried messages. It maps each sender to the sequence number of its last handled message.
 type lastSeqs map[string]uint64
 
-// once calls deliver unless l is a duplicate. It records l as seen unless deliver returns ErrElsewhere. A sender
-// has only one envelope in flight, so storing its last sequence number is enough.
+// once calls deliver unless message l is a duplicate. It records l as seen unless deliver returns ErrElsewhere. A
+// sender has only one message in flight, so storing its last sequence number is enough.
 func (h lastSeqs) once(l envelope, deliver func() error) error {
 	if l.Seq <= h[l.From] {
 		return nil
@@ -275,7 +280,8 @@ func (h *Hub) deliver(subject string, body json.RawMessage) error {
 	return fmt.Errorf("unknown subject %q: the worker and the launcher run different versions", subject)
 }
 
-// watch holds the request until there is a newer generation or the poll times out.
+// watch handles a worker's long poll for a membership change. It responds when there is a newer generation or the
+// poll times out.
 func (h *Hub) watch(m *nats.Msg) {
 	if h.role() == Absent {
 		return
@@ -311,7 +317,7 @@ func (h *Hub) watch(m *nats.Msg) {
 	})
 }
 
-// commit forwards a proposed generation to the store.
+// commit handles a client's request to commit a new generation, by forwarding it to the rendezvous store.
 func (h *Hub) commit(m *nats.Msg) {
 	if !h.leads(m) {
 		return
@@ -323,7 +329,8 @@ func (h *Hub) commit(m *nats.Msg) {
 	h.answer(m, replyError(err))
 }
 
-// order responds with the current command.
+// order responds with the launcher's latest command to the ranks, for a client that has just connected or
+// reconnected.
 func (h *Hub) order(m *nats.Msg) {
 	if h.role() == Absent {
 		return
@@ -357,7 +364,7 @@ func (h *Hub) Command(c Command) error {
 	return nil
 }
 
-// ServePS answers `gorun ps` with what state returns, rendered as JSON.
+// ServePS answers requests from gorun ps with the result of calling state, encoded as JSON.
 func (h *Hub) ServePS(state func() any) error {
 	err := h.serveState(subjectPS, state)
 	if err != nil {
@@ -366,8 +373,9 @@ func (h *Hub) ServePS(state func() any) error {
 	return nil
 }
 
-// serveState responds with the result of state while this hub is the leader. Followers stay silent because they
-// cannot know how stale their state is: a CLI command may reach a hub that the other hubs cannot reach.
+// serveState responds to requests on subject with the result of calling state, while this hub is the leader.
+// Followers stay silent because they cannot know how stale their state is: a CLI command may reach a hub that the
+// other hubs cannot reach.
 func (h *Hub) serveState(subject string, state func() any) error {
 	return h.serve(subject, func(m *nats.Msg) {
 		if h.role() == Leads {
@@ -376,7 +384,8 @@ func (h *Hub) serveState(subject string, state func() any) error {
 	})
 }
 
-// ServeKeepers responds to requests for the job's coordinator replicas.
+// ServeKeepers answers requests for the list of a detached job's coordinator replicas with the result of calling
+// keepers.
 func (h *Hub) ServeKeepers(keepers func() Keepers) error {
 	if err := h.serveState(subjectKeepers, func() any { return keepers() }); err != nil {
 		return fmt.Errorf("control: serving the coordinator list: %w", err)
@@ -384,8 +393,9 @@ func (h *Hub) ServeKeepers(keepers func() Keepers) error {
 	return nil
 }
 
-// ServeBegun responds with the hosts that the job still needs before it can start. Any hub that has the job's state
-// responds, because a stale response only makes the client ask again.
+// ServeBegun answers requests about whether a detached job has started. The response is the result of missing: the
+// hosts that the job still waits for. Any hub that has the job's state responds, because a stale response only
+// makes the client ask again.
 func (h *Hub) ServeBegun(missing func() []string) error {
 	err := h.serve(subjectBegun, func(m *nats.Msg) {
 		if h.role() != Absent {

@@ -19,8 +19,8 @@ var inherited struct {
 	err    error
 }
 
-// InheritedSecret is like ReadSecret, but may be called repeatedly. Only the first call reads the descriptor, and
-// later calls return the same result.
+// InheritedSecret reads the job's secret from an inherited descriptor, as [ReadSecret] does, but may be called
+// repeatedly. Only the first call reads the descriptor, and later calls return the same result.
 func InheritedSecret(fd int, pipe string) ([SecretBytes]byte, error) {
 	inherited.Do(func() { inherited.secret, inherited.err = ReadSecret(fd, pipe) })
 	return inherited.secret, inherited.err

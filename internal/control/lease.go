@@ -24,7 +24,8 @@ const (
 	leaseEvery = 1 * time.Second // delay between a renewal and the next request
 )
 
-// lease is a client's permission to train.
+// lease is a rank's time-limited permission to train, which only the leader among the coordinator replicas renews.
+// It keeps a partitioned rank from training after it has been replaced.
 type lease struct {
 	term time.Duration // 0 if the client needs no lease
 
@@ -33,7 +34,8 @@ type lease struct {
 	lapsed  bool // the lease has expired since AwaitLease last checked the generation
 }
 
-// renew starts a new term at time asked.
+// renew extends the lease by a full term from the time asked, at which the renewal was requested. It remembers
+// whether the lease had expired in between.
 func (l *lease) renew(asked time.Time) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -41,7 +43,8 @@ func (l *lease) renew(asked time.Time) {
 	l.renewed = asked
 }
 
-// confirm starts a new term at time asked, at which the rank was known not to have been replaced.
+// confirm extends the lease by a full term from the time asked, and clears any earlier expiry. The leader must have
+// confirmed that the rank had not been replaced at that time.
 func (l *lease) confirm(asked time.Time) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -94,9 +97,10 @@ func (c *Client) keepLease() {
 	c.nc.Close()
 }
 
-// holdLease calls renew periodically. It returns when life is done, or when this process has run for a whole term
-// without a renewal. A term is measured from the start of the successful attempt. Measuring from later would be
-// unsafe, and measuring from earlier would also charge the duration of an election to the next term.
+// holdLease keeps a lease alive by calling renew periodically. It returns when life is done, or when this process
+// has run for a whole term without a renewal. A term is measured from the start of the successful attempt.
+// Measuring from later would be unsafe, and measuring from earlier would also charge the duration of an election to
+// the next term.
 func holdLease(life context.Context, term time.Duration, renew func(context.Context) error) {
 	ctx, cancel := awake.WithTimeoutCause(life, term, ErrLost) // a successful Dial counts as the first renewal
 	for try := 1; ctx.Err() == nil; try++ {

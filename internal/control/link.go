@@ -54,7 +54,8 @@ func (l *link) down(nc *nats.Conn) {
 	}
 }
 
-// extend restarts the timeout of a connection that is down.
+// extend restarts the timeout after which a broken broker connection counts as permanently lost. It does nothing
+// while the connection is up.
 func (l *link) extend(nc *nats.Conn) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -64,7 +65,8 @@ func (l *link) extend(nc *nats.Conn) {
 	}
 }
 
-// countDown ends the link after goneAfter. The caller must hold mu.
+// countDown starts the timer that declares the broker connection permanently lost after goneAfter. The caller must
+// hold mu.
 func (l *link) countDown(nc *nats.Conn) {
 	l.gone = awake.AfterFunc(goneAfter, func() {
 		l.end(fmt.Errorf("%w: its broker was unreachable for %v", ErrLost, goneAfter))
@@ -98,7 +100,8 @@ func (l *link) stopTimer() {
 
 func (l *link) err() error { return context.Cause(l.life) }
 
-// leaderChange notifies pending requests when another hub becomes the leader.
+// leaderChange notifies a client's pending requests when another coordinator replica becomes the leader, so that
+// they are resent.
 type leaderChange struct {
 	mu  sync.Mutex
 	now chan struct{} // closed at the next leader change

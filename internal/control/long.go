@@ -33,7 +33,8 @@ type content struct {
 	data []byte
 }
 
-// piece returns the response that carries the bytes starting at offset.
+// piece returns the response to a fileRequest: a type byte, followed by up to fileBytes of the content starting at
+// offset.
 func (c content) piece(offset int64) ([]byte, error) {
 	offset = max(offset, 0)
 	answer := make([]byte, 1, 1+fileBytes)
@@ -103,7 +104,8 @@ type longAnswer struct {
 	asked time.Time
 }
 
-// hold retains data for longFor and returns a message with its location.
+// hold stores a response that is too large for one message, for the duration longFor. It returns a short message
+// that tells the client where to fetch it.
 func (l *longAnswers) hold(data []byte, now time.Time) *nats.Msg {
 	sum := sha256.Sum256(data)
 	digest := hex.EncodeToString(sum[:])
@@ -118,7 +120,7 @@ func (l *longAnswers) hold(data []byte, now time.Time) *nats.Msg {
 	return &nats.Msg{Header: nats.Header{longHeader: {l.subject + " " + digest}}}
 }
 
-// piece handles a fileRequest.
+// piece handles a client's request for the next chunk of an oversized response.
 func (l *longAnswers) piece(m *nats.Msg) {
 	q, err := decode[fileRequest](m.Data)
 	l.mu.Lock()

@@ -55,7 +55,8 @@ type Failure struct {
 	SavedRun   string `json:"saved_run,omitempty"` // as Saved.Run
 	// Blame is the rank at fault if all ranks are exiting because of it. Nil means the sender.
 	Blame *int `json:"blame,omitempty"`
-	// Values holds the program's custom metrics when the job pauses. Only rank 0 sends it.
+	// Values holds the program's custom metrics when the job stops early, as with --stop-after. Only rank 0 sends
+	// it.
 	Values *Values `json:"values,omitempty"`
 	// Setup is sent by every rank of a benchmark that has reached --max-steps.
 	Setup *Setup `json:"setup,omitempty"`
@@ -105,7 +106,7 @@ type Finish struct {
 	Summary    []string `json:"summary,omitempty"` // phrases for the job's summary line, from rank 0
 	// Values holds the program's final custom metrics, from rank 0.
 	Values *Values `json:"values,omitempty"`
-	// Bundle is the last bundle that rank 0 exported.
+	// Bundle is the location of the last model that rank 0 exported.
 	Bundle *Bundle `json:"bundle,omitempty"`
 }
 
@@ -145,8 +146,9 @@ type Stranded struct {
 	Peer string `json:"peer,omitempty"`
 	// Damaged lists two members between which data was corrupted in transit.
 	Damaged []string `json:"damaged,omitempty"`
-	// Unsaved is set if the rank is about to exit with state that is in no checkpoint. It is the step of that
-	// state. The rank then waits for an emergency generation.
+	// Unsaved is set if the rank is about to exit with training state that is in no checkpoint. It is the step of
+	// that state. The rank then waits for an emergency generation, in which the surviving ranks reconnect only to
+	// save a checkpoint.
 	Unsaved int `json:"unsaved,omitempty"`
 }
 

@@ -22,7 +22,8 @@ const (
 	hangUpWithin    = time.Second     // time for a running broker to reject invalidHandshake
 )
 
-// invalidHandshake makes a running broker close the connection.
+// invalidHandshake is data that is not a valid TLS handshake. A running broker closes the connection when it reads
+// it, whereas a paused broker does not react.
 const invalidHandshake = "\r\n\r\n\r\n"
 
 // toleratePauses restarts the client's timeouts whenever it finds a paused broker. It runs until the client shuts

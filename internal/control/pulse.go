@@ -26,7 +26,7 @@ type Pulse struct {
 	Shards *[]Shard `json:"shards,omitempty"`
 }
 
-// Held returns the shards that the rank holds, or nil for a full replica.
+// Held returns the shards of the training state that the rank holds, or nil if it has a full replica.
 func (p Pulse) Held() []Shard {
 	if p.Shards == nil {
 		return nil
@@ -34,8 +34,8 @@ func (p Pulse) Held() []Shard {
 	return *p.Shards
 }
 
-// A Shard is the interval [From, To) of a sharded state, where the whole state is [0, 1). Fractions remain
-// comparable when the number of ranks changes.
+// A Shard is the interval [From, To) of the sharded training state, where the whole state is [0, 1). Fractions
+// remain comparable when the number of ranks changes.
 type Shard struct {
 	From float64 `json:"from"`
 	To   float64 `json:"to"`
@@ -44,11 +44,12 @@ type Shard struct {
 // For returns how long the rank has been in its current activity.
 func (p Pulse) For() time.Duration { return time.Duration(p.ForMS * float64(time.Millisecond)) }
 
-// StallWorks is the factor that multiplies the stall timeout for a rank that still sends heartbeats.
+// StallWorks is how many times the stall timeout a rank may keep its peers waiting while it is busy but still sends
+// heartbeats.
 const StallWorks = 12
 
-// StallOnlyCopy is the factor that multiplies the stall timeout for a rank or host that holds the only copy of some
-// state.
+// StallOnlyCopy is how many times the stall timeout the job waits for an unresponsive rank or host that holds the
+// only copy of some training state.
 const StallOnlyCopy = 120
 
 // PulseEvery returns the heartbeat interval for the given stall timeout. A timeout of 0 means that stall detection

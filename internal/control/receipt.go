@@ -17,7 +17,8 @@ import (
 //	sends 13-15, retains from 9  ──►  has up to 9: requests a resend
 //	sends 9-15,  retains from 9  ──►  accepts 10-15
 
-// A Receipt acknowledges a batch of reports. The zero value lets the rank discard all of them.
+// A Receipt is a hub's acknowledgment of a rank's step reports. It tells the rank which reports have been written
+// to the metrics, and so need not be kept for a resend. The zero value lets the rank discard all of them.
 type Receipt struct {
 	Keep       bool   `json:"keep,omitempty"` // retain the reports after Generation and Step, which are not written yet
 	Generation uint64 `json:"generation,omitempty"`
@@ -29,17 +30,19 @@ func (c Receipt) covers(r *Report) bool {
 	return !c.Keep || r.Generation < c.Generation || r.Generation == c.Generation && r.Step <= c.Step
 }
 
-// A Recorder is a Handler that may fail before it has written the reports that it received.
+// A Recorder is a Handler that may fail before it has written the step reports that it received, as a coordinator
+// replica may. Ranks keep their reports until it confirms that they are written.
 type Recorder interface {
 	// Recorded returns a receipt for the reports written so far, and whether the handler is ready to accept
 	// reports.
 	Recorded() (written Receipt, ready bool)
 }
 
-// headerBatch is the message header that holds a batch. Without it, reports are accepted in arrival order.
+// headerBatch is the name of the NATS header that holds the sequence numbers (see batch) of a message's step
+// reports. Without it, reports are accepted in arrival order.
 const headerBatch = "Batch"
 
-// A batch locates a message's reports in the sender's sequence of reports, which is numbered from 0.
+// A batch locates the step reports of one message in the sender's sequence of reports, which is numbered from 0.
 type batch struct {
 	from   string
 	first  uint64 // number of the first report in the message
@@ -101,7 +104,8 @@ func (h *Hub) take(m *nats.Msg) bool {
 	return true
 }
 
-// receiptIn decodes a hub's response. Older hubs send an empty response, which means that nothing must be retained.
+// receiptIn decodes a hub's acknowledgment of step reports. Older hubs send an empty response, which means that the
+// rank need not retain any reports.
 func receiptIn(m *nats.Msg) (r Receipt) {
 	if json.Unmarshal(m.Data, &r) != nil {
 		return Receipt{}

@@ -43,8 +43,9 @@ func (c *Client) sendReports(b batch, row []byte) (Receipt, error) {
 	return receiptIn(answer), nil
 }
 
-// maxReports is the queue capacity. If the sender falls further behind, which happens quickly when it is starved of
-// CPU, steps are missing from the metrics. It also limits the reports that are acknowledged but not yet written.
+// maxReports is the capacity of a rank's queue of step reports. If the sender falls further behind, which happens
+// quickly when it is starved of CPU, steps are missing from the metrics. It also limits the reports that are
+// acknowledged but not yet written.
 const maxReports = 4096
 
 const (
@@ -53,8 +54,8 @@ const (
 	maxBatchBytes = MaxMessage / 4
 	// reportAckTimeout limits the wait for an acknowledgment, because no hub may be there to send one.
 	reportAckTimeout = time.Second
-	// usualPace is the default delay between messages. When all cores are busy, each message preempts a rank: one
-	// message every 10 ms costs 10% of the time of 3 ms steps.
+	// usualPace is the default delay between a rank's messages with step reports. When all cores are busy, each
+	// message preempts a rank: one message every 10 ms costs 10% of the time of 3 ms steps.
 	usualPace = 50 * time.Millisecond
 )
 
@@ -154,7 +155,8 @@ func (p *reporter) gather(r report) (drained chan<- struct{}) {
 	return r.drained
 }
 
-// deliver sends until a hub has acknowledged all of p.kept. It returns false if life is done first.
+// deliver sends step reports, retrying as needed, until a hub has acknowledged all of p.kept. It returns false if
+// the client shuts down first.
 func (p *reporter) deliver() bool {
 	for try := 0; ; {
 		select {

@@ -11,8 +11,9 @@ import (
 	"time"
 )
 
-// A presence is the line that each task of a job step sends to the listening task in a roll call. Once all tasks
-// have sent theirs, each receives a rollReply with its Seat or an error.
+// A presence is the message that each task of a Slurm job step sends to the listening task when the tasks
+// rendezvous (the roll call). Once all tasks have sent theirs, each receives a rollReply with its rank assignment
+// or an error.
 
 type presence struct {
 	Task    int    `json:"task"`
@@ -25,7 +26,8 @@ type rollReply struct {
 	Error string `json:"error,omitempty"`
 }
 
-// seats groups tasks into jobs by command. Within a job, ranks are assigned in task order.
+// seats returns the rank assignment of each task of a job step. Tasks with the same command form one job, in which
+// ranks are assigned in task order.
 func seats(tasks []presence) []Seat {
 	jobs := map[string][]int{}
 	for i, t := range tasks {
@@ -40,8 +42,9 @@ func seats(tasks []presence) []Seat {
 	return all
 }
 
-// answerRollCall reports a task as present and waits for its Seat. It keeps waiting briefly after ctx is done,
-// because the listening task times out at about the same time and reports which tasks are missing.
+// answerRollCall registers a task of a job step with the listening task, and waits for its rank assignment. It
+// keeps waiting briefly after ctx is done, because the listening task times out at about the same time and reports
+// which tasks are missing.
 func answerRollCall(ctx context.Context, raw net.Conn, p presence) (Seat, error) {
 	defer context.AfterFunc(ctx, func() { _ = raw.SetReadDeadline(time.Now().Add(responseTimeout)) })()
 	c := newLineConn(raw)
@@ -63,7 +66,8 @@ func answerRollCall(ctx context.Context, raw net.Conn, p presence) (Seat, error)
 	return r.Seat, err
 }
 
-// rollCall is the listening task's record of which tasks are present.
+// rollCall is the state of the rendezvous of a job step's tasks. The listening task uses it to record which tasks
+// have connected.
 type rollCall struct {
 	end context.CancelCauseFunc
 
@@ -75,8 +79,9 @@ type rollCall struct {
 	present int
 }
 
-// holdRollCall takes ownership of l and serves a roll call until all count tasks are present or ctx is done. The
-// returned function ends the roll call if it is still running, and waits until all responses have been sent.
+// holdRollCall serves the rendezvous of a job step's tasks on l, until all count tasks have connected or ctx is
+// done. It takes ownership of l. The returned function ends the rendezvous if it is still running, and waits until
+// all responses have been sent.
 func holdRollCall(ctx context.Context, l net.Listener, count int) (finish func()) {
 	r := &rollCall{tasks: make([]presence, count), conns: make([]*lineConn, count)}
 	ctx, r.end = context.WithCancelCause(ctx)
@@ -103,7 +108,8 @@ func holdRollCall(ctx context.Context, l net.Listener, count int) (finish func()
 	}
 }
 
-// note reads a task's presence.
+// note reads the message with which a task registers on connection c, and records the task. It ends the rendezvous
+// once all tasks have registered, or if the task's index is invalid or already taken.
 func (r *rollCall) note(ctx context.Context, c *lineConn) {
 	defer context.AfterFunc(ctx, func() { _ = c.SetReadDeadline(time.Now()) })()
 	line, err := c.read()
@@ -130,7 +136,8 @@ func (r *rollCall) note(ctx context.Context, c *lineConn) {
 	}
 }
 
-// answer sends the result of the roll call to all connected tasks, and closes their connections.
+// answer sends each connected task its rank assignment, or the error if the rendezvous failed, and closes the
+// connections.
 func (r *rollCall) answer(cause error) {
 	replies := make([]rollReply, len(r.conns)+len(r.extra))
 	if r.present == len(r.conns) && r.refusal == nil {
@@ -151,7 +158,8 @@ func (r *rollCall) answer(cause error) {
 	}
 }
 
-// failure returns the error message for a failed roll call.
+// failure returns the error message for a failed rendezvous of a job step's tasks. It names the missing tasks, or
+// the reason why a task was rejected.
 func (r *rollCall) failure(cause error) string {
 	const named = 8
 	var missing []string

@@ -122,7 +122,7 @@ type StopRequest struct {
 	By  string `json:"by"`            // requester, for display
 }
 
-// A leaveRequest announces that a follower has stopped polling.
+// A leaveRequest tells the launcher that a streaming client, such as gorun logs -f, has stopped polling.
 type leaveRequest struct {
 	Follower string `json:"follower"`
 }
@@ -142,7 +142,7 @@ type ResizeRequest struct {
 type DrainRequest struct {
 	Host   string `json:"host"`
 	Undo   bool   `json:"undo,omitempty"`
-	Closed bool   `json:"closed,omitempty"` // the host itself has withdrawn its slots until it may be used again
+	Closed bool   `json:"closed,omitempty"` // the host is drained for the whole cluster, and offers no slots until that is undone
 	By     string `json:"by"`               // requester, for display
 }
 

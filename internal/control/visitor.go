@@ -93,7 +93,8 @@ func Visit(ctx context.Context, job, brokers, seed string) (*Visitor, error) {
 	return v, nil
 }
 
-// Name returns the name that identifies this Visitor as a follower of the job, until Close.
+// Name returns the ID that this Visitor should put in the Follower field of streaming log and event requests. Once
+// Name has been called, Close tells the launcher that this client has left.
 func (v *Visitor) Name() string {
 	v.known = true
 	return v.name
@@ -148,7 +149,8 @@ func (v *Visitor) Drain(ctx context.Context, q DrainRequest) (DrainReply, error)
 	return visit[DrainReply](ctx, v, subjectDrain, q, 0)
 }
 
-// Close disconnects. If the Visitor is a follower, Close first tells the launcher that it has received everything.
+// Close disconnects. If the Visitor has been streaming output or events (see Name), Close first tells the launcher
+// that it has received everything.
 func (v *Visitor) Close() {
 	if body, err := encode(leaveRequest{v.name}); err == nil && v.known && v.nc.IsConnected() {
 		_ = v.nc.Publish(v.prefix+subjectLeave, body) // on failure, the launcher only waits a little longer

@@ -219,7 +219,7 @@ func prefix(job string) (string, error) {
 	return "gorun." + job + ".", nil
 }
 
-// checkMember returns an error if m is not a valid candidate for a rank.
+// checkMember returns an error if the ID, host, address or slot with which a worker registers is invalid.
 func checkMember(m rendezvous.Member) error {
 	switch {
 	case m.ID == "" || len(m.ID) > 256:

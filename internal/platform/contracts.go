@@ -33,8 +33,9 @@ func (h node) kubeflow(n *Nodes) (err error) {
 	return cmp.Or(err, h.master("PET_", n))
 }
 
-// ranks reads the torch.distributed variables when each node runs one process, as with PyTorchJob and Volcano's
-// plugin. If a node runs several processes, they are already ranks and are not treated as nodes.
+// ranks fills in n from the torch.distributed variables, for platforms that run one process per node, such as
+// PyTorchJob and Volcano's plugin. If a node runs several processes, they are already ranks and are not treated as
+// nodes, so it sets n.Count to 0.
 func (h node) ranks(n *Nodes) (err error) {
 	if maxCount(h.env["LOCAL_WORLD_SIZE"]) > 1 || maxCount(h.env["LOCAL_RANK"]) > 0 {
 		n.Count = 0
@@ -47,12 +48,12 @@ func (h node) ranks(n *Nodes) (err error) {
 	return cmp.Or(err, h.master("", n))
 }
 
-// trainers lists the task types that train, in node order. Vertex AI's other worker pools run parameter servers and
-// evaluators.
+// trainers lists the task types in TF_CONFIG and CLUSTER_SPEC whose nodes train, in the order in which gorun
+// numbers the nodes. Vertex AI's other worker pools run parameter servers and evaluators.
 var trainers = []string{"chief", "master", "workerpool0", "worker", "workerpool1"}
 
-// cluster reads TF_CONFIG or CLUSTER_SPEC. It prefers to identify this node by host name, because platforms differ
-// in whether a pool's indexes start at 0.
+// cluster fills in n from the JSON cluster description in the given variable, TF_CONFIG or CLUSTER_SPEC. It prefers
+// to identify this node by host name, because platforms differ in whether a pool's indexes start at 0.
 func (h node) cluster(variable string, n *Nodes) error {
 	var spec struct {
 		Cluster map[string][]string

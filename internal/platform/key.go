@@ -40,7 +40,8 @@ func ReadKey(file string) ([]byte, error) {
 	return sum[:], nil
 }
 
-// Trusted returns the warning to print when the job has no key.
+// Trusted returns the warning to print when the job has no key file, so that it trusts anyone on the platform's
+// network.
 func (n Nodes) Trusted() string {
 	return fmt.Sprintf("no key (GORUN_KEY_FILE): the platform's network is trusted: anyone who can reach port %d of node 0, "+
 		"or impersonate node 0, can read the job's data and run programs on its nodes", n.Port)

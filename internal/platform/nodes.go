@@ -60,7 +60,8 @@ type node struct {
 	env map[string]string
 }
 
-// describers maps the variable of each supported Promise to the function that fills in Nodes for it.
+// describers maps each variable or file that reveals a supported platform (see [Promise]) to the function that
+// reads that platform's description of the job's nodes.
 var describers = map[string]func(node, *Nodes) error{
 	"PET_NNODES":           node.kubeflow,
 	"CLUSTER_SPEC":         func(h node, n *Nodes) error { return h.cluster("CLUSTER_SPEC", n) },
@@ -78,8 +79,9 @@ var describers = map[string]func(node, *Nodes) error{
 // jobIDs lists the variables in which platforms store an ID that distinguishes jobs with the same name.
 var jobIDs = []string{"GORUN_JOB_ID", "TRAINING_JOB_NAME", "CLOUD_ML_JOB_ID", "AZUREML_RUN_ID", "AZ_BATCH_JOB_ID"}
 
-// Find returns the nodes of the job. If it finds none, Promised may still detect nodes that gorun cannot connect.
-// gorun's own variables take precedence over the platform's.
+// Find returns the nodes that a platform has started for this job, and this node's place among them. If Count is 0,
+// [Promised] may still detect nodes of a platform that gorun does not support. gorun's own variables take
+// precedence over the platform's.
 func Find(here Here) (Nodes, error) {
 	h := node{here, variablesOf(here.Environ)}
 	n := Nodes{Port: DefaultPort, KeyFile: h.env["GORUN_KEY_FILE"]}
@@ -191,7 +193,8 @@ func (h node) indexIn(hosts []string) int {
 	return i
 }
 
-// explicit reads gorun's own variables, which the manifests for an Indexed Job and a JobSet set.
+// explicit fills in n from GORUN_NODES, GORUN_NODE and GORUN_FIRST_NODE, which gorun's manifests for an Indexed Job
+// and a JobSet rely on.
 func (h node) explicit(n *Nodes) (err error) {
 	if n.Count, err = strconv.Atoi(h.env["GORUN_NODES"]); err != nil || n.Count < 1 {
 		return errors.New("want the number of nodes, at least 1")

@@ -183,8 +183,8 @@ func azurePlaces(env map[string]string) Places {
 	}
 }
 
-// Channel returns the location of a channel ("train") or of a file in it ("train/rows.csv"). The channel name is
-// case-insensitive.
+// Channel returns the location of one of the platform's named inputs, such as "train", or of a file in it, such as
+// "train/rows.csv". The channel name is case-insensitive.
 func (p Places) Channel(name string) (place string, found bool) {
 	name, file, _ := strings.Cut(name, "/")
 	if place, found = p.Channels[name]; !found {

@@ -25,15 +25,15 @@ func (p Promise) String() string {
 	return fmt.Sprintf("%s: %s has started %d %s for one job, and each would train by itself", p.Variable, p.Platform, p.Count, p.Of)
 }
 
-// Ranked is the Promise.Variable of jobs whose processes can rendezvous without the launcher, by also using RANK,
-// MASTER_ADDR and MASTER_PORT.
+// Ranked is the value of Promise.Variable when the platform has set WORLD_SIZE. The processes of such a job can
+// rendezvous without the launcher, by also using RANK, MASTER_ADDR and MASTER_PORT.
 const Ranked = "WORLD_SIZE"
 
 // resources is the file in which Amazon SageMaker describes the job in every container.
 const resources = "/opt/ml/input/config/resourceconfig.json"
 
-// Promised returns the first evidence of more than one node or process that it finds in the environment or in
-// SageMaker's resource file. It returns false for a single node.
+// Promised reports whether a platform has started this command on several nodes or as several processes, and
+// returns the first evidence of that. It looks in the environment and in SageMaker's resource file.
 func Promised(environ []string, read func(path string) ([]byte, error)) (Promise, bool) {
 	env := variablesOf(environ)
 	for _, p := range []Promise{

@@ -84,7 +84,8 @@ func (h node) describeStep(s *Step) (err error) {
 	return nil
 }
 
-// stepPorts returns the ports of the step with the given name.
+// stepPorts returns the candidate ports on which the tasks of a Slurm job step rendezvous. They are derived from a
+// hash of the step's name.
 func stepPorts(name string) []int {
 	sum := fnv.New32a()
 	_, _ = sum.Write([]byte(name)) // never fails
@@ -169,7 +170,7 @@ func (h node) stat(pid string, field int) string {
 	return fields[field-1]
 }
 
-// Trusted returns the warning to print when the job has no key.
+// Trusted returns the warning to print when the job has no key file, so that it trusts the cluster's other users.
 func (s Step) Trusted() string {
 	return "no key (GORUN_KEY_FILE): the cluster's users are trusted: anyone who reaches the tasks' ports during startup can join the job and read its data"
 }

@@ -102,14 +102,14 @@ func (c *change) sort(known map[string]memberStatus) {
 
 func (c *change) loses() bool { return len(c.stay) < len(c.from.Members) }
 
-// admit adds candidates until the world reaches its maximum size.
+// admit adds new members from candidates to the next generation, until it has the policy's maximum number of ranks.
 func (c *change) admit(candidates []memberStatus) {
 	for _, s := range candidates[:min(len(candidates), max(c.policy.Max-len(c.stay), 0))] {
 		c.join = append(c.join, s.member)
 	}
 }
 
-// memberStatus summarizes all sightings of one member.
+// memberStatus is the state of one member, merged from all observers' reports.
 type memberStatus struct {
 	member   Member
 	state    State

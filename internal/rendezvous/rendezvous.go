@@ -26,8 +26,8 @@ type Member struct {
 	Gang bool `json:"gang,omitempty"`
 	// Least is the number of ranks that together hold the member's model. It is 0 if a single rank holds it.
 	Least int `json:"least,omitempty"`
-	// After is set when the member registers again for another phase. It is the ID of the Done generation that
-	// ended the previous phase.
+	// After is set when the member calls worker.Run again and so registers for another training phase. It is the ID
+	// of the Done generation that ended the previous phase.
 	After uint64 `json:"after,omitempty"`
 	// Phase is the number of worker.Run calls that the member has completed.
 	Phase int `json:"phase,omitempty"`
@@ -42,7 +42,8 @@ type Generation struct {
 	// Planned means that all members of the previous generation are alive. They complete a step before this
 	// generation starts, and members that are not part of it are released.
 	Planned bool `json:"planned,omitempty"`
-	// Emergency means that the members do not train. They only save the state that they hold.
+	// Emergency means that the members do not train. They reconnect only to save their training state in a
+	// checkpoint before the job ends.
 	Emergency bool `json:"emergency,omitempty"`
 }
 

@@ -87,7 +87,8 @@ func later(a, b Sighting) bool {
 	return cmp.Or(a.Since.Compare(b.Since), cmp.Compare(weight(a.State), weight(b.State))) > 0
 }
 
-// earlier defines a total order on conflicting registrations.
+// earlier reports whether registration a precedes registration b of the same member. It compares times first, and
+// breaks ties so that the order is total.
 func earlier(a, b Sighting) bool {
 	x, y := a.Member, b.Member
 	return cmp.Or(a.Since.Compare(b.Since), cmp.Compare(x.Host, y.Host), cmp.Compare(x.Addr, y.Addr),

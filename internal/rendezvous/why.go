@@ -8,7 +8,8 @@ import (
 // maxNamed is the maximum number of members that a message lists. The rest are only counted.
 const maxNamed = 3
 
-// why describes the change in one sentence.
+// why describes the membership change in one sentence for the user, such as which ranks died and which processes
+// replace them.
 func (c *change) why() string {
 	switch lost := len(c.died) + len(c.left) + len(c.released); {
 	case len(c.stay) == 0 && c.from.ID == 0:
@@ -98,7 +99,7 @@ func list(names []string, total int) string {
 	}
 }
 
-// worldText describes the size of a world.
+// worldText describes the size of a generation, as in "4 ranks on 2 hosts".
 func worldText(members []Member) string {
 	hosts := make(map[string]bool)
 	for _, m := range members {

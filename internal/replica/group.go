@@ -227,7 +227,8 @@ func (g *Group) call(ctx context.Context, f func() error) error {
 	return g.await(ctx, f)
 }
 
-// await is like call, for callers that have already called enter. It always runs f.
+// await runs f, which waits for Raft, in a new goroutine, and returns when f returns or ctx is done. Unlike call,
+// it always runs f, and the caller must already have called enter.
 func (g *Group) await(ctx context.Context, f func() error) error {
 	done := make(chan error, 1)
 	go func() {
@@ -329,7 +330,7 @@ func (g *Group) Close() error {
 	return err
 }
 
-// closeWire closes Raft's transport. The stream must already be cut off.
+// closeWire closes Raft's transport. The member's connections must already have been closed with stream.cutOff.
 func (g *Group) closeWire() {
 	_ = g.wire.Close()
 	g.wire.CloseStreams()

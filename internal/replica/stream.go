@@ -111,7 +111,8 @@ func (s *stream) probe(ctx context.Context, addr string) error {
 	return c.NetConn().Close()
 }
 
-// admit registers l, and closes it immediately if the stream has been cut off.
+// admit adds connection l to the set of open connections, and closes it immediately if cutOff has been called. It
+// is called with mu held.
 func (s *stream) admit(l *link) {
 	s.links[l] = struct{}{}
 	if s.ctx.Err() != nil {
@@ -122,7 +123,7 @@ func (s *stream) admit(l *link) {
 // Addr returns the address at which other members reach this member.
 func (s *stream) Addr() net.Addr { return s.addr }
 
-// Close is called by raft's transport.
+// Close implements raft.StreamLayer. Raft's transport calls it on shutdown, and it unblocks Accept.
 func (s *stream) Close() error {
 	s.once.Do(func() { close(s.over) })
 	return nil

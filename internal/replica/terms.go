@@ -19,7 +19,8 @@ type terms struct {
 
 func newTerms() *terms { return &terms{changed: make(chan struct{})} }
 
-// announce reserves and returns the number of the next term. Calling over cancels the reservation.
+// announce reserves and returns the number of the next leadership term, when Raft reports that this member has been
+// elected. The term starts with begin, unless the method over cancels it first.
 func (t *terms) announce() int {
 	t.mu.Lock()
 	defer t.mu.Unlock()
@@ -27,7 +28,7 @@ func (t *terms) announce() int {
 	return t.number
 }
 
-// begin starts the announced term with the given number, unless it has been canceled.
+// begin starts the leadership term whose number announce returned, unless this member has lost leadership since.
 func (t *terms) begin(number int) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
@@ -39,7 +40,8 @@ func (t *terms) begin(number int) {
 	t.changed = make(chan struct{})
 }
 
-// over ends the current term and cancels any announced term.
+// over records that this member is not the leader. It cancels the current term's context with cause, and any term
+// that is reserved but has not begun.
 func (t *terms) over(cause error) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
@@ -61,7 +63,7 @@ func (t *terms) close(cause error) {
 	}
 }
 
-// wait returns the current term, or waits for the next one.
+// wait blocks until this member is the leader, and returns the context of its leadership term.
 func (t *terms) wait(ctx context.Context) (context.Context, error) {
 	for {
 		t.mu.Lock()
@@ -81,7 +83,7 @@ func (t *terms) wait(ctx context.Context) (context.Context, error) {
 	}
 }
 
-// present returns the current term, or nil if this member is not the leader.
+// present returns the context of this member's current leadership term, or nil if it is not the leader.
 func (t *terms) present() context.Context {
 	t.mu.Lock()
 	defer t.mu.Unlock()

@@ -179,7 +179,7 @@ func (t *transport) beginTerm() {
 	t.setRetrying(true)
 }
 
-// setRetrying enables or disables retries.
+// setRetrying sets whether failed sends to other members are retried after their next successful heartbeat.
 func (t *transport) setRetrying(retrying bool) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
@@ -194,7 +194,7 @@ func (t *transport) setRetrying(retrying bool) {
 	}
 }
 
-// stopRetrying permanently disables retries.
+// stopRetrying permanently disables the retries of failed sends to other members.
 func (t *transport) stopRetrying() {
 	t.setRetrying(false)
 	t.mu.Lock()

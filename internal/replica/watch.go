@@ -26,7 +26,7 @@ func newWatch(now time.Time) *watch {
 
 func jitter() time.Duration { return rand.N(maxJitter) }
 
-// due reports whether a check is due, given the time of the last contact with the leader.
+// due reports whether Raft should check for a dead leader now, given the time of the last contact with the leader.
 func (w *watch) due(now, contact time.Time) bool {
 	since := contact
 	if w.looked.After(since) {

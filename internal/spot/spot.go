@@ -13,7 +13,8 @@ import (
 	"time"
 )
 
-// Every is the polling interval. The shortest notice period, on Google Cloud and Azure, is 30 s.
+// Every is the interval at which to poll a cloud's metadata server for a termination notice. The shortest notice
+// period, on Google Cloud and Azure, is 30 s.
 const Every = time.Second
 
 // requestTimeout is the timeout for a request to a metadata server.

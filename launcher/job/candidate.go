@@ -8,8 +8,8 @@ import (
 	"github.com/gorun-ml/gorun/internal/rendezvous"
 )
 
-// A candidate is the job's view of one process that it has started. It becomes a rank when it is part of a
-// generation.
+// A candidate is the job's state for one worker process that it has started, which may be a rank, a spare or a
+// replacement. It becomes a rank when it is part of a generation (a period with fixed membership).
 type candidate struct {
 	member     string // ID, unique within the job
 	slot       int
@@ -26,9 +26,9 @@ type candidate struct {
 	fixed      bool              // its program can't handle membership changes
 	holds      bool              // it is believed to hold the training state
 	shards     []control.Shard   // the shards that it holds, if the state is sharded
-	stranded   uint64            // the generation in which it has lost its connections
-	unsaved    bool              // it waits for an emergency generation before it exits
-	finished   uint64            // the generation for which it has sent a finish record
+	stranded   uint64            // the latest generation in which it lost its connections to its peers
+	unsaved    bool              // it has unsaved steps, and waits for an emergency checkpoint before it exits
+	finished   uint64            // the generation in which it reported that it had finished training
 	summary    []string
 	released   bool             // it is no longer needed, because the job has shrunk
 	failure    *control.Failure // the failure that it reported itself
@@ -48,13 +48,14 @@ type candidate struct {
 	slow       bool      // it has been reported as a straggler
 	evicted    bool      // it is being replaced or moved
 	settles    time.Time // it is not evicted before this time
-	frozen     frozen    // only used in a gang
-	remedy     string    // the response to its death, logged once its output is drained
+	frozen     frozen    // whether one of its processes is stopped by a signal; only used in a gang
+	remedy     string    // what the job does about its death, such as "restarting it"; logged once its output is read
 }
 
 func (c *candidate) alive() bool { return !c.exited }
 
-// A slot is a position in the job. It is filled by a sequence of candidates, one at a time.
+// A slot is a position for one worker process in the job. It is filled by a sequence of processes (candidates), one
+// at a time.
 type slot struct {
 	site     int  // index of its host
 	retired  bool // the job has shrunk, and no candidate is started here
@@ -64,15 +65,16 @@ type slot struct {
 	startAt  time.Time // when to start the next candidate; zero if none is scheduled
 }
 
-// memberID returns the ID of a slot's n-th candidate, counting from 1.
+// memberID returns the member ID of the n-th process started in a slot, counting from 1. For example, "3.2" is the
+// first replacement in slot 3.
 func memberID(slot, n int) string { return fmt.Sprintf("%d.%d", slot, n) }
 
-// longestPause is the maximum backoff before a slot's next candidate starts.
+// longestPause is the maximum backoff before a failed worker process is restarted.
 const longestPause = 10 * time.Second
 
-// backOff returns the delay before starting a slot's next candidate. The first restart is immediate, and later ones
-// back off exponentially so that a crash loop doesn't keep the machine busy. The failure count resets when a
-// candidate lives longer than longestPause.
+// backOff returns the delay before restarting the worker process of a slot that has had the given number of
+// failures. The first restart is immediate, and later ones back off exponentially so that a crash loop doesn't keep
+// the machine busy. The failure count resets when a process lives longer than longestPause.
 func backOff(failures int) time.Duration {
 	if failures <= 1 {
 		return 0

@@ -27,8 +27,8 @@ type Cause struct {
 // namesStep matches a message that already mentions a step.
 var namesStep = regexp.MustCompile(`\bstep \d`)
 
-// advises matches an error that may end in advice. The step is then added in parentheses, so that it doesn't read
-// as part of the advice.
+// advises matches a failure detail that may end in advice for the user. Cause.String then adds the step number in
+// parentheses, so that it doesn't read as part of the advice.
 var advises = regexp.MustCompile(`^failed: .*: `)
 
 // String returns the cause as a clause that names the rank and what happened.
@@ -69,8 +69,8 @@ func deterministic(f control.Failure) bool {
 	return false
 }
 
-// causeOf returns the cause and exit status for a rank's exit or reported failure. steps is the job's step count.
-// It is used because ranks step together and a dying rank's last reports are lost.
+// causeOf returns the cause and exit status for a rank's exit or reported failure. steps is the job's step count,
+// which stands in for the rank's own because ranks step together and a dying rank's last reports are lost.
 func causeOf(c *candidate, steps int) (Cause, int) {
 	cause := Cause{Rank: c.rank, Host: c.host, Step: max(c.step, steps), PID: c.pid, member: c.member, Stderr: c.tail.Lines}
 	if f := c.failure; f != nil {
@@ -144,7 +144,7 @@ func oomDetail(limit int64) string {
 	return fmt.Sprintf("was killed: out of memory at its cgroup's limit of %d MiB", limit>>20)
 }
 
-// verb returns the prefix for a failure that a rank reported itself.
+// verb returns the words that introduce a failure of kind k in a message, such as "panicked: " or "timed out: ".
 func verb(k control.Kind) string {
 	switch k {
 	case control.KindPanic:

@@ -10,7 +10,8 @@ import (
 // Code that kills or abandons a live rank must call onlyCopy first. If it returns true, the job waits for
 // control.StallOnlyCopy times the stall timeout, or avoids giving up the rank.
 
-// onlyCopy reports whether giving up the candidates for which lost is true would lose trained state.
+// onlyCopy reports whether the worker processes selected by lost hold the only copy of some training state, so that
+// killing or abandoning them would lose it.
 func (j *Job) onlyCopy(lost func(*candidate) bool) bool {
 	holder := slices.ContainsFunc(j.candidates(), func(c *candidate) bool {
 		return lost(c) && slices.ContainsFunc(c.copies(), func(s control.Shard) bool { return s.From < s.To })
@@ -18,8 +19,8 @@ func (j *Job) onlyCopy(lost func(*candidate) bool) bool {
 	return holder && (j.fixed() || !j.survives(lost)) // a job with fixed ranks ends with any of them
 }
 
-// survives reports whether the other ranks hold all of the state between them. Released ranks don't
-// count, because they are about to exit.
+// survives reports whether the training state is still complete without the worker processes selected by lost.
+// Ranks that were released by shrinking the job don't count, because they are about to exit.
 func (j *Job) survives(lost func(*candidate) bool) bool {
 	var left []control.Shard
 	for _, c := range j.candidates() {
@@ -30,7 +31,8 @@ func (j *Job) survives(lost func(*candidate) bool) bool {
 	return complete(left)
 }
 
-// copies returns the shards that c holds. A rank that holds state but has reported no shards is a full replica.
+// copies returns the shards of the training state that the process holds. A rank that holds state but has reported
+// no shards is a full replica.
 func (c *candidate) copies() []control.Shard {
 	switch {
 	case c.exited || c.failure != nil || c.stalled != "":
@@ -41,7 +43,7 @@ func (c *candidate) copies() []control.Shard {
 	return c.shards
 }
 
-// complete reports whether the shards cover the whole state. It sorts them.
+// complete reports whether the shards together cover the whole training state. It sorts them in place.
 func complete(shards []control.Shard) bool {
 	slices.SortFunc(shards, func(a, b control.Shard) int { return cmp.Compare(a.From, b.From) })
 	covered := 0.0
@@ -53,12 +55,12 @@ func complete(shards []control.Shard) bool {
 	return covered >= 1
 }
 
-// among selects the given members.
+// among returns a predicate that matches the worker processes with the given member IDs.
 func among(members ...string) func(*candidate) bool {
 	return func(c *candidate) bool { return slices.Contains(members, c.member) }
 }
 
-// onHost selects the candidates of a host.
+// onHost returns a predicate that matches the worker processes on a host.
 func onHost(host string) func(*candidate) bool {
 	return func(c *candidate) bool { return c.host == host }
 }
@@ -66,7 +68,8 @@ func onHost(host string) func(*candidate) bool {
 // awaitedNote is part of every line that says why the job waits for a rank or a host.
 const awaitedNote = ": giving it up would lose trained state: waiting up to "
 
-// awaitRank logs that the job is waiting for a rank, at most once per step.
+// awaitRank warns that the job keeps waiting for an unresponsive rank because it holds the only copy of some
+// training state. It warns at most once per step.
 func (j *Job) awaitRank(e Awaited) {
 	if c := j.members[e.Member]; c != nil && !c.exited && !j.announced(c) {
 		c.awaited, c.awaitedAt = true, j.steps

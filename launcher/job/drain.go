@@ -46,7 +46,8 @@ func (j *Job) MayReturn(host string) bool {
 	return site >= 0 && j.hostAt(site).draining
 }
 
-// MayDrain returns an error if host can't be drained. done reports whether its ranks have already left.
+// MayDrain returns an error if the job's ranks can't be moved off host. done reports whether they have already
+// left.
 func (j *Job) MayDrain(host string) (done bool, err error) {
 	site := slices.Index(j.Sites, host)
 	if _, gone := j.lost[site]; site < 0 || gone {
@@ -67,7 +68,7 @@ func (j *Job) MayDrain(host string) (done bool, err error) {
 	return s.emptied, nil
 }
 
-// fits returns an error if the job would have too few slots without a host.
+// fits returns an error if the job would have too few slots for its ranks without the host at index site.
 func (j *Job) fits(site int) error {
 	s := j.hostAt(site)
 	was := s.draining
@@ -92,7 +93,8 @@ const (
 	roomNext   = 3 * time.Second
 )
 
-// await extends the time that draining hosts wait for room, because a host has just joined.
+// await gives the ranks on draining hosts at least roomNext more to find free slots elsewhere. It is called when a
+// host has just joined, since more may follow.
 func (j *Job) await(now time.Time) {
 	for site, s := range j.hostRecords {
 		if next := now.Add(roomNext); s.draining && !s.roomBy.IsZero() && s.roomBy.Before(next) && j.fits(site) != nil {
@@ -101,7 +103,8 @@ func (j *Job) await(now time.Time) {
 	}
 }
 
-// onNoRoom handles a draining host whose wait for room elsewhere has timed out.
+// onNoRoom handles a draining host whose ranks have timed out waiting for free slots on other hosts. It cancels the
+// drain, unless the host is shutting down.
 func (j *Job) onNoRoom(site int, now time.Time) {
 	s := j.hostAt(site)
 	s.roomBy = time.Time{}
@@ -197,9 +200,9 @@ func (j *Job) drain(e DrainAsked, now time.Time) {
 	}
 }
 
-// overcommit handles a host that is shutting down when the other hosts lack slots. It reports whether the ranks
-// move anyway. In an elastic job they don't: the job continues with the other ranks' state, as if the host were
-// lost.
+// overcommit handles a host that is shutting down when the other hosts lack slots for its ranks. It reports whether
+// the ranks move anyway, oversubscribing the other hosts. In an elastic job they don't: the job continues with the
+// other ranks' state, as if the host were lost.
 func (j *Job) overcommit(site int, e DrainAsked, now time.Time) bool {
 	e.Host = j.Sites[site]
 	j.cancelDrains("host " + e.Host + " is about to shut down (" + e.By + "), and there is no room elsewhere")
@@ -231,10 +234,12 @@ func (j *Job) stopWithHost(e DrainAsked, why string, now time.Time) {
 	}, now)
 }
 
-// shutFor is how long hellos from a closed host are rejected. They come from agents started before it was closed.
+// shutFor is how long the job rejects new agents on a host that was drained while the job was not using it. Such
+// agents were started before the drain.
 const shutFor = 3 * time.Second
 
-// elsewhere reports whether any other host is usable.
+// elsewhere reports whether ranks may be started on any host other than the one at index than. With -1, it checks
+// all hosts.
 func (j *Job) elsewhere(than int) bool {
 	for site := range j.Sites {
 		if site != than && j.usable(site) {
@@ -270,7 +275,8 @@ func (j *Job) emptied(now time.Time) {
 	}
 }
 
-// moved reports whether all replacements for departing ranks have registered.
+// moved reports whether enough replacement processes have registered to take over from all ranks that are being
+// drained or evicted.
 func (j *Job) moved() bool {
 	ready := 0
 	for _, m := range j.gen.Members {
@@ -286,8 +292,9 @@ func (j *Job) moved() bool {
 	return ready >= j.NP
 }
 
-// stateDonor returns a departing rank that must stay for one more generation, because no remaining rank has the
-// training state yet. New ranks receive the state from it. It returns "" if no donor is needed.
+// stateDonor returns the member ID of a drained or evicted rank that must stay for one more generation, because no
+// remaining rank has the training state yet. New ranks receive the state from it. It returns "" if no donor is
+// needed.
 func (j *Job) stateDonor() string {
 	first := ""
 	for _, m := range j.gen.Members {
@@ -303,13 +310,13 @@ func (j *Job) stateDonor() string {
 	return first
 }
 
-// inherits reports whether r shows that all ranks have received the training state, which a departing rank waits
-// for.
+// inherits reports whether step report r is the first of the current generation while ranks are being drained or
+// evicted. Such a report shows that all ranks have received the training state, so a departing rank may leave.
 func (j *Job) inherits(r control.Report) bool {
 	return !j.held && r.Generation == j.gen.ID && j.drains()
 }
 
-// dismiss stops a candidate that has no rank.
+// dismiss sends SIGTERM to a worker process that has no rank, such as a spare, and retires its slot.
 func (j *Job) dismiss(c *candidate) {
 	c.released = true
 	j.slots[c.slot].retired, j.slots[c.slot].startAt = true, time.Time{}

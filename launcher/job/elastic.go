@@ -32,7 +32,7 @@ type hostRecord struct {
 	up            time.Time  // when it joined; zero if it was there from the start
 	losses        int        // number of recent losses
 	draining      bool       // its ranks must leave
-	closed        bool       // the host itself is drained too, and offers slots again when that ends
+	closed        bool       // the host is drained for the whole cluster, and offers slots again when that drain ends
 	leaves        bool       // it is shutting down; its agent exits once it has no ranks
 	emptied       bool       // the end of the drain has been logged
 	roomBy        time.Time  // deadline for finding room elsewhere, or the drain is canceled or the job ends; zero if there is room
@@ -43,7 +43,7 @@ type hostRecord struct {
 	shrunk        bool       // its agents were started with more slots than they hold
 }
 
-// cool returns when a lost host may be used again.
+// cool returns the end of a lost host's cooldown, after which the job may use the host again.
 func (s *hostRecord) cool() time.Time {
 	return s.lost.Add(min(coolFirst<<min(max(s.losses-1, 0), 20), coolMost))
 }
@@ -81,7 +81,8 @@ func (j *Job) usable(site int) bool {
 	return !gone && (s == nil || !s.draining)
 }
 
-// room returns the total capacity of the usable hosts.
+// room returns the total number of slots on the hosts where ranks may be started, or the constant unbounded if
+// there is no limit.
 func (j *Job) room() int {
 	total := 0
 	for site, n := range j.Capacity {
@@ -113,7 +114,8 @@ func (j *Job) staying() (n int) {
 	return n
 }
 
-// adapt adjusts the number of ranks to the available slots, and starts missing candidates.
+// adapt adjusts an elastic job's number of ranks to the available slots. In any job, it starts the worker processes
+// that are missing.
 func (j *Job) adapt(now time.Time) {
 	if j.phase != training || j.gen.ID == 0 || j.suspect != nil {
 		return
@@ -150,7 +152,8 @@ func (j *Job) useRoom(now time.Time) {
 	j.add(min(j.awaited(), j.vacant()), now)
 }
 
-// fill starts missing candidates while there is room, and cancels scheduled starts for which there is none.
+// fill starts an elastic job's missing worker processes while there are free slots, and cancels scheduled restarts
+// for which there is no slot.
 func (j *Job) fill(now time.Time) {
 	allowed, active := min(j.NP+j.Spares, j.room()), 0
 	for i := range j.slots {
@@ -176,7 +179,8 @@ func (j *Job) fill(now time.Time) {
 	j.add(allowed-active, now)
 }
 
-// starveAt returns when a job with too few slots gives up, or zero for never.
+// starveAt returns when a job that has too few slots stops waiting for hosts and fails. It returns the zero time if
+// the job has enough slots.
 func (j *Job) starveAt() time.Time {
 	if j.short.IsZero() {
 		return j.short
@@ -257,7 +261,8 @@ func (j *Job) relieve() {
 	}
 }
 
-// load returns the number of running or scheduled candidates on each host, excluding evicted ones.
+// load returns the number of running or scheduled worker processes on each host, by host index. Evicted processes
+// are not counted.
 func (j *Job) load() []int {
 	load := make([]int, len(j.Sites))
 	for i := range j.slots {
@@ -285,7 +290,7 @@ func (j *Job) countLoss(site int, now time.Time) {
 // Recruiting describes the additional slots that a job is looking for.
 type Recruiting struct {
 	Slots  int
-	Grows  bool            // the job runs fine without them
+	Grows  bool            // the slots would only enlarge the job, which runs fine without them
 	Except map[string]bool // hosts to skip, because they are in use, draining or cooling down
 	Shrunk []Share         // slots that the job still holds on hosts that should free the rest
 }
@@ -307,12 +312,13 @@ func (j *Job) Recruits(now time.Time) (r Recruiting) {
 	return r
 }
 
-// occupied reports whether the job has a candidate on a host.
+// occupied reports whether the host at index site has a worker process that is running or whose output is still
+// being read.
 func (j *Job) occupied(site int) bool {
 	return slices.ContainsFunc(j.candidates(), func(c *candidate) bool { return j.slots[c.slot].site == site && !(c.exited && c.drained) })
 }
 
-// missing returns the number of slots that the job lacks.
+// missing returns the number of additional slots that the job needs to reach its target size, including spares.
 func (j *Job) missing() int { return j.Lacks(max(j.top, j.NP)) }
 
 // endAgents stops all agents on a host.

@@ -23,7 +23,7 @@ const (
 	exitFactor = 720
 )
 
-// blame fails the job, with a candidate's exit or reported failure as the cause.
+// blame fails the job, with the exit or reported failure of worker process c as the root cause.
 func (j *Job) blame(c *candidate, now time.Time) {
 	cause, status := causeOf(c, j.steps)
 	j.fail(cause, status, now)
@@ -66,7 +66,8 @@ func (j *Job) stop(why string, orderly bool, now time.Time) {
 	}
 }
 
-// windDown starts the grace period and sends the ranks c, without signalling any process.
+// windDown moves the job to the stopping phase, starts the grace period and sends command c to the ranks. It
+// signals no process.
 func (j *Job) windDown(c control.Command, now time.Time) {
 	j.phase = stopping
 	j.suspect, j.blameAt = nil, time.Time{}
@@ -91,7 +92,8 @@ func (j *Job) beforeDeadline(t time.Time) time.Time {
 	return t
 }
 
-// expire kills the remaining processes, unless that would lose work that may still be saved.
+// expire handles the end of the grace period. It kills the remaining processes, unless they may still save a
+// checkpoint of unsaved steps.
 func (j *Job) expire(now time.Time) {
 	if j.phase == finishing {
 		j.blameLateExit()
@@ -119,7 +121,7 @@ func (j *Job) lateExitAt() time.Time {
 	return j.finishedAt.Add(j.Grace)
 }
 
-// lateExit returns the first rank that still runs although all have finished, or nil.
+// lateExit returns the first rank whose process is still running after all ranks have finished training, or nil.
 func (j *Job) lateExit() *candidate {
 	for _, m := range j.gen.Members {
 		if c := j.members[m.ID]; c.alive() {
@@ -149,7 +151,7 @@ func (j *Job) blameLateExit() {
 	}
 }
 
-// dropStarts cancels all scheduled starts.
+// dropStarts cancels all scheduled starts and restarts of worker processes.
 func (j *Job) dropStarts() {
 	for i := range j.slots {
 		j.slots[i].startAt = time.Time{}
@@ -235,7 +237,8 @@ func (j *Job) signalledAgain(e StopAsked, now time.Time) {
 	}
 }
 
-// abandon kills the ranks immediately, whether or not they have saved.
+// abandon kills the ranks immediately, whether or not they have saved their final checkpoint. why is recorded as
+// the reason if that checkpoint is lost.
 func (j *Job) abandon(why string, now time.Time) {
 	if j.saving() {
 		j.saves.owed, j.saves.failure = false, why
@@ -245,7 +248,8 @@ func (j *Job) abandon(why string, now time.Time) {
 	}
 }
 
-// lateCause returns the cause for ranks that did not register in time.
+// lateCause returns the failure cause for ranks that did not call worker.Run within the start timeout, bound. np is
+// the job's number of ranks.
 func lateCause(late []*candidate, np int, bound time.Duration) Cause {
 	names := make([]string, len(late))
 	for i, c := range late {

@@ -13,28 +13,29 @@ import (
 type Event interface{ isEvent() }
 
 type (
-	// Started reports that an agent has started a candidate.
+	// Started reports that an agent has started a worker process.
 	Started struct {
 		Member string
 		PID    int
 	}
-	// NotStarted reports that an agent could not start a candidate.
+	// NotStarted reports that an agent could not start a worker process.
 	NotStarted struct {
 		Member string
 		Err    error
 	}
-	// Exited reports that a candidate's process and its process group have exited.
+	// Exited reports that a worker process and its process group have exited.
 	Exited struct {
 		Member string
 		End    Ending
 	}
-	// Drained reports that all of a candidate's output has been read. It follows Exited.
+	// Drained reports that all of an exited worker process's output has been read. It follows Exited, and is
+	// unrelated to draining a host.
 	Drained struct {
 		Member string
 		Tail   Tail
 	}
-	// Frozen reports that one of a candidate's processes was stopped by a signal. PID is 0 when all of them are
-	// running again.
+	// Frozen reports that a worker process or one of its descendants was stopped by a signal, such as SIGSTOP. PID
+	// is the stopped process, or 0 when all of them are running again.
 	Frozen struct {
 		Member string
 		PID    int
@@ -47,7 +48,7 @@ type (
 	// Stranded reports that a live rank has lost its connections to its peers, or could not establish them.
 	Stranded struct {
 		Stranded control.Stranded
-		late     string // the member that is still busy with earlier work and holds it up; "" for none
+		late     string // ID of the busy member that the rank is waiting for; "" for none
 	}
 	Said   struct{ Member, Line string }
 	Pulsed struct{ Pulse control.Pulse }
@@ -59,12 +60,14 @@ type (
 		silent bool
 		early  bool
 	}
-	// Holds reports that a rank's heartbeats list different state shards than before.
+	// Holds reports that the shards of the training state that a rank holds have changed, according to its
+	// heartbeats.
 	Holds struct {
 		Member string          `json:"member"`
 		Shards []control.Shard `json:"shards"`
 	}
-	// Awaited reports that a rank would be considered stalled, but holds the only copy of some state.
+	// Awaited reports that a rank would be killed as stalled, but holds the only copy of some training state. The
+	// job waits up to Within for it.
 	Awaited struct {
 		Member string        `json:"member"`
 		Why    string        `json:"why"`
@@ -98,15 +101,15 @@ type (
 		hello control.AgentHello
 	}
 	// DrainAsked is a request to move ranks off a host or, with Undo, to allow them back. Leaves means that the
-	// host is about to shut down, and Host is then the agent's name. Last means that the host runs the job's last
-	// coordinator or its launcher, so the job must end.
+	// host is about to shut down, and Host is then the agent's name. Last means that the host runs the job's
+	// launcher or its last coordinator replica, so the job must end.
 	DrainAsked struct {
 		Host   string
 		By     string
 		Undo   bool
 		Leaves bool
 		Last   bool
-		Closed bool // the host itself offers no slots until it is undrained, so the job need not remember it
+		Closed bool // the host is drained for the whole cluster and offers no slots, so the job need not remember it
 	}
 	// ResizeAsked is a request to change the number of ranks.
 	ResizeAsked struct {
@@ -162,7 +165,8 @@ func (e StopAsked) asked() string {
 type Act interface{ isAct() }
 
 type (
-	// Start starts a candidate. Attempt counts the starts of a gang.
+	// Start starts a worker process in a slot. Attempt counts the starts of a gang, whose ranks all restart
+	// together.
 	Start struct {
 		Member  string
 		Slot    int
@@ -171,26 +175,27 @@ type (
 		// Restarts is the job's restart count, and MaxRestarts is its limit.
 		Restarts, MaxRestarts int
 	}
-	// Signal sends a signal to a candidate's process group.
+	// Signal sends a signal to a worker's process group.
 	Signal struct {
 		Member string
 		Signal syscall.Signal
 	}
-	// Commit makes a generation the current one.
+	// Commit replaces the job's membership: it makes generation Next current in the rendezvous store. Prev is the
+	// ID of the generation that it replaces.
 	Commit struct {
 		Prev uint64
 		Next rendezvous.Generation
 	}
 	// Command sends a command to all ranks.
 	Command struct{ Command control.Command }
-	// Label sets the rank shown in front of a candidate's output.
+	// Label sets the rank shown in front of a worker process's output.
 	Label struct {
 		Member string
 		Rank   int
 	}
 	// EndAgent stops the agent of a lost host, in case it is still running.
 	EndAgent struct{ Host string }
-	// UseAgent makes Agent the agent for Host.
+	// UseAgent makes the named job agent the one that starts worker processes on Host.
 	UseAgent struct {
 		Host, Agent string
 		Hello       control.AgentHello
@@ -235,7 +240,7 @@ type Ending struct {
 	LostPeer bool // see Tail.LostPeer
 }
 
-// Tail is the end of a candidate's standard error.
+// Tail holds the last lines of a worker process's standard error, and any panic or exception found in it.
 type Tail struct {
 	Lines  []string
 	Panic  string // the panic message of a Go program, if any

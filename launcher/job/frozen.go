@@ -6,8 +6,8 @@ import (
 	"time"
 )
 
-// frozen describes a stopped process of a gang's rank. Ranks that have registered are judged by their heartbeats
-// instead.
+// frozen describes a process that was stopped by a signal, such as SIGSTOP, in a rank that doesn't use the worker
+// API. Ranks that use the API are judged by their heartbeats instead.
 type frozen struct {
 	pid   int // 0 for none
 	since time.Time
@@ -30,7 +30,8 @@ func (j *Job) freeze(e Frozen, now time.Time) {
 	c.frozen = frozen{pid: e.PID, since: now}
 }
 
-// frozenAt returns when a rank has been stopped for too long, or zero for never.
+// frozenAt returns when a rank that was stopped by a signal exceeds the stall timeout. It returns the zero time if
+// that doesn't apply.
 func (j *Job) frozenAt(c *candidate) time.Time {
 	if c.frozen.pid == 0 || c.frozen.named || c.exited || c.registered || j.Stall == 0 || j.phase != training || j.hasJoined() {
 		return time.Time{}
@@ -38,8 +39,9 @@ func (j *Job) frozenAt(c *candidate) time.Time {
 	return c.frozen.since.Add(j.Stall)
 }
 
-// judgeFrozen warns about ranks that have been stopped for too long. Killing one loses the whole gang's work, so it
-// only does that if --stall was given and not all ranks are stopped.
+// judgeFrozen warns about ranks without heartbeats (see frozen) that have been stopped by a signal for longer than
+// the stall timeout. Killing such a rank loses the work of all ranks, so judgeFrozen only kills it if --stall was
+// given and not all ranks are stopped.
 func (j *Job) judgeFrozen(due func(time.Time) bool, now time.Time) {
 	all := j.candidates()
 	for _, c := range all {

@@ -27,14 +27,16 @@ var consequence = regexp.MustCompile(`gloo.*(by peer|Timed out|Read error|Broken
 // LostPeer reports whether the last exception follows from another rank's failure or absence.
 func (t Tail) LostPeer() bool { return consequence.MatchString(t.Raised) }
 
-// A follower is the first rank of a gang that exited because it lost a peer.
+// A follower is the first rank of a gang (ranks that restart together) that exited only because it lost a peer. Its
+// failure follows from another rank's, which the job then tries to identify.
 type follower struct {
 	*candidate           // nil for none
 	until      time.Time // deadline for finding the root cause; zero after it has passed
 	remedy     string    // for the restart message
 }
 
-// maxRestarts returns how many restarts the job may make, as far as its kind is known.
+// maxRestarts returns the job's restart limit. It is 0 for a program that has not used the worker API so far,
+// unless GangRestarts is set.
 func (j *Job) maxRestarts() int {
 	if j.mayBeGang() && !j.hasJoined() && !j.GangRestarts {
 		return 0
@@ -42,8 +44,8 @@ func (j *Job) maxRestarts() int {
 	return j.Restarts
 }
 
-// gangExit handles a failed rank. If it only lost a peer, the other ranks get the grace period to reveal the root
-// cause.
+// gangExit handles the failure of a rank in a gang, whose ranks restart together. If the rank only lost a peer, the
+// other ranks get the grace period to reveal the root cause.
 func (j *Job) gangExit(c *candidate, now time.Time) {
 	switch {
 	case !c.end.LostPeer:
@@ -59,7 +61,8 @@ func (j *Job) gangExit(c *candidate, now time.Time) {
 	}
 }
 
-// endAttempt stops all ranks because of c. It returns the remedy if they are to be restarted.
+// endAttempt stops all ranks of a gang because rank c has failed. If they are to be restarted, it returns the log
+// text that announces the restart. Otherwise it fails the job and returns "".
 func (j *Job) endAttempt(c *candidate, now time.Time) (remedy string) {
 	if !j.GangRestarts || j.restarts >= j.Restarts {
 		j.blame(c, now)
@@ -72,7 +75,8 @@ func (j *Job) endAttempt(c *candidate, now time.Time) (remedy string) {
 	return fmt.Sprintf("restarting all ranks (restart %d of %d)", j.restarts, j.Restarts)
 }
 
-// awaitFirstCause ends the attempt if no other rank has failed on its own by the deadline.
+// awaitFirstCause stops all ranks of a gang if one rank has exited after losing a peer, and no other rank has
+// failed on its own by the deadline.
 func (j *Job) awaitFirstCause(due func(time.Time) bool, now time.Time) {
 	f := &j.follower
 	switch {
@@ -85,7 +89,8 @@ func (j *Job) awaitFirstCause(due func(time.Time) bool, now time.Time) {
 	}
 }
 
-// nameFirstCause replaces a follower's failure with the root cause, once all ranks' output has been read.
+// nameFirstCause finds the root cause for a gang in which the first rank to exit had only lost a peer. It logs the
+// cause or makes it the job's. It is called once all ranks' output has been read.
 func (j *Job) nameFirstCause() {
 	f := j.follower
 	j.follower = (follower{})
@@ -101,8 +106,9 @@ func (j *Job) nameFirstCause() {
 	}
 }
 
-// firstCause returns why the given rank lost a peer. It blames another rank that raised an exception, or else the
-// only rank that did not lose a peer. Failing that, it returns the rank's own failure.
+// firstCause returns the root cause and exit status for a gang in which the rank named by the lost parameter exited
+// after losing a peer. It blames another rank that raised an exception, or else the only rank that did not lose a
+// peer. Failing that, it returns the rank's own failure.
 func (j *Job) firstCause(lost *candidate) (Cause, int) {
 	noticed, status := causeOf(lost, j.steps)
 	others := slices.DeleteFunc(j.candidates(), func(c *candidate) bool { return c.end.LostPeer })

@@ -9,12 +9,13 @@ import (
 	"github.com/gorun-ml/gorun/launcher/words"
 )
 
-// A Place is a candidate's position among the job's hosts, as passed to the program.
+// A Place is a worker process's position among the job's hosts, which the program receives in variables such as
+// LOCAL_RANK and WORLD_SIZE.
 type Place struct {
 	Host                 string
 	LocalRank, LocalSize int
 	HostRank, HostsInUse int    // HOROVOD_CROSS_RANK and HOROVOD_CROSS_SIZE
-	First                string // host of slot 0, where a gang's rendezvous is
+	First                string // host of slot 0, which becomes MASTER_ADDR
 	WorldSize            int
 }
 
@@ -66,8 +67,8 @@ func (j *Job) pickHost() int {
 	return max(best, 0)
 }
 
-// hostLost marks all candidates on a host as dead and moves them to other hosts. A process that is only partitioned
-// notices the loss of the broker and exits by itself.
+// hostLost marks all worker processes on a lost host as dead, and replaces them on other hosts or fails the job. A
+// process that is only partitioned notices the loss of the broker and exits by itself.
 func (j *Job) hostLost(host, why string, now time.Time) {
 	site := j.siteOf(host)
 	if _, known := j.lost[site]; known || site < 0 || j.phase == over {
@@ -142,9 +143,9 @@ func (j *Job) lostTogether(site int) bool {
 	return false
 }
 
-// fence blocks new generations and new processes while unreachable ranks may still be training, because a
-// partitioned host would not learn of the next generation. No fence is needed if a reachable rank shares their
-// state, because they can't complete a step without it.
+// fence prevents split-brain training. It blocks new generations and new processes for control.LeaseWithin while
+// unreachable ranks may still be training, because a partitioned host would not learn of the next generation. No
+// fence is needed if a reachable rank shares their state, because they can't complete a step without it.
 func (j *Job) fence(now time.Time) {
 	if j.phase != training || j.gen.ID == 0 || now.Before(j.fenced) {
 		return

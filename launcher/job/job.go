@@ -40,9 +40,10 @@ type Rules struct {
 	StartTimeout time.Duration
 	Grace        time.Duration
 	Checkpoint   bool   // the job has a checkpoint directory
-	Stacks       string // ", in DIR", where DIR receives the stack dumps on the launcher's host; "" if unknown
+	Stacks       string // suffix for messages: ", in DIR", where DIR receives stack dumps on the launcher's host; "" if unknown
 	// Stall is the heartbeat timeout, from which the timeouts for paused hosts are derived. If it is 0, paused
-	// hosts are never given up. HostStall is how long a host may be paused if other hosts have its state.
+	// hosts are never treated as lost. HostStall is how long a host may be paused if other hosts have a copy of its
+	// training state.
 	Stall, HostStall time.Duration
 	// MinNP and MaxNP bound the size of an elastic job. Both are 0 for a fixed-size job.
 	MinNP, MaxNP   int
@@ -72,11 +73,13 @@ const (
 	// uselessFor is how long a process that has not yet joined may take to exit once every rank has finished. It
 	// holds no state that is needed.
 	uselessFor = time.Second
-	// maxStranded is the number of generations that may fail from connection errors alone before a step completes.
+	// maxStranded is the number of times that ranks may reconnect in a new generation after connection errors,
+	// without completing a step, before the job fails.
 	maxStranded = 3
 )
 
-// A Job is the state of one job, from its first rank to its verdict. It is not safe for concurrent use.
+// A Job is the state machine of one training job, from the start of its first rank to its final result. It is not
+// safe for concurrent use.
 type Job struct {
 	Rules
 	Started             time.Time
@@ -103,7 +106,7 @@ type Job struct {
 
 	lost          map[int]string // lost hosts, with the reason
 	hostRecords   map[int]*hostRecord
-	shut          map[string]time.Time // when unused hosts were closed; an agent may still be starting there
+	shut          map[string]time.Time // when each unused host was drained; an agent may still be starting there
 	top           int                  // size that an elastic job grows to
 	short         time.Time            // since when it has had too few slots; zero if it has enough
 	restarts      int                  // restarts that count against the limit
@@ -114,9 +117,9 @@ type Job struct {
 	steps         int
 	epochs        int
 	saves         saves
-	stuckAt       int               // step count when ranks first became stranded
+	stuckAt       int               // step count when ranks first lost their connections to each other
 	regroupWhy    string            // why the ranks have asked for a new generation
-	stuckFrom     uint64            // generation in which ranks first became stranded
+	stuckFrom     uint64            // generation in which ranks first lost their connections
 	broken        map[link][]uint64 // the generations in which each link has failed since brokenAt
 	brokenAt      int               // step count when broken was last cleared
 	damaged       map[link]int      // corrupted frames per link
@@ -159,7 +162,7 @@ func New(r Rules, now time.Time) *Job {
 	return j
 }
 
-// Begin returns the actions that start all candidates.
+// Begin returns the actions that start the job's initial worker processes.
 func (j *Job) Begin(now time.Time) []Act {
 	j.startAll(now)
 	return j.take()
@@ -329,7 +332,8 @@ func (s subject) warn(format string, args ...any) {
 	s.note(format, args...)
 }
 
-// clock handles the deadlines that have passed.
+// clock handles the job's timers that have expired by now, such as scheduled restarts, start timeouts and the grace
+// period.
 func (j *Job) clock(now time.Time) {
 	due := func(t time.Time) bool { return !t.IsZero() && !now.Before(t) }
 	if due(j.blameAt) {
@@ -376,7 +380,8 @@ func (j *Job) clock(now time.Time) {
 	}
 }
 
-// settle advances the phase once all processes have exited, or the wait for them has timed out.
+// settle ends the job, or restarts a gang, once all worker processes have exited or the wait for them has timed
+// out.
 func (j *Job) settle(now time.Time) {
 	gone := true
 	for _, c := range j.candidates() {
@@ -411,7 +416,8 @@ func (j *Job) settle(now time.Time) {
 	}
 }
 
-// generations returns the number of generations so far. For a gang, that is the number of attempts.
+// generations returns the number of generations (periods with fixed membership) so far. For a program that doesn't
+// use the worker API, it returns the number of times that the ranks were started.
 func (j *Job) generations() uint64 {
 	switch {
 	case !j.hasJoined():
@@ -448,7 +454,8 @@ func (j *Job) Verdict(now time.Time) Verdict {
 	return v
 }
 
-// unfit computes the value of Verdict.Unfit.
+// unfit reports whether the job failed before its first step because of the checkpoint that it resumed from. See
+// Verdict.Unfit.
 func (j *Job) unfit() bool {
 	refused := j.status == control.StatusUsage || j.status == control.StatusDisagree
 	return refused && j.saves.path != "" && j.saves.path == j.saves.resumed.Path && j.steps <= j.saves.resumed.Step

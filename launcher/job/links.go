@@ -13,14 +13,15 @@ import (
 // nothing. Reconnecting doesn't help then, and the job drops one of the two hosts.
 
 const (
-	// maxLinkFailures is the number of generations in which a link may fail without a completed step.
+	// maxLinkFailures is the number of generations in which the connection between two hosts may fail, without a
+	// completed step, before the job drops one of the hosts.
 	maxLinkFailures = 2
 	// linkLosses is the loss count given to a host that was dropped for a broken link. The host is still up, so
 	// without a long cooldown it would be reused immediately.
 	linkLosses = 7
 )
 
-// A link is a pair of hosts, sorted by name.
+// A link identifies the network path between two hosts by their names, in sorted order.
 type link [2]string
 
 func (l link) String() string { return l[0] + " and " + l[1] }
@@ -34,7 +35,8 @@ func (j *Job) linkOf(one, other string) (l link, ok bool) {
 	return link{min(a.host, b.host), max(a.host, b.host)}, true
 }
 
-// unlink records a failed connection, and drops a host if the same link fails repeatedly.
+// unlink records that a rank failed to connect to a peer on another host. If the link between the two hosts fails
+// repeatedly, it drops one of them from the job.
 func (j *Job) unlink(s control.Stranded, now time.Time) {
 	if j.steps > j.brokenAt {
 		clear(j.broken) // the links have worked since
@@ -90,8 +92,9 @@ func (j *Job) agentOf(host string) string {
 	return host
 }
 
-// worse returns the host of a link to drop. It prefers a host whose state is replicated elsewhere, then the one
-// with more broken links, then the one with the highest rank. It never returns the launcher's host.
+// worse returns which of a broken link's two hosts the job should drop. It prefers a host whose training state is
+// replicated elsewhere, then the one with more broken links, then the one with the highest rank. It never returns
+// the launcher's host.
 func (j *Job) worse(l link) string {
 	var broken, top [2]int
 	for i, host := range l {

@@ -1,7 +1,7 @@
 package job
 
-// A Mark is a view's position in the job's steps and events. Marks are replicated, so that a new leader continues
-// from there.
+// A Mark records the newest step and event that a view (a dashboard or notifier) has received. Marks are
+// replicated, so that a new leader among the coordinator replicas continues from there.
 type Mark struct {
 	Generation uint64  `json:"generation,omitempty"` // generation of the newest step
 	Step       int     `json:"step,omitempty"`

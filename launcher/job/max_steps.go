@@ -7,8 +7,8 @@ import (
 	"github.com/gorun-ml/gorun/launcher/words"
 )
 
-// A job that reaches --max-steps is stopped like one that pauses: the ranks save, report it, and exit.
-// Only its verdict differs.
+// atMaxSteps reports whether the job is ending because it reached --max-steps. Such a job stops like one that
+// reached --stop-after: the ranks save a checkpoint, report it, and exit. Only its verdict differs.
 
 func (j *Job) atMaxSteps() bool { return j.cause != nil && j.cause.Kind == control.KindMaxSteps }
 
@@ -17,7 +17,8 @@ func (j *Job) atMaxSteps() bool { return j.cause != nil && j.cause.Kind == contr
 // restarts like any gang.
 func (j *Job) counts() bool { return !j.counted.IsZero() }
 
-// stopCounting lets the next attempt of a gang form a new generation.
+// stopCounting clears the state of ranks that registered only to report their steps (see counts), so that the
+// restarted ranks can form a new generation.
 func (j *Job) stopCounting() {
 	j.counted = time.Time{}
 	for _, c := range j.members {

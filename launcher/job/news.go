@@ -34,7 +34,8 @@ func EventOf(n control.AgentNews) Event {
 	return nil
 }
 
-// NewsOf is the inverse of EventOf for events that originate in an agent. It returns nil for other events.
+// NewsOf converts an event that originates in an agent to the message that the agent sends. It is the inverse of
+// EventOf, and returns nil for other events.
 func NewsOf(e Event) *control.AgentNews {
 	switch e := e.(type) {
 	case Started:

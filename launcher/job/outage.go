@@ -23,10 +23,11 @@ func (o *outage) begin(gen uint64, now time.Time) {
 	o.gen = gen
 }
 
-// ends reports whether r shows that training has resumed.
+// ends reports whether step report r ends the outage, because it comes from a generation after the one that failed.
 func (o *outage) ends(r control.Report) bool { return !o.since.IsZero() && r.Generation > o.gen }
 
-// trains ends the outage if r shows that training has resumed.
+// trains ends the current outage and emits a Resumed action, if step report r shows that training has resumed after
+// a failure.
 func (j *Job) trains(r control.Report, now time.Time) {
 	if !j.outage.ends(r) {
 		return

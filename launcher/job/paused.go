@@ -57,7 +57,8 @@ func (j *Job) PausedAgents() (agents []string) {
 	return agents
 }
 
-// pauseOf returns the pause of a host, or nil if it runs or is lost.
+// pauseOf returns the pause state of the host at index site, or nil if the host is running or lost. A host is
+// paused when its kernel responds but its agent doesn't.
 func (j *Job) pauseOf(site int) *hostPause {
 	if _, gone := j.lost[site]; gone || j.hostRecords[site] == nil {
 		return nil
@@ -68,7 +69,7 @@ func (j *Job) pauseOf(site int) *hostPause {
 // onPausedHost reports whether c's host is paused.
 func (j *Job) onPausedHost(c *candidate) bool { return j.pauseOf(j.slots[c.slot].site) != nil }
 
-// pauseDeadlines calls at with each time at which a paused host may have to be given up.
+// pauseDeadlines calls the function at with each time at which a paused host may have to be treated as lost.
 func (j *Job) pauseDeadlines(at func(time.Time)) {
 	for site := range j.Sites {
 		if p := j.pauseOf(site); p != nil && j.Stall > 0 {
@@ -78,8 +79,8 @@ func (j *Job) pauseDeadlines(at func(time.Time)) {
 	}
 }
 
-// giveUpPaused gives up the paused hosts whose timeouts have expired. It judges all paused hosts together, because
-// none of them is sure to return.
+// giveUpPaused treats paused hosts as lost once their timeouts have expired. When it checks whether training state
+// would be lost, it considers all paused hosts together, because none of them is sure to return.
 func (j *Job) giveUpPaused(now time.Time) {
 	for site, host := range j.Sites {
 		p := j.pauseOf(site)

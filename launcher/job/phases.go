@@ -14,9 +14,10 @@ import (
 // continues reports whether a rank has called worker.Run again since all had finished.
 func (j *Job) continues(c *candidate) bool { return c.alive() && c.record.After == j.gen.ID }
 
-// exitedAfterRun handles the exit of a process once all ranks have finished. A rank that fails at this point fails
-// the job, because its work after worker.Run is incomplete. If it was killed or lost with its host, the decision is
-// delayed: the other ranks may finish their own work, or begin a new phase in which it is replaced.
+// exitedAfterRun handles the exit of a process once all ranks have finished training. A rank that fails at this
+// point fails the job, because its work after worker.Run is incomplete. If it was killed or lost with its host, the
+// decision is delayed: the other ranks may finish their own work, or call worker.Run again, in which case it is
+// replaced.
 func (j *Job) exitedAfterRun(c *candidate, now time.Time) {
 	switch {
 	case c.end.Status == 0 || !j.ranked(c):
@@ -28,7 +29,8 @@ func (j *Job) exitedAfterRun(c *candidate, now time.Time) {
 	}
 }
 
-// nextPhase resumes training once every live process has called worker.Run again, if any is alive.
+// nextPhase starts another training phase once every live process has called worker.Run again after the previous
+// call returned. It does nothing if no process is alive.
 func (j *Job) nextPhase(now time.Time) {
 	all := j.candidates()
 	if j.phase != finishing || !slices.ContainsFunc(all, j.continues) ||

@@ -19,7 +19,7 @@ func (j *Job) mayBeGang() bool { return j.Gang || !j.Source }
 
 func (j *Job) hasJoined() bool { return !j.joined.IsZero() }
 
-// candidates returns the current candidate of each slot.
+// candidates returns the most recently started worker process of each slot, including processes that have exited.
 func (j *Job) candidates() []*candidate {
 	var all []*candidate
 	for i := range j.slots {
@@ -30,7 +30,8 @@ func (j *Job) candidates() []*candidate {
 	return all
 }
 
-// ranked reports whether a candidate is part of the current generation, or of the planned first one.
+// ranked reports whether worker process c has a rank in the current generation, or is planned to have one in the
+// first generation. A spare has no rank.
 func (j *Job) ranked(c *candidate) bool {
 	if j.gen.ID == 0 {
 		return c.slot < j.NP
@@ -42,11 +43,11 @@ func (j *Job) ranked(c *candidate) bool {
 	return c.generation == j.gen.ID
 }
 
-// useless reports whether training has finished without this candidate. Its failure then doesn't affect the
-// verdict.
+// useless reports whether training has finished and worker process c had no rank in it. Its failure then doesn't
+// affect the job's result.
 func (j *Job) useless(c *candidate) bool { return j.phase == finishing && !j.ranked(c) }
 
-// spare returns a candidate that is ready to replace a rank, or nil.
+// spare returns a registered worker process that has no rank and can replace a failed one, or nil.
 func (j *Job) spare() *candidate {
 	for _, c := range j.candidates() {
 		if c.registered && !c.exited && c.failure == nil && !j.ranked(c) {
@@ -56,7 +57,7 @@ func (j *Job) spare() *candidate {
 	return nil
 }
 
-// start starts the next candidate of a slot.
+// start starts a new worker process in slot i. It moves the slot to another host if its own is lost or draining.
 func (j *Job) start(i int, now time.Time) {
 	s := &j.slots[i]
 	s.started++
@@ -177,9 +178,9 @@ func (j *Job) report(r control.Report) {
 	}
 }
 
-// wake stops released processes that were in a generation so briefly that they never learned of it, and are still
-// waiting for one. This must wait until the other ranks have left that generation, because a signal to one rank
-// stops the whole generation.
+// wake sends SIGTERM to processes that the job has released but that still wait for a generation, because they were
+// in one so briefly that they never learned of it. This must wait until the other ranks have left that generation,
+// because a signal to one rank stops the whole generation.
 func (j *Job) wake() {
 	for _, c := range j.candidates() {
 		if c.released && c.alive() && !c.holds && j.phase == training {
@@ -228,8 +229,9 @@ func (j *Job) failed(f control.Failure, now time.Time) {
 	}
 }
 
-// stranded makes the ranks reconnect in a new generation, and fails the job if that repeatedly doesn't help.
-// Retries are unlimited if the cause is a late rank.
+// stranded handles a live rank's report that it has lost its connections to its peers. It makes the ranks reconnect
+// in a new generation, and fails the job if that repeatedly doesn't help. Retries are unlimited if the ranks are
+// only waiting for a busy peer.
 func (j *Job) stranded(e Stranded, now time.Time) {
 	s := e.Stranded
 	c := j.members[s.Member]
@@ -344,7 +346,8 @@ func (j *Job) exited(c *candidate, end Ending, now time.Time) {
 	}
 }
 
-// replace restarts a rank that had joined. It fails the job if a restart is not allowed or would not help.
+// replace schedules the restart of a worker process that has exited, in a job that uses the worker API. It fails
+// the job if a restart is not allowed or would not help.
 func (j *Job) replace(c *candidate, now time.Time) {
 	f := c.failure
 	useless := f == nil && c.end.Status == 0 || f != nil && deterministic(*f)
@@ -425,7 +428,8 @@ func (j *Job) drained(c *candidate, t Tail) {
 	}
 }
 
-// mustRegister returns a candidate's registration deadline, or zero if it has none.
+// mustRegister returns the deadline by which worker process c must call worker.Run, or the zero time if it has
+// none.
 func (j *Job) mustRegister(c *candidate) time.Time {
 	if c.registered || c.exited || c.released || j.phase != training {
 		return time.Time{}
@@ -443,7 +447,8 @@ func (j *Job) mustRegister(c *candidate) time.Time {
 	return from.Add(j.StartTimeout)
 }
 
-// regroup commits the next generation if one is due, and reports whether it did.
+// regroup forms and commits a new generation if the job's membership must change or its ranks must reconnect. It
+// reports whether it did.
 func (j *Job) regroup(now time.Time) (committed bool) {
 	if j.phase != training || !j.hasJoined() && !j.counts() || now.Before(j.fenced) || j.fixed() {
 		return false

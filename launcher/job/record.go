@@ -12,8 +12,8 @@ import (
 	"github.com/gorun-ml/gorun/internal/rendezvous"
 )
 
-// A Record is a timestamped event in the form that is replicated. At most one of the event fields is set. A record
-// without any is a Tick.
+// A Record is a timestamped Event in the form in which coordinator replicas store it in their Raft log. At most one
+// of the event fields is set. A record without any is a Tick.
 type Record struct {
 	decided    bool               // the job acted on it; only set in a History
 	Seq        uint64             `json:"seq,omitempty"` // sequence number from 1, assigned when the record is applied
@@ -37,7 +37,7 @@ type Record struct {
 	HostUp     *hostUp            `json:"host_up,omitempty"`
 	Drain      *drainRecord       `json:"drain,omitempty"`
 	Broken     string             `json:"broken,omitempty"`
-	Shown      map[string]Mark    `json:"shown,omitempty"` // positions of the views, by name
+	Shown      map[string]Mark    `json:"shown,omitempty"` // how far each view (dashboard or notifier) has been updated, by name
 	Told       bool               `json:"told,omitempty"`  // the verdict and metrics have been written
 }
 
@@ -229,13 +229,14 @@ func (h *History) Add(r Record, decided bool) {
 	*h = append(*h, r)
 }
 
-// maxSaid is the number of workers' messages that are kept. No decision depends on them.
+// maxSaid is the number of workers' log messages (Said records) that a History keeps. No decision depends on them.
 const maxSaid = 1024
 
-// maxSaved is the number of checkpoint records that are kept.
+// maxSaved is the number of checkpoint reports (Saved records) that a History keeps.
 const maxSaved = 4096
 
-// forget drops the oldest records of a kind, leaving room for one more within the limit most.
+// forget drops the oldest records that match the predicate kind, until one more can be added without exceeding the
+// limit given by most.
 func (h *History) forget(kind func(Record) bool, most int) {
 	n := 0
 	for _, r := range *h {
@@ -255,10 +256,12 @@ func (h *History) forget(kind func(Record) bool, most int) {
 	})
 }
 
-// idle reports whether r is a step report or view position that caused no action.
+// idle reports whether r is a step report that caused no action, or only records the progress of views. A History
+// can compact such records.
 func (r Record) idle() bool { return r.Reported != nil && !r.decided || r.Shown != nil }
 
-// supersedes reports whether r makes the earlier record o redundant.
+// supersedes reports whether r and the earlier record o are step reports from the same rank, and r makes o
+// redundant.
 func (r Record) supersedes(o Record) bool {
 	return r.Reported != nil && o.Reported != nil && o.Reported.Member == r.Reported.Member &&
 		o.Reported.Step <= r.Reported.Step && o.Reported.Epoch <= r.Reported.Epoch

@@ -11,7 +11,8 @@ import (
 // a failure is assumed to be deterministic.
 const maxSameStepFailures = 3
 
-// sameStepFailures counts failures at one step. Ranks that fail together count once.
+// sameStepFailures counts how often ranks have failed at the same training step, to detect deterministic failures.
+// Ranks that fail together count once.
 type sameStepFailures struct {
 	step  int    // step count at the failures
 	times int    // failures since that step
@@ -44,15 +45,15 @@ func (a *sameStepFailures) observe(generation uint64, step int) {
 	}
 }
 
-// restart counts one event after which ranks, or a gang, are restarted.
+// restart counts one restart against the job's limit. One fault counts once, however many ranks it affects.
 func (j *Job) restart(now time.Time) {
 	j.restarts++
 	j.restarted, j.restartSteps, j.recovering = now, j.steps, true
 }
 
-// sameEvent reports whether the loss of c belongs to the fault that the last restart counted. That is so if c was
-// already running then and no step has completed since. A process that was started later counts again, so a crash
-// loop uses up its restarts.
+// sameEvent reports whether the loss of worker process c belongs to the fault that the last restart counted. That
+// is so if c was already running then and no step has completed since. A process that was started later counts
+// again, so a crash loop uses up its restarts.
 //
 // The report of a step can arrive after the death that follows it. So a process that exits well after the
 // restart, in a generation that was formed since, counts again too.
@@ -64,8 +65,8 @@ func (j *Job) sameEvent(c *candidate) bool {
 // togetherWithin is the maximum spread between the exit reports of processes that were killed together.
 const togetherWithin = 250 * time.Millisecond
 
-// recovers reports whether r shows a step after the last restart. Reports of the failed generation
-// can arrive late, so during an outage only a later generation counts.
+// recovers reports whether step report r shows that a step has completed since the last restart. Reports of the
+// failed generation can arrive late, so during an outage only a later generation counts.
 func (j *Job) recovers(r control.Report) bool {
 	return j.outage.ends(r) || j.outage.since.IsZero() && r.Step > j.restartSteps
 }

@@ -49,8 +49,8 @@ func (j *Job) least() (n int) {
 	return n
 }
 
-// needs raises --min-np to the number of ranks that the model is sharded across. If the job has fewer ranks than
-// that, the ranks report the error.
+// needs raises an elastic job's MinNP to least, the number of ranks that the model is sharded across. If the job
+// has fewer ranks than that, the ranks report the error.
 func (j *Job) needs(least int) {
 	if j.elastic() && j.MinNP < least && least <= j.NP {
 		j.note("the model is sharded across %d ranks: --min-np is %[1]d instead of %d", least, j.MinNP)
@@ -80,11 +80,12 @@ func (j *Job) resize(e ResizeAsked, now time.Time) {
 // Lacks returns the number of slots that the job would be short of with np ranks.
 func (j *Job) Lacks(np int) int { return max(np+j.Spares-j.room(), 0) }
 
-// awaited returns the number of missing candidates.
+// awaited returns how many more worker processes must be started for the job to have NP ranks and all of its
+// spares.
 func (j *Job) awaited() int { return j.NP - j.staying() + j.Spares - len(j.unrankedSlots()) }
 
-// vacant returns how many candidates can be started now. There is no limit unless hosts may join or a drain is in
-// progress.
+// vacant returns how many more worker processes fit on the job's hosts now. There is no limit unless hosts may join
+// or a drain is in progress.
 func (j *Job) vacant() int {
 	switch {
 	case !j.Joins && !j.drains():
@@ -109,7 +110,7 @@ func (j *Job) vacant() int {
 	return n
 }
 
-// add starts n more candidates.
+// add starts n more worker processes, reusing retired slots where possible.
 func (j *Job) add(n int, now time.Time) {
 	for range n {
 		i := slices.IndexFunc(j.slots, func(s slot) bool { return s.retired && s.current.exited && s.current.drained })
@@ -138,7 +139,8 @@ func (j *Job) unrankedSlots() []int {
 	return all
 }
 
-// trim retires slots that are no longer needed: first those without a running process, then the last ones.
+// trim retires the slots that the job no longer needs and stops their processes. It first retires slots without a
+// running process, and then the highest-numbered slots without a rank.
 func (j *Job) trim() {
 	all := j.unrankedSlots()
 	keep := j.Spares + max(0, j.NP-j.staying())
@@ -160,8 +162,8 @@ func (j *Job) trim() {
 // grows reports whether the job is waiting for additional ranks.
 func (j *Job) grows() bool { return j.gen.ID > 0 && len(j.gen.Members) < j.NP }
 
-// dispensable reports whether the job can do without a candidate, because no rank is waiting for it. That applies
-// to spares and to candidates that would grow the job.
+// dispensable reports whether the job can continue without worker process c, because no rank is waiting for it.
+// That applies to spares and to processes that would grow the job.
 func (j *Job) dispensable(c *candidate) bool {
 	if j.gen.ID == 0 || j.phase != training || j.ranked(c) {
 		return false
@@ -174,7 +176,8 @@ func (j *Job) dispensable(c *candidate) bool {
 	return true
 }
 
-// giveUp drops a candidate, and cancels the growth, move or spare that it was started for.
+// giveUp stops a worker process that the job can do without, and cancels the growth, rank move or spare that it was
+// started for.
 func (j *Job) giveUp(c *candidate, why string) {
 	if c.released {
 		return
@@ -200,7 +203,8 @@ func (j *Job) giveUp(c *candidate, why string) {
 	}
 }
 
-// policy returns the size limits for the next generation. While a job grows, its existing ranks keep training.
+// policy returns the rendezvous policy, with the minimum and maximum number of ranks, for the next generation.
+// While a job grows, its existing ranks keep training.
 func (j *Job) policy() rendezvous.Policy {
 	p := rendezvous.Policy{Min: j.NP, Max: j.NP}
 	if j.elastic() && j.gen.ID > 0 { // train with fewer ranks while others start
@@ -213,8 +217,8 @@ func (j *Job) policy() rendezvous.Policy {
 	return p
 }
 
-// settledAt returns when a rank that grows the job stops waiting for other new ranks. It returns zero for any other
-// candidate.
+// settledAt returns when worker process c, which was started to grow the job, stops waiting for other new processes
+// to join with it. It returns the zero time for any other process.
 func (j *Job) settledAt(c *candidate) time.Time {
 	if j.phase != training || !j.grows() || !c.registered || c.exited || c.released || j.ranked(c) {
 		return time.Time{}
@@ -222,8 +226,8 @@ func (j *Job) settledAt(c *candidate) time.Time {
 	return c.since.Add(growSettle << min(j.slots[c.slot].failures, 6))
 }
 
-// release releases the members of the previous generation that are not in the planned new one. They exit by
-// themselves when they learn of it.
+// release marks the members of generation before as no longer needed if a planned change, such as a resize or
+// drain, has left them out of the current generation. They exit by themselves when they learn of it.
 func (j *Job) release(before rendezvous.Generation) {
 	for _, m := range before.Members {
 		c := j.members[m.ID]

@@ -73,7 +73,7 @@ func (j *Job) recordSave(s control.Saved, now time.Time) {
 	}
 }
 
-// holders returns the ranks that hold the state and can still save it.
+// holders returns the live ranks that hold training state and can still save it in a checkpoint.
 func (j *Job) holders() (all []*candidate) {
 	for _, c := range j.candidates() {
 		if c.holds && c.alive() && c.failure == nil && c.stalled == "" {
@@ -110,7 +110,8 @@ func (j *Job) awaitSave(now time.Time) bool {
 	return true
 }
 
-// askedToSave handles a rank's request for an emergency generation, which may replace one whose connections failed.
+// askedToSave handles a rank's request for an emergency generation, in which the surviving ranks reconnect only to
+// save a checkpoint. The request may also ask to replace an emergency generation whose connections failed.
 func (j *Job) askedToSave(c *candidate, s control.Stranded) {
 	if s.Generation == j.gen.ID {
 		c.stranded = s.Generation
@@ -121,8 +122,9 @@ func (j *Job) askedToSave(c *candidate, s control.Stranded) {
 	}
 }
 
-// emergency commits an emergency generation if a rank is waiting for one. It reports whether a rank is waiting, in
-// which case no other generation may be formed yet.
+// emergency commits an emergency generation, in which the surviving ranks reconnect only to save a checkpoint, if a
+// rank has asked for one. It reports whether a rank is waiting for that checkpoint, in which case no other
+// generation may be formed yet.
 func (j *Job) emergency(now time.Time) bool {
 	if j.phase != training && j.phase != stopping || j.gen.Done || !j.giveUpAt.IsZero() {
 		return false

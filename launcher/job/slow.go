@@ -22,10 +22,12 @@ const (
 	MostEvict  = 1000
 	// slowLeast is the minimum local work per step, in milliseconds, for a rank to count as a straggler.
 	slowLeast = 1.0
-	// A rank must be slow for at least slowSteps steps and at least slowFor.
+	// A rank must be slow for at least slowSteps steps and for the duration slowFor before it is reported as a
+	// straggler.
 	slowSteps = 50
 	slowFor   = 5 * time.Second
-	// paceFrom is the number of steps needed from each rank before ranks are compared.
+	// paceFrom is the number of step reports needed from each rank before their timings are compared to find
+	// stragglers.
 	paceFrom = 10
 	// PaceEvery is the interval at which to call Paces.Find.
 	PaceEvery = time.Second
@@ -45,22 +47,23 @@ type Paces struct {
 	ranks      map[string]*pace
 }
 
-// pace holds one rank's recent timings.
+// pace holds one rank's recent step timings, for straggler detection.
 type pace struct {
 	own   [slowSteps]float64 // ring buffer of local work times, in milliseconds
 	steps int
-	slow  streak // for a warning
-	late  streak // for an eviction
+	slow  streak // how long it has been slow enough for a warning
+	late  streak // how long it has been slow enough to be evicted
 }
 
-// A streak is a period in which a condition has held continuously.
+// A streak tracks how long a rank has been continuously slow, in time and in steps.
 type streak struct {
 	on    bool
 	since time.Time
 	from  int // the step at which it began
 }
 
-// update records whether the condition holds, and reports whether it has held for long enough.
+// update records whether the rank is slow now (on), and reports whether it has been slow for at least slowSteps
+// steps and the duration slowFor.
 func (s *streak) update(on bool, steps int, now time.Time) (long bool) {
 	if !on || !s.on {
 		*s = streak{on, now, steps}
@@ -82,7 +85,8 @@ type slowness struct {
 // only warns.
 func NewPaces(evict float64) *Paces { return &Paces{evict: evict, ranks: map[string]*pace{}} }
 
-// Hear records a step report. It ignores reports from older generations.
+// Hear records the time that a rank spent on local work, from its step report. It ignores reports from older
+// generations.
 func (p *Paces) Hear(r control.Report) {
 	if r.Generation > p.generation {
 		p.generation = r.Generation
@@ -145,7 +149,7 @@ func (p *Paces) Find(j *Job, now time.Time) []Event {
 	return found
 }
 
-// text returns the message for the user.
+// text returns the warning that describes straggler c, in a job with the given number of ranks.
 func (s slowness) text(c *candidate, ranks int) string {
 	return fmt.Sprintf("rank %d (host %s, pid %d) is %.1f x slower than the median of %s for %s: %s of local work per step instead of %s",
 		c.rank, c.host, c.pid, s.Own/max(s.Typical, 0.001),
@@ -203,7 +207,8 @@ func (j *Job) evicts() bool {
 	return slices.ContainsFunc(j.candidates(), func(c *candidate) bool { return c.evicted && !c.exited && !c.released })
 }
 
-// shuns reports whether a rank is being evicted from a host.
+// shuns reports whether a rank is being evicted from the host at index site. Its replacement should then run
+// elsewhere.
 func (j *Job) shuns(site int) bool {
 	return slices.ContainsFunc(j.candidates(), func(c *candidate) bool {
 		return c.evicted && !c.released && j.slots[c.slot].site == site

@@ -12,7 +12,8 @@ import (
 	"github.com/gorun-ml/gorun/launcher/words"
 )
 
-// stallSaves replaces control.StallWorks for a rank that is writing a file.
+// stallSaves is how many heartbeat timeouts a rank may keep its peers waiting while it writes a file. It replaces
+// control.StallWorks for such a rank.
 const stallSaves = 60
 
 // dumpFor is how long a hung rank has to dump its stacks after SIGQUIT.
@@ -150,7 +151,8 @@ func (s *Stalls) Find(j *Job, now time.Time) []Event {
 // timeout.
 func (s *Stalls) reportAfter() time.Duration { return s.limit * 8 / 10 }
 
-// progress notes that a step has completed. Earlier heartbeats describe a wait that is over.
+// progress checks whether the job has completed a step since the last check. If so, it resets the wait times,
+// because earlier heartbeats describe a wait that is over.
 func (s *Stalls) progress(j *Job, now time.Time) {
 	if s.gen > 0 && (j.steps > s.steps || j.held && !s.held) {
 		s.moved = now
@@ -173,8 +175,8 @@ func (s *Stalls) holdings(j *Job) (news []Event) {
 	return news
 }
 
-// judge returns the events for hung ranks. If they hold the only copy of some state, it waits much longer before
-// declaring them stalled.
+// judge returns a Stalled event for each hung rank. If onlyCopy is set, the ranks hold the only copy of some
+// training state. They then get control.StallOnlyCopy times the timeout, and an Awaited event announces the wait.
 func (s *Stalls) judge(j *Job, onlyCopy bool, ranks ...hanging) (all []Event) {
 	within := control.StallOnlyCopy * s.limit
 	for _, h := range ranks {
@@ -188,9 +190,9 @@ func (s *Stalls) judge(j *Job, onlyCopy bool, ranks ...hanging) (all []Event) {
 	return all
 }
 
-// lingering finds released ranks that neither exit nor send heartbeats. The normal timeout applies if other ranks
-// are waiting for them in their last common step. Otherwise they get longer, because they may be finishing a
-// checkpoint.
+// lingering returns events for ranks that were removed from the job but neither exit nor send heartbeats. The
+// normal timeout applies if other ranks are waiting for them in their last common step. Otherwise they get longer,
+// because they may be finishing a checkpoint.
 func (s *Stalls) lingering(j *Job, now time.Time) (all []Event) {
 	for _, c := range j.candidates() {
 		if !c.departs() || c.stalled != "" {
@@ -211,7 +213,7 @@ func (s *Stalls) lingering(j *Job, now time.Time) (all []Event) {
 	return all
 }
 
-// departs reports whether a candidate is a released rank that has not exited yet.
+// departs reports whether c is a rank that was removed from the job, as by a resize, and has not exited yet.
 func (c *candidate) departs() bool { return c != nil && c.released && !c.exited && c.generation > 0 }
 
 func silentFor(d time.Duration) string {
@@ -235,7 +237,8 @@ func (s *Stalls) Explain(e Event, j *Job, _ time.Time) Event {
 	return stranded
 }
 
-// keeps describes a rank that keeps its peers waiting.
+// keeps returns the message for a rank that keeps its peers waiting, such as "kept others waiting for 30s (it is in
+// its own code)". verb is "keeps" or "kept".
 func keeps(verb string, since time.Duration, doing control.Doing) string {
 	return fmt.Sprintf("%s others waiting for %v (it %s)", verb, round(since), where[doing])
 }
@@ -266,9 +269,9 @@ func round(d time.Duration) time.Duration {
 	return d.Round(10 * time.Millisecond)
 }
 
-// stall kills a hung rank, so that it is replaced. A rank that still sends heartbeats is first made to dump its
-// stacks. An early event only makes all ranks dump their stacks, because the rank may itself be waiting for
-// another.
+// stall handles a Stalled event by killing the hung rank, so that it is replaced. A rank that still sends
+// heartbeats is first made to dump its stacks. An early warning only makes all ranks dump their stacks, because the
+// rank may itself be waiting for another.
 func (j *Job) stall(e Stalled, now time.Time) {
 	c := j.members[e.member]
 	if c.departs() && e.silent && c.stalled == "" {

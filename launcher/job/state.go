@@ -38,7 +38,7 @@ func (j *Job) Ranks() []RankState {
 	return ranks
 }
 
-// Living returns the member IDs of the running candidates.
+// Living returns the member IDs of the job's running worker processes, including spares.
 func (j *Job) Living() (members []string) {
 	for _, c := range j.candidates() {
 		if c.alive() {
@@ -69,7 +69,7 @@ func (j *Job) Uses(agent string) bool {
 	return site >= 0 && !gone
 }
 
-// HostOfMember returns a candidate's host, or "" if the member is unknown.
+// HostOfMember returns the host of the worker process with the given member ID, or "" if the ID is unknown.
 func (j *Job) HostOfMember(member string) string {
 	if c := j.members[member]; c != nil {
 		return c.host
@@ -88,8 +88,8 @@ func (j *Job) FirstHost() string {
 	return j.Sites[j.slots[0].site]
 }
 
-// Hear records a rank's step for display only. It reports whether the report would trigger a decision, and must
-// therefore be passed to Handle.
+// Hear records the step in a rank's report, for display only. It returns true if the report would change the job's
+// state, and must therefore also be passed to Handle.
 func (j *Job) Hear(r control.Report) (decides bool) {
 	if c := j.members[r.Member]; c != nil {
 		c.step = max(c.step, r.Step)

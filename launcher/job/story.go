@@ -137,7 +137,8 @@ func (j *Job) deathOf(member string) (kind, detail string) {
 	return kind, words.Line(cause.String()) + ": the job ends"
 }
 
-// noteOf returns the first note in acts that starts with begins, or "".
+// noteOf returns the text of the first Note action in acts that starts with the prefix begins, or "" if there is
+// none.
 func noteOf(acts []Act, begins string) string {
 	for _, a := range acts {
 		if n, ok := a.(Note); ok && strings.HasPrefix(n.Line, begins) {
@@ -147,7 +148,8 @@ func noteOf(acts []Act, begins string) string {
 	return ""
 }
 
-// noteAfter is like noteOf, but strips the prefix.
+// noteAfter returns the text that follows the prefix begins in the first Note action that starts with it, or "" if
+// there is none.
 func noteAfter(acts []Act, begins string) string {
 	return strings.TrimPrefix(noteOf(acts, begins), begins)
 }

@@ -7,11 +7,11 @@ import (
 	"github.com/gorun-ml/gorun/launcher/words"
 )
 
-// idleFor is how long a job keeps surplus slots.
+// idleFor is how long a job keeps slots that it doesn't need before it returns them to the cluster.
 const idleFor = 3 * time.Second
 
-// A Share is the slots that one agent holds for the job on a host. It never grows: additional slots need another
-// agent.
+// A Share is the number of slots that one job agent holds for the job on a host. It never grows: additional slots
+// need another agent.
 type Share struct {
 	Host, Agent string
 	Slots       int
@@ -82,7 +82,7 @@ func (j *Job) shrink(site, by int) {
 	}
 }
 
-// shrunk returns the shares that the job still holds on hosts where it has released some slots.
+// shrunk returns the slots that each agent still holds, on the hosts where the job has released some of its slots.
 func (j *Job) shrunk() (shares []Share) {
 	for site, host := range j.Sites {
 		s := j.hostRecords[site]

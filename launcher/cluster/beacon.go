@@ -15,7 +15,8 @@ import (
 // The beacon reveals only the control address. The daemon at that address must still authenticate with the cluster
 // key.
 
-// beacon is the message that a daemon sends to anyone who connects to its beacon socket.
+// beacon is the message that a daemon sends to any local user who connects to its abstract Unix socket. It lets
+// other users on the host find the daemon.
 type beacon struct {
 	Control string `json:"control"` // host:port
 	UID     int    `json:"uid"`
@@ -25,8 +26,8 @@ const beaconBound = time.Second
 
 func beaconName(key Key) string { return "@gorun-agent-" + key.ID() }
 
-// serveBeacon serves the cluster's beacon socket until ctx is done, unless another daemon on this host already
-// does.
+// serveBeacon announces the daemon's control address to local users on an abstract Unix socket until ctx is done.
+// It does nothing if another daemon of the cluster already does so on this host.
 func (d *Daemon) serveBeacon(ctx context.Context) {
 	if runtime.GOOS != "linux" || d.o.Runtime == "" {
 		return

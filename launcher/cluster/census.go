@@ -5,14 +5,14 @@ import (
 	"fmt"
 )
 
-// Presence describes a job's processes on one host.
+// Presence counts a job's coordinator processes and slots on one host.
 type Presence struct {
 	Keepers int  `json:"keepers"` // live coordinator processes, responsive or not
 	Slots   int  `json:"slots"`
 	Ended   bool `json:"ended"` // the host has a record of how the job ended
 }
 
-// presence counts the processes that were started for a job.
+// presence counts the coordinator processes and slots that a job has on this host.
 func (d *Daemon) presence(job string) *Presence {
 	p := new(Presence)
 	d.mu.Lock()
@@ -30,7 +30,8 @@ func (d *Daemon) presence(job string) *Presence {
 	return p
 }
 
-// Census returns the Presence of a job on every host. It fails if any host does not respond.
+// Census returns how many coordinator processes and slots a job has on each host, by host name. It fails if any
+// host does not respond.
 func (c *Client) Census(ctx context.Context, job string) (map[string]Presence, error) {
 	answers, errs := make([]response, len(c.hosts)), make([]error, len(c.hosts))
 	c.each(func(i int, h HostInfo) { answers[i], errs[i] = c.call(ctx, h.Name, request{Census: job}) })

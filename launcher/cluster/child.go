@@ -46,8 +46,8 @@ type child struct {
 	stderr []string
 }
 
-// startChild starts a job agent, passes the claim to it, and writes config to its standard input. The job agent
-// must read config within bound.
+// startChild starts a job agent, passes it the open file of its slot claim, held, and writes config to its standard
+// input. The job agent must read config within the timeout bound.
 func startChild(command []string, config []byte, held *claim, bound time.Duration) (*child, error) {
 	var files []*os.File
 	pipe := func() (r, w *os.File, err error) {
@@ -169,8 +169,9 @@ func (c *child) signal(s syscall.Signal) {
 	}
 }
 
-// end asks the child to exit by closing its standard input and, for a lasting child, sending SIGTERM. It kills the
-// child after grace, or as soon as now is closed. It reports whether the child has exited.
+// end asks the job agent to exit by closing its standard input and, if it belongs to a detached job, sending
+// SIGTERM. It kills the agent after grace, or as soon as the channel now is closed. It reports whether the agent
+// has exited.
 func (c *child) end(grace time.Duration, now <-chan struct{}) bool {
 	_ = c.stdin.Close()
 	if c.claim.Lasting { // a lasting child ignores EOF on its input

@@ -23,8 +23,8 @@ import (
 //	h1-5e2a90c1.claims          locked by the daemon, so that no other daemon adopts its job agents
 //	h1-5e2a90c1.31415926.claim  locked by a job agent: {"user":"ann","job":"7f3a","slots":4,"lasting":true} {"pid":4711}
 
-// claims manages the claim files of a daemon, and of earlier daemons with the same name. A nil *claims writes no
-// files.
+// claims manages the files that record which slots the job agents of a daemon hold, including job agents of earlier
+// daemons with the same name. A nil *claims writes no files.
 type claims struct {
 	dir, owner string
 	lock       *os.File
@@ -52,8 +52,8 @@ const (
 	claimPoll   = 100 * time.Millisecond // polling interval for the exit of an adopted job agent
 )
 
-// openClaims locks the claims in dir for the given daemon name and cluster, and returns the live claims that a
-// previous daemon left.
+// openClaims takes the lock on the slot claim files in dir that belong to the given daemon name and cluster key. It
+// returns the claims of job agents that a previous daemon left running.
 func openClaims(dir, name string, key Key) (c *claims, left []*claim, err error) {
 	if err := os.MkdirAll(dir, 0o700); err != nil {
 		return nil, nil, err
@@ -92,7 +92,7 @@ func (c *claims) close() {
 	}
 }
 
-// add writes and locks a claim file for a job agent to inherit.
+// add writes and locks the file that records a job agent's slots. The job agent inherits the file and its lock.
 func (c *claims) add(l *claim) error {
 	if c == nil {
 		return nil
@@ -159,7 +159,8 @@ func readClaim(path string) *claim {
 	return l
 }
 
-// held reports whether the job agent is alive. It is valid only for a claim from readClaim.
+// held reports whether the job agent that owns the claim is alive, by testing the claim file's lock. It is valid
+// only for a claim from readClaim.
 func (l *claim) held() bool { return l.file != nil && private.Lock(l.file) != nil }
 
 // drop removes the claim of a job agent that has exited.

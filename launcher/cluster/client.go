@@ -29,7 +29,7 @@ type Caller struct {
 type Client struct {
 	creds  credentials
 	caller Caller
-	gorun  string // path of the gorun binary
+	gorun  string // path of the gorun binary, which is uploaded to hosts that lack it
 	hosts  []HostInfo
 	self   string // the host that Find queried
 }
@@ -72,7 +72,7 @@ func Find(ctx context.Context, join []string, key Key, caller Caller) (*Client, 
 	return nil, oneOf(errs)
 }
 
-// findHere queries the daemons on this host.
+// findHere fetches the cluster's host list into c from the first daemon on this host that responds.
 func (c *Client) findHere(ctx context.Context, key Key) error {
 	here, err := readDaemonFiles(c.caller.Runtime)
 	if len(here) == 0 {
@@ -100,7 +100,8 @@ func (c *Client) findHere(ctx context.Context, key Key) error {
 	return oneOf(errs)
 }
 
-// oneOf picks the error to report. It prefers ErrKey, which trying another host cannot fix.
+// oneOf picks which of several failed connection attempts to report. It prefers ErrKey, which trying another host
+// cannot fix.
 func oneOf(errs []error) error {
 	for _, err := range errs {
 		if errors.Is(err, ErrKey) {
@@ -135,7 +136,8 @@ func dialControl(ctx context.Context, addr string, creds credentials) (*tls.Conn
 	return dialNamed(ctx, addr, addr, creds)
 }
 
-// dialNamed connects to the control port at the address at. Error messages show addr, the address that users know.
+// dialNamed opens an authenticated TLS connection to a daemon's control port. The parameter at is the address to
+// dial. Error messages show addr instead, the address that users know.
 func dialNamed(ctx context.Context, at, addr string, creds credentials) (*tls.Conn, error) {
 	bounded, cancel := context.WithTimeout(ctx, dialBound)
 	defer cancel()
@@ -286,8 +288,8 @@ func (c *Client) Start(ctx context.Context, host string, slots int, config []byt
 	return c.start(ctx, host, startRequest{Slots: slots, Letter: config})
 }
 
-// StartLasting is like Start, but the job agent can be detached with Agent.Leave. A job agent with 0 slots is a
-// coordinator replica.
+// StartLasting starts a job agent on a host, as [Client.Start] does, but the agent can be detached with
+// [Agent.Leave] so that it outlives this client. A job agent with 0 slots is a coordinator replica.
 func (c *Client) StartLasting(ctx context.Context, host string, slots int, config []byte) (*Agent, error) {
 	return c.start(ctx, host, startRequest{Slots: slots, Letter: config, Lasting: true})
 }

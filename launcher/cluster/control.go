@@ -261,7 +261,9 @@ func (d *Daemon) run(ctx context.Context, t *tls.Conn, r startRequest, command [
 	}
 }
 
-// supervise waits until the job agent is ready, and then until it exits or must be stopped.
+// supervise tells the client on t when job agent c is ready, and later when it has exited. It stops the job agent
+// if it isn't ready in time, if left is closed because the client is done, or if ctx is done. given is closed once
+// the agent's slots are free.
 func (d *Daemon) supervise(ctx context.Context, t *tls.Conn, c *child, given, left <-chan struct{}) {
 	bound := time.NewTimer(d.o.ReadyBound)
 	defer bound.Stop()

@@ -76,7 +76,7 @@ type Daemon struct {
 	throttled throttledLog
 	ledger    ledger
 	claims    *claims
-	changed   chan struct{} // signaled when the offer changes
+	changed   chan struct{} // signaled when the host's gossiped state, such as its free slots, changes
 	kill      chan struct{} // closed to kill job agents without a grace period
 
 	mu       sync.Mutex
@@ -159,7 +159,8 @@ func (o *Options) check() error {
 	return err
 }
 
-// offer returns the host's offer when no jobs are running.
+// offer returns what the daemon advertises to the cluster at startup: its control port, hardware, labels and slots,
+// all of them free.
 func (o *Options) offer(port int) offer {
 	return offer{
 		Port: port, Slots: o.Slots, Free: o.Slots, Cores: o.Cores, Memory: o.MemoryBytes >> 20,

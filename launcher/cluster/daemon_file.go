@@ -22,7 +22,8 @@ type daemonFile struct {
 
 const daemonFileSuffix = ".agent"
 
-// writeDaemonFile writes the file and returns a function that removes it.
+// writeDaemonFile records a running daemon's name, control address and PID in a locked file in the runtime
+// directory dir. It returns a function that removes the file.
 func writeDaemonFile(dir string, t daemonFile) (remove func(), err error) {
 	if err := os.MkdirAll(dir, 0o700); err != nil {
 		return nil, err
@@ -57,7 +58,8 @@ func writeDaemonFile(dir string, t daemonFile) (remove func(), err error) {
 	}, nil
 }
 
-// readDaemonFiles reads the files of running daemons, and removes those of dead daemons.
+// readDaemonFiles returns the records of the daemons running on this host from the runtime directory dir, and
+// removes those of dead daemons.
 func readDaemonFiles(dir string) ([]daemonFile, error) {
 	if _, err := os.Lstat(dir); errors.Is(err, fs.ErrNotExist) {
 		return nil, nil

@@ -21,7 +21,7 @@ type drainRequest struct {
 	Undo bool `json:"undo,omitempty"`
 }
 
-// setDrained sets whether the host is drained.
+// setDrained sets whether the host is drained, which means that it offers no slots to new jobs.
 func (d *Daemon) setDrained(on bool) {
 	d.mu.Lock()
 	defer d.mu.Unlock()

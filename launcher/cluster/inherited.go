@@ -31,14 +31,16 @@ func (d *Daemon) inherit() {
 	}
 }
 
-// inherited returns the adopted job agents. It must be called before any new job agent starts.
+// inherited returns the job agents that were adopted from a killed daemon. It must be called before any new job
+// agent starts.
 func (d *Daemon) inherited() []*child {
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	return slices.Collect(maps.Keys(d.children))
 }
 
-// superviseInherited waits for an adopted job agent to exit, and stops it when ctx is done.
+// superviseInherited waits for a job agent that was adopted from a killed daemon to exit, and stops it when ctx is
+// done.
 func (d *Daemon) superviseInherited(ctx context.Context, c *child) {
 	go func() { // exits when the job agent does, however long the kernel blocks that
 		tick := time.NewTicker(claimPoll)
@@ -56,7 +58,7 @@ func (d *Daemon) superviseInherited(ctx context.Context, c *child) {
 	}
 }
 
-// alive reports whether an adopted job agent is still running.
+// alive reports whether a job agent that was adopted from a killed daemon is still running.
 func (c *child) alive() bool {
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -64,8 +66,8 @@ func (c *child) alive() bool {
 	return !c.gone
 }
 
-// childExited frees the slots of a job agent that has exited. It updates the ledger last, so that a client that
-// sees no holds also finds the slots free.
+// childExited frees the slots of a job agent that has exited. It updates the ledger of slot usage last, so that a
+// client that sees no job holding slots also finds the slots free.
 func (d *Daemon) childExited(c *child) {
 	d.mu.Lock()
 	delete(d.children, c) // prevents further shrinking of its claim

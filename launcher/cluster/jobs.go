@@ -24,7 +24,8 @@ const (
 	vacatedPoll  = 20 * time.Millisecond
 )
 
-// entryOf returns the list entry for the job in a job agent's configuration, or nil if there is none.
+// entryOf returns the job list entry, as gorun ps shows it, for the job in a job agent's JSON configuration. It
+// returns nil if the configuration names no valid job.
 func entryOf(config []byte) *joblist.Entry {
 	var of struct {
 		Job, Broker, User string
@@ -50,7 +51,8 @@ func (d *Daemon) unlist(c *child) {
 	c.job = nil
 }
 
-// withServed adds to entries the attached jobs that use slots on this host.
+// withServed returns entries plus an entry for each attached job that uses slots on this host and is not listed
+// yet.
 func (d *Daemon) withServed(entries []joblist.Entry) []joblist.Entry {
 	d.mu.Lock()
 	defer d.mu.Unlock()

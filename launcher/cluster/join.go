@@ -52,7 +52,8 @@ func (d *Daemon) keepJoined(ctx context.Context) error {
 	}
 }
 
-// missing returns the addresses to try: all Options.Join hosts that are not members, and some of the lost hosts.
+// missing returns the gossip addresses that the daemon should try to join: all Options.Join hosts that are not
+// cluster members, and a few of the hosts that were lost.
 func (d *Daemon) missing(ctx context.Context) []string {
 	named := map[string][]string{}
 	for _, addr := range d.o.Join {

@@ -9,7 +9,7 @@ import (
 )
 
 const (
-	maxTickets  = 500 // queue tickets per host
+	maxTickets  = 500 // queued jobs per host
 	maxUsers    = 500 // users whose past usage is remembered
 	ticketBytes = 512 // maximum size of a ticket
 )
@@ -40,14 +40,16 @@ type queuedTicket struct {
 	stop      *pendingStop // nil unless a stop was requested
 }
 
-// accounts is a snapshot of a ledger, as sent to clients.
+// accounts is a snapshot of a host's ledger, as sent to clients: the slots that jobs hold, each user's past usage,
+// and the queued jobs.
 type accounts struct {
 	Holds   []queue.Hold   `json:"holds"`
 	Uses    []queue.Use    `json:"uses"`
 	Tickets []queue.Ticket `json:"tickets"`
 }
 
-// holdOf returns the hold for a job agent's slots. The job and user come from the agent's configuration.
+// holdOf returns the record that a job agent holds the given number of slots. The job and user come from the
+// agent's JSON configuration.
 func holdOf(config []byte, slots int) queue.Hold {
 	var of struct{ Job, User string }
 	_ = json.Unmarshal(config, &of) // some gorun versions send no user
@@ -90,7 +92,8 @@ func (l *ledger) remember(u queue.Use) {
 	l.uses[u.User] = timedUse{u, now}
 }
 
-// wait adds or renews the ticket of a connection.
+// wait adds or renews a queued job's request for slots, t. The request lasts as long as the client connection that
+// the parameter by identifies. wait returns ErrStopped if gorun stop has canceled the job.
 func (l *ledger) wait(by any, t queue.Ticket, stoppable bool) error {
 	t.User, t.Job = cut(plain(t.User), maxName), cut(plain(t.Job), maxName)
 	data, err := json.Marshal(t)
@@ -113,7 +116,7 @@ func (l *ledger) wait(by any, t queue.Ticket, stoppable bool) error {
 	return nil
 }
 
-// withdraw removes the ticket of a connection, if it has one.
+// withdraw removes the queued job, if any, of the client connection that the parameter by identifies.
 func (l *ledger) withdraw(by any) {
 	l.mu.Lock()
 	defer l.mu.Unlock()

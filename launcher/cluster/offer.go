@@ -12,8 +12,8 @@ import (
 	"github.com/gorun-ml/gorun/launcher/queue"
 )
 
-// An offer is the description of itself that a host gossips. The JSON field names are short, because it must fit in
-// membership.MaxMeta bytes.
+// An offer is what a host advertises to the cluster by gossip: its control port, slots, hardware, labels and gorun
+// version. The JSON field names are short, because it must fit in membership.MaxMeta bytes.
 type offer struct {
 	Port    int               `json:"p"`
 	Slots   int               `json:"s"`
@@ -55,13 +55,15 @@ func (o offer) encode() ([]byte, error) {
 	return data, nil
 }
 
-// widest returns the offer with its changing fields set to their longest encoding.
+// widest returns a copy of o whose variable fields have their longest JSON encoding, to check that the offer will
+// always fit in a gossip message.
 func (o offer) widest() offer {
 	o.Free, o.Jobs, o.Drained = o.Slots, o.Slots, true
 	return o
 }
 
-// decodeOffer decodes and validates another host's offer. Unknown fields from later versions are ignored.
+// decodeOffer decodes and validates the gossip metadata in which another host advertises its slots and hardware.
+// Unknown fields from later versions are ignored.
 func decodeOffer(data []byte) (offer, error) {
 	var o offer
 	if len(data) > membership.MaxMeta {
@@ -99,7 +101,7 @@ func decodeOffer(data []byte) (offer, error) {
 	return o, nil
 }
 
-// info converts the offer to a HostInfo.
+// info returns the HostInfo for the host that advertised o, given its name and gossip address.
 func (o offer) info(name, addr string) HostInfo {
 	h := HostInfo{
 		Name: name, Addr: addr, ControlPort: o.Port, Slots: o.Slots, Free: o.Free, Cores: o.Cores,

@@ -42,7 +42,8 @@ func (c *Client) Stored(ctx context.Context, query []byte) map[string][]byte {
 	return answers
 }
 
-// recall sends r to all hosts and returns the Past field of each response.
+// recall sends request r to all hosts concurrently, and returns the payload (the Past field) of each response, in
+// the order of c.hosts. The entry of a host that doesn't respond is nil.
 func (c *Client) recall(ctx context.Context, r request) [][]byte {
 	ctx, cancel := context.WithTimeout(ctx, jobsBound)
 	defer cancel()

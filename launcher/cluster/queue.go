@@ -73,8 +73,8 @@ func (c *Client) Holds(ctx context.Context, host string) ([]queue.Hold, error) {
 	return a.Queue.Holds, nil
 }
 
-// Line returns the queued jobs in start order, and the slots that are available to any job. The tickets in own are
-// added unless they are already queued.
+// Line returns the queued jobs in start order, and the free slots that are not reserved for any of them. It first
+// adds the caller's own slot requests, unless they are already queued.
 func (q Queue) Line(own ...queue.Ticket) (turns []queue.Turn, open []queue.Host) {
 	all := slices.Clone(q.Tickets)
 	for _, t := range own {
@@ -85,7 +85,8 @@ func (q Queue) Line(own ...queue.Ticket) (turns []queue.Turn, open []queue.Host)
 	return queue.Line(q.offers, q.Holds, q.Uses, all)
 }
 
-// accountsOf fetches a host's ledger and updates its free slots in h. An older daemon reports only the free slots.
+// accountsOf fetches a host's slot usage and queued jobs, and updates its free slots in h. An older daemon reports
+// only the free slots, and the result is then nil.
 func (c *Client) accountsOf(ctx context.Context, h *HostInfo) (*accounts, error) {
 	bounded, cancel := context.WithTimeoutCause(ctx, jobsBound, fmt.Errorf("no answer within %v", jobsBound))
 	defer cancel()
@@ -123,7 +124,8 @@ type Place struct {
 	conn *tls.Conn
 }
 
-// Enqueue adds a ticket to the queue at a host that keeps a ledger. It prefers the host that Find queried.
+// Enqueue adds a job's request for slots to the cluster's queue, by storing it on the first host that accepts it.
+// It prefers the host that Find queried.
 func (c *Client) Enqueue(ctx context.Context, t queue.Ticket) (*Place, error) {
 	all := slices.Clone(c.hosts)
 	slices.SortStableFunc(all, func(a, b HostInfo) int { return cmp.Compare(asked(b, c.self), asked(a, c.self)) })
@@ -180,7 +182,8 @@ func (q Queue) Turns() []queue.Turn {
 	return turns
 }
 
-// Told returns the hosts with their Held and Waiting fields filled in. Held has one entry per job.
+// Told returns the cluster's hosts, each with the jobs that hold its slots (Held, one entry per job) and the jobs
+// queued there (Waiting).
 func (q Queue) Told() []HostInfo {
 	turns := q.Turns()
 	hosts := slices.Clone(q.Hosts)

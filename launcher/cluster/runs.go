@@ -7,7 +7,8 @@ type runsRequest struct {
 	Job string `json:"job,omitempty"`
 }
 
-// runs handles a runsRequest. The response is empty if the result is too large.
+// runs responds with a run from this host's run history, or with the list of its runs. The response is empty if the
+// result is too large.
 func (d *Daemon) runs(r runsRequest) (a response) {
 	if d.o.Runs != nil {
 		a.Past = d.o.Runs(r.Job, jobsBytes)

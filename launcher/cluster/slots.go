@@ -10,7 +10,7 @@ import (
 	"github.com/gorun-ml/gorun/launcher/words"
 )
 
-// advertise gossips this host's offer whenever it changes.
+// advertise gossips this host's slots and state to the cluster whenever they change, until ctx is done.
 func (d *Daemon) advertise(ctx context.Context) {
 	for {
 		select {
@@ -24,7 +24,8 @@ func (d *Daemon) advertise(ctx context.Context) {
 	}
 }
 
-// offer returns the host's current offer.
+// offer returns what the daemon currently advertises to the cluster, including its free slots and number of job
+// agents. port is its control port.
 func (d *Daemon) offer(port int) offer {
 	o := d.o.offer(port)
 	d.mu.Lock()
@@ -33,7 +34,8 @@ func (d *Daemon) offer(port int) offer {
 	return o
 }
 
-// acquire reserves slots for a job agent. A coordinator needs none.
+// acquire reserves slots for a job agent. If keeps is set, the agent belongs to a detached job and may be a
+// coordinator replica, which takes 0 slots.
 func (d *Daemon) acquire(slots int, keeps bool) error {
 	d.mu.Lock()
 	defer d.mu.Unlock()

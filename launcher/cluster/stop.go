@@ -12,16 +12,17 @@ import (
 // ErrStopped means that gorun stop removed the job from the queue.
 var ErrStopped = errors.New("stopped")
 
-// stopBound is how long to wait for a queued client to renew its ticket, which is when it learns of a stop.
+// stopBound is how long gorun stop waits for a queued job's client to renew its place in the queue, which is when
+// the client learns of the stop.
 const stopBound = 30 * time.Second
 
-// A stopRequest cancels a queued job's ticket.
+// A stopRequest asks a daemon to remove a job from the queue. ID is the ID of the job's queue.Ticket.
 type stopRequest struct {
 	ID string `json:"id"`
 	By string `json:"by"` // requester, for display
 }
 
-// A pendingStop is a stop request that the ticket's client has not received yet.
+// A pendingStop is a request to cancel a queued job that the job's client has not received yet.
 type pendingStop struct {
 	by    string
 	heard bool          // the client received it; valid once over is closed
@@ -39,7 +40,8 @@ func (c *Client) Stop(ctx context.Context, t queue.Ticket, by string) (stopped b
 	return a.Stopped, err
 }
 
-// stopWaiting handles a stopRequest.
+// stopWaiting cancels a job that is queued on this host, and responds once the job's client has learned of it or
+// stopBound has passed.
 func (d *Daemon) stopWaiting(ctx context.Context, r stopRequest) response {
 	s, err := d.ledger.stop(r)
 	if err != nil {
@@ -58,7 +60,7 @@ func (d *Daemon) stopWaiting(ctx context.Context, r stopRequest) response {
 	}
 }
 
-// stop marks a ticket as stopped. It returns nil if there is no such ticket.
+// stop marks the queued job that r names as canceled. It returns nil if no such job is queued on this host.
 func (l *ledger) stop(r stopRequest) (*pendingStop, error) {
 	l.mu.Lock()
 	defer l.mu.Unlock()

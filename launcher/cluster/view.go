@@ -16,7 +16,7 @@ const (
 	forgetAfter = time.Hour // how long a lost host is remembered
 )
 
-// view holds the other hosts according to gossip.
+// view is a daemon's list of the cluster's other hosts, built from gossip.
 type view struct {
 	hosts map[string]HostInfo
 	lost  map[string]time.Time // time of loss, by address
@@ -26,7 +26,8 @@ func newView() *view {
 	return &view{hosts: map[string]HostInfo{}, lost: map[string]time.Time{}}
 }
 
-// see applies a sighting. It returns a line to log, or "" if there is nothing to report.
+// see updates the host list from a gossip membership change. It returns a line to log, or "" if there is nothing to
+// report.
 func (v *view) see(s membership.Sighting) string {
 	if err := checkName(s.Host); err != nil {
 		return ""

@@ -16,7 +16,8 @@ type request struct {
 	Drain  *drainRequest  `json:"drain,omitempty"`
 	Shrink *shrinkRequest `json:"shrink,omitempty"`
 	Start  *startRequest  `json:"start,omitempty"`
-	// Queue, sent with Status, requests only this host, together with its ledger. Older daemons see just Status.
+	// Queue, sent with Status, requests the status of only this host, together with its slot usage and queued jobs.
+	// Older daemons see just Status.
 	Queue bool `json:"queue,omitempty"`
 	// Wait holds a place in the queue for as long as the connection lasts.
 	Wait *queue.Ticket `json:"wait,omitempty"`
@@ -29,7 +30,7 @@ type request struct {
 	Runs *runsRequest `json:"runs,omitempty"`
 	// Stored is a query about the detached jobs on the host's disk. The response is in its Past field.
 	Stored []byte `json:"stored,omitempty"`
-	// Census requests the processes of the given job on this host.
+	// Census requests the number of coordinator processes and slots that the given job has on this host.
 	Census string `json:"census,omitempty"`
 	// Program announces the upload of a gorun binary that the daemon lacks.
 	Program *programRequest `json:"program,omitempty"`

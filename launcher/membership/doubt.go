@@ -23,7 +23,8 @@ const (
 	doubtLong  = 10 * time.Second       // replaces doubtStill if Config.Patience is set
 )
 
-// verifyDeaths verifies reported deaths until ctx is done.
+// verifyDeaths probes each host that gossip reports as dead, to confirm or refute the report. It runs until ctx is
+// done.
 func (m *Membership) verifyDeaths(ctx context.Context) {
 	var asking sync.WaitGroup
 	defer asking.Wait()
@@ -98,7 +99,7 @@ func (m *Membership) pings(s Sighting, most int) bool {
 	return false
 }
 
-// doubt records that a host is reported dead. The caller must hold o.mu.
+// doubt queues a gossip report that a host is dead for verification. The caller must hold o.mu.
 func (o *observer) doubt(s Sighting) {
 	o.suspects[s.Host] = s
 	o.rumors = append(o.rumors, s)
@@ -108,7 +109,7 @@ func (o *observer) doubt(s Sighting) {
 	}
 }
 
-// takeRumors returns the deaths reported since the last call.
+// takeRumors returns the gossip reports of dead hosts that have arrived since the last call and must be verified.
 func (o *observer) takeRumors() []Sighting {
 	o.mu.Lock()
 	defer o.mu.Unlock()
@@ -117,7 +118,8 @@ func (o *observer) takeRumors() []Sighting {
 	return rumors
 }
 
-// doubted reports whether s is still the latest news about its host.
+// doubted reports whether s, a gossip report that a host is dead, is still unverified and has not been superseded
+// by a newer report.
 func (o *observer) doubted(s Sighting) bool {
 	o.mu.Lock()
 	defer o.mu.Unlock()

@@ -14,13 +14,13 @@ import (
 	"github.com/gorun-ml/gorun/internal/rendezvous"
 )
 
-// observer converts memberlist's callbacks to sightings. The callbacks run under memberlist's locks, so they only
-// record state. That state is bounded by the number of hosts.
+// observer converts memberlist's callbacks to membership changes (Sighting values). The callbacks run under
+// memberlist's locks, so they only record state. That state is bounded by the number of hosts.
 type observer struct {
 	self     string
 	out      chan Sighting
 	wake     chan struct{} // signaled when there are sightings to deliver
-	doubtful chan struct{} // signaled when there are new rumors
+	doubtful chan struct{} // signaled when there are new reports of dead hosts to verify
 	conflict chan error    // buffers the single conflict error
 
 	mu       sync.Mutex
@@ -45,7 +45,7 @@ func newObserver(self string) *observer {
 	}
 }
 
-// deliver sends pending sightings to o.out until ctx is done.
+// deliver sends pending membership changes to o.out until ctx is done.
 func (o *observer) deliver(ctx context.Context) {
 	defer close(o.out)
 	for {
@@ -100,8 +100,8 @@ func (o *observer) note(n *memberlist.Node, state rendezvous.State) {
 	}
 }
 
-// enqueue queues a sighting for delivery, replacing any pending sighting of the same host. The caller must hold
-// o.mu.
+// enqueue queues a host's new state for delivery, replacing any undelivered state of the same host. The caller must
+// hold o.mu.
 func (o *observer) enqueue(s Sighting) {
 	if _, waits := o.news[s.Host]; !waits {
 		o.order = append(o.order, s.Host)
@@ -157,7 +157,8 @@ func (o *observer) near() (all []Sighting) {
 	return all
 }
 
-// miss reports a host as dead although gossip still considers it alive.
+// miss reports a host as dead because it doesn't respond to this host's probes, although gossip still considers it
+// alive.
 func (o *observer) miss(s Sighting) {
 	o.mu.Lock()
 	defer o.mu.Unlock()
@@ -167,7 +168,7 @@ func (o *observer) miss(s Sighting) {
 	}
 }
 
-// revive reports that a host passed to miss is responding again.
+// revive reports a host as alive again if this host had declared it dead for missing its probes (see miss).
 func (o *observer) revive(s Sighting) {
 	o.mu.Lock()
 	defer o.mu.Unlock()
@@ -192,7 +193,7 @@ func (o *observer) NotifyPingComplete(n *memberlist.Node, took time.Duration, _ 
 	}
 }
 
-// AckPayload adds no data to ping acknowledgments.
+// AckPayload implements memberlist.PingDelegate. It adds no data to ping acknowledgments.
 func (o *observer) AckPayload() []byte { return nil }
 
 func (o *observer) leaves() {
@@ -213,16 +214,16 @@ func (o *observer) NodeMeta(int) []byte {
 
 // memberlist's other ways to carry data are unused.
 
-// NotifyMsg does nothing.
+// NotifyMsg implements memberlist.Delegate. It does nothing, because gorun sends no user messages by gossip.
 func (o *observer) NotifyMsg([]byte) {}
 
-// GetBroadcasts returns nil.
+// GetBroadcasts implements memberlist.Delegate. It returns nil, because gorun sends no user messages by gossip.
 func (o *observer) GetBroadcasts(int, int) [][]byte { return nil }
 
-// LocalState returns nil.
+// LocalState implements memberlist.Delegate. It returns nil, because gorun adds no data to state exchanges.
 func (o *observer) LocalState(bool) []byte { return nil }
 
-// MergeRemoteState does nothing.
+// MergeRemoteState implements memberlist.Delegate. It does nothing, because gorun adds no data to state exchanges.
 func (o *observer) MergeRemoteState([]byte, bool) {}
 
 // NotifyJoin is called when a host appears or comes back.
@@ -275,8 +276,8 @@ func (o *observer) NotifyConflict(existing, other *memberlist.Node) {
 	}
 }
 
-// checkConflict decides, after a state exchange that this host initiated long after joining, whether this host must
-// give up its name.
+// checkConflict checks whether a state exchange has revealed another host with this host's name, and reports the
+// conflict if this host must leave. It is for exchanges that this host initiates after it has joined.
 func (o *observer) checkConflict() {
 	o.mu.Lock()
 	defer o.mu.Unlock()
@@ -299,7 +300,8 @@ func nameTaken(name, first, second string) error {
 	return fmt.Errorf("%w: agents at %s and %s are both named %q: give each host a unique name", ErrNameTaken, first, second, name)
 }
 
-// takeRefusal returns and clears the error that another host has this host's name.
+// takeRefusal returns and clears the pending ErrNameTaken error, which is set when another host turns out to have
+// this host's name.
 func (o *observer) takeRefusal() error {
 	o.mu.Lock()
 	defer o.mu.Unlock()

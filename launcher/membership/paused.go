@@ -53,7 +53,8 @@ func (m *Membership) awaitPaused(ctx context.Context, s Sighting) bool {
 	return true
 }
 
-// reportSuspect delivers the state of a host that is reported dead, unless there is newer news about it.
+// reportSuspect reports a host as paused (Suspect) or responsive again (Registered) while the gossip report s of
+// its death is being verified. It does nothing if a newer report has superseded s.
 func (o *observer) reportSuspect(s Sighting, state rendezvous.State) {
 	o.mu.Lock()
 	defer o.mu.Unlock()

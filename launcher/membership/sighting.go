@@ -34,8 +34,9 @@ type Config struct {
 	// Decides makes this host ping every other host ten times per second, so that it detects a host that is down or
 	// partitioned within 0.7 s. It is meant for the few hosts that act on failures.
 	Decides bool
-	// Pauses reports a host as Suspect instead of Dead while its kernel still accepts connections to its process.
-	// The host becomes Registered when it responds again, or Dead when its kernel stops responding.
+	// Pauses makes this host report an unresponsive host as Suspect instead of Dead, as long as that host's kernel
+	// still accepts connections to its process. The host becomes Registered when it responds again, or Dead when
+	// its kernel stops responding.
 	Pauses bool
 }
 

@@ -15,7 +15,8 @@ type awakeClock struct {
 
 func (r *awakeClock) now() time.Time { return r.at(time.Now()) }
 
-// at returns the clock's reading at time t, which must not be before the previous call.
+// at returns the clock's reading at wall-clock time t. t must not be earlier than the time passed to the previous
+// call.
 func (r *awakeClock) at(t time.Time) time.Time {
 	if gap := t.Sub(r.last); !r.last.IsZero() && gap > suspendGap {
 		r.lost += gap

@@ -41,7 +41,8 @@ func startBrokerOn(ctx context.Context, bind string, port int, secret [control.S
 	return startBrokerAmong(ctx, bind, port, secret, brokerCluster{})
 }
 
-// brokerCluster describes the brokers of a job that has several. They forward every message to each other.
+// brokerCluster describes the NATS cluster of a detached job, in which each coordinator replica runs one broker.
+// The brokers forward every message to each other.
 type brokerCluster struct {
 	self   string // this broker's name; "" if it is the only one
 	port   int    // port that the other brokers connect to
@@ -66,7 +67,8 @@ func (o brokerCluster) routes(secret [control.SecretBytes]byte, bind string) (c 
 // brokersProtocol is the version of the protocol between a job's brokers.
 const brokersProtocol = "gorun-brokers-1"
 
-// startBrokerAmong starts one of several brokers of a job.
+// startBrokerAmong starts a broker on the given address and port. If others.self is set, the broker forms a NATS
+// cluster with the job's other brokers.
 func startBrokerAmong(ctx context.Context, bind string, port int, secret [control.SecretBytes]byte, others brokerCluster) (*broker, error) {
 	if ctx.Err() != nil {
 		return nil, context.Cause(ctx)

@@ -39,7 +39,7 @@ type target struct {
 	dir        string // where go build runs; "" for the working directory
 	name       string // display name
 
-	env, flags []string // for go build, when the program will run on another system
+	env, flags []string // extra environment variables and flags for go build, when cross-compiling
 }
 
 // resolve interprets PROGRAM as a .go file, an executable or a package, in that order.
@@ -113,8 +113,8 @@ func folder(dir string) (target, error) {
 	return inItsModule(target{pkg: abs, name: name}, dir)
 }
 
-// inItsModule makes go build run in the module that contains dir. Source outside any module is built in the working
-// directory's module.
+// inItsModule returns t, adjusted so that go build runs in the Go module that contains dir. Source outside any
+// module is built in the working directory's module.
 func inItsModule(t target, dir string) (target, error) {
 	dir, err := filepath.Abs(dir)
 	if err != nil {
@@ -185,7 +185,7 @@ func withTag(ctx context.Context, dir, tag string) string {
 }
 
 // build resolves the program and, if it is Go source, compiles it into folder once for all ranks. If gpu is set, it
-// includes GPU support. A long build reports its progress on to, which may be nil.
+// includes GPU support. A long build reports its progress to the sink named to, which may be nil.
 func build(ctx context.Context, program, folder string, gpu bool, to *journal.Sink) (binary, error) {
 	t, err := resolve(ctx, program)
 	if err != nil {
@@ -211,7 +211,8 @@ func build(ctx context.Context, program, folder string, gpu bool, to *journal.Si
 	return t.build(ctx, program, folder, gpu, to)
 }
 
-// build compiles a source target. program is the name that the user typed.
+// build compiles the target's Go source into an executable in folder/bin. program is the name that the user typed,
+// for error messages.
 func (t target) build(ctx context.Context, program, folder string, gpu bool, to *journal.Sink) (binary, error) {
 	began := time.Now()
 	b := binary{path: filepath.Join(folder, "bin", t.command()), source: true, name: t.name}
@@ -308,7 +309,8 @@ func goCommand(ctx context.Context, dir string, env []string, args ...string) *e
 	return cmd
 }
 
-// describe returns the prefix of the job's first line of output, or "" if nothing was built.
+// describe returns text such as "built train (1.2s) · ", which begins the job's first line of output. It returns ""
+// if nothing was built.
 func (b binary) describe() string {
 	if !b.source {
 		return ""

@@ -72,8 +72,8 @@ func (b *buildState) line() string {
 	return fmt.Sprintf("building %s: %d%s %s · %s", b.name, len(b.done), of, packages, b.now)
 }
 
-// A builder displays the progress of a build, unless to is nil. On a terminal it redraws a live line. Otherwise it
-// logs a line to the context's logger every PlainEvery.
+// A builder parses the output of go build and displays its progress, unless its sink is nil. On a terminal it
+// redraws a status line. Otherwise it logs a line to the context's logger every journal.PlainEvery.
 type builder struct {
 	to *journal.Sink
 
@@ -151,7 +151,8 @@ func (b *builder) show(ctx context.Context, list *exec.Cmd) {
 	}
 }
 
-// count runs list to find the packages that are not in the build cache. If that fails, no total is shown.
+// count runs the go list command in list to find the packages that must be compiled, which give the progress line
+// its total. If the command fails, no total is shown.
 func (b *builder) count(list *exec.Cmd) {
 	runtime.LockOSThread() // as in compile
 	out, err := list.Output()

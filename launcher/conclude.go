@@ -15,7 +15,8 @@ import (
 	"github.com/gorun-ml/gorun/launcher/words"
 )
 
-// refused returns the verdict of a job that failed before its ranks started.
+// refused returns the verdict (the record of how a job ended) for a job that failed with err before its ranks
+// started.
 func (l *launch) refused(err error) job.Verdict {
 	v := job.Verdict{
 		Job: l.job, Status: control.StatusTemporary, Seconds: time.Since(l.began).Seconds(),
@@ -35,8 +36,8 @@ func (l *launch) refused(err error) job.Verdict {
 	return v
 }
 
-// conclude prints and writes the verdict, and returns the exit status. refused is the error that kept the job from
-// starting, if any.
+// conclude prints the job's outcome, writes it to the --verdict file, and returns gorun's exit status. refused is
+// the error that kept the job from starting, if any.
 func (l *launch) conclude(v job.Verdict, refused error) int {
 	v.Resume = l.resumeAfter(v)
 	var last logs.Lines

@@ -27,10 +27,10 @@ import (
 	"github.com/gorun-ml/gorun/launcher/view"
 )
 
-// A coordinator is one replica of the process that runs a detached job. Each replica is on a different host.
-// Through internal/replica, all replicas apply the same events in the same order, so they make the same decisions
-// and have the same orders for agents and the same generation. The leader proposes the events. Followers only apply
-// them, ready to take over.
+// A coordinator is one replica of the process that runs a detached job. Each replica is on a different host. The
+// replicas form a Raft group (see internal/replica) and apply the same events in the same order, so they all make
+// the same decisions, queue the same orders for agents, and agree on the job's membership. The leader proposes the
+// events. Followers only apply them, ready to take over.
 type coordinator struct {
 	*engine
 	*endpoints
@@ -40,28 +40,30 @@ type coordinator struct {
 	agents   *control.Agents
 	group    atomic.Pointer[replica.Group]
 	led      atomic.Int64 // when a leader was last known, in Unix nanoseconds
-	hasState atomic.Bool  // it has the job's state, as an initial voter or from the log
+	hasState atomic.Bool  // whether this replica has the job's state, as an initial voter or from the Raft log
 
-	present  atomic.Pointer[coordinatorAddrs] // replicas that are not known to be gone
-	orphaned atomic.Bool                      // no reachable replica has a leader, so this one has not been replaced
-	spare    atomic.Bool                      // the job has ended without this standby
-	entered  bool                             // it has replayed the log up to its own hello; only Apply and Restore use it
-	clients  func() int                       // counts the clients of this host's broker
-	routes   func() int                       // counts that broker's routes to other replicas' brokers
-	changes  sync.WaitGroup                   // membership changes in progress
-	changing sync.Mutex                       // held during a membership change
+	present atomic.Pointer[coordinatorAddrs] // replicas that are not known to be gone
+	// Whether no reachable replica knows a leader, which means that this replica has not been replaced.
+	orphaned atomic.Bool
+	spare    atomic.Bool // whether this replica is a standby and the job has ended without needing it
+	// Whether this replica has replayed the Raft log up to its own hello message; only Apply and Restore use it.
+	entered  bool
+	clients  func() int     // counts the clients of this host's broker
+	routes   func() int     // counts that broker's routes to other replicas' brokers
+	changes  sync.WaitGroup // membership changes in progress
+	changing sync.Mutex     // held during a membership change
 	stored   *storedJob
 	intended chan struct{} // signaled when a stop or resize must be persisted promptly
 
-	// The engine's mu guards these too.
+	// The engine's mu also guards the following fields.
 	hello     map[string]control.AgentHello
 	folders   remoteFolders
 	history   job.History
 	finalized bool                // the metrics and verdict are final and must not be written again
 	ended     time.Time           // when the job ended, in job time
-	seq       uint64              // sequence number of the newest record
-	marks     map[string]job.Mark // replicated positions of the views
-	sighted   map[string]bool     // replicas that gossip has reported
+	seq       uint64              // sequence number of the newest applied log record
+	marks     map[string]job.Mark // how far each view (dashboard or notifier) has been updated, as replicated
+	sighted   map[string]bool     // names of the replicas that the gossip protocol has reported at least once
 	gone      map[string]string   // hosts that gossip considers dead, with the reason
 	paused    map[string]bool     // agents that gossip considers paused
 	intents   intents
@@ -71,7 +73,7 @@ type coordinator struct {
 // coordinatorSpec is the job description that every coordinator replica receives.
 type coordinatorSpec struct {
 	Options  Options
-	Keepers  coordinatorAddrs // the initial voters (First of them), followed by the standbys
+	Keepers  coordinatorAddrs // the initial Raft voters, which are the first First entries, followed by the standby replicas
 	First    int
 	Wanted   int // target number of replicas
 	Source   bool
@@ -81,9 +83,9 @@ type coordinatorSpec struct {
 	Placed   []int
 	Began    time.Time
 	Run      view.Run
-	Shown    string          // the job's first line
+	Shown    string          // the first line of the job's output
 	UID      int             // the owner's user ID
-	Record   jobstore.Record // as of the start of this attempt
+	Record   jobstore.Record // the job's stored record as of the start of this attempt
 
 	offers []string // files that agents may fetch
 }
@@ -186,7 +188,8 @@ func (a JobAgent) coordinate(l agentConfig) error {
 	return k.run(a, l, secret, at, listener, hosts, folder)
 }
 
-// spec sends a hello to the launcher, receives the job's spec and fetches the job's files.
+// spec registers this new replica with the process that started it, receives the job's description in return, and
+// fetches the job's files into folder.
 func (a JobAgent) spec(
 	l agentConfig, secret [control.SecretBytes]byte, at coordinatorAddr, folder string, stored *storedJob,
 ) (spec coordinatorSpec, err error) {
@@ -359,10 +362,10 @@ func (k *coordinator) run(
 	return k.serve(ctx, a, hosts)
 }
 
-// coordinatorsName replaces the launcher's host name in a detached job.
+// coordinatorsName is used in place of the launcher's host name in a detached job, which has no launcher process.
 const coordinatorsName = "keepers"
 
-// others returns addrs without own.
+// others returns the addresses in addrs other than this replica's address, own. It modifies addrs.
 func (k *coordinator) others(addrs []string, own string) []string {
 	return slices.DeleteFunc(addrs, func(a string) bool { return a == own })
 }

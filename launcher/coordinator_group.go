@@ -12,7 +12,7 @@ import (
 	"github.com/gorun-ml/gorun/launcher/membership"
 )
 
-// role returns this replica's role in the group.
+// role returns this replica's role in the Raft group, which determines whether it answers control plane requests.
 func (k *coordinator) role() control.Role {
 	g := k.group.Load()
 	alone := g == nil || g.Leader() == ""
@@ -41,8 +41,8 @@ func (k *coordinator) handOver(ctx context.Context) {
 	}
 }
 
-// resigned reports whether this departing replica has been removed from the group. Until then it counts toward the
-// quorum. If it is the leader, it removes itself.
+// resigned reports whether this departing replica has been removed from the Raft group. Until then it counts toward
+// the quorum. If it is the leader, resigned tries to remove it.
 func (k *coordinator) resigned(ctx context.Context) bool {
 	if _, counts := k.group.Load().Members()[k.self]; !counts {
 		return true
@@ -56,8 +56,8 @@ func (k *coordinator) resigned(ctx context.Context) bool {
 	return false
 }
 
-// isLastOn reports whether this is the only replica and runs on the agent's host. If so, the job can't survive the
-// loss of that host.
+// isLastOn reports whether this replica is the only member of the Raft group and runs on the same host as the named
+// agent. If so, the job can't survive the loss of that host.
 func (k *coordinator) isLastOn(agent string) bool {
 	members := k.group.Load().Members()
 	if _, is := members[k.self]; !is || len(members) > 1 {
@@ -75,13 +75,15 @@ func (k *coordinator) isLastOn(agent string) bool {
 // replica can't be replaced then.
 func (k *coordinator) othersLeave() bool { return len(*k.present.Load()) <= 1 }
 
-// votes reports whether this replica is a voter in a group that has a leader, or had one a moment ago.
+// votes reports whether this replica is a voter in the Raft group, and the group has a leader or had one within
+// leaveWithin.
 func (k *coordinator) votes() bool {
 	g := k.group.Load()
 	return slices.Contains(g.Voters(), k.self) && (g.Leader() != "" || time.Since(time.Unix(0, k.led.Load())) < leaveWithin)
 }
 
-// lastLeaves returns the event that announces the shutdown of the last replica's host.
+// lastLeaves returns the drain event that tells the job that the host of its last coordinator replica is shutting
+// down.
 func (k *coordinator) lastLeaves() job.Event {
 	return job.DrainAsked{Host: hostOfReplica(k.self), By: "its agent was asked to stop", Leaves: true, Last: true}
 }
@@ -135,7 +137,8 @@ func (k *coordinator) takeOver(ctx context.Context) {
 	_ = k.propose(job.Tick{}) // a timer may be overdue
 }
 
-// onGossip handles a change in a host's gossip state.
+// onGossip handles a report from the gossip failure detector that an agent or a coordinator replica has changed
+// state.
 func (k *coordinator) onGossip(ctx context.Context, h membership.Sighting) {
 	why := ""
 	name, keeps := strings.CutPrefix(h.Host, coordinatorPrefix)
@@ -193,7 +196,8 @@ func (k *coordinator) commitPauses() {
 // agentLeft is the reason recorded for a host that announced its departure.
 const agentLeft = "its agent has left"
 
-// lost handles a gossip member that is gone. It commits the loss of an agent, or replaces a coordinator replica.
+// lost handles an agent or coordinator replica that gossip has reported as gone. For an agent, it commits a
+// HostLost event. For a replica, it starts a membership change that replaces the replica.
 func (k *coordinator) lost(ctx context.Context, host, why string) {
 	name, keeps := strings.CutPrefix(host, coordinatorPrefix)
 	if !keeps {
@@ -209,8 +213,9 @@ func (k *coordinator) lost(ctx context.Context, host, why string) {
 	})
 }
 
-// supersede replaces the named replica with a standby. A replica that is leaving is removed even if there is no
-// standby. Dead members are removed before it, so that the remaining members have a quorum.
+// supersede replaces the named coordinator replica in the Raft group with a standby replica. If leaves is set, the
+// replica is shutting down and is removed even if there is no standby. Dead members are removed before it, so that
+// the remaining members have a quorum.
 func (k *coordinator) supersede(ctx context.Context, name string, leaves bool) {
 	g := k.group.Load()
 	if _, is := g.Members()[name]; !is {
@@ -239,16 +244,17 @@ func (k *coordinator) isGone(name string) bool {
 	return gone
 }
 
-// sees reports whether another replica is reachable. It checks broker routes too, because they recover from a
-// partition sooner than gossip.
+// sees reports whether another coordinator replica is reachable. Besides gossip, it checks the connections between
+// the replicas' brokers, because they recover from a partition sooner.
 func (k *coordinator) sees() bool {
 	return k.routes() > 0 || slices.ContainsFunc(*k.present.Load(), func(o coordinatorAddr) bool {
 		return o.Host != k.self && !k.isGone(coordinatorPrefix+o.Host)
 	})
 }
 
-// brokers returns the broker addresses for a host's agents and ranks. A broker that is temporarily alone is listed
-// twice, because only a client with several brokers gives up when there is no leader.
+// brokers returns the comma-separated broker addresses for a host's agents and ranks. If only one of several wanted
+// replicas is left, its broker is listed twice, because only a client with several addresses gives up when there is
+// no leader.
 func (k *coordinator) brokers(host string) string {
 	there := *k.present.Load()
 	if len(there) == 1 && k.spec.Wanted > 1 {
@@ -257,7 +263,7 @@ func (k *coordinator) brokers(host string) string {
 	return there.brokers(host)
 }
 
-// replicas describes the job's coordinator replicas.
+// replicas returns the job's Raft leader and the hosts and PIDs of its voters, for clients that query them.
 func (k *coordinator) replicas() control.Keepers {
 	all := control.Keepers{End: k.server.EventLog.Ending()}
 	if g := k.group.Load(); g != nil {
@@ -271,7 +277,8 @@ func (k *coordinator) replicas() control.Keepers {
 	return all
 }
 
-// pids returns the PIDs of the voters that are not known to be gone. It returns nil during a membership change.
+// pids returns the process IDs of the Raft voters that are not known to be gone, by host. It returns nil during a
+// membership change.
 func (k *coordinator) pids() map[string]int {
 	if !k.changing.TryLock() {
 		return nil

@@ -33,7 +33,8 @@ type Presence struct {
 	Ended   bool // the host has the job's verdict
 }
 
-// replicaStatus is a replica's response to a roll call.
+// replicaStatus is a coordinator replica's response to a roll call, which is a broadcast that finds the live
+// replicas when there is no Raft leader.
 type replicaStatus struct {
 	Name  string
 	Led   bool // it knows of a leader
@@ -41,8 +42,9 @@ type replicaStatus struct {
 	Log   replica.Position
 }
 
-// heir returns the replica that may continue without a quorum, or "" if none may. hosts lists the hosts that might
-// run a replica.
+// heir returns the name of the coordinator replica that may take over the job alone after the Raft quorum has died,
+// or "" if none may. roll holds the responses of the live replicas, census the cluster agents' process counts by
+// host, and hosts the hosts that might run a replica.
 func heir(roll []replicaStatus, census map[string]Presence, hosts []string) string {
 	answered, alive := map[string]int{}, map[string]bool{}
 	for _, s := range roll {
@@ -76,8 +78,8 @@ func anyLed(roll []replicaStatus) bool {
 	return slices.ContainsFunc(roll, func(s replicaStatus) bool { return s.Led })
 }
 
-// awaited interprets a roll call for a standby, which has no log. It reports whether a member remains that could
-// add the standby, and whether the job has ended.
+// awaited interprets the other replicas' statuses for a standby replica, which has no Raft log. It reports whether
+// a Raft member remains that could add the standby, and whether the job has ended.
 func awaited(roll []replicaStatus) (member, ended bool) {
 	for _, s := range roll {
 		member, ended = member || s.Log.Index > 0, ended || s.Ended
@@ -85,7 +87,8 @@ func awaited(roll []replicaStatus) (member, ended bool) {
 	return member, ended
 }
 
-// answerRoll subscribes this replica to roll calls for the lifetime of its connection.
+// answerRoll makes this replica respond to other replicas' status broadcasts (see callRoll) for the lifetime of its
+// broker connection.
 func (k *coordinator) answerRoll() error {
 	_, err := k.nc.Subscribe(rollSubject, func(m *nats.Msg) {
 		g := k.group.Load()
@@ -96,7 +99,8 @@ func (k *coordinator) answerRoll() error {
 	return err
 }
 
-// callRoll returns the replicas that respond in time, including this one.
+// callRoll broadcasts a status request to all coordinator replicas, including this one, and returns the responses
+// that arrive within rollFor.
 func (k *coordinator) callRoll(ctx context.Context) (roll []replicaStatus) {
 	ctx, cancel := context.WithTimeout(ctx, rollFor)
 	defer cancel()
@@ -149,7 +153,8 @@ func (k *coordinator) watchQuorum(ctx context.Context) {
 	}
 }
 
-// inherit makes this replica the only member of the group, if heir selects it.
+// inherit makes this replica the only member of the Raft group if the quorum has died and this replica is the one
+// that may take over (see heir).
 func (k *coordinator) inherit(ctx context.Context, hosts []string) {
 	// Take the census first. If a replica dies before the roll call, the counts then differ, and the next call
 	// decides.

@@ -25,7 +25,8 @@ const (
 	departureEchoes = time.Minute
 )
 
-// storedJob is a coordinator replica's record of its job on the local disk.
+// storedJob is a coordinator replica's handle on the job's record in its host's job store. The record lets a
+// detached job resume after all of its replicas are lost.
 type storedJob struct {
 	store jobstore.Store
 	key   []byte // encrypts the spec
@@ -38,11 +39,12 @@ type storedJob struct {
 	failed  time.Time // time of the last failed write
 }
 
-// intents holds the facts from a job's log that determine whether it should resume. The engine's mu guards it.
+// intents holds the stop, shutdown and resize requests seen in a detached job's replicated log. They determine
+// whether and at what size the job resumes after an interruption. The engine's mu guards it.
 type intents struct {
 	stoppedBy string    // who requested a stop
 	departed  time.Time // when a host was last about to shut down
-	ranks     int       // after gorun resize
+	ranks     int       // number of ranks requested by gorun resize; 0 if none
 }
 
 // note updates i from a log record. decided reports whether the job acted on the record.
@@ -71,8 +73,9 @@ func (i intents) suspends(o *Options, v job.Verdict, ended time.Time) bool {
 	return false
 }
 
-// claim writes the first record of a replica that the launcher started. An attempt to resume fails unless it
-// acquires the records of the last voters. Any other failure is reported in the job's log by the next write.
+// claim locks and writes the job's record in this host's store for the first time, on one of the job's initial
+// replicas. When a job resumes, claim fails if another attempt has taken the record, or if this host was a voter
+// and the write fails. Any other failure is reported in the job's log by the next write.
 func (s *storedJob) claim(spec *coordinatorSpec, host string) error {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -85,8 +88,8 @@ func (s *storedJob) claim(spec *coordinatorSpec, host string) error {
 	return nil
 }
 
-// write writes a record. The first call acquires the lock, and fails if the store has an attempt later than newest.
-// It is called with mu held.
+// write writes r to the host's job store. The first call locks the job's entry and stores spec, and fails if the
+// store has an attempt numbered higher than newest. It is called with mu held.
 func (s *storedJob) write(spec *coordinatorSpec, r jobstore.Record, newest int) error {
 	if s.held == nil {
 		held, err := s.store.Hold(r.ID, newest)
@@ -106,7 +109,8 @@ func (s *storedJob) write(spec *coordinatorSpec, r jobstore.Record, newest int) 
 	return s.held.Write(r)
 }
 
-// close stops further writes. If the record is held, close passes it to last, which releases it.
+// close stops further writes to the job store. If this replica holds the lock on the job's record, close passes the
+// record to the function last, which must release it.
 func (s *storedJob) close(last func(*jobstore.Held)) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -116,7 +120,7 @@ func (s *storedJob) close(last func(*jobstore.Held)) {
 	s.closed = true
 }
 
-// current returns the job's record as of now, and the spec to store with it.
+// current returns the job's up-to-date record for the host's job store, and the job description to store with it.
 func (k *coordinator) current() (r jobstore.Record, spec coordinatorSpec) {
 	log := k.group.Load().Position()
 	k.mu.Lock()
@@ -152,8 +156,8 @@ func (k *coordinator) current() (r jobstore.Record, spec coordinatorSpec) {
 	return r, k.spec
 }
 
-// persist writes the job's record if it has changed. Changes to steps and events alone are rate-limited, unless all
-// is set.
+// persist writes the job's record to the host's job store if it has changed. Changes to steps and events alone are
+// rate-limited, unless the parameter all is true.
 func (k *coordinator) persist(all bool) {
 	s := k.stored
 	s.mu.Lock()
@@ -178,7 +182,7 @@ func (k *coordinator) persist(all bool) {
 	s.failed = time.Now()
 }
 
-// keepStored keeps the job's record up to date until ctx is done.
+// keepStored keeps the job's record in the host's job store up to date until ctx is done.
 func (k *coordinator) keepStored(ctx context.Context) {
 	tick := time.NewTicker(storeLook)
 	defer tick.Stop()
@@ -193,8 +197,8 @@ func (k *coordinator) keepStored(ctx context.Context) {
 	}
 }
 
-// leaveRecord writes the record a last time as this replica exits. It removes the record if the job never began, or
-// ended without this standby.
+// leaveRecord writes the job's record to the host's job store a last time as this replica exits. It removes the
+// record if the job never began, or if this replica is a standby that the job never needed.
 func (k *coordinator) leaveRecord() {
 	k.persist(true)
 	k.mu.Lock()
@@ -205,7 +209,7 @@ func (k *coordinator) leaveRecord() {
 	}
 }
 
-// endRecord marks the job as permanently ended.
+// endRecord marks the job as permanently ended in the host's job store, so that it is never resumed.
 func (k *coordinator) endRecord() {
 	k.stored.close(func(h *jobstore.Held) {
 		if err := h.End(); err != nil {
@@ -214,8 +218,9 @@ func (k *coordinator) endRecord() {
 	})
 }
 
-// recall prepends the events of earlier attempts to the event log, without sending them to the views again. It is
-// called with mu held.
+// recall adds the events of a resumed job's earlier attempts to the start of the event log, followed by an event
+// for the interruption. The earlier events are not sent to dashboards and notifiers again. It is called with mu
+// held.
 func (k *coordinator) recall(at time.Time) {
 	r := k.spec.Record
 	if r.Attempt == 0 {

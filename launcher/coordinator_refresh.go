@@ -21,7 +21,8 @@ const (
 	keepAgain    = 10 * time.Second // delay before retrying a host
 )
 
-// refresh maintains the job's initial number of replicas while this replica is the leader.
+// refresh replaces lost or drained coordinator replicas, so that the job keeps the number that it started with. It
+// acts only while this replica is the leader, and runs until ctx is done.
 func (k *coordinator) refresh(ctx context.Context, config agentConfig) {
 	if k.l.Reach.Roster == nil || k.spec.Wanted < 2 {
 		return
@@ -74,7 +75,8 @@ func (k *coordinator) missUnsighted(ctx context.Context) {
 	}
 }
 
-// startReplica starts one replica on a host that has none, if there are too few.
+// startReplica starts one coordinator replica if the job has too few. It picks a host from there, the list of
+// usable hosts, that has no replica yet. again holds the earliest time at which each host may be retried.
 func (k *coordinator) startReplica(ctx context.Context, there []string, again map[string]time.Time, config agentConfig) {
 	missing, kept := k.spec.Wanted, map[string]bool{}
 	for _, o := range *k.present.Load() {
@@ -113,7 +115,8 @@ func hostOfReplica(name string) string {
 	return host
 }
 
-// welcome registers a replica that was started later, and sends it the job's spec. It is called with mu held.
+// welcome handles the hello message of a coordinator replica that was started after the job began. It adds the
+// replica to the list and sends it the job's description. It is called with mu held.
 func (k *coordinator) welcome(n control.AgentNews) {
 	if n.Host == k.self {
 		k.entered, k.stale = true, false

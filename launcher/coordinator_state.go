@@ -93,7 +93,8 @@ func (k *coordinator) verdict() job.Verdict {
 	return k.folders.correct(k.job.Verdict(k.ended), k.job.FirstHost(), "", "")
 }
 
-// write acquires or gives up the leader's exclusive right to write the metrics file and update the views.
+// write sets whether this replica writes the metrics file and updates the views (dashboards and notifiers), which
+// only the leader may do. lead reports whether it is the leader.
 func (k *coordinator) write(lead bool) {
 	k.mu.Lock()
 	defer k.mu.Unlock()
@@ -108,7 +109,8 @@ func (k *coordinator) write(lead bool) {
 	}
 }
 
-// commitViewMarks replicates the positions of the views, if this replica is the leader.
+// commitViewMarks replicates how far each view (dashboard or notifier) has been updated, so that a new leader can
+// continue from there. It has no effect on a follower.
 func (k *coordinator) commitViewMarks() {
 	k.mu.Lock()
 	marks := k.views.Marks()
@@ -156,7 +158,8 @@ func (k *coordinator) onAgentNews(n control.AgentNews) error {
 	return k.propose(e)
 }
 
-// Apply applies a committed record. It runs on every replica.
+// Apply implements replica.Machine. It applies one committed Raft log entry, an encoded job.Record, to the job. It
+// runs on every replica.
 func (k *coordinator) Apply(_ uint64, entry []byte) any {
 	r, err := job.DecodeRecord(entry)
 	if err != nil {
@@ -171,7 +174,7 @@ func (k *coordinator) Apply(_ uint64, entry []byte) any {
 // sharedEvents limits the number of events in the history stored on each host that ran ranks.
 const sharedEvents = 256
 
-// dismiss counts the last steps and orders all agents to exit.
+// dismiss runs when the job ends. It writes the metrics of the remaining steps, and orders all agents to exit.
 func (k *coordinator) dismiss() {
 	k.ended = k.at
 	k.suspended = (k.job != nil || k.spec.Record.Begun) && k.intents.suspends(&k.spec.Options, k.verdict(), k.at)
@@ -261,7 +264,8 @@ func (k *coordinator) apply(r job.Record) {
 	}
 }
 
-// Snapshot returns the encoded history of records.
+// Snapshot implements replica.Machine. It returns the job's history of log records as JSON, from which another
+// replica can rebuild the state.
 func (k *coordinator) Snapshot() ([]byte, error) {
 	k.mu.Lock()
 	defer k.mu.Unlock()
@@ -284,7 +288,8 @@ func (k *coordinator) Restore(snapshot []byte) error {
 	return nil
 }
 
-// waitsFor returns the hosts whose hello has not arrived. It is called with mu held.
+// waitsFor returns the job's initial hosts whose agents have not registered yet with a hello message. It is called
+// with mu held.
 func (k *coordinator) waitsFor() []string {
 	missing := []string{}
 	for _, host := range k.spec.Names {
@@ -295,8 +300,8 @@ func (k *coordinator) waitsFor() []string {
 	return missing
 }
 
-// missing returns the hosts that the job still waits for. The launcher exits once there are none, so missing first
-// persists that the job has begun.
+// missing returns the hosts whose agents must still register before the detached job can start. The launcher exits
+// once there are none, so in that case missing first records in the job store that the job has begun.
 func (k *coordinator) missing() []string {
 	k.mu.Lock()
 	missing := k.waitsFor()

@@ -6,9 +6,9 @@ import (
 	"slices"
 )
 
-// raftMembers is the leader's view of the group's membership. A membership change takes several log entries, and
-// leadership may change between them. The next change is therefore computed from this state alone, never from the
-// previous change.
+// raftMembers is the leader's view of the membership of the coordinators' Raft group. A membership change takes
+// several log entries, and leadership may change between them. The next change is therefore computed from this
+// state alone, never from the previous change.
 type raftMembers struct {
 	self     string
 	size     int      // target number of voters
@@ -27,7 +27,8 @@ const (
 	voterLeader
 )
 
-// suitability rates a replica as a voter, given that the hosts in taken already have one.
+// suitability rates the named replica as a Raft voter, from voterDead (worst) to voterLeader (best). taken is the
+// set of hosts that already have a voter.
 func (s raftMembers) suitability(name string, taken map[string]bool) int {
 	switch host := hostOfReplica(name); {
 	case !slices.Contains(s.living, name):
@@ -42,8 +43,9 @@ func (s raftMembers) suitability(name string, taken map[string]bool) int {
 	return voterGood
 }
 
-// next returns either a member to remove, or the candidates from which one voter should be added. A bad voter stays
-// until its replacement has been added, because it may recover and the group is no worse off with it.
+// next returns the next Raft membership change: either a member to remove, or replicas of which one should be added
+// as a voter. An unsuitable voter stays until its replacement has been added, because it may recover and the group
+// is no worse off with it.
 func (s raftMembers) next() (add []string, remove string) {
 	taken, least := map[string]bool{}, voterLeader
 	for _, name := range s.leaderFirst() {
@@ -79,8 +81,9 @@ func (s raftMembers) leaderFirst() []string {
 	return slices.Concat(s.voters[i:], s.voters[:i])
 }
 
-// reconfigure changes the membership until it is as desired or a change fails. The next call continues from there.
-// leaving names a replica to replace even if it is alive. It is called with changing held.
+// reconfigure adds and removes Raft members until no more changes are needed or a change fails. The next call
+// continues from there. hosts lists the hosts that may keep a replica, and nil means all. leaving names a replica
+// to replace even if it is alive. It is called with k.changing held.
 func (k *coordinator) reconfigure(ctx context.Context, hosts []string, leaving string) {
 	g := k.group.Load()
 	for range 2 * maxReplicas {

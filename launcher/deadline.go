@@ -8,14 +8,15 @@ import (
 	"github.com/gorun-ml/gorun/launcher/job"
 )
 
-// lessMargin returns the part of a scheduler's grace that ranks may use. The rest is for gorun's own last writes.
+// lessMargin returns how much of a scheduler's grace period (from SIGTERM to SIGKILL) ranks may use. The rest is
+// reserved for gorun's own last writes.
 func lessMargin(grace time.Duration) time.Duration {
 	return grace - min(grace/6, 10*time.Second)
 }
 
 // deadlines forwards stop requests to the job, along with the time left before the platform or Slurm kills it.
 type deadlines struct {
-	platform time.Duration // after SIGTERM; 0 for none
+	platform time.Duration // time from the platform's SIGTERM until ranks must be killed; 0 for no limit
 	slurm    *slurmJob     // nil outside Slurm
 	post     func(job.Event)
 	unasked  chan signalAt // a signal whose deadline must still be queried from Slurm
@@ -30,7 +31,8 @@ func newDeadlines(o Options, tell func(job.Event)) *deadlines {
 	return &deadlines{platform: o.Deadline, slurm: o.slurm, post: tell, unasked: make(chan signalAt, 1)}
 }
 
-// stop forwards a stop request caused by a signal on any host.
+// stop forwards to the job a stop request caused by a signal on any host. It adds the platform's deadline, and
+// queues a query for Slurm's.
 func (d *deadlines) stop(e job.StopAsked) {
 	now := time.Now()
 	if e.Signal == syscall.SIGTERM { // platforms only send SIGTERM
@@ -43,9 +45,9 @@ func (d *deadlines) stop(e job.StopAsked) {
 	}
 }
 
-// askSlurm queries the deadline of each stop request until ctx is done. Ranks may have received the same signal, so
-// the request itself can't wait for the answer. The deadline follows in a relayed request, which does not count as
-// a second signal.
+// askSlurm asks Slurm when it will kill the job, once for each stop request, until ctx is done. Ranks may have
+// received the same signal, so the stop request itself can't wait for Slurm's answer. The deadline follows in a
+// second request marked Relayed, which does not count as a second signal.
 func (d *deadlines) askSlurm(ctx context.Context) {
 	for d.slurm != nil {
 		select {

@@ -21,7 +21,7 @@ const (
 	gitWithin  = 2 * time.Second // timeout for asking git for a script's commit
 )
 
-// typed is the program and its arguments as the user gave them, without a script's interpreter.
+// typed returns the program and its arguments as the user typed them, without a script's interpreter.
 func (o *Options) typed() (program string, args []string) {
 	if o.Learns { // Args is the ranks' subcommand, the model kind, and then the user's arguments
 		return "learn " + o.Args[1], o.Args[2:]
@@ -45,7 +45,8 @@ func (o *Options) recordedArguments() string {
 	return control.EncodeArguments(arguments)
 }
 
-// described returns the description of the job that views receive before its first step.
+// described returns the job's command, settings, code version and hosts, which views (dashboards and notifiers)
+// receive before the first step.
 func (l *launch) described(started time.Time) view.Run {
 	program, args := l.typed()
 	run := view.Run{

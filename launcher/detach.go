@@ -20,7 +20,7 @@ import (
 )
 
 const (
-	maxVoters       = 3                // voters, so that any one of them may fail
+	maxVoters       = 3                // size of the coordinators' Raft group, which tolerates one failure
 	maxReplicas     = 5                // voters plus standbys
 	beginWithin     = 30 * time.Second // timeout for a detached job to start
 	beginPoll       = 50 * time.Millisecond
@@ -28,7 +28,8 @@ const (
 	askWithin       = 2 * time.Second // timeout for a coordinator's response
 )
 
-// A Lasting is a job agent or coordinator that can outlive the process that started it. Leave detaches it.
+// A Lasting is a handle on a job agent or coordinator replica that can outlive the process that started it. Leave
+// releases the handle and leaves the process running.
 type Lasting interface{ Leave() error }
 
 // detach hands the job over to coordinators on its hosts, and returns once the job has started.
@@ -233,7 +234,8 @@ func abridged(command []string, programAt int) []string {
 	return command
 }
 
-// begun waits until the coordinator reports that the job has started.
+// begun polls the coordinator replicas until they report that the detached job has started. It fails after
+// beginWithin.
 func (l *launch) begun(ctx context.Context, spec coordinatorSpec, secret [control.SecretBytes]byte) error {
 	ctx, cancel := context.WithTimeoutCause(ctx, beginWithin, fmt.Errorf("the job did not start within %v", beginWithin))
 	defer cancel()
@@ -283,7 +285,8 @@ func askBegun(ctx context.Context, brokers, seed, job string) error {
 	return nil
 }
 
-// leave detaches from all started processes and leaves them running.
+// leave releases the handles on all agents or coordinator replicas that c has started, and leaves those processes
+// running.
 func (c *remoteAgents) leave() {
 	c.mu.Lock()
 	c.ending = true

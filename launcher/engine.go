@@ -17,8 +17,8 @@ import (
 	"github.com/gorun-ml/gorun/launcher/view"
 )
 
-// A starter starts and stops candidate processes, locally or through agents. It separates the job's decisions from
-// process management.
+// A starter starts and stops a job's worker processes (ranks and spares), locally or through agents. It separates
+// the job's decisions from process management.
 type starter interface {
 	start(o process.Spec) (pid int, err error)
 	signal(member string, s syscall.Signal)
@@ -44,7 +44,7 @@ type engine struct {
 	joined   func(host string, hello control.AgentHello)
 	out      *journal.Output
 	eventLog *journal.EventLog
-	plain    bool                                        // no live line
+	plain    bool                                        // whether progress is logged as plain lines instead of a live status line
 	stops    <-chan os.Signal                            // signals that pause the job; may be nil
 	pause    func(members []string)                      // stops the members and this process, and returns when they continue
 	share    func(job.Event) error                       // replicates an event to all engines; nil if there is only one
@@ -57,7 +57,7 @@ type engine struct {
 	over    chan struct{} // closed when the job ends
 
 	mu       sync.Mutex
-	job      *job.Job // nil until it begins
+	job      *job.Job // the job's state machine; nil until the job begins
 	stalls   *job.Stalls
 	paces    *job.Paces
 	metrics  *journal.MetricsFile
@@ -73,7 +73,7 @@ type engine struct {
 	sentOn   signalAt  // the last user signal forwarded to ranks
 	at       time.Time // time of the newest event, by the clock of the leader that proposed it
 	applied  time.Time // the same moment by the local clock
-	stale    bool      // this engine has just joined and is still catching up
+	stale    bool      // whether this engine's replica has just joined and is still replaying the log
 }
 
 func newEngine() *engine {
@@ -83,7 +83,7 @@ func newEngine() *engine {
 	}
 }
 
-// post queues an event for watch. It does nothing after the job has ended.
+// post queues an event for the engine's event loop, watch. It does not block after the job has ended.
 func (e *engine) post(ev job.Event) {
 	select {
 	case e.events <- ev:
@@ -96,7 +96,8 @@ func (e *engine) post(ev job.Event) {
 	}
 }
 
-// supervise runs a job with a single engine, from its first rank to its end.
+// supervise runs an attached job, which has only this engine, from the start of its first rank to its end. It
+// returns the record of how the job ended.
 func (e *engine) supervise(ctx context.Context, j *job.Job) job.Verdict {
 	e.mu.Lock()
 	e.begin(j, e.time())
@@ -175,10 +176,12 @@ func (e *engine) find(look func(now time.Time) []job.Event) {
 	}
 }
 
-// decides reports whether this engine may commit events, as the only engine or as the leader.
+// decides reports whether this engine may commit events. That is true for an attached job's only engine, and for
+// the Raft leader in a detached job.
 func (e *engine) decides() bool { return e.share == nil || e.leads.Load() }
 
-// commit applies an event on all of the job's engines.
+// commit applies an event to the job's state machine. In a detached job, it replicates the event to every
+// coordinator replica, and fails unless this replica is the leader.
 func (e *engine) commit(ev job.Event) error {
 	if e.share != nil {
 		return e.share(ev)
@@ -191,8 +194,8 @@ func (e *engine) commit(ev job.Event) error {
 	return nil
 }
 
-// take passes an event to the job and performs the resulting actions. It reports whether there were any. It is
-// called with mu held.
+// take passes an event to the job's state machine and performs the resulting actions. It reports whether there were
+// any actions. It is called with mu held.
 func (e *engine) take(ev job.Event, at time.Time) (decided bool) {
 	acts := e.decide(ev, at)
 	e.act(acts, at)
@@ -271,14 +274,16 @@ func (e *engine) isOver() bool {
 }
 
 const (
-	// drift bounds the difference between the clock rates of two hosts to one part in drift.
+	// drift is the assumed bound on clock drift: the clock rates of two hosts differ by at most 1/drift.
 	drift = 1000
-	// leap is the largest jump in job time that doesn't reset the estimated offsets of the hosts' clocks.
+	// leap is the largest forward jump of the job's clock (see engine.now) that doesn't reset the estimated offsets
+	// of the hosts' clocks.
 	leap = 50 * time.Millisecond
 )
 
-// advance records the time of the newest event. An event that took long to replicate doesn't set job time back: a
-// follower corrects its clock only by as much as clocks can drift. It is called with mu held.
+// advance synchronizes the job's clock (see now) with at, the timestamp of the newest event. An event that took
+// long to replicate doesn't set the clock back, because a follower corrects it only by as much as clocks can drift.
+// It is called with mu held.
 func (e *engine) advance(at time.Time) {
 	now, took := e.clock.now(), time.Duration(0)
 	if !e.at.IsZero() {
@@ -301,14 +306,15 @@ func (e *engine) now() time.Time {
 	return e.time()
 }
 
-// wall returns the current job time as wall-clock time.
+// wall returns the current reading of the job's clock (see now) as a wall-clock time for display.
 func (e *engine) wall() time.Time {
 	e.mu.Lock()
 	defer e.mu.Unlock()
 	return e.shown(e.time())
 }
 
-// shown converts a job time to the time displayed to users. All replicas display the same time.
+// shown converts a reading of the job's clock (see now) to the time displayed to users. All coordinator replicas
+// display the same time.
 func (e *engine) shown(at time.Time) time.Time {
 	if e.share != nil {
 		return at
@@ -316,7 +322,8 @@ func (e *engine) shown(at time.Time) time.Time {
 	return e.clock.wall(at)
 }
 
-// time is like now, but is called with mu held. The clock requires a call at least once per second.
+// time returns the current reading of the job's clock, as now does, but is called with mu held. It must be called
+// at least once per second, or the gap is taken for a suspension of this process.
 func (e *engine) time() time.Time {
 	if e.at.IsZero() {
 		return time.Now().Round(0)

@@ -34,7 +34,8 @@ func (e *engine) receive(ev job.Event) error {
 	return e.commit(e.explain(ev))
 }
 
-// explain adds stall information, which only this engine has, to an event.
+// explain returns ev with the stall detector's findings added. They must travel with the event, because heartbeats
+// are not replicated to other engines.
 func (e *engine) explain(ev job.Event) job.Event {
 	e.mu.Lock()
 	defer e.mu.Unlock()
@@ -44,7 +45,8 @@ func (e *engine) explain(ev job.Event) job.Event {
 	return e.stalls.Explain(ev, e.job, e.time())
 }
 
-// reported records a step report, and reports whether it must be committed immediately.
+// reported records a rank's step report locally, and reports whether it must also be committed to the job's state
+// machine immediately.
 func (e *engine) reported(r control.Report) bool {
 	e.mu.Lock()
 	defer e.mu.Unlock()
@@ -76,13 +78,14 @@ func (e *engine) commitReports() {
 	}
 }
 
-// forget drops the pending reports that last covers. It is called with mu held.
+// forget drops the unreplicated step reports that are no newer than last, which has just been replicated. It is
+// called with mu held.
 func (e *engine) forget(last control.Report) {
 	maps.DeleteFunc(e.news, func(_ string, r control.Report) bool { return journal.StepOf(r).Compare(journal.StepOf(last)) <= 0 })
 }
 
-// report records one rank's report. A step is counted and written once all ranks have reported it. Like completed
-// and show, it is called with mu held.
+// report records one rank's step report. A step's metrics are counted and written once all ranks have reported the
+// step. It is called with mu held, as are the methods completed and show.
 func (e *engine) report(r control.Report) {
 	if r.Size < 1 || r.Step < 0 {
 		return

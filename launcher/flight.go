@@ -14,7 +14,8 @@ import (
 // rank's last operations, and is written when its generation fails.
 const pastFlights = 16
 
-// flightFolder returns the directory for a host's flight records, or "" if the host's agent chooses it.
+// flightFolder returns the directory where a host's ranks write flight records (their last operations before a
+// failure). It returns "" if the host's agent chooses the directory.
 func (l *launch) flightFolder(host string) string {
 	switch {
 	case l.Flight != "":
@@ -25,7 +26,8 @@ func (l *launch) flightFolder(host string) string {
 	return ""
 }
 
-// recordedFlights returns the directory with this host's flight records, or "" if there are none.
+// recordedFlights returns the directory with the flight records (last operations before a failure) that this job's
+// ranks wrote on this host, or "" if there are none.
 func (l *launch) recordedFlights() string {
 	dir := l.flightFolder(l.host)
 	if entries, err := os.ReadDir(dir); dir == "" || err != nil || len(entries) == 0 {
@@ -34,7 +36,8 @@ func (l *launch) recordedFlights() string {
 	return dir
 }
 
-// withFlights sets GORUN_FLIGHT to the directory that this user's gorun explain reads, unless it is already set.
+// withFlights returns env with GORUN_FLIGHT set to the flight record directory that this user's gorun explain
+// reads, unless the variable is already set.
 func withFlights(env []string) []string {
 	look := lookIn(env)
 	asked, _ := look("GORUN_FLIGHT")
@@ -58,7 +61,7 @@ func lookIn(env []string) func(name string) (string, bool) {
 	}
 }
 
-// forgetFlights removes the flight records of the oldest jobs.
+// forgetFlights removes the flight records of all but the newest pastFlights jobs from the given state directory.
 func forgetFlights(state string) {
 	if state == "" {
 		return

@@ -63,21 +63,21 @@ const (
 	agentLeave     = 2 * time.Second
 )
 
-// A JobAgent runs one host's share of a job. It starts and monitors candidate processes on the launcher's orders,
-// and stops them all when its standard input is closed or the launcher becomes unreachable. It forwards signals to
-// the launcher.
+// A JobAgent runs one job's processes on one host. It starts and monitors ranks and spares on the launcher's
+// orders, and stops them all when its standard input is closed or the launcher becomes unreachable. It forwards
+// signals to the launcher.
 type JobAgent struct {
 	Version  string                         // gorun's version
-	Environ  []string                       // environment that candidates inherit
+	Environ  []string                       // environment that ranks and spares inherit
 	Setenv   func(name, value string) error // changes this process's environment, for libraries that read it
 	Runtime  string                         // directory that gorun ps reads
 	Stores   string                         // directory in which cluster hosts store detached jobs; "" for none
-	StoreKey []byte                         // 32 bytes that encrypt the secrets there
+	StoreKey []byte                         // 32-byte key that encrypts the job descriptions in Stores
 	In       io.Reader
 	Out      io.Writer
 	Err      io.Writer
 	Signals  <-chan os.Signal
-	Reach    func() Reach     // lets a coordinator start agents on joining hosts; may be nil
+	Reach    func() Reach     // returns how a coordinator starts agents on hosts that join the job; may be nil
 	Now      func() time.Time // this host's clock; nil means time.Now
 }
 
@@ -146,8 +146,8 @@ func readConfig(in io.Reader) (l agentConfig, rest io.Reader, err error) {
 	return l, r, nil
 }
 
-// routed returns the address that the job listens on at this host. Unless NICs is set, it is the source address of
-// connections to the launcher.
+// routed returns the IP address that the job's processes on this host listen on. Unless NICs is set, it is the
+// source address of connections to the launcher.
 func (l agentConfig) routed() (string, error) {
 	first, _, _ := strings.Cut(l.Broker, ",")
 	if len(l.NICs) > 0 {
@@ -321,7 +321,8 @@ func (h *hostAgent) executeOrders() error {
 	}
 }
 
-// awaitReceipt reports whether the launcher confirms that it has the files that were sent.
+// awaitReceipt waits up to agentLeave for the launcher to confirm that it has received the files that this host's
+// ranks saved. It reports whether the confirmation arrived.
 func (h *hostAgent) awaitReceipt() bool {
 	ctx, cancel := context.WithTimeout(context.Background(), agentLeave)
 	defer cancel()
@@ -339,7 +340,8 @@ func (h *hostAgent) awaitReceipt() bool {
 	}
 }
 
-// start starts a candidate and reports the result to the launcher.
+// start stages the job's files, starts one worker process (a rank or a spare), and reports its PID or the error to
+// the launcher.
 func (h *hostAgent) start(o control.StartOrder) {
 	pid := 0
 	spec, err := h.stager.ready(o.Task)
@@ -358,7 +360,7 @@ func (h *hostAgent) start(o control.StartOrder) {
 	h.post(job.Started{Member: o.Member, PID: pid})
 }
 
-// lines forwards a rank's output.
+// lines sends lines of a rank's standard output or standard error to the launcher.
 func (h *hostAgent) lines(stderr bool, rank int, raw, prefixed []byte) {
 	// executeOrders detects a broken connection.
 	_ = h.news(control.AgentNews{Output: &control.AgentOutput{Rank: rank, Error: stderr, Raw: raw, Shown: prefixed}})

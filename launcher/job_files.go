@@ -36,7 +36,8 @@ func newStager(folder, cache string, fetch func(digest string, w io.Writer) erro
 	return &stager{folder: folder, cache: cache, fetch: fetch, tasks: map[string]*control.Task{}, found: map[string]os.FileInfo{}, given: map[string]supplied{}}
 }
 
-// ready stages the task with the given digest, and returns the spec for starting a rank.
+// ready makes the program and files of a task (see control.Task) available on this host, and returns the process
+// spec for starting a rank. digest identifies the task.
 func (s *stager) ready(digest string) (o process.Spec, err error) {
 	t := s.tasks[digest]
 	if t == nil {
@@ -104,8 +105,9 @@ func (s *stager) args(t *control.Task, dir string) ([]string, error) {
 	return args, nil
 }
 
-// same reports whether the file at path has the given digest. Unless held is set, a file that matched once is used
-// even if it changes later, as it is on the launcher's host.
+// same reports whether the file at path has the given digest. If held is false, a file that matched once keeps
+// matching even if it changes later, just as ranks on the launcher's host would see the change. If held is true, a
+// changed file is hashed again.
 func (s *stager) same(path, digest string, held bool) bool {
 	info, err := os.Stat(path)
 	if err != nil || !info.Mode().IsRegular() {
@@ -207,7 +209,8 @@ func (s *stager) record(files []control.File) error {
 	return roomThere(writeSupplied(s.folder, s.given))
 }
 
-// fetchAtOnce is the number of concurrent fetches. Most files are small, so latency dominates.
+// fetchAtOnce is the number of files that an agent fetches from the launcher concurrently. Most files are small, so
+// latency dominates.
 const fetchAtOnce = 16
 
 // put fetches one of the launcher's files and stores it at path atomically.
@@ -246,7 +249,8 @@ func roomThere(err error) error {
 	return err
 }
 
-// all fetches a task and all of its files, and returns their paths. A coordinator uses it to serve them to agents.
+// all fetches the task with the given digest (see control.Task) and every file that it names, and returns their
+// local paths. A coordinator replica uses it so that it can serve the files to agents.
 func (s *stager) all(digest string) (paths []string, err error) {
 	path := filepath.Join(s.folder, digest)
 	if err := s.put(digest, path, 0o600); err != nil {
@@ -286,7 +290,7 @@ func programCache() string {
 	return filepath.Join(dir, "gorun", "programs")
 }
 
-// programAge is how long a program is kept after its last use.
+// programAge is how long a program stays in an agent's program cache after its last use.
 const programAge = 7 * 24 * time.Hour
 
 // tidy removes cached programs that were last used before since.

@@ -9,10 +9,12 @@ import (
 	"github.com/gorun-ml/gorun/launcher/view/runs"
 )
 
-// mostDraws limits the attempts to find an unused name. If nearly all names are taken, one is reused.
+// mostDraws limits the attempts to draw a random job name that is not in use. If nearly all names are taken, a name
+// is reused.
 const mostDraws = 1000
 
-// drawName returns a random job name that is not in known. The scheduler's job ID, if any, is its prefix.
+// drawName returns a random job name of four hex digits that is not in the set known. If id, a scheduler's job ID,
+// is not empty, the name is prefixed with it.
 func drawName(id string, known map[string]bool, random io.Reader) (name string) {
 	for range mostDraws {
 		var drawn [2]byte

@@ -86,8 +86,9 @@ func withoutUser(name string) string {
 	return name
 }
 
-// identify merges entries that refer to the same host. The local host gets its own name, and any other host its
-// first listed name. Two remote names are only merged if both have been resolved.
+// identify returns a copy of a host list in which entries for the same host are merged. The local host, whose
+// addresses are in have, gets the name in host. Any other host gets its first listed name. Two remote names are
+// only merged if both have been resolved in places.
 func identify(all []hosts.Host, host string, have []address.Address, places map[string]destination) []hosts.Host {
 	all = slices.Clone(all)
 	for i := range all {
@@ -107,8 +108,8 @@ func identify(all []hosts.Host, host string, have []address.Address, places map[
 	return hosts.Merge(all)
 }
 
-// Identify merges entries of a host list that refer to the same host. The local host gets the name host. route
-// returns the ssh destination of each other name.
+// Identify merges entries of a host list that refer to the same host. Entries for the local host are renamed to the
+// value of the host parameter. route returns the ssh destination of each other name.
 func Identify(all []hosts.Host, host string, route func(string) Route) ([]hosts.Host, error) {
 	have, err := address.Own()
 	if err != nil {
@@ -176,8 +177,8 @@ func machineID() string {
 	return id
 }
 
-// reachedAs returns the machineID if sshd started this agent, and "" otherwise. Hosts named by a scheduler or a
-// cluster have only one name, so they need no ID.
+// reachedAs returns this host's machineID if sshd started this agent, and "" otherwise. The launcher uses the ID to
+// detect two names for one host. Hosts named by a scheduler or a cluster have only one name, so they need no ID.
 func reachedAs(lookup func(string) (string, bool)) string {
 	if from, _ := lookup("SSH_CONNECTION"); from == "" {
 		return ""

@@ -8,8 +8,9 @@ import (
 	"github.com/gorun-ml/gorun/internal/spot"
 )
 
-// watchPreemption polls this host's cloud for a preemption notice, if asked is set, and calls goes when one
-// arrives. It stops when end is called.
+// watchPreemption polls this host's cloud provider for a spot instance preemption notice, and passes the notice to
+// the callback goes. It does nothing unless asked (the --spot flag) is true. Polling stops when the returned
+// function is called.
 func watchPreemption(asked bool, environ []string, warn, goes func(line string)) (end func()) {
 	if !asked {
 		return func() {}

@@ -23,9 +23,9 @@ type endpoints struct {
 // An eventSink delivers an event to an engine.
 type eventSink func(job.Event) error
 
-// open connects an engine to its broker and sets its dependencies. From then on, the job's output is also stored in
-// folder. Launchers and coordinator replicas differ only in their role among the job's hubs, and in the sinks for
-// events from ranks and from users.
+// open connects engine e to broker b, starts serving the job's control plane, and sets the engine's dependencies.
+// From then on, the job's output is also stored in folder. role returns whether this process is the leader that
+// answers requests. ranks and users receive the events that come from ranks and from commands such as gorun stop.
 func (l *launch) open(e *engine, b *broker, folder string, role func() control.Role, ranks, users eventSink) (_ *endpoints, err error) {
 	d := new(endpoints)
 	defer func() {
@@ -60,7 +60,7 @@ func (l *launch) open(e *engine, b *broker, folder string, role func() control.R
 	return d, errors.Join(d.hub.ServeSteering(d.server.Steering()), d.hub.ServePS(e.ps))
 }
 
-// close closes whatever has been opened.
+// close closes the output backlog, the hub and the broker connection, skipping any that was not opened.
 func (d *endpoints) close() {
 	if d.server != nil {
 		d.server.Backlog.Close()

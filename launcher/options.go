@@ -82,10 +82,12 @@ type Options struct {
 	User           string       // the job's owner, as shown on a shared cluster
 	Own            bool         // the program is built into gorun: it uses the worker API, and its output has no rank prefix
 	MemoryAdvice   string       `json:",omitempty"` // if set, a rank that runs out of memory ends the job with this advice
-	Learns         bool         // with Own: the job is recorded as a run, and its standard output is its result
-	Quiet          bool
-	LogFormat      string // format of gorun's and the ranks' output, text or json; "" means text
-	LogLevel       string // minimum level of gorun's own log: trace, debug, info, warn or error; "" means info
+	// With Own: the job is a gorun learn command, which is recorded in the run history and prints its result on
+	// standard output.
+	Learns    bool
+	Quiet     bool
+	LogFormat string // format of gorun's and the ranks' output, text or json; "" means text
+	LogLevel  string // minimum level of gorun's own log: trace, debug, info, warn or error; "" means info
 
 	Command        []string // the command line as typed, for messages and gorun ps
 	ProgramAt      int      // index of Program in Command
@@ -95,9 +97,9 @@ type Options struct {
 	Stdout, Stderr *os.File `json:"-"`
 	Stdin          *os.File `json:"-"` // for rank 0, if it runs on this host; nil for none
 
-	// AddVersion copies a version of the bundle from into the bundle dir, and returns its new version number. It is
-	// used for bundles that ranks saved on another host. If it is nil, such a bundle is kept in a separate
-	// directory.
+	// AddVersion copies one version of the model bundle at path from into the bundle at path dir, and returns its
+	// new version number. It is used for bundles that ranks saved on another host. If it is nil, such a bundle is
+	// kept in a separate directory.
 	AddVersion func(dir, from string, version int) (int, error) `json:"-"`
 
 	slurm *slurmJob // nil outside Slurm

@@ -15,7 +15,8 @@ import (
 	"github.com/gorun-ml/gorun/launcher/process"
 )
 
-// order returns the process spec for starting a candidate.
+// order returns the command, arguments and environment for starting the worker process (a rank or a spare) that the
+// action describes.
 func (l *launch) order(a job.Start) (process.Spec, error) {
 	port, err := l.masterPort(a.Place.First, a.Attempt)
 	if err != nil {
@@ -103,8 +104,9 @@ func (l *launch) network() []string {
 	}
 }
 
-// masterPort returns a free port on a host for a gang's own rendezvous. Each attempt gets a different port, because
-// exiting processes may still hold the previous one.
+// masterPort returns the MASTER_PORT on a host, for programs that do their own rendezvous, such as PyTorch scripts.
+// Unless the user chose a port, each restart attempt gets a different free port, because exiting processes may
+// still hold the previous one.
 func (l *launch) masterPort(host string, attempt int) (int, error) {
 	if l.MasterPort != 0 {
 		return l.MasterPort, nil
@@ -126,7 +128,8 @@ func (l *launch) masterPort(host string, attempt int) (int, error) {
 	return free[0], nil
 }
 
-// merge returns the environment base with own added, overriding variables of the same name.
+// merge returns the environment variables in base followed by those in own. A variable in own replaces one of the
+// same name in base.
 func merge(base, own []string) []string {
 	names := map[string]bool{}
 	for _, kv := range own {

@@ -51,7 +51,8 @@ func newPauses(out *journal.Output) *pauses {
 	return p
 }
 
-// pause stops the living candidates and this process. It returns when the job continues.
+// pause stops the worker processes on all hosts and then this process. It returns when the job continues. living
+// lists the member IDs of the running workers.
 func (p *pauses) pause(living []string) {
 	select {
 	case <-p.continued: // left over from an earlier pause
@@ -75,7 +76,7 @@ func (p *pauses) pause(living []string) {
 	p.others.resume()
 }
 
-// end restores the default handling of the signals.
+// end restores the default handling of the job control signals.
 func (p *pauses) end() {
 	signal.Reset(syscall.SIGTSTP, syscall.SIGTTIN, syscall.SIGTTOU, syscall.SIGCONT)
 }

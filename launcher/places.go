@@ -13,8 +13,9 @@ import (
 	"github.com/gorun-ml/gorun/launcher/words"
 )
 
-// Adopt uses a platform's paths and settings as defaults for flags that were not given. It returns a line that
-// describes them, or "" if no platform was detected.
+// Adopt uses the paths and settings of a training platform, such as SageMaker, as defaults for flags that the user
+// did not pass. given reports whether a flag was passed. Adopt returns a line that describes the defaults, or "" if
+// no platform was detected.
 func (o *Options) Adopt(p platform.Places, given func(flag string) bool) (found string) {
 	var all []string
 	if len(p.Channels) > 0 {
@@ -44,7 +45,8 @@ func (o *Options) Adopt(p platform.Places, given func(flag string) bool) (found 
 	return words.Line(p.Platform + ": " + strings.Join(all, " · "))
 }
 
-// adoptGrace adopts the platform's time between SIGTERM and SIGKILL, and reports whether it set Grace.
+// adoptGrace derives the stop deadline and o.Grace from the platform's time between SIGTERM and SIGKILL. given
+// reports whether the user passed --grace. adoptGrace reports whether it set o.Grace.
 func (o *Options) adoptGrace(p platform.Places, given bool) bool {
 	grace := p.Grace
 	switch {
@@ -63,8 +65,8 @@ func (o *Options) adoptGrace(p platform.Places, given bool) bool {
 	return true
 }
 
-// adoptSettings adds settings to the program's arguments as flags, unless they are already there. It returns the
-// added flags' names.
+// adoptSettings adds a platform's hyperparameters to the program's arguments as --name=value flags, unless they are
+// already there. It returns the added flags' names.
 func (o *Options) adoptSettings(settings map[string]string) (names []string) {
 	own := o.Args
 	if end := slices.Index(own, "--"); end >= 0 {

@@ -79,8 +79,8 @@ func runsAlone(script string) (bool, error) {
 	return string(start) == "#!" && forbidden == nil, err
 }
 
-// findPython returns the Python of the environment that gorun is installed in, of the active virtual environment,
-// or in PATH, in that order.
+// findPython returns the path of a Python interpreter. It tries the virtual or conda environment that the gorun
+// executable self is installed in, then the active virtual environment, and then PATH.
 func findPython(self string, environ []string) (string, error) {
 	// Only environments count, because /usr/bin/gorun must not prefer the system's Python to the active one.
 	root := filepath.Dir(filepath.Dir(self))

@@ -63,8 +63,8 @@ func (e *engine) mayResize(np int) (was int, err error) {
 	return was, nil
 }
 
-// mayDrain returns an error if a host can't be drained, or if its drain can't be undone. done reports whether the
-// ranks have already left.
+// mayDrain returns an error if the job's ranks can't be moved off the host named in q or, if q.Undo is set, can't
+// be allowed back. done reports whether the ranks have already left the host.
 func (e *engine) mayDrain(q control.DrainRequest) (done bool, err error) {
 	err = job.Unused(notRunning)
 	e.ask(func() {
@@ -77,7 +77,8 @@ func (e *engine) mayDrain(q control.DrainRequest) (done bool, err error) {
 	return done, err
 }
 
-// recruits returns the slots that the job is looking for. It returns none on a follower.
+// recruits returns how many more slots the job needs from other hosts, and which slots it has released. It returns
+// the zero value on a follower replica.
 func (e *engine) recruits() (r job.Recruiting) {
 	e.ask(func() {
 		if e.decides() {

@@ -70,7 +70,7 @@ func (c *remoteAgents) recruit(ctx context.Context, recruits func() job.Recruiti
 type recruiter struct {
 	remote   *remoteAgents
 	config   agentConfig
-	notified []job.Share // shares that hosts have been notified of
+	notified []job.Share // reduced slot counts that hosts have been notified of
 	retryAt  time.Time   // when to retry failed notifications
 	busy     sync.WaitGroup
 
@@ -97,8 +97,8 @@ func (s *recruiter) shrink(ctx context.Context, shares []job.Share) {
 	})
 }
 
-// look starts agents on hosts with free slots, and backs off from hosts that fail. Each host has its own timeout,
-// so a slow or unreachable host barely delays the others.
+// look finds hosts with free slots and starts agents on them, backing off from hosts that fail. Each host has its
+// own timeout, so a slow or unreachable host barely delays the others.
 func (s *recruiter) look(ctx context.Context, look func(context.Context) ([]hosts.Host, error), want job.Recruiting) {
 	within, cancel := context.WithTimeout(ctx, recruitTimeout)
 	found, err := look(within)
@@ -111,9 +111,9 @@ func (s *recruiter) look(ctx context.Context, look func(context.Context) ([]host
 	}
 }
 
-// startBatch concurrently starts agents on enough of the first hosts to cover the wanted slots, and returns the
-// remaining hosts. A slow host's slots still count as wanted, because ranks on a departing host can't wait. The job
-// releases any surplus.
+// startBatch concurrently starts agents on the first hosts in found, as many as are needed for the wanted slots,
+// and returns the remaining hosts. It subtracts the slots gained from want.Slots. A slow host's slots still count
+// as wanted, because ranks on a departing host can't wait. The job releases any surplus.
 func (s *recruiter) startBatch(ctx context.Context, found []hosts.Host, want *job.Recruiting) (rest []hosts.Host) {
 	ready := make(chan int, len(found)) // a host's slots; 0 if it could not be used
 	asked, slots := 0, want.Slots
@@ -149,7 +149,8 @@ func (s *recruiter) startBatch(ctx context.Context, found []hosts.Host, want *jo
 	return rest
 }
 
-// reserve reports whether a host may be tried now. If so, the host is reserved until tried is called.
+// reserve reports whether an agent may be started on a host now, given its backoff. If so, further attempts on the
+// host are blocked until the method tried records the outcome.
 func (s *recruiter) reserve(host string) bool {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -161,7 +162,8 @@ func (s *recruiter) reserve(host string) bool {
 	return true
 }
 
-// tried records the outcome of an attempt.
+// tried records whether an attempt to start an agent on a host succeeded (well), and sets when the host may be
+// tried again. Failures back off exponentially.
 func (s *recruiter) tried(host string, well bool) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -214,7 +216,8 @@ func nonce() string {
 	return hex.EncodeToString(b[:])
 }
 
-// joined records a new agent's hello, before ranks are started on its host.
+// joined records the hello message (address, ports and CPU count) of an agent that joins a running job, before
+// ranks are started on its host.
 func (l *launch) joined(host string, hello control.AgentHello) { l.sites.hello[host] = hello }
 
 // agentName returns the agent's unique name within its job.

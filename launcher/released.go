@@ -43,14 +43,14 @@ type (
 	Survey = machine.Survey
 	// HostHealth is one host's entry in a Survey.
 	HostHealth = machine.HostHealth
-	// An Examination queries a host's health by running gorun there with the given arguments.
+	// An Examination is a function that queries a host's health by running gorun there with the given arguments.
 	Examination = machine.Examination
 )
 
 // StatusDetached is the exit status of gorun attach after Ctrl-C.
 const StatusDetached = steer.StatusDetached
 
-// ErrAbsent is the same error as [steer.ErrAbsent].
+// ErrAbsent means that a job has no ranks on the host to be drained. It is the same error as [steer.ErrAbsent].
 var ErrAbsent = steer.ErrAbsent
 
 // Usage returns the error for an invalid command line.

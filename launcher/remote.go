@@ -10,12 +10,13 @@ import (
 	"github.com/gorun-ml/gorun/launcher/process"
 )
 
-// A spawner starts each candidate on its host, through the local process agent or a remote job agent.
+// A spawner implements starter. It starts and signals each worker process on its host, through the local
+// process.Agent or a remote job agent.
 type spawner struct {
 	host   string // the local host
 	own    *process.Agent
 	agents *control.Agents   // nil if there are no other hosts
-	at     map[string]string // agent by member; like known, only used by the engine's goroutine
+	at     map[string]string // agent name by member ID; only the engine's goroutine uses this map and the next
 	known  map[string]string // agent by host, for hosts that joined later
 	past   []control.Event   // the job's history, sent to agents when it ends
 }

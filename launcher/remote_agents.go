@@ -44,8 +44,8 @@ type Reach struct {
 	// component. It is nil for other jobs.
 	Components map[string]int
 
-	// Arrived returns the hosts that registered themselves and have no job agent yet, and a channel that is closed
-	// when that set changes. It is nil if hosts are polled instead.
+	// Arrived returns the hosts that registered themselves with the launcher and have no job agent yet, and a
+	// channel that is closed when that set changes. It is nil if hosts are polled instead.
 	Arrived func() (idle []hosts.Host, changed <-chan struct{})
 
 	// Look returns the hosts that can accept ranks now, for a job that is short of ranks. If it is nil, the host
@@ -65,8 +65,8 @@ type Reach struct {
 	Agents string
 	// Roster returns the hosts that can currently run a replacement coordinator replica. It may be nil.
 	Roster func(ctx context.Context) ([]string, error)
-	// Census asks every host what it has of a job, and fails if any host doesn't respond. It is nil if Roster is
-	// nil.
+	// Census returns each cluster host's count of a job's coordinator processes and slots, by host name. It fails
+	// if any host doesn't respond. It is nil if Roster is nil.
 	Census func(ctx context.Context, job string) (map[string]Presence, error)
 	// Vacated waits until the job holds no slots on the given hosts. It is nil if slots are not tracked.
 	Vacated func(ctx context.Context, job string, hosts []string)
@@ -81,8 +81,8 @@ const (
 
 var errNoReach = errors.New("there is no way to start an agent on it")
 
-// sourced adds the origin of the host list to a Refusal, if the user didn't type the list. A scheduler's variables
-// may be left over from a finished job, or may have been passed into a container.
+// sourced returns err with a note on where the host list came from, if err is a Refusal and the user didn't type
+// the list. A scheduler's variables may be left over from a finished job, or may have been passed into a container.
 func (l *launch) sourced(err error) error {
 	r, refused := err.(*Refusal)
 	if !refused || l.HostsFrom == "" || strings.Contains(r.Text, l.HostsFrom) {
@@ -151,7 +151,7 @@ func WayOut(names []string, addr func(host string) (string, error)) string {
 	return DefaultBind
 }
 
-// remoteAgents are the agents of a job's other hosts.
+// remoteAgents starts, monitors and stops the job agents on a job's other hosts, and handles their messages.
 type remoteAgents struct {
 	launch *launch
 	post   func(job.Event)
@@ -171,7 +171,8 @@ type remoteAgents struct {
 	watch  sync.WaitGroup
 }
 
-// newRemoteAgents returns a remoteAgents that expects wanted hello messages and stores them in hello.
+// newRemoteAgents returns a remoteAgents that waits for the given number of agents (wanted) to register. It stores
+// their hello messages in the map hello, and passes their events to tell.
 func newRemoteAgents(l *launch, tell func(job.Event), hello map[string]control.AgentHello, wanted int) *remoteAgents {
 	return &remoteAgents{
 		launch: l, post: tell, hello: hello, skew: map[string]time.Duration{}, all: make(chan struct{}), wanted: wanted, paused: make(chan string, pauseAckBuffer),
@@ -244,7 +245,7 @@ func (f failures) rest() (lines []string) {
 	return lines
 }
 
-// statusOf returns the exit status for a host that can't be used.
+// statusOf returns gorun's exit status for err, the reason why an agent could not be started on a host.
 func statusOf(err error) int {
 	status := 0
 	var said interface{ ExitCode() int }
@@ -261,7 +262,8 @@ func statusOf(err error) int {
 	return control.StatusNoHost
 }
 
-// boot starts the agents concurrently.
+// boot starts a job agent on each named host, concurrently or with one srun per Slurm job component. It returns the
+// hosts that failed.
 func (c *remoteAgents) boot(ctx context.Context, names []string, l agentConfig) (failed failures) {
 	reach := c.launch.Reach
 	if reach.All != nil {
@@ -347,7 +349,8 @@ func (c *remoteAgents) bootOne(ctx context.Context, boot Boot, names []string, l
 	return nil
 }
 
-// await waits for the agents' hello messages.
+// await waits until all expected agents have registered with a hello message, or ctx is done. It returns the named
+// hosts that have not registered.
 func (c *remoteAgents) await(ctx context.Context, names []string) (failed failures) {
 	select {
 	case <-c.all:

@@ -42,7 +42,8 @@ const (
 	mayEnter = 1
 )
 
-// startProbe prepares a probe for the agents that are started next. The caller must call done.
+// startProbe creates a marker file in the checkpoint directory and sets l.probe, so that the cluster agents started
+// next test their access to that directory. The caller must call done, which removes the marker.
 func (l *launch) startProbe() (done func()) {
 	if l.Reach.Agents == "" || l.Checkpoint.Dir == "" || l.remoteCheckpoints() {
 		return func() {}
@@ -61,8 +62,8 @@ func (l *launch) startProbe() (done func()) {
 	}
 }
 
-// answer returns this process's access to the directory. It returns the zero value if the process runs as the job's
-// owner, or if this host doesn't share the directory.
+// answer returns this process's access to the job's checkpoint directory. It returns the zero value if the process
+// runs as the job's owner, or if this host doesn't share the directory.
 func (p *folderProbe) answer() control.FolderAccess {
 	if p == nil || p.UID == os.Geteuid() {
 		return control.FolderAccess{}
@@ -105,7 +106,8 @@ func ownerOf(info fs.FileInfo) int {
 	return os.Geteuid()
 }
 
-// shareCheckpoints acts on the agents' answers to the probe.
+// shareCheckpoints gives agents that run as another user access to the checkpoint directory, based on the access
+// that they reported in their hello messages. It returns an error if that is impossible.
 func (l *launch) shareCheckpoints(hello map[string]control.AgentHello) error {
 	for _, host := range slices.Sorted(maps.Keys(hello)) {
 		a := hello[host].Access
@@ -180,7 +182,8 @@ func (s *coordinatorSpec) tryResults(host string) error {
 	return nil
 }
 
-// tryResult checks one file, which will be either replaced by a rename or appended to.
+// tryResult checks that this replica can write the verdict or metrics file at path. If replaced is true, the file
+// will be replaced by a rename. Otherwise it will be appended to.
 func (s *coordinatorSpec) tryResult(path string, replaced bool) error {
 	dir := filepath.Dir(path)
 	if _, err := os.Stat(dir); errors.Is(err, fs.ErrNotExist) {

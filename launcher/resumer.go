@@ -18,7 +18,8 @@ const (
 	// The interval between cluster queries about one job doubles up to these limits.
 	resumePauseWaiting = 4 * time.Second
 	resumePauseRunning = 30 * time.Second
-	// resumeTurn staggers the hosts' attempts to resume a job. In order of names, each host waits this much longer.
+	// resumeTurn staggers the hosts' attempts to resume a job. Hosts are ordered by name, and each waits resumeTurn
+	// longer than the previous one.
 	resumeTurn = 20 * time.Second
 )
 
@@ -28,7 +29,7 @@ type Resumer struct {
 	Host     string // the agent's name
 	Bind     string // its IP address
 	Stores   string // directory in which cluster hosts store detached jobs; "" for none
-	StoreKey []byte // 32 bytes that encrypt the secrets there
+	StoreKey []byte // 32-byte key that encrypts the job descriptions in Stores
 	State    string // directory that gorun explain reads
 	Version  string // gorun's version
 
@@ -41,7 +42,7 @@ type Resumer struct {
 	Log     func(line string)
 }
 
-// followed is a Resumer's state for one job.
+// followed is a Resumer's polling state for one stored job that has no working coordinator replica on this host.
 type followed struct {
 	next     time.Time // when to query the cluster again
 	pause    time.Duration
@@ -104,7 +105,8 @@ func (r *Resumer) Run(ctx context.Context) {
 	}
 }
 
-// look queries the cluster about a job and acts on the result. It returns the maximum delay before the next query.
+// look asks all hosts for their records of a job, and then resumes the job, ends it or keeps waiting. own is this
+// host's record. It returns the maximum delay before the next query.
 func (r *Resumer) look(ctx context.Context, own jobstore.Copy, f *followed) time.Duration {
 	reports := jobstore.Collect(jobstore.Query{Events: own.Job}, func(query []byte) map[string][]byte { return r.Ask(ctx, query) })
 	a := jobstore.Assess(own.ID, reports)

@@ -19,7 +19,8 @@ const (
 	maxFruitless = 5                   // limit on consecutive resumes without a new checkpoint, in case the job crashes its hosts
 )
 
-// ending returns the verdict for a job without a coordinator, or nil if the job should resume.
+// ending decides what happens to a detached job that has lost all coordinator replicas. It returns the verdict to
+// end the job with, or nil if the job should resume.
 func ending(a jobstore.Assessment, now time.Time) *job.Verdict {
 	status, kind, why := control.StatusNoHost, control.KindHost, "was interrupted when its hosts went down, and "
 	switch {
@@ -51,7 +52,8 @@ func ending(a jobstore.Assessment, now time.Time) *job.Verdict {
 	return v
 }
 
-// conclude permanently removes a job from this host's store. It first publishes v, unless v is nil.
+// conclude marks a job as permanently ended in this host's job store. It first publishes the verdict v, unless v is
+// nil.
 func (r *Resumer) conclude(record jobstore.Record, v *job.Verdict) {
 	held, err := r.store().Hold(record.ID, math.MaxInt)
 	if err != nil {

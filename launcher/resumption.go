@@ -115,7 +115,8 @@ func (r *Resumer) chooseRun(ctx context.Context, l *launch) error {
 	return nil
 }
 
-// detachQuietly is like detach, but discards its output. It stops when ctx is done.
+// detachQuietly starts a resumed job on coordinator replicas, as detach does, but discards the launcher's output.
+// It stops when ctx is done.
 func (l *launch) detachQuietly(ctx context.Context) error {
 	null, err := os.OpenFile(os.DevNull, os.O_WRONLY, 0)
 	if err != nil {
@@ -143,7 +144,8 @@ func (r *resumption) offer(agents *control.Agents) error {
 	return nil
 }
 
-// carryOver completes the spec of the new attempt. voters lists the hosts of its initial replicas.
+// carryOver copies into s what a resumed job keeps from its previous attempt: its owner, run description and stored
+// record. voters lists the hosts of the new attempt's initial Raft voters.
 func (r *resumption) carryOver(s *coordinatorSpec, voters []string) {
 	s.UID, s.Wanted = r.spec.UID, max(s.Wanted, r.spec.Wanted)
 	s.Run = r.spec.Run

@@ -85,7 +85,8 @@ type launch struct {
 	probe   *folderProbe                   // for the agents that are being started; nil for none
 }
 
-// run does the work of Run, except for reporting the verdict.
+// run validates the options, builds the program and runs the job. It returns the job's verdict, or an error if the
+// job could not be started. The caller reports the result.
 func (l *launch) run(signals <-chan os.Signal) (job.Verdict, error) {
 	if err := l.check(); err != nil {
 		return job.Verdict{}, err
@@ -170,9 +171,9 @@ func room(err error) string {
 	return ""
 }
 
-// means returns the part of the job's first line that names the transport and whether it is encrypted. The
-// transport is only shown for ranks that are expected to use the worker API. If shared memory turns out to be
-// unavailable, the ranks report that themselves.
+// means returns text such as " · over tcp · encrypted" for the first line of the job's output. The transport is
+// only shown for ranks that are expected to use the worker API. If shared memory turns out to be unavailable, the
+// ranks report that themselves.
 func (l *launch) means() string {
 	means := ""
 	switch {

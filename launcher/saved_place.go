@@ -26,8 +26,9 @@ const bundleSums = "SHA256SUMS"
 // because it has the only copy if gorun is killed before then.
 func (l *launch) stagingFolder() string { return filepath.Join(l.dir, "gorun-"+l.job+"-files") }
 
-// A placer moves received files into the working directory. It never destroys an existing file, because a local run
-// of the program might have appended to that file or refused to overwrite it.
+// A placer moves the files that ranks saved on other hosts from the staging directory into the launcher's working
+// directory. It never destroys an existing file, because a local run of the program might have appended to that
+// file or refused to overwrite it.
 type placer struct {
 	dir        string // the working directory
 	job        string
@@ -36,7 +37,8 @@ type placer struct {
 	note, warn func(string)
 }
 
-// placeFiles moves all received files into the working directory. Those of rank 0's host come first.
+// placeFiles moves the files received from other hosts into the working directory. It starts with the files from
+// firstHost, the host of rank 0.
 func (l *launch) placeFiles(folders *remoteFolders, firstHost string) {
 	p := placer{dir: l.dir, job: l.job, began: l.began, addVersion: l.AddVersion, note: l.out.Note, warn: l.out.Warn}
 	for _, first := range []bool{true, false} {
@@ -51,7 +53,8 @@ func (l *launch) placeFiles(folders *remoteFolders, firstHost string) {
 	}
 }
 
-// placeAll places the files of one agent. first reports whether its host had rank 0.
+// placeAll moves the files received from one agent into the working directory. first reports whether the agent's
+// host ran rank 0.
 func (p placer) placeAll(f *remoteFolder, first bool) {
 	f.moved = map[string]string{}
 	var placed []string
@@ -149,7 +152,8 @@ func bundleVersions(dir string) (versions []int) {
 	return versions
 }
 
-// addVersions adds the versions of a received bundle to the local one, as ranks on this host would have.
+// addVersions adds the model versions of a bundle received from another host to the local bundle of the same name,
+// as ranks on this host would have.
 func (p placer) addVersions(f *remoteFolder, name string) error {
 	if p.addVersion == nil {
 		return errors.New("a bundle of that name exists here, and this gorun binary can't add versions to it")

@@ -19,7 +19,8 @@ import (
 	"github.com/gorun-ml/gorun/launcher/job"
 )
 
-// remoteFolder is the launcher's or coordinator's view of one agent's temporary directory.
+// remoteFolder tracks the temporary working directory of one agent's ranks, and the transfer of the files that they
+// saved there. The launcher or coordinator keeps one for each agent.
 type remoteFolder struct {
 	control.AgentFolder
 	agent string
@@ -52,8 +53,8 @@ func (r *remoteFolders) of(agent string) *remoteFolder {
 	return r.all[at]
 }
 
-// note records the state of an agent's directory. It reports whether all of its files have arrived, in which case
-// the agent may delete them.
+// note records the state that an agent reported for its ranks' temporary working directory. It reports whether all
+// files saved there have arrived, in which case the agent may delete them.
 func (r *remoteFolders) note(agent string, state control.AgentFolder) (received bool) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
@@ -108,7 +109,8 @@ func (f *remoteFolder) write(piece control.FilePiece) error {
 	return err
 }
 
-// create creates a file or a link. Names can't escape the staging directory.
+// create creates the file or symbolic link that piece names in the staging directory. The name can't escape that
+// directory.
 func (f *remoteFolder) create(piece control.FilePiece) error {
 	if err := os.MkdirAll(f.staging, 0o777); err != nil {
 		return err
@@ -130,7 +132,7 @@ func (f *remoteFolder) create(piece control.FilePiece) error {
 	return err
 }
 
-// pending returns the agents whose files have not all arrived.
+// pending returns the agents whose ranks have saved files that have not all been transferred to the launcher yet.
 func (r *remoteFolders) pending() (agents []string) {
 	r.mu.Lock()
 	defer r.mu.Unlock()

@@ -32,7 +32,8 @@ type fileSender struct {
 	state   control.FolderState // as last reported; "" if no rank has run there
 }
 
-// report sends a state change to the launcher. It is called with mu held.
+// report sends the state of the ranks' temporary working directory to the launcher, if it has changed. It is called
+// with mu held.
 func (s *fileSender) report(ctx context.Context, state control.FolderState) error {
 	if state == s.state {
 		return nil
@@ -41,7 +42,8 @@ func (s *fileSender) report(ctx context.Context, state control.FolderState) erro
 	return s.news(ctx, control.AgentNews{Folder: &control.AgentFolder{Host: s.host, Path: filepath.Join(s.folder, ranksFolder), State: state}})
 }
 
-// starting is called before a rank starts in the temporary directory.
+// starting records that a rank is about to start in the temporary working directory, and tells the launcher that
+// the directory is in use.
 func (s *fileSender) starting(ctx context.Context, member string) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -54,8 +56,9 @@ func (s *fileSender) starting(ctx context.Context, member string) {
 	}
 }
 
-// exited is called before a rank's exit is reported, so that the launcher knows about all files by the time the job
-// ends.
+// exited records that a rank has exited. After the last rank, it tells the launcher whether the temporary working
+// directory has saved files. It is called before the exit is reported, so that the launcher knows about all files
+// by the time the job ends.
 func (s *fileSender) exited(ctx context.Context, member string) {
 	s.mu.Lock()
 	defer s.mu.Unlock()

@@ -36,13 +36,14 @@ func (r *remoteFolders) warnings() (lines []string) {
 	return lines
 }
 
-// stays reports whether files may remain in the directory on its host.
+// stays reports whether files that ranks saved may remain in this temporary directory on the remote host, because
+// they were not copied back.
 func (f *remoteFolder) stays() bool {
 	return f.State != control.FolderEmpty && f.State != control.FolderSent
 }
 
-// correct returns the verdict with the current locations of the saved files. firstHost is the host of rank 0.
-// Received files are in dir on ownHost.
+// correct returns verdict v with the paths of saved models and files updated to their current locations. firstHost
+// is the host of rank 0. Files that were copied back are in dir on ownHost, the launcher's host.
 func (r *remoteFolders) correct(v job.Verdict, firstHost, ownHost, dir string) job.Verdict {
 	r.mu.Lock()
 	defer r.mu.Unlock()
@@ -102,7 +103,8 @@ func nameHost(phrase, host, dir string) string {
 	return match[1] + host + ":" + path + strings.TrimPrefix(phrase, match[1]+match[2])
 }
 
-// nameOf returns a rank's path relative to the directory, and whether the path is inside it.
+// nameOf converts a path that a rank reported to a path relative to the remote temporary directory f. It also
+// reports whether the path is inside that directory.
 func (f *remoteFolder) nameOf(path string) (name string, inside bool) {
 	if !filepath.IsAbs(path) {
 		return filepath.Clean(path), !store.IsAddress(path) && !strings.HasPrefix(path, "file:")
@@ -120,7 +122,8 @@ func (f *remoteFolder) localPath(name, dir string) string {
 	return filepath.Join(dir, name)
 }
 
-// correctPhrase rewrites a phrase that names a saved model, if the model is elsewhere now.
+// correctPhrase updates the path in a phrase of the job's summary, such as "model saved to PATH", if the model was
+// saved in the remote temporary directory f.
 func (f *remoteFolder) correctPhrase(phrase, dir string) string {
 	match := savedPhrase.FindStringSubmatch(phrase)
 	if match == nil {

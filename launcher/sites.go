@@ -122,7 +122,8 @@ func (l *launch) place(s *sites) (err error) {
 	return nil
 }
 
-// take limits each host's capacity to its placed ranks, plus free slots for growth. most is the size limit.
+// take limits the job's capacity on each host to the ranks placed there, plus as many free slots as the job needs
+// to grow to most ranks.
 func (s *sites) take(most int) {
 	more := most - len(s.placed)
 	for i, slots := range s.capacity {

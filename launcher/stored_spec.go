@@ -16,7 +16,8 @@ type storedSpec struct {
 	Task []byte // the encoded control.Task; nil for a job that can't resume
 }
 
-// sealSpec returns a spec in its stored form, and the paths of the other files that the job needs to resume.
+// sealSpec encodes and encrypts a job's description for the job store. It also returns the paths of the other files
+// that the job needs to resume.
 func sealSpec(spec *coordinatorSpec, key []byte) (sealed []byte, files []string, err error) {
 	s := storedSpec{Spec: *spec}
 	for _, path := range spec.offers {

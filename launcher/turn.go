@@ -29,7 +29,8 @@ type Wanted struct {
 	More  bool // the job also takes slots that no other job is waiting for
 }
 
-// wanted returns what the job needs to start with np ranks. If np is 0, it takes all available slots.
+// wanted returns the slot request with which the job waits in the cluster's queue to start np ranks. If np is 0,
+// the job takes all available slots.
 func (l *launch) wanted(np int) Wanted {
 	return Wanted{Job: l.job, Slots: max(np, l.MinNP, 1) + l.Spares, More: np == 0 || l.MaxNP > np}
 }
@@ -63,7 +64,7 @@ func (l *launch) inTurn(folder string, signals <-chan os.Signal) (job.Verdict, e
 // outputIn returns the path of the stored output in a job's directory.
 func outputIn(folder string) string { return filepath.Join(folder, "output") }
 
-// leaveQueue is called when the job has its slots.
+// leaveQueue gives up the job's place in the cluster's queue, if any. It is called once the job has its slots.
 func (l *launch) leaveQueue() {
 	if l.Reach.Queue != nil {
 		l.Reach.Queue.Leave()

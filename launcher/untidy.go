@@ -14,7 +14,8 @@ var untidyLines = []*regexp.Regexp{
 	regexp.MustCompile(`(updates to go\.mod needed)`),
 }
 
-// untidy returns the first such error in go build's output, or "" if there is none.
+// untidy returns the first error in go build's output, said, that go mod tidy would fix. It returns "" if there is
+// none.
 func untidy(said string) string {
 	for line := range strings.Lines(said) {
 		for _, pattern := range untidyLines {

@@ -74,7 +74,8 @@ func (o *Options) resolve() error {
 	return nil
 }
 
-// checkObjects validates an object store URL and its settings. It sends no requests.
+// checkObjects validates an object store URL and its settings. If the parameter one is true, the URL must name a
+// single object rather than a prefix. It sends no requests.
 func (o *Options) checkObjects(address string, one bool) error {
 	if _, name := mirror.Split(address); one && name == "" {
 		return fmt.Errorf("%s: is a directory, want a file", address)
@@ -128,8 +129,8 @@ func (l *launch) newUpload(flag, prefix string) (*upload, error) {
 	return u, nil
 }
 
-// begin downloads an object if resume is set, and otherwise truncates it. Either way, an unusable store is detected
-// early.
+// begin prepares the named object at the start of a job. It downloads the object if resume is set, and otherwise
+// truncates it. Either way, an unusable store is detected early.
 func (u *upload) begin(ctx context.Context, name string, resume bool) error {
 	file := filepath.Join(u.dir, name)
 	if resume {
@@ -160,7 +161,8 @@ func (u *upload) beginLogs(ctx context.Context, resume bool) error {
 	return err
 }
 
-// send uploads the files that have grown. Unless all is set, it skips those that are not due.
+// send uploads the local files whose size has changed since their last upload. Unless the parameter all is true, it
+// skips files that the rate limit holds back.
 func (u *upload) send(ctx context.Context, all bool) error {
 	files, err := os.ReadDir(u.dir)
 	for _, f := range files {
@@ -178,7 +180,8 @@ func (u *upload) send(ctx context.Context, all bool) error {
 	return nil
 }
 
-// sendFile uploads a copy of the first bytes of a file, because the file may grow during the upload.
+// sendFile uploads a file up to the length given in bytes. It uploads from a temporary copy, because the file may
+// grow during the upload.
 func (u *upload) sendFile(ctx context.Context, name string, bytes int64) error {
 	f, err := os.Open(filepath.Join(u.dir, name))
 	if err != nil {

@@ -7,8 +7,8 @@ import (
 	"github.com/gorun-ml/gorun/launcher/view/mlflow"
 )
 
-// mlflowView is enabled if MLFLOW_TRACKING_URI is set. Its errors never fail a job, because the variable may be
-// meant for the program.
+// mlflowView describes the view that logs a job to MLflow. It is enabled if MLFLOW_TRACKING_URI is set. Its errors
+// never fail a job, because the variable may be meant for the program.
 func mlflowView() viewKind {
 	const name = "MLFLOW_TRACKING_URI"
 	return viewKind{

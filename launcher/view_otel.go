@@ -7,8 +7,9 @@ import (
 	"github.com/gorun-ml/gorun/launcher/view"
 )
 
-// otelView is enabled if a collector endpoint is set. Its errors never fail a job, because platforms set these
-// variables for every process.
+// otelView describes the view that exports a job's metrics and traces to OpenTelemetry. It is enabled if a
+// collector endpoint is set. Its errors never fail a job, because platforms set the OTEL_* variables for every
+// process.
 func otelView() viewKind {
 	const name = "OpenTelemetry"
 	return viewKind{

@@ -16,7 +16,8 @@ import (
 	"github.com/gorun-ml/gorun/launcher/words"
 )
 
-// pageView is the live page. Every coordinator replica serves it, so that it survives the loss of any one.
+// pageView describes the view that serves a job's live web page (--listen). Every coordinator replica serves the
+// page, so that it survives the loss of any one replica.
 func pageView() viewKind {
 	return viewKind{
 		name: "--listen", everywhere: true, check: (*launch).checkPage, open: openPage,
@@ -24,7 +25,8 @@ func pageView() viewKind {
 	}
 }
 
-// checkPage reads the token, completes the address, and checks that the port is free.
+// checkPage validates the live web page's options. It reads --token-file, completes the --listen address and, for
+// an attached job, checks that the port is free.
 func (l *launch) checkPage() (err error) {
 	v := &l.Views
 	if v.Listen == "" {
@@ -50,7 +52,7 @@ func (l *launch) checkPage() (err error) {
 	return nil
 }
 
-// Limits on a token's length. It must be long, because guesses are not rate-limited.
+// Limits on the length of the live page's access token. It must be long, because guesses are not rate-limited.
 const shortestToken, longestToken = 16, 1024
 
 func readToken(path string) (string, error) {

@@ -7,7 +7,8 @@ import (
 	"github.com/gorun-ml/gorun/launcher/view/runs"
 )
 
-// runsView records every run for gorun runs and gorun compare. Each coordinator replica records it on its own host.
+// runsView describes the view that records every job in the run history, for gorun runs and gorun compare. Each
+// coordinator replica records the job on its own host.
 func runsView() viewKind {
 	return viewKind{
 		name: "gorun runs", everywhere: true,

@@ -11,8 +11,8 @@ import (
 	"github.com/gorun-ml/gorun/launcher/view/tensorboard"
 )
 
-// tensorboardView is --tensorboard with a directory or, if remote is set, with an object store. Only the remote
-// kind needs credentials and buffers steps.
+// tensorboardView describes the view that writes TensorBoard event files (--tensorboard) to a directory or, if
+// remote is set, to an object store. Only the remote kind needs credentials and buffers steps.
 func tensorboardView(remote bool) viewKind {
 	kind := viewKind{
 		name: "--tensorboard",

@@ -28,7 +28,8 @@ type Views struct {
 	Token     string // Run reads it from TokenFile
 }
 
-// A viewKind describes one kind of view.
+// A viewKind describes how to enable, validate and open one kind of view. A view is a consumer of a job's steps and
+// events, such as TensorBoard, MLflow or a notification webhook.
 type viewKind struct {
 	name       string        // the flag or variable that enables it; prefixes its messages
 	variables  []string      // variables that it reads with l.viewVariable, also on coordinators; NAME* matches a prefix
@@ -55,7 +56,8 @@ func viewKinds() []viewKind {
 	}
 }
 
-// viewContext gives a view access to the job. The view uses it without holding the engine's mutex.
+// viewContext gives a view (a dashboard or notifier) access to the job's options, engine and control plane. The
+// view uses it without holding the engine's mutex.
 type viewContext struct {
 	*launch
 	engine    *engine
@@ -70,7 +72,8 @@ func one(asked bool) int {
 	return 0
 }
 
-// viewVariable is os.LookupEnv for views. It prefers the user's environment to that of a coordinator's host.
+// viewVariable looks up an environment variable for a view (a dashboard or notifier), like os.LookupEnv. It prefers
+// the user's environment to that of a coordinator's host.
 func (l *launch) viewVariable(name string) (string, bool) {
 	if value, ok := lookIn(l.Views.Environ)(name); ok {
 		return value, true
@@ -78,7 +81,8 @@ func (l *launch) viewVariable(name string) (string, bool) {
 	return lookIn(l.own)(name)
 }
 
-// viewSetting returns a variable's value with surrounding space trimmed, or "" if it is not set.
+// viewSetting returns the value of a view's environment variable with surrounding space trimmed, or "" if it is not
+// set.
 func (l *launch) viewSetting(name string) string {
 	value, _ := l.viewVariable(name)
 	return strings.TrimSpace(value)
@@ -95,7 +99,8 @@ type noopView struct{}
 func (noopView) Show(context.Context, view.Batch) error { return nil }
 func (noopView) Close(context.Context) error            { return nil }
 
-// isRun reports whether views show the job. They skip benchmarks and built-in programs that don't train.
+// isRun reports whether the job is a training run that views (dashboards, notifiers and the run history) should
+// show. Benchmarks and built-in programs that don't train are not.
 func (l *launch) isRun() bool { return !l.Guards.Benchmark && (!l.Own || l.Learns) }
 
 // checkViews copies the views' variables from the environment and validates each view's settings.
@@ -157,7 +162,8 @@ func (l *launch) newViews(e *engine, d *endpoints) *view.Set {
 	return view.NewSet(sources, l.out.Warn)
 }
 
-// endViews sends the verdict to the views, and waits at most a few seconds for them to finish.
+// endViews sends the job's final result to its views (dashboards and notifiers), and waits at most a few seconds
+// for them to finish.
 func (l *launch) endViews(e *engine, v job.Verdict, at time.Time) {
 	public := l.Options
 	public.Command = view.Masked(l.Command)

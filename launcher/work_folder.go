@@ -45,7 +45,7 @@ func workFolder(job string) (path string, remove func(), err error) {
 	}, nil
 }
 
-// sweep cleans up the directories of processes that have exited.
+// sweep cleans up the job directories in dir that were left behind by gorun processes that have exited.
 func sweep(dir string) {
 	left, _ := filepath.Glob(filepath.Join(dir, "gorun-*", heldFile)) // the pattern is valid
 	for _, name := range left {
@@ -81,7 +81,8 @@ func cleanFolder(folder string) {
 // ownFiles lists gorun's own entries in an agent's directory.
 var ownFiles = []string{copiesFolder, suppliedFile, heldFile}
 
-// supplied describes a file as gorun put it into ranksFolder.
+// supplied holds the digest, size and modification time of an input file that gorun copied into the ranks' working
+// directory. They reveal whether a rank has changed the file since.
 type supplied struct {
 	Digest   string
 	Bytes    int64

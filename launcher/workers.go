@@ -9,7 +9,7 @@ import (
 // workerEvents is a control.Handler that converts workers' messages to events and passes them to post.
 type workerEvents struct{ post func(job.Event) error }
 
-// Registered is called when a candidate is ready to join.
+// Registered is called when a worker process is ready to join the job.
 func (v workerEvents) Registered(m rendezvous.Member) error { return v.post(job.Registered{Member: m}) }
 
 // Reported is called when a rank has completed a step.
@@ -30,10 +30,11 @@ func (v workerEvents) Saved(c control.Saved) error { return v.post(job.Saved{Sav
 // Stranded is called when a live rank has lost its connections to its peers.
 func (v workerEvents) Stranded(c control.Stranded) error { return v.post(job.Stranded{Stranded: c}) }
 
-// Current returns nil if this engine's state is up to date. A coordinator replica proves that by committing a tick.
+// Current returns nil if this engine's state is up to date. A coordinator replica proves that by committing a
+// job.Tick event through Raft.
 func (v workerEvents) Current() error { return v.post(job.Tick{}) }
 
-// Said is called with a worker's message for the user.
+// Said is called with a line that a worker wants logged for the user.
 func (v workerEvents) Said(member, line string) error {
 	return v.post(job.Said{Member: member, Line: line})
 }
@@ -44,8 +45,9 @@ type replicatedEvents struct {
 	e *engine
 }
 
-// Recorded returns a receipt for the reports written so far. Ranks keep later reports, which another replica may
-// need.
+// Recorded returns a receipt that acknowledges the step reports already written to the metrics file and the views.
+// Ranks keep later reports, which another replica may need. ready is false until the job has begun and this replica
+// has caught up.
 func (v replicatedEvents) Recorded() (written control.Receipt, ready bool) {
 	v.e.mu.Lock()
 	defer v.e.mu.Unlock()

@@ -20,8 +20,9 @@ func Own(controller string) Group { return cgroup.Own(controller) }
 // Of returns a process's group for a controller, given the contents of its /proc/PID/cgroup and mountinfo.
 func Of(cgroups, mounts, controller string) Group { return cgroup.Of(cgroups, mounts, controller) }
 
-// MemoryOf returns the Memory of a group, or nil if the group's files are not visible.
+// MemoryOf returns a handle on a control group's memory limit and OOM kill count, or nil if the group's files are
+// not visible.
 func MemoryOf(group Group) *Memory { return cgroup.MemoryOf(group) }
 
-// OwnMemory returns this process's Memory, or nil if it is unavailable.
+// OwnMemory returns the control group that limits this process's memory, or nil if it is unavailable.
 func OwnMemory() *Memory { return cgroup.OwnMemory() }

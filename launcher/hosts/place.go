@@ -82,7 +82,8 @@ func Merge(all []Host) []Host {
 	return merged
 }
 
-// fill fills the hosts in order until all ranks are placed.
+// fill returns the number of ranks for each host under the Pack policy. It fills the hosts in order until all np
+// ranks are placed.
 func fill(hosts []Host, np int) []int {
 	shares := make([]int, len(hosts))
 	for i, h := range hosts {
@@ -92,7 +93,8 @@ func fill(hosts []Host, np int) []int {
 	return shares
 }
 
-// fewest fills the largest hosts until the remaining ranks fit on one host, and puts those on the first such host.
+// fewest returns the number of ranks for each host under the Fewest policy. It fills the largest hosts until the
+// remaining ranks fit on one host, and puts those on the first such host.
 func fewest(hosts []Host, np int) []int {
 	shares := make([]int, len(hosts))
 	for np > 0 {
@@ -108,8 +110,9 @@ func fewest(hosts []Host, np int) []int {
 	return shares
 }
 
-// level distributes ranks by water-filling: every host gets the same number, or all its slots if it has fewer. The
-// remaining ranks go to the first hosts that have room, one each.
+// level returns the number of ranks for each host under the Spread policy, by water-filling. Every host gets the
+// same number, or all its slots if it has fewer. The remaining ranks go to the first hosts that have room, one
+// each.
 func level(hosts []Host, np int) []int {
 	shares := make([]int, len(hosts))
 	pour := func(depth int) (sum int) {

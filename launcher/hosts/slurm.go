@@ -64,13 +64,15 @@ func cutItem(s string) (item, rest string, more bool) {
 	return s, "", false
 }
 
-// A piece is part of a name pattern: either literal text or a bracketed list of spans.
+// A piece is one part of a Slurm node name pattern such as n[1-3,7]: either literal text or a bracketed list of
+// number ranges.
 type piece struct {
 	text  string
 	spans []span
 }
 
-// A span is a range of numbers, written with at least width digits.
+// A span is a range of numbers in a Slurm node list, such as 09-11. Each number is written with at least width
+// digits.
 type span struct {
 	low, count uint64
 	width      int
@@ -103,8 +105,8 @@ func checkSize(pieces []piece, room int) error {
 	return nil
 }
 
-// product calls emit for every name that consists of prefix and an expansion of pieces. The last bracket varies
-// fastest.
+// product expands a Slurm node name pattern. It calls emit for every name that consists of prefix and an expansion
+// of pieces. The last bracket varies fastest.
 func product(prefix []byte, pieces []piece, emit func(string) error) error {
 	if len(pieces) == 0 {
 		return emit(string(prefix))
@@ -224,7 +226,7 @@ func parseCounts(s string) ([]int, error) {
 	return counts, nil
 }
 
-// fromSlurm reads the environment of a batch script, of salloc's shell, or of a step.
+// fromSlurm reads a Slurm allocation from the environment of a batch script, of salloc's shell, or of a job step.
 func fromSlurm(v variables, _ func(string) ([]byte, error)) (Allocation, error) {
 	a, err := slurmNodes(v)
 	if err == nil {

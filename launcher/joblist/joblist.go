@@ -43,10 +43,10 @@ func (e Entry) file() string {
 	return e.Job + ".json"
 }
 
-// String describes the entry without its seed, to keep the seed out of logs.
+// String returns the job's name and PID. It omits Seed, to keep that secret out of logs.
 func (e Entry) String() string { return fmt.Sprintf("job %s (pid %d)", e.Job, e.PID) }
 
-// Held is a launcher's handle on its listed entry. A nil Held is valid and does nothing.
+// Held is a launcher's lock on its job's entry in the list of running jobs. A nil Held is valid and does nothing.
 type Held struct {
 	path string
 	f    *os.File // nil once it is off the list
@@ -135,8 +135,8 @@ func scan(dir string) []Entry {
 	return slices.CompactFunc(all, func(a, b Entry) bool { return a.Job == b.Job && a.Seed == b.Seed })
 }
 
-// From returns the entry for use on another host, which reaches the launcher's host at addr. Wildcard broker
-// addresses are replaced with addr.
+// From returns a copy of the entry for use on another host, which reaches the launcher's host at addr. Wildcard
+// broker addresses are replaced with addr.
 func (e Entry) From(addr string) Entry {
 	brokers := strings.Split(e.Broker, ",")
 	for i, b := range brokers {

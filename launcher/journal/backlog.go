@@ -24,7 +24,8 @@ const (
 // clients. Lines are numbered from 0. Add copies lines to memory and writes to the file once per block. Readers
 // never block writers.
 //
-// The file is a ring of blocks. Each block is a sequence of pieces, whose header fields have these sizes in bytes:
+// The file is a ring buffer of blocks. Each block is a sequence of pieces, which are runs of lines from one source.
+// A piece's header fields have these sizes in bytes:
 //
 //	│ origin 1 │ rank 4 │ lines 4 │ bytes 4 │ text │ origin │ …
 type Backlog struct {
@@ -42,7 +43,7 @@ type Backlog struct {
 	failed bool
 }
 
-// A block locates a range of lines in the file.
+// A block locates a range of output lines in a Backlog's file.
 type block struct {
 	first, lines uint64
 	at           int64
@@ -123,7 +124,7 @@ func (b *Backlog) wake() {
 	}
 }
 
-// end marks that no more lines will be added.
+// end records that no more lines will be added, and wakes waiting readers.
 func (b *Backlog) end() {
 	b.mu.Lock()
 	defer b.mu.Unlock()
@@ -140,8 +141,8 @@ func (b *Backlog) Close() {
 	_ = b.file.Close() // the contents are no longer needed
 }
 
-// wait blocks until line from exists, the backlog has ended, or ctx is done. It reports whether new lines arrived
-// during the wait, in which case more may follow shortly.
+// wait blocks until the line numbered from exists, the backlog has ended, or ctx is done. It reports whether new
+// lines arrived during the wait, in which case more may follow shortly.
 func (b *Backlog) wait(ctx context.Context, from uint64) (coming bool) {
 	b.mu.Lock()
 	if b.next > from || b.ended {
@@ -170,11 +171,11 @@ func (b *Backlog) after() (next uint64, ended bool) {
 	return b.next, b.ended
 }
 
-// A filter selects pieces.
+// A filter selects output lines by their origin (standard output, standard error or gorun itself) and rank.
 type filter func(from control.Origin, rank int) bool
 
-// read returns the lines starting at from, as many as fit into one response. next is the line to continue from, and
-// missed counts the requested lines that are no longer stored.
+// read returns the lines that match want, starting at line number from, as many as fit into one response. next is
+// the line to continue from, and missed counts the requested lines that are no longer stored.
 func (b *Backlog) read(from uint64, want filter) (out []control.LogLines, next, missed uint64) {
 	b.mu.Lock()
 	next = min(from, b.next) // a replica that took over may have fewer lines
@@ -275,7 +276,8 @@ func (b *Backlog) load(n uint64) (data []byte, first uint64) {
 	}
 }
 
-// A piece is a run of whole lines from one origin.
+// A piece is a run of whole output lines in a Backlog that all come from one stream of one rank, or from gorun
+// itself.
 type piece struct {
 	origin control.Origin
 	rank   int
@@ -283,7 +285,7 @@ type piece struct {
 	text   []byte
 }
 
-// cutPiece splits the first piece off a block.
+// cutPiece decodes the first run of lines in a Backlog block, and returns it with the rest of the block.
 func cutPiece(data []byte) (p piece, rest []byte) {
 	size := int(wire.BigEndian.Uint32(data[9:]))
 	return piece{

@@ -12,7 +12,8 @@ import (
 	"github.com/gorun-ml/gorun/launcher/words"
 )
 
-// StoryEvents is the number of most recent events that are kept. StoryAnswer limits the events in one response.
+// StoryEvents is the number of most recent events that an EventLog keeps. StoryAnswer limits the events in one
+// response to a client.
 const (
 	StoryEvents = 4096
 	StoryAnswer = 256
@@ -37,7 +38,7 @@ type EventLog struct {
 
 func newEventLog(job string) *EventLog { return &EventLog{job: job} }
 
-// See records an event that j has just handled, and the actions that resulted.
+// See adds log entries for a state machine event that job j has just handled, and for the actions that resulted.
 func (s *EventLog) See(e job.Event, acts []job.Act, j *job.Job, now time.Time) {
 	if s == nil {
 		return
@@ -84,7 +85,8 @@ func (s *EventLog) age(now time.Time) float64 {
 	return unixSeconds(now) - s.began
 }
 
-// Whole returns all stored events, followed by an end event for v. It doesn't record that end event.
+// Whole returns all stored events, followed by a final event that describes the job's result v. It doesn't add that
+// final event to the log.
 func (s *EventLog) Whole(v job.Verdict, now time.Time) []control.Event {
 	_, e := s.ended(v, now)
 	s.mu.Lock()
@@ -92,7 +94,7 @@ func (s *EventLog) Whole(v job.Verdict, now time.Time) []control.Event {
 	return append(slices.Clone(s.events), e)
 }
 
-// ended converts a verdict to a response for clients and to an event.
+// ended converts a job's result v to the End message for clients and to the log's final event.
 func (s *EventLog) ended(v job.Verdict, now time.Time) (*control.End, control.Event) {
 	end := &control.End{OK: v.OK, Status: v.Status, Line: v.Line()}
 	t := unixSeconds(now)
@@ -142,7 +144,8 @@ func (s *EventLog) Ending() *control.End {
 	return s.end
 }
 
-// read waits until event from exists, the job has ended or ctx is done, and returns the available events.
+// read waits until the event numbered from exists, the job has ended or ctx is done. It returns the available
+// events from that number on, at most StoryAnswer.
 func (s *EventLog) read(ctx context.Context, from uint64) control.EventsReply {
 	s.mu.Lock()
 	for from >= s.first+uint64(len(s.events)) && s.end == nil && ctx.Err() == nil {

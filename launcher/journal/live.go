@@ -35,8 +35,8 @@ func (o *Output) sketched(to *Sink, by lineSource, line []byte) bool {
 	return !o.inPlace(to)
 }
 
-// finished returns the part of a rank's lines that has not been printed yet. The first line may already have been
-// printed as a sketch.
+// finished returns the part of a rank's completed lines that has not been printed yet. The first line may already
+// have been printed while the rank was still redrawing it.
 func (o *Output) finished(by lineSource, lines []byte) []byte {
 	o.mu.Lock()
 	defer o.mu.Unlock()
@@ -51,7 +51,8 @@ func (o *Output) finished(by lineSource, lines []byte) []byte {
 	return lines
 }
 
-// inPlace reports whether sketches are updated in place, above the live line.
+// inPlace reports whether lines that ranks redraw, such as progress bars, are updated in place on the given sink.
+// They then appear above the live progress line.
 func (o *Output) inPlace(to *Sink) bool { return to.Terminal && o.Live() }
 
 // sketchOf is the current state of a line that a rank is redrawing.
@@ -60,7 +61,8 @@ type sketchOf struct {
 	inPlace bool
 }
 
-// rows returns the rows at the bottom of the terminal: the ranks' sketches, and then the live line.
+// rows returns the rows to draw at the bottom of the terminal: the lines that ranks are redrawing, such as progress
+// bars, and then the live progress line.
 func (o *Output) rows() (rows []string) {
 	o.mu.Lock()
 	defer o.mu.Unlock()
@@ -95,7 +97,8 @@ func printable(line string) string {
 	}, escapes.ReplaceAllString(line, ""))
 }
 
-// redrawn returns the terminal output that replaces the bottom rows old with rows.
+// redrawn returns the text and escape sequences that replace old, the rows at the bottom of the terminal, with the
+// new rows.
 func redrawn(old, rows []string) string {
 	if len(old) <= 1 && len(rows) == 1 {
 		return "\r" + rows[0] + "\x1b[K"
@@ -103,7 +106,7 @@ func redrawn(old, rows []string) string {
 	return wiped(old) + strings.Join(rows, "\n")
 }
 
-// wiped returns the terminal output that erases the bottom rows.
+// wiped returns the escape sequences that erase the given rows at the bottom of the terminal.
 func wiped(rows []string) string {
 	switch len(rows) {
 	case 0:

@@ -39,8 +39,8 @@ type Metrics struct {
 	last position // for the progress line
 }
 
-// position is a step's position in its run. It is smaller than a report, because every view gets a copy of every
-// step.
+// position locates a step in its run: the step and epoch numbers and their totals. Metrics holds it instead of the
+// whole control.Report, because every dashboard and notifier gets a copy of every step.
 type position struct {
 	Step, Steps, Epoch, Epochs, StepOfEpoch, StepsPerEpoch int
 	What                                                   string
@@ -53,7 +53,8 @@ type StepReports struct {
 	last StepID // the newest closed step
 }
 
-// A StepID identifies a step within a generation.
+// A StepID identifies one execution of a training step. A step that is repeated after a recovery has a new
+// generation number.
 type StepID struct {
 	generation uint64
 	step       int
@@ -72,7 +73,7 @@ func (a StepID) Compare(b StepID) int {
 // StepOf returns the step that a report describes.
 func StepOf(r control.Report) StepID { return StepID{r.Generation, r.Step} }
 
-// stepReport is a step that some ranks have reported.
+// stepReport accumulates the reports of one step until all ranks have reported it.
 type stepReport struct {
 	id      StepID
 	members []string
@@ -82,7 +83,8 @@ type stepReport struct {
 	least   float64 // that rank's wait time
 }
 
-// maxOpen limits the number of incomplete steps. Beyond it, the oldest step is closed without its missing reports.
+// maxOpen limits the number of steps that still wait for reports from some ranks. Beyond it, the oldest step is
+// closed without its missing reports.
 const maxOpen = 4096
 
 // NewStepReports returns an empty StepReports.
@@ -141,7 +143,8 @@ func (l *StepReports) Add(r control.Report) []Metrics {
 // broker.
 const lateSeconds = 3
 
-// awaits reports whether a step from before t's generation is unreported, and its reports may still arrive.
+// awaits reports whether step t must be held back, because a step of an earlier generation has no reports yet and
+// they may still arrive.
 func (l *StepReports) awaits(t *stepReport) bool {
 	if l.last == (StepID{}) || t.id.generation == l.last.generation {
 		return false
@@ -162,7 +165,8 @@ func (l *StepReports) awaits(t *stepReport) bool {
 	return step < first.id.step && t.m.T-first.m.T < lateSeconds
 }
 
-// Rest closes and returns all remaining steps. Call it when no more reports will arrive.
+// Rest returns the metrics of all steps that still lack reports from some ranks. Call it when no more reports will
+// arrive.
 func (l *StepReports) Rest() []Metrics {
 	newest := l.last
 	for id := range l.open {

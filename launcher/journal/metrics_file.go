@@ -14,7 +14,8 @@ import (
 )
 
 const (
-	// maxHeld limits the steps that a follower buffers in case it becomes the leader.
+	// maxHeld limits the steps that a follower coordinator replica buffers, so that it can write them if it becomes
+	// the leader.
 	maxHeld = 4096
 	// maxUnwritten limits the steps queued for a slow disk or pipe reader.
 	maxUnwritten = 1 << 16
@@ -56,8 +57,8 @@ func openLines(path string, resume bool) (*os.File, error) {
 	return os.OpenFile(path, flags, 0o644)
 }
 
-// Take makes this replica the writer. It continues after the previous writer's last line, or truncates the file if
-// truncate is set.
+// Take makes this coordinator replica the writer of the metrics file at path. It continues after the previous
+// writer's last line, or truncates the file if truncate is set.
 func (m *MetricsFile) Take(path string, truncate bool) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
@@ -83,7 +84,8 @@ func (m *MetricsFile) Begin(at time.Time) {
 	m.began = unixSeconds(at)
 }
 
-// Receipt returns the newest written step. Ranks must keep their reports of later steps.
+// Receipt returns an acknowledgment for ranks that names the newest step written to the file. Ranks must keep their
+// reports of later steps.
 func (m *MetricsFile) Receipt() control.Receipt {
 	if m == nil {
 		return control.Receipt{}
@@ -99,7 +101,8 @@ func (m *MetricsFile) Receipt() control.Receipt {
 	return control.Receipt{Keep: w.err == nil, Generation: w.written.generation, Step: w.written.step}
 }
 
-// Yield stops writing, so that another replica can take over. Unwritten steps are buffered.
+// Yield stops writing the metrics file, so that another coordinator replica can take over. Unwritten steps are
+// buffered.
 func (m *MetricsFile) Yield() {
 	m.mu.Lock()
 	defer m.mu.Unlock()
@@ -109,7 +112,8 @@ func (m *MetricsFile) Yield() {
 	}
 }
 
-// HandOver is like Yield, but also waits for the writer to exit, with a timeout.
+// HandOver stops writing the metrics file, as Yield does, and then waits up to flushWithin for the writer goroutine
+// to exit.
 func (m *MetricsFile) HandOver() {
 	if m == nil {
 		return
@@ -181,7 +185,8 @@ func (m *MetricsFile) Close() error {
 	return err
 }
 
-// metricsWriter writes steps in the order in which they are added.
+// metricsWriter is the queue and goroutine that append steps to the metrics file in the background, in the order in
+// which they are added.
 type metricsWriter struct {
 	mu      sync.Mutex
 	changed *sync.Cond

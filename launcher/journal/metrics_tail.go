@@ -60,8 +60,8 @@ func (t *metricsTail) append(steps []Metrics, began float64) (err error) {
 	return err
 }
 
-// catchUp reads the last complete line if another replica has written. It returns a newline if the file ends in a
-// torn line.
+// catchUp updates the newest written step from the file's last complete line, if another coordinator replica has
+// written to the file. If the file ends in a partial line, it returns a newline to write first.
 func (t *metricsTail) catchUp(began float64) (end []byte, err error) {
 	info, err := t.f.Stat()
 	if err != nil || !info.Mode().IsRegular() || info.Size() == t.size {
@@ -93,7 +93,8 @@ func (t *metricsTail) catchUp(began float64) (end []byte, err error) {
 	return end, nil
 }
 
-// lock excludes other replicas from writing until unlock is called, if the file system supports locks.
+// lock locks the metrics file against other coordinator replicas until unlock is called. It proceeds without the
+// lock after lockWithin, or if the file system doesn't support locks.
 func lock(f *os.File) (unlock func()) {
 	fd := int(f.Fd())
 	again := time.NewTicker(lockEvery) // flock has no timeout

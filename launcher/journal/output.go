@@ -108,8 +108,9 @@ func NewOutput(stdout, stderr *Sink, m Manner) (*Output, error) {
 	return o, nil
 }
 
-// Rank outputs whole lines of a rank. raw goes to the rank's log file, and prefixed to the sink. raw is nil for a
-// line that the rank is still redrawing. The caller may reuse both slices after Rank returns.
+// Rank outputs whole lines of a rank. raw holds the lines as the rank wrote them, for its log file. prefixed holds
+// them with the rank prefix, for the sink. raw is nil for a line that the rank is still redrawing. The caller may
+// reuse both slices after Rank returns.
 func (o *Output) Rank(to *Sink, rank int, raw, prefixed []byte) {
 	if o.manner.Files != "" && len(raw) > 0 {
 		o.keep(rank, raw)
@@ -170,7 +171,8 @@ func (o *Output) Rank(to *Sink, rank int, raw, prefixed []byte) {
 	}
 }
 
-// Lines is like Rank, but selects the sink by a flag. It is a process.Emitter.
+// Lines outputs whole lines of a rank, as [Output.Rank] does, to standard error if stderr is set and otherwise to
+// standard output. It is a process.Emitter.
 func (o *Output) Lines(stderr bool, rank int, raw, prefixed []byte) {
 	to := o.Stdout
 	if stderr {
@@ -179,7 +181,8 @@ func (o *Output) Lines(stderr bool, rank int, raw, prefixed []byte) {
 	o.Rank(to, rank, raw, prefixed)
 }
 
-// flow counts dropped lines. If dropped is 0, the terminal has recovered, and flow reports the total.
+// flow counts output lines that were dropped because the terminal is too slow. If dropped is 0, the terminal has
+// recovered, and flow logs the total.
 func (o *Output) flow(dropped int) {
 	o.mu.Lock()
 	said := 0
@@ -237,17 +240,18 @@ func (o *Output) remember(from control.Origin, rank int, lines []byte) {
 	}
 }
 
-// Live reports whether the live line is displayed at the bottom of a terminal.
+// Live reports whether a continuously updated progress line (the live line) is displayed at the bottom of a
+// terminal.
 func (o *Output) Live() bool { return o.Stderr.Terminal && !o.manner.Style.ForMachines() }
 
-// now returns the live line, even if it isn't displayed.
+// now returns the current progress line, even if it isn't displayed.
 func (o *Output) now() string {
 	o.mu.Lock()
 	defer o.mu.Unlock()
 	return o.live
 }
 
-// Progress replaces the live line at the bottom of a terminal.
+// Progress replaces the progress line that is shown at the bottom of a terminal.
 func (o *Output) Progress(line string) {
 	o.mu.Lock()
 	o.live = line

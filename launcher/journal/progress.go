@@ -11,8 +11,8 @@ import (
 	"github.com/gorun-ml/gorun/launcher/words"
 )
 
-// PlainEvery is the interval between progress lines when there is no live line. A line is also printed after each
-// epoch.
+// PlainEvery is the interval between progress lines when the output is not a terminal that can redraw one line. A
+// line is also printed after each epoch.
 const PlainEvery = 10 * time.Second
 
 // Short epochs would flood the log. After epochLines lines, at most one epoch line is printed per epochEvery.
@@ -88,10 +88,10 @@ func (p *Progress) average(m Metrics) {
 	p.values = control.Merged(p.values, m.Values)
 }
 
-// shownValues limits how many of the program's own values a line shows.
+// shownValues limits how many of the program's custom metrics a progress line shows.
 const shownValues = 6
 
-// named formats the program's own values for the end of a line.
+// named formats the program's custom metrics as name and value pairs, for the end of a progress line.
 func (p *Progress) named() string {
 	if p.values == nil {
 		return ""

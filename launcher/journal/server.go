@@ -16,12 +16,12 @@ import (
 const (
 	// gatherFor is how long a long-poll request waits for further lines, to batch them into one response.
 	gatherFor = 20 * time.Millisecond
-	// StayFor is how long a finished job's launcher waits for followers to read the remaining output. A follower
-	// that has sent no request for this long counts as gone.
+	// StayFor is how long a finished job's launcher waits for streaming clients, such as gorun logs -f, to read the
+	// remaining output. A client that has sent no request for this long counts as gone.
 	StayFor = 2 * time.Second
 )
 
-// maxFollowers is the number of followers above which idle ones are purged.
+// maxFollowers is the number of streaming clients above which a Server forgets the idle ones.
 const maxFollowers = 64
 
 // A Server handles other processes' requests to read a job's output and events, or to stop, resize or drain it.
@@ -41,7 +41,7 @@ type Server struct {
 	changed   chan struct{} // closed when a follower is gone
 }
 
-// A follower is a client that polls continuously.
+// A follower is a client that streams a job's output or events by long polling, such as gorun logs -f.
 type follower struct {
 	held int       // its pending requests
 	seen time.Time // when it was last answered
@@ -155,7 +155,8 @@ func (d *Server) drain(q control.DrainRequest) (control.DrainReply, error) {
 // visitorName sanitizes a client's user name for display.
 func visitorName(by string) string { return cmp.Or(words.Line(by[:min(len(by), 128)]), "somebody") }
 
-// follow records a follower's pending request. The caller must call answered after responding.
+// follow records that the named streaming client has a request pending. The caller must call answered after
+// responding.
 func (d *Server) follow(name string) (answered func()) {
 	if name == "" {
 		return func() {}
@@ -183,14 +184,14 @@ func (d *Server) follow(name string) (answered func()) {
 	}
 }
 
-// Followers returns the number of clients that follow the job.
+// Followers returns the number of clients that are streaming the job's output or events.
 func (d *Server) Followers() int {
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	return len(d.followers)
 }
 
-// leave forgets a follower.
+// leave forgets a streaming client that has disconnected.
 func (d *Server) leave(name string) {
 	d.mu.Lock()
 	defer d.mu.Unlock()
@@ -205,7 +206,8 @@ func (d *Server) Finish(v job.Verdict, now time.Time) {
 	d.Backlog.end()
 }
 
-// Close is like Finish, but also waits up to StayFor for followers to receive the verdict.
+// Close publishes the job's result, as Finish does, and then waits up to StayFor for streaming clients to receive
+// it.
 func (d *Server) Close(v job.Verdict) {
 	d.Finish(v, time.Now())
 	late := time.NewTimer(StayFor)
@@ -223,8 +225,8 @@ func (d *Server) Close(v job.Verdict) {
 	}
 }
 
-// following purges idle followers and reports whether any remain. The channel is closed when another follower
-// leaves.
+// following forgets idle streaming clients and reports whether any clients remain. The returned channel is closed
+// when the next one leaves.
 func (d *Server) following() (some bool, changed <-chan struct{}) {
 	d.mu.Lock()
 	defer d.mu.Unlock()

@@ -50,7 +50,8 @@ func (s Serving) inferenceService(w workload) (Object, error) {
 	return w.object("serving.kserve.io/v1beta1", "InferenceService", s.Name).with("spec", Object{"predictor": predictor}), nil
 }
 
-// Notes returns the non-default cluster settings that the objects need in order to run as specified.
+// Notes returns warnings for the user about non-default Knative and KServe settings that the generated manifests
+// need in order to run as specified. It returns nil unless Kind is KServe.
 func (s Serving) Notes() (lines []string) {
 	w, err := newWorkload(s.Pod, "serving")
 	if s.Kind != KServe || err != nil {

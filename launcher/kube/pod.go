@@ -137,7 +137,8 @@ func (p Pod) variables() []string {
 	return names
 }
 
-// object returns a resource with the workload's metadata and no spec.
+// object returns a Kubernetes resource with the given API version, kind and name, and with the workload's labels
+// and namespace. It has no spec yet.
 func (w workload) object(version, kind, name string) Object {
 	return Object{
 		"apiVersion": version, "kind": kind,
@@ -154,10 +155,11 @@ func (w workload) secret(name string, entries map[string]string) Object {
 	return w.object("v1", "Secret", name).with("data", data)
 }
 
-// hiddenName returns the name of the Secret that holds Pod.Hidden.
+// hiddenName returns the name of the Secret that holds the pods' secret environment variables (Pod.Hidden).
 func (w workload) hiddenName() string { return w.Name + "-env" }
 
-// hidden returns the Secret that holds Pod.Hidden, or nil if that is empty.
+// hidden returns the Secret that holds the pods' secret environment variables (Pod.Hidden), or nil if there are
+// none.
 func (w workload) hidden() []Object {
 	if len(w.Hidden) == 0 {
 		return nil
@@ -181,8 +183,8 @@ func (w workload) environment(own []string) (env []Object) {
 	return env
 }
 
-// resources returns equal requests and limits, because gorun sizes its thread pools by the limit and the slowest
-// rank sets the pace for all ranks.
+// resources returns the container's CPU, memory and GPU resources. Requests equal limits, because gorun sizes its
+// thread pools by the limit and the slowest rank sets the pace for all ranks.
 func (w workload) resources() Object {
 	amounts := Object{"cpu": text(cmp.Or(w.CPU, "1"))}.with("memory", w.Memory)
 	if w.GPUs > 0 {

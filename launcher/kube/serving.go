@@ -85,7 +85,8 @@ func (s Serving) check(grace time.Duration) error {
 	return nil
 }
 
-// probe returns a probe of path with the given period and failure threshold.
+// probe returns a Kubernetes health probe for an HTTP path of the server, with the given period in seconds and
+// failure threshold.
 func (s Serving) probe(path string, seconds, failures int) Object {
 	probe := Object{"periodSeconds": seconds, "timeoutSeconds": seconds, "failureThreshold": failures}
 	switch {

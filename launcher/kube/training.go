@@ -82,8 +82,8 @@ func (t Training) Objects() ([]Object, error) {
 	return append(objects, t.indexedJob(w)...), nil
 }
 
-// identity returns a string that differs between different jobs. It omits secrets, so that the derived name cannot
-// reveal them.
+// identity returns a string that describes all of the job's options, whose hash makes the default object name
+// unique. It omits secrets, so that the name cannot reveal them.
 func (t Training) identity() string {
 	names := t.variables()
 	t.Seed, t.Hidden = nil, nil

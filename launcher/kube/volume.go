@@ -6,7 +6,8 @@ import (
 	"strings"
 )
 
-// claim is the kind of volume that outlives its pod.
+// claim is the volume source field for a PersistentVolumeClaim, the only kind of volume here whose writes outlive
+// the pod.
 const claim = "persistentVolumeClaim"
 
 // A volume is a pod volume and its mount point.

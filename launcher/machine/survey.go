@@ -54,7 +54,8 @@ func ExamineHosts(ctx context.Context, names []string, bind string, ask Examinat
 	return all, nil
 }
 
-// judge evaluates a host's output. asked and came are the times of the request and the response.
+// judge parses the output of gorun doctor on a remote host and lists that host's problems, including clock skew and
+// an MTU that differs from the local one, mtu. asked and came are the times of the request and the response.
 func judge(name string, out []byte, err error, mtu int, asked, came time.Time) HostHealth {
 	h := HostHealth{Name: name, Problems: []string{}}
 	problem := func(format string, args ...any) { h.Problems = append(h.Problems, fmt.Sprintf(format, args...)) }

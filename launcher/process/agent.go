@@ -18,7 +18,8 @@ import (
 	"github.com/gorun-ml/gorun/launcher/job"
 )
 
-// A Spec describes how to start one candidate, which is a process that may become a rank.
+// A Spec describes how to start one worker process, which may be a rank or a spare. This package calls such a
+// process a candidate.
 type Spec struct {
 	Member string
 	Host   string
@@ -40,8 +41,8 @@ type Emitter func(stderr bool, rank int, raw, prefixed []byte)
 // process that has left the group can still hold the pipe.
 const drainAfterExit = time.Second
 
-// An Agent starts, monitors and stops the candidates on one host. It takes orders and reports events, so it can run
-// in the launcher or in a separate process on another host.
+// An Agent starts, monitors and stops a job's worker processes (candidates) on one host. It takes orders and
+// reports events, so it can run in the launcher or in a separate process on another host.
 //
 // Each candidate leads a process group, which is killed when the candidate exits. The kernel sends the candidate
 // SIGKILL if the agent's process dies for any reason. The candidate's own children don't get that signal, but
@@ -64,7 +65,7 @@ type Agent struct {
 	guard *guard // non-nil while the candidates are paused
 }
 
-// process is one candidate's process.
+// process is an Agent's state for one running worker process.
 type process struct {
 	cmd   *exec.Cmd
 	label atomic.Int32
@@ -77,8 +78,8 @@ type process struct {
 	killed   atomic.Bool // the agent sent it SIGKILL
 }
 
-// NewAgent returns an agent that passes secret to each candidate, sends their output to emit, and reports their
-// events to post.
+// NewAgent returns an Agent that passes the job's secret to each worker process that it starts. It sends the
+// processes' output to emit, and reports their exits and other events to post.
 func NewAgent(secret []byte, emit Emitter, post func(job.Event)) *Agent {
 	a := &Agent{
 		secret: secret, emit: emit, post: post, memory: cgroup.OwnMemory(),
@@ -95,15 +96,16 @@ func NewAgent(secret []byte, emit Emitter, post func(job.Event)) *Agent {
 	return a
 }
 
-// Adopt makes the agent reap its candidates' orphaned descendants, if the system supports that. From then on, the
-// agent owns all children of this process.
+// Adopt makes the agent reap the orphaned descendants of its worker processes, if the system supports that. From
+// then on, the agent owns all children of this process.
 func (a *Agent) Adopt() {
 	if a.adopts = adoptOrphans() == nil; a.adopts { // on failure, processes that leave their group are not tracked
 		a.reaping.Go(func() { a.reapOrphans(a.reaped) })
 	}
 }
 
-// Start starts a candidate. Its exit is reported by a job.Exited event, followed by job.Drained.
+// Start starts a worker process. Its exit is reported by a job.Exited event, followed by job.Drained once its
+// output has been read.
 func (a *Agent) Start(o Spec) (pid int, err error) {
 	p, pipes, err := a.fork(o)
 	if err != nil {
@@ -204,7 +206,8 @@ func (a *Agent) fork(o Spec) (*process, []*os.File, error) {
 	return p, parentEnds[:2], nil
 }
 
-// Signal sends s to the candidate's process group. It does nothing if the candidate has exited.
+// Signal sends s to the process group of the worker with the given member ID. It does nothing if the worker has
+// exited.
 func (a *Agent) Signal(member string, s syscall.Signal) {
 	a.mu.Lock()
 	p := a.procs[member]
@@ -235,7 +238,7 @@ func (p *process) signal(s syscall.Signal) {
 	}
 }
 
-// Label sets the rank shown in front of the candidate's output.
+// Label sets the rank shown in front of the output of the worker with the given member ID.
 func (a *Agent) Label(member string, rank int) {
 	a.mu.Lock()
 	p := a.procs[member]

@@ -13,7 +13,7 @@ func withDefaults(env []string) []string {
 	return addDefaults(env, runtime.GOMAXPROCS(0))
 }
 
-// addDefaults is withDefaults for a host with the given number of CPUs.
+// addDefaults implements withDefaults for a host with the given number of CPUs, which determines OMP_NUM_THREADS.
 func addDefaults(env []string, processors int) []string {
 	values := map[string]string{}
 	for _, kv := range env { // the last duplicate wins

@@ -11,11 +11,12 @@ import (
 	"github.com/gorun-ml/gorun/launcher/job"
 )
 
-// frozenEvery is how often the state of a candidate's processes is read.
+// frozenEvery is how often an Agent checks whether a worker process or one of its descendants has been stopped by a
+// signal.
 const frozenEvery = 400 * time.Millisecond
 
-// watchFrozen reports when a candidate is stopped by a signal that the agent didn't send, and when it continues.
-// For programs that send no heartbeats, this is the only way to notice.
+// watchFrozen posts a job.Frozen event when a worker process is stopped by a signal that the agent didn't send, and
+// when it continues. For programs that send no heartbeats, this is the only way to notice.
 func (a *Agent) watchFrozen(member string, pid int) (stop func()) {
 	over := make(chan struct{})
 	var watching sync.WaitGroup

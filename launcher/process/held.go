@@ -33,7 +33,8 @@ func Hold(path, dir string) *Held {
 	return nil
 }
 
-// Instead returns the link if the file at path has been replaced or removed, and "" otherwise.
+// Instead returns the path of the pinned executable if the file at path has been replaced or removed since Hold,
+// and "" otherwise.
 func (h *Held) Instead(path string) string {
 	if h == nil {
 		return ""

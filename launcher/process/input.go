@@ -11,8 +11,8 @@ import (
 	"golang.org/x/term"
 )
 
-// connectInput gives cmd the descriptor in as its standard input, and reports whether that is a terminal.
-// gorun reads nothing itself, so input that the rank doesn't read stays for the shell.
+// connectInput sets cmd's standard input to the given file, and reports whether that file is a terminal. gorun
+// reads nothing itself, so input that the rank doesn't read stays for the shell.
 //
 // A rank has its own process group, which the kernel would stop for reading its controlling terminal. So the rank
 // detaches from that terminal and reads it like any other device. A background job gets empty input, because it

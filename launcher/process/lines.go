@@ -130,8 +130,8 @@ func (s *Stream) endLine() {
 	s.pass()
 }
 
-// line appends one line, given in two parts, to the pending output. A line that gorun has split gets the terminator
-// end in the prefixed output, but not in the raw output.
+// line appends one output line, the concatenation of a and b, to the pending output. If the end byte is not 0,
+// gorun has split the line, and adds that byte to the prefixed output but not to the raw output.
 func (s *Stream) line(prefix string, a, b []byte, end byte) {
 	s.move()
 	if s.NoDump && s.Watch.outOfMemory() {

@@ -17,8 +17,8 @@ const (
 	reapOwn   = 5 * time.Second        // time left for os/exec to reap a command that this process started
 )
 
-// adoptOrphans makes this process a subreaper, so that it can wait for its candidates' orphaned descendants. This
-// affects all children of the process.
+// adoptOrphans makes this process a subreaper, so that it can wait for the orphaned descendants of its worker
+// processes. This affects all children of the process.
 func adoptOrphans() error { return unix.Prctl(unix.PR_SET_CHILD_SUBREAPER, 1, 0, 0, 0) }
 
 // reapOrphans reaps exited orphans until over is closed. Zombies would otherwise use up the kernel's limited PIDs.
@@ -65,7 +65,8 @@ func (a *Agent) reapOrphans(over <-chan struct{}) {
 	}
 }
 
-// runs reports whether pid is a candidate, which its own goroutine reaps.
+// runs reports whether pid is a worker process that this agent started. Such a process is reaped by its own
+// goroutine.
 func (a *Agent) runs(pid int) bool {
 	a.mu.Lock()
 	defer a.mu.Unlock()
@@ -94,7 +95,7 @@ const (
 	orphans
 )
 
-// ownerOf uses a child's process group to determine who reaps it. Candidates have their own groups, so their
+// ownerOf uses a child's process group to determine who reaps it. Worker processes have their own groups, so their
 // orphans are never in this process's group, unlike most commands that this process starts.
 func ownerOf(pid int) owner {
 	group, session, ended := zombie(pid)

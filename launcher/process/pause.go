@@ -7,7 +7,7 @@ import (
 	"syscall"
 )
 
-// Pause stops all candidates with SIGSTOP, including any that are started before Resume.
+// Pause stops all of the agent's worker processes with SIGSTOP, including any that are started before Resume.
 func (a *Agent) Pause() {
 	a.mu.Lock()
 	defer a.mu.Unlock()
@@ -23,7 +23,7 @@ func (a *Agent) Pause() {
 	a.guard.begin(groups)
 }
 
-// Resume continues the candidates that Pause stopped.
+// Resume continues the worker processes that Pause stopped.
 func (a *Agent) Resume() {
 	a.mu.Lock()
 	defer a.mu.Unlock()

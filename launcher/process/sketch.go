@@ -6,8 +6,8 @@ import (
 )
 
 const (
-	sketchFirst = 100 * time.Millisecond // delay before the first sketch, so that the line is fully drawn
-	sketchEvery = 800 * time.Millisecond // interval between sketches of a line that keeps changing
+	sketchFirst = 100 * time.Millisecond // delay before a redrawn line is first shown, so that it is fully drawn
+	sketchEvery = 800 * time.Millisecond // interval between updates of a redrawn line that keeps changing
 )
 
 // A sketch is the display state of a line that a rank keeps redrawing, such as a progress bar. Its stream's mu
@@ -60,7 +60,8 @@ func (s *Stream) looks() []byte {
 	return line
 }
 
-// plan schedules a sketch if the current line differs from the last one emitted.
+// plan schedules a call of show if the line that the rank is redrawing, such as a progress bar, has changed since
+// it was last emitted.
 func (s *Stream) plan() {
 	k := &s.sketch
 	if k.next != nil || k.ended || bytes.Equal(s.looks(), k.shown) {
@@ -69,7 +70,8 @@ func (s *Stream) plan() {
 	k.next = time.AfterFunc(max(sketchFirst, sketchEvery-time.Since(k.at)), s.show)
 }
 
-// show emits a sketch of the current line, with nil as its raw output. The sketch is empty if the line was erased.
+// show emits the current state of the line that the rank is redrawing, with nil as the raw output. It emits an
+// empty line if the rank erased it.
 func (s *Stream) show() {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -88,7 +90,7 @@ func (s *Stream) show() {
 	s.Emit(k.rank, nil, out)
 }
 
-// move erases a sketch that was emitted under another rank, after the process's rank has changed.
+// move erases a redrawn line, such as a progress bar, that was emitted under the process's previous rank number.
 func (s *Stream) move() {
 	if k := &s.sketch; k.shown != nil && k.rank != int(s.Label.Load()) {
 		s.Emit(k.rank, nil, nil)

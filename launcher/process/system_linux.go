@@ -75,8 +75,8 @@ func (p *process) awaitGroup() {
 	}
 }
 
-// sweep kills and reaps all children of this process, which are the orphans that left their candidates' groups. It
-// loops, because killing one makes this process adopt that one's children.
+// sweep kills and reaps all children of this process, which are the orphans that left the workers' process groups.
+// It loops, because this process adopts the children of each process that it kills.
 func sweep() {
 	for range 100 {
 		pids := children(os.Getpid())

@@ -24,13 +24,13 @@ func (p *process) reap() {
 	p.gone = true
 }
 
-// StartedIgnoring always returns false on this system.
+// StartedIgnoring reports whether this process ignores a signal. It always returns false on this system.
 func StartedIgnoring(syscall.Signal) bool { return false }
 
-// Paused always returns false on this system.
+// Paused reports whether a process is stopped, as by Ctrl-Z. It always returns false on this system.
 func Paused(int) bool { return false }
 
-// raiseOOMScore does nothing on this system.
+// raiseOOMScore makes a rank the OOM killer's preferred victim on Linux. It does nothing on this system.
 func raiseOOMScore(int) {}
 
 // adoptOrphans does nothing on this system, so processes that leave their group are not found.

@@ -40,7 +40,7 @@ func newPool(labels []string, all []Host, holds []Hold, uses []Use) *pool {
 	return p
 }
 
-// average returns u as an equivalent number of continuously held slots.
+// average converts the decayed slot time in u to the number of slots that, held continuously, would produce it.
 func (u Use) average() float64 { return u.Time.Hours() / decayTime.Hours() }
 
 // overlaps reports whether two pools have a host in common.
@@ -53,7 +53,7 @@ func (p *pool) overlaps(other *pool) bool {
 	return false
 }
 
-// An entry is a ticket and the pool of hosts that it can use.
+// An entry pairs a queued job's request for slots with the pool of hosts that match its labels.
 type entry struct {
 	Ticket
 	of *pool
@@ -61,7 +61,7 @@ type entry struct {
 
 type pools []*pool
 
-// enter assigns each ticket to its pool.
+// enter pairs each queued job with the pool of hosts that match its labels. It also returns the distinct pools.
 func enter(all []Host, holds []Hold, uses []Use, tickets []Ticket) (entries []entry, every pools) {
 	known := map[string]*pool{}
 	for _, t := range tickets {
@@ -75,7 +75,8 @@ func enter(all []Host, holds []Hold, uses []Use, tickets []Ticket) (entries []en
 	return entries, every
 }
 
-// add charges a ticket's slots to its user, so that users take turns.
+// add counts the slots that a queued job requests toward its user's share of every pool that overlaps the job's
+// own, so that users take turns.
 func (all pools) add(e entry) {
 	for _, p := range all {
 		if p == e.of || p.overlaps(e.of) {

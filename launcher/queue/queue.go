@@ -40,13 +40,14 @@ type Use struct {
 // decayTime is the time constant with which usage decays. After one day, about a third remains.
 const decayTime = 24 * time.Hour
 
-// Fade returns u after it has decayed for the given time.
+// Fade returns the usage u after exponential decay over the given time.
 func (u Use) Fade(after time.Duration) Use {
 	u.Time = time.Duration(float64(u.Time) * math.Exp(-float64(after)/float64(decayTime)))
 	return u
 }
 
-// Use returns the job's usage of the host so far, with decay applied to the earlier part.
+// Use returns the slot time that the job has consumed on the host so far. Older usage counts less, because usage
+// decays exponentially.
 func (h Hold) Use() Use {
 	whole := Use{Time: decayTime}
 	return Use{User: h.User, Host: h.Host, Time: time.Duration(h.Slots) * (decayTime - whole.Fade(h.For).Time)}
@@ -99,7 +100,8 @@ func Line(all []Host, holds []Hold, uses []Use, tickets []Ticket) (turns []Turn,
 	return turns, slices.DeleteFunc(open, func(h Host) bool { return h.Free == 0 })
 }
 
-// reserve takes the ticket's slots from open. If too few are free, it takes all of them.
+// reserve takes the slots that a queued job requests from the unreserved slots in open. If too few are free, it
+// takes all matching ones. It returns the reserved slots by host, and whether they are enough to start the job.
 func (t Ticket) reserve(open []Host) (kept map[string]int, enough bool) {
 	var there []hosts.Host
 	var at []int

@@ -83,9 +83,9 @@ func start(name string, words, environ []string, leave time.Duration) (*Agent, e
 	return a, nil
 }
 
-// within runs f, which communicates with the process, and stops the process if f fails or ctx is done. If f failed
-// because the process closed its pipes, the error is taken from the process's standard error. Otherwise f's error
-// is returned, because standard error may hold only a login banner.
+// within runs f, which communicates with the agent's ssh, srun or gorun process, and stops that process if f fails
+// or ctx is done. If f failed because the process closed its pipes, the error is taken from the process's standard
+// error. Otherwise f's error is returned, because standard error may hold only a login banner.
 func (a *Agent) within(ctx context.Context, f func() error) error {
 	stop := context.AfterFunc(ctx, a.kill)
 	err := f()

@@ -76,7 +76,8 @@ type message struct {
 	Text   string `json:"text,omitempty"`
 }
 
-// hello identifies a node to node 0.
+// hello is the first message that a node sends to node 0. It identifies the node, its job, its command and its
+// gorun version.
 type hello struct {
 	Job     string `json:"job"`
 	Nodes   int    `json:"nodes"`
@@ -117,7 +118,7 @@ func (own hello) refuses(h hello) *words.Refusal {
 	return &words.Refusal{Status: status, Text: words.Line(why)}
 }
 
-// otherKey is the message for a node that fails authentication.
+// otherKey is the error text for a node whose key differs from node 0's, so that it fails authentication.
 const otherKey = "its key differs from node-0's, or only one of them has a key: give all nodes the same GORUN_KEY_FILE"
 
 // A link is a connection between two nodes. Only one goroutine may receive, but any may send.

@@ -34,8 +34,9 @@ func (l *Lobby) Idle() (idle []hosts.Host, changed <-chan struct{}) {
 
 func (g *connectedNode) idle() bool { return g != nil && g.agent == nil && !g.leaving }
 
-// Gather waits until all nodes have connected, and returns those other than node 0. Once enough reports true, it
-// waits only briefly for the rest, because they can join later.
+// Gather waits until all nodes have connected, and returns those other than node 0. Once the callback enough
+// returns true for the connected nodes, it waits only briefly for the rest, because they can join later. It fails
+// if too few nodes have connected by the timeout, within.
 func (l *Lobby) Gather(ctx context.Context, within time.Duration, enough func(others []hosts.Host) bool) ([]hosts.Host, error) {
 	late, cancel := awake.WithTimeoutCause(context.Background(), within, nil)
 	defer cancel()

@@ -50,7 +50,8 @@ type connectedNode struct {
 	agent   *Remote // nil while the node runs no agent
 }
 
-// Listen opens the Lobby on the given local address, or on all addresses if bind is "".
+// Listen starts node 0's rendezvous listener, to which the other nodes connect. It listens on the local address
+// bind, or on all addresses if bind is "".
 func (a Arrival) Listen(bind string) (*Lobby, error) {
 	raw, err := net.Listen("tcp", net.JoinHostPort(bind, strconv.Itoa(a.Nodes.Port)))
 	switch {

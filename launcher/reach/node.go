@@ -77,8 +77,9 @@ func jobResult(over message) error {
 	return &words.Refusal{Status: over.Status, Text: fmt.Sprintf("the job has ended with status %d: %s", over.Status, words.Line(over.Text))}
 }
 
-// left returns the result of a node that was asked to leave. Status 75 asks the platform to restart the node.
-// Where that status would fail the job, which continues on the other nodes, the result is success.
+// left returns the result of Serve for a node that was asked to leave the job. That is normally an error with exit
+// status 75, which asks the platform to restart the node. On a platform where that status would fail the whole job,
+// left returns nil.
 func (n Node) left(leave context.Context) error {
 	text := fmt.Sprintf("%s has left the job: %v", n.name(), context.Cause(leave))
 	if n.Nodes.NoRestarts {

@@ -129,9 +129,9 @@ func ofComponent(environ []string, n int) []string {
 // perTask lists the variables from which srun reads a job's per-task resource requests.
 var perTask = []string{"SLURM_CPUS_PER_TASK", "SRUN_CPUS_PER_TASK", "SLURM_TRES_PER_TASK", "SLURM_GPUS_PER_TASK", "SLURM_CPUS_PER_GPU"}
 
-// split removes the perTask variables from srun's environment, because a node's single task starts all of that
-// node's ranks and needs all of the job's resources there. It returns them as tasks, so that the ranks still
-// receive them.
+// split separates Slurm's per-task resource variables (perTask) from the rest of environ. srun must not see them,
+// because a node's single task starts all of that node's ranks and needs all of the job's resources there. They are
+// returned as tasks, so that the ranks still receive them.
 func split(environ []string) (srun, tasks []string) {
 	for _, kv := range environ {
 		if name, _, _ := strings.Cut(kv, "="); slices.Contains(perTask, name) {

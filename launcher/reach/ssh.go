@@ -121,8 +121,8 @@ func (s SSH) command() []string {
 	return append([]string{}, s.Command...)
 }
 
-// converse responds to the remote script until gorun is running, and then calls talk. It sets *began once the shell
-// has run the bootstrap command.
+// converse answers the prompts of the bootstrap script on the remote host, uploading the gorun binary if needed.
+// Once gorun is running there, it calls talk. It sets *began once the login shell has run the bootstrap command.
 func (s SSH) converse(a *Agent, p *program, began *bool, talk func(*Agent) error) error {
 	for {
 		line, err := a.line()

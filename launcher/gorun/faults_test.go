@@ -99,7 +99,7 @@ var failureTests = []struct{ fault, file, marker string }{
 	{"An agent receives SIGTERM, for example on preemption", "launcher/job/elastic_test.go", "func TestAHostThatIsAboutToGoIsLeft"},
 	{"The network splits the hosts into two halves", "internal/replica/group_test.go", "func TestLeaderIsCutOff"},
 	{"All hosts, or two of three coordinator replicas, are isolated", "launcher/job/islands_test.go", "func TestAllHostsAreCutOff"},
-	{"Some hosts can send to the other hosts but receive nothing from them", "scripts/lease", "two hosts of four hear nothing from the others, who hear them"},
+	{"Some hosts can send to the other hosts but receive nothing from them", "scripts/lease", "two hosts of four can send to the others, but not receive"},
 	{"An ssh connection dies", "launcher/reach/reach_test.go", "func TestKilledSSHEndsTheAgent"},
 	{
 		"The command that ran `--detach` is killed, or you log out",

@@ -28,8 +28,8 @@ func TestABinaryThatOnlyTrains(t *testing.T) {
 	}{
 		{"-np 2 echo trained", 0, "trained"},
 		{"-np 2 --min-np 1 echo trained", 0, "trained"},
-		{"--detach -np 2 echo trained", control.StatusUsage, "make build creates bin/gorun, "},
-		{"agent", control.StatusUsage, "make build creates bin/gorun, "},
+		{"--detach -np 2 echo trained", control.StatusUsage, "use bin/gorun from make build"},
+		{"agent", control.StatusUsage, "use bin/gorun from make build"},
 		{"generate", control.StatusUsage, "make build creates bin/gorun, "},
 		{"learn trees", control.StatusUsage, "make build creates bin/gorun, "},
 		{"serve", control.StatusUsage, "make build creates bin/gorun, "},

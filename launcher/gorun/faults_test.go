@@ -194,7 +194,7 @@ var failureTests = []struct{ fault, file, marker string }{
 	{
 		"The checkpoint directory is not shared by all hosts, or is not writable",
 		"launcher/gorun/testdata/script/preflight.txtar",
-		"a folder that all hosts share",
+		"a directory that all hosts share",
 	},
 }
 

@@ -8,7 +8,8 @@ import (
 	"github.com/gorun-ml/gorun/worker/op"
 )
 
-// load is the cost of a segment. It uses only integers, so that every CPU computes the same partition.
+// load is the estimated cost of one segment of a network, used to balance pipeline stages. It uses only integers,
+// so that every CPU computes the same partition.
 type load struct {
 	work   int64 // operations in the forward and backward passes
 	memory int64 // elements in its weights, their gradients and two optimizer moments
@@ -18,11 +19,12 @@ type load struct {
 const (
 	// perElement is the cost of moving one element through memory, in matrix multiplication operations.
 	perElement = 40
-	// perSent is the cost, in the same unit, of sending one element to another rank and receiving its gradient.
+	// perSent is the cost of sending one element to another rank and receiving its gradient, in matrix
+	// multiplication operations.
 	perSent = 200
 )
 
-// loads estimates the cost of each segment.
+// loads estimates the compute, memory and communication cost of each of the network's segments.
 func (o outline) loads() []load {
 	loads := make([]load, len(o.segments))
 	for i, s := range o.segments {
@@ -78,8 +80,8 @@ func (o outline) work(n *node) int64 {
 	return perElement * largest
 }
 
-// balance partitions the segments into the given number of contiguous runs, and returns the index at which each run
-// starts. It requires runs <= len(loads).
+// balance partitions a network's segments, whose costs are loads, into the given number of contiguous runs
+// (pipeline chunks). It returns the index at which each run starts. It requires runs <= len(loads).
 //
 // It minimizes the sum over all runs of w² + (m/2)², where w and m are the run's fractions of the total work and
 // memory. Work is therefore balanced, unless a small improvement would cost a lot of memory. Communication counts

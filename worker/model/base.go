@@ -8,7 +8,7 @@ import (
 	"github.com/gorun-ml/gorun/worker/program"
 )
 
-// Base holds the frozen pretrained weights of a Batch.
+// Base holds the frozen pretrained weights (from an nn.Base) that this rank uses, and their checksum.
 type Base struct {
 	Frozen []worker.Tensor // read-only; the shape of a bfloat16 tensor counts pairs of elements
 	Digest string          // checksum of all pretrained weights; empty if nothing is frozen

@@ -10,7 +10,8 @@ import (
 	"github.com/gorun-ml/gorun/worker/program"
 )
 
-// The phases of a chunk's program.
+// A pipeline chunk's program runs in three phases: the forward pass, the backward pass, and the deferred weight
+// gradients.
 const (
 	forwardPhase = iota
 	backwardPhase
@@ -23,21 +24,21 @@ type chunk struct {
 	worker.Chunk
 	tape            *tape
 	in, out         *node   // in is nil in the network's first chunk, and out in its last
-	outputs, losses *node   // of the whole network
-	gradOut, gradIn *node   // nil if no gradient crosses that boundary
+	outputs, losses *node   // the outputs and per-row losses of the whole network
+	gradOut, gradIn *node   // gradients of out and in; nil if no gradient crosses that boundary
 	batch           []*node // leaves whose contents differ for each micro-batch
 	seen            []*node // batch statistics from which states are updated
-	seenAt          int     // offset of those statistics in Observed
+	seenAt          int     // offset of those statistics in Model.Observed
 
 	forward, backward []entry
 
 	values  map[*node]program.Value // node values in the program that Reserve compiled
 	slots   []slot
-	predict [2]*Planned // without and with losses; compiled on first use
+	predict [2]*Planned // inference passes without and with losses; compiled on first use
 }
 
-// schedule orders the forward and backward passes of the chunk that consists of ops. It adds the chunk's state
-// updates to b.
+// schedule orders the forward and backward passes of the pipeline chunk c, which consists of the operators in ops.
+// It adds the chunk's buffer updates to b.Learn.
 func (t *tape) schedule(c *chunk, b *Batch, built nn.Built, o outline, ops []*node) error {
 	c.tape, c.outputs, c.losses = t, built.Output.Of.(*node), built.Loss.Of.(*node)
 	c.batch = append(slices.Clone(t.inputs), t.mask)
@@ -129,7 +130,8 @@ func (t *tape) backward(s *autodiff.Schedule[*node], end, seed *node, wanted []*
 	return nil
 }
 
-// learnIn adds the state updates that depend on ops to the chunk and its Batch.
+// learnIn assigns to chunk c the buffer updates whose batch statistics are computed by one of ops, and appends
+// those updates to b.Learn.
 func (t *tape) learnIn(c *chunk, b *Batch, ops []*node) {
 	for _, l := range b.Learn {
 		c.seenAt += l.Size
@@ -146,7 +148,8 @@ func (t *tape) learnIn(c *chunk, b *Batch, ops []*node) {
 	}
 }
 
-// write builds the chunk's three-phase program. The last phase (weight gradients) is empty unless apart is set.
+// write builds the chunk's program, which has three phases: forward, backward and weight gradients. If apart is not
+// set, the backward phase also computes the weight gradients, and the last phase is empty.
 func (c *chunk) write(apart bool) (*writer, error) {
 	w := newWriter()
 	w.lend = true
@@ -171,7 +174,8 @@ func (c *chunk) write(apart bool) (*writer, error) {
 	return w, w.err
 }
 
-// splitBackward splits the backward pass into the entries that the input gradient needs and the remaining entries.
+// splitBackward splits the chunk's backward pass into the entries that compute the gradient of its input, and the
+// remaining entries, which compute the weight gradients and can be deferred.
 func (c *chunk) splitBackward() (input, weights []entry) {
 	needed := map[*node]bool{}
 	if c.gradIn != nil {
@@ -189,7 +193,8 @@ func (c *chunk) splitBackward() (input, weights []entry) {
 	return input, weights
 }
 
-// keep copies a leaf, because the next micro-batch overwrites its memory. It ignores a nil node.
+// keep makes the program copy the leaf tensor n and use the copy, because the next micro-batch overwrites the
+// leaf's memory. It ignores a nil node.
 func (w *writer) keep(n *node) {
 	if _, kept := w.values[n]; n == nil || kept || w.err != nil {
 		return
@@ -198,7 +203,8 @@ func (w *writer) keep(n *node) {
 	w.values[n], w.err = w.Apply(op.Copy{}, w.values[n])
 }
 
-// pause ends a phase and keeps the given values readable after it. It ignores nil nodes.
+// pause ends the current phase of the program, such as a chunk's forward pass, and keeps the given values readable
+// after it. It ignores nil nodes.
 func (w *writer) pause(read ...*node) {
 	var values []program.Value
 	for _, n := range read {

@@ -58,7 +58,8 @@ func (m *Model) Describe(r sizing.Request, d *sizing.Description) error {
 	return nil
 }
 
-// variant describes shard 0 at the tensor-parallel degree parts, for several micro-batch sizes.
+// variant estimates the time and memory of the network's layers at several micro-batch sizes, for shard 0 of a
+// tensor-parallel group with the given number of shards.
 func (n network) variant(parts int, r sizing.Request, d *sizing.Description, w *stopwatch) (sizing.Variant, error) {
 	v := sizing.Variant{Parts: parts, Starts: map[int][]int{}}
 	sizes := []int{2}
@@ -90,8 +91,8 @@ func (n network) variant(parts int, r sizing.Request, d *sizing.Description, w *
 	return v, nil
 }
 
-// A sketch is a training step that has shapes but no memory for its tensors. It wraps the tape during
-// differentiation to record which forward operator each backward node comes from.
+// A sketch is the graph of a training step with shapes but no tensor memory, used to estimate time and memory. It
+// wraps the tape during differentiation to record which forward operator each backward node comes from.
 type sketch struct {
 	*tape
 	network outline
@@ -143,7 +144,8 @@ func (s *sketch) Differentiate(n, grad *node) ([]*node, error) {
 // origin returns the forward operator that a node of the backward pass belongs to.
 func (s *sketch) origin(n *node) *node { return s.origins[min(n.id-s.forward, len(s.origins))-1] }
 
-// cut records, for each number of pipeline stages, the segments at which the chunks start.
+// cut balances the network over each candidate number of pipeline stages. It stores the indices of the segments at
+// which the chunks start in starts, keyed by the total number of chunks.
 func (s *sketch) cut(starts map[int][]int, stages []int, chunks int) {
 	loads := s.network.loads()
 	for _, runs := range stages {
@@ -156,7 +158,7 @@ func (s *sketch) cut(starts map[int][]int, stages []int, chunks int) {
 	}
 }
 
-// layers estimates the time and memory of each segment.
+// layers estimates the run time and memory of each of the network's segments, timing operators with w.
 func (s *sketch) layers(w *stopwatch) []sizing.Layer {
 	layers := make([]sizing.Layer, len(s.network.segments))
 	of, took, counted := map[*node]*sizing.Layer{}, map[*node]float64{}, map[*node]bool{}
@@ -240,7 +242,8 @@ func (s *sketch) work(n *node) int64 {
 	return s.network.work(n)
 }
 
-// given reports whether a value depends only on the inputs, in which case it may hold indices.
+// given reports whether the forward value n is independent of the weights, in which case it may hold indices such
+// as token IDs. It reports false for the padding mask.
 func (s *sketch) given(n *node) bool {
 	_, learnt := s.network.trained[n]
 	return n.id <= s.forward && !learnt && n.name != "mask"

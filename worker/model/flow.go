@@ -8,9 +8,9 @@ import (
 	"github.com/gorun-ml/gorun/worker/op"
 )
 
-// flow is the forward pass of a traced program, prepared for partitioning into segments. A traced program has no
-// layers, so it may be cut between any two uses of weights. Several values may cross a cut, as with a long skip
-// connection:
+// flow is the forward pass of a traced program, such as a gorgonia graph, prepared for partitioning into segments.
+// A traced program has no layers, so it may be cut between any two uses of weights. Several values may cross a cut,
+// as with a long skip connection:
 //
 //	input ─[ w1 ]─x─[ w2 ]─x─[ w3 ]─+─[ loss ]
 //	        └─────x────────x────────┘
@@ -25,8 +25,8 @@ type flow struct {
 	pinned  map[*node]bool
 	uses    map[*node][]*node // the weights that each operator reads, directly or through unpinned operators
 	learnt  map[*node]bool    // updated states; all readers of one must be in the same segment
-	weights map[*node]bool    // as in outline
-	trained map[*node]bool    // as in outline
+	weights map[*node]bool    // parameters, states and stored tensors; true for the trainable ones
+	trained map[*node]bool    // values that depend on weights; true if they need a gradient
 }
 
 // flow returns the tape's forward pass, with the operators in program order.
@@ -123,7 +123,8 @@ func (f *flow) byWeight() *flow {
 	return f
 }
 
-// outline cuts the sequence between consecutive uses of weights, at the point that the fewest elements cross.
+// outline splits the forward pass into segments. It cuts between consecutive uses of weights, at the point that the
+// fewest elements cross.
 func (f *flow) outline() outline {
 	last := map[*node]int{} // the index of each value's last reader
 	for i, n := range f.ops {
@@ -174,7 +175,8 @@ func (f *flow) outline() outline {
 	return o
 }
 
-// withOperands returns pinned operators together with the unpinned ones that they need.
+// withOperands returns the given operators, which have fixed positions in the flow, each preceded by the unpinned
+// operators that it needs and that every segment recomputes.
 func (f *flow) withOperands(pinned []*node) (ops []*node) {
 	listed := map[*node]bool{}
 	var list func(n *node)
@@ -193,9 +195,9 @@ func (f *flow) withOperands(pinned []*node) (ops []*node) {
 	return ops
 }
 
-// pack rewrites the graph so that exactly one value crosses each boundary between runs. The earlier run
-// concatenates the crossing values, and the later run slices them apart. The gradients then also cross in one
-// message.
+// pack rewrites the graph so that exactly one value crosses each boundary between pipeline chunks (runs). The
+// earlier chunk concatenates the crossing values, and the later chunk slices them apart. The gradients then also
+// cross in one message.
 func (t *tape) pack(runs []segment, o outline, built nn.Built) (nn.Built, error) {
 	var err error
 	apply := func(with op.Op, in ...*node) *node {

@@ -10,8 +10,9 @@ import (
 	"github.com/gorun-ml/gorun/worker"
 )
 
-// A Freezer returns the Source of a network in which the tensors selected by frozen are frozen. The Source must
-// list frozen parameters among its States, and must not update frozen states.
+// A Freezer builds a variant of a network with some tensors excluded from training. It returns a Source in which
+// every tensor for which frozen(name) is true is frozen. The Source must list frozen parameters among its States,
+// and must not update frozen states.
 type Freezer func(frozen func(name string) bool) Source
 
 // Freezable is like New, but the returned model supports Freeze.
@@ -94,7 +95,7 @@ func (m *Model) tensors() []worker.Tensor {
 	return slices.Concat(m.params, m.states)
 }
 
-// matches reports whether a pattern matches the named tensor or a layer that contains it.
+// matches reports whether one of the glob patterns matches the named tensor or a layer that contains it.
 func matches(patterns []string, name string) bool {
 	return slices.ContainsFunc(patterns, func(pattern string) bool {
 		whole, _ := path.Match(pattern, name) // a bad pattern matches nothing
@@ -103,7 +104,8 @@ func matches(patterns []string, name string) bool {
 	})
 }
 
-// checkPatterns returns an error if a pattern matches nothing, which is most likely a typo.
+// checkPatterns returns an error if a glob pattern matches none of the tensors or their layers, which is most
+// likely a typo.
 func checkPatterns(all []worker.Tensor, patterns []string) error {
 	var layers []string
 	for _, t := range all {

@@ -9,8 +9,8 @@ import (
 	"github.com/gorun-ml/gorun/worker/program"
 )
 
-// Borrow enables parameter sharding (FSDP). After the call, Backward, Forward and Score delegate their pass to run,
-// which gathers the parameters as the pass needs them.
+// Borrow enables parameter sharding (FSDP). After the call, Backward, Forward and Score hand their pass to the
+// function run, which executes it and gathers each parameter when the pass needs it.
 func (m *Model) Borrow(run func(pass worker.Loan) error) { m.runSharded = run }
 
 // run runs a pass, and calls the batch's Before and After hooks around it.
@@ -26,7 +26,8 @@ func (m *Model) run(p Pass, d op.Draw, ready func(param int, grad []float32)) er
 	return err
 }
 
-// before prepares a pass: it weights the rows, and calls Before if there is one.
+// before prepares the batch for a pass. In training it sets the rows' loss weights from Targets, if there are any.
+// It then calls the Before hook, if there is one.
 func (b *batch) before(training bool) error {
 	if training && b.Targets != nil {
 		b.weigh()

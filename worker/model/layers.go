@@ -29,10 +29,12 @@ func Of(net nn.Net) (*Model, error) {
 	return nil, err
 }
 
-// cause unwraps an error from outline, to drop the prefix with the batch size, which the user did not choose.
+// cause unwraps an error from network.outline. This drops the prefix that names the batch size, which the user did
+// not choose.
 func cause(err error) error { return cmp.Or(errors.Unwrap(err), err) }
 
-// describe is the Source of the network. If params is nil, the tensors are not allocated.
+// describe builds the network for a batch size of rows, and serves as the model's Source. If params is nil, the
+// tensors are not allocated.
 func (n network) describe(rows int, params, states []worker.Tensor) (*Batch, error) {
 	if n.source != nil && !divided(n.role) {
 		return n.describeSource(rows, params, states)
@@ -96,8 +98,8 @@ func (n network) record(rows int, params, states []worker.Tensor) (*tape, nn.Bui
 	return t, built, nil
 }
 
-// fill allocates the parameters and states of an unallocated Batch. Each gets its values from given, or else from
-// its initializer.
+// fill allocates the parameters and states of a Batch that was built without memory. Each tensor takes its values
+// from the entry with its name in the map, or else from its initializer.
 func (b *Batch) fill(given map[string][]float32) (params, states []worker.Tensor) {
 	all := slices.Concat(b.Params, b.States)
 	for i, n := range b.leaves {
@@ -117,8 +119,9 @@ func (b *Batch) fill(given map[string][]float32) (params, states []worker.Tensor
 	return slices.Clip(all[:len(b.Params)]), all[len(b.Params):]
 }
 
-// batch schedules the passes of the network on the tape. A network without parameters is an error unless frozen is
-// set. In that case the training pass computes losses but no gradients.
+// batch returns the Batch of the recorded network, with its training, inference and scoring passes scheduled. A
+// network without parameters is an error unless frozen is set. In that case the training pass computes losses but
+// no gradients.
 func (t *tape) batch(built nn.Built, frozen bool) (*Batch, error) {
 	if len(t.trained()) == 0 && !frozen {
 		return nil, errors.New("the network has no parameters: there is nothing to train")
@@ -170,7 +173,8 @@ func (t *tape) batch(built nn.Built, frozen bool) (*Batch, error) {
 	return b, nil
 }
 
-// seed returns the gradient of the losses, which is the row weights in the shape of the losses.
+// seed returns the gradient with which the backward pass starts: each row's loss weight, in the shape of the
+// losses.
 func (t *tape) seed(losses *node) *node {
 	if losses.shape.Equal(t.weights.shape) {
 		return t.weights
@@ -178,7 +182,8 @@ func (t *tape) seed(losses *node) *node {
 	return t.node(node{name: "mask", shape: losses.shape, data: t.weights.data})
 }
 
-// leaves holds either the parameters or the states of a network.
+// leaves is a list of a network's leaf tensors of one kind: its parameters, its states or its frozen pretrained
+// tensors.
 type leaves struct {
 	given []worker.Tensor // existing tensors whose memory the nodes reuse
 	nodes []*node

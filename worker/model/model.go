@@ -72,7 +72,8 @@ type Model struct {
 // values.
 type Source func(rows int, params, states []worker.Tensor) (*Batch, error)
 
-// A Batch is a network built for one batch size.
+// A Batch is a network built for one batch size: its tensors, and the functions that compile its passes. It is not
+// a batch of data.
 type Batch struct {
 	Params, States []worker.Tensor // trainable parameters, and buffers that get no gradients
 	Inputs         []worker.Tensor // tensors that receive the data of a batch
@@ -101,8 +102,8 @@ type Batch struct {
 	After  func(p Pass) error
 	// Load prepares the training and inference passes to run on a device.
 	Load func(on program.Device) (train, predict Pass, err error)
-	// Scoring prepares a third pass, in which Read(0) returns the outputs and Read(1) the losses. The device is nil
-	// if the other passes came from Otherwise.
+	// Scoring prepares the evaluation pass for Model.Score, in which Read(0) returns the outputs and Read(1) the
+	// losses. The device is nil if the training and inference passes came from Otherwise.
 	Scoring func(on program.Device) (Pass, error)
 	// Otherwise, if not nil, provides fallback passes when the network cannot be compiled to a program. Its
 	// argument is the compilation error.
@@ -124,7 +125,7 @@ type Learning struct {
 	Update nn.Update
 }
 
-// batch is a Batch with its passes.
+// batch is a Batch together with the training, inference and scoring passes that were compiled for it.
 type batch struct {
 	Batch
 	rows    int
@@ -245,7 +246,8 @@ func (m *Model) adopt(b *Batch) {
 	m.seen = make([]float32, seen)
 }
 
-// prepare compiles the passes for a device. If the device lacks an operator, the whole step runs on the CPU.
+// prepare compiles the training and inference passes for a device, within a memory limit of room bytes on the CPU.
+// If the device lacks an operator, the whole step runs on the host CPU.
 func (b *batch) prepare(on program.Device, host program.CPU, room int64) (err error) {
 	b.device, b.notice = on, b.Notice
 	b.train, b.predict, err = b.Load(withMemoryLimit(on, room))
@@ -265,7 +267,8 @@ func (b *batch) prepare(on program.Device, host program.CPU, room int64) (err er
 	return err
 }
 
-// close frees the memory that is not garbage collected. The batch may be nil.
+// close closes the batch's passes, which frees memory that is not garbage collected, such as GPU memory. The batch
+// may be nil.
 func (b *batch) close() error {
 	if b == nil || b.train == nil {
 		return nil

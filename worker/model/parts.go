@@ -13,8 +13,8 @@ import (
 
 var _ worker.Splittable = (*Model)(nil)
 
-// network is the definition of a model at one mesh coordinate. It holds either nn layers or a Source whose programs
-// are traced.
+// network is the definition of a model, together with this rank's mesh coordinate (its tensor-parallel shard and
+// pipeline stage). It holds either nn layers or a Source whose programs are traced.
 type network struct {
 	nn.Net
 	source   *origin         // builds the full model; nil for nn layers
@@ -40,7 +40,8 @@ func (m *Model) described() network {
 // divided reports whether a rank at mesh coordinate r holds only a part of the model.
 func divided(r worker.Role) bool { return r.Parts > 1 || r.Stages > 1 }
 
-// whole returns the unpartitioned network, without the values in given.
+// whole returns the network without its partitioning into shards and stages, and without the tensor values that the
+// user's program has set.
 func (n network) whole() network { return network{Net: n.Net, source: n.source, frozen: n.frozen} }
 
 // outline builds the network without allocating its tensors. Batch.fill allocates them.
@@ -138,7 +139,8 @@ func (m *Model) outlines() ([]worker.Tensor, error) {
 	return slices.Concat(b.Params, b.States), nil
 }
 
-// set sets a tensor from its full values. A partitioned model copies only the shard that it holds, if any.
+// set assigns the full (unsharded) values to the named parameter or state. A partitioned model copies only the
+// shard that it holds, if any.
 func (m *Model) set(name string, values kernels.Vector) {
 	own := slices.Concat(m.params, m.states)
 	i := slices.IndexFunc(own, func(t worker.Tensor) bool { return t.Name == name })

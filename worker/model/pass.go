@@ -32,8 +32,8 @@ type Planned struct {
 	current program.Value // the gradient that is being passed to ready
 }
 
-// Plan compiles a program and loads it on a device. The map memory binds the program's inputs, parameters and
-// states to their buffers. The slice wanted lists the values that Read returns.
+// Plan compiles the program in b, loads it on a device and returns it as a Pass. The map memory binds the program's
+// inputs, parameters and states to their buffers. The slice wanted lists the values that Read returns.
 func Plan(b *program.Builder, memory map[program.Value][]float32, wanted []program.Value, on program.Device) (*Planned, error) {
 	p, err := b.Compile()
 	if err != nil {
@@ -82,7 +82,7 @@ func (x *Planned) Finite() bool {
 	return ok && s.Finite(x.current)
 }
 
-// Read returns the i-th wanted value.
+// Read returns the i-th of the values that were passed to Plan as wanted.
 func (x *Planned) Read(i int) ([]float32, error) { return x.step.Read(x.wanted[i]), nil }
 
 // Bind sets the buffers to which gradients are written.

@@ -27,8 +27,8 @@ func (m *Model) Recompute() error {
 	return err
 }
 
-// Recomputed puts all operators that describe applies into one checkpointed block. Nested calls join the outer
-// block.
+// Recomputed implements nn.Recompute. It calls describe, and puts all operators recorded during the call into one
+// activation checkpointing block. Nested calls join the outer block.
 func (t *tape) Recomputed(describe func()) {
 	if t.block == 0 {
 		t.block = t.nodes + 1
@@ -37,8 +37,8 @@ func (t *tape) Recomputed(describe func()) {
 	describe()
 }
 
-// markBlocks assigns the operators that are not yet in a checkpointed block to one. The last block is not
-// checkpointed, because its backward pass follows immediately.
+// markBlocks divides the network into activation checkpointing blocks, and assigns each operator that has no block
+// yet. The last block is not checkpointed, because its backward pass follows immediately.
 func (o outline) markBlocks() {
 	inner, borders := make([]int, len(o.segments)), make([]int, len(o.segments))
 	for i, s := range o.segments {
@@ -61,8 +61,9 @@ func (o outline) markBlocks() {
 	}
 }
 
-// blocks groups segments into blocks and returns the index at which each block starts. It minimizes the total size
-// of all blocks' inputs plus the size of the activations in the largest block. It searches over limits for the
+// blocks groups a network's segments into activation checkpointing blocks, and returns the index at which each
+// block starts. inner and borders are the sizes of each segment's activations and inputs. It minimizes the total
+// size of all blocks' inputs plus the size of the activations in the largest block. It searches over limits for the
 // block size, as in Chen et al. 2016 (Training Deep Nets with Sublinear Memory Cost, appendix A).
 func blocks(inner, borders []int) (best []int) {
 	least := math.MaxInt
@@ -142,7 +143,8 @@ func dropped(forward []entry, wanted []*node) map[*node]bool {
 	return dropped
 }
 
-// runsOnce reports whether an operator must not be repeated: it waits for other ranks, or may have state.
+// runsOnce reports whether activation checkpointing must not recompute an operator, because it is a collective or
+// may have state.
 func runsOnce(o op.Op) bool {
 	_, foreign := o.(opaque)
 	return foreign || o == op.Op(op.AllSum{}) || o == op.Op(op.Leave{})

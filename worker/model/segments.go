@@ -8,8 +8,8 @@ import (
 	"github.com/gorun-ml/gorun/worker/nn"
 )
 
-// An outline is a network viewed as a sequence of segments. Each segment has weights and passes a single value to
-// the next:
+// An outline is a network viewed as a sequence of segments, the units from which pipeline stages and activation
+// checkpointing blocks are formed. Each segment has weights and passes a single value to the next:
 //
 //	input ─[ embedding ]─x─[ attention ]─x─[ feed-forward ]─x─[ head, loss ]
 //	                       └─────+─────┘   └──────+───────┘
@@ -22,7 +22,8 @@ type outline struct {
 	trained  map[*node]bool // values that depend on weights; true if they need a gradient
 }
 
-// A segment holds the operators between two adjacent points at which the network can be cut.
+// A segment holds the operators between two adjacent points at which the network can be cut into pipeline stages or
+// activation checkpointing blocks.
 type segment struct {
 	in  []*node // its inputs: none for the first segment, and several only in a traced program
 	ops []*node
@@ -138,7 +139,8 @@ func (t *tape) readers(ops []*node) (reads map[*node][]*node, last map[*node]int
 	return reads, last
 }
 
-// find returns the index of the segment that corresponds to like, a segment from another build, or -1.
+// find returns the index of the segment that corresponds to the given segment from another build of the network, or
+// -1 if there is none.
 func (o outline) find(like segment) int {
 	return slices.IndexFunc(o.segments, func(s segment) bool { return s.first == like.first && s.again == like.again })
 }

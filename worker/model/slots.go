@@ -11,7 +11,8 @@ import (
 
 var _ worker.PipelineModel = (*Model)(nil)
 
-// slot holds one micro-batch of a chunk, from its forward pass to its last gradient.
+// slot holds the activations of one in-flight micro-batch in a pipeline chunk, from its forward pass to its last
+// gradient.
 type slot struct {
 	step   program.Phased
 	draw   op.Draw

@@ -16,7 +16,8 @@ var (
 		"remove it, and use the loss that Session.Train returns, or Session.Evaluate")
 )
 
-// origin is a Source together with the tensors that all of its builds share, at any mesh coordinate.
+// origin is the Source of the unpartitioned model, together with the tensors that all of its builds share, on every
+// pipeline stage.
 type origin struct {
 	describe Source
 	params   []worker.Tensor // the full model's parameters, unallocated
@@ -53,7 +54,8 @@ func (o *origin) whole(rows int, params, states []worker.Tensor) (*Batch, error)
 	return o.describe(rows, replaced(all, params), replaced(o.states, states))
 }
 
-// replaced returns a copy of all in which each tensor is replaced by the tensor of the same name in some, if any.
+// replaced returns a copy of the first list in which each tensor is replaced by the tensor of the same name in the
+// second list, if there is one.
 func replaced(all, some []worker.Tensor) []worker.Tensor {
 	named := make(map[string]worker.Tensor, len(some))
 	for _, t := range some {
@@ -68,12 +70,13 @@ func replaced(all, some []worker.Tensor) []worker.Tensor {
 	return all
 }
 
-// boundStates returns the states that the user's program sets.
+// boundStates returns the states whose values the user's program sets itself, for example with gorgonia's Let.
 func (o *origin) boundStates() []worker.Tensor {
 	return slices.DeleteFunc(slices.Clone(o.states), func(t worker.Tensor) bool { return !slices.Contains(o.bound, t.Name) })
 }
 
-// describeSource implements describe for an unpartitioned Source, which keeps its own backward pass.
+// describeSource implements network.describe for an unpartitioned model that was created from a Source. It uses the
+// Source's own backward pass.
 func (n network) describeSource(rows int, params, states []worker.Tensor) (*Batch, error) {
 	if params == nil {
 		states = n.source.states

@@ -41,7 +41,8 @@ func (n network) chunkStarts() ([]segment, error) {
 	return first, nil
 }
 
-// runs merges the outline's segments into contiguous runs that start at the segments in first.
+// runs merges the network's segments into one contiguous run per pipeline chunk. The argument first lists the
+// segment at which each run starts.
 func (o outline) runs(first []segment) ([]segment, error) {
 	runs, to := make([]segment, len(first)), len(o.segments)
 	for i, like := range slices.Backward(first) {
@@ -108,8 +109,9 @@ func (t *tape) stage(built nn.Built, first []segment, params, states []worker.Te
 	return b, held, nil
 }
 
-// held returns a function that reports whether this stage holds a weight. A stage holds the weights that its runs
-// read. The first stage also holds unused weights, and all stages hold the states that the user's program sets.
+// held returns a function that reports whether this pipeline stage holds a weight. A stage holds the weights that
+// its chunks (runs) read. The first stage also holds unused weights, and all stages hold the states that the user's
+// program sets.
 func (t *tape) held(runs []segment) func(*node) bool {
 	readHere := map[*node]bool{}
 	for i, run := range runs {
@@ -126,8 +128,8 @@ func (t *tape) held(runs []segment) func(*node) bool {
 	}
 }
 
-// narrow removes the leaves that this stage does not hold. If known is set, the remaining leaves reuse the memory
-// of given.
+// narrow removes the tensors that this pipeline stage does not hold. If known is set, the remaining tensors reuse
+// the memory of the tensors from an earlier build, which are in the second argument.
 func (l *leaves) narrow(held func(*node) bool, given []worker.Tensor, known bool) error {
 	all := l.nodes
 	l.given, l.nodes = given, nil

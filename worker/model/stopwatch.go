@@ -17,7 +17,7 @@ const (
 	longestTimed     = 40 * time.Millisecond // for one run of an operator
 	maxTimedSize     = 8 << 20               // elements in an operand or a result
 	maxExtrapolation = 32                    // largest factor in operation count to which a timing is extrapolated
-	maxBusyCores     = 8                     // cores
+	maxBusyCores     = 8                     // largest number of cores that time an operator concurrently
 )
 
 // defaultNsPerOp is the assumed time per operation, in nanoseconds, when nothing is measured.
@@ -41,8 +41,8 @@ type timing struct {
 	ns         float64
 }
 
-// bench is the memory that one core uses for timing. Each run uses the next region of it, because a real step finds
-// little of its data in the cache.
+// bench is the memory on which one core times operators. Each run uses the next region of it, because a real step
+// finds little of its data in the cache.
 type bench struct {
 	results       []float32
 	read, written int
@@ -105,8 +105,8 @@ func (w *stopwatch) time(n *node, operations int64, given func(*node) bool) floa
 	return ns
 }
 
-// measure returns the median time of several runs on all benches. It reports false if the operator cannot be run
-// here.
+// measure runs the operator n several times on all of the stopwatch's cores, and returns the median time. It
+// reports false if the operator is too large to time, or panics.
 func (w *stopwatch) measure(n *node, given func(*node) bool) (ns float64, ok bool) {
 	saved := 0
 	if saver, is := n.op.(op.Saver); is {

@@ -47,10 +47,12 @@ func (t *tape) Divided(name string, table nn.Shape, initial iter.Seq[[]float32],
 	return rows, nil
 }
 
-// trained returns the leaves that get gradients.
+// trained returns the leaves that get gradients: the parameters, and the rows looked up in row-sharded embedding
+// tables.
 func (t *tape) trained() []*node { return slices.Concat(t.params.nodes, t.lookUps.rows) }
 
-// lookUp attaches the row-sharded tables, if any, to a batch.
+// lookUp attaches the network's row-sharded embedding tables, if any, to b, and schedules the computation of the
+// IDs that they look up.
 func (t *tape) lookUp(b *Batch, inputs ...nn.Value) error {
 	l := &t.lookUps
 	if len(l.tables) == 0 {
@@ -76,8 +78,8 @@ func (t *tape) lookUp(b *Batch, inputs ...nn.Value) error {
 	return l.numbering.WantAll(l.ids...)
 }
 
-// use consumes the rows that were supplied for a pass. It returns a callback that routes each gradient to ready or
-// to its table. If l is nil, use returns ready unchanged.
+// use marks the embedding rows from Model.Supply as consumed by a pass, and fails if none were supplied. It returns
+// a callback that routes each gradient to ready or to its table. If l is nil, use returns ready unchanged.
 func (l *lookUps) use(ready func(param int, grad []float32)) (func(int, []float32), error) {
 	if l == nil {
 		return ready, nil

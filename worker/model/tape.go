@@ -35,7 +35,7 @@ type call struct {
 	saver int
 }
 
-// tape is the nn.Backend that records a network. It is also the graph that autodiff differentiates.
+// tape is the nn.Backend that records a network as a graph of nodes. Package autodiff differentiates that graph.
 type tape struct {
 	params, states leaves
 	stored         leaves
@@ -99,7 +99,7 @@ func (t *tape) Op(o op.Op, _ nn.Shape, operands []nn.Value) (any, error) {
 	return t.apply(o, none, nodesOf(operands))
 }
 
-// Learn records a state update, unless one of the states is frozen.
+// Learn records an update of buffers (states) from batch statistics, unless one of the buffers is frozen.
 func (t *tape) Learn(seen nn.Value, states []nn.Value, u nn.Update) error {
 	l := Learning{Size: seen.Shape.Size(), Update: u}
 	for _, n := range nodesOf(states) {
@@ -218,7 +218,7 @@ func (t *tape) Sparse(grad *node) bool {
 	return ok
 }
 
-// Check always returns nil, because all leaves have memory.
+// Check implements autodiff.Graph. It always returns nil, because every leaf of a tape can be read.
 func (t *tape) Check(*node) error { return nil }
 
 // Place describes a node for an error message.

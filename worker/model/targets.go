@@ -25,7 +25,7 @@ func (m *Model) IgnorableTargets() (input int, ok bool) {
 	return 0, false
 }
 
-// weigh sets the weights of the rows from the mask and the targets.
+// weigh sets each row's loss weight to its mask value times the fraction of its labels that are not ignored.
 func (b *batch) weigh() {
 	labels := kernels.As[float32](b.Inputs[b.Targets.Input].Data)
 	width := len(labels) / b.rows

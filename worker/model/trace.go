@@ -198,7 +198,8 @@ func retrace(source *origin, rows int, params, states []worker.Tensor) (*tape, n
 	return r.tape, built, nil
 }
 
-// computed returns n, or a copy if n is a leaf. Only an operator belongs to exactly one stage.
+// computed returns n if it is an operator's result, or a new op.Copy of n if it is a leaf. Only an operator belongs
+// to exactly one pipeline stage.
 func (t *tape) computed(n *node) *node {
 	if n.op != nil {
 		return n

@@ -7,10 +7,11 @@ import (
 	"github.com/gorun-ml/gorun/worker/program"
 )
 
-// entry is a step of a schedule.
+// entry is one step of an autodiff schedule: it computes a node, or signals that a parameter's gradient is ready.
 type entry = autodiff.Entry[*node]
 
-// A writer builds a program from schedule entries. After the first error it ignores further entries.
+// A writer translates the entries of an autodiff schedule into a program. After the first error it ignores further
+// entries.
 type writer struct {
 	program.Builder
 	values map[*node]program.Value

@@ -14,8 +14,8 @@ import (
 // Frozen tensors stay in the memory of Weights. They are neither sent to other ranks nor saved in checkpoints.
 type Base struct {
 	Weights Weights
-	Head    []string // layers that are fully trained in addition to the adapters
-	New     []string // layers that use their Init if Weights lacks them or has a different shape
+	Head    []string // Head names the layers that are fully trained alongside the LoRA adapters.
+	New     []string // New names the layers that use their Init if Weights lacks them or has a different shape.
 	Frozen  bool     // freezes all tensors, including adapters
 	Notice  string   // optional message about these weights, which a job logs once
 }
@@ -50,8 +50,8 @@ func newBaseMatcher(n Net) baseMatcher {
 	return baseMatcher{Base: n.Base, adapted: len(n.Adapters) > 0, shapes: shapes, unused: maps.Clone(shapes)}
 }
 
-// has reports whether the Base has a tensor with this name and shape. If not, and the tensor is required, has
-// records the mismatch.
+// has reports whether the pretrained weights include a tensor with this name and shape. If they don't, and the
+// tensor is required, has records the mismatch for the error that Build returns.
 func (s *baseMatcher) has(name string, want Shape) bool {
 	if s.Base == nil {
 		return false
@@ -70,7 +70,8 @@ func (s *baseMatcher) has(name string, want Shape) bool {
 	return false
 }
 
-// freezes reports whether the named tensor is frozen.
+// freezes reports whether the Base excludes the named tensor from training, either because Base.Frozen is set or
+// because only the LoRA adapters and the Head are trained.
 func (s *baseMatcher) freezes(name string) bool {
 	return s.Base != nil && (s.Frozen || s.adapted && !within(s.Head, name) && !isAdapter(name))
 }
@@ -136,7 +137,8 @@ func (b *Builder) stored(name string, s Shape, takesHalf bool, l layout) matrix 
 	return matrix{b.value(own, of, err).shardOf(whole, l), s, pairs}
 }
 
-// within reports whether name is one of layers or is nested in one of them.
+// within reports whether the dotted name equals one of the given layer names, or names something inside such a
+// layer.
 func within(layers []string, name string) bool {
 	return slices.ContainsFunc(layers, func(layer string) bool { return name == layer || strings.HasPrefix(name, layer+".") })
 }

@@ -44,7 +44,7 @@ func (l BatchNorm2D) Apply(b *Builder, x Value) Value {
 	return b.Op(op.BatchNorm{Eps: l.Eps, ReLU: l.relu, Sync: b.sync}, x, mask, moments, weight, bias, mean, variance)
 }
 
-// frozen normalizes x with the running statistics, even in training.
+// frozen applies a batch norm whose running statistics are frozen. It normalizes x with them, even in training.
 func (l BatchNorm2D) frozen(b *Builder, x, weight, bias, mean, variance Value) Value {
 	eps := b.Constant("eps", func(to []float32) { to[0] = cmp.Or(l.Eps, 1e-5) }, 1)
 	deviation := b.Op(op.Pointwise{F: "sqrt"}, b.Op(op.Pairwise{F: "+"}, variance, eps))

@@ -28,12 +28,12 @@ type Backend interface {
 	Tensor(k Kind, name string, shape Shape, initial func(to []float32)) (any, error)
 	// Op declares an operator whose result has the given shape, and returns the result's handle.
 	Op(o op.Op, shape Shape, operands []Value) (any, error)
-	// Learn declares that u updates states from the batch statistics in seen during training. The value seen is a
-	// sum over the rows of the batch.
+	// Learn declares a buffer update, such as that of a batch norm's running statistics. During training, u updates
+	// the tensors in states from the batch statistics in seen, which are a sum over the batch's rows.
 	Learn(seen Value, states []Value, u Update) error
 }
 
-// Kind is the role of a leaf tensor.
+// Kind is the role of a leaf tensor (one that no operator computes): input, mask, parameter, buffer or constant.
 type Kind uint8
 
 // The kinds of tensors.
@@ -45,8 +45,9 @@ const (
 	Constant             // never changes
 )
 
-// An Update updates states after a training step. The argument sum holds the batch statistics summed over all
-// ranks, and samples is the number of samples that they cover.
+// An Update updates a layer's buffers (states), such as a batch norm's running statistics, after a training step.
+// The argument sum holds the batch statistics summed over all ranks, and samples is the number of samples that they
+// cover.
 type Update func(states [][]float32, sum []float32, samples int)
 
 // A Builder is passed to Layer.Apply. The layer uses it to declare its parameters and operators.
@@ -130,7 +131,7 @@ func (b *Builder) own(k Kind, name string, initial Init, s Shape) Value {
 	return b.tensor(k, name, initial, s, false, layout{}).Value
 }
 
-// matrix is the weight of a Linear or an Embedding. A frozen one may be stored as bfloat16.
+// matrix is the weight of a Linear or an Embedding layer. A frozen weight may be stored as bfloat16.
 type matrix struct {
 	Value
 	whole Shape // the logical shape; if half is set, Value.Shape counts bfloat16 pairs
@@ -181,7 +182,8 @@ func (b *Builder) Places(length int) Value {
 	}, s...)
 }
 
-// claim reserves a name for one layer. Names must be unique because they seed initial values and dropout masks.
+// claim reserves the full dotted name of a tensor or dropout, and fails the build if it is taken. Names must be
+// unique because they seed initial values and dropout masks.
 func (b *Builder) claim(full string) {
 	if b.names[full] {
 		b.Fail("duplicate name %s: give one of the layers a different Name", full)
@@ -189,8 +191,9 @@ func (b *Builder) claim(full string) {
 	b.names[full] = true
 }
 
-// Learn declares that u updates states from seen after each training step. The value seen must be a sum over the
-// rows of the batch. No gradient flows through it.
+// Learn declares a buffer update, such as that of a batch norm's running statistics. After each training step, u
+// updates the tensors in states from the batch statistics in seen. The value seen must be a sum over the rows of
+// the batch. No gradient flows through it.
 func (b *Builder) Learn(seen Value, u Update, states ...Value) {
 	if err := b.to.Learn(b.Gather(seen), states, u); err != nil {
 		b.Fail("%w", err)
@@ -221,7 +224,8 @@ func (b *Builder) Op(o op.Op, operands ...Value) Value {
 	return b.emit(o, operands...)
 }
 
-// emit passes an operator to the backend. None of the operands may be sharded.
+// emit passes an operator to the Backend and returns its result, without applying the tensor-parallel sharding
+// rules. None of the operands may be sharded.
 func (b *Builder) emit(o op.Op, operands ...Value) Value {
 	s := b.shape(o, operands)
 	of, err := b.to.Op(o, s, operands)

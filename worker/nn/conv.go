@@ -43,5 +43,5 @@ func (l Conv2D) withReLU() Layer {
 
 func (l Conv2D) endsInReLU() bool { return l.relu }
 
-// both returns n for both height and width.
+// both returns the (height, width) pair {n, n}, for a square kernel, stride, padding or dilation.
 func both(n int) [2]int { return [2]int{n, n} }

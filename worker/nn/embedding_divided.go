@@ -18,8 +18,8 @@ type tableSharder interface {
 	Divided(name string, table Shape, initial iter.Seq[[]float32], ids Value) (any, error)
 }
 
-// divide declares a row-sharded table. It returns ok = false if the table is not Divided, or if the backend (an
-// exporter, for example) needs an ordinary table.
+// divide declares a row-sharded embedding table and returns the rows that ids select. It returns ok = false if
+// l.Divided is not set, or if the backend (an exporter, for example) needs an ordinary table.
 func (l Embedding) divide(b *Builder, ids Value) (rows Value, ok bool) {
 	to, ok := b.to.(tableSharder)
 	if !l.Divided || !ok {
@@ -49,8 +49,8 @@ func (l Embedding) divide(b *Builder, ids Value) (rows Value, ok bool) {
 	return b.value(append(slices.Clone(ids.Shape), l.Width), of, err), true
 }
 
-// runs yields the initial values of a whole table. If the initializer allows it, runs yields a block of rows at a
-// time.
+// runs yields the initial values of a whole embedding table, in order. If the initializer allows it, runs yields a
+// block of rows at a time to save memory.
 func (initial Init) runs(seed uint64, name string, table Shape) iter.Seq[[]float32] {
 	return func(yield func([]float32) bool) {
 		run := make([]float32, max(initBlockSize/table[1], 1)*table[1])
@@ -69,8 +69,9 @@ func (initial Init) runs(seed uint64, name string, table Shape) iter.Seq[[]float
 	}
 }
 
-// streamable reports whether two calls for n values each give the same result as one call for 2n values. An Init
-// whose values depend on their indices fails this test or panics.
+// streamable reports whether the initializer can fill a table block by block: two calls for n values each must give
+// the same result as one call for 2n values. An Init whose values depend on their indices fails this test or
+// panics.
 func (initial Init) streamable(table Shape, n int) (ok bool) {
 	defer func() { _ = recover() }() // the Init is then called with the whole table, and may panic again
 	once, twice := make([]float32, 2*n), make([]float32, 2*n)

@@ -91,7 +91,7 @@ func (initial Init) transposed() Init {
 	}
 }
 
-// or returns initial, or otherwise if initial is nil.
+// or returns the receiver if it is not nil, and the fallback initializer in its argument if it is.
 func (initial Init) or(otherwise Init) Init {
 	if initial == nil {
 		return otherwise

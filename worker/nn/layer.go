@@ -49,7 +49,7 @@ type named struct {
 	layer Layer
 }
 
-// Apply applies the layer under its name.
+// Apply applies the wrapped layer, with the name as the prefix of its parameters' names.
 func (n named) Apply(b *Builder, x Value) Value { return b.Apply(n.name, n.layer, x) }
 
 func unwrap(l Layer, name string) (string, Layer) {

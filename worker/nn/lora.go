@@ -46,7 +46,7 @@ func isAdapter(name string) bool {
 	return strings.HasSuffix(name, AdapterA) || strings.HasSuffix(name, AdapterB)
 }
 
-// adapters matches LoRA configurations with layers.
+// adapters matches a network's LoRA configurations with its Linear layers during a build, and records the matches.
 type adapters struct {
 	all     []LoRA
 	of      []*regexp.Regexp

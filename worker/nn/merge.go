@@ -73,7 +73,8 @@ func (w Weight) Numbers() []float32 {
 	return x
 }
 
-// weightLister is a Backend that records only the weights.
+// weightLister is the Backend of Net.Weights. It lists a network's parameters, states and frozen pretrained
+// tensors, and ignores its operators.
 type weightLister struct {
 	based   map[string]Shape
 	weights []Weight

@@ -52,14 +52,15 @@ type Net struct {
 	Adapters []LoRA
 }
 
-// Built is the result of Net.Build. Its values hold the backend's handles.
+// Built is the result of Net.Build: the network's input, target, output and loss, as Values that hold the Backend's
+// handles.
 type Built struct {
 	Input, Target Value
 	Output        Value
 	Loss          Value // one value per row of the batch
 
-	// Inputs and Outputs are set by sources that can have several of each, such as a gorgonia graph. Inputs lists
-	// only the inputs that the outputs depend on. Input and Output are then the first of each.
+	// Inputs and Outputs are set by front ends whose networks can have several of each, such as gorgonia graphs.
+	// Inputs lists only the inputs that the outputs depend on. Input and Output are then the first of each.
 	Inputs, Outputs []Port
 
 	Adapted []Adapted // the layers that have an adapter
@@ -77,7 +78,7 @@ type Port struct {
 	Integer bool   // for an input: whether the program declared it with an integer type
 }
 
-// Build describes the network to the backend to, for a batch size of rows.
+// Build declares the network's tensors and operators to the given Backend. The argument rows is the batch size.
 func (n Net) Build(to Backend, rows int) (built Built, err error) {
 	switch {
 	case n.Layer == nil:

@@ -27,8 +27,9 @@ func (b *Builder) Part(name string, initial Init, d Division, shape ...int) Valu
 	return b.tensor(Param, name, initial, shape, false, b.layout(name, d, shape)).Value
 }
 
-// layout describes how a value is sharded. The sharded axis consists of blocks. Each block has the same number of
-// indivisible units, which are distributed over the shards. The zero layout means that the value is replicated.
+// layout describes how a value is sharded under tensor parallelism. The sharded axis consists of blocks, such as q,
+// k and v. Each block has the same number of indivisible units, such as attention heads, which are distributed over
+// the shards. The zero layout means that the value is replicated.
 type layout struct {
 	axis   int
 	blocks op.Dims
@@ -45,17 +46,17 @@ func (l layout) along(axis int) layout {
 	return l
 }
 
-// even reports whether all blocks have the same size, which the layout of a parameter requires.
+// even reports whether all blocks of the sharded axis have the same size. A parameter's layout must be even.
 func (l layout) even() bool { return len(slices.Compact(l.blocks.List())) == 1 }
 
 // plain reports whether each shard is one contiguous range of the given axis.
 func (l layout) plain(axis int) bool { return l.axis == axis && len(l.blocks.List()) == 1 }
 
-// maxBlocks is the capacity of op.Dims.
+// maxBlocks is the largest number of blocks in a sharded axis. It equals the capacity of op.Dims.
 const maxBlocks = 8
 
-// layout returns the layout that d gives a tensor of shape s. It validates d even without tensor parallelism, so
-// that setting Split does not uncover new errors.
+// layout returns the tensor-parallel layout of a tensor of shape s that is sharded as d specifies. It validates d
+// even without tensor parallelism, so that setting Split does not uncover new errors.
 func (b *Builder) layout(name string, d Division, s Shape) layout {
 	blocks := max(d.Blocks, 1)
 	if d.Axis < 0 || d.Axis >= len(s) || d.Heads < 0 || blocks > maxBlocks || s[d.Axis]%(blocks*max(d.Heads, 1)) != 0 {
@@ -80,7 +81,8 @@ func (d *description) keep(l layout) op.Keep {
 	return op.Keep{Axis: l.axis, Blocks: l.blocks, Units: l.units, From: from, To: to}
 }
 
-// cut returns the local shard of a tensor. The layout must be even.
+// cut returns the position of this rank's tensor-parallel shard within a tensor of the given full shape. All blocks
+// of l must have the same size.
 func (d *description) cut(l layout, whole Shape) cut.Cut {
 	if !l.divided() {
 		return cut.Cut{}
@@ -126,7 +128,8 @@ func (v Value) local() Value {
 	return Value{Shape: v.localShape, Of: v.Of}
 }
 
-// shardOf returns the sharded value whose local shard is v.
+// shardOf marks v as the local tensor-parallel shard of a value with the given full shape and layout, and returns
+// that sharded value.
 func (v Value) shardOf(whole Shape, l layout) Value {
 	if !l.divided() {
 		return v
@@ -151,7 +154,8 @@ func (b *Builder) reshard(l layout, v Value) Value {
 	return b.emit(b.keep(l), b.enterSharded(v))
 }
 
-// enterSharded gathers v and marks it as the replicated operand of a sharded computation.
+// enterSharded gathers v and applies op.Enter, which marks it as a replicated operand of a tensor-parallel
+// computation.
 func (b *Builder) enterSharded(v Value) Value { return b.emit(op.Enter{}, b.Gather(v)) }
 
 // OpInParts is like Op, but each tensor-parallel shard computes its own slice of the result. It uses the local
@@ -183,7 +187,8 @@ func (b *Builder) OpSummed(o op.Op, operands ...Value) Value {
 	return b.emit(op.Leave{}, y)
 }
 
-// onShards applies an operator to the local shards of its operands.
+// onShards applies an operator to this rank's tensor-parallel shard of each sharded operand, and to the full value
+// of each replicated operand.
 func (b *Builder) onShards(o op.Op, operands []Value) Value {
 	own := make([]Value, len(operands))
 	for i, v := range operands {

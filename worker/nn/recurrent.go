@@ -50,7 +50,7 @@ func (l GRU) ApplyMasked(b *Builder, x, mask Value) Value {
 	return recurrent{LSTM(l), gruCell}.apply(b, x, &mask)
 }
 
-// cell is one time step of a recurrent layer.
+// cell defines the computation of one time step of a recurrent layer (LSTM or GRU).
 type cell struct {
 	name          string
 	gates, states int
@@ -74,8 +74,8 @@ var gruCell = cell{name: "GRU", gates: 3, states: 1, next: func(b *Builder, inpu
 	return []Value{b.Op(op.Add{}, b.Op(op.Mul{}, update, change), n)}
 }}
 
-// recurrent unrolls a cell over the sequence. It uses only operators that have GPU kernels and can be exported to
-// ONNX. No operator attribute depends on the batch size.
+// recurrent implements the LSTM and GRU layers by unrolling a cell over the sequence. It uses only operators that
+// have GPU kernels and can be exported to ONNX. No operator attribute depends on the batch size.
 type recurrent struct {
 	LSTM
 	cell cell
@@ -117,7 +117,8 @@ func (l recurrent) apply(b *Builder, x Value, mask *Value) Value {
 	return x
 }
 
-// scan runs one layer in one direction. It appends each time step's output to outputs, and returns the final state.
+// scan runs one recurrent layer over the sequence x in one direction. It appends each time step's output to
+// outputs, and returns the final hidden state.
 func (l recurrent) scan(b *Builder, x Value, suffix string, reverse bool, blends []stepMask, outputs [][]Value) Value {
 	initial, gates := l.Init.or(uniform(1/math.Sqrt(float64(l.Hidden)))), l.cell.gates*l.Hidden
 	ofInput := []Value{x, b.Param("weight_ih"+suffix, initial, gates, x.Shape[2])}
@@ -149,7 +150,7 @@ func (l recurrent) scan(b *Builder, x Value, suffix string, reverse bool, blends
 	return state[0]
 }
 
-// stepMasks returns a mask for each time step of x, or nil if nothing is masked.
+// blends returns the padding masks for each time step of x, or nil if nothing is masked.
 func (l recurrent) blends(b *Builder, x Value, mask *Value) (stepMasks []stepMask) {
 	if mask == nil && !l.Masked {
 		return nil

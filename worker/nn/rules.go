@@ -6,9 +6,9 @@ import (
 	"github.com/gorun-ml/gorun/worker/op"
 )
 
-// applySharded applies an operator that has a sharded operand. The full result has shape s. It returns false if
-// there is no sharding rule for the operands' layouts. All shards make the same decision, so they run their
-// collectives in the same order.
+// applySharded applies an operator that has a tensor-parallel (sharded) operand, using the operator's sharding
+// rule. The full result has shape s. It returns false if there is no rule for the operands' layouts. All shards
+// make the same decision, so they run their collectives in the same order.
 func (b *Builder) applySharded(o op.Op, s Shape, in []Value) (Value, bool) {
 	x, l := in[0], in[0].layout
 	last := len(x.Shape) - 1
@@ -89,8 +89,8 @@ func (b *Builder) linear(o op.Linear, s Shape, in []Value) (Value, bool) {
 	return y, true
 }
 
-// reshape keeps a value sharded if each unit, such as an attention head, remains a contiguous range of the same
-// axis.
+// reshape is the tensor-parallel sharding rule for op.Reshape. It keeps x sharded if each indivisible unit, such as
+// an attention head, remains a contiguous range of the same axis.
 func (b *Builder) reshape(s Shape, x Value) (Value, bool) {
 	l := x.layout
 	if !l.plain(l.axis) || l.axis >= len(s) || !s[:l.axis].Equal(x.Shape[:l.axis]) || s[l.axis]%l.units != 0 {
@@ -100,8 +100,8 @@ func (b *Builder) reshape(s Shape, x Value) (Value, bool) {
 	return b.emit(op.Reshape{To: op.DimsOf(b.cut(l, s).Shape()...)}, x.local()).shardOf(s, l), true
 }
 
-// concat joins values that are all sharded along the concatenation axis into the same number of units. Their blocks
-// become the blocks of the result.
+// concat is the tensor-parallel sharding rule for op.Concat. All operands must be sharded along the concatenation
+// axis into the same number of units. Their blocks become the blocks of the result.
 func (b *Builder) concat(o op.Concat, s Shape, in []Value) (Value, bool) {
 	var blocks []int
 	units := layoutOf(in).units
@@ -117,8 +117,8 @@ func (b *Builder) concat(o op.Concat, s Shape, in []Value) (Value, bool) {
 	return b.onShards(o, in).shardOf(s, layout{o.Axis, op.DimsOf(blocks...), units}), true
 }
 
-// rotary applies RoPE to the local heads. The rotated heads must exactly fill the leading blocks, and no unit may
-// split a head.
+// rotary is the tensor-parallel sharding rule for op.Rotary: it applies RoPE to this shard's heads. The rotated
+// heads must exactly fill the layout's leading blocks, and no unit of the layout may split a head.
 func (b *Builder) rotary(o op.Rotary, x, places Value) (Value, bool) {
 	l, left := x.layout, o.Heads*o.Size
 	for _, block := range l.blocks.List() {
@@ -135,8 +135,8 @@ func (b *Builder) rotary(o op.Rotary, x, places Value) (Value, bool) {
 	return b.emit(o, x.local(), b.Gather(places)).shardOf(x.Shape, l), true
 }
 
-// attention computes attention for the local heads. Queries, keys and values must be one block each, and no unit
-// may split a key-value group.
+// attention is the tensor-parallel sharding rule for op.Attention: it computes attention for this shard's heads.
+// Queries, keys and values must be one block of the layout each, and no unit may split a key-value group.
 func (b *Builder) attention(o op.Attention, s Shape, in []Value) (Value, bool) {
 	l, groups, width := in[0].layout, o.Groups, s[2]
 	if groups == 0 {

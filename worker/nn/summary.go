@@ -30,7 +30,7 @@ func Summary(w io.Writer, n Net) error {
 	return out.Flush()
 }
 
-// table is a Backend that tracks only shapes. It has one row per leaf layer.
+// table is the Backend of Summary. It collects the output shape and parameter count of each leaf layer.
 type table struct {
 	rows     []row
 	params   int // total number of parameters

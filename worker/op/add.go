@@ -10,7 +10,7 @@ import (
 // broadcast, as for a bias or a position embedding.
 type Add struct{}
 
-// Shape returns the shape of a.
+// Shape returns the result's shape, which is that of the first operand.
 func (Add) Shape(in []Shape) (Shape, error) {
 	if len(in) != 2 {
 		return nil, fmt.Errorf("add: %d operands, want 2", len(in))
@@ -22,7 +22,8 @@ func (Add) Shape(in []Shape) (Shape, error) {
 	return a, nil
 }
 
-// Backward passes the gradient through. The gradient of b is summed over the dimensions that b was broadcast along.
+// Backward passes the result's gradient to both operands. For the second operand it is summed over the dimensions
+// along which that operand was broadcast.
 func (Add) Backward(in []Shape) Backward {
 	if len(in[0]) == len(in[1]) {
 		return Backward{Of: []int{Same, Same}}
@@ -30,7 +31,7 @@ func (Add) Backward(in []Shape) Backward {
 	return Backward{[]Step{{SumRows{Dims: len(in[1])}, []Ref{Given}}}, []int{Same, 0}}
 }
 
-// InPlace marks that the result may overwrite a.
+// InPlace marks that the result may overwrite the first operand.
 func (Add) InPlace() {}
 
 // Run computes the sum in one pass.

@@ -26,7 +26,8 @@ func (AllSum) Random() {}
 // InPlace marks that the result may overwrite the operand.
 func (AllSum) InPlace() {}
 
-// Run blocks until all ranks have contributed. If Draw.Sum fails, Run panics with its error.
+// Run all-reduces the operand during training, and blocks until all ranks have contributed. If Draw.Sum fails, Run
+// panics with its error.
 func (AllSum) Run(c *Call) {
 	copy(c.Out.Data, c.In[0].Data)
 	if !c.Draw.Train || c.Draw.Sum == nil {

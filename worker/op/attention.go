@@ -27,7 +27,7 @@ type Attention struct {
 	First   int     // index of this tensor-parallel shard's first head, on which the dropout masks depend
 }
 
-// Shape returns batch × T × Heads·d.
+// Shape returns the result's shape: batch × sequence length × (Heads · head size).
 func (a Attention) Shape(in []Shape) (Shape, error) {
 	operands := 1
 	if a.Masked {
@@ -59,10 +59,12 @@ func (a Attention) groups() int {
 	return a.Groups
 }
 
-// Saved returns the number of saved values: one log-sum-exp per row, head and position.
+// Saved returns the number of values that Run saves for the backward pass: one log-sum-exp per row, head and
+// position.
 func (a Attention) Saved(in []Shape) int { return in[0][0] * a.Heads * in[0][1] }
 
-// Backward uses the operands and the saved log-sum-exp values.
+// Backward returns the gradient computation for attention, which reads the operands and the log-sum-exp values that
+// Run saved.
 func (a Attention) Backward([]Shape) Backward {
 	if a.Masked {
 		return Backward{[]Step{{attentionGradient(a), []Ref{0, Result, Given, 1}}}, []int{0, None}}
@@ -70,7 +72,7 @@ func (a Attention) Backward([]Shape) Backward {
 	return Backward{[]Step{{attentionGradient(a), []Ref{0, Result, Given}}}, []int{0}}
 }
 
-// Run computes two matrix multiplications per block of queries.
+// Run computes attention on the CPU, with two matrix multiplications per block of queries.
 func (a Attention) Run(c *Call) {
 	h := a.heads(c.In[0].Shape)
 	floats := c.Work.Floats(h.maxScores() + h.places)

@@ -16,7 +16,7 @@ type AvgPool2D struct {
 
 func (p AvgPool2D) window() window { return newWindow(p.Kernel, p.Stride, p.Padding) }
 
-// Shape returns batch × channels × output height × output width.
+// Shape returns the result's shape: batch × channels × output height × output width.
 func (p AvgPool2D) Shape(in []Shape) (Shape, error) { return p.window().shape("average pool", in) }
 
 // Backward distributes each gradient evenly over its window.
@@ -84,7 +84,7 @@ func (o avgPoolGradient) Run(c *Call) {
 // GlobalAvgPool2D averages each channel, so that batch × channels × height × width becomes batch × channels.
 type GlobalAvgPool2D struct{}
 
-// Shape returns batch × channels.
+// Shape returns the result's shape: batch × channels.
 func (GlobalAvgPool2D) Shape(in []Shape) (Shape, error) {
 	if len(in) != 1 || len(in[0]) != 4 {
 		return nil, fmt.Errorf("global average pool of %v: want one operand, rows × channels × height × width", in)
@@ -97,7 +97,7 @@ func (GlobalAvgPool2D) Backward(in []Shape) Backward {
 	return Backward{[]Step{{globalAvgGradient{in[0][2], in[0][3]}, []Ref{Given}}}, []int{0}}
 }
 
-// Run computes the result in one pass.
+// Run computes the mean of each channel on the CPU.
 func (GlobalAvgPool2D) Run(c *Call) {
 	_, _, pixels := planes(c.In[0].Shape)
 	x := c.In[0].Data

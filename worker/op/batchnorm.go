@@ -34,7 +34,7 @@ const (
 	bnOperands
 )
 
-// Shape returns the shape of x.
+// Shape returns the result's shape, which is that of the input x, the first operand.
 func (BatchNorm) Shape(in []Shape) (Shape, error) {
 	if len(in) != bnOperands || len(in[bnX]) < 2 {
 		return nil, fmt.Errorf("batch norm of %v: want x, mask, moments, gain, offset, mean and variance", in)
@@ -83,7 +83,8 @@ func (b BatchNorm) eps() float32 {
 	return b.Eps
 }
 
-// Run computes the result in one pass.
+// Run normalizes the input on the CPU, with the batch statistics in training and the running statistics in
+// evaluation.
 func (b BatchNorm) Run(c *Call) {
 	rows, channels, pixels := planes(c.In[bnX].Shape)
 	gain, offset := c.In[bnGain].Data, c.In[bnOffset].Data

@@ -14,7 +14,7 @@ func planes(s Shape) (rows, channels, pixels int) {
 // SumChannels sums over all dimensions except the channels, so that batch × channels × … becomes channels.
 type SumChannels struct{}
 
-// Shape returns the channel dimension.
+// Shape returns the result's shape: a vector with one element per channel.
 func (SumChannels) Shape(in []Shape) (Shape, error) {
 	if len(in) != 1 || len(in[0]) < 2 {
 		return nil, fmt.Errorf("sum of the channels of %v: want one operand of rows × channels and pixels", in)

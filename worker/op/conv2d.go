@@ -14,11 +14,11 @@ type Conv2D struct {
 	Padding  [2]int // zero padding on both sides
 	Dilation [2]int // 0 means 1
 	Groups   int    // 0 means 1
-	Bias     bool   // there is a third operand
+	Bias     bool   // the third operand is a bias
 	ReLU     bool
 }
 
-// Shape returns batch × out × output height × output width.
+// Shape returns the result's shape: batch × output channels × output height × output width.
 func (c Conv2D) Shape(in []Shape) (Shape, error) {
 	operands := 2
 	if c.Bias {
@@ -40,7 +40,8 @@ func (c Conv2D) Shape(in []Shape) (Shape, error) {
 	return Shape{s.Batch, s.Out, s.OutH(), s.OutW()}, nil
 }
 
-// Backward uses one convolution each for the gradients of x and w, and a sum for that of b.
+// Backward returns the gradient computation: one convolution each for the input and the filters, and a per-channel
+// sum for the bias.
 func (c Conv2D) Backward(in []Shape) Backward {
 	var b Backward
 	grad := Given
@@ -71,7 +72,8 @@ func (c Conv2D) Run(call *Call) {
 	conv.Forward(&call.Work.Convolution, c.of(x.Shape, w.Shape), x.Data, w.Data, bias, c.ReLU, call.Out.Data)
 }
 
-// of returns the kernel's description of a convolution of x with w.
+// of returns the conv.Shape that describes this convolution to the kernels, for an input of shape x and filters of
+// shape w.
 func (c Conv2D) of(x, w Shape) conv.Shape {
 	s := conv.Shape{
 		Batch: x[0], In: x[1], Out: w[0], H: x[2], W: x[3], KH: w[2], KW: w[3],

@@ -19,7 +19,7 @@ func (o ConvTranspose2D) conv() Conv2D {
 	return Conv2D{Stride: o.Stride, Padding: o.Padding, Dilation: o.Dilation, Groups: o.Groups}
 }
 
-// Shape returns batch × out × Height × Width.
+// Shape returns the result's shape: batch × output channels × Height × Width.
 func (o ConvTranspose2D) Shape(in []Shape) (Shape, error) {
 	if len(in) != 2 || len(in[0]) != 4 || len(in[1]) != 4 {
 		return nil, fmt.Errorf("transposed convolution of %v: want rows × channels × height × width and in × out × height × width", in)
@@ -35,7 +35,8 @@ func (o ConvTranspose2D) Shape(in []Shape) (Shape, error) {
 	return out, nil
 }
 
-// Backward uses a convolution for the gradient of x, and that convolution's filter gradient for the filters.
+// Backward returns the gradient computation: a convolution for the input, and that convolution's filter gradient
+// for the filters.
 func (o ConvTranspose2D) Backward(in []Shape) Backward {
 	return Backward{[]Step{
 		{o.conv(), []Ref{Given, 1}},

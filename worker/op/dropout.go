@@ -15,7 +15,7 @@ type Dropout struct {
 	Layer string
 }
 
-// Shape returns the shape of x.
+// Shape returns the result's shape, which is that of the first operand.
 func (d Dropout) Shape(in []Shape) (Shape, error) {
 	if !(d.P >= 0 && d.P < 1) {
 		return nil, fmt.Errorf("dropout of %s with probability %g: want 0 or more, and less than 1", d.Layer, d.P)
@@ -30,16 +30,16 @@ func (d Dropout) Shape(in []Shape) (Shape, error) {
 	return s, err
 }
 
-// Backward applies the same mask to the gradient.
+// Backward applies the forward pass's dropout mask to the gradient.
 func (d Dropout) Backward([]Shape) Backward { return Backward{[]Step{{d, []Ref{Given}}}, []int{0}} }
 
-// InPlace marks that the result may overwrite x.
+// InPlace marks that the result may overwrite the first operand.
 func (Dropout) InPlace() {}
 
-// Random marks the result as dependent on the step's Draw.
+// Random marks the result as dependent on the step's seed, epoch and sample IDs (see Draw).
 func (Dropout) Random() {}
 
-// Run applies the mask in one pass. Padding rows become 0.
+// Run applies the dropout mask on the CPU, and sets padding rows to 0. In evaluation it only copies the operand.
 func (d Dropout) Run(c *Call) {
 	out, x := c.Out.Data, c.In[0].Data
 	if !c.Draw.Train || d.P == 0 {
@@ -58,7 +58,7 @@ func (d Dropout) Run(c *Call) {
 	clear(out)
 }
 
-// samples returns the sample IDs of the step's rows.
+// samples returns the sample ID of each row of the batch. It panics if the IDs were not set.
 func (d Dropout) samples(of Draw) []int {
 	if of.Samples == nil {
 		panic(fmt.Sprintf("dropout of %s: the step has no sample IDs (Draw.Samples is nil)", d.Layer))
@@ -66,7 +66,8 @@ func (d Dropout) samples(of Draw) []int {
 	return of.Samples
 }
 
-// key returns the random key of this layer for a step.
+// key returns the random key from which this layer's dropout masks derive. It combines the seed, the epoch and the
+// layer's name.
 func (d Dropout) key(of Draw) uint64 {
 	key := mix(of.Seed, uint64(of.Epoch))
 	for _, b := range []byte(d.Layer) {

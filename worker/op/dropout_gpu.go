@@ -11,7 +11,7 @@ func (d Dropout) Launch(c *Launch) error {
 	return cuda.Dropout(c.On, c.Out.At, c.In[0].At, c.Keys, d.P, rows, c.Out.Shape.Size()/rows)
 }
 
-// Keys fills rows with one random key per sample.
+// Keys fills rows with the random key of each sample's dropout mask. Padding rows get 0.
 func (d Dropout) Keys(draw Draw, rows []uint64) {
 	clear(rows)
 	key := d.key(draw)

@@ -14,7 +14,7 @@ type Embedding struct {
 	Half   bool // the table is packed bfloat16, as with Linear.Half, and has no gradient
 }
 
-// Shape returns the shape of the IDs with n appended.
+// Shape returns the result's shape: that of the IDs, followed by the table's width.
 func (e Embedding) Shape(in []Shape) (Shape, error) {
 	if len(in) != 2 || len(in[0]) != 2 || len(in[1]) == 0 {
 		return nil, fmt.Errorf("embedding of %v: want a table, rows × n, and ids", in)
@@ -23,7 +23,7 @@ func (e Embedding) Shape(in []Shape) (Shape, error) {
 	return append(append(Shape{}, in[1]...), n), nil
 }
 
-// Backward returns a gradient for the table only.
+// Backward returns the gradient computation for the embedding table. The IDs have no gradient.
 func (e Embedding) Backward(in []Shape) Backward {
 	if e.Half {
 		return constant(in)
@@ -52,7 +52,7 @@ func copyRow(to, from []float32, half bool) {
 	}
 }
 
-// embeddingGradient accumulates the dense gradient of the table.
+// embeddingGradient computes the dense gradient of an embedding table that has Rows rows.
 type embeddingGradient struct{ Rows int }
 
 func (e embeddingGradient) Shape(in []Shape) (Shape, error) { return Shape{e.Rows, last(in[1])}, nil }
@@ -68,9 +68,9 @@ func (e embeddingGradient) Run(c *Call) {
 	}
 }
 
-// embeddingRows computes the sparse gradient of the table, with shape ids × (1 + n). Each entry is a row index
-// followed by that row's gradient. Later processing then costs time proportional to the number of lookups, not to
-// the size of the table.
+// embeddingRows computes the sparse gradient of an embedding table of width n, with shape ids × (1 + n). Each entry
+// is a row index followed by that row's gradient. Later processing then costs time proportional to the number of
+// lookups, not to the size of the table.
 type embeddingRows struct{ Rows int }
 
 func (embeddingRows) Shape(in []Shape) (Shape, error) {
@@ -90,7 +90,8 @@ func (e embeddingRows) Run(c *Call) {
 	}
 }
 
-// row converts the i-th ID to a row index. It panics with an IndexError if the ID is invalid.
+// row converts an embedding ID to an index into a table with the given number of rows. It panics with an
+// IndexError, which names the ID's position i, if the ID is invalid.
 func row(id float32, i, rows int) int {
 	if !(id >= 0 && id < float32(rows)) || id != float32(int(id)) {
 		panic(&IndexError{fmt.Sprintf("embedding: id %d is %g", i, id), rows})

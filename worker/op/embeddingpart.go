@@ -11,7 +11,7 @@ import (
 type EmbeddingPart struct {
 	Rows int  // number of rows in the full table
 	From int  // index of the shard's first row
-	Half bool // as in Embedding
+	Half bool // the table is packed bfloat16, and has no gradient
 }
 
 // Shape returns the same shape as Embedding.Shape.
@@ -44,9 +44,9 @@ func (e EmbeddingPart) Run(c *Call) {
 	}
 }
 
-// embeddingPartGradient accumulates the gradient of the shard's rows.
+// embeddingPartGradient computes the gradient of the embedding table rows that one tensor-parallel shard holds.
 type embeddingPartGradient struct {
-	Rows, From int // as in EmbeddingPart
+	Rows, From int // rows in the full table, and index of the shard's first row
 	Has        int // number of rows in the shard
 }
 

@@ -5,7 +5,7 @@ import "fmt"
 // Gather selects slices of x along Axis, like torch.index_select. The second operand lists their indices.
 type Gather struct{ Axis int }
 
-// Shape returns the shape of x, with the number of indices as the size of Axis.
+// Shape returns the result's shape: that of the first operand, with the number of indices as the size of Axis.
 func (g Gather) Shape(in []Shape) (Shape, error) {
 	if len(in) != 2 || g.Axis < 0 || g.Axis >= len(in[0]) {
 		return nil, fmt.Errorf("gather of %v along axis %d: want a tensor that has this axis, and a list of indices", in, g.Axis)
@@ -35,7 +35,7 @@ func (g Gather) Run(c *Call) {
 // indices that the second operand lists.
 type Scatter struct{ Axis, Size int }
 
-// Shape returns the shape of x, with Size as the size of Axis.
+// Shape returns the result's shape: that of the first operand, with Size as the size of Axis.
 func (s Scatter) Shape(in []Shape) (Shape, error) {
 	if len(in) != 2 || s.Axis < 0 || s.Axis >= len(in[0]) || in[0][s.Axis] != in[1].Size() {
 		return nil, fmt.Errorf("scatter of %v along axis %d: want a tensor and one index per slice", in, s.Axis)
@@ -71,7 +71,8 @@ type IndexError struct {
 	size int
 }
 
-// Unknown returns an IndexError with the message what, for a value that a lookup table does not contain.
+// Unknown returns an IndexError with the given message. Operators panic with it when a lookup table does not
+// contain an input value.
 func Unknown(what string) *IndexError { return &IndexError{what: what} }
 
 func (e *IndexError) Error() string {

@@ -19,7 +19,8 @@ func Launches(o Op) bool {
 	return launcher && (!partly || some.Launches())
 }
 
-// Keyed is a Launcher that uses random numbers (see Random).
+// Keyed is a GPU operator that uses random numbers, such as Dropout (see Random). It gets one random key per row in
+// Launch.Keys.
 type Keyed interface {
 	Launcher
 	// Keys fills rows with the random key of each row of the result for a step. The key of a padding row is 0.
@@ -50,24 +51,25 @@ func (c *Launch) copy(x cuda.Pointer) error {
 	return c.On.Copy(c.Out.At, x, c.Out.Shape.Size())
 }
 
-// each applies f to every element of the first operand.
+// each launches a kernel that applies f to every element of the first operand, and writes the result to c.Out.
 func (c *Launch) each(f cuda.Function) error {
 	return cuda.Map(c.On, f, c.Out.At, c.In[0].At, c.Out.Shape.Size())
 }
 
-// combine applies f element-wise to a and b. An operand that is shorter than the result is repeated.
+// combine launches a kernel that applies f element-wise to a and b, and writes the result to c.Out. An operand that
+// is shorter than the result is repeated.
 func (c *Launch) combine(f cuda.Combination, a, b Place) error {
 	return cuda.Combine(c.On, f, c.Out.At, c.Out.Shape.Size(), a.operand(), b.operand())
 }
 
 func (p Place) operand() cuda.Operand { return cuda.Operand{At: p.At, N: p.Shape.Size()} }
 
-// rows describes the vectors along the last dimension of p.
+// rows describes p as a set of vectors along its last dimension, for row-wise kernels such as softmax.
 func (p Place) rows() cuda.Lines {
 	return cuda.Lines{Outer: matrix(p.Shape), N: last(p.Shape), Inner: 1}
 }
 
-// lines describes the vectors along an axis of p.
+// lines describes p as a set of vectors along the given axis, for kernels such as softmax.
 func (p Place) lines(axis int) cuda.Lines {
 	return cuda.Lines{Outer: p.Shape[:axis].Size(), N: p.Shape[axis], Inner: p.Shape[axis+1:].Size()}
 }

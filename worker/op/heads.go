@@ -7,10 +7,10 @@ import (
 	"github.com/gorun-ml/gorun/kernels/vec"
 )
 
-// queries is the number of queries per block.
+// queries is the number of queries that Attention processes at a time, as one block.
 const queries = 64
 
-// heads is an Attention together with the sizes of its operand.
+// heads is an Attention together with the dimensions of its packed query, key and value operand.
 type heads struct {
 	Attention
 	rows, places int
@@ -27,10 +27,11 @@ func (a Attention) heads(qkv Shape) heads {
 	}
 }
 
-// maxScores returns the maximum number of scores in a block.
+// maxScores returns the largest number of attention scores that one block of queries can have.
 func (h heads) maxScores() int { return min(queries, h.places) * h.places }
 
-// A block is a range of queries of one row and head, together with the keys that any of them attends to.
+// A block is the unit in which Attention is computed: a range of queries of one sample and head, together with the
+// keys that any of them attends to.
 type block struct {
 	first, n     int       // position of the first query, and number of queries
 	from, seen   int       // position of the first key, and number of keys
@@ -42,7 +43,8 @@ type block struct {
 	key uint64
 }
 
-// each calls f for every block. The slice bias is scratch space with one element per position.
+// each calls f for every block of queries, in every sample and head. The slice bias is scratch space with one
+// element per position.
 func (h heads) each(c *Call, bias []float32, f func(block)) {
 	groups := h.groups()
 	for r := range h.rows {
@@ -75,8 +77,9 @@ func (h heads) each(c *Call, bias []float32, f func(block)) {
 	}
 }
 
-// padding returns the position at which a row's trailing padding starts, so that the caller can skip it. If there
-// is also padding before that position, it returns an additive mask for it, stored in room.
+// padding scans one sequence's key mask, and returns the position at which its trailing padding starts, so that the
+// caller can skip it. If there is also padding before that position, it returns an additive attention bias for it,
+// stored in the buffer room.
 func padding(room, mask []float32) (end int, bias []float32) {
 	end = len(mask)
 	for end > 0 && mask[end-1] == 0 {
@@ -113,7 +116,8 @@ func (h heads) visible(scores []float32, b block, i int) (part []float32, from i
 	return row[from:to], from
 }
 
-// probabilities fills p with a block's scores, and calls normalise on each row to turn it into probabilities.
+// probabilities fills p with the attention scores of block b, and calls normalise on each query's row to turn it
+// into probabilities.
 func (h heads) probabilities(c *Call, p []float32, b block, normalise func(i int, row []float32)) {
 	qkv := c.In[0].Data
 	gemm.Multiply(&c.Work.Product, gemm.Product{

@@ -82,7 +82,8 @@ func (m Col2Im) Run(c *Call) {
 	}
 }
 
-// each calls f for every element of one row's patches, with the element's offset in the image, or -1 for padding.
+// each calls f for every element of one sample's patches. It passes the element's index and its offset in the
+// image, or -1 for padding.
 func (m Im2Col) each(image, patches Shape, f func(col, at int)) {
 	height, width := image[2], image[3]
 	var col int

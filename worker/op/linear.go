@@ -12,7 +12,7 @@ import (
 // Linear computes x·w + b, where x has shape … × in, w has shape in × out, and b has length out. The bias and the
 // ReLU are fused into the matrix multiplication.
 type Linear struct {
-	Bias   bool // there is a third operand
+	Bias   bool // the third operand is a bias
 	ReLU   bool
 	TransB bool // w has shape out × in, as in PyTorch
 	// Half indicates that w is bfloat16, packed two per float32. The last dimension of its View is then half that
@@ -35,7 +35,7 @@ func (l layout) sizes(w Shape) (in, out, stride int) {
 	return in, out, stride
 }
 
-// times sets the weight w as the second factor of p.
+// times sets the weight w as the right-hand matrix of the multiplication p, in float32 or bfloat16.
 func (l layout) times(p *gemm.Product, w []float32) {
 	if l.Half {
 		p.B16 = unsafe.Slice((*uint16)(unsafe.Pointer(unsafe.SliceData(w))), 2*len(w))
@@ -44,7 +44,7 @@ func (l layout) times(p *gemm.Product, w []float32) {
 	}
 }
 
-// Shape returns … × out.
+// Shape returns the result's shape: that of the input, with the number of output features as its last dimension.
 func (l Linear) Shape(in []Shape) (Shape, error) {
 	operands := 2
 	if l.Bias {
@@ -65,7 +65,8 @@ func (l Linear) Shape(in []Shape) (Shape, error) {
 	return nil, fmt.Errorf("linear of %v: want rows × in, in × out and out", in)
 }
 
-// Backward uses one matrix multiplication each for the gradients of x and w, and a sum for that of b.
+// Backward returns the gradient computation: one matrix multiplication each for the input and the weight, and a sum
+// over rows for the bias.
 func (l Linear) Backward([]Shape) Backward {
 	var b Backward
 	grad := Given
@@ -108,7 +109,7 @@ func (l Linear) Product(c *Call) gemm.Product {
 	return p
 }
 
-// linearGradX computes the input gradient g·wᵀ.
+// linearGradX computes the gradient of a Linear's input, g·wᵀ, from the output gradient g and the weight w.
 type linearGradX layout
 
 func (l linearGradX) Shape(in []Shape) (Shape, error) {
@@ -128,7 +129,7 @@ func (l linearGradX) Run(c *Call) {
 	gemm.Multiply(&c.Work.Product, p)
 }
 
-// linearGradW computes the weight gradient xᵀ·g.
+// linearGradW computes the gradient of a Linear's weight, xᵀ·g, from the input x and the output gradient g.
 type linearGradW struct{}
 
 func (linearGradW) Shape(in []Shape) (Shape, error) {
@@ -146,8 +147,9 @@ func (linearGradW) Run(c *Call) {
 	})
 }
 
-// Finite uses the bound max|x| · max|g| · rows on every element of the result. It checks the bound only if the
-// operands are much smaller than the result, as with a wide layer and a small batch.
+// Finite reports whether the weight gradient is certain to be finite, using the bound max|x| · max|g| · rows on its
+// elements. It checks the bound only if the operands are much smaller than the result, as with a wide layer and a
+// small batch.
 func (linearGradW) Finite(c *Call) bool {
 	x, g := c.In[0].Data, c.In[1].Data
 	if len(x)+len(g) > len(c.Out.Data)/2 {

@@ -16,12 +16,12 @@ type CrossEntropy struct{}
 // Shape returns a shape with one loss per row.
 func (CrossEntropy) Shape(in []Shape) (Shape, error) { return onePerRow("cross-entropy", in) }
 
-// Backward returns a gradient for the logits only.
+// Backward returns the gradient computation for the logits. The labels have no gradient.
 func (CrossEntropy) Backward([]Shape) Backward {
 	return Backward{[]Step{{crossEntropyGradient{}, []Ref{0, 1, Given}}}, []int{0, None}}
 }
 
-// Run makes two passes over the logits.
+// Run computes each row's cross-entropy loss on the CPU, in two passes over the logits.
 func (CrossEntropy) Run(c *Call) {
 	classes, positions := classesAndPositions(c.In[0].Shape)
 	logits, labels := c.In[0].Data, c.In[1].Data
@@ -74,12 +74,12 @@ type SquaredError struct{}
 // Shape returns a shape with one loss per row.
 func (SquaredError) Shape(in []Shape) (Shape, error) { return onePerRow("squared error", in) }
 
-// Backward returns a gradient for y only.
+// Backward returns the gradient computation for the predictions, the first operand. The targets have no gradient.
 func (SquaredError) Backward([]Shape) Backward {
 	return Backward{[]Step{{squaredErrorGradient{}, []Ref{0, 1, Given}}}, []int{0, None}}
 }
 
-// Run computes the result in one pass.
+// Run computes the operator's result on the CPU, in one pass over the data.
 func (SquaredError) Run(c *Call) {
 	y, target, rows := c.In[0].Data, c.In[1].Data, len(c.Out.Data)
 	width := len(y) / rows
@@ -93,7 +93,8 @@ func (SquaredError) Run(c *Call) {
 	}
 }
 
-// squaredErrorGradient computes y - target, and scales each row by the gradient of its loss.
+// squaredErrorGradient is the gradient of SquaredError. It computes prediction - target, and scales each row by the
+// gradient of its loss.
 type squaredErrorGradient struct{}
 
 func (squaredErrorGradient) Shape(in []Shape) (Shape, error) { return in[0], nil }

@@ -23,12 +23,12 @@ func (CrossEntropyIndex) Shape(in []Shape) (Shape, error) {
 	return Shape{logits[0]}, nil
 }
 
-// Backward returns a gradient for the logits only.
+// Backward returns the gradient computation for the logits. The labels have no gradient.
 func (CrossEntropyIndex) Backward([]Shape) Backward {
 	return Backward{[]Step{{crossEntropyIndexGradient{}, []Ref{0, 1, Given}}}, []int{0, None}}
 }
 
-// Run makes two passes over the logits.
+// Run computes each row's cross-entropy loss on the CPU, in two passes over the logits.
 func (CrossEntropyIndex) Run(c *Call) {
 	classes, positions := classesAndPositions(c.In[0].Shape)
 	logits, labels := c.In[0].Data, c.In[1].Data
@@ -81,7 +81,7 @@ func (crossEntropyIndexGradient) Run(c *Call) {
 	}
 }
 
-// countLabels returns the number of labels that are not ignored.
+// countLabels returns the number of non-negative labels. The loss ignores negative ones.
 func countLabels(labels []float32) (n int) {
 	for _, y := range labels {
 		if y >= 0 {

@@ -31,10 +31,11 @@ func (e CrossEntropyPart) Shape(in []Shape) (Shape, error) {
 	return s, err
 }
 
-// Saved returns the number of saved values: the max logit and the sum over all classes, for each position.
+// Saved returns the number of values that Run saves for the backward pass: for each position, the max logit and Σ
+// exp(logit − max) over all classes.
 func (CrossEntropyPart) Saved(in []Shape) int { return 2 * in[1].Size() }
 
-// Backward returns a gradient for the logits only.
+// Backward returns the gradient computation for the logits. The labels have no gradient.
 func (e CrossEntropyPart) Backward([]Shape) Backward {
 	return Backward{[]Step{{crossEntropyPartGradient(e), []Ref{0, 1, Given, Result}}}, []int{0, None}}
 }
@@ -42,8 +43,8 @@ func (e CrossEntropyPart) Backward([]Shape) Backward {
 // Random marks the result as dependent on the step, so that it is never folded into a constant.
 func (CrossEntropyPart) Random() {}
 
-// Run makes two passes over the logits and blocks until all shards have contributed. If Draw.SumParts fails, Run
-// panics with its error.
+// Run computes each row's loss in two passes over the local logits, and blocks until all tensor-parallel shards
+// have contributed. If Draw.SumParts fails, Run panics with its error.
 func (e CrossEntropyPart) Run(c *Call) {
 	classes, positions := classesAndPositions(c.In[0].Shape)
 	labels, width := c.In[1].Data, 2*e.Parts+1
@@ -81,7 +82,7 @@ func (e CrossEntropyPart) Run(c *Call) {
 	}
 }
 
-// joined combines the shards' (max logit, Σ exp(logit − max)) pairs into one.
+// joined combines the tensor-parallel shards' (max logit, Σ exp(logit − max)) pairs into the pair for all classes.
 func joined(pairs []float32) (top, sum float64) {
 	top = math.Inf(-1)
 	for p := 0; p < len(pairs); p += 2 {

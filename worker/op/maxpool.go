@@ -12,10 +12,11 @@ type MaxPool2D struct {
 
 func (p MaxPool2D) window() window { return newWindow(p.Kernel, p.Stride, p.Padding) }
 
-// maxPixels limits the image size, because indices are saved as float32, which is exact up to 2²⁴.
+// maxPixels is the largest image that MaxPool2D accepts. It saves the indices of the maxima as float32, which is
+// exact up to 2²⁴.
 const maxPixels = 1 << 24
 
-// Shape returns batch × channels × output height × output width.
+// Shape returns the result's shape: batch × channels × output height × output width.
 func (p MaxPool2D) Shape(in []Shape) (Shape, error) {
 	s, err := p.window().shape("max pool", in)
 	if err == nil && in[0][2]*in[0][3] > maxPixels {
@@ -24,7 +25,7 @@ func (p MaxPool2D) Shape(in []Shape) (Shape, error) {
 	return s, err
 }
 
-// Saved returns the number of saved values: the index of each maximum.
+// Saved returns the number of values that Run saves for the backward pass: the index of each window's maximum.
 func (p MaxPool2D) Saved(in []Shape) int {
 	s, err := p.Shape(in)
 	if err != nil {
@@ -55,7 +56,7 @@ func (p MaxPool2D) Run(c *Call) {
 	}
 }
 
-// max pools one channel of one row.
+// max applies max pooling to one channel of one sample. It writes the maxima to out and their indices to saved.
 func (w window) max(x, out, saved []float32, height, width, h, across int) {
 	for i := range h {
 		y0, y1 := w.span(0, i, height)

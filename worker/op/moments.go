@@ -17,7 +17,7 @@ import (
 // because the gradient of BatchNorm already includes its contribution.
 type BatchMoments struct{}
 
-// Shape returns 3 × channels.
+// Shape returns the result's shape, 3 × channels.
 func (BatchMoments) Shape(in []Shape) (Shape, error) {
 	if len(in) != 3 || len(in[0]) < 2 || !in[1].Equal(in[0][:1]) || !in[2].Equal(in[0][1:2]) {
 		return nil, fmt.Errorf("moments of %v: want rows × channels × ..., rows and channels", in)
@@ -25,10 +25,10 @@ func (BatchMoments) Shape(in []Shape) (Shape, error) {
 	return Shape{3, in[0][1]}, nil
 }
 
-// Backward returns no gradient.
+// Backward returns no gradient, because the gradient of BatchNorm already accounts for the batch statistics.
 func (BatchMoments) Backward(in []Shape) Backward { return constant(in) }
 
-// Run computes the result in one pass.
+// Run computes the operator's result on the CPU, in one pass over the data.
 func (BatchMoments) Run(c *Call) {
 	clear(c.Out.Data)
 	if !c.Draw.Train {
@@ -60,10 +60,10 @@ func (BatchMoments) Run(c *Call) {
 	}
 }
 
-// Track updates the running mean and variance as PyTorch does. It moves them toward the batch statistics by the
-// fraction momentum, and uses the unbiased variance. The argument moments is the result of BatchMoments with mean
-// as the shift, either summed or averaged over ranks. The argument count is the number of elements per channel,
-// over all rows.
+// Track updates a batch norm's running mean and variance as PyTorch does. It moves them toward the batch statistics
+// by the fraction momentum, and uses the unbiased variance. The argument moments is the result of BatchMoments with
+// mean as the shift, either summed or averaged over ranks. The argument count is the number of elements per
+// channel, over all rows.
 func Track(moments []float32, count, momentum float64, mean, variance []float32) {
 	channels := len(mean)
 	for k := range mean {

@@ -11,13 +11,15 @@ import (
 // operands are x, gain and offset. An Eps of 0 means 1e-5, as in PyTorch.
 type LayerNorm struct{ Eps float32 }
 
-// Shape returns the shape of x.
+// Shape returns the result's shape, which is that of the first operand.
 func (LayerNorm) Shape(in []Shape) (Shape, error) { return normed("layer norm", 3, in) }
 
-// Saved returns the number of saved values: 1/√(variance + Eps) for each row, followed by the means.
+// Saved returns the number of values that Run saves for the backward pass: 1/√(variance + Eps) for each row,
+// followed by the means.
 func (LayerNorm) Saved(in []Shape) int { return 2 * matrix(in[0]) }
 
-// Backward uses x and the saved statistics.
+// Backward returns the gradient computation for the input, gain and offset. It reads the input and the row
+// statistics that Run saved.
 func (LayerNorm) Backward([]Shape) Backward {
 	return Backward{[]Step{
 		{normGradX{Mean: true}, []Ref{Given, 0, 1, Result}},
@@ -26,7 +28,7 @@ func (LayerNorm) Backward([]Shape) Backward {
 	}, []int{0, 1, 2}}
 }
 
-// Run makes three passes over each row.
+// Run normalizes each row on the CPU, in three passes over the row.
 func (l LayerNorm) Run(c *Call) {
 	rates, means := statistics(c, true)
 	gain, offset, n := c.In[1].Data, c.In[2].Data, last(c.Out.Shape)
@@ -42,13 +44,14 @@ func (l LayerNorm) Run(c *Call) {
 // are x and gain. An Eps of 0 means 1e-5.
 type RMSNorm struct{ Eps float32 }
 
-// Shape returns the shape of x.
+// Shape returns the result's shape, which is that of the first operand.
 func (RMSNorm) Shape(in []Shape) (Shape, error) { return normed("RMS norm", 2, in) }
 
-// Saved returns the number of saved values: 1/√(mean of x² + Eps) for each row.
+// Saved returns the number of values that Run saves for the backward pass: 1/√(mean of x² + Eps) for each row.
 func (RMSNorm) Saved(in []Shape) int { return matrix(in[0]) }
 
-// Backward uses x and the saved statistics.
+// Backward returns the gradient computation for the input and the gain. It reads the input and the row statistics
+// that Run saved.
 func (RMSNorm) Backward([]Shape) Backward {
 	return Backward{[]Step{
 		{normGradX{}, []Ref{Given, 0, 1, Result}},
@@ -56,7 +59,7 @@ func (RMSNorm) Backward([]Shape) Backward {
 	}, []int{0, 1}}
 }
 
-// Run makes two passes over each row.
+// Run normalizes each row on the CPU, in two passes over the row.
 func (r RMSNorm) Run(c *Call) {
 	rates, _ := statistics(c, false)
 	gain, n := c.In[1].Data, last(c.Out.Shape)
@@ -94,8 +97,8 @@ func (o normGradX) Run(c *Call) {
 	}
 }
 
-// normGradGain computes the gradient of the gain. Its operands are the output gradient, x and the forward result,
-// of which it reads only the saved data.
+// normGradGain computes the gradient of a LayerNorm's or RMSNorm's gain. Its operands are the output gradient, the
+// input and the forward result, of which it reads only the saved data.
 type normGradGain struct{ Mean bool }
 
 func (normGradGain) Shape(in []Shape) (Shape, error) { return Shape{last(in[1])}, nil }
@@ -116,7 +119,8 @@ func (o normGradGain) Run(c *Call) {
 	}
 }
 
-// statistics returns the saved reciprocal standard deviations and means of the rows.
+// statistics returns the per-row reciprocal standard deviations and means that a LayerNorm or RMSNorm saves in
+// c.Saved.
 func statistics(c *Call, withMeans bool) (rates, means []float32) {
 	if !withMeans {
 		return c.Saved, nil
@@ -132,7 +136,8 @@ func rate(variance, eps float32) float32 {
 	return float32(1 / math.Sqrt(float64(variance)+float64(eps)))
 }
 
-// normed returns the shape of x, after checking that the other operands match its last dimension.
+// normed checks the operands of a normalization and returns the shape of the first. The other operands must be
+// vectors as long as its last dimension.
 func normed(name string, operands int, in []Shape) (Shape, error) {
 	if len(in) != operands || len(in[0]) < 2 {
 		return nil, fmt.Errorf("%s of %v: want %d operands, the first with at least 2 dimensions", name, in, operands)

@@ -74,9 +74,11 @@ type Bounded interface {
 
 // A Call holds the arguments of Op.Run.
 type Call struct {
-	In    []View
-	Out   View
-	Saved []float32  // a Saver writes here, and the steps of its Backward that take its result read from here
+	In  []View
+	Out View
+	// Saved is the data kept for the backward pass. A Saver writes it, and the steps of its Backward that take its
+	// result read it.
+	Saved []float32
 	Work  *Workspace // scratch memory, valid only during Run
 	Draw  Draw
 }

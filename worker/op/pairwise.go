@@ -44,7 +44,8 @@ func truth(holds bool) float64 {
 	return 0
 }
 
-// Shape returns the shape of the operand that is not a scalar.
+// Shape returns the result's shape: the operands' common shape, or that of the larger operand if the other is a
+// scalar.
 func (p Pairwise) Shape(in []Shape) (Shape, error) {
 	if _, ok := combinations[p.F]; !ok {
 		return nil, fmt.Errorf("unknown binary operator %q", p.F)
@@ -81,7 +82,7 @@ func (p Pairwise) Backward(in []Shape) Backward {
 	return b
 }
 
-// Run computes the result in one pass.
+// Run computes the operator's result on the CPU, in one pass over the data.
 func (p Pairwise) Run(c *Call) {
 	out, a, b := c.Out.Data, c.In[0].Data, c.In[1].Data
 	stepA, stepB := step(a, out), step(b, out)
@@ -130,7 +131,8 @@ func step(x, out []float32) int {
 	return 1
 }
 
-// pairwiseGradient multiplies its first operand by the partial derivative with respect to operand Of.
+// pairwiseGradient is the gradient of a Pairwise operator. It multiplies the output gradient, its first operand, by
+// the partial derivative of F with respect to operand Of.
 type pairwiseGradient struct {
 	F  string
 	Of int

@@ -46,7 +46,8 @@ func (Leave) Random() {}
 // InPlace marks that the result may overwrite the operand.
 func (Leave) InPlace() {}
 
-// Run blocks until all shards have contributed. If Draw.SumParts fails, Run panics with its error.
+// Run all-reduces the operand, and blocks until all tensor-parallel shards have contributed. If Draw.SumParts
+// fails, Run panics with its error.
 func (Leave) Run(c *Call) {
 	copy(c.Out.Data, c.In[0].Data)
 	c.Draw.sumParts(c.Out.Data)
@@ -141,7 +142,8 @@ func (s Spread) Run(c *Call) {
 	Keep(s).each(c.Out, c.In[0].Data, func(inWhole, inPart []float32) { copy(inWhole, inPart) })
 }
 
-// exchangedAxis checks that the only operand has size has along axis, and returns its shape with size gets instead.
+// exchangedAxis checks that there is one operand and that its size along axis is the third argument. It returns the
+// operand's shape with that size replaced by the fourth argument.
 func exchangedAxis(in []Shape, axis, has, gets int) (Shape, error) {
 	if len(in) != 1 || axis < 0 || axis >= len(in[0]) || in[0][axis] != has {
 		return nil, fmt.Errorf("shard of %v: want one operand with size %d along axis %d", in, has, axis)

@@ -40,7 +40,7 @@ var functions = map[string]function{
 	"softplus": {softplus, func(x, _ float64) float64 { return sigmoid(x) }},
 }
 
-// Shape returns the shape of x.
+// Shape returns the result's shape, which is that of the first operand.
 func (p Pointwise) Shape(in []Shape) (Shape, error) {
 	if _, ok := functions[p.F]; !ok {
 		return nil, fmt.Errorf("unknown function %q", p.F)
@@ -48,7 +48,8 @@ func (p Pointwise) Shape(in []Shape) (Shape, error) {
 	return alike(p.F, 1, in)
 }
 
-// Backward uses both x and the result.
+// Backward returns the gradient computation, which reads both the forward input and the result. The functions sign,
+// ceil and floor have no gradient.
 func (p Pointwise) Backward([]Shape) Backward {
 	if functions[p.F].slope == nil {
 		return Backward{Of: []int{None}}
@@ -56,10 +57,10 @@ func (p Pointwise) Backward([]Shape) Backward {
 	return Backward{[]Step{{pointwiseGradient(p), []Ref{Given, 0, Result}}}, []int{0}}
 }
 
-// InPlace marks that the result may overwrite x.
+// InPlace marks that the result may overwrite the first operand.
 func (Pointwise) InPlace() {}
 
-// Run computes the result in one pass.
+// Run computes the operator's result on the CPU, in one pass over the data.
 func (p Pointwise) Run(c *Call) {
 	out := c.Out.Data
 	in := c.In[0].Data[:len(out)]
@@ -88,8 +89,8 @@ func (p Pointwise) Run(c *Call) {
 	}
 }
 
-// pointwiseGradient multiplies its first operand by the derivative. Its other operands are the forward input x and
-// the forward result.
+// pointwiseGradient is the gradient of a Pointwise operator. It multiplies the output gradient, its first operand,
+// by the derivative of F. Its other operands are the forward input and the forward result.
 type pointwiseGradient struct{ F string }
 
 func (pointwiseGradient) Shape(in []Shape) (Shape, error) { return in[0], nil }

@@ -20,7 +20,7 @@ func (o avgPoolGradient) Launch(c *Launch) error {
 	return cuda.AvgPoolGradient(c.On, c.Out.At, c.In[0].At, o.window().over(c.Out.Shape, c.In[0].Shape))
 }
 
-// over returns the kernel's description of w, for the given input and output shapes.
+// over returns the pooling window in the form that the CUDA kernels take, for the given input and output shapes.
 func (w window) over(images, places Shape) cuda.Window {
 	return cuda.Window{
 		Planes: images[0] * images[1], H: images[2], W: images[3], OutH: places[2], OutW: places[3],

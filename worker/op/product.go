@@ -25,7 +25,7 @@ func (p Product) Shape(in []Shape) (Shape, error) {
 	return append(append(Shape{}, a[:outer]...), rows, cols), nil
 }
 
-// Backward uses one matrix multiplication for each operand.
+// Backward returns the gradient computation, which is one matrix multiplication for each operand.
 func (p Product) Backward([]Shape) Backward {
 	var a, b Step
 	a = (Step{Product{false, !p.TransB}, []Ref{Given, 1}})
@@ -60,7 +60,7 @@ func exchanged(a, b int, do bool) (int, int) {
 // Transpose permutes dimensions: dimension i of the result is dimension Axes[i] of x.
 type Transpose struct{ Axes Dims }
 
-// Shape returns the permuted shape of x.
+// Shape returns the operand's shape, permuted by Axes.
 func (t Transpose) Shape(in []Shape) (Shape, error) {
 	axes := t.Axes.List()
 	if len(in) != 1 || len(in[0]) != len(axes) {
@@ -85,7 +85,7 @@ func (t Transpose) Backward([]Shape) Backward {
 	return Backward{[]Step{{Transpose{DimsOf(back...)}, []Ref{Given}}}, []int{0}}
 }
 
-// Run computes the result in one pass.
+// Run computes the operator's result on the CPU, in one pass over the data.
 func (t Transpose) Run(c *Call) {
 	out, x := c.Out.Data, c.In[0].Data
 	var w walk

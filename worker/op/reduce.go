@@ -14,7 +14,7 @@ type Sum struct {
 	Keep bool
 }
 
-// Shape returns the reduced shape.
+// Shape returns the operand's shape with the reduced axes removed, or set to 1 if Keep is set.
 func (s Sum) Shape(in []Shape) (Shape, error) { return reduced("sum", s.Axes, s.Keep, in) }
 
 // Backward broadcasts the gradient along the reduced axes.
@@ -26,7 +26,7 @@ func (s Sum) Backward(in []Shape) Backward {
 	}, []int{1}}
 }
 
-// Run computes the result in one pass.
+// Run computes the operator's result on the CPU, in one pass over the data.
 func (s Sum) Run(c *Call) {
 	out, x := c.Out.Data, c.In[0].Data
 	clear(out)
@@ -56,13 +56,14 @@ func (s Sum) Run(c *Call) {
 	})
 }
 
-// Max takes the maximum over the given axes, or over all axes if Axes is empty. Keep is as in Sum.
+// Max takes the maximum over the given axes, or over all axes if Axes is empty. The reduced axes are removed, or
+// kept with size 1 if Keep is set.
 type Max struct {
 	Axes Dims
 	Keep bool
 }
 
-// Shape returns the reduced shape.
+// Shape returns the operand's shape with the reduced axes removed, or set to 1 if Keep is set.
 func (m Max) Shape(in []Shape) (Shape, error) { return reduced("max", m.Axes, m.Keep, in) }
 
 // Backward divides the gradient equally among the elements that equal the maximum.
@@ -76,7 +77,7 @@ func (m Max) Backward([]Shape) Backward {
 	}, []int{4}}
 }
 
-// Run computes the result in one pass.
+// Run computes the operator's result on the CPU, in one pass over the data.
 func (m Max) Run(c *Call) {
 	out, x := c.Out.Data, c.In[0].Data
 	for i := range out {
@@ -118,7 +119,7 @@ func (m maxGradient) Run(c *Call) {
 // Broadcast expands x to the shape To, by repeating it along its axes of size 1.
 type Broadcast struct{ To Dims }
 
-// Shape returns To.
+// Shape returns the result's shape, b.To, or an error if the operand cannot be broadcast to it.
 func (b Broadcast) Shape(in []Shape) (Shape, error) {
 	to := Shape(b.To.List())
 	if len(in) != 1 || len(in[0]) != len(to) {
@@ -146,7 +147,7 @@ func (b Broadcast) Backward(in []Shape) Backward {
 	return Backward{[]Step{{Sum{Axes: DimsOf(axes...), Keep: true}, []Ref{Given}}}, []int{0}}
 }
 
-// Run computes the result in one pass.
+// Run computes the operator's result on the CPU, in one pass over the data.
 func (b Broadcast) Run(c *Call) {
 	out, x := c.Out.Data, c.In[0].Data
 	var w walk
@@ -197,7 +198,8 @@ func reduced(name string, axes Dims, keep bool, in []Shape) (Shape, error) {
 	return out, nil
 }
 
-// reduction returns a walk over a tensor of shape s and the result of reducing it.
+// reduction returns an iterator that visits a tensor of shape s in lockstep with the result of reducing it over the
+// given axes.
 func reduction(s Shape, axes Dims) walk {
 	var w walk
 	strides := stridesOf(s)

@@ -29,7 +29,7 @@ type Stretch struct {
 	Low, High float32
 }
 
-// Shape returns the shape of x.
+// Shape returns the result's shape, which is that of the first operand.
 func (r Rotary) Shape(in []Shape) (Shape, error) {
 	s := r.Stretch
 	switch {
@@ -43,8 +43,8 @@ func (r Rotary) Shape(in []Shape) (Shape, error) {
 	return in[0], nil
 }
 
-// Frequency returns the angle by which a pair rotates per position. It rounds at the same points as PyTorch,
-// because large positions amplify any difference.
+// Frequency returns the angle by which RoPE rotates the given pair of a head's elements per position. It rounds at
+// the same points as PyTorch, because large positions amplify any difference.
 func (r Rotary) Frequency(pair int) float32 {
 	base, s := float64(r.Base), r.Stretch
 	if base == 0 {
@@ -67,10 +67,10 @@ func (r Rotary) Backward([]Shape) Backward {
 	return Backward{[]Step{{rotaryGradient(r), []Ref{Given, 1}}}, []int{0, None}}
 }
 
-// InPlace marks that the result may overwrite x.
+// InPlace marks that the result may overwrite the first operand.
 func (Rotary) InPlace() {}
 
-// Run computes the result in one pass.
+// Run computes the operator's result on the CPU, in one pass over the data.
 func (r Rotary) Run(c *Call) { r.turn(c, 1) }
 
 func (r Rotary) turn(c *Call, direction float32) {
@@ -101,7 +101,7 @@ func (r Rotary) turn(c *Call, direction float32) {
 	}
 }
 
-// rotaryGradient applies the inverse rotation.
+// rotaryGradient is the gradient of Rotary. It applies the inverse rotation to the output gradient.
 type rotaryGradient Rotary
 
 func (rotaryGradient) Shape(in []Shape) (Shape, error) { return in[0], nil }

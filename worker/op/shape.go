@@ -44,7 +44,7 @@ func (d Dims) Has(k int) bool {
 // from the number of elements. For example, DimsOf(0, -1) flattens each row.
 type Reshape struct{ To Dims }
 
-// Shape returns To, with its 0 and -1 entries resolved.
+// Shape returns the result's shape: r.To, with its 0 and -1 entries resolved.
 func (r Reshape) Shape(in []Shape) (Shape, error) {
 	if len(in) != 1 {
 		return nil, fmt.Errorf("reshape: %d operands, want 1", len(in))
@@ -71,28 +71,28 @@ func (r Reshape) Shape(in []Shape) (Shape, error) {
 	return to, nil
 }
 
-// Backward reshapes the gradient to the shape of x.
+// Backward reshapes the gradient to the operand's shape.
 func (Reshape) Backward(in []Shape) Backward {
 	return Backward{[]Step{{Reshape{DimsOf(in[0]...)}, []Ref{Given}}}, []int{0}}
 }
 
-// Alias marks that the result shares the memory of x.
+// Alias marks that the result shares the operand's memory.
 func (Reshape) Alias() {}
 
-// InPlace allows the same sharing for callers that do not support Alias.
+// InPlace marks that the result may reuse the operand's memory, for callers that do not support Alias.
 func (Reshape) InPlace() {}
 
-// Run copies x, for callers that cannot alias it.
+// Run copies the operand, for callers that cannot alias it.
 func (Reshape) Run(c *Call) { copy(c.Out.Data, c.In[0].Data) }
 
-// Copy copies x to separate memory.
+// Copy is the identity operator, except that its result is in separate memory from its operand.
 type Copy struct{}
 
-// Shape returns the shape of x.
+// Shape returns the result's shape, which is that of the first operand.
 func (Copy) Shape(in []Shape) (Shape, error) { return alike("copy", 1, in) }
 
 // Backward copies the gradient.
 func (Copy) Backward([]Shape) Backward { return Backward{[]Step{{Copy{}, []Ref{Given}}}, []int{0}} }
 
-// Run copies x.
+// Run copies the operand to the result.
 func (Copy) Run(c *Call) { copy(c.Out.Data, c.In[0].Data) }

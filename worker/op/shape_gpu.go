@@ -2,7 +2,7 @@ package op
 
 import "github.com/gorun-ml/gorun/kernels/cuda"
 
-// Launch copies x on a GPU, unless the result already shares its memory.
+// Launch copies the operand on a GPU, unless the result already shares its memory.
 func (Reshape) Launch(c *Launch) error { return c.copy(c.In[0].At) }
 
 // Launch runs the operator on a GPU.

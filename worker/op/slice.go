@@ -16,7 +16,7 @@ func (s Slice) Shape(in []Shape) (Shape, error) {
 	return resized(in[0], s.Axis, (s.End-s.Start+s.Step-1)/s.Step), nil
 }
 
-// Backward inserts the gradient into a zero tensor with the shape of x.
+// Backward inserts the gradient into a zero tensor with the operand's shape.
 func (s Slice) Backward(in []Shape) Backward {
 	return Backward{[]Step{{Insert{s, in[0][s.Axis]}, []Ref{Given}}}, []int{0}}
 }
@@ -34,8 +34,8 @@ func (s Slice) Run(c *Call) {
 	}
 }
 
-// runs describes a slice of the given shape as contiguous ranges of the full tensor, for one index of the
-// dimensions before the axis.
+// runs describes a slice of the given shape as count contiguous ranges of the full tensor, for one index of the
+// dimensions before the axis. The ranges start at offset first, have run elements each, and are stride apart.
 func (s Slice) runs(part Shape) (first, count, run, stride int) {
 	count, inner := part[s.Axis], part[s.Axis+1:].Size()
 	if s.Step == 1 {
@@ -65,7 +65,7 @@ func (i Insert) Shape(in []Shape) (Shape, error) {
 // Backward slices the gradient.
 func (i Insert) Backward([]Shape) Backward { return Backward{[]Step{{i.At, []Ref{Given}}}, []int{0}} }
 
-// Run zeroes the result and copies x into it.
+// Run zeroes the result and copies the operand into the slice.
 func (i Insert) Run(c *Call) {
 	size := alongAxis(c.Out.Shape, i.At.Axis)
 	first, count, run, stride := i.At.runs(c.In[0].Shape)
@@ -132,5 +132,5 @@ func resized(s Shape, axis, size int) Shape {
 	return out
 }
 
-// alongAxis returns the number of elements in the dimensions from axis on.
+// alongAxis returns the product of the sizes of dimension axis and all later dimensions.
 func alongAxis(s Shape, axis int) int { return s[axis:].Size() }

@@ -9,7 +9,7 @@ import (
 // Softmax computes eˣ / Σ eˣ along the last dimension.
 type Softmax struct{}
 
-// Shape returns the shape of x.
+// Shape returns the result's shape, which is that of the first operand.
 func (Softmax) Shape(in []Shape) (Shape, error) {
 	if len(in) != 1 || len(in[0]) == 0 {
 		return nil, fmt.Errorf("softmax of %v: want one operand that has a dimension", in)
@@ -17,15 +17,15 @@ func (Softmax) Shape(in []Shape) (Shape, error) {
 	return in[0], nil
 }
 
-// Backward uses only the result.
+// Backward returns the gradient computation, which reads the forward result but not the input.
 func (Softmax) Backward([]Shape) Backward {
 	return Backward{[]Step{{softmaxGradient{}, []Ref{Given, Result}}}, []int{0}}
 }
 
-// InPlace marks that the result may overwrite x.
+// InPlace marks that the result may overwrite the first operand.
 func (Softmax) InPlace() {}
 
-// Run makes three passes over each row.
+// Run computes the softmax of each row on the CPU, in three passes over the row.
 func (Softmax) Run(c *Call) {
 	out, x := c.Out.Data, c.In[0].Data
 	for n := last(c.Out.Shape); len(out) > 0; out, x = out[n:], x[n:] {

@@ -11,7 +11,7 @@ type SoftmaxAlong struct {
 	Log  bool
 }
 
-// Shape returns the shape of x.
+// Shape returns the result's shape, which is that of the first operand.
 func (s SoftmaxAlong) Shape(in []Shape) (Shape, error) {
 	if len(in) != 1 || s.Axis < 0 || s.Axis >= len(in[0]) {
 		return nil, fmt.Errorf("softmax of %v along axis %d: want one operand that has this axis", in, s.Axis)
@@ -19,12 +19,12 @@ func (s SoftmaxAlong) Shape(in []Shape) (Shape, error) {
 	return in[0], nil
 }
 
-// Backward uses only the result.
+// Backward returns the gradient computation, which reads the forward result but not the input.
 func (s SoftmaxAlong) Backward([]Shape) Backward {
 	return Backward{[]Step{{softmaxAlongGradient(s), []Ref{Result, Given}}}, []int{0}}
 }
 
-// Run makes three passes over x.
+// Run computes the softmax or log-softmax on the CPU, in three passes over the operand.
 func (s SoftmaxAlong) Run(c *Call) {
 	n, inner := c.In[0].Shape[s.Axis], c.In[0].Shape[s.Axis+1:].Size()
 	lines(len(c.Out.Data), n, inner, func(at int) {
@@ -86,7 +86,8 @@ func (s softmaxAlongGradient) Run(c *Call) {
 	})
 }
 
-// lines calls f with the offset of each vector of n elements with stride inner.
+// lines calls f with the offset of each vector along one axis of a tensor with total elements. The axis has size n
+// and stride inner.
 func lines(total, n, inner int, f func(at int)) {
 	for outer := 0; outer < total; outer += n * inner {
 		for i := range inner {

@@ -7,7 +7,7 @@ type SumBefore struct {
 	Reverse bool // sums the elements after each index instead
 }
 
-// Shape returns the shape of x.
+// Shape returns the result's shape, which is that of the first operand.
 func (SumBefore) Shape(in []Shape) (Shape, error) {
 	if len(in) != 1 || len(in[0]) == 0 {
 		return nil, fmt.Errorf("running sum of %v: want one operand with a dimension", in)
@@ -20,10 +20,10 @@ func (s SumBefore) Backward([]Shape) Backward {
 	return Backward{[]Step{{SumBefore{!s.Reverse}, []Ref{Given}}}, []int{0}}
 }
 
-// InPlace marks that the result may overwrite x.
+// InPlace marks that the result may overwrite the first operand.
 func (SumBefore) InPlace() {}
 
-// Run computes the result in one pass.
+// Run computes the operator's result on the CPU, in one pass over the data.
 func (s SumBefore) Run(c *Call) {
 	n := last(c.Out.Shape)
 	for row := 0; row < len(c.Out.Data); row += n {

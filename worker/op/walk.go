@@ -8,7 +8,8 @@ type walk struct {
 	at         [maxDims]int
 }
 
-// add appends a dimension. It merges the dimension with the previous one if both strides allow that.
+// add appends a dimension of the given size, whose strides in the two tensors are a and b. It merges the dimension
+// with the previous one if both strides allow that.
 func (w *walk) add(size, a, b int) {
 	if size == 1 {
 		return
@@ -29,7 +30,7 @@ func (w *walk) inner() (size, a, b int) {
 	return w.size[w.n-1], w.a[w.n-1], w.b[w.n-1]
 }
 
-// rows calls f with the two offsets at which each row starts.
+// rows calls f for each innermost row, with the offsets at which the row starts in the two tensors.
 func (w *walk) rows(f func(a, b int)) {
 	outer := max(w.n-1, 0)
 	clear(w.at[:])

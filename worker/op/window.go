@@ -37,7 +37,8 @@ func (w window) shape(name string, in []Shape) (Shape, error) {
 	return s, nil
 }
 
-// span returns the range of pixels that output index at covers in dimension i, which has the given size.
+// span returns the range of input pixels that a pooling window covers in dimension i (0 for height, 1 for width).
+// The second argument is the window's output index, and size is the input's size in that dimension.
 func (w window) span(i, at, size int) (from, to int) {
 	from = at*w.stride[i] - w.padding[i]
 	return max(0, from), min(size, from+w.kernel[i])

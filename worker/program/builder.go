@@ -20,9 +20,9 @@ type instruction struct {
 	in    []Value
 	out   Value
 	saver Value // the value whose operator saved the data that this instruction reads, or none
-	hook  int   // if op is nil: the ID to announce
-	lent  bool  // the announced value stays in the arena
-	pause bool  // if op is nil: this ends a phase instead of announcing a value
+	hook  int   // if op is nil: the caller's ID for the hook
+	lent  bool  // the hook's value stays in the arena (see Lend)
+	pause bool  // if op is nil: this ends a phase (see Pause) and is not a hook
 }
 
 // External adds a tensor in the caller's memory. Its contents may change between runs.
@@ -54,8 +54,9 @@ func (b *Builder) ApplyTo(o op.Op, saver Value, in ...Value) (Value, error) {
 	return v, nil
 }
 
-// Gradients adds the steps of o's Backward and returns the gradient of each operand. The value result is o applied
-// to in, and given is its gradient. An operand without a gradient gets the Value -1.
+// Gradients adds the operators of o's backward pass to the program, and returns the gradient of each operand. The
+// argument result is the forward result of o, the next argument is its gradient, and the rest are the forward
+// operands. An operand without a gradient gets the Value -1.
 func (b *Builder) Gradients(o op.Op, result, given Value, in ...Value) ([]Value, error) {
 	backward := o.Backward(b.Shapes(in))
 	steps := make([]Value, len(backward.Steps))
@@ -96,7 +97,8 @@ func (b *Builder) Gradients(o op.Op, result, given Value, in ...Value) ([]Value,
 	return grads, nil
 }
 
-// Announce adds a hook: at this point of the program, where v is complete, a run calls its ready callback.
+// Announce adds a hook for v, typically a gradient. When a run reaches this point of the program, v is complete,
+// and the run calls its ready callback. The hook's Hook.ID is id.
 func (b *Builder) Announce(v Value, id int) {
 	b.code = append(b.code, instruction{in: []Value{v}, out: none, saver: none, hook: id})
 }

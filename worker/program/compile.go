@@ -22,7 +22,8 @@ func (b *Builder) Compile() (*Program, error) {
 	return p, nil
 }
 
-// fold evaluates the operators whose operands are all constant.
+// fold performs constant folding: it evaluates the operators whose operands are all constant, and removes them from
+// the program.
 func (b *Builder) fold() error {
 	var rest []instruction
 	for _, c := range b.code {
@@ -72,7 +73,7 @@ func run(o op.Op, in []op.View) (out op.View, err error) {
 	return op.Run(o, in...)
 }
 
-// prune removes the operators that no hook or wanted value depends on.
+// prune performs dead code elimination: it removes the operators that no hook or output depends on.
 func (b *Builder) prune() {
 	needed := make([]bool, len(b.tensors))
 	for _, v := range b.wanted {
@@ -117,9 +118,9 @@ func (b *Builder) alias() {
 	b.code = rest
 }
 
-// detach gives each hook its own tensor in the caller's memory, because the caller owns a value once it is
-// announced. The hook uses the value itself if nothing reads its memory after the announcement, and a copy
-// otherwise.
+// detach gives each hook (see Announce) its own tensor in the caller's memory, because the caller owns a value once
+// it is passed to the ready callback. The hook uses the value itself if nothing reads its memory afterwards, and a
+// copy otherwise.
 func (b *Builder) detach() ([]Hook, error) {
 	last := make([]int, len(b.tensors)) // last instruction that reads each root
 	for i, c := range b.code {

@@ -49,14 +49,14 @@ type step struct {
 	program  *Program
 	kept     []float32   // the arena up to Program.Kept
 	scratch  []float32   // the rest of the arena
-	external [][]float32 // indexed by root
+	external [][]float32 // the bound memory of External tensors, indexed by Tensor.Root
 	calls    []op.Call
 	spent    []time.Duration             // indexed by instruction; nil unless timing is on
 	before   func(instruction int) error // set by Watch, or nil
 	last     int                         // the instruction that ran last
 }
 
-// Time implements Timed.
+// Time makes every later run add the duration of instruction i to spent[i]. It implements Timed.
 func (s *step) Time(spent []time.Duration) { s.spent = spent }
 
 // arena returns n elements of the arena, starting at offset.
@@ -80,7 +80,7 @@ func (s *step) view(v Value) op.View {
 	return op.View{Shape: t.Shape, Data: s.external[t.Root]}
 }
 
-// Bind updates all calls that use v's memory.
+// Bind sets the memory of the External tensor v, and updates all operator calls that use it.
 func (s *step) Bind(v Value, data []float32) {
 	root := s.program.Tensors[v].Root
 	if n := s.program.Tensors[v].Shape.Size(); data != nil && len(data) != n {
@@ -155,8 +155,8 @@ func (s *step) run(from, to int, d op.Draw, ready func(hook int)) (err error) {
 	return nil
 }
 
-// Finite reports whether v, the value that is being announced, is known to contain no NaN or infinity. It does not
-// read v.
+// Finite reports whether v, the value of the hook that is being passed to the ready callback, is known to contain
+// no NaN or infinity. It does not read v.
 func (s *step) Finite(v Value) bool {
 	c := &s.program.Code[s.last]
 	o, ok := c.Op.(op.Bounded)

@@ -2,8 +2,9 @@ package program
 
 import "github.com/gorun-ml/gorun/worker/op"
 
-// Pause ends a phase of the program. The given values are readable after the phase, until the next run of any phase
-// that shares memory with it.
+// Pause ends a phase: a section of the program, such as a pipeline stage's forward pass, that can be run separately
+// (see Phased). The given values are readable after the phase, until the next run of any phase that shares memory
+// with it.
 func (b *Builder) Pause(read ...Value) {
 	b.code = append(b.code, instruction{in: read, out: none, saver: none, pause: true})
 }
@@ -14,8 +15,8 @@ func (b *Builder) Lend(v Value, id int) {
 	b.code = append(b.code, instruction{in: []Value{v}, out: none, saver: none, hook: id, lent: true})
 }
 
-// arrangePhases places the tensors that live across a pause at the start of the arena, and all other tensors after
-// them.
+// arrangePhases assigns arena offsets to the lifetimes. It places those that span more than one phase (see Pause)
+// in the first kept elements, and all others after them. size is the arena's total size.
 func (b *Builder) arrangePhases(lives []*lifetime) (kept, size int) {
 	var long, short []*lifetime
 	before := make([]int, len(b.code)+1) // number of pauses before each instruction
@@ -48,7 +49,7 @@ type Phased interface {
 	RunPhase(phase int, d op.Draw, ready func(hook int)) error
 }
 
-// RunPhase runs one phase.
+// RunPhase runs the instructions between two Pause points of the program. It implements Phased.
 func (s *step) RunPhase(phase int, d op.Draw, ready func(hook int)) error {
 	from := 0
 	if phase > 0 {

@@ -10,7 +10,7 @@ import (
 // align is the alignment of tensor offsets, in elements (64 bytes).
 const align = 16
 
-// A lifetime is a region of the arena that is in use from instruction from through instruction to.
+// A lifetime is a region of the arena, together with the inclusive range of instructions during which it is in use.
 type lifetime struct {
 	from, to int
 	size     int
@@ -77,8 +77,8 @@ func (b *Builder) plan(p *Program) {
 	}
 }
 
-// lastReads returns the index of the last instruction that reads each root. Wanted values count as read after the
-// last instruction.
+// lastReads returns, for each tensor that owns memory (see Tensor.Root), the index of the last instruction that
+// reads that memory. The program's outputs count as read after the last instruction.
 func (b *Builder) lastReads() []int {
 	last := make([]int, len(b.tensors))
 	for i, c := range b.code {

@@ -42,12 +42,13 @@ type Program struct {
 	Code    []Instruction
 	// Arena is the size of the planned memory, in elements.
 	Arena int
-	// Pauses are the indices in Code at which phases end, if the program has phases.
+	// Pauses are the indices in Code at which the program's phases end (see Builder.Pause). It is empty if the
+	// program has no phases.
 	Pauses []int
 	// Kept is the number of elements at the start of the arena that carry data from one phase to a later one.
 	Kept int
-	// Hooks are the tensors that a run announces, in order. Unless it was added with Lend, each has its own
-	// External memory, which the program does not read after the announcement.
+	// Hooks are the tensors that a run passes to its ready callback, in order. Unless it was added with Lend, each
+	// has its own External memory, which the program does not read after the callback.
 	Hooks []Hook
 	// Wanted are the outputs, which can be read after a run.
 	Wanted []Value
@@ -63,7 +64,8 @@ type Tensor struct {
 	Data   []float32 // the elements of a constant
 }
 
-// An Instruction applies an operator. If Op is nil, it announces Program.Hooks[Hook] instead.
+// An Instruction applies an operator. If Op is nil, it instead calls the run's ready callback for
+// Program.Hooks[Hook].
 type Instruction struct {
 	Op    op.Op
 	In    []Value
@@ -72,10 +74,11 @@ type Instruction struct {
 	Hook  int
 }
 
-// A Span is a region of the arena.
+// A Span is a region of a program's planned memory (its arena), measured in float32 elements.
 type Span struct{ Offset, Len int }
 
-// A Hook is a tensor that a run announces as soon as it is complete.
+// A Hook is a tensor, typically a gradient, for which a run calls its ready callback as soon as the tensor is
+// complete.
 type Hook struct {
 	Value Value
 	ID    int // the ID that was passed to Announce
@@ -102,7 +105,7 @@ type Step interface {
 	// Run runs the program. As soon as a hook's value is complete, it calls ready with the hook's index in
 	// Program.Hooks.
 	Run(d op.Draw, ready func(hook int)) error
-	// Read returns the data of a wanted or announced value. It is valid until the next run.
+	// Read returns the data of an output (see Builder.Want) or a hook. It is valid until the next run.
 	Read(v Value) []float32
 	// Close frees the device memory.
 	Close() error
@@ -111,11 +114,12 @@ type Step interface {
 // A FiniteChecker is a Step that can sometimes prove that a value is finite without reading it.
 type FiniteChecker = Sure
 
-// Sure is another name for [FiniteChecker].
+// Sure is a Step that can sometimes prove that a value is finite without reading it. [FiniteChecker] is the clearer
+// name for it.
 type Sure interface {
 	Step
-	// Finite reports whether v, the value that is being announced, is guaranteed to contain no NaN or infinity.
-	// False means unknown.
+	// Finite reports whether v, the value of the hook that is being passed to the ready callback, is guaranteed to
+	// contain no NaN or infinity. False means unknown.
 	Finite(v Value) bool
 }
 
@@ -169,5 +173,5 @@ func (p *Program) describe(c *Instruction) string {
 	return s
 }
 
-// Bytes returns the size of the arena in bytes.
+// Bytes returns the size in bytes of the program's planned memory for intermediate tensors (its arena).
 func (p *Program) Bytes() int { return 4 * p.Arena }

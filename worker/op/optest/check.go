@@ -51,16 +51,16 @@ func Check(t testing.TB, o op.Op, operands ...op.View) {
 	}
 }
 
-// Gradients runs o and then its Backward, with given as the gradient of the result. Operands without a gradient get
-// an empty View.
+// Gradients runs o and then its Backward, and returns the result and the gradient of each operand. The third
+// argument is the gradient of the result. Operands without a gradient get an empty View.
 func Gradients(t testing.TB, o op.Op, given op.View, operands ...op.View) (result op.View, grads []op.View) {
 	t.Helper()
 	result, _ = run(t, o, nil, operands)
 	return result, gradients(t, o, given, operands)
 }
 
-// differences returns the derivative of the weighted sum with respect to operand i, using fourth-order central
-// differences.
+// differences returns the numerical gradient, with respect to operand i, of the weighted sum of o's result. It uses
+// fourth-order central differences.
 func differences(o op.Op, weights op.View, operands []op.View, i int) []float64 {
 	x := op.View{Shape: operands[i].Shape, Data: slices.Clone(operands[i].Data)}
 	operands = slices.Clone(operands)

@@ -8,7 +8,8 @@ import (
 	"github.com/gorun-ml/gorun/worker/op"
 )
 
-// checkContract checks the guarantees that every operator must give, and returns the shape of the result.
+// checkContract checks that o is comparable and deterministic, does not allocate, leaves its operands unchanged,
+// and works in place if it claims to. It returns the shape of the result.
 func checkContract(t testing.TB, o op.Op, operands []op.View, reads []float32) op.Shape {
 	t.Helper()
 	if o != o { // panics if o is not comparable

@@ -12,13 +12,14 @@ import (
 	"github.com/gorun-ml/gorun/worker/translate"
 )
 
-// graph is the nn.Layer that computes one value of an ONNX file.
+// graph is the nn.Layer that computes an ONNX file's graph up to one named value.
 type graph struct {
 	file     *File
 	prepared func() (*plan, error)
 }
 
-// A plan holds the batch-size-independent decisions for translating a graph.
+// A plan is an ONNX graph that has been prepared for training at any batch size: its nodes are fused, and its
+// tensors are divided into parameters and constants.
 type plan struct {
 	file      *File
 	written   *onnx.Model // the nodes as they are in the file
@@ -75,7 +76,8 @@ func (f *File) plan(value string) (*plan, error) {
 	return p, err
 }
 
-// lastValues returns the outputs of the last nodes, which are the most likely places to attach a new head.
+// lastValues lists the outputs of the graph's last nodes, for an error message. They are the most likely places to
+// attach a new head.
 func (f *File) lastValues() (names []string) {
 	for _, n := range slices.Backward(f.model.Nodes) {
 		if n.Op != "Constant" && len(names) < 8 {
@@ -86,8 +88,9 @@ func (f *File) lastValues() (names []string) {
 	return names
 }
 
-// arrange determines how the graph handles batches. The rows must be independent, because ranks split and pad a
-// batch arbitrarily. The analysis is the one that serving uses, with the weights as constants.
+// arrange determines whether the graph can run on a whole batch or only on one row at a time. It returns an error
+// if the rows are not independent, because ranks split and pad a batch arbitrarily. The analysis is the one that
+// serving uses, with the weights as constants.
 func (p *plan) arrange() error {
 	constants, err := translate.NewConstants(p.joined)
 	if err != nil {
@@ -127,7 +130,7 @@ func (p *plan) arrange() error {
 	return nil
 }
 
-// sized returns the inputs for a batch size of rows.
+// sized returns the model's inputs with a batch dimension of size rows in front of their shapes.
 func (f *File) sized(rows int) []translate.Input {
 	inputs := slices.Clone(f.inputs)
 	for i, in := range inputs {
@@ -144,7 +147,8 @@ func (p *plan) trace(rows int) (*translate.Trace, error) {
 	return p.training.Trace(p.joined, p.constants, p.file.sized(rows), rows)
 }
 
-// piece returns the graph for export. Its inputs are the file's inputs, followed by the parameters.
+// piece returns the ONNX nodes as they are in the file, as a subgraph for an exporter to embed (see
+// nn.Builder.Whole). Its inputs are the file's inputs, followed by the parameters.
 func (p *plan) piece() *onnx.Model {
 	m := *p.written
 	m.Inputs = nil

@@ -82,7 +82,7 @@ func (o Options) of(m *onnx.Model) (f *File, err error) {
 	return f, err
 }
 
-// size determines the shapes of the inputs.
+// size determines the shapes of the model's inputs, taking their dynamic dimensions from sizes (see Options.Sizes).
 func (f *File) size(sizes map[string]int) error {
 	if len(f.model.Inputs) == 0 {
 		return errors.New("the model takes no input")

@@ -49,7 +49,7 @@ func (g graph) Apply(b *nn.Builder, x nn.Value) nn.Value {
 	return b.Op(op.Concat{}, each...)
 }
 
-// step is an operator of a trace.
+// step is one operator of a translate.Trace, with its operands and its result.
 type step struct {
 	op  op.Op
 	in  []program.Value
@@ -88,7 +88,7 @@ func influences(t *translate.Trace) map[program.Value]bool {
 	return reached
 }
 
-// replay declares the steps of a trace to an nn.Builder.
+// replay adds the operators of a translated ONNX graph (a translate.Trace) to the network of an nn.Builder.
 type replay struct {
 	b      *nn.Builder
 	trace  *translate.Trace
@@ -96,7 +96,7 @@ type replay struct {
 	values map[program.Value]nn.Value
 }
 
-// of replays the trace on x, which holds all inputs concatenated, and returns the result.
+// of applies the translated graph to x, which holds all of the graph's inputs concatenated, and returns the result.
 func (r replay) of(x nn.Value) nn.Value {
 	at := 0
 	for _, in := range r.trace.In {

@@ -42,8 +42,8 @@ func untie(m *onnx.Model) {
 // numbered matches the names that exporters generate for weights that they have transposed or folded.
 var numbered = regexp.MustCompile(`^(onnx::\w+_|val_|_v_)?\d+$`)
 
-// nameWeights renames numbered weights after their layers, so that a layer's name matches all of its weights. It
-// returns a map from the new names to the original ones.
+// nameWeights renames the weights that have exporter-generated names, such as onnx::MatMul_12, after their layers,
+// so that a layer's name matches all of its weights. It returns a map from the new names to the original ones.
 func nameWeights(m *onnx.Model) map[string]string {
 	tensor, taken := make(map[string]bool), make(map[string]bool)
 	for _, t := range m.Tensors {

@@ -11,7 +11,8 @@ import (
 	"github.com/gorun-ml/gorun/worker/translate"
 )
 
-// settings lists, by operator, the operands that are configuration or measured statistics. They are not trained.
+// settings maps ONNX operators to the indices of their operands that are configuration or measured statistics.
+// Those operands are not trained.
 var settings = map[string][]int{
 	"BatchNormalization": {3, 4}, "Resize": {1, 2}, "Upsample": {1}, "Clip": {1, 2}, "Pad": {2}, "Pow": {1}, "Dropout": {1},
 	"Range": {0, 1, 2}, "OneHot": {1, 2}, "Sub": {1}, "Div": {1}, "Sin": {0}, "Cos": {0}, "Attention": {3}, "RotaryEmbedding": {1, 2},
@@ -19,7 +20,7 @@ var settings = map[string][]int{
 	"QLinearConv": {1, 4, 6}, "QLinearMatMul": {1, 4, 6},
 }
 
-// layers lists the operators whose operands after the first are weights, however small they are.
+// layers lists the ONNX operators whose operands after the first are trainable weights, however small they are.
 var layers = []string{
 	"Gemm", "MatMul", "Conv", "ConvTranspose", "PRelu", "BatchNormalization", "InstanceNormalization", "GroupNormalization",
 	"LayerNormalization", "RMSNormalization",
@@ -31,7 +32,8 @@ var moves = []string{"Identity", "Cast", "Reshape", "Flatten", "Squeeze", "Unsqu
 // buffers lists the name suffixes of tensors that frameworks never train.
 var buffers = []string{"inv_freq", "cos_cached", "sin_cached", "running_mean", "running_var", "masked_bias"}
 
-// choose returns the set of tensors to train.
+// choose returns the names of the model's tensors to train. It applies o.Keep and o.Train, and classifies the other
+// float32 tensors by their use, name and contents.
 func (o Options) choose(m *onnx.Model) (map[string]bool, error) {
 	var names []string
 	for _, t := range m.Tensors {
@@ -59,7 +61,8 @@ func (o Options) choose(m *onnx.Model) (map[string]bool, error) {
 	return trained, nil
 }
 
-// roles returns the sets of values that nodes use as settings and as layer weights.
+// roles classifies a model's values by how nodes use them. It returns the names of those used as operator
+// configuration or statistics (see settings), and of those used as layer weights.
 func roles(m *onnx.Model) (setting, weight map[string]bool) {
 	setting, weight = make(map[string]bool), make(map[string]bool)
 	product := make(map[string]bool)

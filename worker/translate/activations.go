@@ -7,7 +7,8 @@ import (
 	"github.com/gorun-ml/gorun/worker/op"
 )
 
-// activations returns the parameterized element-wise activation functions.
+// activations returns the translators of ONNX's parameterized element-wise activation functions, such as LeakyRelu
+// and Gelu.
 func activations() family {
 	f := family{
 		"Clip": clip, "PRelu": prelu,
@@ -148,7 +149,7 @@ func swish(n *onnx.Node) curve {
 	}
 }
 
-// gated computes f(first operand) · second operand.
+// gated translates a gated activation node (SwiGLU or GeGLU), which computes f(first operand) · second operand.
 func (g *graph) gated(n *onnx.Node, f curve) error {
 	in, err := g.operands(n, 2)
 	if err != nil {

@@ -8,7 +8,8 @@ import (
 	"github.com/gorun-ml/gorun/worker/program"
 )
 
-// enter adds v to the program, if v is a constant that has not been added yet.
+// enter adds v to the program being built, if v is a constant that has not been added yet. It returns v with its
+// program value set.
 func (g *graph) enter(v Value) Value {
 	if !v.isConstant() {
 		return v
@@ -23,8 +24,8 @@ func (g *graph) enter(v Value) Value {
 	return v
 }
 
-// apply applies one of gorun's operators, after converting the operands to float32. The result has the type of the
-// first operand.
+// apply applies an operator of package op, after converting the operands to float32. The result has the ONNX type
+// of the first operand.
 func (g *graph) apply(o op.Op, in ...Value) (Value, error) {
 	for i, v := range in {
 		if v.Held != Float {
@@ -55,8 +56,9 @@ func (g *graph) move(o op.Op, in ...Value) (Value, error) {
 	return g.run(o, out, tiesOf(o, shapes), in...)
 }
 
-// run computes out with o. The shape and type of out must be set. If all operands are constant, run evaluates o
-// immediately, and otherwise it adds o to the program. The argument ties maps the operands' axes to the result's.
+// run applies the operator o and returns its result, whose shape and type the caller passes in out. If all operands
+// are constant, run evaluates o immediately, and otherwise it adds o to the program. The argument ties maps the
+// operands' axes to the result's.
 func (g *graph) run(o op.Op, out Value, ties [][]int, in ...Value) (Value, error) {
 	if err := g.fits(out); err != nil {
 		return out, fmt.Errorf("the result has %w", err)

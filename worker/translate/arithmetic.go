@@ -17,7 +17,8 @@ var combinations = map[string]combination{
 	"min": combine("min", pairs{with(smaller[float32]), with(smaller[float64]), with(smaller[int64]), with(smaller[uint64])}),
 }
 
-// arithmetic returns the arithmetic operators with two or more operands. Each computes in its operands' type.
+// arithmetic returns the translators of ONNX's arithmetic operators with two or more operands. Each computes in its
+// operands' type.
 func arithmetic() family {
 	return family{
 		"Add": two(combinations["+"]),
@@ -63,7 +64,7 @@ func quotient[T int64 | uint64](a, b T) T {
 // A combination is an element-wise binary operation.
 type combination func(g *graph, a, b Value) (Value, error)
 
-// combine returns the combination that f implements.
+// combine returns the element-wise binary operation that the per-type kernels in f implement.
 func combine(name string, f pairs) combination {
 	return func(g *graph, a, b Value) (Value, error) { return g.arithmetic(name, a, b, f) }
 }
@@ -79,7 +80,8 @@ func two(f combination) func(g *graph, n *onnx.Node) error {
 	}
 }
 
-// several folds f over any number of operands, from left to right.
+// several returns the translator of a variadic ONNX operator, such as Sum or Max. It folds f over the operands from
+// left to right.
 func several(f combination) func(g *graph, n *onnx.Node) error {
 	return func(g *graph, n *onnx.Node) error {
 		v, err := g.several(n, f)
@@ -125,7 +127,8 @@ func (g *graph) arithmetic(name string, a, b Value, f pairs) (Value, error) {
 	return g.narrow(v)
 }
 
-// fast applies gorun's own operator if that supports the operands' shapes.
+// fast computes the named float32 binary operation with an operator of package op. It returns ok = false if none
+// supports the operation and the operands' shapes.
 func (g *graph) fast(name string, a, b Value) (v Value, ok bool, err error) {
 	switch {
 	case name == "max" || name == "min":
@@ -144,7 +147,7 @@ func (g *graph) fast(name string, a, b Value) (v Value, ok bool, err error) {
 	return v, true, err
 }
 
-// suffix reports whether short equals the trailing dimensions of s.
+// suffix reports whether its first argument is a non-empty shape that equals the trailing dimensions of s.
 func suffix(short, s op.Shape) bool {
 	return len(short) > 0 && len(short) <= len(s) && s[len(s)-len(short):].Equal(short)
 }

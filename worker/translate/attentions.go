@@ -10,7 +10,7 @@ import (
 	"github.com/gorun-ml/gorun/worker/op"
 )
 
-// attentions returns the transformer operators.
+// attentions returns the translators of ONNX's Attention and RotaryEmbedding operators.
 func attentions() family {
 	return family{"Attention": attention, "RotaryEmbedding": rotary}
 }
@@ -30,7 +30,7 @@ func (g *graph) splitHeads(v Value, count int) (Value, error) {
 	return g.transpose(v, 0, 2, 1, 3)
 }
 
-// mergeHeads is the inverse of splitHeads.
+// mergeHeads rearranges v from batch × heads × sequence × head size to batch × sequence × (heads · head size).
 func (g *graph) mergeHeads(v Value) (Value, error) {
 	v, err := g.transpose(v, 0, 2, 1, 3)
 	if err != nil {
@@ -147,7 +147,8 @@ func (g *graph) repeatHeads(v Value, heads int) (Value, error) {
 	return g.reshape(v, op.Shape{s[0], heads, s[2], s[3]})
 }
 
-// masked sets the scores of the keys that a query may not attend to to -∞.
+// masked applies the masks of the Attention node n to its scores: the explicit mask, causality, the sliding window
+// and the key lengths. Masked scores become -∞. The argument past is the number of cached keys.
 func (g *graph) masked(n *onnx.Node, scores Value, past int) (Value, error) {
 	nothing, err := g.cast(constantOf(onnx.Float32, nil, float32(math.Inf(-1))), scores.Type)
 	if err != nil {

@@ -6,7 +6,7 @@ import (
 	"github.com/gorun-ml/gorun/serving/onnx"
 )
 
-// integer returns an integer attribute, or otherwise if it is absent.
+// integer returns the named integer attribute of node n, or the given default if it is absent.
 func integer(n *onnx.Node, name string, otherwise int) int {
 	if v, ok := n.Attribute(name).(int64); ok {
 		return int(v)
@@ -40,8 +40,8 @@ func integers(n *onnx.Node, name string) []int {
 	return out
 }
 
-// listOr returns the list attribute name, which older opsets use, or else operand i. It returns nil if both are
-// absent.
+// listOr returns a list of integers that node n takes either as the named attribute (in older opsets) or as operand
+// i. It returns nil if both are absent.
 func (g *graph) listOr(n *onnx.Node, name string, i int) ([]int, error) {
 	if list := integers(n, name); list != nil || !has(n, i) {
 		return list, nil

@@ -4,7 +4,7 @@ import (
 	"github.com/gorun-ml/gorun/serving/onnx"
 )
 
-// bitwise returns the bitwise integer operators.
+// bitwise returns the translators of ONNX's bitwise integer operators.
 func bitwise() family {
 	return family{
 		"BitShift": func(g *graph, n *onnx.Node) error {

@@ -48,9 +48,9 @@ func convert[To, From number](c *op.Call) {
 	}
 }
 
-// cast converts v to another type. Conversion to an integer truncates, and a value that is too large for a narrow
-// integer type loses its upper bits. Floating-point values are not rounded to the precision of a narrow type; see
-// rounded.
+// cast converts v to another ONNX type. Conversion to an integer truncates, and a value that is too large for a
+// narrow integer type loses its upper bits. Floating-point values are not rounded to the precision of a narrow
+// type; graph.rounded does that.
 func (g *graph) cast(v Value, to onnx.Type) (Value, error) {
 	switch {
 	case v.Type == to:
@@ -105,7 +105,7 @@ func castHolds(v Value, to onnx.Type) Held {
 	return holds(to)
 }
 
-// includes reports whether a cast from type b to type a needs no range reduction.
+// includes reports whether a cast from type b to type a can skip wrapping the values into the range of a.
 func includes(a, b onnx.Type) bool {
 	if b == onnx.Bool {
 		return true
@@ -160,12 +160,12 @@ func bfloat16(x float32) float32 {
 	return math.Float32frombits((b + 0x7fff + b>>16&1) &^ 0xffff)
 }
 
-// castText handles casts from or to strings, which are not supported.
+// castText returns the error for a cast from or to a string, which is not supported.
 func (g *graph) castText(v Value, to onnx.Type) (Value, error) {
 	return Value{}, fmt.Errorf("a cast from %v to %v is not supported", v.Type, to)
 }
 
-// casts returns the type conversion operators.
+// casts returns the translators of ONNX's Cast and CastLike operators.
 func casts() family { return family{"Cast": castNode, "CastLike": castLike} }
 
 func castNode(g *graph, n *onnx.Node) error {

@@ -7,7 +7,8 @@ import (
 	"github.com/gorun-ml/gorun/worker/op"
 )
 
-// categories returns the operators that look up categorical values.
+// categories returns the translators of the ONNX-ML operators that look up categorical values, such as
+// LabelEncoder.
 func categories() family {
 	return family{
 		"ai.onnx.ml.LabelEncoder":   labelEncoder,
@@ -22,7 +23,8 @@ func categories() family {
 	}
 }
 
-// A dictionary maps keys to values.
+// A dictionary is the lookup table of a LabelEncoder or CategoryMapper node. It maps keys to values, with a default
+// for unknown keys.
 type dictionary struct {
 	index  index
 	keys   onnx.Type
@@ -66,8 +68,8 @@ func (g *graph) indexOf(keys Value) (p index, err error) {
 	return p, nil
 }
 
-// each calls f with the position of each element of data in the key list, or -1. The storage type of data must be
-// p.held.
+// each looks up every element of data, and calls f with the element's index and its position in the key list, or -1
+// if it is not a key. The storage type of data must be p.held.
 func (p *index) each(data []float32, f func(i, place int)) {
 	if p.held == Whole {
 		for i, k := range numbers[int64](data) {
@@ -186,7 +188,8 @@ func (g *graph) dictionary(keys, values, otherwise Value) (d *dictionary, err er
 	return d, err
 }
 
-// translated looks up each element of n's input in a dictionary. The function of builds the dictionary once.
+// translated translates a node that maps each element of its input through a dictionary. The function argument
+// builds the dictionary, and is called once per node.
 func (g *graph) translated(n *onnx.Node, of func() (*dictionary, error)) error {
 	x, err := g.in(n, 0)
 	if err != nil {

@@ -7,7 +7,7 @@ import (
 	"github.com/gorun-ml/gorun/worker/op"
 )
 
-// comparisons returns the comparison, logical and selection operators.
+// comparisons returns the translators of ONNX's comparison, logical and selection operators.
 func comparisons() family {
 	return family{
 		"Equal":          compared("==", pairs{with(equal[float32]), with(equal[float64]), with(equal[int64]), with(equal[uint64])}),

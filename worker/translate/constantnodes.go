@@ -8,7 +8,8 @@ import (
 	"github.com/gorun-ml/gorun/worker/op"
 )
 
-// constants returns the operators whose results are known at translation time.
+// constants returns the translators of the ONNX operators whose results are known at translation time, such as
+// Shape and Range.
 func constants() family {
 	return family{
 		"Constant": func(*graph, *onnx.Node) error { return nil }, // NewConstants has already read it
@@ -54,7 +55,7 @@ func constants() family {
 	}
 }
 
-// sequence translates Range.
+// sequence translates the ONNX operator Range into a constant.
 func sequence(g *graph, n *onnx.Node) error {
 	in, err := g.operands(n, 3)
 	if err != nil {

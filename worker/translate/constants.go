@@ -15,8 +15,9 @@ import (
 	"github.com/gorun-ml/gorun/worker/op"
 )
 
-// Constants holds a model's constants in the format that programs use, and caches values that are computed from
-// constants alone. All programs of a model share it. It is safe for concurrent use.
+// Constants holds an ONNX model's constant tensors and interned strings in the format that programs use, and caches
+// values that are computed from constants alone. All programs translated from the model share it. It is safe for
+// concurrent use.
 type Constants struct {
 	byName map[string]Value
 
@@ -26,7 +27,7 @@ type Constants struct {
 	results map[folded][]float32
 	texts   []string
 	number  map[string]int64
-	made    sync.Map // results of once, by node
+	made    sync.Map // per-node data that the function once has built, such as lookup tables
 }
 
 // folded is the cache key of an operator applied to constants.
@@ -156,7 +157,8 @@ func (c *Constants) String(k int64) (s string, ok bool) {
 	return c.texts[k], true
 }
 
-// Read decodes little-endian elements of type t from data into the program buffer to.
+// Read decodes little-endian elements of ONNX type t from data into the first argument, in the format in which
+// programs store that type.
 func Read(to []float32, t onnx.Type, data []byte) error {
 	little := binary.LittleEndian
 	switch t {
@@ -191,7 +193,7 @@ func bytesOf(x []float32) []byte {
 	return unsafe.Slice((*byte)(unsafe.Pointer(unsafe.SliceData(x))), 4*len(x))
 }
 
-// each sets element i of the buffer to f(i).
+// each treats a program's float32 buffer as a slice of T, and sets element i to f(i).
 func each[T number](to []float32, f func(i int) T) {
 	x := numbers[T](to)
 	for i := range x {
@@ -199,7 +201,8 @@ func each[T number](to []float32, f func(i int) T) {
 	}
 }
 
-// Append encodes memory, v's buffer in a program, as little-endian elements of v's type, and appends them to to.
+// Append encodes the contents of v as little-endian elements of v's ONNX type, appends them to the byte slice, and
+// returns the extended slice. The argument memory is v's buffer in a program.
 func (v Value) Append(to []byte, memory []float32) []byte {
 	little := binary.LittleEndian
 	switch v.Held {
@@ -229,7 +232,7 @@ func (v Value) Append(to []byte, memory []float32) []byte {
 	return to
 }
 
-// halves rounds x to float16.
+// halves converts x to float16 and returns the resulting bytes.
 func halves(x []float32) []byte {
 	out := make([]byte, 2*len(x))
 	kernels.Convert(kernels.Vector{Type: kernels.Float16, Bytes: out}, kernels.Of(x))

@@ -9,8 +9,8 @@ import (
 	"github.com/gorun-ml/gorun/serving/onnx"
 )
 
-// control returns the control flow operators. Their conditions must be known at translation time, because the
-// program contains only the branch that is taken, and loops are unrolled.
+// control returns the translators of ONNX's If, Loop and Scan operators. Their conditions must be known at
+// translation time, because the program contains only the branch that is taken, and loops are unrolled.
 func control() family { return family{"If": branch, "Loop": loop, "Scan": scan} }
 
 // inner translates a subgraph and returns its outputs. The subgraph can read the values of the enclosing graph.

@@ -5,10 +5,10 @@ import "math"
 // A curve is a scalar function and its derivative, which is nil if it is unknown.
 type curve struct{ of, slope func(x float64) float64 }
 
-// level is the derivative of a step function.
+// level returns 0, the derivative of a piecewise constant function such as Floor or Sign.
 func level(float64) float64 { return 0 }
 
-// Curves that several operators use.
+// Activation and math functions, with their derivatives, that several ONNX operators share.
 var (
 	rectified = curve{func(x float64) float64 { return max(x, 0) }, func(x float64) float64 { return either(x > 0, 1, 0) }}
 	tanh      = curve{math.Tanh, func(x float64) float64 { y := math.Tanh(x); return 1 - y*y }}
@@ -23,7 +23,7 @@ var (
 
 func sigmoid(x float64) float64 { return 1 / (1 + math.Exp(-x)) }
 
-// times returns the function by·x.
+// times returns the function that multiplies x by the given factor, with its derivative.
 func times(by float64) curve {
 	return curve{func(x float64) float64 { return x * by }, func(float64) float64 { return by }}
 }

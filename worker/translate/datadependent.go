@@ -10,8 +10,9 @@ import (
 	"github.com/gorun-ml/gorun/worker/op"
 )
 
-// dataDependent returns the operators whose output shape depends on the input values. They are evaluated at
-// translation time. If the values come from a request, the graph is translated for that request.
+// dataDependent returns the translators of the ONNX operators whose output shape depends on the input values. They
+// are evaluated at translation time. If the values come from an inference request, the graph is translated for that
+// request.
 func dataDependent() family {
 	return family{"NonZero": nonZero, "Compress": compress, "Unique": unique, "NonMaxSuppression": suppress}
 }

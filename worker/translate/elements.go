@@ -8,7 +8,8 @@ import (
 	"github.com/gorun-ml/gorun/worker/op"
 )
 
-// elements returns the operators that gather or scatter at the indices in another tensor.
+// elements returns the translators of the ONNX operators that gather or scatter elements at the indices in another
+// tensor.
 func elements() family {
 	return family{
 		"GatherElements": func(g *graph, n *onnx.Node) error {
@@ -63,8 +64,9 @@ func (g *graph) elements(x, ids Value, a int) (Value, error) {
 	return g.copy("elements", Value{Type: x.Type, Held: x.Held, Shape: ids.Shape}, [][]int{ties, identity(len(ids.Shape))}, run, []int{0}, x, ids)
 }
 
-// positions calls f for each element of a tensor of shape s. It passes the offset of the same index in a tensor
-// with the strides steps, with the index along axis a set to 0.
+// positions calls f for each element of an index tensor of shape s, for GatherElements and ScatterElements. It
+// passes the element's flat index, and the offset of the same coordinates in a data tensor with strides steps, with
+// the coordinate along axis a set to 0.
 func positions(list []int64, s op.Shape, steps []int, a int, f func(i, rest int)) {
 	for i := range list {
 		rest, at := i, 0
@@ -142,7 +144,8 @@ func scatterReduction(n *onnx.Node) (func(was, x float64) float64, error) {
 	}
 }
 
-// scatter writes updates into a copy of x, at the offsets that at produces. Reductions are computed in float64.
+// scatter implements the ONNX scatter operators. It writes updates into a copy of x, at the offsets that the last
+// argument derives from ids. Reductions are computed in float64.
 func (g *graph) scatter(n *onnx.Node, x, ids, updates Value, ties [][]int, at func(ids []int64, write func(to, from int))) error {
 	join, err := scatterReduction(n)
 	if err != nil {

@@ -8,12 +8,14 @@ import (
 	"github.com/gorun-ml/gorun/worker/op"
 )
 
-// mapped applies the element-wise kernel run to v. The result has type t and storage type h.
+// mapped applies an element-wise kernel, given as the function run, to v. The result has ONNX type t and storage
+// type h, and has no gradient.
 func (g *graph) mapped(v Value, name string, t onnx.Type, run func(c *op.Call), h Held) (Value, error) {
 	return g.compute(name, Value{Type: t, Held: h, Shape: v.Shape}, fromTheEnd([]op.Shape{v.Shape}), run, v)
 }
 
-// mapCurve applies the kernel run, which computes f, to v, and attaches f's gradient. The storage type is h.
+// mapCurve is like mapped for a kernel that computes the differentiable function f. The result has the ONNX type of
+// v and storage type h, and its gradient uses f's derivative.
 func (g *graph) mapCurve(v Value, f curve, run func(c *op.Call), h Held) (Value, error) {
 	out := Value{Type: v.Type, Held: h, Shape: v.Shape}
 	return g.derive("function", out, fromTheEnd([]op.Shape{v.Shape}), run, f.gradient(h), v)
@@ -53,8 +55,8 @@ func common(shapes ...op.Shape) (op.Shape, error) {
 	return to, nil
 }
 
-// strides returns the strides of a tensor of shape s that is broadcast to the shape to. Broadcast axes have stride
-// 0.
+// strides returns the strides with which to read a tensor of shape s when it is broadcast to the second shape.
+// Broadcast axes have stride 0.
 func strides(s, to op.Shape) []int {
 	out := make([]int, len(to))
 	step := 1
@@ -96,7 +98,8 @@ func rows(s op.Shape, strides [][]int, f func(at []int)) {
 	}
 }
 
-// joined returns a kernel that applies f element-wise to two operands that are broadcast to the shape to.
+// joined returns a kernel that applies f element-wise to two operands of shapes a and b, after broadcasting both to
+// the result's shape.
 func joined[From, To number](a, b, to op.Shape, f func(x, y From) To) func(c *op.Call) {
 	to, steps := flattened(to, strides(a, to), strides(b, to))
 	n := to[len(to)-1]
@@ -179,16 +182,19 @@ func flattened(s op.Shape, strides ...[]int) (op.Shape, [][]int) {
 	return out, merged
 }
 
-// pairs holds a binary operation's kernel constructor for each storage type. It is nil for unsupported types.
+// pairs holds the kernel constructors of one element-wise binary operation, indexed by storage type (Held). The
+// entry of an unsupported type is nil.
 type pairs [4]func(a, b, to op.Shape) func(c *op.Call)
 
-// with returns the entry of pairs that applies f.
+// with returns a kernel constructor, for use in a pairs table, that applies the binary function f element-wise with
+// broadcasting.
 func with[From, To number](f func(x, y From) To) func(a, b, to op.Shape) func(c *op.Call) {
 	return func(a, b, to op.Shape) func(c *op.Call) { return joined(a, b, to, f) }
 }
 
-// pair applies f element-wise to a and b, which must have the same type. The result has type t. A boolean result is
-// stored as Float, and any other result like the operands.
+// pair applies the binary operation f element-wise to a and b, with broadcasting. The operands must have the same
+// ONNX type, and the result has type t. A boolean result is stored as Float, and any other result like the
+// operands.
 func (g *graph) pair(name string, a, b Value, f pairs, t onnx.Type) (Value, error) {
 	if a.Type != b.Type {
 		return Value{}, fmt.Errorf("operands of %v and %v: want one type", a.Type, b.Type)

@@ -9,7 +9,8 @@ import (
 	"github.com/gorun-ml/gorun/worker/op"
 )
 
-// features returns the preprocessing operators for tabular data.
+// features returns the translators of the ONNX-ML preprocessing operators for tabular data, such as Scaler and
+// Imputer.
 func features() family {
 	return family{
 		"ai.onnx.ml.Scaler":                scaler,
@@ -21,7 +22,7 @@ func features() family {
 	}
 }
 
-// column is a function of an element of a table and its column index.
+// column is a per-column transformation of tabular data: it maps an element and its column index to a new value.
 type column[From, To number] func(x From, column int) To
 
 // columns returns a kernel that applies f to each element of a table with width columns.
@@ -44,7 +45,8 @@ func widthOf(v Value) (int, error) {
 	return v.Shape[len(v.Shape)-1], nil
 }
 
-// spread returns one value per column. The list must have either width entries, or a single entry for all columns.
+// spread expands the values of the named attribute to one per column. The list must have either width entries, or a
+// single entry for all columns.
 func spread[T number](name string, list []T, width int) ([]T, error) {
 	switch len(list) {
 	case width:
@@ -88,7 +90,7 @@ func scaler(g *graph, n *onnx.Node) error {
 	return g.result(n, v, err)
 }
 
-// normalizer divides each row by its norm, unless that is 0.
+// normalizer translates Normalizer, which divides each row by its norm, unless the norm is 0.
 func normalizer(g *graph, n *onnx.Node) error {
 	x, err := g.in(n, 0)
 	if err != nil {

@@ -7,8 +7,8 @@ import (
 	"github.com/gorun-ml/gorun/serving/onnx"
 )
 
-// filter folds a BatchNormalization into the filters and bias of the preceding Conv. It returns the new Conv node,
-// or nil.
+// filter folds the BatchNormalization node n into the filters and bias of the preceding Conv. It returns the new
+// Conv node, or nil if n is another operator or cannot be folded.
 func (s *simplifier) filter(n *onnx.Node) *onnx.Node {
 	if n.Op != "BatchNormalization" || len(n.In) != 5 || integer(n, "training_mode", 0) != 0 {
 		return nil

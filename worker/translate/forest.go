@@ -41,13 +41,13 @@ type thresholdTest[T real] struct {
 	yes, no int32 // indices into tests, or ^leaf
 }
 
-// A vote is the weight that a leaf adds to a target or class.
+// A vote is the weight that a decision tree's leaf adds to the sum of one regression target or class.
 type vote[T real] struct {
 	to     int32
 	weight T
 }
 
-// comparison is the mode of a tree node, numbered as in ONNX.
+// comparison is the mode of a decision tree node (its branch condition, or leaf), numbered as in ONNX.
 type comparison uint8
 
 const (
@@ -173,7 +173,8 @@ func checkAcyclic(nodes []treeNode) error {
 	return nil
 }
 
-// addTests appends the threshold tests that implement b.
+// addTests appends the threshold tests that implement the split node b. The arguments yes and no are the tests or
+// leaves that follow if the split's condition is true or false.
 func (f *forest[T]) addTests(b treeNode, yes, no int32) {
 	v := T(b.value)
 	switch b.compare {
@@ -222,7 +223,7 @@ func (f *forest[T]) atMost(b treeNode, v T, yes, no int32) {
 	}
 }
 
-// equal appends two tests, for x <= v and not x < v.
+// equal implements the split x == v by appending two threshold tests: x <= v, and not x < v.
 func (f *forest[T]) equal(b treeNode, v T, yes, no int32) {
 	f.atMost(b, v, int32(len(f.tests)+1), no)
 	f.plain(b, below(v), no, yes)
@@ -232,13 +233,14 @@ func (f *forest[T]) plain(b treeNode, most T, yes, no int32) {
 	f.tests = append(f.tests, thresholdTest[T]{most: most, feature: int32(b.feature), yes: yes, no: no})
 }
 
-// addNegated appends a test on the negation of a feature.
+// addNegated appends the threshold test −x <= most, where x is the feature that node b splits on.
 func (f *forest[T]) addNegated(b treeNode, most T, yes, no int32) {
 	f.tests = append(f.tests, thresholdTest[T]{most: most, feature: ^int32(b.feature), yes: yes, no: no})
 	f.negated = true
 }
 
-// below returns the next smaller floating-point number. For -∞ it returns NaN, which fails every test.
+// below returns the largest floating-point number that is less than v. For -∞ it returns NaN, which fails every
+// threshold test.
 func below[T real](v T) T {
 	if math.IsInf(float64(v), -1) {
 		return T(math.NaN())
@@ -249,7 +251,7 @@ func below[T real](v T) T {
 	return T(math.Nextafter(float64(v), math.Inf(-1)))
 }
 
-// leaf returns the leaf that row reaches from test i.
+// leaf walks a tree from the test with index i, and returns the index of the leaf that the input row reaches.
 func (f *forest[T]) leaf(i int32, row []T) int32 {
 	for i >= 0 {
 		s := &f.tests[i]
@@ -261,10 +263,11 @@ func (f *forest[T]) leaf(i int32, row []T) int32 {
 	return ^i
 }
 
-// rowBlock is the number of rows that are run through one tree while that tree is in the cache.
+// rowBlock is the number of input rows that are run through one tree while that tree is in the CPU cache.
 const rowBlock = 64
 
-// run aggregates the votes for each row. A target without votes gets −0.
+// run evaluates all trees on each input row, and aggregates the leaf weights per target. A target that no reached
+// leaf has a weight for gets −0.
 func (f *forest[T]) run(c *op.Call, features, targets int) {
 	x, sums := numbers[T](c.In[0].Data), numbers[T](c.Out.Data)
 	for i := range sums {
@@ -307,10 +310,11 @@ func (f *forest[T]) choose(to []T, votes []vote[T]) {
 	}
 }
 
-// unvoted reports whether x is −0, which marks a target without votes. A sum of votes is never −0.
+// unvoted reports whether x is −0, which marks a target or class to which no tree has added a leaf weight. A sum of
+// weights is never −0.
 func unvoted[T real](x T) bool { return x == 0 && math.Signbit(float64(x)) }
 
-// both writes each element of x to to, followed by its negation.
+// both fills its first argument with each element of x followed by that element's negation, and returns it.
 func both[T real](to, x []T) []T {
 	for i, v := range x {
 		to[2*i], to[2*i+1] = v, -v

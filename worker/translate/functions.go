@@ -8,7 +8,7 @@ import (
 	"github.com/gorun-ml/gorun/worker/op"
 )
 
-// functions returns the element-wise unary operators.
+// functions returns the translators of ONNX's element-wise unary operators, such as Relu and Exp.
 func functions() family {
 	f := family{
 		"Relu":       withIntegers(op.ReLU{}, rectified, func(x int64) int64 { return max(x, 0) }),
@@ -63,13 +63,13 @@ func sign(x float64) float64 {
 	return x // 0 and NaN
 }
 
-// fractional returns the translator of a function that is defined only for floating-point types. If fast is not
-// nil, it is gorun's own operator for float32.
+// fractional returns the translator of an element-wise function f that is defined only for floating-point types. If
+// fast is not nil, it is the operator of package op that is used for float32.
 func fractional(fast op.Op, f curve) func(g *graph, n *onnx.Node) error {
 	return func(g *graph, n *onnx.Node) error { return g.function(n, fast, f, nil) }
 }
 
-// withIntegers returns the translator of a function that is also defined for integers.
+// withIntegers is like fractional, for an element-wise function that is also defined for integers, by ofWhole.
 func withIntegers(fast op.Op, f curve, ofWhole func(x int64) int64) func(g *graph, n *onnx.Node) error {
 	return func(g *graph, n *onnx.Node) error { return g.function(n, fast, f, ofWhole) }
 }
@@ -83,7 +83,8 @@ func (g *graph) function(n *onnx.Node, fast op.Op, f curve, ofWhole func(x int64
 	return g.result(n, v, err)
 }
 
-// each applies a function element-wise, in the type of v.
+// each applies a function to every element of v, and keeps v's type. It uses the operator fast for float32 if that
+// is not nil, f for other floating-point values, and ofWhole for integers.
 func (g *graph) each(v Value, fast op.Op, f curve, ofWhole func(x int64) int64) (Value, error) {
 	switch {
 	case v.Type == onnx.Float32 && fast != nil:
@@ -110,7 +111,7 @@ func (g *graph) each(v Value, fast op.Op, f curve, ofWhole func(x int64) int64) 
 	return v, fmt.Errorf("an operand of %v is not supported", v.Type)
 }
 
-// test applies the predicate f element-wise.
+// test translates a node such as IsNaN, whose result is the predicate f applied to each element of its input.
 func (g *graph) test(n *onnx.Node, f func(x float64) bool) error {
 	v, err := g.in(n, 0)
 	if err != nil {

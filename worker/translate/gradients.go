@@ -11,15 +11,16 @@ import (
 // is a float32 in the first slot and 0 in the second. gorun's float32 operators can therefore add, slice and move
 // such gradients like any others.
 
-// A derivative computes the gradient of one operand of a kernel. The operands of add are the output gradient,
-// followed by the values listed in reads. The buffer c.Out is zeroed before add is called.
+// A derivative computes the gradient of one operand of a kernel. Its function add receives the output gradient as
+// the first operand, followed by the forward values listed in reads. The buffer c.Out is zeroed before add is
+// called.
 type derivative struct {
 	reads []op.Ref
 	add   func(c *op.Call)
 }
 
-// A gradient returns the derivative for operand i of a kernel, or nil if the result does not depend on that
-// operand.
+// A gradient is the backward pass of a kernel. It returns the derivative for operand i, or nil if the result does
+// not depend on that operand.
 type gradient func(i int) *derivative
 
 // only returns the gradient of a kernel that is differentiable only in its first operand.
@@ -32,7 +33,7 @@ func only(add func(c *op.Call), reads ...op.Ref) gradient {
 	}
 }
 
-// A kernel is an op.Op that the translator creates for one particular node of a graph.
+// A kernel is an op.Op that the translator creates from a Go function for one particular node of an ONNX graph.
 type kernel struct {
 	name string
 	out  op.Shape // the stored shape of the result
@@ -49,8 +50,8 @@ func (k *kernel) Shape([]op.Shape) (op.Shape, error) { return k.out, nil }
 
 func (k *kernel) Run(c *op.Call) { k.run(c) }
 
-// Backward returns a failing step for a gradient that is not implemented, so that it is never silently treated as
-// 0.
+// Backward returns the steps that compute the gradients of the kernel's operands. A gradient that is not
+// implemented gets a step that fails, so that it is never silently treated as 0.
 func (k *kernel) Backward(in []op.Shape) op.Backward {
 	b := op.Backward{Of: make([]int, len(in))}
 	for i := range in {
@@ -88,14 +89,15 @@ func (e *GradientError) Error() string {
 	return fmt.Sprintf("%s has no gradient: exclude the weights before it from training, or end the network before it", e.node)
 }
 
-// compute adds a kernel that calls run on the operands in their storage types. The type, storage type and shape of
-// out must be set. The kernel has no gradient, so weights before it cannot be trained, unless its operand or result
-// is an integer.
+// compute adds a kernel to the program that calls run on the operands in their storage types, and returns its
+// result. The caller sets the result's type, storage type and shape in out. The kernel has no gradient, so weights
+// before it cannot be trained, unless its operand or result is an integer.
 func (g *graph) compute(name string, out Value, ties [][]int, run func(c *op.Call), in ...Value) (Value, error) {
 	return g.derive(name, out, ties, run, nil, in...)
 }
 
-// derive is like compute, for a kernel with a gradient.
+// derive adds a differentiable kernel to the program and returns its result. It is like compute, with an additional
+// argument for the kernel's gradient.
 func (g *graph) derive(name string, out Value, ties [][]int, run func(c *op.Call), by gradient, in ...Value) (Value, error) {
 	k := &kernel{name: name, out: out.stored(), run: run}
 	if g.training {
@@ -176,15 +178,16 @@ func copied(run func(c *op.Call), out Value, in []Value, sources ...int) gradien
 	}
 }
 
-// enumerate sets the bits of each element to its 1-based index.
+// enumerate overwrites each element of x with its 1-based index, stored as a uint32 bit pattern, so that copies of
+// the elements can be traced.
 func enumerate(x []float32) {
 	for k := range x {
 		x[k] = math.Float32frombits(uint32(k + 1))
 	}
 }
 
-// copy adds a kernel that only copies elements from the operands listed in sources. They must have the same storage
-// type as out.
+// copy adds a differentiable kernel to the program whose function run only copies elements to the result, from the
+// operands listed in sources. Those must have the same storage type as out.
 func (g *graph) copy(name string, out Value, ties [][]int, run func(c *op.Call), sources []int, in ...Value) (Value, error) {
 	counted := len(g.counted)
 	v, err := g.derive(name, out, ties, run, copied(run, out, in, sources...), in...)

@@ -9,7 +9,7 @@ import (
 	"github.com/gorun-ml/gorun/worker/op"
 )
 
-// images returns the convolution and pooling operators.
+// images returns the translators of ONNX's convolution and pooling operators.
 func images() family {
 	return family{
 		"Conv":              convNode,
@@ -47,7 +47,8 @@ func convNode(g *graph, n *onnx.Node) error {
 	return g.result(n, v, err)
 }
 
-// convolve computes in float32.
+// convolve applies the 1D or 2D convolution that node n describes to x, optionally followed by a ReLU. It computes
+// in float32 and casts the result to the type of x.
 func (g *graph) convolve(n *onnx.Node, x, filter Value, bias []Value, relu bool) (Value, error) {
 	t, axes := x.Type, len(x.Shape)
 	if len(filter.Shape) != axes || axes < 3 || axes > 4 {
@@ -153,7 +154,8 @@ func convTranspose(g *graph, n *onnx.Node) error {
 	return g.result(n, v, nil)
 }
 
-// perChannel combines v with one value per channel, using the binary operation f.
+// perChannel applies the binary operation named f, such as "+", to v and a vector with one value per channel (axis
+// 1 of v).
 func (g *graph) perChannel(f string, v, by Value) (Value, error) {
 	to := make(op.Shape, len(v.Shape)-1)
 	for i := range to {
@@ -170,7 +172,8 @@ func (g *graph) perChannel(f string, v, by Value) (Value, error) {
 // crop describes one output axis of a transposed convolution, and the range of it that is kept.
 type crop struct{ stride, dilation, from, count int }
 
-// transposed returns the uncropped size of each output axis, and how to crop it.
+// transposed returns, for each spatial axis of the ConvTranspose node n, the size of the uncropped output and the
+// range of it to keep.
 func transposed(n *onnx.Node, x, filter op.Shape) (whole []int, cut []crop, err error) {
 	axes := len(x) - 2
 	at := func(name string, i, otherwise int) int {

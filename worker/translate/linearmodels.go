@@ -7,7 +7,8 @@ import (
 	"github.com/gorun-ml/gorun/worker/op"
 )
 
-// linearModels returns the linear classifier and regressor, whose weights are attributes of the node.
+// linearModels returns the translators of the ONNX-ML linear classifier and regressor, whose weights are attributes
+// of the node.
 func linearModels() family {
 	return family{
 		"ai.onnx.ml.LinearClassifier": func(g *graph, n *onnx.Node) error {
@@ -62,10 +63,12 @@ func (g *graph) classifyTwo(n *onnx.Node, sums Value, l labels, transform transf
 	})
 }
 
-// weights holds a node's coefficients, with shape features × targets, and its intercepts.
+// weights holds the coefficients w, with shape features × targets, and the intercepts b of a LinearClassifier or
+// LinearRegressor node.
 type weights struct{ w, b Value }
 
-// weighted returns x·coefficients + intercepts for the given number of targets.
+// weighted evaluates the linear model of node n. It returns input·coefficients + intercepts, with one column per
+// target.
 func (g *graph) weighted(n *onnx.Node, targets int) (Value, error) {
 	x, err := g.table(n, 0)
 	if err != nil {

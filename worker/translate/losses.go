@@ -9,7 +9,7 @@ import (
 	"github.com/gorun-ml/gorun/worker/op"
 )
 
-// losses returns the loss operators, which take class indices as targets.
+// losses returns the translators of ONNX's loss operators, which take class indices as targets.
 func losses() family {
 	return family{
 		"NegativeLogLikelihoodLoss": func(g *graph, n *onnx.Node) error {

@@ -10,7 +10,7 @@ import (
 	"github.com/gorun-ml/gorun/worker/op"
 )
 
-// norms returns the normalization operators.
+// norms returns the translators of ONNX's normalization operators, such as LayerNormalization.
 func norms() family {
 	return family{
 		"LayerNormalization":        layerNorm,
@@ -141,8 +141,8 @@ func rmsNorm(g *graph, n *onnx.Node) error {
 	return g.result(n, v, err)
 }
 
-// batchNorm translates BatchNormalization in evaluation mode. The mask and moments operands are unused
-// placeholders.
+// batchNorm translates BatchNormalization in evaluation mode. It passes zeros for the mask and moments operands of
+// op.BatchNorm, which evaluation does not use.
 func batchNorm(g *graph, n *onnx.Node) error {
 	if integer(n, "training_mode", 0) != 0 {
 		return errors.New("training_mode is not supported")
@@ -200,7 +200,8 @@ func (g *graph) frozenNorm(n *onnx.Node, in []Value) error {
 	return g.result(n, v, err)
 }
 
-// normalized implements batchNorm for any type.
+// normalized translates BatchNormalization with element-wise operations, for the types and shapes that op.BatchNorm
+// is not used for.
 func (g *graph) normalized(n *onnx.Node, in []Value) error {
 	v, err := g.perChannel("-", in[0], in[3])
 	if err != nil {
@@ -253,7 +254,8 @@ func groupNorm(g *graph, n *onnx.Node) error {
 	return g.result(n, v, err)
 }
 
-// grouped normalizes each group of channels in each row.
+// grouped implements group and instance normalization. It normalizes each group of channels of each sample, then
+// applies the per-channel gain and offset.
 func (g *graph) grouped(x, gain, offset Value, groups int, eps float32) (Value, error) {
 	s := x.Shape
 	if len(s) < 3 || groups < 1 || s[1]%groups != 0 {

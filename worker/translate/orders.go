@@ -10,7 +10,7 @@ import (
 	"github.com/gorun-ml/gorun/worker/op"
 )
 
-// orders returns the operators that rank elements.
+// orders returns the translators of the ONNX operators that order elements by value, such as ArgMax and TopK.
 func orders() family {
 	return family{
 		"ArgMax":  func(g *graph, n *onnx.Node) error { return g.best(n, 1) },
@@ -45,7 +45,8 @@ func (g *graph) best(n *onnx.Node, sign int) error {
 	return g.result(n, v, err)
 }
 
-// arg computes an argmax or argmin, and keeps the axis with size 1. Integers are compared as float64.
+// arg returns the argmax (sign 1) or argmin (sign -1) of x along axis a, which is kept with size 1. If last is set,
+// ties go to the last index. Integers are compared as float64.
 func (g *graph) arg(x Value, a, sign int, last bool) (Value, error) {
 	if !floating(x.Type) && !isInteger(x.Type) {
 		return x, fmt.Errorf("an operand of %v is not supported", x.Type)
@@ -149,7 +150,8 @@ func hardmax(g *graph, n *onnx.Node) error {
 // maxInsertionK is the largest k for which sortFirst uses insertion instead of a full sort.
 const maxInsertionK = 64
 
-// sortFirst fills order[:k] with the first k indices in stable sorted order.
+// sortFirst is a partial, stable argsort. It fills order[:k] with the k indices below len(order) that compare sorts
+// first.
 func sortFirst(order []int, k int, compare func(i, j int) int) {
 	if k > maxInsertionK {
 		for i := range order {

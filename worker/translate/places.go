@@ -9,7 +9,8 @@ import (
 	"github.com/gorun-ml/gorun/worker/op"
 )
 
-// places returns the operators that rearrange the elements of a tensor.
+// places returns the translators of the ONNX operators that rearrange the elements of a tensor, such as Tile and
+// Pad.
 func places() family {
 	return family{
 		"Tile": tile, "Pad": padNode, "DepthToSpace": depthToSpace, "SpaceToDepth": spaceToDepth,
@@ -17,7 +18,7 @@ func places() family {
 	}
 }
 
-// tile repeats x along each axis.
+// tile translates Tile, which repeats its input along each axis.
 func tile(g *graph, n *onnx.Node) error {
 	x, err := g.in(n, 0)
 	if err != nil {
@@ -223,7 +224,7 @@ func spaceToDepth(g *graph, n *onnx.Node) error {
 	return g.result(n, v, err)
 }
 
-// reorder reshapes x to split, permutes its axes by order, and reshapes the result to to.
+// reorder reshapes x to the shape split, permutes its axes by order, and reshapes the result to the last argument.
 func (g *graph) reorder(x Value, split op.Shape, order []int, to op.Shape) (Value, error) {
 	x, err := g.reshape(x, split)
 	if err == nil {

@@ -107,8 +107,8 @@ func (g *graph) maxPoolValues(x Value, o op.MaxPool2D) (Value, error) {
 	return g.line(v, err, axes)
 }
 
-// numbered converts indices within each plane to flat indices into the tensor. If columns is set, it uses
-// column-major order within a plane.
+// numbered converts MaxPool's indices of maxima from offsets within one channel to flat indices into the input,
+// whose shape is x. If columns is set, it uses column-major order within a channel.
 func (g *graph) numbered(places Value, x op.Shape, columns bool) (Value, error) {
 	planes, size := x[0]*x[1], x[2:].Size()
 	height, width := 1, size
@@ -189,7 +189,7 @@ func lpPool(g *graph, n *onnx.Node) error {
 	return g.result(n, v, err)
 }
 
-// pool applies one of gorun's 2D pooling operators.
+// pool applies o, a 2D pooling operator of package op, to x. A 1D input is treated as an image of height 1.
 func (g *graph) pool(x Value, o op.Op) (Value, error) {
 	axes := len(x.Shape)
 	x, err := g.image(x)
@@ -200,7 +200,8 @@ func (g *graph) pool(x Value, o op.Op) (Value, error) {
 	return g.line(v, err, axes)
 }
 
-// slide reduces each window of x with f. The result is stored as float64 or, if h is Whole, as integers.
+// slide implements pooling for any window and type: it slides w over each channel of x, and reduces the covered
+// elements with f. The result is stored as float64 or, if h is Whole, as integers.
 func (g *graph) slide(x Value, w *window, h Held, f func(plane []float64, covered []int, size int) float64, back gradient) (Value, error) {
 	if !floating(x.Type) && !isInteger(x.Type) {
 		return x, fmt.Errorf("an operand of %v is not supported", x.Type)

@@ -9,7 +9,7 @@ import (
 	"github.com/gorun-ml/gorun/worker/op"
 )
 
-// products returns the matrix multiplication operators.
+// products returns the translators of ONNX's Gemm and MatMul operators.
 func products() family {
 	return family{
 		"Gemm": gemmNode,
@@ -83,7 +83,9 @@ func gemmNode(g *graph, n *onnx.Node) error {
 	return g.result(n, v, err)
 }
 
-// linearTransposed multiplies by a parameter in its stored out × in layout, to avoid a transpose in every step.
+// linearTransposed translates a Gemm with transB whose weight w is trainable. It uses w in its stored out × in
+// layout, to avoid a transpose in every step. It returns done = false if the node's bias is not a vector with one
+// element per output.
 func (g *graph) linearTransposed(n *onnx.Node, x, w Value) (done bool, err error) {
 	if !has(n, 2) {
 		return true, g.linear(n, op.Linear{TransB: true}, x, w)
@@ -95,7 +97,8 @@ func (g *graph) linearTransposed(n *onnx.Node, x, w Value) (done bool, err error
 	return true, g.linear(n, op.Linear{TransB: true}, x, w, bias)
 }
 
-// linear applies o, and fuses a following ReLU into it.
+// linear translates node n as the op.Linear o of x, w and an optional bias. It fuses a following Relu node into the
+// operator.
 func (g *graph) linear(n *onnx.Node, o op.Linear, x, w Value, bias ...Value) error {
 	in := []Value{x, w}
 	for _, b := range bias {

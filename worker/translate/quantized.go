@@ -9,8 +9,8 @@ import (
 	"github.com/gorun-ml/gorun/worker/op"
 )
 
-// quantized returns the 8-bit quantization operators. They compute in float32, which represents 8-bit integers and
-// their products exactly. Sums are exact up to 2²⁴.
+// quantized returns the translators of ONNX's 8-bit quantization operators. They compute in float32, which
+// represents 8-bit integers and their products exactly. Sums are exact up to 2²⁴.
 func quantized() family {
 	all := family{
 		"QuantizeLinear":        quantizeLinear,
@@ -53,7 +53,8 @@ func ends(t onnx.Type) (least, most float32, err error) {
 	return 0, 0, fmt.Errorf("quantization to %v is not supported: want an 8-bit integer type", t)
 }
 
-// zeroPoint returns operand i of n, or 0 if it is absent.
+// zeroPoint returns the quantization zero point that is operand i of node n, or a 0 of type t if that operand is
+// absent.
 func (g *graph) zeroPoint(n *onnx.Node, i int, t onnx.Type) (Value, error) {
 	if !has(n, i) {
 		return constantOf(t, nil, float32(0)), nil
@@ -202,7 +203,8 @@ func byteRange(c *op.Call) {
 	c.Out.Data[0], c.Out.Data[1] = scale, max(0, min(255, even(-least/scale)))
 }
 
-// centered returns operand i of n minus its zero point, which is operand zero.
+// centered returns the quantized operand i of node n as float32, minus its zero point. The argument zero is the
+// index of the operand that holds the zero point.
 func (g *graph) centered(n *onnx.Node, i, zero, axis int) (Value, error) {
 	x, err := g.in(n, i)
 	if err != nil {

@@ -11,7 +11,7 @@ import (
 	"github.com/gorun-ml/gorun/worker/op"
 )
 
-// recurrent returns the recurrent layer operators.
+// recurrent returns the translators of ONNX's RNN, GRU and LSTM operators.
 func recurrent() family {
 	return family{
 		"RNN":  func(g *graph, n *onnx.Node) error { return g.recur(n, 1, newPlain) },
@@ -20,15 +20,16 @@ func recurrent() family {
 	}
 }
 
-// A cell computes one time step in one direction. The slice gates holds the input's contribution, gates × hidden
-// values per row. The cell updates state (the hidden state) and memory (the cell state) in place.
+// A cell computes one time step of a recurrent layer in one direction. The slice gates holds the input's
+// contribution, gates × hidden values per row. The cell updates state (the hidden state) and memory (the cell
+// state) in place.
 type cell func(w *gemm.Workspace, gates, state, memory []float32)
 
-// direction holds the attributes and weights of one direction of a layer. The recurrent weights have shape hidden ×
-// gates·hidden.
+// direction holds the attributes and weights of one direction (forward or reverse) of a recurrent layer. The
+// recurrent weights have shape hidden × gates·hidden.
 type direction struct {
 	hidden, gates int
-	recurrent     []float32 // transposed
+	recurrent     []float32 // the recurrent weights, transposed from the ONNX layout
 	bias          []float32 // the recurrent bias
 	peepholes     []float32
 	activations   []func(x float32) float32
@@ -129,8 +130,8 @@ func (g *graph) recur(n *onnx.Node, gates int, newCell func(d *direction) cell) 
 	return err
 }
 
-// states returns the optional operands or their defaults: biases, sequence lengths, initial hidden and cell states,
-// and peepholes.
+// states returns the optional operands of the recurrent node n, or their defaults: biases, sequence lengths,
+// initial hidden and cell states, and peepholes.
 func (g *graph) states(n *onnx.Node, s sequences, rowsFirst bool) ([]Value, error) {
 	zeros := func(shape ...int) Value {
 		return constantOf(onnx.Float32, shape, make([]float32, op.Shape(shape).Size())...)
@@ -164,7 +165,7 @@ func (g *graph) states(n *onnx.Node, s sequences, rowsFirst bool) ([]Value, erro
 	return list, nil
 }
 
-// settings returns the attributes of each direction.
+// settings reads the activations and other attributes of the recurrent node n, for each of its directions.
 func (s sequences) settings(n *onnx.Node) ([]direction, error) {
 	defaults := map[string][]string{"RNN": {"Tanh"}, "GRU": {"Sigmoid", "Tanh"}, "LSTM": {"Sigmoid", "Tanh", "Tanh"}}[n.Op]
 	names, ok := n.Attribute("activations").([]string)
@@ -231,8 +232,8 @@ func activation(name string, at int, alphas, betas []float32) (curve, error) {
 	return curve{}, fmt.Errorf("the activation %s is not supported", name)
 }
 
-// run processes all sequences. For each direction, one matrix multiplication computes the input's contribution to
-// all steps.
+// run is the inference kernel of a recurrent layer, which processes all sequences of a batch. For each direction,
+// one matrix multiplication computes the input's contribution to all time steps.
 func (s sequences) run(c *op.Call, cells []direction, newCell func(d *direction) cell) {
 	x, w, r, bias := c.In[0].Data, c.In[1].Data, c.In[2].Data, c.In[3].Data
 	lengths, states, memories, peepholes := numbers[int64](c.In[4].Data), c.In[5].Data, c.In[6].Data, c.In[7].Data
@@ -276,7 +277,8 @@ func (s sequences) run(c *op.Call, cells []direction, newCell func(d *direction)
 	}
 }
 
-// add adds the hidden state's contribution to the gates in [from, to) of each row.
+// add adds state · recurrent weights + recurrent bias to each row of gates, for the half-open range of gate indices
+// that the last two arguments give.
 func (d *direction) add(w *gemm.Workspace, gates, state []float32, from, to int) {
 	rows, wide := len(state)/d.hidden, d.gates*d.hidden
 	n := (to - from) * d.hidden

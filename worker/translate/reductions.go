@@ -8,7 +8,7 @@ import (
 	"github.com/gorun-ml/gorun/worker/op"
 )
 
-// reductions returns the operators that reduce over axes.
+// reductions returns the translators of the ONNX operators that reduce over axes, such as ReduceSum.
 func reductions() family {
 	f := family{"ReduceMean": reduceMean, "ReduceSum": reduceSum}
 	for name, r := range map[string]reduction{
@@ -32,7 +32,9 @@ func reductions() family {
 	return f
 }
 
-// A reduction folds elements with join, starting at from, and then applies after if that is set.
+// A reduction defines a reduction over axes, such as a sum or a norm. It starts with the initial value in the field
+// from, accumulates elements with the function join, and applies the function in the field after, if set, to the
+// total.
 type reduction struct {
 	join  func(sum, x float64) float64
 	from  float64
@@ -41,7 +43,7 @@ type reduction struct {
 	picks bool                            // the result is one of the elements, and ties share its gradient
 }
 
-// Reductions that several operators use.
+// Reductions that several ONNX operators share: maximum, L1 norm, L2 norm and log of the sum.
 var (
 	greatest = reduction{
 		join: larger[float64], from: math.Inf(-1), picks: true,

@@ -10,7 +10,7 @@ import (
 	"github.com/gorun-ml/gorun/worker/op"
 )
 
-// resizes returns the resizing operators. They resample one axis at a time.
+// resizes returns the translators of ONNX's Resize and Upsample operators. They resample one axis at a time.
 func resizes() family {
 	return family{
 		"Resize": func(g *graph, n *onnx.Node) error {
@@ -105,7 +105,8 @@ func (g *graph) resize(n *onnx.Node, first int) error {
 	return g.result(n, v, err)
 }
 
-// scales returns the scale factor and the output size for each of axes. The node specifies one of the two.
+// scales returns the scale factor and the output size for each resized axis of the Resize or Upsample node n. The
+// node specifies one of the two. The argument first is the index of its scales operand.
 func (g *graph) scales(n *onnx.Node, first int, x op.Shape, axes []int) (scales []float64, sizes []int, err error) {
 	if has(n, first+1) {
 		if sizes, err = g.list(n, first+1); err != nil {
@@ -192,7 +193,8 @@ func (r resampling) at(i float64) (float64, error) {
 	return 0, fmt.Errorf("unknown coordinate_transformation_mode %s", r.coordinates)
 }
 
-// taps returns the taps of each output index. An index that gets the extrapolation value has none.
+// taps returns, for each output index of the resized axis, the input indices and weights to interpolate from. An
+// index that gets the extrapolation value has none.
 func (r resampling) taps() ([][]tap, error) {
 	all := make([][]tap, r.count)
 	for i := range all {
@@ -232,7 +234,8 @@ func (r resampling) round(at float64) (int, error) {
 	return 0, fmt.Errorf("unknown nearest_mode %s", r.nearest)
 }
 
-// weighted returns the filter's taps around the coordinate at. Their weights sum to 1.
+// weighted returns the input indices and weights of linear or cubic interpolation at the given input coordinate.
+// The weights sum to 1.
 func (r resampling) weighted(at float64) ([]tap, error) {
 	var reach float64
 	var of func(x float64) float64
@@ -278,7 +281,8 @@ func keys(x, a float64) float64 {
 	return 0
 }
 
-// resample computes each index along axis a from its taps. An index without taps gets the value outside.
+// resample resizes axis a of x. Output index i is the weighted sum of the inputs listed in taps[i], or the
+// extrapolation value (the last argument) if that list is empty.
 func (g *graph) resample(x Value, a int, taps [][]tap, outside float32) (Value, error) {
 	out := Value{Type: x.Type, Held: Float, Shape: slices.Clone(x.Shape)}
 	out.Shape[a] = len(taps)

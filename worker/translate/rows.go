@@ -27,18 +27,20 @@ const (
 	mixed   rowLayout = -1 // the value mixes several rows
 )
 
-// free marks an axis that is not tied to any axis of the result.
+// free marks an operand's axis that has no index-for-index counterpart in the result, so that the operator mixes
+// elements along it (see rowLayout).
 const free = -1
 
-// constant records a constant that is combined with the rows. It must be the same for every row and every batch
-// size.
+// constant records a constant tensor that the graph combines with the rows of a batch. For the rows to be
+// independent of their batch, the tensor must be the same for every row and every batch size.
 type constant struct {
 	data  []float32
 	apart int // number of contiguous elements that belong to one row
 	count int
 }
 
-// resultRows returns the row layout of an operator's result.
+// resultRows returns where the batch dimension is in the result of operator o, or mixed if the operator combines
+// different rows.
 func (g *graph) resultRows(o op.Op, out op.Shape, ties [][]int, in []Value) rowLayout {
 	at := nowhere
 	join := func(p rowLayout) {
@@ -78,7 +80,8 @@ func (g *graph) apart(v Value) bool {
 	return v.rows == first && len(v.Shape) > 0 && v.Shape[0] == g.rows
 }
 
-// follow returns the row layout that the operand v gives a result of shape out.
+// follow returns where the batch dimension of operand v ends up in a result of shape out. The slice ties maps each
+// axis of v to an axis of the result.
 func (g *graph) follow(v Value, out op.Shape, ties []int) rowLayout {
 	a, within := g.axis(v.Shape, v.rows)
 	if a < 0 || a >= len(ties) || ties[a] == free || out[ties[a]] != v.Shape[a] {
@@ -123,9 +126,9 @@ func (g *graph) alike(v Value, out op.Shape, p rowLayout, ties []int) bool {
 	return true
 }
 
-// withinRows reports whether a kernel that copies from its first operand at constant indices reads each row from
-// the same row, at the same offsets. Masks that are indexed by row and position are such a case. It returns the
-// offsets.
+// withinRows reports whether a kernel that copies from its first operand at constant indices keeps batch rows
+// independent: each result row must read the same offsets of the corresponding operand row. Masks that are indexed
+// by row and position are such a case. It also returns the offsets.
 func (g *graph) withinRows(run func(c *op.Call), out Value, in []Value) (places []float32, ok bool) {
 	x, size := in[0].stored(), out.stored().Size()
 	if in[0].rows != first || size%g.rows != 0 || slices.ContainsFunc(in[1:], func(v Value) bool { return !v.isConstant() }) {

@@ -9,7 +9,7 @@ import (
 	"github.com/gorun-ml/gorun/worker/op"
 )
 
-// samples returns the operators that interpolate images at arbitrary coordinates.
+// samples returns the translator of ONNX's GridSample operator, which interpolates images at arbitrary coordinates.
 func samples() family { return family{"GridSample": gridSample} }
 
 // sampling holds the attributes of a GridSample.
@@ -87,7 +87,8 @@ func (s sampling) read(shape op.Shape, x, grid, out []float64) {
 	}
 }
 
-// taps returns the pixels and weights for a normalized coordinate between -1 and 1.
+// taps returns the pixel indices and interpolation weights along an axis of the given size, for a grid coordinate
+// that is normalized to the range -1 to 1.
 func (s sampling) taps(at float64, size int) (taps []tap) {
 	if s.corners {
 		at = (at + 1) / 2 * float64(size-1)
@@ -132,7 +133,7 @@ func (s sampling) taps(at float64, size int) (taps []tap) {
 	return taps
 }
 
-// reflected reflects the coordinate at into [low, high].
+// reflected mirrors a coordinate at the bounds low and high until it lies between them, as reflection padding does.
 func reflected(at, low, high float64) float64 {
 	size := high - low
 	if size <= 0 {

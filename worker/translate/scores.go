@@ -36,7 +36,8 @@ func (g *graph) labels(n *onnx.Node) (labels, error) {
 // A decider converts a row's raw per-class sums to scores, and returns the index of the predicted class.
 type decider func(sums []float64, scores []float32) (class int)
 
-// classify sets both outputs of a classifier: each row's label, and the given number of scores per row.
+// classify sets both outputs of the classifier node n: each row's label, and the given number of scores per row.
+// The decider derives them from sums, the model's raw outputs.
 func (g *graph) classify(n *onnx.Node, sums Value, l labels, scores int, of decider) error {
 	rows, width := sums.Shape[0], sums.Shape[1]
 	run := func(c *op.Call) {
@@ -67,7 +68,8 @@ func (g *graph) classify(n *onnx.Node, sums Value, l labels, scores int, of deci
 	return errors.Join(g.name(n, 0, label), g.name(n, 1, score))
 }
 
-// finish adds a base value to each column of a regressor's sums, and applies the transform to each row.
+// finish computes a regressor's output from its raw sums. It adds a base value to each column, and applies the
+// post_transform to each row.
 func (g *graph) finish(sums Value, base []float64, transform transform) (Value, error) {
 	rows, width := sums.Shape[0], sums.Shape[1]
 	if len(base) > 0 && len(base) != width {
@@ -105,7 +107,8 @@ func rowReader(data []float32, h Held, width int) func(r int, to []float64) {
 	}
 }
 
-// A transform is a post_transform, which is applied to each row's scores.
+// A transform is the post_transform of an ONNX-ML classifier or regressor, such as a softmax. It is applied to each
+// row's scores.
 type transform struct {
 	name string
 	of   func(scores []float64)
@@ -160,7 +163,8 @@ func probit(p float64) float64 {
 	return math.Copysign(math.Sqrt2*math.Sqrt(-v+math.Sqrt(v*v-l/a)), x)
 }
 
-// normalizeScores applies a softmax to scores in place. Scores for which out is true are not exponentiated.
+// normalizeScores applies a softmax to scores in place. Scores for which the function out returns true are not
+// exponentiated, so that a 0 stays 0 in SOFTMAX_ZERO.
 func normalizeScores(scores []float64, out func(x float64) bool) {
 	most := math.Inf(-1)
 	for _, x := range scores {

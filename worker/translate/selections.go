@@ -8,7 +8,7 @@ import (
 	"github.com/gorun-ml/gorun/worker/op"
 )
 
-// selections returns the operators that slice, gather and concatenate tensors.
+// selections returns the translators of the ONNX operators that slice, split, gather and concatenate tensors.
 func selections() family {
 	return family{
 		"Slice":  slice,
@@ -233,7 +233,8 @@ func gather(g *graph, n *onnx.Node) error {
 	return g.result(n, v, err)
 }
 
-// lookUp gathers with indices that come from the request. An index that is out of range is the request's error.
+// lookUp gathers slices of x along axis a, at indices that are known only at run time. An index that is out of
+// range is reported as an error in the inference request.
 func (g *graph) lookUp(x, ids Value, a int, to op.Shape) (Value, error) {
 	ids, err := g.as(ids, Whole)
 	if err != nil {

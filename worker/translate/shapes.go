@@ -8,7 +8,7 @@ import (
 	"github.com/gorun-ml/gorun/worker/op"
 )
 
-// shapes returns the operators that change a tensor's shape or layout, but not its values.
+// shapes returns the translators of the ONNX operators that change a tensor's shape or layout, but not its values.
 func shapes() family {
 	return family{
 		"Identity": func(g *graph, n *onnx.Node) error {
@@ -96,7 +96,8 @@ func dropout(g *graph, n *onnx.Node) error {
 	return g.name(n, 0, x)
 }
 
-// shaped reshapes operand 0 of n to the shape that to returns.
+// shaped translates a node that only reshapes its first operand. The function argument maps the operand's shape to
+// the result's.
 func (g *graph) shaped(n *onnx.Node, to func(s op.Shape) (op.Shape, error)) error {
 	v, err := g.in(n, 0)
 	if err != nil {

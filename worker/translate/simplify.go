@@ -8,8 +8,8 @@ import (
 	"github.com/gorun-ml/gorun/serving/onnx"
 )
 
-// A simplifier fuses patterns of nodes into single operators. It matches each pattern backward from its last node.
-// Nodes that are left without readers are then removed.
+// A simplifier fuses patterns of ONNX nodes into single operators. It matches each pattern backward from its last
+// node. Nodes that are left without readers are then removed.
 type simplifier struct {
 	made      map[string]*onnx.Node
 	constants map[string]onnx.Tensor
@@ -21,8 +21,8 @@ type simplifier struct {
 // emit for older opsets, and folds batch norms into the preceding convolutions.
 func Simplify(m *onnx.Model) *onnx.Model { return simplify(m, true) }
 
-// Join is like Simplify, for a model that will be trained. It does not fold weights, so each keeps its name and
-// values.
+// Join returns an equivalent of m in which GELU and layer norm patterns are fused, for a model that will be
+// trained. Unlike Simplify, it does not fold batch norms, so each weight keeps its name and values.
 func Join(m *onnx.Model) *onnx.Model { return simplify(m, false) }
 
 func simplify(m *onnx.Model, fold bool) *onnx.Model {
@@ -78,7 +78,8 @@ func liveNodes(m *onnx.Model) []onnx.Node {
 	return kept
 }
 
-// by returns the node that produces name, if it has the given operator and at least that many operands.
+// by returns the node that produces the named value, if it has the given operator and at least the given number of
+// operands. Otherwise it returns nil.
 func (s *simplifier) by(name, operator string, operands int) *onnx.Node {
 	if n := s.made[name]; n != nil && n.Op == operator && len(n.In) >= operands {
 		return n
@@ -114,8 +115,8 @@ func singles(t onnx.Tensor) []float64 {
 	return list
 }
 
-// factors decomposes name into the product of a scalar and a list of other values. It goes back at most depth
-// nodes, and stops at x.
+// factors decomposes the named value into the product of a scalar and a list of other values. It follows at most
+// depth nodes backward, and does not decompose the value named x.
 func (s *simplifier) factors(name, x string, depth int) (by float64, list []string) {
 	if v, ok := s.number(name); ok {
 		return v, nil
@@ -145,8 +146,8 @@ func (s *simplifier) factorsOf(n *onnx.Node, x string, depth int) (by float64, l
 // maxFactorDepth is the maximum number of nested multiplications in a pattern.
 const maxFactorDepth = 4
 
-// gelu matches x/2 · (1 + erf(x/√2)) or x/2 · (1 + tanh(√(2/π) · (x + 0.044715·x³))), with the factors in any
-// order.
+// gelu returns a Gelu node if n ends the pattern x/2 · (1 + erf(x/√2)) or x/2 · (1 + tanh(√(2/π) · (x +
+// 0.044715·x³))), with the factors in any order. Otherwise it returns nil.
 func (s *simplifier) gelu(n *onnx.Node) *onnx.Node {
 	if n.Op != "Mul" || len(n.In) != 2 {
 		return nil
@@ -196,7 +197,8 @@ func (s *simplifier) gated(name string) (x, approximate string) {
 	return "", ""
 }
 
-// layerNorm matches (x − mean) / √(variance + ε) · gain + offset over the last axis.
+// layerNorm returns a LayerNormalization node if n ends the pattern (x − mean) / √(variance + ε) · gain + offset
+// over the last axis. Otherwise it returns nil.
 func (s *simplifier) layerNorm(n *onnx.Node) *onnx.Node {
 	if n.Op != "Add" || len(n.In) != 2 {
 		return nil

@@ -53,8 +53,9 @@ func either(first bool, a, b float64) float64 {
 	return b
 }
 
-// paired returns the gradient of a binary operation whose operands have storage type h and are broadcast to the
-// shape to. The gradient of a broadcast operand is summed.
+// paired returns the gradient of the named element-wise binary operation, or nil if it has none. The operands have
+// storage type h and shapes a and b, and are broadcast to the result's shape. The gradient of a broadcast operand
+// is summed.
 func paired(name string, h Held, a, b, to op.Shape) gradient {
 	slopes, known := partials[name]
 	if !known {
@@ -102,7 +103,8 @@ func paired(name string, h Held, a, b, to op.Shape) gradient {
 	}
 }
 
-// addScaled adds by·x to to. If step is 0, it adds the sum of by·x to to[0] instead.
+// addScaled adds x times a scale factor to the first argument, element-wise. If step is 0, it adds the scaled sum
+// of x to the first element instead.
 func addScaled(to []float32, step int, x []float32, by float32) {
 	if step == 0 {
 		to[0] += by * vec.Sum(x)
@@ -111,8 +113,8 @@ func addScaled(to []float32, step int, x []float32, by float32) {
 	vec.AddScaled(to[:len(x)], x, by)
 }
 
-// gradient returns the gradient of a float64 reduction over the shape over. The argument steps holds the strides of
-// the operand and of the result.
+// gradient returns the gradient of applying the reduction to a float64 operand of the given shape, or nil if it is
+// not implemented. The argument steps holds the strides of the operand and of the result.
 func (r reduction) gradient(over op.Shape, steps [][]int) gradient {
 	if r.slope == nil {
 		return nil

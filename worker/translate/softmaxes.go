@@ -8,7 +8,7 @@ import (
 	"github.com/gorun-ml/gorun/worker/op"
 )
 
-// softmaxes returns Softmax and LogSoftmax.
+// softmaxes returns the translators of ONNX's Softmax and LogSoftmax operators.
 func softmaxes() family {
 	return family{
 		"Softmax":    func(g *graph, n *onnx.Node) error { return g.distribution(n, g.softmax) },
@@ -16,8 +16,8 @@ func softmaxes() family {
 	}
 }
 
-// distribution applies f along the node's axis. Before opset 13, the axes from that one to the last are flattened
-// and treated as one.
+// distribution translates a Softmax, LogSoftmax or Hardmax node by applying f along the node's axis. Before opset
+// 13, the axes from that one to the last are flattened and treated as one.
 func (g *graph) distribution(n *onnx.Node, f func(v Value, a int) (Value, error)) error {
 	v, err := g.in(n, 0)
 	if err != nil {
@@ -46,7 +46,7 @@ func (g *graph) distribution(n *onnx.Node, f func(v Value, a int) (Value, error)
 	return g.result(n, v, err)
 }
 
-// softmax computes in float32 for all types.
+// softmax returns the softmax of v along axis a. It computes in float32 for all types.
 func (g *graph) softmax(v Value, a int) (Value, error) {
 	t := v.Type
 	v, err := g.cast(v, onnx.Float32)
@@ -64,7 +64,8 @@ func (g *graph) softmax(v Value, a int) (Value, error) {
 	return g.cast(v, t)
 }
 
-// logSoftmax subtracts the log-sum-exp, so that elements far below the maximum do not underflow.
+// logSoftmax returns the log-softmax of v along axis a. It subtracts the log-sum-exp, so that elements far below
+// the maximum do not underflow.
 func (g *graph) logSoftmax(v Value, a int) (Value, error) {
 	t := v.Type
 	h := Float

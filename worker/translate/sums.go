@@ -11,7 +11,7 @@ import (
 	"github.com/gorun-ml/gorun/worker/op"
 )
 
-// sums returns the remaining operators that accumulate sums.
+// sums returns the translators of ONNX's CumSum, ReduceLogSumExp, Einsum and Det operators.
 func sums() family {
 	return family{"CumSum": cumSum, "ReduceLogSumExp": logSumExp, "Einsum": einsum, "Det": determinant}
 }
@@ -164,7 +164,8 @@ func einsum(g *graph, n *onnx.Node) error {
 	return g.result(n, v, err)
 }
 
-// maxProducts limits the run time of an einsum to about a minute.
+// maxProducts is the largest number of products that an Einsum may compute. It limits the run time to about a
+// minute.
 const maxProducts = 1 << 35
 
 // summation is a parsed einsum equation. It holds the size of each label, and the strides per label of each operand

@@ -10,7 +10,7 @@ import (
 // A family maps the names of related ONNX operators to their translators. Each family has its own file.
 type family map[string]func(g *graph, n *onnx.Node) error
 
-// operators is the table of all supported operators.
+// operators maps the name of every supported ONNX operator to its translator.
 var operators = table(
 	features(), categories(), linearModels(), vectorMachines(), trees(),
 	arithmetic(), functions(), comparisons(), casts(), shapes(), selections(), constants(),

@@ -7,8 +7,8 @@ import (
 	"github.com/gorun-ml/gorun/worker/op"
 )
 
-// once returns the value that make derives from n's attributes. It caches the value, so that all programs of a
-// model share it, like constants.
+// once returns data derived from node n, such as a lookup table, and calls the function make to build it on first
+// use. All programs of a model share the cached data, like constants.
 func once[T any](g *graph, n *onnx.Node, make func() (T, error)) (T, error) {
 	if v, ok := g.constants.made.Load(n); ok {
 		return v.(T), nil

@@ -4,8 +4,9 @@ import (
 	"github.com/gorun-ml/gorun/worker/op"
 )
 
-// tiesOf returns, for each operand of a gorun operator, the result axis that each of its axes is tied to (see
-// rowLayout). It returns nil for an unknown operator, which means that any output may depend on any input.
+// tiesOf returns the axis mapping ("ties") of an operator of package op: for each axis of each operand, the result
+// axis that it corresponds to index for index, or free (see rowLayout). It returns nil for an unknown operator,
+// which means that any output may depend on any input.
 func tiesOf(o op.Op, in []op.Shape) [][]int {
 	switch o := o.(type) {
 	case op.Pointwise, op.ReLU, op.Tanh, op.Sigmoid, op.SiLU, op.GELU, op.Scale, op.Copy,
@@ -52,7 +53,8 @@ func tiesOf(o op.Op, in []op.Shape) [][]int {
 	return nil
 }
 
-// identity ties each of n axes to the same axis of the result, except for the axes in but.
+// identity returns the list 0, 1, …, n-1, with the excepted axes set to free. As an axis mapping (see tiesOf), it
+// ties each other axis of an operand to the same axis of the result.
 func identity(n int, but ...int) []int {
 	ties := make([]int, n)
 	for i := range ties {
@@ -64,7 +66,8 @@ func identity(n int, but ...int) []int {
 	return ties
 }
 
-// none returns n untied axes.
+// none returns the axis mapping (see tiesOf) of an operand with n axes, none of which corresponds to an axis of the
+// result.
 func none(n int) []int {
 	ties := make([]int, n)
 	for i := range ties {
@@ -73,8 +76,8 @@ func none(n int) []int {
 	return ties
 }
 
-// aligned ties the axes of the first operand, except those in but, to the same axes of the result. The other
-// operands are untied.
+// aligned returns the axis mapping (see tiesOf) in which each axis of the first operand, apart from the listed
+// exceptions, corresponds to the same axis of the result. The axes of the other operands correspond to none.
 func aligned(in []op.Shape, but ...int) [][]int {
 	ties := [][]int{identity(len(in[0]), but...)}
 	for _, s := range in[1:] {
@@ -83,7 +86,8 @@ func aligned(in []op.Shape, but ...int) [][]int {
 	return ties
 }
 
-// firstOnly ties only the first axis of the first operand.
+// firstOnly returns the axis mapping (see tiesOf) in which only the first operand's batch axis carries over to the
+// result, as in a convolution.
 func firstOnly(in []op.Shape) [][]int {
 	ties := make([][]int, len(in))
 	for i, s := range in {
@@ -93,7 +97,8 @@ func firstOnly(in []op.Shape) [][]int {
 	return ties
 }
 
-// fromTheEnd returns the ties of operands that are broadcast by NumPy's rules.
+// fromTheEnd returns the axis mapping (see tiesOf) of operands that are broadcast by NumPy's rules, which align
+// their last axes.
 func fromTheEnd(in []op.Shape) [][]int {
 	most := 0
 	for _, s := range in {
@@ -109,7 +114,7 @@ func fromTheEnd(in []op.Shape) [][]int {
 	return ties
 }
 
-// reducedTies returns the ties of a reduction over axes.
+// reducedTies returns the axis mapping (see tiesOf) of reducing an n-dimensional operand over the given axes.
 func reducedTies(n int, axes []int, keep bool) [][]int {
 	ties, to := none(n), 0
 	gone := make([]bool, n)
@@ -130,7 +135,8 @@ func reducedTies(n int, axes []int, keep bool) [][]int {
 	return [][]int{ties}
 }
 
-// productTies returns the ties of a batched matrix multiplication.
+// productTies returns the axis mapping (see tiesOf) of a batched matrix multiplication: all axes carry over to the
+// result except the contracted ones.
 func productTies(in []op.Shape) [][]int {
 	ties := fromTheEnd(in)
 	a, b := ties[0], ties[1]

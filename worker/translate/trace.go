@@ -24,15 +24,16 @@ type Trace struct {
 	In         []program.Value // always float32, whatever types the graph declares
 	Parameters []program.Value
 	Out        program.Value // the first output, as float32
-	Apart      bool          // as in Program
+	Apart      bool          // Apart reports whether each row of the output depends only on the same row of the inputs.
 	counted    []constant
 }
 
-// trainingLimitFactor multiplies the limit Numbers in training, where the file is the user's own and therefore
-// trusted.
+// trainingLimitFactor multiplies the limit on elements per row (Numbers) in training, where the ONNX file is the
+// user's own and therefore trusted.
 const trainingLimitFactor = 16
 
-// Trace translates m for training, with the same operator table as Translate.
+// Trace translates the ONNX model m into differentiable operators, for the given inputs and a batch size of rows.
+// It uses the same operator table as Translate.
 func (t Training) Trace(m *onnx.Model, constants *Constants, inputs []Input, rows int) (*Trace, error) {
 	g := newGraph(m, constants, rows)
 	g.training, g.widen, g.at = true, t.Widen, &onnx.Node{}
@@ -70,7 +71,8 @@ func (t Training) Trace(m *onnx.Model, constants *Constants, inputs []Input, row
 	return trace, nil
 }
 
-// SameRows is like Program.SameRows.
+// SameRows reports whether t and u, which were traced for different batch sizes, compute the same function of each
+// row.
 func (t *Trace) SameRows(u *Trace) bool { return sameRows(t.counted, u.counted) }
 
 // weight reports whether v is independent of the batch: a constant or a parameter.

@@ -38,12 +38,12 @@ type Program struct {
 	// Apart reports whether each row (index of the first dimension) of the outputs depends only on the same row of
 	// the inputs. It can be true only if the graph was translated for more than one row.
 	Apart bool
-	// counted holds the constants that are combined with batch rows, reduced to their form for one row.
+	// counted holds the constant tensors that the graph combines with batch rows, for SameRows to compare.
 	counted []constant
 }
 
-// Numbers limits the total number of elements per row in all results of a model (half a GiB). A model that needs
-// more is assumed to be crafted to exhaust memory.
+// Numbers is the limit on the total number of elements per row in all intermediate results of a model (half a GiB).
+// A model that needs more is assumed to be crafted to exhaust memory.
 const Numbers = 1 << 27
 
 // maxIndexList is the maximum length of a precomputed list of indices.
@@ -107,7 +107,7 @@ func (g *graph) nodes() error {
 	return nil
 }
 
-// graph holds the state of a translation in progress.
+// graph holds the state of translating one ONNX graph into a program.
 type graph struct {
 	operators family // the full operator table, for translating subgraphs
 	model     *onnx.Model
@@ -143,7 +143,8 @@ func (g *graph) input(in Input) (Value, error) {
 	return v, nil
 }
 
-// fits adds the size of v to the total, and returns an error if that exceeds the limit.
+// fits adds the size of v to the total size of the model's intermediate results, and returns an error if that
+// exceeds the limit (see Numbers).
 func (g *graph) fits(v Value) error {
 	n, err := onnx.Elements(v.stored())
 	if err != nil || g.size+n > g.most {
@@ -168,7 +169,8 @@ func (g *graph) node(n *onnx.Node) (err error) {
 	return translate(g, n)
 }
 
-// uses counts how often each value is read.
+// uses returns, for each value name in m, how many node inputs and graph outputs refer to it, including those of
+// subgraphs.
 func uses(m *onnx.Model) map[string]int {
 	count := make(map[string]int)
 	for _, n := range m.Nodes {
@@ -275,7 +277,8 @@ func (g *graph) follower(n *onnx.Node, operator string) *onnx.Node {
 	return nil
 }
 
-// absorb records v, the result of fusing n with next, as the output of both nodes.
+// absorb finishes fusing node n with the following node next. Unless err is set, it records v as the output of both
+// nodes and marks next as translated.
 func (g *graph) absorb(n, next *onnx.Node, v Value, err error) error {
 	if err != nil {
 		return err

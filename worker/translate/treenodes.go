@@ -141,5 +141,6 @@ func (g *graph) ensembleNodes(n *onnx.Node) (nodes []treeNode, roots []int, err 
 	return nodes, integers(n, "tree_roots"), nil
 }
 
-// target converts k to int32, clamping it so that an out-of-range target stays out of range.
+// target converts the index of a regression target or class to int32. It clamps k so that an out-of-range index
+// stays out of range.
 func target(k int) int32 { return int32(min(max(k, -1), math.MaxInt32)) }

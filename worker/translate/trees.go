@@ -8,7 +8,7 @@ import (
 	"github.com/gorun-ml/gorun/worker/op"
 )
 
-// trees returns the decision tree ensemble operators.
+// trees returns the translators of the ONNX-ML decision tree ensemble operators.
 func trees() family {
 	return family{
 		"ai.onnx.ml.TreeEnsembleClassifier": func(g *graph, n *onnx.Node) error {
@@ -97,7 +97,8 @@ func (g *graph) forest(n *onnx.Node, targets int) (sums Value, e *ensemble, err 
 	return sums, e, err
 }
 
-// ensemble reads n's attributes. It uses double precision if double is set or if the model stores float64 tensors.
+// ensemble builds the decision trees that the attributes of node n describe. It uses double precision if double is
+// set or if the node stores float64 tensors.
 func (g *graph) ensemble(n *onnx.Node, double bool, targets int) (*ensemble, error) {
 	read := g.treeNodes
 	if n.Op == "ai.onnx.ml.TreeEnsemble" {
@@ -168,8 +169,9 @@ func (e *ensemble) decider(classes int, transform transform) decider {
 	}
 }
 
-// binaryDecider is decider for two classes. If the model has weights for only one class, that class's sum decides.
-// The threshold is 0.5 if no weight is negative, and 0 otherwise.
+// binaryDecider returns the function that picks a class and computes the scores for a two-class tree ensemble. If
+// the model has weights for only one class, that class's sum decides. The threshold is then 0.5 if no weight is
+// negative, and 0 otherwise.
 func (e *ensemble) binaryDecider(transform transform) decider {
 	least := 0.
 	if e.positive {

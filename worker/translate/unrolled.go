@@ -53,7 +53,8 @@ func (u *unroller) activate(d direction, k int, v Value) Value {
 	return u.do(func() (Value, error) { return u.g.each(v, nil, d.curves[k], nil) })
 }
 
-// unroll is the differentiable equivalent of sequences.run, and takes the same operands.
+// unroll translates a recurrent layer for training, by unrolling it over time into differentiable operators. It
+// takes the same operands and gives the same result as the inference kernel sequences.run.
 func (g *graph) unroll(n *onnx.Node, s sequences, cells []direction, in []Value) (Value, error) {
 	u := &unroller{g: g, sequences: s}
 	x, lengths, wide := in[0], in[4], s.gates*s.hidden
@@ -90,7 +91,8 @@ func (g *graph) unroll(n *onnx.Node, s sequences, cells []direction, in []Value)
 	return v, u.err
 }
 
-// unrolledCell is one direction of a layer, with its recurrent weights.
+// unrolledCell builds the time steps of one direction of an unrolled recurrent layer. It holds that direction's
+// recurrent weights.
 type unrolledCell struct {
 	*unroller
 	d             direction
@@ -98,8 +100,8 @@ type unrolledCell struct {
 	peepholes     *Value
 }
 
-// step returns the hidden state and the cell state after one time step. The argument given is the input's
-// contribution to the gates.
+// step returns the hidden state and the cell state after one time step. Its arguments are the input's contribution
+// to the gates, and the previous hidden and cell states.
 func (c unrolledCell) step(given, state, memory Value) (Value, Value) {
 	own := c.linear(state, c.weights, c.bias)
 	gates, h := c.join("+", given, own), c.hidden

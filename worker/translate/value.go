@@ -9,8 +9,8 @@ import (
 	"github.com/gorun-ml/gorun/worker/program"
 )
 
-// A Value is a tensor of the graph. Programs support only float32 memory, so each 64-bit element occupies two
-// float32 slots.
+// A Value is a tensor of the ONNX graph that is being translated. Programs support only float32 memory, so each
+// 64-bit element occupies two float32 slots.
 type Value struct {
 	Type  onnx.Type
 	Held  Held
@@ -133,7 +133,8 @@ func constantOf[T number](t onnx.Type, s op.Shape, x ...T) Value {
 	return v
 }
 
-// An UnknownError reports that a node needs an input's values at translation time, but they depend on the request.
+// An UnknownError reports that a node needs an input's values at translation time, but they depend on the data of
+// an inference request.
 type UnknownError struct {
 	input int
 	name  string

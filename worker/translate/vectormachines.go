@@ -9,7 +9,7 @@ import (
 	"github.com/gorun-ml/gorun/worker/op"
 )
 
-// vectorMachines returns the support vector machine (SVM) operators.
+// vectorMachines returns the translators of the ONNX-ML support vector machine (SVM) operators.
 func vectorMachines() family {
 	return family{
 		"ai.onnx.ml.SVMClassifier": svmClassifier,
@@ -53,8 +53,8 @@ func dot(row []float64, vector []float32) (sum float64) {
 	return sum
 }
 
-// kernelSums evaluates the SVM kernel for each input row and each of the count support vectors. It calls f to
-// reduce a row's kernel values to sums outputs.
+// kernelSums evaluates the SVM kernel function for each input row and each of the count support vectors. It calls f
+// to turn a row's kernel values into that row's outputs, whose number is the argument sums.
 func (g *graph) kernelSums(n *onnx.Node, vectors []float32, like similarity, count, sums int, f func(like, sums []float64)) (Value, error) {
 	x, err := g.table(n, 0)
 	if err != nil {

@@ -108,7 +108,8 @@ func (g *graph) image(v Value) (Value, error) {
 	return g.reshape(v, op.Shape{v.Shape[0], v.Shape[1], 1, v.Shape[2]})
 }
 
-// line undoes image, if that is needed to give the result the given number of axes.
+// line converts the result of a 2D operator back to 1D, by removing the height axis that graph.image added. It
+// returns v unchanged if err is set or v already has the given number of axes.
 func (g *graph) line(v Value, err error, axes int) (Value, error) {
 	if err != nil || axes == len(v.Shape) {
 		return v, err
@@ -116,8 +117,8 @@ func (g *graph) line(v Value, err error, axes int) (Value, error) {
 	return g.reshape(v, op.Shape{v.Shape[0], v.Shape[1], v.Shape[3]})
 }
 
-// places calls f for each position of the window over a plane of the given shape. It passes the offsets of the
-// covered elements, and the window's size including padding.
+// places calls f for each position of the sliding window over one channel, whose spatial shape is plane. It passes
+// the position's index, the offsets of the covered elements, and the window's size including padding.
 func (w *window) places(plane op.Shape, f func(place int, covered []int, size int)) {
 	axes := len(plane)
 	at, covered := make([]int, axes), []int{}

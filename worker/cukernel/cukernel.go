@@ -77,7 +77,7 @@ func (c Call) Function(k Kernel) (cu.Function, error) {
 	return f, nil
 }
 
-// asBadInput marks err as bad input, which fails the job, if it indicates a bug in the user's kernel. A replacement
+// mistake marks err as bad input, which fails the job, if it indicates a bug in the user's kernel. A replacement
 // rank would fail in the same way.
 func mistake(err error) error {
 	if s, ok := errors.AsType[*cuda.Status](err); ok {

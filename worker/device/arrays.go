@@ -10,7 +10,7 @@ import (
 	"github.com/gorun-ml/gorun/worker/program"
 )
 
-// fill writes a run's inputs and random keys to the host side of the input block.
+// fill writes a run's inputs and random keys to the pinned host buffer from which they are uploaded to the GPU.
 func (l *layout) fill(s *step, d op.Draw) {
 	for _, c := range l.copied {
 		x := s.bound[c.root]
@@ -35,8 +35,8 @@ func (l *layout) keysOf(instruction int) cuda.Pointer {
 	return 0
 }
 
-// gradient returns the host memory that a hook's value is downloaded to. That is the bound array if it has a
-// mirror, and a staging buffer otherwise.
+// gradient returns the host memory that a hook's gradient is downloaded to. That is the array bound to the hook if
+// it has a mirror (a resident GPU buffer), and a staging buffer otherwise.
 func (l *layout) gradient(s *step, hook int) []float32 {
 	t := &s.program.Tensors[s.program.Hooks[hook].Value]
 	if offset := l.home[t.Root]; offset >= 0 {
@@ -53,7 +53,7 @@ func (l *layout) deliver(s *step, hook int) {
 	}
 }
 
-// read returns the host copy of v, which must be a wanted or announced value.
+// read returns the host copy of v, which must be an output of the program or a hook's gradient.
 func (l *layout) read(s *step, v program.Value) []float32 {
 	t := &s.program.Tensors[v]
 	if t.Place == program.External && s.hook[t.Root] {
@@ -65,7 +65,7 @@ func (l *layout) read(s *step, v program.Value) []float32 {
 	return l.result(s, slices.Index(s.program.Wanted, v))
 }
 
-// result returns the host copy of the i-th wanted value.
+// result returns the host copy of the program's i-th output.
 func (l *layout) result(s *step, i int) []float32 {
 	return l.results.host(l.wanted[i], s.program.Tensors[s.program.Wanted[i]].Shape.Size())
 }

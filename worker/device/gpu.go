@@ -105,7 +105,8 @@ func (g *GPU) wrap(err error) error {
 // Gone reports whether err means that this process can no longer use the device.
 func Gone(err error) bool { return errors.Is(err, cuda.ErrLost) || errors.Is(err, cuda.ErrLaunch) }
 
-// Close releases the device. The caller must first close the loaded steps and release the held arrays.
+// Close releases the device. The caller must first close the steps that Load returned, and call Release for the
+// arrays passed to Hold or Share.
 func (g *GPU) Close() error {
 	leave, err := g.enter()
 	if err != nil {

@@ -8,10 +8,10 @@ import (
 	"github.com/gorun-ml/gorun/worker/program"
 )
 
-// A layout holds the device addresses of a step's bound arrays, and the division of its code into segments. It
-// stays valid as long as the same arrays are bound and held.
+// A layout holds the device addresses of the host arrays that are bound to a step, and the division of the step's
+// code into segments. It stays valid as long as the same arrays are bound and have the same GPU mirrors.
 type layout struct {
-	external []cuda.Pointer // indexed by root
+	external []cuda.Pointer // device address of each External tensor, indexed by Tensor.Root
 
 	inputs block // arrays without a mirror, and random keys
 	copied []copied
@@ -28,7 +28,7 @@ type layout struct {
 	onDevice  []int // hooks whose values stay on the device
 }
 
-// copied is an array that is copied to the device for each run.
+// copied locates a host array that has no resident GPU buffer, and so is uploaded for each run.
 type copied struct {
 	root   program.Value
 	offset int
@@ -50,7 +50,7 @@ type segment struct {
 	sum       *allReduced // the value to all-reduce after the segment, or nil
 }
 
-// allReduced locates the result of an op.AllSum.
+// allReduced locates the result of an op.AllSum on the GPU, and the host buffer in which it is all-reduced.
 type allReduced struct {
 	at        cuda.Pointer
 	offset, n int // in layout.sums
@@ -73,7 +73,7 @@ type transfer struct {
 	arrived *cuda.Event
 }
 
-// arrange builds the layout for the arrays that are currently bound and held.
+// arrange builds the step's layout for the host arrays that are currently bound to it and their GPU mirrors.
 func (s *step) arrange() error {
 	if s.layout != nil {
 		if err := s.layout.close(s.gpu.device); err != nil {
@@ -125,7 +125,8 @@ func (s *step) arrange() error {
 	return err
 }
 
-// cut splits the code into segments at the points where the host has work to do.
+// cut splits the step's code into segments at the points where the host has work to do: an all-reduce, or a
+// gradient download.
 func (l *layout) cut(s *step) error {
 	from := 0
 	end := func(at int, t *transfer, x *allReduced) {

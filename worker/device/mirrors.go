@@ -11,7 +11,7 @@ import (
 	"github.com/gorun-ml/gorun/kernels/cuda"
 )
 
-// A mirror is the device buffer that corresponds to a host array.
+// A mirror is a resident GPU buffer that programs and optimizer updates use in place of one host array.
 type mirror struct {
 	host    uintptr
 	bytes   int
@@ -25,7 +25,8 @@ type mirror struct {
 // mirrors is a list of non-overlapping mirrors, sorted by host address.
 type mirrors []mirror
 
-// of returns the device address of x, and reports whether x is within a held array.
+// of returns the device address that corresponds to the host slice x, and reports whether x is within an array that
+// has a mirror.
 func (t mirrors) of(x []float32) (at cuda.Pointer, held bool) {
 	if w := t.find(x); w != nil {
 		return w.at + cuda.Pointer(uintptr(unsafe.Pointer(&x[0]))-w.host), true
@@ -59,19 +60,20 @@ func (t *mirrors) insert(w mirror) {
 	*t = slices.Insert(*t, i, w)
 }
 
-// hidden removes the exposed mirrors and returns the rest.
+// hidden removes the mirrors that other ranks' GPUs can access (see GPU.Expose), and returns the remaining ones.
 func (t mirrors) hidden() mirrors {
 	return slices.DeleteFunc(t, func(w mirror) bool { return w.exposed })
 }
 
-// Hold allocates an uninitialized mirror for x.
+// Hold allocates a mirror for the host array x: an uninitialized GPU buffer that programs and optimizer updates use
+// in place of x.
 func (g *GPU) Hold(x []byte) error { return g.hold(x, false, kernels.Vector{}) }
 
-// Share is like Hold, for gradients that are sent to other ranks. When a program announces a gradient in x, it is
-// copied to x while the program continues.
+// Share allocates a GPU mirror for x like Hold, for gradients that are sent to other ranks. When a program
+// completes a gradient in the mirror, it is copied to x while the program continues.
 //
-// If wire has a type, the gradients are compressed to that type instead. They are copied to wire once all of x has
-// been announced, and x is not modified. The destination, x or wire, must be page-aligned.
+// If wire has a type, the gradients are compressed to that type instead. They are copied to wire once all gradients
+// in x are complete, and x is not modified. The destination, x or wire, must be page-aligned.
 func (g *GPU) Share(x []byte, wire kernels.Vector) error { return g.hold(x, true, wire) }
 
 func (g *GPU) hold(x []byte, share bool, packed kernels.Vector) error {
@@ -106,13 +108,13 @@ func (w *mirror) hostBuffer(x []byte) []byte {
 	return x
 }
 
-// Holds reports whether x is within an array that has a mirror.
+// Holds reports whether x is within a host array that has a mirror, a resident GPU buffer (see Hold).
 func (g *GPU) Holds(x []float32) bool {
 	_, held := g.mirrors.of(x)
 	return held
 }
 
-// Release frees the mirror of x.
+// Release frees the GPU buffer that Hold or Share allocated for the host array x.
 func (g *GPU) Release(x []byte) error {
 	if len(x) == 0 {
 		return nil
@@ -136,8 +138,8 @@ func (g *GPU) Release(x []byte) error {
 	return g.wrap(err)
 }
 
-// Upload copies x to its mirror asynchronously. Work that is enqueued later sees the new values. The caller must
-// not modify x until the copy has finished.
+// Upload asynchronously copies the host array x to its GPU mirror (see Hold). Work that is enqueued later sees the
+// new values. The caller must not modify x until the copy has finished.
 func (g *GPU) Upload(x []float32) error {
 	leave, err := g.enter()
 	if err != nil {
@@ -162,7 +164,8 @@ func (g *GPU) upload(to cuda.Pointer, x []byte) error {
 	return g.compute.Wait(g.arrived)
 }
 
-// Download waits for all enqueued work and copies the mirror of x to x.
+// Download waits for all enqueued GPU work, and then copies the GPU mirror of the host array x (see Hold) back to
+// x.
 func (g *GPU) Download(x []float32) error {
 	leave, err := g.enter()
 	if err != nil {

@@ -7,7 +7,8 @@ import (
 	"github.com/gorun-ml/gorun/kernels/cuda"
 )
 
-// A Key is the CUDA IPC handle with which other ranks on the same host open a GPU's exposed memory.
+// A Key is the CUDA IPC handle with which other ranks on the same host open the GPU memory that GPU.Expose
+// allocated.
 type Key = cuda.Key
 
 // MostPeers is the maximum number of ranks on a host that can all-reduce directly between their GPUs.
@@ -56,8 +57,9 @@ func (g *GPU) Expose(arrays [][]byte) (key Key, err error) {
 	return key, g.wrap(err)
 }
 
-// Meet opens the exposed memory of all ranks, given their keys and this rank's index among them. It also frees this
-// rank's previously exposed memory. Every peer must therefore have closed that memory or left the job.
+// Meet opens the GPU memory that each rank on this host has allocated with Expose, given the ranks' keys and this
+// rank's index among them. It also frees this rank's previously exposed memory. Every peer must therefore have
+// closed that memory or left the job.
 func (g *GPU) Meet(rank int, keys []Key) error {
 	leave, err := g.enter()
 	if err != nil {
@@ -78,8 +80,9 @@ func (g *GPU) Meet(rank int, keys []Key) error {
 	return g.wrap(err)
 }
 
-// Sum all-reduces the exposed memory, and waits for this rank's part of the work. The result is complete once Sum
-// has returned on all ranks, and is bitwise identical on all of them.
+// Sum all-reduces the arrays passed to Expose directly between the GPUs of this host, and waits for this rank's
+// part of the work. The result is complete once Sum has returned on all ranks, and is bitwise identical on all of
+// them.
 func (g *GPU) Sum() error {
 	leave, err := g.enter()
 	if err != nil {
@@ -92,7 +95,8 @@ func (g *GPU) Sum() error {
 	return g.synchronize()
 }
 
-// Part leaves the peer-to-peer group. It undoes Divide, Meet and Expose.
+// Part disconnects this GPU from the peer-to-peer all-reduce between the GPUs of its host. It undoes Divide, Meet
+// and Expose.
 func (g *GPU) Part() error {
 	leave, err := g.enter()
 	if err != nil {

@@ -15,8 +15,8 @@ type share struct {
 	sums       int // offset in peers.sums
 }
 
-// Divide prepares exposed arrays for ReduceScatter and AllGather, which replace Sum. Programs then announce an
-// array's gradients once the whole array is complete.
+// Divide splits each array that was passed to Expose into one share per rank of this host, for ReduceScatter and
+// AllGather, which replace Sum. Programs then signal an array's gradients once the whole array is complete.
 func (g *GPU) Divide(arrays [][]float32) error {
 	leave, err := g.enter()
 	if err != nil {

@@ -82,7 +82,7 @@ func (g *GPU) Load(p *program.Program) (_ program.Step, err error) {
 	return s, g.compute.Synchronize()
 }
 
-// Bind records the binding. The next run rebuilds the layout.
+// Bind sets the host array of the External tensor v. The next run recomputes the device addresses.
 func (s *step) Bind(v program.Value, data []float32) {
 	t := &s.program.Tensors[v]
 	if n := t.Shape.Size(); data != nil && len(data) != n {
@@ -136,7 +136,8 @@ func (s *step) Run(d op.Draw, ready func(hook int)) error {
 	return s.gpu.synchronize()
 }
 
-// prepare rebuilds the layout if necessary and starts uploading the run's inputs.
+// prepare readies the step for a run: it recomputes the device addresses if the bindings or mirrors have changed,
+// and starts uploading the inputs.
 func (s *step) prepare(d op.Draw) error {
 	if s.layout == nil || s.stale || s.version != s.gpu.version {
 		if err := s.arrange(); err != nil {
@@ -173,7 +174,8 @@ func (s *step) queue(p *segment) (err error) {
 	return g.send(p.transfer)
 }
 
-// send enqueues the download of a transfer, which starts as soon as its gradients are computed.
+// send enqueues the download of a group of gradients from the GPU to the host. The download starts as soon as they
+// are computed.
 func (g *GPU) send(t *transfer) error {
 	if w := &t.packed; w.wire.host.Type != 0 {
 		if err := g.pack(w, g.factor); err != nil {
@@ -192,7 +194,7 @@ func (g *GPU) send(t *transfer) error {
 	return g.down.Record(t.arrived)
 }
 
-// deliver waits for each transfer in turn and announces its gradients.
+// deliver waits for each gradient download in turn, and calls ready for the gradients in it.
 func (s *step) deliver(transfers []*transfer, ready func(hook int)) error {
 	for _, t := range transfers {
 		if err := t.arrived.Synchronize(); err != nil {

@@ -51,7 +51,8 @@ func (g *GPU) held(x []float32) (cuda.Pointer, error) {
 	return at, nil
 }
 
-// Norm returns the L2 norm of the mirrors of the given arrays, taken together. It is finite if all elements are.
+// Norm returns the L2 norm of the given arrays taken together, computed from their GPU mirrors (see Hold). It is
+// finite if all elements are.
 func (g *GPU) Norm(arrays ...[]float32) (float64, error) {
 	leave, err := g.enter()
 	if err != nil {
@@ -80,34 +81,40 @@ func (g *GPU) Norm(arrays ...[]float32) (float64, error) {
 	return math.Sqrt(math.Float64frombits(binary.NativeEndian.Uint64(sum))), nil
 }
 
-// SGD enqueues the equivalent of u.Update on the mirrors of its arguments.
+// SGD enqueues an SGD update on the GPU. It is the equivalent of u.Update on the GPU mirrors of its arguments (see
+// Hold).
 func (g *GPU) SGD(u optim.SGD, p []float32, d optim.Gradient) {
 	g.update(func(d cuda.Gradient, at []cuda.Pointer) error { return cuda.SGD(g.compute, u, at[0], d) }, d, p)
 }
 
-// Momentum enqueues the equivalent of u.Update on the mirrors of its arguments.
+// Momentum enqueues an update of SGD with momentum on the GPU. It is the equivalent of u.Update on the GPU mirrors
+// of its arguments (see Hold).
 func (g *GPU) Momentum(u optim.Momentum, p []float32, d optim.Gradient, m []float32) {
 	g.update(func(d cuda.Gradient, at []cuda.Pointer) error { return cuda.Momentum(g.compute, u, at[0], d, at[1]) }, d, p, m)
 }
 
-// Adam enqueues the equivalent of u.Update on the mirrors of its arguments.
+// Adam enqueues an Adam update on the GPU. It is the equivalent of u.Update on the GPU mirrors of its arguments
+// (see Hold).
 func (g *GPU) Adam(u optim.Adam, p []float32, d optim.Gradient, m, v []float32) {
 	g.update(func(d cuda.Gradient, at []cuda.Pointer) error { return cuda.Adam(g.compute, u, at[0], d, at[1], at[2]) }, d, p, m, v)
 }
 
-// Adaptive enqueues the equivalent of u.Update on the mirrors of its arguments.
+// Adaptive enqueues an RMSProp or AdaGrad update on the GPU. It is the equivalent of u.Update on the GPU mirrors of
+// its arguments (see Hold).
 func (g *GPU) Adaptive(u optim.Adaptive, p []float32, d optim.Gradient, v []float32) {
 	g.update(func(d cuda.Gradient, at []cuda.Pointer) error { return cuda.Adaptive(g.compute, u, at[0], d, at[1]) }, d, p, v)
 }
 
-// LAMB enqueues the equivalent of optim.Processor.LAMB on the mirrors of its arguments.
+// LAMB enqueues a LAMB update on the GPU. It is the equivalent of optim.Processor.LAMB on the GPU mirrors of its
+// arguments (see Hold).
 func (g *GPU) LAMB(u optim.Direction, rate float32, p, d, m, v []float32) {
 	g.update(func(d cuda.Gradient, at []cuda.Pointer) error {
 		return cuda.LAMB(g.compute, u, rate, at[0], d.At, at[1], at[2], d.N)
 	}, optim.Gradient{Data: d}, p, m, v)
 }
 
-// LARS enqueues the equivalent of optim.Processor.LARS on the mirrors of its arguments.
+// LARS enqueues a LARS update on the GPU. It is the equivalent of optim.Processor.LARS on the GPU mirrors of its
+// arguments (see Hold).
 func (g *GPU) LARS(u optim.Momentum, trust float32, p, d, m []float32) {
 	g.update(func(d cuda.Gradient, at []cuda.Pointer) error {
 		return cuda.LARS(g.compute, u, trust, at[0], d.At, at[1], d.N)

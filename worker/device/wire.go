@@ -21,7 +21,8 @@ type wire struct {
 // Scale sets the factor by which later runs multiply gradients before compressing them.
 func (g *GPU) Scale(by float32) { g.factor = by }
 
-// Pack compresses the gradients in the mirror of x again, scaled by the factor by, and waits for their download.
+// Pack scales the gradients in the GPU mirror of x by the given factor and compresses them again. It waits until
+// they are downloaded to the wire buffer that was passed to Share.
 func (g *GPU) Pack(x []float32, by float32) error {
 	return g.withWire(x, func(w *mirror) error {
 		if err := g.pack(w, by); err != nil {
@@ -34,8 +35,9 @@ func (g *GPU) Pack(x []float32, by float32) error {
 	})
 }
 
-// Unpack uploads the wire buffer of x and decompresses it into the mirror of x, scaled by the factor by. Work that
-// is enqueued later sees the result. The caller must not modify the wire buffer until the upload has finished.
+// Unpack uploads the compressed gradients in the wire buffer that was passed to Share with x. It decompresses them
+// into the GPU mirror of x, scaled by the given factor. Work that is enqueued later sees the result. The caller
+// must not modify the wire buffer until the upload has finished.
 func (g *GPU) Unpack(x []float32, by float32) error {
 	return g.withWire(x, func(w *mirror) error {
 		if err := g.upload(w.wire.at, w.wire.host.Bytes); err != nil {
@@ -45,7 +47,8 @@ func (g *GPU) Unpack(x []float32, by float32) error {
 	})
 }
 
-// withWire enters the device and calls do with the mirror of x, which must have a wire buffer.
+// withWire makes the CUDA context current and calls do with the mirror of x, which must have a buffer for
+// compressed gradients.
 func (g *GPU) withWire(x []float32, do func(w *mirror) error) error {
 	leave, err := g.enter()
 	if err != nil {
@@ -59,8 +62,8 @@ func (g *GPU) withWire(x []float32, do func(w *mirror) error) error {
 	return g.wrap(do(w))
 }
 
-// pack enqueues the compression of a mirror. It must not be captured in a CUDA graph, which would fix the value of
-// by.
+// pack enqueues a kernel that scales a mirror's gradients by the given factor and compresses them into its wire
+// buffer. It must not be captured in a CUDA graph, which would fix the factor.
 func (g *GPU) pack(w *mirror, by float32) error {
 	return cuda.Convert(g.compute, w.wire.at, w.wire.host.Type, w.at, kernels.Float32, by, w.bytes/4)
 }

@@ -11,9 +11,9 @@ type Batch struct {
 	// Rand is a generator whose seed depends only on the epoch and the batch. It yields the same noise when a step
 	// is repeated, even on a different rank.
 	Rand *rand.Rand
-	// Discarded reports whether this pass leaves the weights unchanged. That is the case in the trial pass that
-	// compares the ranks' data, and on a rank that has no batch in the epoch's last step. In both cases the rank
-	// receives rank 0's batch.
+	// Discarded reports whether this pass through the loop's body leaves the weights unchanged. That is the case in
+	// the trial pass that compares the ranks' data, and on a rank that has no batch in the epoch's last step. In
+	// both cases the rank receives rank 0's batch.
 	Discarded bool
 
 	order *order
@@ -42,7 +42,7 @@ func (p progress) batches() int { return p.Samples / p.BatchSize }
 // busy returns the number of ranks that have a batch in the next step.
 func (p progress) busy(ranks int) int { return min(ranks, p.batches()-p.Batch) }
 
-// advance returns the position after the next step.
+// advance returns the training position after one more step on the given number of ranks.
 func (p progress) advance(ranks int) progress {
 	p.Step, p.Ranks = p.Step+1, ranks
 	p.Batch += p.busy(ranks)
@@ -52,7 +52,7 @@ func (p progress) advance(ranks int) progress {
 	return p
 }
 
-// key returns the seed for the random numbers of a batch.
+// key returns the seed for the random numbers of the batch with the given index in the current epoch.
 func (p progress) key(index int) uint64 {
 	return mix(mix(uint64(p.EpochsBefore+p.Epoch)) + uint64(index))
 }

@@ -61,7 +61,7 @@ type Job struct {
 // call of Batches, Rank or Size, so it can load its data before that.
 func Init() *Job { return start(worker.Background, os.Exit) }
 
-// start is Init with the process's entry and exit as arguments.
+// start implements Init. It takes worker.Background and os.Exit as arguments, so that tests can replace them.
 func start(background func(func(context.Context) error) int, exit func(status int)) *Job {
 	j := &Job{}
 	j.snapshot.live, j.snapshot.role = &j.state, noRole
@@ -128,16 +128,18 @@ func (j *Job) Size() int {
 	return j.size
 }
 
-// locate updates rank and size outside a loop. Inside a loop, they keep the values of the current step.
+// locate refreshes j.rank and j.size when the program is outside a loop over Batches. Inside such a loop, they keep
+// the values of the current step.
 func (j *Job) locate() {
 	if j.loop == nil && !j.closed {
 		j.link.read(func(s session) { j.rank, j.size = j.snapshot.role, s.Size() })
 	}
 }
 
-// Replaying reports whether the job has already started a later loop than the program has. A replacement
-// rank or a resumed job runs the program from the top: completed loops yield no batches, but the code between
-// them runs again, with the newest weights. Use Replaying to skip evaluations and saves there.
+// Replaying reports whether this process is catching up: the job has already started a later loop over Batches than
+// this process has. A replacement rank or a resumed job runs the program from the top. Completed loops yield no
+// batches, but the code between them runs again, with the newest weights. Use Replaying to skip evaluations and
+// saves there.
 func (j *Job) Replaying() bool {
 	return j.loop == nil && !j.closed && j.link.joined && j.snapshotProgress().Loop > j.loops
 }

@@ -19,19 +19,20 @@ import (
 type link struct {
 	requests chan request
 	ended    chan struct{} // closed when worker.Run has returned
-	joined   bool          // a request was made
+	joined   bool          // the program has made a request, which joins the job
 	closing  atomic.Bool   // the program decides how the process ends
 	status   int
 	exit     func(status int)
 }
 
-// session is this rank in one generation.
+// session is this rank's worker.Session, with its context, for one generation (a period with fixed membership).
 type session struct {
 	*worker.Session
 	ctx context.Context
 }
 
-// request is a function for the worker's goroutine. An error from it ends the session.
+// request is a function that the user's program sends to the goroutine of worker.Run. If it returns an error, the
+// session ends.
 type request struct {
 	run  func(session) error // nil if the program ends without having joined the job
 	done chan error          // nil for the program's last request, which runs again in every later generation
@@ -49,7 +50,8 @@ func newLink(snap *snapshot, background func(func(context.Context) error) int, e
 	return l
 }
 
-// run joins the job when the first request arrives, and serves requests in each generation.
+// run is the body of the worker's goroutine. It joins the job when the program's first request arrives, and then
+// serves requests, across recoveries.
 func (l *link) run(ctx context.Context, snap *snapshot) error {
 	var next *request
 	select {
@@ -87,8 +89,8 @@ func (l *link) run(ctx context.Context, snap *snapshot) error {
 	})
 }
 
-// try runs f in the current session, or in the next one if there is none. It reports false if the worker has
-// ended instead.
+// try runs f on the worker's goroutine, in the current session or in the next one if there is none. It returns
+// alive = false if worker.Run has returned instead.
 func (l *link) try(f func(session) error) (alive bool, err error) {
 	l.joined = true
 	r := request{f, make(chan error, 1)}
@@ -105,7 +107,8 @@ func (l *link) try(f func(session) error) (alive bool, err error) {
 	}
 }
 
-// do runs f, and reports whether it succeeded. If f fails, do returns only once the job has recovered.
+// do runs f on the worker's goroutine, and reports whether it succeeded. If f fails, do returns only once the job
+// has recovered.
 func (l *link) do(f func(session) error) bool {
 	alive, err := l.try(f)
 	if !alive {
@@ -117,7 +120,8 @@ func (l *link) do(f func(session) error) bool {
 	return err == nil
 }
 
-// read runs a function that does not communicate.
+// read runs f on the worker's goroutine, where it may use the session and the snapshot. f must not communicate with
+// other ranks.
 func (l *link) read(f func(session)) {
 	l.do(func(s session) error {
 		f(s)
@@ -135,7 +139,8 @@ func (l *link) fail(err error) {
 // abort reports err to the job, but leaves it to the program to exit.
 func (l *link) abort(err error) { l.finish(func(session) error { return err }) }
 
-// finish makes the last request, and returns the process's exit status once the worker has ended.
+// finish sends the program's last request to the worker's goroutine, waits for worker.Run to return, and returns
+// the process's exit status.
 func (l *link) finish(last func(session) error) (status int) {
 	l.closing.Store(true)
 	if !l.joined {

@@ -9,7 +9,7 @@ import (
 	"github.com/gorun-ml/gorun/worker"
 )
 
-// loop is one call of Batches.
+// loop holds the state of one training loop, that is, one call of Job.Batches.
 type loop struct {
 	job                        *Job
 	number                     int // from 1
@@ -18,8 +18,8 @@ type loop struct {
 
 	entered    bool
 	verifies   bool     // the ranks compare their data
-	generation uint64   // in which the loop was last entered
-	at         progress // ahead of the snapshot while gradients accumulate
+	generation uint64   // the generation in which the loop was last entered
+	at         progress // current position; ahead of the snapshot's while gradients accumulate
 	pass       pass
 	order      *order
 	statistics buffer
@@ -60,7 +60,8 @@ func (j *Job) Batches(samples, size, epochs int) iter.Seq2[int, Batch] {
 	}
 }
 
-// run trains until the loop ends. Each iteration of the outer loop is one generation.
+// run trains until the loop ends. After each membership change (a new generation), it restores the snapshot and
+// continues from there.
 func (l *loop) run() {
 	for {
 		if !l.job.link.do(l.enter) {
@@ -86,8 +87,9 @@ func (l *loop) run() {
 	}
 }
 
-// do runs collectives of the current pass, and reports whether they succeeded. If the generation has ended, the
-// pass is marked broken and no further collectives are attempted.
+// do runs f, which performs collectives for the current pass through the loop's body, and reports whether it
+// succeeded. If the job's membership has changed since the loop was entered, the pass is marked broken and no
+// further collectives are attempted.
 func (l *loop) do(f func(session) error) bool {
 	if l.pass.broken {
 		return false
@@ -103,8 +105,8 @@ func (l *loop) do(f func(session) error) bool {
 	return !l.pass.broken
 }
 
-// enter sets the program's state and position from the snapshot. It is collective if the job has not started
-// this loop yet.
+// enter starts or resumes the loop: it restores the program's weights, solver state and position from the snapshot.
+// It is collective if the job has not started this loop yet.
 func (l *loop) enter(s session) error {
 	j, snap := l.job, &l.job.snapshot
 	l.generation, l.verifies, j.rank, j.size = s.Generation(), s.Verifies(), s.Rank(), s.Size()
@@ -149,7 +151,8 @@ func (l *loop) enter(s session) error {
 	return l.beginEpoch(s)
 }
 
-// beginEpoch lets --stop-after end the job before the next step's epoch. It is collective.
+// beginEpoch reports the next step's epoch to the session, so that --stop-after can end the job before that epoch.
+// It is collective.
 func (l *loop) beginEpoch(s session) error {
 	if l.at.loopEnded() {
 		return nil
@@ -157,7 +160,8 @@ func (l *loop) beginEpoch(s session) error {
 	return s.BeginEpoch(l.at.EpochsBefore + l.at.Epoch + 1)
 }
 
-// begin makes rank 0's live state the snapshot that the loop starts from. It is collective.
+// begin starts a new loop over Batches: it broadcasts rank 0's current weights and solver state as the loop's first
+// snapshot. It is collective.
 func (l *loop) begin(s session) error {
 	snap := &l.job.snapshot
 	if l.entered {
@@ -183,8 +187,8 @@ func (l *loop) begin(s session) error {
 	return nil
 }
 
-// body runs the program's loop body once, and reports false if the program leaves the loop. In a trial pass
-// all ranks get the same batch.
+// body runs the body of the user's loop once, and reports false if the program leaves the loop. If trial is set,
+// all ranks get the same batch, so that their data can be compared.
 func (l *loop) body(trial bool) bool {
 	j, at := l.job, l.at
 	index, padding := at.Batch+j.rank, j.rank >= at.busy(j.size)

@@ -8,8 +8,8 @@ import (
 	"github.com/gorun-ml/gorun/kernels"
 )
 
-// outsideLoopGrace is how long a rank may work outside loops, for example to evaluate the model, before the --stall
-// timeout starts to apply to it.
+// outsideLoopGrace is how long a rank may work outside a loop over Batches, for example to evaluate the model,
+// before the --stall timeout starts to apply to it.
 const outsideLoopGrace = time.Hour
 
 // The calls at which ranks synchronize. The Step call of solver i is callSolver + i.
@@ -37,7 +37,8 @@ type signal struct {
 	hash      uint32 // of the gradients, in the first step only
 }
 
-// signals summarizes the signals of all ranks.
+// signals summarizes the signal values of all ranks: a gradient that is not finite, if any, and whether the
+// gradient hashes are equal.
 type signals struct {
 	notFinite, notFiniteRank int
 	sameHash                 bool
@@ -54,7 +55,8 @@ const (
 	entries
 )
 
-// meet waits until all ranks have reached the same call. It is collective.
+// meet is a barrier that also checks that all ranks have reached the same call, such as Solver.Step or Job.Loss. It
+// is collective.
 //
 // If this rank leaves the loop or closes the job and others do not, meet sets j.abandoned and returns nil: the
 // program is probably returning an error, which is the better one to report.
@@ -97,7 +99,8 @@ func (j *Job) meet(s session, own signal) (signals, error) {
 	return signals{}, err
 }
 
-// meetOutside is meet before or after a loop.
+// meetOutside is the barrier Job.meet for calls before or after a loop over Batches. A rank that keeps the others
+// waiting counts as stalled only after outsideLoopGrace.
 func (j *Job) meetOutside(s session, call int64) error {
 	impatient := time.AfterFunc(outsideLoopGrace, func() { s.Waiting(true) })
 	defer s.Waiting(false)

@@ -11,7 +11,8 @@ import (
 // Loss reports this rank's loss for the progress line and the metrics, and returns the mean over all ranks.
 // Call it in the loop, on all ranks. The loss is a float32, a float64, or a G.Value or *G.Node of one element.
 //
-// In a trial pass, or in a pass that was interrupted by the loss of a rank, Loss returns this rank's own loss.
+// In a trial pass (see Batch.Discarded), or in a pass that was interrupted by the loss of a rank, Loss returns this
+// rank's own loss.
 func (j *Job) Loss(loss any) float64 {
 	if j.loop == nil {
 		j.refuse("job.Loss was called outside a loop over job.Batches: use job.Report there")
@@ -76,7 +77,8 @@ func (j *Job) Report(name string, value float64) {
 	j.link.read(func(s session) { s.Report(name, value) })
 }
 
-// note queues a line that rank 0 prints once, when the next loop starts.
+// note queues a message for the job's log, ignoring duplicates. Rank 0 prints it when the next loop over Batches
+// starts.
 func (j *Job) note(format string, args ...any) {
 	if line := fmt.Sprintf(format, args...); !slices.Contains(j.notes, line) {
 		j.notes = append(j.notes, line)

@@ -12,14 +12,15 @@ import (
 	"github.com/gorun-ml/gorun/worker/checkpoint"
 )
 
-// Names in a snapshot. Weights have the names of their nodes, without a prefix.
+// Tensor names and name prefixes in a snapshot. Weights have the names of their nodes, without a prefix.
 const (
 	solverPrefix = "optimizer."
 	extraPrefix  = "extra."
 	progressName = extraPrefix + "dist.progress"
 )
 
-// progress is the position in the program at which training continues.
+// progress is the position in the user's program at which training continues: the loop over Batches, the epoch and
+// the batch.
 type progress struct {
 	Step    int // completed steps, in all loops
 	Updates int // steps in which a solver was called
@@ -36,7 +37,7 @@ type progress struct {
 	Left bool
 }
 
-// stored lists the fields that checkpoints hold, in their order.
+// stored returns pointers to the fields of p that checkpoints hold, in their stored order.
 func (p *progress) stored() []*int {
 	return []*int{&p.Step, &p.Updates, &p.Loop, &p.Samples, &p.BatchSize, &p.Epochs, &p.Epoch, &p.Batch, &p.EpochsBefore, &p.Ranks}
 }
@@ -44,19 +45,20 @@ func (p *progress) stored() []*int {
 // loopEnded reports whether the loop has no more steps.
 func (p progress) loopEnded() bool { return p.Left || p.Epoch >= p.Epochs }
 
-// snapshot is a copy of the program's state between two steps. It is the same on all ranks, and implements
-// worker.Replicated.
+// snapshot is a copy of the program's weights, solver state and position between two steps. It is the same on all
+// ranks, and implements worker.Replicated.
 type snapshot struct {
 	progress progress
 	tensors  []worker.Tensor
 	live     *state
 
-	// role is this process's rank outside loops. Unlike a session's rank, it is not renumbered after a loss.
+	// role is the rank that Job.Rank returns outside a loop over Batches. Unlike a session's rank, it is not
+	// renumbered after a rank is lost.
 	role       int
 	leaderLost bool // no process has role 0
 }
 
-// noRole is the role of a process that has not joined yet.
+// noRole is the value of snapshot.role in a process that has not joined the job yet.
 const noRole = -1
 
 // take copies tensors into the snapshot, and reuses its memory.
@@ -127,7 +129,8 @@ func (sn *snapshot) Params() (params []worker.Tensor) {
 	return params
 }
 
-// synchronize gives all ranks the newest snapshot at the start of a generation. It is collective.
+// synchronize gives all ranks the newest snapshot that any of them has, at the start of the job and after each
+// membership change. It is collective.
 func (sn *snapshot) synchronize(s *worker.Session) error {
 	s.Waiting(true)
 	defer s.Waiting(false)
@@ -156,7 +159,8 @@ func (sn *snapshot) synchronize(s *worker.Session) error {
 	return sn.saveEnded(s) // in case the last generation was interrupted while it saved
 }
 
-// fillRoles gives each rank without a role the lowest one that is free.
+// fillRoles replaces each noRole entry of roles with the lowest rank number that no process holds, so that a
+// replacement inherits the rank of a lost process.
 func fillRoles(roles []int) {
 	taken := map[int]bool{}
 	for _, role := range roles {
@@ -174,7 +178,8 @@ func fillRoles(roles []int) {
 	}
 }
 
-// saveEnded writes a checkpoint at the end of a loop, if the job keeps checkpoints. It is collective.
+// saveEnded writes a checkpoint if the snapshot is at the end of a loop over Batches and the job keeps checkpoints.
+// It is collective.
 func (sn *snapshot) saveEnded(s *worker.Session) error {
 	if sn.progress.Step == 0 || !sn.progress.loopEnded() {
 		return nil

@@ -144,7 +144,7 @@ func (s *Solver) gradients(model []G.ValueGrad) (grads []kernels.Vector, complet
 	return grads, complete
 }
 
-// withGradient is a learnable with a gradient that is not its own.
+// withGradient wraps a learnable to give it a substitute gradient, such as zeros where it has none.
 type withGradient struct {
 	G.Valuer
 	gradient G.Value
@@ -171,7 +171,8 @@ func (s *Solver) tensors() []worker.Tensor {
 	return all
 }
 
-// countersName includes the solver's type, so that a job cannot resume with another kind of solver.
+// countersName returns the name of the snapshot tensor that holds the solver's learning rates and step count. The
+// name includes the solver's type, so that a job cannot resume with another kind of solver.
 func (s *Solver) countersName() string {
 	return fmt.Sprintf("%s%d.%s", solverPrefix, s.number, reflect.TypeOf(s.solver).Elem().Name())
 }

@@ -17,8 +17,8 @@ import (
 	G "gorgonia.org/gorgonia"
 )
 
-// state lists the program's memory that snapshots copy. Entries are named in the order in which the program
-// registers them, so they have the same names in every process.
+// state lists the live variables and solvers of the user's program, which snapshots copy. Entries are named in the
+// order in which the program registers them, so they have the same names in every process.
 type state struct {
 	variables []*variable
 	names     map[string]bool
@@ -109,7 +109,8 @@ func (st *state) registerWeights(weights []G.ValueGrad) (registered []*variable,
 	return registered, nil
 }
 
-// add returns the variable with that memory, and creates it if necessary.
+// add returns the registered variable whose memory is data. If there is none, it registers one under a unique form
+// of name.
 func (st *state) add(name string, shape []int, data kernels.Vector) *variable {
 	if v := st.find(data); v != nil {
 		return v
@@ -127,7 +128,7 @@ func (st *state) add(name string, shape []int, data kernels.Vector) *variable {
 	return v
 }
 
-// find returns the variable with that memory, or nil.
+// find returns the registered variable whose memory is data, or nil.
 func (st *state) find(data kernels.Vector) *variable {
 	for _, v := range st.variables {
 		if v.is(data) {
@@ -142,12 +143,13 @@ func (v *variable) is(data kernels.Vector) bool {
 	return len(v.Data.Bytes) == len(data.Bytes) && unsafe.SliceData(v.Data.Bytes) == unsafe.SliceData(data.Bytes)
 }
 
-// bound reports whether the variable's node is still in use.
+// bound reports whether the variable has a gorgonia node that is still valid: it has a value, and its graph and
+// name are unchanged.
 func (v *variable) bound() bool {
 	return v.node != nil && v.node.Graph() == v.graph && v.node.Name() == v.nodeName && v.node.Value() != nil
 }
 
-// refresh follows nodes that the program has bound to other tensors with G.Let.
+// refresh updates each variable's memory if the user's program has bound its node to another tensor with G.Let.
 func (st *state) refresh() {
 	for _, v := range st.variables {
 		if !v.bound() {
@@ -169,8 +171,8 @@ func (st *state) graphs() (graphs []*G.ExprGraph) {
 	return graphs
 }
 
-// adoptOperators finds operators that have state. It registers the running statistics of batch
-// normalization, and gives each dropout a generator that seed controls.
+// adoptOperators finds the stateful gorgonia operators in the variables' graphs. It registers the running
+// statistics of each batch norm, and gives each dropout a random generator that state.seed controls.
 func (st *state) adoptOperators() {
 	for _, g := range st.graphs() {
 		for _, n := range g.AllNodes() {
@@ -204,7 +206,8 @@ func (st *state) seed(key uint64) {
 	}
 }
 
-// tensors returns everything that a snapshot holds. The tensors alias the live memory.
+// tensors returns all variables and solver state that a snapshot holds. The tensors alias the program's live
+// memory.
 func (st *state) tensors() []worker.Tensor {
 	st.refresh()
 	var all []worker.Tensor
@@ -217,8 +220,8 @@ func (st *state) tensors() []worker.Tensor {
 	return all
 }
 
-// load copies a snapshot's tensors into the live memory. It loads everything that fits, and returns an error for
-// the first tensor that does not.
+// load copies a snapshot's tensors into the program's variables and solvers. It loads every tensor whose name, type
+// and shape match, and returns an error for the first mismatch.
 func (st *state) load(tensors []worker.Tensor) (err error) {
 	st.refresh()
 	rest := make(map[string]worker.Tensor, len(tensors))
@@ -255,7 +258,8 @@ func vector(v G.Value) kernels.Vector {
 	return kernels.Of(wide)
 }
 
-// shapeOf returns a copy of shape, or the length of data if that is a strided view of a larger tensor.
+// shapeOf returns a copy of shape if that has as many elements as data. Otherwise, as for a strided view of a
+// larger tensor, it returns the flat shape of data.
 func shapeOf(shape []int, data kernels.Vector) []int {
 	size := 1
 	for _, n := range shape {
@@ -292,7 +296,7 @@ func nameOf(w G.ValueGrad) string {
 	return name
 }
 
-// describe names a solver's parameter number i in a message.
+// describe returns a name for the learnable w, a solver's i-th parameter, for use in error messages.
 func describe(w G.ValueGrad, i int) string {
 	return fmt.Sprintf("learnable %d (%s)", i, nameOf(w))
 }

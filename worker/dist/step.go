@@ -14,22 +14,22 @@ import (
 // earlier if an epoch ends.
 const unusedSolverSteps = 100
 
-// pass is one run of the loop's body on this rank.
+// pass is the state of one run of the user's loop body on this rank.
 type pass struct {
 	trial       bool // all ranks have the same batch, and nothing is applied
-	first       bool // it follows a trial
+	first       bool // the pass follows a trial pass
 	padding     bool // the epoch has no batch left for this rank
 	accumulated bool // the previous pass called no solver, so its gradients have accumulated
-	broken      bool // the generation has ended
+	broken      bool // membership has changed, so the step must be repeated
 
-	ran       bool // the body has returned, in a pass that counts
+	ran       bool // the body has returned, and the pass is committed as a step
 	stepped   bool // a solver was called
 	notFinite *notFinite
-	sketches  []sketch // of a trial
+	sketches  []sketch // tensor summaries that a trial pass compares across ranks
 	outcome   worker.Outcome
 }
 
-// notFinite is a gradient that holds a NaN or an infinity.
+// notFinite identifies a gradient that holds a NaN or an infinity, by its rank and its parameter's name.
 type notFinite struct {
 	rank int
 	name string
@@ -38,7 +38,8 @@ type notFinite struct {
 // accumulating reports whether the pass has left gradients for a later solver.Step.
 func (p *pass) accumulating() bool { return p.ran && !p.stepped }
 
-// meet is Job.meet inside the loop, where a rank that keeps others waiting is a straggler.
+// meet is the barrier Job.meet for calls inside the loop. It records the waiting time, and a rank that keeps others
+// waiting counts as a straggler.
 func (l *loop) meet(s session, own signal) (signals, error) {
 	began := time.Now()
 	s.Waiting(true)
@@ -112,7 +113,8 @@ func (l *loop) endStep(s session) error {
 	return l.commit(s, false)
 }
 
-// endEarly is endStep for a body that has left the loop. The pass counts if it has called a solver.
+// endEarly completes a step in which the program has left the loop by break or return. The step is committed only
+// if it has called a solver. It is collective.
 func (l *loop) endEarly(s session) error {
 	j := l.job
 	if _, err := l.meet(s, signal{call: callLeave}); err != nil || j.abandoned != nil {
@@ -131,7 +133,8 @@ func (l *loop) endEarly(s session) error {
 	return j.snapshot.saveEnded(s.Session)
 }
 
-// commit takes the step's snapshot, and lets the job report the step, save it, stop or resize. It is collective.
+// commit completes a step: it averages the batch norm statistics, advances the position and takes a snapshot. The
+// session may then report the step, save a checkpoint, stop or resize. It is collective.
 func (l *loop) commit(s session, left bool) error {
 	j, p, at := l.job, &l.pass, l.at
 	o := &p.outcome

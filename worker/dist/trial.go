@@ -15,10 +15,12 @@ import (
 // weights. They have the same weights, so their gradients must agree. If they do not, further trial passes
 // distinguish random values, such as noise, from consistent differences between the ranks.
 
-// trialPasses is the number of passes in which a difference must recur before the job fails.
+// trialPasses is the number of trial passes on the same batch in which a difference between ranks must recur before
+// the job fails.
 const trialPasses = 8
 
-// sketchTolerance is the relative difference between sketches that rounding on different CPUs can explain.
+// sketchTolerance is the relative difference up to which two ranks' summaries of a tensor count as equal, to allow
+// for rounding on different CPUs.
 const sketchTolerance = 1e-4
 
 // check identifies a comparison of the ranks' data, so that loops over the same data do not repeat it.
@@ -30,7 +32,7 @@ type check struct {
 // sketch summarizes a tensor by its norm and its product with a fixed pseudo-random vector.
 type sketch struct {
 	Name             string
-	Gradient         bool // of a weight; otherwise it is the value of another node
+	Gradient         bool // the tensor is a weight's gradient, not the value of a node
 	Projection, Norm float64
 }
 
@@ -86,7 +88,8 @@ func (s sketch) near(other sketch) bool {
 	return math.Abs(s.Projection-other.Projection) <= bound && math.Abs(s.Norm-other.Norm) <= bound
 }
 
-// observe sketches a solver's gradients, and the bound nodes of their graph that the job does not synchronize.
+// observe records summaries of a solver's gradients during a trial pass, for comparison across ranks. It also
+// summarizes the input nodes of their graph that have a value but are not synchronized by the job.
 func (p *pass) observe(st *state, model []G.ValueGrad, grads []kernels.Vector) {
 	var graphs []*G.ExprGraph
 	for i, w := range model {
@@ -127,10 +130,11 @@ func (u *untracked) changed() bool {
 	return !sketch{Projection: u.own[0], Norm: u.own[1]}.near(sketch{Projection: u.job[0], Norm: u.job[1]})
 }
 
-// comparison is the state of a check after some trial passes. Its slices follow rank 0's first sketches.
+// comparison accumulates the results of comparing the ranks' tensors over several trial passes. Its slices are
+// indexed like the tensor summaries (sketches) of rank 0's first pass.
 type comparison struct {
-	reference []sketch // rank 0's
-	first     []sketch // this rank's
+	reference []sketch // rank 0's sketches from the first pass
+	first     []sketch // this rank's sketches from the first pass
 	random    []int64  // 1 if the tensor has changed between two passes on some rank
 	differs   []int64  // 1 + a rank whose tensor differs from rank 0's, or 0
 }
@@ -157,7 +161,8 @@ func match(reference, own []sketch) []sketch {
 	return matched
 }
 
-// add takes the sketches of one more pass. It is collective.
+// add compares the tensor summaries of one more trial pass: with rank 0's in the first pass, and with this rank's
+// own first pass in later ones. It is collective.
 func (c *comparison) add(s session, sketches []sketch) (err error) {
 	s.Waiting(true)
 	defer s.Waiting(false)
@@ -182,8 +187,8 @@ func (c *comparison) add(s session, sketches []sketch) (err error) {
 	return s.Comm().AllReduce(kernels.Of(c.random), kernels.Max)
 }
 
-// suspect returns a tensor that differs between ranks and is not known to be random, or -1. It prefers a node's
-// value to a gradient, because that is nearer to the cause. Nodes that change no gradient do not matter.
+// suspect returns the index of a tensor that differs between ranks and is not known to be random, or -1. It prefers
+// a node's value to a gradient, because that is nearer to the cause. If all gradients agree, it returns -1.
 func (c *comparison) suspect() int {
 	node, gradient, gradientsAgree := -1, -1, true
 	for i, s := range slices.Backward(c.reference) {
@@ -219,7 +224,9 @@ func (c *comparison) refusal(i int) error {
 		"if it is a frozen weight, pass it to job.Keep; otherwise %s", s.Name, rank, data)}
 }
 
-// checkData runs the trial passes, if they are due. It reports false if the program leaves the loop.
+// checkData verifies that all ranks compute the same gradients from the same batch, by running trial passes. It
+// does so once per generation and dataset size, unless the check is disabled. It reports false if the program
+// leaves the loop.
 func (l *loop) checkData() bool {
 	j := l.job
 	due := check{l.generation, l.samples, l.batchSize}

@@ -10,11 +10,12 @@ import (
 	G "gorgonia.org/gorgonia"
 )
 
-// unusualRows is the number of rows for the first description of a graph with unnamed nodes. With 2, an input
-// too often has the shape of a weight.
+// unusualRows is the batch size at which a graph with unnamed nodes is first built and analyzed. With a batch size
+// of 2, an input too often has the shape of a weight.
 const unusualRows = 17
 
-// errUnnamed signals that the first description must be repeated with unusualRows.
+// errUnnamed signals that the graph has unnamed nodes, so its first build must be repeated at the batch size
+// unusualRows.
 var errUnnamed = errors.New("the graph has unnamed nodes")
 
 // rowAnalysis records how a graph depends on its number of rows. A single graph doesn't show that, so it is found
@@ -38,7 +39,8 @@ func errUnrolled(call string) error {
 	return fmt.Errorf("build calls G.%s more often for more rows: apply it to the whole batch, %s", call, orOwnLoop)
 }
 
-// analyze completes the first description, and computes the row analysis that later descriptions use.
+// analyze rewrites and binds the first graph that the user's build function returns. It also determines how the
+// graph depends on the batch size, and stores that in s.analysis for later builds.
 func (s *source) analyze(d *description) (err error) {
 	if d.unnamed > 0 && d.rows < unusualRows {
 		s.discarded = append(s.discarded, discarded{d.graph, d.rows})
@@ -96,9 +98,9 @@ func digests(lists ...G.Nodes) (all []uint32) {
 	return all
 }
 
-// sharedVariables returns the names of the variables of d that don't depend on the rows. double has twice as many
-// rows as d. again is a second build with as many rows as d, which distinguishes random values from values computed
-// from the number of rows.
+// sharedVariables returns the names of the variables of d (leaves that Net doesn't list) that don't depend on the
+// batch size. double is a build with twice as many rows as d. again is a second build with as many rows as d, which
+// distinguishes random values from values computed from the number of rows.
 func sharedVariables(d, double, again *description) (shared []string, err error) {
 	if !slices.Equal(digests(d.constants), digests(again.constants)) {
 		return nil, errors.New("G.NewConstant gets different values in each call of build, so ranks would differ: " +
@@ -124,8 +126,9 @@ func sharedVariables(d, double, again *description) (shared []string, err error)
 	return shared, nil
 }
 
-// measure checks that rows are independent, and finds the strides and the terms' powers. Double is nil if d has
-// nothing that needs them.
+// measure checks that the graph d computes the rows of a batch independently. It records where the rows lie in the
+// operands of dropouts, batch norms and loss terms, and how each loss term scales with the batch size. double is a
+// build with twice as many rows, or nil if d has nothing that needs it.
 func (v *rowAnalysis) measure(d, double *description) error {
 	var checks []rowCheck
 	if d.cost == nil {
@@ -187,8 +190,9 @@ func (v *rowAnalysis) measure(d, double *description) error {
 	return nil
 }
 
-// stridesOf lists the strides that a tensor may have, longest first, given its shapes for some rows and for twice
-// as many. There are none unless exactly one dimension grows with the rows.
+// stridesOf lists the possible numbers of consecutive elements per batch row in a tensor, largest first, given its
+// shapes for a batch size of rows and for twice that. There are none unless exactly one dimension grows with the
+// batch size.
 func stridesOf(shape, double []int, rows int) (candidates []stride) {
 	inner := 1
 	for axis, size := range slices.Backward(shape) {
@@ -209,7 +213,8 @@ func stridesOf(shape, double []int, rows int) (candidates []stride) {
 	return candidates
 }
 
-// powersOf measures how each term of a cost grows if the rows of a batch are repeated.
+// powersOf returns, for each term of a scalar loss, the exponent p with which the term grows as nᵖ when the batch's
+// rows are repeated n times. double is a build with twice as many rows as d.
 func powersOf(d, double *description) ([]int, error) {
 	if d.cost == nil {
 		return nil, nil
@@ -241,7 +246,7 @@ func powersOf(d, double *description) ([]int, error) {
 	return powers, nil
 }
 
-// part returns the body of a term for k = 0, and its factor k-1 otherwise.
+// part returns the tensor that the loss term sums for k = 0, and the term's scalar factor k-1 otherwise.
 func (t *summand) part(k int) *G.Node {
 	if k == 0 {
 		return t.summed
@@ -249,8 +254,8 @@ func (t *summand) part(k int) *G.Node {
 	return t.factors[k-1].node
 }
 
-// termSizes returns, for each part of each term, the sum of the magnitudes of its elements for a test batch that
-// repeats after period rows. It returns nil if they can't be computed.
+// termSizes returns the L1 norm of the summed tensor and of each scalar factor, for each term of a scalar loss. It
+// uses a test batch that repeats after period rows, and returns nil if the values can't be computed.
 func (d *description) termSizes(period int) [][]float64 {
 	var parts G.Nodes
 	for _, t := range d.terms {

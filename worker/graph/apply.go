@@ -206,8 +206,8 @@ func shapesOf(in []G.Value) []op.Shape {
 	return shapes
 }
 
-// ReturnsPtr returns true. Together with CallsExtern and OverwritesInput, it indicates to gorgonia's VM that the
-// result needs its own memory.
+// ReturnsPtr implements G.Op and returns true. Together with CallsExtern and OverwritesInput, it indicates to
+// gorgonia's VM that the result needs its own memory.
 func (a *opAdapter) ReturnsPtr() bool { return true }
 
 // CallsExtern returns false, because the operator calls no code outside Go.
@@ -216,7 +216,7 @@ func (a *opAdapter) CallsExtern() bool { return false }
 // OverwritesInput returns -1, because the operator does not modify its operands.
 func (a *opAdapter) OverwritesInput() int { return -1 }
 
-// WriteHash identifies the operator by its name.
+// WriteHash writes the operator's name and attributes to h. gorgonia uses the hash to merge equal nodes.
 func (a *opAdapter) WriteHash(h hash.Hash) { fmt.Fprintf(h, "gorun %s %d", op.Name(a.Op), a.saver) }
 
 // Hashcode returns the hash of the bytes that WriteHash writes.

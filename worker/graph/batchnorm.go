@@ -17,8 +17,9 @@ var errNormWithoutRows = fmt.Errorf("G.BatchNorm is applied to a node whose firs
 // normName returns the name of a tensor of the i-th batch norm.
 func normName(i int, tensor string) string { return fmt.Sprintf("batchnorm_%d.%s", i, tensor) }
 
-// shareAffines replaces the scale and the bias that BatchNorm creates if it is given nil. Those have the shape of
-// its operand, so each position in a batch has its own. Their first row is broadcast to all rows instead.
+// shareAffines replaces the scale and the bias that G.BatchNorm creates if it is given nil. Those have the shape of
+// its operand, so each row of a batch would have its own parameters. Their first row is broadcast to all rows
+// instead.
 func (d *description) shareAffines() error {
 	if len(d.norms) == 0 {
 		return nil
@@ -72,8 +73,9 @@ func (d *description) shareRow(n *G.Node, name string) error {
 	return nil
 }
 
-// replaceNorms replaces gorgonia's batch norms by op.BatchNorm over the rows of all ranks. Their running statistics
-// become states. Strides are those of the norms' operands, or nil if they are not known yet.
+// replaceNorms replaces gorgonia's batch norms by op.BatchNorm, synchronized over all ranks. Their running
+// statistics become states. strides holds the number of consecutive elements per batch row in each norm's operand,
+// or is nil if that is not known yet.
 func (d *description) replaceNorms(strides []stride, frozen func(name string) bool) error {
 	if strides != nil && len(strides) != len(d.norms) {
 		return errUnrolled("BatchNorm")
@@ -110,7 +112,8 @@ func (d *description) replaceNorms(strides []stride, frozen func(name string) bo
 	return nil
 }
 
-// statistic adds a state for a tensor of BatchNormOp.Stats.
+// statistic adds a state node to the graph for a batch norm's running mean or variance, as G.BatchNormOp.Stats
+// returns it.
 func (d *description) statistic(name string, value tensor.Tensor) *G.Node {
 	n := G.NewVector(d.graph, tensor.Float32, G.WithShape(value.Shape()[0]), G.WithName(name), G.WithValue(value))
 	d.States = append(d.States, n)
@@ -118,13 +121,15 @@ func (d *description) statistic(name string, value tensor.Tensor) *G.Node {
 	return n
 }
 
-// statistic is a running mean or variance within one of gorgonia's operators.
+// statistic links the running mean or variance inside a G.BatchNormOp to the name of the model's state that
+// replaces it.
 type statistic struct {
 	state string
 	value *tensor.Dense
 }
 
-// shareStatistics points gorgonia's operators at the states' memory, so that their Stats and SetStats methods work.
+// shareStatistics makes gorgonia's batch norm operators use the memory of the model's states for their running
+// statistics, so that their Stats and SetStats methods work.
 func (d *description) shareStatistics() {
 	for _, t := range d.states {
 		for _, s := range d.statistics {

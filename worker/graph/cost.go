@@ -22,32 +22,33 @@ import (
 //	R · (B/R)^power · coefficient · total(row i of body)    for each term that depends on the inputs
 //	    (B/R)^power · coefficient · total(body)             for each penalty
 
-// summand is one term of a cost.
+// summand is one term of a scalar loss: a coefficient times the sum of a tensor's elements.
 type summand struct {
 	body    G.Nodes // one node, or the two operands of a dot product
-	penalty bool    // it doesn't depend on the inputs
+	penalty bool    // the term doesn't depend on the inputs, like an L2 penalty
 	scale   float64
 	factors []factor
 
 	// Set by splitCost:
-	summed *G.Node   // the tensor whose total counts
+	summed *G.Node   // the tensor whose elements are summed
 	power  int       // the exponent of the batch size
 	weight []float32 // the part of the coefficient that scaleTerms computes
 }
 
-// factor is a scalar in a term's coefficient.
+// factor is a scalar node by which a term of a scalar loss is multiplied or divided.
 type factor struct {
 	node   *G.Node
 	divide bool
 }
 
-// termPlan holds the stride and batch-size exponent that were measured for a term.
+// termPlan holds what was measured for one term of a scalar loss: its number of consecutive elements per batch row,
+// and the exponent with which it grows with the batch size.
 type termPlan struct {
 	stride stride
 	power  int
 }
 
-// termsOf splits a scalar into terms, by following the linear operators that it is computed with.
+// termsOf splits a scalar loss into a sum of terms, by following the linear operators that it is computed with.
 func (d *description) termsOf(cost *G.Node) (terms []summand) {
 	varies := make(map[*G.Node]bool) // whether a node depends on the inputs
 	sums := make(map[*G.Node]bool)   // whether a node is a linear function of a sum
@@ -84,8 +85,8 @@ func isSum(n *G.Node) bool {
 	return typeOf(n) == "sumOp"
 }
 
-// linearParts expresses the total of n in terms of the totals of its operands. It returns nil if that is not
-// possible.
+// linearParts expresses the sum of n's elements as a linear combination of the sums of its operands' elements. It
+// returns nil if that is not possible.
 func linearParts(n *G.Node, varies map[*G.Node]bool) []summand {
 	children := childrenOf(n)
 	part := func(i int, scale float64, factors ...factor) summand {
@@ -129,7 +130,8 @@ func linearParts(n *G.Node, varies map[*G.Node]bool) []summand {
 	return nil
 }
 
-// splitCost sets Losses to each row's share of a scalar loss. plans is nil until the row analysis has run.
+// splitCost converts a scalar loss into one loss per row, and stores that in d.Losses. plans describes each term of
+// the loss, and is nil until source.analyze has measured them.
 func (d *description) splitCost(plans []termPlan) error {
 	if plans != nil && len(plans) != len(d.terms) {
 		return errUnrolled("Sum or Mean")
@@ -182,7 +184,7 @@ func (d *description) splitCost(plans []termPlan) error {
 	return c.err
 }
 
-// scaleTerms sets the terms' coefficients for a global batch of the given size.
+// scaleTerms sets the coefficients of a scalar loss's terms for a global batch of the given size.
 func (d *description) scaleTerms(samples float64) {
 	rows := float64(d.rows)
 	for _, t := range d.terms {

@@ -11,7 +11,7 @@ import (
 	"gorgonia.org/tensor"
 )
 
-// source holds a build function and the state that all of its calls share.
+// source holds the user's build function (see New) and the state that all of its calls share.
 type source struct {
 	build    func(g *G.ExprGraph, rows int) (Net, error)
 	frozen   func(name string) bool // reports whether a tensor was frozen by Freeze
@@ -21,18 +21,19 @@ type source struct {
 	last     *description     // keeps alive the nodes that the program is most likely to hold
 	orders   map[string][]int // gradient orders, keyed by the parameter names
 
-	discarded []discarded // since the last complete description
+	discarded []discarded // graphs that were built but not used since the last complete description
 }
 
-// discarded is a graph that build created but that is not compiled. The program may still hold its nodes.
+// discarded is a graph that the user's build function created but that is not compiled. The user's program may
+// still hold its nodes.
 type discarded struct {
 	graph *G.ExprGraph
 	rows  int
 }
 
-// description is the result of one call of build: checked, rewritten to gorun's operators where gorgonia's
-// can't be used, and with its leaves bound to memory. Params and States correspond to params and states
-// by position, and Losses has one value per row.
+// description is the graph from one call of the user's build function. It has been checked, rewritten to gorun's
+// operators where gorgonia's can't be used, and its leaves are bound to memory. Params and States correspond to
+// params and states by position, and Losses has one value per row.
 type description struct {
 	Net
 	graph          *G.ExprGraph
@@ -49,7 +50,7 @@ type description struct {
 	norms      G.Nodes     // made by G.BatchNorm
 	statistics []statistic // running statistics of the batch norms
 	cost       *G.Node     // Net.Losses as build returned it, if that is a scalar
-	terms      []summand   // of cost
+	terms      []summand   // the terms whose sum is cost
 	reads      []read      // calls of G.Read
 	notices    []string
 }
@@ -61,8 +62,8 @@ func (m *Model) describe(rows int) (*description, error) {
 	return m.source.describe(rows, params, states)
 }
 
-// redescribe calls build for the compiled number of rows if some variable depends on that number. A program
-// that keeps the nodes of the latest call can then keep calling Let on them.
+// redescribe rebuilds the graph for the compiled batch size, if some unlisted leaf node depends on the batch size.
+// A program that keeps the nodes from the latest call of its build function can then keep calling G.Let on them.
 func (m *Model) redescribe() error {
 	if m.Rows() == 0 || !m.source.bindings.hasLocals() {
 		return nil
@@ -72,8 +73,8 @@ func (m *Model) redescribe() error {
 	return err
 }
 
-// describe calls build and binds the graph to params and states. If they are nil, they are allocated and
-// get the graph's initial values.
+// describe calls the user's build function for a batch size of rows, and binds the graph to params and states. If
+// those are nil, they are allocated and get the graph's initial values.
 func (s *source) describe(rows int, params, states []worker.Tensor) (*description, error) {
 	d, err := s.runBuild(rows)
 	if err != nil {
@@ -88,7 +89,8 @@ func (s *source) describe(rows int, params, states []worker.Tensor) (*descriptio
 	return d, s.complete(d, params, states)
 }
 
-// runBuild calls build, checks its result, and finds the nodes that need special treatment.
+// runBuild calls the user's build function and checks its result. It finds the nodes that need special treatment,
+// such as dropouts, batch norms and a scalar loss.
 func (s *source) runBuild(rows int) (*description, error) {
 	if err := s.bindings.collect(); err != nil {
 		return nil, err
@@ -131,7 +133,8 @@ func (s *source) runBuild(rows int) (*description, error) {
 	return d, nil
 }
 
-// roots returns the nodes whose values some pass needs.
+// roots returns the nodes whose values some pass needs: the losses, outputs, batch statistics and arguments of
+// G.Read.
 func (d *description) roots() G.Nodes {
 	roots := append(d.needed(), d.results()[1:]...)
 	for _, r := range d.reads {
@@ -140,7 +143,7 @@ func (d *description) roots() G.Nodes {
 	return roots
 }
 
-// listed returns the set of nodes that Net lists.
+// listed returns the set of nodes in the Net's Inputs, Params and States.
 func (d *description) listed() map[*G.Node]bool {
 	listed := make(map[*G.Node]bool)
 	for _, n := range slices.Concat(d.Inputs, d.Params, d.States) {
@@ -149,7 +152,8 @@ func (d *description) listed() map[*G.Node]bool {
 	return listed
 }
 
-// complete rewrites a graph that runBuild returned, and binds its leaves.
+// complete finishes a graph that runBuild returned. It replaces dropouts and batch norms, splits a scalar loss by
+// row, applies Freeze, and binds the leaves to memory.
 func (s *source) complete(d *description, params, states []worker.Tensor) error {
 	if err := d.replaceDropouts(s.analysis.dropouts); err != nil {
 		return err

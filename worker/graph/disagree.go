@@ -69,7 +69,8 @@ func evaluateRule(n *G.Node, operands []op.View) ([]float32, error) {
 	return pass.Read(0)
 }
 
-// evaluateOnGorgonia computes n with gorgonia's operator. If that fails, no model can have been trained with it.
+// evaluateOnGorgonia computes n with gorgonia's own operator. It returns ran = false if that panics, in which case
+// no model can have been trained with it.
 func evaluateOnGorgonia(n *G.Node, operands []op.View) (values []float32, ran bool) {
 	defer func() { ran = recover() == nil }()
 	out, _ := op.Run(fallback{n}, operands...)

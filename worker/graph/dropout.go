@@ -11,7 +11,7 @@ var errDropoutWithoutRows = fmt.Errorf("G.Dropout is applied to a node that does
 	"such as a weight: apply it to activations, %s", orOwnLoop)
 
 // replaceDropouts replaces gorgonia's Dropout, which is seeded from the clock, with op.Dropout. strides holds the
-// strides of the dropouts' operands, or is nil if they are not known yet.
+// number of consecutive elements per batch row in each dropout's operand, or is nil if that is not known yet.
 func (d *description) replaceDropouts(strides []stride) error {
 	if strides != nil && len(strides) != len(d.dropouts) {
 		return errUnrolled("Dropout")

@@ -11,11 +11,12 @@ import (
 	"gorgonia.org/tensor"
 )
 
-// fallback runs a gorgonia operator that has no rule, such as one that the user wrote, as one step of a
-// program. The rest of the graph is compiled as usual. Its gradient comes from the operator's own SymDiff.
+// fallback runs a gorgonia operator that has no translation to package op, such as one that the user wrote, as one
+// step of a program. The rest of the graph is compiled as usual. Its gradient comes from the operator's own
+// SymDiff.
 type fallback struct{ node *G.Node }
 
-// fallsBack reports whether n runs on gorgonia's own code.
+// fallsBack reports whether n's operator has no translation to package op, and so runs on gorgonia's own code.
 func fallsBack(n *G.Node) bool {
 	switch n.Op().(type) {
 	case *opAdapter, gradientOp:
@@ -25,7 +26,8 @@ func fallsBack(n *G.Node) bool {
 	return !known && len(childrenOf(n)) > 0
 }
 
-// fallbackNotice names the operators among the nodes that fall back, or returns "" if none does.
+// fallbackNotice returns a message for the user that lists the nodes' operators that run on gorgonia's own code, or
+// "" if there are none.
 func fallbackNotice(needed G.Nodes) string {
 	var names []string
 	for _, n := range needed {
@@ -40,7 +42,8 @@ func fallbackNotice(needed G.Nodes) string {
 		"needs the CPU and can't be exported: " + strings.Join(names, ", ")
 }
 
-// String names the user's call, or else the operator.
+// String returns the name of the gorgonia function that created the node, if known, and otherwise the operator's
+// name.
 func (f fallback) String() string {
 	switch typeOf(f.node) {
 	case "ctcLossOp":

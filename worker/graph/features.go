@@ -2,7 +2,7 @@ package graph
 
 import "slices"
 
-// features returns the positions of the inputs that the outputs are computed from.
+// features returns the indices in n.Inputs of the inputs that n.Outputs is computed from, as opposed to targets.
 func (n Net) features() []int {
 	used := ancestors(n.Outputs)
 	positions := []int{}

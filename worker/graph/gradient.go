@@ -55,18 +55,19 @@ func nodeOf(o G.Op, t hm.Type, shape tensor.Shape, operands ...*G.Node) *G.Node 
 	return G.NewUniqueNode(G.WithType(t), G.WithOp(o), G.WithChildren(operands), G.In(operands[0].Graph()), G.WithShape(shape...))
 }
 
-// gradientOp marks a node as the gradient of one operand of another node. Its own operands are that other node
-// and its gradient. It only exists to be lowered, by the other node's recipe, so most methods of G.Op are absent.
+// gradientOp marks a node as the gradient of one operand of a forward node. Its own operands are the forward node
+// and that node's gradient. It is never run: lowering replaces it with operators of package op, so most methods of
+// G.Op are absent.
 type gradientOp struct {
 	G.Op
-	of      int64 // the ID of the other node
+	of      int64 // the ID of the forward node
 	operand int
 }
 
 // ReturnsPtr returns false, because the result is new memory.
 func (gradientOp) ReturnsPtr() bool { return false }
 
-// WriteHash identifies the node and its operand.
+// WriteHash writes the forward node's ID and the operand's index to h.
 func (o gradientOp) WriteHash(h hash.Hash) { fmt.Fprint(h, o) }
 
 // Hashcode returns the hash of the bytes that WriteHash writes.
@@ -76,7 +77,7 @@ func (o gradientOp) Hashcode() uint32 {
 	return h.Sum32()
 }
 
-// String names the node and its operand.
+// String describes the gradient by the forward node's ID and the operand's index.
 func (o gradientOp) String() string {
 	return fmt.Sprintf("gradient of operand %d of node %d", o.operand, o.of)
 }

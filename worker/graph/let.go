@@ -14,14 +14,15 @@ import (
 )
 
 const (
-	// maxWatchedElements is the size up to which a tensor that build has just created is checked for writes.
+	// maxWatchedElements is the size up to which a tensor that the user's build function has just created is
+	// checked for later in-place writes.
 	maxWatchedElements = 1 << 16
-	// maxWatches limits the number of tensors that are checked for one variable.
+	// maxWatches limits the number of tensors that are checked for in-place writes, per variable.
 	maxWatches = 8
 )
 
-// bindings connects the nodes from all calls of build to the model's memory, so that gorgonia.Let and gorgonia.Read
-// work on the nodes of any call. It doesn't keep old graphs alive.
+// bindings connects the nodes from all calls of the user's build function to the model's memory, so that
+// gorgonia.Let and gorgonia.Read work on the nodes of any call. It doesn't keep old graphs alive.
 type bindings struct {
 	mu        sync.Mutex
 	variables []*variable
@@ -29,11 +30,12 @@ type bindings struct {
 	readers   map[readKey][]weak.Pointer[G.Value]
 }
 
-// variable is a leaf that Net doesn't list. A shared variable is one of the model's states. A local variable
-// depends on the number of rows, like the initial state of a recurrent network, and exists once per row count.
+// variable is a leaf node that the user's Net doesn't list as an input, parameter or state. A shared variable is
+// stored as one of the model's states. A local variable depends on the batch size, like the initial state of a
+// recurrent network, and exists once per batch size.
 type variable struct {
 	name    string
-	rows    int // 0 if it is shared
+	rows    int // the batch size of a local variable; 0 for a shared one
 	data    []float32
 	value   G.Value // the value that its nodes are bound to
 	refresh func()  // updates value from data, or is nil
@@ -43,7 +45,8 @@ type variable struct {
 	watches []watch
 }
 
-// watch is a tensor that the program has bound to a variable, and may still write to.
+// watch is a tensor that the user's program has bound to a variable and may still write to, with the checksum that
+// detects such writes.
 type watch struct {
 	tensor *tensor.Dense
 	digest uint32
@@ -100,7 +103,8 @@ func (b *bindings) addWeight(n *G.Node, data []float32) error {
 	return b.hold(n, dense(n.Shape(), data), nil)
 }
 
-// addShared binds a variable to the memory of its state.
+// addShared binds n, an unlisted leaf that does not depend on the batch size, to data, the memory of the model's
+// state for it.
 func (b *bindings) addShared(n *G.Node, data []float32) error {
 	b.mu.Lock()
 	defer b.mu.Unlock()
@@ -109,7 +113,8 @@ func (b *bindings) addShared(n *G.Node, data []float32) error {
 	return b.hold(n, v.value, v)
 }
 
-// addLocal binds a variable that belongs to one number of rows, and returns its memory.
+// addLocal binds n, an unlisted leaf that depends on the batch size, to the memory for a batch size of rows, and
+// returns that memory.
 func (b *bindings) addLocal(n *G.Node, rows int) ([]float32, error) {
 	b.mu.Lock()
 	defer b.mu.Unlock()
@@ -148,7 +153,8 @@ func (b *bindings) hasLocals() bool {
 	return slices.ContainsFunc(b.variables, func(v *variable) bool { return v.rows > 0 })
 }
 
-// find returns the variable that n stands for, and watches the tensor that build has given to n.
+// find returns the variable for the leaf n and the given batch size (0 if shared), and creates it if necessary. It
+// starts checking the tensor that the build function has given to n for writes.
 func (b *bindings) find(n *G.Node, rows int) *variable {
 	i := slices.IndexFunc(b.variables, func(v *variable) bool { return v.name == n.Name() && v.rows == rows })
 	if i < 0 {
@@ -244,7 +250,8 @@ func (h *holder) collect() error {
 	return G.Let(n, v.value)
 }
 
-// prepare brings the variables up to date for a pass over a graph with the given number of rows.
+// prepare applies the user's G.Let calls and in-place writes to the variables, before a pass over a graph with the
+// given batch size. It fails if a variable has no value, or was set for another batch size.
 func (b *bindings) prepare(rows int) error {
 	if err := b.collect(); err != nil {
 		return err

@@ -36,7 +36,8 @@ func graphField[T any](g *G.ExprGraph, offset uintptr) *T {
 var errAveragePool1D = errors.New("G.AveragePool1D computes a maximum in gorgonia: " +
 	"call G.AveragePool2D with a kernel of 1 × k")
 
-// describeUnmerged calls build, and returns a graph in which calls with different arguments have different nodes.
+// describeUnmerged calls the user's build function, and returns a graph in which gorgonia has not wrongly merged
+// the nodes of calls with different arguments. It builds the graph again if hashes may have collided.
 func (s *source) describeUnmerged(rows int) (*G.ExprGraph, Net, error) {
 	first := G.NewGraph()
 	net, err := describe(s.build, first, rows)
@@ -56,8 +57,8 @@ func (s *source) describeUnmerged(rows int) (*G.ExprGraph, Net, error) {
 	return g, again, err
 }
 
-// describeGuarded calls build on a graph that merges no nodes with the given hashes. The map value is true if the
-// hash belongs to a constant.
+// describeGuarded calls the user's build function on a graph in which gorgonia merges no nodes with the given
+// hashes. The map value is true if the hash belongs to a constant.
 func (s *source) describeGuarded(rows int, hashes map[uint32]bool) (*G.ExprGraph, Net, error) {
 	g := G.NewGraph()
 	guards := make(map[uint32]*guard)
@@ -111,7 +112,8 @@ func ambiguousHashes(g *G.ExprGraph, net Net, constants bool) map[uint32]bool {
 	return hashes
 }
 
-// printsInPart reports whether elements are left out where the value of n is printed.
+// printsInPart reports whether the printed form of n's value omits elements. gorgonia hashes a constant by its
+// printed form.
 func printsInPart(n *G.Node) bool {
 	text := fmt.Sprint(n.Value())
 	return strings.Contains(text, "...") || strings.Contains(text, ".\n.\n")
@@ -122,7 +124,8 @@ func usersOf(g *G.ExprGraph, n *G.Node) G.Nodes {
 	return (*graphField[map[*G.Node]G.Nodes](g, usersOffset))[n]
 }
 
-// hasLossyHash reports whether a call with other arguments can have the hash of n.
+// hasLossyHash reports whether gorgonia's hash of n omits part of the operator's arguments, so that a different
+// call can have the same hash.
 func hasLossyHash(n *G.Node) bool {
 	switch typeOf(n) {
 	case "sliceOp":
@@ -143,7 +146,8 @@ func isPool1D(n *G.Node) bool {
 	return p.kernel[0] == 1 && p.stride[0] == 1 && p.before[0] == 0
 }
 
-// requestedTwice reports whether several calls have returned n. Each call adds the edges to its operands again.
+// requestedTwice reports whether several gorgonia calls have returned the same node n. Each such call adds the
+// edges to n's operands again.
 func requestedTwice(n *G.Node) bool {
 	count := func(list G.Nodes, x *G.Node) (times int) {
 		for _, y := range list {
@@ -157,7 +161,8 @@ func requestedTwice(n *G.Node) bool {
 	return count(usersOf(n.Graph(), operand), n) > count(childrenOf(n), operand)
 }
 
-// forgotRequests reports whether G.Grad has run on g, which removes the repeated edges.
+// forgotRequests reports whether G.Grad has run on g. G.Grad removes the repeated edges that requestedTwice counts,
+// so merged nodes can then not be detected.
 func forgotRequests(g *G.ExprGraph) bool {
 	return slices.ContainsFunc(g.AllNodes(), func(n *G.Node) bool { return n.Deriv() != nil })
 }
@@ -181,7 +186,8 @@ func newGuard(g *G.ExprGraph, hash uint32) *guard {
 	return o
 }
 
-// Hashcode empties the rest of the list. The guard's own node has no operands, so it equals no other.
+// Hashcode is called by gorgonia while it looks for an existing node with the guarded hash. It empties the rest of
+// the collision list, so that none is found. The guard's own node has no operands, so it equals no other.
 //
 // gorgonia also looks up each operand of a new node, and gives it a new ID if it isn't found. Names are made from
 // IDs, so the list is kept for that purpose while it can't give the wrong node.
@@ -199,7 +205,7 @@ func (o *guard) Hashcode() uint32 {
 	return 0
 }
 
-// calledBy reports whether a function is among the nearest callers.
+// calledBy reports whether the named function is among the nearest callers on the stack.
 func calledBy(function string) bool {
 	var callers [12]uintptr
 	frames := runtime.CallersFrames(callers[:runtime.Callers(2, callers[:])])
@@ -211,8 +217,9 @@ func calledBy(function string) bool {
 	}
 }
 
-// removeGuards gives each guarded node its own hash, so that later nodes are merged correctly. It also removes
-// repeats from the list of nodes: gorgonia has added some again each time that they were operands.
+// removeGuards removes the guards that kept gorgonia from merging nodes in g. It gives each guarded node its own
+// hash, so that later nodes are merged correctly. It also removes repeats from the graph's list of nodes: gorgonia
+// has added some again each time that they were operands.
 func removeGuards(g *G.ExprGraph, guards map[uint32]*guard) {
 	all, byHash := graphField[G.Nodes](g, allOffset), *graphField[map[uint32]*G.Node](g, byHashOffset)
 	seen := make(map[*G.Node]bool)

@@ -113,8 +113,8 @@ func withGorgonia(work func() error) (err error) {
 	return work()
 }
 
-// batchOf schedules the passes of a graph. The description may have more rows than requested, in which case the
-// batch uses the leading rows.
+// batchOf returns the model.Batch for a batch size of rows, with the passes of graph d scheduled. The graph may
+// have been built for more rows, in which case the Batch uses the leading rows.
 func (s *source) batchOf(d *description, rows int) (*model.Batch, error) {
 	outputs, losses, err := d.trim(rows)
 	if err != nil {
@@ -196,7 +196,8 @@ func (s *source) batchOf(d *description, rows int) (*model.Batch, error) {
 	return b, nil
 }
 
-// prepare brings the leaves of a graph up to date before a pass over its first rows.
+// prepare updates the variables, padding rows and loss coefficients of graph d before a pass in which only the
+// given number of leading rows hold samples.
 func (s *source) prepare(d *description, rows int, training bool) error {
 	if err := s.bindings.prepare(d.rows); err != nil {
 		return worker.BadInput(err)
@@ -228,7 +229,7 @@ func (m *Model) BoundNodes() []string {
 	return slices.Clone(m.source.analysis.shared)
 }
 
-// load prepares both passes to run on a device.
+// load compiles the training and inference schedules, and loads both on a device.
 func load(train, predict *schedule, leaves map[*G.Node][]float32, on program.Device) (t, p model.Pass, err error) {
 	first, err := plan(train, leaves, on)
 	if err != nil {

@@ -7,8 +7,8 @@ import (
 	G "gorgonia.org/gorgonia"
 )
 
-// name gives each leaf that a pass needs a unique name, which is the same in every call of build.
-// A node without one is named after its position: input_0, param_3, state_0, node_1.
+// name gives each leaf node that a pass needs a unique name, which is the same in every call of the user's build
+// function. An unnamed node is named after its position: input_0, param_3, state_0, node_1.
 func (d *description) name() {
 	listed := slices.Concat(d.Inputs, d.Params, d.States)
 	taken := make(map[string]bool)

@@ -11,7 +11,7 @@ import (
 	"gorgonia.org/tensor"
 )
 
-// maskName is the name of the node that the backward pass starts from.
+// maskName is the name of the node that holds each row's loss weight (see Mask). The backward pass starts from it.
 const maskName = "gorun mask"
 
 // Input creates a float32 input node with shape rows × size.
@@ -56,7 +56,8 @@ func (net *Net) needed() G.Nodes {
 	return needed
 }
 
-// checkComplete checks that nothing is missing from net.
+// checkComplete returns an error if net lacks losses, outputs, inputs or parameters, or has a nil node or an
+// incomplete Learn entry.
 func (net *Net) checkComplete() error {
 	switch {
 	case net.Losses == nil:
@@ -128,7 +129,8 @@ func (net *Net) checkNodes(g *G.ExprGraph) error {
 	return nil
 }
 
-// checkRows checks the shapes that depend on the number of rows.
+// checkRows checks that every input has rows as its first dimension, and that Losses is a scalar or has one value
+// per row.
 func (net *Net) checkRows(rows int) error {
 	for i, n := range net.Inputs {
 		if s := n.Shape(); len(s) == 0 || s[0] != rows {

@@ -67,7 +67,8 @@ func ancestors(roots ...*G.Node) G.Nodes {
 	return sorted
 }
 
-// chain builds nodes of gorun's operators. After an error it builds nothing and returns nil.
+// chain adds a sequence of operators of package op to a gorgonia graph, and keeps the first error. After an error
+// its methods add nothing and return nil.
 type chain struct{ err error }
 
 func (c *chain) apply(o op.Op, operands ...*G.Node) (n *G.Node) {

@@ -8,9 +8,9 @@ import (
 	G "gorgonia.org/gorgonia"
 )
 
-// keepOrder makes train announce the gradients in the order of the first schedule for the same parameters, and
-// returns that order. Ranks with different numbers of rows must agree on it, but their graphs may differ:
-// G.Auto, and with it G.BatchNorm and G.GroupNorm, leaves out the broadcast along a single row.
+// keepOrder makes the schedule train signal completed gradients in the same order as the first schedule for the
+// same parameters, and returns that order. Ranks with different batch sizes must agree on it, but their graphs may
+// differ: G.Auto, and with it G.BatchNorm and G.GroupNorm, leaves out the broadcast along a single row.
 func (s *source) keepOrder(train *schedule, params G.Nodes, order []int) []int {
 	names := make([]string, len(params))
 	for i, n := range params {

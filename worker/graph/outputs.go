@@ -10,7 +10,8 @@ import (
 	G "gorgonia.org/gorgonia"
 )
 
-// named is a node of an exported model. The name of an input or output is empty if the program has given none.
+// named is a node of an exported model together with its name. The name of an input or output is empty if the
+// user's program has given none.
 type named struct {
 	name string
 	node *G.Node
@@ -46,7 +47,7 @@ func (net *Net) results() (nodes G.Nodes) {
 	return nodes
 }
 
-// applied returns the operators that Apply has added to the computation of the nodes.
+// applied returns the operators that were added with Apply and that the given nodes depend on.
 func applied(nodes G.Nodes) (list []op.Op) {
 	for _, n := range ancestors(nodes...) {
 		if a, ok := n.Op().(*opAdapter); ok {

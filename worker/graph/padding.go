@@ -33,7 +33,8 @@ func (s *source) describeAtLeast(rows int, params, states []worker.Tensor) (*des
 	return d, err
 }
 
-// trim masks all but the first rows, and returns the outputs and the losses of those.
+// trim restricts a graph that was built with padding rows to the given number of leading rows. It masks the other
+// rows, and returns nodes for the outputs and losses of the leading ones.
 func (d *description) trim(rows int) (outputs, losses *G.Node, err error) {
 	if rows == d.rows {
 		return d.Outputs, d.Losses, nil

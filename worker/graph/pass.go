@@ -6,7 +6,7 @@ import (
 	G "gorgonia.org/gorgonia"
 )
 
-// plan lowers a schedule and prepares it to run on a device.
+// plan compiles a schedule of gorgonia nodes into a program, and loads it on a device.
 func plan(l *schedule, memory map[*G.Node][]float32, on program.Device) (*model.Planned, error) {
 	low, err := lower(l, memory)
 	if err != nil {

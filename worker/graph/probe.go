@@ -26,7 +26,8 @@ type probe struct {
 	whole   bool // all inputs get 0 or 1
 }
 
-// newProbe returns nil if the nodes can't be computed for test inputs.
+// newProbe returns a probe that computes the wanted nodes for a test batch that repeats after period rows. It
+// returns nil if the nodes can't be computed for test inputs.
 func (d *description) newProbe(wanted G.Nodes, period int) *probe {
 	l := newSchedule()
 	if err := l.WantAll(wanted...); err != nil {
@@ -48,7 +49,7 @@ func (d *description) newProbe(wanted G.Nodes, period int) *probe {
 	return nil
 }
 
-// close resets the inputs and the mask.
+// close frees the probe's pass, and resets the graph's inputs to 0 and its row mask to 1.
 func (p *probe) close() {
 	for _, n := range p.d.Inputs {
 		clear(p.d.memory[n])
@@ -59,8 +60,9 @@ func (p *probe) close() {
 	_ = p.pass.Close() // a pass on the CPU has nothing to release
 }
 
-// run computes the wanted nodes, or returns nil if an operator fails. The given row, if any, is masked. With
-// a direction of ±1, it gets the values of the other rows, shifted one way or the other.
+// run computes the probe's nodes for the test batch, or returns nil if an operator fails. The given row is masked
+// as padding, unless it is -1. With a direction of ±1, that row also gets another row's test values, shifted one
+// way or the other.
 func (p *probe) run(row int, direction float32) map[*G.Node][]float32 {
 	d := p.d
 	for r := range d.rows {
@@ -106,7 +108,8 @@ func (p *probe) fill(to []float32, input, sample int, direction float32) {
 	}
 }
 
-// influence marks the elements of the wanted nodes that change with a row of the inputs.
+// influence returns, for each of the probe's nodes, which of its elements change when the given row of the inputs
+// changes.
 func (p *probe) influence(row int) map[*G.Node][]bool {
 	const tolerance = 2e-5 // leaves room for rounding, as where a softmax subtracts the largest value of the batch
 	changed := make(map[*G.Node][]bool)
@@ -185,15 +188,17 @@ func (d *description) perturbWeights() (restore func()) {
 	}
 }
 
-// rowCheck is a node each of whose elements must depend on one row only.
+// rowCheck names a node in which each element must depend on only one row of the batch, with the possible layouts
+// of its rows.
 type rowCheck struct {
 	node       *G.Node
 	label      string
 	candidates []stride
 }
 
-// checkRowsApart returns the stride of each node, or an error if rows depend on each other. Rows that Mask
-// excludes don't count, and neither do graphs that sum over all ranks with op.AllSum.
+// checkRowsApart checks that each element of the given nodes depends on only one row of the batch, and returns each
+// node's number of consecutive elements per row. Dependencies on rows that Mask excludes are allowed, and so are
+// graphs that sum over all ranks with op.AllSum.
 func (d *description) checkRowsApart(checks []rowCheck) (map[*G.Node]stride, error) {
 	var wanted G.Nodes
 	for _, c := range checks {

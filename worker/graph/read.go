@@ -11,7 +11,7 @@ import (
 	"gorgonia.org/tensor"
 )
 
-// read is a call of gorgonia.Read.
+// read records one call of gorgonia.Read: the node to read, and the variable that receives its value.
 type read struct {
 	node *G.Node
 	into *G.Value
@@ -43,7 +43,8 @@ func (d *description) findReads() {
 	}
 }
 
-// unreadable returns the reason why n can't be computed in addition to the known nodes, or "".
+// unreadable returns the reason why G.Read of n is not supported, or "" if it is. known holds the nodes that the
+// passes have anyway.
 func unreadable(n *G.Node, known map[*G.Node]bool) string {
 	if n.Dtype() != tensor.Float32 && !isInteger(n) {
 		return fmt.Sprintf("it is %v", n.Dtype())
@@ -70,7 +71,7 @@ func (d *description) skipRead(r read, why string) {
 	d.notices = append(d.notices, fmt.Sprintf("G.Read of %s sets nothing: %s", r.node.Name(), why))
 }
 
-// wantReads makes the training pass compute all nodes that are read.
+// wantReads makes the training pass compute all nodes that were passed to G.Read.
 func (d *description) wantReads(train *schedule) error {
 	computed := ancestors(d.needed()...)
 	for _, r := range d.reads {
@@ -102,7 +103,7 @@ func (d *description) checkCompiles(n *G.Node) error {
 	return err
 }
 
-// keepReads makes a pass retain the nodes that are read, if it computes them anyway.
+// keepReads makes a pass retain the values of the nodes that were passed to G.Read, if it computes them anyway.
 func (d *description) keepReads(l *schedule) error {
 	computed := ancestors(l.Wanted...)
 	for _, r := range d.reads {
@@ -120,7 +121,7 @@ func (d *description) keepReads(l *schedule) error {
 	return nil
 }
 
-// addReads registers the variables that a call of build reads into.
+// addReads registers the destination variables of the G.Read calls from one call of the user's build function.
 func (b *bindings) addReads(reads []read) {
 	b.mu.Lock()
 	defer b.mu.Unlock()

@@ -42,7 +42,8 @@ func (r *recipe) fail(format string, args ...any) term {
 	return 0
 }
 
-// adopt turns a value into a term. No gradient flows back through it.
+// adopt adds a program value to the recipe and returns its term, or records err. No gradient flows back through the
+// term.
 func (r *recipe) adopt(v program.Value, err error) term {
 	if err != nil {
 		return r.fail("%w", err)
@@ -101,7 +102,8 @@ func (r *recipe) transpose(x term, axes ...int) term {
 	return r.apply(op.Transpose{Axes: op.DimsOf(axes...)}, x)
 }
 
-// gradient adds the operators that compute the gradient of an operand, where given is the gradient of the result.
+// gradient adds the operators that compute the gradient of one operand of the recipe's node, and returns that
+// gradient. The second argument is the gradient of the node's result.
 func (r *recipe) gradient(operand term, given program.Value) (program.Value, error) {
 	forward := r.steps
 	active := map[term]bool{operand: true} // terms that depend on the operand

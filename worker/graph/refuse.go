@@ -29,7 +29,8 @@ const orOwnLoop = "or keep your own training loop with package dist (docs/guides
 // randomCalls lists the functions that create random nodes, indexed by gorgonia's distribution enum.
 var randomCalls = []string{"G.UniformRandomNode", "G.GaussianRandomNode", "G.BinomialRandomNode"}
 
-// misused returns an error if n cannot be trained correctly.
+// misused returns an error if n comes from a gorgonia function that would train incorrectly, such as a clock-seeded
+// random node or G.LogSumExp.
 func misused(n *G.Node) error {
 	switch {
 	case typeOf(n) == "randomOp":
@@ -65,7 +66,7 @@ func isLogSumExp(n *G.Node) bool {
 	return minus != nil && functionOf(minus) == "-" && childrenOf(minus)[1] == largest
 }
 
-// refuseGradient reports why n, which the losses depend on, can't be differentiated.
+// refuseGradient returns an error if n, a node that the losses depend on, can't be differentiated.
 func refuseGradient(n *G.Node) error {
 	switch t := typeOf(n); {
 	case t == "yoloOp":

@@ -77,7 +77,7 @@ func (d *description) replay(to nn.Backend) (nn.Built, error) {
 	return f.replay(to)
 }
 
-// forward is the forward pass of a graph.
+// forward holds the nodes that define the forward pass of a gorgonia graph, for export to an nn.Backend.
 type forward struct {
 	inputs, params, states, outputs []named
 	mask                            *G.Node // may be nil
@@ -142,7 +142,8 @@ func (r *replay) leaf(kind nn.Kind, name string, v program.Value) nn.Value {
 	return r.values[v]
 }
 
-// value returns the backend's value for v. One that is neither declared nor computed is a constant.
+// value returns the backend's value for v. If v has been neither declared nor computed, value declares it as a
+// constant.
 func (r *replay) value(v program.Value) nn.Value {
 	if known, ok := r.values[v]; ok {
 		return known

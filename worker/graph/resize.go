@@ -19,7 +19,8 @@ func resize(to nn.Backend, rows int, network func(nn.Backend) (nn.Built, error))
 	return (&resizer{to: to, rows: rows}).run(network)
 }
 
-// resizer is the nn.Backend that changes the number of rows. Its values are of type *traced.
+// resizer is an nn.Backend that forwards a network to another backend with a different batch size. Its values are
+// of type *traced.
 type resizer struct {
 	to    nn.Backend
 	batch int // the rows that the network was built for
@@ -27,8 +28,8 @@ type resizer struct {
 	err   error // the first error
 }
 
-// traced is a tensor of the original network. If it depends on the inputs, its elements are laid out as
-// outer × batch × inner, which a Reshape does not change.
+// traced is a tensor of the network that a resizer receives, with the position of its batch dimension. If it
+// depends on the inputs, its elements are laid out as outer × batch × inner, which a Reshape does not change.
 type traced struct {
 	shape    op.Shape
 	outer    int      // 0 if it does not depend on the inputs
@@ -72,7 +73,8 @@ func (r *resizer) Tensor(k nn.Kind, name string, shape nn.Shape, initial func([]
 // Learn does nothing: a resized network is not trained.
 func (*resizer) Learn(nn.Value, []nn.Value, nn.Update) error { return nil }
 
-// Op follows the rows through an operator.
+// Op determines where the batch dimension is in the operator's result, and forwards the operator with the new batch
+// size.
 func (r *resizer) Op(o op.Op, shape nn.Shape, operands []nn.Value) (any, error) {
 	out := &traced{shape: shape, op: o}
 	var in []nn.Value
@@ -110,7 +112,8 @@ func (r *resizer) Op(o op.Op, shape nn.Shape, operands []nn.Value) (any, error) 
 	return out, r.err
 }
 
-// follow returns the outer size of o's result, given that of operand i. It returns 0 if o mixes the rows.
+// follow returns the product of the dimensions before the batch dimension in o's result, given that product (outer)
+// for operand i. It returns 0 if o mixes the rows.
 func (r *resizer) follow(o op.Op, in []op.Shape, i, outer int, out op.Shape) int {
 	switch o := o.(type) {
 	case op.Reshape:

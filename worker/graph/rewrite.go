@@ -35,7 +35,7 @@ func rewrite(sorted G.Nodes) {
 	}
 }
 
-// rewritten returns a better way to compute n, or nil.
+// rewritten returns a node that computes n in a more stable, faster or corrected form, or nil if there is none.
 func rewritten(n *G.Node) *G.Node {
 	if typeOf(n) == "transposeOp" {
 		return rewrittenConvolution(n)
@@ -93,7 +93,8 @@ func rewrittenLog1p(y *G.Node) *G.Node {
 	return nil
 }
 
-// rewrittenNorm recognizes sum^root as G.Norm for an odd p, which lacks the absolute value, and adds that.
+// rewrittenNorm recognizes sum^root as the result of G.Norm for an odd p, in which gorgonia omits the absolute
+// value. It returns the corrected norm, or nil for any other formula.
 func rewrittenNorm(sum, root *G.Node) *G.Node {
 	if typeOf(sum) != "sumOp" || functionOf(childrenOf(sum)[0]) != "^" {
 		return nil

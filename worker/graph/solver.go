@@ -53,7 +53,7 @@ func open(s G.Solver) (*inside.Solver, error) {
 	return opened, nil
 }
 
-// Init allocates the solver's hidden state and returns it.
+// Init allocates the gorgonia solver's step counter and moments, and returns them as tensors.
 func (s *solver) Init(params []worker.Tensor) ([]worker.Tensor, error) {
 	if s.inside != nil {
 		return nil, fmt.Errorf("solver %T: Init was called twice", s.solver)

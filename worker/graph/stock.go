@@ -12,7 +12,7 @@ import (
 	"gorgonia.org/tensor"
 )
 
-// rule lowers one of gorgonia's operators.
+// rule translates (lowers) one of gorgonia's built-in operators to operators of package op.
 type rule struct {
 	call  string // the function that makes such nodes, for errors
 	lower func(r *recipe, n stockNode) term
@@ -88,7 +88,8 @@ func (n stockNode) ints(name string) []int {
 	return list
 }
 
-// stock lowers a node whose operator is not one of package op's, where in are the values of its operands.
+// stock translates a node with one of gorgonia's own operators into the program, and returns its value. The second
+// argument holds the values of the node's operands.
 func (l *lowering) stock(n *G.Node, in []program.Value) (program.Value, error) {
 	if o, ok := n.Op().(gradientOp); ok {
 		return l.recipes[childrenOf(n)[0]].gradient(term(o.operand), in[1])
@@ -109,8 +110,9 @@ func (l *lowering) stock(n *G.Node, in []program.Value) (program.Value, error) {
 	return r.values[r.result], nil
 }
 
-// derivativeOf returns the rule for an operator of G.Grad that has the attributes of its forward operator.
-// Its first operand is that of the forward operator, and its last is the gradient of the result.
+// derivativeOf returns the translation of a gradient operator that G.Grad creates, given the translation of its
+// forward operator, whose attributes it shares. The gradient operator's first operand is that of the forward
+// operator, and its last is the gradient of the result.
 func derivativeOf(lower func(*recipe, stockNode) term) func(*recipe, stockNode) term {
 	return func(r *recipe, n stockNode) term {
 		forward := newRecipe(r.builder, r.values[0])
@@ -130,7 +132,8 @@ func lowerUnary(r *recipe, n stockNode) term {
 // signs maps gorgonia's symbols for arithmetic to those of op.Pairwise, where they differ.
 var signs = map[string]string{"⊙": "*", "÷": "/"}
 
-// functionOf returns the name in package op of n's elementwise operator, or "" if it has another.
+// functionOf returns the name in package op of n's element-wise function, such as "exp" or "+", or "" if n's
+// operator is not element-wise.
 func functionOf(n *G.Node) string {
 	if t := typeOf(n); t != "elemUnaryOp" && t != "elemBinOp" {
 		return ""
@@ -159,7 +162,8 @@ func truncate(r *recipe, x term) term {
 	return r.binary(r.unary("sign", x), "*", r.unary("floor", r.unary("abs", x)))
 }
 
-// lowerConversion relies on programs holding integers and Booleans as float32.
+// lowerConversion translates G.ConvType. Programs hold integers and Booleans as float32, so it only truncates or
+// compares with 0.
 func lowerConversion(r *recipe, n stockNode) term {
 	switch {
 	case n.Dtype() == tensor.Bool:
@@ -189,7 +193,8 @@ func larger(r *recipe, a, b term) term {
 	return r.apply(op.MaxPool2D{Kernel: [2]int{2, 1}}, both)
 }
 
-// lowerProduct lowers gorgonia's five products. Vectors become matrices with one row or column.
+// lowerProduct translates gorgonia's matrix, batched matrix, matrix-vector, dot and outer products to op.Product.
+// Vectors become matrices with one row or column.
 func lowerProduct(r *recipe, n stockNode) term {
 	left, right := r.shape(0), r.shape(1)
 	switch prints := n.Op().String(); {
@@ -204,7 +209,8 @@ func lowerProduct(r *recipe, n stockNode) term {
 	return r.apply(p, r.reshape(0, left...), r.reshape(1, right...))
 }
 
-// lowerTensordot moves the contracted axes of a to the end and those of b to the front, and multiplies matrices.
+// lowerTensordot translates G.Tensordot. It moves the contracted axes of the first operand to the end and those of
+// the second to the front, and multiplies the resulting matrices.
 func lowerTensordot(r *recipe, n stockNode) term {
 	a, b := r.shape(0), r.shape(1)
 	aAxes, bAxes := n.ints("aAxes"), n.ints("bAxes")
@@ -253,8 +259,9 @@ func softmaxOf(n stockNode) op.SoftmaxAlong {
 
 func lowerSoftmax(r *recipe, n stockNode) term { return r.apply(softmaxOf(n), 0) }
 
-// lowerSparsemax computes max(x - τ, 0), where τ makes each line add up to 1 (Martins and Astudillo, 2016).
-// Bisection finds the elements that stay positive. τ is then computed from those, so that it has a gradient.
+// lowerSparsemax translates G.Sparsemax. It computes max(x - τ, 0), where τ makes each vector along the axis add up
+// to 1 (Martins and Astudillo, 2016). Bisection finds the elements that stay positive. τ is then computed from
+// those, so that it has a gradient.
 func lowerSparsemax(r *recipe, n stockNode) term {
 	shape := r.shape(0)
 	along := op.DimsOf(n.axis(shape))
@@ -274,7 +281,8 @@ func lowerSparsemax(r *recipe, n stockNode) term {
 	return r.apply(op.ReLU{}, r.binary(minus(x, tau), "*", support))
 }
 
-// lowerGroupNorm normalizes each group as a separate layer. G.GroupNorm applies scale and bias by other nodes.
+// lowerGroupNorm translates G.GroupNorm into a layer norm over each group of channels. G.GroupNorm applies the
+// scale and bias in separate nodes.
 func lowerGroupNorm(r *recipe, n stockNode) term {
 	s := r.shape(0)
 	groups := n.int("numGroups")

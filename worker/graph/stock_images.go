@@ -25,10 +25,11 @@ func poolOf(n stockNode) pool {
 	return pool{n.pair("h", "w"), n.pair("strideH", "strideW"), n.pair("padNorth", "padWest"), n.pair("padSouth", "padEast")}
 }
 
-// native reports whether the pools of package op can pad axis 2+i themselves.
+// native reports whether the pooling operators of package op support the window's padding along spatial axis i.
 func (p pool) native(i int) bool { return p.before[i] == p.after[i] && 2*p.before[i] <= p.kernel[i] }
 
-// lowerMaxPool pads by repeating the edge where op.MaxPool2D can't pad, which leaves every maximum as it is.
+// lowerMaxPool translates G.MaxPool2D. Where op.MaxPool2D doesn't support the padding, it pads by repeating the
+// edge, which changes no maximum.
 func lowerMaxPool(r *recipe, n stockNode) term {
 	p := poolOf(n)
 	o := op.MaxPool2D{Kernel: p.kernel, Stride: p.stride}
@@ -52,7 +53,7 @@ func lowerMaxPool(r *recipe, n stockNode) term {
 	return r.apply(o, x)
 }
 
-// lowerAveragePool counts padding as zeros, as torch does by default.
+// lowerAveragePool translates G.AveragePool2D. It counts padding as zeros, as PyTorch does by default.
 func lowerAveragePool(r *recipe, n stockNode) term {
 	p := poolOf(n)
 	o := op.AvgPool2D{Kernel: p.kernel, Stride: p.stride}

@@ -104,7 +104,7 @@ func (c *inference) replay(to nn.Backend) (nn.Built, error) {
 	return forward{inputs: c.inputs, params: c.weights, outputs: c.outputs, memory: c.memory}.replay(to)
 }
 
-// node returns the copy of n.
+// node returns the float32 inference copy of n, and first copies n and its operands if necessary.
 func (c *inference) node(n *G.Node) (_ *G.Node, err error) {
 	if c.copies[n] != nil {
 		return c.copies[n], nil
@@ -136,7 +136,7 @@ func (c *inference) node(n *G.Node) (_ *G.Node, err error) {
 	return made, err
 }
 
-// typeFor returns the type of n's copy.
+// typeFor returns the gorgonia type of n, with float64 replaced by float32.
 func typeFor(n *G.Node) hm.Type {
 	of := n.Dtype()
 	if of == tensor.Float64 {
@@ -148,7 +148,7 @@ func typeFor(n *G.Node) hm.Type {
 	return G.TensorType{Dims: len(n.Shape()), Of: of}
 }
 
-// stored copies a weight or a constant.
+// stored copies the leaf n, which is a weight or a constant, into the inference graph.
 func (c *inference) stored(n *G.Node) (*G.Node, error) {
 	if n.Value() == nil {
 		return nil, fmt.Errorf("the outputs depend on %s %v, which has no value: list it among the inputs",
@@ -161,7 +161,8 @@ func (c *inference) stored(n *G.Node) (*G.Node, error) {
 	return c.leaf(typeFor(n), n.Shape(), data), store(data, n.Value())
 }
 
-// weight adds a copy of v. If the name is taken, it gets a numeric suffix.
+// weight adds a leaf with a copy of v to the inference graph, and lists it as a weight. If the name is taken, it
+// gets a numeric suffix.
 func (c *inference) weight(name string, t hm.Type, shape tensor.Shape, v G.Value) (*G.Node, error) {
 	data := make([]float32, shape.TotalSize())
 	if err := store(data, v); err != nil {

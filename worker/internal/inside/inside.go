@@ -36,8 +36,8 @@ func DrawDropout(op G.Op, draw func() float64) bool {
 	return true
 }
 
-// Floats returns the memory of a float32 or float64 value, without copying it. One of the results is nil,
-// and both are for a value of another type.
+// Floats returns the memory of a float32 or float64 value, without copying it. The result for the other type is
+// nil. For a value of any other type, both results are nil.
 func Floats(v G.Value) ([]float32, []float64) {
 	switch v := v.(type) {
 	case *G.F32:

@@ -43,7 +43,8 @@ var solvers = map[reflect.Type]stateFields{
 	reflect.TypeFor[*G.AdamW]():                 {rate: "η", moments: 2}, // the rest is in adamW
 }
 
-// OpenSolver finds the state of s.
+// OpenSolver returns a Solver that gives access to the unexported learning rate, step counter and moments of s. The
+// error wraps ErrUnknownSolver if s is not one of gorgonia's solvers.
 func OpenSolver(s G.Solver) (*Solver, error) {
 	names, ok := solvers[reflect.TypeOf(s)]
 	if !ok || reflect.ValueOf(s).IsNil() {
@@ -97,7 +98,8 @@ func (s *Solver) Step(model []G.ValueGrad) error {
 	return s.solver.Step(model)
 }
 
-// Option returns a numeric option by the name of its field, or 0 if the solver has none.
+// Option returns the value of the gorgonia solver's floating-point field with the given name, or 0 if there is no
+// such field.
 func (s *Solver) Option(name string) float64 {
 	if f := s.fields.FieldByName(name); f.CanFloat() {
 		return f.Float()
@@ -105,7 +107,7 @@ func (s *Solver) Option(name string) float64 {
 	return 0
 }
 
-// Uses reports whether the boolean option with that field name is set.
+// Uses reports whether the gorgonia solver has a boolean field with the given name that is true.
 func (s *Solver) Uses(name string) bool {
 	f := s.fields.FieldByName(name)
 	return f.Kind() == reflect.Bool && f.Bool()

@@ -19,7 +19,8 @@ type Adam struct {
 	memory
 }
 
-// Init returns both moments of each parameter.
+// Init allocates and returns the optimizer's state: a step counter, and the first and second moments of each
+// parameter.
 func (o *Adam) Init(params []worker.Tensor) ([]worker.Tensor, error) {
 	return o.init("optimizer.Adam", params, 1e-8)
 }
@@ -40,17 +41,18 @@ func (o *Adam) Another() worker.Optimizer {
 	return &c
 }
 
-// Step is StepScaled with a factor of 1.
+// Step updates params from grads with the given learning rate. It is StepScaled with a factor of 1.
 func (o *Adam) Step(rate float64, params, grads []worker.Tensor) error {
 	return o.StepScaled(rate, 1, params, grads)
 }
 
-// StepScaled updates params.
+// StepScaled updates params with the given learning rate, from grads multiplied by factor.
 func (o *Adam) StepScaled(rate, factor float64, params, grads []worker.Tensor) error {
 	return o.StepRows(rate, factor, params, grads, nil)
 }
 
-// StepRows updates params, and only the given rows of those with sparse gradients.
+// StepRows is like StepScaled, with sparse gradients. If rows[i] is not nil, it is the gradient of parameter i, and
+// only the rows that it lists are updated.
 func (o *Adam) StepRows(rate, factor float64, params, grads []worker.Tensor, rows []*worker.Rows) error {
 	if err := o.begin(params, grads, rows); err != nil {
 		return err
@@ -78,7 +80,8 @@ func (o *Adam) corrected() optim.Moments {
 // means 0.01. For no weight decay, use Adam.
 type AdamW Adam
 
-// Init returns both moments of each parameter.
+// Init allocates and returns the optimizer's state: a step counter, and the first and second moments of each
+// parameter.
 func (o *AdamW) Init(params []worker.Tensor) ([]worker.Tensor, error) {
 	o.WeightDecay = or(o.WeightDecay, 0.01)
 	return (*Adam)(o).init("optimizer.AdamW", params, 1e-8)
@@ -91,17 +94,18 @@ func (o *AdamW) Another() worker.Optimizer {
 	return &c
 }
 
-// Step is StepScaled with a factor of 1.
+// Step updates params from grads with the given learning rate. It is StepScaled with a factor of 1.
 func (o *AdamW) Step(rate float64, params, grads []worker.Tensor) error {
 	return o.StepScaled(rate, 1, params, grads)
 }
 
-// StepScaled updates params.
+// StepScaled updates params with the given learning rate, from grads multiplied by factor.
 func (o *AdamW) StepScaled(rate, factor float64, params, grads []worker.Tensor) error {
 	return o.StepRows(rate, factor, params, grads, nil)
 }
 
-// StepRows updates params, and only the given rows of those with sparse gradients.
+// StepRows is like StepScaled, with sparse gradients. If rows[i] is not nil, it is the gradient of parameter i, and
+// only the rows that it lists are updated.
 func (o *AdamW) StepRows(rate, factor float64, params, grads []worker.Tensor, rows []*worker.Rows) error {
 	if err := o.begin(params, grads, rows); err != nil {
 		return err

@@ -16,7 +16,8 @@ type RMSProp struct {
 	memory
 }
 
-// Init returns the average of squares of each parameter.
+// Init allocates and returns the optimizer's state: a step counter, and the moving average of each parameter's
+// squared gradient.
 func (o *RMSProp) Init(params []worker.Tensor) ([]worker.Tensor, error) {
 	const name = "optimizer.RMSProp"
 	o.Alpha, o.Epsilon = or(o.Alpha, 0.99), or(o.Epsilon, 1e-8)
@@ -33,17 +34,18 @@ func (o *RMSProp) Another() worker.Optimizer {
 	return &c
 }
 
-// Step is StepScaled with a factor of 1.
+// Step updates params from grads with the given learning rate. It is StepScaled with a factor of 1.
 func (o *RMSProp) Step(rate float64, params, grads []worker.Tensor) error {
 	return o.StepScaled(rate, 1, params, grads)
 }
 
-// StepScaled updates params.
+// StepScaled updates params with the given learning rate, from grads multiplied by factor.
 func (o *RMSProp) StepScaled(rate, factor float64, params, grads []worker.Tensor) error {
 	return o.StepRows(rate, factor, params, grads, nil)
 }
 
-// StepRows updates params, and only the given rows of those with sparse gradients.
+// StepRows is like StepScaled, with sparse gradients. If rows[i] is not nil, it is the gradient of parameter i, and
+// only the rows that it lists are updated.
 func (o *RMSProp) StepRows(rate, factor float64, params, grads []worker.Tensor, rows []*worker.Rows) error {
 	return o.adapt(optim.Adaptive{
 		Factor: float32(factor), Beta: float32(o.Alpha), Fresh: float32(1 - o.Alpha),
@@ -63,7 +65,8 @@ type AdaGrad struct {
 	memory
 }
 
-// Init returns the sum of squares of each parameter.
+// Init allocates and returns the optimizer's state: a step counter, and the sum of each parameter's squared
+// gradients.
 func (o *AdaGrad) Init(params []worker.Tensor) ([]worker.Tensor, error) {
 	const name = "optimizer.AdaGrad"
 	o.Epsilon = or(o.Epsilon, 1e-10)
@@ -87,17 +90,18 @@ func (o *AdaGrad) Another() worker.Optimizer {
 	return &c
 }
 
-// Step is StepScaled with a factor of 1.
+// Step updates params from grads with the given learning rate. It is StepScaled with a factor of 1.
 func (o *AdaGrad) Step(rate float64, params, grads []worker.Tensor) error {
 	return o.StepScaled(rate, 1, params, grads)
 }
 
-// StepScaled updates params.
+// StepScaled updates params with the given learning rate, from grads multiplied by factor.
 func (o *AdaGrad) StepScaled(rate, factor float64, params, grads []worker.Tensor) error {
 	return o.StepRows(rate, factor, params, grads, nil)
 }
 
-// StepRows updates params, and only the given rows of those with sparse gradients.
+// StepRows is like StepScaled, with sparse gradients. If rows[i] is not nil, it is the gradient of parameter i, and
+// only the rows that it lists are updated.
 func (o *AdaGrad) StepRows(rate, factor float64, params, grads []worker.Tensor, rows []*worker.Rows) error {
 	var done int64
 	if o.steps != nil {

@@ -12,7 +12,8 @@ import (
 // to be meaningful.
 type LAMB Adam
 
-// Init returns both moments of each parameter.
+// Init allocates and returns the optimizer's state: a step counter, and the first and second moments of each
+// parameter.
 func (o *LAMB) Init(params []worker.Tensor) ([]worker.Tensor, error) {
 	return (*Adam)(o).init("optimizer.LAMB", params, 1e-6)
 }
@@ -27,12 +28,12 @@ func (o *LAMB) Another() worker.Optimizer {
 	return &c
 }
 
-// Step is StepScaled with a factor of 1.
+// Step updates params from grads with the given learning rate. It is StepScaled with a factor of 1.
 func (o *LAMB) Step(rate float64, params, grads []worker.Tensor) error {
 	return o.StepScaled(rate, 1, params, grads)
 }
 
-// StepScaled updates params. It overwrites grads.
+// StepScaled updates params with the given learning rate, from grads multiplied by factor. It overwrites grads.
 func (o *LAMB) StepScaled(rate, factor float64, params, grads []worker.Tensor) error {
 	if err := o.begin(params, grads, nil); err != nil {
 		return err

@@ -13,12 +13,12 @@ type LARS struct {
 	Momentum    float64 // 0 means 0.9
 	Trust       float64 // trust coefficient; 0 means 0.001
 	WeightDecay float64
-	Exclude     func(p worker.Tensor) bool // nil for none
+	Exclude     func(p worker.Tensor) bool // selects parameters that get a plain SGD update; may be nil
 
 	memory
 }
 
-// Init returns the momentum of each parameter.
+// Init allocates and returns the optimizer's state: a step counter, and a momentum buffer for each parameter.
 func (o *LARS) Init(params []worker.Tensor) ([]worker.Tensor, error) {
 	const name = "optimizer.LARS"
 	o.Momentum, o.Trust = or(o.Momentum, 0.9), or(o.Trust, 0.001)
@@ -38,12 +38,13 @@ func (o *LARS) Another() worker.Optimizer {
 	return &c
 }
 
-// Step is StepScaled with a factor of 1.
+// Step updates params from grads with the given learning rate. It is StepScaled with a factor of 1.
 func (o *LARS) Step(rate float64, params, grads []worker.Tensor) error {
 	return o.StepScaled(rate, 1, params, grads)
 }
 
-// StepScaled updates params. The rate is part of the momentum, as in the paper.
+// StepScaled updates params from grads multiplied by factor. The learning rate is applied inside the momentum
+// buffer, as in the paper.
 func (o *LARS) StepScaled(rate, factor float64, params, grads []worker.Tensor) error {
 	if err := o.begin(params, grads, nil); err != nil {
 		return err

@@ -8,17 +8,19 @@ import (
 	"github.com/gorun-ml/gorun/worker"
 )
 
-// memory holds an optimizer's moments, its step count, and which parameters are excluded.
+// memory is the state that all optimizers have: their moments, their step count, and which parameters are excluded
+// from weight decay.
 type memory struct {
-	name     string // the optimizer's, for errors
-	sizes    []int  // of the parameters
+	name     string // the optimizer's name, for errors
+	sizes    []int  // number of elements in each parameter
 	excluded []bool
-	moments  [2][][]float32 // of each parameter
-	steps    []int64        // one number
+	moments  [2][][]float32 // indexed by moment, then by parameter
+	steps    []int64        // the step counter, as a one-element tensor
 	unit     optim.Unit
 }
 
-// create allocates moments of the given names for each parameter, and a counter.
+// create allocates an optimizer's state and returns it as tensors: a step counter, and one moment per given name
+// for each parameter.
 func (m *memory) create(name string, params []worker.Tensor, exclude func(worker.Tensor) bool, moments ...string) ([]worker.Tensor, error) {
 	if m.steps != nil {
 		return nil, fmt.Errorf("%s: Init was called twice: every worker.State needs an optimizer of its own", name)
@@ -43,14 +45,14 @@ func (m *memory) create(name string, params []worker.Tensor, exclude func(worker
 	return state, nil
 }
 
-// another returns uninitialized memory that uses the same unit.
+// another returns empty optimizer state whose updates run on the same device as m's.
 func (m *memory) another() memory { return memory{unit: m.unit} }
 
-// RunOn makes later updates run on u. All state is in the tensors that Init returns, so the unit may change between
-// steps.
+// RunOn makes later updates run on u, which is the CPU or a GPU. All state is in the tensors that Init returns, so
+// the device may change between steps.
 func (m *memory) RunOn(u optim.Unit) { m.unit = u }
 
-// Relocate moves the moments to the memory that move returns.
+// Relocate replaces the memory of each of the optimizer's moments with the slice that move returns for it.
 func (m *memory) Relocate(move func([]float32) []float32) error {
 	for _, moments := range m.moments {
 		for i, x := range moments {
@@ -86,7 +88,7 @@ func (m *memory) begin(params, grads []worker.Tensor, rows []*worker.Rows) error
 	return nil
 }
 
-// decay is a parameter's weight decay.
+// decay returns the weight decay for the parameter with the given index: 0 if it is excluded, and decay otherwise.
 func (m *memory) decay(param int, decay float64) float64 {
 	if m.excluded[param] {
 		return 0
@@ -104,11 +106,11 @@ func or(x, standard float64) float64 {
 	return x
 }
 
-// bound is a number that must lie within limits.
+// bound is a hyperparameter's name and value, with its upper limit. The value must not be negative.
 type bound struct {
 	field string
 	value float64
-	below float64 // exclusive; 0 for no limit
+	below float64 // exclusive upper limit; 0 for none
 }
 
 // within returns an error if a hyperparameter is out of range.

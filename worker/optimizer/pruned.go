@@ -17,7 +17,7 @@ type Pruned struct {
 	Share      float64 // final fraction of each matrix's weights that are zero
 	Begin, End int     // steps between which sparsity grows; later steps train the remaining weights
 
-	steps []int64 // one number
+	steps []int64 // the step counter, as a one-element tensor
 	was   [][]bool
 	sizes []float32
 }

@@ -8,7 +8,7 @@ import (
 // SGD is stochastic gradient descent, torch.optim.SGD. Its zero value has no momentum.
 type SGD struct {
 	Momentum    float64
-	Dampening   float64 // of what a gradient adds to the momentum
+	Dampening   float64 // each gradient is multiplied by 1 - Dampening before it is added to the momentum
 	Nesterov    bool
 	WeightDecay float64
 	// Exclude selects parameters that get no weight decay. It may be nil.
@@ -17,7 +17,8 @@ type SGD struct {
 	memory
 }
 
-// Init returns the momentum of each parameter, if there is any.
+// Init allocates and returns the optimizer's state: a step counter and, if Momentum is not 0, a momentum buffer for
+// each parameter.
 func (o *SGD) Init(params []worker.Tensor) ([]worker.Tensor, error) {
 	const name = "optimizer.SGD"
 	if err := within(name, bound{"Momentum", o.Momentum, 0}, bound{"Dampening", o.Dampening, 0}, bound{"WeightDecay", o.WeightDecay, 0}); err != nil {
@@ -36,17 +37,18 @@ func (o *SGD) Another() worker.Optimizer {
 	return &c
 }
 
-// Step is StepScaled with a factor of 1.
+// Step updates params from grads with the given learning rate. It is StepScaled with a factor of 1.
 func (o *SGD) Step(rate float64, params, grads []worker.Tensor) error {
 	return o.StepScaled(rate, 1, params, grads)
 }
 
-// StepScaled updates params.
+// StepScaled updates params with the given learning rate, from grads multiplied by factor.
 func (o *SGD) StepScaled(rate, factor float64, params, grads []worker.Tensor) error {
 	return o.StepRows(rate, factor, params, grads, nil)
 }
 
-// StepRows updates params, and only the given rows of those with sparse gradients.
+// StepRows is like StepScaled, with sparse gradients. If rows[i] is not nil, it is the gradient of parameter i, and
+// only the rows that it lists are updated.
 func (o *SGD) StepRows(rate, factor float64, params, grads []worker.Tensor, rows []*worker.Rows) error {
 	if err := o.begin(params, grads, rows); err != nil {
 		return err

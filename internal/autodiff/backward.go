@@ -7,9 +7,9 @@ import (
 )
 
 // Backward appends the backward pass to the schedule. It differentiates losses in reverse mode, starting with seed
-// as their gradient. Each parameter's gradient is computed and announced as early as possible. Nodes that no
-// parameter's gradient needs, such as the gradient of the input, are not scheduled. Backward returns the parameter
-// indices in the order of their announcements.
+// as their gradient. Each parameter's gradient is computed as early as possible, and is followed by an Entry that
+// announces its completion. Nodes that no parameter's gradient needs, such as the gradient of the input, are not
+// scheduled. Backward returns the parameter indices in the order in which their gradients complete.
 //
 //	forward:   x ── linear w1 ── relu ── linear w2 ── losses
 //	backward:  dw1 ◄────── drelu ◄─── dw2 ◄────────── seed

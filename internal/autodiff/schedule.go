@@ -46,7 +46,8 @@ func New[N comparable](g Graph[N]) *Schedule[N] {
 	return &Schedule[N]{graph: g, listed: make(map[N]bool)}
 }
 
-// Want schedules n and any of its dependencies that are not scheduled yet. It returns the index of n in Wanted.
+// Want marks n as an output, and schedules n and any of its dependencies that are not scheduled yet. It returns the
+// index of n in Wanted.
 func (s *Schedule[N]) Want(n N) (int, error) {
 	s.Wanted = append(s.Wanted, n)
 	return len(s.Wanted) - 1, s.list(n)
@@ -62,7 +63,7 @@ func (s *Schedule[N]) WantAll(nodes ...N) error {
 	return nil
 }
 
-// announce schedules n, followed by its announcement as the gradient of param.
+// announce schedules n, followed by an entry that signals that n is the complete gradient of parameter param.
 func (s *Schedule[N]) announce(n N, param int) error {
 	err := s.list(n)
 	s.Entries = append(s.Entries, Entry[N]{n, param, true})

@@ -22,8 +22,9 @@ type Cut struct {
 	From, To int
 }
 
-// Even returns the Cut for shard part of parts, whose sizes differ by at most one unit. A unit is a number of rows
-// that stay together, such as an attention head. It must divide Length.
+// Even splits an axis of a tensor into parts shards, whose sizes differ by at most one unit, and returns the Cut of
+// the shard with index part. A unit is a number of rows that stay together, such as an attention head. It must
+// divide Length.
 func Even(whole []int, axis, blocks, unit, part, parts int) Cut {
 	c := Cut{Whole: slices.Clone(whole), Axis: axis, Blocks: blocks}
 	from, to := Share(c.Length()/unit, part, parts)
@@ -31,7 +32,8 @@ func Even(whole []int, axis, blocks, unit, part, parts int) Cut {
 	return c
 }
 
-// Share returns the range of n items that shard part of parts gets. The first shards get any extra items.
+// Share splits n items evenly into parts shards, and returns the half-open range of the shard with index part. The
+// first shards get any extra items.
 func Share(n, part, parts int) (from, to int) {
 	each, rest := n/parts, n%parts
 	return part*each + min(part, rest), (part+1)*each + min(part+1, rest)
@@ -92,7 +94,8 @@ func (c Cut) Check() error {
 	return nil
 }
 
-// A Run is a range of elements that is contiguous in both the shard and the full tensor.
+// A Run is a range of Len elements that is contiguous in both a shard and the full tensor. It starts at offset Part
+// in the shard, and at offset Whole in the full tensor.
 type Run struct{ Part, Whole, Len int }
 
 // Runs yields the positions in the full tensor of the shard's elements [from, to), in order.

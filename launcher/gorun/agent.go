@@ -87,7 +87,8 @@ any running agent to --join. All agents share a key, which the first creates.`,
 	return cmd
 }
 
-// jobAgent runs this host's ranks of the job whose configuration arrives on standard input.
+// jobAgent implements gorun agent --job. It reads one job's configuration from standard input and runs that job's
+// ranks on this host. keyFile is the path of the cluster key, if any.
 func (c *command) jobAgent(keyFile string) error {
 	version, err := fullVersion()
 	if err != nil {
@@ -120,8 +121,9 @@ func (c *command) jobAgentWith(keyFile string) ([]string, error) {
 	return append([]string{self}, append(jobAgent, "--key", keyFile)...), nil
 }
 
-// agent offers this host's slots until it receives a signal. A second signal kills the job agents without a grace
-// period.
+// agent runs the long-lived cluster agent, which offers this host's slots to jobs. The first signal makes it leave
+// the cluster gracefully. A second signal kills its job agents (the child processes that run each job's ranks)
+// without a grace period.
 func (c *command) agent(cmd *cobra.Command, o cluster.Options, keyFile string) error {
 	if keyFile == "" {
 		keyFile = cluster.KeyFile(os.LookupEnv)
@@ -210,7 +212,8 @@ func (c *command) agent(cmd *cobra.Command, o cluster.Options, keyFile string) e
 // lookupShort is an environment lookup for help texts. It maps HOME to "~" and finds no other variable.
 func lookupShort(name string) (string, bool) { return "~", name == "HOME" }
 
-// clusterRefusal attaches an exit status to a cluster error. It returns nil if err is nil.
+// clusterRefusal converts an error from package cluster to a [launcher.Refusal], which carries gorun's exit status.
+// It returns nil if err is nil.
 func clusterRefusal(err error) error {
 	if err == nil {
 		return nil

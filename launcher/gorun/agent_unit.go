@@ -13,7 +13,8 @@ import (
 // unitName is the name of the agent's systemd service.
 const unitName = "gorun-agent.service"
 
-// installError explains why the service could not be installed, and suggests a remedy.
+// installError wraps an error from installing the agent's systemd service with a suggested remedy. root is whether
+// gorun runs as root.
 func installError(err error, root bool) error {
 	remedy := "set HOME or XDG_CONFIG_HOME to a writable directory, or run as root to install a system service"
 	if root {
@@ -61,7 +62,8 @@ func unitWord(s string) string {
 	return `"` + s + `"`
 }
 
-// install writes the service file and reports how to start the service. args is the command line without --install.
+// install implements gorun agent --install. It writes the agent's systemd unit file and logs, through say, how to
+// start the service. args is the agent's command line without --install.
 func install(args []string, grace time.Duration, say func(string)) error {
 	self, err := itself()
 	if err != nil {

@@ -13,8 +13,9 @@ import (
 	"github.com/gorun-ml/gorun/worker/checkpoint"
 )
 
-// oneCheckpoint reports whether address names a single checkpoint, and returns the archive that contains it. It
-// resolves "." and symbolic links, because ranks would otherwise write into the checkpoint through them.
+// oneCheckpoint reports whether address names a single checkpoint rather than a checkpoint directory (an archive).
+// If so, it also returns the directory that contains the checkpoint. It resolves "." and symbolic links, because
+// ranks would otherwise write into the checkpoint through them.
 func oneCheckpoint(address string) (archive string, ok bool) {
 	if archive, _, ok = checkpoint.Split(address); ok || store.IsAddress(address) {
 		return archive, ok
@@ -30,8 +31,9 @@ func oneCheckpoint(address string) (archive string, ok bool) {
 	return archive, ok
 }
 
-// checkArchive rejects a checkpoint location that the job cannot use as requested. It runs before the program is
-// built. local is true if all ranks see this host's file system.
+// checkArchive returns a usage error if --checkpoint names a single checkpoint instead of a directory, or if
+// --resume names a run that the directory lacks. It runs before the program is built. The run is checked only if
+// local is true, meaning that all ranks see this host's file system.
 func checkArchive(ctx context.Context, c control.Checkpointing, local bool) error {
 	if c.Dir == "" {
 		return nil

@@ -17,7 +17,7 @@ import (
 	"github.com/gorun-ml/gorun/worker"
 )
 
-// rankName is the hidden subcommand that each rank of a benchmark runs.
+// rankName is the name of the hidden subcommand that each rank of gorun bench allreduce runs.
 const rankName = "allreduce-rank"
 
 func (c *command) benchCommand(jobFlags *pflag.FlagSet) *cobra.Command {
@@ -62,7 +62,7 @@ func benchFlags(o *bench.Options) *flag.FlagSet {
 	return fs
 }
 
-// bench runs the benchmark by starting this executable once per rank.
+// bench implements gorun bench allreduce. It launches a job whose ranks run this executable.
 func (c *command) bench(cmd *cobra.Command, b *bench.Options) error {
 	if err := b.Check(); err != nil {
 		return launcher.Usage(err.Error())
@@ -94,7 +94,8 @@ func (c *command) bench(cmd *cobra.Command, b *bench.Options) error {
 	return c.launch()
 }
 
-// rankCommand returns the command that the ranks of a benchmark run. Running it exits the process.
+// rankCommand returns the hidden subcommand that each rank of gorun bench allreduce runs. The subcommand exits the
+// process when it is done.
 func rankCommand() *cobra.Command {
 	return &cobra.Command{
 		Use: rankName, Hidden: true, DisableFlagParsing: true,

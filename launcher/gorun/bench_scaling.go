@@ -18,7 +18,8 @@ var flagsOfScaling = []string{
 	"device", "transport", "encrypt", "deterministic", "verify-every", "stall", "start-timeout",
 }
 
-// scalingCommand returns gorun bench scaling. It shares the job flags in jobFlags.
+// scalingCommand returns the gorun bench scaling command. It reuses some of the root command's flags, which are in
+// jobFlags.
 func (c *command) scalingCommand(jobFlags *pflag.FlagSet) *cobra.Command {
 	var s scaling.Config
 	cmd := &cobra.Command{
@@ -91,7 +92,8 @@ func (c *command) scaling(cmd *cobra.Command, s scaling.Config, args []string) (
 	return scaling.Run(s, c.signals)
 }
 
-// slots returns the total number of slots on the job's hosts. A host without a slot count has one.
+// slots returns the total number of slots on the job's hosts, or the number of local CPUs if no hosts were given. A
+// host without a slot count has one slot.
 func (c *command) slots() (n int) {
 	if len(c.options.Hosts) == 0 {
 		return launcher.Processors()

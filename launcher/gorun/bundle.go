@@ -202,8 +202,9 @@ again afterward.`,
 	}
 }
 
-// resolveVersion parses BUNDLE[:VERSION] and verifies the bundle, or this host's copy of a remote bundle. If arg
-// has no version, it selects by position from the end: fromEnd is 1 for the newest version.
+// resolveVersion parses a BUNDLE[:VERSION] argument, verifies the bundle's checksums, and returns its local
+// directory and the version number. A remote bundle is downloaded first. If arg has no version, fromEnd selects
+// one: 1 is the newest, and 2 the one before it.
 func resolveVersion(arg string, fromEnd int) (dir string, version int, err error) {
 	name, version, named := splitVersion(arg)
 	if dir, err = bundle.Fetch(context.Background(), name); err == nil {
@@ -227,7 +228,7 @@ func resolveVersion(arg string, fromEnd int) (dir string, version int, err error
 	return dir, numbers[len(numbers)-fromEnd], nil
 }
 
-// splitVersion parses BUNDLE[:VERSION].
+// splitVersion splits a BUNDLE[:VERSION] argument. named reports whether arg has a version.
 func splitVersion(arg string) (dir string, version int, named bool) {
 	if at := strings.LastIndex(arg, ":"); at > 0 {
 		if version, err := strconv.Atoi(arg[at+1:]); err == nil {
@@ -279,7 +280,8 @@ func showBundle(w io.Writer, d bundle.Description) error {
 	return t.Flush()
 }
 
-// minShift is the smallest shift of a mean, in standard deviations, that diff reports.
+// minShift is the smallest change in the mean of a model input or output, in standard deviations, that gorun bundle
+// diff reports.
 const minShift = 0.1
 
 // spread formats a distribution as its mean and standard deviation.

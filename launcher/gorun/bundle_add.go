@@ -49,7 +49,7 @@ cannot be served.`,
 	return cmd
 }
 
-// run adds the model in file to the bundle in dir, and returns a summary to print.
+// run adds the ONNX model at path file to the bundle in dir as a new version, and returns a summary to print.
 func (o *addFlags) run(file, dir string) (string, error) {
 	if err := bundle.CheckName(dir); err != nil {
 		return "", err
@@ -91,7 +91,8 @@ func (o *addFlags) run(file, dir string) (string, error) {
 	return made, nil
 }
 
-// inputs returns the declared inputs of a version, or "" if the version does not exist.
+// inputs describes the model inputs of version number of the bundle in dir. It returns "" if that version does not
+// exist.
 func inputs(dir string, number int) string {
 	d, err := bundle.Describe(dir, number)
 	if err != nil {
@@ -100,7 +101,8 @@ func inputs(dir string, number int) string {
 	return formatPorts(d.Inputs)
 }
 
-// matchesClasses reports whether some output can have one value per class.
+// matchesClasses reports whether any of a model's outputs can hold one score per class, that is, whether its last
+// dimension is len(classes) or dynamic.
 func matchesClasses(outputs []bundle.Port, classes []string) bool {
 	return slices.ContainsFunc(outputs, func(p bundle.Port) bool {
 		return len(p.Shape) > 1 && (p.Shape[len(p.Shape)-1] == len(classes) || p.Shape[len(p.Shape)-1] < 0)

@@ -51,7 +51,7 @@ also detect a log that was truncated or rewritten.`,
 	return cmd
 }
 
-// soundLog describes a log whose hash chain is intact.
+// soundLog returns the summary that gorun bundle audit prints for an audit log whose hash chain is intact.
 func soundLog(r audit.Report) string {
 	text := "has no complete line"
 	if r.Lines > 0 {

@@ -95,7 +95,8 @@ func showHistory(w io.Writer, name string, chains []promotion.Chain, checked boo
 	return t.Flush()
 }
 
-// measuredOf summarizes a record's test results over all rows.
+// measuredOf formats a promotion's result on the whole test set, for the table of gorun bundle history. It returns
+// "rollback" if the promotion had no test.
 func measuredOf(e *promotion.Entry) string {
 	if e.Measured == nil || len(e.Measured.Figures) == 0 {
 		return "rollback"

@@ -79,8 +79,9 @@ build is reproducible: the same bundle and gorun produce the same digest.`,
 	return cmd
 }
 
-// inRegistry reports whether output is HOST/NAME:TAG rather than a directory. As in container engines, it is if its
-// first element contains a dot or a port, or is localhost.
+// inRegistry reports whether output is a registry reference, HOST/NAME:TAG, rather than a directory. As in
+// container engines, a reference is recognized by a first path element that contains a dot or a port, or is
+// localhost.
 func inRegistry(output string) bool {
 	host, _, nested := strings.Cut(output, "/")
 	return nested && host != "" && host[0] != '.' && (host == "localhost" || strings.ContainsAny(host, ".:"))

@@ -16,7 +16,8 @@ import (
 	"github.com/gorun-ml/gorun/serving/quantize"
 )
 
-// measureFlags holds the flags that say how models are compared.
+// measureFlags holds the flags that gorun bundle measure and gorun bundle quantize share: the test set, the
+// inference engine and the output format.
 type measureFlags struct {
 	test, labels      string
 	columns, labelled []string

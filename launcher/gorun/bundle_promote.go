@@ -24,8 +24,8 @@ import (
 	"github.com/gorun-ml/gorun/serving/signature"
 )
 
-// statusGate is the exit status for a version that fails the promotion gate. It lets scripts distinguish that case
-// from bad input.
+// statusGate is the exit status of gorun bundle promote when the model version fails its quality checks (the
+// promotion gate). It lets scripts distinguish that case from bad input.
 const statusGate = 65
 
 // promoteFlags holds the flags of gorun bundle promote.
@@ -155,7 +155,8 @@ func (p *promoteFlags) request(cmd *cobra.Command, version, alias string) (q pro
 	return q, err
 }
 
-// promoter returns user@host. It falls back to the numeric user ID, and omits an unknown host name.
+// promoter returns user@host, the default author of a promotion record. It falls back to the numeric user ID, and
+// omits an unknown host name.
 func promoter() string {
 	name := strconv.Itoa(os.Getuid())
 	if u, err := user.Current(); err == nil {

@@ -18,7 +18,8 @@ func modelSize(d bundle.Description) string {
 	return fmt.Sprintf("%d parameters", d.Parameters)
 }
 
-// shownColumns is the maximum number of columns that are listed individually. --json lists all of them.
+// shownColumns is the maximum number of a tabular model's columns that gorun bundle show lists individually. --json
+// lists all of them.
 const shownColumns = 32
 
 // showColumns prints the feature and target columns of a tabular model.

@@ -68,8 +68,8 @@ The exit status is 74 if any checkpoint is damaged.`,
 	return cmd
 }
 
-// checkListable rejects an address that cannot contain checkpoints, because printing "no checkpoints" would hide a
-// typo.
+// checkListable returns a usage error if the argument of gorun checkpoints is a single checkpoint or a local
+// directory that does not exist. Printing "no checkpoints" instead would hide a typo.
 func checkListable(address string) error {
 	if archive, one := oneCheckpoint(address); one {
 		return launcher.Usage(fmt.Sprintf("%s: this is a single checkpoint; use %s", address, launcher.Quote([]string{"gorun", "checkpoints", archive})))

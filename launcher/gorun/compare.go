@@ -18,9 +18,9 @@ import (
 )
 
 const (
-	maxCompared  = 8 // more runs could not be told apart in a plot
+	maxCompared  = 8 // runs per comparison; more could not be told apart in a plot
 	chartRows    = 12
-	chartColumns = 120 // maximum width
+	chartColumns = 120 // maximum width of the terminal plot, in characters
 )
 
 func compareCommand() *cobra.Command {
@@ -81,7 +81,7 @@ JOB is a name from gorun runs, or a prefix of one.`,
 	return cmd
 }
 
-// compare looks up runs by name and compares them.
+// compare looks up the named jobs in the run history and compares their settings and metrics.
 func (l *jobFinder) compare(cmd *cobra.Command, names []string) (c runs.Comparison, err error) {
 	all, err := l.runs(cmd)
 	if err != nil {

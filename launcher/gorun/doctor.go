@@ -57,8 +57,8 @@ func (c *command) checkHosts(cmd *cobra.Command, all []hosts.Host, asJSON bool) 
 	return &launcher.Refusal{Status: control.StatusNoHost, Text: "not all hosts can be used"}
 }
 
-// examine queries the capabilities of hosts over ssh. It returns the hosts without duplicates, and their results in
-// the same order.
+// examine runs gorun doctor on each host in all, over ssh. It returns the hosts without duplicates, and their
+// reports in the same order.
 func (c *command) examine(cmd *cobra.Command, all []hosts.Host) ([]hosts.Host, machine.Survey, error) {
 	ssh, err := c.remote(nil)
 	if err != nil {

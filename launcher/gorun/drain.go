@@ -55,11 +55,12 @@ its agent.`,
 }
 
 const (
-	vacateWithin = 15 * time.Second // time for starting or ending jobs to respond or free their slots
+	vacateWithin = 15 * time.Second // how long gorun drain waits for starting or ending jobs to respond or free their slots
 	vacatePoll   = 200 * time.Millisecond
 )
 
-// drain moves all jobs off a host and keeps new jobs from starting there.
+// drain moves all jobs off a host and keeps new jobs from starting there. If undo is set, it allows jobs on the
+// host again.
 func (l *jobFinder) drain(cmd *cobra.Command, host string, undo bool) error {
 	l.joinOwnCluster()
 	var client *cluster.Client
@@ -100,7 +101,8 @@ func (l *jobFinder) drain(cmd *cobra.Command, host string, undo bool) error {
 	return err
 }
 
-// joinOwnCluster makes l query the cluster that runs this user's jobs, if there is one and this host has no agent.
+// joinOwnCluster points l at the agents of a cluster job that is registered on this host, if there is such a job.
+// It does nothing if l already has an agent to query.
 func (l *jobFinder) joinOwnCluster() {
 	if l.hasCluster() {
 		return
@@ -111,19 +113,19 @@ func (l *jobFinder) joinOwnCluster() {
 	}
 }
 
-// drainState tracks the progress of one gorun drain.
+// drainState tracks which jobs have left the host during one gorun drain command.
 type drainState struct {
 	look    *jobFinder
 	cmd     *cobra.Command
 	request control.DrainRequest
 
-	jobs  []steer.Found // from the most recent listing
-	done  []string      // names of the jobs that have completed the request
-	stays bool          // some job cannot leave the host
+	jobs  []steer.Found // the running jobs, as last listed
+	done  []string      // names of the jobs that have completed the drain request
+	stays bool          // some job rejected the request, so it stays on the host
 }
 
-// askAll sends the request to the jobs that have not completed it. It returns the last error and prints any earlier
-// ones.
+// askAll sends the drain request to each running job that has not completed it yet. It returns the last error and
+// prints any earlier ones.
 func (d *drainState) askAll() (failed error) {
 	if d.jobs, failed = d.look.all(d.cmd); failed != nil {
 		return failed
@@ -148,9 +150,9 @@ func (d *drainState) askAll() (failed error) {
 	return failed
 }
 
-// confirm waits until every job that holds slots on the host has left. The host's agent knows of all such jobs,
-// including any that were unlisted or had not started when the request was sent. confirm sends the request to those
-// again.
+// confirm waits until every job that holds slots on the host being drained has left it. The host's agent knows of
+// all such jobs, including any that were unlisted or had not started when the drain request was sent. confirm sends
+// the request to those jobs again.
 func (d *drainState) confirm(client *cluster.Client) error {
 	ctx, host := d.cmd.Context(), d.request.Host
 	for began := time.Now(); ; {
@@ -180,14 +182,15 @@ func (d *drainState) confirm(client *cluster.Client) error {
 	}
 }
 
-// isUsage reports whether err means that a job rejected the request.
+// isUsage reports whether err is a [launcher.Refusal] with the exit status for usage errors, as when a job rejects
+// a drain request.
 func isUsage(err error) bool {
 	refused, ok := errors.AsType[*launcher.Refusal](err)
 	return ok && refused.Status == control.StatusUsage
 }
 
-// drainJob sends the request to one job. If the job does not respond, drainJob looks it up again, because it may
-// have ended in the meantime.
+// drainJob sends the drain request q to job f. If the job does not respond, drainJob looks it up again, because it
+// may have ended in the meantime.
 func (l *jobFinder) drainJob(cmd *cobra.Command, f steer.Found, q control.DrainRequest) error {
 	err := steer.Drain(cmd.Context(), f, q, os.Stdout, os.Stderr)
 	if err == nil || isUsage(err) || errors.Is(err, steer.ErrAbsent) {

@@ -30,7 +30,8 @@ func (c *engineFlag) flag(f *pflag.FlagSet) {
 	f.Var(c, "engine", "run models with `onnxruntime`[=FILE] instead of the built-in engine; FILE is its shared library")
 }
 
-// Set validates the value. It makes the library's path absolute, because ranks run in other directories.
+// Set parses the value of --engine. It makes the path of the shared library absolute, because ranks run in other
+// directories.
 func (c *engineFlag) Set(text string) error {
 	kind, library, named := strings.Cut(text, "=")
 	if kind != onnxRuntime || named && library == "" {
@@ -51,8 +52,8 @@ func (c *engineFlag) String() string { return string(*c) }
 // Type implements pflag.Value.
 func (c *engineFlag) Type() string { return "engine" }
 
-// opener returns the function that loads models into the engine. The cores are divided among the given number of
-// concurrent batches.
+// opener returns the function that loads a model into the selected inference engine. batches is the number of
+// batches that will run concurrently, among which ONNX Runtime's threads are divided.
 func (c engineFlag) opener(batches int) (engine.Opener, error) {
 	if c == "" {
 		return engine.Open, nil

@@ -54,7 +54,9 @@ checkpoint always produces the same bytes.`,
 	return cmd
 }
 
-// readCheckpoint reads the checkpoint at address or, if address is an archive, the newest checkpoint of run in it.
+// readCheckpoint returns the metadata, tensors and path of a checkpoint. address is either a single checkpoint or a
+// checkpoint directory. In a directory, it reads the newest checkpoint of the named run, or of the latest run if
+// run is empty.
 func readCheckpoint(ctx context.Context, address, run string) (checkpoint.Meta, []checkpoint.Tensor, string, error) {
 	archive, step, one := checkpoint.Split(address)
 	if !one {

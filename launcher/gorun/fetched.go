@@ -14,7 +14,8 @@ import (
 	"github.com/gorun-ml/gorun/serving/bundle"
 )
 
-// storesEvery is how often a server polls object stores for its bundles. Stores charge per request.
+// storesEvery is the default interval at which gorun serve polls object stores and registries for changed bundles.
+// It is long because object stores charge per request.
 const storesEvery = 10 * time.Second
 
 // fetchAll returns the local directory of each bundle in args, downloading it if necessary. Other arguments are

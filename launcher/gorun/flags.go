@@ -31,9 +31,9 @@ type command struct {
 	signals    <-chan os.Signal
 	listen     func(more ...os.Signal) // starts delivering signals to the signals channel instead of exiting on them
 	status     int
-	reserved   int          // free slots that are reserved for queued jobs
-	waits      bool         // another task of this Slurm step, or another node, launches the job
-	arrives    bool         // this command joins the platform's other nodes: true for a job, false for a sweep
+	reserved   int          // number of free cluster slots that are reserved for queued jobs
+	waits      bool         // this process launches nothing, because another Slurm task or node launches the job
+	arrives    bool         // whether to rendezvous with the other nodes of a platform such as Kubernetes: true for a job, false for a sweep
 	rendezvous *reach.Lobby // on node 0, the rendezvous listener for the other nodes
 	exitPipe   *os.File     // closed on exit, which tells the other tasks of this Slurm step to exit
 }
@@ -149,7 +149,8 @@ func (c *command) root() *cobra.Command {
 	return root
 }
 
-// run implements gorun PROGRAM.
+// run implements the root command, gorun PROGRAM: it determines the hosts and the number of ranks, and launches the
+// job.
 func (c *command) run(cmd *cobra.Command, args []string) (err error) {
 	o := &c.options
 	o.RestartsSet, o.StallSet = cmd.Flags().Changed("restarts"), cmd.Flags().Changed("stall")

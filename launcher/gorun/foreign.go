@@ -17,7 +17,7 @@ type foreignFlag struct {
 	instead string   // advice for all other values; "" if the flag can always be ignored
 }
 
-// Advice that is shared by several flags.
+// Advice texts that several entries of foreignFlags share.
 const (
 	slotsOfHosts = "list the hosts with their slots: -H h1:4,h2:4"
 	ownTuning    = "omit it: gorun measures the network and tunes itself"
@@ -95,7 +95,8 @@ var foreignFlags = []foreignFlag{
 	{names: []string{"gpus", "gpus-per-node", "gres"}, tools: "srun", values: 1, instead: "request GPUs in sbatch or salloc, and use them with --device cuda"},
 }
 
-// foreignNamed looks up a flag in the form in which it was typed.
+// foreignNamed looks up another launcher's flag in foreignFlags. typed is the command-line argument, with its
+// dashes and any "=VALUE".
 func foreignNamed(typed string) (foreignFlag, bool) {
 	typed, _, _ = strings.Cut(typed, "=")
 	name := strings.TrimLeft(typed, "-")

@@ -70,7 +70,7 @@ The model's generation_config.json overrides the defaults below.`,
 	return cmd
 }
 
-// validate checks the flags before the model is downloaded.
+// validate checks the flags of gorun generate. It runs before the model is downloaded.
 func (o *generateFlags) validate(f *pflag.FlagSet) error {
 	o.given = f.Changed
 	o.piped, o.chat = !f.Changed("prompt"), o.chat || f.Changed("system")
@@ -92,8 +92,8 @@ func (o *generateFlags) validate(f *pflag.FlagSet) error {
 	return nil
 }
 
-// complete fills in settings that were not given as flags, from the model's defaults or else from the flags'
-// defaults.
+// complete fills in the sampling settings that were not given as flags, from the model's defaults or else from the
+// flags' defaults.
 func (o *generateFlags) complete(model *generate.Model) {
 	given := o.Request
 	samples := slices.ContainsFunc([]string{"top-k", "top-p", "min-p", "seed"}, o.given)
@@ -122,11 +122,11 @@ func (o *generateFlags) complete(model *generate.Model) {
 	}
 }
 
-// cleanupTimeout is how long interrupted work may take to remove partially written files.
+// cleanupTimeout is how long gorun generate waits after a signal for partially written files to be removed.
 const cleanupTimeout = 200 * time.Millisecond
 
-// interruptibly runs work, and returns promptly on a signal even if work is computing or blocked on a pipe. If the
-// reader of the output goes away, the exit status is that of SIGPIPE.
+// interruptibly calls the function work, and returns promptly on a signal even if work is computing or blocked on a
+// pipe. If standard output is a pipe whose reader has exited, it sets the exit status to that of SIGPIPE.
 func (c *command) interruptibly(ctx context.Context, work func(context.Context) error) error {
 	ctx, stop := context.WithCancel(ctx)
 	defer stop()
@@ -152,7 +152,7 @@ func (c *command) interruptibly(ctx context.Context, work func(context.Context) 
 	return nil
 }
 
-// write generates and prints the continuation of the prompt.
+// write loads the named language model and prints its continuation of the prompt.
 func (o *generateFlags) write(ctx context.Context, name string) (err error) {
 	if o.piped {
 		if o.Prompt, err = readPrompt(os.Stdin); err != nil {
@@ -186,7 +186,8 @@ func (o *generateFlags) write(ctx context.Context, name string) (err error) {
 	return o.report(result, out)
 }
 
-// maxPromptBytes is larger than any model's context.
+// maxPromptBytes limits the size of a prompt read from standard input. It is larger than any model's context
+// window.
 const maxPromptBytes = 16 << 20
 
 // readPrompt reads the prompt and strips the trailing newline that a file or echo adds, because the model would

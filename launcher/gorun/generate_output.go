@@ -47,7 +47,7 @@ func dropControl(r rune) rune {
 	return r
 }
 
-// end terminates the last line.
+// end prints a newline if the generated text did not end with one.
 func (p *printer) end() error {
 	if !p.open {
 		return nil
@@ -55,7 +55,8 @@ func (p *printer) end() error {
 	return p.print("\n")
 }
 
-// report prints a summary of the generation, either as JSON or as one line on standard error.
+// report prints the token count and timings of a text generation as one line on standard error. With --json, it
+// prints the whole result as JSON instead.
 func (o *generateFlags) report(r generate.Result, p *printer) error {
 	took := time.Since(p.began)
 	if o.json {

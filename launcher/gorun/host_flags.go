@@ -23,18 +23,18 @@ import (
 // hostFlags holds the flags that select a job's hosts.
 type hostFlags struct {
 	list, file string
-	only       string // a subset of the hosts
-	script     string // a program that prints the hosts
+	only       string // --only: the subset of the hosts to start on
+	script     string // --discovery-script: a program that prints the hosts
 	ssh        string
 	join       []string      // agents to query for hosts
 	key        string        // path of the cluster key
 	wait       time.Duration // how long to wait for free slots; 0 means don't wait
 }
 
-// jobAgent holds the arguments with which gorun is started on other hosts.
+// jobAgent holds the arguments that start gorun as a job agent, the process that runs one job's ranks on a host.
 var jobAgent = []string{"agent", "--job"}
 
-// named defines the flags that list hosts explicitly.
+// named defines the flags for hosts that are reached over ssh: -H, --hostfile and --ssh.
 func (w *hostFlags) named(f *pflag.FlagSet) {
 	f.StringVarP(&w.list, "host", "H", "", "run on `HOSTS` over ssh, as in h1:4,h2:4")
 	f.StringVar(&w.file, "hostfile", "", "read the hosts from `FILE`")
@@ -58,7 +58,7 @@ func (w *hostFlags) flags(f *pflag.FlagSet, o *launcher.Options) {
 	f.BoolVar(&o.Spread, "spread", false, "spread the ranks over all hosts instead of packing them")
 }
 
-// one checks that at most one source of hosts was given.
+// one returns a usage error if more than one of -H, --hostfile, --discovery-script and --join was given.
 func (w *hostFlags) one() error {
 	var given []string
 	for _, x := range []struct {
@@ -247,7 +247,8 @@ func someAgents(all []cluster.HostInfo) string {
 	return strings.Join(addrs, ",")
 }
 
-// allocation takes the hosts from the scheduler allocation that this process runs in, if any.
+// allocation takes the job's hosts from the batch scheduler allocation (such as Slurm's) that this process runs in.
+// Outside an allocation, it looks for the nodes of a platform such as Kubernetes.
 func (c *command) allocation(cmd *cobra.Command) error {
 	a, found, err := hosts.FromScheduler(os.LookupEnv, os.ReadFile)
 	_, rank := os.LookupEnv("GORUN_JOB") // a rank is starting a nested job
@@ -295,8 +296,9 @@ func (c *command) allocation(cmd *cobra.Command) error {
 	return c.sameVersion()
 }
 
-// checkSingleNode refuses to train on this host alone if a platform has started other nodes for the same job.
-// Otherwise every node would train independently and report success.
+// checkSingleNode returns a usage error, which suggests remedy, if the environment shows that a platform has
+// started other nodes for the same job. Without this check, every node would train independently and report
+// success.
 func checkSingleNode(remedy string) error {
 	p, found := platform.Promised(os.Environ(), os.ReadFile)
 	switch {

@@ -28,7 +28,8 @@ type hostTracker struct {
 	kept   time.Time       // when all free slots were last found to be reserved for queued jobs
 }
 
-// keptFor is how long the finding that all free slots are reserved is cached, because checking queries every host.
+// keptFor is how long a hostTracker assumes that all free slots are still reserved for queued jobs before it checks
+// again. Each check queries every host.
 const keptFor = 5 * time.Second
 
 // newHostTracker returns a tracker that starts from client's view of the cluster or, if client is nil, from this
@@ -47,7 +48,8 @@ func runningExecutable() (string, error) {
 	return itself()
 }
 
-// look returns the hosts that have free slots.
+// look returns the cluster's hosts that have free slots, a compatible gorun version and the labels that the job
+// requires.
 func (r *hostTracker) look(ctx context.Context) (free []hosts.Host, err error) {
 	all, err := r.all(ctx)
 	for _, h := range all {
@@ -58,7 +60,8 @@ func (r *hostTracker) look(ctx context.Context) (free []hosts.Host, err error) {
 	return free, err
 }
 
-// spare is like look, but excludes slots that are reserved for queued jobs.
+// spare returns the free slots that the job may grow into: those that look returns, minus any that are reserved for
+// queued jobs.
 func (r *hostTracker) spare(ctx context.Context) (free []hosts.Host, err error) {
 	if free, err = r.look(ctx); err != nil || len(free) == 0 {
 		return free, err
@@ -85,7 +88,8 @@ func (r *hostTracker) spare(ctx context.Context) (free []hosts.Host, err error) 
 	return free, nil
 }
 
-// undrained returns the hosts that can run a coordinator.
+// undrained returns the names of the hosts that are not drained and have a compatible gorun version. Any of them
+// can run a detached job's coordinator.
 func (r *hostTracker) undrained(ctx context.Context) (names []string, err error) {
 	all, err := r.all(ctx)
 	for _, h := range all {
@@ -96,7 +100,8 @@ func (r *hostTracker) undrained(ctx context.Context) (names []string, err error)
 	return names, err
 }
 
-// shrink frees slots that a job has released.
+// shrink tells a host's cluster agent that one of a job's agents needs fewer slots, so that other jobs can use the
+// rest.
 func (r *hostTracker) shrink(ctx context.Context, host, job, agent string, slots int) error {
 	if _, err := r.all(ctx); err != nil {
 		return err
@@ -159,7 +164,8 @@ func (r *hostTracker) known() *cluster.Client {
 	return r.client
 }
 
-// each returns a function that starts a job agent on a host. If lasting is set, the agent outlives this process.
+// each returns a function that starts a job agent (the process that runs a job's ranks) on a cluster host. If
+// lasting is set, the job agent outlives this process, as a detached job requires.
 func (r *hostTracker) each(lasting bool) launcher.Boot {
 	return func(ctx context.Context, names []string, ranks []int, config []byte) (launcher.Booted, error) {
 		boot := r.known().Start
@@ -177,7 +183,8 @@ func (r *hostTracker) each(lasting bool) launcher.Boot {
 	}
 }
 
-// keep starts a coordinator on a host. The coordinator takes no slots, even if the job has ranks there.
+// keep starts a detached job's coordinator on the host names[0]. The coordinator takes no slots, even if the job
+// has ranks there.
 func (r *hostTracker) keep(ctx context.Context, names []string, _ []int, config []byte) (launcher.Booted, error) {
 	return r.each(true)(ctx, names, []int{0}, config)
 }
@@ -193,7 +200,8 @@ func (r *hostTracker) addr(host string) (string, error) {
 	return "", nil
 }
 
-// lasting returns the Reach through which a coordinator starts job agents.
+// lasting returns the callbacks with which a detached job's coordinator finds cluster hosts and starts job agents
+// on them.
 func (r *hostTracker) lasting() launcher.Reach {
 	on := func(labels []string) launcher.Reach {
 		r.on = labels

@@ -11,8 +11,9 @@ import (
 	"github.com/gorun-ml/gorun/launcher/steer"
 )
 
-// findCluster asks an agent for the cluster's hosts. binary identifies this gorun if it is to be started on them,
-// and is otherwise empty.
+// findCluster connects to one of the agents in join, or to this host's agent if join is empty, and returns a client
+// for its cluster. binary is the path of this executable if the caller will start it on the cluster's hosts, and is
+// otherwise empty.
 func findCluster(ctx context.Context, join []string, keyFile, binary string) (*cluster.Client, error) {
 	if keyFile == "" {
 		keyFile = cluster.KeyFile(os.LookupEnv)

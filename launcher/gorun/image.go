@@ -21,7 +21,7 @@ import (
 	"github.com/gorun-ml/gorun/serving/registry"
 )
 
-// platformsOfImages are the platforms that gorun can be built for.
+// platformsOfImages are the valid values of gorun image --platform. The first is the default.
 var platformsOfImages = []string{"linux/amd64", "linux/arm64", "linux/riscv64"}
 
 // imageFlags holds the arguments and flags of gorun image.
@@ -84,7 +84,8 @@ and gorun produce the same digest.`,
 	return cmd
 }
 
-// check validates as much as possible before anything is compiled, and opens the repositories.
+// check validates the flags of gorun image before anything is compiled, and opens the registry repositories of the
+// output and base images.
 func (o *imageFlags) check(plain registry.Plain) (err error) {
 	switch versions, _ := bundle.Versions(o.program); { // usually fails, since most programs are not directories
 	case o.platform != "" && !slices.Contains(platformsOfImages, o.platform):
@@ -122,7 +123,7 @@ func (o *imageFlags) check(plain registry.Plain) (err error) {
 	return nil
 }
 
-// make builds the image and writes it to its destination.
+// make builds the training container image and writes it to the registry, tar file or directory that -o names.
 func (o *imageFlags) make(ctx context.Context) (made image.Image, err error) {
 	t := image.Training{Title: titleOf(o.program), GPU: o.gpu}
 	if t.Files, err = image.Collect(o.files); err != nil {
@@ -157,8 +158,9 @@ func (o *imageFlags) make(ctx context.Context) (made image.Image, err error) {
 	return made, err
 }
 
-// programs adds the program and a gorun executable to the image, and returns their architecture. A prebuilt program
-// determines the architecture. Source is built for --platform, by default amd64.
+// programs sets the paths of the training program and the gorun executable in t, compiling them into folder if
+// necessary, and returns their CPU architecture. A prebuilt program determines the architecture. Source is built
+// for --platform, by default amd64.
 func (o *imageFlags) programs(ctx context.Context, t *image.Training, folder string) (arch string, err error) {
 	build := launcher.Portable{Architecture: strings.TrimPrefix(cmp.Or(o.platform, platformsOfImages[0]), "linux/"), Folder: folder, Progress: os.Stderr}
 	if t.Program, err = build.Program(ctx, o.program, o.gpu); err != nil {

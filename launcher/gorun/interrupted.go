@@ -30,7 +30,8 @@ const (
 	relistPoll    = 200 * time.Millisecond
 )
 
-// storesOf returns the directory in which the hosts of a cluster store detached jobs.
+// storesOf returns the directory in which hosts persist the state of detached jobs, for the cluster that has the
+// given key.
 func storesOf(key cluster.Key) string {
 	return jobstore.Folder(journal.StateFolder(os.LookupEnv), key.ID())
 }
@@ -61,7 +62,8 @@ func newResumer(o cluster.Options, keyFile string, addr func() string) (*launche
 	}, nil
 }
 
-// findRun returns the run that a job has written checkpoints for in dir, or "" if the job has written none.
+// findRun returns the ID of the training run under which a job wrote checkpoints in dir, or "" if the job has
+// written none. environ is the job's environment, which may hold object store credentials.
 func findRun(ctx context.Context, dir, job string, environ []string) (string, error) {
 	a, err := checkpoint.Open(dir, func(name string) (string, bool) {
 		for _, v := range slices.Backward(environ) {
@@ -84,7 +86,8 @@ func findRun(ctx context.Context, dir, job string, environ []string) (string, er
 	return run, err
 }
 
-// stored queries the cluster found by l.all for its detached jobs. Without a cluster, it reads this host's disk.
+// stored returns each host's report on the detached jobs that it has stored on disk. It sends q to the cluster
+// found by l.all. Without a cluster, it reads this host's disk.
 func (l *jobFinder) stored(ctx context.Context, q jobstore.Query) map[string]jobstore.Report {
 	if l.client == nil {
 		return jobstore.ReportAll(journal.StateFolder(os.LookupEnv))
@@ -100,7 +103,8 @@ func (l *jobFinder) interrupted(ctx context.Context, prefix string) []jobstore.A
 	})
 }
 
-// interruptedEvents returns the events of the interrupted job that name matches, or nil unless exactly one matches.
+// interruptedEvents returns, as JSON lines, the event log of the interrupted detached job whose name starts with
+// name. It returns nil unless exactly one job matches.
 func (l *jobFinder) interruptedEvents(ctx context.Context, name string) []byte {
 	jobs := l.interrupted(ctx, name)
 	if len(jobs) != 1 {
@@ -158,8 +162,8 @@ func (l *jobFinder) stopInterrupted(cmd *cobra.Command, name string) (stopped bo
 	}
 }
 
-// reportStopped prints that a job will not resume. It returns an error if unreachable hosts could still resume the
-// job.
+// reportStopped prints that gorun stop has canceled an interrupted job, so that it will not resume. It returns an
+// error instead if unreachable hosts could still resume the job.
 func reportStopped(a jobstore.Assessment) error {
 	if a.State == jobstore.Unknown {
 		return &launcher.Refusal{Status: control.StatusTemporary, Text: fmt.Sprintf(

@@ -26,7 +26,7 @@ type jobFinder struct {
 	key  string   // path of the cluster key
 
 	client *cluster.Client // set when the all method finds a cluster; otherwise nil
-	found  []steer.Found   // the jobs that all last found
+	found  []steer.Found   // the result of the last call to the all method
 }
 
 func (l *jobFinder) flags(f *pflag.FlagSet) {

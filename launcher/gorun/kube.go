@@ -23,7 +23,8 @@ import (
 
 const podsAreHosts = "the job's pods are its hosts; place them with --per-node and --node-selector"
 
-// notInPods maps the job flags that make no sense in a manifest to advice on what to do instead.
+// notInPods maps the job flags that gorun kube rejects, because they make no sense in a pod, to advice on what to
+// do instead.
 var notInPods = map[string]string{
 	"host": podsAreHosts, "hostfile": podsAreHosts, "discovery-script": podsAreHosts, "join": podsAreHosts,
 	"only": podsAreHosts, "on": podsAreHosts, "ssh": podsAreHosts, "bind": podsAreHosts,
@@ -35,14 +36,15 @@ var notInPods = map[string]string{
 	"notify":     "anyone who can view the job would see it; export GORUN_NOTIFY and use -x GORUN_NOTIFY, which stores it in a Secret",
 }
 
-// A forwardedFlag is a job flag that is passed to the pods verbatim.
+// A forwardedFlag is a job flag, such as --checkpoint, that gorun kube copies verbatim to the gorun command line in
+// the pods.
 type forwardedFlag struct {
 	pflag.Value
 	name  string
 	typed *[]string
 }
 
-// Set validates the value as a job would, and records it.
+// Set validates the flag's value as the root command would, and appends the flag to the pods' command line.
 func (p forwardedFlag) Set(text string) error {
 	if instead, ok := notInPods[p.name]; ok {
 		return errors.New(instead)
@@ -103,7 +105,8 @@ a trained model, see gorun kube serve.`,
 	return cmd
 }
 
-// describe completes t from the flags that are passed to the pods, and rejects flags that the pods would reject.
+// describe fills in the Kubernetes job description t from the job flags, such as --checkpoint. It returns an error
+// for flags that gorun would reject in the pods.
 func (c *command) describe(cmd *cobra.Command, t *kube.Training) error {
 	if !cmd.Flags().Changed("np") {
 		return launcher.Usage("kube: missing number of ranks; add --np N")
@@ -136,8 +139,8 @@ func (c *command) describe(cmd *cobra.Command, t *kube.Training) error {
 	return nil
 }
 
-// seedOfKeys returns this user's secret, from which job keys are derived. A user without a configuration directory
-// gets a new secret each time.
+// seedOfKeys returns this user's secret, from which gorun kube derives each job's authentication key. It creates
+// the secret on first use. A user without a configuration directory gets a new secret each time.
 func seedOfKeys() ([]byte, error) {
 	settings, err := os.UserConfigDir()
 	folder := filepath.Join(settings, "gorun")

@@ -74,7 +74,8 @@ func podArgument(cmd *cobra.Command, args []string, p *kube.Pod) (string, error)
 	return args[0], nil
 }
 
-// writeManifests writes objects to standard output. It warns if that would put a Secret in a file.
+// writeManifests writes the Kubernetes objects that describe returns to standard output. It warns if they include a
+// Secret and the output is redirected to a file.
 func writeManifests(cmd *cobra.Command, describe func() ([]kube.Object, error)) error {
 	objects, err := describe()
 	if err != nil {

@@ -62,8 +62,8 @@ image built from BUNDLE. FLAGS are passed to gorun serve.`,
 	return cmd
 }
 
-// readServeFlags parses the server's arguments as gorun serve will, to find the settings that affect probes and
-// ports.
+// readServeFlags parses s.Args as flags of gorun serve, and sets the TLS and gRPC fields of s, which determine the
+// pods' probes and ports.
 func readServeFlags(s *kube.Serving) (err error) {
 	serve := new(command).serveCommand()
 	(&cobra.Command{Use: "gorun"}).AddCommand(serve)

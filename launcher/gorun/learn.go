@@ -32,7 +32,7 @@ var (
 	}
 )
 
-// learnCommand returns gorun learn. It shares the job flags in jobFlags.
+// learnCommand returns the gorun learn command. It reuses some of the root command's flags, which are in jobFlags.
 func (c *command) learnCommand(jobFlags *pflag.FlagSet) *cobra.Command {
 	var names []string
 	long := `Train a classical model on CSV, Parquet, libsvm or NPY files, and add it to
@@ -136,7 +136,8 @@ func (c *command) learn(cmd *cobra.Command, l *learnOptions) error {
 	return c.launch()
 }
 
-// learnHere checks the files on this host, and reduces the number of ranks for a small table.
+// learnHere prepares a gorun learn job that runs only on this host. It checks that the input files exist and the
+// output is writable. Unless -np was given, it reduces the number of ranks for a small table.
 func (c *command) learnHere(cmd *cobra.Command, l *learnOptions) error {
 	bytes, err := sizeOf(l.files)
 	if err != nil {

@@ -19,7 +19,7 @@ type classWeights []string
 
 func (c classWeights) balanced() bool { return len(c) == 1 && c[0] == "balanced" }
 
-// byName returns the listed classes and their weights.
+// byName parses the CLASS=WEIGHT pairs into parallel slices. It returns nil slices for "balanced".
 func (c classWeights) byName() (names []string, weights []float64, err error) {
 	if c.balanced() {
 		return nil, nil, nil
@@ -59,7 +59,8 @@ func (c classWeights) apply(s *worker.Session, in *fitState) error {
 	return err
 }
 
-// of returns the weight of each class.
+// of returns one weight for each name in classes. With "balanced", the weights are computed from the training rows.
+// Otherwise an unlisted class has weight 1.
 func (c classWeights) of(s *worker.Session, in *fitState, classes []string) ([]float64, error) {
 	if c.balanced() {
 		return encode.BalancedWeights(s, in.train)

@@ -8,10 +8,11 @@ import (
 	"github.com/gorun-ml/gorun/internal/tablefile"
 )
 
-// bytesPerRank is the amount of input that justifies one more rank. With less, ranks mostly wait for each other.
+// bytesPerRank is the number of input bytes for which gorun learn starts one rank by default. With less data, ranks
+// mostly wait for each other.
 const bytesPerRank = 2 << 20
 
-// unknownSize stands for the size of files in an object store.
+// unknownSize is the size that sizeOf returns if any of the files is in an object store.
 const unknownSize = -1
 
 // sizeOf returns the total size of the given files, directories and patterns. It fails if any does not exist.

@@ -68,7 +68,8 @@ func summarizeFolds(values []float64) foldMetric {
 	return m
 }
 
-// writeText writes nothing if c is nil.
+// writeText appends the mean and standard deviation of each cross-validation metric to text. It does nothing if c
+// is nil.
 func (c *crossValidation) writeText(text *strings.Builder) {
 	if c == nil {
 		return

@@ -46,7 +46,8 @@ var otherNames = map[string][]string{
 	"starts":         {"n-init"},
 }
 
-// refusedLearnFlag is refusedFlag with hints for the flags of other libraries.
+// refusedLearnFlag converts a flag parsing error of gorun learn to a usage error. For an XGBoost, LightGBM or
+// scikit-learn parameter name, it suggests the equivalent flag.
 func refusedLearnFlag(cmd *cobra.Command, err error) error {
 	unknown, ok := errors.AsType[*pflag.NotExistError](err)
 	if !ok {

@@ -11,7 +11,8 @@ import (
 	"github.com/gorun-ml/gorun/worker"
 )
 
-// A kind is a subcommand of gorun learn.
+// A kind describes one type of model that gorun learn can train, such as trees or kmeans. Each kind is a
+// subcommand.
 type kind struct {
 	name, short, example string
 	predicts             bool            // supervised: has a target and can be validated
@@ -59,17 +60,19 @@ var kinds = []kind{
 // A learner holds the options of one kind of model, and trains it.
 type learner interface {
 	flags(f *pflag.FlagSet, t *table.Options)
-	// check rejects options that are invalid for any table, and returns the task that they imply for the target.
+	// check returns an error for options that are invalid regardless of the data. It also returns the task
+	// (classification, regression or no target) that the options imply. validated is whether --validate was given.
 	check(validated bool) (table.Task, error)
-	// fit trains and saves the model, and adds to in.result.
+	// fit trains and saves the model, and adds its metrics to the report in.result.
 	fit(s *worker.Session, in *fitState) error
 }
 
-// fitState holds a learner's inputs and results during one generation.
+// fitState holds the tables that a learner trains and validates on, and the report that it fills in. It is rebuilt
+// in each generation, that is, after every change in the job's membership.
 type fitState struct {
 	opened      *table.Table
 	chain       []learn.Model // preprocessing steps that produce train and held
-	train, held *table.Table  // held is nil without --validate
+	train, held *table.Table  // preprocessed training and validation rows; held is nil without --validate
 	seed        uint64
 	trial       bool // a cross-validation fold, whose model is not saved
 	result      report
@@ -77,7 +80,8 @@ type fitState struct {
 	rawTrain, rawHeld *table.Table // train and held before preprocessing
 }
 
-// save records m's metrics, and saves the preprocessing chain followed by m.
+// save records the metrics of the trained model m, and writes the preprocessing steps and m to the output bundle.
+// For a cross-validation fold, it only records the metrics.
 func (in *fitState) save(s *worker.Session, m learn.Model) error {
 	in.result.Metrics = m.Metrics()
 	if in.trial {

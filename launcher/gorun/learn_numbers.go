@@ -34,9 +34,9 @@ func (o *linearLearner) flags(f *pflag.FlagSet, _ *table.Options) {
 
 func (o *linearLearner) check(bool) (table.Task, error) { return taskOf(string(o.Loss)), o.Check() }
 
-// model fits the model. Without regularization, linearly separable classes have no optimal coefficients: they grow
-// for as long as the optimizer runs, and new rows get extreme probabilities. Unless flags specify otherwise, such a
-// classifier is refitted with scikit-learn's default penalty.
+// model fits and returns the linear model. Without regularization, linearly separable classes have no optimal
+// coefficients: they grow for as long as the optimizer runs, and new rows get extreme probabilities. Unless flags
+// specify otherwise, such a classifier is refitted with scikit-learn's default penalty.
 func (o *linearLearner) model(s *worker.Session, in *fitState) (*linear.Model, error) {
 	options := o.Options
 	options.Validation = in.held

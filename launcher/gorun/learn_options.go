@@ -87,7 +87,7 @@ func flagText(f *pflag.Flag) string {
 	return value
 }
 
-// validation parses --validate.
+// validation parses --validate, which is either a file of validation rows or the fraction of the input to hold out.
 func (l *learnOptions) validation() (file string, fraction float64) {
 	fraction, err := strconv.ParseFloat(l.validate, 64)
 	if err != nil {
@@ -96,7 +96,8 @@ func (l *learnOptions) validation() (file string, fraction float64) {
 	return "", fraction
 }
 
-// check rejects flags that are invalid for any table, and derives the remaining options from the flags.
+// check returns an error for flags that are invalid regardless of the data, and derives the remaining table options
+// from the flags.
 func (l *learnOptions) check() error {
 	task, known := tasks[l.task]
 	comma := strings.NewReplacer("tab", "\t", `\t`, "\t").Replace(l.comma)
@@ -132,8 +133,8 @@ func (l *learnOptions) check() error {
 	return cmp.Or(l.noZeros(), conventions.Check(), err, l.preprocess.check(), bundle.CheckName(l.output))
 }
 
-// noZeros rejects an explicit 0 that the learner would silently replace with a nonzero default. It recognizes such
-// flags by a nonzero default value or by "(default" in their usage text.
+// noZeros returns an error if a numeric flag was explicitly set to 0 although the learner would silently replace 0
+// with a default. It recognizes such flags by a nonzero default value or by "(default" in their usage text.
 func (l *learnOptions) noZeros() (err error) {
 	l.flags.VisitAll(func(f *pflag.Flag) {
 		number := f.Value.Type() == "int" || f.Value.Type() == "float64"

@@ -18,7 +18,7 @@ import (
 // preprocessFlags holds the flags for feature preprocessing.
 type preprocessFlags struct {
 	encode.Options
-	methods []string // METHOD or COLUMN=METHOD
+	methods []string // values of --encode: METHOD or COLUMN=METHOD
 	flagged *pflag.FlagSet
 }
 
@@ -87,7 +87,8 @@ func (o *preprocessFlags) changes(t *table.Table) bool {
 		})
 }
 
-// apply fits an encoder on the training rows only, and replaces the tables of in with their encoded versions.
+// apply fits the feature preprocessing on the training rows only, and replaces in.train and in.held with their
+// preprocessed versions.
 func (o *preprocessFlags) apply(s *worker.Session, in *fitState) error {
 	if !o.changes(in.train) && (in.held == nil || !o.changes(in.held)) {
 		return nil

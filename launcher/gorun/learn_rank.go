@@ -78,7 +78,8 @@ func learnAsRank(ctx context.Context, name string, args []string) error {
 	return result.writeText(os.Stdout)
 }
 
-// learn is the training function. It runs from the start in each generation, and skips work that is already done.
+// learn opens the input files, trains the model, and returns the report to print. Every rank calls it again after
+// each change in the job's membership, and it skips work that is already done.
 func (l *learnOptions) learn(s *worker.Session) (r report, err error) {
 	fresh, err := l.checkSettings(s)
 	if err != nil {
@@ -130,7 +131,7 @@ func (l *learnOptions) learn(s *worker.Session) (r report, err error) {
 	return in.result, err
 }
 
-// fit preprocesses the tables of in and trains the model.
+// fit applies preprocessing and class weights to the training data, and then trains the model.
 func (l *learnOptions) fit(s *worker.Session, in *fitState) error {
 	if err := l.preprocess.apply(s, in); err != nil {
 		return err

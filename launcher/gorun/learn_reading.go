@@ -62,7 +62,8 @@ func summarizeInput(t *table.Table) *inputSummary {
 	return r
 }
 
-// readAs describes a column. one and several are the singular and plural type names to use if it is categorical.
+// readAs summarizes how column c was parsed. The parameters one and several are the singular and plural type names
+// to use if the column is categorical, such as "class" and "classes".
 func readAs(c table.Column, one, several string) readColumn {
 	r := readColumn{Name: c.Name, Type: one, Categories: len(c.Categories), Missing: c.Missing, Spelling: c.Spelling, holds: several}
 	if c.Categories == nil {
@@ -91,7 +92,8 @@ func (c readColumn) String() string {
 	return name + " (" + strings.Join(counts, ", ") + ")"
 }
 
-// write prints a line for each type of column.
+// write prints the input columns grouped by type, followed by the target, the ignored columns and the numbers of
+// skipped rows.
 func (r *inputSummary) write(w io.Writer) {
 	var types []string
 	columns := map[string][]string{}

@@ -27,7 +27,7 @@ type report struct {
 	Scaled  bool               `json:"scaled"` // whether columns were standardized before training
 	Metrics map[string]float64 `json:"metrics"`
 	Read    *inputSummary      `json:"read,omitempty"`
-	// Set only with the corresponding flags.
+	// These fields are set only with --cross-validate and --class-weights, respectively.
 	CrossValidation *crossValidation `json:"cross_validation,omitempty"`
 	ClassWeights    []namedValue     `json:"class_weights,omitempty"`
 	// Set only by some kinds of model.
@@ -38,20 +38,21 @@ type report struct {
 	Explained    []namedValue `json:"explained,omitempty"`
 }
 
-// namedValue is a value that belongs to a column, cluster or component.
+// A namedValue is one number in the report of gorun learn, labeled with the column, class, cluster or component
+// that it describes.
 type namedValue struct {
 	Name  string  `json:"name"`
 	Class string  `json:"class,omitempty"`
 	Value float64 `json:"value"`
 }
 
-// Size of the bar charts.
+// Maximum number of bars, and width in characters, of the bar charts that gorun learn prints.
 const (
 	maxBars    = 10
 	barColumns = 72
 )
 
-// largestFirst sorts all by decreasing magnitude.
+// largestFirst sorts the values in place by decreasing absolute value, and returns the slice.
 func largestFirst(all []namedValue) []namedValue {
 	slices.SortStableFunc(all, func(a, b namedValue) int { return cmp.Compare(math.Abs(b.Value), math.Abs(a.Value)) })
 	return all

@@ -14,18 +14,21 @@ import (
 	"github.com/gorun-ml/gorun/worker"
 )
 
-// settingsName is the key under which the session stores the settings.
+// settingsName is the key under which gorun learn stores its settings in the worker session, and thus in
+// checkpoints.
 const settingsName = "settings of gorun learn"
 
-// settings holds everything that must stay the same when a job resumes. Learners also reject changed settings, but
-// they store only a digest and cannot say what changed.
+// settings holds the model kind, input files and flags of gorun learn that must stay the same when a job resumes
+// from a checkpoint. Learners also reject changed settings, but they store only a digest and cannot report what
+// changed.
 type settings struct {
 	Kind  string
 	Files string // quoted, like flag values, because JSON would alter invalid UTF-8
 	Flags map[string]string
 }
 
-// outputFlags are the flags that affect only where and how the result is written.
+// outputFlags are the flags of gorun learn that affect only where and how the result is written, so a resumed job
+// may change them.
 var outputFlags = []string{"output", "json", "quiet", "elsewhere"}
 
 func (l *learnOptions) settings() settings {
@@ -44,7 +47,8 @@ func (l *learnOptions) settings() settings {
 	return s
 }
 
-// changes describes each setting that differs from was, with its old and new values.
+// changes returns a message for each setting in s that differs from the checkpointed settings, with the old and new
+// values.
 func (s settings) changes(was settings) (all []string) {
 	if s.Kind != was.Kind {
 		return []string{fmt.Sprintf("the kind was %s, and is %s now", was.Kind, s.Kind)}

@@ -7,8 +7,8 @@ import (
 	"syscall"
 )
 
-// listen delivers termination signals, and those in more, to the channel to. A signal that was ignored when gorun
-// started stays ignored, because nohup and the shell's & rely on that.
+// listen relays SIGINT, SIGTERM, SIGHUP and any additional signals to the given channel. A signal that was ignored
+// when gorun started stays ignored, because nohup and the shell's & rely on that.
 func listen(to chan<- os.Signal, more ...os.Signal) {
 	// Other processes depend on this one, so it must survive a closed output pipe.
 	signal.Notify(make(chan os.Signal, 1), syscall.SIGPIPE)

@@ -24,8 +24,8 @@ type misplacedFlag struct {
 // Python's argparse, and control.StatusUsage for programs that call worker.Main.
 var statusesOfFlags = []int{2, control.StatusUsage}
 
-// findMisplacedFlag looks in ARGS for -np or, failing that, for another gorun flag that was not also given to
-// gorun.
+// findMisplacedFlag searches the training program's arguments for a flag that was probably meant for gorun. It
+// prefers -np, and skips flags that were also given to gorun.
 func (c *command) findMisplacedFlag(cmd *cobra.Command) (found misplacedFlag) {
 	o := &c.options
 	if cmd.ArgsLenAtDash() == 0 {

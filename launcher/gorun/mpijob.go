@@ -14,8 +14,8 @@ import (
 	"github.com/gorun-ml/gorun/launcher"
 )
 
-// byHostFile uses the workers of a Kubeflow MPIJob as the job's hosts. It waits until each worker accepts ssh
-// connections.
+// byHostFile reads the job's hosts from the host file of a Kubeflow MPIJob, which lists its workers. It waits until
+// each worker accepts ssh connections.
 func (c *command) byHostFile(cmd *cobra.Command, file string) (err error) {
 	o := &c.options
 	if o.Hosts, err = (&hostFlags{file: file}).read(); err != nil {

@@ -15,11 +15,12 @@ import (
 // flagsOfNodes are the flags that the help of gorun node shows. The command accepts all job flags.
 var flagsOfNodes = []string{"np", "min-np", "checkpoint", "checkpoint-every", "metrics", "key"}
 
-// withoutVariable are the flags that cannot be set by an environment variable. GORUN_GRACE holds the platform's
-// grace period, and the other names would mean something else in an image.
+// withoutVariable lists the flags of gorun node that cannot be set by a GORUN_* environment variable. GORUN_GRACE
+// holds the platform's grace period, and the other names would mean something else in a container image.
 var withoutVariable = []string{"help", "help-all", "version", "grace", "host", "key"}
 
-// nodeCommand returns gorun node, which a platform starts on each node. It shares the job flags in jobFlags.
+// nodeCommand returns the gorun node command, which a platform such as Kubernetes starts on each node. It reuses
+// the root command's flags, which are in jobFlags.
 func (c *command) nodeCommand(jobFlags *pflag.FlagSet) *cobra.Command {
 	cmd := &cobra.Command{
 		Use: "node [flags] PROGRAM [ARGS...]", Short: "Run one node of a job on Kubernetes or a cloud platform", DisableFlagsInUseLine: true,

@@ -8,7 +8,8 @@ import (
 	"github.com/gorun-ml/gorun/launcher/hosts"
 )
 
-// nodeSizer decides how many ranks each node of a platform runs.
+// A nodeSizer computes the number of ranks per node, and the job's elastic bounds, for a job on a platform such as
+// Kubernetes.
 type nodeSizer struct {
 	nodes   platform.Nodes
 	options launcher.Options // as given on the command line
@@ -34,7 +35,8 @@ func slotsOf(nodes []hosts.Host) (n int) {
 	return n
 }
 
-// enough reports whether the job may start with only the given nodes, which requires an explicit minimum size.
+// enough reports whether the job may start on the nodes that have arrived so far, without waiting for the rest.
+// That requires an explicit minimum size, from --min-np or the platform.
 func (s nodeSizer) enough(there []hosts.Host) bool {
 	o := s.options
 	return !o.Gang && (o.MinNP > 0 || s.nodes.Least > 0) && slotsOf(there) >= o.MinNP && len(there) >= s.nodes.Least

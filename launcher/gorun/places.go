@@ -9,8 +9,8 @@ import (
 	"github.com/gorun-ml/gorun/launcher"
 )
 
-// places returns the default locations of the platform that started this process. They do not apply to a job that
-// is started by a rank.
+// places returns the default paths, such as the checkpoint directory, that a platform such as SageMaker provides to
+// this process. It returns none inside a rank, because they do not apply to a nested job.
 func places() (platform.Places, error) {
 	if _, rank := os.LookupEnv("GORUN_JOB"); rank {
 		return platform.Places{}, nil
@@ -18,7 +18,8 @@ func places() (platform.Places, error) {
 	return platform.OwnPlaces()
 }
 
-// adopt uses the platform's defaults for flags that were not given, and logs them.
+// adopt applies the defaults of the platform that started this process (see places) to the flags that were not
+// given, and logs them.
 func (c *command) adopt(cmd *cobra.Command) error {
 	p, err := places()
 	if err != nil {
@@ -40,8 +41,8 @@ func (c *command) adopt(cmd *cobra.Command) error {
 	return nil
 }
 
-// failureFile returns the file from which the platform reads a command's failure reason. It returns "" if there is
-// none, and for auxiliary commands that a user might run inside the container.
+// failureFile returns the file from which a platform such as SageMaker reads why cmd failed. It returns "" if there
+// is no such file, and for auxiliary commands that a user might run inside the container.
 func failureFile(cmd *cobra.Command) string {
 	if cmd == nil || cmd.HasParent() && cmd.Name() != "node" && cmd.Name() != "serve" {
 		return ""

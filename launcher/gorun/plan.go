@@ -131,7 +131,8 @@ func (c *command) description(ctx context.Context, args []string, r sizing.Reque
 	return &d, nil
 }
 
-// await runs a program until it exits, a signal arrives, or the timeout expires.
+// await starts the program that gorun plan is sizing and waits for it to exit. It kills the program and returns an
+// error if a signal arrives or the timeout expires first.
 func (c *command) await(run *exec.Cmd, name string, within time.Duration) error {
 	if err := run.Start(); err != nil {
 		return refused(name, err)

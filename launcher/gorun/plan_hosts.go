@@ -18,7 +18,8 @@ import (
 	"github.com/gorun-ml/gorun/topology"
 )
 
-// cluster returns the hosts to plan for, with their ranks.
+// cluster returns the hardware that gorun plan assumes: the network, and each host's cores, memory and number of
+// ranks.
 func (c *command) cluster(cmd *cobra.Command, p *planFlags) (all sizing.Cluster, err error) {
 	if all.Links, err = topology.Network(p.network); err != nil {
 		return all, launcher.Usage(fmt.Sprintf("--network %s: %v", p.network, err))
@@ -54,7 +55,8 @@ func (c *command) cluster(cmd *cobra.Command, p *planFlags) (all sizing.Cluster,
 	return all, err
 }
 
-// queryHosts asks the hosts for their memory and cores. The results list each host once.
+// queryHosts queries the named hosts over ssh for their memory and cores. It returns the hosts without duplicates,
+// and their resources in the same order. A nonzero cores overrides the reported core counts.
 func (c *command) queryHosts(cmd *cobra.Command, named []hosts.Host, cores int) (once []hosts.Host, all []sizing.Host, err error) {
 	once, found, err := c.examine(cmd, named)
 	if err != nil {

@@ -275,7 +275,7 @@ func (c *command) predictRanks(cmd *cobra.Command, output string) error {
 	}
 	o := &c.options
 	o.Program, o.Args, o.Own = self, []string{predictName, output}, true
-	o.RestartsSet = true // finished parts are kept, so restarting all ranks is safe too
+	o.RestartsSet = true // finished parts of the output are kept, so restarting all ranks is safe too
 	if o.NP, err = c.np(cmd); err != nil {
 		return err
 	}

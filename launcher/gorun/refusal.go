@@ -13,7 +13,7 @@ import (
 	"github.com/gorun-ml/gorun/launcher"
 )
 
-// usage converts a command-line error to a one-line refusal.
+// usage converts a command-line error to a [launcher.Refusal], which is a one-line message with an exit status.
 func usage(err error) *launcher.Refusal {
 	return &launcher.Refusal{Status: statusOf(err), Text: err.Error()}
 }

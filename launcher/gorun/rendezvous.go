@@ -59,7 +59,8 @@ func (c *command) startWithin(cmd *cobra.Command) time.Duration {
 	return platform.ArriveWithin
 }
 
-// arrive joins the rendezvous of a multi-node job, as node 0 or as a follower.
+// arrive connects this node to the other nodes that a platform such as Kubernetes started for the job. Node 0 waits
+// for the others (see lead), and they run ranks on its behalf (see follow).
 func (c *command) arrive(cmd *cobra.Command, nodes platform.Nodes) (err error) {
 	o := &c.options
 	if err := cmp.Or(launcher.Alone(), c.sameVersion()); err != nil {
@@ -100,8 +101,8 @@ const leaveWithin = 10 * time.Minute
 // job. Such a platform either moves node 0 to another machine or ends the job itself.
 const replacedWithin = time.Hour
 
-// follow runs ranks on behalf of node 0. The first signal makes the ranks leave before the platform's deadline, and
-// the second kills them.
+// follow connects to node 0 and runs the ranks that it assigns to this node, until the job ends. The first signal
+// makes the ranks leave the job before the platform's deadline, and the second kills them.
 func (c *command) follow(cmd *cobra.Command, a reach.Arrival) error {
 	self, err := os.Executable()
 	if err != nil {
@@ -152,7 +153,7 @@ func (c *command) untilSignal(parent context.Context) (ctx context.Context, done
 	}
 }
 
-// lead waits for the other nodes and makes them the job's hosts.
+// lead runs on node 0 of a multi-node job. It waits for the other nodes to connect, and makes them the job's hosts.
 func (c *command) lead(cmd *cobra.Command, a reach.Arrival, s nodeSizer) error {
 	o := &c.options
 	bind := address.ToListen(a.Nodes.First)
@@ -212,7 +213,8 @@ func ownAddress(bind string) string {
 	return bind
 }
 
-// dismissNodes tells the other nodes to exit with the same status as this node.
+// dismissNodes, when called on node 0 of a multi-node job, tells the other nodes to exit with this node's status.
+// err is the error that the command returned. Elsewhere it does nothing.
 func (c *command) dismissNodes(err error) {
 	switch r := (*launcher.Refusal)(nil); {
 	case c.rendezvous == nil:

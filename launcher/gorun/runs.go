@@ -83,8 +83,8 @@ func (l *jobFinder) runs(cmd *cobra.Command) ([]runs.Summary, error) {
 	return all, nil
 }
 
-// run returns the run in all that matches a name or name prefix. It is read from the host with the most complete
-// record.
+// run returns the settings and metrics of the recorded run whose job name equals or starts with name. all lists the
+// candidate runs. If several hosts have a record of the run, it uses the most complete one.
 func (l *jobFinder) run(cmd *cobra.Command, all []runs.Summary, name string) (run runs.Kept, err error) {
 	like := slices.DeleteFunc(slices.Clone(all), func(s runs.Summary) bool { return name == "" || !strings.HasPrefix(s.Job, name) })
 	if at := slices.IndexFunc(like, func(s runs.Summary) bool { return s.Job == name }); at >= 0 {
@@ -115,8 +115,8 @@ func (l *jobFinder) run(cmd *cobra.Command, all []runs.Summary, name string) (ru
 	return run, nil
 }
 
-// ownRuns returns this host's record of a job. If job is empty, it returns the index of this host's runs, limited
-// to room bytes.
+// ownRuns returns the contents of a job's file in this host's run history. If job is empty, it returns the index of
+// this host's runs instead, limited to room bytes.
 func ownRuns(job string, room int) []byte {
 	state := journal.StateFolder(os.LookupEnv)
 	if job == "" {

@@ -142,7 +142,8 @@ reloaded when it changes on disk. BUNDLE may also be:
 	return cmd
 }
 
-// kubernetesNotice is how long cluster nodes may keep routing requests to a terminating pod.
+// kubernetesNotice is the default of gorun serve --notice in Kubernetes. It is how long cluster nodes may keep
+// routing requests to a terminating pod.
 const kubernetesNotice = 5 * time.Second
 
 func (c *command) serve(ctx context.Context, o serveFlags, args []string, portGiven bool) error {
@@ -370,7 +371,7 @@ func (o *serveFlags) containerArgs(args []string, bound bool) []string {
 	return args
 }
 
-// portFrom sets the port from the platform's environment variables, if any.
+// portFrom sets the HTTP port from the environment variable AIP_HTTP_PORT or PORT, if either is set.
 func (o *serveFlags) portFrom(lookup func(string) (string, bool)) error {
 	for _, name := range []string{"AIP_HTTP_PORT", "PORT"} {
 		text, ok := lookup(name)

@@ -64,7 +64,8 @@ func isTag(arg string) bool {
 	return errors.Is(err, fs.ErrNotExist)
 }
 
-// check rejects flags that are out of range or would have no effect.
+// check returns a usage error for canary flags that are out of range or would have no effect. tags is whether any
+// argument of gorun serve is a registry tag.
 func (t *rolloutFlags) check(f *pflag.FlagSet, tags bool) (err error) {
 	r := &t.rules
 	r.Failures, r.Disagreement = t.failures/100, t.disagreement/100
@@ -96,7 +97,8 @@ func (t *rolloutFlags) check(f *pflag.FlagSet, tags bool) (err error) {
 	return err
 }
 
-// take sets up a follower for each registry tag in args, and returns the remaining arguments.
+// take creates a follower, which tracks a registry tag and serves its bundle, for each HOST/NAME:TAG in args. It
+// returns the remaining arguments.
 func (t *rolloutFlags) take(cmd *cobra.Command, args []string) (others []string, err error) {
 	others = slices.DeleteFunc(slices.Clone(args), isTag)
 	if err := t.check(cmd.Flags(), len(others) < len(args)); err != nil {
@@ -138,8 +140,8 @@ func (t *rolloutFlags) has(model string) bool {
 	return slices.ContainsFunc(t.followers, func(f *follow.Follower) bool { return f.Model() == model })
 }
 
-// startFollowing loads the versions that the tags point to, and returns the errors of the tags that failed. others
-// is the number of other models being served.
+// startFollowing loads the model version that each followed registry tag points to, and returns the errors of the
+// tags that failed. others is the number of models that are served from other sources.
 func (o *serveFlags) startFollowing(ctx context.Context, s *server.Server, l *loader.Loader, others int) (failed []error, err error) {
 	alone := others == 0 && len(o.rollouts.followers) == 1
 	statuses := make(map[string]func() canary.Status)
@@ -160,14 +162,15 @@ func (o *serveFlags) startFollowing(ctx context.Context, s *server.Server, l *lo
 	return failed, nil
 }
 
-// keepFollowing polls the tags until ctx is done.
+// keepFollowing starts one goroutine per followed registry tag, which polls the tag until ctx is done.
 func (o *serveFlags) keepFollowing(ctx context.Context, background *sync.WaitGroup) {
 	for _, f := range o.rollouts.followers {
 		background.Go(func() { f.Run(ctx, o.refresh) })
 	}
 }
 
-// rolledOut logs a rollout event, and sends a notification if it is an outcome.
+// rolledOut logs an event in the rollout of a new model version. It also sends a notification if the version was
+// promoted, rolled back or refused.
 func (o *serveFlags) rolledOut(e follow.Event) {
 	if e.Kind == follow.Rollback || e.Kind == follow.Refused {
 		o.own.Warn().Msg(e.Text)

@@ -18,7 +18,8 @@ import (
 	"github.com/gorun-ml/gorun/serving/server"
 )
 
-// predictionLogFlags holds the flags of the prediction log.
+// predictionLogFlags holds --keep-rows and the related flags of gorun serve, which log inputs and predictions to
+// disk.
 type predictionLogFlags struct {
 	dir     string
 	options kept.Options

@@ -34,11 +34,12 @@ func (g *accessFlags) flags(f *pflag.FlagSet) {
 	f.BoolVar(&g.verbatim, "verbatim-csv", false, verbatimUsage)
 }
 
-// maxDigits is the number of decimal digits that a float64 always preserves.
+// maxDigits is the largest value of gorun serve --round. It is the number of decimal digits that a float64 always
+// preserves.
 const maxDigits = 15
 
-// guard adds roles, limits and the audit log to a server's configuration, and keeps the roles up to date until stop
-// is called.
+// guard adds access roles, rate limits and the audit log to a server's configuration. It keeps reloading the
+// --roles file until stop is called.
 func (o *serveFlags) guard(ctx context.Context, config *server.Config) (stop func(), err error) {
 	g := &o.access
 	if err := g.limits(config); err != nil {
@@ -91,7 +92,7 @@ func (g *accessFlags) limits(config *server.Config) (err error) {
 	return nil
 }
 
-// watch reloads the roles periodically until ctx is done.
+// watch reloads the --roles file periodically until ctx is done, and records each change or error in the audit log.
 func (g *accessFlags) watch(ctx context.Context, roles *access.File, every time.Duration, say func(string)) {
 	tick := time.NewTicker(every)
 	defer tick.Stop()

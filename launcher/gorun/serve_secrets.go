@@ -30,15 +30,16 @@ func readToken(path string) (string, error) {
 	return token, nil
 }
 
-// A secretFile is a file that the server reloads periodically.
+// A secretFile is a file of credentials, from --token-file or --key, that gorun serve reloads periodically.
 type secretFile struct {
 	flag, path string
 	reload     func() (changed bool, err error)
 	problem    string // the error that was last reported
 }
 
-// watchSecrets reloads --token-file and --key until ctx is done. token is the server's initial token. When the keys
-// change, watchSecrets signals on again, so that rejected bundles are retried.
+// watchSecrets reloads --token-file and --key until ctx is done. token is the server's initial bearer token. When
+// the trusted keys change, it sends on the channel named again, so that the loader retries the bundles that it
+// rejected.
 func (o *serveFlags) watchSecrets(ctx context.Context, s *server.Server, token string, l *loader.Loader, again chan<- struct{}) {
 	files := []*secretFile{{flag: "token-file", path: o.tokenFile, reload: func() (bool, error) {
 		next, err := readToken(o.tokenFile)

@@ -9,10 +9,12 @@ import (
 	"github.com/gorun-ml/gorun/launcher"
 )
 
-// addVersion is nil, because this binary does not link the code for bundles.
+// addVersion, the function that copies a model version between bundles, is nil because builds with the train tag do
+// not link the bundle code.
 var addVersion func(dir, from string, version int) (int, error)
 
-// servingCommands returns stubs that refer the user to the full binary.
+// servingCommands returns stubs for the subcommands that the train build tag omits, such as serve. Each stub refers
+// the user to the full binary.
 func (c *command) servingCommands(*pflag.FlagSet) (all []*cobra.Command) {
 	for _, name := range []string{"bundle", "export", "serve", "predict", "generate", "image", "kube", "learn"} {
 		all = append(all, &cobra.Command{

@@ -17,7 +17,8 @@ import (
 	"github.com/gorun-ml/gorun/launcher/sweep"
 )
 
-// takesProgram is the annotation of commands whose flags end at PROGRAM.
+// takesProgram is the key of a cobra annotation. It marks the subcommands whose own flags end at the PROGRAM
+// argument, so that later flags go to the program.
 const takesProgram = "program"
 
 // flagsOfTrials are the job flags that a sweep passes to each trial.
@@ -33,7 +34,7 @@ type sweepFlags struct {
 	minimize, maximize string
 }
 
-// sweepCommand returns gorun sweep. It shares the job flags in jobFlags.
+// sweepCommand returns the gorun sweep command. It reuses some of the root command's flags, which are in jobFlags.
 func (c *command) sweepCommand(jobFlags *pflag.FlagSet) *cobra.Command {
 	var s sweepFlags
 	cmd := &cobra.Command{
@@ -145,7 +146,8 @@ func needsCheckpoint(cmd *cobra.Command) func(name string) bool {
 	}
 }
 
-// flagsAmong returns the flags in typed that are listed in names, with their values.
+// flagsAmong filters the command-line arguments in typed. It returns the flags whose long names are listed in
+// names, with their values.
 func flagsAmong(cmd *cobra.Command, typed, names []string) (picked []string) {
 	for len(typed) > 0 && typed[0] != "--" {
 		word, n := typed[0], 1

@@ -39,8 +39,8 @@ func (c *command) hostsOfSweep(cmd *cobra.Command, np int) (func(context.Context
 	return func(context.Context) ([]sweep.Host, error) { return all, nil }, nil
 }
 
-// clusterOfSweep is hostsOfSweep for a cluster of agents. Slots that are reserved for queued jobs do not count as
-// free.
+// clusterOfSweep returns a function that lists the hosts on which a sweep with --join can currently run trials.
+// Slots that are reserved for queued jobs do not count as free.
 func (c *command) clusterOfSweep(ctx context.Context) (func(context.Context) ([]sweep.Host, error), error) {
 	if err := c.where.one(); err != nil {
 		return nil, err

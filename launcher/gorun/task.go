@@ -18,7 +18,8 @@ import (
 // Slurm delivers the signal, so no port is needed and no one else can send it. SIGWINCH is harmless to processes
 // that are not waiting for it. It is sent repeatedly until the step ends, because a task may start late.
 
-// exitWatchScript is the script of that shell. Its standard input reaches EOF when gorun exits.
+// exitWatchScript is a shell script that waits for gorun to exit, and then signals the other tasks of its Slurm
+// step with scancel. It detects the exit by EOF on standard input. $1 is the step, and $2 the signal number.
 const exitWatchScript = `trap '' HUP INT TERM
 exec 3<&0
 {
@@ -47,7 +48,8 @@ func releaseTasksOnExit(step string) (*os.File, error) {
 	return w, nil
 }
 
-// waitForTask blocks until the launching task has exited or this task receives a termination signal.
+// waitForTask blocks a Slurm task other than task 0 until task 0, which launches the job, has exited. It also
+// returns on a termination signal.
 func waitForTask() {
 	over := make(chan os.Signal, 1)
 	listen(over, syscall.SIGWINCH)

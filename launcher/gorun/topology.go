@@ -67,14 +67,15 @@ func operations() []string {
 	return names
 }
 
-// A figure can be rendered as text or as SVG.
+// A figure is a schedule that gorun topology displays, of a collective operation or of a pipeline. It can be
+// rendered as text or as SVG.
 type figure interface {
 	Title() string
 	Describe(out io.Writer) error
 	DrawSVG(out io.Writer) error
 }
 
-// operation is the figure of a collective operation.
+// operation adapts the schedule of a collective operation to the figure interface.
 type operation struct{ topology.Picture }
 
 func (o operation) Describe(out io.Writer) error { return topology.Describe(out, o.Picture) }

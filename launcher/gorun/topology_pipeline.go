@@ -27,7 +27,8 @@ func (p *pipeline) flags(f *pflag.FlagSet) {
 	durationVar(f, &p.forward, "forward", 10*time.Millisecond, "`TIME` of a stage's forward pass; backward takes twice as long")
 }
 
-// check rejects pipeline flags without --pipeline, and collective flags with it.
+// check returns an error if a pipeline flag such as --chunks is given without --pipeline, or if a collective's flag
+// such as --algorithm is given with it.
 func (p *pipeline) check(f *pflag.FlagSet) error {
 	others, why := []string{"micro-batches", "chunks", "forward"}, "applies only to pipelines; add --pipeline 1f1b"
 	if f.Changed("pipeline") {
@@ -39,8 +40,8 @@ func (p *pipeline) check(f *pflag.FlagSet) error {
 	return nil
 }
 
-// priced builds and verifies a schedule with one stage per rank, and predicts its timing for the given message
-// size.
+// priced builds and verifies a pipeline-parallel schedule with one stage per rank, and predicts its timing. bytes
+// is the size of each message between stages; 0 makes communication free.
 func (p *pipeline) priced(w topology.World, bytes int64, l topology.Links) (none topology.Priced, err error) {
 	var kind topology.PipelineKind
 	if err := kind.UnmarshalText([]byte(p.kind)); err != nil {

@@ -18,11 +18,12 @@ import (
 // torchrunPort is torchrun's default for --master-port.
 const torchrunPort = 29500
 
-// torchrunNodes holds torchrun's flags for a command that is started once on each host.
+// torchrunNodes holds the torchrun-compatible flags of a multi-node job, for which gorun is started once on each
+// host.
 type torchrunNodes struct {
-	count  string // N or MIN:MAX
+	count  string // --nnodes: N or MIN:MAX
 	rank   int
-	master string // HOST[:PORT]
+	master string // --master-addr or --rdzv-endpoint: HOST[:PORT]
 }
 
 // bounds parses --nnodes and checks --node-rank against it.
@@ -79,7 +80,8 @@ func (c *command) findNodes(cmd *cobra.Command) (platform.Nodes, error) {
 	return nodes, err
 }
 
-// checkNodes rejects torchrun flags that contradict a host list given by other means.
+// checkNodes returns a usage error if --nnodes or --node-rank contradicts a host list that was given by other
+// means, such as -H.
 func (c *command) checkNodes() error {
 	least, most, err := c.nodes.bounds()
 	switch hosts := len(c.options.Hosts); {

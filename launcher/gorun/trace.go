@@ -54,7 +54,8 @@ records, and its name must contain a dot or a slash.`,
 	return cmd
 }
 
-// flights returns the flight records of a running or finished job, or those in a directory.
+// flights returns the flight records (each rank's log of its recent operations) that gorun trace displays. name is
+// a running or finished job or, if it contains a dot or a slash, a directory of records.
 func (l *jobFinder) flights(cmd *cobra.Command, name string) (trace.Job, error) {
 	if strings.ContainsAny(name, "./") {
 		return steer.TraceFolder(name)
@@ -71,7 +72,7 @@ func (l *jobFinder) flights(cmd *cobra.Command, name string) (trace.Job, error) 
 	return steer.TracePast(name, bytes.NewReader(story), state)
 }
 
-// maxNamed is the number of missing ranks that a trace's summary lists.
+// maxNamed is the maximum number of ranks without a flight record that gorun trace lists in its summary.
 const maxNamed = 8
 
 // traceSummary describes what a trace covers and which ranks are missing.

@@ -67,7 +67,8 @@ func isNumber(text string) bool {
 	return err == nil
 }
 
-// isLong reports whether typed is a long flag that was written with a single dash.
+// isLong reports whether the command-line argument typed is a long flag that was written with a single dash, such
+// as -hostfile.
 func isLong(cmd *cobra.Command, typed string) bool {
 	if strings.HasPrefix(typed, "--") {
 		return false
@@ -76,7 +77,7 @@ func isLong(cmd *cobra.Command, typed string) bool {
 	return cmd.Flags().Lookup(typed[1:]) != nil && !slices.Contains(f.names, typed) || ok && !cmd.HasParent() && !owned(cmd, "-"+typed)
 }
 
-// owned reports whether typed is one of cmd's own flags.
+// owned reports whether the command-line argument typed, such as --np=4 or -H, is a flag that cmd defines.
 func owned(cmd *cobra.Command, typed string) bool {
 	typed, _, _ = strings.Cut(typed, "=")
 	if name, long := strings.CutPrefix(typed, "--"); long {

@@ -36,7 +36,8 @@ func (c *command) checkSingleProgram(cmd *cobra.Command, args []string) error {
 	return nil
 }
 
-// checkProgramTypo rejects a PROGRAM that does not exist, if it can guess the intended command.
+// checkProgramTypo returns a usage error with a corrected command line if the PROGRAM argument does not exist. It
+// returns nil if it cannot guess what the user meant.
 func (c *command) checkProgramTypo(cmd *cobra.Command, args []string) error {
 	why, instead := guessCommand(c.options.Command[:c.options.ProgramAt], args, cmd.Flags().Changed("np"))
 	if instead == "" {
@@ -45,8 +46,9 @@ func (c *command) checkProgramTypo(cmd *cobra.Command, args []string) error {
 	return launcher.Usage(fmt.Sprintf("%s: %s; try %s", args[0], why, instead))
 }
 
-// guessCommand returns a diagnosis and the command that was probably intended if args[0] is not a program. It
-// returns empty strings if it has no guess.
+// guessCommand diagnoses a PROGRAM argument, args[0], that is not a file or a program in PATH. It returns the
+// likely mistake and a corrected command line, or empty strings if it has no guess. before holds the gorun flags
+// that precede PROGRAM, and sized is whether they include -np.
 func guessCommand(before, args []string, sized bool) (why, instead string) {
 	word, rest := args[0], args[1:]
 	if _, err := os.Stat(word); err == nil {

@@ -14,11 +14,12 @@ import (
 	"github.com/gorun-ml/gorun/launcher"
 )
 
-// A verb is a word that other tools use as a subcommand.
+// A verb maps subcommands of other tools, such as "kill" or "status", to the gorun command to suggest when a user
+// types one.
 type verb struct {
 	words   []string
 	instead string // the gorun equivalent
-	program bool   // also a plausible program name, so it is run if it follows a flag
+	program bool   // the words could also name a program, so they are run as one if they follow a flag
 }
 
 var verbs = []verb{
@@ -35,10 +36,10 @@ var verbs = []verb{
 	{words: []string{"scale"}, instead: "resize JOB N", program: true},
 }
 
-// likelyCommand returns the command that a word in PROGRAM's position probably stands for, or "". direct is true if
-// the word immediately follows "gorun", where subcommands go. Only there are typos, and verbs that could be program
-// names, considered. The first letter must match, so that "train" is not mistaken for "drain". "sleep" is exempt,
-// although it resembles "sweep".
+// likelyCommand returns the gorun subcommand that the user probably meant by typing word in place of PROGRAM, or ""
+// if there is none. direct is true if word immediately follows "gorun", where subcommands go. Only then does it
+// consider typos, and verbs that could be program names. A typo must have the right first letter, so that "train"
+// is not mistaken for "drain". "sleep" is exempt, although it resembles "sweep".
 func likelyCommand(word string, direct bool, commands []string) string {
 	for _, v := range verbs {
 		if slices.Contains(v.words, word) && (direct || !v.program) {

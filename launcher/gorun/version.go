@@ -38,8 +38,9 @@ func version() string {
 	return fmt.Sprintf("gorun %s %s %s/%s", buildName(info), runtime.Version(), runtime.GOOS, runtime.GOARCH)
 }
 
-// buildName returns the version of a tagged release. Any other build is named as a development version of the next
-// release, followed by its commit if that is known.
+// buildName returns the version name of a gorun binary, given its build information. A tagged release is named by
+// its tag. Any other build is named as a development version of the next release, followed by its commit if that is
+// known.
 func buildName(info *debug.BuildInfo) string {
 	name, modified := strings.CutSuffix(info.Main.Version, "+dirty")
 	commit := ""
@@ -66,7 +67,8 @@ func buildName(info *debug.BuildInfo) string {
 	return name
 }
 
-// fullVersion returns version with a checksum of this binary, because two builds of one commit can differ.
+// fullVersion returns the version line followed by a checksum of this binary, because two builds of one commit can
+// differ.
 func fullVersion() (string, error) {
 	path, err := itself()
 	if err != nil {

@@ -30,7 +30,7 @@ const (
 
 var errWaited = errors.New("the --wait timeout has expired")
 
-// A waiter holds a job's position in a cluster's queue.
+// A waiter implements --wait. It keeps a job in a cluster's queue until enough slots are free.
 type waiter struct {
 	roster *hostTracker
 	bound  time.Duration
@@ -42,7 +42,9 @@ type waiter struct {
 	outrun atomic.Bool
 }
 
-// Wait blocks until it is the job's turn.
+// Wait blocks until the job's turn in the queue has come, or the --wait timeout expires. It returns the slots that
+// the job may use, and the names of the hosts that could run its coordinator. It reports the queue status through
+// say.
 func (w *waiter) Wait(ctx context.Context, want launcher.Wanted, say func(string)) (free []hosts.Host, keep []string, err error) {
 	if w.since.IsZero() {
 		w.since, w.id = time.Now(), rand.Text()
@@ -84,7 +86,8 @@ func (w *waiter) Wait(ctx context.Context, want launcher.Wanted, say func(string
 	}
 }
 
-// look renews the job's queue entry and then reads the queue from all hosts.
+// look renews the job's queue entry and then reads the queue from all hosts. It returns the job's position, the
+// slots that the job may use, and the names of the hosts that could run its coordinator.
 func (w *waiter) look(ctx context.Context, want launcher.Wanted) (turn queue.Turn, free []hosts.Host, keep []string, err error) {
 	if _, err = w.roster.all(ctx); err != nil {
 		return turn, nil, nil, err
@@ -121,10 +124,12 @@ func (w *waiter) look(ctx context.Context, want launcher.Wanted) (turn queue.Tur
 	return turn, free, keep, err
 }
 
-// Outrun reports whether a host turned out to have too few slots, or was lost, when the job tried to start.
+// Outrun reports whether the job's last attempt to start failed because a host had too few free slots after all, or
+// was lost.
 func (w *waiter) Outrun() bool { return w.outrun.Load() }
 
-// refused is called with the error when a host fails to start a job agent.
+// refused is called when a host fails to start a job agent. If the host lacked slots or was unreachable, it makes
+// Outrun return true.
 func (w *waiter) refused(err error) {
 	if errors.Is(err, cluster.ErrSlots) || errors.Is(err, cluster.ErrLost) || errors.Is(err, cluster.ErrNobody) {
 		w.outrun.Store(true)

@@ -16,7 +16,7 @@ const (
 	detachTimeout = time.Second            // how long detaching waits for a blocked terminal
 )
 
-// errDetached is the cancellation cause when the user detaches.
+// errDetached is the cause with which Attach cancels its context when the user detaches from the job with a signal.
 var errDetached = errors.New("detached")
 
 // StatusDetached is the exit status of gorun attach after Ctrl-C.

@@ -10,7 +10,7 @@ import (
 	"github.com/gorun-ml/gorun/launcher/words"
 )
 
-// ErrAbsent means that a job has no ranks on a host.
+// ErrAbsent is returned by Drain if the job has no ranks on the host to be drained.
 var ErrAbsent = errors.New("has no ranks there")
 
 // Drain moves a job's ranks off a host, waits until they have left, and prints a confirmation to stdout. With

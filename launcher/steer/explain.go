@@ -16,7 +16,8 @@ import (
 	"github.com/gorun-ml/gorun/launcher/words"
 )
 
-// An Account summarizes a job's history from its events.
+// An Account is the summary of a job's history that gorun explain prints: its failures, recoveries, checkpoints and
+// outcome. It is computed from the job's event log.
 type Account struct {
 	Job           string          `json:"job"`
 	Started       float64         `json:"started"` // Unix seconds
@@ -40,7 +41,8 @@ type Account struct {
 	Events        []control.Event `json:"events"`
 }
 
-// account summarizes events, which must be in chronological order.
+// account computes a job's summary from its events, which must be in chronological order. missed is the number of
+// events that were dropped from the log.
 func account(events []control.Event, missed uint64) Account {
 	a := Account{Events: events, Missed: missed}
 	if len(events) == 0 {
@@ -139,7 +141,8 @@ func (a Account) write(w io.Writer) error {
 	return p.err
 }
 
-// sum returns a line with the account's totals and the cost of failures.
+// sum returns one line with the job's totals, such as steps and checkpoints, and the ranks, hosts and time that it
+// lost to failures.
 func (a Account) sum() string {
 	text := fmt.Sprintf("%s · %s · %s", words.Plural(int(a.Generations), "generation"), words.Plural(a.Steps, "step"), words.Plural(a.Checkpoints, "checkpoint"))
 	if a.FailedSaves > 0 {
@@ -255,7 +258,7 @@ func (a Account) print(w io.Writer, asJSON bool) error {
 	return nil
 }
 
-// pastBytes limits how much of an event log is read.
+// pastBytes is the maximum number of bytes that are read from a stored event log.
 const pastBytes = 16 << 20
 
 // ExplainFile is like Explain, but reads the events from a file written by gorun events --json.
@@ -277,8 +280,8 @@ func ExplainPast(place string, from io.Reader, asJSON bool, w io.Writer) error {
 	return account(events, 0).print(w, asJSON)
 }
 
-// PastEvents reads JSON events from a reader and writes them to w, one per line. place names the source in error
-// messages.
+// PastEvents prints a stored event log to w, one event per line. It reads the log, in the format of gorun events
+// --json, from the given reader. place names the log in error messages.
 func PastEvents(place string, from io.Reader, asJSON bool, w io.Writer) error {
 	events, err := readEvents(place, from)
 	if err != nil {

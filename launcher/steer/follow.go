@@ -72,7 +72,7 @@ func Logs(ctx context.Context, f Found, o LogOptions, stdout, stderr io.Writer) 
 	}
 }
 
-// missing returns a notice that lines were dropped from the log.
+// missing returns a notice that the given number of lines of a job's output are no longer available.
 func missing(lines uint64) string {
 	return fmt.Sprintf("%s missing here: only the newest %d MiB of a job's output are kept", words.Plural(int(lines), "line"), journal.BacklogBytes>>20)
 }

@@ -19,7 +19,7 @@ import (
 	"github.com/gorun-ml/gorun/launcher/words"
 )
 
-// Found identifies a running job on this host or another.
+// Found identifies a running job, on this host or another, and holds what is needed to connect to its launcher.
 type Found struct {
 	joblist.Entry
 	Host string // the launcher's host
@@ -40,7 +40,7 @@ func FindHere(runtime string) ([]Found, error) {
 	return all, nil
 }
 
-// Add appends to jobs each job in others that it does not already contain.
+// Add merges two lists of jobs. It appends to jobs each element of others that is not already in it.
 func Add(jobs, others []Found) []Found {
 	for _, f := range others {
 		if !slices.ContainsFunc(jobs, func(g Found) bool { return g.Seed == f.Seed }) {

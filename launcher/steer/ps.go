@@ -79,7 +79,7 @@ func States(ctx context.Context, found []Found) ([]JobState, error) {
 	return states, errors.Join(errs...)
 }
 
-// ask fetches the job's state.
+// ask queries the job's launcher, and fills in j's ranks, coordinator replicas and age.
 func (j *JobState) ask(ctx context.Context) error {
 	v, err := j.Visit(ctx)
 	if err != nil {
@@ -161,7 +161,7 @@ func WriteJobs(w io.Writer, jobs []JobState, asJSON bool, now time.Time) error {
 	return nil
 }
 
-// heading returns the first line for the job, omitting unknown values.
+// heading returns the job's first line in gorun ps: its name, PID, age, user and command. It omits unknown values.
 func (j JobState) heading(now time.Time) string {
 	parts := []string{"job " + j.Job, fmt.Sprintf("pid %d", j.PID), words.Lasted(cmp.Or(j.Age, now.Sub(j.Started))), words.Line(j.User), words.Line(j.Command)}
 	return strings.Join(slices.DeleteFunc(parts, func(part string) bool { return part == "" || part == "pid 0" }), " · ")

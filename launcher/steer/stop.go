@@ -67,7 +67,7 @@ func (f Found) subscribe(ctx context.Context) (*control.Visitor, control.EventsR
 	return v, r, nil
 }
 
-// waitSpec describes the event that wait waits for.
+// A waitSpec tells [Found.wait] which job event to wait for, for how long, and what to print meanwhile.
 type waitSpec struct {
 	what   string // label of the progress line
 	within time.Duration
@@ -75,8 +75,8 @@ type waitSpec struct {
 	done   func(control.Event) bool // nil to wait for the job's end
 }
 
-// wait prints a job's events until w.done matches one, in which case it returns nil, or until the job ends. It
-// returns the job's end without printing it.
+// wait prints a job's events as they occur, until w.done matches one or the job ends. It returns nil in the first
+// case, and otherwise how the job ended, without printing that. r is the reply that subscribe returned.
 func (f Found) wait(ctx context.Context, v *control.Visitor, r control.EventsReply, w waitSpec, stdout, stderr *os.File) (*control.End, error) {
 	o, err := journal.NewOutput(journal.NewSink(stdout), journal.NewSink(stderr), journal.Manner{})
 	if err != nil {

@@ -18,7 +18,7 @@ import (
 	"github.com/gorun-ml/gorun/launcher/words"
 )
 
-// flightsWithin is the timeout for ranks to send their flight records.
+// flightsWithin is the timeout for ranks to send their flight records, the logs of their recent operations.
 const flightsWithin = 5 * time.Second
 
 // Trace fetches the flight records of a job's ranks, which describe their recent activity. For a job that has
@@ -45,7 +45,9 @@ func Trace(ctx context.Context, f Found, state string) (trace.Job, error) {
 		"or that use an older release, never send one)"}
 }
 
-// askFlights requests the flight records, and reads the job's clock before and after the request.
+// askFlights requests the flight records (logs of recent operations) from a running job's ranks, along with the
+// job's events. It reads the job's clock before and after the request, so that the ranks' clocks can be aligned
+// with it.
 func askFlights(ctx context.Context, v *control.Visitor) (j trace.Job, err error) {
 	var ranks []job.RankState
 	data, err := v.PS(ctx)
@@ -69,8 +71,9 @@ func askFlights(ctx context.Context, v *control.Visitor) (j trace.Job, err error
 	return j, err
 }
 
-// TracePast reads the flight records of a job that has ended, given its JSON events. place names the source of the
-// events in error messages.
+// TracePast reads the flight records (logs of recent operations) that the ranks of an ended job left on disk. It
+// finds them through the job's event log, which it reads as JSON from the given reader. place names that log in
+// error messages, and state is gorun's state directory.
 func TracePast(place string, from io.Reader, state string) (trace.Job, error) {
 	events, err := readEvents(place, from)
 	if err != nil {
@@ -94,7 +97,7 @@ func traceEnded(events []control.Event, state string) (j trace.Job, err error) {
 	return j, words.Refuse("job %s has ended and left no flight records on this host; try one of its hosts, or trace a running job", a.Job)
 }
 
-// TraceFolder reads the flight records in a directory.
+// TraceFolder reads the flight records (logs of recent operations) that the ranks of one job wrote to dir.
 func TraceFolder(dir string) (j trace.Job, err error) {
 	if j.Flights, err = trace.Read(dir); err != nil {
 		return j, words.Refuse("%s: %v", dir, words.Reason(err))

@@ -17,8 +17,8 @@ import (
 //	         3  ●●●
 //	         9  ●
 
-// next returns the event that creates or promotes a trial for a free slot. It returns false if there is currently
-// no work.
+// next decides how to use a free slot. It returns an event that promotes a paused trial to the next ASHA rung or
+// creates a new trial. It returns false if there is currently no work.
 func (s *study) next() (event, bool) {
 	for rung := len(s.rungs) - 2; rung >= 0; rung-- {
 		if t := s.promotable(rung, false); t != nil {
@@ -42,8 +42,8 @@ func (s *study) next() (event, bool) {
 	return event{}, false
 }
 
-// promotable returns the best paused trial that qualifies for promotion from a rung, or nil. If closed is set, the
-// rung's best trial always qualifies.
+// promotable returns the best paused trial that qualifies for promotion from the given ASHA rung, or nil. closed
+// means that no more trials can reach the rung, in which case its best trial always qualifies.
 func (s *study) promotable(rung int, closed bool) *trial {
 	all, places := s.standings(rung)
 	if closed {
@@ -72,7 +72,7 @@ func (s *study) standings(rung int) (all []*trial, places int) {
 	return all, arrived / s.factor
 }
 
-// compare returns a negative number if a is the better value.
+// compare orders two values of the sweep's metric. It returns a negative number if a is better than b.
 func (s *study) compare(a, b float64) int {
 	if s.Maximize {
 		return cmp.Compare(b, a)
@@ -102,11 +102,13 @@ func (s *study) best() *trial {
 	return nil
 }
 
-// runnersUp is the number of trials per rung that keep their checkpoints without qualifying for promotion.
+// runnersUp is the number of trials per ASHA rung that keep their checkpoints although they do not qualify for
+// promotion yet.
 const runnersUp = 8
 
-// keeps returns the trials whose checkpoints are worth storing. If another trial is promoted after all, it retrains
-// from scratch, which costs time but does not change the result.
+// keeps returns the set of trials whose checkpoints should be kept: the best trial, unfinished trials, and paused
+// trials that are likely to be promoted. If any other trial is promoted after all, it retrains from scratch, which
+// costs time but does not change the result.
 func (s *study) keeps() map[*trial]bool {
 	kept := map[*trial]bool{s.best(): true}
 	for _, t := range s.trials {
@@ -130,8 +132,8 @@ const (
 
 var numbers = regexp.MustCompile(number)
 
-// hopeless returns the first trial if no trial has a value and the initial trials all failed in the same way.
-// Otherwise it returns nil.
+// hopeless detects a sweep that should be abandoned, because no trial has reported the metric and the initial
+// trials all failed in the same way. It returns the first trial in that case, and otherwise nil.
 func (s *study) hopeless() *trial {
 	if len(s.trials) == 0 || s.measured() {
 		return nil
@@ -151,7 +153,8 @@ func (s *study) hopeless() *trial {
 	return first
 }
 
-// gist returns the cause of a trial's failure, with trial-specific details removed.
+// gist returns the cause of a trial's failure with numbers and hyperparameter values removed, so that the failures
+// of different trials can be compared.
 func (s *study) gist(t *trial) string {
 	if t.kind == control.KindNonFinite {
 		return string(t.kind)

@@ -10,8 +10,8 @@ import (
 	"strings"
 )
 
-// An axis is the set of values that one argument can take: a list or a numeric range. Samplers treat every axis as
-// the interval [0, 1].
+// An axis is the set of values that one hyperparameter can take: a list or a numeric range. Samplers treat every
+// axis as the interval [0, 1].
 type axis struct {
 	choices []string // nil for a range
 	ordered bool     // adjacent values are similar, as with sorted numbers
@@ -32,8 +32,8 @@ var (
 
 const number = `[-+]?\d+(?:\.\d+)?(?:[eE][-+]?\d+)?`
 
-// parseAxis parses a word as a range or a list. If it is neither, parseAxis returns it as literal, with escapes
-// removed.
+// parseAxis parses a command-line argument as a range, such as 1..8, or a list, such as a,b,c. If it is neither,
+// parseAxis returns a nil axis and the argument as literal, with escapes removed.
 func parseAxis(word string) (a *axis, literal string, err error) {
 	items := splitList(word)
 	switch {
@@ -105,7 +105,8 @@ func parseRange(word string) (*axis, error) {
 	return a, nil
 }
 
-// size returns the number of values, which is infinite for a range of real numbers.
+// size returns the number of values that the hyperparameter can take, which is infinite for a range of real
+// numbers.
 func (a *axis) size() float64 {
 	switch {
 	case a.choices != nil:
@@ -116,10 +117,10 @@ func (a *axis) size() float64 {
 	return math.Inf(1)
 }
 
-// choice returns the index of the list item at position u.
+// choice maps a position u in [0, 1] to an index in the axis's list of values.
 func (a *axis) choice(u float64) int { return min(int(u*a.size()), len(a.choices)-1) }
 
-// value returns the argument at position u in [0, 1].
+// value maps a position u in [0, 1] to a value of the hyperparameter, formatted as a command-line argument.
 func (a *axis) value(u float64) string {
 	if a.choices != nil {
 		return a.choices[a.choice(u)]
@@ -141,7 +142,7 @@ func (a *axis) value(u float64) string {
 	return strconv.FormatFloat(min(max(x, low), high), 'g', -1, 64)
 }
 
-// String describes how the argument was interpreted.
+// String describes the axis's range or list in words, to show the user how the argument was interpreted.
 func (a *axis) String() string {
 	if a.choices != nil {
 		return "one of " + strings.Join(a.choices, " | ")

@@ -28,7 +28,8 @@ type mean struct{ sum, weight float64 }
 // follow reads the new lines of a metrics file.
 func (c *curve) follow(path string) { c.read = subjob.ReadSteps(path, c.read, c.add) }
 
-// add records a step. A step that is repeated after a failure or a pause counts only once.
+// add updates the curve with the metrics of one training step. A step that is repeated after a failure or a pause
+// counts only once.
 func (c *curve) add(m journal.Metrics) {
 	if c.means == nil {
 		c.means = map[int]mean{}
@@ -57,7 +58,8 @@ func (c *curve) add(m journal.Metrics) {
 	}
 }
 
-// samples returns the values up to epoch last, in order. If last is 0, it returns all values.
+// samples returns the metric's value in each epoch up to and including the epoch numbered last, in order. If last
+// is 0, it returns all epochs.
 func (c *curve) samples(last int) (all []sample) {
 	for _, epoch := range slices.Sorted(maps.Keys(c.means)) {
 		if last == 0 || epoch <= last {

@@ -16,7 +16,8 @@ const (
 	checkpointsName = "checkpoints"
 )
 
-// A trialJob is one job of a trial. It trains the trial up to its next rung.
+// A trialJob is a gorun job that trains one trial up to its next ASHA rung, or to completion without ASHA. A trial
+// may need several jobs.
 type trialJob struct {
 	subjob.Job
 	trial   *trial

@@ -26,8 +26,8 @@ const (
 // kindSilent is the failure kind of a trial that succeeded without reporting the metric.
 const kindSilent control.Kind = "unreported"
 
-// judge classifies a job's verdict. The returned event has the metric's value or the cause of the failure. limit is
-// the job's --stop-after.
+// judge classifies how a trial's job ended, given its verdict v. It also returns an event with the metric's value
+// or the cause of the failure. limit is the epoch at which the job was to pause (--stop-after).
 func judge(v job.Verdict, c *curve, limit int) (outcome, event) {
 	if v.OK || v.Cause.Kind == control.KindPaused {
 		return decided, measure(v, c, limit)
@@ -51,7 +51,8 @@ func judge(v job.Verdict, c *curve, limit int) (outcome, event) {
 	return decided, e
 }
 
-// measure extracts the metric from a job that trained for its full duration.
+// measure returns the event that records the final value of the metric, for a job that finished or paused after
+// limit epochs. The event marks the trial as failed if the metric is missing or not finite.
 func measure(v job.Verdict, c *curve, limit int) event {
 	if v.OK {
 		limit = 0

@@ -22,7 +22,7 @@ type Plan struct {
 	NP       int      `json:"np"` // initial number of ranks per trial
 }
 
-// Limits on a plan.
+// Upper limits on --trials and on the epochs in --asha.
 const (
 	maxTrials = 10_000
 	maxEpochs = 1_000_000
@@ -48,7 +48,8 @@ func (p Plan) goal() string {
 	return "--minimize " + p.Metric
 }
 
-// study returns a new study for the plan, limited to the given number of trials.
+// study validates the plan and returns the initial state of its search, which runs at most the given number of
+// trials.
 func (p Plan) study(trials int) (*study, error) {
 	switch {
 	case trials < 1 || trials > maxTrials:
@@ -67,8 +68,8 @@ func (p Plan) study(trials int) (*study, error) {
 	return &study{Plan: p, space: space, rungs: rungs, factor: factor, most: int(min(float64(trials), space.size())), tried: map[string]bool{}}, nil
 }
 
-// parseRungs parses --asha and returns the epochs at which trials are compared. Without --asha, there is a single
-// rung, 0.
+// parseRungs parses --asha. It returns the rungs, which are the epochs at which trials are compared, and the
+// reduction factor: one in factor trials is promoted from each rung. Without --asha, there is a single rung, 0.
 func parseRungs(text string) (rungs []int, factor int, err error) {
 	if text == "" {
 		return []int{0}, 3, nil

@@ -14,7 +14,7 @@ import (
 
 const plotName = "sweep.svg"
 
-// The number of best trials that are drawn, and the number that are labeled.
+// The chart of learning curves shows the best drawnCurves trials, and labels the best namedCurves.
 const (
 	drawnCurves = 50
 	namedCurves = 4
@@ -42,7 +42,8 @@ func (r *runner) draw() (path string, err error) {
 	return path, os.WriteFile(path, svg.Bytes(), 0o644)
 }
 
-// curves returns a chart of the metric per epoch for the best trials, up to most of them.
+// curves returns a chart of the metric by epoch, with one line for each of the best trials. The parameter most
+// limits the number of lines.
 func (s *study) curves(most int) plot.Chart {
 	c := plot.Chart{Title: s.Metric + " of the best trials", X: plot.Axis{Name: "epoch"}}
 	ranking := s.ranking()
@@ -60,7 +61,8 @@ func (s *study) curves(most int) plot.Chart {
 	return c
 }
 
-// effect returns a chart of each trial's latest value against one dimension, with one color per rung.
+// effect returns a scatter plot of each trial's latest metric value against the hyperparameter d, which is
+// dimension i of the search space. It uses one color per ASHA rung.
 func (s *study) effect(i int, d dimension) plot.Chart {
 	c := plot.Chart{Title: s.Metric + " by " + d.name, X: plot.Axis{Name: d.name, Log: d.log}}
 	if !d.ordered {
@@ -89,7 +91,8 @@ func (s *study) effect(i int, d dimension) plot.Chart {
 	return c
 }
 
-// place returns the chart coordinate of the value at u: the number itself, or an unordered item's 1-based index.
+// place returns the x coordinate at which to plot the hyperparameter value at position u in [0, 1]. That is the
+// value itself or, for an unordered list, its 1-based index.
 func (a *axis) place(u float64) float64 {
 	if !a.ordered {
 		return float64(a.choice(u) + 1)
@@ -98,7 +101,8 @@ func (a *axis) place(u float64) float64 {
 	return x
 }
 
-// metricAxis returns the metric's axis. It is logarithmic if bad values would otherwise flatten the good ones.
+// metricAxis returns the y axis for a chart of the metric. It is logarithmic if bad values would otherwise flatten
+// the good ones.
 func (s *study) metricAxis(lines []plot.Line) plot.Axis {
 	var all []float64
 	for _, l := range lines {

@@ -36,7 +36,7 @@ func (s *study) stateOf(t *trial) string {
 	return statePaused
 }
 
-// result is the output of --json.
+// result is the output of gorun sweep --json.
 type result struct {
 	Dir        string    `json:"dir"`
 	Metric     string    `json:"metric"`
@@ -47,7 +47,7 @@ type result struct {
 	Trials     []summary `json:"trials"`
 }
 
-// summary describes one trial in a result.
+// summary describes one trial in the output of gorun sweep --json.
 type summary struct {
 	Trial    int               `json:"trial"`
 	State    string            `json:"state"`

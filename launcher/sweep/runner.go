@@ -23,7 +23,8 @@ const (
 	maxInterruptions = 5                      // interruptions after which a trial counts as failed
 )
 
-// A runner is the event loop that carries out a study's decisions.
+// A runner is a sweep's event loop. It starts jobs for the trials that the study selects, and records their
+// results.
 type runner struct {
 	Config
 	study   *study
@@ -106,7 +107,8 @@ func (r *runner) record(e event) bool {
 	return true
 }
 
-// fill starts trials on the free slots. It reports whether all remaining work is already running.
+// fill starts jobs for as many trials as the free slots allow. It reports whether no trial is left waiting for a
+// slot.
 func (r *runner) fill(ctx context.Context, now time.Time) (done bool) {
 	var err error
 	if r.hosts, err = r.Hosts(ctx); err != nil {
@@ -177,8 +179,8 @@ func (r *runner) start(legs []*trialJob) {
 	}
 }
 
-// grow stops a promoted trial if the free slots would double its ranks. The trial then resumes from its checkpoint
-// with those slots.
+// grow stops the job of a promoted trial if the free slots would at least double its ranks. The trial then resumes
+// from its checkpoint with those slots.
 func (r *runner) grow(free slots, now time.Time) {
 	ranking := r.study.ranking()
 	if slices.ContainsFunc(ranking, func(t *trial) bool { return r.jobs[t] != nil && r.jobs[t].stopped }) {
@@ -193,7 +195,8 @@ func (r *runner) grow(free slots, now time.Time) {
 	}
 }
 
-// wait is called while there is work but no slot for it. It ends the sweep if that lasts too long.
+// wait is called while a trial is ready but no job is running and no host has enough free slots. It reports the
+// delay, and ends the sweep with an error if it lasts too long.
 func (r *runner) wait(now time.Time) {
 	why := "no host has " + words.Plural(r.NP, "free slot")
 	if r.trouble != "" {
@@ -213,7 +216,8 @@ func (r *runner) wait(now time.Time) {
 	}
 }
 
-// settle processes the end of a trial's job.
+// settle handles the exit of a trial's job. Depending on how the job ended, it records the trial's result, leaves
+// the trial to be resumed, or ends the sweep.
 func (r *runner) settle(l *trialJob, now time.Time) {
 	l.follow()
 	t, v := l.trial, l.Verdict()
@@ -248,7 +252,8 @@ func (r *runner) settle(l *trialJob, now time.Time) {
 	}
 }
 
-// judged prints a trial's result, and ends the sweep if it cannot succeed.
+// judged is called once a trial's result has been recorded. It prints the result, and ends the sweep if the program
+// does not report the metric or all trials fail in the same way.
 func (r *runner) judged(t *trial) {
 	if t.kind == kindSilent && !r.study.measured() {
 		r.end(control.StatusUsage, "%s: trial %d %s", r.goal(), t.number, t.cause)

@@ -5,10 +5,12 @@ import "math/rand/v2"
 // Samplers returns the names of the sampling algorithms. The first is the default.
 func Samplers() []string { return []string{"tpe", "random"} }
 
-// maxDraws limits the search for an untried point when nearly all points have been tried.
+// maxDraws is the maximum number of random samples taken to find a hyperparameter combination that no trial has
+// used. It matters when nearly all combinations have been tried.
 const maxDraws = 100_000
 
-// draw samples the point for the next trial. The result depends only on the seed and the study's state.
+// draw samples the hyperparameter values for the next trial. The result depends only on the seed and the study's
+// state.
 func (s *study) draw() point {
 	random := rand.New(rand.NewPCG(s.Seed, uint64(len(s.trials))))
 	if s.Sampler == "tpe" {
@@ -23,7 +25,7 @@ func (s *study) draw() point {
 	return p
 }
 
-// anywhere samples a point uniformly.
+// anywhere samples a point uniformly from the search space.
 func (s space) anywhere(random *rand.Rand) point {
 	p := make(point, len(s.dims))
 	for i, d := range s.dims {
@@ -32,7 +34,8 @@ func (s space) anywhere(random *rand.Rand) point {
 	return p
 }
 
-// centred snaps u to the center of its list item's interval. For a range, it returns u unchanged.
+// centred snaps a position u in [0, 1] to the center of the subinterval that belongs to its list item. For a
+// numeric range, it returns u unchanged.
 func (a *axis) centred(u float64) float64 {
 	if a.choices == nil {
 		return u

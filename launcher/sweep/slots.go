@@ -53,8 +53,8 @@ func (s slots) take(n int) slots {
 	return taken
 }
 
-// share distributes the slots of s round-robin to the trials in among, on the hosts that they already use. No trial
-// grows beyond most slots.
+// share moves free slots from s to trials, round-robin. Each element of among holds one trial's slots, and grows
+// only on the hosts that it already uses. The parameter most limits each trial's total.
 func (s slots) share(among []slots, most int) {
 	for dealt := true; dealt; {
 		dealt = false
@@ -68,7 +68,8 @@ func (s slots) share(among []slots, most int) {
 	}
 }
 
-// doubles reports whether s has enough slots to double a trial's ranks on its current hosts.
+// doubles reports whether the free slots s would suffice to double a trial's slots, own, on the same hosts and
+// within the given maximum.
 func (s slots) doubles(own slots, most int) bool {
 	grown := maps.Clone(own)
 	maps.Clone(s).share([]slots{grown}, most)
@@ -86,8 +87,8 @@ func (r backoff) longer(now time.Time) backoff {
 	return backoff{r.losses + 1, now.Add(time.Second << min(r.losses, 6))}
 }
 
-// vacant returns the slots that are currently available to trials. It accounts for taken, because a host may not
-// yet know about slots that were just assigned.
+// vacant returns the slots that are currently available to trials, skipping hosts that are in a backoff period.
+// taken holds the slots of the running trials, which a host may not yet have subtracted from its free count.
 func vacant(all []Host, taken slots, rests map[string]backoff, now time.Time) slots {
 	free := slots{}
 	for _, h := range all {

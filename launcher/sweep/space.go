@@ -17,14 +17,15 @@ type space struct {
 	dims []dimension
 }
 
-// A dimension is an argument that varies.
+// A dimension is one hyperparameter of a search space: a program argument that was given as a range or a list.
 type dimension struct {
 	*axis
 	name string
 	at   int // index in args
 }
 
-// A point is a position in a space, with one coordinate in [0, 1] per dimension.
+// A point is one combination of hyperparameter values. It has one coordinate in [0, 1] for each dimension of the
+// search space.
 type point []float64
 
 // trialMark is replaced by the trial's number wherever it appears in an argument.

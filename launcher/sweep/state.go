@@ -113,7 +113,8 @@ func damaged(line int, err error) error {
 	return fmt.Errorf("line %d of %s is damaged: %w; remove that line and all later ones", line, stateName, err)
 }
 
-// begin removes an earlier sweep's files from dir, and writes a new header.
+// begin starts a new sweep in dir. It removes any earlier sweep's trial directories and checkpoints, and resets the
+// state file to a new header.
 func (st *state) begin(dir string, p Plan, digest string) error {
 	entries, err := os.ReadDir(dir)
 	for _, e := range entries {
@@ -128,7 +129,7 @@ func (st *state) begin(dir string, p Plan, digest string) error {
 	return st.append(st.header)
 }
 
-// append appends a line and syncs it to disk.
+// append adds v to the state file as a line of JSON, and syncs the file to disk.
 func (st *state) append(v any) error {
 	line, err := json.Marshal(v)
 	if err != nil {

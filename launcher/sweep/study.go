@@ -8,7 +8,8 @@ import (
 	"github.com/gorun-ml/gorun/internal/control"
 )
 
-// A study is the complete state of a search. It changes only through events, so replaying them restores it.
+// A study is the complete state of a hyperparameter search. It changes only through events, so replaying them
+// restores it.
 type study struct {
 	Plan
 	space  space
@@ -20,7 +21,7 @@ type study struct {
 	tried  map[string]bool // keys of the trials' points
 }
 
-// A trial is one command line and its results.
+// A trial is one combination of hyperparameter values that the sweep trains with, and its results so far.
 type trial struct {
 	number   int // starting at 1
 	point    point
@@ -43,13 +44,15 @@ type sample struct {
 
 func (t *trial) failed() bool { return t.cause != "" }
 
-// due reports whether the trial needs more training to reach its rung.
+// due reports whether the trial still has to be trained up to its current ASHA rung, that is, it has neither failed
+// nor reported a value there.
 func (t *trial) due() bool { return !t.failed() && len(t.values) == t.rung }
 
-// value returns the trial's latest value. The trial must have one.
+// value returns the metric at the last rung that the trial reached. The trial must have reached one.
 func (t *trial) value() float64 { return t.values[len(t.values)-1] }
 
-// The kinds of events.
+// The kinds of events in a study: a trial was created, was promoted to the next ASHA rung, reached a rung, or
+// failed.
 const (
 	created  = "created"
 	promoted = "promoted"
@@ -57,7 +60,8 @@ const (
 	failed   = "failed"
 )
 
-// An event is one change to a study.
+// An event is one change to a sweep's state, such as a new trial or a trial's result. Each event is a line of the
+// state file.
 type event struct {
 	Event string `json:"event"`
 	Trial int    `json:"trial"`
@@ -75,7 +79,7 @@ type event struct {
 	Seconds  float64      `json:"seconds,omitempty"`
 }
 
-// apply applies an event. It returns an error if the event is invalid in the study's current state.
+// apply updates the study with an event. It returns an error if the event is invalid in the study's current state.
 func (s *study) apply(e event) error {
 	if e.Event == created {
 		if e.Trial != len(s.trials)+1 || !s.space.has(e.Point) {
@@ -109,7 +113,7 @@ func (s *study) complete(t *trial) bool { return t.finished || len(t.values) == 
 // paused reports whether a trial is waiting at a rung and could be promoted.
 func (s *study) paused(t *trial) bool { return !t.failed() && !t.due() && !s.complete(t) }
 
-// measured reports whether any trial has reported a value.
+// measured reports whether any trial has reported a value of the metric.
 func (s *study) measured() bool {
 	return slices.ContainsFunc(s.trials, func(t *trial) bool { return len(t.values) > 0 })
 }

@@ -16,7 +16,8 @@ const (
 	runningRows = 8
 )
 
-// introduce prints how the command line was interpreted.
+// introduce prints the sweep's opening lines: the number of trials, the directory, and the values that each
+// hyperparameter can take.
 func (r *runner) introduce() {
 	s := r.study
 	head := fmt.Sprintf("sweep of %s in %s", words.Plural(s.most, "trial"), r.Dir)
@@ -84,7 +85,7 @@ func (r *runner) finalTable() []string {
 	return append(rows, r.tally())
 }
 
-// tally counts the trials by their state.
+// tally returns a line with the number of trials in each state.
 func (r *runner) tally() string {
 	counts := map[string]int{}
 	for _, t := range r.study.trials {

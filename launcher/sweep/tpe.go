@@ -24,7 +24,8 @@ const (
 	anyItem    = 0.8 // fraction of a kernel that is spread uniformly over an unordered list
 )
 
-// promising returns the untried point that the model rates highest, or nil if the model has no proposal.
+// promising uses TPE to choose the hyperparameters of the next trial. It returns the untried candidate with the
+// highest expected improvement, or nil if there are too few results or no such candidate.
 func (s *study) promising(random *rand.Rand) point {
 	ranked := s.merit()
 	if len(ranked) < warmUp || ranked[0].failed() {
@@ -53,8 +54,9 @@ func (s *study) promising(random *rand.Rand) point {
 	return chosen
 }
 
-// merit orders the trials that have a result, best first. Values from different rungs are not comparable, so the
-// first rung orders all trials, and each later rung reorders its own trials among the positions that they occupy.
+// merit ranks the trials for TPE, best first, with failed trials last. It omits trials that have no result yet.
+// Values from different ASHA rungs are not comparable, so the first rung orders all trials, and each later rung
+// reorders its own trials among the positions that they occupy.
 func (s *study) merit() []*trial {
 	order, _ := s.standings(0)
 	for rung := 1; rung < len(s.rungs); rung++ {
@@ -73,7 +75,8 @@ func (s *study) merit() []*trial {
 	return order
 }
 
-// parzen is a mixture density over a space: a uniform prior plus one kernel per point.
+// parzen is a Parzen (kernel density) estimator over the search space: a mixture of a uniform prior and one kernel
+// per point.
 type parzen struct {
 	dims    []dimension
 	width   float64 // the kernels' standard deviation
@@ -86,7 +89,8 @@ func (m *parzen) add(p point, weight float64) {
 	m.points, m.weights, m.total = append(m.points, p), append(m.weights, weight), m.total+weight
 }
 
-// widthIn returns the kernel width in a dimension. It is wide enough to reach an item's neighbors.
+// widthIn returns the kernel's bandwidth in dimension d. For discrete ordered values, it is wide enough to reach
+// the neighboring values. For an unordered list, it is the probability of picking an item uniformly.
 func (m *parzen) widthIn(d dimension) float64 {
 	if !d.ordered {
 		return anyItem
@@ -128,7 +132,8 @@ func (m *parzen) density(p point) float64 {
 	return sum / (m.total + priorShare)
 }
 
-// kernel returns the density at u of the distribution that draw samples around a center.
+// kernel returns the density at position u of one Parzen kernel in dimension d. It matches the distribution that
+// parzen.draw samples from.
 func kernel(d dimension, width, centre, u float64) (density float64) {
 	switch {
 	case d.ordered:

@@ -9,7 +9,7 @@ import (
 	"github.com/gorun-ml/gorun/internal/control"
 )
 
-// A process combines all flight records of one rank process.
+// A process holds the operations and step timings of one rank process, merged from all of its flight records.
 type process struct {
 	head       control.FlightHead // from the latest record
 	operations []control.FlightOperation
@@ -17,7 +17,8 @@ type process struct {
 	began      int64 // Unix microseconds, on the common clock once it is aligned
 }
 
-// at converts a time in the records to the common clock.
+// at converts a time in p's flight records, in seconds since p began, to Unix microseconds on the trace's common
+// clock.
 func (p *process) at(seconds float64) int64 { return p.began + micros(seconds) }
 
 // until returns the time at which an unfinished operation is drawn as ending: the start of the next operation on
@@ -31,7 +32,8 @@ func (p *process) until(o control.FlightOperation) float64 {
 	return p.head.Age
 }
 
-// processes merges the records of each process and returns the processes sorted by rank.
+// processes groups flight records by the rank process that wrote them, merges each group, and returns the results
+// sorted by rank.
 func processes(flights []control.Flight) []*process {
 	flights = slices.Clone(flights)
 	slices.SortStableFunc(flights, func(a, b control.Flight) int { return cmp.Compare(a.Head.Generation, b.Head.Generation) })
@@ -54,9 +56,9 @@ func processes(flights []control.Flight) []*process {
 	return all
 }
 
-// align puts all processes on a common clock. Processes on the same host already share one. Each host's clock is
-// first shifted so that its records fall between the request and the response, and then so that it is consistent
-// with the collectives that it shares with other hosts.
+// align returns the job's rank processes with their times shifted to a common clock. Processes on the same host
+// already share one. Each host's clock is first shifted so that its flight records were taken between j.Asked and
+// j.Answered, and then so that it is consistent with the all-reduces that it shares with other hosts.
 func align(j Job) []*process {
 	all := processes(j.Flights)
 	var clocks [][]*process
@@ -104,7 +106,8 @@ type syncPoint struct {
 	seq        uint32
 }
 
-// syncTimes holds the latest start and the earliest end of a syncPoint among a set of processes.
+// syncTimes holds the latest start time and the earliest end time of one all-reduce among a set of processes, in
+// microseconds.
 type syncTimes struct{ begun, ended int64 }
 
 func syncPoints(clock []*process) map[syncPoint]syncTimes {
@@ -133,8 +136,9 @@ func hasMet(clock []*process, placed map[syncPoint]syncTimes) bool {
 	return false
 }
 
-// offset returns the amount by which to shift a clock. It is 0 if no sync point ends before all ranks have started
-// it. Otherwise it makes the median sync point end at the same time on both clocks.
+// offset returns the microseconds by which to shift one host's clock to align it with the hosts that are already
+// placed. The maps hold the times of all-reduces on each side. The offset is 0 if no all-reduce appears to end
+// before all ranks have started it. Otherwise it makes the median all-reduce end at the same time on both clocks.
 func offset(own, placed map[syncPoint]syncTimes) int64 {
 	least, most := int64(math.MinInt64), int64(math.MaxInt64)
 	var apart []int64

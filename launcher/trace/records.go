@@ -13,10 +13,10 @@ import (
 	"github.com/gorun-ml/gorun/internal/control"
 )
 
-// maxBytes limits the size of a record file. Ranks write at most a tenth of this.
+// maxBytes limits how much of a flight record file is read. Ranks write at most a tenth of this.
 const maxBytes = 4 << 20
 
-// Read reads the flight records that ranks wrote to dir.
+// Read reads the flight records that ranks wrote to dir. A flight record is a rank's log of its recent operations.
 func Read(dir string) ([]control.Flight, error) {
 	entries, err := os.ReadDir(dir)
 	if err != nil {

@@ -20,7 +20,8 @@ import (
 	"github.com/gorun-ml/gorun/launcher/journal"
 )
 
-// A Job is the input for a trace.
+// A Job holds the data from which a trace is built: the flight records (logs of recent operations) of a job's
+// ranks, and the job's events.
 type Job struct {
 	Name    string
 	Flights []control.Flight // a process may have several, from different generations
@@ -58,7 +59,7 @@ type track struct {
 	name    string
 }
 
-// A builder accumulates a trace.
+// A builder accumulates the events of a Chrome trace.
 type builder struct {
 	names    []event
 	events   []event
@@ -70,7 +71,8 @@ type builder struct {
 // jobProcess is the process ID of the job-level tracks. The ranks have the following IDs.
 const jobProcess = 1
 
-// Write writes a job's trace.
+// Write writes the timeline of j to w in the Chrome trace event format, and returns a summary of the ranks and
+// steps that it covers.
 func Write(w io.Writer, j Job) (Summary, error) {
 	d := &builder{threads: map[track]int{}, from: math.MaxInt64, to: math.MinInt64}
 	d.name(jobProcess, "job "+j.Name)
@@ -103,7 +105,7 @@ func (e event) length() int64 {
 	return *e.Lasts
 }
 
-// name labels a process and makes viewers sort it by its ID.
+// name adds the metadata events that label a process in the trace and make viewers sort it by its ID.
 func (d *builder) name(process int, name string) {
 	d.names = append(d.names,
 		event{Phase: "M", Name: "process_name", Process: process, Args: map[string]any{"name": name}},
@@ -119,7 +121,7 @@ func (d *builder) thread(t track) int {
 	return d.threads[t]
 }
 
-// slice adds an event with a duration.
+// slice adds an event that spans an interval, given in microseconds, to track t.
 func (d *builder) slice(t track, category, name string, from, to int64, args map[string]any) {
 	to = max(from, to)
 	d.from, d.to = min(d.from, from), max(d.to, to)
@@ -129,7 +131,7 @@ func (d *builder) slice(t track, category, name string, from, to int64, args map
 	})
 }
 
-// rank adds the tracks of one rank process.
+// rank adds the step and communication tracks of the rank process p to the trace, under the process ID id.
 func (d *builder) rank(id int, p *process) {
 	d.name(id, fmt.Sprintf("rank %d (host %s, pid %d)", p.head.Rank, p.head.Host, p.head.PID))
 	d.summary.Ranks = append(d.summary.Ranks, p.head.Rank)
@@ -164,7 +166,8 @@ func (d *builder) rank(id int, p *process) {
 	}
 }
 
-// jobEvents adds the generations and events that fall within the time covered by the records.
+// jobEvents adds job-level tracks for the job's generations (periods with fixed membership) and its other events.
+// It includes only the time that the ranks' flight records cover.
 func (d *builder) jobEvents(events []control.Event) {
 	generations, happened := track{jobProcess, "generations"}, track{jobProcess, "events"}
 	from, to := d.from, d.to

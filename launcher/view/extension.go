@@ -19,7 +19,8 @@ func Extend(ctx context.Context, d time.Duration) {
 	}
 }
 
-// Hurry cancels all extensions, so that the end of the job does not wait for views that called Extend.
+// Hurry revokes the extra time that views requested with [Extend], and makes later requests ineffective, so that
+// the end of the job does not wait for them.
 func (s *Set) Hurry() {
 	if s == nil {
 		return
@@ -40,7 +41,7 @@ type extension struct {
 
 type extensionKey struct{}
 
-// end returns the extended deadline.
+// end returns the deadline that the view last requested with Extend, or the zero time if it has not.
 func (l *extension) end() time.Time {
 	l.mu.Lock()
 	defer l.mu.Unlock()

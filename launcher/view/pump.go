@@ -25,7 +25,7 @@ const (
 
 var errHangs = errors.New("no response within " + words.Lasted(callTimeout))
 
-// A feed is one view of a Set together with its queue.
+// A feed is one view of a [Set], together with the queue of steps and events that have not been delivered to it.
 type feed struct {
 	Source
 	queue  *queue
@@ -43,7 +43,8 @@ func (f *feed) warnOnce(format string, args ...any) {
 	}
 }
 
-// A pump delivers batches from a queue to its view while this process is responsible for that view.
+// A pump is the goroutine that opens one view and delivers queued steps and events to it. It runs for as long as
+// this process is responsible for that view.
 type pump struct {
 	*feed
 	life  context.Context    // canceled when the view is closed or abandoned
@@ -56,13 +57,14 @@ type pump struct {
 	recent []timedMark // marks of steps that the view may still be buffering
 }
 
-// A timedMark is a mark and the time at which the view accepted the steps that it covers.
+// A timedMark records the last step of a delivered batch, and the time at which the view accepted that batch.
 type timedMark struct {
 	mark job.Mark
 	at   time.Time
 }
 
-// startPump starts a pump, which opens the view after the previous pump (if not nil) has closed it.
+// startPump starts a goroutine that opens f's view and delivers its queue to it. If before is not nil, it is the
+// feed's previous pump, and the goroutine first waits for it to close the view.
 func startPump(f *feed, run Run, before *pump) *pump {
 	life, abort := context.WithCancel(context.Background())
 	turn, yield := context.WithCancel(life)
@@ -90,7 +92,8 @@ func startPump(f *feed, run Run, before *pump) *pump {
 	return p
 }
 
-// run delivers batches until the final batch or until ctx is done.
+// run delivers batches from the queue to the view, until the job's final batch is delivered, the view is abandoned,
+// or ctx is done.
 func (p *pump) run(ctx context.Context) {
 	gather := time.NewTicker(gatherFor)
 	defer gather.Stop()
@@ -140,8 +143,8 @@ func (p *pump) show(ctx context.Context, b Batch) bool {
 	return true
 }
 
-// retry calls the view until it succeeds, and reports whether it did. After the job has ended, it gives up after
-// endTries failures.
+// retry runs call, which invokes one of the view's methods, with backoff until it succeeds or ctx is done. It
+// reports whether call succeeded. After the job has ended, it gives up after endTries failures.
 func (p *pump) retry(ctx context.Context, call func(context.Context) error) bool {
 	for failures, pause := 0, firstPause; ctx.Err() == nil; pause = min(2*pause, lastPause) {
 		ended := p.queue.ended()

@@ -18,8 +18,8 @@ const (
 	batchSteps = 4096
 )
 
-// A queue holds the data that has not been delivered to one view. Every coordinator replica has its own queue.
-// Followers discard the data that the leader reports as delivered.
+// A queue holds the steps and events that have not been delivered to one view. Every coordinator replica has its
+// own queue. Followers discard the data that the leader reports as delivered.
 type queue struct {
 	wake chan struct{} // holds one token if an event or the end is pending
 
@@ -97,14 +97,15 @@ func (q *queue) ended() bool {
 	return q.end != nil
 }
 
-// written records the view's progress.
+// written records that the view has written all steps and events up to the position m.
 func (q *queue) written(m job.Mark) {
 	q.mu.Lock()
 	defer q.mu.Unlock()
 	q.mark = q.mark.Max(m)
 }
 
-// shown returns the mark to send to other coordinator replicas. It never covers an event that is still queued.
+// shown returns the position up to which the view has written the job's steps and events, for sending to other
+// coordinator replicas. The position never covers an event that is still queued.
 func (q *queue) shown() job.Mark {
 	q.mu.Lock()
 	defer q.mu.Unlock()
@@ -115,7 +116,8 @@ func (q *queue) shown() job.Mark {
 	return m
 }
 
-// forget drops the data that another coordinator replica has delivered.
+// forget drops the queued steps and events up to the position m, which another coordinator replica has already
+// delivered.
 func (q *queue) forget(m job.Mark) {
 	q.mu.Lock()
 	defer q.mu.Unlock()

@@ -25,7 +25,8 @@ type Source struct {
 	Holds time.Duration
 }
 
-// A Set manages all views of a job. Only End and Close block on the views. A nil Set has no views.
+// A Set delivers a job's steps and events to all of its views, such as the dashboard, TensorBoard and MLflow. Only
+// End and Close block on the views. A nil Set has no views.
 //
 //	          ┌► queue ─► pump ─► view        the leader, or the launcher of an attached job
 //	engine ───┤
@@ -53,17 +54,19 @@ func NewSet(sources []Source, warn func(line string)) *Set {
 	return s
 }
 
-// Begin signals that the job has begun.
+// Begin signals that the job described by run has begun. No view is opened before that.
 func (s *Set) Begin(run Run) {
 	s.change(func() { s.run = &run })
 }
 
-// Lead starts or stops the leader-only views in this process.
+// Lead tells the Set whether this process is the job's leader. Views that are not marked Everywhere run only while
+// it is.
 func (s *Set) Lead(leads bool) {
 	s.change(func() { s.leads, s.inherited = leads, s.run != nil })
 }
 
-// change calls state under the lock, then starts and stops pumps to match the new state.
+// change calls the function state with s.mu held. It then starts or stops delivery to each view, according to
+// whether the view should now run in this process.
 func (s *Set) change(state func()) {
 	if s == nil {
 		return
@@ -100,8 +103,8 @@ func (s *Set) add(b Batch) {
 	}
 }
 
-// End queues the job's last event and its verdict, unless it has already been called. It returns when the views in
-// this process are closed, or after EndWithin.
+// End queues the job's last event and its outcome v for all views. Only the first call queues anything. End returns
+// when the views in this process are closed, or after EndWithin.
 func (s *Set) End(last control.Event, v job.Verdict) {
 	s.change(func() {
 		if !s.ended {
@@ -139,7 +142,8 @@ func (s *Set) wait() {
 	}
 }
 
-// Marks returns the progress of the leader-only views, by name.
+// Marks returns, for each view that runs only on the leader, the position up to which it has written the job's
+// steps and events. The keys are view names. Other coordinator replicas pass the result to [Set.Shown].
 func (s *Set) Marks() map[string]job.Mark {
 	if s == nil {
 		return nil
@@ -153,7 +157,8 @@ func (s *Set) Marks() map[string]job.Mark {
 	return marks
 }
 
-// Shown discards the queued data that the leader has delivered, according to the leader's Marks.
+// Shown is called on a follower coordinator replica with the result of the leader's [Set.Marks]. It discards the
+// queued steps and events that the leader has already delivered.
 func (s *Set) Shown(marks map[string]job.Mark) {
 	if s == nil {
 		return
@@ -165,8 +170,9 @@ func (s *Set) Shown(marks map[string]job.Mark) {
 	}
 }
 
-// Receipt extends r so that ranks also retain the reports of steps that a view has not written yet. Other
-// coordinator replicas may have missed those reports.
+// Receipt adjusts r, the acknowledgment that tells ranks which step reports they may discard. The result makes
+// ranks also retain the reports of steps that a view has not written yet, because other coordinator replicas may
+// have missed them.
 func (s *Set) Receipt(r control.Receipt) control.Receipt {
 	if s == nil {
 		return r

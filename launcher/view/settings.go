@@ -8,7 +8,7 @@ import (
 )
 
 const (
-	// mask replaces a secret.
+	// mask is the text that is shown in place of a secret in a recorded command line.
 	mask = "***"
 	// Limits on the recorded program arguments, which can be megabytes long.
 	maxSettings     = 200

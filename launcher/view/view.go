@@ -13,7 +13,8 @@ import (
 	"github.com/gorun-ml/gorun/launcher/journal"
 )
 
-// A View presents or exports a run. Its methods are called from a single goroutine.
+// A View presents or exports the progress of a training job, as the dashboard and the TensorBoard writer do. Its
+// methods are called from a single goroutine.
 type View interface {
 	// Show receives the steps and events since the previous call. It owns the batch, but must not modify the data
 	// that the steps point to. If Show returns an error, the user sees one warning and the same batch is
@@ -24,8 +25,8 @@ type View interface {
 	Close(ctx context.Context) error
 }
 
-// A Batch holds consecutive steps and events, each in order. Empty batches are delivered periodically, so that
-// views can do time-based work.
+// A Batch is one delivery to a [View]: the job's next training steps and events, each in order. Empty batches are
+// delivered periodically, so that views can do time-based work.
 type Batch struct {
 	Steps   []journal.Metrics
 	Events  []control.Event

@@ -29,7 +29,7 @@ func (s *Screen) Print(lines ...string) {
 	_, _ = io.WriteString(s.To.W, strings.Join(lines, "\n")+"\n")
 }
 
-// Draw replaces the status rows.
+// Draw replaces the status rows at the bottom of the terminal with rows. Draw(nil) erases them.
 func (s *Screen) Draw(rows []string) {
 	if slices.Equal(rows, s.rows) {
 		return

@@ -10,8 +10,8 @@ import (
 	"github.com/gorun-ml/gorun/launcher/words"
 )
 
-// Table aligns rows of cells. Control characters in a cell become spaces, so that a user's text
-// can't move the cursor or shift a column.
+// A Table formats rows of text in aligned columns. Control characters in a cell become spaces, so that a user's
+// text can't move the cursor or shift a column.
 type Table struct {
 	text bytes.Buffer
 	rows *tabwriter.Writer

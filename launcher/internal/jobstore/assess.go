@@ -6,10 +6,11 @@ import (
 	"slices"
 )
 
-// State is the state of a job according to the records on its hosts.
+// State is the state of a detached job, as inferred from the records that its coordinator replicas stored on their
+// hosts.
 type State int
 
-// The states of a job.
+// The states of a detached job. A voter is a host that ran a voting coordinator replica.
 const (
 	Running     State = iota // a coordinator replica that has the job's state is alive
 	Ended                    // some host has recorded that the job ended permanently
@@ -18,7 +19,8 @@ const (
 	Lost                     // all voters respond, but most have lost their record
 )
 
-// An Assessment describes the state of one job.
+// An Assessment is the conclusion that Assess draws from all hosts' records of one detached job: whether it is
+// running, has ended or can resume.
 type Assessment struct {
 	Record // the newest record
 	State  State
@@ -30,7 +32,8 @@ type Assessment struct {
 	Quorum  []string // hosts on which coordinators must start to resume an Interrupted job
 }
 
-// AssessAll returns the state of every job that appears in the reports, oldest first.
+// AssessAll assesses every detached job that appears in the hosts' reports, and returns the results with the oldest
+// job first.
 func AssessAll(reports map[string]Report) (all []Assessment) {
 	ids := map[string]bool{}
 	for _, r := range reports {
@@ -45,7 +48,8 @@ func AssessAll(reports map[string]Report) (all []Assessment) {
 	return all
 }
 
-// Assess returns the state of a job. reports maps the name of each host that responded to its report.
+// Assess compares the hosts' records of the detached job with the given ID to determine its state. reports maps the
+// name of each host that responded to its report.
 func Assess(id string, reports map[string]Report) (a Assessment) {
 	var copies []Copy
 	ended := false

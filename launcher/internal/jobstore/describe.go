@@ -31,13 +31,13 @@ func (a Assessment) String() string {
 	return text + " shortly"
 }
 
-// Story returns the job's event log, ending with the verdict v.
+// Story returns the job's event log, followed by an end event that reports the outcome v.
 func (r Record) Story(v job.Verdict) []control.Event {
 	return r.endedWith(v.Status, cmp.Or(v.Line(), "every rank exited with status 0"))
 }
 
-// StorySoFar returns the event log of a job that lost its coordinators. The last event says what the job is waiting
-// for.
+// StorySoFar returns the event log of a detached job that lost its coordinator replicas. It appends an end event
+// that describes what the job needs in order to resume.
 func (a Assessment) StorySoFar() []control.Event {
 	return a.endedWith(control.StatusTemporary, "job "+a.Job+" "+a.String())
 }

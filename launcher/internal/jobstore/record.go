@@ -18,7 +18,8 @@ import (
 // Format is the record format version that this package writes. Records with a newer version are ignored.
 const Format = 1
 
-// A Record is a coordinator replica's most recently saved view of a job.
+// A Record is the state of a detached job as one of its coordinator replicas last saved it to disk. It holds what
+// is needed to decide whether, and on which hosts, the job can resume.
 type Record struct {
 	Format  int       `json:"format"`
 	ID      string    `json:"id"` // unique, unlike the job's name
@@ -60,19 +61,20 @@ func compare(a, b Record) int {
 	return cmp.Or(cmp.Compare(a.Attempt, b.Attempt), cmp.Compare(a.Term, b.Term), cmp.Compare(a.Index, b.Index), cmp.Compare(a.Steps, b.Steps))
 }
 
-// A Copy is a record as currently stored on one host.
+// A Copy is one host's Record of a job, together with whether the coordinator replica that wrote it is still
+// running.
 type Copy struct {
 	Record
 	Live bool `json:"live,omitempty"` // the record's coordinator replica is running
 }
 
-// A Report lists the contents of one host's store.
+// A Report lists the detached jobs in one host's [Store].
 type Report struct {
 	Copies []Copy   `json:"copies,omitempty"`
 	Ended  []string `json:"ended,omitempty"` // IDs of jobs that have ended permanently
 }
 
-// A Query requests a host's Report.
+// A Query asks a host's agent for a [Report] of the detached jobs that it has stored.
 type Query struct {
 	Events string `json:"events,omitempty"` // include the events of jobs with this name prefix; "" for none
 	Stop   string `json:"stop,omitempty"`   // first end the job with this ID, unless its coordinator is running

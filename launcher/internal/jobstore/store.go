@@ -42,8 +42,8 @@ const (
 // attempt.
 var ErrTaken = errors.New("the job has ended or has another coordinator")
 
-// Folder returns the directory under state that holds the stores of a cluster's hosts. It returns "" if state is
-// empty.
+// Folder returns the directory that holds the job stores of all hosts of a cluster. state is gorun's state
+// directory, and cluster is the cluster's ID. Folder returns "" if state is empty.
 func Folder(state, cluster string) string {
 	if state == "" {
 		return ""
@@ -51,7 +51,8 @@ func Folder(state, cluster string) string {
 	return filepath.Join(state, "detached", cluster)
 }
 
-// Open returns a host's store within a cluster's Folder. Several hosts may share a state directory.
+// Open returns the job store of one host. folder is the cluster's directory (see [Folder]), which several hosts may
+// share. Open does not access the disk.
 func Open(folder, host string) Store {
 	if folder == "" {
 		return ""
@@ -77,7 +78,8 @@ func (s Store) path(id string, names ...string) string {
 	return filepath.Join(append([]string{string(s), id}, names...)...)
 }
 
-// Report returns the store's contents. Unreadable records are omitted.
+// Report lists the job records in the store and the IDs of the jobs that have ended. Unreadable records are
+// omitted.
 func (s Store) Report() (r Report) {
 	entries, _ := os.ReadDir(string(s)) // a missing directory has no records
 	for _, e := range entries {
@@ -116,15 +118,17 @@ func (s Store) Spec(id string) (spec []byte, files []string, err error) {
 	return spec, files, err
 }
 
-// Held is a job's record that this process has locked.
+// A Held is an exclusive lock on one job's entry in a [Store]. A coordinator replica holds it while it runs, and
+// writes the job's record through it.
 type Held struct {
 	store Store
 	id    string
 	lock  *os.File
 }
 
-// Hold locks a job's record. It returns ErrTaken if another process holds the lock, if the job has ended, or if the
-// record belongs to a later attempt than the given one.
+// Hold locks the store's entry for the job with the given ID. attempt is the caller's resume attempt (see
+// [Record]). Hold returns ErrTaken if another process holds the lock, if the job has ended, or if the stored record
+// belongs to a later attempt.
 func (s Store) Hold(id string, attempt int) (*Held, error) {
 	if s == "" {
 		return nil, errors.New("no state directory; set HOME or XDG_STATE_HOME for the agent")
@@ -154,7 +158,8 @@ func (s Store) Hold(id string, attempt int) (*Held, error) {
 	return h, nil
 }
 
-// tryLock sets h.lock, unless another process has the lock.
+// tryLock tries once to lock the job's lock file, and sets h.lock on success. It is not an error if another process
+// has the lock.
 func (h *Held) tryLock() error {
 	if err := os.MkdirAll(h.store.path(h.id, filesFolder), 0o700); err != nil {
 		return err
@@ -207,7 +212,7 @@ func keepFile(from, to string) error {
 	})
 }
 
-// Write durably stores a record.
+// Write durably replaces the job's record with r, after setting its Format, Written and PID fields.
 func (h *Held) Write(r Record) error {
 	r.Format, r.Written, r.PID = Format, time.Now(), os.Getpid()
 	data, err := json.Marshal(r)
@@ -235,7 +240,8 @@ func (h *Held) Remove() {
 // Release releases the lock and keeps the record.
 func (h *Held) Release() { _ = h.lock.Close() } // nothing was written to it
 
-// Sweep removes the leftovers of coordinators that died before they wrote a record.
+// Sweep removes the job directories that coordinator replicas left in the store when they died before writing a
+// record.
 func (s Store) Sweep() {
 	entries, _ := os.ReadDir(string(s)) // a missing directory has nothing to remove
 	for _, e := range entries {
@@ -256,7 +262,7 @@ func (s Store) Sweep() {
 	}
 }
 
-// forget removes the oldest markers of ended jobs, beyond maxEnded.
+// forget removes the oldest ID.ended marker files, so that at most maxEnded remain.
 func (s Store) forget() {
 	entries, _ := os.ReadDir(string(s)) // on failure, this is retried when the next job ends
 	var ended []fs.FileInfo

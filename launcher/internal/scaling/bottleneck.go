@@ -6,16 +6,18 @@ import (
 	"slices"
 )
 
-// goodEfficiency is the efficiency at or above which no bottleneck is reported.
+// goodEfficiency is the scaling efficiency at or above which the report names no bottleneck.
 const goodEfficiency = 0.9
 
-// A suspect is a phase of a step that may limit scaling.
+// A suspect is a phase of a training step, such as communication, that may limit scaling, with the explanation to
+// print if it does.
 type suspect struct {
 	part        func(Split) float64
 	name, cause string
 }
 
-// bottleneck returns a sentence that explains what limits the fastest algorithm at the largest size.
+// bottleneck returns a sentence that explains what limits throughput at the largest measured job size, with the
+// fastest all-reduce algorithm.
 //
 // With perfect scaling, each phase of a step would cost the same rank time per sample as at the baseline. The
 // bottleneck is the phase whose cost has grown most.
@@ -46,7 +48,7 @@ func (r Report) bottleneck() string {
 		p.variant(), worst.name, share(worst.part(p.Step)), worst.cause)
 }
 
-// suspects returns the phases of a point's step, with communication first.
+// suspects returns the step phases that could be the bottleneck at point p, with communication first.
 func (r Report) suspects(p Point) []suspect {
 	communication := "try a larger batch per rank"
 	if p.Hosts > 1 {

@@ -23,14 +23,15 @@ import (
 	"github.com/gorun-ml/gorun/launcher/words"
 )
 
-// Limits that catch typing errors.
+// Upper limits on --steps and --warmup, --repeats, and --predict. They catch typing errors.
 const (
 	maxSteps     = 10_000_000
 	maxRepeats   = 1000
 	maxPredicted = 4096 // in ranks; simulating more takes minutes
 )
 
-// Plan describes the measurements of a benchmark.
+// A Plan specifies what a scaling benchmark measures: which job sizes and all-reduce algorithms, and for how many
+// steps.
 type Plan struct {
 	Program    string   // the program's name, for messages
 	Ranks      Sizes    // job sizes to measure
@@ -110,7 +111,7 @@ func checkWritable(path string) error {
 	return unix.Access(path, unix.W_OK)
 }
 
-// inherit fills in unset settings from the environment.
+// inherit takes the all-reduce algorithm and the thread count from c.Environ if no flag has set them.
 func (c *Config) inherit() {
 	lookup := func(name string) (value string) {
 		for _, variable := range c.Environ {
@@ -131,7 +132,7 @@ func (c *Config) inherit() {
 	c.Threads = cmp.Or(c.Threads, max(threads, 0))
 }
 
-// variant is a job size and an all-reduce algorithm.
+// A variant is one configuration that the benchmark measures: a number of ranks and an all-reduce algorithm.
 type variant struct {
 	ranks     int
 	algorithm string // "" for one rank, which communicates nothing
@@ -144,7 +145,8 @@ func (v variant) String() string {
 	return words.Plural(v.ranks, "rank") + " with " + v.algorithm
 }
 
-// variants returns the variants to measure, from the smallest size to the largest.
+// variants returns every combination of job size and all-reduce algorithm to measure, from the smallest size to the
+// largest.
 func (p Plan) variants() (all []variant) {
 	for _, ranks := range p.Ranks {
 		if ranks == 1 {
@@ -158,8 +160,9 @@ func (p Plan) variants() (all []variant) {
 	return all
 }
 
-// schedule returns the jobs in the order in which they run. Each round runs every variant once, and
-// rounds alternate their direction, so that a machine that slows down affects all variants alike.
+// schedule returns the size and algorithm of each benchmark job, in the order in which the jobs run. Each round
+// runs every combination once. Rounds alternate their direction, so that a machine that slows down affects all
+// combinations alike.
 func (p Plan) schedule() (jobs []variant) {
 	round := p.variants()
 	for range p.Repeats {

@@ -17,12 +17,14 @@ type pool struct {
 	ranks, cores int
 }
 
-// hostsOf returns a pool for each host.
+// hostsOf groups a job's ranks by host, and returns each host's number of ranks and cores. setups has one entry per
+// rank.
 func hostsOf(setups []control.Setup) []pool {
 	return group(setups, func(s control.Setup) (string, int) { return s.Host, s.Cores })
 }
 
-// group groups ranks into pools by the key that the function of returns. It omits ranks whose key is empty.
+// group sorts ranks into pools of shared cores. The callback returns the key and core count of a rank's pool. Ranks
+// whose key is empty are omitted.
 func group(setups []control.Setup, of func(control.Setup) (key string, cores int)) (pools []pool) {
 	index := map[string]int{}
 	for _, s := range setups {
@@ -42,7 +44,8 @@ func group(setups []control.Setup, of func(control.Setup) (key string, cores int
 	return pools
 }
 
-// tightest returns the pool with the fewest cores per rank. setups must not be empty.
+// tightest returns the host or physical machine that has the fewest cores per rank. setups has one entry per rank,
+// and must not be empty.
 func tightest(setups []control.Setup) pool {
 	machines := group(setups, func(s control.Setup) (string, int) { return s.Machine, s.MachineCores })
 	return slices.MinFunc(append(hostsOf(setups), machines...), func(a, b pool) int {
@@ -53,7 +56,8 @@ func tightest(setups []control.Setup) pool {
 // threadsPerRank returns how many threads each rank can have without sharing a core, and at least 1.
 func (p pool) threadsPerRank() int { return max(1, p.cores/p.ranks) }
 
-// share returns the fraction of a core that each thread gets, at most 1.
+// share returns the fraction of a core that each thread gets if every rank in the pool runs the given number of
+// threads. It is at most 1.
 func (p pool) share(threads int) float64 { return min(1, float64(p.cores)/float64(p.ranks*threads)) }
 
 // describe returns a description of the ranks that share the pool's cores.

@@ -22,12 +22,13 @@ import (
 // pollEvery is how often a running job's metrics are read. Doing it more often would take CPU time from the ranks.
 const pollEvery = 250 * time.Millisecond
 
-// howToReport is the remedy for a program whose steps gorun does not see.
+// howToReport is the advice printed when the benchmarked program reports no training steps to gorun.
 const howToReport = "it must train with gorun's library: " +
 	`in Python, use a torch optimizer with the backend "gorun", or with Horovod's API, ` +
 	"hvd.DistributedOptimizer or hvd.report after each step"
 
-// command returns the gorun command that runs a variant for a number of steps.
+// command returns the gorun command for one benchmark job, which trains for the given number of steps with the size
+// and algorithm of v.
 func (r *runner) command(j *subjob.Job, v variant, steps int) *exec.Cmd {
 	flags := []string{
 		"--np", strconv.Itoa(v.ranks), "--max-steps", strconv.Itoa(steps), "--restarts", "0", "--elastic-timeout", "0",
@@ -43,8 +44,8 @@ func (r *runner) command(j *subjob.Job, v variant, steps int) *exec.Cmd {
 	return cmd
 }
 
-// runJob runs a variant for limit steps and shows its progress under label. It returns each rank's setup and the
-// metrics of each step.
+// runJob runs one benchmark job with the size and algorithm of v for limit steps, and shows its progress under
+// label. It returns each rank's setup (its host and cores) and the metrics of each step.
 func (r *runner) runJob(label string, v variant, limit int) ([]control.Setup, []journal.Metrics, error) {
 	j := &subjob.Job{Dir: filepath.Join(r.dir, label)}
 	ended := make(chan struct{})
@@ -114,7 +115,8 @@ func (r *runner) passWarnings(j *subjob.Job) {
 	}
 }
 
-// judge returns an error unless the job ran exactly limit steps of the requested variant.
+// judge checks the outcome of a benchmark job. It returns an error unless the job succeeded and ran exactly limit
+// steps with the size and algorithm of v.
 func (p Plan) judge(verdict job.Verdict, v variant, limit int) error {
 	switch {
 	case !verdict.OK:

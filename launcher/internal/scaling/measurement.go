@@ -23,7 +23,7 @@ func (s Split) times(factor float64) Split {
 	return Split{s.Compute * factor, s.Optimizer * factor, s.Comm * factor, s.Wait * factor, s.Input * factor, s.Other * factor}
 }
 
-// measurement is the result of one job.
+// A measurement holds the average step time and batch size of one benchmark job.
 type measurement struct {
 	variant
 	setups  []control.Setup // one per rank

@@ -41,8 +41,9 @@ func (r Report) legend() string {
 	return legend
 }
 
-// lines returns a measured and a predicted line for each algorithm. The predicted line starts at
-// the measurement that it was extrapolated from.
+// lines returns two chart lines for each all-reduce algorithm, one through its measured points and one through its
+// predicted points. y selects the value to plot. The predicted line starts at the measurement that it was
+// extrapolated from.
 func (r Report) lines(y func(Point) float64) (lines []plot.Line) {
 	algorithms := r.algorithms()
 	if len(algorithms) == 0 {

@@ -12,7 +12,8 @@ import (
 	"github.com/gorun-ml/gorun/topology"
 )
 
-// maxPredictedByDefault keeps the simulation of the default sizes within about a second.
+// maxPredictedByDefault is the largest job size, in ranks, that is predicted without --predict. It keeps the
+// simulation within about a second.
 const maxPredictedByDefault = 1024
 
 // A model predicts step times on hosts like the measured ones, assuming that ranks do not share cores.
@@ -23,7 +24,8 @@ type model struct {
 	probed  bool             // a job has measured the network
 }
 
-// predict returns points for sizes that were not measured, and a note on what they assume.
+// predict extrapolates the measured results to job sizes that were not measured. It also returns a note that states
+// the assumptions, or why nothing could be predicted.
 func predict(plan Plan, scaling string, measured []Point) (points []Point, note string) {
 	sizes := plan.predictedSizes()
 	anchors := slices.DeleteFunc(slices.Clone(measured), func(p Point) bool { return p.Oversubscribed })
@@ -50,7 +52,8 @@ func predict(plan Plan, scaling string, measured []Point) (points []Point, note 
 	return points, m.assumptions()
 }
 
-// predictedSizes returns the sizes that the user asked for or, by default, the next two doublings.
+// predictedSizes returns the job sizes to predict: those from --predict that are not measured or, by default, two
+// and four times the largest measured size.
 func (p Plan) predictedSizes() Sizes {
 	if p.Predict != nil {
 		return slices.DeleteFunc(slices.Clone(p.Predict), func(n int) bool { return slices.Contains(p.Ranks, n) })
@@ -77,8 +80,9 @@ func newModel(scaling string, measured, anchors []Point) model {
 	return m
 }
 
-// point extrapolates to v from the largest anchor that is smaller than v, or else from the first anchor. An anchor
-// is a measured point at which ranks did not share cores.
+// point predicts the throughput of a job with the size and algorithm of v. It extrapolates from the largest anchor
+// that is smaller than v, or else from the first anchor. An anchor is a measured point at which ranks did not share
+// cores. point returns false if the program cannot run at that size.
 //
 // Computation time is proportional to the batch per rank. Communication time is that of a simulated all-reduce,
 // corrected by the anchor's measurement: either the backward pass hides part of it, or each step has extra
@@ -118,8 +122,8 @@ func (m model) point(anchors []Point, v variant) (Point, bool) {
 	return p, true
 }
 
-// allReduce simulates the all-reduce of a point's step. It returns false if the algorithm does not support that job
-// size.
+// allReduce returns the simulated duration of one step's all-reduce at the size and algorithm of p. It returns
+// false if the algorithm does not support that size.
 func (m model) allReduce(p Point) (time.Duration, bool) {
 	world, links := topology.Uniform(p.Ranks, p.Hosts), m.cluster.Links()
 	switch p.Algorithm {

@@ -23,7 +23,8 @@ const (
 	noisySpread    = 0.2
 )
 
-// Report is the result of a benchmark.
+// A Report is the result of a scaling benchmark: measured and predicted throughput by job size, and an analysis of
+// the bottleneck.
 type Report struct {
 	Program string `json:"program"`
 	Scaling string `json:"scaling"` // strong, weak, mixed or unknown
@@ -40,8 +41,8 @@ type Report struct {
 	Plot       string   `json:"plot,omitempty"` // path of the SVG file
 }
 
-// A Point is the result for one size and algorithm. A measured point describes the repeat with the median
-// throughput.
+// A Point is the throughput at one job size with one all-reduce algorithm. If that job was run several times, the
+// Point describes the run with the median throughput.
 type Point struct {
 	Ranks          int       `json:"ranks"`
 	Hosts          int       `json:"hosts"`
@@ -62,7 +63,7 @@ type Point struct {
 
 func (p Point) variant() variant { return variant{p.Ranks, p.Algorithm} }
 
-// summarize returns the report of the jobs that have run. There must be at least one.
+// summarize builds the benchmark's report from the measurements of the completed jobs. done must not be empty.
 func summarize(plan Plan, done []measurement) Report {
 	r := Report{
 		Program: plan.Program, Unit: "samples", Warmup: plan.Warmup, Steps: plan.Steps, Repeats: plan.Repeats,
@@ -97,8 +98,8 @@ func summarize(plan Plan, done []measurement) Report {
 	return r
 }
 
-// pointOf combines the repeats of one variant. With an even number of repeats, it uses the slower of the two middle
-// ones.
+// pointOf combines repeated measurements of one job size and algorithm into a Point, which describes the median
+// run. With an even number of runs, it uses the slower of the two middle ones.
 func pointOf(repeats []measurement, threads int) Point {
 	sorted := slices.SortedFunc(slices.Values(repeats), func(a, b measurement) int {
 		return cmp.Compare(a.perSecond(), b.perSecond())
@@ -117,7 +118,8 @@ func pointOf(repeats []measurement, threads int) Point {
 	return p
 }
 
-// scalingOf infers the kind of scaling from the reported batch sizes, regardless of what was requested.
+// scalingOf classifies the measurements as strong, weak, mixed or unknown scaling. It goes by the batch sizes that
+// the program reported, regardless of --weak.
 func scalingOf(measured []Point) string {
 	base := measured[0]
 	grows := func(factor func(Point) float64) bool {
@@ -142,7 +144,8 @@ func (r Report) measured() []Point {
 	return slices.DeleteFunc(slices.Clone(r.Points), func(p Point) bool { return p.Predicted })
 }
 
-// atLargest returns the measured points of the largest size, the fastest first.
+// atLargest returns the measured points of the largest job size, one per all-reduce algorithm, with the fastest
+// first.
 func (r Report) atLargest() []Point {
 	points := r.measured()
 	ranks := points[len(points)-1].Ranks
@@ -151,7 +154,8 @@ func (r Report) atLargest() []Point {
 	return points
 }
 
-// ranking compares the algorithms at the largest size.
+// ranking returns a sentence that compares the all-reduce algorithms at the largest job size, or "" if only one was
+// measured.
 func (r Report) ranking() string {
 	points := r.atLargest()
 	if len(points) < 2 {
@@ -182,7 +186,8 @@ func (r Report) batchNote(wantWeak bool) string {
 	return ""
 }
 
-// coresNote returns a note on the smallest size at which ranks share cores.
+// coresNote returns a warning that names the smallest job size at which threads outnumber cores, or "" if there is
+// none.
 func (r Report) coresNote() string {
 	at := slices.IndexFunc(r.Points, func(p Point) bool { return p.Oversubscribed })
 	if at < 0 {
@@ -197,7 +202,7 @@ func (r Report) coresNote() string {
 		what, p.Ranks, pool.describe(r.Threads))
 }
 
-// noiseNote returns a warning if the repeats vary widely.
+// noiseNote returns a warning if the throughput of repeated runs varies widely, and otherwise "".
 func (r Report) noiseNote() string {
 	worst := 0.0
 	for _, p := range r.Points {

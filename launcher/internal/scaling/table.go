@@ -13,10 +13,10 @@ import (
 	"github.com/gorun-ml/gorun/launcher/words"
 )
 
-// none fills a cell that has no value.
+// none fills a table cell that has no value.
 const none = "-"
 
-// title names the kind of scaling that was measured.
+// title returns the report's heading, which names the program and whether scaling was strong or weak.
 func (r Report) title() string {
 	program, base := words.Line(r.Program), r.Points[0]
 	switch {
@@ -32,7 +32,7 @@ func (r Report) title() string {
 	return "Throughput of " + program
 }
 
-// method describes how the points were measured.
+// method returns the report's subheading: the numbers of timed steps, warm-up steps, runs and threads.
 func (r Report) method() string {
 	repeats := "median of " + words.Plural(r.Repeats, "run")
 	switch {
@@ -45,7 +45,7 @@ func (r Report) method() string {
 		words.Plural(r.Steps, "step"), r.Warmup, repeats, words.Plural(r.Threads, "thread"))
 }
 
-// algorithms returns the algorithms of the points, in order.
+// algorithms returns the distinct all-reduce algorithms in the report, in order of first appearance.
 func (r Report) algorithms() (names []string) {
 	for _, p := range r.Points {
 		if p.Algorithm != "" && !slices.Contains(names, p.Algorithm) {

@@ -29,7 +29,8 @@ const (
 	VerdictName = "verdict.json"
 )
 
-// A Job is one child gorun process.
+// A Job is a training job that runs in a child gorun process. Its log, metrics and verdict (the JSON record of how
+// it ended) are written to Dir.
 type Job struct {
 	Dir string
 
@@ -79,7 +80,8 @@ func (j *Job) Stop() {
 	_ = j.process.Signal(syscall.SIGTERM) // the process may have exited already
 }
 
-// Verdict returns the job's verdict. If the child process wrote none, Verdict synthesizes one.
+// Verdict returns the record of how the job ended, which the child process writes when it exits. If the child wrote
+// none, Verdict returns one that describes a failure.
 func (j *Job) Verdict() (v job.Verdict) {
 	text, err := os.ReadFile(filepath.Join(j.Dir, VerdictName))
 	if err == nil && json.Unmarshal(text, &v) == nil && (v.OK || v.Cause != nil) {

@@ -6,10 +6,11 @@ import (
 	"github.com/gorun-ml/gorun/launcher/view/scalars"
 )
 
-// maxPending limits the number of buffered points, and therefore the duration of a flush.
+// maxPending limits the number of metric points that are buffered for MLflow, and therefore the duration of a
+// flush.
 const maxPending = 2 * maxMetrics
 
-// A metric is a point in MLflow's JSON format.
+// A metric is one value of a metric at one step, in the JSON format of MLflow's REST API.
 type metric struct {
 	Key       string  `json:"key"`
 	Value     float64 `json:"value"`
@@ -17,9 +18,9 @@ type metric struct {
 	Step      int     `json:"step"`
 }
 
-// A backlog buffers points that have not been sent. When it exceeds maxPending, its longest curve is downsampled by
-// a further factor of two. Curves are thus thinned evenly, each keeps its first and last point, and rarely reported
-// values are all kept.
+// A backlog buffers metric points that have not been sent to MLflow. When it exceeds maxPending, its longest curve
+// is downsampled by a further factor of two. Curves are thus thinned evenly, each keeps its first and last point,
+// and rarely reported values are all kept.
 type backlog struct {
 	keys   names
 	curves []*curve
@@ -27,7 +28,7 @@ type backlog struct {
 	kept   int // total number of points in all curves
 }
 
-// A curve holds every stride-th point that was added, plus the last point.
+// A curve buffers the points of one metric, downsampled: every stride-th point that was added, plus the last point.
 type curve struct {
 	points       []scalars.Point
 	last         scalars.Point

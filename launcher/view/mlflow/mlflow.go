@@ -24,7 +24,7 @@ const (
 	// After a flush, the logger pauses for as long as the flush took, within these bounds.
 	minPause = 5 * time.Second
 	maxPause = 10 * time.Second
-	// Holds is the maximum time that points are buffered before the next flush.
+	// Holds is the maximum time that metric points are buffered before they are sent to MLflow. See [view.Source].
 	Holds = maxPause + 2*time.Second
 )
 
@@ -34,7 +34,7 @@ type Config struct {
 	Note, Warn func(line string)                // print messages that are not failures of the view
 }
 
-// logger implements view.View.
+// logger is the [view.View] that logs a job's settings, metrics and model to an MLflow run.
 type logger struct {
 	Config
 	server   *server
@@ -73,7 +73,8 @@ func (l *logger) variable(name string) string {
 	return strings.TrimSpace(value)
 }
 
-// Show consumes a batch only after retrying any failed flush, so that a redelivered batch is not logged twice.
+// Show buffers the metrics of a batch of steps, and periodically sends them to MLflow. It retries any failed send
+// before it consumes the batch, so that a redelivered batch is not logged twice.
 func (l *logger) Show(ctx context.Context, b view.Batch) error {
 	if l.run == nil || l.needsRetry {
 		if err := l.flush(ctx); err != nil {
@@ -106,7 +107,7 @@ func (l *logger) take(b view.Batch) {
 	}
 }
 
-// flush sends all buffered data.
+// flush sends all buffered tags, parameters and metrics to MLflow, after finding or creating the run if necessary.
 func (l *logger) flush(ctx context.Context) error {
 	if l.run == nil {
 		if err := l.begin(ctx); err != nil {
@@ -155,7 +156,8 @@ func (l *logger) begin(ctx context.Context) error {
 	return nil
 }
 
-// end sets the run's status last, because other programs take it to mean that all data has been logged.
+// end finishes the MLflow run: it flushes the buffers, uploads the job's model bundle, if any, and sets the run's
+// status. The status comes last, because other programs take it to mean that all data has been logged.
 func (l *logger) end(ctx context.Context, v *job.Verdict) error {
 	if err := l.flush(ctx); err != nil {
 		return err
@@ -186,7 +188,8 @@ func endTags(v *job.Verdict) []pair {
 	)
 }
 
-// Close sends the buffered points when another coordinator replica takes over.
+// Close sends any buffered data if the job has not ended, which is the case when another coordinator replica takes
+// over.
 func (l *logger) Close(ctx context.Context) error {
 	defer l.server.client.CloseIdleConnections()
 	if l.run == nil || l.ended {

@@ -14,13 +14,13 @@ import (
 // idTag is the tag that uniquely identifies a job's run, so that another coordinator replica can find it.
 const idTag = "gorun.id"
 
-// pair is a parameter or a tag.
+// A pair is the key and value of an MLflow parameter or tag.
 type pair struct {
 	Key   string `json:"key"`
 	Value string `json:"value"`
 }
 
-// remoteRun is the server's representation of a run.
+// remoteRun is an MLflow run as the tracking server returns it.
 type remoteRun struct {
 	Info struct {
 		ID         string `json:"run_id"`
@@ -32,7 +32,7 @@ type remoteRun struct {
 	}
 }
 
-// find returns the job's run, creating it if necessary. It does not create a duplicate if the response to an
+// find returns the job's MLflow run, creating it if necessary. It does not create a duplicate if the response to an
 // earlier attempt was lost.
 func (l *logger) find(ctx context.Context) (*remoteRun, error) {
 	var answer struct {

@@ -38,7 +38,8 @@ func (w webhook) body(m payload) ([]byte, error) {
 	return own, err
 }
 
-// withCard adds the Adaptive Card that a Teams workflow displays. gorun's own fields are kept for other workflows.
+// withCard extends gorun's JSON payload, own, with an Adaptive Card that a Microsoft Teams workflow displays as
+// text. gorun's fields are kept for other workflows.
 func withCard(own []byte, text string) ([]byte, error) {
 	var fields map[string]json.RawMessage
 	if err := json.Unmarshal(own, &fields); err != nil {

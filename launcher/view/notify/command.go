@@ -26,8 +26,8 @@ const (
 	pipeTimeout = time.Second
 )
 
-// A command is the user's shell command line. Nothing is ever interpolated into it: messages are passed through
-// standard input and environment variables.
+// A command is a --notify target that is a shell command line. Nothing is ever interpolated into it: messages are
+// passed through standard input and environment variables.
 type command struct {
 	line    string
 	environ []string

@@ -26,8 +26,8 @@ const (
 // notifiedEvents lists the event kinds that trigger a message.
 var notifiedEvents = []string{control.EventRankLost, control.EventHostLost, control.EventStalled, control.EventFailed, control.EventEnd}
 
-// A message is an event in the format of gorun events --json, plus the fields that a chat service needs to display
-// it.
+// A message is the notification for a job event. It has the format of gorun events --json, plus the fields that a
+// chat service needs to display it.
 type message struct {
 	control.Event
 	Text    string       `json:"text"`
@@ -43,13 +43,14 @@ func (m message) withText(text string) any {
 	return m
 }
 
-// A payload is the content sent to a target.
+// A payload is the content of a notification: a message about a job, or a [Notice] about a served model.
 type payload interface {
 	headline() (event, text string)
 	withText(text string) any // returns a copy with a different text, for JSON encoding
 }
 
-// sender returns the function that sends to target, which must have passed Check.
+// sender returns a function that delivers a notification to target, a webhook URL or a shell command. target must
+// have passed Check.
 func sender(target string, environ []string) func(context.Context, payload) error {
 	if isAddress(target) {
 		return webhook(target).send
@@ -60,7 +61,7 @@ func sender(target string, environ []string) func(context.Context, payload) erro
 // A permanentError is an error that a retry would only repeat.
 type permanentError struct{ error }
 
-// notifier implements view.View.
+// notifier is the [view.View] that sends a job's losses, failure and end to one --notify target.
 type notifier struct {
 	send    func(context.Context, payload) error
 	program string
@@ -69,13 +70,14 @@ type notifier struct {
 	skipped int
 }
 
-// New returns a view that notifies target, which must have passed Check. A command inherits environ.
+// New returns a view that sends a job's notable events to target, a webhook URL or a shell command. target must
+// have passed Check. A command runs with the environment environ.
 func New(target string, environ []string, run view.Run) view.View {
 	return &notifier{program: run.Program, send: sender(target, environ)}
 }
 
-// Check validates a target. It checks that a command exists only if here is true, meaning that the command will run
-// on this host.
+// Check validates a notification target, which is a webhook URL or a shell command. It checks that a command exists
+// only if here is true, meaning that the command will run on this host.
 func Check(target string, here bool) error {
 	if isAddress(target) {
 		return webhook(target).check()
@@ -83,7 +85,8 @@ func Check(target string, here bool) error {
 	return command{line: target}.check(here)
 }
 
-// Show sends each message only once, even if a batch is redelivered.
+// Show sends a notification for each notable event in the batch, subject to the rate limit. It sends each one only
+// once, even if the batch is redelivered.
 func (n *notifier) Show(ctx context.Context, b view.Batch) error {
 	var refused error
 	for ; n.handled < len(b.Events); n.handled++ {

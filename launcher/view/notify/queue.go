@@ -34,7 +34,8 @@ func (n Notice) withText(text string) any {
 	return n
 }
 
-// A Queue sends notices in order without ever blocking its callers. A nil Queue sends nothing.
+// A Queue delivers a model server's notices to webhooks and shell commands, in order, without ever blocking its
+// callers. A nil Queue sends nothing.
 type Queue struct {
 	say     func(line string)
 	pause   time.Duration // delay before the second attempt; doubles with each retry
@@ -84,7 +85,7 @@ func (q *Queue) deliver(ctx context.Context, target string, environ []string, n 
 	}
 }
 
-// Tell queues n and returns immediately. It is safe for concurrent use.
+// Tell queues the notice n for delivery to every target, and returns immediately. It is safe for concurrent use.
 func (q *Queue) Tell(n Notice) {
 	if q == nil {
 		return

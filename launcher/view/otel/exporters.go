@@ -27,8 +27,8 @@ func (v variables) get(name string) string {
 	return strings.TrimSpace(value)
 }
 
-// of returns an exporter setting for a signal (METRICS or TRACES), and the name of the variable that it was read
-// from.
+// of returns an OTLP exporter setting, such as ENDPOINT, for a telemetry signal (METRICS or TRACES). It also
+// returns the name of the environment variable that it read. A signal's own variable overrides the general one.
 func (v variables) of(signal, setting string) (value, name string) {
 	if name = "OTEL_EXPORTER_OTLP_" + signal + "_" + setting; v.get(name) == "" {
 		name = "OTEL_EXPORTER_OTLP_" + setting
@@ -36,8 +36,8 @@ func (v variables) of(signal, setting string) (value, name string) {
 	return v.get(name), name
 }
 
-// protocol returns "http" or "grpc", or "" if the signal is disabled. Its errors never quote an endpoint, which may
-// contain a password.
+// protocol returns the OTLP transport for a telemetry signal (METRICS or TRACES): "http", "grpc", or "" if the
+// signal is disabled. Its errors never quote an endpoint, which may contain a password.
 func (v variables) protocol(signal string) (string, error) {
 	endpoint, name := v.of(signal, "ENDPOINT")
 	if endpoint == "" || !strings.Contains(cmp.Or(v.get("OTEL_"+signal+"_EXPORTER"), "otlp"), "otlp") {
@@ -56,7 +56,8 @@ func (v variables) protocol(signal string) (string, error) {
 	}
 }
 
-// metricExporter returns an OTLP exporter. Like spanExporter it disables retries, because the view's pump retries.
+// metricExporter returns an OTLP metric exporter for the protocol "http" or "grpc". It disables the exporter's
+// retries, because package view retries failed calls.
 
 func metricExporter(ctx context.Context, protocol string) (sdkmetric.Exporter, error) {
 	if protocol == "grpc" {
@@ -79,7 +80,8 @@ type warningSink struct {
 	warn func(string)
 }
 
-// installLogger passes the library's first error about a variable to warn, without the variable's value.
+// installLogger replaces the OpenTelemetry library's global logger. The library's first error is passed to warn as
+// a hint to check the OTEL_* variables, without their values.
 func installLogger(warn func(string)) {
 	c := &warningSink{warn: warn}
 	library.SetLogger(logr.New(c))

@@ -15,7 +15,8 @@ import (
 	"github.com/gorun-ml/gorun/launcher/view"
 )
 
-// totals holds the values that the instruments observe at export time, so that a step costs only a few additions.
+// totals holds a job's running counters and latest values. The OpenTelemetry instruments read them at export time,
+// so that a training step costs only a few additions.
 type totals struct {
 	steps, samples, lost int
 	ms                   [len(journal.PartNames)]float64
@@ -98,7 +99,7 @@ func (t *totals) instruments(meter metric.Meter) (err error) {
 	return err
 }
 
-// meter exports totals.
+// A meter exports a job's counters and gauges to an OpenTelemetry collector.
 type meter struct {
 	totals
 	reader   *sdkmetric.ManualReader

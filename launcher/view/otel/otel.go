@@ -22,7 +22,8 @@ const (
 	defaultInterval = time.Minute
 )
 
-// sender implements view.View. Its meter or tracer is nil if that signal is disabled.
+// sender is the [view.View] that exports a job's metrics and trace over OTLP. Its meter is nil if metrics are
+// disabled, and its tracer is nil if traces are.
 type sender struct {
 	meter      *meter
 	tracer     *tracer
@@ -79,7 +80,8 @@ func Open(ctx context.Context, lookup func(string) (string, bool), warn func(str
 	return s, nil
 }
 
-// Show consumes a batch only after retrying any failed export, so that a redelivered batch is not counted twice.
+// Show adds a batch of steps and events to the metrics and the trace, and exports what is due. It retries any
+// failed export before it consumes the batch, so that a redelivered batch is not counted twice.
 func (s *sender) Show(ctx context.Context, b view.Batch) error {
 	if s.needsRetry {
 		if err := s.send(ctx); err != nil || s.ended {
@@ -130,7 +132,8 @@ func undelivered(err error) bool {
 // valid converts text to valid UTF-8, as protocol buffers require.
 func valid(text string) string { return strings.ToValidUTF8(text, "\uFFFD") }
 
-// Close exports the remaining data when another coordinator replica takes over. That replica ends the job's span.
+// Close shuts down the exporters. If the job has not ended, because another coordinator replica takes over, it
+// first exports the remaining data. That replica ends the job's span.
 func (s *sender) Close(ctx context.Context) (err error) {
 	if !s.ended {
 		s.next = (time.Time{})

@@ -22,8 +22,8 @@ import (
 // maxSpans is the maximum number of spans per request.
 const maxSpans = 512
 
-// tracer builds a single trace for a job. Other job events become span events of the generation in which they
-// occur.
+// A tracer builds one OpenTelemetry trace for a job, with spans for the job, each generation (a period with fixed
+// membership) and each checkpoint save. Other job events become span events of the generation in which they occur.
 //
 //	job        ├──────────────────────────────────┤
 //	generation   ├───────────────┤├──────────────┤
@@ -46,7 +46,8 @@ func newTracer(exporter sdktrace.SpanExporter, of *resource.Resource, run view.R
 	return t
 }
 
-// ids generates the same trace ID and job span ID on every coordinator replica.
+// ids is an OpenTelemetry ID generator that derives the trace ID and the root span's ID from a hash of the job's
+// name and start time. All coordinator replicas of a job therefore write to the same trace.
 type ids [sha256.Size]byte
 
 func (n ids) NewIDs(context.Context) (trace.TraceID, trace.SpanID) {

@@ -12,8 +12,9 @@ import (
 	"syscall"
 )
 
-// Address validates a user-supplied address and returns the address to listen on. A bare port means loopback or,
-// with a token, all addresses of the host. Any address other than loopback requires a token.
+// Address validates the value of --listen and returns the address on which to serve the dashboard. token is whether
+// the dashboard requires a token. A bare port means loopback or, with a token, all addresses of the host. Any
+// address other than loopback requires a token.
 func Address(typed string, token bool) (string, error) {
 	if !strings.Contains(typed, ":") {
 		typed = ":" + typed
@@ -58,7 +59,8 @@ func listen(address string) (net.Listener, error) {
 	return l, err
 }
 
-// URL returns the browser URL of a page that listens on address on the given host. An empty host means this host.
+// URL returns the URL at which a browser can open a dashboard that listens on address. If address has no specific
+// IP, the URL uses host or, if that is empty, this host's name.
 func URL(address, host string) string {
 	ip, port, _ := net.SplitHostPort(address)
 	if parsed, err := netip.ParseAddr(ip); err != nil || parsed.IsUnspecified() {
@@ -68,9 +70,9 @@ func URL(address, host string) string {
 	return "http://" + net.JoinHostPort(ip, port) + "/"
 }
 
-// isLocal reports whether a request's Host header is one that no other website can have. This prevents DNS
-// rebinding, in which a site points its own name at 127.0.0.1 to read the page through the user's browser. The port
-// is ignored, because tunnels may change it.
+// isLocal reports whether a request's Host header is localhost or an IP address, which no other website can have.
+// This prevents DNS rebinding, in which a site points its own name at 127.0.0.1 to read the page through the user's
+// browser. The port is ignored, because tunnels may change it.
 func isLocal(hostPort string) bool {
 	host, _, err := net.SplitHostPort(hostPort)
 	if err != nil {

@@ -18,7 +18,7 @@ type curve struct {
 	changes int     // incremented on every change
 }
 
-// A point summarizes the values of a range of steps.
+// A point holds the mean, minimum and maximum of a metric over a range of steps.
 type point struct {
 	first, last     int // steps
 	count           int
@@ -80,7 +80,7 @@ func (c *curve) rollBack(step int) {
 	c.changes++
 }
 
-// seen records how much of a curve a client has received.
+// seen records which version of a curve, and how many of its points, a browser has received.
 type seen struct{ shape, changes, points int }
 
 // A patch holds the points of a curve that a client is missing, starting at index From.
@@ -92,7 +92,8 @@ type patch struct {
 	Points []point `json:"points"`
 }
 
-// since returns the changes since s, if any, and updates s. The caller owns the patch.
+// since returns the points that a browser needs to bring its copy of the curve up to date, given what it has seen,
+// and updates s. changed is false if the copy is current. The caller owns the patch.
 func (c *curve) since(s *seen) (p patch, changed bool) {
 	if s.changes == c.changes {
 		return p, false

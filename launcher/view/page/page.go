@@ -19,7 +19,7 @@ import (
 	"github.com/gorun-ml/gorun/launcher/view"
 )
 
-// Config specifies where the page is served and how it queries the job.
+// Config specifies where a job's live dashboard is served, and how it queries the job's ranks and logs.
 type Config struct {
 	Address string // as returned by Address
 	Token   string // bearer token required of requests; "" for none
@@ -37,7 +37,7 @@ const (
 	closeTimeout = 2 * time.Second
 )
 
-// A Page is the view that serves the live page.
+// A Page is the [view.View] that serves a job's live dashboard and Prometheus metrics over HTTP.
 type Page struct {
 	config  Config
 	run     view.Run
@@ -55,7 +55,7 @@ type Page struct {
 	shown chan struct{} // closed by the next batch
 }
 
-// Open starts serving the page of a run.
+// Open starts an HTTP server for the live dashboard of a run.
 func Open(c Config, run view.Run) *Page {
 	p := &Page{
 		config: c, run: run, closing: make(chan struct{}), shown: make(chan struct{}), state: newState(run),
@@ -65,7 +65,8 @@ func Open(c Config, run view.Run) *Page {
 	return p
 }
 
-// Show records a batch. It never fails, so that a page that binds its port late still shows the whole run.
+// Show adds a batch of steps and events to the dashboard, and retries binding the port if necessary. It never
+// fails, so that a dashboard that binds its port late still shows the whole run.
 func (p *Page) Show(_ context.Context, b view.Batch) error {
 	p.mu.Lock()
 	p.state.add(b)
@@ -93,7 +94,7 @@ func (p *Page) listen() {
 	p.config.Listening(URL(l.Addr().String(), ""), nil)
 }
 
-// Close sends the final state to open pages and releases the port.
+// Close sends the final state to the connected browsers and stops the server.
 func (p *Page) Close(ctx context.Context) error {
 	p.mu.Lock()
 	close(p.closing)

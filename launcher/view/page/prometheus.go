@@ -25,7 +25,7 @@ func (p *Page) metrics() http.Handler {
 	return promhttp.HandlerFor(registry, promhttp.HandlerOpts{})
 }
 
-// samples returns the current value of every series.
+// samples returns the current value of each of the job's Prometheus time series.
 func (p *Page) samples() (all []prometheus.Metric) {
 	// label is an optional name and value. Names that end in _total are counters.
 	add := func(name, help string, value float64, label ...string) {

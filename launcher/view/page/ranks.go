@@ -18,7 +18,7 @@ type rankHistory struct {
 	lastEvent map[int]control.Event // in the current generation
 }
 
-// rank is a rank as displayed on the page.
+// rank is one row of the dashboard's table of ranks.
 type rank struct {
 	job.RankState
 	State  string  `json:"state"`
@@ -37,7 +37,8 @@ func (r *rankHistory) record(e control.Event) {
 	}
 }
 
-// ranks returns the state of each rank, given the processes that are currently running.
+// ranks returns the dashboard's row for each rank, including ranks whose process has exited. living lists the
+// running processes, and waited holds, by rank, the fraction of recent step time that other ranks waited for it.
 func (s *state) ranks(living []job.RankState, waited map[int]float64) []rank {
 	known, lives := map[int]job.RankState{}, map[int]bool{}
 	for number, r := range s.history.known {

@@ -59,7 +59,7 @@ func (p *Page) newServer() *http.Server {
 	}
 }
 
-// guarded requires the bearer token, if one is configured.
+// guarded wraps a handler so that it rejects requests without the dashboard's bearer token, if one is configured.
 func (p *Page) guarded(next http.Handler) http.Handler {
 	if p.config.Token == "" {
 		return next

@@ -15,7 +15,7 @@ const (
 	recentSteps = 100 // window for the "recent" statistics
 )
 
-// The first curves of a state are the built-in ones.
+// Indexes in state.curves of the built-in curves: loss, step time and gradient norm.
 const (
 	lossCurve = iota
 	timeCurve

@@ -22,8 +22,8 @@ const (
 	lineBytes   = 2000                   // longer lines are truncated
 )
 
-// An update is one server-sent event. It holds the job's status and any new curve points, events and log lines.
-// Times are in seconds since the job began.
+// An update is one server-sent event to a browser that shows the dashboard. It holds the job's status and any new
+// curve points, events and log lines. Times are in seconds since the job began.
 type update struct {
 	Run         *view.Run   `json:"run,omitempty"` // only in the first update, like Parts, the names of the step phases
 	Parts       []string    `json:"parts,omitempty"`
@@ -54,20 +54,20 @@ type pageEvent struct {
 	Line string  `json:"line"`
 }
 
-// line is a log line.
+// line is one line of the job's output, as sent to the dashboard.
 type line struct {
 	Origin control.Origin `json:"origin"`
 	Text   string         `json:"text"`
 }
 
-// outcome summarizes the job's verdict.
+// outcome describes how the job ended, for display on the dashboard.
 type outcome struct {
 	control.End
 	Stopped bool            `json:"stopped"` // the job was stopped on request
 	Values  *control.Values `json:"values,omitempty"`
 }
 
-// A cursor records what has been sent to one open page.
+// A cursor records which curve points, events and log lines have been sent to one browser.
 type cursor struct {
 	begun      bool
 	curves     []seen
@@ -77,8 +77,8 @@ type cursor struct {
 	outdated   <-chan struct{} // closed when new data is available
 }
 
-// stream sends updates until the client or the server closes the page. A slow client receives fewer updates and
-// blocks nothing.
+// stream handles GET /live. It sends dashboard updates as server-sent events until the job ends or either side
+// closes the connection. A slow client receives fewer updates and blocks nothing.
 func (p *Page) stream(w http.ResponseWriter, r *http.Request) {
 	w.Header().Set("Connection", "close") // the connection limiter stops tracking it after this request
 	if !p.gate.Prove(r.Context().Value(connection{}).(net.Conn), true) {
@@ -117,7 +117,8 @@ func (p *Page) stream(w http.ResponseWriter, r *http.Request) {
 	}
 }
 
-// admit registers a stream for Close to wait for. It returns false if Close has already begun.
+// admit registers a /live request, so that Close waits for it to finish. It returns false if Close has already
+// begun.
 func (p *Page) admit() bool {
 	p.mu.Lock()
 	defer p.mu.Unlock()

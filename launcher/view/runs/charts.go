@@ -11,7 +11,7 @@ import (
 const (
 	// drawnPoints is the number of points to which curves are downsampled. Averaging over more steps reduces noise.
 	drawnPoints = 128
-	// markedPoints is the maximum number of points for which each point gets a marker.
+	// markedPoints is the length up to which a curve is drawn with a marker at each point.
 	markedPoints = 32
 	// nameWidth is the maximum width of a line's label.
 	nameWidth = 23

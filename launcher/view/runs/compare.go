@@ -9,9 +9,11 @@ import (
 )
 
 const (
-	// marks is the number of steps, and of times, at which runs are compared.
+	// marks is the number of evenly spaced steps at which the runs' metrics are compared. The same number of times
+	// is used.
 	marks = 4
-	// smoothing is the fraction of the common range over which the loss is averaged at a mark.
+	// smoothing is the width of the window over which the loss is averaged for a comparison, as a fraction of the
+	// range that all runs cover.
 	smoothing = 0.05
 )
 
@@ -25,14 +27,14 @@ type Comparison struct {
 	SpeedUp []*float64 `json:"speed_up"`
 }
 
-// A Difference is a setting whose value is not the same in all runs.
+// A Difference is a setting, such as a program flag, whose value is not the same in all compared runs.
 type Difference struct {
 	Name   string    `json:"name"`
 	Values []*string `json:"values"`
 }
 
-// A Metric compares the loss or another value that a program reports. AtSteps is empty if the runs have no step in
-// common.
+// A Metric compares one metric, such as the loss, across runs: at equal steps, at equal times and at the end.
+// AtSteps is empty if the runs have no step in common.
 type Metric struct {
 	Name      string     `json:"name"`
 	AtSteps   []Mark     `json:"at_steps"`
@@ -40,13 +42,13 @@ type Metric struct {
 	Final     []*float64 `json:"final"`
 }
 
-// A Mark holds the values of a metric at a step or time that all runs reached.
+// A Mark holds each compared run's value of a metric at one step or time that all of the runs reached.
 type Mark struct {
 	At     float64    `json:"at"`
 	Values []*float64 `json:"values"`
 }
 
-// Compare compares runs.
+// Compare returns the differences between recorded runs in their settings, metrics and throughput.
 func Compare(all []Kept) Comparison {
 	c := Comparison{Runs: all, Settings: differences(all), Metrics: []Metric{}, SpeedUp: speedUps(all)}
 	firstStep, lastStep, lastTime := 0.0, math.Inf(1), math.Inf(1)
@@ -90,7 +92,8 @@ func (k Kept) lastPoint() (last float64) {
 	return last
 }
 
-// marksOf places marks evenly between from and to on an axis. Positions are rounded to multiples of 1/parts.
+// marksOf samples the named metric of every run at evenly spaced positions in the interval (from, to]. The function
+// on selects the axis, steps or seconds. Positions are rounded to multiples of 1/parts.
 func marksOf(all []Kept, name string, on axis, from, to, parts float64) []Mark {
 	found, window := []Mark{}, 0.0
 	if name == lossName { // the loss of a single batch is too noisy

@@ -10,7 +10,7 @@ import (
 // maxPoints limits the length of a curve. A long run has between maxPoints/2 and maxPoints points.
 const maxPoints = 512
 
-// A Point is the mean of Count consecutive values.
+// A Point is one point of a metric's downsampled [Curve]. Its Value is the mean of Count consecutive values.
 type Point struct {
 	Step    int     // step of the last value
 	Seconds float64 // from the job's start to that step
@@ -34,7 +34,8 @@ func (p *Point) UnmarshalJSON(data []byte) error {
 	return nil
 }
 
-// with returns the weighted mean of p and the following point.
+// with merges p and the following point into one, whose value is their weighted mean and whose position is that of
+// next.
 func (p Point) with(next Point) Point {
 	share := float64(next.Count) / float64(p.Count+next.Count)
 	next.Value, next.Count = p.Value*(1-share)+next.Value*share, p.Count+next.Count
@@ -44,7 +45,7 @@ func (p Point) with(next Point) Point {
 // A Curve holds a metric's points in step order. Neighboring points are merged whenever there are too many.
 type Curve []Point
 
-// add appends the value of a later step.
+// add appends p, which must belong to a later step than all points of c, and downsamples the curve as necessary.
 func (c Curve) add(p Point) Curve {
 	if n := len(c); n > 1 && c[n-1].Count < c[n-2].Count {
 		c[n-1] = c[n-1].with(p)
@@ -88,8 +89,9 @@ type axis func(Point) float64
 func steps(p Point) float64   { return float64(p.Step) }
 func seconds(p Point) float64 { return p.Seconds }
 
-// at returns the mean of the points in the window that ends at x. If the window is empty, it returns the last point
-// before it, or NaN if there is none.
+// at returns the curve's mean value over the interval (x-window, x], on the axis of steps or seconds that the
+// function on selects. If the interval has no points, it returns the value of the last point before it, or NaN if
+// there is none.
 func (c Curve) at(on axis, x, window float64) float64 {
 	end := len(c)
 	for end > 0 && on(c[end-1]) > x {

@@ -34,7 +34,8 @@ type recorder struct {
 	written time.Time
 }
 
-// Keep returns a view that records a run in the given state directory, starting at its first step.
+// Keep returns a view that records a job's settings and metrics in the run history, under gorun's state directory.
+// A job that completes no step is not recorded.
 func Keep(state string, run view.Run) view.View {
 	return &recorder{state: state, run: Kept{
 		Summary: Summary{Format: format, Run: run, State: Unfinished, Values: map[string]float64{}},
@@ -42,7 +43,8 @@ func Keep(state string, run view.Run) view.View {
 	}}
 }
 
-// Show never fails, because the next write includes anything that could not be written.
+// Show adds a batch of steps to the run's record, and periodically writes the record to disk. It never fails,
+// because the next write includes anything that could not be written.
 func (r *recorder) Show(_ context.Context, b view.Batch) error {
 	for _, m := range b.Steps {
 		r.step(m)
@@ -83,8 +85,8 @@ func (r *recorder) step(m journal.Metrics) {
 	})
 }
 
-// values calls take for each of the program's metrics. If not all fit, it sorts them by name, so that all
-// coordinator replicas keep the same ones.
+// values calls take for each metric that the program reported, except the loss. If the metrics would exceed
+// maxCurves, it visits them in name order, so that all coordinator replicas keep the same ones.
 func (r *recorder) values(all *control.Values, take func(name string, value float64)) {
 	if all == nil {
 		return
@@ -100,7 +102,8 @@ func (r *recorder) values(all *control.Values, take func(name string, value floa
 	}
 }
 
-// note adds a value of the latest step to its curve, and reports whether the value could be stored.
+// note appends a value to the named metric's curve, at the latest step. It returns false if the run already has
+// maxCurves other curves or the value is too large to plot.
 func (r *recorder) note(name string, value float64) bool {
 	k := &r.run
 	c, known := k.Curves[name]
@@ -138,8 +141,8 @@ func (r *recorder) write() error {
 	return err
 }
 
-// whole returns the run. After a failover, it includes the earlier steps that the previous leader recorded in the
-// state directory, if any.
+// whole returns the run's record for writing. After a failover, it includes the earlier steps that the previous
+// leader recorded in the state directory, if any.
 func (r *recorder) whole() Kept {
 	k := r.run
 	if !k.Inherited {
@@ -158,8 +161,8 @@ func (r *recorder) whole() Kept {
 	return k
 }
 
-// Close writes the run. It reports no error if the whole state directory is unwritable, because the launcher
-// already does.
+// Close writes any unsaved changes of the run to the run history. It reports no error if the whole state directory
+// is unwritable, because the launcher already does.
 func (r *recorder) Close(context.Context) error {
 	if !r.changed {
 		return nil

@@ -24,7 +24,7 @@ const (
 	format = 1
 	// MostKept is the maximum number of runs that a host keeps. The oldest are deleted.
 	MostKept = 1000
-	// lossName is the curve that every run has.
+	// lossName is the name of the training loss metric. Every run has a curve with this name.
 	lossName = "loss"
 )
 
@@ -37,7 +37,7 @@ const (
 	Unfinished = "unfinished" // the end of the run was never recorded
 )
 
-// A Summary holds everything about a run except its curves.
+// A Summary describes a recorded run: its settings, outcome and final metrics, but not its metric curves.
 type Summary struct {
 	Format int `json:"format"`
 	view.Run
@@ -52,7 +52,7 @@ type Summary struct {
 	Values map[string]float64 `json:"values"`
 }
 
-// Kept is a recorded run, including its curves.
+// Kept is the complete record of a run in the run history: its summary and the curve of each metric.
 type Kept struct {
 	Summary
 	Curves map[string]Curve `json:"curves"`
@@ -99,10 +99,10 @@ func forgetOldest(state string, most int) {
 	}
 }
 
-// File returns the contents of a job's run file on this host. Use Parse to decode it.
+// File returns the contents of a job's file in the run history under the state directory. Use [Parse] to decode it.
 func File(state, job string) ([]byte, error) { return os.ReadFile(fileOf(state, job)) }
 
-// Parse decodes a run file.
+// Parse decodes the contents of a run history file, as returned by [File].
 func Parse(file []byte) (k Kept, err error) {
 	lines := json.NewDecoder(bytes.NewReader(file))
 	if k.Summary, err = parseSummary(lines); err != nil {
@@ -141,8 +141,9 @@ func Merge(all []Summary) []Summary {
 	return slices.CompactFunc(all, func(a, b Summary) bool { return a.Job == b.Job && a.Started.Equal(b.Started) })
 }
 
-// Fuller compares two records of a job by completeness. A record that includes the end is greater; otherwise the
-// record with more steps is.
+// Fuller compares two hosts' records of the same job, and returns a positive number if a is more complete than b. A
+// record that includes the job's end is more complete than one that does not. Otherwise the record with more steps
+// is.
 func Fuller(a, b Summary) int {
 	if (a.Status == nil) != (b.Status == nil) {
 		if a.Status == nil {
@@ -153,7 +154,8 @@ func Fuller(a, b Summary) int {
 	return cmp.Compare(a.Steps-a.FirstStep, b.Steps-b.FirstStep)
 }
 
-// Index encodes this host's newest runs in at most room bytes, for another host to decode with ParseIndex.
+// Index encodes the summaries of this host's newest runs as JSON lines, in at most room bytes, for another host to
+// decode with [ParseIndex].
 func Index(state string, room int) (index []byte) {
 	for _, s := range List(state) {
 		line, err := json.Marshal(s)

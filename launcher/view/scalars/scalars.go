@@ -1,4 +1,5 @@
-// Package scalars converts step metrics into points on named curves, for views that record curves.
+// Package scalars converts a job's per-step metrics into named time series, for views such as TensorBoard and
+// MLflow.
 package scalars
 
 import (
@@ -10,7 +11,7 @@ import (
 	"github.com/gorun-ml/gorun/launcher/journal"
 )
 
-// A Point is a finite value on a curve.
+// A Point is one finite value of a named metric, at one training step.
 type Point struct {
 	Name  string
 	Step  int
@@ -22,7 +23,8 @@ type Point struct {
 // would take five times as much space as the loss.
 const windowSeconds = 1
 
-// Curves converts a job's steps into points. The zero value is ready to use.
+// Curves converts a job's per-step metrics into points of named time series, and averages step timings over
+// one-second windows. The zero value is ready to use.
 type Curves struct {
 	last   journal.Metrics
 	closed float64 // when the last window ended
@@ -66,7 +68,8 @@ func (c *Curves) Step(points []Point, m *journal.Metrics) []Point {
 	return points
 }
 
-// Flush appends the means over the current window and starts a new window.
+// Flush appends points for the mean step timings and the throughput of the current averaging window, and starts a
+// new window.
 func (c *Curves) Flush(points []Point) []Point {
 	if c.steps == 0 {
 		return points

@@ -9,7 +9,8 @@ import (
 	"github.com/gorun-ml/gorun/launcher/words"
 )
 
-// keptLines is the number of events of each kind that are kept so that they can be rewritten.
+// keptLines is the number of job events of each kind that an eventLog keeps in memory, so that it can write them to
+// TensorBoard again.
 const keptLines = 64
 
 // An eventLog writes a job's events as text summaries, with one tag per event kind. TensorBoard keeps only one text
@@ -46,7 +47,7 @@ func (s *eventLog) add(e control.Event) {
 	c.lines, c.changed = append(c.lines, l), true
 }
 
-// rewind moves all events after step back to step.
+// rewind reassigns all events of later steps to the given step, after the job has rolled back to it.
 func (s eventLog) rewind(step int) {
 	for i := range s {
 		for k := range s[i].lines {

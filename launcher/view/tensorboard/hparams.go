@@ -11,7 +11,7 @@ import (
 // The hparams plugin reads the metadata of two tags, each an HParamsPluginData from its plugin_data.proto. No
 // Experiment is written, so that the plugin derives its columns from all runs in a directory.
 
-// withSettings adds a run's hyperparameters to a Summary.
+// withSettings appends a run's hyperparameters to m, an encoded TensorBoard Summary, for the hparams plugin.
 func (m message) withSettings(run view.Run) message {
 	var info message
 	for _, s := range run.Settings {
@@ -21,7 +21,7 @@ func (m message) withSettings(run view.Run) message {
 	return m.withHParams("session_start_info", 3, info)
 }
 
-// withOutcome adds the run's final status to a Summary.
+// withOutcome appends the run's final status to m, an encoded TensorBoard Summary, for the hparams plugin.
 func (m message) withOutcome(v *job.Verdict) message {
 	const success, failure = 1, 2
 	status := failure

@@ -43,7 +43,7 @@ func (m message) inner(field int, inner message) message {
 	return append(binary.AppendUvarint(m.key(field, delimited), uint64(len(inner))), inner...)
 }
 
-// Field numbers of the Event's payload variants.
+// Field numbers of the payload variants in TensorFlow's Event message.
 const (
 	fileVersion = 3
 	summary     = 5
@@ -54,7 +54,8 @@ const (
 // later steps.
 func sessionStart() message { return message{}.whole(1, 1) }
 
-// appendEvent appends a record to file.
+// appendEvent appends one TensorFlow Event, framed as an event file record, to file. t is the wall time in Unix
+// seconds, and the parameter what is the field number under which content is stored.
 func appendEvent(file []byte, t float64, step int, what int, content message) []byte {
 	const header = 8 + 4
 	at := len(file)
@@ -70,13 +71,13 @@ func maskedCRC(p []byte) uint32 {
 	return (crc>>15 | crc<<17) + 0xa282ead8
 }
 
-// withScalar adds a value to a Summary.
+// withScalar appends a scalar value to m, an encoded TensorBoard Summary.
 func (m message) withScalar(tag string, x float32) message {
 	var room [128]byte
 	return m.inner(1, message(room[:0]).text(1, tag).float(2, x)) // value: tag, simple_value
 }
 
-// withHistogram adds a histogram to a Summary.
+// withHistogram appends a histogram to m, an encoded TensorBoard Summary.
 func (m message) withHistogram(tag string, h control.Histogram) message {
 	var limits, counts message
 	total := 0.0
@@ -91,13 +92,13 @@ func (m message) withHistogram(tag string, h control.Histogram) message {
 	return m.inner(1, message{}.text(1, tag).inner(5, histo))
 }
 
-// withText adds Markdown to a Summary.
+// withText appends Markdown text to m, an encoded TensorBoard Summary.
 func (m message) withText(tag, markdown string) message {
 	const dtString = 7
 	return m.withPlugin(tag, "text", nil, message{}.whole(1, dtString).text(8, markdown)) // dtype, string_val
 }
 
-// withPlugin adds a tensor to a Summary, with metadata for one of TensorBoard's plugins.
+// withPlugin appends a tensor to m, an encoded TensorBoard Summary, with metadata for the named TensorBoard plugin.
 func (m message) withPlugin(tag, plugin string, content, tensor message) message {
 	metadata := message{}.inner(1, message{}.text(1, plugin).inner(2, content)) // plugin_data: plugin_name, content
 	return m.inner(1, message{}.text(1, tag).inner(8, tensor).inner(9, metadata))

@@ -15,7 +15,7 @@ import (
 	"github.com/gorun-ml/gorun/launcher/words"
 )
 
-// storage stores the event files of a run.
+// A storage is the destination of a run's TensorBoard event files: a local directory or an object store.
 type storage interface {
 	// write appends complete records. After an error it is called again with the same records, possibly followed by
 	// more.
@@ -27,7 +27,8 @@ type storage interface {
 // name order.
 const filePrefix = "events.out.tfevents."
 
-// after returns a file number that sorts after all of names, even if another coordinator replica's clock was ahead.
+// after returns the timestamp for the name of a new event file. It is the current Unix time, raised if necessary so
+// that the file sorts after the existing files in names, even if another coordinator replica's clock was ahead.
 func after(names []string, now time.Time) int64 {
 	next := now.Unix()
 	for _, name := range names {

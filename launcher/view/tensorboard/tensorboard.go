@@ -25,7 +25,7 @@ const (
 	maxBuffered = 8 << 20
 )
 
-// writer implements view.View.
+// writer is the [view.View] that encodes a job's steps and events as TensorBoard event files.
 type writer struct {
 	to         storage
 	holds      time.Duration
@@ -66,8 +66,8 @@ func Open(dir string, lookup func(string) (string, bool), run view.Run) (view.Vi
 	return w, nil
 }
 
-// Show never fails after consuming a batch, because the batch would be redelivered. The next call reports the
-// failure instead.
+// Show encodes a batch of steps and events, and writes the buffered records when they are due. It never fails after
+// consuming a batch, because the batch would be redelivered. The next call reports the failure instead.
 func (w *writer) Show(ctx context.Context, b view.Batch) error {
 	if w.needsRetry {
 		if err := w.flush(ctx); err != nil {
@@ -113,7 +113,8 @@ func (w *writer) addStep(m *journal.Metrics) {
 	}
 }
 
-// addPoints writes one record per step. It skips values outside the float32 range.
+// addPoints buffers the points as scalar summaries, with one record per step. It skips values outside the float32
+// range.
 func (w *writer) addPoints(points []scalars.Point) {
 	w.values = w.values[:0]
 	for i, p := range points {

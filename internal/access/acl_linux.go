@@ -68,8 +68,8 @@ func read(path string, mode fs.FileMode) ([]entry, error) {
 	return list, err
 }
 
-// withUser returns list with an entry for one user. That widens the mask, so the old mask is first applied to the
-// other entries, which would otherwise gain access too.
+// withUser returns an access control list that also grants perm to the user uid. That widens the ACL's mask, so the
+// old mask is first applied to the other entries, which would otherwise gain access too.
 func withUser(list []entry, uid uint32, perm uint16) []entry {
 	was := uint16(7)
 	if i := slices.IndexFunc(list, func(e entry) bool { return e.Tag == tagMask }); i >= 0 {

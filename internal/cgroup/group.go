@@ -70,7 +70,8 @@ func contains(list, word string) bool {
 	return strings.Contains(","+list+",", ","+word+",")
 }
 
-// number reads a limit or a counter. It returns false for "max" or a missing file.
+// number reads the cgroup file with the given name, which holds a single limit or counter. It returns false for
+// "max" or a missing file.
 func number(folder, name string) (float64, bool) {
 	data, err := os.ReadFile(filepath.Join(folder, name))
 	if err != nil {

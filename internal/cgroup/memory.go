@@ -62,8 +62,9 @@ func (g *Memory) Kills() (n int64, ok bool) {
 	return 0, false
 }
 
-// Claim attributes a process exit to an OOM kill. It reports whether there is an unclaimed kill beyond the first
-// before kills, and if so claims it.
+// Claim reports whether the OOM killer accounts for the exit of a process. before is the result of Kills from when
+// that process started. Claim returns true if a later kill has not yet been attributed to another exit, and marks
+// that kill as attributed.
 func (g *Memory) Claim(before int64) bool {
 	n, ok := g.Kills()
 	if !ok {
@@ -79,7 +80,7 @@ func (g *Memory) Claim(before int64) bool {
 	return true
 }
 
-// Limit returns the smallest applicable limit in bytes, or 0 for none.
+// Limit returns the smallest memory limit of the cgroup and its ancestors in bytes, or 0 if there is none.
 func (g *Memory) Limit() int64 {
 	least := int64(math.MaxInt64)
 	for _, file := range g.limits {

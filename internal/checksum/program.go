@@ -102,7 +102,8 @@ func (n cacheFile) read(state string) string {
 	return sum
 }
 
-// write caches a checksum. On failure, the next process rereads the program.
+// write stores a program's checksum in the cache file, along with the file state that it is valid for. On failure,
+// the next process rereads the program.
 func (n cacheFile) write(state, sum string) {
 	if n == "" || os.MkdirAll(filepath.Dir(string(n)), 0o700) != nil {
 		return

@@ -42,8 +42,8 @@ func Lock(ctx context.Context, path string, waiting func()) (unlock func(), err 
 
 const draftSuffix = ".draft"
 
-// Draft writes and syncs a hidden temporary file next to path, for the caller to rename. It leaves nothing behind
-// if it fails.
+// Draft creates a hidden temporary file next to path, calls fill to write its contents, and syncs it. It returns
+// the file's path, for the caller to rename. It leaves nothing behind if it fails.
 func Draft(path string, fill func(io.Writer) error) (draft string, err error) {
 	draft = filepath.Join(filepath.Dir(path), fmt.Sprintf(".%s.%016x%s", filepath.Base(path), rand.Uint64(), draftSuffix))
 	f, err := os.OpenFile(draft, os.O_WRONLY|os.O_CREATE|os.O_EXCL, 0o666)
@@ -60,8 +60,8 @@ func Draft(path string, fill func(io.Writer) error) (draft string, err error) {
 	return draft, nil
 }
 
-// Sweep removes the temporary files that killed processes left in dir for files whose names begin with prefix. The
-// caller must hold the lock under which they are written.
+// Sweep removes the temporary files of [Draft] that killed processes left in dir, if their destination's name
+// begins with prefix. The caller must hold the lock under which they are written.
 func Sweep(dir, prefix string) {
 	entries, _ := os.ReadDir(dir)
 	for _, e := range entries {
@@ -71,7 +71,7 @@ func Sweep(dir, prefix string) {
 	}
 }
 
-// Replace writes a file atomically.
+// Replace atomically creates or replaces the file at path with the contents that fill writes.
 func Replace(path string, fill func(io.Writer) error) error {
 	draft, err := Draft(path, fill)
 	if err != nil {
@@ -83,7 +83,7 @@ func Replace(path string, fill func(io.Writer) error) error {
 	return err
 }
 
-// Text returns a fill function that writes s.
+// Text returns a function that writes s, for use as the fill argument of [Replace] or [Draft].
 func Text(s string) func(io.Writer) error {
 	return func(w io.Writer) error {
 		_, err := io.WriteString(w, s)
@@ -91,7 +91,8 @@ func Text(s string) func(io.Writer) error {
 	}
 }
 
-// Room returns an error if the disk of dir is known to have fewer than bytes free.
+// Room returns an error if the file system that holds dir is known to have less than the given number of bytes
+// free.
 func Room(dir string, bytes int64) error {
 	if has, known := free(dir); known && has < bytes {
 		return fmt.Errorf("%s are needed in %s, but its disk has only %s free", Size(bytes), dir, Size(has))
@@ -99,8 +100,8 @@ func Room(dir string, bytes int64) error {
 	return nil
 }
 
-// Private creates a directory in a location that all users share. It fails if the directory belongs to another user
-// or is accessible to others.
+// Private creates a directory that only this user can access, for use in a location that all users share, such as
+// /tmp. It fails if the directory already exists and belongs to another user or is accessible to others.
 func Private(dir string) error {
 	if err := os.MkdirAll(dir, 0o700); err != nil {
 		return err

@@ -17,7 +17,8 @@ func lockShared(f *os.File) {
 	}
 }
 
-// unused is like tryLock, but returns false on a file system without locks.
+// unused tries to lock f exclusively, and reports whether that succeeded, which means that no other process holds a
+// lock on it. Unlike tryLock, it returns false on a file system without locks.
 func unused(f *os.File) bool {
 	return syscall.Flock(int(f.Fd()), syscall.LOCK_EX|syscall.LOCK_NB) == nil
 }

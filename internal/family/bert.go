@@ -79,7 +79,8 @@ func (m *bert) body(b *nn.Builder, ids nn.Value, padding Padding, separator int)
 	})
 }
 
-// tokenTypes returns 1 for the text that follows the first separator, and 0 elsewhere.
+// tokenTypes derives BERT's token type IDs from the token IDs: 1 for the text that follows the first separator, and
+// 0 elsewhere. text is the attention mask.
 func (m *bert) tokenTypes(b *nn.Builder, ids, text nn.Value, separator int) nn.Value {
 	if separator == 0 || m.Types == 1 {
 		return compare(b, ids, "<", 0)
@@ -88,7 +89,7 @@ func (m *bert) tokenTypes(b *nn.Builder, ids, text nn.Value, separator int) nn.V
 	return b.Op(op.Mul{}, compare(b, before, ">", 0), text)
 }
 
-// predictions returns the token logits at each position.
+// predictions applies BERT's masked language modeling head, which returns the token logits at each position.
 func (m *bert) predictions(b *nn.Builder, x nn.Value) nn.Value {
 	x = m.norm(b, "transform.LayerNorm", m.expand(b, "transform.dense", m.Width, x))
 	x = b.Apply("decoder", nn.Linear{Out: m.Vocabulary, NoBias: true, Tied: "bert.embeddings.word_embeddings.weight"}, x)

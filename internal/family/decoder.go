@@ -10,8 +10,8 @@ type decoder struct {
 	table string  // the weight that a tied head uses; "" if the head has its own
 }
 
-// describe adds a head to the body. The head predicts the next token at each position, or a class from the last
-// token.
+// describe sets d to the decoder's network: its transformer body followed by a head. The head predicts the next
+// token at each position or, if t has classes, a class from the last token.
 func (c decoder) describe(d *Description, t Task, traits Traits) {
 	classes := len(t.Classes)
 	if classes > 0 || c.table != "" {

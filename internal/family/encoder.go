@@ -62,6 +62,6 @@ func (e encoder) feed(b *nn.Builder, wide, narrow string, x nn.Value) nn.Value {
 	return drop(b, narrow+"_dropout", e.Dropout, x)
 }
 
-// errUntied rejects an untied masked language model, because versions of transformers name its last bias
-// differently.
+// errUntied is the error for a masked language model whose output layer is not tied to its embedding. Such models
+// are unsupported because versions of transformers name their last bias differently.
 var errUntied = errors.New("tie_word_embeddings is false, which is not supported for a masked language model: set Classes for a classifier")

@@ -53,7 +53,8 @@ type Task struct {
 	Padding *Padding
 }
 
-// A Description is the network for a task, and the mapping between its names and the model's files.
+// A Description holds the network that [Family.Describe] builds for a task, and the mapping between the network's
+// tensor names and those in the model's files.
 type Description struct {
 	Input nn.Shape
 	Layer nn.Layer
@@ -71,7 +72,7 @@ type Description struct {
 	Module func(name string) string
 }
 
-// network holds the settings of one architecture.
+// A network holds the config.json settings of one architecture, such as BERT or Llama, and builds its layers.
 type network interface {
 	// traits validates the settings, and fills in the traits that follow from them.
 	traits(t *Traits) error
@@ -132,7 +133,7 @@ func read(config []byte) (*Family, error) {
 	return f, cmp.Or(f.head.traits(&f.Traits), found.Refusal("use a model without that setting"))
 }
 
-// Describe returns the network for a task.
+// Describe builds the model's network with the input shape and output head that t selects.
 func (f *Family) Describe(t Task) (Description, error) {
 	d := Description{Input: f.Image, Loss: nn.CrossEntropy{}, Config: f.config, Module: func(name string) string { return name }}
 	if f.Image == nil {

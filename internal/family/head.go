@@ -20,12 +20,13 @@ type head struct {
 	Pruned        map[string]any `json:"pruned_heads"`
 }
 
-// is reports whether the model's class in transformers ends in one of the suffixes.
+// is reports whether the model's class name in transformers, such as BertForMaskedLM, ends in one of the suffixes.
 func (h head) is(suffixes ...string) bool {
 	return len(h.Architectures) > 0 && slices.ContainsFunc(suffixes, func(s string) bool { return strings.HasSuffix(h.Architectures[0], s) })
 }
 
-// traits sets the labels of a classifier.
+// traits sets t.Labels if the model is a classifier, and clears t.Writes unless its head predicts tokens. It
+// returns an error for a quantized or pruned model.
 func (h head) traits(t *Traits) error {
 	switch {
 	case len(h.Quantization) > 0:
@@ -62,7 +63,7 @@ func (h head) predictsTokens() bool {
 	return len(h.Architectures) == 0 || h.is("ForCausalLM", "LMHeadModel", "ForMaskedLM", "ForPreTraining", "GPT2Model")
 }
 
-// usable returns an error if the model's own head is for an unsupported task.
+// usable returns an error if the head that the model was saved with is for a task that gorun does not support.
 func (h head) usable(t Traits) error {
 	switch {
 	case t.Labels != nil && h.Problem == "multi_label_classification":
@@ -87,8 +88,8 @@ func Numbered(n int) []string {
 	return names
 }
 
-// classifier returns the model's config.json as a classifier for a task. Unless own is set, the labels are replaced
-// with the task's classes.
+// classifier returns the config.json to save for a classifier with task t. own is true if the model keeps its
+// original head. Otherwise the labels are replaced with t.Classes.
 func (f *Family) classifier(architecture string, t Task, own bool) ([]byte, error) {
 	var stored map[string]json.RawMessage
 	if err := decode(f.config, &stored); err != nil {

@@ -12,8 +12,8 @@ func dense(out int, bias bool) nn.Linear {
 	return nn.Linear{Out: out, NoBias: !bias, Transposed: true, Init: nn.Normal(0.02)}
 }
 
-// headed is like dense, for a query, key or value projection. Tensor parallelism shards it only at the boundaries
-// between its groups of heads.
+// headed returns a linear layer for an attention query, key or value projection. Tensor parallelism shards it only
+// at the boundaries between the given number of groups of heads.
 func headed(out, groups int, bias bool) nn.Linear {
 	l := dense(out, bias)
 	l.Heads = groups

@@ -15,7 +15,8 @@ type names struct {
 // buffers lists the name suffixes of tensors that are derived from the settings, or are only counters.
 var buffers = []string{".attn.bias", ".attn.masked_bias", ".rotary_emb.inv_freq", ".position_ids", ".token_type_ids", ".num_batches_tracked"}
 
-// of implements Description.Name.
+// of returns the network's name for a tensor that is stored under the given name, and whether the network uses that
+// tensor. It implements Description.Name.
 func (n names) of(stored string) (name string, used bool) {
 	name = stored
 	if under(name, n.parts) {

@@ -40,7 +40,8 @@ func (r *resnet) traits(t *Traits) error {
 	)
 }
 
-// stages validates the lists of blocks and channels per stage.
+// stages validates a ResNet's lists of blocks and channels per stage. The name parameters are the lists' keys in
+// config.json, for error messages.
 func stages(depthsName string, depths []int, widthsName string, widths []int) error {
 	if len(depths) != len(widths) || len(depths) < 1 || len(depths) > maxStages {
 		return fmt.Errorf("%s has %d entries and %s %d: want one of each for 1 to %d stages", depthsName, len(depths), widthsName, len(widths), maxStages)

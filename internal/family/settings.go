@@ -20,7 +20,8 @@ const (
 	maxTokens = 1 << 24 // float32 represents every integer up to this
 )
 
-// decode reads the settings that to has fields for, and leaves the other fields as they are.
+// decode unmarshals a JSON configuration file into the struct that its second argument points to, with errors
+// worded for users. Fields that the file omits keep their values.
 func decode(config []byte, to any) error {
 	err := json.Unmarshal(config, to)
 	if wrong, ok := errors.AsType[*json.UnmarshalTypeError](err); ok {
@@ -35,10 +36,11 @@ func decode(config []byte, to any) error {
 	return nil
 }
 
-// sizes maps setting names to their values.
+// sizes maps config.json keys to their integer values, for validation by within.
 type sizes map[string]int
 
-// within returns an error for the first size, by name, that is not between 1 and most.
+// within returns an error if any setting in s is below 1 or above the given maximum. It reports the first such
+// setting in name order.
 func within(most int, s sizes) error {
 	for _, name := range slices.Sorted(maps.Keys(s)) {
 		if s[name] < 1 || s[name] > most {
@@ -48,7 +50,8 @@ func within(most int, s sizes) error {
 	return nil
 }
 
-// divides returns an error unless parts divides whole.
+// divides returns an error unless the setting parts, such as the number of heads, is a divisor of the setting
+// whole. The names are their keys in config.json.
 func divides(partsName string, parts int, wholeName string, whole int) error {
 	if parts < 1 || whole%parts != 0 {
 		return fmt.Errorf("%s is %d: want a divisor of %s, which is %d", partsName, parts, wholeName, whole)
@@ -118,7 +121,9 @@ type tokens struct {
 	Tied       bool    `json:"tie_word_embeddings"`
 }
 
-// text sets the traits of a text model. Token IDs outside the vocabulary can never occur, so they are dropped.
+// text sets the vocabulary size, maximum sequence length and special tokens in the traits of a text model.
+// placesName is the config.json key of that length. Token IDs outside the vocabulary can never occur, so they are
+// dropped.
 func (s tokens) text(t *Traits, placesName string, places int) error {
 	absent := func(token int) bool { return token < 0 || token >= s.Vocabulary }
 	t.Vocabulary, t.Places, t.Ends = s.Vocabulary, places, slices.DeleteFunc(slices.Clone(s.Ends), absent)
@@ -137,7 +142,7 @@ type pixels struct {
 	Size     numbers `json:"image_size"`
 }
 
-// image sets the traits of an image model.
+// image validates the input size of an image model, and sets t.Image to it.
 func (p pixels) image(t *Traits) error {
 	if len(p.Size) < 1 || len(p.Size) > 2 {
 		return fmt.Errorf("image_size is %v: want one number, or height and width", p.Size)

@@ -14,7 +14,8 @@ import (
 	"github.com/gorun-ml/gorun/internal/weights"
 )
 
-// cache is one model's part of huggingface_hub's cache:
+// A cache locates one model's files in the cache directory of the Python library huggingface_hub, which has this
+// layout:
 //
 //	models--OWNER--NAME/refs/REVISION            the commit
 //	                    blobs/DIGEST             a file's content; DIGEST.gorun-HOST.incomplete during the download
@@ -64,7 +65,8 @@ func exists(path string) bool {
 	return err == nil
 }
 
-// lookup returns the cached commit for the revision, if any. The error explains why the cached model can't be used.
+// lookup returns the commit that the cache has for the model's revision, or "". The error is nil if that commit's
+// configuration and weights are complete, and otherwise explains what is missing.
 func (c cache) lookup() (commit string, lacks error) {
 	commit = c.model.revision
 	if !isHex(commit, 40) {
@@ -92,7 +94,8 @@ func (c cache) hasInputFiles(commit string) bool {
 		exists(c.path(".no_exist", commit, tokenizerFile))
 }
 
-// put writes a small file of the cache.
+// put atomically writes text to a file in the model's cache directory. parts are the elements of the file's
+// relative path.
 func (c cache) put(text string, parts ...string) error {
 	path := c.path(parts...)
 	if err := os.MkdirAll(filepath.Dir(path), 0o777); err != nil {
@@ -125,7 +128,8 @@ func (c cache) link(commit string, f remote) error {
 // lockTimeout is how long a process may hold a lock while the model's blobs don't grow.
 const lockTimeout = 15 * time.Minute
 
-// lock acquires the named lock. It keeps waiting as long as the holder makes progress.
+// lock acquires one of the model's lock files in the cache. It keeps waiting as long as the holder's download makes
+// progress.
 func (c cache) lock(ctx context.Context, name string, p *progress) (unlock func(), err error) {
 	path := filepath.Join(c.root, ".locks", c.folder(), name+".lock")
 	if err := os.MkdirAll(filepath.Dir(path), 0o777); err != nil {

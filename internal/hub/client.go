@@ -14,7 +14,7 @@ import (
 	"time"
 )
 
-// client is an HTTP client for the hub.
+// client is an HTTP client for the Hugging Face Hub.
 type client struct {
 	settings
 	http *http.Client
@@ -48,7 +48,8 @@ type transient struct {
 	advanced bool          // the attempt got further than all earlier attempts
 }
 
-// errUnavailable means that all attempts have failed.
+// errUnavailable means that a request to the Hugging Face Hub failed on every attempt, with errors that may be
+// temporary.
 var errUnavailable = errors.New("the hub is unavailable")
 
 // retry calls attempt until it succeeds, fails permanently, or fails too many times in a row.
@@ -185,7 +186,7 @@ func (c *client) list(ctx context.Context, m model) (commit string, names []stri
 	return info.Commit, names, err
 }
 
-// remote is a file on the hub.
+// A remote describes one file of a model on the Hugging Face Hub.
 type remote struct {
 	name, path string
 	digest     string // the SHA-256 of a large file, and git's SHA-1 of a small one

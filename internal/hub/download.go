@@ -24,7 +24,7 @@ var inputFiles = []string{
 // parallel is the number of concurrent metadata requests.
 const parallel = 4
 
-// download downloads one revision of a model into the cache.
+// A download holds the state of fetching one revision of a model from the Hugging Face Hub into the cache.
 type download struct {
 	cache    cache
 	client   *client

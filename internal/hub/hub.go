@@ -17,7 +17,7 @@ import (
 	"strings"
 )
 
-// Options configure the hub, the cache and progress reporting.
+// Options configures how [Find] reads its settings, reports progress and vets a model before downloading it.
 type Options struct {
 	// Getenv looks up HF_HOME, HF_HUB_CACHE, HF_ENDPOINT, HF_TOKEN, HF_TOKEN_PATH, HF_HUB_OFFLINE,
 	// HF_HUB_DOWNLOAD_TIMEOUT and XDG_CACHE_HOME. If it is nil, all are treated as unset.
@@ -91,7 +91,7 @@ func isFolder(path string) bool {
 	return err == nil && info.IsDir()
 }
 
-// model is a name on the hub.
+// A model identifies a repository and revision on the Hugging Face Hub.
 type model struct {
 	id       string // OWNER/NAME, or NAME alone for the hub's oldest models
 	revision string
@@ -112,7 +112,8 @@ func isHex(s string, digits int) bool {
 	return len(s) == digits && strings.Trim(s, "0123456789abcdef") == ""
 }
 
-// parse accepts only names that stay inside the cache and that map to a unique directory.
+// parse splits a model name of the form OWNER/NAME[@REVISION]. The default revision is main. It accepts only names
+// that map to a unique directory inside the cache.
 func parse(name string) (m model, ok bool) {
 	id, rev, found := strings.Cut(name, "@")
 	if !found {

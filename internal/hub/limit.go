@@ -31,8 +31,9 @@ func retryAfter(h http.Header, now time.Time) time.Duration {
 	return seconds(h.Get("Retry-After"))
 }
 
-// windowEnd returns the time until all exhausted quotas are renewed. The RateLimit header lists quotas as
-// "api";r=0;t=55, where r is the number of remaining requests and t the seconds until the window ends.
+// windowEnd returns the time until all exhausted rate limit quotas are renewed. The response's RateLimit header
+// lists quotas as "api";r=0;t=55, where r is the number of remaining requests and t the seconds until the window
+// ends.
 func windowEnd(h http.Header) (wait time.Duration) {
 	for quota := range strings.SplitSeq(strings.Join(h.Values("RateLimit"), ","), ",") {
 		fields := map[string]string{}

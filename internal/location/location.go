@@ -71,7 +71,8 @@ func split(text string) (scheme, rest string, ok bool) {
 	return scheme, strings.TrimLeft(rest, "/"), found && strings.HasPrefix(rest, "/") && isScheme(scheme)
 }
 
-// isScheme follows RFC 3986, but excludes single letters, which are drive letters on Windows.
+// isScheme reports whether s is a valid URL scheme according to RFC 3986. It excludes single letters, which are
+// drive letters on Windows.
 func isScheme(s string) bool {
 	letter := func(r rune) bool { return r >= 'a' && r <= 'z' || r >= 'A' && r <= 'Z' }
 	return len(s) > 1 && letter(rune(s[0])) && !strings.ContainsFunc(s, func(r rune) bool {

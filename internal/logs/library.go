@@ -16,13 +16,15 @@ func Library(log zerolog.Logger, name string) io.Writer {
 	return library{log.With().Str(From, name).Logger(), name + ": "}
 }
 
-// library parses lines such as "2026/12/21 08:15:02 [WARN] raft: heartbeat timeout reached".
+// library is a writer that passes a third-party library's log to gorun's logger. It parses lines such as
+// "2026/12/21 08:15:02 [WARN] raft: heartbeat timeout reached".
 type library struct {
 	log  zerolog.Logger
 	name string // prefix of the library's messages
 }
 
-// Write logs one line.
+// Write logs one line of the library's output. Its DEBUG and TRACE lines are logged at trace level, and all others
+// at debug level.
 func (l library) Write(p []byte) (int, error) {
 	level, text := zerolog.DebugLevel, strings.TrimSpace(string(p))
 	if _, marked, ok := strings.Cut(text, "["); ok {

@@ -92,7 +92,8 @@ const (
 	Result   = "result"
 )
 
-// formatText reduces a record to its text line.
+// formatText rewrites a log record for text output. It builds the whole line, with its prefix, in the message
+// field, and removes all other fields.
 func formatText(record map[string]any) error {
 	text, _ := record[zerolog.MessageFieldName].(string)
 	switch {

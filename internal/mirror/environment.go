@@ -10,14 +10,16 @@ import (
 	"github.com/gorun-ml/gorun/internal/disk"
 )
 
-// Here returns the Host for this process's environment.
+// Here returns a Host that uses this process's environment variables and the user's cache directory, and prints
+// progress to standard error.
 func Here() Host { return Host{Lookup: os.LookupEnv, Cache: cache, Progress: os.Stderr} }
 
-// Local calls Here().Local for callers that have no context. The store's own timeouts apply.
+// Local returns a local path for a path or an object store URL, downloading the data if necessary. It is
+// [Host.Local] on Here(), for callers that have no context. The store's own timeouts apply.
 func Local(text string) (string, error) { return Here().Local(context.Background(), text) }
 
-// cache creates the cache in the user's cache directory, or else in the temporary directory, because users in
-// containers often have no cache directory.
+// cache creates and returns the root directory for downloaded objects. It is in the user's cache directory, or else
+// in the temporary directory, because users in containers often have no cache directory.
 func cache() (string, error) {
 	if dir, err := os.UserCacheDir(); err == nil {
 		dir = filepath.Join(dir, "gorun", "stores")

@@ -25,7 +25,8 @@ import (
 	"github.com/gorun-ml/gorun/internal/store"
 )
 
-// A Host specifies where copies are cached and how stores are accessed.
+// A Host downloads object store data to this machine's disk. Its fields specify where the copies are cached and how
+// stores are accessed.
 type Host struct {
 	Lookup   func(name string) (string, bool) // looks up environment variables
 	Cache    func() (string, error)           // creates and returns the cache's root directory
@@ -70,7 +71,8 @@ func digest(text string) string {
 	return hex.EncodeToString(sum[:12])
 }
 
-// fetch returns store.ErrChanged if the data changed during the download.
+// fetch downloads the object or prefix at address into the cache, unless its current version is there, and returns
+// the local path. It returns store.ErrChanged if the data changed during the download.
 func (h Host) fetch(ctx context.Context, address string) (string, error) {
 	s, err := h.scan(ctx, address)
 	if err != nil {
@@ -120,7 +122,8 @@ func exists(path string) bool {
 	return err == nil
 }
 
-// tidy removes the partial downloads that killed processes left in dir, except part.
+// tidy removes the partial downloads that killed processes left in dir. It keeps the directory named by part, which
+// is about to be resumed.
 func tidy(dir, part string) error {
 	entries, err := os.ReadDir(dir)
 	for _, e := range entries {
@@ -131,7 +134,8 @@ func tidy(dir, part string) error {
 	return err
 }
 
-// fill downloads the objects that are missing from part.
+// fill downloads the objects of s concurrently into the staging directory named by part. It skips objects that an
+// earlier attempt has completed.
 func (h Host) fill(ctx context.Context, address string, s source, part string) error {
 	place := func(o store.Object) string {
 		if s.file {
@@ -175,8 +179,8 @@ func (h Host) fill(ctx context.Context, address string, s source, part string) e
 	return context.Cause(ctx)
 }
 
-// download atomically saves an object to the path to. Its temporary file is in part, where the next process can
-// clean it up.
+// download atomically saves the named object to a local file, and counts its bytes in meter. Its temporary file is
+// in the staging directory named by part, where the next process can clean it up.
 func download(ctx context.Context, b *store.Bucket, name, part, to string, meter io.Writer) error {
 	r, _, err := b.Get(ctx, name)
 	if errors.Is(err, fs.ErrNotExist) {

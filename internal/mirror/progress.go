@@ -14,7 +14,7 @@ const (
 	notable  = 10e6            // smaller downloads are reported only if they are slow
 )
 
-// progress counts the bytes written to it and prints progress lines.
+// progress reports the progress of a download. It is a writer that counts bytes and periodically prints a line.
 type progress struct {
 	to      io.Writer
 	address string

@@ -12,7 +12,8 @@ import (
 	"github.com/gorun-ml/gorun/internal/store"
 )
 
-// A source is a snapshot of the objects that a URL refers to.
+// A source lists the objects that an object store URL referred to when it was scanned. Its version is a digest that
+// changes when they do.
 type source struct {
 	bucket  *store.Bucket
 	objects []store.Object // names are relative to bucket

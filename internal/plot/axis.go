@@ -28,10 +28,10 @@ const (
 	Count               // 500 20k 1.5M
 )
 
-// Largest is the largest magnitude that can be drawn.
+// Largest is the largest absolute value that a chart can plot.
 const Largest = 1e300
 
-// A scale maps values to positions.
+// A scale maps the data values on one axis to positions in the drawing, and holds the axis's ticks.
 type scale struct {
 	log      bool
 	lo, hi   float64
@@ -51,7 +51,7 @@ func (s scale) at(v float64) float64 {
 	return s.from + (s.to-s.from)*(v-s.lo)/(s.hi-s.lo)
 }
 
-// scale returns a scale that fits values between two pixel positions.
+// scale returns a scale for this axis that covers all of the values and spans the two given pixel positions.
 func (a Axis) scale(values []float64, from, to float64) (scale, error) {
 	s := scale{log: a.Log, lo: math.Inf(1), hi: math.Inf(-1), from: from, to: to}
 	if a.From != 0 || a.To != 0 {
@@ -75,7 +75,7 @@ func (a Axis) scale(values []float64, from, to float64) (scale, error) {
 	return s, nil
 }
 
-// decades places about a dozen ticks at most, at powers of base.
+// decades sets the range and ticks of a logarithmic scale. The ticks, about a dozen at most, are at powers of base.
 func (a Axis) decades(s *scale, base float64) {
 	first, last := int(math.Floor(math.Log(s.lo)/math.Log(base)+1e-9)), int(math.Ceil(math.Log(s.hi)/math.Log(base)-1e-9))
 	if first == last {
@@ -92,7 +92,7 @@ func (a Axis) decades(s *scale, base float64) {
 	}
 }
 
-// steps places five to ten ticks at round numbers.
+// steps sets the range and ticks of a linear scale. It places five to ten ticks at round numbers.
 func (a Axis) steps(s *scale) {
 	if s.lo > 0 && s.lo < s.hi/2 || s.lo == s.hi {
 		s.lo = min(0, s.lo)

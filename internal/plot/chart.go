@@ -12,7 +12,7 @@ import (
 	"unicode"
 )
 
-// Point is one measurement.
+// A Point is one data point of a [Line].
 type Point struct{ X, Y float64 }
 
 // A Line is a data series, sorted by X.
@@ -41,7 +41,7 @@ const (
 	apart         = 15 // minimum distance between labels
 )
 
-// DrawSVG draws a chart.
+// DrawSVG writes a chart to out as an SVG image.
 func DrawSVG(out io.Writer, c Chart) error { return DrawGrid(out, 1, c) }
 
 // DrawGrid draws charts into one SVG, row by row. It writes nothing if any chart cannot be drawn.
@@ -85,7 +85,7 @@ func printable(s string) string {
 
 func escaped(s string) string { return html.EscapeString(printable(s)) }
 
-// draw draws a chart at the origin.
+// draw writes the SVG elements of a chart, positioned at the origin.
 func (c Chart) draw(b io.Writer) error {
 	x, y, err := c.frame()
 	if err != nil {
@@ -125,7 +125,8 @@ func (c Chart) frame() (x, y scale, err error) {
 	return x, y, err
 }
 
-// lines draws the lines. Highlighted lines are drawn last, on top.
+// lines writes the SVG elements of the chart's data series, with their markers and labels. Highlighted series are
+// drawn last, on top.
 func (c Chart) lines(b io.Writer, x, y scale) {
 	colours := c.colors()
 	places := c.places(y)
@@ -175,8 +176,8 @@ func (c Chart) lines(b io.Writer, x, y scale) {
 	}
 }
 
-// colors assigns palette indexes: the first ones to highlighted lines, the last to dashed lines, and the rest
-// cyclically to other lines.
+// colors returns the palette index of each line in the chart. Highlighted lines get the first colors, dashed lines
+// get the last, and other lines cycle through the rest.
 func (c Chart) colors() []int {
 	of, ours, others := make([]int, len(c.Lines)), 0, 0
 	for i, l := range c.Lines {

@@ -13,7 +13,8 @@ import (
 	"strings"
 )
 
-// Rules classify keys by name, at any depth of a file.
+// Rules classify the keys of a model's JSON configuration file that no struct field decodes. They match keys by
+// name, at any depth.
 type Rules struct {
 	// Harmless lists the keys that never change a result, separated by white space.
 	Harmless string
@@ -90,7 +91,8 @@ func (c *checker) object(prefix string, text []byte, fields map[string]reflect.T
 	}
 }
 
-// value checks the objects within a value of type t.
+// value classifies the keys of the JSON objects within text, which is a value that was decoded into the Go type t.
+// prefix is the value's path in the file.
 func (c *checker) value(prefix string, text []byte, t reflect.Type) {
 	if !hasKeys(t) {
 		return

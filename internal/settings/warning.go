@@ -10,13 +10,14 @@ import (
 // zero value is empty.
 type Warning struct{ parts []string }
 
-// Add records the findings of a file, if there are any.
+// Add records the unknown and unsupported settings that [Check] found in the named file, if there are any.
 func (w *Warning) Add(file string, f Findings) {
 	w.List("unknown settings in "+file, f.Unknown)
 	w.List("unsupported settings in "+file, f.Unsupported)
 }
 
-// List records the names of ignored items of one kind, if there are any.
+// List adds a list of ignored items, such as settings or tensors, to the warning. kind is the list's label. An
+// empty list adds nothing.
 func (w *Warning) List(kind string, names []string) {
 	if len(names) > 0 {
 		w.parts = append(w.parts, kind+": "+Some(names))

@@ -7,20 +7,21 @@ import (
 	"github.com/gorun-ml/gorun/topology"
 )
 
-// Host is a host with ranks of the job.
+// A Host describes one machine in a plan: how many of the job's ranks it runs, and its CPU cores and memory.
 type Host struct {
 	Ranks  int
 	Cores  int
 	Memory int64 // bytes
 }
 
-// Cluster is where a job runs.
+// A Cluster describes the hardware that a job is planned for: its hosts and the links between ranks.
 type Cluster struct {
 	Hosts []Host
 	Links topology.Links
 }
 
-// Request returns the request that a program must answer for these hosts.
+// Request returns a [Request] for a model description, with the total number of ranks and the maximum per host
+// filled in from c.
 func (c Cluster) Request() (r Request) {
 	for _, h := range c.Hosts {
 		r.Ranks, r.OnHost = r.Ranks+h.Ranks, max(r.OnHost, h.Ranks)
@@ -28,7 +29,8 @@ func (c Cluster) Request() (r Request) {
 	return r
 }
 
-// A site summarizes a cluster for the calculations. Any rank may get any role, so it uses the worst host.
+// A site holds the properties of a cluster that the estimates use. Any rank may get any part of the model, so it
+// takes the memory and cores per rank from the worst host.
 type site struct {
 	Request
 	links   topology.Links
@@ -58,8 +60,9 @@ func (s *site) shared(ranks int, numbers float64, copies bool) float64 {
 // bucket is the largest all-reduce, in bytes, that is predicted directly. Larger ones are extrapolated linearly.
 const bucket = 16 << 20
 
-// allReduce returns the nanoseconds for concurrent all-reduces in all groups of ranks ranks, whose members are
-// stride apart. local reports whether each group is on one host, where the CPUs do the work.
+// allReduce returns the predicted nanoseconds for an all-reduce of numbers elements, when all groups of the job run
+// one concurrently. ranks is the size of a group, and stride is the distance between the ranks of its members.
+// local reports whether each group is on one host, where the CPUs do the work.
 func (s *site) allReduce(ranks, stride int, numbers float64, copies bool) (ns float64, local bool) {
 	together := max(1, s.OnHost/stride)
 	if s.hosts == 1 || ranks <= together {

@@ -19,15 +19,17 @@ const (
 	DescriptionFile = "description.json"
 )
 
-// A Request tells a program what to describe.
+// A Request is what gorun plan passes to a training program when it asks for a [Description] of the model: the
+// job's size, and how to time the layers.
 type Request struct {
 	Ranks  int // of the job
 	OnHost int // maximum ranks per host, which limits the tensor-parallel degree
-	Batch  int // 0 for the Sampler's
+	Batch  int // batch size; 0 to use that of the program's Sampler
 	Busy   int // cores to keep busy while timing; 0 to estimate times instead
 }
 
-// A Description describes a program's model, optimizer and batch.
+// A Description is a training program's report on its model, optimizer and batch size, from which gorun plan
+// estimates memory and step time.
 type Description struct {
 	Batch      int
 	ScaleBatch bool     // Batch is for each replica
@@ -44,20 +46,22 @@ type Description struct {
 	Limit      string // why the model rejects a larger Split, if it does
 }
 
-// A Variant describes the first tensor-parallel shard of the model at one Split.
+// A Variant describes a model's layers at one tensor-parallel degree, Parts, as seen by the first tensor-parallel
+// shard.
 type Variant struct {
 	Parts   int
 	Starts  map[int][]int // by number of chunks: the first layer of each
 	Samples []Sample      // in order of increasing Rows
 }
 
-// A Sample describes the layers at one micro-batch size.
+// A Sample holds the memory and compute costs of a model's layers at one micro-batch size, Rows.
 type Sample struct {
 	Rows   int
 	Layers []Layer
 }
 
-// A Layer is the part of a model between two possible stage boundaries. Sizes are in 4-byte elements.
+// A Layer holds the memory and compute costs of the part of a model between two possible pipeline stage boundaries.
+// Sizes are in 4-byte elements.
 type Layer struct {
 	Params, Frozen float64
 	Sparse         float64 // the part of Params with sparse gradients
@@ -103,8 +107,8 @@ func (d *Description) check() error {
 	return nil
 }
 
-// at returns the layers for the given number of rows. It interpolates linearly between samples, and scales
-// proportionally beyond the last.
+// at estimates the costs of the layers for a micro-batch of the given number of rows. It interpolates linearly
+// between the sampled sizes, and scales proportionally beyond the largest.
 func (v Variant) at(rows int) []Layer {
 	i := slices.IndexFunc(v.Samples, func(s Sample) bool { return s.Rows >= rows })
 	high, low := v.Samples[len(v.Samples)-1], Sample{Layers: make([]Layer, len(v.Samples[0].Layers))}
@@ -132,7 +136,8 @@ func (v Variant) at(rows int) []Layer {
 	return layers
 }
 
-// Chunks returns the number of chunks per pipeline stage.
+// Chunks returns the number of model chunks (virtual stages) that each pipeline stage runs under the program's
+// schedule.
 func (d *Description) Chunks() int {
 	s, _ := topology.Pipeline(d.Schedule, 2, 0, 1) // an unknown kind gives 0 chunks
 	return max(s.Chunks, 1)

@@ -5,14 +5,16 @@ import (
 	"strings"
 )
 
-// Limits of the search.
+// Upper limits on the number of ranks, the number of pipeline stages and the tensor-parallel degree that a plan
+// considers.
 const (
 	MostRanks  = 1024
 	mostStages = 64
 	mostParts  = 16
 )
 
-// A Division holds the worker.State fields that determine how a model is parallelized.
+// A Division is a parallelism layout. It holds the worker.State fields that determine how a model is parallelized,
+// such as the tensor-parallel degree (Split) and the number of pipeline stages.
 type Division struct {
 	Split          int  `json:"split"`
 	Stages         int  `json:"stages"`
@@ -37,9 +39,9 @@ func (d Division) Fields() string {
 	return strings.Join(fields, ", ")
 }
 
-// MicroBatches returns the effective State.Accumulate for a per-replica batch of rows rows. asked is the program's
-// value, or 0. With m micro-batches, a pipeline of p stages idles (p−1)/(m+p−1) of the time, which is below a fifth
-// for m = 4p.
+// MicroBatches returns the number of micro-batches per step (the effective State.Accumulate) for a replica whose
+// batch has the given number of rows. asked is the program's value, or 0 for the default. With m micro-batches, a
+// pipeline of p stages idles (p−1)/(m+p−1) of the time, which is below a fifth for m = 4p.
 func MicroBatches(asked, stages, rows int) int {
 	if asked > 0 || stages <= 1 {
 		return max(asked, 1)
@@ -50,7 +52,8 @@ func MicroBatches(asked, stages, rows int) int {
 // ranks returns the number of ranks per replica.
 func (d Division) ranks() int { return d.Split * d.Stages }
 
-// uses reports whether replicas of the given size leave at most an eighth of the ranks as spares.
+// uses reports whether a job with the given number of ranks can be divided into model replicas of replica ranks
+// each, with at most an eighth of the ranks left over.
 func uses(replica, ranks int) bool { return replica <= ranks && ranks%replica <= ranks/8 }
 
 // Splits returns the tensor-parallel degrees to consider, in increasing order: 1, the program's own, and divisors
@@ -64,7 +67,8 @@ func (r Request) Splits(own int) (all []int) {
 	return all
 }
 
-// Stages returns the stage counts to consider for a tensor-parallel degree, in increasing order.
+// Stages returns the numbers of pipeline stages to consider for the tensor-parallel degree parts, in increasing
+// order. They include own, the program's own setting.
 func (r Request) Stages(parts, own int) (all []int) {
 	for stages := 1; stages <= max(own, mostStages); stages++ {
 		even := r.Ranks%(parts*stages) == 0 || stages <= 8 && uses(parts*stages, r.Ranks)

@@ -9,8 +9,8 @@ import (
 // runtimeBytes is a rank's memory without a model: code, stacks, connections and packed operands.
 const runtimeBytes = 24 << 20
 
-// LeastSharded is the minimum number of ranks for which ShardOptimizer takes effect. With fewer, two copies in two
-// versions would save no memory.
+// LeastSharded is the minimum number of ranks for which optimizer sharding (State.ShardOptimizer) takes effect.
+// Each shard is kept on two ranks in two versions, so fewer ranks would save no memory.
 const LeastSharded = 5
 
 // Memory is the memory that one rank needs, in bytes.
@@ -22,7 +22,8 @@ type Memory struct {
 	Activations int64 `json:"activations"`
 }
 
-// job is one division of a model on a site.
+// A job is a model laid out on a cluster with one parallelism layout. Its methods estimate the memory and the step
+// time.
 type job struct {
 	Division
 	*site
@@ -33,7 +34,7 @@ type job struct {
 	schedule topology.Schedule
 }
 
-// chunks returns the layers of each of a stage's chunks.
+// chunks returns the layers of each model chunk (virtual stage) that the given pipeline stage runs.
 func (j *job) chunks(stage int) (runs [][]Layer) {
 	for chunk := range j.schedule.Chunks {
 		runs = append(runs, j.runs[j.schedule.Run(stage, chunk)])
@@ -41,8 +42,8 @@ func (j *job) chunks(stage int) (runs [][]Layer) {
 	return runs
 }
 
-// recomputes reports whether layer i of a chunk is recomputed. Recompute skips the last layer, because its backward
-// pass comes first.
+// recomputes reports whether the activations of layer i in a model chunk are recomputed in the backward pass
+// (activation checkpointing). State.Recompute skips the chunk's last layer, because its backward pass comes first.
 func (j *job) recomputes(run []Layer, i int) bool {
 	return run[i].Recomputes || j.Recompute && i < len(run)-1
 }
@@ -89,7 +90,8 @@ func (j *job) memory() (most Memory) {
 	return most
 }
 
-// activations returns the elements that a stage needs for its micro-batches in flight, including temporary memory.
+// activations returns the number of 4-byte elements that a pipeline stage needs for the activations of its
+// in-flight micro-batches, including temporary memory.
 func (j *job) activations(stage int) (numbers float64) {
 	for chunk, run := range j.chunks(stage) {
 		kept, scratch := 0.0, 0.0

@@ -8,7 +8,7 @@ import (
 	"github.com/gorun-ml/gorun/topology"
 )
 
-// An Option is a division with its estimated costs.
+// An Option is one candidate parallelism layout, with its estimated memory per rank and step time.
 type Option struct {
 	Replicas int `json:"replicas"`
 	Division
@@ -19,7 +19,8 @@ type Option struct {
 	Step   Step   `json:"step_ms"`
 }
 
-// A Plan compares the divisions of a model on a cluster.
+// A Plan is the result of gorun plan: the candidate parallelism layouts of a model on a cluster, and the
+// recommended one.
 type Plan struct {
 	Ranks      int                   `json:"ranks"`
 	Hosts      int                   `json:"hosts"`
@@ -37,11 +38,13 @@ type Plan struct {
 	Options     []Option `json:"options"`     // options that fit, by time, then the others, by memory
 }
 
-// margin is the speedup that a division needs to be preferred to a simpler one, so that prediction error does not
-// decide.
+// margin is the speedup that a parallelism layout needs in order to be recommended over a simpler one, so that
+// prediction error does not decide.
 const margin = 1.1
 
-// Decide estimates each division of a model with its best number of micro-batches, and recommends one.
+// Decide estimates the memory and step time of each way to parallelize the model d on cluster c, each with its best
+// number of micro-batches. It recommends the simplest layout that fits in memory and is nearly as fast as the
+// fastest.
 func Decide(d *Description, c Cluster) (Plan, error) {
 	s, err := settle(d, c)
 	if err != nil {
@@ -74,7 +77,7 @@ func Decide(d *Description, c Cluster) (Plan, error) {
 	return p, nil
 }
 
-// settle validates the inputs and returns the site.
+// settle validates a model description and a cluster, and returns the cluster's properties for the estimates.
 func settle(d *Description, c Cluster) (*site, error) {
 	if len(c.Hosts) == 0 || slices.ContainsFunc(c.Hosts, func(h Host) bool { return h.Ranks < 1 || h.Cores < 1 || h.Memory < 1 }) {
 		return nil, fmt.Errorf("hosts %+v: want ranks, cores and memory on each", c.Hosts)
@@ -82,14 +85,15 @@ func settle(d *Description, c Cluster) (*site, error) {
 	return newSite(c, d), d.check()
 }
 
-// own returns the program's division with its effective number of micro-batches.
+// own returns the parallelism layout that the program itself sets, with its effective number of micro-batches.
 func (s *site) own(d *Description) Division {
 	own := d.Own
 	own.Accumulate = MicroBatches(own.Accumulate, own.Stages, d.share(s.Ranks/own.ranks()))
 	return own
 }
 
-// better orders options that fit first, by time, and then the others by memory.
+// better is a comparison function for sorting layouts. Layouts that fit in memory come first, fastest first. The
+// rest follow, smallest first.
 func better(a, b Option) int {
 	switch {
 	case a.Fits && b.Fits:
@@ -102,7 +106,8 @@ func better(a, b Option) int {
 	return cmp.Compare(a.Memory.Total, b.Memory.Total)
 }
 
-// intricacy measures complexity, from the ranks per replica and the number of fields set.
+// intricacy scores how complex a layout is, so that simpler layouts can be preferred. It grows with the ranks per
+// replica, and with the use of Recompute and ShardOptimizer.
 func (o Option) intricacy() int {
 	n := 4 * o.ranks()
 	for _, set := range []bool{o.Recompute, o.ShardOptimizer} {
@@ -113,7 +118,8 @@ func (o Option) intricacy() int {
 	return n
 }
 
-// best returns the division with its best number of micro-batches, or nil if it is not applicable.
+// best tries a parallelism layout with different numbers of micro-batches, and returns the best estimate. It
+// returns nil if the layout is impossible for the model or the ranks.
 func (s *site) best(d *Description, division Division) (best *Option) {
 	if division.ShardOptimizer && (!d.Divisible || division.ranks() > 1 || s.Ranks < LeastSharded) {
 		return nil
@@ -140,7 +146,8 @@ func (d *Description) share(replicas int) int {
 	return (d.Batch + replicas - 1) / replicas
 }
 
-// price estimates a division. It returns nil if the division is impossible for the model or the ranks.
+// price estimates the memory and step time of a parallelism layout. It returns nil if the layout is impossible for
+// the model or the ranks.
 func (s *site) price(d *Description, division Division) *Option {
 	j := s.job(d, division)
 	if j == nil {
@@ -155,7 +162,8 @@ func (s *site) price(d *Description, division Division) *Option {
 	return o
 }
 
-// job lays out a division. It returns nil if the division is impossible for the model or the ranks.
+// job assigns the model's layers to pipeline stages according to a parallelism layout. It returns nil if the layout
+// is impossible for the model or the ranks.
 func (s *site) job(d *Description, division Division) *job {
 	i := slices.IndexFunc(d.Variants, func(v Variant) bool { return v.Parts == division.Split })
 	if i < 0 || division.Stages < 1 || division.Accumulate < 1 || division.Stages > s.Ranks/division.Split {

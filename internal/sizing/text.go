@@ -12,7 +12,8 @@ import (
 	"github.com/gorun-ml/gorun/internal/ram"
 )
 
-// shapesShown is the number of replica shapes in the table, in addition to plain data parallelism.
+// shapesShown is the number of distinct shapes (replicas × tensor-parallel degree × pipeline stages) that the table
+// of gorun plan shows, in addition to plain data parallelism.
 const shapesShown = 4
 
 // Write prints the plan as a short table, followed by the recommendation and its reasons.
@@ -39,8 +40,9 @@ func (p Plan) Write(out io.Writer) error {
 	return b.Flush()
 }
 
-// shown returns the table's rows: the best option of each top shape, all options of the recommended shape and of
-// plain data parallelism, and the program's own.
+// shown selects the layouts that the table lists. A layout's shape is its replicas × tensor-parallel degree ×
+// pipeline stages. The table has the best layout of each of the best shapes, all layouts of the recommended shape
+// and of plain data parallelism, and the program's own.
 func (p Plan) shown() (rows []Option) {
 	var shapes []string
 	for _, o := range p.Options {
@@ -61,7 +63,7 @@ func (p Plan) shown() (rows []Option) {
 
 func (o Option) shape() string { return fmt.Sprintf("%d × %d × %d", o.Replicas, o.Split, o.Stages) }
 
-// with formats an option's settings other than its shape.
+// with formats the table's "with" column: the layout's Accumulate, Recompute and ShardOptimizer settings.
 func (o Option) with() string {
 	var all []string
 	if o.Accumulate > 1 {
@@ -76,7 +78,7 @@ func (o Option) with() string {
 	return cmp.Or(strings.Join(all, ", "), "-")
 }
 
-// remark returns the annotation for a table row.
+// remark returns the notes at the end of a layout's table row, such as "recommended" or "too large".
 func (p Plan) remark(o Option) string {
 	var all []string
 	if p.Recommended != nil && o == *p.Recommended {
@@ -126,7 +128,8 @@ func (p Plan) why() (lines []string) {
 	return lines
 }
 
-// Advice returns a short phrase that says which settings would fit.
+// Advice returns a short phrase for an error message. It names the recommended worker.State settings and their
+// memory use, or explains that no layout fits.
 func (p Plan) Advice() string {
 	switch r := p.Recommended; {
 	case r != nil:

@@ -22,7 +22,8 @@ type Step struct {
 // bucket.
 const unhidden = 0.1
 
-// work returns the CPU time of a chunk for one micro-batch, and how much of it is tensor-parallel all-reduces.
+// work estimates the time of the forward and backward passes of one model chunk for one micro-batch. sums is the
+// part of that time, in nanoseconds, that tensor-parallel all-reduces take.
 func (j *job) work(index int) (w topology.Work, sums float64) {
 	run := j.runs[index]
 	sum := func(all []float64) (ns float64) {
@@ -53,7 +54,8 @@ func (j *job) work(index int) (w topology.Work, sums float64) {
 	return w, sums
 }
 
-// step predicts a step: the scheduled passes, then the gradient all-reduce, then the update.
+// step predicts the duration of a training step: the pipeline's forward and backward passes, then the gradient
+// all-reduce, then the optimizer update.
 func (j *job) step() (Step, error) {
 	works, sums := make([]topology.Work, len(j.runs)), make([]float64, j.Stages)
 	for i := range works {
@@ -99,10 +101,12 @@ func (j *job) step() (Step, error) {
 	return s, nil
 }
 
-// mixed reports whether all stages are on one host, so that an idle stage frees its core for the others.
+// mixed reports whether all pipeline stages of a replica are on one host, so that an idle stage frees its core for
+// the other stages.
 func (j *job) mixed() bool { return j.ranks() <= j.OnHost }
 
-// together returns the time for all stages to do their work concurrently, with crowd ranks per core.
+// together returns the elapsed time when all pipeline stages compute concurrently. work holds each stage's CPU
+// time, and crowd is the number of ranks per core.
 func (j *job) together(work []float64, crowd float64) float64 {
 	most, all := slices.Max(work), 0.0
 	if !j.mixed() {
@@ -114,8 +118,8 @@ func (j *job) together(work []float64, crowd float64) float64 {
 	return max(most, crowd*all/float64(len(work)))
 }
 
-// stretched returns the nanoseconds of a schedule whose ranks share cores. Each interval is stretched by the ratio
-// of busy ranks to cores.
+// stretched returns the duration of the pipeline schedule p in nanoseconds when there are crowd ranks per core.
+// Each interval is stretched by the ratio of busy ranks to cores.
 func (j *job) stretched(p topology.Priced, crowd float64) (ns float64) {
 	if crowd <= 1 || !j.mixed() {
 		return float64(p.Time) * max(1, crowd)

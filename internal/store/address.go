@@ -89,7 +89,8 @@ func Variables(addresses ...string) (names []string) {
 	return names
 }
 
-// parse splits a URL into its parts. The prefix has no leading or trailing slash.
+// parse splits an object store URL into its provider, bucket name and key prefix. The prefix has no leading or
+// trailing slash.
 func parse(address string) (k kind, bucket, prefix string, err error) {
 	k, ok := kindOf(address)
 	if !ok {
@@ -109,7 +110,8 @@ func parse(address string) (k kind, bucket, prefix string, err error) {
 	return k, bucket, prefix, nil
 }
 
-// plain reports whether name consists only of lowercase letters, digits and marks, so that it is safe in a URL.
+// plain reports whether name consists only of lowercase letters, digits and the characters in marks, so that it is
+// safe in a URL.
 func plain(name, marks string) bool {
 	return strings.Trim(name, "abcdefghijklmnopqrstuvwxyz0123456789"+marks) == ""
 }

@@ -11,8 +11,8 @@ import (
 	"sync"
 )
 
-// A Body is the data of an upload. Its pieces must not be modified during the upload. The store is sent a checksum,
-// and rejects data that does not match it.
+// A Body is the data of an upload: the concatenation of Pieces, with its length and SHA-256 checksum. The pieces
+// must not be modified during the upload. The store is sent a checksum, and rejects data that does not match it.
 type Body struct {
 	Pieces [][]byte
 	Bytes  int64
@@ -36,7 +36,7 @@ func (b Body) content() content {
 	return content{p, b.Bytes, b.SHA256[:]}
 }
 
-// small returns the content for a short request body that is not object data.
+// small wraps a short in-memory request body, such as the XML that completes a multipart upload, as a content.
 func small(text []byte) content {
 	sum := sha256.Sum256(text)
 	return content{bytes.NewReader(text), int64(len(text)), sum[:]}

@@ -62,9 +62,9 @@ var suffixes = map[string][]string{
 	"zstd": {".zst", ".zstd"}, "br": {".br"}, "bzip2": {".bz2"}, "xz": {".xz"}, "compress": {".z"},
 }
 
-// decoded decodes an object's Content-Encoding and returns the new size, or -1 if unknown. An object such as
-// rows.csv.gz stays compressed, to match its name. Encodings other than compression, such as aws-chunked, are
-// ignored.
+// decoded wraps an object's body in a reader that decompresses its Content-Encoding, and returns the resulting
+// size, or -1 if unknown. An object such as rows.csv.gz stays compressed, to match its name. Encodings other than
+// compression, such as aws-chunked, are ignored.
 func decoded(body io.ReadCloser, size int64, key, encoding string) (io.ReadCloser, int64, error) {
 	var r io.Reader = body
 	for _, coding := range slices.Backward(strings.Split(strings.ToLower(encoding), ",")) {

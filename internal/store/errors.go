@@ -37,7 +37,8 @@ const (
 	unsupported
 )
 
-// A fault is a decoded error response.
+// A fault is an object store's error response, decoded into a provider-independent cause and the store's own code
+// and message.
 type fault struct {
 	cause         cause
 	code, message string
@@ -75,7 +76,8 @@ func (b *Bucket) adaptClock(resp *http.Response, signed time.Time, took time.Dur
 	return f
 }
 
-// A responseError is a fault converted to an error.
+// A responseError is the error for a request that the store rejected. Its cause determines whether the request is
+// retried.
 type responseError struct {
 	cause cause
 	error

@@ -79,7 +79,7 @@ func (g gcs) fault(resp *http.Response, text []byte) fault {
 	return f
 }
 
-// A resource is an object's metadata.
+// A resource is an object's metadata in the JSON API of Google Cloud Storage.
 type resource struct {
 	Name       string
 	Size       json.Number
@@ -106,7 +106,7 @@ func (g gcs) stat(ctx context.Context, key string) (int64, string, error) {
 
 func newCRC32C() hash.Hash { return crc32.New(crc32.MakeTable(crc32.Castagnoli)) }
 
-// put uploads in a single request, which supports objects of any allowed size.
+// put uploads an object in a single request, which GCS allows for objects of any size.
 func (g gcs) put(ctx context.Context, key string, c content, was *string) error {
 	digest, err := c.digest(ctx, newCRC32C())
 	if err != nil {

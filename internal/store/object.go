@@ -13,7 +13,7 @@ import (
 	"time"
 )
 
-// An Object is an entry in a listing.
+// An Object describes one stored object in a bucket listing. Its Name is relative to the bucket's prefix.
 type Object struct {
 	Name     string
 	Bytes    int64
@@ -86,7 +86,8 @@ func (b *Bucket) holds(ctx context.Context, name string, c content) bool {
 	return err == nil && bytes.Equal(got.Sum(nil), want)
 }
 
-// conditional adds the standard HTTP precondition for version was to header.
+// conditional adds the HTTP precondition for a conditional write to header, and returns header. *was is the ETag
+// that the object must have, or "" if the object must not exist. A nil was adds nothing.
 func conditional(header map[string]string, was *string) map[string]string {
 	if was != nil && *was == "" {
 		header["If-None-Match"] = "*"
@@ -105,7 +106,7 @@ func (b *Bucket) Stat(ctx context.Context, name string) (bytes int64, version st
 	return b.protocol.stat(ctx, key)
 }
 
-// head implements stat with an HTTP HEAD request.
+// head returns an object's size and version, using an HTTP HEAD request.
 func (b *Bucket) head(ctx context.Context, key string) (int64, string, error) {
 	resp, err := b.call(ctx, request{verb: statting, method: http.MethodHead, key: key})
 	if err != nil {

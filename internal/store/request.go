@@ -38,7 +38,8 @@ type request struct {
 	decode func(text []byte) error
 }
 
-// call is like do, but closes the response body. Use it if the response has no body or q.decode consumes it.
+// call sends a request with retries, as [Bucket.do] does, and closes the response body. Use it if the response has
+// no body or q.decode consumes it.
 func (b *Bucket) call(ctx context.Context, q request) (*http.Response, error) {
 	resp, err := b.do(ctx, q)
 	if err != nil {
@@ -158,5 +159,6 @@ func (b *Bucket) try(ctx context.Context, q request, secret credentials.Secret) 
 
 func isHTML(contentType string) bool { return strings.HasPrefix(contentType, "text/html") }
 
-// isPage sniffs the body, because Google labels its plain-text errors as HTML.
+// isPage reports whether a response body is an HTML page. It inspects the content, because Google labels its
+// plain-text errors as HTML.
 func isPage(text []byte) bool { return isHTML(http.DetectContentType(text)) }

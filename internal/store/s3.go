@@ -136,7 +136,8 @@ func (s *s3) fault(resp *http.Response, text []byte) fault {
 	return f
 }
 
-// stat retries a rejected HEAD as a GET, whose error response includes the reason.
+// stat returns an object's size and version. It retries a rejected HEAD request as a GET, whose error response
+// includes the reason.
 func (s *s3) stat(ctx context.Context, key string) (int64, string, error) {
 	bytes, version, err := s.head(ctx, key)
 	if r, ok := errors.AsType[*responseError](err); !ok || r.cause != unexplained {
@@ -149,7 +150,8 @@ func (s *s3) stat(ctx context.Context, key string) (int64, string, error) {
 	return resp.ContentLength, resp.Header.Get(s.kind.version), nil
 }
 
-// put uploads already hashed content in a single request, which leaves nothing behind if the process is killed.
+// put uploads an object. It prefers a single request, which leaves nothing behind if the process is killed. It uses
+// a multipart upload above 5 GiB, and for content that exceeds one part and has not been hashed yet.
 func (s *s3) put(ctx context.Context, key string, c content, was *string) error {
 	const mostAtOnce = 5 << 30
 	if c.bytes > mostAtOnce || c.sha256 == nil && c.bytes > s.policy.part {

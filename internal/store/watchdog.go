@@ -8,8 +8,8 @@ import (
 	"time"
 )
 
-// A watchdog cancels an attempt that transfers no data. An attempt that is merely slow may take as long as it
-// needs.
+// A watchdog cancels an HTTP request to the store that transfers no data for too long. A request that is merely
+// slow may take as long as it needs.
 type watchdog struct {
 	cancel context.CancelCauseFunc
 	timer  *time.Timer

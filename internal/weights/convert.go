@@ -20,7 +20,8 @@ import (
 const (
 	// smallCopy is the size up to which converted tensors stay in each rank's memory instead of a cache file.
 	smallCopy = 1 << 20
-	// evictAfter is how long a converted copy may go unopened before writing another copy removes it.
+	// evictAfter is how long a cached file of converted weights may go unused. After that, it is removed the next
+	// time another such file is written.
 	evictAfter = 30 * 24 * time.Hour
 	// lockTimeout is how long to wait for another process that is converting or writing weights.
 	lockTimeout = 30 * time.Minute
@@ -99,7 +100,8 @@ func (s *Set) hold(tensors []pending) error {
 	return nil
 }
 
-// cached opens the copy at path, after writing it if no other process has.
+// cached opens the cache file of converted tensors at path. It first writes the file, unless another process
+// already has. size is the total size of the tensors in bytes.
 func cached(path string, tensors []pending, size int64) (*file, error) {
 	if f := openCopy(path, tensors); f != nil {
 		return f, nil
@@ -128,7 +130,8 @@ func cached(path string, tensors []pending, size int64) (*file, error) {
 	return openFile(path)
 }
 
-// openCopy returns nil unless the file is complete and has exactly these tensors.
+// openCopy opens a cache file of converted tensors. It returns nil unless the file is complete and holds exactly
+// the given tensors.
 func openCopy(path string, tensors []pending) *file {
 	f, err := openFile(path)
 	if err != nil {
@@ -146,7 +149,8 @@ func openCopy(path string, tensors []pending) *file {
 	return f
 }
 
-// evict removes temporary files and unused copies. A process that has mapped a removed copy can still read it.
+// evict removes temporary files from the cache directory, and files of converted weights that have gone unused for
+// evictAfter. A process that has mapped a removed file can still read it.
 func evict(dir string) {
 	disk.Sweep(dir, "")
 	entries, _ := os.ReadDir(dir)

@@ -95,7 +95,8 @@ func hashOf(s string) string { return fmt.Sprintf("%x", sha256.Sum256([]byte(s))
 
 func isDigest(s string) bool { return len(s) == 64 && strings.Trim(s, "0123456789abcdef") == "" }
 
-// defaultCache returns the directory for digests and converted copies.
+// defaultCache returns the directory in which the checksums of weight files, and type-converted copies of them, are
+// cached.
 func defaultCache() string {
 	dir, err := os.UserCacheDir()
 	if err != nil { // a service may have no home

@@ -18,7 +18,7 @@ const (
 	AdapterFile = "adapter_model.safetensors"
 )
 
-// index is the content of IndexFile.
+// index is the contents of model.safetensors.index.json, which maps each tensor to the file that holds it.
 type index struct {
 	Metadata map[string]any    `json:"metadata"`
 	Files    map[string]string `json:"weight_map"` // by tensor name
@@ -52,7 +52,8 @@ func Shards(dir string) ([]string, error) {
 	return x.shards(), err
 }
 
-// locate finds a model's files. If there is an index, it also returns each tensor's path.
+// locate returns the paths of a model's safetensors files, given a file or a model directory. If the model has an
+// index, locate also returns the file of each tensor.
 func locate(path string) (paths []string, byTensor map[string]string, err error) {
 	info, err := os.Stat(path)
 	if err != nil {
@@ -99,7 +100,8 @@ func locateShards(dir string) (paths []string, byTensor map[string]string, err e
 	return paths, x.Files, nil
 }
 
-// Absent returns the error for a model that has the named files, but no weights that Open can read.
+// Absent returns an error that explains why a model has no weights that Open can read. model names it in the
+// message, and names lists the files that it does have.
 func Absent(model string, names []string) error {
 	for _, name := range names {
 		if filepath.Ext(name) == ".safetensors" {

@@ -18,7 +18,8 @@ import (
 	"github.com/gorun-ml/gorun/worker/data/mapped"
 )
 
-// A Set is a collection of named tensors. It is safe for concurrent reads.
+// A Set holds a model's weights as named tensors, which are memory-mapped from safetensors files. It is safe for
+// concurrent reads.
 type Set struct {
 	tensors map[string]tensor
 	sources []*file // the model's own files, sorted by name
@@ -136,8 +137,8 @@ func (s *Set) Tensor(name string) (checkpoint.Tensor, bool) {
 	return t.Tensor, ok
 }
 
-// Read converts a floating-point tensor to float32 and stores it in to. It then releases the mapped pages from this
-// process's resident memory.
+// Read converts the named floating-point tensor to float32 and stores it in the given slice. It then releases the
+// tensor's mapped pages from this process's resident memory.
 func (s *Set) Read(name string, to []float32) {
 	t := s.tensors[name]
 	kernels.Convert(kernels.Of(to), t.Data)

@@ -127,13 +127,15 @@ func (t Source) pending() pending {
 	return p
 }
 
-// outputFile is one file of a model.
+// An outputFile is a safetensors file or index that is about to be written: its name, and a function that writes
+// its contents.
 type outputFile struct {
 	name string
 	fill func(io.Writer) error
 }
 
-// outputFiles lists a model's files. The last is the file that readers look for first.
+// outputFiles returns the files to write for a model: a single safetensors file, or the shards followed by their
+// index. The last is the file that readers look for first.
 func outputFiles(shards [][]pending, size int64) []outputFile {
 	if len(shards) == 1 {
 		return []outputFile{{ModelFile, encode(shards[0])}}

@@ -35,8 +35,8 @@ func (h Host) awsConfigFile() string {
 // have names like s3.addressing_style. The profile's services section is included.
 type AWSSettings map[string]string
 
-// AWSSettings reads the profile. The SDK can't do this for us: it ignores addressing_style,
-// and some builds don't link it.
+// AWSSettings reads the selected profile from the AWS config file. The AWS SDK is not used for this, because it
+// ignores addressing_style and some builds don't link it.
 func (h Host) AWSSettings() AWSSettings {
 	text, _ := readSecret(h.awsConfigFile()) // like the SDK, treat an unreadable file as empty
 	settings := AWSSettings{}

@@ -54,7 +54,8 @@ func (h Host) ec2Metadata() (string, error) {
 	return at, nil
 }
 
-// retrieve gets credentials from a provider whose requests go through e.
+// retrieve gets credentials from an AWS SDK provider and converts them to a Secret. The provider must send its HTTP
+// requests through e.
 func (e *exchange) retrieve(provider aws.CredentialsProvider) (Secret, error) {
 	keys, err := provider.Retrieve(e.ctx)
 	if err != nil {
@@ -79,12 +80,14 @@ func stsAt(at string) func(*sts.Options) {
 	}
 }
 
-// identityToken is a token that has been read from its file.
+// identityToken is a web identity token that has already been read from its file. It implements
+// stscreds.IdentityTokenRetriever.
 type identityToken string
 
 func (t identityToken) GetIdentityToken() ([]byte, error) { return []byte(t), nil }
 
-// webIdentity exchanges a pod's token for a role's keys.
+// webIdentity returns a Source that exchanges the token in AWS_WEB_IDENTITY_TOKEN_FILE, such as a Kubernetes pod's,
+// for temporary keys of the role AWS_ROLE_ARN.
 func webIdentity(h Host, region string) (*Source, error) {
 	role := h.Variable("AWS_ROLE_ARN")
 	if role == "" {

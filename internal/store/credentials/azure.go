@@ -114,7 +114,8 @@ func signature(variable, sas string) (*Source, error) {
 	return s, err
 }
 
-// application logs in to Microsoft Entra ID, with a pod's token or with a client secret.
+// application returns a Source that logs in to Microsoft Entra ID as an application, with a client secret or with a
+// federated token such as a Kubernetes pod's.
 func application(h Host) (*Source, error) {
 	for _, name := range []string{"AZURE_CLIENT_ID", "AZURE_TENANT_ID"} {
 		if h.Variable(name) == "" {

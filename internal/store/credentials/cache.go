@@ -7,7 +7,7 @@ import (
 	"sync"
 )
 
-// cache holds the source in use for each bucket.
+// cache holds the credentials Source in use for each bucket. WithCache attaches one to a context.
 type cache struct {
 	mu      sync.Mutex
 	sources map[string]*Source
@@ -15,13 +15,14 @@ type cache struct {
 
 type cacheKey struct{}
 
-// WithCache returns a context in which Cached reuses sources. All sources must come from the same environment.
+// WithCache returns a context in which [Source.Cached] reuses one Source per bucket, so that reopening a bucket
+// does not fetch new credentials. All sources must come from the same environment.
 func WithCache(ctx context.Context) context.Context {
 	return context.WithValue(ctx, cacheKey{}, &cache{sources: map[string]*Source{}})
 }
 
-// Cached returns the source that ctx has cached for a bucket, if it was made from the same files
-// as s. Otherwise it caches s and returns it.
+// Cached returns the Source that ctx has cached for a bucket (see [WithCache]), if it has the same name as s and
+// the credential files have not changed since. Otherwise it caches s and returns it.
 func (s *Source) Cached(ctx context.Context, bucket string) *Source {
 	c, ok := ctx.Value(cacheKey{}).(*cache)
 	if !ok || s.fetch == nil {
@@ -36,7 +37,8 @@ func (s *Source) Cached(ctx context.Context, bucket string) *Source {
 	return s
 }
 
-// from records a checksum of the current contents of the files that s reads.
+// from records a checksum of the credential files that s reads, so that Cached can detect when they change. It
+// returns s.
 func (s *Source) from(paths ...string) *Source {
 	h := sha256.New()
 	for _, path := range paths {

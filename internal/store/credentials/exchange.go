@@ -13,9 +13,9 @@ import (
 	"sync"
 )
 
-// An exchange is the HTTP client for a vendor library during one refresh. It applies the store's transport and
-// timeout to the library's requests. It also records why a request failed, because the libraries' errors quote
-// whole responses, which may contain a secret.
+// An exchange is the HTTP client that a cloud vendor's library uses during one refresh of credentials. It applies
+// the store's transport and timeout to the library's requests. It also records why a request failed, because the
+// libraries' errors quote whole responses, which may contain a secret.
 type exchange struct {
 	host   Host
 	ctx    context.Context
@@ -29,7 +29,8 @@ type exchange struct {
 // Do implements the AWS SDK's HTTP client interface.
 func (e *exchange) Do(r *http.Request) (*http.Response, error) { return e.RoundTrip(r) }
 
-// RoundTrip returns an error for any status other than 2xx.
+// RoundTrip sends a request for the vendor's library and records its outcome. It returns an error for any status
+// other than 2xx.
 func (e *exchange) RoundTrip(r *http.Request) (*http.Response, error) {
 	resp, err := e.send(r)
 	e.mu.Lock()
@@ -78,8 +79,8 @@ func isSecret(name string) bool {
 	return name == "authorization" || name == "assertion" || strings.HasSuffix(name, "token") || strings.HasSuffix(name, "secret")
 }
 
-// explain replaces a library's error with the error of the failed request. If no request failed, the user's files
-// are at fault.
+// explain converts an error from the vendor's library to one that is safe to show. If a request failed, it returns
+// that request's error. Otherwise the user's credential files are at fault, and the result matches ErrDenied.
 func (e *exchange) explain(err error) error {
 	e.mu.Lock()
 	defer e.mu.Unlock()

@@ -26,7 +26,7 @@ var scopes = map[google.CredentialsType]string{
 	google.ExternalAccount: platformScope, google.ExternalAccountAuthorizedUser: platformScope, google.ImpersonatedServiceAccount: platformScope,
 }
 
-// account is a credentials file (https://google.aip.dev/auth).
+// An account is the contents of a Google credentials file (https://google.aip.dev/auth).
 type account struct {
 	Type  google.CredentialsType
 	Email string `json:"client_email"`

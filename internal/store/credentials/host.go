@@ -16,7 +16,8 @@ import (
 // linkLocal is the address of the metadata service in all three clouds.
 const linkLocal = "http://169.254.169.254"
 
-// A Host describes the machine that a process runs on.
+// A Host gives access to the parts of a machine that credential discovery depends on: its environment variables,
+// firmware and network.
 type Host struct {
 	Lookup    func(name string) (string, bool) // looks up environment variables
 	Firmware  string                           // directory of the DMI files; "" for a machine outside any cloud
@@ -67,8 +68,9 @@ func endpoint(name, value string) (string, error) {
 	return "", fmt.Errorf("%s: want http://HOST:PORT or https://HOST, without a password or a query", name)
 }
 
-// firmwareContains reports whether a DMI file contains a cloud's name. Fixed metadata addresses are queried only in
-// that cloud, because elsewhere they hang or belong to someone else.
+// firmwareContains reports whether the named DMI file contains the given lowercase text, which identifies a cloud.
+// A cloud's fixed metadata address is queried only in that cloud, because elsewhere it hangs or belongs to someone
+// else.
 func (h Host) firmwareContains(file, by string) bool {
 	if h.Firmware == "" {
 		return false
@@ -87,7 +89,8 @@ func (h Host) atHome(name string) string {
 	return path
 }
 
-// readSecret reads a small file. Platforms rotate such files, so callers reread them on each refresh.
+// readSecret returns the contents of a small credentials file, without surrounding space. Platforms rotate such
+// files, so callers reread them on each refresh.
 func readSecret(path string) (string, error) {
 	var text []byte
 	f, err := os.Open(path)

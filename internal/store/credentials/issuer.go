@@ -48,8 +48,8 @@ func (h Host) ask(ctx context.Context, q tokenRequest) ([]byte, error) {
 	return text, err
 }
 
-// send returns a successful response and its body. It makes one attempt, because its callers retry. The secrets are
-// redacted from the error.
+// send sends r to a service that issues credentials, and returns the response and its body if the status is 2xx. It
+// makes one attempt, because its callers retry. The given secrets are redacted from the error.
 func (h Host) send(r *http.Request, secrets ...string) (*http.Response, []byte, error) {
 	ctx, cancel := context.WithTimeoutCause(r.Context(), requestTimeout, fmt.Errorf("no response within %v", requestTimeout))
 	defer cancel()

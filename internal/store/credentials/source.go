@@ -16,11 +16,13 @@ const (
 	refreshMargin = 5 * time.Minute
 	// minRefreshInterval is the minimum time between refreshes of credentials that are still valid.
 	minRefreshInterval = 10 * time.Second
-	// propagationTimeout is how long a pending error is retried. Azure recommends at least 70 s.
+	// propagationTimeout is how long a rejection is retried if the cause may be a new identity that is still
+	// propagating. Azure recommends at least 70 s.
 	propagationTimeout = 75 * time.Second
 )
 
-// ErrDenied means that retrying won't help: the user must fix something.
+// ErrDenied means that credentials could not be obtained and that retrying won't help: the user must fix the
+// configuration or the permissions.
 var ErrDenied = errors.New("denied")
 
 // denied marks an error as ErrDenied without changing its text.
@@ -28,7 +30,8 @@ type denied struct{ error }
 
 func (d denied) Unwrap() []error { return []error{d.error, ErrDenied} }
 
-// pending marks a rejection that issuers also return while a new identity is propagating.
+// pending wraps a rejection from a credential service that may be temporary, because the service also returns it
+// while a new identity is propagating.
 type pending struct{ error }
 
 // A Secret authenticates requests. The zero value means anonymous access.

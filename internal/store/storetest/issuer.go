@@ -16,7 +16,7 @@ import (
 	"time"
 )
 
-// life is how long credentials are valid.
+// life is how long the credentials that the fake services issue are valid.
 const life = time.Hour
 
 // An issuer fakes the credential services of all three clouds. Each enforces the same requirements as the real
@@ -89,7 +89,8 @@ func newIssuer(dir string) *issuer {
 // A condition is a requirement that a credentials request must meet.
 type condition func(r *http.Request, proof string) bool
 
-// has requires headers, written Name:value, and form or query fields, written name=value.
+// has returns a condition that a request has the given headers, written Name:value, and form or query fields,
+// written name=value.
 func has(wanted ...string) condition {
 	return func(r *http.Request, proof string) bool {
 		for _, want := range wanted {
@@ -106,7 +107,7 @@ func has(wanted ...string) condition {
 	}
 }
 
-// signed requires an unexpired assertion signed by the service account.
+// signed reports whether r carries an unexpired JWT assertion that the test service account has signed.
 func (i *issuer) signed(r *http.Request, _ string) bool {
 	parts := strings.Split(r.FormValue("assertion"), ".")
 	if len(parts) != 3 {

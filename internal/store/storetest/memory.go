@@ -37,7 +37,8 @@ func (m *memory) get(key string) object {
 	return m.objects[key]
 }
 
-// put stores an object if may returns true for its current generation.
+// put stores an object if the precondition function, may, accepts the object's current version number, which is ""
+// for a new object. It reports whether the object was stored.
 func (m *memory) put(key string, data []byte, may func(generation string) bool) (object, bool) {
 	m.mu.Lock()
 	defer m.mu.Unlock()

@@ -25,7 +25,7 @@ func Schemes() []string { return []string{"s3", "gs", "az"} }
 // A Fault is a failure to inject into a request.
 type Fault int
 
-// The faults.
+// The faults that [Server.Disturb] can inject.
 const (
 	None      Fault = iota
 	Busy            // rejected with 503 without reaching the store
@@ -37,7 +37,7 @@ const (
 	Killed          // the store is killed during the request, and restarts
 )
 
-// A Server is a store with one bucket, plus the services that issue its credentials.
+// A Server is an object store for tests, with one bucket and fakes of the services that issue its credentials.
 type Server struct {
 	*httptest.Server
 	*issuer

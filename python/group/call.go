@@ -25,7 +25,7 @@ const (
 	Barrier
 )
 
-// A Call is an operation and its arguments.
+// A Call describes one collective operation and its arguments.
 type Call struct {
 	Kind      Kind
 	Dst, Src  kernels.Vector
@@ -35,7 +35,8 @@ type Call struct {
 	SrcCounts []int
 }
 
-// Do runs an operation. A failure is fatal to the group: all later operations return the same error.
+// Do runs a collective operation on the group. A failure is fatal to the group: all later operations return the
+// same error.
 func (g *Group) Do(c Call) error {
 	g.begin()
 	defer g.begun.Store(0)
@@ -69,10 +70,10 @@ func (c Call) Run(comm *collective.Comm) error {
 
 func (g *Group) begin() { g.begun.Store(int64(time.Since(g.joined)) + 1) }
 
-// Patience returns the operation timeout.
+// Patience returns the timeout for each of the group's operations.
 func (g *Group) Patience() time.Duration { return time.Duration(g.timeout.Load()) }
 
-// SetPatience sets the operation timeout. It must be called after Join.
+// SetPatience sets the timeout for each of the group's operations. It must be called after Join.
 func (g *Group) SetPatience(d time.Duration) {
 	g.timeout.Store(int64(d))
 	g.ticker.Reset(max(d/16, time.Millisecond))

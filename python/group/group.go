@@ -68,7 +68,8 @@ type Group struct {
 	watching sync.WaitGroup
 }
 
-// Open starts listening for the other processes.
+// Open creates this process's endpoint of a group and starts listening for the other processes. Share [Group.Peer]
+// with them, and then call [Group.Join].
 func Open(c Config) (*Group, error) {
 	inner, err := tcp.Listen(tcp.Config{
 		Listen: net.JoinHostPort(c.Bind, "0"), Job: "group", Secret: c.Secret, Version: protocol, Encrypt: c.Encrypt, CRC32C: kernels.CRC32C,

@@ -24,7 +24,7 @@ type Message struct {
 	Data kernels.Vector // owned by the group until Finished returns the ID
 }
 
-// A Receipt reports the outcome of a message.
+// A Receipt reports that the point-to-point [Message] with the given ID has completed or failed.
 type Receipt struct {
 	ID   int64
 	Peer int
@@ -62,8 +62,8 @@ func newMailbox(mesh transport.Mesh, rank, size int) *mailbox {
 	return b
 }
 
-// Post starts a message without waiting for the peer. Any goroutine may call it. If it succeeds, Finished later
-// returns a receipt for the message.
+// Post starts a point-to-point send or receive without waiting for the peer. Any goroutine may call it. If it
+// succeeds, Finished later returns a receipt for the message.
 func (g *Group) Post(m Message) error {
 	if err := g.messages.post(m); err != nil || !m.Send {
 		return err
@@ -76,8 +76,8 @@ func (g *Group) Post(m Message) error {
 	return nil
 }
 
-// Finished waits for the next message to complete. It returns false once the group is closed and all messages have
-// completed.
+// Finished waits for the next message started by Post to complete, and returns its receipt. It returns false once
+// the group is closed and all messages have completed.
 func (g *Group) Finished() (Receipt, bool) {
 	b := g.messages
 	b.mu.Lock()
@@ -134,7 +134,7 @@ func (b *mailbox) handleNotice(n notice) {
 	}
 }
 
-// transfer starts transferring the data of a message that n has matched.
+// transfer starts a goroutine that sends or receives the data of message m, which the peer's notice n has matched.
 func (b *mailbox) transfer(m Message, n notice) {
 	b.running.Go(func() {
 		var err error
@@ -159,7 +159,8 @@ func (b *mailbox) finish(r Receipt) {
 	b.changed.Broadcast()
 }
 
-// lose fails the messages that cannot complete without peer.
+// lose records that the connection to peer has failed with cause, and fails the waiting messages that cannot
+// complete without that peer.
 func (b *mailbox) lose(peer int, cause error) {
 	b.mu.Lock()
 	defer b.mu.Unlock()

@@ -22,8 +22,9 @@ type options struct {
 	KeyOnly bool    `json:"key_only"` // some rank lacks the job's secret, so none uses it
 }
 
-// OpenFrom opens a group from JSON-encoded options. If gorun started the ranks, its flags apply, and the job's
-// secret keeps out anyone who can read only the key.
+// OpenFrom is like [Open], but takes JSON-encoded options and reads further settings from environment variables
+// through lookup. If gorun started the ranks, its flags apply, and the job's secret is mixed into the group's key,
+// so that knowing the key alone is not enough to join.
 func OpenFrom(text []byte, lookup func(string) (string, bool)) (*Group, error) {
 	var o options
 	if err := json.Unmarshal(text, &o); err != nil {

@@ -10,13 +10,15 @@ import (
 	"github.com/gorun-ml/gorun/kernels"
 )
 
-// The group's communicator does not use these lanes, because it has a single lane and creates no subgroups.
+// The transport lanes (separate connections to a peer) that carry point-to-point control frames and data. The
+// group's communicator does not use them, because it has a single lane and creates no subgroups.
 const (
 	noticeLane = transport.QuietLane + 1
 	dataLane   = transport.QuietLane - 1
 )
 
-// A notice is a control frame that offers a message or accepts an offer.
+// A notice is a control frame of the point-to-point protocol. A sender uses one to offer a message, and the
+// receiver replies with one to accept it.
 type notice struct {
 	from    int
 	accepts bool
@@ -46,7 +48,8 @@ func decodeNotice(from int, b [noticeBytes]byte) notice {
 	return notice{from: from, id: at(0), tag: at(8), bytes: int(at(16)), of: kernels.Type(b[24]), accepts: b[25] != 0}
 }
 
-// matches reports whether m is waiting for this notice.
+// matches reports whether n is the notice that m is waiting for: the acceptance of a send, or an offer that fits a
+// receive.
 func (n notice) matches(m Message) bool {
 	if m.Send {
 		return n.accepts && n.from == m.Peer && n.id == m.ID
@@ -98,7 +101,8 @@ func (r *route) send(data []byte) error {
 	return r.pieces(data, transport.Conn.Send)
 }
 
-// receive accepts one offer at a time, so that the next data to arrive belongs to that offer.
+// receive accepts the peer's offer with the given ID, and reads the message into data. It handles one offer at a
+// time, so that the next data to arrive belongs to that offer.
 func (r *route) receive(id int64, data []byte) error {
 	r.receiving.Lock()
 	defer r.receiving.Unlock()

@@ -120,8 +120,9 @@ func gorun_join(number C.int64_t, rank C.int32_t, text *C.char, failed **C.char)
 
 var errDestroyed = errors.New("the process group was destroyed")
 
-// gorun_do runs an operation and returns an error string, or NULL. The error is a result rather than an argument
-// because each argument adds overhead in Python. For the same reason, the handle is a plain int.
+// gorun_do runs a collective operation on the group whose handle is number, and returns an error string, or NULL.
+// The error is a result rather than an argument because each argument adds overhead in Python. For the same reason,
+// the handle is a plain int.
 //
 //export gorun_do
 func gorun_do(number C.int, c *C.gorun_call) (failed *C.char) {

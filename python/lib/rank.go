@@ -69,7 +69,8 @@ func gorun_rank_setenv(name, value *C.char) *C.char {
 	return failure(os.Setenv(C.GoString(name), C.GoString(value)))
 }
 
-// gorun_rank_next returns the JSON of rank.News.
+// gorun_rank_next waits up to 100 ms for the job's next generation (a period with fixed membership) or for its end.
+// It returns a [rank.News] as JSON.
 //
 //export gorun_rank_next
 func gorun_rank_next() *C.char { return encoded(self().Next(100 * time.Millisecond)) }
@@ -123,7 +124,9 @@ func gorun_rank_waiting(on C.int64_t) { self().Generation().Session().Waiting(on
 //export gorun_rank_check
 func gorun_rank_check() *C.char { return failure(self().Generation().Check()) }
 
-// gorun_rank_idle calls Generation.Idle, and also reports how many steps completed during the call.
+// gorun_rank_idle lets a rank that has run out of data take part in the other ranks' all-reduces (see
+// [rank.Generation.Idle]). It stores the rank that became idle last in *last, and the number of steps that
+// completed during the call in *steps.
 //
 //export gorun_rank_idle
 func gorun_rank_idle(last, steps *C.int64_t) *C.char {

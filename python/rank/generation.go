@@ -13,8 +13,9 @@ import (
 	"github.com/gorun-ml/gorun/worker"
 )
 
-// A Generation provides the operations available to a rank between Next and Leave. Each group runs one operation at
-// a time. Group 0 contains all ranks.
+// A Generation is a rank's handle on one generation of the job, a period with fixed membership. It is valid from
+// [Rank.Next] until [Rank.Leave]. It numbers the process groups that the rank belongs to, and group 0 contains all
+// ranks. Each group runs one operation at a time.
 type Generation struct {
 	ctx     context.Context // canceled when the generation ends
 	session *worker.Session
@@ -28,8 +29,8 @@ func (g *Generation) Session() *worker.Session { return g.session }
 // Err returns the error that ended the generation, or nil while it is active.
 func (g *Generation) Err() error { return cmp.Or(g.session.Err(), g.session.Comm().Err()) }
 
-// Check is like Err, for a rank that is blocked outside gorun's operations, for example in NCCL. Any goroutine may
-// call it.
+// Check returns an error if the generation has been canceled or its communicator has failed. Unlike Err, it is
+// meant for a rank that is blocked outside gorun's operations, for example in NCCL. Any goroutine may call it.
 func (g *Generation) Check() error { return cmp.Or(context.Cause(g.ctx), g.session.Comm().Err()) }
 
 // Group creates a group of the given ranks, identified by number. All of those ranks must call it.
@@ -43,7 +44,8 @@ func (g *Generation) Group(number int, ranks []int) error {
 	return err
 }
 
-// Ungroup releases a group's connections.
+// Ungroup closes the connections of the process group with the given number. It does nothing if there is no such
+// group.
 func (g *Generation) Ungroup(number int) error {
 	if comm, ok := g.groups.LoadAndDelete(number); ok {
 		return comm.(*collective.Comm).Close()
@@ -70,9 +72,9 @@ func (g *Generation) Comm(number int) (*collective.Comm, error) {
 	return comm.(*collective.Comm), nil
 }
 
-// Do runs an operation. about describes the operation and must be the same on all ranks; otherwise they get a
-// Disagreement. It is "" for the later phases of an operation that the ranks have already agreed on. An AllGather
-// with DstCounts gathers parts of those lengths.
+// Do runs the collective operation c on comm. about describes the operation and must be the same on all ranks;
+// otherwise they get a Disagreement. It is "" for the later phases of an operation that the ranks have already
+// agreed on. In an AllGather with DstCounts, each rank contributes the number of elements given there.
 func (g *Generation) Do(comm *collective.Comm, about string, c group.Call) error {
 	g.session.Waiting(true)
 	defer g.session.Waiting(false)
@@ -87,11 +89,13 @@ func (g *Generation) Do(comm *collective.Comm, about string, c group.Call) error
 	return c.Run(comm)
 }
 
-// Hold registers a new snapshot, given a JSON table of its tensors. Their memory must not change until the next
-// snapshot. An empty table withdraws the snapshot.
+// Hold registers a snapshot of the program's training state, from which checkpoints are written. table is a JSON
+// list of the snapshot's tensors (see [Stored]). Their memory must not change until the next snapshot. An empty
+// table withdraws the snapshot.
 func (g *Generation) Hold(table []byte) { g.state.hold(g.session.StepsDone(), table) }
 
-// EndStep calls Session.EndStep. If the step has a snapshot, table is as for Hold; otherwise it is nil.
+// EndStep completes a training step, after checking that all ranks are at the end of a step. If the program took a
+// snapshot of its state in this step, table lists its tensors as for [Generation.Hold]. Otherwise table is nil.
 func (g *Generation) EndStep(o worker.Outcome, table []byte) error {
 	if o.Snapshot = table != nil; o.Snapshot {
 		g.state.hold(g.session.StepsDone()+1, table)

@@ -56,17 +56,22 @@ func idling() intent {
 
 func (i intent) kind() group.Kind { return group.Kind(i[intentKind]) }
 
-// feasible reports whether the ranks can proceed, given the maximum i of their intents.
+// feasible reports whether the ranks can run their next operation, given that i is the elementwise maximum of their
+// intents. All active ranks must have the same operation. If some ranks are idle, it must be one to which they can
+// contribute zeros.
 func (i intent) feasible() bool {
 	op := kernels.Op(i[intentOp])
 	takesZeros := i.kind() == endOfStep || i.kind() == group.Barrier || i.kind() == group.AllReduce && (op == kernels.Sum || op == kernels.Average)
 	return i == idling() || i[intentHash] == ^i[intentInverse] && (i[intentIdle] == 0 || takesZeros)
 }
 
-// aboutBytes is the maximum length of a description in an error.
+// aboutBytes is the number of bytes of an operation's description that ranks exchange to build a Disagreement
+// error.
 const aboutBytes = 400
 
-// agree returns the operation that all ranks are about to run, or a Disagreement that names two conflicting ranks.
+// agree checks that all ranks of comm are about to run the same operation, by all-reducing their intents. own is
+// this rank's intent, and about describes it. agree returns the combined intent, or a Disagreement that names two
+// conflicting ranks.
 func agree(comm *collective.Comm, about string, own intent) (intent, error) {
 	if err := comm.Lane(0).AllReduceNamed("before "+about, kernels.Of(own[:]), kernels.Max); err != nil || own.feasible() {
 		return own, err

@@ -34,7 +34,8 @@ type Rank struct {
 	state   state
 }
 
-// A Place is a rank's position in a generation.
+// A Place is a rank's position in the job, overall and on its host, during one generation (a period with fixed
+// membership).
 type Place struct {
 	Generation uint64 `json:"generation"`
 	Rank       int    `json:"rank"`
@@ -55,14 +56,16 @@ type End struct {
 	Error  string `json:"error"` // "" if there is no error, or if the launcher reports it
 }
 
-// News is the result of Next. Either Place or End is set, or neither if Next timed out.
+// News is the result of [Rank.Next]. Place is set if a new generation has begun, and End if the job is over for
+// this rank. Neither is set if Next timed out.
 type News struct {
 	Place    *Place   `json:"place,omitempty"`
 	Restored []Stored `json:"restored,omitempty"` // tensors of a checkpoint; valid until Hold
 	End      *End     `json:"end,omitempty"`
 }
 
-// Start starts joining the job specified by the environment.
+// Start begins to join the gorun job that the environment specifies, and returns without waiting. Call [Rank.Next]
+// to wait for the first generation.
 func Start() *Rank {
 	stop := make(chan struct{})
 	r := &Rank{Stop: sync.OnceFunc(func() { close(stop) }), begun: make(chan *Generation), results: make(chan error), ended: make(chan struct{})}

@@ -13,7 +13,8 @@ import (
 	"github.com/gorun-ml/gorun/worker/checkpoint"
 )
 
-// Stored describes a tensor at a fixed memory address.
+// Stored describes a tensor of a state snapshot or a restored checkpoint by its memory address, so that Go and
+// Python can share it without copying.
 type Stored struct {
 	Name  string       `json:"name"`
 	Type  kernels.Type `json:"type"`
@@ -22,10 +23,12 @@ type Stored struct {
 	Bytes int          `json:"bytes"`
 }
 
-// objects is the name of the snapshot tensor that holds all non-tensor values.
+// objects is the name of the tensor in which a snapshot of a Python program's state stores all of its non-tensor
+// values.
 const objects = "python.objects"
 
-// state is the program's latest snapshot. The program owns its memory.
+// state holds the latest snapshot of the Python program's training state, and any tensors restored from a
+// checkpoint. The program owns the snapshot's memory.
 type state struct {
 	held  bool
 	steps int

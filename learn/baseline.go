@@ -17,7 +17,7 @@ import (
 // rowsPerParameter is the number of training rows per parameter above which a model is assumed not to overfit.
 const rowsPerParameter = 10
 
-// input wraps rows of width cells as a model's input tensor.
+// input returns cells, a row-major matrix with width columns, as the input tensor of a model.
 func input(cells []float32, width int) []serving.Tensor {
 	return []serving.Tensor{{Name: "input", Type: serving.FP32, Shape: []int{len(cells) / width, width}, Data: kernels.Of(cells).Bytes}}
 }
@@ -52,14 +52,16 @@ func driftBaseline(m *onnx.Model, from *samples, p *bundle.Preprocessing) ([]bas
 	return all, nil
 }
 
-// unwatchOutputs removes the counts that the drift of outputs would be measured against.
+// unwatchOutputs removes the output columns from a drift baseline, so that the server doesn't monitor the model's
+// outputs for drift.
 func unwatchOutputs(all []baseline.Distribution) {
 	for i := range all {
 		all[i].Columns = slices.DeleteFunc(all[i].Columns, func(c baseline.Column) bool { return c.Output })
 	}
 }
 
-// parameters counts the floats of a graph: weights, thresholds and leaves.
+// parameters returns the number of float32 parameters in an ONNX graph, such as weights, split thresholds and leaf
+// values.
 func parameters(m *onnx.Model) (count int) {
 	for _, t := range m.Tensors {
 		if t.Type == onnx.Float32 {
@@ -75,9 +77,9 @@ func parameters(m *onnx.Model) (count int) {
 	return count
 }
 
-// measure returns the distributions of e's inputs and outputs, named after columns and classes. Categorical columns
-// get no distribution, because the mean of their indices is meaningless. Their counts are attached to the next
-// distribution.
+// measure runs the model e on the rows in cells and returns the distributions of its inputs and outputs for a drift
+// baseline, named after columns and classes. Categorical columns get no distribution, because the mean of their
+// indices is meaningless. Their counts are attached to the next distribution.
 func measure(e serving.Model, cells []float32, p *bundle.Preprocessing) ([]baseline.Distribution, error) {
 	var batches [][]serving.Tensor
 	const batch = 16 // small, because preprocessing can make rows much wider
@@ -90,7 +92,7 @@ func measure(e serving.Model, cells []float32, p *bundle.Preprocessing) ([]basel
 	}
 	all, err := baseline.MeasureTable(e, batches, categorical)
 	var kept []baseline.Distribution
-	var counted []baseline.Column // of categories
+	var counted []baseline.Column // counts of categorical columns, for the next distribution
 	for _, d := range all {
 		of, number, _ := strings.Cut(d.Name, ".")
 		at, pooled := strconv.Atoi(number)
@@ -109,7 +111,8 @@ func measure(e serving.Model, cells []float32, p *bundle.Preprocessing) ([]basel
 	return kept, err
 }
 
-// needsAll reports whether the graph returns NaN for a row whose values are all missing.
+// needsAll reports whether a model cannot handle missing values, that is, whether its graph returns NaN for a row
+// whose values are all missing.
 func needsAll(scores *onnx.Model) (bool, error) {
 	e, err := engine.Load(scores)
 	if err != nil {

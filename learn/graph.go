@@ -10,7 +10,7 @@ import (
 	"github.com/gorun-ml/gorun/serving/onnx"
 )
 
-// rows is the first dimension of all inputs and outputs.
+// rows is the symbolic batch dimension, which comes first in all inputs and outputs of a saved ONNX graph.
 var rows = onnx.Dim{Name: "rows"}
 
 // matrix declares a float32 graph value of shape (rows, width).
@@ -18,7 +18,8 @@ func matrix(name string, width int) onnx.Value {
 	return onnx.Value{Name: name, Type: onnx.Float32, Shape: []onnx.Dim{rows, {Size: width}}}
 }
 
-// widthOf returns the number of columns, or 0 if values is not a single float32 matrix.
+// widthOf returns the number of columns of an ONNX graph's only input or output. It returns 0 if values is not a
+// single float32 matrix.
 func widthOf(values []onnx.Value) int {
 	if len(values) != 1 || values[0].Type != onnx.Float32 || len(values[0].Shape) != 2 {
 		return 0
@@ -67,7 +68,8 @@ func join(columns int, chain []Model) (*onnx.Model, error) {
 	return whole, whole.Check()
 }
 
-// merged adds the operator sets of m to those of the models before it.
+// merged returns sets with the ONNX operator sets of m added. It returns an error if m needs a different version of
+// a set that is already listed.
 func merged(sets []onnx.Set, m *onnx.Model) ([]onnx.Set, error) {
 	for _, s := range append([]onnx.Set{{Version: m.Set("")}}, m.Sets...) {
 		switch at := slices.IndexFunc(sets, func(other onnx.Set) bool { return other.Domain == s.Domain }); {
@@ -81,9 +83,9 @@ func merged(sets []onnx.Set, m *onnx.Model) ([]onnx.Set, error) {
 	return sets, nil
 }
 
-// linked returns the graph scores extended with the nodes that turn scores into predictions. The outputs are
-// "label" and "probabilities" for a classifier, "cluster" for clustering, "prediction" for a single score of a
-// target, and otherwise "components".
+// linked returns a copy of the ONNX graph scores, extended with nodes that apply link to turn the raw scores into
+// predictions. The outputs are "label" and "probabilities" for a classifier, "cluster" for clustering, "prediction"
+// for a single score of a target, and otherwise "components".
 func linked(scores *onnx.Model, link Link, labels []string, targeted bool) (*onnx.Model, error) {
 	m := *scores
 	m.Nodes, m.Tensors = slices.Clone(m.Nodes), slices.Clone(m.Tensors)

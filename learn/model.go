@@ -8,7 +8,7 @@ import "github.com/gorun-ml/gorun/serving/onnx"
 // A Link is the function that turns a model's raw scores into its prediction.
 type Link int
 
-// The links.
+// The link functions.
 const (
 	// None returns the scores unchanged, as for regression or PCA.
 	None Link = iota

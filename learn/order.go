@@ -24,12 +24,13 @@ func newestColumns(dir string) []string {
 	return p.Columns
 }
 
-// order lets a new version accept columns in the previous version's order, so that clients that send rows without
-// column names keep getting correct predictions. order[c] is the position of the table's column c in such a row. As
-// a Model, it permutes those rows into the table's order.
+// order is a column permutation. It lets a new version of a bundle accept columns in the previous version's order,
+// so that clients that send rows without column names keep getting correct predictions. order[c] is the position of
+// the table's column c in such a row. As a Model, it permutes those rows into the table's order.
 type order []int64
 
-// orderOf returns nil unless before is a different ordering of the same columns.
+// orderOf returns the position of each column in before, the column names of the bundle's previous version. It
+// returns nil unless before has the same columns in a different order.
 func orderOf(columns []table.Column, before []string) (o order) {
 	positions := make(map[string]int, len(before))
 	for at, name := range before {

@@ -9,8 +9,8 @@ import (
 	"github.com/gorun-ml/gorun/worker"
 )
 
-// A sample has at most sampleRows rows and sampleCells cells. No sample is taken if fewer than sampleLeast rows
-// would fit.
+// The sample of a table for the drift baseline has at most sampleRows rows and sampleCells cells. No sample is
+// taken if fewer than sampleLeast rows would fit.
 const (
 	sampleRows  = 1000
 	sampleCells = 1 << 20
@@ -25,7 +25,8 @@ type samples struct {
 	counts     [][]int32 // row counts by column and category
 }
 
-// collect samples the tables that SaveValidated takes. It is collective.
+// collect samples rows of the whole table t, and of the validation table held if it is not nil, for the drift
+// baseline. It is collective.
 func collect(s *worker.Session, t, train, held *table.Table) (from *samples, err error) {
 	from = &samples{trained: train.Rows(), split: train.Rows() < t.Rows()}
 	if from.rows, err = sample(s, t); err != nil || from.rows == nil {

@@ -13,7 +13,8 @@ import (
 	"github.com/gorun-ml/gorun/worker"
 )
 
-// The graph's name and producer. They omit the bundle's name, so that equal models produce equal files.
+// The name and producer fields of a saved ONNX graph. They omit the bundle's name, so that equal models produce
+// equal files.
 const graphName, producer = "table", "gorun learn"
 
 // Check returns an error if Save would reject dir, because its name is not a valid model name or it contains
@@ -53,7 +54,8 @@ func SaveValidated(s *worker.Session, dir string, t, train, held *table.Table, c
 	return export.Finished(s, dir, v)
 }
 
-// version builds the bundle version for a chain. before lists the columns of the bundle's newest version.
+// version builds a new bundle version from a chain of models: its ONNX graph, preprocessing, metrics and drift
+// baseline. before lists the columns of the bundle's newest version.
 func version(t *table.Table, from *samples, chain []Model, before []string) (v bundle.Version, err error) {
 	columns := t.Columns()
 	scores, err := join(len(columns), chain)
@@ -95,7 +97,8 @@ func version(t *table.Table, from *samples, chain []Model, before []string) (v b
 	return v, err
 }
 
-// preprocessing describes how request cells are converted to the input of a model with these columns.
+// preprocessing returns the bundle's description of how the server converts the cells of a request to the input of
+// a model with these columns.
 func preprocessing(columns []table.Column, sparse bool) *bundle.Preprocessing {
 	p := &bundle.Preprocessing{Table: &bundle.Table{Sparse: sparse, Categories: make(map[string][]string), Kinds: make(map[string]string)}}
 	if p.Table.Numbered = numbered(columns); sparse && p.Table.Numbered != nil {

@@ -17,7 +17,8 @@ type centres struct {
 	bias       []float32 // -|center|²/2, so that row·center + bias = (|row|² − distance²)/2
 }
 
-// set replaces the centers with rows. It retains the slice.
+// set replaces the centers with rows, a row-major matrix with one center of d coordinates per row. It retains the
+// slice.
 func (c *centres) set(rows []float32, d int) {
 	k := len(rows) / d
 	c.k, c.d, c.rows = k, d, rows
@@ -39,7 +40,8 @@ func (c *centres) set(rows []float32, d int) {
 	}
 }
 
-// distance is the squared distance of a row to a centre. It defines which centre is the nearest.
+// distance returns the squared distance from a row of b to a center, in float64. This value, not the faster float32
+// score, decides which center is nearest.
 func (c *centres) distance(b *table.Block, row, centre int) (sum float64) {
 	index, values := matrix.Row(b, c.d, row)
 	to := c.rows[centre*c.d:][:c.d]
@@ -67,22 +69,24 @@ func between(x, y []float32) (sum float64) {
 	return sum
 }
 
-// scores returns the products of a block's rows with all centres, plus the bias.
+// scores returns row·center + bias for each row of b and each center, as a rows × k matrix in t's scratch memory. A
+// nearer center has a higher score.
 func (c *centres) scores(t *matrix.Thread, b *table.Block) []float32 {
 	scores := matrix.Grown(&t.Scores, b.Rows*c.k)
 	t.Times(b, c.transposed, c.k, c.bias, scores)
 	return scores
 }
 
-// rounding bounds the error of a squared distance computed from scores, relative to the sum of the two squared
-// norms. The bound holds for a float32 sum of this many terms, in any order.
+// rounding returns a bound on the error of a squared distance that is derived from a float32 score (see
+// centres.scores), relative to the sum of the squared norms of the row and the center. The bound holds for a dot
+// product of this many terms, summed in any order.
 func rounding(terms int) float64 { return float64(terms+8) * 0x1p-23 }
 
-// underflow bounds the error from products that underflow float32.
+// underflow bounds the absolute error that float32 underflow in a dot product adds to a squared distance.
 const underflow = 1e-36
 
-// estimate returns a row's squared distance to a center. It derives the distance from the score, unless the
-// rounding error would be significant.
+// estimate returns the squared distance from a row of b to a center. It derives the distance from the row's score
+// for that center and its squared norm, square, unless the rounding error would be significant.
 func (c *centres) estimate(b *table.Block, row, centre int, square float64, terms int, score float32) float64 {
 	if far := square - 2*float64(score); far > 4*rounding(terms)*(square+c.squares[centre])+underflow {
 		return far

@@ -54,7 +54,7 @@ const (
 	mostNumbers  = 1 << 27
 )
 
-// position is the fixed-size part of the checkpointed state.
+// position records the progress of a k-means run. It is the fixed-size part of the checkpointed state.
 type position struct {
 	Clusters, Iterations int64
 	Measured             int64 // the iteration count at which Inertia was computed

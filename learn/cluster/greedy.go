@@ -9,14 +9,15 @@ import (
 	"github.com/gorun-ml/gorun/learn/table"
 )
 
-// Limits on the work spent clustering the candidates.
+// Limits on the number of restarts, and of Lloyd iterations per restart, when the candidates that k-means|| sampled
+// are clustered locally.
 const (
 	mostStarts      = 20
 	localIterations = 30
 )
 
-// around returns a space for the block b, which is replicated on every rank. The weights of b must add up to the
-// total weight of s.
+// around returns a local space whose only rows are those of b, a block that is replicated on every rank. Clustering
+// it needs no communication. The weights of b must add up to the total weight of s.
 func (s *space) around(b table.Block) *space {
 	rows := *s.Rows
 	rows.Blocks = []table.Block{b}
@@ -39,8 +40,9 @@ func (s *space) around(b table.Block) *space {
 	return local
 }
 
-// best clusters the candidates several times and returns the centers with the lowest inertia. All runs together
-// cost about as much as a few iterations over a table with tableValues values.
+// best runs k-means several times on s, a local space that holds the k-means|| candidates, and returns the centers
+// with the lowest inertia. All runs together cost about as much as a few iterations over a table with tableValues
+// values.
 func (s *space) best(k int, tableValues float64, random *rand.Rand) (best []float32, err error) {
 	b := &s.Blocks[0]
 	values := float64(len(b.Dense) + len(b.Values))

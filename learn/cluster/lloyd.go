@@ -42,10 +42,12 @@ func newLloyd(s *space, first []float32) *lloyd {
 	return l
 }
 
-// caution is the fraction by which margins are reduced to allow for rounding in their own computation.
+// caution is the fraction by which each row's distance margin (see member) is reduced, to allow for rounding error
+// in the margin itself.
 const caution = 1e-6
 
-// assign puts a block's rows into the clusters of their nearest centres.
+// assign assigns each row of a block to its nearest center and updates the per-cluster sums. It skips rows whose
+// margin proves that their cluster hasn't changed.
 func (l *lloyd) assign(t *matrix.Thread, block int) {
 	b, members, k := &l.Blocks[block], l.members[block], l.centres.k
 	var room [table.BlockRows]int32
@@ -80,7 +82,7 @@ func (l *lloyd) assign(t *matrix.Thread, block int) {
 	}
 }
 
-// take copies some rows of a block.
+// take replaces the contents of the destination block with the given rows of b, and returns that block.
 func (s *space) take(to, b *table.Block, rows []int32) *table.Block {
 	empty(to, matrix.Sparse(b))
 	for _, i := range rows {
@@ -90,7 +92,7 @@ func (s *space) take(to, b *table.Block, rows []int32) *table.Block {
 	return to
 }
 
-// empty removes a block's rows, and keeps its memory.
+// empty truncates b to zero rows, in dense or sparse form, and keeps its memory for reuse.
 func empty(b *table.Block, sparse bool) {
 	*b = table.Block{Dense: b.Dense[:0], Starts: b.Starts[:0], Index: b.Index[:0], Values: b.Values[:0], Weight: b.Weight[:0]}
 	if sparse {
@@ -98,7 +100,7 @@ func empty(b *table.Block, sparse bool) {
 	}
 }
 
-// extend adds a row to a block.
+// extend appends a weighted row to b. index is ignored if b is dense.
 func extend(b *table.Block, index []int32, values []float32, weight float64) {
 	b.Rows, b.Weight = b.Rows+1, append(b.Weight, float32(weight))
 	if !matrix.Sparse(b) {

@@ -11,7 +11,8 @@ import (
 	"github.com/gorun-ml/gorun/learn/table"
 )
 
-// A pick is a shifted row that is a candidate for a center, in the form that is sent to all ranks.
+// A pick is a table row that was chosen as a candidate for a cluster center, in the form that is sent to all ranks.
+// Its values are shifted (see matrix.Shift).
 type pick struct {
 	Row      int
 	Distance float64
@@ -24,7 +25,8 @@ func (s *space) pick(b *table.Block, row int, distance float64) pick {
 	return pick{Row: b.First + row, Distance: distance, Index: slices.Clone(index), Values: slices.Clone(values)}
 }
 
-// spread writes a dense or sparse row to to in dense form.
+// spread writes a row in dense form to the destination slice. The row is given as index and values, and index is
+// empty if it is already dense.
 func (s *space) spread(to []float32, index []int32, values []float32) {
 	if len(index) < len(values) {
 		copy(to, values)
@@ -36,7 +38,8 @@ func (s *space) spread(to []float32, index []int32, values []float32) {
 	}
 }
 
-// gather returns the picks of all ranks, in the order of their rows. It is collective.
+// gather all-gathers the candidate rows that each rank picked, and returns them sorted by row number. It is
+// collective.
 func (s *space) gather(own []pick) ([]pick, error) {
 	var message bytes.Buffer
 	if err := gob.NewEncoder(&message).Encode(own); err != nil {

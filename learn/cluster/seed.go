@@ -13,8 +13,8 @@ import (
 // rounds is the number of sampling rounds of k-means||. More are run if there are still too few candidates.
 const rounds = 5
 
-// mostMeans is the largest candidates × columns for which sparse rows are averaged into dense means. The means also
-// must not have more than 16 times as many values as the table.
+// mostMeans is the largest candidates × columns for which k-means|| replaces each candidate of a sparse table with
+// the dense mean of its nearest rows. The means also must not have more than 16 times as many values as the table.
 const mostMeans = 1 << 25
 
 // sampler holds the state of k-means||. Each round samples rows with a probability proportional to their squared
@@ -53,7 +53,7 @@ func (s *space) seed(k int, seed uint64) ([]float32, error) {
 	return summary.best(k, w.values(), rand.New(rand.NewPCG(seed, math.MaxUint64)))
 }
 
-// values estimates the number of stored values in the table from the candidates.
+// values estimates the number of stored values in the table, by extrapolating from the rows sampled so far.
 func (w *sampler) values() float64 {
 	values := 0
 	for _, p := range w.candidates {
@@ -62,7 +62,8 @@ func (w *sampler) values() float64 {
 	return float64(values) / float64(len(w.candidates)) * float64(w.Table.Rows())
 }
 
-// draw samples distinct rows, each with probability rate × weight × squared distance.
+// draw runs one sampling round of k-means|| and returns the distinct rows that all ranks sampled. A row's
+// probability is rate × weight × squared distance to its nearest candidate. It is collective.
 func (w *sampler) draw(seed uint64, round int, rate float64) ([]pick, error) {
 	var picks []pick
 	err := w.Each(w.threads[:1], func(t *matrix.Thread, block int) {
@@ -88,7 +89,8 @@ func (w *sampler) draw(seed uint64, round int, rate float64) ([]pick, error) {
 	}), err
 }
 
-// admit adds candidates, and returns the weighted sum of all rows' squared distances.
+// admit adds newly sampled rows to the candidate centers and updates each row's nearest candidate. It returns the
+// weighted sum of all rows' squared distances to their nearest candidates. It is collective.
 func (w *sampler) admit(fresh []pick) (float64, error) {
 	d, before := w.Columns, len(w.candidates)
 	rows := make([]float32, len(fresh)*d)

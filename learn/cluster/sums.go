@@ -5,7 +5,8 @@ import (
 	"github.com/gorun-ml/gorun/learn/table"
 )
 
-// space holds the rows to cluster and their column statistics. Centers are expressed in shifted coordinates.
+// space holds the rows to cluster and their column statistics. Centers are expressed in shifted coordinates, that
+// is, after subtracting shift.
 type space struct {
 	*matrix.Rows
 	shift    matrix.Shift
@@ -16,7 +17,8 @@ type space struct {
 	scale    []float64 // fixed-point scale for each column's weighted values, followed by the scale for weights
 }
 
-// newSpace scales each column so that, by the Cauchy-Schwarz inequality, no sum of its values exceeds 2⁶¹.
+// newSpace returns the space for clustering rows. It chooses each column's fixed-point scale so that, by the
+// Cauchy-Schwarz inequality, no sum of its values exceeds 2⁶¹.
 func newSpace(rows *matrix.Rows, m matrix.Moments) *space {
 	d := rows.Columns
 	s := &space{Rows: rows, weight: m.Weight, scale: make([]float64, d+1)}

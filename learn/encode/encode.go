@@ -45,8 +45,8 @@ type rule struct {
 	*coding // nil for numeric columns and for method Keep
 }
 
-// coding encodes a categorical column. The level of a cell is the index of its category, or the number of
-// categories if the cell is missing.
+// coding maps a categorical column to its output columns, by one-hot, hash or target encoding. It is indexed by
+// level: the index of a cell's category, or the number of categories if the cell is missing.
 type coding struct {
 	names []string // output column names
 	slots []int32  // for OneHot and Hash: per level, the output column that is 1, or -1

@@ -7,8 +7,8 @@ import (
 	"github.com/gorun-ml/gorun/learn/table"
 )
 
-// informationBins is the number of quantile bins for numeric columns and numeric targets. Missing values get an
-// extra bin.
+// informationBins is the number of quantile bins into which numeric columns and numeric targets are discretized to
+// compute mutual information. Missing values get an extra bin.
 const informationBins = 16
 
 // classes returns the number of target classes and a function that maps a target to its class. A numeric target is
@@ -30,7 +30,7 @@ func (f *fitter) classes() (count int, of func(target float32) int, err error) {
 }
 
 // informations returns the mutual information of each column with the target. It sums the weight of each class in
-// each bin or category group of each column. Record 0 covers all rows.
+// each bin or category group of each column. The first record of sums (see tally) covers all rows.
 func (f *fitter) informations() ([]float64, error) {
 	classes, classOf, err := f.classes()
 	if err != nil {
@@ -78,8 +78,9 @@ func (f *fitter) informations() ([]float64, error) {
 	return scores, nil
 }
 
-// information returns the mutual information between the records of joint and the classes, whose total weights are
-// in all. It subtracts the bias expected by chance, about (records − 1)(classes − 1) / 2·rows (Miller 1955).
+// information returns the mutual information between a column and the target. joint is their weighted contingency
+// table, with one record per bin and one element per class, and all holds the total weight of each class. The
+// result excludes the bias expected by chance, about (records − 1)(classes − 1) / 2·rows (Miller 1955).
 func information(joint, all []float64, rows int) float64 {
 	total, classes := occupied(all)
 	sum, records := 0.0, 0

@@ -7,8 +7,9 @@ import (
 	"github.com/gorun-ml/gorun/worker"
 )
 
-// unit maps a column's range into [-1, 1], close to 0. Exact sums share one scale, so without this a column of
-// nanoseconds would cost a column of fractions its precision. Zeros stay zeros, so sparse rows can skip them.
+// unit is an affine map from a column's range into [-1, 1], close to 0. Exact sums share one fixed-point scale, so
+// without this map a column of large values, such as nanoseconds, would make a column of small fractions lose
+// precision. Zeros stay zeros, so sparse rows can skip them.
 type unit struct{ shift, size, per float64 }
 
 func unitOf(c table.Column) unit {
@@ -25,7 +26,8 @@ func (u unit) of(x float64) float64 { return (x - u.shift) * u.per }
 // moment holds the weight, mean and variance of the non-missing values of a numeric column.
 type moment struct{ weight, mean, variance float64 }
 
-// moment computes a moment from the total weight and the weighted sums of the mapped values and their squares.
+// moment returns a column's mean and variance in its original units, given the total weight and the weighted sums
+// of the values that u mapped and of their squares.
 func (u unit) moment(weight, sum, squares float64) moment {
 	if weight <= 0 {
 		return moment{}

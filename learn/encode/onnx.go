@@ -34,7 +34,8 @@ func (e *Encoder) ONNX() (*onnx.Model, error) {
 	return m, m.Check()
 }
 
-// addNumbers adds the nodes for some columns, if any, and appends the name of their result to parts.
+// addNumbers adds to g the nodes that select, impute and scale the given numeric columns, and appends the name of
+// their result to parts. It does nothing if columns is empty.
 func (e *Encoder) addNumbers(g *graph, parts []string, columns []int64) []string {
 	if len(columns) == 0 {
 		return parts
@@ -58,7 +59,7 @@ func (e *Encoder) addNumbers(g *graph, parts []string, columns []int64) []string
 	return append(parts, x)
 }
 
-// addCategories adds the nodes for one column, and returns the name of their result.
+// addCategories adds to g the nodes that encode categorical column c, and returns the name of their result.
 func (e *Encoder) addCategories(g *graph, c int) string {
 	r, categories := e.rules[c], len(e.from[c].Categories)
 	keys, values := make([]float32, categories+1), make([]int64, categories+1)
@@ -81,7 +82,7 @@ func (e *Encoder) addCategories(g *graph, c int) string {
 	return g.add("ai.onnx.ml.OneHotEncoder", []string{x}, onnx.Attribute{Name: "cats_int64s", Value: slots}, onnx.Attribute{Name: "zeros", Value: int64(1)})
 }
 
-// across selects the column axis.
+// across is the ONNX attribute axis=1, which makes an operator work along the columns.
 var across = onnx.Attribute{Name: "axis", Value: int64(1)}
 
 // graph is an ONNX model under construction, whose values get sequentially numbered names.

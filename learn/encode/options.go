@@ -16,7 +16,7 @@ type Method string
 
 // The encoding methods. All of them treat a category that was not seen in training as a missing value.
 const (
-	// Keep leaves the column as it is, for trees.
+	// Keep leaves a categorical column unencoded, as category indices, which suits decision trees.
 	Keep Method = "keep"
 	// OneHot creates one column per frequent category and one shared by all rare categories. A missing value is 0
 	// in every column.
@@ -31,7 +31,7 @@ const (
 // A Criterion is a scoring function for feature selection.
 type Criterion string
 
-// The criteria.
+// The feature selection criteria.
 const (
 	// Variance is the variance of a numeric column, or the Gini impurity of a categorical one. It needs no target.
 	Variance Criterion = "variance"

@@ -9,7 +9,7 @@ import (
 	"github.com/gorun-ml/gorun/worker"
 )
 
-// mostSums limits the number of sums in a pass. Each takes about 40 bytes.
+// mostSums limits the number of exact sums that one pass over the table may accumulate. Each takes about 40 bytes.
 const mostSums = 1 << 24
 
 // fitter holds the state of one call to Fit, including the statistics computed so far.
@@ -27,8 +27,9 @@ type fitter struct {
 	weights [][]float64 // per categorical column, the weight of each level
 }
 
-// kept returns the n values that an earlier generation stored in the session. If there are none, it calls find and
-// stores the result in a step.
+// kept returns the n values of the statistic that what names. If the session's checkpointed state holds them, as it
+// does after a recovery, they are not recomputed. Otherwise kept calls find and stores the result in a session
+// step.
 func (f *fitter) kept(what string, n int, find func() ([]float64, error)) ([]float64, error) {
 	f.passes++
 	name := f.name + "-" + what
@@ -57,7 +58,8 @@ func (f *fitter) kept(what string, n int, find func() ([]float64, error)) ([]flo
 	})
 }
 
-// tally accumulates records of sums for one block. Its cost is proportional to the records that the block touches.
+// tally accumulates sums over one block of rows. The sums form records of width elements each, such as one record
+// per category. Its cost is proportional to the number of records that the block touches.
 type tally struct {
 	width   int
 	sums    []float64
@@ -65,7 +67,7 @@ type tally struct {
 	touched []int
 }
 
-// at returns record i for the caller to add to.
+// at returns the sums of record i for the caller to add to, and marks the record as touched.
 func (t *tally) at(i int) []float64 {
 	if !t.marked[i] {
 		t.marked[i], t.touched = true, append(t.touched, i)
@@ -73,7 +75,8 @@ func (t *tally) at(i int) []float64 {
 	return t.sums[i*t.width:][:t.width]
 }
 
-// pass calls count for every row to accumulate records of width sums each, and returns the totals over all ranks.
+// pass makes one pass over the table, in which count adds each row to a tally of records × width sums. It returns
+// the totals over all ranks. what describes the pass in error messages.
 func (f *fitter) pass(what string, records, width int, count func(to *tally, r *row)) ([]float64, error) {
 	if records*width > mostSums {
 		return nil, worker.BadInput(fmt.Errorf("%s takes %d sums, and the limit is %d: "+

@@ -19,7 +19,9 @@ func (f *fitter) scores() ([]float64, error) {
 	return f.kept("scores", len(f.t.Columns()), find)
 }
 
-// best returns the columns to keep, in ascending order. Ties go to the earlier column.
+// best returns the indices of the columns that feature selection keeps, in ascending order: those with a positive
+// score, or all if scores is nil. If most is positive, only that many top-scoring columns are kept, and ties go to
+// the earlier column.
 func best(scores []float64, columns, most int) (kept []int) {
 	for c := range columns {
 		if scores == nil || scores[c] > 0 {
@@ -57,15 +59,16 @@ func (f *fitter) gains() ([]float64, error) {
 	return scores, nil
 }
 
-// pools maps each level of column c to one of count groups. Rare categories share a group, because each alone would
-// appear to predict the target. It returns nil for a numeric column.
+// pools groups the categories of column c for feature selection, and returns the group of each level (see coding)
+// and the number of groups. Rare categories share a group, because each alone would appear to predict the target.
+// It returns nil for a numeric column.
 func (f *fitter) pools(c, classes int) (places []int32, count int) {
 	if f.rows[c] == nil {
 		return nil, 0
 	}
 	k := oneHot(f.t.Columns()[c], f.rows[c], 5*classes, math.MaxInt)
 	for l := range k.slots {
-		k.slots[l]++ // place 0 is for missing values
+		k.slots[l]++ // group 0 is for missing values
 	}
 	return k.slots, len(k.names) + 1
 }
@@ -121,7 +124,8 @@ func (f *fitter) correlations() ([]float64, error) {
 	return scores, nil
 }
 
-// squaredMean returns a record's weight times the squared norm of its mean response.
+// squaredMean returns the weight of a group of rows times the squared norm of their mean target vector. record
+// holds the group's sums, as response.add accumulates them.
 func squaredMean(record []float64) (sum float64) {
 	for _, v := range record[1:] {
 		sum += v * v / record[0]
@@ -129,7 +133,9 @@ func squaredMean(record []float64) (sum float64) {
 	return sum
 }
 
-// explainedByPools returns the between-group sum of squares and its degrees of freedom.
+// explainedByPools returns the target's between-group sum of squares for the category groups of one column, as in
+// ANOVA, and its degrees of freedom. records holds the sums of each group, and all holds the sums of the whole
+// table.
 func explainedByPools(records, all []float64) (sum float64, terms int) {
 	for record := range slices.Chunk(records, len(all)) {
 		if record[0] > 0 {

@@ -10,8 +10,9 @@ import (
 	"github.com/gorun-ml/gorun/learn/table"
 )
 
-// oneHot assigns a column to each category with at least least rows, preferring the most frequent if width is too
-// small. The remaining categories share the last column. rows holds the count of each level.
+// oneHot returns the one-hot coding of a categorical column, with at most width output columns. A category gets its
+// own output column if its row count reaches least, and the most frequent are preferred if width is too small. The
+// remaining categories share the last column. rows holds the row count of each level.
 func oneHot(column table.Column, rows []float64, least, width int) *coding {
 	var seen []int
 	for c := range column.Categories {
@@ -41,7 +42,8 @@ func oneHot(column table.Column, rows []float64, least, width int) *coding {
 	return k
 }
 
-// hashed hashes category names into width buckets. Only non-empty buckets become columns.
+// hashed returns the coding of a categorical column that hashes category names into width buckets. Only non-empty
+// buckets become output columns.
 func hashed(column table.Column, rows []float64, width int) *coding {
 	buckets := make([]uint64, len(column.Categories))
 	var used []uint64

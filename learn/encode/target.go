@@ -7,7 +7,8 @@ import (
 	"slices"
 )
 
-// response represents a target as a vector: a single value mapped by unit, or a one-hot class.
+// response converts a row's target to a vector: a single normalized value (see unit) for regression, or a one-hot
+// vector for classification.
 type response struct {
 	unit
 	classes []string
@@ -31,21 +32,24 @@ func (y response) of(target float32) (k int, value float64) {
 	return 0, y.unit.of(float64(target))
 }
 
-// add adds a row to a record: its weight, and then its weighted vector.
+// add adds row r to the sums in record: its weight to record[0], and its weighted target vector to the remaining
+// elements.
 func (y response) add(record []float64, r *row) {
 	k, value := y.of(r.target)
 	record[0] += r.weight
 	record[1+k] += r.weight * value
 }
 
-// fold returns the fold of a training row.
+// fold returns the target-encoding fold that a training row is assigned to. It depends only on the seed and the row
+// number.
 func (o *Options) fold(row int) int {
 	var random rand.PCG
 	random.Seed(o.Seed, uint64(row))
 	return int(random.Uint64() % uint64(o.Folds))
 }
 
-// byTarget computes the mean response of each level of a column, once without each fold and once from all rows.
+// byTarget returns the target encoding of column c. It computes each category's mean target once per fold, leaving
+// that fold out, and once from all rows.
 func (f *fitter) byTarget(c int) (*coding, error) {
 	column, y, folds := f.t.Columns()[c], f.response(), f.options.Folds
 	k := &coding{}
@@ -85,8 +89,8 @@ func (f *fitter) byTarget(c int) (*coding, error) {
 	return k, nil
 }
 
-// means converts the records of each fold and level into smoothed means, keeping the last width elements of each.
-// The global mean used for smoothing also excludes the fold.
+// means converts the target sums of each fold and category into the smoothed out-of-fold means of target encoding,
+// keeping the last width elements of each mean vector. The global mean used for smoothing also excludes the fold.
 func (f *fitter) means(sums []float64, y response, width int) (means []float64) {
 	folds, record := f.options.Folds, 1+y.width()
 	smoothing := f.options.Smoothing * (f.weight / float64(f.t.Rows()))
@@ -114,8 +118,9 @@ func (f *fitter) means(sums []float64, y response, width int) (means []float64) 
 	return means
 }
 
-// standard returns the offset and factor that Options.Scale applies to each element of a record's mean. It uses the
-// target's standard deviation, because that of the means would amplify the noise of an uninformative column.
+// standard returns the offsets and factors with which Options.Scale standardizes target-encoded columns. It uses
+// the target's standard deviation, because that of the category means would amplify the noise of an uninformative
+// column.
 func (f *fitter) standard(sums []float64, y response) (offsets, factors []float64) {
 	all := addRecords(make([]float64, 1+y.width()), sums)
 	offsets, factors = make([]float64, len(all)), slices.Repeat([]float64{1}, len(all))

@@ -90,11 +90,12 @@ func (p *problem) covariance() ([]float64, error) {
 // diagonal returns the offset of row i in a packed upper triangle with d columns.
 func diagonal(d, i int) int { return i*d - i*(i-1)/2 }
 
-// panel is the number of rows of the triangle computed per matrix multiplication. The work below the diagonal is
-// wasted.
+// panel is the number of rows of the covariance matrix's upper triangle that one matrix multiplication computes.
+// Its work below the diagonal is wasted.
 const panel = 96
 
-// denseTriangle passes the rows of bᵀ·weights·b to add, each from its diagonal on.
+// denseTriangle computes the upper triangle of the weighted Gram matrix bᵀ·weights·b of a dense block. It passes
+// each row to add, starting at the diagonal element.
 func denseTriangle(t *matrix.Thread, b *table.Block, d int, add func(i int, row []float32)) {
 	for first := 0; first < d; first += panel {
 		m, n := min(panel, d-first), d-first

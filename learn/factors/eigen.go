@@ -46,23 +46,24 @@ func decompose(a []float64, d, k int) (values []float64, vectors [][]float64, er
 	return values, vectors, nil
 }
 
-// multiply sets to to a·x for a square a.
+// multiply stores the matrix-vector product a·x in its first argument. The matrix a is square and row-major.
 func multiply(to, a, x []float64) {
 	for i := range to {
 		to[i] = floats.Dot(a[i*len(x):][:len(x)], x)
 	}
 }
 
-// krylov is an orthonormal basis in which a matrix is tridiagonal.
+// krylov holds the result of the Lanczos method: an orthonormal basis of a Krylov subspace, and the tridiagonal
+// form of the matrix in that basis.
 type krylov struct {
 	basis          [][]float64
 	diagonal, side []float64
-	values         []float64 // the largest first
+	values         []float64 // eigenvalues of the tridiagonal matrix, largest first
 }
 
-// lanczos grows a basis orthogonal to the vectors in beside until its k largest eigenvalues converge. It returns
-// nil if that takes too many steps. See Golub and Van Loan, Matrix Computations, 10.3 (complete
-// reorthogonalization).
+// lanczos runs the Lanczos method on the d × d matrix a until its k largest eigenvalues converge, keeping the basis
+// orthogonal to the vectors in beside. It returns nil if that takes too many steps. See Golub and Van Loan, Matrix
+// Computations, 10.3 (complete reorthogonalization).
 func lanczos(a []float64, d, k int, beside [][]float64, random *rand.Rand) *krylov {
 	const stride = 8 // steps between convergence checks
 	l := new(krylov)
@@ -109,7 +110,8 @@ func lanczos(a []float64, d, k int, beside [][]float64, random *rand.Rand) *kryl
 	return nil
 }
 
-// vectors returns the eigenvectors of the k largest values, or nil if they aren't found.
+// vectors returns the eigenvectors of the k largest eigenvalues, or nil if the tridiagonal eigensolver does not
+// converge.
 func (l *krylov) vectors(k int) (vectors [][]float64) {
 	n := len(l.basis)
 	small := make([]float64, n*n)

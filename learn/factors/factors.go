@@ -19,14 +19,16 @@ import (
 	"github.com/gorun-ml/gorun/worker"
 )
 
-// A Method is a solver for the components.
+// A Method is an algorithm for computing the principal components.
 type Method string
 
 // The methods.
 const (
-	// Exact takes one pass. Its time and memory are quadratic in the number of columns.
+	// Exact computes the eigenvectors of the covariance matrix, which takes one pass over the table. Its time and
+	// memory are quadratic in the number of columns.
 	Exact Method = "exact"
-	// Randomised takes one pass per iteration. Its time and memory are proportional to columns × components.
+	// Randomised uses randomized subspace iteration, with one pass over the table per iteration. Its time and
+	// memory are proportional to columns × components.
 	Randomised Method = "randomised"
 )
 
@@ -68,7 +70,7 @@ const (
 	exactUpTo      = 1024    // most columns for which Exact is the default
 	mostExact      = 4096    // most columns that Exact accepts
 	mostComponents = 2048    // every rank decomposes a square matrix of about this size
-	mostNumbers    = 1 << 27 // columns times components
+	mostNumbers    = 1 << 27 // limit on columns × components
 )
 
 // complete fills in the defaults, and returns an error if the table does not suit the options.
@@ -96,7 +98,7 @@ func (o Options) complete(t *table.Table) (Options, error) {
 	return o, nil
 }
 
-// need returns the memory for a table of this many columns.
+// need estimates the memory that a rank needs to decompose a table with this many columns.
 func (o Options) need(columns int64) memory.Need {
 	elements, advice := columns*columns, "use --method randomised"
 	if o.Method == Randomised {
@@ -108,7 +110,7 @@ func (o Options) need(columns int64) memory.Need {
 	}
 }
 
-// position is the fixed-size part of the checkpointed state.
+// position records the progress of a decomposition. It is the fixed-size part of the checkpointed state.
 type position struct {
 	Passes              int64
 	Finished, Converged bool
@@ -121,7 +123,7 @@ type problem struct {
 	rows    *matrix.Rows
 	moments matrix.Moments
 	shift   matrix.Shift
-	mean    []float64 // of the shifted columns
+	mean    []float64 // mean of each column after subtracting shift
 	// sizes holds the root mean square of each shifted column. By Cauchy-Schwarz, no weighted mean of products
 	// exceeds the product of two sizes, so sums can be scaled to integers.
 	sizes []float64
@@ -169,7 +171,8 @@ func Fit(s *worker.Session, t *table.Table, o Options) (*Model, error) {
 	return p.model(), nil
 }
 
-// progress reports the unexplained fraction of the variance as the loss.
+// progress returns the progress report for a pass, given the components' variances. Its loss is the unexplained
+// fraction of the total variance.
 func (p *problem) progress(variances []float64) worker.Progress {
 	progress := worker.Progress{What: "passes", Done: int(p.Passes), Of: p.Iterations, Samples: p.rows.Table.Rows()}
 	if p.Finished {

@@ -19,7 +19,7 @@ import (
 // changing them does not affect predictions.
 type Model struct {
 	Columns []string
-	Mean    []float64 // of each column
+	Mean    []float64 // mean of each column
 	// Variance is the sample variance along each component, including the factor n/(n − 1) for n rows.
 	Variance []float64
 	// Explained is the explained variance ratio: each component's fraction of the total variance.

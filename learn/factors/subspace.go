@@ -15,7 +15,8 @@ import (
 // oversampling is the minimum number of basis vectors beyond the requested components. They speed up convergence.
 const oversampling = 10
 
-// subspace is an orthonormal basis that converges to the leading eigenvectors.
+// subspace holds the state of randomized subspace iteration: an orthonormal basis that converges to the leading
+// eigenvectors of the covariance matrix.
 type subspace struct {
 	*problem
 	basis       tall
@@ -57,8 +58,9 @@ func (p *problem) randomised() error {
 	return nil
 }
 
-// iterate finds the best components within the basis (Rayleigh-Ritz). If they are still improving, the image
-// becomes the next basis.
+// iterate runs one step of subspace iteration. It finds the best components within the current basis
+// (Rayleigh-Ritz). If they are still improving, the product of the covariance matrix and the basis,
+// orthonormalized, becomes the next basis.
 func (s *subspace) iterate() error {
 	k, width := s.Components, s.basis.width
 	if err := s.multiply(); err != nil {
@@ -112,7 +114,7 @@ func (s *subspace) iterate() error {
 	})
 }
 
-// multiply sets the image to the covariance matrix times the basis. It is collective.
+// multiply sets s.image to the covariance matrix times s.basis, in one pass over the table. It is collective.
 func (s *subspace) multiply() error {
 	d, width := s.rows.Columns, s.basis.width
 	bias := make([]float32, width)
@@ -153,7 +155,9 @@ func addIntegers(to []int64, x []float32, scale float64) {
 	}
 }
 
-// uncentre adds the outer product of the means: to the image, and to a copy of the covariances within the basis.
+// uncentre converts covariances to uncentered second moments, for truncated SVD, by adding the outer product of the
+// column means. It updates s.image in place and returns an updated copy of covariance, which is the covariance
+// matrix projected onto the basis.
 func (s *subspace) uncentre(covariance []float64) []float64 {
 	width, along := s.basis.width, s.basis.project(s.moments.Mean)
 	for j, mean := range s.moments.Mean {
@@ -168,9 +172,9 @@ func (s *subspace) uncentre(covariance []float64) []float64 {
 	return moments
 }
 
-// advance orthonormalizes the image. It first shifts all eigenvalues down by lower, which widens the ratios between
-// them (Feng, Yu, Xie and Tang 2024, "dashSVD"). A small multiple of the old basis keeps the vectors independent if
-// the table has low rank.
+// advance turns s.image into the next basis by orthonormalizing it. It first shifts all eigenvalues down by lower,
+// which widens the ratios between them (Feng, Yu, Xie and Tang 2024, "dashSVD"). A small multiple of the old basis
+// keeps the vectors independent if the table has low rank.
 func (s *subspace) advance(lower float64) {
 	const trace = 1e-5
 	width := s.basis.width

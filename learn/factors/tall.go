@@ -8,7 +8,7 @@ import (
 	"github.com/gorun-ml/gorun/kernels/gemm"
 )
 
-// tall is a row-major matrix with one row per column of the table.
+// tall is a tall, narrow, row-major matrix, such as a basis of components. It has one row per column of the table.
 type tall struct {
 	numbers []float32
 	width   int
@@ -36,7 +36,7 @@ func (a tall) inner(b tall) []float64 {
 	return total
 }
 
-// times sets to to a·small.
+// times stores the matrix product a·small in its last argument. small is row-major, of shape a.width × to.width.
 func (a tall) times(small []float32, to tall) {
 	gemm.Multiply(new(gemm.Workspace), gemm.Product{
 		M: len(a.numbers) / a.width, N: to.width, K: a.width, Alpha: 1, A: a.numbers, LDA: a.width, B: small, LDB: to.width, C: to.numbers, LDC: to.width,

@@ -26,7 +26,7 @@ func Try(t testing.TB, n int, f func(s *worker.Session) error) error {
 	return job(n, f).Run()
 }
 
-// Limits for Disturbed.
+// Limits on the number of ranks, and of injected kills and resizes, in a call to Disturbed.
 const (
 	mostRanks        = 8
 	mostDisturbances = 6

@@ -76,7 +76,8 @@ func (o Options) complete(t *table.Table) (Options, error) {
 	return o, checkValidation(o.Validation, t)
 }
 
-// outcome is the checkpointed state of a fit other than the solver's.
+// outcome holds the checkpointed state of a fit that doesn't belong to the solver: the target's statistics and the
+// final training and validation metrics.
 type outcome struct {
 	Target          spread
 	Measured        int64 // 1 + the iteration count at which the scores were computed

@@ -52,7 +52,8 @@ func (p *problem) model(s *search, out *outcome) *Model {
 	return m
 }
 
-// Outputs returns the number of scores per row.
+// Outputs returns the number of raw scores that Predict writes per row: one per class with Softmax, and otherwise
+// one.
 func (m *Model) Outputs() int { return len(m.affine.Bias) }
 
 // Coefficients returns the coefficients by column name: one per score, in the column's original units.

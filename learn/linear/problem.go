@@ -10,16 +10,16 @@ import (
 	"github.com/gorun-ml/gorun/worker"
 )
 
-// problem is the objective in the solver's coordinates. A point has k elements per column, followed by k
-// intercepts. Columns are centered and scaled, and the objective is scaled, so that gradients and curvatures are of
-// order 1.
+// problem is the training objective of a linear model, in the solver's coordinates. A point (the solver's parameter
+// vector) has k elements per column, followed by k intercepts, where k is the number of scores per row. Columns are
+// centered and scaled, and the objective is scaled, so that gradients and curvatures are of order 1.
 type problem struct {
 	Options
 	rows, valid *matrix.Rows // valid may be nil
 	k           int
 	weight      float64 // total weight of all rows
 	shift       matrix.Shift
-	mean        []float64 // of the shifted columns
+	mean        []float64 // mean of each column after subtracting shift
 	start       []float64 // optimal intercepts of an intercept-only model
 
 	unit  []float64 // converts a point's elements to coefficients; the last entry is for the intercept
@@ -35,7 +35,8 @@ type problem struct {
 // Hsia, Chiang and Lin 2018).
 const flattening = 0.05
 
-// newProblem computes the table's statistics, unless state already holds them. It is collective.
+// newProblem sets up the objective for fitting a linear model to t. It computes the statistics of the columns and
+// the target, unless the checkpointed state already holds them. It is collective.
 func newProblem(s *worker.Session, t *table.Table, o Options, state *matrix.State, target *spread) (p *problem, err error) {
 	p = &problem{Options: o, k: 1}
 	if o.Loss == Softmax {
@@ -95,12 +96,13 @@ func newProblem(s *worker.Session, t *table.Table, o Options, state *matrix.Stat
 // coefficientBytes is the solver's memory per coefficient.
 const coefficientBytes = 170
 
-// mostCoefficients prevents a mistake, such as using an ID column as the target, from exhausting memory.
+// mostCoefficients limits columns × classes, so that a mistake, such as using an ID column as the target, does not
+// exhaust memory.
 const mostCoefficients = 1 << 27
 
 func (p *problem) size() int { return len(p.unit) * p.k }
 
-// l1 returns the L1 penalty weight of each element of a point, or nil without an L1 penalty.
+// l1 returns the L1 penalty weight of each element of the solver's parameter vector, or nil without an L1 penalty.
 func (p *problem) l1() []float64 {
 	if p.L1 == 0 {
 		return nil
@@ -123,7 +125,8 @@ func (p *problem) begin(s *search) error {
 	return nil
 }
 
-// place sets the coefficients and the intercept to those of a point.
+// place converts the solver's parameter vector x to the model's units, and stores the result in p.coefficients and
+// p.intercept.
 func (p *problem) place(x []float64) {
 	d, k := p.rows.Columns, p.k
 	for c := range k {
@@ -138,7 +141,8 @@ func (p *problem) place(x []float64) {
 	}
 }
 
-// score returns the shifted block and its scores without the intercept.
+// score returns b with p.shift subtracted, and its raw scores under the current coefficients, without the
+// intercept.
 func (p *problem) score(t *matrix.Thread, b *table.Block) (*table.Block, []float32) {
 	b = t.Shifted(b, p.shift)
 	z := matrix.Grown(&t.Scores, b.Rows*p.k)
@@ -146,7 +150,8 @@ func (p *problem) score(t *matrix.Thread, b *table.Block) (*table.Block, []float
 	return b, z
 }
 
-// evaluate returns the objective without its L1 penalty, and sets its gradient. It is collective.
+// evaluate returns the objective at the parameter vector x, without the L1 penalty, and writes its gradient to
+// gradient. It is collective.
 func (p *problem) evaluate(x, gradient []float64) (float64, error) {
 	d, k, n := p.rows.Columns, p.k, p.size()
 	if p.pass == nil {

@@ -10,7 +10,7 @@ import (
 	"github.com/gorun-ml/gorun/learn/table"
 )
 
-// scores are weighted means over the rows of a table.
+// scores holds a linear model's loss and error on a table, as weighted means over the rows.
 type scores struct {
 	Loss  float64
 	Error float64 // misclassification rate, or mean squared error
@@ -31,7 +31,8 @@ func checkValidation(valid, t *table.Table) error {
 	return nil
 }
 
-// scores measures the model at a point. It is collective.
+// scores evaluates the model with parameter vector x on the training table, and on the validation table if there is
+// one. It is collective.
 func (p *problem) scores(x []float64) (training, valid scores, err error) {
 	p.place(x)
 	if training, err = p.measure(p.rows); err != nil || p.valid == nil {
@@ -74,7 +75,8 @@ func (p *problem) classify(m *Model) error {
 	return measure(p.valid, "val_")
 }
 
-// miss returns the error of a row with scores z, which exclude the intercept.
+// miss returns the prediction error of one row with target y: the squared error for regression, or 1 for a wrong
+// class and 0 for the right one. z holds the row's raw scores without the intercept.
 func (p *problem) miss(z []float32, y float64) float64 {
 	class, top := 0, float64(z[0])+p.intercept[0]
 	switch p.Loss {
@@ -99,7 +101,8 @@ func (p *problem) miss(z []float32, y float64) float64 {
 	return 1
 }
 
-// note adds the scores to metrics under prefixed names. It adds nothing if the loss is NaN.
+// note adds the loss and the accuracy or RMSE to metrics, with prefix before each name. It adds nothing if the loss
+// is NaN.
 func (s scores) note(metrics map[string]float64, prefix string, l Loss) {
 	if math.IsNaN(s.Loss) {
 		return

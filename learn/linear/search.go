@@ -15,7 +15,7 @@ const (
 	noise      = 1e-6 // relative error of the objective from float32 rounding
 )
 
-// The states of a search.
+// The values of the solver's Status.
 const (
 	fresh = iota
 	searching
@@ -23,7 +23,7 @@ const (
 	stalled
 )
 
-// position is the fixed-size part of the solver's state.
+// position holds the L-BFGS solver's counters and scalars. It is the fixed-size part of its checkpointed state.
 type position struct {
 	Status, Iterations int64
 	Pairs              int64   // pairs since the last history reset; pair i is in slot i % pairsKept
@@ -33,8 +33,8 @@ type position struct {
 	Curvature          [pairsKept]float64
 }
 
-// search minimises f(x) + Σ l1·|x| for a smooth convex f whose gradients and curvatures are of the order of 1.
-// Only begin and accept change its state.
+// search is the L-BFGS solver, or OWL-QN with an L1 penalty. It minimizes f(x) + Σ l1·|x| for a smooth convex f
+// whose gradients and curvatures are of order 1. Only begin and accept change its checkpointed state.
 type search struct {
 	*position
 	x, gradient []float64 // the gradient is f's
@@ -51,7 +51,7 @@ type search struct {
 	direction, change  []float32
 }
 
-// begin starts at x.
+// begin evaluates the objective and its gradient at the initial point s.x, and tests for convergence.
 func (s *search) begin() (err error) {
 	if s.Value, err = s.value(s.x, s.gradient); err == nil {
 		s.First = s.Value
@@ -102,7 +102,8 @@ func (s *search) pair(number int64) (step, change []float32, slot int) {
 	return s.history[2*slot*n:][:n], s.history[(2*slot+1)*n:][:n], slot
 }
 
-// aim computes the search direction with the two-loop recursion over the given number of most recent pairs.
+// aim computes the search direction with the L-BFGS two-loop recursion, using the given number of most recent pairs
+// of step and gradient change. With no pairs, the direction is steepest descent.
 func (s *search) aim(pairs int64) {
 	d := s.direction
 	for i := range d {
@@ -139,8 +140,9 @@ func (s *search) propose() (err error) {
 	return err
 }
 
-// move sets the next point, projected onto the orthant that the slope points into. It returns the change in the
-// objective that the slope predicts.
+// move sets s.next to a step of the given length along the search direction. With an L1 penalty, the result is
+// projected onto the current orthant, as in OWL-QN. It returns the first-order prediction of the change in the
+// objective.
 func (s *search) move(length float64) (promised float64) {
 	for i, x := range s.x {
 		to, slope := x+length*float64(s.direction[i]), s.slope(i)
@@ -185,7 +187,8 @@ func (s *search) line() (found bool, err error) {
 	return false, nil
 }
 
-// accept moves to the proposed point.
+// accept moves the solver to the point that propose found and updates the L-BFGS history. If there is no such
+// point, it marks the solver as stalled.
 func (s *search) accept() {
 	if !s.found {
 		s.Status = stalled

@@ -71,7 +71,8 @@ func Fit(s *worker.Session, t *table.Table, o Options) (*Model, error) {
 	return m, nil
 }
 
-// build inserts the remaining batches, one per step. The session stores the graph's memory directly as its state.
+// build inserts the remaining rows into the HNSW graph g, one batch per session step. The session stores the
+// graph's memory directly as its checkpointed state, under name.
 func build(s *worker.Session, name string, g *hnsw.Graph, b *hnsw.Builder) error {
 	for g.Inserted() < g.Nodes() {
 		links, err := b.Search()

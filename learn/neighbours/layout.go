@@ -16,8 +16,8 @@ import (
 
 // layout records which columns of a table form the vector and which holds the row IDs.
 type layout struct {
-	columns []table.Column // of the vector
-	id      *table.Column  // nil for none
+	columns []table.Column // the columns that form the vector
+	id      *table.Column  // the ID column; nil if there is none
 	idAt    int            // index of the ID column, or the number of columns if it is not a feature
 }
 
@@ -66,7 +66,8 @@ func (l *layout) bytes(rows, links int) int64 {
 	return int64(rows)*row + hnsw.Size(rows, links)
 }
 
-// gather gives every rank the vectors of all rows, and the cells of their ids. It is collective.
+// gather all-gathers the vectors of all rows, in row-major order, and each row's value in the ID column. It is
+// collective.
 func (l *layout) gather(s *worker.Session, t *table.Table) (numbers, ids []float32, err error) {
 	blocks, err := t.Share(s)
 	if err != nil {
@@ -99,7 +100,8 @@ func (l *layout) gather(s *worker.Session, t *table.Table) (numbers, ids []float
 	return numbers, ids, allGather(s, ids, rows, 1)
 }
 
-// cellsOf returns row i of a block. A sparse row is expanded into room.
+// cellsOf returns row i of b in dense form. A sparse row is expanded into the buffer room, which has one element
+// per column.
 func cellsOf(b table.Block, i int, room []float32) []float32 {
 	if b.Starts == nil {
 		return b.Dense[i*len(room):][:len(room)]

@@ -15,9 +15,9 @@ type Model struct {
 	recall float64
 
 	// Properties of the training table.
-	columns []table.Column // of the vectors
+	columns []table.Column // the columns that form the vectors
 	sparse  bool
-	data    string    // its ID
+	data    string    // the table's ID
 	sample  []float32 // sample of the vectors, before preprocessing
 }
 

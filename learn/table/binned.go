@@ -7,7 +7,7 @@ import (
 	"github.com/gorun-ml/gorun/worker"
 )
 
-// A BinnedBlock is a Block with the bin of each of its values.
+// A BinnedBlock is a Block together with the histogram bin (see Bins) of each of its values.
 type BinnedBlock struct {
 	Block
 	// Bins is column-major for a dense block: the bin of row i, column c is Bins[c*Rows+i]. For a sparse block it
@@ -15,8 +15,8 @@ type BinnedBlock struct {
 	Bins []uint8
 }
 
-// Binned returns the blocks of Share together with their bins, which are cached in the same way. b must come from a
-// table with the same columns. Binned is collective.
+// Binned returns this rank's blocks, as Share does, together with the histogram bin of each value. The bins are
+// cached on the host like the blocks. b must come from a table with the same columns. Binned is collective.
 func (t *Table) Binned(s *worker.Session, b *Bins) ([]BinnedBlock, error) {
 	return t.Arranged(s, b, "", func(in BinnedBlock) []uint8 { return in.Bins })
 }
@@ -68,7 +68,8 @@ func (t *Table) Folder() string {
 	return t.cache.dir
 }
 
-// search holds the keys of a column's bin edges, padded for a branchless binary search.
+// search holds a numeric column's bin edges as sortable integer keys (see keyOf), padded for a branchless binary
+// search.
 type search [256]int32
 
 func (b *Bins) searches() []search {
@@ -84,7 +85,8 @@ func (b *Bins) searches() []search {
 	return all
 }
 
-// bin writes the bins of every stride-th element of values.
+// bin looks up the histogram bin of every stride-th element of values and stores it in the destination slice. A
+// missing value gets the bin none.
 func (e *search) bin(to []uint8, values []float32, stride int, none uint8) {
 	for i := range to {
 		v := values[i*stride]

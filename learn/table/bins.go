@@ -84,7 +84,8 @@ func newBins(columns int) *Bins {
 	return &Bins{Counts: make([]int, columns), Edges: make([][]float32, columns), Categories: make([][]uint8, columns)}
 }
 
-// even returns the target rows per bin, after each cell with at least that many rows gets a separate bin.
+// even returns the target number of rows per bin when a column's histogram cells are merged into bins. Each cell
+// with at least that many rows gets a separate bin, and the remaining rows are divided evenly.
 func even(cells []cell, bins int) float64 {
 	size := math.Inf(1)
 	for {
@@ -103,7 +104,8 @@ func even(cells []cell, bins int) float64 {
 	}
 }
 
-// edges divides ascending cells among bins.
+// edges merges a numeric column's ascending histogram cells into bins with about equal row counts, and returns the
+// upper edge of each bin. The last edge is +Inf.
 func edges(cells []cell, bins int) []float32 {
 	size := 0.0
 	if len(cells) > bins {
@@ -146,7 +148,8 @@ func edges(cells []cell, bins int) []float32 {
 	return append(out, float32(math.Inf(1)))
 }
 
-// byFrequency returns the bin of each category and the number of bins. It sorts cells.
+// byFrequency assigns a column's categories to bins in order of decreasing frequency, and returns the bin of each
+// category and the number of bins. It sorts cells, which holds the column's histogram, in place.
 func byFrequency(cells []cell, categories, bins int) ([]uint8, int) {
 	slices.SortStableFunc(cells, func(a, b cell) int { return cmp.Compare(b.n, a.n) })
 	count := min(bins, categories, len(cells)+1)
@@ -157,7 +160,8 @@ func byFrequency(cells []cell, categories, bins int) ([]uint8, int) {
 	return of, max(count, 1)
 }
 
-// encode writes for each column its count, and its edges or the bins of its categories.
+// encode serializes b for the session state. Each column is written as its bin count, followed by its bin edges or
+// the bin of each category.
 func (b *Bins) encode() (out []byte) {
 	for c, count := range b.Counts {
 		out = append(append(out, byte(count)), b.Categories[c]...)

@@ -20,7 +20,8 @@ import (
 	"github.com/gorun-ml/gorun/worker/data/mapped"
 )
 
-// cache stores the table parts that the ranks of one job have built on this host. Each part is a file:
+// cache is the on-disk store for the table rows that the ranks of one job have parsed or computed on this host.
+// Each part (a run of blocks that is built as a unit) is one memory-mapped file:
 //
 //	arrays, each padded to 64 bytes │ their lengths, 8 bytes each │ their number, 8 bytes
 //
@@ -35,7 +36,7 @@ type cache struct {
 	mapped []*mapped.File
 }
 
-// cacheOf returns the cache of the session's process.
+// cacheOf returns this process's table cache. The first call opens it, and the session keeps it open.
 func cacheOf(s *worker.Session) (*cache, error) {
 	held, err := s.Hold("tables", func() (io.Closer, error) {
 		job := s.Provenance()
@@ -68,7 +69,7 @@ func openCache(job string) (*cache, error) {
 	return c, nil
 }
 
-// Close unmaps all parts.
+// Close unmaps the cache's files, and removes its directory unless another rank still uses it.
 func (c *cache) Close() (err error) {
 	for _, f := range c.mapped {
 		err = errors.Join(err, f.Close())
@@ -82,7 +83,8 @@ func (c *cache) path(id string, part int) string {
 	return filepath.Join(c.dir, id+"."+strconv.Itoa(part))
 }
 
-// get returns the arrays of a table's part. It calls fill to build the part if this host has not cached it.
+// get returns the memory-mapped arrays of one part (a run of blocks) of the table with the given ID. It calls fill
+// to build the part if this host has not cached it.
 func (c *cache) get(id string, part int, fill func(*tempPart) error) ([][]byte, error) {
 	path := c.path(id, part)
 	c.mu.Lock()
@@ -119,7 +121,8 @@ func (c *cache) get(id string, part int, fill func(*tempPart) error) ([][]byte, 
 	return arrays, nil
 }
 
-// forget releases the mapped pages of a table's parts, so that they don't count toward this process's memory.
+// forget releases the mapped pages of the cached table with the given ID, so that they don't count toward this
+// process's memory.
 func (c *cache) forget(id string) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -142,7 +145,8 @@ func cause(err error) error {
 	return err
 }
 
-// tempPart is a part in a temporary file, not yet visible to other ranks.
+// tempPart is a cache file (see cache) that is still under its temporary name, and so is not yet visible to other
+// ranks.
 type tempPart struct {
 	path    string
 	lengths []int
@@ -151,7 +155,8 @@ type tempPart struct {
 
 func padded(n int) int { return (n + 63) &^ 63 }
 
-// write creates a tempPart. It leaves no file behind on failure.
+// write creates a temporary file in the cache directory and calls fill to write its arrays. It leaves no file
+// behind on failure.
 func (c *cache) write(fill func(*tempPart) error) (*tempPart, error) {
 	f, err := os.CreateTemp(c.dir, "draft")
 	if err != nil {
@@ -173,7 +178,7 @@ func (c *cache) write(fill func(*tempPart) error) (*tempPart, error) {
 	return d, nil
 }
 
-// add appends arrays. It does not retain them.
+// add appends arrays to the temporary file, each padded to 64 bytes. It does not retain them.
 func (d *tempPart) add(arrays [][]byte) {
 	var zeros [64]byte
 	for _, a := range arrays {
@@ -183,7 +188,8 @@ func (d *tempPart) add(arrays [][]byte) {
 	}
 }
 
-// revise calls f to modify each block of d in place. f receives only the slices that are non-empty in which.
+// revise calls f to modify each block in the temporary file, and writes the changes back. The first argument is a
+// mask: f receives only the slices of a Block that are non-empty in the mask.
 func (d *tempPart) revise(which Block, f func(Block)) error {
 	file, err := os.OpenFile(d.path, os.O_RDWR, 0)
 	if err != nil {
@@ -209,7 +215,7 @@ func (d *tempPart) revise(which Block, f func(Block)) error {
 	return cmp.Or(err, file.Close())
 }
 
-// unpack returns the arrays of a part's file without copying.
+// unpack splits the content of a cache file into its arrays, without copying. ok is false if the file is malformed.
 func unpack(file []byte) (arrays [][]byte, ok bool) {
 	if len(file) < 8 {
 		return nil, false

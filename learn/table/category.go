@@ -6,7 +6,8 @@ import (
 	"github.com/gorun-ml/gorun/internal/text"
 )
 
-// category returns the category code of a cell in field k.
+// category returns the integer code of a cell in the categorical field k, or NaN if the cell is missing or not a
+// known category.
 func (sc *scanner) category(k int, cell string) float32 {
 	f, t := &sc.Fields[k], &sc.tallies[k]
 	if code, ok := f.codes[cell]; ok {
@@ -35,13 +36,14 @@ func (sc *scanner) category(k int, cell string) float32 {
 	return float32(code)
 }
 
-// Codes for strings that are not categories.
+// Category codes for a missing value (none), and for a string that is not among the training categories (unknown).
 const (
 	none    = -1
 	unknown = -2
 )
 
-// meet returns the code for a spelling that this thread has not seen before.
+// meet returns the category code for a cell of field k whose exact text this scanner has not seen before. It adds a
+// new category unless the field's categories are already final.
 func (sc *scanner) meet(k int, cell string) int32 {
 	f, t := &sc.Fields[k], &sc.tallies[k]
 	if f.known != nil {

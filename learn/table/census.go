@@ -15,14 +15,15 @@ import (
 	"github.com/gorun-ml/gorun/worker"
 )
 
-// span summarizes a byte range of a file without parsing it.
+// span holds the checksum, line feed counts, UTF-8 validity and length of a byte range of a file. They are computed
+// without parsing rows, and are indexed by the constants below.
 type span [6]int64
 
 const (
 	spanSum      = iota
 	spanEvenEnds // line feeds after an even number of the span's quotes
 	spanOddEnds
-	spanQuotes // 1 if their number is odd
+	spanQuotes // 1 if the span has an odd number of quotes
 	spanInvalid
 	spanLength
 )
@@ -44,7 +45,8 @@ func countLines(b []byte) (s span) {
 	return s
 }
 
-// spanOf summarizes b, which may start or end in the middle of a UTF-8 character.
+// spanOf returns the checksum and line counts of b, a byte range of a file. first and last report whether b is at
+// the start and at the end of the file. Elsewhere, b may start or end in the middle of a UTF-8 character.
 func spanOf(b []byte, first, last bool) span {
 	s := countLines(b)
 	s[spanSum], s[spanLength] = int64(checksumOf(b)), int64(len(b))
@@ -60,9 +62,10 @@ func spanOf(b []byte, first, last bool) span {
 	return s
 }
 
-// census holds the spans of all files.
+// census holds the checksums and line counts of a table's files, with one span per fixed-size byte range of each
+// file.
 type census struct {
-	length int64 // of a span
+	length int64 // bytes per span
 	spans  [][]span
 }
 
@@ -145,7 +148,8 @@ func stampOf(files []*file) string {
 	return digest(stamps)
 }
 
-// hostPortion divides n items among the ranks that see the very same files. It is collective.
+// hostPortion returns this rank's range of n work items, which are divided among the ranks that run on the same
+// host and read the same copies of the files. It is collective.
 func hostPortion(s *worker.Session, files []*file, n int) (first, end int, err error) {
 	mine := fmt.Append(nil, s.Comm().World().Hosts[s.Rank()], stampOf(files))
 	all, err := ranks.Gather(s, mine)
@@ -165,8 +169,8 @@ func hostPortion(s *worker.Session, files []*file, n int) (first, end int, err e
 	return first, end, nil
 }
 
-// difference returns an error that locates the first byte in a span where a rank's file differs from rank 0's. It
-// is collective.
+// difference returns the error for a file whose content differs between hosts in the byte range [at, at+length).
+// The error locates the first byte where a rank's copy differs from rank 0's. It is collective.
 func difference(s *worker.Session, f *file, at, length int64, o *Options) error {
 	host, _ := os.Hostname()
 	mine, failed := f.read(nil, at, length)
@@ -195,7 +199,7 @@ func difference(s *worker.Session, f *file, at, length int64, o *Options) error 
 	return worker.BadInput(f.fail(errChanged))
 }
 
-// placeOf describes a byte offset by line and column, if the format has them.
+// placeOf describes a byte offset in f for an error message, by line and column if the format has them.
 func (f *file) placeOf(at int64, o *Options) string {
 	byByte := fmt.Sprintf("byte %d", at)
 	if plain, _ := f.isPlain(nil, o); !plain || f.describe(o) != nil || !f.format.text() {
@@ -228,7 +232,7 @@ func (f *file) placeOf(at int64, o *Options) string {
 	return fmt.Sprintf("line %d", line)
 }
 
-// title returns the name of the files for use in progress lines and notes.
+// title returns a short name for a table's files, such as "a.csv and 2 more", for progress lines and notes.
 func title(files []*file) string {
 	name := files[0].name[strings.LastIndexByte(files[0].name, '/')+1:]
 	if len(files) > 1 {

@@ -57,7 +57,8 @@ func (v *validator) classes(k int, f *field) error {
 	return nil
 }
 
-// classFiles returns the set of files that have a class, with a bit for each.
+// classFiles returns the set of input files in which the named target class occurs, as a bit set indexed by file.
+// It creates an empty set on first use.
 func (t *tally) classFiles(name string) *big.Int {
 	if t.Files == nil {
 		t.Files = map[string]*big.Int{}

@@ -5,7 +5,7 @@ import (
 	"github.com/gorun-ml/gorun/internal/text"
 )
 
-// csvRows reads a piece of a CSV file.
+// csvRows iterates over the rows in one piece (a byte range) of a CSV file.
 type csvRows struct {
 	piece  piece
 	rows   *tablefile.Records

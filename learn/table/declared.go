@@ -32,8 +32,8 @@ func (f *file) readFormats() (err error) {
 	return nil
 }
 
-// declarations returns the kind and spelling that typed files declare for each column, by name. If spellings
-// differ, the last file wins. In a prediction log, that is the newest file.
+// declarations returns the kind and spelling of each column, by name, as declared by the files that store column
+// types, such as Parquet. If spellings differ, the last file wins. In a prediction log, that is the newest file.
 func (src *source) declarations() map[string]text.Format {
 	all := map[string]text.Format{}
 	for _, f := range src.files {
@@ -62,7 +62,8 @@ func (src *source) formatted(name string) bool {
 	return slices.ContainsFunc(src.files, func(f *file) bool { return f.formats[name] != text.Format{} })
 }
 
-// declare initializes the features and the target from the files' declarations.
+// declare sets the initial kind and spelling of the features and the target from the formats that the files
+// declare. It skips fields whose type is already final.
 func (sc *schema) declare(formats map[string]text.Format) {
 	for k := range sc.Fields {
 		f := &sc.Fields[k]
@@ -72,7 +73,8 @@ func (sc *schema) declare(formats map[string]text.Format) {
 	}
 }
 
-// stored returns an error if a typed file's number in field k could be either a percentage or a fraction.
+// stored checks the current row's value of field k, which a binary file (Parquet or NPY) stores without a unit. It
+// returns an error if the column holds percentages, because the value could be either a percentage or a fraction.
 func (sc *scanner) stored(k int) error {
 	if err := sc.Fields[k].format().Stored(sc.row[k]); err != nil {
 		return &cellError{sc.at, sc.Fields[k].Name, err}
@@ -80,9 +82,9 @@ func (sc *scanner) stored(k int) error {
 	return nil
 }
 
-// agrees compares the spelling of field k with those in the files' metadata. A different unit is an error, because
-// the values are not comparable. A different decimal mark or date order only affects how requests are parsed, so it
-// produces a note.
+// agrees checks the format that was inferred for field k against the formats in the files' metadata. A different
+// unit is an error, because the values are not comparable. A different decimal mark or date order only affects how
+// requests are parsed, so it produces a note for the user.
 func (v *validator) agrees(k int) error {
 	f := &v.Fields[k]
 	differ := func(a, b string) bool { return a != "" && b != "" && a != b }

@@ -50,7 +50,8 @@ func (t *Table) Split(fraction float64, seed uint64) (train, held *Table) {
 	return side(false), side(true)
 }
 
-// subset returns a table of the chosen rows. A group is chosen by its first row.
+// subset returns a table of the rows for which chosen, given the row number, returns true. A ranking group is kept
+// or dropped as a whole, based on its first row.
 func (t *Table) subset(id string, chosen func(first int) bool) *Table {
 	m := *t
 	m.id, m.groups, m.firsts = id, nil, make([]int, len(t.firsts))
@@ -95,7 +96,8 @@ func (t *Table) subset(id string, chosen func(first int) bool) *Table {
 	return &m
 }
 
-// eachGroup calls f with the block, the first row and the size of each group, or of each row if there is none.
+// eachGroup calls f with the block index, first row and row count of each ranking group. In a table without groups,
+// each row counts as a group.
 func (t *Table) eachGroup(f func(block, first, rows int)) {
 	groups := t.groups
 	for k := range len(t.firsts) - 1 {
@@ -131,7 +133,8 @@ func (b *Block) appendRow(from *Block, i, columns int) {
 	b.Group = append(b.Group, within(from.Group, i, i+1)...)
 }
 
-// derive sets up t to compute each block k by applying f to block k of from.
+// derive makes t a derived table, whose block k is computed on first use by applying f to block k of the source
+// table.
 func (t *Table) derive(from *Table, f func(in Block, k int) (Block, error)) {
 	arrays := from.made(t.id, blockArrays, func(in Block, k int) ([][]byte, error) {
 		out, err := f(in, k)
@@ -146,8 +149,9 @@ func (t *Table) derive(from *Table, f func(in Block, k int) (Block, error)) {
 	}
 }
 
-// made returns a function that applies f to every block of a part and returns the results, each arrays per block.
-// They are computed once per host if t is cached, and otherwise once per table.
+// made returns a loader that applies f to every block of one part of t (see Table.parts) and concatenates the
+// results. The parameter each is the number of arrays that f returns per block. Results are computed once per host
+// and cached under id, or once per table if t is in memory.
 func (t *Table) made(id string, each int, f func(in Block, k int) ([][]byte, error)) func(part int) ([][]byte, error) {
 	fill := func(part int, add func(arrays [][]byte)) error {
 		blocks, err := t.load(part)
@@ -175,7 +179,7 @@ func (t *Table) made(id string, each int, f func(in Block, k int) ([][]byte, err
 	return func(part int) ([][]byte, error) { return once[part]() }
 }
 
-// mix is the finaliser of SplitMix64.
+// mix hashes x with the finalizer of SplitMix64.
 func mix(x uint64) uint64 {
 	x += 0x9e3779b97f4a7c15
 	x = (x ^ x>>30) * 0xbf58476d1ce4e5b9

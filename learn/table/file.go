@@ -40,7 +40,7 @@ type file struct {
 	err error
 }
 
-// header holds the information from a file's header.
+// header holds a file's format and its column names and types, which are read before its rows.
 type header struct {
 	reader *tablefile.Reader
 	head   *tablefile.Header
@@ -49,13 +49,13 @@ type header struct {
 	names  []string // column names; a numeric list has one per element
 	kinds  []Kind   // column kinds, if the file declares them
 
-	formats map[string]text.Format // of some columns, from the metadata
+	formats map[string]text.Format // formats of some columns, from Parquet metadata
 
-	grouped bool // rows have a qid
+	grouped bool // the rows of a libsvm file have a qid
 }
 
-// written is the Kind of a column that a typed file declares as text. Such a column is categorical regardless of
-// its content.
+// written is the Kind of a column that a file with column types, such as Parquet, declares as text. Such a column
+// is categorical regardless of its content.
 const written Kind = "text"
 
 var kindOf = map[tablefile.Type]Kind{tablefile.Boolean: Boolean, tablefile.Date: Date, tablefile.Time: Time, tablefile.Text: written}
@@ -65,7 +65,7 @@ func (f *file) durations(at int) bool {
 	return f.format == formatParquet && f.head.Types[at] == tablefile.Duration
 }
 
-// fail names the file in an error.
+// fail returns err prefixed with the file's name, or nil if err is nil.
 func (f *file) fail(err error) error {
 	if err == nil {
 		return nil
@@ -73,7 +73,8 @@ func (f *file) fail(err error) error {
 	return fmt.Errorf("data file %s: %w", f.name, f.head.Explain(cause(err)))
 }
 
-// list expands paths into files, and downloads those in object stores.
+// list expands paths, which may be directories or glob patterns, into src.files. It downloads files from object
+// stores.
 func (src *source) list(paths []string) error {
 	if len(paths) == 0 {
 		return errors.New("a table needs a file: name one")
@@ -110,20 +111,21 @@ func (f *file) read(buffer []byte, at, length int64) ([]byte, error) {
 // headBytes is the number of bytes used to detect a file's encoding.
 const headBytes = 128 << 10
 
-// open opens the file, or its plain copy if one exists. Text is assumed to be UTF-8, as the copy is.
+// open opens the file, or its decompressed UTF-8 copy if makePlain has created one. It assumes that text is UTF-8.
 func (f *file) open(o *Options) (*tablefile.Reader, error) {
 	at := f.listed
 	at.Path = f.path
 	return tablefile.Open(at, tablefile.Options{Encoding: "utf-8", Comma: o.Comma, Names: o.Names, Outer: o.Like != nil})
 }
 
-// workbook reports whether the file is xlsx, whose copy is JSON Lines.
+// workbook reports whether the original file is an Excel workbook (xlsx). Such a file is read from a JSON Lines
+// copy.
 func (f *file) workbook() bool {
 	r, _ := tablefile.Open(f.listed, tablefile.Options{})
 	return r.Stored == tablefile.XLSX
 }
 
-// describe reads the header, once.
+// describe reads the file's header into f on the first call. Later calls return the same error.
 func (f *file) describe(o *Options) error {
 	f.once.Do(func() { f.err = f.fail(f.readHeader(o)) })
 	return f.err

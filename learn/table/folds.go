@@ -9,7 +9,7 @@ import (
 	"github.com/gorun-ml/gorun/worker"
 )
 
-// maxFolds lets a byte hold a row's fold.
+// maxFolds is the maximum number of cross-validation folds, chosen so that a row's fold fits in a byte.
 const maxFolds = 256
 
 // A Fold is the training and held-out table for one round of cross-validation.
@@ -43,8 +43,9 @@ func (t *Table) Folds(s *worker.Session, k int, seed uint64) ([]Fold, error) {
 	return folds, nil
 }
 
-// stratum assigns a sequence of rows or groups to folds. Each run of k consecutive items covers all k folds,
-// starting at a random one. The shorter last run starts at fold rest.
+// stratum assigns the rows of one class, or all rows or groups of a table, to cross-validation folds in order. Each
+// run of k consecutive items covers all k folds, starting at a random one. The shorter last run starts at fold
+// rest.
 type stratum struct {
 	seed        uint64
 	size, dealt int

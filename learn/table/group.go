@@ -9,7 +9,7 @@ import (
 	"github.com/gorun-ml/gorun/internal/text"
 )
 
-// grouping tracks the ranking groups while a piece is read.
+// grouping detects the boundaries between ranking groups (queries) while one piece of a file is read.
 type grouping struct {
 	key      string
 	number   int32
@@ -18,8 +18,8 @@ type grouping struct {
 	ending   bool // the current group contains the first row of the next piece
 }
 
-// next takes a row's group key and reports whether it begins a new group. It returns io.EOF at the end of the
-// piece.
+// next takes the next row's group key and reports whether the row begins a new group. beyond is set if the row is
+// past the end of the piece being read. next returns io.EOF once the piece's last group has ended.
 func (g *grouping) next(key string, beyond bool) (begins bool, err error) {
 	if text.NoClass(key) {
 		return false, errors.New("has no group: fill it in, or remove the row")
@@ -53,14 +53,14 @@ func errNotContiguous(key string) error {
 	return fmt.Errorf("the group %q is not contiguous: sort the rows by this column", short(key))
 }
 
-// heads are the first rows of a piece's groups.
+// heads holds the key and the first line number of each ranking group in one piece of a file.
 type heads struct {
 	Keys  [][]byte
 	Lines []int
 }
 
-// apart returns an error if a group occurs in two pieces, which neither piece can detect alone. all holds the heads
-// of each piece.
+// apart returns an error if the same ranking group occurs in two pieces of the input, which means that its rows are
+// not contiguous. The reader of a single piece cannot detect this. all holds the group keys of each piece.
 func (src *source) apart(column string, all []heads) error {
 	fileOf := map[string]int{}
 	for i, h := range all {

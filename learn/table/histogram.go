@@ -31,7 +31,8 @@ type histogram struct {
 	first  bool    // this is the first pass
 }
 
-// node is a run of cells that cover 1<<shift keys each. Key k is in cell base + k>>shift.
+// node subdivides a range of keys into consecutive histogram cells that cover 1<<shift keys each. Key k is in cell
+// base + k>>shift.
 type node struct {
 	base       int64
 	shift      uint8
@@ -44,8 +45,8 @@ type cell struct {
 }
 
 const (
-	mostCounted = 1 << 20 // rows of a dense table
-	mostFresh   = 1 << 21 // cells in a pass, unless each division has only two
+	mostCounted = 1 << 20 // most rows that are sampled from a dense table
+	mostFresh   = 1 << 21 // most new cells per pass, unless every divided cell is only halved
 	mostPasses  = 12
 )
 
@@ -62,7 +63,8 @@ func valueOf(key int32) float32 {
 	return math.Float32frombits(uint32(key))
 }
 
-// histogram returns a histogram that is fine enough for the given number of bins. It is collective.
+// histogram counts the values of all columns, at a resolution that is fine enough to choose the given number of
+// bins per column. It is collective.
 func (t *Table) histogram(s *worker.Session, bins int) (*histogram, error) {
 	blocks, err := t.Share(s)
 	if err != nil {
@@ -103,7 +105,8 @@ func (t *Table) histogram(s *worker.Session, bins int) (*histogram, error) {
 	}
 }
 
-// need returns the memory for a pass that adds this many nodes and cells. The slices are copied to grow.
+// need estimates the memory for a histogram pass that adds this many nodes and cells. It includes the copies that
+// are made when the slices grow.
 func (h *histogram) need(t *Table, bins, nodes, cells int) memory.Need {
 	const nodeBytes, cellBytes, sumBytes = 24, 20, 16
 	const perBin = 120 // measured upper bound on the bytes per bin over all passes
@@ -118,7 +121,7 @@ func (h *histogram) need(t *Table, bins, nodes, cells int) memory.Need {
 	return need
 }
 
-// divide adds a node for the keys of a cell.
+// divide appends a node that subdivides the key range of c into new, empty cells of 1<<shift keys each.
 func (h *histogram) divide(c cell, shift uint8) {
 	first, from, to := len(h.cells), c.least>>shift, c.greatest>>shift
 	for range to - from + 1 {
@@ -127,7 +130,7 @@ func (h *histogram) divide(c cell, shift uint8) {
 	h.nodes = append(h.nodes, node{base: int64(first) - int64(from), shift: shift, first: int32(first), end: int32(len(h.cells))})
 }
 
-// add counts a value that is not 0.
+// add counts the nonzero value v of a column, if it falls into a cell that is new in the current pass.
 func (h *histogram) add(column int, v float32) {
 	if missing(v) {
 		if h.first {
@@ -150,7 +153,8 @@ func (h *histogram) add(column int, v float32) {
 	}
 }
 
-// count counts sparse blocks, or a fraction of the rows of dense blocks. Each thread handles separate columns.
+// count adds the values of blocks to the histogram: all rows of sparse blocks, and about the given fraction of the
+// rows of dense blocks. Each thread handles separate columns.
 func (h *histogram) count(blocks []Block, fraction float64) {
 	columns, counted := len(h.open), 0
 	var dense [][]float32
@@ -193,7 +197,7 @@ func (h *histogram) count(blocks []Block, fraction float64) {
 	all.Wait()
 }
 
-// total ends a pass by all-reducing the new cells.
+// total completes a pass over the rows by all-reducing the histogram cells that the pass counted. It is collective.
 func (h *histogram) total(s *worker.Session) error {
 	fresh := h.cells[h.fresh:]
 	n, least, greatest := make([]int64, len(fresh)), make([]int32, len(fresh)), make([]int32, len(fresh))
@@ -217,7 +221,8 @@ func (h *histogram) total(s *worker.Session) error {
 	return nil
 }
 
-// leaves appends a column's undivided cells that have rows, in ascending order, and where they are in h.cells.
+// leaves appends a column's non-empty, undivided histogram cells to cells, in ascending order, and their indices in
+// h.cells to places. The cell for zeros has the index -1.
 func (h *histogram) leaves(column int, cells []cell, places []int32) ([]cell, []int32) {
 	root := h.nodes[column].first
 	cells, places = h.under(root, cells, places)
@@ -238,7 +243,7 @@ func (h *histogram) under(at int32, cells []cell, places []int32) ([]cell, []int
 	return cells, places
 }
 
-// division describes how to subdivide a cell.
+// division is a planned subdivision of histogram cell at into at most ways cells of 1<<shift keys each.
 type division struct {
 	at, ways int32
 	shift    uint8

@@ -5,14 +5,15 @@ import (
 	"github.com/gorun-ml/gorun/internal/text"
 )
 
-// jsonRows reads a piece of JSON Lines. A key that a row lacks is a missing value.
+// jsonRows iterates over the rows in one piece (a byte range) of a JSON Lines file. A key that a row lacks is a
+// missing value.
 type jsonRows struct {
 	piece  piece
 	fields []field
 	lines  *tablefile.Lines
-	places map[string]int // in cells, by key
+	places map[string]int // index in cells of each JSON key
 	blank  []string       // initial cells for each row, holding the partition values
-	cells  []string       // of each field, and then of the group
+	cells  []string       // the current row's cell for each field, followed by its group key
 }
 
 func (f *file) openJSON(p piece, sc *schema) (*jsonRows, error) {

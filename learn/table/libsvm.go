@@ -14,7 +14,7 @@ import (
 	"github.com/gorun-ml/gorun/internal/text"
 )
 
-// mostIndex is the greatest index in a libsvm file.
+// mostIndex is the largest column index that is accepted in a libsvm file.
 const mostIndex = 1 << 24
 
 // Names for the fields that precede the index:value pairs on a line.
@@ -38,13 +38,13 @@ func (f *file) describeLibsvm() error {
 	return err
 }
 
-// libsvmRows reads a piece of a libsvm file.
+// libsvmRows iterates over the rows in one piece (a byte range) of a libsvm file.
 type libsvmRows struct {
 	piece  piece
 	lines  *tablefile.Lines
-	number int // of the line
+	number int // current line number
 
-	label, group, pairs string // in a buffer
+	label, group, pairs string // parts of the current line; they point into the reader's buffer
 }
 
 func (f *file) openLibsvm(p piece) (*libsvmRows, error) {
@@ -123,7 +123,7 @@ func (r *libsvmRows) fill(sc *scanner) error {
 
 func (r *libsvmRows) close() { r.lines.Close() }
 
-// pairs sorts a row by its indices.
+// pairs implements sort.Interface to sort a sparse row's values by column index.
 type pairs struct {
 	index  []int32
 	values []float32

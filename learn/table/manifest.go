@@ -8,27 +8,29 @@ import (
 	"strconv"
 )
 
-// manifest is the session state for a table that has been read. It lets any rank rebuild any part.
+// manifest is the checkpointed description of a table that Open has read: its files' checksums, its schema and its
+// division into blocks. It lets any rank parse any part of the table again with the same result.
 type manifest struct {
-	Sums     []string // of the files
-	Copied   []int    // files that are read from a plain copy
+	Sums     []string // digest of each file's content
+	Copied   []int    // indices of the files that are read from a decompressed UTF-8 copy
 	Encoding string
 	Schema   schema
 	Pieces   []piece
-	Found    []found  // in each piece
+	Found    []found  // the blocks found in each piece
 	Groups   []int32  // row count of each group
-	Ranges   []byte   // for each feature and the target: missing values, least and greatest, in 16 bytes
-	LeftOut  []string `json:",omitempty"` // columns
-	Skipped  int      `json:",omitempty"` // rows
+	Ranges   []byte   // for each feature and the target: missing count, minimum and maximum, in 16 bytes
+	LeftOut  []string `json:",omitempty"` // names of the dropped columns
+	Skipped  int      `json:",omitempty"` // number of rows skipped for a missing target
 }
 
-// found describes the contents of a piece.
+// found records the blocks that parsing one piece of a file produced.
 type found struct {
 	Blocks []int32 // row count of each block
 	Group  int32   // number of the first group
 }
 
-// complete fills in what reading has found.
+// complete fills in the manifest's schema, pieces, blocks and column ranges from the finished parse r. final holds
+// the validated fields.
 func (m *manifest) complete(r *reading, final []field) {
 	m.Schema, m.Pieces, m.Found, m.Groups = *r.schema, r.pieces, r.found, r.groups
 	sc, seen := &m.Schema, r.seen
@@ -107,7 +109,8 @@ func (m *manifest) table(src *source, c *cache, kept []byte) *Table {
 	return t
 }
 
-// parse reads a piece that this host has not read before.
+// parse parses one piece of an input file into the cache file d, on a host that has not cached it. It returns an
+// error if the blocks differ from those in the manifest.
 func (m *manifest) parse(src *source, piece int, d *tempPart) error {
 	var blocks []int32
 	err := src.read(newScanner(&m.Schema), piece, func(b Block) error {

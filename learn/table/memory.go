@@ -26,7 +26,7 @@ type Memory struct {
 	Classes        []string // class names that Target indexes; nil for regression
 }
 
-// Of returns a table backed by m. The caller must not modify m's slices afterwards.
+// Of returns a Table backed by the in-memory data m. The caller must not modify m's slices afterwards.
 func Of(m Memory) (*Table, error) {
 	t, err := of(m)
 	if err != nil {

@@ -40,7 +40,8 @@ func (v *validator) noteRounding(final []field) {
 	}
 }
 
-// noteCodes adds a note for a cell that is parsed as a number or date but may be a code.
+// noteCodes adds a note for the user if field k was parsed as numbers or dates but has a cell that may be a
+// categorical code, such as 007 or Jan-24.
 func (v *validator) noteCodes(k int) {
 	f, e := &v.Fields[k], v.seen.tallies[k].Evidence
 	switch signs := e.Signs(); {
@@ -52,8 +53,8 @@ func (v *validator) noteCodes(k int) {
 	}
 }
 
-// coarseSteps is the minimum number of float32 steps that a time column must span to avoid a note. It equals the
-// number of bins that trees use.
+// coarseSteps is the number of float32 rounding steps that a time column's range must span. For a narrower range,
+// the user gets a note about lost precision. It equals the number of histogram bins that trees use.
 const coarseSteps = 256
 
 // columnList formats column names for a message.

@@ -9,7 +9,8 @@ import (
 	"github.com/gorun-ml/gorun/worker/data/npy"
 )
 
-// npyRows reads pieces of an array, whose first dimension is the rows.
+// npyRows iterates over the rows of an NPY array, one piece (a row range) at a time. The array's first dimension
+// indexes the rows.
 type npyRows struct {
 	array   *data.Array
 	places  []int

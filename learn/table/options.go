@@ -8,7 +8,7 @@ import (
 	"github.com/gorun-ml/gorun/internal/text"
 )
 
-// A Task specifies how the target is interpreted.
+// A Task specifies whether the target column is read as classes (classification) or as numbers (regression).
 type Task int
 
 // The tasks.
@@ -22,7 +22,7 @@ const (
 	NoTarget
 )
 
-// MostCategories is the maximum number of distinct strings in a column.
+// MostCategories is the maximum number of distinct strings in a categorical column.
 const MostCategories = 1 << 16
 
 // Options specifies the roles of the columns and how the files are parsed.
@@ -64,7 +64,8 @@ func (o *Options) conventions() text.Conventions {
 // optionsKey formats Options for the key under which a checkpoint stores the table.
 type optionsKey Options
 
-// alwaysKeyed lists the fields that are part of that key in every release.
+// alwaysKeyed lists the fields of Options that are included in a table's checkpoint key (see optionsKey) even when
+// they are zero, as they are in every release.
 const alwaysKeyed = " Target Weight Group Task Columns Ignore Categories Naming Like Encoding Comma Names pieceBytes "
 
 // GoString formats the options like %#v, but omits zero fields that are not in alwaysKeyed, so that existing

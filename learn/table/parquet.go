@@ -9,19 +9,20 @@ import (
 	"github.com/gorun-ml/gorun/worker/data/parquet"
 )
 
-// parquetRows reads pieces of a Parquet file.
+// parquetRows iterates over the rows of a Parquet file, one piece (a row range) at a time.
 type parquetRows struct {
 	cursor *parquet.Cursor
-	cells  []parquetCell // of each field, and then of the group
+	cells  []parquetCell // one per field, followed by one for the group column
 
 	first, end int // the rows that the cursor has read last
 	row, to    int // the current row, and the end of the piece
 }
 
-// parquetCell locates a field's values.
+// parquetCell holds one field's values for the batch of rows that was last read from a Parquet file, and identifies
+// the column that they come from.
 type parquetCell struct {
 	selected      int
-	offset, width int // in a list
+	offset, width int // position and list length, for an element of a list column
 	numbers       []float32
 	texts         []string
 	isText        bool

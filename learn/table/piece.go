@@ -19,22 +19,25 @@ type piece struct {
 	Line     int   // line number at From, for a text file
 }
 
-// mostPieces bounds the files and mappings of a table of few files.
+// mostPieces is roughly the maximum number of pieces that large input files are divided into. It bounds the number
+// of cache files and memory mappings, unless the table has many input files.
 const mostPieces = 4096
 
-// piece returns the target size of a piece in bytes. Pieces are larger if there would be too many.
+// piece returns the target size in bytes of the pieces that input files are divided into for parallel parsing.
+// Pieces are larger if there would be more than mostPieces.
 func (o *Options) piece() int64 { return cmp.Or(o.pieceBytes, 2<<20) }
 
-// cut locates the start of a piece in a text file: after the first ends record-ending line feeds of a span.
+// cut specifies where a piece of a text file starts, relative to a byte range (span) of the file. The field ends
+// counts the record-ending line feeds between the start of the span and the start of the piece.
 type cut struct {
 	piece  int
-	at     int64 // of the span
-	lines  int64 // before it
-	parity int64 // of the span's quotes before such a line feed
+	at     int64 // file offset of the span
+	lines  int64 // number of lines before the span
+	parity int64 // parity of the span's quote count at a line feed that ends a record
 	ends   int64
 }
 
-// divide cuts files into pieces. It is collective.
+// divide splits the input files at record boundaries into pieces that can be parsed in parallel. It is collective.
 func divide(s *worker.Session, files []*file, c *census, o *Options) (pieces []piece, err error) {
 	total := int64(0)
 	for _, f := range files {
@@ -97,7 +100,8 @@ func divide(s *worker.Session, files []*file, c *census, o *Options) (pieces []p
 	return pieces, nil
 }
 
-// weight returns the number of bytes that reading the file processes.
+// weight returns the cost of parsing f, in bytes: the size of a text file, or otherwise the size of its values as
+// float32.
 func (f *file) weight() int64 {
 	if f.format.text() {
 		return f.size
@@ -105,7 +109,9 @@ func (f *file) weight() int64 {
 	return 4 * int64(f.head.Rows) * int64(len(f.names))
 }
 
-// cuts returns one cut per each records of a text file. above summarizes the lines before the first record.
+// cuts returns the positions at which to split a text file into pieces. The parameter each is the number of records
+// per piece, and length is the size of each span in bytes. above holds the counts for the lines before the first
+// record.
 func (f *file) cuts(above span, spans []span, length, each int64) (cuts []cut) {
 	ends := func(s span, parity int64) int64 {
 		if f.format == formatCSV {
@@ -126,7 +132,8 @@ func (f *file) cuts(above span, spans []span, length, each int64) (cuts []cut) {
 
 var errChanged = errors.New("has changed since the job began to read it: restore it, or start over without --resume")
 
-// find returns the byte offset and line number of the cut in its file.
+// find scans span, the byte range of the file that contains the cut, and returns the cut's byte offset and line
+// number in the file. If quoting is set, line feeds inside quotes don't end a record.
 func (c cut) find(span []byte, quoting bool) (at, line int64, err error) {
 	at, line = c.at, c.lines+1
 	for text := range bytes.Lines(span) {

@@ -16,7 +16,8 @@ import (
 	"github.com/gorun-ml/gorun/internal/text"
 )
 
-// isPlain reports whether ranks can read ranges of the file directly. A text file must be UTF-8 with line feeds.
+// isPlain reports whether ranks can parse byte ranges of the file directly, without a converted copy. The file must
+// not be compressed or a workbook, and a text file must be UTF-8 with line feeds.
 func (f *file) isPlain(spans []span, o *Options) (bool, error) {
 	r, err := f.open(o)
 	if err != nil || r.Packed || !r.Format.Text() {
@@ -40,8 +41,8 @@ func wholeRunes(b []byte) []byte {
 	return b
 }
 
-// makePlain points f at a plain copy in the cache, which one rank per host writes. sum is the digest of f's
-// content.
+// makePlain points f at a decompressed UTF-8 copy in the cache, which one rank per host writes. sum is the digest
+// of f's content.
 func (f *file) makePlain(c *cache, sum, encoding string, o *Options) error {
 	path := filepath.Join(c.dir, "plain-"+digest(sum, encoding, f.listed.Sheet, o.Names))
 	unlock, err := disk.Lock(context.Background(), path+".lock", nil)
@@ -65,7 +66,7 @@ func (f *file) makePlain(c *cache, sum, encoding string, o *Options) error {
 	return nil
 }
 
-// convert decompresses and decodes the file. The copy is created atomically.
+// convert writes a decompressed UTF-8 copy of the file to path. The copy is created atomically.
 func (f *file) convert(path, encoding string, o *Options) error {
 	unpacked, decoded := path+".unpacked", path+".decoded"
 	defer os.Remove(unpacked)

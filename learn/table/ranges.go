@@ -10,11 +10,11 @@ import (
 // ranges holds the minimum, maximum and missing count of each column.
 type ranges struct {
 	least, greatest []float32
-	absent          []int64 // NaN
-	stored          []int64 // in sparse blocks; nil where there was none
+	absent          []int64 // number of missing (NaN) values
+	stored          []int64 // number of values stored in sparse blocks; nil if there was no sparse block
 }
 
-// grow makes room for a number of columns.
+// grow extends r with empty ranges until it covers the given number of columns.
 func (r *ranges) grow(columns int) {
 	for len(r.least) < columns {
 		r.least, r.greatest = append(r.least, float32(math.Inf(1))), append(r.greatest, float32(math.Inf(-1)))
@@ -72,7 +72,7 @@ func (r *ranges) describe(to *Column, c, rows int) {
 	}
 }
 
-// magnitude is the largest absolute value of column c, or 0.
+// magnitude returns the largest absolute value in column c, or 0 if it has no values.
 func (r *ranges) magnitude(c int) float32 { return max(0, -r.least[c], r.greatest[c]) }
 
 // merge adds the ranges of other, which must not have more columns than r.
@@ -86,7 +86,7 @@ func (r *ranges) merge(other *ranges) {
 	}
 }
 
-// total all-reduces the ranges. It is collective.
+// total combines the column ranges and counts of all ranks, with an all-reduce. It is collective.
 func (r *ranges) total(s *worker.Session) error {
 	if err := s.AllSum(kernels.Of(r.absent), kernels.Of(r.stored)); err != nil {
 		return err

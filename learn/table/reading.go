@@ -9,8 +9,9 @@ import (
 	"github.com/gorun-ml/gorun/worker"
 )
 
-// reading holds the state of the initial parse of all rows. Each rank writes its pieces to temporary files, using
-// local category codes. Once all rows have been seen, it rewrites those files in place and publishes them as parts.
+// reading holds the state of the initial parse of a table's files. Each rank parses its pieces of the files into
+// temporary cache files, using thread-local category codes. Once all rows have been seen, it rewrites those files
+// in place with the final codes and publishes them in the host's cache.
 type reading struct {
 	*source
 	cache  *cache
@@ -22,22 +23,24 @@ type reading struct {
 	by        []int // for each temporary file, its scanner
 
 	seen   *findings
-	found  []found // in each piece
+	found  []found // the blocks found in each piece
 	groups []int32
 }
 
-// report holds the results that a rank sends to all other ranks.
+// report holds the column statistics, block sizes and group sizes that one rank found while parsing its pieces of
+// the files. The ranks all-gather their reports.
 type report struct {
 	Tallies []tally
 	Blocks  [][]int32 // for each piece, the rows of its blocks
-	Groups  [][]int32 // and of its groups
+	Groups  [][]int32 // for each piece, the row count of each ranking group
 	Heads   []heads
 	Indices int
 	Skipped int
 }
 
-// mostReadings limits the number of passes over the rows. Every pass but the last changes a field's type: after the
-// initial guess, when a target's new type changes which rows are skipped, and for the trial of a target.
+// mostReadings limits the number of passes over the rows during type inference. Another pass is needed only if a
+// field's type changes: after the initial guess, when a target's new type changes which rows are skipped, and when
+// a target is reread as text to test for classes (see trial).
 const mostReadings = 6
 
 // guess infers the field types from the first block, so that few tables need a second pass.
@@ -51,7 +54,7 @@ func (r *reading) guess() {
 	r.schema.retype(seen, r.o)
 }
 
-// settle rereads the rows until the inferred types stop changing. It is collective.
+// settle parses all rows, and parses them again until the inferred column types stop changing. It is collective.
 func (r *reading) settle(s *worker.Session) error {
 	r.schema.Skip = r.o.SkipMissingTarget && r.schema.Target
 	r.guess()
@@ -75,7 +78,8 @@ func (r *reading) discard() {
 	r.closeReaders()
 }
 
-// scan reads all pieces and combines their statistics. It is collective.
+// scan parses this rank's pieces of the files into temporary cache files, and combines the column statistics of all
+// ranks in r.seen. It is collective.
 func (r *reading) scan(s *worker.Session) error {
 	r.discard()
 	first, end := portion(s.Rank(), s.Size(), len(r.pieces))
@@ -112,7 +116,8 @@ func (r *reading) scan(s *worker.Session) error {
 	return r.exchange(s, mine)
 }
 
-// exchange adds up what all ranks have seen.
+// exchange all-gathers every rank's parse report, and combines the reports into r.seen, r.found and r.groups. It is
+// collective.
 func (r *reading) exchange(s *worker.Session, mine report) error {
 	sent, err := json.Marshal(mine)
 	if err != nil {

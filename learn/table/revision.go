@@ -6,10 +6,11 @@ import (
 	"github.com/gorun-ml/gorun/worker"
 )
 
-// revision rewrites the blocks of one scanner into their final form.
+// revision holds the changes that turn the blocks that one scanner parsed into their final form: it drops columns,
+// replaces thread-local category codes with the final ones, and renumbers sparse indices and groups.
 type revision struct {
-	which   Block       // non-empty in the slices that change
-	columns []int       // the features that stay
+	which   Block       // mask: non-empty in the slices that change
+	columns []int       // indices of the features that are kept
 	codes   [][]float32 // per field, maps the scanner's codes to final codes; nil if there are none
 	classes map[float32]float32
 }
@@ -68,8 +69,8 @@ func (v *revision) apply(b Block, features int, firstGroup int32) {
 	}
 }
 
-// publish turns the temporary files into the parts of a table. shift is set if sparse indices turned out to start
-// at 0. It is collective.
+// publish rewrites this rank's temporary cache files into their final form, and renames them so that they become
+// the cached parts of table id. shift is set if sparse indices turned out to start at 0. It is collective.
 func (r *reading) publish(s *worker.Session, id string, final []field, shift bool) error {
 	var revisions []*revision
 	for _, sc := range r.scanners {

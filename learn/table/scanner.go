@@ -9,7 +9,8 @@ import (
 	"github.com/gorun-ml/gorun/internal/text"
 )
 
-// rows iterates over a file, starting at a piece.
+// rows iterates over the rows of an input file, starting at the first row of a piece. Each file format has an
+// implementation.
 type rows interface {
 	// next advances to the next row and reports whether it is beyond the piece. It returns io.EOF at the end of the
 	// file.
@@ -23,19 +24,19 @@ type rows interface {
 	close()
 }
 
-// scanner builds blocks from rows and collects statistics on their cells. A single thread uses it, on pieces in
-// ascending order.
+// scanner parses rows into blocks and collects per-column statistics for type inference. A single thread uses it,
+// on pieces of the files in ascending order.
 type scanner struct {
 	*schema
 	tallies []tally
 	fields  ranges
-	sparse  ranges // by the indices that the files have
+	sparse  ranges // ranges of libsvm columns, by their index in the files
 	rows    int
 
 	at    place
 	row   []float32
 	block Block
-	heads heads // of the current piece
+	heads heads // ranking groups of the current piece
 
 	skipped int      // rows without a target
 	probe   *scanner // reads a row's target first, so that a skipped row leaves no trace in the tallies
@@ -55,8 +56,8 @@ func newScanner(of *schema) *scanner {
 // errEnough ends a scan early.
 var errEnough = errors.New("enough rows")
 
-// scan passes the blocks of a piece to emit, and reuses their memory afterwards. Groups are numbered from 0. begins
-// is set if the piece is the first of its file.
+// scan parses the rows of piece p from r and passes each block to emit, reusing the block's memory afterwards.
+// Ranking groups are numbered from 0. begins is set if the piece is the first of its file.
 func (sc *scanner) scan(r rows, p piece, begins bool, emit func(Block) error) error {
 	b, grouped := &sc.block, sc.Group != ""
 	reset := func() {
@@ -163,7 +164,8 @@ func (sc *scanner) add() {
 	sc.rows++
 }
 
-// outside records a value outside the range seen so far. The first invalid value of each kind is such a value.
+// outside handles a value of field k that is outside the range seen so far. It extends the range, and records where
+// the first missing value, infinite value or negative weight occurs, since each of those is outside the range.
 func (sc *scanner) outside(k int, v float32) {
 	switch t := &sc.tallies[k]; {
 	case missing(v) && sc.fields.absent[k] == 0:

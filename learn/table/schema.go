@@ -17,14 +17,15 @@ import (
 type schema struct {
 	Fields         []field // the features of a dense table, then the target and the weight, if there are any
 	Target, Weight bool
-	Group          string // name of its column
+	Group          string // name of the column with the ranking groups
 	Skip           bool   `json:",omitempty"` // rows without a target are left out
 
 	Sparse      bool
-	Base, Width int // the first index, and the number of columns once it is known
+	Base, Width int // for libsvm: the first column index, and the number of columns once it is known
 }
 
-// field is a column that is read.
+// field describes one input column that is parsed (a feature, the target or the weight), and the state of its type
+// inference.
 type field struct {
 	Name       string
 	Kind       Kind          `json:",omitempty"`
@@ -35,12 +36,12 @@ type field struct {
 
 	settled bool             // Kind and Text are final
 	named   bool             // the user named it, so it is never dropped
-	codes   map[string]int32 // of Categories
-	known   *text.Categories // finds them in other spellings
+	codes   map[string]int32 // index of each name in Categories
+	known   *text.Categories // looks up categories that are spelled differently
 
 	inherited  bool          // the type is copied from another table
-	trained    text.Spelling // in that table, or in the files' metadata
-	declared   *text.Format  // by typed files, or nil
+	trained    text.Spelling // the spelling in that table, or in the files' metadata
+	declared   *text.Format  // the format that the files' column types or metadata declare, or nil
 	assumption string        // what was assumed to choose Spelling, for a note
 	trial      trial
 	padded     bool // its categories are codes such as 007
@@ -63,7 +64,7 @@ func (sc *schema) features() int {
 	return n
 }
 
-// know sets the final categories of a field.
+// know marks f as categorical and fixes its final list of categories.
 func (f *field) know(categories []string) {
 	f.Kind, f.Text, f.Categories, f.settled, f.codes = Number, true, categories, true, make(map[string]int32, len(categories))
 	f.Spelling, f.known = text.Spelling{}, text.NewCategories(categories)
@@ -148,7 +149,8 @@ func (x index) one(name, wanted string) (int, error) {
 	return places[0], nil
 }
 
-// all marks the columns that a flag names, and lists them in its order.
+// all looks up the columns that a command-line flag names. It returns a mask over all columns, and the indices of
+// the named columns in the flag's order.
 func (x index) all(names []string, flag string) (marked []bool, places []int, err error) {
 	marked = make([]bool, len(x.names))
 	for _, name := range names {
@@ -168,7 +170,8 @@ func (x index) all(names []string, flag string) (marked []bool, places []int, er
 // rowNumbers are the names that pandas and R give to the index column.
 var rowNumbers = []string{"", "Unnamed: 0", "__index_level_0__"}
 
-// schemaOf selects the columns of a file. It also returns notes to show to the user.
+// schemaOf returns the table's schema, by choosing the features, target, weight and group from the columns of f as
+// the options specify. It also returns notes to show to the user.
 func (src *source) schemaOf(f *file) (sc *schema, notes []string, err error) {
 	o := src.o
 	if f.format == formatLibsvm {
@@ -293,17 +296,17 @@ func (sc *schema) places(f *file, wanted string) (places []int, group int, err e
 
 func (k Kind) plural() string { return text.Kind(k).Plural() }
 
-// parses reports whether a typed file's values of kind k are passed to the field as strings. Typed files store
-// times of day as seconds.
+// parses reports whether the values of a Parquet column of kind k must be converted to strings and parsed to fill
+// field f, instead of being copied as numbers. Times of day are stored as seconds, so they are copied.
 func (f *field) parses(k Kind) bool { return f.Text || k != f.Kind && (k != Number || f.Kind != Clock) }
 
-// converts reports whether a typed file's values of kind k are allowed in a field of kind to, such as times in a
-// date column. Integers may be dates like 20240131.
+// converts reports whether a Parquet column of kind k may be read into a field of the given kind, such as times
+// into a date field. Integers are allowed as dates, because they may be written like 20240131.
 func (k Kind) converts(to Kind) bool {
 	return k == to || (to == Date || to == Time) && k != Boolean || k == Number && to == Clock
 }
 
-// some formats the first few names of a list.
+// some returns the first 12 names as a quoted list for a message, followed by a count of the rest.
 func some(names []string) string {
 	var quoted []string
 	for _, name := range names[:min(len(names), 12)] {

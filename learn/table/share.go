@@ -15,7 +15,9 @@ func (t *Table) Share(s *worker.Session) ([]Block, error) {
 	return shareOf(s, t, "preparing rows", t.load)
 }
 
-// shareOf returns the result of load for each of this rank's non-empty blocks.
+// shareOf loads the parts of t that contain this rank's blocks, in parallel, and returns one element for each of
+// the rank's non-empty blocks. load must return one element per block of a part. what labels the progress lines. It
+// is collective.
 func shareOf[T any](s *worker.Session, t *Table, what string, load func(part int) ([]T, error)) ([]T, error) {
 	from, to := t.dealt(s.Rank(), s.Size()), t.dealt(s.Rank()+1, s.Size())
 	first, end := 0, 0
@@ -41,7 +43,8 @@ func shareOf[T any](s *worker.Session, t *Table, what string, load func(part int
 	return share, nil
 }
 
-// dealt returns a rank's first block, which is the block that starts closest to an even division of the rows.
+// dealt returns the index of the first block that is assigned to a rank, in a world of size ranks. It is the block
+// that starts closest to an even division of the rows.
 func (t *Table) dealt(rank, size int) int {
 	even := int(int64(t.Rows()) * int64(rank) / int64(size))
 	k := sort.SearchInts(t.firsts, even)
@@ -51,10 +54,10 @@ func (t *Table) dealt(rank, size int) int {
 	return k
 }
 
-// blockArrays is how many arrays a block is stored as.
+// blockArrays is the number of byte arrays that represent a Block in the cache, one per slice field.
 const blockArrays = 7
 
-// arrays are the bytes of b's slices.
+// arrays returns the raw bytes of each of b's slices, without copying.
 func (b Block) arrays() [][]byte {
 	return [][]byte{
 		kernels.Of(b.Dense).Bytes, kernels.Of(b.Starts).Bytes, kernels.Of(b.Index).Bytes, kernels.Of(b.Values).Bytes,
@@ -62,7 +65,7 @@ func (b Block) arrays() [][]byte {
 	}
 }
 
-// blockOf is the inverse of arrays.
+// blockOf returns a Block whose slices share memory with the byte arrays a. It is the inverse of Block.arrays.
 func blockOf(a [][]byte) Block {
 	return Block{
 		Dense: as[float32](a[0]), Starts: as[int32](a[1]), Index: as[int32](a[2]), Values: as[float32](a[3]),
@@ -70,7 +73,8 @@ func blockOf(a [][]byte) Block {
 	}
 }
 
-// view returns the blocks of a part, backed by its arrays.
+// view returns the blocks of one part of t (see Table.parts). They share memory with arrays, the part's cached
+// bytes.
 func (t *Table) view(part int, arrays [][]byte) []Block {
 	blocks := make([]Block, len(arrays)/blockArrays)
 	for i := range blocks {

@@ -12,7 +12,7 @@ import (
 	"github.com/gorun-ml/gorun/internal/tablefile"
 )
 
-// source is a table's files on this host.
+// source holds this host's copies of a table's input files, and their division into pieces for parsing.
 type source struct {
 	o       *Options
 	files   []*file
@@ -23,13 +23,14 @@ type source struct {
 	parked map[int]seeker // open readers, keyed by the piece that they would read next
 }
 
-// seeker is a rows that can continue with the next piece faster than a new reader could open it.
+// seeker is a row iterator that can seek to the next piece of its file faster than a new iterator could open it.
 type seeker interface {
 	rows
 	seek(piece) error
 }
 
-// wanted returns the phrase that explains in errors why a column is expected.
+// wanted returns the clause, such as "which the training table has", that an error about a missing column uses to
+// explain why the column is expected.
 func (src *source) wanted() string {
 	if src.o.Like != nil {
 		return "which the training table has"
@@ -83,7 +84,8 @@ func (src *source) choose() (sc *schema, notes []string, err error) {
 	return sc, notes, nil
 }
 
-// admit refuses a file that lacks a field, and notes the fields in which it stores numbers.
+// admit returns an error if file f lacks a column of the schema or stores it with an incompatible type. It also
+// marks the fields that f stores as numbers (see field.numbered).
 func (sc *schema) admit(f *file, wanted string) error {
 	places, _, err := sc.places(f, wanted)
 	for k, at := range places {
@@ -94,8 +96,9 @@ func (sc *schema) admit(f *file, wanted string) error {
 	return err
 }
 
-// unite gives every JSON Lines file the union of all keys, because writers omit nulls. If one file declares a
-// column as text, it is text in all files, unless another has a format for it.
+// unite reconciles the column lists of the input files. Every JSON Lines file gets the union of all keys, because
+// writers omit nulls. If one file declares a column as text, it is text in all files, unless another file's
+// metadata has a format for it.
 func (src *source) unite() {
 	var keys []string
 	known, texts := map[string]bool{}, map[string]bool{}
@@ -128,7 +131,7 @@ func (src *source) unite() {
 
 var errNoRows = errors.New("has no rows")
 
-// surplus refuses a column that would be a feature if the first file had it.
+// surplus returns an error if file f has a feature column that the table's first file lacks.
 func (src *source) surplus(f, first *file) error {
 	if len(src.o.Columns) > 0 {
 		return nil
@@ -150,7 +153,8 @@ func (src *source) surplus(f, first *file) error {
 	return nil
 }
 
-// open begins to read piece i.
+// open returns an iterator that starts at the first row of piece i of the input files. It reuses the iterator of
+// the previous piece if that is still open.
 func (src *source) open(sc *schema, i int) (rows, error) {
 	p := src.pieces[i]
 	f := src.files[p.File]
@@ -185,7 +189,7 @@ func (src *source) open(sc *schema, i int) (rows, error) {
 	return r, nil
 }
 
-// read reads piece i with sc. Errors include the file name.
+// read parses piece i of the input files with sc, and passes each block to emit. Errors include the file name.
 func (src *source) read(sc *scanner, i int, emit func(Block) error) error {
 	p := src.pieces[i]
 	f := src.files[p.File]
@@ -220,7 +224,7 @@ func (src *source) park(r seeker, before int) {
 	src.parked[before] = r
 }
 
-// closeReaders closes all files.
+// closeReaders closes the row iterators that were kept open to continue with their next piece.
 func (src *source) closeReaders() {
 	src.mu.Lock()
 	defer src.mu.Unlock()

@@ -9,7 +9,7 @@ import (
 	"github.com/gorun-ml/gorun/internal/text"
 )
 
-// place is the location of a cell in the files.
+// place is the location of a cell in the input files, optionally with its text, for error messages.
 type place struct {
 	File, Line int
 	Text       string `json:",omitempty"`
@@ -23,7 +23,7 @@ func (p place) compare(q place) int {
 type anomaly int
 
 const (
-	sawStray anomaly = iota // a cell of another kind; among categories, a word, or an unknown one
+	sawStray anomaly = iota // a cell of the wrong kind; in a categorical column, a word or an unknown category
 	sawMissing
 	sawInfinite
 	sawNegative
@@ -32,43 +32,45 @@ const (
 const (
 	fewClasses    = 32       // most distinct integers that Guess treats as classes
 	fewSpellings  = 3        // most distinct words that are taken as missing-value markers, not categories
-	mostTextBytes = 16 << 20 // of all categories of a column
+	mostTextBytes = 16 << 20 // limit on the total size of a column's category names
 )
 
-// tally holds the statistics of a field. Merged tallies do not depend on how the rows were divided.
+// tally holds the statistics of one column that type inference and error messages need. Merged tallies do not
+// depend on how the rows were divided among threads and ranks.
 type tally struct {
 	First     map[anomaly]place   `json:",omitempty"`
 	Strays    int                 `json:",omitempty"`
-	Spellings []string            `json:",omitempty"` // of words: all, or more than few
-	Counts    map[string]int64    `json:",omitempty"` // of categories
-	Files     map[string]*big.Int `json:",omitempty"` // that have each of a target's classes
-	Distinct  []float32           `json:",omitempty"` // a target's values
-	Over      bool                `json:",omitempty"` // Counts or Distinct would be too many, and are left out
+	Spellings []string            `json:",omitempty"` // distinct words; collection stops beyond fewSpellings
+	Counts    map[string]int64    `json:",omitempty"` // row count of each category
+	Files     map[string]*big.Int `json:",omitempty"` // for each class of a target, the files that have it
+	Distinct  []float32           `json:",omitempty"` // distinct values of a numeric target
+	Over      bool                `json:",omitempty"` // Counts or Distinct grew too large and was dropped
 
 	// Evidence for the field's type, independent of the type that the cells were read as.
 	Evidence        text.Evidence   `json:",omitempty"`
-	Parsed          [len(slots)]int `json:",omitzero"`  // cells by kind, but for those of the fast path and of typed files
+	Parsed          [len(slots)]int `json:",omitzero"`  // cell count by kind, excluding the fast path and typed values
 	Valued          int             `json:",omitempty"` // parsed cells that gave a value
 	Spanned         bool            `json:",omitempty"` // a number was parsed
-	Least, Greatest float32         `json:",omitempty"` // of the parsed numbers
+	Least, Greatest float32         `json:",omitempty"` // range of the parsed numbers
 
 	numeric bool       // text.Float reads the field
-	marks   text.Signs // that Evidence has, so that the fast path may pass them
+	marks   text.Signs // signs that Evidence already has, which the fast path may therefore accept
 	typing  bool       // the field is provisionally categorical, and its type is still being inferred
 
 	// New categories get codes in the order in which this thread encounters them.
-	codes  map[string]int32 // also of other spellings
+	codes  map[string]int32 // code of each category, including its other spellings
 	names  []string
 	counts []int64
 	bytes  int
 }
 
-// slots are the kinds of cells that are counted.
+// slots lists the kinds of cells that a tally counts, in the order of tally.Parsed.
 var slots = [...]text.Kind{text.Number, text.Boolean, text.Date, text.Time, text.Clock, text.Words}
 
 func slot(kind text.Kind) int { return slices.Index(slots[:], kind) }
 
-// observe notes how a cell is written. It may be called once for all cells that are spelled alike.
+// observe records how a cell is written, as evidence for the column's type. One call is enough for all cells with
+// the same text.
 func (t *tally) observe(c text.Cell, cell string, at place) {
 	t.Evidence.See(c, at.File, at.Line)
 	switch c.Kind {
@@ -87,14 +89,15 @@ func (t *tally) span(least, greatest float32) {
 	t.Spanned, t.Least, t.Greatest = true, least, greatest
 }
 
-// count adds n cells of a kind.
+// count adds n to the number of parsed cells of a kind. Missing cells are not counted.
 func (t *tally) count(kind text.Kind, n int) {
 	if kind != text.None {
 		t.Parsed[slot(kind)] += n
 	}
 }
 
-// countCategories adds the cells of another tally's categories by their kinds.
+// countCategories adds the cells that other counted as categories to t's cell counts by kind, by parsing each
+// category's name. It does nothing unless other's type is still being inferred.
 func (t *tally) countCategories(other *tally) {
 	for code := 0; other.typing && code < len(other.names); code++ {
 		t.count(text.Parse(other.names[code]).Kind, int(other.counts[code]))
@@ -126,7 +129,8 @@ func (t *tally) spelled(stray string) {
 	}
 }
 
-// distinct notes a value of a target that may be classes.
+// distinct records v among the distinct values of a numeric target, which determine whether the target holds
+// classes. It stops collecting beyond fewClasses values.
 func (t *tally) distinct(v float32) {
 	if t.Over || missing(v) || slices.Contains(t.Distinct, v) {
 		return

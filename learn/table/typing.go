@@ -8,14 +8,14 @@ import (
 	"github.com/gorun-ml/gorun/internal/text"
 )
 
-// findings holds the combined statistics of several scanners.
+// findings holds the column statistics of a table, combined from all scanners that parsed it.
 type findings struct {
 	tallies []tally
 	fields  ranges
 	sparse  ranges
 	rows    int
-	skipped int  // rows without a target, which rows leaves out
-	whole   bool // they cover all rows
+	skipped int  // number of rows skipped for a missing target; not included in rows
+	whole   bool // the statistics cover all rows, not just the first block
 }
 
 // values returns the number of non-missing cells in field k.
@@ -82,7 +82,7 @@ func (f *field) settlePoints(e text.Evidence, all text.Signs, large bool) {
 	f.assumption = fmt.Sprintf("%.40q is read as thousands, because every point has three digits after it: if it is a fraction, pass --decimal point", cell)
 }
 
-// decide sets the Kind and Text of field k.
+// decide infers the type of field k from its statistics, by setting its Kind and whether it is categorical (Text).
 func (sc *schema) decide(k int, seen *findings, o *Options) {
 	f, t := &sc.Fields[k], &seen.tallies[k]
 	kind, fits := seen.commonest(k, f)
@@ -151,7 +151,8 @@ func (seen *findings) commonest(k int, f *field) (kind Kind, fits bool) {
 	return kind, strays == 0 || few(strays, values) || measured && strays < values && strays == words && len(t.Spellings) <= fewSpellings
 }
 
-// trial is the state of a target that is read again as text, to see whether its values are few enough for classes.
+// trial is the state of the test whether a target holds classes. In that test, the target is read again as text to
+// count its distinct values.
 type trial int
 
 const (
@@ -160,7 +161,9 @@ const (
 	failed
 )
 
-// mayBeClasses reports whether the texts of a target are few and repeated. Plain numbers must be whole.
+// mayBeClasses reports whether a target that was read as text has few enough distinct values, repeated often
+// enough, to be classes. values is the number of non-missing cells. Unless respelled is set, as for dates or units,
+// the values must be integers.
 func (t *tally) mayBeClasses(values int, respelled bool) bool {
 	fraction := func(name string) bool { return strings.ContainsAny(name, ".,eE") }
 	return !t.Over && len(t.Counts) <= fewClasses && 2*len(t.Counts) <= values && (respelled || !slices.ContainsFunc(t.categories(), fraction))

@@ -18,10 +18,10 @@ type validator struct {
 	files []*file
 
 	notes   []string
-	leftOut []string // columns
+	leftOut []string // names of the dropped columns
 }
 
-// judge returns the final fields, with a zero field for each dropped column.
+// judge validates every field and returns the final fields, with a zero field for each dropped column.
 func (v *validator) judge() (final []field, err error) {
 	final = slices.Clone(v.Fields)
 	left := 0
@@ -86,7 +86,7 @@ func (v *validator) at(k int, what anomaly, format string, args ...any) error {
 	return v.files[v.seen.tallies[k].First[what].File].cell(&cellError{v.seen.tallies[k].First[what], v.Fields[k].Name, fmt.Errorf(format, args...)})
 }
 
-// whole returns an error that applies to all files.
+// whole prefixes err with the name of the table's files, for an error about the table as a whole.
 func (v *validator) whole(err error) error {
 	if len(v.files) > 1 {
 		return fmt.Errorf("data files %s and %d more: %w", v.files[0].name, len(v.files)-1, err)

@@ -64,7 +64,7 @@ const (
 	forFolds
 )
 
-// key returns the key for one purpose in a round or a tree.
+// key derives the random key for one purpose, such as forRows, from the seed and the number of a round or tree.
 func key(seed uint64, purpose, number int) uint64 { return random(random(seed, purpose), number) }
 
 // random returns element i of the SplitMix64 sequence seeded with key.

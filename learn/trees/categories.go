@@ -5,7 +5,8 @@ import (
 	"slices"
 )
 
-// With many categories, some subset always fits the noise. These limits keep such a split from winning.
+// Limits on categorical splits. With many categories, some subset always fits the noise, and these limits keep such
+// a split from winning.
 const (
 	fewCategories = 8  // a node with at most this many categories is split without restrictions
 	largestSet    = 32 // with more categories, the maximum number on the left side
@@ -13,9 +14,9 @@ const (
 	priorRows     = 10 // smoothing of a category's mean, in rows
 )
 
-// categories searches a categorical column, treating missing values as an extra category. With the categories
-// sorted by mean gradient, the best subset is a prefix or a suffix (Fisher 1958). Each mean is smoothed toward the
-// node's mean, so that rare categories sort near the middle.
+// categories searches a categorical column's histogram for a better split than s.found, treating missing values as
+// an extra category. With the categories sorted by mean gradient, the best subset is a prefix or a suffix (Fisher
+// 1958). Each mean is smoothed toward the node's mean, so that rare categories sort near the middle.
 func (s *searcher) categories(index int, c *column, cells, counts []int64) {
 	var means [256]float64
 	var absent set
@@ -45,7 +46,8 @@ func (s *searcher) categories(index int, c *column, cells, counts []int64) {
 	s.firstOf(bins[:n], index, c, cells, counts, absent)
 }
 
-// firstOf tries every prefix of bins as the left side.
+// firstOf tries every prefix of bins as the left side of a categorical split, and stores the best split in s.found
+// if it is an improvement. The bins in absent, which have no rows in this node, go to the heavier side.
 func (s *searcher) firstOf(bins []uint8, index int, c *column, cells, counts []int64, absent set) {
 	var ordered, orderedCounts [256]int64
 	for i, bin := range bins {

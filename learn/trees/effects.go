@@ -28,7 +28,8 @@ const (
 	maxEffects   = 1 << 25 // values of all effects together
 )
 
-// effect holds the contribution of each category of one column to one score.
+// effect is a target encoding of one high-cardinality categorical column: it holds the contribution of each
+// category to one of the model's scores.
 type effect struct {
 	column, output int
 	// values has shape (levels, effectFolds+1). A level is a category, and the last level is the missing value.
@@ -40,7 +41,8 @@ func (e *effect) of(level int) []float32 { return e.values[level*(effectFolds+1)
 
 func (e *effect) levels() int { return len(e.values) / (effectFolds + 1) }
 
-// levelOf returns the level of a row's cell in a column of categories.
+// levelOf returns the category index of a row in a categorical column, or levels-1 if the value is missing or
+// invalid.
 func levelOf(b *table.Block, row, column, levels int) int {
 	var x float32
 	if b.Starts == nil {
@@ -58,7 +60,8 @@ func level(x float32, levels int) int {
 	return levels - 1
 }
 
-// foldsOf appends the fold of each row of a block. The rows of a ranking group share one.
+// foldsOf appends to folds the cross-validation fold of each row of b, for out-of-fold target encoding. The rows of
+// a ranking group get the same fold.
 func foldsOf(folds []uint8, b *table.Block, seed uint64) []uint8 {
 	k, first := key(seed, forFolds, 0), 0
 	for row := range b.Rows {
@@ -70,7 +73,8 @@ func foldsOf(folds []uint8, b *table.Block, seed uint64) []uint8 {
 	return folds
 }
 
-// wideColumns returns the columns whose categories share a bin for lack of bins, the narrowest first.
+// wideColumns returns the categorical columns that have more categories than histogram bins, in order of increasing
+// category count.
 func (f *fitter) wideColumns() (wide []int) {
 	for i, c := range f.grid.columns {
 		if len(c.binOf) > c.bins && c.bins == f.o.Bins-1 {
@@ -83,7 +87,8 @@ func (f *fitter) wideColumns() (wide []int) {
 	return wide
 }
 
-// estimator finds the effects of a table's wide columns.
+// estimator computes the effects (target encodings) of the categorical columns that have more categories than
+// histogram bins.
 type estimator struct {
 	*fitter
 	rows     *rows
@@ -94,7 +99,8 @@ type estimator struct {
 	sums     []int64
 }
 
-// estimateEffects returns the significant effects of the wide columns, ordered by column. It is collective.
+// estimateEffects computes the effects (target encodings) of the high-cardinality columns listed in wide, and
+// returns the statistically significant ones, ordered by column. It is collective.
 func (f *fitter) estimateEffects(wide []int) (effects []effect, err error) {
 	r, err := f.open(f.table, "training", f.history)
 	if err != nil {
@@ -156,7 +162,8 @@ func (f *fitter) estimateEffects(wide []int) (effects []effect, err error) {
 	return effects, nil
 }
 
-// shift adds each row's out-of-fold effects, times sign, to its scores.
+// shift adds each training row's out-of-fold category effects to its scores, or subtracts them if sign is -1. Each
+// effect is clamped to ±limit.
 func (e *estimator) shift(sign float32, limit float64) {
 	var folds []uint8
 	for i := range e.rows.blocks {
@@ -173,8 +180,9 @@ func (e *estimator) shift(sign float32, limit float64) {
 	}
 }
 
-// update estimates each effect again, given the pilot's scores and the other effects. It returns
-// the scales of the pilot's gradients. It is collective.
+// update re-estimates each category effect, given the scores of the pilot trees and the other effects, for the
+// given number of backfitting sweeps. It returns the quantization scales of the pilot's gradients. It is
+// collective.
 func (e *estimator) update(pilot *objective, sweeps int) ([]scale, error) {
 	_, scales, err := e.derive(e.rows, pilot, 1)
 	for output, effects := range e.byOutput {
@@ -185,7 +193,9 @@ func (e *estimator) update(pilot *objective, sweeps int) ([]scale, error) {
 	return scales, err
 }
 
-// estimate sets the values of an effect, or of a slope if by is a column. It is collective.
+// estimate fits the per-category values of an effect, given the other effects, and leaves them nil if the effect is
+// not significant. If by is not negative, it fits a slope instead: the categories' interaction with column by. It
+// is collective.
 func (e *estimator) estimate(one *effect, by int, others []effect, s scale) error {
 	e.room += len(one.values)
 	one.values = nil
@@ -202,8 +212,8 @@ func (e *estimator) estimate(one *effect, by int, others []effect, s scale) erro
 	return nil
 }
 
-// count adds up the gradients of each level of an effect's column, less what the other effects
-// explain. It is collective.
+// count returns the gradient and hessian sums of each category of an effect's column, by fold, after removing what
+// the other effects explain. It is collective.
 func (e *estimator) count(one *effect, by int, others []effect, s scale) ([]levelSums, error) {
 	const held, hessian, width = effectFolds + 1, 2*effectFolds + 1, 3*effectFolds + 1
 	levels := make([]levelSums, len(e.grid.columns[one.column].binOf)+1)

@@ -22,7 +22,8 @@ type exchange struct {
 	room                   int       // number of parts that may still be allocated
 }
 
-// newExchange divides the columns so that every rank owns about the same number of cells.
+// newExchange allocates the buffer for reduce-scattering histograms, and divides the columns so that every rank
+// owns about the same number of histogram cells. planes is 2 if histograms also count rows, and otherwise 1.
 func newExchange(t executor, g *grid, planes int, b budget) *exchange {
 	x := &exchange{executor: t, planes: planes, part: 1}
 	column, cell := 0, 0
@@ -51,23 +52,27 @@ func (x *exchange) close() error {
 	return x.Comm().Free(kernels.Of(x.buffer).Bytes)
 }
 
-// owner is the rank that owns a column.
+// owner returns the rank that receives and searches the histogram sums of a column.
 func (x *exchange) owner(column int) int {
 	next, _ := slices.BinarySearch(x.firstColumn, column+1)
 	return next - 1
 }
 
-// cells returns an owner's cells in one plane of one node of a batch.
+// cells returns the buffer region for the columns that rank owner owns, in the histogram of one node of a batch.
+// batch is the number of nodes in the buffer. Plane 0 holds gradient and hessian sums, and plane 1 holds row
+// counts.
 func (x *exchange) cells(owner, node, batch, plane int) []int64 {
 	return x.buffer[((owner*batch+node)*x.planes+plane)*x.part:][:x.part]
 }
 
-// own returns this rank's part of one node of a batch, with all planes.
+// own returns the buffer region for this rank's columns in the histogram of one node of a batch, including row
+// counts if there are any.
 func (x *exchange) own(node, batch int) []int64 {
 	return x.cells(x.Rank(), node, batch, 0)[:x.planes*x.part]
 }
 
-// reduce leaves the sums over all ranks in this rank's own parts. It is collective.
+// reduce reduce-scatters the histograms of a batch of nodes, so that each rank holds the global sums for its own
+// columns. It is collective.
 func (x *exchange) reduce(batch int) error {
 	if x.Size() == 1 {
 		return nil
@@ -78,8 +83,8 @@ func (x *exchange) reduce(batch int) error {
 	})
 }
 
-// take returns a buffer for caching a part, or nil if the budget is exhausted. It succeeds or fails on all ranks
-// alike.
+// take returns a buffer for caching this rank's part of a node's histogram, or nil if the memory budget is
+// exhausted. It succeeds or fails on all ranks alike.
 func (x *exchange) take() (part []int64) {
 	if last := len(x.free) - 1; last >= 0 {
 		part, x.free = x.free[last], x.free[:last]
@@ -89,14 +94,15 @@ func (x *exchange) take() (part []int64) {
 	return part
 }
 
-// release takes back a leaf's part, if it has one.
+// release returns the cached histogram of l, if it has one, to the free list.
 func (x *exchange) release(l *leaf) {
 	if l.kept != nil {
 		x.free, l.kept = append(x.free, l.kept), nil
 	}
 }
 
-// agree gives each leaf the best of all ranks' splits. It is collective.
+// agree all-gathers the best split that each rank found for each leaf, and sets the leaf's split to the best
+// overall. It is collective.
 func (x *exchange) agree(leaves []*leaf) error {
 	if x.Size() == 1 {
 		return nil

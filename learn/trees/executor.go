@@ -15,7 +15,7 @@ type executor struct {
 
 func newExecutor(s *worker.Session) executor { return executor{s, runtime.GOMAXPROCS(0)} }
 
-// each calls f for n tasks, on this rank's threads, unless a rank is lost.
+// each calls f for n tasks, in parallel on this rank's threads. It stops early with an error if a rank is lost.
 func (t executor) each(n int, f func(task, thread int)) error {
 	return ranks.Each(t.Session, n, t.threads, f)
 }

@@ -7,8 +7,8 @@ import (
 	"github.com/gorun-ml/gorun/kernels"
 )
 
-// A cell is an int64 with a sum of gradients in its upper half and a sum of hessians in its lower half. Cells are
-// added as integers, so the order of addition does not matter.
+// halves unpacks a histogram cell, which is an int64 with a sum of quantized gradients in its upper half and a sum
+// of quantized hessians in its lower half. Cells are added as integers, so the order of addition does not matter.
 //
 // Each tree has its own quantization units: the smallest powers of two for which the sums over all rows fit in the
 // halves. No partial sum can therefore overflow, on one rank or across ranks. A row's values are quantized with
@@ -16,11 +16,11 @@ import (
 // average gradient is about 1,000 units with 2 million rows, and one unit with 2³¹ rows.
 func halves(cell int64) (g, h float64) { return float64(cell >> 32), float64(uint32(cell)) }
 
-// scale holds the number of integer units per 1.0 of gradient and of hessian.
+// scale holds the quantization factors of a tree: the number of integer units per 1.0 of gradient and of hessian.
 type scale struct{ g, h float64 }
 
-// scaleFor returns the largest power of two that keeps the scaled sum a sixteenth below limit. By Hoeffding's
-// inequality, rounding exceeds that margin with probability below exp(-2⁵⁵/rows).
+// scaleFor returns a quantization factor: the largest power of two that keeps the scaled sum a sixteenth below
+// limit. By Hoeffding's inequality, stochastic rounding exceeds that margin with probability below exp(-2⁵⁵/rows).
 func scaleFor(sum, limit float64) float64 {
 	if sum == 0 {
 		return 1
@@ -32,8 +32,9 @@ func scaleFor(sum, limit float64) float64 {
 // measure holds the mean loss and the mean secondary metric of a table.
 type measure struct{ loss, second float64 }
 
-// derive evaluates the scores over all ranks' rows. For training rows it also stores their gradient pairs and
-// returns the scales for them. It is collective.
+// derive computes the loss and the secondary metric of the current scores, over the rows of all ranks. For training
+// rows it also stores each row's gradient and hessian, and returns the quantization scales for each output. It is
+// collective.
 func (r *rows) derive(t executor, o *objective) (measure, []scale, error) {
 	k := len(o.base)
 	tallies, sizes := make([]tally, len(r.blocks)), make([]float64, 3*k*len(r.blocks))
@@ -88,7 +89,8 @@ func (r *rows) derive(t executor, o *objective) (measure, []scale, error) {
 	return measure{l[0] / h[k], l[1] / h[k]}, scales, nil
 }
 
-// sizesOf writes the sums of the absolute gradients, the gradients and the hessians.
+// sizesOf computes three sums over packed gradient pairs and stores them in to[0:3]: the absolute gradients, the
+// gradients and the hessians.
 func sizesOf(pairs []int64, to []float64) {
 	var sizes, gradients, hessians float64
 	for _, p := range pairs {
@@ -98,7 +100,8 @@ func sizesOf(pairs []int64, to []float64) {
 	to[0], to[1], to[2] = sizes, gradients, hessians
 }
 
-// sum holds the totals of a node's rows over all ranks.
+// sum holds the totals of a tree node over all ranks: its packed gradient and hessian sums (see halves), and its
+// row count.
 type sum struct{ cell, rows int64 }
 
 func (s sum) minus(other sum) sum { return sum{s.cell - other.cell, s.rows - other.rows} }
@@ -107,12 +110,13 @@ func (s sum) minus(other sum) sum { return sum{s.cell - other.cell, s.rows - oth
 type draw struct {
 	scale
 	output           int
-	rounding, sample uint64 // keys
+	rounding, sample uint64 // random keys for stochastic rounding and for row sampling
 	fraction         float64
 }
 
-// quantise converts an output's gradient pairs to cells, and moves the sampled rows to the front of each stretch's
-// order. It returns their spans and their sum. It is collective.
+// quantise quantizes the gradients and hessians of one output in place, and samples the rows for a tree by moving
+// them to the front of each stretch's order. It returns the span of sampled rows in each stretch, and their totals
+// over all ranks. It is collective.
 func (r *rows) quantise(t executor, d draw) ([]span, sum, error) {
 	spans, cells := make([]span, len(r.stretches)), make([]int64, len(r.stretches))
 	err := t.each(len(r.stretches), func(i, _ int) {
@@ -138,7 +142,8 @@ func (r *rows) quantise(t executor, d draw) ([]span, sum, error) {
 	return spans, sum{total[0], total[1]}, err
 }
 
-// round quantizes pairs into cells in place and returns their sum. first is the number of the first row.
+// round quantizes packed gradient pairs to integer histogram cells in place, with stochastic rounding, and returns
+// their sum. first is the table row number of the first pair.
 func round(pairs []int64, first int, d draw) (total int64) {
 	const fraction = 24 // bits
 	gs, hs, key := d.g*(1<<fraction), d.h*(1<<fraction), d.rounding
@@ -152,7 +157,8 @@ func round(pairs []int64, first int, d draw) (total int64) {
 	return total
 }
 
-// sample orders a stretch's rows so that those drawn come first. It returns their span and their sum.
+// sample draws the row subsample for a tree, and moves the sampled rows to the front of s.order. It returns their
+// span and the packed sum of their gradients and hessians.
 func (s *stretch) sample(d draw) (in span, total int64) {
 	bound := int64(d.fraction * (1 << 53))
 	drawn, others := 0, s.spare

@@ -16,7 +16,8 @@ type grid struct {
 	cells   int
 }
 
-// column has bins for values, and after them one for missing values.
+// column describes the histogram bins of one table column. The bins for values are followed by one bin for missing
+// values.
 type column struct {
 	first, bins int       // index of its first cell, and the number of value bins
 	edges       []float32 // upper edge of each bin, for a numeric column
@@ -47,18 +48,20 @@ func newGrid(b *table.Bins, columns []table.Column, o Options) (*grid, error) {
 	return g, nil
 }
 
-// panelColumns is how many columns are counted together.
+// panelColumns is the number of columns in a panel, which is a group of columns whose histograms are built
+// together.
 const panelColumns = 32
 
-// binned holds a block's bins. A dense block stores them in two layouts, because a split reads one column of many
-// rows, while a histogram reads many columns of few rows.
+// binned holds the histogram bin of each value in a block of rows. A dense block stores them in two layouts,
+// because a split reads one column of many rows, while a histogram reads many columns of few rows.
 type binned struct {
 	byColumn []uint8 // column-major
 	panels   []uint8 // consecutive row-major panels, followed by panelColumns bytes of padding
-	cells    []int32 // of a sparse block: the cell of each of its Values
+	cells    []int32 // for a sparse block, the histogram cell of each of its Values
 }
 
-// arrange returns a block's bins in the layout that view expects.
+// arrange converts a block's bins to the layout of binned, as bytes that the table can cache. grid.view decodes
+// them.
 func (g *grid) arrange(b table.BinnedBlock) []byte {
 	if b.Starts != nil {
 		cells := make([]int32, len(b.Bins))
@@ -92,7 +95,8 @@ func transpose(to, from []uint8, rows, width int) {
 	}
 }
 
-// view finds a block's bins in the bytes of arrange. A dense block that is never counted needs no panels.
+// view interprets b.Bins, as grid.arrange produced it, without copying. For a dense block that is never used to
+// build histograms, plain column-major bins are enough.
 func (g *grid) view(b table.BinnedBlock) binned {
 	if b.Starts != nil {
 		return binned{cells: kernels.As[int32](kernels.Vector{Type: kernels.Int32, Bytes: b.Bins})}
@@ -101,7 +105,8 @@ func (g *grid) view(b table.BinnedBlock) binned {
 	return binned{byColumn: b.Bins[:n], panels: b.Bins[n:]}
 }
 
-// cellsOf returns the cells of a sparse row in ascending order. row is its index in the stretch.
+// cellsOf returns the histogram cells of a sparse row's stored values, in ascending order. row is its index in the
+// stretch.
 func (b *block) cellsOf(row uint32) []int32 {
 	return b.cells[b.Starts[row-b.begin]:b.Starts[row-b.begin+1]]
 }

@@ -8,7 +8,8 @@ import (
 	"github.com/gorun-ml/gorun/kernels"
 )
 
-// grower grows trees on the rows of all ranks. Every rank makes the same decisions from the same sums.
+// grower grows decision trees on the rows of all ranks. Every rank makes the same split decisions from the same
+// histogram sums.
 type grower struct {
 	executor
 	o        Options
@@ -16,7 +17,7 @@ type grower struct {
 	rows     *rows
 	exchange *exchange
 	planes   int
-	tasks    []int      // from ownTasks
+	tasks    []int      // column boundaries of the split search tasks (see ownTasks)
 	counters []*counter // by thread
 	unused   []int      // if not nil, the columns that no tree splits by
 
@@ -52,7 +53,8 @@ func newGrower(t executor, o Options, r *rows, unitHessians bool, b budget) *gro
 	return g
 }
 
-// grow grows the tree of one output from the rows' pairs, and adds it to their scores. It is collective.
+// grow grows the tree for one output in a boosting round from the training rows' gradients, and adds the tree's
+// predictions to their scores. It is collective.
 func (g *grower) grow(o *objective, round, output int, s scale) (tree, error) {
 	number := round*len(o.base) + output
 	g.output, g.scale, g.tree = output, s, tree{{}}
@@ -113,7 +115,8 @@ func leaveOut(columns int, fraction float64, key uint64) []bool {
 	return out
 }
 
-// branch splits leaves, beginning with the root, while the options allow. It returns those that remain.
+// branch repeatedly splits leaves, beginning with the root, until the limits on depth, leaves or gain stop it. It
+// returns the final leaves.
 func (g *grower) branch(root *leaf) (leaves []*leaf, err error) {
 	var open byGain
 	for fresh, families := []*leaf{root}, []family{{counted: root}}; ; {
@@ -147,12 +150,13 @@ func (g *grower) branch(root *leaf) (leaves []*leaf, err error) {
 
 func (g *grower) full() bool { return len(g.tree) == 2*g.o.Leaves-1 }
 
-// divisible reports whether a leaf is worth a search.
+// divisible reports whether a leaf could be split within the limits on depth, leaves, rows and weight.
 func (g *grower) divisible(l *leaf) bool {
 	return l.depth < g.o.Depth && !g.full() && l.rows >= 2*max(1, g.rules.leastRows) && float64(uint32(l.cell)) >= 2*g.rules.leastWeight
 }
 
-// divide splits leaves, and returns the two children of each. It is collective.
+// divide applies the best split of each parent leaf and partitions its rows. It returns the children, two per
+// parent. It is collective.
 func (g *grower) divide(parents []*leaf) ([]*leaf, error) {
 	var children []*leaf
 	for _, p := range parents {
@@ -193,8 +197,8 @@ func (g *grower) divide(parents []*leaf) ([]*leaf, error) {
 	return children, err
 }
 
-// plan chooses which histograms to build from rows: only the smaller child's if the parent's histogram is cached,
-// and otherwise both.
+// plan chooses which of the new children need a histogram built from their rows. If the parent's histogram is
+// cached, only the smaller child does, and its sibling's is derived by subtraction. Otherwise both do.
 func (g *grower) plan(parents, children []*leaf) (families []family) {
 	for i, p := range parents {
 		small, large := children[2*i], children[2*i+1]

@@ -15,7 +15,7 @@ const (
 	taskRows = 32 << 10
 )
 
-// counter is one thread's memory for histograms. Its cells are 0 between tasks.
+// counter is one thread's scratch memory for building histograms. Its cells are 0 between tasks.
 type counter struct {
 	cells  [panelColumns / 8][8][256]int64
 	bins   [panelColumns / 8][gatheredRows][8]uint8
@@ -23,19 +23,20 @@ type counter struct {
 	sparse []int64 // the cells of all columns
 }
 
-// A job is the counting of one panel of one plane of a node's histogram. Plane 0 adds up the
-// rows' cells, and plane 1, if there is one, the number of rows.
+// A job builds one portion of a node's histogram, which several threads may add to: one panel (group of columns) of
+// one plane. Plane 0 sums the rows' gradients and hessians, and plane 1, if there is one, counts the rows.
 type job struct {
 	node, plane, panel int
 	mu                 sync.Mutex
 	begun              bool // its cells have been written, so later tasks must add to them
 }
 
-// count writes this rank's histograms of some nodes to the exchange.
+// count builds the histograms of the given nodes from this rank's rows, and writes them to the reduce-scatter
+// buffer.
 func (g *grower) count(nodes []*leaf) error {
 	type task struct {
 		*job
-		first, end int // stretches
+		first, end int // range of stretches
 	}
 	panels, least := (len(g.grid.columns)+panelColumns-1)/panelColumns, int64(taskRows)
 	if g.rows.sparse {
@@ -73,7 +74,8 @@ func (g *grower) count(nodes []*leaf) error {
 	})
 }
 
-// hand moves a thread's cells to the exchange. The caller holds the job's lock.
+// hand adds a thread's partial histogram, cells, to its destination in the reduce-scatter buffer, and clears cells.
+// The caller must hold j.mu.
 func (j *job) hand(to, cells []int64) {
 	if j.begun {
 		kernels.Fold(kernels.Sum, kernels.Int64, kernels.Of(to[:len(cells)]).Bytes, kernels.Of(cells).Bytes)
@@ -136,7 +138,8 @@ func fetch(order []uint32, begin uint32, panel []uint8, width int, values []int6
 	return len(order), sum
 }
 
-// gather copies rows of a panel to the buffer, starting at position at.
+// gather copies the bins and quantized gradients of the rows listed in order to the counter's contiguous buffer,
+// starting at position at. panel holds the bins of width columns in row-major order.
 //
 //go:noinline
 func (c *counter) gather(at int, order []uint32, begin uint32, panel []uint8, width int, values []int64) {
@@ -152,7 +155,8 @@ func (c *counter) gather(at int, order []uint32, begin uint32, panel []uint8, wi
 	}
 }
 
-// add counts the first n gathered rows.
+// add accumulates the first n rows in the counter's buffer into its histograms for width columns. Plane 1 counts
+// rows instead of summing gradients.
 func (c *counter) add(n, width, plane int) {
 	values := c.values[:n]
 	if plane == 1 {
@@ -169,7 +173,8 @@ func (c *counter) add(n, width, plane int) {
 	}
 }
 
-// addEight is the hot loop of training: one load and one add to memory per table value.
+// addEight adds each row's packed gradient and hessian to the histograms of eight columns. It is the hot loop of
+// training: one load and one add to memory per table value.
 //
 //go:noinline
 func addEight(cells *[8][256]int64, bins [][8]uint8, values []int64) {
@@ -199,7 +204,8 @@ func addFour(cells *[8][256]int64, bins [][8]uint8, values []int64) {
 	}
 }
 
-// countSparse skips the zeros. The split search derives their cell from the node's sum.
+// countSparse builds a node's histogram from sparse rows and adds it to the reduce-scatter buffer. It skips the
+// zeros, whose cell the split search derives from the node's total.
 func (g *grower) countSparse(c *counter, j *job, stretches []stretch, spans []span, batch int) {
 	if c.sparse == nil {
 		c.sparse = make([]int64, g.grid.cells)

@@ -15,7 +15,8 @@ type roundResult struct {
 	stamp                uint32 // a checksum of the history up to here
 }
 
-// history holds the rounds so far. Its bytes are the entire state that ranks share and checkpoints store:
+// history holds the completed boosting rounds. Its encoding, bytes, is the entire state that ranks share and
+// checkpoints store:
 //
 //	head:   float64 of Huber's delta, and of the base of each output
 //	round:  four float64 of measures, then a tree for each output
@@ -55,7 +56,8 @@ func (h *history) add(l roundResult) {
 	h.note(l, b)
 }
 
-// note appends a round. bytes is the encoded history including that round.
+// note appends the boosting round l to h and updates the best round. bytes is the encoded history including that
+// round.
 func (h *history) note(l roundResult, bytes []byte) {
 	if n := len(h.rounds); n > 0 {
 		l.stamp = h.rounds[n-1].stamp
@@ -72,7 +74,8 @@ func (h *history) over(o Options) bool {
 	return len(h.rounds) >= o.Trees || o.Patience > 0 && len(h.rounds)-h.best >= o.Patience
 }
 
-// readHistory decodes as many rounds from kept as the options call for. It never modifies kept.
+// readHistory decodes the boosting rounds from the checkpointed bytes kept, and stops at the round where the
+// options would end training. It never modifies kept.
 func readHistory(kept []byte, outputs, columns int, o Options) (*history, error) {
 	h, r := &history{objective: objective{name: o.Objective, base: make([]float64, outputs), delta: o.Delta, level: o.Quantile}}, reader{rest: kept}
 	if len(kept) == 0 {

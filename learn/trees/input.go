@@ -180,7 +180,8 @@ func (r *rows) settle(t executor, o *objective, target table.Column) error {
 	return err
 }
 
-// settleQuantile starts at the quantile of the targets, whose weights add up to total. It is collective.
+// settleQuantile sets the base score of the Quantile objective to the weighted quantile of the targets. total is
+// the sum of the row weights. It is collective.
 func (r *rows) settleQuantile(t executor, o *objective, total float64) error {
 	unit := scaleFor(total, 1<<52)
 	q, err := t.quantiles([]float64{o.level}, func(add func(int, float32, int64)) {

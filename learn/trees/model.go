@@ -16,7 +16,7 @@ import (
 type Model struct {
 	forest  forest.Forest
 	columns []string
-	effects []effect // the forest has a column for each, after the table's own
+	effects []effect // target encodings; each is an extra input column of the forest, after the table's columns
 	link    learn.Link
 	metrics map[string]float64
 }
@@ -54,7 +54,8 @@ func (m *Model) Predict(b table.Block, scores []float32) {
 	m.eachRow(b, func(r int, row []float32) { m.forest.Predict(row, scores[r*k:][:k]) })
 }
 
-// eachRow calls f with each row of a block as the forest takes it: dense, and with its effects.
+// eachRow calls f with each row of b in the form that the forest expects: dense, and followed by the target-encoded
+// columns (see effect).
 func (m *Model) eachRow(b table.Block, f func(r int, row []float32)) {
 	own := len(m.columns)
 	row := make([]float32, m.forest.Columns)
@@ -78,7 +79,8 @@ func (m *Model) eachRow(b table.Block, f func(r int, row []float32)) {
 	}
 }
 
-// source returns the table's column that a column of the forest comes from.
+// source maps an input column of the forest to a column of the table. A target-encoded column maps to the
+// categorical column that it encodes.
 func (m *Model) source(column int) int {
 	if column < len(m.columns) {
 		return column
@@ -129,7 +131,8 @@ func (m *Model) SHAP(b table.Block, values []float64) {
 	})
 }
 
-// model returns the trees of the history, with Patience only up to the best round. It is collective.
+// model builds the final Model from the completed rounds and computes its metrics. With early stopping, it keeps
+// only the trees up to the best round. It is collective.
 func (f *fitter) model() (*Model, error) {
 	h := *f.history
 	if f.o.Patience > 0 && h.best < len(h.rounds) {

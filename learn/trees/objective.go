@@ -7,13 +7,13 @@ import (
 	"github.com/gorun-ml/gorun/learn/table"
 )
 
-// objective is a loss on one table's target.
+// objective is the loss function for boosting, with the parameters that depend on the table's target.
 type objective struct {
 	name  string
 	base  []float64 // each score before the first tree
-	delta float64   // of Huber
-	level float64   // of Quantile
-	bulk  bulk      // of Squared and Huber, if the target has outliers
+	delta float64   // for Huber, the error at which the loss becomes linear
+	level float64   // for Quantile, the level to predict
+	bulk  bulk      // for Squared and Huber, set if the target has outliers
 	limit float64   // of Squared: if not 0, rows with larger residuals get no gradient
 }
 
@@ -42,8 +42,8 @@ func (o *objective) second() string {
 	return "mae"
 }
 
-// largestStep limits what a leaf may add to a score. When the hessian vanishes, as for a rare class, the Newton
-// step is unbounded.
+// largestStep returns the limit on what a leaf may add to a score. A limit is needed because the Newton step is
+// unbounded when the hessian vanishes, as for a rare class.
 func (o *objective) largestStep() float64 {
 	if o.name == Squared || o.name == Huber || o.name == Quantile {
 		return math.MaxFloat32
@@ -54,7 +54,8 @@ func (o *objective) largestStep() float64 {
 // tally holds a block's weighted sums of the loss and the secondary metric, and its total weight.
 type tally struct{ loss, second, weight float64 }
 
-// pair packs a gradient and a hessian as two float32 into the word that later holds their quantized cell.
+// pair packs a gradient and a hessian into one int64, as two float32 values. Quantization later overwrites the same
+// word with a histogram cell (see halves).
 func pair(g, h float64) int64 {
 	return int64(math.Float32bits(float32(g)))<<32 | int64(math.Float32bits(float32(h)))
 }
@@ -70,8 +71,8 @@ func weightOf(b *table.Block, row int) float64 {
 	return float64(b.Weight[row])
 }
 
-// derive evaluates a block and writes a gradient pair for each score. scores and pairs are ordered by output, then
-// row. scores excludes the base score.
+// derive computes a block's loss, and writes the packed gradient and hessian of each score to pairs. scores and
+// pairs are ordered by output, then row. scores excludes the base score.
 func (o *objective) derive(b *table.Block, scores []float32, pairs []int64) tally {
 	switch o.name {
 	case Logistic:
@@ -94,7 +95,8 @@ func (o *objective) derive(b *table.Block, scores []float32, pairs []int64) tall
 	return t
 }
 
-// huber uses a hessian of 1 even beyond delta, where that is an upper bound on the true hessian.
+// huber computes the Huber loss of a block and writes its gradients to pairs. It uses a hessian of 1 even beyond
+// delta, where that is an upper bound on the true hessian.
 func huber(b *table.Block, base, delta float64, scores []float32, pairs []int64) (t tally) {
 	for i, y := range b.Target {
 		w, e := weightOf(b, i), base-float64(y)+float64(scores[i])
@@ -111,8 +113,9 @@ func huber(b *table.Block, base, delta float64, scores []float32, pairs []int64)
 	return t
 }
 
-// poisson computes the negative log-likelihood without the term that depends only on the target. It doubles the
-// hessian, which keeps steps safe when the predicted rate is far too low.
+// poisson computes the Poisson negative log-likelihood of a block, without the term that depends only on the
+// target, and writes its gradients to pairs. It doubles the hessian, which keeps steps safe when the predicted rate
+// is far too low.
 func poisson(b *table.Block, base float64, scores []float32, pairs []int64) (t tally) {
 	for i, target := range b.Target {
 		w, y, s := weightOf(b, i), float64(target), base+float64(scores[i])
@@ -125,7 +128,8 @@ func poisson(b *table.Block, base float64, scores []float32, pairs []int64) (t t
 	return t
 }
 
-// logistic does not branch on the class or the score, because such branches would be mispredicted.
+// logistic computes the binary cross-entropy of a block and writes its gradients to pairs. It does not branch on
+// the class or the score, because such branches would be mispredicted.
 func logistic(b *table.Block, base float64, scores []float32, pairs []int64) (t tally) {
 	logs := logSum{product: 1}
 	for i, y := range b.Target {
@@ -146,7 +150,8 @@ func logistic(b *table.Block, base float64, scores []float32, pairs []int64) (t 
 	return t
 }
 
-// softmax scales the hessian by k/(k-1), as in algorithm 6 of Friedman's paper.
+// softmax computes the multiclass cross-entropy of a block and writes its gradients to pairs. With k classes it
+// scales the hessian by k/(k-1), as in algorithm 6 of Friedman 2001.
 func softmax(b *table.Block, base []float64, scores []float32, pairs []int64) (t tally) {
 	logs, p := logSum{product: 1}, make([]float64, len(base))
 	factor := float64(len(base)) / float64(len(base)-1)

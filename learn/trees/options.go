@@ -148,7 +148,7 @@ func (o Options) filled() Options {
 	return o
 }
 
-// whyNoSplit returns advice for a model without a split.
+// whyNoSplit returns advice on which options to change, for the warning that no tree has a split.
 func (o Options) whyNoSplit() string {
 	var limits []string
 	for _, limit := range []struct {

@@ -19,13 +19,15 @@ const (
 	surveyedRows   = 1 << 16
 )
 
-// bulk describes the ordinary targets of a table that has outliers. It is zero for other tables.
+// bulk holds the median and spread of a regression target that has extreme outliers. It is zero if the target has
+// none.
 type bulk struct {
 	median float64
 	spread float64 // from the 1st to the 99th percentile
 }
 
-// findBulk looks for outliers among the targets of a regression. It is collective.
+// findBulk estimates the median and spread of a regression target from a sample of rows. It returns the zero bulk
+// unless the target has extreme outliers. It is collective.
 func (r *rows) findBulk(t executor, of *table.Table) (bulk, error) {
 	stride, tail := of.Rows()/surveyedRows+1, min(max(0.01, 2/float64(of.Rows())), 0.25)
 	levels := []float64{tail, 0.5, 1 - tail}
@@ -50,7 +52,8 @@ func (r *rows) findBulk(t executor, of *table.Table) (bulk, error) {
 	return b, nil
 }
 
-// ignoreBeyond clears the pairs of the squared loss whose residual exceeds a limit.
+// ignoreBeyond zeroes the gradient and hessian of each row whose residual exceeds limit. pairs must come from the
+// squared loss.
 func ignoreBeyond(limit float64, pairs []int64) {
 	for i, p := range pairs {
 		if g, h := unpair(p); math.Abs(g) > limit*h {

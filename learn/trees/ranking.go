@@ -12,15 +12,15 @@ const (
 	bestGrade = 31
 	// measuredPlaces is the cutoff k of the reported NDCG@k.
 	measuredPlaces = 10
-	// learntPlaces is the truncation level: one row of each pair must be ranked within this many top positions. The
-	// cost of a group is then linear in its rows.
+	// learntPlaces is LambdaMART's truncation level: a pair of rows contributes a gradient only if one of them is
+	// ranked within this many top positions. The cost of a group is then linear in its rows.
 	learntPlaces = 32
 )
 
-// ranker holds the scratch memory for one group at a time.
+// ranker holds the scratch memory for computing the LambdaMART gradients of one ranking group at a time.
 type ranker struct {
 	order              []int     // the rows, the highest score first
-	gains, ideal, g, h []float64 // by place
+	gains, ideal, g, h []float64 // indexed by position in the ranking
 	discounts          []float64
 }
 
@@ -49,7 +49,8 @@ func lambdas(b *table.Block, scores []float32, pairs []int64) (t tally) {
 	return t
 }
 
-// sort loads a group and sorts its rows by score.
+// sort resets r for a ranking group with the given relevance grades and scores, and orders its rows by descending
+// score.
 func (r *ranker) sort(grades, scores []float32) {
 	r.order, r.gains, r.g, r.h = r.order[:0], r.gains[:0], r.g[:0], r.h[:0]
 	for row := range grades {
@@ -70,7 +71,7 @@ func (r *ranker) sort(grades, scores []float32) {
 	slices.Reverse(r.ideal)
 }
 
-// dcg is the discounted sum of the first gains.
+// dcg returns the discounted cumulative gain (DCG) of gains, truncated to the top places positions.
 func (r *ranker) dcg(gains []float64, places int) (sum float64) {
 	for place, gain := range gains[:min(places, len(gains))] {
 		sum += float64(gain * r.discounts[place])

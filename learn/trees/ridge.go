@@ -8,14 +8,16 @@ type moment struct{ g, h float64 }
 // step returns Newton's step with a ridge penalty.
 func (m moment) step(penalty float64) float64 { return -m.g / (m.h + penalty) }
 
-// levelSums describes the rows of one level of a wide column.
+// levelSums holds the gradient and hessian sums of one category of a high-cardinality column, by cross-validation
+// fold.
 type levelSums struct {
 	without [effectFolds + 1]moment // the rows outside each fold, and then all rows
 	within  [effectFolds]moment
 }
 
-// solve returns the values of an effect, using the ridge penalty that best predicts the held-out folds. It returns
-// nil if the effect is not significant. rows is the number of rows in the table.
+// solve returns the per-category values of an effect (a target encoding) by ridge regression, using the penalty
+// that best predicts the held-out folds. It returns nil if the effect is not significant. rows is the number of
+// rows in the table.
 func solve(levels []levelSums, rows int) []float32 {
 	var weight float64
 	for fold := range effectFolds + 1 {
@@ -51,7 +53,8 @@ func solve(levels []levelSums, rows int) []float32 {
 	return values
 }
 
-// centre removes what all levels have in common from one moment of each, and returns their hessians' sum.
+// centre subtracts the overall mean gradient from each category's gradient sum, and returns the sum of the
+// hessians. The function of selects which of a category's sums to center.
 func centre(levels []levelSums, of func(*levelSums) *moment) float64 {
 	var all moment
 	for i := range levels {
@@ -65,8 +68,8 @@ func centre(levels []levelSums, of func(*levelSums) *moment) float64 {
 	return all.h
 }
 
-// agreement returns a z-score for the claim that a level's gradients have the same sign in
-// different folds. Without an effect, the products of two folds' sums are uncorrelated and have mean 0.
+// agreement returns a z-score for the hypothesis that each category's gradient sums have the same sign in different
+// folds. If the categories have no effect, the products of two folds' sums are uncorrelated and have mean 0.
 func agreement(levels []levelSums, penalty float64) float64 {
 	var sum, squares float64
 	for i := range levels {

@@ -10,18 +10,18 @@ import (
 // in the CPU cache, so the cost per row does not depend on the table size.
 const stretchRows = 16 << 10
 
-// rows holds a rank's binned share of a table and its scores.
+// rows holds this rank's rows of a table, with their histogram bins, current scores and gradients.
 type rows struct {
 	grid      *grid
 	sparse    bool
 	blocks    []block
 	stretches []stretch
 	scores    []float32 // block after block
-	pairs     []int64   // likewise; nil for rows that are only measured
+	pairs     []int64   // packed gradients and hessians, in the same layout; nil for validation rows
 	snapshots snapshots
 }
 
-// block is a table's block with what is derived from it.
+// block is a table block together with its histogram bins, current scores and gradients.
 type block struct {
 	table.Block
 	binned
@@ -30,14 +30,15 @@ type block struct {
 	pairs      []int64   // same layout; gradient pairs, later quantized to cells in place
 }
 
-// stretch is a run of consecutive blocks.
+// stretch is a run of consecutive blocks, about stretchRows rows in all, whose rows are partitioned among tree
+// nodes together.
 type stretch struct {
 	blocks []block
 	order  []uint32 // row indices, grouped by node and ascending within each node
 	spare  []uint32 // scratch space of the same length
 }
 
-// span is a node's part of a stretch's order.
+// span is the range of stretch.order that lists the rows of one tree node.
 type span struct{ begin, end uint32 }
 
 func rowsIn(spans []span) (n int64) {
@@ -47,7 +48,8 @@ func rowsIn(spans []span) (n int64) {
 	return n
 }
 
-// newRows arranges blocks and their bins. Only rows that are trained on get pairs.
+// newRows groups this rank's binned blocks into stretches and allocates their scores. It allocates gradients only
+// if trained is set.
 func newRows(g *grid, sparse bool, share []table.BinnedBlock, outputs int, trained bool) *rows {
 	n := 0
 	for _, b := range share {
@@ -76,7 +78,8 @@ func newRows(g *grid, sparse bool, share []table.BinnedBlock, outputs int, train
 
 func (s *stretch) all() span { return span{0, uint32(len(s.order))} }
 
-// reset puts the rows with these numbers into one node.
+// reset restores the natural row order within a span of s.order, so that its rows form the root of a new tree. It
+// returns the span.
 func (s *stretch) reset(in span) span {
 	order := s.order[in.begin:in.end]
 	for i := range order {
@@ -85,7 +88,8 @@ func (s *stretch) reset(in span) span {
 	return in
 }
 
-// partition divides a node's rows by a split, and keeps their order on both sides.
+// partition divides a node's rows in stretch s between its children by the split n. It is stable, and returns the
+// children's spans.
 func (r *rows) partition(s *stretch, in span, n *node) (left, right span) {
 	order, done, lefts := s.order[in.begin:in.end], 0, 0
 	for j := 0; done < len(order); j++ {
@@ -120,7 +124,7 @@ func partitionDense(bins []uint8, begin uint32, left *set, order, right []uint32
 	return done, lefts
 }
 
-// partitionSparse is partitionDense for rows that list only some of their columns.
+// partitionSparse is like partitionDense, for a sparse block.
 func (g *grid) partitionSparse(b *block, n *node, order, right []uint32, done, lefts int) (int, int) {
 	c := &g.columns[n.column]
 	for ; done < len(order) && order[done] < b.end; done++ {
@@ -135,7 +139,7 @@ func (g *grid) partitionSparse(b *block, n *node, order, right []uint32, done, l
 	return done, lefts
 }
 
-// raise adds a leaf's value to an output's scores of its rows.
+// raise adds a leaf's value to the score for the given output of each row in the span.
 func (s *stretch) raise(in span, output int, value float32) {
 	order := s.order[in.begin:in.end]
 	for j := 0; len(order) > 0; j++ {
@@ -161,7 +165,7 @@ func (r *rows) descend(s *stretch, in span, t tree, at int32, output int) {
 	}
 }
 
-// apply adds a round's trees to the scores of the rows with these numbers.
+// apply runs the rows in a span of s through one round's trees, and adds the predictions to their scores.
 func (r *rows) apply(s *stretch, in span, trees []tree) {
 	for output, t := range trees {
 		r.descend(s, s.reset(in), t, 0, output)

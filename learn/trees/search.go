@@ -2,14 +2,15 @@ package trees
 
 import "sync"
 
-// taskCells is about how many cells one thread searches at a time.
+// taskCells is roughly the number of histogram cells that one thread searches for splits in one task.
 const taskCells = 4 << 10
 
 // family is a leaf whose histogram is built from its rows, and optionally its sibling. The sibling holds the
 // parent's histogram and derives its own by subtraction.
 type family struct{ counted, sibling *leaf }
 
-// search finds the best split of the leaves of some families. It is collective.
+// search builds the histograms of the given leaves and their siblings, and finds each leaf's best split over all
+// ranks. It is collective.
 func (g *grower) search(families []family) error {
 	var leaves []*leaf
 	for len(families) > 0 {
@@ -46,7 +47,8 @@ func (g *grower) search(families []family) error {
 	return nil
 }
 
-// ownTasks divides this rank's columns for its threads. It returns where each task begins, and the end.
+// ownTasks divides the columns that this rank searches for splits into tasks for its threads. It returns the first
+// column of each task, followed by the end of the last.
 func (g *grower) ownTasks() []int {
 	first, end := g.exchange.firstColumn[g.Rank()], g.exchange.firstColumn[g.Rank()+1]
 	begins := []int{first}
@@ -58,7 +60,8 @@ func (g *grower) ownTasks() []int {
 	return begins
 }
 
-// searchOwn searches this rank's columns of a batch whose sums have arrived.
+// searchOwn finds the best split of each leaf in batch among the columns that this rank owns. The batch's
+// histograms must already have been reduce-scattered.
 func (g *grower) searchOwn(batch []family) error {
 	var mu sync.Mutex
 	tasks := len(g.tasks) - 1
@@ -123,7 +126,8 @@ func (g *grower) searchColumns(s *searcher, part []int64, first, end int) {
 	}
 }
 
-// addZeros adds to each column's zero bin the difference between total and the column's sum.
+// addZeros completes a histogram of sparse rows, which skipped the zeros. It adds to each column's zero bin the
+// difference between the node's total and the column's sum.
 func addZeros(cells []int64, columns []column, total int64) {
 	for i := range columns {
 		c, rest := &columns[i], total

@@ -9,11 +9,13 @@ import (
 // in some stores and lowers them in others. A slope is the effect for that case: half the difference between a
 // category's rows in the upper and lower halves of the other column's bins.
 
-// maxSlopes bounds the slopes that are tried, each of which costs a pass over the rows.
+// maxSlopes limits the number of slopes (interactions of a categorical column with another column) that are tried.
+// Each costs a pass over the rows.
 const maxSlopes = 32
 
-// slopes returns the significant slopes of the wide columns. gains has the pilot's gain by column:
-// the columns with the most are tried. It is collective.
+// slopes estimates the interactions between each high-cardinality column and the columns with the highest split
+// gain in the pilot trees. gains holds that gain by column. An interaction that is not significant has nil values.
+// It is collective.
 func (e *estimator) slopes(scales []scale, gains []float64) (slopes []effect, err error) {
 	var candidates []int
 	for i, c := range e.grid.columns {
@@ -36,7 +38,7 @@ func (e *estimator) slopes(scales []scale, gains []float64) (slopes []effect, er
 	return slopes, nil
 }
 
-// half returns -1 for a row in the lower half of a column's bins, and else 1.
+// half returns -1 if a row's value is in the lower half of a column's bins, and otherwise 1.
 func (g *grid) half(b *block, row, column int) float64 {
 	if 2*int(b.byColumn[column*b.Rows+row])+1 < g.columns[column].bins {
 		return -1

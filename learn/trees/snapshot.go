@@ -11,9 +11,9 @@ import (
 	"github.com/gorun-ml/gorun/kernels"
 )
 
-// snapshots stores a rank's scores as files in the host's cache, so that a new generation need not run all rows
-// through all trees again. They are only an optimization: recovery without them is slower but gives the same
-// result.
+// snapshots periodically saves the current scores of a rank's rows as files in the host's cache, so that recovery
+// from a failure or resize need not run all rows through all trees again. They are only an optimization: recovery
+// without them is slower but gives the same result.
 type snapshots struct {
 	folder, prefix string // snapshots are disabled if folder is empty
 	every          int    // interval in rounds
@@ -22,8 +22,8 @@ type snapshots struct {
 
 // snapshot holds the metadata encoded in a snapshot's file name.
 type snapshot struct {
-	rounds, first, end int    // end is the number of the row after its last
-	stamp, checksum    uint32 // of the history, and of the file
+	rounds, first, end int    // boosting rounds covered, and the row range [first, end)
+	stamp, checksum    uint32 // checksums of the history and of the file
 }
 
 const snapshotName = "%d-%d-%d-%x-%x"
@@ -32,7 +32,7 @@ func (s *snapshots) path(f snapshot) string {
 	return filepath.Join(s.folder, s.prefix+fmt.Sprintf(snapshotName, f.rounds, f.first, f.end, f.stamp, f.checksum))
 }
 
-// list returns the files of all ranks of this host, the newest first.
+// list returns the score snapshots that any rank on this host has saved, newest first.
 func (s *snapshots) list() (files []snapshot) {
 	entries, _ := os.ReadDir(s.folder)
 	for _, e := range entries {
@@ -47,7 +47,8 @@ func (s *snapshots) list() (files []snapshot) {
 	return files
 }
 
-// save writes the scores, which must reflect the whole history, if a snapshot is due.
+// save writes the scores of r to a snapshot file if one is due in this round. The scores must include every round
+// of h.
 func (s *snapshots) save(r *rows, h *history) {
 	rounds := len(h.rounds)
 	if s.folder == "" || len(r.blocks) == 0 || rounds == 0 || rounds%s.every != 0 {
@@ -65,7 +66,7 @@ func (s *snapshots) save(r *rows, h *history) {
 	s.last = f
 }
 
-// drop removes the files of fewer rounds.
+// drop removes the snapshot files on this host that cover fewer than the given number of boosting rounds.
 func (s *snapshots) drop(rounds int) {
 	for _, f := range s.list() {
 		if f.rounds < rounds {
@@ -74,8 +75,8 @@ func (s *snapshots) drop(rounds int) {
 	}
 }
 
-// load restores the newest scores that this host has for each block, and returns the number of rounds that they
-// cover.
+// load restores each block's scores from the newest valid snapshot on this host. It returns, per block, the number
+// of boosting rounds that the restored scores cover.
 func (s *snapshots) load(r *rows, h *history) []int {
 	rounds, outputs := make([]int, len(r.blocks)), len(h.base)
 	for _, f := range s.list() {
@@ -100,8 +101,8 @@ func (s *snapshots) load(r *rows, h *history) []int {
 	return rounds
 }
 
-// replay applies the remaining trees of the history. rounds gives the number of rounds that each block's scores
-// already cover.
+// replay brings the rows' scores up to date by applying the trees of h that they don't include yet. rounds gives
+// the number of rounds that each block's scores already cover.
 func (r *rows) replay(t executor, rounds []int, h *history) error {
 	byStretch := make([][]int, len(r.stretches))
 	for i, s := range r.stretches {

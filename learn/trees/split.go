@@ -2,15 +2,17 @@ package trees
 
 import "math"
 
-// split is a way to divide a node. Its gain is in the tree's units, and 0 where there is none.
+// split is a candidate split of a tree node. Its gain is in the tree's quantized units, and is 0 if no split was
+// found.
 type split struct {
 	gain   float64
 	column int
-	left   int64 // the cell of the rows that go left
+	left   int64 // packed gradient and hessian sums of the rows that go left
 	set    set
 }
 
-// consider keeps the better of two splits. The order in which they come doesn't matter.
+// consider replaces s with other if other has a higher gain. Ties go to the lower column, so the result does not
+// depend on the order of calls.
 func (s *split) consider(other split) {
 	if other.gain > s.gain || other.gain == s.gain && other.column < s.column {
 		*s = other
@@ -31,14 +33,15 @@ func splitOf(w []int64) split {
 // rules holds the split constraints and penalties, in the tree's quantized units.
 type rules struct {
 	l1, l2, leastWeight, leastGain float64
-	leastRows                      int64 // where rows are counted
-	treeRows                       int64 // of the root
+	leastRows                      int64 // applies only if histograms count rows
+	treeRows                       int64 // number of rows in the root
 }
 
 // bounds is the allowed range of a leaf's value.
 type bounds struct{ low, high float64 }
 
-// value returns the best value of a leaf, and twice the loss that it saves.
+// value returns the optimal value, within b, of a leaf with the gradient and hessian sums in cell. score is twice
+// the resulting reduction in loss.
 func (r *rules) value(cell int64, b bounds) (value, score float64) {
 	g, h := halves(cell)
 	h += r.l2
@@ -51,11 +54,11 @@ func (r *rules) value(cell int64, b bounds) (value, score float64) {
 	return value, -(linear + linear + float64(h*value*value))
 }
 
-// searcher finds the best split of one leaf among some columns, which come in ascending order.
+// searcher finds the best split of one leaf. It must be given the columns in ascending order.
 type searcher struct {
 	*rules
 	*leaf
-	score float64 // of the leaf as it is
+	score float64 // score of the unsplit leaf (see rules.value)
 	least float64 // the gain to beat
 	found split
 }
@@ -68,8 +71,8 @@ func newSearcher(r *rules, l *leaf) searcher {
 	return searcher{rules: r, leaf: l, score: score, least: max(r.leastGain, noise)}
 }
 
-// numbers searches a numeric column. Its last cell holds the missing values, which are tried on both sides. counts
-// is nil if rows are not counted.
+// numbers searches a numeric column's histogram for a better split than s.found. The last cell holds the missing
+// values, which are tried on both sides. counts is nil if rows are not counted.
 func (s *searcher) numbers(index int, c *column, cells, counts []int64) {
 	missing := sum{cell: cells[c.bins]}
 	if counts != nil {
@@ -93,8 +96,9 @@ func (s *searcher) numbers(index int, c *column, cells, counts []int64) {
 // heavier reports whether the left side has more weight. Values that the node has not seen go to the heavier side.
 func (s *searcher) heavier(left int64) bool { return uint32(left) > uint32(s.cell-left) }
 
-// scan moves cells to the left side one at a time. It returns the last left cell and the left sum of the best
-// split, or -1 if no split beats the best so far.
+// scan tries each split point of a column's histogram, by moving its cells to the left side one at a time. It
+// returns the index of the last left cell and the left sum of the best split, or -1 if no split beats the best so
+// far.
 func (s *searcher) scan(cells, counts []int64, left sum, direction int8) (last int, best int64) {
 	last = -1
 	counted := 0

@@ -10,7 +10,7 @@ import (
 // set is a bit set of a column's bins.
 type set [4]uint64
 
-// firstBins is the set of the bins below n.
+// firstBins returns the set of bins 0 to n-1.
 func firstBins(n int) (s set) {
 	for i := range s {
 		s[i] = 1<<min(max(n-64*i, 0), 64) - 1
@@ -20,10 +20,10 @@ func firstBins(n int) (s set) {
 
 func (s *set) add(bin int) { s[bin>>6] |= 1 << (bin & 63) }
 
-// bit is 1 for a bin of the set, and else 0.
+// bit returns 1 if bin is in the set, and otherwise 0.
 func (s *set) bit(bin uint8) int { return int(s[bin>>6] >> (bin & 63) & 1) }
 
-// last is the set's highest bin below n, or -1.
+// last returns the highest bin below n that is in the set, or -1 if there is none.
 func (s *set) last(n int) int {
 	below := firstBins(n)
 	for i := len(s) - 1; i >= 0; i-- {
@@ -34,7 +34,7 @@ func (s *set) last(n int) int {
 	return -1
 }
 
-// node is a split by bins, or a leaf.
+// node is a node of a tree during training: either a leaf, or a split that is expressed in histogram bins.
 type node struct {
 	column             int32 // -1 in a leaf
 	left               int32 // the right child follows it
@@ -42,7 +42,7 @@ type node struct {
 	value, cover, gain float32
 }
 
-// tree has its root first, and children after their parent.
+// tree is a decision tree stored as a slice of nodes, with the root first and children after their parent.
 type tree []node
 
 // unbin converts t from bin splits to the equivalent value splits.

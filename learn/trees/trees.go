@@ -82,11 +82,12 @@ func digestOf(t *table.Table, o Options) string {
 	return fmt.Sprintf("%x", sum[:12])
 }
 
-// fitter holds the state of a Fit within one generation.
+// fitter holds the state of one call to Fit. A new one is built from the session state after each failure or
+// resize.
 type fitter struct {
 	executor
 	table   *table.Table
-	effects []effect // the last columns of table
+	effects []effect // target encodings, which are the last columns of table
 	o       Options
 	budget  budget
 	digest  string
@@ -121,7 +122,8 @@ func newFitter(tm executor, t *table.Table, o Options, b budget) (f *fitter, err
 
 func (f *fitter) name() string { return "trees " + f.digest }
 
-// open returns this rank's rows of a table, with the scores of a history. It is collective.
+// open returns this rank's binned rows of t, with their scores after all rounds of h. The second argument names the
+// table, and is "training" or "validation". It is collective.
 func (f *fitter) open(t *table.Table, which string, h *history) (*rows, error) {
 	trained := which == "training"
 	var share []table.BinnedBlock
@@ -161,8 +163,8 @@ func (f *fitter) open(t *table.Table, which string, h *history) (*rows, error) {
 	return r, r.replay(f.executor, r.snapshots.load(r, h), h)
 }
 
-// prepare returns a grower for the training rows, whose exchange the caller closes. If fresh is
-// set, it also finds the objective's base scores. It is collective.
+// prepare returns a tree grower for the training rows. The caller must close the grower's exchange. If fresh is
+// set, prepare also computes the objective's base scores. It is collective.
 func (f *fitter) prepare(training *rows, loss *objective, o Options, fresh bool) (g *grower, err error) {
 	if loss.name == Squared || loss.name == Huber {
 		if loss.bulk, err = training.findBulk(f.executor, f.table); err != nil {
@@ -248,7 +250,8 @@ func (f *fitter) run() (err error) {
 	return nil
 }
 
-// derive calls rows.derive for the given round, and returns an error if the loss is NaN.
+// derive evaluates the loss of r and computes the gradients for the given boosting round (see rows.derive). It
+// returns an error if the loss is NaN.
 func (f *fitter) derive(r *rows, o *objective, round int) (measure, []scale, error) {
 	o.limit = float64(round%2) * ignoredSpreads * o.bulk.spread
 	m, scales, err := r.derive(f.executor, o)
@@ -258,8 +261,8 @@ func (f *fitter) derive(r *rows, o *objective, round int) (measure, []scale, err
 	return m, scales, err
 }
 
-// round grows one tree per output, evaluates the model, and commits the trees to the session state. It returns the
-// scales for the next round.
+// round runs one boosting round: it grows one tree per output, evaluates the model, and commits the trees to the
+// session state. It returns the gradient quantization scales for the next round.
 func (f *fitter) round(g *grower, scales []scale, validation *rows) (next []scale, err error) {
 	h, l := f.history, roundResult{trees: make([]tree, len(scales))}
 	for output, s := range scales {

@@ -13,8 +13,9 @@ import (
 	"github.com/gorun-ml/gorun/worker"
 )
 
-// withEffects returns a fitter for the table with an extra column per effect, or f if there are no effects. It is
-// collective, and the first call is a session step.
+// withEffects target-encodes the categorical columns that have more categories than bins. It returns a fitter for
+// the table with an extra column per encoding (see effect), or f if there are none. It is collective, and the first
+// call is a session step.
 func (f *fitter) withEffects() (*fitter, error) {
 	wide := f.wideColumns()
 	if len(wide) == 0 || len(f.history.rounds) > 0 { // training that started without effects continues without them
@@ -59,7 +60,7 @@ func (f *fitter) withEffects() (*fitter, error) {
 	return widened, nil
 }
 
-// widen returns t with an extra column per effect. Training rows get out-of-fold values.
+// widen returns t with an extra target-encoded column per effect. Training rows get out-of-fold values.
 func (f *fitter) widen(t *table.Table, effects []effect, training bool) (*table.Table, error) {
 	own := len(t.Columns())
 	columns := slices.Clone(t.Columns())
@@ -127,7 +128,8 @@ func decodeEffects(kept []byte, columns []table.Column) (effects []effect, err e
 	return effects, nil
 }
 
-// lookUpEffects prepends nodes to a forest's graph that append the effects to the table's columns:
+// lookUpEffects returns the forest's ONNX graph, preceded by nodes that look up the target encodings (effects) and
+// append them to the input columns:
 //
 //	input ─┬────────────────────────────────────────────┬─ Concat ─ forest
 //	       └─ Gather ─ LabelEncoder ─ Gather from values ┘

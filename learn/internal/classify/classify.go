@@ -1,4 +1,4 @@
-// Package classify measures a classifier on the rows of all ranks.
+// Package classify computes a classifier's log loss and AUC over a table that is distributed across ranks.
 package classify
 
 import (
@@ -17,8 +17,8 @@ import (
 // maxProbabilities bounds the rows × classes that every rank gathers and sorts for the AUC.
 const maxProbabilities = 1 << 22
 
-// Scorer writes a block's raw scores, row after row: one logit per class, or only that of the
-// second of two classes.
+// A Scorer writes a classifier's raw scores for one block of rows, in row-major order: one logit per class, or only
+// the logit of the second of two classes.
 type Scorer func(block int, scores []float32)
 
 // Measure adds prefix+"log_loss" and prefix+"auc" to metrics, unless they are undefined. blocks
@@ -77,7 +77,8 @@ func measure(s *worker.Session, t *table.Table, blocks []table.Block, outputs in
 	return nil
 }
 
-// sampleRates returns the fraction of each class's rows that the AUC uses. It is collective.
+// sampleRates returns the fraction of each class's rows to sample for the AUC, so that about limit probabilities at
+// most are gathered. It is collective.
 func sampleRates(s *worker.Session, t *table.Table, blocks []table.Block, classes, limit int) ([]float64, error) {
 	rates := slices.Repeat([]float64{1}, classes)
 	if t.Rows()*classes <= limit {

@@ -8,20 +8,22 @@ import (
 	"github.com/gorun-ml/gorun/serving/onnx"
 )
 
-// Affine maps a row x to (x − Shift)·Weights + Bias. Linear models, the scores of clusters and projections are such maps.
+// Affine maps a row x to (x − Shift)·Weights + Bias. Linear models, k-means scores and PCA projections are all such
+// maps.
 type Affine struct {
 	Shift   Shift
 	Weights []float32 // columns × len(Bias)
 	Bias    []float32
 }
 
-// Predict maps a block's rows to out. It is safe for concurrent use.
+// Predict applies the affine map to each row of b and writes the results to out, in row-major order. It is safe for
+// concurrent use.
 func (a *Affine) Predict(b *table.Block, out []float32) {
 	var t Thread
 	t.Times(t.Shifted(b, a.Shift), a.Weights, len(a.Bias), a.Bias, out)
 }
 
-// ONNX returns the map as a graph from "input" to "output".
+// ONNX returns the affine map as an ONNX graph from "input" to "output".
 func (a *Affine) ONNX(name string) (*onnx.Model, error) {
 	k := len(a.Bias)
 	d := len(a.Weights) / k

@@ -44,7 +44,7 @@ type entry struct {
 	value float32
 }
 
-// sort stores b in t.sorted, using a counting sort.
+// sort converts the sparse block b to compressed sparse column form in t.sorted, using a counting sort.
 func (t *Thread) sort(b *table.Block, columns int) {
 	s, stored := &t.sorted, b.Index[b.Starts[0]:b.Starts[b.Rows]]
 	places, entries := Grown(&s.places, columns), Grown(&s.entries, len(stored))
@@ -82,7 +82,8 @@ func (s *byColumns) times(w []float32, k int, bias, out []float32) {
 	}
 }
 
-// transposed computes each row of the result in the buffer sum and passes it to add.
+// transposed is like Thread.Transposed for a block that is sorted by column. It computes each row of bᵀ·r in the
+// buffer sum and passes it to add.
 func (s *byColumns) transposed(columns int, r, sum []float32, add func(at int, rows []float32)) {
 	k := len(sum)
 	for c, j := range s.columns {

@@ -6,8 +6,9 @@ import (
 	"github.com/gorun-ml/gorun/kernels"
 )
 
-// Fitting returns the largest power of two whose product with bound stays below 2⁶¹. For a sum with a known bound,
-// this factor scales the terms to integers. Integer sums are independent of order and cheaper than a Pass.
+// Fitting returns the fixed-point scale for a sum whose magnitude is at most bound: the largest power of two whose
+// product with bound stays below 2⁶¹. Terms multiplied by it can be summed as int64, which is independent of order
+// and cheaper than a Pass.
 func Fitting(bound float64) float64 {
 	_, exponent := math.Frexp(bound)
 	return math.Ldexp(1, 61-exponent)
@@ -19,7 +20,7 @@ type Integers struct {
 	Parts   [][]int64
 }
 
-// Integers returns n sums initialized to 0.
+// Integers returns a vector of n integer sums, initialized to 0, and the threads that accumulate it.
 func (r *Rows) Integers(n int) Integers {
 	sums := Integers{Threads: r.Threads(n)}
 	for range sums.Threads {
@@ -28,7 +29,7 @@ func (r *Rows) Integers(n int) Integers {
 	return sums
 }
 
-// Merge sets total, which may be the first part, to the sum of all parts.
+// Merge sets total to the sum of the per-thread vectors. total may be Parts[0].
 func (s Integers) Merge(total []int64) {
 	copy(total, s.Parts[0])
 	for _, part := range s.Parts[1:] {
@@ -38,7 +39,7 @@ func (s Integers) Merge(total []int64) {
 	}
 }
 
-// Total returns the sums over all threads and ranks, in the memory of the first part. It is collective.
+// Total returns the sums over all threads and ranks, stored in Parts[0]. It is collective.
 func (s Integers) Total(r *Rows) ([]int64, error) {
 	s.Merge(s.Parts[0])
 	return s.Parts[0], r.Session.AllSum(kernels.Of(s.Parts[0]))

@@ -10,14 +10,16 @@ import (
 
 // Moments are the weighted means and variances of a table's columns.
 type Moments struct {
-	Weight         float64 // of all rows
+	Weight         float64 // total weight of all rows
 	Mean, Variance []float64
 }
 
-// largest bounds the values of a table, so that float32 holds the sums of their squares.
+// largest is the greatest magnitude allowed for a table's values, so that sums of their squares don't overflow
+// float32.
 const largest = 1e16
 
-// Moments returns the table's moments and adds them to the state. It is collective.
+// Moments returns the weighted means and variances of the columns of r. They are part of the checkpointed state, so
+// a resumed job does not recompute them. It is collective.
 func (st *State) Moments(r *Rows) (Moments, error) {
 	d := r.Columns
 	all := Array[float64](st, "moments", 1+2*d)
@@ -30,8 +32,9 @@ func (st *State) Moments(r *Rows) (Moments, error) {
 	return m, err
 }
 
-// measure computes the moments from columns shifted and scaled into [−1, 1]. This prevents a large mean from
-// canceling a small variance, and a large column from costing a small one its precision.
+// measure computes the column means and variances into m, from values that are shifted and scaled into [−1, 1].
+// This prevents a large mean from canceling a small variance, and a column of large values from reducing the
+// precision of a column of small values.
 func (r *Rows) measure(m *Moments) error {
 	d := r.Columns
 	pivot, unit := make([]float64, d), make([]float64, d)
@@ -116,18 +119,20 @@ func addSparse(sums, pivot []float64, index []int32, values []float32, w float64
 	}
 }
 
-// farFrom is the largest distance of a mean from 0, in standard deviations, at which float32 products keep enough
-// precision.
+// farFrom is the largest distance of a column's mean from 0, in standard deviations, at which float32 products keep
+// enough precision. Columns with a larger mean are centered (see Shift).
 const farFrom = 4
 
-// A Shift is subtracted from rows before multiplication. It holds the means of the columns whose mean is far from
-// 0. Such columns are nonzero in at least 16 of 17 rows, so sparse rows stay sparse.
+// A Shift is a vector that is subtracted from each row before a matrix multiplication, to preserve float32
+// precision. It holds the means of the columns whose mean is far from 0. Such columns are nonzero in at least 16 of
+// 17 rows, so sparse rows stay sparse.
 type Shift struct {
 	by      []float32 // for each column; nil if all are 0
-	columns []int32   // where it isn't 0
+	columns []int32   // indices of the nonzero elements of by
 }
 
-// Shift returns the table's shift, and the means that are left after it.
+// Shift returns the Shift that centers the columns whose mean is far from 0, and the column means that remain after
+// subtracting it.
 func (m Moments) Shift() (s Shift, rest []float64) {
 	rest = slices.Clone(m.Mean)
 	for j, mean := range m.Mean {
@@ -140,7 +145,8 @@ func (m Moments) Shift() (s Shift, rest []float64) {
 	return s, rest
 }
 
-// Sizes returns the root mean square of each shifted column, or a little more, for a variance that rounding hides.
+// Sizes returns the root mean square of each column after subtracting the Shift, plus a small margin for variance
+// that rounding may have hidden.
 func (m Moments) Sizes() []float64 {
 	shift, sizes := m.Shift()
 	for j, mean := range sizes {
@@ -149,7 +155,7 @@ func (m Moments) Sizes() []float64 {
 	return sizes
 }
 
-// At returns the shift of a column.
+// At returns the value that s subtracts from a column.
 func (s Shift) At(column int) float64 {
 	if s.by == nil {
 		return 0

@@ -18,7 +18,7 @@ type Thread struct {
 
 	shifted table.Block
 	chosen  []float32 // the matrix rows selected by a sparse row
-	part    []float32 // a block's share of a total; all 0 between blocks
+	part    []float32 // one block's result in Transposed; all 0 between blocks
 	touched []uint64  // a bit for each column; all 0 between blocks
 	sorted  byColumns
 }
@@ -31,7 +31,7 @@ func Grown[T any](memory *[]T, n int) []T {
 	return (*memory)[:n]
 }
 
-// Row returns a block's row. The index is nil where the block is dense.
+// Row returns the column indices and values of row i of b. index is nil if b is dense.
 func Row(b *table.Block, columns, i int) (index []int32, values []float32) {
 	if !Sparse(b) {
 		return nil, b.Dense[i*columns:][:columns]
@@ -40,7 +40,7 @@ func Row(b *table.Block, columns, i int) (index []int32, values []float32) {
 	return b.Index[from:to], b.Values[from:to]
 }
 
-// Sparse reports whether a block has compressed rows.
+// Sparse reports whether b is stored in compressed sparse row (CSR) form.
 func Sparse(b *table.Block) bool { return len(b.Starts) > 0 }
 
 // vectorFrom is the shortest length at which calling a SIMD kernel is faster than a loop.

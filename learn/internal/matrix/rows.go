@@ -16,7 +16,8 @@ import (
 	"github.com/gorun-ml/gorun/worker"
 )
 
-// Refuse returns a bad-input error. All ranks must return the same error.
+// Refuse formats an error like fmt.Errorf and marks it as bad input (see worker.BadInput). All ranks must return
+// the same error.
 func Refuse(format string, args ...any) error {
 	return worker.BadInput(fmt.Errorf(format, args...))
 }
@@ -63,7 +64,7 @@ func Alike(t *table.Table, names []string, what string) error {
 	return nil
 }
 
-// Rows is a rank's share of a table.
+// Rows holds the blocks of a table that are assigned to this rank.
 type Rows struct {
 	Session *worker.Session
 	Table   *table.Table
@@ -71,7 +72,7 @@ type Rows struct {
 	Columns int
 }
 
-// Share returns this rank's rows. It is collective.
+// Share returns the rows of t that are assigned to this rank. It is collective.
 func Share(s *worker.Session, t *table.Table) (*Rows, error) {
 	blocks, err := t.Share(s)
 	return &Rows{Session: s, Table: t, Blocks: blocks, Columns: len(t.Columns())}, err
@@ -105,10 +106,12 @@ func (r *Rows) First(fits func(b *table.Block, row int) bool) (int, error) {
 	return r.Table.Origin(int(first[0])) + 1, nil
 }
 
-// threadNumbers bounds the totals that all threads of a pass hold together, unless one thread needs more.
+// threadNumbers bounds the number of accumulators that all threads of a rank hold together, unless a single thread
+// needs more.
 const threadNumbers = 1 << 23
 
-// Threads returns as many threads as are useful, given that each holds totals sums.
+// Threads returns scratch state for each goroutine that should process this rank's blocks. Each goroutine will
+// accumulate totals sums, so a large totals reduces their number, to bound memory use.
 func (r *Rows) Threads(totals int) []*Thread {
 	threads := make([]*Thread, max(1, min(runtime.GOMAXPROCS(0), len(r.Blocks), threadNumbers/max(totals, 1))))
 	for i := range threads {
@@ -117,15 +120,17 @@ func (r *Rows) Threads(totals int) []*Thread {
 	return threads
 }
 
-// Err returns an error once the generation has ended. It is not collective, because an empty sum sends nothing.
+// Err returns an error once the generation has ended, for example because a rank was lost. It is not collective,
+// because an empty sum sends nothing.
 func (r *Rows) Err() error { return r.Session.AllSum() }
 
-// Each calls f once for each of the rank's blocks, on any of the threads. It gives up when the generation ends.
+// Each calls f once for each of this rank's blocks, in parallel on the given threads. It stops early with an error
+// if the generation ends, for example because a rank was lost.
 func (r *Rows) Each(threads []*Thread, f func(t *Thread, block int)) error {
 	return ranks.Each(r.Session, len(r.Blocks), len(threads), func(block, thread int) { f(threads[thread], block) })
 }
 
-// A Pass sums vectors over all blocks of all ranks. It reuses its memory across runs.
+// A Pass computes the exact sum of one vector per block of rows, over all ranks. It reuses its memory across runs.
 type Pass struct {
 	rows    *Rows
 	threads []*Thread
@@ -141,7 +146,8 @@ func (r *Rows) Pass(n int) *Pass {
 	return p
 }
 
-// Run returns the totals of what f adds to its thread's Sum, which are valid until the next run. It is collective.
+// Run calls f for each of this rank's blocks, and f adds the block's contribution to t.Sum. Run returns the totals
+// over all ranks, which are valid until the next call. It is collective.
 func (p *Pass) Run(f func(t *Thread, block int)) ([]float64, error) {
 	for _, t := range p.threads {
 		t.Sum.Reset()

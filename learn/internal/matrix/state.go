@@ -24,8 +24,8 @@ type section struct {
 	data []byte
 }
 
-// Resume returns the state of the given kind of learner for table t. settings must list everything else that
-// affects the learner's steps.
+// Resume returns the checkpointed State of a learner on table t, which is empty on the first run. kind names the
+// learner, and settings must list everything else that affects its steps.
 func Resume(s *worker.Session, kind string, t *table.Table, settings ...any) *State {
 	digest := sha256.Sum256(fmt.Appendln([]byte(t.ID()+" "), settings...))
 	return &State{session: s, name: fmt.Sprintf("%s-%x", kind, digest[:8])}
@@ -34,7 +34,8 @@ func Resume(s *worker.Session, kind string, t *table.Table, settings ...any) *St
 // Err returns the first error that Array encountered.
 func (st *State) Err() error { return st.err }
 
-// Array returns n values as the last step left them, or zeros. T must hold no pointers.
+// Array registers a named array of n values in the checkpointed state and returns it. It holds the values that the
+// last step stored, or zeros on the first run. T must contain no pointers.
 func Array[T any](st *State, name string, n int) []T {
 	name = st.name + "." + name
 	kept, err := st.session.Kept(name)
@@ -57,13 +58,13 @@ func Array[T any](st *State, name string, n int) []T {
 	return array
 }
 
-// Drop leaves an array out of the state, because no later step needs it. Call it within a step.
+// Drop removes the named array from the checkpointed state, once no later step needs it. Call it within a step.
 func (st *State) Drop(name string) {
 	st.parts[slices.IndexFunc(st.parts, func(p section) bool { return p.name == st.name+"."+name })].data = nil
 }
 
-// Step calls apply, which must change the arrays identically on all ranks, and stores them in the session. It is
-// collective.
+// Step runs one session step. It calls apply, which must change the state's arrays identically on all ranks, and
+// then stores the arrays in the session. It is collective.
 func (st *State) Step(apply func() worker.Progress) error {
 	return st.session.Sum(nil, func() worker.Progress {
 		progress := apply()

@@ -38,7 +38,7 @@ func Random(seed uint64, rows, columns int, share float64, mean float32) table.M
 	return m
 }
 
-// Sparse returns dense rows as compressed ones.
+// Sparse converts the dense table m to compressed sparse row (CSR) form.
 func Sparse(m table.Memory) table.Memory {
 	dense := m.Dense
 	m.Dense, m.Starts = nil, []int32{0}
@@ -63,17 +63,17 @@ func Table(t testing.TB, m table.Memory) *table.Table {
 	return rows
 }
 
-// Both runs a subtest for dense rows as they are, and one for them compressed.
+// Both runs f in two subtests: on the dense table m, and on its sparse equivalent.
 func Both(t *testing.T, m table.Memory, f func(t *testing.T, rows *table.Table)) {
 	t.Helper()
 	t.Run("dense", func(t *testing.T) { f(t, Table(t, m)) })
 	t.Run("sparse", func(t *testing.T) { f(t, Table(t, Sparse(m))) })
 }
 
-// A Learner is the Fit of a package.
+// A Learner is a training function under test, such as linear.Fit, with options O and model M.
 type Learner[O any, M learn.Model] func(s *worker.Session, t *table.Table, o O) (M, error)
 
-// Fit returns the model that one rank learns.
+// Fit trains a model on a single rank and returns it. It fails the test on an error.
 func Fit[O any, M learn.Model](t testing.TB, fit Learner[O, M], rows *table.Table, o O) (model M) {
 	t.Helper()
 	learntest.Run(t, 1, func(s *worker.Session) (err error) {
@@ -193,7 +193,7 @@ func Scores(t testing.TB, model Predictor, m table.Memory) []float32 {
 	return scores
 }
 
-// Near checks that a number is within a bound of another.
+// Near fails the test unless got is within bound of want.
 func Near(t testing.TB, what string, got, want, bound float64) {
 	t.Helper()
 	if !approx.Equal(got, want, bound) {

@@ -13,7 +13,7 @@ import (
 	"github.com/gorun-ml/gorun/worker"
 )
 
-// Need is memory that a rank is about to allocate.
+// A Need describes memory that a rank is about to allocate, for Check to compare with the rank's memory budget.
 type Need struct {
 	What   string // describes the work; used as the subject of the error message
 	Bytes  int64

@@ -38,7 +38,8 @@ func Each(s *worker.Session, n, threads int, f func(task, thread int)) error {
 	return nil
 }
 
-// Gather returns the bytes of all ranks. It is collective.
+// Gather all-gathers a variable-length message from each rank and returns the messages, indexed by rank. It is
+// collective.
 func Gather(s *worker.Session, mine []byte) ([][]byte, error) {
 	lengths := make([]int64, s.Size())
 	lengths[s.Rank()] = int64(len(mine))

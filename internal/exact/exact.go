@@ -23,16 +23,17 @@ const (
 	highestTop = 25
 )
 
-// A Sum is a vector of totals that share a scale. It is not safe for concurrent use.
+// A Sum is a vector of accumulators whose totals don't depend on the order of the terms. They share one fixed-point
+// scale, which the largest term determines. It is not safe for concurrent use.
 type Sum struct {
-	digits []int64 // of each total, the highest first
-	top    int     // all numbers were below 2^(top·digitBits)
+	digits []int64 // three per total, most significant first
+	top    int     // all terms so far were below 2^(top·digitBits)
 	bound  float64 // 2^(top·digitBits)
 	unit   float64 // scales a term so that its integer part is the highest digit
-	broken bool    // a number was not finite, or beyond 2¹⁰⁰⁰
+	broken bool    // a term was not finite, or was beyond 2¹⁰⁰⁰
 }
 
-// New returns n totals of 0.
+// New returns a Sum of n totals, each initialized to 0.
 func New(n int) *Sum {
 	s := &Sum{digits: make([]int64, digits*n)}
 	s.place(lowestTop)
@@ -50,7 +51,8 @@ func (s *Sum) place(top int) {
 	s.top, s.bound, s.unit = top, math.Ldexp(1, top*digitBits), math.Ldexp(1, (1-top)*digitBits)
 }
 
-// raise makes room for higher digits.
+// raise increases the scale of s so that it can hold terms below 2^(top·digitBits), dropping the lowest digits of
+// each total. It does nothing if the scale is already that large.
 func (s *Sum) raise(top int) {
 	by := min(top-s.top, digits)
 	if by <= 0 {
@@ -63,7 +65,8 @@ func (s *Sum) raise(top int) {
 	s.place(top)
 }
 
-// admit raises the scale to fit x, and reports whether that is possible.
+// admit raises the scale of s to fit the term x. If x is too large or not finite, it marks s as broken and returns
+// false.
 func (s *Sum) admit(x float64) bool {
 	_, exponent := math.Frexp(x)
 	top := (exponent-lowestTop*digitBits+digitBits-1)/digitBits + lowestTop
@@ -75,7 +78,7 @@ func (s *Sum) admit(x float64) bool {
 	return true
 }
 
-// Add adds x to the totals starting at index at.
+// Add adds each x[i] to the total with index at+i.
 func (s *Sum) Add(at int, x []float64) { add(s, at, x) }
 
 // Add32 is Add for float32.
@@ -113,7 +116,7 @@ func (s *Sum) Merge(other *Sum) {
 	}
 }
 
-// Read writes the totals to out; all are NaN if a number was not finite.
+// Read rounds this Sum's totals to float64 and writes them to out. All are NaN if any term was not finite.
 func (s *Sum) Read(out []float64) {
 	const mask = 1<<digitBits - 1
 	for i := range out {
@@ -145,7 +148,7 @@ type Ranks interface {
 	AllSum(vectors ...kernels.Vector) error
 }
 
-// Total writes the totals over all ranks to out, and leaves them in s. It is collective.
+// Total all-reduces s in place, and writes the totals over all ranks to out. It is collective.
 func (s *Sum) Total(r Ranks, out []float64) error {
 	agreed := []int64{int64(s.top), 0}
 	if s.broken {

@@ -21,13 +21,15 @@ type Node struct {
 	Gain        float64 // loss reduction from the split
 }
 
-// Tree adds to one of a forest's scores. Its first node is its root.
+// A Tree is a decision tree whose leaf values are added to one of a forest's scores, the one with index Output.
+// Nodes[0] is the root.
 type Tree struct {
 	Nodes  []Node
 	Output int
 }
 
-// Forest is a sum of trees.
+// A Forest is an ensemble of decision trees. Each of its scores is a base value plus the sum of its trees' leaf
+// values.
 type Forest struct {
 	Trees   []Tree
 	Base    []float64 // each score before the first tree; its length is the number of scores
@@ -37,7 +39,8 @@ type Forest struct {
 	Categories []int
 }
 
-// Predict writes the scores of rows. Both are row-major, and NaN is a missing value.
+// Predict computes the forest's raw scores for the input rows and writes them to scores. Both slices are row-major,
+// and NaN in a row is a missing value.
 func (f *Forest) Predict(rows, scores []float32) {
 	// Run each tree on a batch of rows while the tree is in the CPU cache.
 	const batch = 64

@@ -8,7 +8,7 @@ import (
 	"github.com/gorun-ml/gorun/serving/onnx"
 )
 
-// lists are the attributes of a TreeEnsembleRegressor.
+// lists holds the attributes of an ONNX TreeEnsembleRegressor node, which describe all trees as parallel arrays.
 type lists struct {
 	trees, nodes, features, left, right, missingLeft []int64 // for each node
 	thresholds, covers                               []float32
@@ -45,7 +45,8 @@ func sorted[T any](lists map[string]*[]T) (attributes []onnx.Attribute) {
 	return attributes
 }
 
-// listsOf returns the attributes of n, sharing its memory.
+// listsOf returns the attributes of the TreeEnsembleRegressor node n, sharing its memory. It returns an error if
+// they are incomplete or include unsupported attributes.
 func listsOf(n *onnx.Node) (*lists, error) {
 	l := &lists{}
 	for name, list := range l.integers() {

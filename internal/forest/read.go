@@ -41,15 +41,17 @@ func FromONNX(m *onnx.Model) (f *Forest, input onnx.Value, err error) {
 	return &r.forest, input, nil
 }
 
-// mostColumns limits the allocation that a small file can cause. It is also the limit of exact integers in float32.
+// mostColumns is the maximum number of input columns of a forest that is read from ONNX. It limits the allocation
+// that a small file can cause, and is also the limit of exact integers in float32.
 const mostColumns = 1 << 24
 
-// reader follows the graph back from the trees, because names change in a chain of models.
+// reader recovers a Forest from an ONNX graph. It follows the graph's edges back from the tree ensemble node,
+// because values are renamed when several models are chained.
 type reader struct {
-	model  *onnx.Model
+	model     *onnx.Model
 	producers map[string]*onnx.Node
-	forest Forest
-	splits []Node // for the columns that follow the forest's own
+	forest    Forest
+	splits    []Node // the categorical split that each extra lookup column encodes
 }
 
 // producer returns the node that outputs value if it has the given operator and operand count, and otherwise nil.
@@ -101,7 +103,9 @@ func (r *reader) read(trees *onnx.Node) (input string, err error) {
 	return shaped.In[0], r.forest.check()
 }
 
-// readSides undoes addSides, and reports whether it could.
+// readSides recovers the categorical splits on one column from the lookup nodes that Forest.addSides wrote. sides
+// names the lookup's output, and columns names the forest's input. It reports whether the nodes have the expected
+// form.
 func (r *reader) readSides(sides, columns string) bool {
 	gather := r.producer(sides, "Gather", 2)
 	if gather == nil {

@@ -5,8 +5,8 @@ import "slices"
 // SHAP writes the contribution of each column to each score of rows, like XGBoost's pred_contribs. For each row and
 // score, values receives Columns+1 elements that sum to the score. The last is the expected score.
 //
-// They are the Shapley values of the game in which a split by an absent column sends a row both
-// ways, in proportion to the covers. A row costs leaves × depth² for each tree.
+// The contributions are the Shapley values of the game in which a split on an absent column sends a row both ways,
+// in proportion to each child's Cover. The cost per row and tree is leaves × depth².
 func (f *Forest) SHAP(rows []float32, values []float64) {
 	width := f.Columns + 1
 	expected := slices.Clone(f.Base)
@@ -27,7 +27,7 @@ func (f *Forest) SHAP(rows []float32, values []float64) {
 	}
 }
 
-// expected is the mean of the leaves below a node, weighted by their covers.
+// expected returns the tree's expected output below a node: the mean of the leaf values, weighted by their Cover.
 func (t *Tree) expected(node int32) float64 {
 	n := &t.Nodes[node]
 	if n.Feature < 0 {
@@ -37,7 +37,8 @@ func (t *Tree) expected(node int32) float64 {
 	return left*t.expected(n.Left) + right*t.expected(n.Right)
 }
 
-// shares are the fractions of a split's cover that went each way. They sum to 1 even where covers are rounded.
+// shares returns the fractions of the training weight (Node.Cover) at split n that went left and right. They sum to
+// 1 even if the covers were rounded.
 func (t *Tree) shares(n *Node) (left, right float64) {
 	left, right = t.Nodes[n.Left].Cover, t.Nodes[n.Right].Cover
 	if left+right == 0 {
@@ -46,18 +47,21 @@ func (t *Tree) shares(n *Node) (left, right float64) {
 	return left / (left + right), right / (left + right)
 }
 
-// step summarizes the conditions on one column along the path from the root to a node.
+// step is an element of a TreeSHAP path. It summarizes the split conditions on one column between the root and a
+// node.
 type step struct {
 	feature int32
 	absent  float64 // the fraction of rows that pass if the column is absent
 	present float64 // 1 if the explained row passes, else 0
-	weight  float64 // in step i: Shapley's weight of all subsets of i columns of the path, each times what passes
+	weight  float64 // in step i, the total Shapley weight of the subsets of i path columns, each times the fraction of rows that pass
 }
 
-// path has one step per column, after an initial dummy step.
+// path is TreeSHAP's path of unique features: one step for each column that is tested between the root and a node,
+// after an initial dummy step.
 type path []step
 
-// extend is EXTEND of the paper's algorithm 2.
+// extend appends s to the path and updates the subset weights. It is EXTEND in algorithm 2 of the TreeSHAP paper
+// (Lundberg et al. 2018).
 func (p path) extend(s step) path {
 	n := len(p)
 	s.weight = 0
@@ -94,7 +98,7 @@ func (p path) unwound(k int, into path) (sum float64) {
 	return sum
 }
 
-// unwind undoes the extension by step k.
+// unwind removes step k from the path and restores the subset weights, undoing extend. It is TreeSHAP's UNWIND.
 func (p path) unwind(k int) path {
 	p.unwound(k, p)
 	for i := k; i < len(p)-1; i++ {
@@ -105,7 +109,7 @@ func (p path) unwind(k int) path {
 	return p[:len(p)-1]
 }
 
-// walk explains one row by one tree.
+// walk holds the state of TreeSHAP while it computes one tree's feature contributions for one input row.
 type walk struct {
 	forest *Forest
 	tree   *Tree

@@ -75,8 +75,9 @@ func (n *Node) key() string {
 	return string(key)
 }
 
-// addSides adds the lookup columns for the splits on one column, and returns the name of the result. Row 0 of the
-// lookup table is for missing and unknown values, and row 1 is for categories that are in no set.
+// addSides adds ONNX nodes that look up which side each categorical split on one column sends a row to, as one
+// extra column per split. It returns the name of their output. Row 0 of the lookup table is for missing and unknown
+// values, and row 1 is for categories that are in no split's Set.
 func (f *Forest) addSides(m *onnx.Model, column int32, splits []*Node) string {
 	keys, rows := make([]float32, f.Categories[column]), make([]int64, f.Categories[column])
 	for c := range keys {
@@ -103,7 +104,8 @@ func (f *Forest) addSides(m *onnx.Model, column int32, splits []*Node) string {
 	return add(m, "Gather", name("sides"), []string{table, row})
 }
 
-// attributes describe the trees. places has the column of each set by its key.
+// attributes returns the attributes of the ONNX TreeEnsembleRegressor node for f. places maps each categorical
+// split, by Node.key, to the extra input column that encodes it.
 func (f *Forest) attributes(places map[string]int) []onnx.Attribute {
 	trees, grown := slices.Clip(f.Trees), make([]bool, len(f.Base))
 	for _, t := range trees {

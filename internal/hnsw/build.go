@@ -6,14 +6,15 @@ import (
 	"sync/atomic"
 )
 
-// The rows of a batch cannot link to each other, so a batch is a small fraction of the rows already inserted. The
-// upper limit keeps steps short.
+// A batch of rows to insert is at most 1/batchFraction of the rows already inserted, because the rows of one batch
+// cannot link to each other. largestBatch caps its size to keep steps short.
 const (
 	batchFraction = 16
 	largestBatch  = 1024
 )
 
-// Share is one rank's part of the work.
+// A Share specifies this rank's portion of the work of building or evaluating a graph: its rank, the world size and
+// its thread count.
 type Share struct {
 	Rank, Size int
 	Threads    int
@@ -30,15 +31,16 @@ type Builder struct {
 	order     []int32
 	searchers []*Searcher
 
-	batch  []int32   // its rows, which are all in the same layers
+	batch  []int32   // rows of the current batch, which all belong to the same layers
 	levels int       // the number of those layers
-	found  []int32   // for each row and level, a list with room for Links
-	back   []reverse // in order
+	found  []int32   // for each batch row and level, the adjacency list that Search found
+	back   []reverse // the reverse of each link in found, sorted
 	full   [][]reverse
-	pruned []int32 // for each of full, a list with the room of the lowest layer
+	pruned []int32 // for each overflowing list in full, its replacement, sized for the bottom layer
 }
 
-// reverse is a link back to a row of the batch: a level, the row that gets the link, and a position in the batch.
+// reverse is a back link from an existing node to a row of the batch being inserted. It packs the layer, the node
+// that gets the link, and the row's position in the batch.
 type reverse uint64
 
 func newReverse(level int, owner int32, i int) reverse {
@@ -54,7 +56,8 @@ func (g *Graph) Builder(effort int, share Share) *Builder {
 	return &Builder{graph: g, share: share, effort: effort, order: g.order(), searchers: g.searchers(share)}
 }
 
-// Search begins the next batch, and finds the links of its rows.
+// Search starts the next batch of rows and searches the graph for each row's neighbors. It returns their adjacency
+// lists, which the caller must all-reduce in place before Prune.
 func (b *Builder) Search() ([]int32, error) {
 	g := b.graph
 	from := g.Inserted()
@@ -78,7 +81,8 @@ func (b *Builder) Search() ([]int32, error) {
 	})
 }
 
-// Prune chooses the links of those nodes whose lists have no room for all links back to the batch.
+// Prune selects new neighbors for the nodes whose adjacency lists would overflow with the back links to the current
+// batch. It returns the new lists, which the caller must all-reduce in place before Commit.
 func (b *Builder) Prune() ([]int32, error) {
 	g := b.graph
 	b.back, b.full = b.back[:0], b.full[:0]
@@ -108,7 +112,8 @@ func (b *Builder) Prune() ([]int32, error) {
 	})
 }
 
-// Commit puts the batch into the graph, and returns the number of its rows.
+// Commit inserts the current batch into the graph, using the results of Search and Prune. It returns the number of
+// rows inserted.
 func (b *Builder) Commit() int {
 	for i, row := range b.batch {
 		for level := range b.levels {
@@ -131,7 +136,7 @@ func (b *Builder) Commit() int {
 	return len(b.batch)
 }
 
-// eachList calls f for each list that gets links back to the batch.
+// eachList calls f for each existing adjacency list that gets back links to the current batch, with those links.
 func (b *Builder) eachList(f func(list []int32, more []reverse)) {
 	for rest := b.back; len(rest) > 0; {
 		n := 1
@@ -171,7 +176,8 @@ func (g *Graph) searchers(share Share) []*Searcher {
 	return all
 }
 
-// each calls f for the share's part of n tasks, with one goroutine for each searcher.
+// each calls f for the tasks in [0, n) that are assigned to this rank, round-robin. It uses one goroutine per
+// searcher, and stops early if p.Err returns an error.
 func (p Share) each(n int, searchers []*Searcher, f func(s *Searcher, i int)) error {
 	mine := (n - p.Rank + p.Size - 1) / p.Size
 	var begun atomic.Int64

@@ -7,8 +7,9 @@ import (
 	"github.com/gorun-ml/gorun/kernels"
 )
 
-// A graph is serialized in its in-memory layout, as little-endian 32-bit words. This header is followed by each
-// row's place, each row's next copy, and the adjacency lists of all layers, bottom layer first.
+// The word offsets of the fields in a serialized graph's header. A graph is serialized in its in-memory layout, as
+// little-endian 32-bit words. The header is followed by each row's position in the insertion order, each row's next
+// duplicate, and the adjacency lists of all layers, bottom layer first.
 const (
 	magicAt = iota
 	formatAt
@@ -24,7 +25,7 @@ const (
 	format = 1
 )
 
-// size is the number of words of a graph.
+// size returns the length of a serialized graph in 32-bit words.
 func size(rows, nodes, links int) int64 {
 	words := header + int64(rows)*int64(2+1+2*links)
 	for n := nodes / links; n > 0; n /= links {
@@ -70,7 +71,8 @@ func Read(data []byte, v Vectors) (*Graph, error) {
 	return g, nil
 }
 
-// check makes sure that no search or builder leaves the graph, loops, or finds a row twice.
+// check validates a deserialized graph whose size is bytes, so that no search or insertion can go out of bounds,
+// loop forever, or return a row twice.
 func (g *Graph) check(bytes int) error {
 	rows, nodes, links := int(g.words[rowsAt]), g.Nodes(), int(g.words[linksAt])
 	switch {
@@ -102,7 +104,8 @@ func (g *Graph) check(bytes int) error {
 	return nil
 }
 
-// checkRows checks that each row has its own place, and that each copy is in one chain. It finds the entry.
+// checkRows verifies that each row has a unique position in the insertion order, and that each duplicate row is in
+// exactly one chain of duplicates. It also sets the graph's entry point.
 func (g *Graph) checkRows() error {
 	rows := len(g.place)
 	taken, chained := make([]bool, rows), make([]bool, rows)

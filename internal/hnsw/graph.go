@@ -32,16 +32,16 @@ const (
 type Graph struct {
 	vectors Vectors
 	words   []int32 // serialized form, which backs the fields below
-	place   []int32 // of each row
-	next    []int32 // the next copy of each row; 0 for none
+	place   []int32 // each row's position in the insertion order
+	next    []int32 // the next duplicate of each row; 0 for none
 	layers  []layer
-	entry   int32 // the row in place 0
+	entry   int32 // the entry point of searches, which is the first row inserted
 }
 
 // layer holds one adjacency list per node: the link count, followed by space for the linked rows.
 type layer struct {
 	nodes int
-	room  int     // of a list
+	room  int     // capacity of each adjacency list
 	lists []int32 // by row in the lowest layer, by place in the others
 }
 
@@ -61,7 +61,8 @@ func New(v Vectors, links int, seed uint64) *Graph {
 	return g
 }
 
-// distinct separates first occurrences from their copies, and chains the copies.
+// distinct separates the rows of v into first occurrences (nodes) and exact duplicates (copies). next links each
+// row to its next duplicate, and is 0 at the end of a chain.
 func distinct(v *Vectors) (next, nodes, copies []int32) {
 	next = make([]int32, v.Rows())
 	seed, last := maphash.MakeSeed(), make(map[uint64]int32, len(next))
@@ -83,7 +84,7 @@ func distinct(v *Vectors) (next, nodes, copies []int32) {
 	return next, nodes, copies
 }
 
-// mix is SplitMix64, which gives each row a distinct value.
+// mix hashes a row number with SplitMix64, to shuffle the insertion order. Each row gets a distinct value.
 func mix(seed uint64, row int32) uint64 {
 	z := seed + uint64(row+1)*0x9E3779B97F4A7C15
 	z = (z ^ z>>30) * 0xBF58476D1CE4E5B9

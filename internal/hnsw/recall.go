@@ -6,7 +6,7 @@ import "slices"
 const samples = 100
 
 // Recall runs leave-one-out searches for a sample of a finished graph's nodes. It returns the number of true k
-// nearest neighbors that were found, and their total number. The counts cover only this share.
+// nearest neighbors that were found, and their total number. The counts cover only this rank's share of the sample.
 func (g *Graph) Recall(k, effort int, share Share) (found, nearest int, err error) {
 	order := g.order()
 	k = min(k, len(order)-1)

@@ -8,12 +8,13 @@ import (
 
 // A Neighbour is one search result.
 type Neighbour struct {
-	Row      int // from 0
+	Row      int // zero-based row number
 	Distance float32
 }
 
-// candidate packs a gap (see Vectors.gaps), a row, and a bit that is set once the row's links were followed.
-// Candidates sort by gap and then by row, so the order is deterministic.
+// candidate is an entry in a search's candidate list. It packs a distance proxy (see Vectors.gaps), a row, and a
+// bit that is set once the row's links were followed. Candidates sort by distance and then by row, so the order is
+// deterministic.
 type candidate uint64
 
 const followed candidate = 1
@@ -36,7 +37,7 @@ type Searcher struct {
 	graph *Graph
 	seen  []uint16 // per row, the last walk that visited it
 	walks uint16
-	best  []candidate // in order
+	best  []candidate // the candidate list, nearest first
 	spare []candidate
 	rows  []int32
 	gaps  []float32
@@ -74,19 +75,20 @@ func (s *Searcher) Search(query []float32, k, effort int) ([]Neighbour, error) {
 	return s.found, nil
 }
 
-// noRow means that a walk excludes no row.
+// noRow is the value of a search's without parameter when no row is excluded.
 const noRow = -1
 
 // find stores up to effort nodes near x in s.best. It excludes the row without, which must not be the entry point.
 func (s *Searcher) find(x []float32, effort int, without int32) {
 	s.descend(x, 0, without)
 	s.walk(x, 0, effort, without)
-	if len(s.best) < min(effort, s.graph.Nodes()) { // pruning has cut nodes off
+	if len(s.best) < min(effort, s.graph.Nodes()) { // pruning has made some nodes unreachable
 		s.sweep(x, effort)
 	}
 }
 
-// descend goes greedily from the entry through the layers above a level.
+// descend searches greedily for x from the entry point through the layers above level, and leaves the nearest node
+// that it finds in s.best. It skips the row without.
 func (s *Searcher) descend(x []float32, level int, without int32) {
 	s.best, s.rows = s.best[:0], append(s.rows[:0], s.graph.entry)
 	s.consider(x, s.rows, 1)
@@ -95,8 +97,8 @@ func (s *Searcher) descend(x []float32, level int, without int32) {
 	}
 }
 
-// walk follows the links of the best candidates in a layer until it has followed those of all.
-// It is algorithm 2 of the paper, with one sorted array in place of two heaps.
+// walk runs a best-first search for x in one layer, starting from the candidates in s.best and keeping the nearest
+// effort of them. It is SEARCH-LAYER (algorithm 2 of the HNSW paper), with one sorted array in place of two heaps.
 func (s *Searcher) walk(x []float32, level, effort int, without int32) {
 	s.walks++
 	if s.walks == 0 {
@@ -131,7 +133,8 @@ func (s *Searcher) walk(x []float32, level, effort int, without int32) {
 	}
 }
 
-// sweep considers all nodes that the last walk has not seen.
+// sweep compares x by brute force with all nodes that the last layer search did not visit, and merges them into
+// s.best.
 func (s *Searcher) sweep(x []float32, effort int) {
 	s.rows = s.rows[:0]
 	for row, place := range s.graph.place {
@@ -142,8 +145,8 @@ func (s *Searcher) sweep(x []float32, effort int) {
 	s.consider(x, s.rows, effort)
 }
 
-// consider merges rows into the candidates and keeps the best effort of them. It returns the first position that
-// changed, or effort.
+// consider computes the distances from x to rows and merges the rows into s.best, which keeps at most effort
+// candidates. It returns the first index of s.best that changed, or effort if none did.
 func (s *Searcher) consider(x []float32, rows []int32, effort int) (changed int) {
 	changed, best := effort, s.best
 	for i, gap := range s.measure(x, rows) {
@@ -161,16 +164,17 @@ func (s *Searcher) consider(x []float32, rows []int32, effort int) (changed int)
 	return changed
 }
 
-// measure returns the gaps between x and rows. The result is valid until the next call.
+// measure returns a proxy for the distance (see Vectors.gaps) between x and each of rows. The result is valid until
+// the next call.
 func (s *Searcher) measure(x []float32, rows []int32) []float32 {
 	s.gaps = slices.Grow(s.gaps[:0], len(rows))[:len(rows)]
 	s.graph.vectors.gaps(s.gaps, x, rows)
 	return s.gaps
 }
 
-// choose fills an empty list from the sorted candidates, which it overwrites. It skips candidates that are closer
-// to an already chosen row than to the list's owner, so that links point in diverse directions. This is algorithm 4
-// of the paper.
+// choose selects a node's neighbors: it fills an empty adjacency list from the sorted candidates, which it
+// overwrites. It skips candidates that are closer to an already chosen row than to the list's owner, so that links
+// point in diverse directions. This is algorithm 4 of the HNSW paper.
 func (s *Searcher) choose(list []int32, candidates []candidate) {
 	for len(candidates) > 0 {
 		row := candidates[0].row()

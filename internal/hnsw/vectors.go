@@ -26,7 +26,8 @@ const Longest = 1e18
 // ErrVector is returned for a vector whose distances are undefined.
 var ErrVector = errors.New("its numbers must be finite, and its length at most 1e18")
 
-// Prepare checks a vector, and scales it to a length of 1 if the metric is Cosine.
+// Prepare readies a vector for indexing or searching. It returns ErrVector if x is not finite or its norm exceeds
+// Longest, and normalizes x to unit length in place if the metric is Cosine.
 func (m Metric) Prepare(x []float32) error {
 	squares := float64(vec.SumSquares(x))
 	if !(squares <= Longest*Longest) {
@@ -50,7 +51,7 @@ func (m Metric) Prepare(x []float32) error {
 	return nil
 }
 
-// distance converts a gap to the distance that users see.
+// distance converts the proxy that searches compare (see Vectors.gaps) to the metric's actual distance.
 func (m Metric) distance(gap float32) float32 {
 	switch m {
 	case L2:
@@ -74,7 +75,8 @@ func (v *Vectors) Rows() int { return len(v.Numbers) / v.Width }
 // Row returns one vector.
 func (v *Vectors) Row(row int) []float32 { return v.Numbers[row*v.Width:][:v.Width] }
 
-// gaps sets dst to the gaps between x and rows. A gap increases with the distance but is cheaper to compute.
+// gaps stores in dst a proxy for the distance between x and each of rows, called a gap: the squared distance for
+// L2, and otherwise the negated dot product. It increases with the distance but is cheaper to compute.
 func (v *Vectors) gaps(dst, x []float32, rows []int32) {
 	if v.Metric == L2 {
 		vec.SquaredDistances(dst, x, v.Numbers, rows)

@@ -8,7 +8,8 @@ import (
 	"slices"
 )
 
-// Prediction is a row's score for one class.
+// A Prediction holds a classifier's score for one row and one class, with the row's true label and weight. It is
+// the input of AUC.
 type Prediction struct {
 	Score    float32 // a probability, or anything that rises with it
 	Weight   float32 // at least 0; 1 where rows have no weights

@@ -22,7 +22,7 @@ import (
 // MostEffort is the maximum size of a search's candidate list, and therefore the maximum K.
 const MostEffort = 10_000
 
-// An Index is a finished graph with its search settings.
+// An Index is a fully built HNSW graph for nearest-neighbor search, with its search settings and row IDs.
 type Index struct {
 	Graph  *hnsw.Graph
 	K      int // neighbors per query; at most the number of rows
@@ -79,7 +79,7 @@ func (x *Index) ONNX() *onnx.Model {
 	return m
 }
 
-// outline returns the model without its tensors.
+// outline returns the index's ONNX model without its tensors: only the nodes, inputs and outputs.
 func (x *Index) outline() *onnx.Model {
 	v := x.Graph.Vectors()
 	value := func(name string, t onnx.Type, width int) onnx.Value {
@@ -96,7 +96,8 @@ func (x *Index) outline() *onnx.Model {
 	}
 }
 
-// exact returns the nodes that compare a query with all vectors.
+// exact returns the ONNX nodes of a brute-force search, which compares a query with all vectors. If named is set,
+// the results are row IDs instead of row numbers.
 func exact(metric hnsw.Metric, named bool) (nodes []onnx.Node) {
 	add := func(op, out string, in ...string) *onnx.Node {
 		nodes = append(nodes, onnx.Node{Op: op, Name: out, In: in, Out: []string{out}})

@@ -23,7 +23,7 @@ var errTooLarge = errors.New("takes too much memory for its size, as with a stra
 // budget is the memory that reading a workbook may still take, in bytes.
 type budget struct{ left int }
 
-// spend accounts for some cells.
+// spend deducts the memory of the given cells from the budget, and returns errTooLarge if the budget is exceeded.
 func (b *budget) spend(cells ...string) error {
 	for _, cell := range cells {
 		b.left -= 16 + len(cell)
@@ -34,7 +34,8 @@ func (b *budget) spend(cells ...string) error {
 	return nil
 }
 
-// checkSize refuses a workbook that the library can't load within its budget, and returns that budget.
+// checkSize returns the memory budget for reading the Excel workbook at path, or an error if loading it with
+// excelize would exceed that budget.
 func checkSize(path string) (*budget, error) {
 	z, err := zip.OpenReader(path)
 	if err != nil {
@@ -64,7 +65,8 @@ func checkSize(path string) (*budget, error) {
 	return &budget{int(min(most, 1<<40))}, nil
 }
 
-// padding counts the cells that a worksheet leaves out before the last one of each row.
+// padding counts the empty cells that a worksheet's XML omits before the last cell of each row. excelize allocates
+// memory for them.
 func padding(f *zip.File) (gaps int64, err error) {
 	file, err := f.Open()
 	if err != nil {

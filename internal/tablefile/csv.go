@@ -16,7 +16,8 @@ import (
 // column_2 and so on, by their position in the file.
 const Rest = "..."
 
-// named returns the names of a file without a header whose first row has width fields.
+// named returns the column names for a file without a header, whose first row has width fields. It expands the
+// placeholder Rest in the user's names.
 func named(names []string, width int) ([]string, error) {
 	at := slices.Index(names, Rest)
 	switch {
@@ -76,7 +77,8 @@ func (r *Reader) csvHeader(h *Header) error {
 	return nil
 }
 
-// headless applies the user's names to the first row.
+// headless returns the column names for a CSV file without a header. It reads the first row to count the columns,
+// and fits the user's names to that count.
 func headless(rows *text.Rows, names []string) ([]string, error) {
 	first, err := rows.Read()
 	if err != nil {
@@ -112,7 +114,7 @@ type Records struct {
 	io.Closer
 	rows   *text.Rows
 	header *Header
-	before int // lines above the first that is read
+	before int // number of lines before the first one that is read
 	fields []string
 }
 
@@ -155,10 +157,10 @@ func (r *Records) Read() ([]string, error) {
 	return r.fields, nil
 }
 
-// Line returns the line in which a field of the last row begins.
+// Line returns the line in the file on which a field begins, in the row that Read last returned.
 func (r *Records) Line(field int) int { return r.before + r.rows.Line(field) }
 
-// Place returns where the last row begins.
+// Place returns the file position of the row that Read last returned, from which Reader.Records can resume reading.
 func (r *Records) Place() text.Place { return r.rows.Place() }
 
 // Dropped returns the number of trailing empty rows that were skipped despite Options.Empty.

@@ -14,10 +14,10 @@ import (
 	"github.com/gorun-ml/gorun/internal/text/bom"
 )
 
-// Format is a way to store a table.
+// A Format is a file format for tables.
 type Format string
 
-// The formats. CSV has any separator.
+// The supported file formats. CSV includes files with other separators, such as TSV.
 const (
 	CSV     Format = "CSV"
 	JSONL   Format = "JSON Lines"
@@ -27,7 +27,7 @@ const (
 	XLSX    Format = "xlsx"
 )
 
-// Text reports whether the format has its rows in lines of text.
+// Text reports whether f is a line-oriented text format: CSV, JSON Lines or libsvm.
 func (f Format) Text() bool { return f == CSV || f == JSONL || f == Libsvm }
 
 var extensions = map[string]Format{
@@ -35,7 +35,7 @@ var extensions = map[string]Format{
 	".parquet": Parquet, ".pq": Parquet, ".npy": NPY, ".xlsx": XLSX, ".xlsm": XLSX,
 }
 
-// Named reports whether a path has the extension of a table's file, with or without .gz.
+// Named reports whether path has the extension of a supported table format, such as .csv, with or without .gz.
 func Named(path string) bool { return extensions[extension(path)] != "" }
 
 func extension(path string) string {
@@ -120,7 +120,7 @@ var (
 	labelledLibsvm = regexp.MustCompile(libsvmPreamble + `[-+]?[\d.]+(?:[eE][-+]?\d+)? +(?:qid:\S+|\d+:[-+\d.eE]+)(?: |\r?\n|$)`)
 )
 
-// binary reports whether a file begins with more control characters than a damaged text has.
+// binary reports whether head, the start of a file, has too many control characters to be text, even damaged text.
 func binary(head []byte) bool {
 	head = bytes.TrimRight(head[:min(len(head), 1024)], "\x00")
 	controls := 0

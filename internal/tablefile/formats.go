@@ -7,8 +7,8 @@ import (
 	"github.com/gorun-ml/gorun/internal/text"
 )
 
-// Declared returns the formats that a Parquet file gives its columns, by name: those of its metadata, and
-// times of day, which are read as seconds.
+// Declared returns the cell formats that a Parquet file declares, by column name. They come from its metadata (see
+// text.FormatsKey) and from its time-of-day columns, which are read as seconds.
 func (h *Header) Declared() (map[string]text.Format, error) {
 	var formats map[string]text.Format
 	if h.Formats != "" {

@@ -22,7 +22,8 @@ type streams struct {
 	idle []*stream
 }
 
-// take returns the idle stream that is nearest before an offset, or a new one.
+// take returns a decompression stream from which to read the content at offset: the idle stream that is closest
+// before the offset, or a new one for the file at path.
 func (p *streams) take(path string, offset int64) (*stream, error) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
@@ -53,7 +54,8 @@ func (p *streams) release() {
 	p.idle = nil
 }
 
-// unpack returns the content of a file from its beginning.
+// unpack returns a reader for the content of f from its beginning. It decompresses gzip and converts a JSON array
+// to JSON Lines, as needed.
 func (p *streams) unpack(f *os.File) (in io.Reader, err error) {
 	in = bufio.NewReaderSize(io.NewSectionReader(f, 0, 1<<62), 64<<10)
 	if p.gzipped {
@@ -69,7 +71,8 @@ func (p *streams) unpack(f *os.File) (in io.Reader, err error) {
 // the row after their last one is still available.
 const lookBack = 512 << 10
 
-// stream unpacks a file. Seeking back by more than lookBack starts over.
+// stream is a seekable reader for the decompressed content of a file. Seeking back by more than lookBack restarts
+// decompression from the beginning.
 type stream struct {
 	pool   *streams
 	file   *os.File
@@ -77,7 +80,7 @@ type stream struct {
 	window []byte // the bytes that were unpacked last
 	start  int64  // the offset of window[0]
 	at     int64
-	err    error // after the window
+	err    error // the error to return after the window's bytes
 }
 
 func (s *stream) Read(p []byte) (int, error) {
@@ -114,7 +117,8 @@ func (s *stream) Seek(offset int64, whence int) (int64, error) {
 	return offset, nil
 }
 
-// Close keeps the stream for later rows, unless it has ended.
+// Close returns the stream to the pool for reading later rows. It closes the file instead if the stream has ended
+// or failed.
 func (s *stream) Close() error {
 	if s.err != nil {
 		return s.file.Close()

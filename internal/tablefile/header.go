@@ -29,41 +29,42 @@ const (
 
 // A Header holds a file's metadata, which is available before its rows are read.
 type Header struct {
-	// Names are the file's columns, followed by those of its partition. A list of numbers is a column for
-	// each element: x[0], x[1] and so on.
+	// Names lists the file's columns, followed by its Hive partition columns. A column of numeric lists becomes one
+	// column per element: x[0], x[1] and so on.
 	Names     []string
-	Types     []Type   // of each name
+	Types     []Type   // type of each column in Names
 	Constants []string // the values of the partition's columns
 	Empty     bool     // the file has no rows
 
-	Rows   int       // of Parquet and NPY
-	Leaves []Element // of Parquet, for each of the file's own columns
+	Rows   int       // row count, for Parquet and NPY
+	Leaves []Element // for Parquet, the location of each of the file's own columns
 
 	Formats string   // Parquet's metadata under text.FormatsKey
 	clocks  []string // Parquet's columns of times of day
 
-	Table text.Table // how a text is written
-	Start text.Place // of its first row
-	Line  int        // of that row
+	Table text.Table // encoding and CSV dialect of a text file
+	Start text.Place // position of the first data row in a text file
+	Line  int        // line number of that row
 	First []string   // that row's fields, in CSV
 
 	second int // the line of a second row of the header, if there seems to be one
 }
 
-// An Element locates a column in a Parquet leaf, whose rows are single values or lists of Width values.
+// An Element locates a table column in a Parquet file. It gives the leaf column, whose rows are single values or
+// lists of Width values, and the offset within such a list.
 type Element struct {
 	Leaf, Offset, Width int
 	List                bool
-	Stored              Type // without Arrow's schema
+	Stored              Type // the type if the file's Arrow schema is ignored
 }
 
 // Seconds is the unit that training records for a column of durations.
 const Seconds = "s"
 
-// Reading decides how column k of Parquet reaches a column of a model that has no categories. declared reports
-// whether Arrow's schema applies, and t is the type of the values then. The schema applies only if the model's
-// column is known to count what it declares: dates, times or seconds. Any other column gets the stored
-// values, on which its model was trained.
+// Reading returns the type as which column k of a Parquet file is read for a model's non-categorical column of
+// format f. declared reports whether the file's Arrow schema applies. It applies only if the model's column is
+// known to hold what the schema declares: dates, times or seconds. Any other column gets the raw stored values, on
+// which its model was trained.
 func (h *Header) Reading(k int, f text.Format) (t Type, declared bool) {
 	switch t = h.Types[k]; {
 	case t == Duration && (f.Unit == Seconds || f.Kind == text.Clock):
@@ -77,7 +78,7 @@ func (h *Header) Reading(k int, f text.Format) (t Type, declared bool) {
 // Own returns the number of columns stored in the file, excluding partition columns.
 func (h *Header) Own() int { return len(h.Names) - len(h.Constants) }
 
-// Header reads the beginning of the file. It reads all of a text whose encoding is not known. For JSON
+// Header reads the file's header. It reads the whole of a text file if it needs to detect the encoding. For JSON
 // Lines, whose columns may first occur in any row, call Columns afterwards.
 func (r *Reader) Header() (*Header, error) {
 	h := new(Header)
@@ -106,7 +107,7 @@ func (r *Reader) keys() []Key {
 	return slices.DeleteFunc(slices.Clone(r.Partition), func(k Key) bool { return k.Outer && !r.options.Outer })
 }
 
-// addPartition appends the partition's columns, except those that the file has itself.
+// addPartition appends the file's Hive partition columns to h, except those that the file itself contains.
 func (r *Reader) addPartition(h *Header) {
 	for _, key := range r.keys() {
 		if text.Find(h.Names, key.Name) >= 0 {
@@ -125,7 +126,7 @@ var parquetTypes = map[parquet.Holds]Type{
 	parquet.HoldsDurations: Duration,
 }
 
-// mostRows is a row count that only a damaged file exceeds.
+// mostRows is the largest plausible row count in a Parquet file's metadata. A file that claims more is damaged.
 const mostRows = 1 << 40
 
 func (r *Reader) parquetHeader(h *Header) error {

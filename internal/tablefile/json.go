@@ -14,7 +14,8 @@ import (
 	"github.com/gorun-ml/gorun/internal/text"
 )
 
-// CheckJSON returns an error if a line is not valid JSON. The error is a predicate: "is not JSON".
+// CheckJSON returns an error if a line is not valid JSON. The message has no subject ("is not JSON"), so the caller
+// prefixes it with the line's location.
 func CheckJSON(line []byte) error {
 	switch {
 	case json.Valid(line):
@@ -34,7 +35,8 @@ func Members(row []byte, do func(name, value string)) {
 	members(unsafe.String(unsafe.SliceData(row), len(row)), "", true, do)
 }
 
-// members walks the value that s begins with, and returns what follows it.
+// members calls do for each scalar in the JSON value at the start of s, and returns the text after that value. name
+// is the value's column name, and top is set if the value is the whole row.
 func members(s, name string, top bool, do func(name, value string)) string {
 	s = skipSpace(s)
 	if s[0] != '{' && s[0] != '[' {
@@ -148,11 +150,12 @@ func (r *Reader) OwnKeys(own []string, row []byte) []string {
 	return own
 }
 
-// mostColumns bounds the memory for rows whose keys are data, such as IDs.
+// mostColumns limits the number of distinct keys in a JSON Lines file. It bounds memory use when the keys are data,
+// such as IDs.
 const mostColumns = 1 << 20
 
-// fullDate reports whether a string is a date or a time of day, for which JSON has no type. One like
-// 2024-01, Jan-24 or 10:15 may be a code.
+// fullDate reports whether a JSON string is clearly a date or a time of day, for which JSON has no type. Short
+// forms such as 2024-01, Jan-24 and 10:15 don't count, because they may be codes.
 func fullDate(s string) bool {
 	c := text.Parse(s)
 	if c.Kind == text.Clock {
@@ -168,9 +171,9 @@ type evidence struct {
 	dates           bool // a string is a date
 }
 
-// Columns reads all rows of JSON Lines, and adds their columns to the header in the order in which they
-// first occur. A column of strings is Text, unless they are dates. One that mixes strings with other values
-// is Text only if a string has a leading zero.
+// Columns reads all rows of a JSON Lines file, and adds their columns to h in order of first occurrence. A column
+// of strings has the type Text, unless they are dates. A column that mixes strings with other values is Text only
+// if a string has a leading zero.
 func (r *Reader) Columns(h *Header) error {
 	lines, err := r.Lines(h, text.Place{})
 	if err != nil {
@@ -223,7 +226,8 @@ func (r *Reader) Columns(h *Header) error {
 	return nil
 }
 
-// checkRow refuses a line that is not one row of columns.
+// checkRow returns an error unless a line of a JSON Lines file is a single row: an object, or an array that does
+// not begin with an object.
 func checkRow(row []byte) error {
 	switch err := CheckJSON(row); {
 	case err != nil:

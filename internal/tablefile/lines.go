@@ -11,7 +11,7 @@ import (
 	"github.com/gorun-ml/gorun/internal/text"
 )
 
-// longestLine bounds the memory of one line.
+// longestLine is the maximum length in bytes of a line in a JSON Lines or libsvm file.
 const longestLine = 256 << 20
 
 // Lines reads the rows of a JSON Lines or libsvm file. It skips empty lines and libsvm comments.
@@ -66,10 +66,10 @@ func (l *Lines) Read() ([]byte, error) {
 	}
 }
 
-// Line returns the number of the last row's line. The line where reading began is 1.
+// Line returns the line number of the row that Read last returned, counting from 1 at the line where reading began.
 func (l *Lines) Line() int { return l.line }
 
-// Place returns where the last row begins.
+// Place returns the file position of the row that Read last returned, from which Reader.Lines can resume reading.
 func (l *Lines) Place() text.Place { return l.text.Place(l.at) }
 
 // SplitLibsvm splits a line of the form: label qid:group index:value index:value # comment. Each part may be missing.

@@ -17,17 +17,17 @@ import (
 	"github.com/gorun-ml/gorun/internal/mirror"
 )
 
-// File is one of a table's files.
+// A File is one input file of a table, as found by List.
 type File struct {
 	Name      string // as given by the user
 	Path      string // on this host
-	Sheet     string // of a workbook, as in book.xlsx#Sheet2
+	Sheet     string // the sheet to read from a workbook, as in book.xlsx#Sheet2
 	Partition []Key
 
 	Info fs.FileInfo
 }
 
-// An Error is an error in one file or directory.
+// An Error records the failure to list one file or directory.
 type Error struct {
 	Name string
 	Err  error
@@ -98,7 +98,7 @@ func CutSheet(path string) (file, sheet string) {
 	return path, ""
 }
 
-// summaries are files without rows that Spark and Arrow write beside a table's parts.
+// summaries lists the names of the metadata files that Spark and Arrow write next to a table's data files.
 var summaries = []string{"_SUCCESS", "_metadata", "_common_metadata"}
 
 type listing struct {
@@ -106,7 +106,8 @@ type listing struct {
 	skipped []string
 }
 
-// expand adds a file, the files that a pattern matches, or those below a folder, sorted by name.
+// expand adds to the listing the file at path, the files that path matches as a glob pattern, or the table files
+// under it if it is a directory. They are sorted by name.
 func (l *listing) expand(path string) error {
 	info, err := os.Stat(path)
 	switch {
@@ -164,7 +165,8 @@ func (l *listing) folder(path string, info fs.FileInfo) error {
 	return errors.New("is a directory without a file that ends in .csv, .tsv, .jsonl, .parquet, .xlsx, .svm, .npy or .txt: name the files")
 }
 
-// walk returns the files below a folder. It follows links, except those to the folder or to one above it.
+// walk returns all files under a directory, recursively, except hidden ones. It follows symbolic links, except
+// those that point back to a directory in above, which would form a cycle.
 func walk(folder string, above []fs.FileInfo) (files []File, err error) {
 	entries, err := os.ReadDir(folder)
 	if err != nil {
@@ -196,17 +198,20 @@ func walk(folder string, above []fs.FileInfo) (files []File, err error) {
 	return files, nil
 }
 
-// hidden reports whether a name is that of a writer's own file, such as _SUCCESS or Excel's ~$book.xlsx.
+// hidden reports whether a file name belongs to a hidden, metadata or lock file instead of data, such as _SUCCESS
+// or Excel's ~$book.xlsx.
 func hidden(name string) bool {
 	return strings.HasPrefix(name, ".") || strings.HasPrefix(name, "~$") || strings.HasPrefix(name, "_") && !strings.Contains(name, "=")
 }
 
-// partName reports whether a name is one that Spark or Hive gives to a part: part-00000 or 000000_0.
+// partName reports whether a file name is one that Spark or Hive gives to an output shard, such as part-00000 or
+// 000000_0.
 func partName(name string) bool {
 	return strings.HasPrefix(name, "part-") || strings.Contains(name, "_") && strings.Trim(strings.TrimSuffix(name, ".gz"), "0123456789_") == ""
 }
 
-// rootOf returns a folder itself, the folder of a file, or the folder above a pattern's first wildcard.
+// rootOf returns the deepest existing directory in path: a directory itself, the parent of a file, or the directory
+// above a glob pattern's first wildcard.
 func rootOf(path string) string {
 	for path = filepath.Clean(path); path != filepath.Dir(path); path = filepath.Dir(path) {
 		if info, err := os.Stat(path); err == nil && info.IsDir() {

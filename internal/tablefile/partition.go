@@ -19,10 +19,11 @@ type Key struct {
 	Outer bool
 }
 
-// hiveNull names the partition of missing values.
+// hiveNull is the value that Hive writes in a partition directory's name for a missing value.
 const hiveNull = "__HIVE_DEFAULT_PARTITION__"
 
-// partition reads the keys of all files from their paths. roots are the folders that the user named.
+// partition sets each file's Hive partition keys from the key=value directories in its path. roots holds the
+// directories that the user named.
 func partition(files []File, roots []string) {
 	common := folders(roots[0])
 	for _, root := range roots[1:] {
@@ -48,7 +49,7 @@ func partition(files []File, roots []string) {
 	}
 }
 
-// folders splits the absolute form of a path.
+// folders returns the components of the absolute form of path.
 func folders(path string) []string {
 	if whole, err := filepath.Abs(path); err == nil {
 		path = whole
@@ -56,7 +57,8 @@ func folders(path string) []string {
 	return strings.FieldsFunc(path, func(r rune) bool { return r == filepath.Separator })
 }
 
-// unescape decodes %2F and the like. A name that a person wrote, such as 50%, stays as it is.
+// unescape decodes percent escapes such as %2F in a partition directory's name. A name that is not validly escaped,
+// such as 50%, is returned unchanged.
 func unescape(s string) string {
 	if plain, err := url.PathUnescape(s); err == nil {
 		return plain

@@ -16,17 +16,18 @@ import (
 type Options struct {
 	Encoding string   // text encoding; empty to detect it
 	Comma    rune     // CSV field separator; 0 to detect it
-	Names    []string // of the columns of a file without a header; Rest stands for any number of them
+	Names    []string // column names for a file without a header; may include the placeholder Rest
 
 	Empty text.Empty // which rows without any value are read
-	Outer bool       // outer partitions are columns too
+	Outer bool       // also use partition keys from outside the directory that the user named (see Key.Outer)
 }
 
-// A Reader reads one file. It is safe for concurrent use. Its errors do not include the file name.
+// A Reader reads one table file, in any supported format. It is safe for concurrent use. Its errors do not include
+// the file name.
 type Reader struct {
 	File
-	Format Format // of the content, which is JSONL for a workbook
-	Stored Format // of the file
+	Format Format // format of the content, which is JSONL for a workbook
+	Stored Format // format of the file on disk
 	Packed bool   // the content is decompressed or converted from the file's bytes
 
 	options Options
@@ -35,7 +36,7 @@ type Reader struct {
 	streams streams
 }
 
-// Open detects a file's format.
+// Open detects the format of f and returns a Reader for it.
 func Open(f File, o Options) (*Reader, error) {
 	r := &Reader{File: f, options: o}
 	r.spilled = sync.OnceValues(r.spill)
@@ -70,10 +71,11 @@ func (r *Reader) head() ([]byte, error) {
 	return io.ReadAll(io.LimitReader(in, headBytes))
 }
 
-// Content opens the unpacked bytes of the file. Those of a workbook or a JSON array are JSON Lines.
+// Content opens the file's decompressed content. A workbook or a JSON array is converted to JSON Lines.
 func (r *Reader) Content() (io.ReadSeekCloser, error) { return r.content(0) }
 
-// content opens the content for a caller that will seek to an offset.
+// content is like Content, for a caller that will seek to offset. For a compressed file, it reuses the idle stream
+// that is closest before that offset.
 func (r *Reader) content(offset int64) (io.ReadSeekCloser, error) {
 	switch {
 	case r.sheet != nil:
@@ -89,11 +91,11 @@ func (r *Reader) content(offset int64) (io.ReadSeekCloser, error) {
 	return &buffered{bufio.NewReaderSize(f, 64<<10), f}, nil
 }
 
-// Release closes the streams that are kept open for the next rows. The Reader stays usable.
+// Release closes the decompression streams that were kept open for reading later rows. The Reader stays usable.
 func (r *Reader) Release() { r.streams.release() }
 
-// Local returns a path from which Parquet or NPY can be read at any offset. For a packed file, it is valid as
-// long as the Reader is.
+// Local returns a path for random access to the content of a Parquet or NPY file. A compressed file is first
+// decompressed into a temporary file, whose path is valid as long as the Reader is.
 func (r *Reader) Local() (string, error) {
 	if !r.Packed {
 		return r.Path, nil

@@ -22,10 +22,10 @@ type sheet struct {
 	merged   []area
 }
 
-// area is the rows and columns of a merged cell. They count from 0, and include the last ones.
+// area is the range of rows and columns that a merged cell covers. The bounds are zero-based and inclusive.
 type area struct{ top, left, bottom, right int }
 
-// fill sets the cells of the area, except its first, as far as the rows have them.
+// fill sets every cell that a covers to value, except the top left one. It skips cells beyond the end of rows.
 func (a area) fill(rows [][]string, value string) {
 	for i := a.top; i <= min(a.bottom, len(rows)-1); i++ {
 		for k := a.left; k <= min(a.right, len(rows[i])-1); k++ {
@@ -36,12 +36,13 @@ func (a area) fill(rows [][]string, value string) {
 	}
 }
 
-// style is the interpretation of a number that its format implies.
+// style records how a cell's Excel number format says to interpret its number: as a date, a time, a duration or a
+// zero-padded code.
 type style struct {
 	date   bool
 	clock  bool // a time of day or a duration
 	span   bool // a duration: it has elapsed hours, or no hours at all
-	digits int  // of a code that is padded with zeros, as by 00000
+	digits int  // width of a zero-padded code, as with the format 00000
 }
 
 func openSheet(book *excelize.File, name string) (*sheet, error) {
@@ -66,8 +67,8 @@ func openSheet(book *excelize.File, name string) (*sheet, error) {
 	return s, book.UnmergeCell(name, "A1", "XFD1048576")
 }
 
-// value returns a cell as a value of JSON. Dates and times of day are strings, durations are seconds, and
-// errors such as #DIV/0! are null. column and row count from 1.
+// value converts a worksheet cell to a JSON value. Dates and times of day become strings, durations become seconds,
+// and errors such as #DIV/0! become null. column and row count from 1.
 func (s *sheet) value(column, row int, raw string) (string, error) {
 	cell, err := excelize.CoordinatesToCellName(column, row)
 	if err != nil {
@@ -119,7 +120,7 @@ func (s *sheet) date(days float64) string {
 	return strings.TrimSuffix(t.Format("2006-01-02 15:04:05.999"), " 00:00:00")
 }
 
-// timeOfDay formats a fraction of a day.
+// timeOfDay formats a fraction of a day, which is how Excel stores a time, as 15:04:05.999.
 func timeOfDay(fraction float64) string {
 	t := time.UnixMilli(int64(math.Round(fraction * 86400e3))).UTC()
 	if t.Day() > 1 {
@@ -149,7 +150,7 @@ func (s *sheet) style(cell string) (style, error) {
 }
 
 var (
-	// literals are the parts of a number format whose letters stand for no part of a date.
+	// literals matches the parts of an Excel number format whose letters are not date or time codes.
 	literals = regexp.MustCompile(`"[^"]*"|[\\_*].|\[[^\]]*\]|general|am/pm`)
 	elapsed  = regexp.MustCompile(`\[(?:h+|m+|s+)\]`)
 )

@@ -11,8 +11,9 @@ import (
 // sampled is the number of leading rows used to detect a two-row header.
 const sampled = 20
 
-// twoRows reports whether the second of a table's first rows looks like more of the header, such as units or
-// the lower level of pandas' MultiIndex: it has no number, and words in most columns that have numbers below.
+// twoRows reports whether a table's header seems to have two rows, as with a row of units or pandas' MultiIndex.
+// rows holds the table's first rows. The second row is taken as a header if it has no numbers, and has words in
+// most columns that have numbers below it.
 func twoRows(rows [][]string) bool {
 	if len(rows) < 3 {
 		return false

@@ -107,7 +107,8 @@ func hasValue(cell string) bool { return cell != "null" }
 
 func anyValue(row []string) bool { return slices.ContainsFunc(row, hasValue) }
 
-// objects writes a sheet's rows as objects, without the title above the table and the empty columns around it.
+// objects converts a sheet's rows, whose cells are JSON values, to JSON Lines with one object per row. It omits a
+// title above the table and the empty columns around it.
 func (r *Reader) objects(rows [][]string, merged []area, budget *budget) (lines []byte, err error) {
 	for _, a := range merged { // LibreOffice may keep the values that a merged cell covers
 		a.fill(rows, "null")
@@ -210,7 +211,8 @@ func usedColumns(rows [][]string) (used []int) {
 	return used
 }
 
-// sheetNames returns the names in a header row, given as values of JSON and as texts.
+// sheetNames returns the column names from a sheet's header row, whose cells are given both as JSON values and as
+// plain text. second is the next row, which helps to detect a missing header.
 func sheetNames(values, texts, second []string) (names []string, err error) {
 	if text.Headless(values, second) { // a text cell keeps its quotes here, so it does not parse as a number
 		return nil, errors.New("begins with a row of numbers, not of names: name the columns in a row above it, or by --names")

@@ -6,10 +6,10 @@ import (
 	"strings"
 )
 
-// Category returns the normalized category name for a field.
+// Category returns the category name for a table cell: its text after Clean, with invalid UTF-8 replaced.
 func Category(field string) string { return strings.ToValidUTF8(Clean(field), "\ufffd") }
 
-// Categories looks up fields among a column's training categories.
+// Categories maps the text of a table cell to the index of one of a column's training categories.
 type Categories struct {
 	exact map[string]int
 	alike map[string]int // by canonical spelling; -1 if several categories share it
@@ -19,7 +19,7 @@ type Categories struct {
 	values map[meaning][]int
 }
 
-// NewCategories indexes a list of names.
+// NewCategories returns a Categories that maps each name to its index in names.
 func NewCategories(names []string) *Categories {
 	c := &Categories{exact: make(map[string]int, len(names)), alike: make(map[string]int)}
 	for i, name := range names {

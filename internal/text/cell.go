@@ -11,7 +11,7 @@ import (
 // Kind is the type of a cell, or of a column. Bundles store these names.
 type Kind string
 
-// The kinds. Only cells are Words or None.
+// The kinds of cells and columns. Words (free text) and None (a missing value) apply only to cells.
 const (
 	Number  Kind = ""
 	Boolean Kind = "boolean" // 0 or 1
@@ -42,10 +42,11 @@ func (k Kind) Plural() string {
 // signs.
 type Signs uint32
 
-// The signs of numbers, and then those of dates that don't begin with a four-digit year.
+// The flags of Signs. The first group describes numbers, and the second describes dates that don't begin with a
+// four-digit year.
 const (
 	Point            Signs = 1 << iota // the decimal mark is a point: 1.5, or 1,234,567
-	Comma                              // it is a comma
+	Comma                              // the decimal mark is a comma
 	PointOrThousands                   // 1.234
 	CommaOrThousands                   // 1,234
 	Grouped                            // points or commas separate thousands
@@ -66,7 +67,8 @@ const (
 	ShortYear // a month's name and two digits, which could also be a day: Jan-24
 )
 
-// Cell is a parsed field. Its value may depend on the Format of its column.
+// A Cell is a parsed table cell. Its numeric value may depend on the Format of its column, as with 1,234 or
+// 01/02/2024.
 type Cell struct {
 	Kind  Kind
 	Signs Signs
@@ -74,10 +76,11 @@ type Cell struct {
 
 	field   string
 	plain   string     // a number as strconv reads it; a mark that may be either is a decimal point
-	seconds [3]float64 // a date in each order; the first holds all other values but numbers
+	seconds [3]float64 // a date's value in each of Orders; other non-numeric values use only the first
 }
 
-// Parse classifies a field without regard to its column. The Cell refers to the field's memory.
+// Parse determines the kind of a table cell, such as number or date, from its text alone. The result refers to the
+// memory of field.
 func Parse(field string) Cell {
 	c := Cell{field: Clean(field)}
 	if Missing(c.field) {
@@ -93,7 +96,7 @@ func Parse(field string) Cell {
 	return c
 }
 
-// Truth reads true or false, in any case.
+// Truth parses "true" or "false", ignoring case and surrounding spaces. ok is false for any other text.
 func Truth(field string) (value, ok bool) {
 	field = strings.TrimSpace(field)
 	value = strings.EqualFold(field, "true")
@@ -110,8 +113,9 @@ type Format struct {
 // FormatsKey is the key of a Parquet file's metadata that holds Formats by column name, as JSON.
 const FormatsKey = "gorun.formats"
 
-// Spelling resolves the ambiguities of individual cells. The zero value reads 1.234 as a fraction and 01.02.2024 as
-// 1 February, and rejects 1,234, 01/02/2024 and units.
+// A Spelling holds a column's decimal mark, unit and date order, which resolve cells that are ambiguous by
+// themselves. The zero value reads 1.234 as a fraction and 01.02.2024 as 1 February, and rejects 1,234, 01/02/2024
+// and units.
 type Spelling struct {
 	// Decimal is "." if commas separate thousands, and "," if they are the decimal mark.
 	Decimal string `json:"decimal,omitempty"`
@@ -149,7 +153,7 @@ var (
 	ErrOrder     = errors.New("ambiguous date")
 )
 
-// cellError is an error about a cell that matches one of the sentinel errors above.
+// cellError is an error about a cell that matches ErrAmbiguous or ErrOrder with errors.Is.
 type cellError struct {
 	error
 	is error
@@ -182,10 +186,12 @@ func (k Kind) Advice(field string) string {
 	return "; if it is a spreadsheet's serial date, format the column as dates before saving it"
 }
 
-// Plain reports whether Float reads the column's numbers correctly, if it accepts them.
+// Plain reports whether the fast path, Float, gives the right value for every cell that it accepts in a column of
+// this format. That holds for numeric columns without thousands separators.
 func (f Format) Plain() bool { return f.Kind == Number && f.Decimal != "." && !f.Grouped }
 
-// Read returns the value of a field, which is NaN if it is missing, and its signs.
+// Read parses a cell of a column in format f. It returns the value, which is NaN if the cell is missing, and the
+// flags that describe how the cell is written.
 func (f Format) Read(field string) (float32, Signs, error) {
 	if f == (Format{}) {
 		if v, signs, ok := Float(field); ok && signs&CommaOrThousands == 0 {
@@ -197,8 +203,8 @@ func (f Format) Read(field string) (float32, Signs, error) {
 	return v, c.Signs, err
 }
 
-// Value returns the number that a cell stands for. It is NaN for a missing value and with ErrKind. With
-// other errors it is one of the possible readings.
+// Value converts a parsed cell to a number, in a column of format f. It returns NaN for a missing value, and NaN
+// with ErrKind for a cell of another kind. With any other error, the value is one of the possible interpretations.
 func (f Format) Value(c Cell) (float32, error) {
 	switch {
 	case c.Kind == None:

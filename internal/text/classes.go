@@ -18,8 +18,9 @@ type meaning struct {
 // someUnit is a wildcard unit, which lets a plain number match amounts in any unit.
 const someUnit = "*"
 
-// meanings returns the keys under which a cell is indexed, and the keys to look up to find equal values. Dates are
-// read in every order that excluded does not rule out.
+// meanings returns the spelling-independent keys for matching a class label by value. own holds the keys under
+// which c is indexed, and sought holds the keys to look up to find equal values. Dates are read in every order that
+// excluded does not rule out.
 func meanings(c Cell, excluded Signs) (own, sought []meaning) {
 	switch c.Kind {
 	case Boolean, Clock:
@@ -54,8 +55,8 @@ func meanings(c Cell, excluded Signs) (own, sought []meaning) {
 	return own, own
 }
 
-// NewClasses is NewCategories for the classes of a target. Its Index also finds the only class that has a
-// label's value: $3,009.50 for 3009.5, or 12/31/2023 for 2023-12-31.
+// NewClasses is like NewCategories, for the classes of a target. The result's Index method also matches a label by
+// value, if exactly one class has that value: $3,009.50 matches 3009.5, and 12/31/2023 matches 2023-12-31.
 func NewClasses(names []string) *Categories {
 	c := NewCategories(names)
 	c.values = map[meaning][]int{}
@@ -76,7 +77,8 @@ func NewClasses(names []string) *Categories {
 	return c
 }
 
-// Same returns, in ascending order, the classes of NewClasses that may have the value of a field.
+// Same returns the indices of the classes that may have the same value as field in another spelling, in ascending
+// order. c must come from NewClasses.
 func (c *Categories) Same(field string) (classes []int) {
 	_, sought := meanings(Parse(field), 0)
 	for _, m := range sought {

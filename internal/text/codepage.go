@@ -19,8 +19,8 @@ type alphabet struct {
 	letters string
 }
 
-// alphabets lists the candidates. Languages that often occur together in a table, as in place names, share an
-// entry.
+// alphabets lists the candidates for code page detection. Languages that often occur together in a table, as in
+// place names, share an entry.
 var alphabets = [...]alphabet{
 	{charmap.Windows1252, "àáâãäåæçèéêëìíîïñòóôõöøùúûüÿßœ"},
 	{charmap.Windows1252, "áðéíóúýþæö"},
@@ -32,15 +32,15 @@ var alphabets = [...]alphabet{
 }
 
 const (
-	symbols = "€‚„…†‡‰‹›‘“”•–—™¡¢£¤¥¦§¨©ª«¬®¯°±²³´µ¶¸¹º»¼½¾¿×÷" // not between two letters
-	within  = "\u00a0\u00ad’·"                                  // anywhere
+	symbols = "€‚„…†‡‰‹›‘“”•–—™¡¢£¤¥¦§¨©ª«¬®¯°±²³´µ¶¸¹º»¼½¾¿×÷" // plausible except between two letters
+	within  = "\u00a0\u00ad’·"                                  // plausible anywhere in a word
 )
 
 // evidence collects what the words of a text reveal about its code page.
 type evidence struct {
 	dead  [len(alphabets)]bool
 	used  [256]bool
-	line  int    // of the first word that is not UTF-8
+	line  int    // line of the first word that is not UTF-8
 	first string // that word
 
 	utf8  int  // words that are UTF-8, and not ASCII

@@ -52,7 +52,8 @@ func (r *cursor) separators() {
 	r.cut("de ", "of ")
 }
 
-// word returns the letters that come next in lower case, and what follows them.
+// word returns the run of letters at the cursor, in lower case, and the text after it. It does not advance the
+// cursor.
 func (r *cursor) word() (word, rest string) {
 	rest = strings.TrimLeftFunc(r.rest, unicode.IsLetter)
 	return strings.ToLower(r.rest[:len(r.rest)-len(rest)]), rest
@@ -104,7 +105,7 @@ func (r *cursor) weekday() {
 	}
 }
 
-// day reads the day beside the name of a month: 1 or 1st.
+// day reads a day of the month next to a month name, such as 1 or 1st.
 func (r *cursor) day() int {
 	r.wrong = r.wrong || leadingDigits(r.rest) > 2
 	day := r.number(1, 2, 31)
@@ -112,7 +113,7 @@ func (r *cursor) day() int {
 	return day
 }
 
-// year reads two digits or four.
+// year reads a two-digit or four-digit year, and returns it with its century.
 func (r *cursor) year() int {
 	if leadingDigits(r.rest) == 2 {
 		return century(r.number(2, 2, 99))
@@ -120,7 +121,8 @@ func (r *cursor) year() int {
 	return r.number(4, 4, 9999)
 }
 
-// shortYear reads the rest of Jan-24, Jan/24 or Jan '24, if nothing follows. Jan 24 is more often a day.
+// shortYear reads the two-digit year after a month name, as in Jan-24, Jan/24 or Jan '24, if it ends the text. It
+// rejects Jan 24, where the number is more often a day.
 func (r *cursor) shortYear() (year int, ok bool) {
 	end := cursor{rest: strings.TrimLeft(r.rest, ". ")}
 	end.need("-/'’")
@@ -131,7 +133,8 @@ func (r *cursor) shortYear() (year int, ok bool) {
 	return year, end.done()
 }
 
-// afterYear reads the rest of 2024-01-31, 2024-Jan-31, 2024年1月31日, 2024-01 or 2024-Q1.
+// afterYear reads the month and day that follow a four-digit year, as in 2024-01-31, 2024-Jan-31, 2024年1月31日,
+// 2024-01 or 2024-Q1.
 func (r *cursor) afterYear(year int) (month, day int) {
 	dated := year >= firstYear && year <= lastYear
 	if r.cut("q", "-q", " q") {

@@ -6,7 +6,7 @@ import "fmt"
 // read as a fraction. It records the lines that cast doubt on that interpretation.
 type Decimals struct{ comma, point, thousands int }
 
-// See notes the decimal mark of a field.
+// See records which decimal mark a cell of the column uses. line is the cell's line number, for error messages.
 func (d *Decimals) See(field string, line int) {
 	_, signs, _ := Float(field)
 	if d.comma == 0 && signs&Comma != 0 {

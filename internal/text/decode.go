@@ -93,15 +93,15 @@ type Reader struct {
 	form  Form
 	file  io.Reader
 	block []byte // raw bytes from the file
-	kept  int    // bytes of it that are not decoded yet
+	kept  int    // number of bytes in block that are not decoded yet
 	text  []byte
-	next  []byte // of text, that is not read yet
+	next  []byte // the unread part of text
 	end   error
 
 	// Where blocks begin: in the file, and in the text.
 	begins []struct{ file, text int64 }
-	read   int64 // of the text
-	at     int64 // in the file, after the block
+	read   int64 // number of decoded bytes returned so far
+	at     int64 // file offset after the block
 }
 
 // Open returns a Reader that starts at from. The zero Place is the start of the file.
@@ -117,7 +117,7 @@ func (f Form) Open(file io.ReadSeeker, from Place) (*Reader, error) {
 // plain reports whether the file needs no decoding.
 func (r *Reader) plain() bool { return r.form.Encoding == "" }
 
-// Read reads text.
+// Read implements io.Reader, returning the decoded UTF-8 text.
 func (r *Reader) Read(p []byte) (int, error) {
 	if r.plain() {
 		n, err := r.file.Read(p)

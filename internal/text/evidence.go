@@ -11,7 +11,8 @@ import (
 // unit. It does not depend on the order in which cells are added.
 type Evidence []Example
 
-// Example is a cell and its position.
+// An Example is a cell that illustrates one way in which a column's values are written, with its position in the
+// files.
 type Example struct {
 	File, Line int
 	Text       string
@@ -26,14 +27,15 @@ func (x Example) compare(y Example) int {
 	return cmp.Or(cmp.Compare(x.File, y.File), cmp.Compare(x.Line, y.Line))
 }
 
-// See adds a cell. It keeps none of the cell's memory.
+// See records how cell c, at the given file and line, is written. It does not retain the cell's memory.
 func (e *Evidence) See(c Cell, file, line int) {
 	if c.Signs != 0 {
 		e.Add(Example{file, line, c.field, c.Signs, c.Unit})
 	}
 }
 
-// Add adds an example, which may come from another Evidence.
+// Add records an example, unless an earlier cell with the same signs and unit is already recorded or the limit of
+// mostExamples is reached. x may come from another Evidence.
 func (e *Evidence) Add(x Example) {
 	at := slices.IndexFunc(*e, func(y Example) bool { return x.Signs == y.Signs && x.Unit == y.Unit })
 	if at >= 0 && (*e)[at].compare(x) <= 0 || at < 0 && len(*e) == mostExamples {
@@ -47,7 +49,7 @@ func (e *Evidence) Add(x Example) {
 	}
 }
 
-// Signs returns the signs of all cells.
+// Signs returns the union of the notation flags of the column's cells.
 func (e Evidence) Signs() (all Signs) {
 	for _, x := range e {
 		all |= x.Signs
@@ -55,7 +57,7 @@ func (e Evidence) Signs() (all Signs) {
 	return all
 }
 
-// Units returns the different units, in the order of their first rows.
+// Units returns the distinct units in the column, such as $ or kg, in order of first occurrence.
 func (e Evidence) Units() (units []string) {
 	for _, x := range e.sorted() {
 		if x.Unit != "" && !slices.Contains(units, x.Unit) {
@@ -67,7 +69,7 @@ func (e Evidence) Units() (units []string) {
 
 func (e Evidence) sorted() []Example { return slices.SortedFunc(slices.Values(e), Example.compare) }
 
-// First returns the first example that has one of some signs.
+// First returns the earliest example that has any of the given signs, or the zero Example if there is none.
 func (e Evidence) First(signs Signs) Example {
 	for _, x := range e.sorted() {
 		if x.Signs&signs != 0 {
@@ -77,7 +79,8 @@ func (e Evidence) First(signs Signs) Example {
 	return Example{}
 }
 
-// Check returns the first example of the format's kind that the format refuses, and why.
+// Check returns the earliest example that format f cannot parse, and the error. It ignores cells of a different
+// kind (ErrKind).
 func (e Evidence) Check(f Format) (Example, error) {
 	for _, x := range e.sorted() {
 		if _, _, err := f.Read(x.Text); err != nil && err != ErrKind {
@@ -87,7 +90,8 @@ func (e Evidence) Check(f Format) (Example, error) {
 	return Example{}, nil
 }
 
-// Conventions are the user's settings for all columns. They override the evidence.
+// Conventions holds the decimal mark and date order that the user specified for all columns. They override what the
+// cells suggest.
 type Conventions struct {
 	Decimal   string // "point" or "comma"
 	DateOrder string // one of Orders
@@ -137,7 +141,9 @@ func Settle(formats []Format, columns []Evidence, given Conventions) (settled []
 	return settled, assumptions
 }
 
-// settleMark decides the decimal mark. all and foreign are signs of the whole file.
+// settleMark sets a numeric column's decimal mark from its evidence e. all holds the signs of all columns in the
+// file, and foreign those of the columns whose mark differs from the one known from training. It returns a note for
+// the user if it had to guess.
 func (f *Format) settleMark(e Evidence, all, foreign Signs) (assumption string) {
 	s := e.Signs()
 	english := slices.ContainsFunc(e.Units(), PointCurrency)
@@ -179,7 +185,8 @@ func (f *Format) settleMark(e Evidence, all, foreign Signs) (assumption string) 
 	return ""
 }
 
-// settleOrder decides the order of day, month and year.
+// settleOrder sets a date column's order of day, month and year from its evidence e. It returns a note for the user
+// if it had to guess.
 func (f *Format) settleOrder(e Evidence) (assumption string) {
 	s := e.Signs()
 	marks := s & (Dotted | Slashed | Dashed)

@@ -46,7 +46,8 @@ func Find(names []string, name string) int {
 	return found
 }
 
-// Fold returns a key that is equal for names that Find treats as equivalent.
+// Fold returns a normalized form of a column name that ignores case and treats underscores as spaces. It is equal
+// for names that Find treats as equivalent.
 func Fold(name string) string { return strings.ToLower(spaced.Replace(Clean(name))) }
 
 // among reports whether field is one of the ASCII words, ignoring case.

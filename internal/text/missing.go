@@ -14,7 +14,8 @@ func NoClass(field string) bool {
 // nulls lists the null markers that databases and programs write.
 var nulls = []string{`\N`, "NULL", "null", "(null)", "<null>", "[NULL]", "<nil>", "<NA>", "NaT", "#NA", "#NV", "#N/D", "#N/B", "#N/A N/A"}
 
-// Null reports whether a field is a missing value in any column, also in one of categories.
+// Null reports whether a cell's text is a missing-value marker in every kind of column, including categorical ones.
+// Missing accepts more markers, such as NA.
 func Null(field string) bool {
 	return NoClass(field) || slices.Contains(nulls, field) || spreadsheetError(field)
 }

@@ -8,7 +8,8 @@ import (
 	"time"
 )
 
-// Orders are the orders of day, month and year, as Spelling.Order names them. NotDMY << i excludes Orders[i].
+// Orders lists the possible orders of day, month and year in a date, as Spelling.Order names them. The flag NotDMY
+// << i means that a date is invalid in Orders[i].
 var Orders = []string{"dmy", "mdy", "ymd"}
 
 var orderNames = map[string]string{"dmy": "day/month/year", "mdy": "month/day/year", "ymd": "year/month/day"}
@@ -45,7 +46,8 @@ func (c *Cell) parseMoment() bool {
 	return r.done()
 }
 
-// parseDate reads a date. A month or a quarter stands for its first day.
+// parseDate reads a date from r into c, and reports whether it is valid. A month or a quarter without a day is read
+// as its first day.
 func (c *Cell) parseDate(r *cursor) bool {
 	r.weekday()
 	var year, month, day int
@@ -80,7 +82,8 @@ func (c *Cell) parseDate(r *cursor) bool {
 	return c.parseNumericDate(r, width)
 }
 
-// parseNumericDate reads a date whose first number has one or two digits, in all orders.
+// parseNumericDate reads an all-numeric date whose first number has one or two digits, such as 01/02/2024. It
+// stores the date's value for each order of day, month and year, and flags the invalid orders.
 func (c *Cell) parseNumericDate(r *cursor, width int) bool {
 	first := r.number(1, 2, 99)
 	if r.wrong || r.rest == "" {
@@ -127,7 +130,8 @@ func midnight(year, month, day int) (seconds float64, ok bool) {
 	return float64(date.Unix()), month >= 1 && month <= 12 && date.Day() == day
 }
 
-// The years of dates that could as well be numbers or codes, such as 20240131 and 2024-01.
+// firstYear and lastYear bound the year of a date that could also be a number or a code, such as 20240131 or
+// 2024-01. Outside this range, such a cell is not a date.
 const firstYear, lastYear = 1800, 2100
 
 // compactDate reads a date like 20240131.

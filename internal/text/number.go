@@ -71,7 +71,8 @@ func Float(field string) (v float32, s Signs, ok bool) {
 	return float32(x), s | Undated, true
 }
 
-// LeadingZero reports whether a text is a code such as 007, which no program writes for a number.
+// LeadingZero reports whether s consists of digits with a leading zero, such as 007. That suggests a code, because
+// programs don't write numbers that way.
 func LeadingZero(s string) bool { return len(s) > 1 && s[0] == '0' && leadingDigits(s) == len(s) }
 
 // tens lists the powers of ten that float64 represents exactly.
@@ -92,7 +93,7 @@ func (c Cell) Digits() (string, error) {
 	return c.plain, err
 }
 
-// typed maps the signs and digits of typesetting and of East Asian keyboards to ASCII.
+// typed maps typographic signs and full-width East Asian characters to their ASCII equivalents.
 func typed(r rune) rune {
 	switch {
 	case r >= '！' && r <= '～':
@@ -172,8 +173,9 @@ func unmark(body string) (plain string, signs Signs) {
 // groupedBy maps a thousands separator to the signs that it implies.
 var groupedBy = map[byte]Signs{',': Point | Grouped, '.': Comma | Grouped}
 
-// grouping follows the groups of digits after a number's first separator, which is body[at]. It returns
-// where they end. The last group has three digits; the others may have two, as in India's 12,34,567.
+// grouping scans the thousands groups after a number's first separator, body[at]. It returns the offset where they
+// end, and their count. The last group must have three digits. Earlier groups may have two, as in India's
+// 12,34,567.
 func grouping(body string, at int) (end, groups int) {
 	if at < 1 || at > 3 || body[0] == '0' || leadingDigits(body) != at {
 		return 0, 0
@@ -198,8 +200,8 @@ func leadingDigits(s string) (n int) {
 	return n
 }
 
-// Stored checks a number that a typed file or a tensor holds without any unit. Among percentages, 0.45
-// may mean 45% or 0.45%.
+// Stored checks a number that a binary file or a tensor holds without a unit. It returns an error if the column
+// holds percentages and v is neither 0 nor NaN, because 0.45 could mean 45% or 0.45%.
 func (f Format) Stored(v float32) error {
 	if !Percentage(f.Unit) || v == 0 || v != v {
 		return nil
@@ -207,7 +209,7 @@ func (f Format) Stored(v float32) error {
 	return fmt.Errorf("%v may be a percentage or a fraction, and the column holds percentages: store it as text, with %s", v, f.Unit)
 }
 
-// number is Value for a column of numbers.
+// number implements Format.Value for a numeric cell in a numeric column.
 func (f Format) number(c Cell) (float32, error) {
 	thousands := c.Signs&CommaOrThousands != 0 && f.Decimal == "." || c.Signs&PointOrThousands != 0 && f.Grouped
 	if thousands {

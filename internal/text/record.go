@@ -17,21 +17,21 @@ import (
 type records struct {
 	in         *bufio.Reader
 	comma      string
-	loose      bool // spaces may stand before quotes
-	emptyLines bool // are records of one empty field
+	loose      bool // spaces may precede an opening quote
+	emptyLines bool // an empty line is a record with one empty field
 
-	position       // of the last record
-	next     int64 // where the one after it begins
-	lines    int   // before that one
+	position       // position of the last record
+	next     int64 // offset of the next record
+	lines    int   // number of lines before the next record
 
 	long   []byte // a record that the reader's buffer doesn't hold
 	fields []string
 }
 
-// position is the location of a record.
+// position is the location of a CSV record in the decoded text.
 type position struct {
-	line   int   // its first
-	at     int64 // where it begins
+	line   int   // line on which the record begins
+	at     int64 // byte offset at which it begins
 	quoted bool  // whether it has quotes
 	breaks []int // line breaks before each field, if the record has any
 }
@@ -113,10 +113,10 @@ func (r *records) raw() (raw []byte, quotes int, err error) {
 	}
 }
 
-// longest limits the memory that an unclosed quote can consume.
+// longest is the maximum size of a CSV record in bytes. It limits the memory that an unclosed quote can consume.
 const longest = 64 << 20
 
-// unquote splits a record with quotes.
+// unquote splits a CSV record that contains quotes into its unquoted fields.
 func (r *records) unquote(record string) ([]string, error) {
 	rest, breaks := record, 0
 	for {

@@ -9,13 +9,13 @@ import (
 	"strings"
 )
 
-// Rows reads the rows of a table.
+// Rows reads the rows of a CSV file, and checks that they all have the same number of fields.
 type Rows struct {
 	*records
 	table Table
 	file  io.ReadSeeker
 	text  *Reader
-	width int // of all rows, once it is known
+	width int // number of fields per row, once it is known
 
 	empty   Empty
 	dropped int
@@ -60,7 +60,8 @@ type WidthError struct{ Fields, Want int }
 // Error returns a message with both field counts.
 func (e *WidthError) Error() string { return fmt.Sprintf("has %d fields, want %d", e.Fields, e.Want) }
 
-// Header reads the column names. Trailing unnamed columns are dropped, and must be empty. Call Header before Keep.
+// Header reads the header row and returns the column names. Trailing unnamed columns are dropped, and must be
+// empty. Call Header before Keep.
 func (r *Rows) Header() ([]string, error) {
 	fields, err := r.Read()
 	if err != nil {
@@ -80,7 +81,7 @@ func (r *Rows) Header() ([]string, error) {
 // Expect sets the number of fields per row, for use without Header.
 func (r *Rows) Expect(width int) { r.width = width }
 
-// Empty selects which empty rows are returned.
+// Empty specifies which empty rows Rows.Read returns instead of skipping them.
 type Empty uint8
 
 const (
@@ -92,7 +93,8 @@ const (
 	AllEmpty
 )
 
-// Keep makes Read return empty rows, which are lines with only separators or, in a one-column table, blank lines.
+// Keep sets which empty rows Read returns. An empty row is a line with only separators or, in a one-column table, a
+// blank line.
 func (r *Rows) Keep(e Empty) { r.empty = e }
 
 // Dropped returns the number of trailing empty rows that Read skipped despite Keep.
@@ -141,7 +143,7 @@ type pending struct {
 	err    error
 }
 
-// take returns the next record.
+// take returns the next CSV record, from the read-ahead queue if that is not empty.
 func (r *Rows) take() ([]string, error) {
 	if len(r.ahead) == 0 {
 		return r.read()
@@ -214,5 +216,5 @@ func (r *Rows) blank(fields []string) bool {
 // Line returns the 1-based line on which a field of the last row begins.
 func (r *Rows) Line(field int) int { return r.lineOf(field) }
 
-// Place returns where the last row begins.
+// Place returns the file position of the row that Read last returned, from which Table.Rows can resume reading.
 func (r *Rows) Place() Place { return r.text.Place(r.at) }

@@ -61,7 +61,8 @@ func SurveyTable(f io.ReadSeeker, encoding string, comma rune) (t Table, err err
 	return t, nil
 }
 
-// Commas reports whether fields are separated by commas, in which case numbers contain none.
+// Commas reports whether the file's fields are separated by commas, in which case its numbers are not expected to
+// contain commas.
 func (t Table) Commas() bool { return t.Comma == 0 }
 
 // title returns the length of the preamble above a multi-column table. A preamble consists of lines without

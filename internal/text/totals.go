@@ -19,7 +19,7 @@ func calledTotal(fields []string) bool {
 
 // Totals distinguishes a spreadsheet's totals row from a last row whose first cell is a category such as Total.
 type Totals struct {
-	names   []string // of totalNames that earlier rows begin with
+	names   []string // the labels from totalNames that earlier rows begin with
 	columns []columnSum
 }
 
@@ -28,7 +28,7 @@ type columnSum struct {
 	numbers, texts, gaps   int     // numbers counts those that are not 0
 }
 
-// Add takes a row above the last one. It may be the header.
+// Add accumulates the column sums of a row. Call it for every row except the last. The header may be included.
 func (t *Totals) Add(fields []string) {
 	for k, field := range fields {
 		if k == len(t.columns) {
@@ -56,8 +56,9 @@ func (t *Totals) Add(fields []string) {
 	}
 }
 
-// Check returns an error if the last row holds totals. No earlier row has its name, and it either has the
-// sum of a column or leaves a column of texts empty that all other rows fill.
+// Check returns an error if last, the table's last row, is a totals row instead of data. Such a row has a label
+// like Total that no earlier row has, and either matches the sum of a column or leaves empty a text column that all
+// other rows fill.
 func (t *Totals) Check(last []string) error {
 	if !calledTotal(last) || among(t.names, strings.TrimSpace(last[0])) {
 		return nil

@@ -11,8 +11,8 @@ import (
 var currencies = strings.Fields(`USD EUR GBP JPY CHF CAD AUD NZD CNY RMB HKD SGD TWD KRW INR IDR THB VND MYR PHP SEK NOK DKK
 	PLN CZK HUF RON RUB UAH TRY ILS AED SAR ZAR NGN KES EGP BRL MXN ARS CLP COP kr kr. zł Kč Ft Fr. Rs Rs. Rp 円 元 원`)
 
-// measures are the units that may follow a number. Those of one letter need a space before them, as 3A
-// and 5m are more often names.
+// measures lists the units of measurement that may follow a number. A one-letter unit needs a space before it,
+// because 3A and 5m are more often names.
 var measures = strings.Fields(`% ‰ ° °C °F ℃ mg g kg t lb lbs oz mm cm m km in ft mi m² m2 m³ m3 sqft ml mL l L ms s sec min h
 	km/h m/s mph W kW MW kWh MWh V Hz kHz MHz GHz Pa hPa kPa bar kB KB MB GB TB kcal`)
 

@@ -91,7 +91,7 @@ func OldLines(text []byte) bool {
 	return len(text) > 0 && bytes.IndexByte(text, '\n') < 0 && bytes.IndexByte(text[:len(text)-1], '\r') >= 0
 }
 
-// EndLines replaces carriage returns with line feeds, in place.
+// EndLines converts classic Mac OS line endings in place, by replacing every carriage return with a line feed.
 func EndLines(text []byte) {
 	for i, b := range text {
 		if b == '\r' {

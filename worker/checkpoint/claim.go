@@ -30,14 +30,15 @@ const (
 	claimTimeout = 2 * time.Second // timeout for storing or removing a claim in a bucket
 )
 
-// protects reports whether c keeps the job with the given Meta.Run from removing m. That job may remove
-// its own other checkpoints, but none of another job whose checkpoints are in use.
+// protects reports whether claim c forbids the job whose Meta.Run is run to remove the checkpoint with manifest m.
+// Another job's claim protects the claimed checkpoint if it belongs to run, and otherwise all checkpoints from the
+// same writer.
 func (c claim) protects(m manifest, run string) bool {
 	return c.holder != run && c.writer == m.Run && (m.Run != run || c.step == m.Step)
 }
 
-// objectName returns the name of the claim in a bucket. A job's claim on its own checkpoints has no step, so that
-// one object covers all of them.
+// objectName returns the name of the empty object that records the claim in an object store. For a job's claim on
+// its own checkpoints, the name has step 0, so that one object covers all of them.
 func (c claim) objectName() string {
 	if c.holder == c.writer {
 		c.step = 0
@@ -55,7 +56,8 @@ func parseClaim(name string) (c claim, ok bool) {
 	return claim{holder: parts[0], writer: parts[1], step: step}, err == nil
 }
 
-// claims returns the claims of other archives. loose lists the objects outside step directories.
+// claims returns the in-use markers that other running jobs hold on this archive's checkpoints: locks on manifests,
+// and unexpired claim objects. loose lists the objects outside step directories.
 func (a *Archive) claims(all []published, loose []object, now time.Time) (claims []claim) {
 	for _, p := range all {
 		if p.known() && a.store.locked(objectName(p.step, p.file)) {
@@ -91,14 +93,16 @@ func (f *folder) locked(name string) bool {
 	return name != f.claimed && isLocked(f.path(name))
 }
 
-// bucketClaim is the claim that an archive has stored in its bucket.
+// bucketClaim tracks the object that an Archive has stored in its bucket to mark a checkpoint as in use (see
+// claim).
 type bucketClaim struct {
 	mu     sync.Mutex
 	name   string // "" for none
 	stored time.Time
 }
 
-// claim ignores errors: a claim only matters if a second job continues the same run.
+// claim marks a checkpoint as in use by storing an empty object in the bucket, and removes this archive's previous
+// marker. It ignores errors, because a claim only matters if a second job continues the same run.
 func (b bucket) claim(ctx context.Context, c claim) {
 	b.claimed.mu.Lock()
 	defer b.claimed.mu.Unlock()

@@ -18,13 +18,15 @@ type coverage struct {
 	index   map[string]int
 }
 
-// span is the element range [from, to) of a shard that has all elements in total.
+// span is the range [from, to) of a tensor shard's elements that one checkpoint file contains. The field all is the
+// shard's total element count.
 type span struct {
 	cut           cut.Cut
 	from, to, all int
 }
 
-// add records the next file's header. It returns a Piece without data for each entry.
+// add records the tensor ranges in the header of the checkpoint's next file. It returns a Piece without data for
+// each entry.
 func (l *coverage) add(entries []entry, metadata map[string]string) ([]Piece, error) {
 	var fractions []fraction
 	if text, ok := metadata[fractionKey]; ok {
@@ -85,7 +87,8 @@ func (l *coverage) note(e entry, f fraction) error {
 	return nil
 }
 
-// end checks coverage after all files were added, and returns the tensors.
+// end verifies that the added files together contain every element of every tensor exactly once. It returns the
+// whole tensors, without data.
 func (l *coverage) end() ([]Tensor, error) {
 	for i, t := range l.tensors {
 		if slices.Contains(t.Shape, 0) {

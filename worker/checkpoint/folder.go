@@ -35,8 +35,8 @@ func (f *folder) put(ctx context.Context, name string, b blob) error {
 	return f.place(ctx, name, b, func(context.Context) error { return nil })
 }
 
-// place writes an object. It calls may after the contents are durable and before the rename, and aborts if may
-// returns an error.
+// place writes an object atomically, through a temporary file. It calls the precondition check may after the
+// contents are durable and before the rename, and aborts if that returns an error.
 func (f *folder) place(ctx context.Context, name string, b blob, may func(context.Context) error) (err error) {
 	if err := f.enter(); err != nil {
 		return err
@@ -77,13 +77,14 @@ func (f *folder) place(ctx context.Context, name string, b blob, may func(contex
 	return f.disk.syncDir(dir)
 }
 
-// publish is the same as place. A rename can't be made conditional on the old version, so may is called just before
-// it.
+// publish implements storage.publish for a directory. A rename can't be made conditional on the object's old
+// version, so the version is ignored and the precondition may is checked just before the rename.
 func (f *folder) publish(ctx context.Context, name, _ string, b blob, may func(context.Context) error) error {
 	return f.place(ctx, name, b, may)
 }
 
-// enter creates the directory, and takes the shared lock that marks a live writer.
+// enter creates the checkpoint directory before the first write, and takes the shared lock on it that marks a live
+// writer.
 func (f *folder) enter() error {
 	f.mu.Lock()
 	defer f.mu.Unlock()
@@ -120,7 +121,8 @@ func (f *folder) get(_ context.Context, name string) (io.ReadCloser, int64, erro
 	return file, info.Size(), nil
 }
 
-// stat opens the file, because on a network file system only an open is guaranteed to see another host's writes.
+// stat returns the size of an object, and an empty version. It opens the file, because on a network file system
+// only an open is guaranteed to see another host's writes.
 func (f *folder) stat(ctx context.Context, name string) (int64, string, error) {
 	file, bytes, err := f.get(ctx, name)
 	if err != nil {
@@ -169,7 +171,8 @@ func (f *folder) list(ctx context.Context) ([]object, error) {
 	return all, nil
 }
 
-// remove also removes the object's directory if that is then empty.
+// remove deletes an object's file, and also its step directory if that is then empty. A missing file is not an
+// error.
 func (f *folder) remove(_ context.Context, name string) error {
 	path := f.path(name)
 	if err := f.disk.remove(path); err != nil && !errors.Is(err, fs.ErrNotExist) {

@@ -14,7 +14,8 @@ import (
 //	run 4bd1   100 ── 110 ── 120 ── 130     job 4bd1, then job 90d2
 //	             └─── 105 ── 110            job 07be, now run 07be
 
-// forkSuffix is appended to name the fork of a job whose run already has the job's name.
+// forkSuffix is appended to a run's name to name its fork, when the forking job's own ID can't be used because the
+// run is already named after that job.
 const forkSuffix = "x"
 
 // Resume declares that this archive's job continues from f, which Latest or Stream returned. Other jobs will not
@@ -30,16 +31,18 @@ func (a *Archive) Resume(ctx context.Context, f Found, run string) (contested bo
 	return contested
 }
 
-// Lineage returns the run of the checkpoint that was last published through this archive, or "".
-// It differs from that checkpoint's Meta.Lineage if the job has forked.
+// Lineage returns the ID of the run that the checkpoint last published through this archive belongs to, or "" if
+// there is none. It differs from that checkpoint's Meta.Lineage if the job has forked, because another job
+// continued the same run concurrently.
 func (a *Archive) Lineage() string {
 	a.mu.Lock()
 	defer a.mu.Unlock()
 	return a.lineage
 }
 
-// lineageFor returns the run that a job's next checkpoint belongs to. resumed is the latest order timestamp in the
-// archive when the job resumed, or the zero time if that is not known.
+// lineageFor returns the ID of the run that a job's next checkpoint belongs to. That is a new, forked run if
+// another job has published to the same run in the meantime. resumed is the latest order timestamp (see
+// manifest.order) in the archive when the job resumed, or the zero time if that is not known.
 func lineageFor(m Meta, all []published, resumed time.Time) string {
 	lineage, since := cmp.Or(m.Lineage, m.Run), resumed
 	var newest manifest // of this job

@@ -11,7 +11,8 @@ import (
 	"time"
 )
 
-// candidate is a possible checkpoint: a manifest name and the objects in its step directory.
+// candidate is a possible checkpoint that a listing of the archive found: the name of a manifest that has not been
+// read yet, and the objects in its step directory.
 type candidate struct {
 	step    int
 	file    string // the manifest's name; "" if there is none
@@ -27,8 +28,8 @@ func (c candidate) equal(o candidate) bool {
 	return c.step == o.step && c.file == o.file && slices.Equal(c.objects, o.objects)
 }
 
-// candidates returns one candidate per manifest, and one for each step that has objects but no manifest, highest
-// step first. It also returns the objects that belong to no step.
+// candidates lists the archive. It returns one candidate per manifest, and one for each step that has objects but
+// no manifest, highest step first. It also returns the objects that belong to no step.
 func (a *Archive) candidates(ctx context.Context) (found []candidate, loose []object, err error) {
 	objects, err := a.store.list(ctx)
 	if err != nil {
@@ -82,7 +83,7 @@ type Found struct {
 	Path    string
 	Skipped []error // one error for each newer checkpoint that was skipped
 
-	file      string    // its manifest
+	file      string    // name of its manifest
 	lastOrder time.Time // latest order timestamp among all checkpoints in the archive
 }
 

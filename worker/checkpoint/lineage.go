@@ -15,15 +15,16 @@ import (
 // of a run record the first job's ID as their lineage. A checkpoint without a recorded lineage belongs to the run
 // of the job that wrote it.
 
-// lineageKey is the key of the lineage in a manifest's Extra. Older readers ignore it and choose the highest step.
+// lineageKey is the key in a manifest's Extra that holds the ID of the checkpoint's run, which is the ID of the
+// run's first job. Older readers ignore it and choose the highest step.
 const lineageKey = "lineage"
 
 func (m manifest) lineage() string { return cmp.Or(m.Extra[lineageKey], m.Run, m.Job) }
 
 const writtenByPrefix = "by:"
 
-// WrittenBy returns a name that selects, in Latest and Stream, only the checkpoints whose Meta.Run
-// is run. The plain name also selects those of other jobs that have resumed it.
+// WrittenBy returns a run argument for Latest and Stream that selects only the checkpoints whose Meta.Run is run.
+// Passing run itself also selects the checkpoints of other jobs that have resumed from it.
 func WrittenBy(run string) string { return writtenByPrefix + run }
 
 // of reports whether a checkpoint belongs to run. The empty string matches any run.
@@ -47,14 +48,16 @@ func isManifest(file string) bool {
 	return file == manifestName || strings.HasPrefix(file, asidePrefix) && strings.HasSuffix(file, asideSuffix)
 }
 
-// published is a candidate with its decoded manifest, or the error from reading it.
+// published is a possible checkpoint (see candidate) together with its decoded manifest, or the error from reading
+// that manifest.
 type published struct {
 	candidate
 	manifest manifest
 	err      error
 }
 
-// published reads the manifest of each candidate that has one.
+// published reads the manifests of the possible checkpoints in found. It keeps the candidates without a manifest,
+// and drops a stale second manifest of the same run and step.
 func (a *Archive) published(ctx context.Context, found []candidate) []published {
 	all := make([]published, 0, len(found))
 	for _, c := range found {
@@ -78,7 +81,7 @@ func (a *Archive) published(ctx context.Context, found []candidate) []published 
 // known reports whether the checkpoint's run is known, which is possible even for a newer format.
 func (p published) known() bool { return p.file != "" && p.manifest.lineage() != "" }
 
-// latestRun returns the lineage of the run that published most recently, or "" if none is known.
+// latestRun returns the ID of the run that published a checkpoint most recently, or "" if none is known.
 func latestRun(all []published) string {
 	var last published
 	for _, p := range all {
@@ -110,9 +113,9 @@ func inRun(all []published, run string) []published {
 	})
 }
 
-// unreadable returns errors for the checkpoints that inRun omitted and whose manifests can't be read, because any
-// of them may be the one that the user wants. If the user has named the run, checkpoints known to belong to another
-// run are not reported.
+// unreadable returns an error for each checkpoint that is not in selected and whose manifest can't be read, because
+// any of them may be the one that the user wants. If the user has named the run, checkpoints known to belong to
+// another run are not reported.
 func unreadable(all, selected []published, run string, named bool) (skipped []error) {
 	if strings.HasPrefix(run, writtenByPrefix) {
 		return nil
@@ -191,7 +194,8 @@ func (a *Archive) Shared(ctx context.Context, run string) bool {
 	return false
 }
 
-// setAside preserves the manifest of another run that has published the same step, if there is one.
+// setAside copies the existing manifest.json of next's step to a name that includes its run, if it belongs to a
+// different run than next. Publishing next then doesn't destroy the other run's checkpoint.
 func (a *Archive) setAside(ctx context.Context, next manifest) error {
 	raw, err := a.rawManifest(ctx, next.Step, manifestName)
 	if err != nil {

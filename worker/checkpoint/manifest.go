@@ -55,7 +55,7 @@ func (m manifest) meta() Meta {
 	return out
 }
 
-// note sets a key of Extra, without changing the map that m was made with.
+// note sets a key in m.Extra. It copies the map first, because the map may be shared with the caller's Meta.
 func (m *manifest) note(key, value string) {
 	extra := map[string]string{}
 	maps.Copy(extra, m.Extra)
@@ -89,8 +89,8 @@ func (m manifest) check() error {
 	return nil
 }
 
-// A manifest holds the checksums of the files, and its last member is the SHA-256 of all manifest bytes before that
-// member. All future formats must keep this seal, so that a newer format can be distinguished from corruption.
+// sealKey introduces a manifest's seal: its last JSON member, which is the SHA-256 of all manifest bytes before
+// that member. All future formats must keep this seal, so that a newer format can be distinguished from corruption.
 const sealKey = ",\n  \"sha256\": \""
 
 const sealBytes = len(sealKey) + 2*sha256.Size + len("\"\n}\n")

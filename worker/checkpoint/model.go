@@ -45,7 +45,8 @@ func (m model) blob() (blob, error) {
 	return newBlob(context.Background(), pieces...)
 }
 
-// decodeModel reads a file of size bytes. Its allocations are bounded by size.
+// decodeModel reads a safetensors file of size bytes from r, and returns its tensors and metadata. Its allocations
+// are bounded by size.
 func decodeModel(r io.Reader, size int64) ([]Tensor, map[string]string, error) {
 	entries, metadata, err := readHeader(r, size)
 	if err != nil {

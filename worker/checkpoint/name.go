@@ -14,7 +14,8 @@ const stepPrefix = "step-"
 
 func stepName(step int) string { return fmt.Sprintf(stepPrefix+"%09d", step) }
 
-// parseStep is the inverse of stepName.
+// parseStep returns the step number in a checkpoint directory's name, such as step-000000120. It is the inverse of
+// stepName.
 func parseStep(name string) (step int, ok bool) {
 	digits, ok := strings.CutPrefix(name, stepPrefix)
 	step, err := strconv.Atoi(digits)
@@ -84,7 +85,8 @@ func validRun(run string) bool {
 // objectName returns the storage name of a file in a step directory.
 func objectName(step int, file string) string { return path.Join(stepName(step), file) }
 
-// parseObject is the inverse of objectName.
+// parseObject splits a storage name such as step-000000120/manifest.json into its step and file name. It is the
+// inverse of objectName.
 func parseObject(name string) (step int, file string, ok bool) {
 	dir, file, ok := strings.Cut(name, "/")
 	step, isStep := parseStep(dir)

@@ -6,10 +6,12 @@ import "time"
 // order uses a hybrid logical clock. If a new checkpoint's creation time is not after all others in its archive,
 // its manifest also records an order timestamp that is.
 
-// orderKey is the key of the order timestamp in a manifest's Extra.
+// orderKey is the key in a manifest's Extra for the logical timestamp that orders checkpoints when their creation
+// times would not (see manifest.order).
 const orderKey = "order"
 
-// order returns the checkpoint's order timestamp.
+// order returns the timestamp by which checkpoints are sorted in order of publication. It is the creation time,
+// unless the manifest records a later logical timestamp to correct for clock skew.
 func (m manifest) order() time.Time {
 	if t, err := time.Parse(time.RFC3339Nano, m.Extra[orderKey]); err == nil {
 		return t
@@ -17,7 +19,8 @@ func (m manifest) order() time.Time {
 	return m.Created
 }
 
-// lastOrder returns the order of the checkpoint that was published last, or the zero time.
+// lastOrder returns the order timestamp (see manifest.order) of the checkpoint that was published last, or the zero
+// time if there is none.
 func lastOrder(all []published) (last time.Time) {
 	for _, p := range all {
 		if p.known() && p.manifest.order().After(last) {
@@ -27,7 +30,8 @@ func lastOrder(all []published) (last time.Time) {
 	return last
 }
 
-// placeAfter orders a new manifest after all others.
+// placeAfter makes the new manifest m sort after all existing checkpoints, by recording a later logical timestamp
+// if its creation time is not late enough.
 func (m *manifest) placeAfter(all []published) {
 	if last := lastOrder(all); !m.Created.After(last) {
 		m.note(orderKey, last.Add(time.Millisecond).Format(time.RFC3339Nano))

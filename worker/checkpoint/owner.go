@@ -13,7 +13,8 @@ import (
 // user, as on a shared cluster.
 const ownerVariable = "GORUN_CHECKPOINT_OWNER"
 
-// diskFor returns the disk for a process with the given environment.
+// diskFor returns the file system implementation for writing checkpoints. If the environment, which lookup reads,
+// names another user as the job's owner, the implementation gives that user access to new files.
 func diskFor(lookup func(string) (string, bool)) disk {
 	if lookup == nil {
 		return osDisk{}

@@ -8,7 +8,8 @@ import (
 	"github.com/gorun-ml/gorun/kernels"
 )
 
-// A Part is the shard of a tensor that a rank holds. With the zero Cut, it is the whole tensor.
+// A Part is the shard of a tensor that a rank holds. Cut specifies which slice of the whole tensor that is, and the
+// zero Cut means the whole tensor.
 type Part struct {
 	Tensor
 	Cut cut.Cut
@@ -42,7 +43,8 @@ func (p Part) Whole() Tensor {
 	return t
 }
 
-// A Piece is a range of consecutive elements in one shard of a tensor.
+// A Piece is a range of consecutive elements in one shard of a tensor. Archive.Stream delivers a checkpoint as a
+// sequence of Pieces.
 type Piece struct {
 	Name  string
 	Shape []int // of the whole tensor
@@ -51,8 +53,8 @@ type Piece struct {
 	Data  kernels.Vector // valid only until the callback that received it returns
 }
 
-// Fill copies the elements of from that fall within p. Both must belong to the same whole tensor, but they may be
-// sharded differently.
+// Fill copies into the shard p those elements of the given piece that fall within it. Both must belong to the same
+// whole tensor, but they may be sharded differently.
 func (p Part) Fill(from Piece) {
 	width := p.Data.Type.Size()
 	for given := range from.Cut.Runs(from.At, from.At+from.Data.Len()) {

@@ -64,8 +64,9 @@ func (a *Archive) Probe(ctx context.Context, run string, rank int) (remove func(
 	}, a.probeFailed(err)
 }
 
-// FindProbes returns an error unless this process can read what Probe wrote on each of a run's ranks.
-// The rank that publishes checkpoints must be able to.
+// FindProbes verifies that all ranks share the checkpoint directory. It returns an error unless this process can
+// see the file that Probe wrote on each of a run's ranks. Call it on the rank that publishes checkpoints. For an
+// object store it does nothing.
 func (a *Archive) FindProbes(ctx context.Context, run string, ranks int) error {
 	if remote(a.address) {
 		return nil
@@ -82,7 +83,8 @@ func (a *Archive) FindProbes(ctx context.Context, run string, ranks int) error {
 	return nil
 }
 
-// probeName has the form of a temporary name, so that Sweep removes the probe of a rank that was killed.
+// probeName returns the name of the file that Probe writes for a rank. It has the form of a temporary name, so that
+// Sweep removes the probe of a rank that was killed.
 func probeName(run string, rank int) string {
 	return fmt.Sprintf("%s%s-probe.%s.%d", tempPrefix, strings.Repeat("0", len(rand.Text())), run, rank)
 }

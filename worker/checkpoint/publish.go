@@ -10,7 +10,8 @@ import (
 	"time"
 )
 
-// A Sum is the size and checksum of a written file. The publishing rank needs nothing else from the file's writer.
+// A Sum is the size and checksum of a checkpoint file that a rank has written. It is all that the publishing rank
+// needs to list the file in the manifest.
 type Sum struct {
 	Bytes  int64
 	SHA256 [sha256.Size]byte
@@ -20,7 +21,7 @@ func (s Sum) name(number, of int, run string, generation uint64) string {
 	return partName{number, of, run, generation, hex.EncodeToString(s.SHA256[:])[:sumDigits]}.String()
 }
 
-// Files returns the number of files that the rank writes.
+// Files returns the number of checkpoint files that the shard is written to.
 func (s *Shard) Files() int { return len(s.parts) }
 
 // put durably writes the files of a shard. data holds the bytes of its tensors, in order. On error, sums covers the
@@ -58,9 +59,9 @@ func (s *Shard) live() (data [][]byte) {
 }
 
 // Publish commits a checkpoint by writing its manifest, and returns its path. All ranks must have written their
-// files, and sums must be in rank order. Publish calls current to verify that the generation is still current, and
-// aborts if that returns an error. An existing checkpoint of the same step is replaced. On success the checkpoint
-// is durable. On any error, older checkpoints are unaffected.
+// files, and sums must be in rank order. Publish calls current to verify that the job has not continued in a newer
+// generation without this writer, and aborts if that returns an error. An existing checkpoint of the same step is
+// replaced. On success the checkpoint is durable. On any error, older checkpoints are unaffected.
 func (a *Archive) Publish(ctx context.Context, m Meta, sums []Sum, current func(ctx context.Context) error) (path string, err error) {
 	if m.Step < 0 {
 		return "", fmt.Errorf("%s: the step must not be negative", a.what(m.Step))
@@ -129,7 +130,7 @@ func (a *Archive) Publish(ctx context.Context, m Meta, sums []Sum, current func(
 	return a.path(m.Step), nil
 }
 
-// locate sets a new manifest's run and its order relative to the existing checkpoints.
+// locate records in the new manifest out which run it belongs to, and makes it sort after the existing checkpoints.
 func (a *Archive) locate(ctx context.Context, out *manifest, m Meta) {
 	found, _, _ := a.candidates(ctx) // a failed listing must not prevent the checkpoint
 	all := a.published(ctx, found)

@@ -24,7 +24,7 @@ type Saver struct {
 	change sync.Cond
 	job    func(ctx context.Context) // the next job for the goroutine, or nil
 	busy   bool                      // a job is queued or running
-	ctx    context.Context           // of the job
+	ctx    context.Context           // context of the job
 	cancel context.CancelCauseFunc
 	closed bool
 	ended  bool // the goroutine has returned
@@ -84,7 +84,8 @@ func (s *Saver) SaveNow(ctx context.Context, t Try, shard *Shard) ([]Sum, error)
 	return s.archive.put(ctx, t, shard, shard.live())
 }
 
-// Taken returns the result of the last Save. The Saver must not be Busy.
+// Taken returns the result of the last Save: the sizes and checksums of the files that it wrote, and its error. The
+// Saver must not be Busy.
 func (s *Saver) Taken() ([]Sum, error) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -132,7 +133,8 @@ func (s *Saver) Publish(m Meta, sums []Sum, current func(ctx context.Context) er
 	return nil
 }
 
-// Retain applies the Saver's retention policy. last is the newest finished attempt.
+// Retain removes the old checkpoints that the Saver's retention policy does not keep (see Archive.Retain). last is
+// the newest finished attempt to write a checkpoint.
 func (s *Saver) Retain(ctx context.Context, last Try) error {
 	return s.archive.Retain(ctx, s.retention, last, time.Now())
 }
@@ -177,7 +179,7 @@ func (s *Saver) run() {
 	}
 }
 
-// Drop cancels the operation in progress, so that it is not published. It does not wait.
+// Drop cancels the write or publication in progress, so that its checkpoint is not published. It does not wait.
 func (s *Saver) Drop() {
 	s.mu.Lock()
 	defer s.mu.Unlock()

@@ -25,14 +25,16 @@ type Shard struct {
 	bytes int64 // tensor bytes in parts
 }
 
-// shardFile is one file: its header, and slices of the live state in file order.
+// shardFile is one of the safetensors files that a rank writes for a checkpoint: its header, and slices of the live
+// training state in file order.
 type shardFile struct {
 	number int
 	header []byte
 	data   [][]byte
 }
 
-// fraction records the position of a flat range of elements within its whole tensor.
+// fraction is the metadata for a tensor of which a checkpoint file holds only a part. It records the position of
+// that flat range of elements within the whole tensor.
 type fraction struct {
 	Name  string     `json:"name"`
 	Shape []int      `json:"shape"` // of the whole tensor
@@ -40,7 +42,8 @@ type fraction struct {
 	Cut   *storedCut `json:"cut,omitempty"`
 }
 
-// storedCut is the stored form of a cut.Cut of a fraction's shape. Only format 3 uses it.
+// storedCut is the JSON form of a cut.Cut, which identifies a shard of a tensor. The tensor's shape is in the
+// enclosing fraction. Only checkpoint format 3 uses it.
 type storedCut struct {
 	Axis   int `json:"axis"`
 	Blocks int `json:"blocks"`
@@ -65,15 +68,16 @@ func (f fraction) cut() cut.Cut {
 
 const fractionKey = "gorun.fractions"
 
-// Own is the state that exists on only one rank. That rank writes all of it, into the same files as its share of
-// the replicated state.
+// Own is training state that exists on only one rank, as opposed to being replicated. That rank writes all of it,
+// into the same files as its share of the replicated state.
 type Own struct {
 	Tensors []Tensor
 	Most    int64 // the largest size of such state on any rank, in bytes
 }
 
-// Cut returns the shard of tensors that a rank writes. The shard aliases the tensors' memory, so a Saver saves
-// their contents at the time of the save.
+// Cut returns the part of a checkpoint that one rank writes: its even share of tensors, which are replicated on all
+// ranks, and all of own. The Shard aliases the tensors' memory, so a Saver saves their contents at the time of the
+// save.
 func Cut(tensors []Tensor, own Own, rank, ranks int) (*Shard, error) {
 	return cutReplicated(tensors, own, rank, ranks, maxFileBytes)
 }
@@ -148,7 +152,7 @@ func newFlatLayout(parts []Part) (r flatLayout, err error) {
 	return r, err
 }
 
-// pieces holds the tensors of one file.
+// pieces holds the tensors and partial tensors that go into one checkpoint file.
 type pieces struct {
 	tensors   []Tensor
 	fractions []fraction
@@ -159,8 +163,8 @@ func (p *pieces) add(q pieces) {
 	p.tensors, p.fractions, p.bytes = append(p.tensors, q.tensors...), append(p.fractions, q.fractions...), p.bytes+q.bytes
 }
 
-// border returns the offset at which part i of n begins, which is a multiple of 8. Wider elements come first in the
-// layout, so no element crosses such an offset.
+// border returns the byte offset at which part i begins when total bytes are divided evenly into n parts. It is
+// rounded down to a multiple of 8. Wider elements come first in the layout, so no element crosses such an offset.
 func border(total int64, i, n int) int64 {
 	if i == n {
 		return total
@@ -169,7 +173,8 @@ func border(total int64, i, n int) int64 {
 	return (whole*int64(i) + rest*int64(i)/int64(n)) &^ 7
 }
 
-// cut returns part i of n. Empty tensors all go into the first part.
+// cut divides the layout's bytes evenly into n parts, and returns the tensors and partial tensors in part i. Empty
+// tensors all go into the first part.
 func (r flatLayout) cut(i, n int) pieces {
 	lo, hi := border(r.bytes, i, n), border(r.bytes, i+1, n)
 	p := pieces{bytes: hi - lo}

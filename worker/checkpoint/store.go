@@ -30,28 +30,30 @@ type storage interface {
 	remove(ctx context.Context, name string) error
 	// sweep removes the partial files of dead writers, if it can determine that they are dead.
 	sweep(ctx context.Context, leftover func(object) bool)
-	// claim replaces this archive's previous claim. close releases it.
+	// claim marks a checkpoint as in use by this job, and replaces this archive's previous claim. close releases
+	// it.
 	claim(ctx context.Context, c claim)
 	// locked reports whether another archive holds a lock on a manifest.
 	locked(name string) bool
 	close()
 }
 
-// object is one entry of a list.
+// object describes a stored file or object, as returned by storage.list.
 type object struct {
 	name     string
 	bytes    int64
 	modified time.Time
 }
 
-// blob is the contents of an object. Its pieces must not change while it is written.
+// blob is the contents of an object to be stored, as a list of byte slices with their total size and SHA-256. The
+// slices must not change while it is written.
 type blob struct {
 	pieces [][]byte
 	bytes  int64
 	sum    [sha256.Size]byte
 }
 
-// newBlob hashes pieces. It stops if ctx is canceled.
+// newBlob returns a blob for the concatenation of pieces, and computes its checksum. It stops if ctx is canceled.
 func newBlob(ctx context.Context, pieces ...[]byte) (blob, error) {
 	b := blob{pieces: pieces}
 	hash := sha256.New()
@@ -125,12 +127,12 @@ func (b bucket) close() {
 type Archive struct {
 	store   storage
 	address string       // as shown in errors and paths
-	written atomic.Int64 // bytes
+	written atomic.Int64 // total bytes of checkpoint files written
 
 	mu      sync.Mutex
 	ofJob   bool      // a Saver writes through the archive, so it claims the checkpoints that it publishes
 	resumed time.Time // the latest order timestamp when the job resumed; zero if it has not resumed
-	lineage string    // of the checkpoint that was last published through it
+	lineage string    // run of the checkpoint that was last published through the archive
 }
 
 // Open returns the archive at address, which is a directory path, a file:// URL, or a bucket and prefix after

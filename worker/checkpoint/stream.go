@@ -108,7 +108,7 @@ func (a *Archive) file(ctx context.Context, step int, want fileSum, into *reader
 	return nil
 }
 
-// reader turns the files of one checkpoint into pieces.
+// reader decodes the files of one checkpoint and passes their tensor data to take, one buffer at a time.
 type reader struct {
 	coverage
 	buffer []byte

@@ -44,7 +44,8 @@ func (n *Numbers) Read(sample int, to []float32) error {
 	return nil
 }
 
-// mismatch is the error for data that does not fit the model's inputs. The user must fix it.
+// mismatch is the error for data that does not fit the model's inputs. It counts as bad input, so the job fails
+// without a restart.
 type mismatch struct{ error }
 
 // BadInput returns true, so that the job fails without a restart, which would hit the same error.

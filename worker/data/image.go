@@ -32,8 +32,8 @@ func (m Image) Crop(input, border int) Change {
 	}
 }
 
-// move shifts a channel in place. A downward shift starts with the last line, so that each line is read before it
-// is overwritten.
+// move translates one channel of an image in place by down rows and right columns, and fills the vacated pixels
+// with zeros. A downward shift starts with the last row, so that each row is read before it is overwritten.
 func (m Image) move(channel []float32, down, right int) {
 	for i := range m.Height {
 		if down > 0 {

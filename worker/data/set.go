@@ -75,7 +75,7 @@ func (s *Set) Row(sample int, inputs ...[]float32) error {
 	return nil
 }
 
-// maxScanned limits how much data Outside and Classes read.
+// maxScanned limits the number of values that Set.Outside and Set.Classes check in a column.
 const maxScanned = 1 << 22
 
 // Outside searches a column for a value that is not a valid index, and returns the first sample that has one. A

@@ -17,20 +17,21 @@ import (
 const (
 	adapterConfigFile = "adapter_config.json"
 	adapterNotesFile  = "gorun.json"
-	adapterPrefix     = "base_model.model." // of PEFT's names
+	adapterPrefix     = "base_model.model." // prefix of PEFT's tensor names
 )
 
 // adapter is a directory of LoRA adapters in PEFT's format.
 type adapter struct {
 	dir     string
-	text    json.RawMessage // of adapter_config.json
+	text    json.RawMessage // contents of adapter_config.json
 	config  adapterConfig
 	notes   adapterNotes
 	weights *weights.Set
 	tensors []adapterTensor
 }
 
-// adapterNotes holds the metadata that PEFT's files have no field for.
+// adapterNotes is the contents of gorun.json, which holds metadata that PEFT's files have no field for: the base
+// weights' digest and the class names.
 type adapterNotes struct {
 	Digest  string   `json:"base_sha256"`
 	Classes []string `json:"classes,omitempty"`

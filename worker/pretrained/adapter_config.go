@@ -85,7 +85,8 @@ func (c adapterConfig) check(found settings.Findings) error {
 	return found.Refusal(mergeRemedy)
 }
 
-// targets reports whether PEFT gives a layer an adapter. It fails on a pattern that only Python understands.
+// targets reports whether PEFT would add a LoRA adapter to the named layer under this configuration. It returns an
+// error for a regular expression that Go's syntax doesn't support.
 func (c adapterConfig) targets(layer string) (bool, error) {
 	excluded, err := selects(c.Excluded, layer)
 	if err != nil || excluded || c.saves(layer) {
@@ -116,12 +117,14 @@ func (c adapterConfig) targets(layer string) (bool, error) {
 	return false, nil
 }
 
-// saves reports whether a layer or tensor is in one of modules_to_save, of which PEFT trains a copy.
+// saves reports whether the named layer or tensor belongs to a module in modules_to_save. PEFT trains a full copy
+// of such a module.
 func (c adapterConfig) saves(name string) bool {
 	return slices.ContainsFunc(c.Whole, func(module string) bool { return strings.Contains("."+name+".", "."+module+".") })
 }
 
-// selects reports whether a layer's name ends in one of a list of names, or matches a regular expression.
+// selects reports whether a PEFT setting such as target_modules matches a layer. The setting is either a list of
+// name suffixes or a regular expression for the whole name.
 func selects(setting any, layer string) (bool, error) {
 	if pattern, ok := setting.(string); ok {
 		return regexp.MatchString(`^(?:`+pattern+`)$`, layer)
@@ -137,7 +140,7 @@ func listOf(setting any) []any {
 	return []any{setting}
 }
 
-// rank returns the rank of a layer's adapter.
+// rank returns the LoRA rank (r) of the named layer's adapter.
 func (c adapterConfig) rank(layer string) int {
 	return int(c.Ranks.of(layer, float64(cmp.Or(c.Rank, 8))))
 }
@@ -169,15 +172,17 @@ func configOf(adapted []nn.Adapted) adapterConfig {
 	return c
 }
 
-// patterns is a JSON object in the file's order, because PEFT takes the first key that matches a layer.
+// patterns is PEFT's rank_pattern or alpha_pattern: a JSON object that maps layer name patterns to values. It keeps
+// the file's order, because PEFT uses the first key that matches a layer.
 type patterns []pattern
 
 type pattern struct {
-	layers string // a regular expression for the ends of their names
+	layers string // regular expression that matches the end of a layer's name
 	value  float64
 }
 
-// of returns a layer's value.
+// of returns the value of the first pattern that matches the layer's name, or the default otherwise if none
+// matches.
 func (all patterns) of(layer string, otherwise float64) float64 {
 	for _, p := range all {
 		if matches, _ := regexp.MatchString(`^(?:.*\.)?(?:`+p.layers+`)$`, layer); matches {

@@ -11,7 +11,8 @@ import (
 	"github.com/gorun-ml/gorun/worker/nn"
 )
 
-// adapterTensor is a tensor of a file of adapters that PEFT would load.
+// adapterTensor is a tensor that PEFT would load from an adapter file: one of a layer's two LoRA matrices, or a
+// replacement for a weight of the base model.
 type adapterTensor struct {
 	checkpoint.Tensor
 	weight string // PEFT's name for the model's tensor that it replaces or adapts
@@ -20,7 +21,8 @@ type adapterTensor struct {
 
 func (t adapterTensor) layer() string { return strings.TrimSuffix(t.weight, ".weight") }
 
-// name returns the network's name for the tensor. rename is the Name of a family.Description.
+// name returns the tensor's name in gorun's network, and whether the network uses it. rename maps stored weight
+// names to the network's, as family.Description.Name does.
 func (t adapterTensor) name(rename func(string) (string, bool)) (name string, used bool) {
 	name, used = rename(t.weight)
 	if t.part != "" {
@@ -29,7 +31,8 @@ func (t adapterTensor) name(rename func(string) (string, bool)) (name string, us
 	return name, used
 }
 
-// readTensors finds the tensors that PEFT would load, and notes the others in the warning.
+// readTensors stores in a.tensors the adapter file's tensors that PEFT would load. It adds a warning to w for
+// adapters of layers that the configuration doesn't select.
 func (a *adapter) readTensors(w *settings.Warning) error {
 	// PEFT wraps a layer that it adapts or copies. Some names show the wrapper.
 	unwrap := strings.NewReplacer(".base_layer.", ".", ".modules_to_save.", ".")

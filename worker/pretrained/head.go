@@ -45,8 +45,8 @@ func (f *File) fitHead(s *stored, layer string) (weights nn.Weights, notice stri
 	return fitted, notice, nil
 }
 
-// rowsOf returns the position of each class among the labels of a head, or nil unless both have the same names.
-// A name may differ in case, and the class "1" is transformers' LABEL_1.
+// rowsOf returns the position of each class among the labels of a classification head, or nil unless both have the
+// same names. Names may differ in case, and the class "1" matches transformers' LABEL_1.
 func rowsOf(classes, labels []string) []int {
 	if len(classes) != len(labels) {
 		return nil
@@ -73,7 +73,7 @@ func rowsOf(classes, labels []string) []int {
 	return nil
 }
 
-// quoted lists the first few classes.
+// quoted returns the first few class names as a quoted list for a message, or "another task" if there are none.
 func quoted(classes []string) string {
 	const few = 4
 	if len(classes) == 0 {
@@ -90,7 +90,8 @@ func quoted(classes []string) string {
 	return text
 }
 
-// reordered wraps weights, and permutes the rows of some tensors.
+// reordered wraps nn.Weights and permutes the rows of some tensors, so that a stored classification head matches
+// the order of File.Classes.
 type reordered struct {
 	nn.Weights
 	rows map[string][]int // by tensor: the stored position of each row

@@ -19,8 +19,8 @@ type builtNet struct {
 	net     nn.Net
 	config  []byte
 	classes []string
-	module  func(name string) string           // PEFT's name
-	name    func(stored string) (string, bool) // the network's name
+	module  func(name string) string           // maps a name in the network to PEFT's name
+	name    func(stored string) (string, bool) // maps a stored name to the network's name
 }
 
 // Net returns a network that is initialized with the file's weights. If adapters are given, only the adapters and a

@@ -36,8 +36,8 @@ func (f *File) stored(name func(string) (string, bool)) *stored {
 	return s
 }
 
-// put adds a tensor. An integer tensor, as in a quantized model, can't be a weight. Its type is appended to its
-// name, so that it is reported as unused.
+// put registers t as the stored value of the network's weight with the given name. An integer tensor, as in a
+// quantized model, can't be a weight. Its type is appended to its name, so that it is reported as unused.
 func (s *stored) put(name string, t checkpoint.Tensor) {
 	switch t.Data.Type {
 	case kernels.Float32, kernels.Float64, kernels.Float16, kernels.BFloat16:
@@ -90,7 +90,8 @@ func (f *File) InBFloat16() bool {
 	return true
 }
 
-// shared returns the weights in the type that the operators need, in memory that the ranks of a host share.
+// shared returns the model's weights in float32, with the matrices in bfloat16 if half is set. The ranks of a host
+// share their memory, and each conversion is done once.
 func (f *File) shared(half bool) (*weights.Set, error) {
 	f.mu.Lock()
 	defer f.mu.Unlock()

@@ -20,7 +20,8 @@ import (
 // maxPixels limits the memory that an image header can cause to be allocated.
 const maxPixels = 1 << 28
 
-// badFile is a permanent error, which a restart would hit again.
+// badFile wraps the error for a missing, unreadable or corrupt image file. It is permanent, so a restart would hit
+// it again.
 type badFile struct{ error }
 
 func (e badFile) Unwrap() error { return e.error }
@@ -28,8 +29,9 @@ func (e badFile) Unwrap() error { return e.error }
 // BadInput returns true, so that the job fails without a restart.
 func (badFile) BadInput() bool { return true }
 
-// read fills to with the image in a file. File system errors other than "not found" and "permission denied" may be
-// transient, so they are not wrapped in badFile.
+// read decodes the image file at path, resizes and crops it to shape, and stores the pixels in the destination
+// slice. File system errors other than "not found" and "permission denied" may be transient, so they are not
+// wrapped in badFile.
 func read(to []float32, shape data.Image, path string) error {
 	file, err := os.ReadFile(path)
 	if err != nil {

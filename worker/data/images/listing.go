@@ -46,7 +46,7 @@ func (l *listing) walk(path string, above []os.FileInfo) error {
 	return nil
 }
 
-// warning counts the skipped files in one line, and names the first few.
+// warning returns a one-line warning that counts the skipped files under root and names the first few.
 func (l *listing) warning(root string) string {
 	const few = 3
 	var names []string

@@ -8,8 +8,8 @@ import (
 	"github.com/gorun-ml/gorun/worker/data"
 )
 
-// orientation maps the pixel that a viewer shows at (x, y) to the stored image: first swap x and y if transposed is
-// set, then mirror the stored axes.
+// orientation is an EXIF orientation. It maps the pixel that a viewer shows at (x, y) to the stored image: first
+// swap x and y if transposed is set, then mirror the stored axes.
 type orientation struct{ transposed, mirrorX, mirrorY bool }
 
 // orientations maps the values of EXIF tag 274 to orientations. The value 1 is upright.
@@ -23,8 +23,8 @@ var orientations = map[uint32]orientation{
 	8: {transposed: true, mirrorX: true},
 }
 
-// cover is like the function cover, for an image stored in this orientation. It resizes first and rotates the
-// result, which has far fewer pixels than a photograph.
+// cover resizes and center-crops an image that is stored in orientation o, and writes it upright to the destination
+// slice. It rotates after resizing, because the result has far fewer pixels than a photograph.
 func (o orientation) cover(to []float32, shape data.Image, picture image.Image) {
 	if o == (orientation{}) {
 		cover(to, shape, picture)
@@ -76,10 +76,11 @@ func span(b []byte, from, to uint64) []byte {
 	return b[min(from, to):to]
 }
 
-// skip returns what follows the first n bytes.
+// skip returns b without its first n bytes, or an empty slice if b is shorter.
 func skip(b []byte, n uint64) []byte { return span(b, n, uint64(len(b))) }
 
-// jpegEXIF walks through the segments in front of the pixels. Each is 0xFF, a marker, and its length.
+// jpegEXIF returns the EXIF data of a JPEG file, or nil. It scans the segments before the pixel data, each of which
+// starts with 0xFF, a marker and its length.
 func jpegEXIF(file []byte) []byte {
 	const app1, startOfScan = 0xE1, 0xDA
 	for rest := skip(file, 2); len(rest) >= 4; {
@@ -99,7 +100,8 @@ func jpegEXIF(file []byte) []byte {
 	return nil
 }
 
-// pngEXIF walks through the chunks. Each is its length, its type, its data and a checksum.
+// pngEXIF returns the EXIF data of a PNG file, or nil. It scans the chunks, each of which consists of a length, a
+// type, data and a checksum.
 func pngEXIF(file []byte) []byte {
 	for rest := skip(file, 8); len(rest) >= 8; {
 		end := 8 + uint64(binary.BigEndian.Uint32(rest))
@@ -111,7 +113,8 @@ func pngEXIF(file []byte) []byte {
 	return nil
 }
 
-// webpEXIF walks through the RIFF chunks. Each is its type, its length, and its data, padded to an even length.
+// webpEXIF returns the EXIF data of a WebP file, or nil. It scans the RIFF chunks, each of which consists of a
+// type, a length, and data padded to an even length.
 func webpEXIF(file []byte) []byte {
 	for rest := skip(file, 12); len(rest) >= 8; {
 		end := 8 + uint64(binary.LittleEndian.Uint32(rest[4:]))

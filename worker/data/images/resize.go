@@ -8,7 +8,8 @@ import (
 	"github.com/gorun-ml/gorun/worker/data"
 )
 
-// cover resizes an image so that it just covers shape, and stores the center crop in to.
+// cover resizes an image, keeping its aspect ratio, until it just covers shape. It stores the center crop in the
+// destination slice, in CHW order.
 func cover(to []float32, shape data.Image, picture image.Image) {
 	box := picture.Bounds()
 	scale := min(float64(box.Dx())/float64(shape.Width), float64(box.Dy())/float64(shape.Height)) // source pixels per output pixel

@@ -28,7 +28,7 @@ import (
 
 const magic = "\x93NUMPY"
 
-// The three entries of the header's dictionary.
+// These patterns extract the three entries of the Python dictionary in an .npy header.
 var (
 	descr = regexp.MustCompile(`'descr'\s*:\s*'([^']*)'`)
 	order = regexp.MustCompile(`'fortran_order'\s*:\s*(True|False)`)
@@ -149,5 +149,5 @@ func split(file []byte) (header, rest []byte, err error) {
 	return rest[:n], rest[n:], nil
 }
 
-// start truncates a header to fit on one line.
+// start returns the first 80 bytes of an .npy header, for quoting in an error message.
 func start(header []byte) []byte { return header[:min(len(header), 80)] }

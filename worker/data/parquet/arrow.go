@@ -15,7 +15,7 @@ type arrowField struct {
 	logicalType
 }
 
-// The members of the union Type in Schema.fbs that matter here.
+// Type IDs from the union Type in Arrow's Schema.fbs. Only those that this package uses are listed.
 const (
 	arrowDate          = 8
 	arrowTime          = 9
@@ -91,7 +91,8 @@ func arrowLogicalType(field flat) logicalType {
 	return logicalType{}
 }
 
-// zoneOf returns the zone of a name or an offset. It returns nil, which stands for UTC, for an unknown name.
+// zoneOf returns the time zone for an IANA name or an offset such as +01:00. It returns nil, which means UTC, for
+// an unknown name.
 func zoneOf(name string) *time.Location {
 	if t, err := time.Parse("-07:00", name); err == nil {
 		_, offset := t.Zone()
@@ -158,7 +159,7 @@ type flat struct {
 
 func (t flat) word(at int) int { return int(int32(binary.LittleEndian.Uint32(t.bytes[at:]))) }
 
-// follow returns what the offset at a position points to.
+// follow returns the FlatBuffers object that the offset stored at position at points to.
 func (t flat) follow(at int) flat { return flat{t.bytes, at + t.word(at)} }
 
 // slot returns the position of field i, or 0 if the table lacks it.
@@ -173,7 +174,8 @@ func (t flat) slot(i int) int {
 	return 0
 }
 
-// number returns field i, an enumeration with fewer than 256 members.
+// number returns field i of the table, which must be an enumeration with fewer than 256 members. If the field is
+// absent, it returns the default otherwise.
 func (t flat) number(i, otherwise int) int {
 	if at := t.slot(i); at > 0 {
 		return int(t.bytes[at])

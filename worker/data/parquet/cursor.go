@@ -9,7 +9,7 @@ import (
 	"github.com/parquet-go/parquet-go"
 )
 
-// Holds is the kind of values in a column.
+// Holds identifies the kind of values in a Parquet column, such as numbers, dates or text.
 type Holds uint8
 
 // The kinds of values. When read as numbers, dates are days since 1970 and times are seconds since 1970.

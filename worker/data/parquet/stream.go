@@ -10,7 +10,7 @@ import (
 	"github.com/parquet-go/parquet-go"
 )
 
-// stream decodes one column, page by page.
+// stream decodes one Parquet column for a Cursor, page by page, into a buffer of numbers or strings.
 type stream struct {
 	column
 	width int // values per row
@@ -39,7 +39,8 @@ func (s *stream) close() {
 	}
 }
 
-// advance moves from and to over the next rows, and decodes more pages as needed.
+// advance makes the next rows available in the buffer as the range [s.from, s.to), and decodes more pages as
+// needed.
 func (s *stream) advance(rows int) error {
 	if s.to+rows > s.ready {
 		if s.texts {
@@ -77,7 +78,7 @@ func (s *stream) advance(rows int) error {
 	return nil
 }
 
-// take appends the values of a page.
+// take decodes a Parquet page and appends its values to the stream's buffer.
 func (s *stream) take(page parquet.Page) error {
 	levels, full := page.DefinitionLevels(), byte(s.leaf.MaxDefinitionLevel())
 	none := float32(math.NaN())
@@ -115,7 +116,8 @@ func (s *stream) take(page parquet.Page) error {
 	return nil
 }
 
-// endList completes the current row. A row without a list gets one NaN per element.
+// endList completes the current row of a list column, and returns an error if its list has the wrong length. A row
+// without a list gets one NaN per element.
 func (s *stream) endList() error {
 	switch {
 	case !s.listed:
@@ -162,7 +164,7 @@ func (s *stream) pageNumbers(page parquet.Page) ([]float32, error) {
 	return out, nil
 }
 
-// float is like number, but allows infinities.
+// float converts a Parquet value to float32. Unlike logicalType.number, it allows infinities.
 func (s *stream) float(v parquet.Value) (float32, error) {
 	switch v.Kind() {
 	case parquet.Float:
@@ -173,7 +175,7 @@ func (s *stream) float(v parquet.Value) (float32, error) {
 	return s.number(v, true)
 }
 
-// word is like text, but also formats floats.
+// word formats a Parquet value as a string. Unlike logicalType.text, it accepts floats in any column.
 func (s *stream) word(v parquet.Value) (string, error) {
 	switch v.Kind() {
 	case parquet.Float:
@@ -184,14 +186,15 @@ func (s *stream) word(v parquet.Value) (string, error) {
 	return s.text(v)
 }
 
-// decoder converts the values of pages. It converts each dictionary only once.
+// decoder converts the values of Parquet pages to T. For dictionary-encoded pages, it converts each dictionary only
+// once.
 type decoder[T any] struct {
 	dictionary      parquet.Dictionary
 	entries, values []T
 	buffer          []parquet.Value
 }
 
-// decode returns the values that are not null. They are valid until the next call.
+// decode converts the non-null values of a page and returns them. The result is valid until the next call.
 func (d *decoder[T]) decode(page parquet.Page, convert func(parquet.Value) (T, error)) ([]T, error) {
 	d.values = d.values[:0]
 	if page.NumNulls() == page.NumValues() {

@@ -21,9 +21,9 @@ import (
 // logicalType describes how to interpret a column's physical values.
 type logicalType struct {
 	kind   kind
-	scale  int            // of decimals: digits after the point
-	unit   time.Duration  // of times
-	perDay int64          // of dates that are not stored as days
+	scale  int            // for decimals, the number of digits after the point
+	unit   time.Duration  // unit of a time, timestamp or duration
+	perDay int64          // units per day, for dates that are not stored as days
 	zone   *time.Location // time zone for formatting an instant; nil for UTC
 
 	category bool // Arrow declares a dictionary, so even floats can be read as text

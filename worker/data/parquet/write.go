@@ -19,7 +19,8 @@ type Writer struct {
 	row parquet.Row
 }
 
-// ordered is a group that keeps the order of its columns. A parquet.Group sorts them by name.
+// ordered is a Parquet schema group that keeps its columns in the given order. A plain parquet.Group sorts them by
+// name.
 type ordered struct {
 	parquet.Group
 	fields []parquet.Field

@@ -17,8 +17,8 @@ type addedToken struct {
 	weak       bool   // from added_tokens.json, whose flags are guesses
 }
 
-// addTokens assigns IDs to added tokens as Hugging Face's library does. A token that is not in the model's
-// vocabulary gets the next free ID, regardless of the ID in the file.
+// addTokens registers the added tokens and assigns their IDs as Hugging Face's library does. A token that is not in
+// the model's vocabulary gets the next free ID, regardless of the ID in the file.
 func (t *Tokenizer) addTokens(added []addedToken) {
 	next := int32(len(t.tokens))
 	t.added, t.special = map[string]int32{}, map[string]bool{}
@@ -46,7 +46,7 @@ func (t *Tokenizer) addTokens(added []addedToken) {
 	t.raw, t.normalized = newFinder(raw), newFinder(normalized)
 }
 
-// finder finds added tokens, with leftmost-longest matching.
+// finder locates a tokenizer's added tokens, such as special tokens, in a text. It uses leftmost-longest matching.
 type finder struct {
 	tokens []addedToken
 	trie   *trie

@@ -10,10 +10,10 @@ import (
 // merges the adjacent pair with the lowest rank until no pair has a rank.
 type bpe struct {
 	ids            map[string]int32
-	merges         map[uint64]merge // by pair
+	merges         map[uint64]merge // keyed by the pair of token IDs
 	ranks          int
 	prefix, suffix string // prefix for all characters but the first; suffix for the last
-	unknown        int32  // or none: unknown characters are then dropped
+	unknown        int32  // ID of the unknown token; if none, unknown characters are dropped
 	fuse           bool   // consecutive unknown characters become one token
 	whole          bool   // a word in the vocabulary is one token, regardless of the merges
 	fallback       *byteTokens
@@ -60,13 +60,14 @@ func newBPE(f *modelFile, ids map[string]int32) (*bpe, error) {
 	return m, nil
 }
 
-// symbol is a token in a word's linked list, or none if it has been merged into the one before it.
+// symbol is a token in the linked list that represents a word during BPE. Its id is none once it has been merged
+// into the previous symbol.
 type symbol struct {
 	id, previous, next int32
 	with               merge // the merge with the next symbol; its rank is none if there is no such merge
 }
 
-// encode takes n log n steps for n characters.
+// encode appends the BPE tokens of word to the destination slice. It takes O(n log n) time for n characters.
 func (m *bpe) encode(to []int, word string, w *workspace) []int {
 	if m.whole {
 		if id, ok := m.ids[word]; ok {

@@ -26,7 +26,7 @@ const (
 	classBits = iota
 )
 
-// common has the classes of the characters below U+10000.
+// common is a lookup table of the character classes of all code points below U+10000.
 var common = func() *[1 << 16]class {
 	var table [1 << 16]class
 	k := 0

@@ -9,14 +9,15 @@ import (
 	"github.com/clipperhouse/uax29/v2/graphemes"
 )
 
-// charsmap is SentencePiece's table of replacements: a double-array trie (Aoe 1989) in the layout
-// of Darts-clone, whose values are offsets into texts.
+// charsmap is SentencePiece's precompiled normalization table. It is a double-array trie (Aoe 1989) in the layout
+// of Darts-clone, whose values are offsets of replacement strings in texts.
 type charsmap struct {
 	units []uint32
 	texts string // each ends in a zero byte
 }
 
-// longestReplacement is a limit in bytes, far above the length of any Unicode replacement.
+// longestReplacement is the maximum length in bytes of a replacement string in a charsmap. It is far above the
+// length of any Unicode replacement.
 const longestReplacement = 255
 
 func newCharsmap(file []byte) (*charsmap, error) {
@@ -63,8 +64,9 @@ func (m *charsmap) find(s string) (string, bool) {
 	return "", false
 }
 
-// normalize replaces a grapheme of less than 6 bytes as a whole if it can, and otherwise replaces each character.
-// That is Hugging Face's rule. SentencePiece itself uses the longest match.
+// normalize applies the charsmap's replacements to s. It replaces a grapheme of less than 6 bytes as a whole if it
+// can, and otherwise replaces each character. That is Hugging Face's rule. SentencePiece itself uses the longest
+// match.
 func (m *charsmap) normalize(s string) string {
 	var b strings.Builder
 	b.Grow(len(s))

@@ -102,7 +102,9 @@ func (c *config) decodeConfig(text []byte) error {
 	return c.decodeSpecial(configFile, text, true, c)
 }
 
-// decodeSpecial reads the special tokens from a file, and checks its other keys against the fields of others.
+// decodeSpecial reads the special tokens from text, the contents of the named settings file. They replace tokens
+// already read only if override is set. The file's remaining keys are checked against the fields of the struct
+// others, and an unsupported setting is an error.
 func (c *config) decodeSpecial(name string, text []byte, override bool, others any) error {
 	var all map[string]json.RawMessage
 	if err := json.Unmarshal(text, &all); err != nil {
@@ -165,7 +167,7 @@ func (c *config) class() string { return strings.TrimSuffix(c.Class, "Fast") }
 // specialToken is a token that a settings file gives as a string, or as an object.
 type specialToken addedToken
 
-// UnmarshalJSON accepts either form.
+// UnmarshalJSON accepts a JSON string or an added-token object, and marks the token as special.
 func (s *specialToken) UnmarshalJSON(text []byte) error {
 	var to any = (*addedToken)(s)
 	if text[0] == '"' {

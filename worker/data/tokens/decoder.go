@@ -11,7 +11,8 @@ type decoder struct {
 	strips   int // maximum number of times that strip is removed from the start of the text
 }
 
-// stages gives the required order of a decoder's steps. Steps of stage 0 transform each token independently.
+// stages gives the required order of the step types in a tokenizer.json decoder. Types that are not listed have
+// stage 0, and transform each token independently.
 var stages = map[string]int{"ByteFallback": 1, "ByteLevel": 1, "Fuse": 2, "Strip": 3}
 
 // tidy lists the cleanups that the WordPiece decoder applies to a token and its leading space.

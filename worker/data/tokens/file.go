@@ -10,8 +10,8 @@ import (
 	"github.com/gorun-ml/gorun/internal/settings"
 )
 
-// tokenizerFile is a tokenizer.json. Its truncation and padding lengths are ignored, because transformers also
-// applies them only on request.
+// tokenizerFile is the decoded contents of a tokenizer.json. Its truncation and padding lengths are ignored,
+// because transformers also applies them only on request.
 type tokenizerFile struct {
 	Added         []addedToken               `json:"added_tokens"`
 	Normalizer    *step                      `json:"normalizer"`
@@ -22,10 +22,12 @@ type tokenizerFile struct {
 	Truncation    struct{ Direction string } `json:"truncation"`
 }
 
-// fileKeys are the keys of tokenizer.json that don't change tokens: lengths, offsets, token types and repetitions.
+// fileKeys lists the keys of tokenizer.json that are ignored without a warning, because they don't affect the token
+// IDs. They hold lengths, offsets, token types and redundant values.
 var fileKeys = settings.Rules{Harmless: "version padding max_length strategy stride trim_offsets type_id id tokens str_rep"}
 
-// step is a normalizer, pre-tokenizer, post-processor or decoder, with the settings of all types.
+// step is one stage of the pipeline in a tokenizer.json: a normalizer, pre-tokenizer, post-processor or decoder. It
+// has the fields of all step types, and Type determines which apply.
 type step struct {
 	Type string
 

@@ -7,12 +7,13 @@ import (
 	"strings"
 )
 
-// A model appends the tokens of a word, which is UTF-8 and not empty.
+// A model is a subword tokenization algorithm: BPE, WordPiece or Unigram. Its encode method appends the token IDs
+// of a word, which must be non-empty UTF-8.
 type model interface {
 	encode(to []int, word string, w *workspace) []int
 }
 
-// modelFile is the model in a tokenizer.json.
+// modelFile is the "model" section of a tokenizer.json: the algorithm, its vocabulary and its settings.
 type modelFile struct {
 	Type         string          `json:"type"`
 	Vocabulary   json.RawMessage `json:"vocab"`
@@ -31,7 +32,7 @@ type modelFile struct {
 // mergePair is two tokens that BPE merges.
 type mergePair [2]string
 
-// UnmarshalJSON reads ["a", "b"], or "a b" as older files have it.
+// UnmarshalJSON accepts a BPE merge written as ["a", "b"], or as "a b" in older files.
 func (p *mergePair) UnmarshalJSON(file []byte) error {
 	if file[0] == '[' {
 		return json.Unmarshal(file, (*[2]string)(p))
@@ -76,7 +77,7 @@ func (v *vocabulary) add(token string, id int32) error {
 	return nil
 }
 
-// newModel returns the model that f describes, and fills v.
+// newModel returns the subword model that f describes, and stores its vocabulary in v.
 func newModel(f *modelFile, v *vocabulary) (model, error) {
 	if len(f.Vocabulary) == 0 {
 		return nil, errors.New("has no model with a vocab: want a tokenizer.json as transformers saves it")
@@ -113,11 +114,12 @@ func newModel(f *modelFile, v *vocabulary) (model, error) {
 	}
 }
 
-// byteTokens holds the IDs of <0x00> to <0xFF>, or none where one is missing. They encode text that has no other
-// token.
+// byteTokens holds the IDs of the byte fallback tokens <0x00> to <0xFF>, or none where one is missing. They encode
+// text that has no other token.
 type byteTokens [256]int32
 
-// newByteTokens returns nil for a model without byte fallback.
+// newByteTokens looks up the byte fallback tokens in the vocabulary ids. It returns nil for a model without byte
+// fallback.
 func newByteTokens(f *modelFile, ids map[string]int32) *byteTokens {
 	if !f.ByteFallback {
 		return nil

@@ -66,7 +66,8 @@ func newNormalizer(steps []step) (normalizer, error) {
 	return n, nil
 }
 
-// clean is BERT's first step: it drops control characters and puts spaces around Chinese ones.
+// clean is the first stage of BERT's normalizer. Depending on the step's settings, it drops control characters,
+// turns white space into plain spaces, and puts spaces around Chinese characters.
 func (s *step) clean(text string) string {
 	var b strings.Builder
 	b.Grow(len(text))

@@ -13,8 +13,9 @@ import (
 // object is a JSON object in a tokenizer.json.
 type object = map[string]any
 
-// tokenizer parses a tokenizer.json and applies the settings to it. The changes are written into the tokenizer's
-// JSON, so that a bundle, which contains only that file, tokenizes identically.
+// tokenizer parses a tokenizer.json and applies the overrides from its settings files, such as
+// tokenizer_config.json. The changes are written into the tokenizer's JSON, so that a bundle, which contains only
+// that file, tokenizes identically.
 func (c *config) tokenizer(file []byte) (*Tokenizer, error) {
 	t, f, err := parse(file)
 	if err != nil {
@@ -58,13 +59,14 @@ func (c *config) tokenizer(file []byte) (*Tokenizer, error) {
 	return t, c.verify(t, f)
 }
 
-// generic reports whether transformers uses the steps of tokenizer.json unchanged. Its model-specific classes build
-// the steps from the settings.
+// generic reports whether the settings name a generic transformers tokenizer class, which uses the pipeline of
+// tokenizer.json unchanged. Model-specific classes build the pipeline from the settings instead.
 func (c *config) generic() bool {
 	return c.class() == "PreTrainedTokenizer" || c.class() == "TokenizersBackend"
 }
 
-// steps returns the steps of tokenizer.json that the settings change, by their keys.
+// steps returns replacements for the sections of tokenizer.json that the settings override, keyed by section name,
+// such as "normalizer". parts holds the file's original sections.
 func (c *config) steps(f *tokenizerFile, parts map[string]json.RawMessage) object {
 	changed := object{}
 	if c.generic() {
@@ -114,7 +116,8 @@ func (c *config) steps(f *tokenizerFile, parts map[string]json.RawMessage) objec
 	return changed
 }
 
-// setInSteps sets a key in each step of a type, also within a Sequence, and reports whether that changed any.
+// setInSteps sets key to value in every tokenizer.json step of type kind under the JSON value node, including those
+// nested in a Sequence. It reports whether any step changed.
 func setInSteps(node any, kind, key string, value any) (changed bool) {
 	var children []any
 	switch node := node.(type) {

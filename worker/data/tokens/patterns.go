@@ -5,11 +5,12 @@ import (
 	"unicode/utf8"
 )
 
-// A scanner returns the byte length of the first piece of a non-empty text.
+// A scanner is a pre-tokenization rule. Given a non-empty text, it returns the length in bytes of the first piece
+// to split off.
 type scanner func(s string) int
 
-// patterns maps the supported regular expressions to hand-written scanners. They use lookahead, which package
-// regexp lacks.
+// patterns maps the supported pre-tokenizer regular expressions to hand-written scanners. The expressions use
+// lookahead, which package regexp lacks.
 var patterns = map[string]scanner{
 	`'s|'t|'re|'ve|'m|'ll|'d| ?\p{L}+| ?\p{N}+| ?[^\s\p{L}\p{N}]+|\s+(?!\S)|\s+`: scanGPT2,
 
@@ -18,7 +19,7 @@ var patterns = map[string]scanner{
 	`(?i:'s|'t|'re|'ve|'m|'ll|'d)|[^\r\n\p{L}\p{N}]?\p{L}+|\p{N}| ?[^\s\p{L}\p{N}]+[\r\n]*|\s*[\r\n]+|\s+(?!\S)|\s+`: scanLlama(1),
 }
 
-// kinds is the set of classes that the patterns distinguish. A character is in at most one.
+// kinds is the set of character classes that the pre-tokenizer patterns distinguish. A character is in at most one.
 const kinds = letter | number | space
 
 func scanGPT2(s string) int {
@@ -88,7 +89,8 @@ func spaces(s string, end int) int {
 	return end
 }
 
-// scanRuns cuts where the classes in mask change, and around each character of the classes in alone.
+// scanRuns returns a scanner that splits a text wherever the character classes in mask change. Each character of
+// the classes in alone becomes a separate piece.
 func scanRuns(mask, alone class) scanner {
 	return func(s string) int {
 		c, size := head(s)
@@ -99,7 +101,7 @@ func scanRuns(mask, alone class) scanner {
 	}
 }
 
-// scanBefore cuts before each occurrence of sign.
+// scanBefore returns a scanner that splits a text before each occurrence of sign.
 func scanBefore(sign string) scanner {
 	return func(s string) int {
 		if i := strings.Index(s[1:], sign); i >= 0 {
@@ -109,7 +111,7 @@ func scanBefore(sign string) scanner {
 	}
 }
 
-// scanBeforeRuns cuts before each run of sign.
+// scanBeforeRuns returns a scanner that splits a text before each run of consecutive occurrences of sign.
 func scanBeforeRuns(sign string) scanner {
 	return func(s string) int {
 		rest := strings.TrimLeft(s, sign)

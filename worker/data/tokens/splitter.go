@@ -13,7 +13,8 @@ type splitter struct {
 	bytes bool // words are passed to the model in the byte-level alphabet
 }
 
-// cut is one splitting pass. It runs on each piece that the previous passes produced.
+// cut is one pass of the pre-tokenizer, which optionally rewrites a text and splits it. It runs on each piece that
+// the previous passes produced.
 type cut struct {
 	change func(piece string, first bool) string // optional; first is set for the first piece of the text
 	scan   scanner                               // optional
@@ -116,8 +117,8 @@ func ensurePrefix(s, prefix string) string {
 	return prefix + s
 }
 
-// metaspace returns the character that replaces a space, and the scheme that selects which pieces get it as a
-// prefix.
+// metaspace returns the settings of a Metaspace step: the character that replaces a space, and the prepend scheme
+// (always, first or never) that selects which pieces get it as a prefix.
 func (s *step) metaspace() (sign, scheme string, err error) {
 	scheme = cmp.Or(s.PrependScheme, "always")
 	switch {

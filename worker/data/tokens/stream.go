@@ -63,7 +63,8 @@ func (s *Stream) Add(token int) string {
 	return s.Flush() + s.stripped(text)
 }
 
-// Flush ends the text: the bytes of an unfinished character become U+FFFD.
+// Flush returns the text for any bytes that the Stream still holds. Call it after the last token. The bytes of an
+// incomplete character become U+FFFD.
 func (s *Stream) Flush() string {
 	if s.t.decoder.bytes {
 		return s.stripped(s.characters(true))

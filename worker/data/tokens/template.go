@@ -11,7 +11,7 @@ type template []templatePart
 
 // templatePart is a placeholder for a text, or a list of special tokens.
 type templatePart struct {
-	text    int // 0 or 1, or none
+	text    int // index of the text, 0 or 1; none for special tokens
 	special []int
 }
 
@@ -20,10 +20,10 @@ type templateItem struct {
 	Sequence, SpecialToken *struct{ ID string }
 }
 
-// namedID is a special token of the file: ["text", id].
+// namedID holds the ID of a post-processor's special token, which tokenizer.json writes as ["text", id].
 type namedID []int
 
-// UnmarshalJSON keeps the id.
+// UnmarshalJSON decodes ["text", id], and keeps only the ID.
 func (n *namedID) UnmarshalJSON(file []byte) error {
 	*n = namedID{none}
 	return json.Unmarshal(file, &[2]any{new(string), &(*n)[0]})
@@ -91,7 +91,8 @@ func (s *step) template(items []templateItem, texts int) (template, error) {
 	return t, nil
 }
 
-// fill appends the template with the tokens of its texts.
+// fill appends the template's token IDs to the destination slice, substituting a and b for the first and second
+// text.
 func (t template) fill(to, a, b []int) []int {
 	for _, p := range t {
 		switch p.text {

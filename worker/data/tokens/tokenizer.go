@@ -90,7 +90,8 @@ func (t *Tokenizer) Plain(text string) []int {
 	return tokens
 }
 
-// word appends a word's tokens, and caches them.
+// word appends the token IDs of one pre-tokenized word to the destination slice. It caches the result for short
+// words in w.
 func (t *Tokenizer) word(to []int, word string, w *workspace) []int {
 	if known, ok := w.words[word]; ok {
 		return append(to, known...)

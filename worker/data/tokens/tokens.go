@@ -76,7 +76,8 @@ func (w window) Len() int       { return (w.Tokens.Len()-1-w.Length)/w.Step + 1 
 func (w window) Width() int     { return w.Length }
 func (w window) String() string { return w.Tokens.Name }
 
-// badToken is a permanent error, which a restart would hit again.
+// badToken wraps the error for a token ID that is outside the vocabulary. It is permanent, so a restart would hit
+// it again.
 type badToken struct{ error }
 
 // BadInput returns true, so that the job fails without a restart.

@@ -22,7 +22,7 @@ type unigram struct {
 	fallback *byteTokens
 }
 
-// scored is a token of the file: ["text", score].
+// scored is an entry of a Unigram vocabulary, which tokenizer.json writes as ["text", score].
 type scored struct {
 	text  string
 	score float64

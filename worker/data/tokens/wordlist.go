@@ -44,7 +44,8 @@ func (c *config) namesBERT() bool {
 	return c.class() == "BertTokenizer" || c.class() == "DistilBertTokenizer"
 }
 
-// bertNormalizer returns the normalizer that this class builds from the settings, with transformers' defaults.
+// bertNormalizer returns the tokenizer.json normalizer that transformers' BertTokenizer builds from the settings,
+// with its defaults.
 func (c *config) bertNormalizer() object {
 	return object{
 		"type": "BertNormalizer", "clean_text": true, "handle_chinese_chars": or(c.Chinese, true),

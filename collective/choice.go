@@ -43,7 +43,8 @@ func (c *selector) init(w topology.World, links *topology.Links, forced string, 
 	return err
 }
 
-// algorithm returns the ID of the algorithm for an operation of the given kind and size.
+// algorithm returns the ID of the algorithm to use for a collective operation of kind k on the given number of
+// bytes.
 func (c *selector) algorithm(k kind, bytes int) uint8 {
 	if k == allReduce && c.forced != 0 {
 		return c.forced
@@ -72,7 +73,8 @@ func (c *selector) choose(k kind, class int) uint8 {
 	return topology.Select(c.world, topology.Collective{Kind: k.contract()}, int64(bytes), c.links).ID
 }
 
-// linksOf returns the default cost model for w, for use when the caller provides none.
+// linksOf returns the default network cost model for world w: loopback if all ranks are on one host, otherwise 10
+// Gbit/s Ethernet.
 func linksOf(w topology.World) topology.Links {
 	if len(w.ByHost()) == 1 {
 		return topology.Loopback()
@@ -80,7 +82,8 @@ func linksOf(w topology.World) topology.Links {
 	return topology.TenGigabit()
 }
 
-// plan builds the given rank's plan for an operation.
+// plan builds one rank's plan (its schedule of sends and receives) for the operation kind, algorithm and root in
+// key.
 func (c *selector) plan(key programKey, rank int) topology.Plan {
 	if key.kind == barrier {
 		return topology.Barrier(c.world, rank)

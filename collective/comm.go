@@ -27,8 +27,9 @@ import (
 type Options struct {
 	// Lanes is the number of operations that can run concurrently (default 4).
 	Lanes int
-	// Tracks is the maximum number of concurrent step sequences in one operation's plan (default 4). Each track of
-	// each lane needs its own connection to a peer, and a mesh provides 62 per peer.
+	// Tracks is the maximum number of tracks in one operation's plan (default 4). A track is a sequence of send and
+	// receive steps that runs concurrently with the plan's other tracks. Each track of each lane needs its own
+	// connection to a peer, and a mesh provides 62 per peer.
 	Tracks int
 	// GroupLanes is the number of lanes in communicators created by Sub (default 2, at most Lanes).
 	GroupLanes int
@@ -68,7 +69,7 @@ type Comm struct {
 	group   uint64 // group ID; 0 for the communicator of all ranks
 	used    uint64 // bit set of the transport lanes in use
 	shares  bool   // all ranks share memory
-	tick    uint32 // initial tick of the shared-memory boards
+	tick    uint32 // initial value of the clocks that synchronize shared-memory operations (see transport.Board)
 	lanes   []*Lane
 	choice  selector
 	closing sync.Once
@@ -94,8 +95,8 @@ func New(m transport.Mesh, w topology.World, rank int, o Options) *Comm {
 	return newComm(core, o, w, ranks, rank, 0, start{lane: findLanes(freeLanes, need)})
 }
 
-// start holds the initial state that the ranks of a communicator agree on: its first transport lane, and a tick
-// that no rank's clock on those lanes' boards has passed.
+// start holds the initial state that the ranks of a new communicator agree on: its first transport lane, and the
+// initial tick of its shared-memory clocks (see transport.Board). No rank's clock on those lanes is past that tick.
 type start struct {
 	lane int
 	tick uint32
@@ -129,10 +130,10 @@ func (c *Comm) Size() int { return len(c.ranks) }
 // World returns the placement of the communicator's ranks on hosts.
 func (c *Comm) World() topology.World { return c.world }
 
-// Lanes returns the number of lanes.
+// Lanes returns the number of lanes, which is the number of operations that c can run concurrently.
 func (c *Comm) Lanes() int { return len(c.lanes) }
 
-// Lane returns lane i.
+// Lane returns lane i of the communicator, for 0 <= i < c.Lanes(). Operations on different lanes run concurrently.
 func (c *Comm) Lane(i int) *Lane { return c.lanes[i] }
 
 // Alloc returns zeroed memory that is shared with the other ranks on this host, if the transport supports that.

@@ -38,18 +38,19 @@ const (
 	stagings
 )
 
-// A trial holds the timings for one operation kind and size class.
+// A trial holds the measured speed of cached and of non-temporal copies, for one operation kind and size class.
 type trial struct {
 	begun int
 	least [2]float64 // best seconds per byte, with cached and with non-temporal stores
 }
 
 const (
-	tries       = 4   // timed operations per method
+	tries       = 4   // timed operations per copy method in one trial
 	trialPeriod = 256 // operations between the starts of two trials
 )
 
-// next reports whether the next operation bypasses the cache, and whether it should be timed.
+// next reports whether the next operation should copy with non-temporal stores (past), and whether it should be
+// timed (trying).
 func (t *trial) next() (past, trying bool) {
 	turn := t.begun % trialPeriod
 	t.begun++
@@ -62,7 +63,7 @@ func (t *trial) next() (past, trying bool) {
 	return t.least[1] < t.least[0], false
 }
 
-// add records the time of an operation.
+// add records the seconds per byte of a timed operation. past is true if the operation used non-temporal stores.
 func (t *trial) add(past bool, perByte float64) {
 	way := &t.least[0]
 	if past {
@@ -71,7 +72,8 @@ func (t *trial) add(past bool, perByte float64) {
 	*way = min(*way, perByte)
 }
 
-// begin starts an operation on vectors of the given size.
+// begin selects the copy method for an operation on vectors of the given size, and starts the timer if the
+// operation is part of a trial.
 func (c *copyTuner) begin(kind staging, bytes int) {
 	t := &c.trials[kind][bits.Len(uint(bytes))]
 	past, trying := t.next()
@@ -103,7 +105,7 @@ func (c *copyTuner) end() {
 	}
 }
 
-// put copies src to dst, where other ranks will read it.
+// put copies src to dst, which other ranks will read, with the kind of stores that begin selected.
 func (c *copyTuner) put(dst, src []byte) {
 	if c.past {
 		kernels.Stream(dst, src)

@@ -8,16 +8,17 @@ import (
 	"github.com/gorun-ml/gorun/collective/transport"
 )
 
-// The transport's quiet lanes are shared by all communicators of a mesh. Every other lane is assigned to at most
-// one communicator, so that traffic of different communicators never mixes.
+// The transport's two quiet lanes (see transport.QuietLane) are shared by all communicators of a mesh: one carries
+// watchdog reports, and the other negotiates new process groups. Every other lane is assigned to at most one
+// communicator, so that traffic of different communicators never mixes.
 const (
 	watchLane = transport.QuietLane
 	groupLane = transport.QuietLane + 1
 	freeLanes = ^uint64(1<<watchLane | 1<<groupLane)
 )
 
-// core is the state that a communicator shares with its groups: the mesh, its first failure, and the allocation of
-// transport lanes.
+// core is the state that a communicator shares with the process groups created from it: the mesh, its first
+// failure, and the allocation of transport lanes.
 type core struct {
 	mesh  transport.Mesh
 	rank  int // mesh rank
@@ -29,8 +30,8 @@ type core struct {
 	mu    sync.Mutex
 	cause error  // the first failure
 	free  uint64 // bit set of the transport lanes unused on this rank
-	epoch uint64 // highest epoch of any group that this rank has joined
-	tick  uint32 // latest tick of this rank's clocks on released lanes
+	epoch uint64 // highest epoch (a counter that makes group IDs unique) of any group that this rank has joined
+	tick  uint32 // latest tick of this rank's shared-memory clocks on released lanes
 
 	grouping sync.Mutex // serializes group creation
 }
@@ -53,7 +54,7 @@ func (c *core) fail(err error) error {
 	return cause
 }
 
-// failed returns the first failure, or nil.
+// failed returns the first failure of any operation on the mesh, or nil.
 func (c *core) failed() error {
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -85,14 +86,15 @@ func (c *core) release(lanes uint64) {
 	c.mu.Unlock()
 }
 
-// passed records the final tick of a lane that is being released.
+// passed records the final tick of the shared-memory clock of a lane that is being released. A communicator that
+// reuses the lane starts no earlier than that tick.
 func (c *core) passed(tick uint32) {
 	c.mu.Lock()
 	c.tick = later(c.tick, tick)
 	c.mu.Unlock()
 }
 
-// later returns the later of two ticks, allowing for wraparound.
+// later returns the later of two ticks of a shared-memory clock, allowing for wraparound.
 func later(a, b uint32) uint32 {
 	if int32(b-a) > 0 {
 		return b

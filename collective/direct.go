@@ -114,7 +114,7 @@ func (s *shared) broadcast(tag transport.Tag, x []byte, root int) error {
 	return s.finish(len(x))
 }
 
-// reduce reduces bytes [lo, hi) of all sources into dst.
+// reduce reduces bytes [lo, hi) of every rank's input (s.sources) into dst.
 func (s *shared) reduce(f *reducer, dst []byte, lo, hi int) {
 	f.into(dst, s.sources[0][lo:hi], s.sources[1][lo:hi])
 	for _, src := range s.sources[2:] {
@@ -137,7 +137,7 @@ func reducerFor(x kernels.Vector, op kernels.Op) reducer {
 	return reducer{x.Type, op, kernels.Folder(op, x.Type), kernels.IntoFolder(op, x.Type)}
 }
 
-// fold reduces all sources into x.
+// fold reduces the whole of every rank's input (s.sources) into x.
 func (s *shared) fold(x kernels.Vector, op kernels.Op) {
 	f := reducerFor(x, op)
 	for lo := 0; lo < len(x.Bytes); lo += blockBytes {

@@ -7,7 +7,8 @@ import (
 	"github.com/gorun-ml/gorun/collective/transport"
 )
 
-// A disagreement is a transport.ErrMismatch with a human-readable explanation.
+// A disagreement is the error for ranks that called different operations. It wraps a transport.ErrMismatch with a
+// human-readable explanation.
 type disagreement struct {
 	text string
 	err  error // the transport's error
@@ -41,7 +42,8 @@ func explain(err error, look func(m *transport.MismatchError) (where, note strin
 	return err
 }
 
-// differ describes how the operations of two ranks differ.
+// differ returns an error message that describes how the operations of the two ranks in m differ. where names the
+// lane and may be empty.
 func differ(where string, m *transport.MismatchError) string {
 	a, want, b, got := m.Self, m.Want, m.Peer, m.Got
 	mine, theirs := describe(want), describe(got)

@@ -5,9 +5,9 @@ import (
 	"github.com/gorun-ml/gorun/topology"
 )
 
-// drive executes the program on the caller's goroutine. Each track has a send cursor and a receive cursor, and
-// drive advances each in turn as far as it can without blocking. Only when no cursor makes progress does it block,
-// on all of them at once.
+// drive executes the current program (a compiled plan) on the caller's goroutine. Each track has a send cursor and
+// a receive cursor, and drive advances each in turn as far as it can without blocking. Only when no cursor makes
+// progress does it block, on all of them at once.
 //
 //	send     ──p0──p1──┤ waits until the data to send has been received, or for buffer space
 //	receive  ──p0──┤     waits for data, or until the data it overwrites has been sent
@@ -47,8 +47,8 @@ func (e *executor) drive() fault {
 	}
 }
 
-// wait blocks until one of the active flows can make progress. At least one cursor is waiting for a flow rather
-// than for another cursor, because plans have no cyclic dependencies.
+// wait blocks until one of the connections with a transfer in progress can send or receive more. At least one
+// cursor is waiting for a connection rather than for another cursor, because plans have no cyclic dependencies.
 func (e *executor) wait() error {
 	e.waiting.Reset()
 	for t := range e.prog.tracks {
@@ -63,7 +63,8 @@ func (e *executor) wait() error {
 	return e.prog.waiter.Wait(&e.waiting)
 }
 
-// waited returns the step to report when a wait fails, preferring a blocked receive to a blocked send.
+// waited returns the index of the plan step to name in the error when executor.wait fails. It prefers a blocked
+// receive to a blocked send.
 func (e *executor) waited() (step int) {
 	for t := range e.prog.tracks {
 		switch turn := &e.tracks[t]; {
@@ -76,13 +77,13 @@ func (e *executor) waited() (step int) {
 	return step
 }
 
-// trackState is the progress of one track.
+// trackState is the executor's progress through one track, which is one of a plan's concurrent sequences of steps.
 type trackState struct {
 	out, in cursor
 	scratch []byte // received data that cannot be reduced into place yet
 }
 
-// A cursor is the progress of a track in one direction.
+// A cursor is the executor's position in either the sends or the receives of one track of a plan.
 type cursor struct {
 	step int
 	at   uint64         // position reached; see mark
@@ -100,8 +101,8 @@ type cursor struct {
 	held      bool // the piece has arrived but is not reduced yet
 }
 
-// mark encodes a position in one direction of a track: all earlier steps and the given bytes of step are complete.
-// The end of a step is encoded as the start of the next.
+// mark encodes a cursor position as one comparable integer: all steps before step are complete, and so are the
+// given bytes of step itself. The end of a step is encoded as the start of the next.
 func mark(step, bytes int) uint64 { return uint64(step)<<40 | uint64(bytes) }
 
 // nextStep advances the cursor to the next step.
@@ -111,13 +112,14 @@ func (c *cursor) nextStep() {
 	c.at = mark(c.step, 0)
 }
 
-// reached reports whether c satisfies dependency w for the piece that ends at byte hi. An empty message, as in a
-// barrier, depends on the whole step.
+// reached reports whether cursor c has advanced far enough to satisfy dependency w, so that the opposite direction
+// may transfer its message up to byte hi. An empty message, as in a barrier, depends on the whole step.
 func (c *cursor) reached(w dependency, hi int) bool {
 	return w.step < 0 || c.step > w.step || hi > 0 && c.at >= w.mark(hi)
 }
 
-// passed reports whether the referenced steps of other tracks are complete.
+// passed reports whether all the steps in refs, which belong to other tracks of the plan, have finished sending and
+// receiving.
 func (e *executor) passed(refs []topology.Ref) bool {
 	for _, r := range refs {
 		if t := &e.tracks[r.Track]; t.out.step <= r.Step || t.in.step <= r.Step {
@@ -127,7 +129,8 @@ func (e *executor) passed(refs []topology.Ref) bool {
 	return true
 }
 
-// push sends as much of one piece as it can without blocking. It reports whether it made progress.
+// push sends as much of track t's current message piece (one frame) as it can without blocking. It reports whether
+// it made progress.
 func (e *executor) push(t *trackState, steps []step) (bool, error) {
 	c := &t.out
 	c.flow = nil
@@ -183,7 +186,8 @@ func (e *executor) push(t *trackState, steps []step) (bool, error) {
 	return true, nil
 }
 
-// pull receives as much of one piece as has arrived. It reports whether it made progress.
+// pull receives as much of track t's current message piece (one frame) as has arrived. It reports whether it made
+// progress.
 func (e *executor) pull(t *trackState, steps []step) (bool, error) {
 	c := &t.in
 	c.flow = nil
@@ -235,8 +239,9 @@ func (e *executor) pull(t *trackState, steps []step) (bool, error) {
 	return true, nil
 }
 
-// place chooses the destination of the next piece: its final position, or scratch memory if the data at that
-// position has not been sent yet. It returns false if the piece must wait instead.
+// place chooses where the next incoming piece of step s's message is received: at its final position in the vector,
+// or in scratch memory if the data at that position has not been sent yet. It returns false if the piece must wait
+// instead.
 func (e *executor) place(t *trackState, s *step) bool {
 	c := &t.in
 	c.piece, c.fold, c.inScratch = c.pieces.bytes(), e.folding(s), false
@@ -253,8 +258,8 @@ func (e *executor) place(t *trackState, s *step) bool {
 	return true
 }
 
-// commit reduces data from scratch memory into its final position. It returns false if the data at that position
-// has not been sent yet.
+// commit reduces data that step s received into scratch memory into its final position in the vector. It returns
+// false if the data at that position has not been sent yet.
 func (e *executor) commit(t *trackState, s *step) bool {
 	c := &t.in
 	to, last := c.pieces.bytes(), true
@@ -274,7 +279,7 @@ func (e *executor) commit(t *trackState, s *step) bool {
 	return true
 }
 
-// arrived advances c past a piece that has been received.
+// arrived advances the receive cursor c past the message piece that has just been received.
 func (e *executor) arrived(c *cursor) {
 	c.busy = false
 	if !c.whole {
@@ -285,7 +290,8 @@ func (e *executor) arrived(c *cursor) {
 	}
 }
 
-// room returns scratch memory. The contents are preserved unless the buffer must grow.
+// room returns the track's scratch buffer with the given length. The contents are preserved unless the buffer must
+// grow.
 func (t *trackState) room(bytes int) []byte {
 	if cap(t.scratch) < bytes {
 		t.scratch = make([]byte, bytes)

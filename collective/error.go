@@ -8,7 +8,7 @@ import (
 	"github.com/gorun-ml/gorun/kernels"
 )
 
-// An Error describes a failed operation.
+// An Error describes a failed collective operation or [Pipe] transfer.
 type Error struct {
 	Operation string // kind and sequence number, such as "all-reduce 17"
 	Name      string // optional label from the caller, such as "bucket conv2.w"

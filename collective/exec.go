@@ -10,8 +10,8 @@ import (
 // [topology.Piece] chooses the size for each message.
 const PieceBytes = 256 << 10
 
-// An executor runs the programs of one lane, one at a time, on the caller's goroutine. It allocates its buffers on
-// first use and then reuses them.
+// An executor runs the programs (compiled plans) of one lane, one at a time, on the caller's goroutine. It
+// allocates its buffers on first use and then reuses them.
 type executor struct {
 	pumps pumps // adapters for connections that have only blocking calls
 
@@ -25,13 +25,15 @@ type executor struct {
 	waiting transport.Waiting
 }
 
-// A fault records the step at which a run failed, and the error.
+// A fault is the result of running an operation: its error, which is nil on success, and the index of the plan step
+// that failed, or -1 for a failure outside any step.
 type fault struct {
 	step int
 	err  error
 }
 
-// run executes prog on the views. After a failure, the views may remain in use until pumps.settle returns.
+// run executes the compiled plan prog on the operation's buffers, views. If every is set, empty messages are sent
+// too. After a failure, the buffers may remain in use until pumps.settle returns.
 func (e *executor) run(prog *program, tag transport.Tag, fold transport.Fold, every bool, views [2]view) fault {
 	e.prog, e.tag, e.fold, e.every, e.views = prog, tag, fold, every, views
 	f := e.drive()

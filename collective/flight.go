@@ -26,8 +26,8 @@ type Flown struct {
 // flightEntries is the maximum number of operations that Flight returns.
 const flightEntries = 256
 
-// A span holds the start and end of an operation, relative to the start of the watchdog. It is stored next to the
-// operation's tag, so recording it costs only two clock reads.
+// A span holds the start and end times of an operation for the flight recorder, relative to the start of the
+// watchdog. It is stored next to the operation's tag, so recording it costs only two clock reads.
 type span struct {
 	begun, ended time.Duration
 	step         int64
@@ -57,7 +57,8 @@ func (c *Comm) Flight() []Flown {
 	return all[max(0, len(all)-flightEntries):]
 }
 
-// flown appends the operations in r to all.
+// flown appends a flight recorder entry to all for each operation that r remembers. began is the time that r's
+// timestamps are relative to.
 func (r *record) flown(all []Flown, began time.Time) []Flown {
 	r.mu.Lock()
 	defer r.mu.Unlock()

@@ -8,7 +8,7 @@ import (
 	"github.com/gorun-ml/gorun/kernels"
 )
 
-// Named is a vector with a name, which is used in error messages.
+// Named is a vector with a name, as passed to [Comm.AllReduceAll]. The name appears in error messages.
 type Named struct {
 	Name string
 	kernels.Vector
@@ -57,7 +57,8 @@ func (x *Named) reduction(op kernels.Op, hash uint16) call {
 	return call{kind: allReduce, typ: x.Type, op: op, size: len(x.Bytes), hash: hash, name: x.Name}
 }
 
-// reduceShort fuses and all-reduces the short vectors in a prefix of xs. It returns the length of the prefix.
+// reduceShort copies the small vectors (up to shortBytes) in a prefix of xs into the fusion buffer and all-reduces
+// them as one operation. It returns the length of the prefix. like is the signature of all vectors in the call.
 func (l *Lane) reduceShort(xs []Named, op kernels.Op, like uint16) (n int, err error) {
 	if l.pack == nil {
 		if l.pack, err = l.comm.Alloc(packBytes); err != nil {

@@ -128,8 +128,9 @@ func (l *Lane) Scatter(dst, src kernels.Vector, root int) error {
 	return l.end(&c, tag, f)
 }
 
-// partial returns the view for a rank that holds only its own part of a buffer. The view is backed by that part, or
-// by scratch memory if the plan makes the rank forward other ranks' parts.
+// partial returns the buffer view for a non-root rank in a gather or scatter, which holds only its own part of the
+// full vector. The view is backed by that part, or by scratch memory if the plan makes the rank forward other
+// ranks' parts.
 func (l *Lane) partial(prog *program, own kernels.Vector) view {
 	rank := l.comm.rank
 	v := view{data: own.Bytes, count: l.comm.Size() * own.Len(), chunks: prog.chunks, size: own.Type.Size()}

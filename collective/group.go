@@ -31,8 +31,8 @@ func (c *Comm) Sub(ranks []int) (*Comm, error) {
 	return c.join("group of "+ranksText(ranks), members, me, w, o)
 }
 
-// join creates a communicator for members, which are mesh ranks. The caller is members[me]. Errors are prefixed
-// with what.
+// join creates the communicator of a process group. members lists the group's mesh ranks, and the caller is
+// members[me]. The string what describes the group and is the prefix of errors.
 func (c *Comm) join(what string, members []int, me int, w topology.World, o Options) (*Comm, error) {
 	c.core.grouping.Lock()
 	defer c.core.grouping.Unlock()
@@ -90,12 +90,13 @@ func (c *Comm) worldOf(ranks []int) (w topology.World, number []int) {
 var errNoRoom = errors.New("the members have no free connections in common; " +
 	"close unused groups, or reduce Options.GroupLanes or Options.Tracks")
 
-// noLane is sent in place of a lane number if no common range of lanes is free.
+// noLane is sent in place of a lane number, while a new group is negotiated, if its members have no range of free
+// transport lanes in common.
 const noLane = 1 << 8
 
-// agree negotiates the resources for a new group: n consecutive transport lanes that are free on every member, the
-// initial tick for them, and an epoch that no member has used. The first member collects the state of the others
-// and decides.
+// agree negotiates the resources for a new process group: n consecutive transport lanes that are free on every
+// member, the initial tick of their shared-memory clocks, and an epoch (the unique part of the group ID) that no
+// member has used. The first member collects the state of the other members and decides.
 func (c *core) agree(members []int, n int) (at start, epoch uint64, err error) {
 	c.mu.Lock()
 	free, epoch, tick := c.free, c.epoch+1, c.tick

@@ -41,13 +41,13 @@ type programKey struct {
 	root int
 }
 
-// recent caches the most recently used program.
+// recent caches the program (compiled plan) that a lane used last, to save a map lookup.
 type recent struct {
 	key  programKey
 	prog *program
 }
 
-// A call holds the arguments of one operation.
+// A call holds the arguments of one collective operation.
 type call struct {
 	kind kind
 	typ  kernels.Type
@@ -123,7 +123,7 @@ func (l *Lane) sharing(c *call) bool {
 	return l.comm.shares && (c.algo == sharedAlgorithm || c.kind == barrier)
 }
 
-// share initializes l.shared on first use.
+// share creates the lane's state for shared-memory operations, l.shared, on first use.
 func (l *Lane) share() error {
 	if l.shared != nil {
 		return nil
@@ -145,7 +145,8 @@ func (l *Lane) end(c *call, tag transport.Tag, f fault) error {
 	return l.wrap(c, tag, f)
 }
 
-// explain adds a readable description to a mismatch error, using the lane's history.
+// explain adds a readable description to err if it reports that ranks called different operations. It uses the
+// lane's record of recent operations.
 func (l *Lane) explain(tag transport.Tag, err error) error {
 	return explain(err, func(m *transport.MismatchError) (where, note string) {
 		self := l.comm.core.rank
@@ -168,7 +169,8 @@ func (l *Lane) explain(tag transport.Tag, err error) error {
 	})
 }
 
-// where identifies the lane in an error message.
+// where returns a phrase that identifies the lane in an error message, such as " on lane 2". It is empty for lane 0
+// of the communicator of all ranks.
 func (l *Lane) where() string {
 	s := ""
 	if l.number != 0 {
@@ -219,7 +221,8 @@ func (l *Lane) room(bytes int) []byte {
 	return l.scratch[:bytes]
 }
 
-// cut converts element counts to byte offsets. The result is valid until the lane's next operation.
+// cut converts the element counts of consecutive chunks to byte offsets, for elements of size bytes. The result is
+// stored in l.cuts[i] and is valid until the lane's next operation.
 func (l *Lane) cut(i int, counts []int, size int) []int {
 	cuts := append(l.cuts[i][:0], 0)
 	for _, n := range counts {
@@ -229,8 +232,8 @@ func (l *Lane) cut(i int, counts []int, size int) []int {
 	return cuts
 }
 
-// close shuts down the lane. It returns the final tick of the lane's board, and whether the transport lanes can be
-// reused.
+// close shuts down the lane. It returns the final tick of the lane's shared-memory clock, and whether its transport
+// lanes can be reused.
 func (l *Lane) close() (tick uint32, free bool) {
 	l.queue.close()
 	l.mu.Lock()

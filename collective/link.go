@@ -19,7 +19,8 @@ type link struct {
 
 var linkTag = transport.Tag{Kind: uint8(watching)}
 
-// send sends a report unless this side has left. Errors are ignored here because they also fail the mesh.
+// send sends a watchdog report to the peer, unless this side has already sent its goodbye. Errors are ignored here
+// because they also fail the mesh.
 func (l *link) send(r report) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -29,7 +30,7 @@ func (l *link) send(r report) {
 	}
 }
 
-// leave tells the peer that this side will send no more reports.
+// leave sends the goodbye message, which tells the peer that this side will send no more watchdog reports.
 func (l *link) leave() {
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -57,7 +58,8 @@ func (l *link) connect(conn transport.Conn) {
 	}
 }
 
-// listen handles the peer's reports until the peer leaves or the mesh closes.
+// listen connects link l and handles the watchdog reports that arrive on it, until the peer sends its goodbye or
+// the mesh closes.
 func (w *watchdog) listen(l *link) {
 	conn, err := w.core.mesh.Conn(l.peer, watchLane)
 	if err != nil {

@@ -9,7 +9,8 @@ import (
 	"github.com/gorun-ml/gorun/topology"
 )
 
-// kind identifies the type of an operation. Its values are part of the wire format.
+// kind identifies the type of an operation, such as all-reduce or broadcast. Its values are part of the wire
+// format.
 type kind uint8
 
 const (
@@ -58,7 +59,7 @@ func (k kind) shared() bool {
 	return false
 }
 
-// contract returns the corresponding topology.Kind.
+// contract returns the topology.Kind whose plans implement operations of kind k.
 func (k kind) contract() topology.Kind {
 	switch k {
 	case reduceScatter:

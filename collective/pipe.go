@@ -29,7 +29,7 @@ type Pipe struct {
 	closed bool
 }
 
-// pipeEnd is one direction of a pipe.
+// pipeEnd is the state of the sending or the receiving side of a Pipe.
 type pipeEnd struct {
 	kind   kind
 	peer   int // mesh rank
@@ -107,7 +107,7 @@ func (p *Pipe) Send(x kernels.Vector) error {
 	return nil
 }
 
-// work sends the queued messages.
+// work runs on the pipe's background goroutine and sends the messages that Send has queued.
 func (p *Pipe) work() {
 	for x := range p.queue {
 		_ = p.move(&p.out, x) // the mesh records a failure, and later calls return it
@@ -130,7 +130,7 @@ func (p *Pipe) Flush() error {
 	return p.wrap(&p.out, kernels.Vector{}, p.core.failed())
 }
 
-// move sends or receives one message, piece by piece.
+// move sends or receives one message on the given end of the pipe, in frames of at most PieceBytes.
 func (p *Pipe) move(end *pipeEnd, x kernels.Vector) (err error) {
 	if err := p.core.failed(); err != nil {
 		return err
@@ -154,7 +154,7 @@ func (p *Pipe) move(end *pipeEnd, x kernels.Vector) (err error) {
 	return nil
 }
 
-// fail closes the mesh and returns its first failure.
+// fail closes the mesh because of err, and returns the mesh's first failure.
 func (p *Pipe) fail(err error) error {
 	return p.core.fail(explain(err, func(*transport.MismatchError) (where, note string) { return "", "" }))
 }

@@ -124,8 +124,8 @@ func native(c transport.Conn) transport.Flow {
 	return f
 }
 
-// flow sets the flows of all steps by calling of on their connections. It returns false if a connection has no
-// flow.
+// flow sets the non-blocking transport.Flow of every step's connections, using the given function to convert each
+// connection. It returns false if that function returns nil for any of them.
 func (g *program) flow(of func(transport.Conn) transport.Flow) (all bool) {
 	for _, steps := range g.tracks {
 		for k := range steps {
@@ -144,7 +144,7 @@ func (g *program) flow(of func(transport.Conn) transport.Flow) (all bool) {
 	return true
 }
 
-// span extends g.touch to cover s.
+// span extends the range of chunks that the program touches, g.touch, to cover s.
 func (g *program) span(s topology.Span) {
 	if s.Hi <= s.Lo {
 		return
@@ -153,7 +153,8 @@ func (g *program) span(s topology.Span) {
 	t.lo, t.hi = min(t.lo, s.Lo), max(t.hi, s.Hi)
 }
 
-// last returns a dependency on the last step whose send (if sends is set) or receive overlaps s.
+// last returns a dependency on the last of steps whose span overlaps s. It compares the steps' send spans if sends
+// is set, and otherwise their receive spans.
 func last(steps []step, s topology.Span, sends bool) dependency {
 	for k := len(steps) - 1; k >= 0; k-- {
 		conn, other := steps[k].from, steps[k].recv

@@ -22,7 +22,7 @@ type pump struct {
 	out, in half
 }
 
-// half is one direction of a pump.
+// half is the sending or the receiving side of a pump, which adapts a blocking connection to transport.Flow.
 type half struct {
 	call   func(frame) error
 	frame  frame // frame to transfer
@@ -45,7 +45,8 @@ const (
 	called       // the call has been made
 )
 
-// flow returns the pump of a connection.
+// flow returns the adapter (pump) that implements transport.Flow for the blocking connection c, creating it on
+// first use.
 func (s *pumps) flow(c transport.Conn) transport.Flow {
 	if s.pumps == nil {
 		s.pumps, s.moved = map[transport.Conn]*pump{}, make(chan struct{}, 1)
@@ -85,7 +86,8 @@ func (h *half) move(f frame) (moved int, done bool, err error) {
 	}
 }
 
-// Wait starts the scheduled calls and blocks until one call returns.
+// Wait starts the blocking Send and Recv calls that Push and Pull have scheduled on the flows in w, and blocks
+// until one call returns.
 func (s *pumps) Wait(w *transport.Waiting) error {
 	alone := len(w.Out)+len(w.In) == 1
 	for _, f := range w.Out {
@@ -102,8 +104,8 @@ func (s *pumps) Wait(w *transport.Waiting) error {
 	return nil
 }
 
-// begin starts the call that is scheduled on h, if any: inline if here is set, otherwise on the worker goroutine.
-// It reports whether the call has returned.
+// begin starts the blocking Send or Recv that is scheduled on h, if any. The call runs on the caller's goroutine if
+// the argument here is true, and otherwise on h's worker goroutine. begin reports whether the call has returned.
 func (s *pumps) begin(h *half, here bool) (ended bool) {
 	if h.state != wanted {
 		return false
@@ -133,7 +135,8 @@ func (s *pumps) work(h *half) {
 	}
 }
 
-// settle waits for the calls left over from a failed run. They return promptly because the mesh is closed.
+// settle waits for the blocking Send and Recv calls left over from a failed operation. They return promptly because
+// the mesh is closed.
 func (s *pumps) settle() { s.calls.Wait() }
 
 // close stops the worker goroutines. No call may be in progress.

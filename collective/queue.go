@@ -47,7 +47,7 @@ func (q *queue) init(length int) {
 	q.idle.L = &q.idleMu
 }
 
-// get returns an unused handle.
+// get returns a Handle for a new asynchronous operation on lane l, reusing a free one if possible.
 func (q *queue) get(l *Lane) *Handle {
 	q.freeMu.Lock()
 	defer q.freeMu.Unlock()
@@ -92,7 +92,7 @@ func (l *Lane) StartNamed(name string, x kernels.Vector, op kernels.Op) *Handle 
 	return h
 }
 
-// work runs the queued operations.
+// work runs the lane's queued asynchronous all-reduces in order, until the queue is closed.
 func (l *Lane) work() {
 	q := &l.queue
 	for h := range q.tasks {

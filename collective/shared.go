@@ -42,7 +42,8 @@ type shared struct {
 	sum     []byte   // one block of the result
 }
 
-// A note holds the operation's tag, followed by the location of the vector or by the vector itself.
+// Layout of a note, the small message that a rank publishes in shared memory when it starts an operation. The note
+// holds the operation's tag, followed by the location of the vector or by the vector itself.
 const (
 	notePlace = 24
 	noteBody  = 32
@@ -55,18 +56,20 @@ const (
 const (
 	// blockBytes is the number of bytes reduced at a time. The blocks of all ranks fit in the L1 cache.
 	blockBytes = 8 << 10
-	// onceBytes is the size of the largest vector that every rank reduces in full.
+	// onceBytes is the size of the largest vector that every rank copies to shared memory and reduces in full (the
+	// "once" strategy; see shared).
 	onceBytes = 16 << 10
 	// stageBytes is the size of the largest piece that is staged at a time, per rank. Smaller pieces stay in faster
 	// caches, and larger pieces need fewer waits. If there are more ranks than cores, each wait costs a full
 	// scheduler round.
 	stageBytes = 256 << 10
-	// stages is the number of pieces that an area holds. See swap and scatter.
+	// stages is the number of staged pieces that a rank's shared-memory area holds at a time. See swap and scatter.
 	stages = 4
 )
 
-// An area starts with two buffers for the "once" strategy, which are used alternately. The staging buffers follow.
-// The end of the area holds the tick at which the rank last finished an operation.
+// Layout of a rank's area, its scratch buffer in shared memory (see transport.Board). An area starts with two
+// buffers for the "once" strategy, which are used alternately. The staging buffers follow. The end of the area
+// holds the tick at which the rank last finished an operation.
 const (
 	stagesAt = 2 * onceBytes
 	endedAt  = transport.AreaBytes - 64
@@ -87,8 +90,8 @@ func shares(m transport.Mesh, ranks []int) bool {
 	return true
 }
 
-// newShared returns the shared-memory state of a lane for rank me. No rank's clock on the lane's board may be past
-// tick.
+// newShared returns rank me's state for shared-memory operations on the given transport lane. tick is the initial
+// clock value, which no rank's clock on the lane's board may have passed.
 func newShared(w transport.Window, ranks []int, me, lane int, tick uint32) (*shared, error) {
 	board, err := w.Board(lane)
 	if err != nil {
@@ -102,7 +105,7 @@ func newShared(w transport.Window, ranks []int, me, lane int, tick uint32) (*sha
 	return s, nil
 }
 
-// ended returns the tick at which rank r last finished an operation.
+// ended returns the word in shared memory that holds the clock tick at which rank r last finished an operation.
 func (s *shared) ended(r int) *atomic.Uint32 {
 	return (*atomic.Uint32)(unsafe.Pointer(&s.board.Area(s.ranks[r])[endedAt]))
 }
@@ -113,7 +116,7 @@ func (s *shared) end() { s.ended(s.me).Store(s.tick) }
 // leaveTimeout bounds how long a leaving rank waits for its peers to read its data.
 const leaveTimeout = time.Second
 
-// leave waits until no peer is reading this rank's notes and areas, so that the lane can be reused. Every peer has
+// leave waits until no peer is reading this rank's shared memory, so that the lane can be reused. Every peer has
 // already started the last operation that this rank finished, so the wait is normally short. leave returns false if
 // it times out because a peer is dead or stalled.
 func (s *shared) leave() bool {
@@ -135,7 +138,8 @@ func (s *shared) barrier(tag transport.Tag) error {
 	return s.begin(tag, nil)
 }
 
-// begin exposes p to the peers and waits until all ranks have started the operation.
+// begin starts a shared-memory operation. It publishes the tag and this rank's input p (a copy if p is small,
+// otherwise its location), and waits until all ranks have started the operation.
 func (s *shared) begin(tag transport.Tag, p []byte) error {
 	note := s.board.Note(s.ranks[s.me], s.tick+1)
 	tag.Put((*[transport.TagBytes]byte)(note))
@@ -155,7 +159,8 @@ func (s *shared) begin(tag transport.Tag, p []byte) error {
 	return s.awaitStart(tag)
 }
 
-// exposed returns the n bytes that rank r passed to begin, or nil if they are in private memory.
+// exposed returns rank r's input to the current operation: the n bytes that it passed to begin. It returns nil if
+// they are in r's private memory.
 func (s *shared) exposed(r, n int) ([]byte, error) {
 	switch {
 	case n <= bodyBytes:
@@ -193,13 +198,14 @@ func (s *shared) finish(n int) error {
 	return s.await(s.tick)
 }
 
-// publish advances this rank's clock by one tick.
+// publish advances this rank's shared-memory clock by one tick, which signals the peers that its earlier writes can
+// be read.
 func (s *shared) publish() {
 	s.tick++
 	s.board.Publish(s.tick)
 }
 
-// await waits until all peers have published tick.
+// await waits until the shared-memory clocks of all peers have reached tick.
 func (s *shared) await(tick uint32) error {
 	for r := range s.ranks {
 		if r != s.me {
@@ -211,7 +217,7 @@ func (s *shared) await(tick uint32) error {
 	return nil
 }
 
-// awaitOne waits until rank r has published tick.
+// awaitOne waits until rank r's shared-memory clock has reached tick.
 func (s *shared) awaitOne(r int, tick uint32) error {
 	s.copying.pause()
 	err := s.board.Await(s.ranks[r], tick)
@@ -235,12 +241,13 @@ func (s *shared) awaitStart(tag transport.Tag) error {
 	return nil
 }
 
-// note returns the note of communicator rank r for the current tick.
+// note returns the small message (see transport.Board) that communicator rank r published with the current clock
+// tick.
 func (s *shared) note(r int) []byte { return s.board.Note(s.ranks[r], s.tick) }
 
-// once returns rank r's "once" buffer for the operation that starts at tick. Two alternating buffers are enough. A
-// rank that starts operation k+2 has finished k+1, which every peer must have started, so no peer is still reading
-// the buffer of operation k.
+// once returns the shared-memory buffer that holds rank r's copy of a small vector, for the operation that starts
+// at tick. Two alternating buffers are enough. A rank that starts operation k+2 has finished k+1, which every peer
+// must have started, so no peer is still reading the buffer of operation k.
 func (s *shared) once(r int, tick uint32) []byte {
 	return s.board.Area(s.ranks[r])[int(tick&1)*onceBytes:][:onceBytes]
 }

@@ -4,9 +4,9 @@ import (
 	"github.com/gorun-ml/gorun/kernels"
 )
 
-// swap is the all-reduce for two ranks whose vectors are in private memory. Each rank copies its vector to its area
-// piece by piece, and reduces the peer's pieces into its own vector. While a rank reduces piece k, the peer may be
-// copying piece k+1:
+// swap is the shared-memory all-reduce for two ranks whose vectors are in private memory. Each rank copies its
+// vector piece by piece to its area (its scratch buffer in shared memory), and reduces the peer's pieces into its
+// own vector. While a rank reduces piece k, the peer may be copying piece k+1:
 //
 //	copy 0, tick, copy 1, tick, reduce 0, copy 2, tick, reduce 1, …
 //
@@ -40,10 +40,10 @@ func (s *shared) swap(x kernels.Vector, op kernels.Op) error {
 	return nil
 }
 
-// scatter is the all-reduce for vectors in private memory. Each rank is responsible for one part, and the parts are
-// split into pieces. For each piece, a rank first copies the data that its peers reduce to its area (out). It then
-// reduces its own piece of all vectors into its vector and its area. Finally it copies the peers' results from
-// their areas (in):
+// scatter is the shared-memory all-reduce for vectors in private memory. Each rank is responsible for reducing one
+// part of the vector, and the parts are split into pieces. For each piece, a rank first copies the data that its
+// peers reduce to its area, which is its scratch buffer in shared memory (out). It then reduces its own piece of
+// all vectors into its vector and its area. Finally it copies the peers' results from their areas (in):
 //
 //	out 0, tick, out 1, tick, reduce 0, tick, in 0, out 2, tick, reduce 1, tick, in 1, …
 //
@@ -97,21 +97,23 @@ func tickFold(k, count int) uint32 {
 	return uint32(2*k + 3)
 }
 
-// stages returns the staging buffers of rank r.
+// stages returns the staging buffers in rank r's shared memory, through which vectors in private memory are copied.
 func (s *shared) stages(r int) []byte { return s.board.Area(s.ranks[r])[stagesAt:endedAt] }
 
-// stage returns rank r's staging buffer for piece k of part p.
+// stage returns rank r's staging buffer for piece k of the part of the vector that rank p reduces. piece is the
+// piece size in bytes.
 func (s *shared) stage(r, p, k, piece int) []byte {
 	return s.stages(r)[(k%stages*len(s.ranks)+p)*piece:][:piece]
 }
 
-// piece returns piece k of part p of x. It may be empty.
+// piece returns piece k of the part of x that rank p reduces, given the piece size in bytes. The result may be
+// empty.
 func (s *shared) piece(x kernels.Vector, p, k, piece int) []byte {
 	lo, hi := s.part(x, p)
 	return x.Bytes[min(lo+k*piece, hi):min(lo+(k+1)*piece, hi)]
 }
 
-// out copies piece k of each peer's part to this rank's area.
+// out copies piece k of every part of x that a peer reduces to this rank's staging buffers in shared memory.
 func (s *shared) out(x kernels.Vector, k, piece int) {
 	for p := range s.ranks {
 		if p != s.me {
@@ -120,7 +122,8 @@ func (s *shared) out(x kernels.Vector, k, piece int) {
 	}
 }
 
-// reducePiece reduces piece k of this rank's part across all vectors.
+// reducePiece reduces piece k of this rank's part of the vector across all ranks. It stores the result in x, and in
+// a staging buffer for the peers to read.
 func (s *shared) reducePiece(x kernels.Vector, op kernels.Op, k, piece int) {
 	mine := s.piece(x, s.me, k, piece)
 	for r := range s.ranks {
@@ -138,7 +141,7 @@ func (s *shared) reducePiece(x kernels.Vector, op kernels.Op, k, piece int) {
 	}
 }
 
-// in copies the peers' results for piece k from their areas.
+// in copies piece k of each peer's reduced part from that peer's staging buffer into x.
 func (s *shared) in(x kernels.Vector, k, piece int) {
 	for p := range s.ranks {
 		if p != s.me {
@@ -147,8 +150,9 @@ func (s *shared) in(x kernels.Vector, k, piece int) {
 	}
 }
 
-// scatterParts is the reduce-scatter for vectors in private memory. It is the first half of scatter, with the
-// result in dst. Piece k overwrites piece k−4, which the peers reduced before they published piece k−3.
+// scatterParts is the shared-memory reduce-scatter for vectors in private memory. It is the first half of
+// shared.scatter, with the result in dst. In the staging buffers, piece k overwrites piece k−4, which the peers
+// reduced before they published piece k−3.
 func (s *shared) scatterParts(dst, src kernels.Vector, op kernels.Op) error {
 	s.copying.begin(scatteredParts, len(src.Bytes))
 	defer s.copying.end()
@@ -175,8 +179,9 @@ func (s *shared) scatterParts(dst, src kernels.Vector, op kernels.Op) error {
 	return nil
 }
 
-// gatherPieces is the all-gather for parts in private memory, the largest of which has longest bytes. Piece by
-// piece, each rank copies its own part to its area and copies the other parts from the peers' areas.
+// gatherPieces is the shared-memory all-gather for inputs in private memory. longest is the size in bytes of the
+// largest input. Piece by piece, each rank copies its own input to its staging buffers and copies the other inputs
+// from the peers' staging buffers.
 func (s *shared) gatherPieces(v view, longest int) error {
 	s.copying.begin(gathered, longest)
 	defer s.copying.end()
@@ -197,7 +202,8 @@ func (s *shared) gatherPieces(v view, longest int) error {
 	return nil
 }
 
-// spread is the broadcast for a vector in private memory. The root runs up to 4 pieces ahead of the readers.
+// spread is the shared-memory broadcast for a vector in private memory. The root copies x through its staging
+// buffers, and runs up to 4 pieces ahead of the readers.
 func (s *shared) spread(x []byte, root int) error {
 	s.copying.begin(spread, len(x))
 	defer s.copying.end()
@@ -222,5 +228,5 @@ func (s *shared) spread(x []byte, root int) error {
 	return s.await(s.tick)
 }
 
-// slice returns piece k of p. It may be empty.
+// slice splits p into pieces of size bytes and returns piece k, which may be empty.
 func slice(p []byte, k, size int) []byte { return p[min(k*size, len(p)):min((k+1)*size, len(p))] }

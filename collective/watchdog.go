@@ -42,10 +42,10 @@ type recordKey struct {
 	lane  uint32
 }
 
-// historyLen is the number of operations that a record retains.
+// historyLen is the number of recent operations that the watchdog remembers per lane.
 const historyLen = 256
 
-// A record holds the current and recent operations of one lane.
+// A record holds the current and recent operations of one lane, for the watchdog and the flight recorder.
 type record struct {
 	key   recordKey
 	where string // names the lane in error messages
@@ -59,7 +59,8 @@ type record struct {
 	ticks int // timer ticks since the current operation started
 }
 
-// A report announces that a rank is blocked in an operation.
+// A report is the message by which one rank's watchdog tells the other ranks which operation the rank is blocked
+// in.
 type report struct {
 	rank int
 	key  recordKey
@@ -89,7 +90,8 @@ func newWatchdog(c *core, size int) *watchdog {
 	return w
 }
 
-// add creates and registers the record for a lane.
+// add creates and registers the record of operations for one lane of a communicator. where names the lane in error
+// messages.
 func (w *watchdog) add(group uint64, lane int, where string) *record {
 	return w.register(&record{key: recordKey{group, uint32(lane)}, where: where})
 }
@@ -192,7 +194,8 @@ func (w *watchdog) busy() bool {
 	return false
 }
 
-// all returns all records. The slice is valid until the next call. Only the timer goroutine may call it.
+// all returns the operation records of all registered lanes. The slice is valid until the next call. Only the timer
+// goroutine may call it.
 func (w *watchdog) all() []*record {
 	w.mu.Lock()
 	defer w.mu.Unlock()
@@ -203,7 +206,7 @@ func (w *watchdog) all() []*record {
 	return w.found
 }
 
-// forward sends a report to rank 0. On rank 0, it sends the report to every rank but its author.
+// forward sends r, a report of a blocked operation, to rank 0. On rank 0, it sends r to every rank but its author.
 func (w *watchdog) forward(r report) {
 	for _, l := range w.links {
 		if l.peer != r.rank {
@@ -212,7 +215,8 @@ func (w *watchdog) forward(r report) {
 	}
 }
 
-// handle compares a peer's report with this rank's current and past operations.
+// handle compares a peer's report of a blocked operation with this rank's current and past operations, and fails
+// the mesh if they differ. Rank 0 also relays the report.
 func (w *watchdog) handle(r report) {
 	w.mu.Lock()
 	mine := w.records[r.key]
@@ -260,7 +264,7 @@ func (w *watchdog) close() {
 	w.done.Wait()
 }
 
-// frameBytes is the length of a report on the wire:
+// frameBytes is the length of a watchdog report on the wire:
 //
 //	rank 4 · lane 4 · group 8 · tag 20
 //

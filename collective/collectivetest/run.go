@@ -36,7 +36,8 @@ func Run(t testing.TB, n int, f func(t testing.TB, rank int, c *collective.Comm)
 type Setup struct {
 	World   func(n int) topology.World
 	Options collective.Options
-	// Fabric returns the fabric for a rank. Run closes it.
+	// Fabric returns the transport endpoint for a rank. Run closes it. If Fabric is nil, the inproc transport is
+	// used.
 	Fabric func(rank int) (transport.Fabric, error)
 }
 

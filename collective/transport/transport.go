@@ -43,7 +43,7 @@ type Tag struct {
 	Bytes uint64 // total size of the operation
 }
 
-// A Peer is a rank of a generation and its listen address.
+// A Peer identifies one rank of a generation (a period with fixed membership) and the address that it listens on.
 type Peer struct {
 	Rank int
 	ID   string // member ID
@@ -80,7 +80,8 @@ type Conn interface {
 	Recv(tag Tag, p []byte, fold Fold) error
 }
 
-// A Mesh connects the ranks of one generation.
+// A Mesh is one rank's set of connections to the other ranks of a generation, which is a period with fixed
+// membership.
 type Mesh interface {
 	// Conn returns the connection to peer on the given lane, creating it on first use. Both sides must request the
 	// same lanes.
@@ -95,7 +96,8 @@ type Mesh interface {
 	Close(cause error) error
 }
 
-// A Fabric is a process's communication endpoint. It outlives generations.
+// A Fabric is a process's communication endpoint. It lives as long as the process, and creates a new [Mesh] for
+// each generation (each period with fixed membership).
 type Fabric interface {
 	// Addr returns the address that peers use in Peer.Addr.
 	Addr() string

@@ -17,14 +17,15 @@ type Window interface {
 	// fails if that range is not allocated. The caller may write to the memory only during an operation in which
 	// the owner expects it, and must finish before the owner returns from that operation.
 	Memory(rank int, at uint64, n int) ([]byte, error)
-	// Board returns the lane's board. Repeated calls return the same board.
+	// Board returns the [Board] through which the ranks of this host synchronize on the given lane. Repeated calls
+	// return the same board.
 	Board(lane int) (Board, error)
 }
 
 const (
-	// NoteBytes is the size of the note that accompanies a tick on a Board.
+	// NoteBytes is the size of a note, the small message that a rank publishes with each clock tick on a [Board].
 	NoteBytes = 56
-	// AreaBytes is the size of each rank's area on a Board.
+	// AreaBytes is the size of an area, the buffer on a [Board] that one rank writes and all ranks can read.
 	AreaBytes = 4 << 20
 )
 
@@ -38,8 +39,8 @@ type Board interface {
 	// Note returns the small buffer that accompanies the given tick of rank. Two buffers alternate, so the note for
 	// tick t is valid until rank writes the note for t+2.
 	Note(rank int, tick uint32) []byte
-	// Area returns the area of rank, which only that rank may write to. The area is page-aligned, and its contents
-	// are undefined at the start of a generation.
+	// Area returns the given rank's shared buffer, which only that rank may write to and all ranks may read. The
+	// area is page-aligned, and its contents are undefined at the start of a generation.
 	Area(rank int) []byte
 	// Publish sets this rank's clock to tick, which must be one more than its previous value.
 	Publish(tick uint32)

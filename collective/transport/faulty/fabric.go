@@ -25,8 +25,8 @@ type Plan struct {
 	// Made, if not nil, is called when the connection breaks or a frame stalls.
 	Made func()
 
-	// Window enables shared memory if the transport supports it. Each tick then counts as a frame of NoteBytes. If
-	// Window is false, all data is sent as frames.
+	// Window enables shared memory if the transport supports it. Each call of transport.Board.Publish then counts
+	// as a frame of transport.NoteBytes. If Window is false, all data is sent as frames.
 	Window bool
 }
 
@@ -108,7 +108,8 @@ func (c conn) Send(tag transport.Tag, p []byte) error {
 	return c.Conn.Send(tag, p)
 }
 
-// hold applies the plan to one frame for peer. It delays the frame or breaks the connection.
+// hold injects the Plan's faults before one frame of the given size is sent to peer. It may delay the frame or
+// break the connection.
 func (m *mesh) hold(peer transport.Peer, bytes int) error {
 	plan := &m.fabric.plan
 	n := m.fabric.sent.Add(1)

@@ -59,7 +59,8 @@ func (s *stream) Write(p []byte) (n int, err error) {
 	return n, err
 }
 
-// put writes p up to the position of the next fault, or injects the fault if it is due.
+// put writes p to the connection, stopping before the byte at which the next fault is due. If a fault is due at p's
+// first byte, put injects it.
 func (s *stream) put(p []byte) (int, error) {
 	s.hold()
 	first := s.written + 1

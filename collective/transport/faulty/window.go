@@ -2,7 +2,7 @@ package faulty
 
 import "github.com/gorun-ml/gorun/collective/transport"
 
-// window is a mesh that also implements transport.Window.
+// window is a fault-injecting mesh that also exposes the wrapped mesh's shared memory as a transport.Window.
 type window struct {
 	*mesh
 	reach transport.Window

@@ -7,14 +7,15 @@ import (
 	"github.com/gorun-ml/gorun/collective/transport"
 )
 
-// board is one rank's view of a lane's transport.Board.
+// board implements transport.Board, the clocks and buffers that synchronize shared-memory operations, for one rank
+// and lane.
 type board struct {
 	mesh  *Mesh
 	peers map[int]*Mesh // by rank, including this one
 	cells map[int]*cell
 }
 
-// A cell is one rank's part of a board.
+// A cell holds one rank's clock, notes and scratch area on a transport.Board.
 type cell struct {
 	mu    sync.Mutex
 	moved sync.Cond // signaled when the clock advances or a mesh closes
@@ -23,7 +24,7 @@ type cell struct {
 	area  []byte // allocated on first use
 }
 
-// Board returns the lane's board.
+// Board returns the clocks and buffers through which the ranks on this host synchronize on the given lane.
 func (m *Mesh) Board(lane int) (transport.Board, error) {
 	if lane < 0 || lane >= transport.MaxLanes {
 		return nil, fmt.Errorf("board of lane %d: lanes are numbered from 0 to %d", lane, transport.MaxLanes-1)
@@ -48,8 +49,8 @@ func (m *Mesh) Board(lane int) (transport.Board, error) {
 	return b, nil
 }
 
-// cell returns this rank's part of the lane's board. It works even after the mesh has closed, so that peers can
-// still read what the rank published.
+// cell returns this rank's clock and buffers on the given lane's transport.Board. It works even after the mesh has
+// closed, so that peers can still read what the rank published.
 func (m *Mesh) cell(lane int) *cell {
 	m.mu.Lock()
 	defer m.mu.Unlock()

@@ -10,7 +10,8 @@ import (
 	"github.com/gorun-ml/gorun/collective/transport"
 )
 
-// memory tracks a fabric's allocations. Locations in it are plain addresses.
+// memory tracks the blocks that Fabric.Alloc has returned, which stand in for shared memory. A location in this
+// memory is a plain address.
 type memory struct {
 	mu     sync.Mutex
 	blocks [][]byte // sorted by address

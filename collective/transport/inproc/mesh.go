@@ -68,8 +68,8 @@ func (m *Mesh) Conn(peer, number int) (transport.Conn, error) {
 	return c, nil
 }
 
-// conn returns this rank's end of a lane, creating it if necessary. The lower rank's end owns the pipes, and the
-// higher rank's end shares them.
+// conn returns this rank's connection to the peer mesh other on the given lane number, creating it if necessary.
+// The lower rank's connection owns the two pipes, and the higher rank's connection shares them.
 func (m *Mesh) conn(other *Mesh, number int) (*conn, error) {
 	key := lane{other.self, number}
 	m.mu.Lock()
@@ -90,8 +90,8 @@ func (m *Mesh) conn(other *Mesh, number int) (*conn, error) {
 	return c, nil
 }
 
-// lower is like conn, but is called by the higher rank. It works even after m has closed, so that frames sent
-// before then can still be received.
+// lower returns m's end of a lane to the higher rank other, creating it if necessary. Unlike conn, it is called by
+// that higher rank and works even after m has closed, so that frames sent before then can still be received.
 func (m *Mesh) lower(other *Mesh, number int) *conn {
 	key := lane{other.self, number}
 	m.mu.Lock()
@@ -201,7 +201,7 @@ func (m *Mesh) others() []*Mesh {
 	return found
 }
 
-// gone returns the error that peers get when they need m, the mesh of rank p, after it has closed.
+// gone returns the error that a peer's call gets when it needs rank p, whose mesh m has closed.
 func (m *Mesh) gone(p transport.Peer) error {
 	switch why := m.Err(); why {
 	case errKilled:

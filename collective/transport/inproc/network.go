@@ -12,7 +12,8 @@ import (
 	"github.com/gorun-ml/gorun/collective/transport"
 )
 
-// A Network lets fabrics find each other by name.
+// A Network is a simulated in-process network, on which fabrics (one per simulated process) find each other by
+// name.
 type Network struct {
 	mu      sync.Mutex // also guards the fabrics' fields and which meshes have joined
 	changed sync.Cond  // signaled when a fabric or mesh is added or removed

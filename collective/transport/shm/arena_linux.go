@@ -12,7 +12,8 @@ import (
 	"github.com/gorun-ml/gorun/collective/transport"
 )
 
-// arena is this process's shared memory.
+// An arena is the memory that this process shares with the ranks on its host: one mapped memfd, and an allocator
+// for it.
 type arena struct {
 	memory
 	mu   sync.Mutex
@@ -159,7 +160,8 @@ func (a *arena) drop(from, to uint64) error {
 	}
 }
 
-// alloc returns zeroed memory.
+// alloc allocates a zeroed block of shared memory. user is true for Fabric.Alloc and false for a lane's ring
+// buffer.
 func (a *arena) alloc(bytes int, user bool) (block, error) {
 	a.mu.Lock()
 	defer a.mu.Unlock()
@@ -187,12 +189,12 @@ func (a *arena) alloc(bytes int, user bool) (block, error) {
 	return b, nil
 }
 
-// span returns the range of the page ownership table that covers s.
+// span returns the byte range of the entries for s in the arena's table that maps each page to its block.
 func (a *arena) span(s span) span {
 	return span{pagesAt + s.from/a.page*4, pagesAt + (s.to-1)/a.page*4 + 4}
 }
 
-// free releases a block.
+// free returns block b to the arena's allocator and releases its physical memory.
 func (a *arena) free(b block) error {
 	a.mu.Lock()
 	defer a.mu.Unlock()
@@ -201,7 +203,8 @@ func (a *arena) free(b block) error {
 	return a.drop(b.from, b.to)
 }
 
-// place returns the block and the offset of p, if p is inside a block returned by Alloc.
+// place returns the block that contains p and p's offset in the arena. ok is false unless p is inside a block
+// returned by Fabric.Alloc.
 func (a *arena) place(p []byte) (b block, at uint64, ok bool) {
 	if len(p) == 0 {
 		return b, 0, false
@@ -216,7 +219,8 @@ func (a *arena) place(p []byte) (b block, at uint64, ok bool) {
 	return b, at, ok && b.user
 }
 
-// restart resets the board clocks and the lane ends to their initial state.
+// restart zeroes the transport.Board clocks and the ring buffer state of all lanes in the arena, for a new
+// generation.
 func (a *arena) restart() error {
 	if err := a.drop(up(endsAt, a.page), areasAt); err != nil {
 		return err

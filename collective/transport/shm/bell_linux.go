@@ -13,13 +13,13 @@ import (
 // shared memory, and writes a byte.
 type bell struct{ readFD, writeFD int }
 
-// bells holds a process's bells, one for each lane that has needed one.
+// bells holds a process's wakeup pipes (see bell), one for each lane that has needed one.
 type bells struct {
 	mu sync.Mutex
 	of map[int]bell
 }
 
-// get returns a lane's bell, creating it if necessary.
+// get returns the wakeup pipe for a lane, creating it if necessary.
 func (b *bells) get(lane int) (bell, error) {
 	b.mu.Lock()
 	defer b.mu.Unlock()
@@ -38,7 +38,7 @@ func (b *bells) get(lane int) (bell, error) {
 	return made, nil
 }
 
-// ring wakes all sleepers in this process.
+// ring writes to every wakeup pipe of this process, which wakes all goroutines that sleep on one.
 func (b *bells) ring() {
 	b.mu.Lock()
 	defer b.mu.Unlock()
@@ -59,7 +59,8 @@ func (b *bells) close() {
 
 var stroke = [1]byte{1}
 
-// ringBell writes a byte to a bell. If the pipe is full, a wakeup is already pending and the write is dropped.
+// ringBell wakes a sleeper by writing a byte to its wakeup pipe, fd. If the pipe is full, a wakeup is already
+// pending and the write is dropped.
 func ringBell(fd int) { unix.Write(fd, stroke[:]) }
 
 // drain empties the pipe so that the bell can be polled again.
@@ -72,7 +73,7 @@ func (b bell) drain() {
 	}
 }
 
-// A ringer rings the bells of one peer process.
+// A ringer wakes the sleeping goroutines of one peer process by writing to that process's wakeup pipes (see bell).
 type ringer struct {
 	process process
 
@@ -80,7 +81,8 @@ type ringer struct {
 	bells map[uint64]int // maps the peer's descriptor to the local one, or to −1 if it cannot be opened
 }
 
-// wakeAt rings the bell named in e. If the bell cannot be opened, the sleeper wakes up later by timeout.
+// wakeAt writes to the wakeup pipe that the peer has published in its lane state e. If the pipe cannot be opened,
+// the sleeper wakes up later by timeout.
 func (r *ringer) wakeAt(e *end) {
 	number := e.bell.Load()
 	r.mu.Lock()
@@ -109,7 +111,8 @@ func (r *ringer) close() {
 	r.bells = nil
 }
 
-// openBell opens the pipe that has the given descriptor number in p. It returns −1 on failure.
+// openBell opens, for writing, the wakeup pipe that process p holds under the given descriptor number. It returns
+// the local descriptor, or −1 on failure.
 func (p process) openBell(number uint64) int {
 	path := fmt.Sprintf("/proc/%d/fd/%d", p.pid, number)
 	var name [64]byte

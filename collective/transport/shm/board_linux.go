@@ -13,7 +13,7 @@ type board struct {
 	call call
 }
 
-// Board returns the lane's board.
+// Board returns the clocks and buffers through which the ranks on this host synchronize on the given lane.
 func (m *Mesh) Board(lane int) (transport.Board, error) {
 	if lane < 0 || lane >= transport.MaxLanes {
 		return nil, fmt.Errorf("board of lane %d: lanes are numbered from 0 to %d", lane, transport.MaxLanes-1)

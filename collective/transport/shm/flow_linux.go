@@ -47,7 +47,8 @@ func (m *Mesh) waitLocal(w *transport.Waiting, near *localWaits) error {
 	return m.sleep(w, near)
 }
 
-// sleep blocks on the bell and the TCP lanes until a flow in w may be able to make progress.
+// sleep blocks until a flow in w may be able to make progress. It polls the TCP lanes together with a wakeup pipe
+// (see bell), to which the peers of the shared-memory lanes write.
 func (m *Mesh) sleep(w *transport.Waiting, near *localWaits) error {
 	bell, err := m.fabric.bells.get(near.lanes[0].number)
 	if err != nil {
@@ -100,14 +101,14 @@ func (b *localWaits) find(w *transport.Waiting) {
 	}
 }
 
-// occupy marks whether the calls are accessing shared memory.
+// occupy sets or clears the busy flag of every call in b. Shared memory is not unmapped while a call is busy.
 func (b *localWaits) occupy(busy bool) {
 	for _, c := range b.calls[:b.n] {
 		c.busy.Store(busy)
 	}
 }
 
-// over reports whether any of the waits is satisfied.
+// over reports whether any of the shared-memory lanes in b has the data or the buffer space that it is waiting for.
 func (b *localWaits) over() bool {
 	for i := range b.waits[:b.n] {
 		if b.waits[i].over() {

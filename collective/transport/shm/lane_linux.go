@@ -168,14 +168,14 @@ func (l *lane) hasRoom() bool {
 	return l.head < l.room
 }
 
-// write publishes the head to the peer.
+// write publishes the write position (head) of the outgoing ring, and wakes the peer if it is waiting for data.
 func (l *lane) write() {
 	l.ours.head.Store(l.head)
 	l.notify(&l.ours.drain)
 }
 
-// forRoom returns a wait for enough free space for the rest of the frame, or for a quarter of the ring if that is
-// less.
+// forRoom returns the condition that a blocked sender waits for: the outgoing ring has enough free space for the
+// rest of the frame, or a quarter of the ring is free if that is less.
 func (l *lane) forRoom() wait {
 	want := min(up(uint64(unit+l.left), unit), uint64(len(l.out)/4))
 	return wait{from: l.peer, w: &l.theirs.tail, sleep: &l.theirs.space, target: l.head + max(want, unit) - uint64(len(l.out))}
@@ -253,13 +253,14 @@ func (l *lane) hasData() bool {
 	return l.tail < l.ready
 }
 
-// read publishes the tail to the peer.
+// read publishes the read position (tail) of the incoming ring, and wakes the peer if it is waiting for space.
 func (l *lane) read() {
 	l.ours.tail.Store(l.tail)
 	l.notify(&l.ours.space)
 }
 
-// forData returns a wait for more incoming data.
+// forData returns the condition that a blocked receiver waits for: the peer has written more data to the incoming
+// ring.
 func (l *lane) forData() wait {
 	return wait{from: l.peer, w: &l.theirs.head, sleep: &l.theirs.drain, target: l.tail + unit}
 }

@@ -35,7 +35,8 @@ const (
 	maxReach = 1 << 46 / maxNeighbours
 )
 
-// blocksAt returns the offset of the blocks in an arena of the given size.
+// blocksAt returns the offset at which allocatable memory starts, in an arena (a process's shared memory) of the
+// given size and page size.
 func blocksAt(size, page uint64) uint64 { return up(pagesAt+size/page*4, hugePage) }
 
 // memory is a mapping of a process's shared memory.
@@ -72,7 +73,8 @@ const magic = 0x316d68736e75726f
 
 func (m *memory) head() *head { return (*head)(m.at(headAt)) }
 
-// A line is one of the two alternating slots of a rank's clock on a board.
+// A line holds a tick of a rank's transport.Board clock and the note published with it. Each lane has two, for even
+// and for odd ticks.
 type line struct {
 	now   word // low 32 bits of the generation, followed by the tick
 	note  [transport.NoteBytes]byte
@@ -110,7 +112,8 @@ func endAt(neighbour, lane int) uint64 {
 
 func (m *memory) end(neighbour, lane int) *end { return (*end)(m.at(endAt(neighbour, lane))) }
 
-// ring returns the ring that e describes, or nil if there is no valid ring.
+// ring returns the ring buffer whose offset and size are published in lane state e, or nil if they do not describe
+// a valid ring in m.
 func (m *memory) ring(e *end) []byte {
 	at, size := e.ring.Load(), e.size.Load()
 	if size < minRing || size > m.size || size&(size-1) != 0 || !m.holds(at, int(size)) {
@@ -140,5 +143,5 @@ func (m *memory) mark(s span, id uint32) {
 	}
 }
 
-// maxSize keeps lengths within an int.
+// maxSize is the size limit of a process's shared memory. It keeps lengths within an int.
 const maxSize = math.MaxInt / 2

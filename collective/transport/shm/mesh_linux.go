@@ -56,8 +56,8 @@ func (m *Mesh) start() {
 	})
 }
 
-// Conn returns the connection to peer on the given lane. Quiet lanes always use TCP, because waiting on a ring
-// buffer occupies a thread.
+// Conn returns the connection to peer on the given lane. Lanes from [transport.QuietLane] up always use TCP,
+// because waiting on a ring buffer occupies a thread.
 func (m *Mesh) Conn(peer, number int) (transport.Conn, error) {
 	if near := m.near(peer); near != nil && peer != m.self && number >= 0 && number < transport.QuietLane {
 		return m.lane(near, number)

@@ -107,7 +107,8 @@ func (f *Fabric) resetArena(group []transport.Peer) error {
 	return f.arena.restart()
 }
 
-// start initializes the clocks for a new generation.
+// start sets the transport.Board clocks of all lanes to tick 0 of a new generation. epoch is the generation number
+// shifted into the upper 32 bits.
 func (a *arena) start(epoch uint64) {
 	for lane := range transport.MaxLanes {
 		for tick := range uint32(2) {
@@ -125,7 +126,8 @@ func (f *Fabric) offer() offer {
 	return o
 }
 
-// trackPeers records that the local peers are about to receive the offer and may map this memory.
+// trackPeers records that the peers in group are about to learn how to map this process's shared memory, so that
+// they can be fenced off later.
 func (f *Fabric) trackPeers(self int, group []transport.Peer) {
 	for _, p := range group {
 		if _, ok := f.mappedBy[p.Addr]; !ok && p.Rank != self {
@@ -178,7 +180,8 @@ func (f *Fabric) forget(keep map[nonce]bool) {
 	}
 }
 
-// ringers returns the ringers for the local peers. They are reused across generations.
+// ringers returns a ringer, which wakes a sleeping peer process, for the process of each offer. Ringers are reused
+// across generations.
 func (f *Fabric) ringers(offers []offer) []*ringer {
 	var all []*ringer
 	for _, o := range offers {
@@ -190,7 +193,8 @@ func (f *Fabric) ringers(offers []offer) []*ringer {
 	return all
 }
 
-// setPeers records the mapping of each local peer.
+// setPeers records the ranks in group as sharing memory with this rank, each with its mapped memory and the ringer
+// that wakes it.
 func (m *Mesh) setPeers(group []transport.Peer, maps []*memory, ringers []*ringer) {
 	m.sharing = nil
 	m.ranks = make([]*localPeer, group[len(group)-1].Rank+1)
@@ -203,16 +207,17 @@ func (m *Mesh) setPeers(group []transport.Peer, maps []*memory, ringers []*ringe
 	}
 }
 
-// A negotiation is an exchange over TCP among the ranks of a host, before the lane is used for anything else. All
-// messages are relayed by the first rank. With 64 ranks, connecting every pair would take longer than all other
-// setup before the first all-reduce.
+// A negotiation is the exchange over TCP in which the ranks of a host set up shared memory, before the lane is used
+// for anything else. All messages are relayed by the first rank. With 64 ranks, connecting every pair would take
+// longer than all other setup before the first all-reduce.
 type negotiation struct {
 	conns []transport.Conn // by index in the group; ranks other than the first use only conns[0]
 	index int              // this rank's index in the group
 	tag   transport.Tag
 }
 
-// negotiationLane is the lane that the negotiation uses. No data is left on it afterward.
+// negotiationLane is the TCP lane on which the ranks of a host set up shared memory. No data is left on it
+// afterward.
 const negotiationLane = 0
 
 func (m *Mesh) negotiate(group []transport.Peer) (*negotiation, error) {
@@ -271,7 +276,8 @@ func (t *negotiation) offers(mine offer) ([]offer, error) {
 
 const whyBytes = 240
 
-// agree exchanges the ranks' mapping results. It returns the first failure, or "" if all ranks succeeded.
+// agree tells the ranks of the host whether this rank failed to map its peers' memory, and collects their results.
+// It returns the first failure's message, or "" if all ranks succeeded.
 func (t *negotiation) agree(self int, failed error) (why string, err error) {
 	mine := make([]byte, whyBytes)
 	if failed != nil {

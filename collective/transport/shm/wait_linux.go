@@ -11,7 +11,8 @@ import (
 	"github.com/gorun-ml/gorun/collective/transport"
 )
 
-// A call is the state of one potentially blocking caller. There is one per board and one per lane direction.
+// A call is the state of a goroutine that may block on shared memory. It lets a closing mesh wake that goroutine
+// and wait for it. There is one per board and one per lane direction.
 type call struct {
 	busy   atomic.Bool // the caller may be accessing shared memory
 	asleep atomic.Pointer[flag]
@@ -117,23 +118,25 @@ func (m *Mesh) departed(from *localPeer) error {
 		"%w: it has left generation %d", transport.ErrLost, m.gen)}
 }
 
-// The values of a flag: no sleeper, a sleeper on the flag's futex, or a sleeper on the lane's bell.
+// The values of a sleep flag in shared memory: no peer is sleeping, a peer sleeps on the flag's futex, or a peer
+// sleeps on its wakeup pipe (see bell).
 const (
 	awake uint32 = iota
 	dozing
 	atBell
 )
 
-// notify wakes the sleepers after a word has changed. A sleeper sets the flag, rechecks the word, and sleeps only
-// while the flag is set. No wakeup is lost: either the sleeper sees the change, or notify sees the flag and clears
-// it.
+// notify wakes the peers that sleep on the given flag, after the shared word that they wait for has changed. A
+// sleeper sets the flag, rechecks the word, and sleeps only while the flag is set. No wakeup is lost: either the
+// sleeper sees the change, or notify sees the flag and clears it.
 func notify(sleep *flag) {
 	if sleep.Load() != awake && sleep.Swap(awake) == dozing {
 		wake(sleep)
 	}
 }
 
-// notify is like the function notify, but also handles a sleeper that waits on its bell.
+// notify wakes the lane's peer if it sleeps on the given flag. Unlike the function notify, it also handles a peer
+// that sleeps on its wakeup pipe rather than on the futex.
 func (l *lane) notify(sleep *flag) {
 	if sleep.Load() == awake {
 		return
@@ -172,7 +175,8 @@ func (m *Mesh) settle() {
 	}
 }
 
-// calls returns the call state of all boards and lanes.
+// calls returns the state of every caller that may be blocked on the mesh's shared memory: one per board and one
+// per lane direction.
 func (m *Mesh) calls() []*call {
 	var calls []*call
 	for _, b := range m.boards {

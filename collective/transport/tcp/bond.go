@@ -39,7 +39,7 @@ func (b *bond) close() {
 	b.end()
 }
 
-// end closes the remaining lanes.
+// end closes the lane connections that the bond still holds, but not its control connection.
 func (b *bond) end() {
 	for _, s := range b.lanes {
 		s.close()
@@ -73,7 +73,8 @@ func decodeRest(b []byte) ([]sent, error) {
 	return all, nil
 }
 
-// sendTotals tells a peer how many bytes this rank has sent on each lane. The lanes must be idle.
+// sendTotals tells the peer of control connection c how many bytes this rank has sent on each lane, so that the
+// peer can drain the lanes for reuse. The lanes must be idle.
 func (m *Mesh) sendTotals(c *control, lanes map[int]socket) error {
 	var all []sent
 	for number, s := range lanes {
@@ -84,7 +85,8 @@ func (m *Mesh) sendTotals(c *control, lanes map[int]socket) error {
 	return c.write(header{kind: kindRest}, encodeRest(all), m.fabric.c.Linger)
 }
 
-// bind drains the lanes to a peer that has reported its byte totals, and returns them as a bond.
+// bind drains the stale data from the lanes to a peer that has reported how many bytes it sent. It returns them
+// with the control connection as a bond, for reuse in the next generation.
 func (m *Mesh) bind(c *control, lanes map[int]socket, until time.Time) *bond {
 	b := &bond{conn: c.conn, lanes: map[int]socket{}}
 	var mu sync.Mutex
@@ -124,7 +126,7 @@ func (s *socket) discard(n uint64, until time.Time) bool {
 	return err == nil && s.conn.SetDeadline(time.Time{}) == nil
 }
 
-// keep stores a bond for the next mesh.
+// keep stores bond b, the idle connections to the peer at addr, for the next generation's mesh to reuse.
 func (f *Fabric) keep(addr string, b *bond) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
@@ -135,7 +137,8 @@ func (f *Fabric) keep(addr string, b *bond) {
 	f.bonds[addr] = b
 }
 
-// inherit hands m the bonds to its peers and closes all other bonds. The fabric must be locked.
+// inherit gives the new mesh m the idle connections (bonds) that the previous generation left to m's peers, and
+// closes all other bonds. The fabric must be locked.
 func (f *Fabric) inherit(m *Mesh) {
 	for rank, p := range m.peers {
 		if b := f.bonds[p.Addr]; b != nil {
@@ -146,7 +149,8 @@ func (f *Fabric) inherit(m *Mesh) {
 	f.release()
 }
 
-// release closes all bonds. The fabric must be locked.
+// release closes all idle connections (bonds) that were kept from the previous generation. The fabric must be
+// locked.
 func (f *Fabric) release() {
 	for addr, b := range f.bonds {
 		b.close()
@@ -154,8 +158,8 @@ func (f *Fabric) release() {
 	}
 }
 
-// joinMessage is the payload of the join and joined messages, which start a generation on a bond. The reply repeats
-// the request except for lanes.
+// joinMessage is the payload of the join and joined messages, which start a new generation on connections kept from
+// the previous one (see bond). The reply repeats the request except for lanes.
 type joinMessage struct {
 	gen      uint64
 	from, to uint32
@@ -171,7 +175,8 @@ func (j joinMessage) encode() []byte {
 	return binary.LittleEndian.AppendUint64(b, j.lanes)
 }
 
-// resume starts the generation on a bond to a lower rank. It reports whether it succeeded.
+// resume starts the mesh's generation with the lower rank p on b, the connections kept from the previous
+// generation. It reports whether it succeeded.
 func (m *Mesh) resume(p transport.Peer, b *bond) bool {
 	ask := joinMessage{m.gen, uint32(m.self), uint32(p.Rank), b.left}
 	if writeMessage(b.conn, header{kind: kindJoin}, ask.encode(), m.fabric.c.Handshake) != nil {
@@ -181,8 +186,8 @@ func (m *Mesh) resume(p transport.Peer, b *bond) bool {
 	return err == nil && m.adopt(p, b, both, nil) == nil
 }
 
-// acceptResume waits for a higher rank to start the generation on a bond, and reports whether it did. The peer may
-// dial instead.
+// acceptResume waits for the higher rank p to start the mesh's generation on b, the connections kept from the
+// previous generation, and reports whether it did. The peer may dial new connections instead.
 func (m *Mesh) acceptResume(p transport.Peer, b *bond) bool {
 	answer := joinMessage{m.gen, uint32(p.Rank), uint32(m.self), b.left}
 	both, err := b.readJoin(kindJoin, answer)
@@ -192,7 +197,8 @@ func (m *Mesh) acceptResume(p transport.Peer, b *bond) bool {
 	}) == nil
 }
 
-// readJoin reads the peer's message, checks it against want, and returns the lanes that both sides have kept.
+// readJoin reads the peer's join or joined message from the bond's control connection and checks it against want.
+// It returns the bit set of the lanes that both sides have kept.
 func (b *bond) readJoin(kind uint8, want joinMessage) (both uint64, err error) {
 	b.conn.SetReadDeadline(time.Time{})
 	h, body, err := readMessage(b.conn)
@@ -209,7 +215,8 @@ func (b *bond) readJoin(kind uint8, want joinMessage) (both uint64, err error) {
 	return both, nil
 }
 
-// adopt is like addControl for a bond. It also takes over the lanes that both sides have kept.
+// adopt installs the control connection of bond b, kept from the previous generation, as the mesh's control
+// connection to p. It also takes over the lanes in the bit set both, which both sides have kept.
 func (m *Mesh) adopt(p transport.Peer, b *bond, both uint64, answer func(status) error) error {
 	m.mu.Lock()
 	defer m.mu.Unlock()
@@ -232,7 +239,8 @@ func (m *Mesh) adopt(p transport.Peer, b *bond, both uint64, answer func(status)
 	return nil
 }
 
-// dropBond closes a bond on which the generation could not be started.
+// dropBond closes connections kept from the previous generation, after the new generation could not be started on
+// them.
 func (m *Mesh) dropBond(b *bond) {
 	m.mu.Lock()
 	defer m.mu.Unlock()

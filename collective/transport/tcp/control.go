@@ -47,7 +47,8 @@ func (m *Mesh) needsControl(peer transport.Peer) error {
 	return nil
 }
 
-// admit implements addControl. The mesh must be locked, and needsControl must have succeeded.
+// admit installs conn as the control connection to peer and starts reading from it. The mesh must be locked, and
+// needsControl must have succeeded.
 func (m *Mesh) admit(peer transport.Peer, conn *wire, answer func(status) error) {
 	c := &control{peer: peer, conn: conn, left: make(chan struct{})}
 	m.controls[peer.Rank] = c
@@ -178,7 +179,7 @@ func (m *Mesh) opened(key laneKey) {
 	}
 }
 
-// open dials a lane.
+// open dials the TCP connection for lane l and attaches it. If the dial fails, the peer is treated as lost.
 func (m *Mesh) open(l *lane) {
 	ctx, cancel := context.WithTimeout(m.ctx, laneTimeout)
 	defer cancel()

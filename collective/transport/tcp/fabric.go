@@ -151,8 +151,9 @@ func (f *Fabric) Mesh(ctx context.Context, gen uint64, self int, peers []transpo
 	return m, nil
 }
 
-// open registers a mesh and hands it the bonds. It returns the parked connections for the mesh's generation, and
-// separately those for earlier generations, which this rank has skipped.
+// open registers the new mesh m and gives it the idle connections kept from the previous generation. It returns the
+// inbound connections that were waiting for m's generation (guests), and separately those waiting for earlier
+// generations, which this rank has skipped (late).
 func (f *Fabric) open(m *Mesh) (guests, late []*inbound, err error) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
@@ -179,7 +180,7 @@ func (f *Fabric) open(m *Mesh) (guests, late []*inbound, err error) {
 	return guests, late, nil
 }
 
-// forget unregisters a mesh.
+// forget removes m from the fabric's table of open meshes.
 func (f *Fabric) forget(m *Mesh) {
 	f.mu.Lock()
 	defer f.mu.Unlock()

@@ -155,8 +155,8 @@ func (t *transcript) mac(role string, said []byte) []byte {
 // A refusal is a handshake reply whose status is not statusTaken.
 type refusal struct {
 	status status
-	newest uint64 // A's generation
-	theirs string // A's version
+	newest uint64 // the acceptor's generation
+	theirs string // the acceptor's version
 }
 
 // greet runs the dialer's side of the handshake, up to and including its proof. The caller then calls readReply.
@@ -229,7 +229,7 @@ func receive(c net.Conn, key []byte, ours string) (*transcript, hello, error) {
 	return t, h, nil
 }
 
-// answer sends the reply.
+// answer sends the acceptor's authenticated handshake reply, with status s and the acceptor's latest generation.
 func (t *transcript) answer(c net.Conn, s status, newest uint64) error {
 	var b [replyBytes]byte
 	b[0] = byte(s)

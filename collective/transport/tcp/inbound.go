@@ -99,7 +99,8 @@ func (f *Fabric) reject(from net.Addr, why error) {
 	}
 }
 
-// place hands an authenticated connection to its mesh, parks it if its generation is in the future, or rejects it.
+// place hands an authenticated inbound connection to the mesh of its generation. It holds the connection if this
+// rank has not joined that generation yet, and rejects it if the generation is over or the versions differ.
 func (f *Fabric) place(g *inbound) error {
 	if g.hello.version != f.c.Version {
 		g.script.answer(g.conn, statusVersion, 0)

@@ -158,7 +158,7 @@ func (m *Mesh) attach(key laneKey, c *wire, answer func(status) error) error {
 	return nil
 }
 
-// connect makes the lane ready for use.
+// connect installs s as the lane's socket, allocates the lane's buffers, and marks the lane ready.
 func (l *lane) connect(s socket) {
 	l.socket = s
 	l.taken.Store(s.fd != nil)
@@ -180,8 +180,8 @@ func (l *lane) encrypt(c *wire, dialer bool) error {
 	return nil
 }
 
-// enter starts a blocking call and reports whether it must use the raw descriptor. If not, the caller may use conn
-// until it calls leave.
+// enter starts a blocking Send or Recv on the lane, and reports whether the call must use the raw descriptor l.fd.
+// If not, the caller may use l.conn until it calls leave.
 func (l *lane) enter() (raw bool) {
 	l.blocking.RLock()
 	if l.taken.Load() {
@@ -193,8 +193,8 @@ func (l *lane) enter() (raw bool) {
 
 func (l *lane) leave() { l.blocking.RUnlock() }
 
-// take switches the lane to a raw descriptor and closes the poller's copy. If a blocking call is in progress, that
-// copy stays open.
+// take switches the lane from Go's network poller to a duplicated raw descriptor, which non-blocking calls need,
+// and closes l.conn. If a blocking call is in progress, l.conn stays open.
 func (l *lane) take() error {
 	l.use.Lock()
 	defer l.use.Unlock()
@@ -217,7 +217,8 @@ func (l *lane) take() error {
 	return nil
 }
 
-// hold keeps fd open until the caller calls l.use.RUnlock.
+// hold keeps the lane's raw descriptor open until the caller calls l.use.RUnlock. It returns an error if the lane
+// or the mesh is closed.
 func (l *lane) hold() error {
 	if l.mesh.over.Load() {
 		return l.mesh.Err()

@@ -33,7 +33,7 @@ type Mesh struct {
 	stop   func() bool    // stops watching the context
 
 	handshakes chan struct{} // semaphore that limits outgoing handshakes
-	alarm      alarm         // rung when the mesh closes
+	alarm      alarm         // wakes goroutines that poll lanes when the mesh closes
 
 	over       atomic.Bool // err is set
 	near       int         // number of peers on this machine
@@ -42,7 +42,7 @@ type Mesh struct {
 	mu       sync.Mutex
 	err      error         // first cause
 	present  int           // number of peers that have joined
-	bonds    map[int]*bond // inherited bonds that have not been resumed yet
+	bonds    map[int]*bond // connections kept from the previous generation and not resumed yet, by peer
 	controls map[int]*control
 	lanes    map[laneKey]*lane
 	last     map[int]error // last dial error, by peer
@@ -82,8 +82,9 @@ func newMesh(f *Fabric, gen uint64, self int, peers []transport.Peer) (*Mesh, er
 	return m, nil
 }
 
-// join establishes the control connections. A rank resumes its bonds, dials the remaining lower ranks, and waits
-// for the higher ranks. It dials in descending order, so that not all ranks connect to rank 0 at the same time.
+// join establishes the control connections to all peers. A rank resumes the connections kept from the previous
+// generation, dials the remaining lower ranks, and waits for the higher ranks. It dials in descending order, so
+// that not all ranks connect to rank 0 at the same time.
 func (m *Mesh) join(ctx context.Context) error {
 	m.mu.Lock()
 	bonds := maps.Clone(m.bonds)
@@ -286,7 +287,7 @@ func (m *Mesh) departed(peer transport.Peer) error {
 }
 
 // end shuts down the mesh. It interrupts this rank's calls, notifies the peers, and waits for their responses. It
-// then closes the connections or keeps them as bonds.
+// then closes the connections or keeps them for the next generation (see bond).
 func (m *Mesh) end(cause error) {
 	m.mu.Lock()
 	controls := slices.Collect(maps.Values(m.controls))

@@ -30,7 +30,8 @@ type incoming struct {
 	base     int    // offset of piece in the payload
 }
 
-// start is the offset at which buf is filled, chosen so that the payload after a header is aligned.
+// start is the offset at which reads begin to fill a lane's receive buffer. It is chosen so that the payload after
+// a frame header is aligned.
 const start = alignment - headerBytes
 
 // Recv reads a frame.
@@ -66,7 +67,8 @@ func (l *lane) Pull(tag transport.Tag, p []byte, fold transport.Fold) (moved int
 	return l.pull(tag, p, fold, true)
 }
 
-// pull advances the current frame. It reads from the socket only if the buffered data is not enough.
+// pull receives more of the current frame into p. It reads from the socket only if the buffered data is not enough.
+// If raw is set, the read does not block.
 func (l *lane) pull(tag transport.Tag, p []byte, fold transport.Fold, raw bool) (moved int, done bool, err error) {
 	if l.sealed != nil {
 		return l.pullSealed(tag, p, fold, raw)
@@ -167,7 +169,8 @@ func (l *lane) header(b *[headerBytes]byte, tag transport.Tag, p []byte) (h head
 	return h, nil
 }
 
-// target returns the destination for the payload from byte at on, limited to the size of one read.
+// target returns the memory that the next read should fill, starting at payload offset at: a slice of p, or of the
+// staging buffer if the payload is to be reduced. Its length is limited to the size of one read.
 func (l *lane) target(at int, p []byte, fold transport.Fold) []byte {
 	in := &l.incoming
 	if fold == nil {
@@ -183,8 +186,8 @@ func (l *lane) target(at int, p []byte, fold transport.Fold) []byte {
 	return in.piece[at-base : min(pieceBytes, len(p)-base)]
 }
 
-// ahead returns space for the checksum at offset at of the buffer, if the read includes the end of the payload.
-// Reading both together saves a system call.
+// ahead returns space for the frame's trailing checksum at offset at of the receive buffer, or nil if end is false.
+// Reading the checksum together with the end of the payload saves a system call.
 func (l *lane) ahead(at int, end bool) []byte {
 	if !end {
 		return nil
@@ -229,7 +232,8 @@ func (l *lane) more(p []byte, fold transport.Fold, settled, raw bool) (moved int
 	return n, err
 }
 
-// arrived accounts for n more payload bytes at their target, and reduces them once enough have accumulated.
+// arrived accounts for n payload bytes that have just been received. It updates the checksum and, if fold is not
+// nil, reduces the data into p once enough has accumulated.
 func (l *lane) arrived(n int, p []byte, fold transport.Fold) {
 	in := &l.incoming
 	if in.summed {
@@ -266,7 +270,9 @@ func (l *lane) broken(err error) error {
 	return l.mesh.lost(l.peer, err)
 }
 
-// fill reads until the buffer holds need bytes, buffering at most limit bytes. In raw mode it reads only once.
+// fill reads from the socket until the receive buffer holds at least the number of bytes in need, and buffers no
+// more than limit. If raw is set, it makes only one non-blocking read. whole reports whether enough bytes are
+// buffered.
 func (l *lane) fill(need, limit int, raw bool) (moved int, whole bool, err error) {
 	in := &l.incoming
 	if in.to-in.from >= need {
@@ -288,7 +294,8 @@ func (l *lane) fill(need, limit int, raw bool) (moved int, whole bool, err error
 	return moved, in.to-in.from >= need, nil
 }
 
-// room makes space in the buffer for need bytes starting at in.from.
+// room ensures that the receive buffer can hold the given number of bytes from its first unread byte on, by moving
+// the unread data to the front if necessary.
 func (l *lane) room(need int) {
 	in := &l.incoming
 	if in.from == in.to {

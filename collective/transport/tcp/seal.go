@@ -42,7 +42,7 @@ const (
 
 var errSeal = errors.New("an encrypted record failed authentication")
 
-// cipherState is one direction of an encrypted lane.
+// cipherState holds the AES-GCM key and the nonce counter for one direction of an encrypted lane.
 type cipherState struct {
 	secret []byte // secret from which the future keys are derived
 	aead   cipher.AEAD
@@ -52,7 +52,7 @@ type cipherState struct {
 	most   uint64
 }
 
-// newCipherState returns the state of one direction, given its initial secret.
+// newCipherState returns the cipher state for one direction of an encrypted lane, given its initial secret.
 func newCipherState(secret []byte) (*cipherState, error) {
 	h := &cipherState{secret: secret, most: keyRecords}
 	return h, h.renew()
@@ -95,7 +95,7 @@ func expand(secret, salt []byte, purpose string) []byte {
 	return key
 }
 
-// sealed is the additional state of an encrypted lane.
+// sealed holds the cipher states and record buffers of an encrypted lane.
 type sealed struct {
 	out, in *cipherState
 	// sendBuf[sent:end] holds the unsent records. The first at bytes of the payload have been encrypted.
@@ -117,8 +117,9 @@ func newSealed(out, in *cipherState) *sealed {
 	}
 }
 
-// pushSealed makes one write. It encrypts more data only after all earlier records have been sent. The ciphertext
-// is then still in the cache when the kernel copies it, and receives can be interleaved.
+// pushSealed sends more of a frame on an encrypted lane, with one write to the socket. It encrypts more data only
+// after all earlier records have been sent. The ciphertext is then still in the cache when the kernel copies it,
+// and receives can be interleaved.
 func (l *lane) pushSealed(tag transport.Tag, p []byte, raw bool) (moved int, done bool, err error) {
 	s, o := l.sealed, &l.outgoing
 	if s.sent == s.end {
@@ -166,7 +167,8 @@ func (s *sealed) seal(p []byte) error {
 	return nil
 }
 
-// pullSealed decrypts the buffered records, and reads at most once if they do not complete the frame.
+// pullSealed receives more of a frame on an encrypted lane. It decrypts the buffered records, and reads from the
+// socket at most once if they do not complete the frame.
 func (l *lane) pullSealed(tag transport.Tag, p []byte, fold transport.Fold, raw bool) (moved int, done bool, err error) {
 	s, in := l.sealed, &l.incoming
 	for read := false; ; {
@@ -196,7 +198,8 @@ func (l *lane) pullSealed(tag transport.Tag, p []byte, fold transport.Fold, raw 
 	}
 }
 
-// whole returns the payload length of the next record, or -1 if the record is incomplete.
+// whole returns the payload length of the next encrypted record in the receive buffer, or -1 if the record has not
+// fully arrived.
 func (s *sealed) whole() (int, error) {
 	b := s.recvBuf[s.from:s.to]
 	if len(b) < recordHead {

@@ -55,7 +55,8 @@ func (l *lane) Push(tag transport.Tag, p []byte) (moved int, done bool, err erro
 	return l.push(tag, p, true)
 }
 
-// push makes one write. done reports whether the frame is complete.
+// push sends more of the current frame with one write to the socket, which does not block if raw is set. done
+// reports whether the frame is complete.
 func (l *lane) push(tag transport.Tag, p []byte, raw bool) (moved int, done bool, err error) {
 	if l.sealed != nil {
 		return l.pushSealed(tag, p, raw)
@@ -106,7 +107,7 @@ func (l *lane) pack(tag transport.Tag, p []byte) {
 	o.small = len(b)
 }
 
-// cut returns the parts of a large frame for the next write. The payload is written in pieces, so that each piece
+// cut returns the header, payload and checksum bytes for a large frame's next write. The payload is written in pieces, so that each piece
 // is still in the cache after it is checksummed, and so that receives can be interleaved.
 func (l *lane) cut(p []byte) (a, b, c []byte) {
 	o := &l.outgoing

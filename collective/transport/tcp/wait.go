@@ -26,13 +26,14 @@ const (
 	yieldTimes = 100
 )
 
-// A spinPolicy describes how a waiter polls before it sleeps.
+// A spinPolicy describes how a goroutine that waits for a lane busy-waits before it sleeps.
 type spinPolicy struct {
 	spin   time.Duration // how long to spin
 	yields int           // how many times to yield, if spin is 0
 }
 
-// spinPolicy returns the policy for a rank. crowded is true if the rank shares its core.
+// spinPolicy returns the busy-wait policy for a rank. crowded is true if the machine has too few cores to give the
+// rank its own.
 func (c *Config) spinPolicy(crowded bool) spinPolicy {
 	switch {
 	case c.Spin > 0:
@@ -133,8 +134,8 @@ type Bell struct {
 	Limit      time.Duration
 }
 
-// Sleep blocks until one of this mesh's flows in w may be able to make progress, or until the bell rings. It
-// ignores flows of other transports.
+// Sleep blocks until one of this mesh's flows in w may be able to make progress, bell.Descriptor becomes readable,
+// or bell.Limit expires. It ignores flows of other transports.
 func (m *Mesh) Sleep(w *transport.Waiting, bell Bell) error {
 	var set pollSet
 	return m.pollAndRelease(&set, m.hold(&set, w), bell)
@@ -172,7 +173,8 @@ func (m *Mesh) sleepLanes(out, in *lane) error {
 	return m.pollAndRelease(&set, err, Bell{})
 }
 
-// pollAndRelease polls the set unless err is not nil, and then releases its lanes.
+// pollAndRelease sleeps until a lane in set is ready, and then releases the lanes' descriptors. If err, the error
+// from building the set, is not nil, it only releases them and returns err.
 func (m *Mesh) pollAndRelease(set *pollSet, err error, bell Bell) error {
 	if err == nil {
 		err = set.sleep(bell)

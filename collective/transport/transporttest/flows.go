@@ -31,7 +31,8 @@ var flows = []testCase{
 
 var frugalFlows = testCase{"flows allocate nothing", testFlowAllocations}
 
-// cross sends one frame and receives one frame concurrently. Either flow may be nil.
+// cross sends the frame out on one flow (to) while it receives a frame into in from another (from), on a single
+// goroutine. Either flow may be nil.
 func cross(m transport.Mesh, to, from transport.Flow, seq int, out, in []byte, fold transport.Fold) error {
 	return crossWith(new(transport.Waiting), m, to, from, seq, out, in, fold)
 }
@@ -136,7 +137,7 @@ func testFlowMismatch(t *testing.T, s setup) {
 	w.close()
 }
 
-// lanesTo connects lane 0 between rank one and every other rank.
+// lanesTo connects lane 0 between the given rank and every other rank.
 func (w *world) lanesTo(one int) {
 	w.t.Helper()
 	w.each(func(rank int) error {

@@ -118,7 +118,7 @@ func testEager(t *testing.T, s setup) {
 	})
 }
 
-// exchange sends out and receives in concurrently.
+// exchange sends one frame (out) on c while it receives another (in).
 func exchange(c transport.Conn, seq int, out, in []byte) error {
 	sent := make(chan error, 1)
 	go func() { sent <- c.Send(tag(seq), out) }()

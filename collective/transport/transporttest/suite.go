@@ -81,7 +81,7 @@ var cases = []testCase{
 
 var frugal = testCase{"no allocations", testAllocations}
 
-// A world is the ranks of one test.
+// A world holds the fabrics, addresses and meshes of all ranks in one test.
 type world struct {
 	t       *testing.T
 	setup   setup

@@ -66,7 +66,8 @@ func testSharing(t *testing.T, s setup) {
 	}
 }
 
-// round publishes a tick with a note and area contents, and verifies those of every rank.
+// round runs one synchronization round on board b. The rank writes test data to its note and area and publishes
+// tick. It then waits for every rank and verifies that rank's data.
 func (w *world) round(b transport.Board, rank int, tick uint32) error {
 	n := len(w.fabrics)
 	say := func(r int) []byte { return fmt.Appendf(nil, "rank %d at %d", r, tick) }
@@ -320,7 +321,8 @@ func testWild(t *testing.T, s setup) {
 	}
 }
 
-// stuck makes ranks wait, on two lanes, for a tick that rank silent never publishes.
+// stuck makes the given ranks block in Board.Await, on two lanes, for a tick that the rank numbered silent never
+// publishes.
 func (w *world) stuck(tick uint32, silent int, ranks ...int) *blocked {
 	w.t.Helper()
 	b := &blocked{w: w, errs: map[int][]error{}}

@@ -10,7 +10,8 @@ type Named struct {
 	make func(root int) Algorithm
 }
 
-// Algorithm returns the algorithm for the given root. Operations without a root ignore the argument.
+// Algorithm returns the function that builds n's plans for the given root rank. Operations without a root ignore
+// the argument.
 func (n Named) Algorithm(root int) Algorithm { return n.make(root) }
 
 // Algorithms returns all registered algorithms, grouped by operation. A number in a name is the number of segments

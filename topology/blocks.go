@@ -1,7 +1,8 @@
 package topology
 
-// blocks assigns a span to each member of a group. After a reduce-scatter, member i holds span at(i). The spans are
-// computed where possible, so that building one rank's plan does not allocate a list of all ranks.
+// blocks assigns a block of the data, which is a span of chunks, to each rank of a group. After a reduce-scatter,
+// member i holds span at(i). The spans are computed where possible, so that building one rank's plan does not
+// allocate a list of all ranks.
 type blocks struct {
 	lo, n int    // by default, block i is chunk lo+i of buffer 0
 	ranks []int  // if set, block i is chunk ranks[i]
@@ -11,13 +12,14 @@ type blocks struct {
 // units returns n single-chunk blocks of buffer 0, starting at chunk lo.
 func units(lo, n int) blocks { return blocks{lo: lo, n: n} }
 
-// own returns the blocks in which each member has the chunk numbered by its rank.
+// own returns the division of the data in which each member of g is assigned the chunk whose number is the member's
+// rank.
 func (g group) own() blocks { return blocks{n: len(g.ranks), ranks: g.ranks} }
 
 // size returns the number of blocks.
 func (b blocks) size() int { return b.n }
 
-// at returns block i.
+// at returns the span of chunks that is assigned to the group member at position i.
 func (b blocks) at(i int) Span {
 	switch {
 	case b.spans != nil:

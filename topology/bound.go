@@ -1,7 +1,7 @@
 package topology
 
-// lowerBound returns a lower bound on the run time of a. It uses the plans of only a few ranks: the first, the
-// last, and those of one host. It is cheap, so Select uses it to prune candidates.
+// lowerBound returns a lower bound, in nanoseconds, on the run time of algorithm a. It uses the plans of only a few
+// ranks: the first, the last, and those of one host. It is cheap, so Select uses it to prune candidates.
 func lowerBound(w World, a Algorithm, bytes int64, l Links) float64 {
 	n := w.Size()
 	ranks := []int{0, n / 2, n - 1}
@@ -29,7 +29,8 @@ func lowerBound(w World, a Algorithm, bytes int64, l Links) float64 {
 // boundRanks is the maximum number of one host's ranks that lowerBound examines.
 const boundRanks = 16
 
-// load is the time that a host's ranks occupy each of its shared resources.
+// load is the time in nanoseconds that a host's ranks occupy each of its shared resources: the memory bus, the
+// outgoing network link and the cores.
 type load struct{ bus, out, cores float64 }
 
 // least returns a lower bound on the script's run time, assuming that no rank ever waits for a message. It counts

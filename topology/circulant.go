@@ -2,10 +2,11 @@ package topology
 
 import "math/bits"
 
-// circulant takes ⌈log₂ n⌉ rounds per phase for any n, and each round halves the number of blocks that a rank is
-// still reducing. It moves the minimum amount of data, (n−1)/n per phase (Träff, Optimal, Non-pipelined
-// Reduce-scatter and Allreduce Algorithms, arXiv 2410.14234, 2024). Rank p holds partial sums of s blocks. It sends
-// the far half, blocks p+h … p+s−1, to rank p+h, and receives blocks p … p+s−h−1 from rank p−h.
+// circulant is the reduce-scatter and all-gather of the circulant all-reduce. It takes ⌈log₂ n⌉ rounds per phase
+// for any number of ranks n, and each round halves the number of blocks that a rank is still reducing. It moves the
+// minimum amount of data, (n−1)/n per phase (Träff, Optimal, Non-pipelined Reduce-scatter and Allreduce Algorithms,
+// arXiv 2410.14234, 2024). Rank p holds partial sums of s blocks. It sends the far half, blocks p+h … p+s−1, to
+// rank p+h, and receives blocks p … p+s−h−1 from rank p−h.
 //
 //	n = 5, rank 0:   partial sums of 0 1 2 3 4
 //	s = 5, h = 3     send [3 4] to 3, reduce [0 1] from 2
@@ -58,7 +59,8 @@ func (g group) circulantAllGather(b blocks) []Step {
 	return steps
 }
 
-// An arc is a range of blocks that may wrap around the end of the group. It has one or two spans.
+// An arc is a range of data blocks, one per rank, that may wrap around from the last block to the first. It is
+// stored as one or two spans.
 type arc struct {
 	spans [2]Span
 	n     int
@@ -72,8 +74,8 @@ func (b blocks) arc(lo, n int) arc {
 	return arc{[2]Span{b.join(lo, lo+n)}, 1}
 }
 
-// swap appends steps that send the arc out to one peer while receiving the arc in from another. It adds two steps
-// if either arc wraps around.
+// swap appends steps that send one range of blocks (out) to a peer while receiving another range (in) from a second
+// peer. It adds two steps if either range wraps around.
 func swap(steps []Step, to int, out arc, from int, in arc, reduce bool) []Step {
 	for i := range max(out.n, in.n) {
 		step := Step{SendTo: None, RecvFrom: None}

@@ -204,7 +204,8 @@ func parseRate(text string) (float64, error) {
 	return 0, strconv.ErrSyntax
 }
 
-// A unit must come before any unit that is a suffix of it.
+// rateUnits lists the units that parseRate accepts, with their values in GB/s. A unit must come before any unit
+// that is a suffix of it.
 var rateUnits = []struct {
 	name string
 	gbps float64

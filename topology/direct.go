@@ -1,8 +1,8 @@
 package topology
 
-// direct sends every block straight to the rank that reduces it, and every reduced block straight to all ranks.
-// Nothing is forwarded, so no send waits for another rank's reduction. Each phase costs one latency, but needs a
-// message to every peer.
+// direct is the reduce-scatter and all-gather of the Direct all-reduce. It sends every block of the data straight
+// to the rank that reduces it, and every reduced block straight to all ranks. Nothing is forwarded, so no send
+// waits for another rank's reduction. Each phase costs one latency, but needs a message to every peer.
 var direct = phases{group.directReduceScatter, group.directAllGather}
 
 // Direct is an all-reduce in which every rank exchanges data with every other, without forwarding. It suits small

@@ -5,7 +5,8 @@ import (
 	"time"
 )
 
-// Estimate predicts the run time of algorithm a. bytes is the size of buffer 0, which is split evenly into chunks.
+// Estimate predicts the run time of algorithm a on world w under cost model l. bytes is the size of the operation's
+// data (buffer 0 of the plans), which is split evenly into chunks.
 func Estimate(w World, a Algorithm, bytes int64, l Links) time.Duration {
 	return duration(simulate(w, a, bytes, l, math.Inf(1)))
 }

@@ -5,16 +5,18 @@ import (
 	"strconv"
 )
 
-// An expression is the symbolic content of a chunk, stored as a node index in an expressions forest. Equal indices
+// An expression is the content of a chunk while Verify executes plans symbolically: a tree that shows which ranks'
+// contributions were reduced in which order. It is stored as a node index in an expressions forest. Equal indices
 // mean equal trees, up to the order of each reduction's two operands. That implies bitwise identical results,
 // because floating-point addition is commutative, though not associative.
 type expression int32
 
-// nothing is the content of an uninitialized chunk.
+// nothing is the symbolic content of a chunk that has not been written yet.
 const nothing expression = -1
 
-// expressions is a hash-consed forest. All reductions of the same two operands share one node, so trees can be
-// compared by index. Node r, for r < ranks, is the contribution of rank r.
+// expressions stores the reduction trees that Verify builds, as a hash-consed forest. All reductions of the same
+// two operands share one node, so trees can be compared by index. Node r, for r < ranks, is the contribution of
+// rank r.
 type expressions struct {
 	nodes  []fold
 	ranks  int
@@ -77,7 +79,8 @@ func (e *expressions) grow(size int) {
 	}
 }
 
-// complete returns an error unless n contains every rank's contribution exactly once.
+// complete returns an error unless reduction tree n contains every rank's contribution exactly once. seen is
+// scratch space with one entry per rank.
 func (e *expressions) complete(n expression, seen []bool) error {
 	if n == nothing {
 		return fmt.Errorf("holds nothing")
@@ -103,7 +106,8 @@ func (e *expressions) complete(n expression, seen []bool) error {
 	return nil
 }
 
-// text returns ": " followed by the tree of n, or "" if the tree is empty or too large to be useful.
+// text formats reduction tree n for an error message, as in ": ((0+1)+2)". It returns "" if the tree is empty or
+// too large to be useful.
 func (e *expressions) text(n expression) string {
 	if n == nothing || e.nodes[n].leaves > 16 {
 		return ""

@@ -9,7 +9,7 @@ import (
 	"time"
 )
 
-// A Sample is the measured time of a probe for one message size.
+// A Sample is the measured time of one benchmark operation, such as a message or a copy, at one size.
 type Sample struct {
 	Bytes int64
 	Time  time.Duration
@@ -100,7 +100,8 @@ func (f *fitter) link(what string, samples []Sample, overhead time.Duration) Lin
 	return Link{duration(max(0, latency-2*float64(overhead))), rate}
 }
 
-// level fits a constant time, which is the median over all sizes.
+// level fits a time that does not depend on the message size. It returns the median over all sizes. The string what
+// names the measurement in errors.
 func (f *fitter) level(what string, samples []Sample) time.Duration {
 	points := medians(samples)
 	if len(points) == 0 {
@@ -176,7 +177,7 @@ func medians(samples []Sample) []point {
 	return points
 }
 
-// spread reports whether there are at least two sizes, which a slope requires.
+// spread reports whether points covers at least two message sizes, which fitting a slope requires.
 func spread(points []point) bool { return len(points) > 1 }
 
 // weighted returns the line a + b·x with the least squared relative error, subject to a, b ≥ 0.

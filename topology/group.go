@@ -63,7 +63,7 @@ func (h phases) allReduce(w World, rank int) Plan {
 	return single(w, rank, b.size(), append(h.reduceScatter(g, b), h.allGather(g, b)...))
 }
 
-// single returns a plan with one track.
+// single returns a plan for rank that runs the given steps sequentially, on one track.
 func single(w World, rank, chunks int, steps []Step) Plan {
 	return Plan{Rank: rank, Size: w.Size(), Chunks: chunks, Tracks: [][]Step{steps}}
 }

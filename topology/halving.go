@@ -34,7 +34,8 @@ func HalvingDoubling(w World, rank int) Plan {
 	return single(w, rank, core.size(), steps)
 }
 
-// halveAndDouble returns the steps for a group of 2^k ranks and a span of 2^k chunks.
+// halveAndDouble returns this rank's steps for a reduce-scatter by recursive halving and an all-gather by recursive
+// doubling. The group must have 2^k ranks, and the span 2^k chunks.
 func (g group) halveAndDouble(all Span) []Step {
 	var steps, back []Step
 	for bit := 1; bit < g.size(); bit *= 2 {
@@ -56,15 +57,17 @@ func (g group) halveAndDouble(all Span) []Step {
 	return steps
 }
 
-// The roles of ranks when a group is reduced to a power of two.
+// The roles of ranks in algorithms that need a power-of-two group, when the excess ranks hand their data to a
+// neighbor.
 const (
 	alone  = iota // participates for itself
 	helped        // participates for itself and the next rank
 	helper        // sends its data to the previous rank and does not participate
 )
 
-// foldIn returns the largest power-of-two subgroup of g, and this rank's role. The subgroup has every second one of
-// the first 2·(n−2^k) ranks, and all remaining ranks. A helper is not a member of it.
+// foldIn returns the largest subgroup of g whose size is a power of two, 2^k, and this rank's role. The first
+// 2·(n−2^k) of the n ranks form pairs. The first rank of a pair (role helped) is in the subgroup, and the second
+// (role helper) is not. All remaining ranks are in the subgroup (role alone).
 func (g group) foldIn() (core group, role int) {
 	n := 1
 	for 2*n <= g.size() {

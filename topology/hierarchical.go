@@ -16,7 +16,8 @@ package topology
 // several rails.
 func Hierarchical(w World, rank int) Plan { return HierarchicalIn(1)(w, rank) }
 
-// ringHosts is the largest number of hosts for which segmented rails use a ring.
+// ringHosts is the largest number of hosts for which the pipelined hierarchical all-reduce uses a ring between
+// hosts. With more hosts it uses the circulant algorithm.
 const ringHosts = 16
 
 // HierarchicalIn returns a pipelined [Hierarchical] that splits the data into segments. While one segment crosses
@@ -61,13 +62,15 @@ func (p *Plan) extend(track int, steps []Step, before []Ref) []Ref {
 	return []Ref{{track, len(p.Tracks[track]) - 1}}
 }
 
-// level describes the inter-host level. Each rail carries len(hosts) chunks.
+// level describes the inter-host level of the hierarchical all-reduce: the ranks of each host, and the number of
+// rails (see rail). Each rail reduces len(hosts) chunks.
 type level struct {
 	hosts [][]int
 	rails int
 }
 
-// share returns the rails [lo, hi) of the rank at position pos on a host with n ranks.
+// share returns the rails (inter-host groups; see rail) numbered [lo, hi), which the rank at position pos on a host
+// with n ranks belongs to.
 func (l level) share(pos, n int) (lo, hi int) { return pos * l.rails / n, (pos + 1) * l.rails / n }
 
 // parts returns the span that each rank of a host holds after the reduce-scatter within the host.
@@ -86,7 +89,7 @@ type rail struct {
 	group
 }
 
-// railsOf returns the rails that the rank host.me belongs to.
+// railsOf returns the inter-host groups (see rail) that the rank at position host.me of its host belongs to.
 func (l level) railsOf(host group) []rail {
 	var rails []rail
 	lo, hi := l.share(host.me, host.size())
@@ -104,8 +107,8 @@ func (l level) railsOf(host group) []rail {
 	return rails
 }
 
-// between returns the inter-host steps for a rank's rails, one rail after another. All ranks process their rails in
-// the same order, which rules out deadlock.
+// between returns a rank's steps for the all-reduce between hosts, in each of its inter-host groups (rails) in
+// turn. All ranks process their rails in the same order, which rules out deadlock.
 func (l level) between(h phases, rails []rail, base int) []Step {
 	var steps []Step
 	for _, r := range rails {

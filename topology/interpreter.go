@@ -5,7 +5,8 @@ import (
 	"strings"
 )
 
-// An interpreter executes plans symbolically, on expressions rather than on numbers.
+// An interpreter executes the plans of all ranks symbolically, for Verify. A chunk holds a tree of the
+// contributions that were reduced into it, rather than numbers.
 type interpreter struct {
 	c      Collective
 	plans  []Plan
@@ -16,7 +17,7 @@ type interpreter struct {
 	queue  []*actor
 }
 
-// An actor is the execution state of one track of one rank.
+// An actor is the interpreter's execution state for one track (sequence of steps) of one rank's plan.
 type actor struct {
 	rank, track    int
 	steps          []Step
@@ -71,7 +72,8 @@ func (r *interpreter) enqueue(a *actor) {
 	}
 }
 
-// play runs until no actor can make progress. It returns a deadlock error if any steps remain.
+// play executes the plans symbolically until no track of any rank can make progress. It returns a deadlock error if
+// any steps remain.
 func (r *interpreter) play() error {
 	for len(r.queue) > 0 {
 		a := r.queue[len(r.queue)-1]
@@ -91,7 +93,7 @@ func (r *interpreter) play() error {
 	return nil
 }
 
-// advance executes the steps of a until it blocks.
+// advance executes the steps of one rank's track, a, until it must wait for a peer or for another track.
 func (r *interpreter) advance(a *actor) error {
 	for a.pc < len(a.steps) {
 		s := &a.steps[a.pc]
@@ -129,7 +131,7 @@ func (r *interpreter) advance(a *actor) error {
 	return nil
 }
 
-// peer returns the actor for a track of rank, or nil if it has no steps left.
+// peer returns the execution state of the given track of rank's plan, or nil if that track has no steps left.
 func (r *interpreter) peer(rank, track int) *actor {
 	if rank == None || track >= len(r.actors[rank]) {
 		return nil
@@ -202,7 +204,8 @@ func (r *interpreter) agree(from, to *actor, out, in Span) error {
 		in.Lo, in.Hi, from.rank, from.pc, out.Lo, out.Hi)
 }
 
-// stuck returns a deadlock error. It follows the chain of waits from a until the chain loops or ends.
+// stuck returns a deadlock error for the blocked track a. The message follows the chain of waits from a until the
+// chain loops or ends.
 func (r *interpreter) stuck(a *actor) error {
 	var chain []string
 	first := a
@@ -235,7 +238,7 @@ func (r *interpreter) stuck(a *actor) error {
 	return stepError(first.rank, first.track, first.pc, "deadlock: %s", strings.Join(chain, "; "))
 }
 
-// result checks the collective's postcondition.
+// result returns an error unless every rank ends with the data that the collective operation requires.
 func (r *interpreter) result() error {
 	seen := make([]bool, len(r.plans))
 	checked := make(map[expression]bool)

@@ -99,7 +99,8 @@ func (l *Links) divided() bool {
 	return len(l.Pairs) == 0 && held(l.Remote)
 }
 
-// inTracks returns l with the extra costs of a plan that has several tracks.
+// inTracks returns a copy of l with the extra costs (see Links.Handoff) of a plan that runs several tracks
+// concurrently.
 func (l *Links) inTracks() *Links {
 	turned := *l
 	turned.Overhead += l.Handoff
@@ -164,7 +165,8 @@ func (l *Links) between(from, to int) Link {
 	return l.Remote
 }
 
-// Message returns the time for one message from host from to host to on an idle network. The hosts may be the same.
+// Message returns the predicted time to send one message of the given size between two hosts on an idle network.
+// The hosts may be the same.
 func (l *Links) Message(from, to int, bytes int64) time.Duration {
 	link := l.between(from, to)
 	return link.Latency + 2*l.Overhead + duration(transferNs(bytes, link.GBps))

@@ -1,6 +1,7 @@
 package topology
 
-// pieceUnit is the granularity of piece sizes. Only the last piece of a message may be unaligned.
+// pieceUnit is the granularity, in bytes, of the pieces (frames) that a message is split into. Only the last piece
+// of a message may be unaligned.
 const pieceUnit = 4 << 10
 
 // Piece returns the frame size for a message of the given length, where most is the maximum frame size. It aims for
@@ -11,7 +12,8 @@ func Piece(bytes, most int64) int64 {
 	return min(max(half, most/2), most)
 }
 
-// pieces returns the number of pieces in a message and the sizes of the first and the last.
+// pieces returns the number of pieces (frames) that a message of the given size is split into, and the sizes of the
+// first and the last piece.
 func (l *Links) pieces(bytes int64) (n float64, first, last int64) {
 	if l.PieceBytes <= 0 {
 		return 1, bytes, bytes

@@ -43,7 +43,7 @@ func NewPicture(w World, c Collective, name string, bytes int64, l Links) (Pictu
 	return p, nil
 }
 
-// Title returns a one-line summary of the operation and its predicted time.
+// Title returns a one-line summary of the collective operation, its algorithm and its predicted time.
 func (p Picture) Title() string {
 	end := Event{}
 	if len(p.Events) > 0 {

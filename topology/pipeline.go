@@ -145,10 +145,11 @@ func Pipeline(kind PipelineKind, stages, chunks, microBatches int) (Schedule, er
 	return s, nil
 }
 
-// Run returns the position of a stage's chunk among all chunks of the model.
+// Run returns the index of a stage's model chunk among all chunks of the model, in layer order.
 func (s Schedule) Run(stage, chunk int) int { return chunk*s.Stages + stage }
 
-// Slots returns the largest number of slots that any chunk of the stage uses.
+// Slots returns the largest number of activation buffers (one per micro-batch in flight) that any model chunk of
+// the stage uses.
 func (s Schedule) Slots(stage int) (n int) {
 	for _, a := range s.Actions[stage] {
 		n = max(n, a.Slot+1)
@@ -156,7 +157,8 @@ func (s Schedule) Slots(stage int) (n int) {
 	return n
 }
 
-// SlotsOf returns the peak number of micro-batches that a chunk of the stage holds.
+// SlotsOf returns the peak number of micro-batches whose activations the given model chunk of the stage holds at a
+// time.
 func (s Schedule) SlotsOf(stage, chunk int) (n int) {
 	for _, a := range s.Actions[stage] {
 		if a.Chunk == chunk {

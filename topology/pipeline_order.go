@@ -61,7 +61,8 @@ func (s Schedule) rounds() (forward, backward []Action, longest int) {
 	return forward, backward, longest
 }
 
-// assignSlots gives each micro-batch a slot in its chunk, reusing a free slot if there is one.
+// assignSlots sets the Slot of each pass: the activation buffer that the micro-batch occupies in its model chunk.
+// It reuses a free buffer if there is one.
 func (s Schedule) assignSlots(passes []Action) []Action {
 	free, made := make([][]int, s.Chunks), make([]int, s.Chunks)
 	slots := make([]int, s.Chunks*s.MicroBatches)
@@ -81,7 +82,8 @@ func (s Schedule) assignSlots(passes []Action) []Action {
 	return passes
 }
 
-// withMessages inserts the receives and sends that each pass needs.
+// withMessages returns a stage's compute passes with the receives and sends of activations and gradients inserted
+// around them.
 func (s Schedule) withMessages(stage int, passes []Action) []Action {
 	all := make([]Action, 0, 3*len(passes))
 	for _, pass := range passes {
@@ -101,8 +103,8 @@ func (s Schedule) withMessages(stage int, passes []Action) []Action {
 	return all
 }
 
-// life returns the verbs that a run applies to each micro-batch, in order. If halves is set, the backward pass is
-// split in two.
+// life returns the actions that one model chunk performs for each micro-batch, in order. run is the chunk's index
+// in the whole model. If halves is set, the backward pass is split into BackwardInput and BackwardWeights.
 func (s Schedule) life(run int, halves bool) []Verb {
 	verbs := []Verb{ReceiveActivation, Forward, SendActivation, ReceiveGradient, Backward, SendGradient, BackwardWeights}
 	if halves {

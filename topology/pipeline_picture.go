@@ -30,7 +30,7 @@ func (p Priced) label(a Action) string {
 	return text
 }
 
-// legend returns an explanation of the labels.
+// legend returns the text that explains the pass labels, such as F3, in a chart of the pipeline schedule.
 func (p Priced) legend() string {
 	text := "F forward, B backward"
 	if p.Kind == ZeroBubble {
@@ -67,7 +67,8 @@ func (p Priced) Describe(out io.Writer) error {
 	return b.Flush()
 }
 
-// chart writes the timeline. Each column is as long as the shortest pass.
+// chart writes the pipeline's timeline as text, with one line per stage. Each column stands for the duration of the
+// shortest pass.
 func (p Priced) chart(out io.Writer) {
 	cell, width := p.Time, 0
 	for _, pass := range slices.Concat(p.Passes...) {
@@ -97,7 +98,7 @@ func (p Priced) chart(out io.Writer) {
 	}
 }
 
-// stageHigh is the height of a stage's lane, in pixels.
+// stageHigh is the height in pixels of one pipeline stage's row in the SVG chart.
 const stageHigh = 26
 
 // DrawSVG draws the timeline as a Gantt chart, with a row for each stage and a bar for each pass.

@@ -57,13 +57,14 @@ func (p Priced) Idle() float64 {
 	return 1 - busy/float64(p.Stages)/float64(p.Time)
 }
 
-// A channel holds the messages from a stage to one of its neighbors.
+// A channel holds the simulated messages from a pipeline stage to one of its neighbors.
 type channel struct {
 	sent     []stageMessage
 	received []time.Duration // time at which each message was received
 }
 
-// A stageMessage is an activation or a gradient on its way to a run.
+// A stageMessage is a simulated activation or gradient in transit. run is the index, in the whole model, of the
+// chunk that receives it.
 type stageMessage struct {
 	run, micro int
 	arrives    time.Duration
@@ -143,7 +144,8 @@ func (f *pipelineSim) advance(stage int) error {
 	return nil
 }
 
-// channel returns the channel that a run uses for verb v, and the run at its other end.
+// channel returns the channel that a model chunk uses for the send or receive v, and the chunk at its other end.
+// run and other are chunk indices in the whole model.
 func (f *pipelineSim) channel(stage, run int, v Verb) (w *channel, other int) {
 	switch v {
 	case SendActivation:

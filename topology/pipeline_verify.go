@@ -22,7 +22,8 @@ func (s Schedule) Verify() error {
 	return err
 }
 
-// verifyStage checks the conditions that involve only one stage.
+// verifyStage checks the actions of one pipeline stage: each occurs exactly once and in order, and no two
+// micro-batches share an activation buffer.
 func (s Schedule) verifyStage(stage int) error {
 	type progress struct{ done, slot int }
 	batches := make([]progress, s.Chunks*s.MicroBatches)

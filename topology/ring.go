@@ -1,8 +1,9 @@
 package topology
 
-// ring passes blocks around the group. In each phase, every rank sends n−1 blocks to the next rank and receives n−1
-// from the previous one. Every link therefore carries 2(n−1)/n of the data, which is optimal (Patarasuk and Yuan,
-// Bandwidth optimal all-reduce algorithms for clusters of workstations, JPDC 69, 2009).
+// ring is the reduce-scatter and all-gather of the ring all-reduce. In each of the two phases, every rank sends n−1
+// blocks of the data to the next rank and receives n−1 from the previous one. Every link therefore carries 2(n−1)/n
+// of the data, which is optimal (Patarasuk and Yuan, Bandwidth optimal all-reduce algorithms for clusters of
+// workstations, JPDC 69, 2009).
 //
 //	step      0        1        2             block that a rank sends; after the last
 //	rank 0    3 →1     2 →1     1 →1          step rank p has the sum of block p

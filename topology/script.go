@@ -22,14 +22,15 @@ type script struct {
 	chunks int
 }
 
-// A scriptTrack is one track of one rank. It consists of moves [lo, hi).
+// A scriptTrack is one track of one rank's plan, in the simulator's compact form. Its steps are
+// script.moves[lo:hi].
 type scriptTrack struct {
 	rank, lo, hi int32 // rank is the number within the simulation
 	inline       bool  // each step sends first and then receives
 }
 
-// A move is one step. Its send and its receive proceed independently, except that data must be received before it
-// is forwarded, and a track's sends and receives each stay in order.
+// A move is one plan step in the simulator's compact form. Its send and its receive proceed independently, except
+// that data must be received before it is forwarded, and a track's sends and receives each stay in order.
 type move struct {
 	out, in  int64 // bytes sent and received
 	to       int32 // simulated rank that receives the message
@@ -46,8 +47,8 @@ type move struct {
 	farthest bool // the message goes to another rack
 }
 
-// newScript returns an empty script for an operation of the given size. shape is any rank's plan, and determines
-// the chunks.
+// newScript returns an empty simulator input (see script) for an operation of the given size. shape is any rank's
+// plan, and determines the chunks. turn selects the ranks to simulate.
 func newScript(w World, l *Links, bytes int64, shape Plan, turn symmetry) *script {
 	if len(shape.Tracks) > 1 {
 		l = l.inTracks()
@@ -65,7 +66,8 @@ func newScript(w World, l *Links, bytes int64, shape Plan, turn symmetry) *scrip
 	return s
 }
 
-// add appends a rank's plan. Ranks must be added in the order of their numbers.
+// add appends a rank's plan to the script. Ranks must be added in the order of their numbers in the simulation (see
+// symmetry.number).
 func (s *script) add(p Plan) {
 	s.first = append(s.first, int32(len(s.tracks)))
 	widest := 0
@@ -108,7 +110,7 @@ func (s *script) reserve(n int, p Plan) {
 	s.moves = make([]move, 0, n*(moving+2))
 }
 
-// end must be called after all ranks have been added.
+// end completes the script's index of tracks by rank. It must be called after all ranks have been added.
 func (s *script) end() { s.first = append(s.first, int32(len(s.tracks))) }
 
 // longest returns the size of the largest chunk in bytes.
@@ -123,8 +125,9 @@ func (s *script) bytes(peer int, span Span) int64 {
 	return s.bounds[span.Hi] - s.bounds[span.Lo]
 }
 
-// track appends a track. It omits empty steps unless s.keep is set. If asked is set and steps may be omitted,
-// kept[i] is the number of moves emitted for steps 0 through i.
+// track converts the steps of one track of a rank's plan to moves and appends them to the script. It omits empty
+// steps unless s.keep is set. If asked is set and steps may be omitted, kept[i] is the number of moves emitted for
+// steps 0 through i.
 func (s *script) track(rank int, steps []Step, inline, asked bool) (kept []int32) {
 	lo := len(s.moves)
 	received := s.receipts(steps)
@@ -150,7 +153,7 @@ func (s *script) track(rank int, steps []Step, inline, asked bool) (kept []int32
 	return kept
 }
 
-// move appends one step.
+// move fills in m's peers, link and data dependency from the plan step, and appends m to the script.
 func (s *script) move(rank int, step *Step, m move, received *receipts) {
 	if m.out > 0 {
 		src, dst := s.world.Hosts[rank], s.world.Hosts[step.SendTo]
@@ -193,7 +196,8 @@ type receipt struct {
 	move int32
 }
 
-// receipts returns an empty record for a track. It uses a table if that is cheaper than searching a list.
+// receipts returns an empty record of received spans for a track with the given steps. The record uses a table by
+// chunk if that is cheaper than searching a list.
 func (s *script) receipts(steps []Step) *receipts {
 	wide := 0
 	for i := range steps {

@@ -17,8 +17,8 @@ type Choice struct {
 	Why       string        // human-readable comparison with the runner-up
 }
 
-// margin is the factor by which an algorithm must beat a preferred one. It keeps inaccuracies of the model from
-// deciding.
+// margin is the factor by which an algorithm's predicted time must beat that of a preferred algorithm for Select to
+// choose it. It keeps inaccuracies of the cost model from deciding.
 const margin = 1.1
 
 // smallWorld is the largest world for which Select builds all plans of all algorithms.
@@ -97,8 +97,9 @@ func simulationOrder(least []float64) []int {
 	return order
 }
 
-// decided reports whether the winner is known regardless of the remaining simulations. That holds if an algorithm
-// is within the margin of every lower bound, and all algorithms preferred to it are too slow.
+// decided reports whether Select's choice is certain regardless of the remaining simulations. That holds if an
+// algorithm's time is within the margin of every candidate's lower bound, and all algorithms preferred to it are
+// too slow.
 func decided(least, times []float64, best float64) bool {
 	good := margin * slices.Min(least)
 	for i, took := range times {

@@ -44,7 +44,8 @@ func serverShards(w World) (shards []int, servers int) {
 	return shards, servers
 }
 
-// appendExchange appends a step that sends shard out and receives shard in. Either may be None.
+// appendExchange appends a step that sends the shard numbered out to one rank (to) and receives the shard numbered
+// in from another (from). Either shard may be None.
 func appendExchange(steps []Step, to, out, from, in int, reduce bool) []Step {
 	if out == None && in == None {
 		return steps

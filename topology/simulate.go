@@ -1,8 +1,8 @@
 package topology
 
-// simulate returns the run time of a in nanoseconds, or infinity if it exceeds limit. It simulates all ranks if
-// that is cheap. Otherwise it exploits symmetry and simulates only representative ranks. If there is no symmetry
-// and the plans are very long, it extrapolates from a subset of the hosts.
+// simulate returns the predicted run time of algorithm a in nanoseconds, or infinity if it exceeds limit. It
+// simulates all ranks if that is cheap. Otherwise it exploits symmetry and simulates only representative ranks. If
+// there is no symmetry and the plans are very long, it extrapolates from a subset of the hosts.
 func simulate(w World, a Algorithm, bytes int64, l Links, limit float64) float64 {
 	w = w.indexed()
 	if w.Size() == 0 {
@@ -24,12 +24,13 @@ func simulate(w World, a Algorithm, bytes int64, l Links, limit float64) float64
 	return play(w, a, first, bytes, &l, symmetry{}).run(limit)
 }
 
-// play returns a simulation of a's plans that is ready to run.
+// play returns a simulation of algorithm a that is ready to run. The arguments are as for buildScript.
 func play(w World, a Algorithm, first Plan, bytes int64, l *Links, turn symmetry) *timeline {
 	return start(buildScript(w, a, first, bytes, l, turn))
 }
 
-// buildScript returns the script for a's plans.
+// buildScript builds the plans of algorithm a for the ranks that turn selects, and converts them to the simulator's
+// input. first is any one rank's plan.
 func buildScript(w World, a Algorithm, first Plan, bytes int64, l *Links, turn symmetry) *script {
 	s := newScript(w, l, bytes, first, turn)
 	n := turn.size(w)

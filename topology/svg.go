@@ -115,7 +115,7 @@ func (d *drawing) bars(b io.Writer) {
 	}
 }
 
-// arrows draws an arrow from each send to the matching receive.
+// arrows writes an SVG arrow from each send to the matching receive, up to arrowsMax arrows.
 func (d *drawing) arrows(b io.Writer) {
 	type lane struct{ from, to, track int }
 	sent := make(map[lane][]Event)

@@ -38,7 +38,8 @@ func (w symmetry) number(rank int) int {
 	return w.at[rank]
 }
 
-// sends returns the representative of the receiver to, and the sender's number from that representative's point of
+// sends maps the two ends of a message, the sender (rank) and the receiver (to), into the simulation. stands is the
+// simulated rank that represents the receiver, and key is the sender's number from that representative's point of
 // view.
 func (w symmetry) sends(rank, to int) (stands, key int32) {
 	if w.few == 0 {
@@ -121,7 +122,7 @@ func rotationPeriod(w World, l *Links) (period int, even bool) {
 	return same * len(hosts[0]), len(hosts)%same == 0
 }
 
-// alike reports whether the links differ by no more than measurement noise.
+// alike reports whether the links between all pairs of hosts differ by no more than measurement noise.
 func alike(pairs map[[2]int]Link) bool {
 	if len(pairs) == 0 {
 		return true
@@ -134,7 +135,8 @@ func alike(pairs map[[2]int]Link) bool {
 	return most.GBps <= 1.5*least.GBps && most.Latency <= 2*least.Latency+100*time.Microsecond
 }
 
-// holds checks a sample of ranks to see whether their plans mirror those of their representatives.
+// holds reports whether the symmetry is valid for algorithm a. It checks, for a sample of ranks, that their plans
+// are rotations of their representatives' plans.
 func (w symmetry) holds(world World, a Algorithm, bytes int64) bool {
 	n := len(w.order)
 	for _, at := range []int{0, w.few / 2, w.few - 1} {
@@ -149,7 +151,7 @@ func (w symmetry) holds(world World, a Algorithm, bytes int64) bool {
 	return true
 }
 
-// alike reports whether q equals p rotated by the given number of ranks.
+// alike reports whether plan q equals plan p with all peers rotated by the given number of ranks.
 func (w symmetry) alike(p, q Plan, by int, bounds []int64) bool {
 	if len(p.Tracks) != len(q.Tracks) {
 		return false

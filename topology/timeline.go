@@ -99,7 +99,7 @@ func newTimeline(w World, plans []Plan, bytes int64, l Links) *timeline {
 	return start(s)
 }
 
-// start returns a simulation of s that is ready to run.
+// start returns a discrete-event simulation of script s that is ready to run.
 func start(s *script) *timeline {
 	s.end()
 	hosts, racks := 0, 0
@@ -120,7 +120,8 @@ func start(s *script) *timeline {
 	return t
 }
 
-// run returns the time at which the last step ends, or infinity if that exceeds limit.
+// run runs the simulation and returns the time in nanoseconds at which the last step ends, or infinity if that
+// exceeds limit.
 func (t *timeline) run(limit float64) float64 {
 	for n := range t.tracks {
 		t.settle(int32(n))
@@ -165,7 +166,8 @@ func (t *timeline) wake(n int32) {
 	}
 }
 
-// free returns ready if s equals waited, and s otherwise.
+// free unblocks a simulated send or receive: it returns ready if s is the waiting state given by waited, and s
+// otherwise.
 func (s state) free(waited state) state {
 	if s == waited {
 		return ready
@@ -269,7 +271,8 @@ func (t *timeline) mayReceive(n int32) bool {
 	return false
 }
 
-// after returns the earliest start time that m's dependencies on other tracks allow, if it is known yet.
+// after returns the earliest time, no sooner than now, at which step m can start given its dependencies on the
+// rank's other tracks. known is false if those steps have not been simulated yet.
 func (t *timeline) after(rank int32, m *move, now float64) (at float64, known bool) {
 	for _, ref := range t.refs[m.refs : m.refs+int32(m.after)] {
 		if ref.Step < 0 {
@@ -292,8 +295,8 @@ func (t *timeline) recordStart(k int32, half int, began float64) {
 	}
 }
 
-// work schedules a task of length takes on the host's first free core, no earlier than now. It returns the start
-// time.
+// work reserves the host's first free core for the duration takes, in nanoseconds, starting no earlier than now. It
+// returns the start time.
 func (t *timeline) work(host int32, now, takes float64) float64 {
 	if t.cores == nil {
 		return now

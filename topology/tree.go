@@ -64,8 +64,8 @@ func chain(pos, n int) (int, []int) {
 	return pos - 1, []int{pos + 1}
 }
 
-// withRoot returns a tree with position 0 as its root, whose only child is the root of shape s over the other
-// positions.
+// withRoot extends tree s with a new root at position 0. The new root's only child is the root of s, which covers
+// the other positions.
 func withRoot(s shape) shape {
 	return func(pos, n int) (int, []int) {
 		if pos == 0 {

@@ -67,11 +67,13 @@ func fromBlocks(dst []float32, src []byte) {
 	}
 }
 
-// lowest is the biased exponent at or below which a block's largest value makes the whole block 0.
+// lowest is the biased float32 exponent at or below which a Block8 block decodes to all zeros. It applies to the
+// block's largest value.
 const lowest = 6
 
-// toBlock encodes one block, rounding to nearest even. A non-finite value is stored as -128, with an exponent so
-// large that fromBlock decodes it as infinite. The largest finite value then gets only 6 bits.
+// toBlock encodes 31 float32 values as one Block8 block, rounding to nearest even. A non-finite value is stored as
+// -128, with an exponent so large that fromBlock decodes it as infinite. The largest finite value then gets only 6
+// bits.
 func toBlock(dst []byte, x *[blockNumbers]float32) {
 	var most uint32
 	for _, v := range x {
@@ -100,7 +102,8 @@ func fromBlock(dst *[blockNumbers]float32, p []byte) {
 	}
 }
 
-// sumBlocks adds blocks in float32 and encodes the sums as a new block.
+// sumBlocks stores the elementwise sum of the Block8 vectors a and b in dst. It adds each pair of blocks in float32
+// and encodes the sums as a new block.
 func sumBlocks(dst, a, b []byte) {
 	var x, y [blockNumbers]float32
 	for at := 0; at < len(dst); at += blockBytes {

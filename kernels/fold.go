@@ -34,10 +34,12 @@ func IntoFolder(op Op, t Type) func(dst, a, b []byte) {
 	return active.pick(op, t).into
 }
 
-// kernel computes dst = a op b. The three slices are equally long and hold whole elements.
+// A kernel computes the elementwise reduction dst = a op b for one operator and element type. The three slices are
+// equally long and hold whole elements.
 type kernel func(dst, a, b []byte)
 
-// A folder wraps a kernel with argument checks.
+// A folder wraps a reduction kernel with argument checks, in its in-place form (fold) and its three-operand form
+// (into).
 type folder struct {
 	fold func(dst, src []byte)
 	into func(dst, a, b []byte)

@@ -17,13 +17,15 @@ type level struct {
 	stream     func(dst, src []byte) // dst and src have the same length
 }
 
-// levels lists the levels that this CPU supports, with the fastest last. All give bit-identical results.
+// levels lists the kernel implementations (one per instruction set) that this CPU supports, with the fastest last.
+// All give bit-identical results.
 var levels = supported()
 
-// active is the level in use.
+// active holds the kernels in use: those of the fastest instruction set that this CPU supports.
 var active = levels[len(levels)-1]
 
-// finish fills in the derived fields.
+// finish completes l's kernel tables and returns l. It makes Average use the Sum kernels, and wraps every reduction
+// kernel with argument checks.
 func (l *level) finish() *level {
 	l.kernels[Average] = l.kernels[Sum]
 	for op := Sum; op <= Average; op++ {

@@ -37,8 +37,8 @@ func supported() []*level {
 	return all
 }
 
-// over returns a level that processes whole vectors in assembly. It falls back to l for the remaining elements and
-// for kernels without assembly.
+// over returns a copy of the kernel set l that processes whole SIMD vectors with the assembly in s. It falls back
+// to l's kernels for the remaining elements and for operations without assembly.
 func (s *assembly) over(l level) *level {
 	l.name = s.name
 	for op := Sum; op < Average; op++ {

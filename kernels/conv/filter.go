@@ -1,7 +1,7 @@
 package conv
 
-// gradientFilter processes a few images at a time. It transposes their part of g, so that a vector holds output
-// channels, and pads their part of x:
+// gradientFilter computes the filter gradient df from the input x and the output gradient g, a few images at a
+// time. It transposes their part of g, so that a SIMD vector holds output channels, and pads their part of x:
 //
 //	df[channel, place][out] += x[pixel's position + place's] · g[pixel][out]    over pixels
 //
@@ -30,7 +30,8 @@ func (s Shape) gradientFilter(l *level, w *Workspace, x, g, df []float32) {
 	}
 }
 
-// pixelsAtOnce is the number of pixels that a tile accumulates before it writes its sums to memory.
+// pixelsAtOnce is the number of output pixels over which the filter gradient kernel accumulates in registers before
+// it writes its sums to memory.
 const pixelsAtOnce = 256
 
 // filterPass holds the state of a filter gradient computation.
@@ -50,13 +51,16 @@ type filterPass struct {
 	sums         []float32
 }
 
-// strip returns the number of output channels that are stored contiguously.
+// strip returns the width of a full strip: the number of output channels that are stored contiguously in the
+// transposed gradient and in the sums.
 func (f *filterPass) strip() int { return f.l.lanes * f.l.filter.vectors }
 
-// widthOf returns the width of the strip that starts at channel o.
+// widthOf returns the number of output channels, padded to whole vectors, in the contiguous strip that starts at
+// channel o.
 func (f *filterPass) widthOf(o int) int { return min(f.strip(), f.wide-o) }
 
-// fill copies the chunk's part of x with padding, and records the input offset of each output pixel.
+// fill copies one channel group of the current images, starting at image first, from the input x into a zero-padded
+// buffer. It also records the input offset of each output pixel.
 func (f *filterPass) fill(x []float32, first, group int) {
 	places := grow(&f.w.places, f.chunk*f.pixels)
 	at := 0
@@ -82,7 +86,7 @@ func (f *filterPass) fill(x []float32, first, group int) {
 	}
 }
 
-// pad copies one channel of one image.
+// pad copies one channel of one input image into a buffer and surrounds it with the convolution's zero padding.
 func (f *filterPass) pad(to, from []float32) {
 	clear(to[:f.Padding[0]*f.across])
 	for i := range f.H {
@@ -94,7 +98,8 @@ func (f *filterPass) pad(to, from []float32) {
 	clear(to[(f.Padding[0]+f.H)*f.across:])
 }
 
-// transposeGradient transposes the chunk's part of g.
+// transposeGradient copies the output gradient g of the current images and channel group into f.turned, transposed
+// so that output channels are contiguous.
 func (f *filterPass) transposeGradient(g []float32, first, group int) {
 	f.turned = grow(&f.w.filter, f.chunk*f.pixels*f.wide)
 	for n := range f.images {
@@ -107,7 +112,8 @@ func (f *filterPass) transposeGradient(g []float32, first, group int) {
 	}
 }
 
-// multiply adds the chunk to the sums.
+// multiply adds the current images' contribution to the filter gradient in f.sums. If fresh is set, it overwrites
+// f.sums instead.
 func (f *filterPass) multiply(fresh bool) {
 	all := f.images * f.pixels
 	var t filterTile

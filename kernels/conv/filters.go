@@ -13,7 +13,8 @@ type Filters struct {
 	made map[prepared][]float32
 }
 
-// prepared is the cache key: a filter and how it is used.
+// prepared is the key of the Filters cache: a filter's address and shape, and whether it is transformed for the
+// Winograd algorithm.
 type prepared struct {
 	filter      *float32
 	in, out     int
@@ -22,7 +23,7 @@ type prepared struct {
 	byWinograds bool
 }
 
-// forward is like Forward, but uses the cached filter if there is one, and caches it otherwise.
+// forward is like Forward, but reuses the packed form of filter if f has cached it, and caches it otherwise.
 func (f *Filters) forward(w *Workspace, s Shape, x, filter, bias []float32, relu bool, out []float32) {
 	key := prepared{unsafe.SliceData(filter), s.In, s.Out, s.KH, s.KW, s.Groups, fastest.suits(s)}
 	f.mu.Lock()

@@ -23,8 +23,8 @@ func supported() []*level {
 	return all
 }
 
-// image dispatches with a switch because an indirect call would make every tile escape to the heap. The methods
-// below do the same.
+// image computes one output tile of a convolution with the kernel for l's instruction set. It dispatches with a
+// switch because an indirect call would make every tile escape to the heap. The methods below do the same.
 func (l *level) image(t *tile) {
 	switch l.kind {
 	case avx512:
@@ -47,7 +47,8 @@ func (l *level) gradient(t *filterTile) {
 	}
 }
 
-// square must not be called at the portable level.
+// square transposes one small block with the assembly kernel for l's instruction set. It must not be called for the
+// pure Go implementation.
 func (l *level) square(q *square) {
 	if l.kind == avx512 {
 		transposeAVX512((*byte)(unsafe.Pointer(q)))

@@ -27,14 +27,16 @@ type area struct{ h, w int }
 // A tap is a filter position: its offset in the source and its index in the filter.
 type tap struct{ dy, dx, at int }
 
-// A phase covers the result pixels that start at (y, x). taps is a range of the workspace's taps.
+// A phase is a set of result pixels that use the same filter positions: those from (y, x) on, pass.toStep apart.
+// taps is the range of these positions in Workspace.taps.
 type phase struct {
 	y, x  int
 	taps  [2]int
 	table [2]int // range of the workspace's table
 }
 
-// An entry holds the byte offsets of the pixels and the weights for one channel and tap.
+// An entry is one row of the convolution kernel's offset table. It holds the byte offsets of the source pixels and
+// of the weights for one channel and filter position.
 type entry struct{ source, weight int32 }
 
 // flatten treats each image as one long row if the filter is 1×1, without padding or stride.
@@ -75,7 +77,8 @@ func (p *pass) packFilter(l *level, w *Workspace, filter []float32, transposed b
 // channels are in use at any moment.
 const sourceBytes = 2 << 20
 
-// A slab is the part of a pass that is computed from one copy of the source: a range of result rows.
+// A slab is the part of a convolution pass that is computed from one padded copy of the source: a range of result
+// rows, for one channel group and one or several images.
 type slab struct {
 	*pass
 	w      *Workspace
@@ -93,7 +96,8 @@ type slab struct {
 	cStep         int // channel stride of the result, in bytes
 }
 
-// form selects one of the two layouts of the source copy.
+// form selects the layout of the padded copy of a convolution's source: a SIMD vector holds pixels of one row
+// (byPixels), or one pixel of several images (byImages).
 type form int
 
 const (
@@ -102,7 +106,8 @@ const (
 	byImages
 )
 
-// run iterates over images, groups and rows.
+// run computes the pass, one slab at a time, for all images, channel groups and result rows. f is the layout of the
+// source copy.
 func (p *pass) run(l *level, f form, w *Workspace) {
 	s := slab{pass: p, w: w, l: l, lanes: 1}
 	if f == best {
@@ -123,8 +128,8 @@ func (p *pass) run(l *level, f form, w *Workspace) {
 	}
 }
 
-// best chooses the cheaper layout. It estimates the cost of unused vector lanes and of copying, both in units of
-// one vector multiplication.
+// best returns the cheaper of the two layouts for the padded copy of the source. It estimates the cost of unused
+// vector lanes and of copying, both in units of one vector multiplication.
 func (p *pass) best(l *level, w *Workspace) form {
 	across := (p.to.w + p.toStep[1] - 1) / p.toStep[1]
 	products := float64(p.rows) * float64(p.depth) * float64(len(w.taps)) / float64(len(w.phases)) * float64(p.to.h*p.to.w)
@@ -142,7 +147,8 @@ func (p *pass) best(l *level, w *Workspace) form {
 	return byPixels
 }
 
-// measure sets the dimensions of the copy and returns the number of result rows that one copy covers.
+// measure sets the dimensions of the padded copy of the source, sizes the workspace's buffers, and returns the
+// number of result rows that one copy covers.
 func (s *slab) measure() (high int) {
 	taps := s.w.taps
 	low, top := tap{}, tap{}
@@ -192,7 +198,8 @@ func (s *slab) resultRow() int {
 	return (s.to.w + s.toStep[1] - 1) / s.toStep[1] * s.toStep[1]
 }
 
-// tables builds each phase's table of source and weight offsets, with one entry per channel and tap.
+// tables builds the tables of source and weight offsets that the convolution kernel reads: one table per phase,
+// with one entry per channel and filter position.
 func (s *slab) tables() {
 	s.w.table = s.w.table[:0]
 	for i := range s.w.phases {
@@ -209,7 +216,7 @@ func (s *slab) tables() {
 	}
 }
 
-// column returns the offset of column x within a row of the copy.
+// column returns the offset of column x within a row of the padded copy of the source.
 func (s *slab) column(x int) int {
 	if s.lanes > 1 {
 		return x * s.lanes

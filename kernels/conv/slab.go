@@ -2,11 +2,12 @@ package conv
 
 import "unsafe"
 
-// tableLength is the approximate number of products that a tile accumulates per call. That much of the source and
-// the weights stays in the L1 cache while all rows are processed.
+// tableLength is the approximate number of products that the convolution kernel adds to each sum in one call. That
+// much of the source and the weights stays in the L1 cache while all output channels are processed.
 const tableLength = 288
 
-// compute copies the slab's source, multiplies, and stores the results.
+// compute computes the slab's rows of the convolution. It makes a padded copy of the source, multiplies it by the
+// filter, and stores the results.
 func (s *slab) compute() {
 	if s.lanes > 1 {
 		s.fillImages()
@@ -37,10 +38,12 @@ func (s *slab) resultChannel(r int) []float32 {
 	return s.out[((s.first*s.groups+s.group)*s.rows+r)*size:]
 }
 
-// sourceRow returns the first source row in the copy.
+// sourceRow returns the source image row at which the slab's padded copy starts. It is negative if the copy starts
+// in the padding.
 func (s *slab) sourceRow() int { return s.y0/s.toStep[0]*s.fromStep[0] + s.dy }
 
-// fillPixels copies one image so that pixels one stride apart become adjacent.
+// fillPixels makes the slab's padded copy of one source image, reordered so that pixels one stride apart become
+// adjacent.
 func (s *slab) fillPixels() {
 	step := s.fromStep[1]
 	top := s.sourceRow()
@@ -77,7 +80,8 @@ func (s *slab) fillPixels() {
 	}
 }
 
-// fillImages copies one image per vector lane, interleaved pixel by pixel.
+// fillImages makes the slab's padded copy of several source images, one per vector lane, interleaved pixel by
+// pixel.
 func (s *slab) fillImages() {
 	images := min(s.lanes, s.images-s.first)
 	apart := s.groups * s.depth * s.from.h * s.from.w
@@ -110,7 +114,7 @@ func (s *slab) fillImages() {
 	}
 }
 
-// drainImages copies the interleaved results back to the separate output images.
+// drainImages copies the slab's results, in which several images are interleaved, to the separate output images.
 func (s *slab) drainImages() {
 	images := min(s.lanes, s.images-s.first)
 	apart := s.groups * s.rows * s.to.h * s.to.w
@@ -120,7 +124,8 @@ func (s *slab) drainImages() {
 	}
 }
 
-// drainPixels copies the results of one image, which are grouped by phase, to the output.
+// drainPixels copies the slab's results for one image to the output. In the result buffer, pixels one stride apart
+// are adjacent, so it restores their order.
 func (s *slab) drainPixels() {
 	step, width := s.toStep[1], s.resultRow()
 	columns := width / step
@@ -139,8 +144,9 @@ func (s *slab) drainPixels() {
 	}
 }
 
-// multiply computes the slab's pixels for one phase. From the outside in, it loops over chunks of the depth, tiles
-// and rows.
+// multiply computes the slab's result pixels that belong to phase ph (the pixels that use the same filter
+// positions). From the outside in, it loops over ranges of the summed channels, tiles of pixels, and result
+// channels.
 func (s *slab) multiply(ph *phase) {
 	down := (s.y1 - s.y0 - ph.y + s.toStep[0] - 1) / s.toStep[0]
 	across := (s.to.w - ph.x + s.toStep[1] - 1) / s.toStep[1]
@@ -164,7 +170,8 @@ func (s *slab) multiply(ph *phase) {
 	}
 }
 
-// tiles iterates over a phase's pixels, a few vectors at a time.
+// tiles runs the convolution kernel over the down × across result pixels of phase ph, a few vectors of pixels at a
+// time.
 func (s *slab) tiles(t *tile, ph *phase, down, across int, biased bool) {
 	var c [maxVectors]*float32
 	source, result := s.w.source, s.w.result
@@ -215,7 +222,8 @@ func (s *slab) place(ph *phase, i, j int) int {
 	return y*width + ph.x*(width/s.toStep[1]) + j
 }
 
-// rowsOf computes all rows of one tile of pixels.
+// rowsOf runs the convolution kernel on one tile of pixels for all result channels, a few channels at a time. c
+// points to the tile's vectors in the first result channel.
 func (s *slab) rowsOf(t *tile, c *[maxVectors]*float32, biased bool) {
 	weights, width := s.depth*s.places, 2*s.l.rows
 	blocks := (s.rows + width - 1) / width
@@ -233,7 +241,7 @@ func (s *slab) rowsOf(t *tile, c *[maxVectors]*float32, biased bool) {
 	}
 }
 
-// zero clears the result of a phase that has no taps.
+// zero clears the result pixels of a phase to which no filter position contributes.
 func (s *slab) zero(ph *phase, down, across int) {
 	result := s.w.result
 	if s.direct {

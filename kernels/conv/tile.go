@@ -5,7 +5,7 @@ import (
 	"unsafe"
 )
 
-// maxVectors is the maximum number of vectors in a tile, at any level.
+// maxVectors is the maximum number of SIMD vectors of pixels in a tile, for any instruction set.
 const maxVectors = 3
 
 // A tile is a part of the result whose sums fit in registers: a few vectors of pixels for a few channels, which are
@@ -23,7 +23,7 @@ type tile struct {
 	masks         [maxVectors]mask // the lanes to store
 }
 
-// flag is 0 or 1.
+// A flag is a boolean for the assembly kernels: 0 or 1.
 type flag uint64
 
 func flagOf(b bool) flag {
@@ -33,7 +33,8 @@ func flagOf(b bool) flag {
 	return 0
 }
 
-// A mask has one bit per vector lane, or one 32-bit word per lane on AVX2.
+// A mask selects the SIMD lanes that a kernel loads or stores. It has one bit per lane on AVX-512, and otherwise
+// one 32-bit word per lane.
 type mask [8]uint32
 
 // A filterTile is a part of the filter gradient: a few filter elements, which are its rows, for a few vectors of
@@ -48,7 +49,7 @@ type filterTile struct {
 	fresh         flag
 }
 
-// A square is a block of a matrix to transpose.
+// A square holds the arguments of the assembly kernel that transposes one small block of a matrix.
 type square struct {
 	from, to         *float32
 	fromStep, toStep int // in bytes
@@ -71,7 +72,7 @@ const (
 	avx512
 )
 
-// levels lists the levels that this CPU supports, with the fastest last.
+// levels lists the kernel implementations (one per instruction set) that this CPU supports, with the fastest last.
 var levels = supported()
 
 var fastest = levels[len(levels)-1]
@@ -81,7 +82,7 @@ var inGo = &level{name: "portable", lanes: portableLanes, rows: 4, vectors: 1, f
 // portableLanes is the vector width of the pure Go kernels.
 const portableLanes = 8
 
-// setMask enables the first n lanes.
+// setMask sets m to select the first n SIMD lanes, in the format of l's instruction set.
 func (l *level) setMask(m *mask, n int) {
 	if l.kind == avx512 {
 		m[0] = 1<<n - 1
@@ -97,7 +98,7 @@ func (l *level) setMask(m *mask, n int) {
 
 func at[T any](p *T, bytes int) *T { return (*T)(unsafe.Add(unsafe.Pointer(p), bytes)) }
 
-// plain computes a tile without assembly.
+// plain computes one tile of a convolution in pure Go.
 func (t *tile) plain() {
 	table := unsafe.Slice(t.table, t.depth)
 	for r := range t.rows {
@@ -130,7 +131,7 @@ func (t *tile) plain() {
 	}
 }
 
-// plain computes a tile without assembly.
+// plain computes one tile of the filter gradient in pure Go.
 func (t *filterTile) plain() {
 	table := unsafe.Slice(t.table, t.depth)
 	for r := range t.rows {

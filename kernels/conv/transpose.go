@@ -1,6 +1,7 @@
 package conv
 
-// transpose writes the rows × cols matrix from into to as cols × rows. fromStep and toStep are the row strides.
+// transpose stores the transpose of a rows × cols matrix (from) in a cols × rows matrix (to). fromStep and toStep
+// are their row strides in elements.
 func (l *level) transpose(to []float32, toStep int, from []float32, fromStep, rows, cols int) {
 	// Check the bounds of the last block, because the assembly does not.
 	_, _ = to[(cols-1)*toStep+rows-1], from[(rows-1)*fromStep+cols-1]

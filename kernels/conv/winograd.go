@@ -16,18 +16,19 @@ import (
 // channels) by (channels × channels). The gradients apply the same steps in reverse. A vector holds channels, so
 // images are transposed on input and on output.
 
-// side is the width of an input square. Each element of the square has its own matrix multiplication.
+// side is the width in pixels of the input squares that the Winograd algorithm transforms. Each element of the
+// square has its own matrix multiplication.
 const (
 	side     = 4
 	matrices = side * side
 )
 
-// squaresAtOnce is the number of squares that are multiplied at a time. It is large enough to reuse the transformed
-// filter well, and small enough for the transformed squares to stay in cache.
+// squaresAtOnce is the number of 4×4 input squares that the Winograd algorithm multiplies at a time. It is large
+// enough to reuse the transformed filter well, and small enough for the transformed squares to stay in cache.
 const squaresAtOnce = 256
 
-// sandwich holds the arguments of a transform m·x·mᵀ, where each element of x consists of one or more vectors. The
-// assembly has the matrices m built in and depends on the field offsets.
+// sandwich holds the arguments of a Winograd transform m·x·mᵀ, where each element of x consists of one or more
+// vectors. The assembly has the matrices m built in and depends on the field offsets.
 type sandwich struct {
 	from, to     *float32
 	fromRow      int // this and the following strides are in bytes
@@ -37,7 +38,7 @@ type sandwich struct {
 	least        float32 // lower bound for the result
 }
 
-// suits reports whether l uses the Winograd algorithm for s.
+// suits reports whether a convolution of shape s should use the Winograd algorithm on l's instruction set.
 func (l *level) suits(s Shape) bool {
 	const (
 		fewest = 32      // minimum number of channels for the transforms to pay off
@@ -47,7 +48,7 @@ func (l *level) suits(s Shape) bool {
 		s.In >= fewest && s.Out >= fewest && s.In%l.lanes == 0 && s.Out%l.lanes == 0 && s.Padding[0] < 3 && s.Padding[1] < 3
 }
 
-// winograd computes the forward pass.
+// winograd computes the forward convolution with the Winograd algorithm.
 func (l *level) winograd(w *Workspace, s Shape, x, filter, bias []float32, relu bool, out []float32) {
 	s.fit(x, filter, out)
 	s.fitBias(bias)
@@ -55,14 +56,16 @@ func (l *level) winograd(w *Workspace, s Shape, x, filter, bias []float32, relu 
 	l.convolve(w, s.Batch, area{s.H, s.W}, area{s.OutH(), s.OutW()}, s.Padding, s.In, s.Out, x, bias, relu, out)
 }
 
-// winogradX computes the input gradient. It convolves the output gradient with the filter rotated by 180°.
+// winogradX computes the input gradient with the Winograd algorithm. It convolves the output gradient with the
+// filter rotated by 180°.
 func (l *level) winogradX(w *Workspace, s Shape, g, filter, dx []float32) {
 	s.fit(dx, filter, g)
 	l.filterBack(w, s, filter)
 	l.convolve(w, s.Batch, area{s.OutH(), s.OutW()}, area{s.H, s.W}, [2]int{s.KH - 1 - s.Padding[0], s.KW - 1 - s.Padding[1]}, s.Out, s.In, g, nil, false, dx)
 }
 
-// squares describes how images are divided into squares.
+// squares describes how the Winograd algorithm divides an image into 4×4 input squares, each of which yields 2×2
+// result pixels.
 type squares struct {
 	l        *level
 	w        *Workspace
@@ -78,11 +81,11 @@ func (l *level) cut(w *Workspace, of area, padding [2]int, channels int) squares
 
 func (q *squares) each() int { return q.count[0] * q.count[1] }
 
-// images returns how many images to process at a time, out of all.
+// images returns how many images the Winograd algorithm processes at a time, for a batch with the given total.
 func (q *squares) images(all int) int { return min(all, (squaresAtOnce+q.each()-1)/q.each()) }
 
-// convolve convolves the images in x, which have depth channels, with the transformed filter and writes them to
-// out.
+// convolve applies the Winograd algorithm to the images in x, which have depth channels, and writes the results to
+// out. w.filter must hold the transformed filter.
 func (l *level) convolve(w *Workspace, images int, from, to area, padding [2]int, depth, channels int, x, bias []float32, relu bool, out []float32) {
 	q := l.cut(w, to, padding, depth)
 	chunk := q.images(images)
@@ -121,7 +124,8 @@ func (l *level) convolve(w *Workspace, images int, from, to area, padding [2]int
 	}
 }
 
-// transformInput transforms n input images into the 16 matrices, which are stored high rows apart.
+// transformInput applies the Winograd input transform to n images of x. It writes the resulting 16 matrices to the
+// workspace, where each occupies the number of rows given by high.
 func (q *squares) transformInput(x []float32, from area, n, high int) {
 	wide, tall := 2*q.count[1]+2, 2*q.count[0]+2
 	input, pixels := grow(&q.w.input, matrices*high*q.channels), grow(&q.w.source, tall*wide*q.channels)
@@ -169,7 +173,8 @@ func (l *level) toChannelsFirst(to []float32, of area, from []float32, wide, cha
 	}
 }
 
-// filterFor transforms the filter into matrices of input channels × output channels.
+// filterFor applies the Winograd transform to the filter for the forward pass. It stores 16 matrices of input
+// channels × output channels in w.filter.
 func (l *level) filterFor(w *Workspace, s Shape, filter []float32) {
 	if w.made {
 		return
@@ -188,8 +193,8 @@ func (l *level) filterFor(w *Workspace, s Shape, filter []float32) {
 	}
 }
 
-// filterBack transforms the filter, rotated by 180°, into matrices of output channels × input channels. They map
-// the output gradient to the input gradient.
+// filterBack applies the Winograd transform to the filter, rotated by 180°. It stores 16 matrices of output
+// channels × input channels in w.filter. They map the output gradient to the input gradient.
 func (l *level) filterBack(w *Workspace, s Shape, filter []float32) {
 	places := s.KH * s.KW
 	turned, matrix := grow(&w.source, places*s.In), s.In*s.Out
@@ -205,7 +210,7 @@ func (l *level) filterBack(w *Workspace, s Shape, filter []float32) {
 	}
 }
 
-// winogradFilter computes the filter gradient.
+// winogradFilter computes the filter gradient with the Winograd algorithm.
 func (l *level) winogradFilter(w *Workspace, s Shape, x, g, df []float32) {
 	s.fit(x, df, g)
 	result, places, matrix := area{s.OutH(), s.OutW()}, s.KH*s.KW, s.In*s.Out

@@ -47,7 +47,8 @@ func AttentionGradient(s *Stream, dst, result, saved, qkv, g Pointer, h Heads) e
 	return s.launch(s.device.rounded(attention[by].keys), s.device.tiles(h), list...)
 }
 
-// kernels returns the index of the entry in attention that fits h.
+// kernels returns the index, in the attention table, of the smallest kernels that support h's head size. It returns
+// an error if h is too large.
 func (h Heads) kernels() (int, error) {
 	if n := h.Rows * h.Count * h.Places; 4*n > scratchBytes {
 		return 0, fmt.Errorf("attention of %d × %d × %d queries: the GPU kernels support at most %d", h.Rows, h.Count, h.Places, scratchBytes/4)
@@ -60,7 +61,8 @@ func (h Heads) kernels() (int, error) {
 	return 0, fmt.Errorf("attention with head size %d: the GPU kernels support at most 128", h.Size)
 }
 
-// tiles returns the grid for h. A block covers 32 positions, or 64 with tensor cores.
+// tiles returns the launch grid of the attention kernels for h. A thread block covers 32 positions, or 64 with
+// tensor cores.
 func (d *Device) tiles(h Heads) grid {
 	if d.Rounding != Exact {
 		return grid{(h.Places + 63) / 64, h.Count, h.Rows, 128}

@@ -74,7 +74,8 @@ type blasHandle struct {
 	factors   [2]float32 // alpha and beta, which cuBLAS reads by pointer
 }
 
-// handle creates a handle whose workspace is the stream's scratch buffer, so that it never allocates later.
+// handle creates a cuBLAS handle for stream s. Its workspace is the stream's scratch buffer, so that it never
+// allocates later.
 func (b *blas) handle(s *Stream) (blasHandle, error) {
 	h := blasHandle{of: b}
 	if err := b.call(blasCreate, uintptr(unsafe.Pointer(&h.at))); err != nil {

@@ -14,7 +14,7 @@ import (
 	"unsafe"
 )
 
-// Info describes a device. It is available without opening the device.
+// Info describes a GPU. It is available without opening the device.
 type Info struct {
 	Ordinal int // the argument to Open; CUDA_VISIBLE_DEVICES selects and orders the devices
 	Name    string
@@ -48,7 +48,8 @@ func (i Info) String() string {
 	return fmt.Sprintf("%s, %.0f GiB, compute capability %d.%d, CUDA %d.%d", i.Name, float64(i.Memory)/(1<<30), i.Major, i.Minor, i.Driver/1000, i.Driver%1000/10)
 }
 
-// The oldest supported versions. The kernels are PTX 7.8 for compute capability 8.0.
+// The oldest supported CUDA version (11.8) and major compute capability. The kernels are PTX 7.8 for compute
+// capability 8.0.
 const (
 	oldestDriver     = 11080
 	oldestCapability = 8

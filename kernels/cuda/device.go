@@ -60,7 +60,8 @@ func Open(library string, ordinal int) (*Device, error) {
 	return d, nil
 }
 
-// prepare loads the kernels.
+// prepare attaches the calling thread to the device, allocates the buffer in which kernels report errors, and loads
+// gorun's kernels.
 func (d *Device) prepare() error {
 	if err := d.Attach(); err != nil {
 		return err
@@ -91,10 +92,10 @@ func (d *Device) compile(ptx string) (module uintptr, err error) {
 	return module, err
 }
 
-// Attach lets the calling thread use the device.
+// Attach makes the device's CUDA context current on the calling OS thread, so that the thread can use the device.
 func (d *Device) Attach() error { return d.call(ctxSetCurrent, d.context) }
 
-// Synchronize waits for all streams.
+// Synchronize waits until all streams of the device have finished their enqueued work.
 func (d *Device) Synchronize() error { return d.call(ctxSynchronize) }
 
 // Close releases the device. Release its streams, events, graphs and memory first.

@@ -9,7 +9,7 @@ import (
 // driver holds the addresses of the driver library's functions.
 type driver struct{ symbols [functions]uintptr }
 
-// function identifies a driver function.
+// function identifies a function of the CUDA driver API. It is an index into driver.symbols.
 type function int
 
 const (
@@ -114,7 +114,7 @@ var names = [functions]string{
 // systemLibrary is the name under which the driver is installed.
 const systemLibrary = "libcuda.so.1"
 
-// open loads the library and initializes the driver.
+// open loads the CUDA driver library, or the system's if library is empty, initializes it, and checks its version.
 func open(library string) (*driver, error) {
 	if library == "" {
 		library = systemLibrary

@@ -15,5 +15,5 @@ func load(string, []string, []uintptr) error {
 	return errors.New("this program was built without support for GPUs: build it with -tags gpu, for linux/amd64")
 }
 
-// invoke must not be called.
+// invoke panics, because no C function can be called in builds without GPU support.
 func invoke(uintptr, ...uintptr) uintptr { panic("cuda: built without the tag gpu") }

@@ -72,18 +72,18 @@ func Combine(s *Stream, f Combination, dst Pointer, n int, a, b Operand) error {
 	return s.launch("combine", s.over(n), size(int(f)), at(dst), size(n), at(a.At), size(a.N), at(b.At), size(b.N))
 }
 
-// CombineGradient computes g times the derivative of f with respect to the operand with index of, 0 or 1. If that
-// operand is repeated, the caller must still sum the gradient.
+// CombineGradient computes g times the derivative of f with respect to a (of = 0) or b (of = 1).
+// If that operand is broadcast (see [Operand]), the caller must still sum the gradient.
 func CombineGradient(s *Stream, f Combination, of int, dst, g Pointer, n int, a, b Operand) error {
 	return s.launch("combineGradient", s.over(n), size(int(f)), size(of), at(dst), at(g), size(n), at(a.At), size(a.N), at(b.At), size(b.N))
 }
 
-// Scale computes by·x. dst may be x.
+// Scale sets the n elements of dst to x times the factor by. dst may be x.
 func Scale(s *Stream, dst, x Pointer, by float32, n int) error {
 	return s.launch("scale", s.over(n), at(dst), at(x), number(by), size(n))
 }
 
-// AddScaled adds by·x to dst.
+// AddScaled adds x times the factor by to the n elements of dst.
 func AddScaled(s *Stream, dst, x Pointer, by float32, n int) error {
 	return s.launch("addScaled", s.over(n), at(dst), at(x), number(by), size(n))
 }

@@ -13,7 +13,7 @@ type Product struct {
 	ReLU           bool
 }
 
-// Multiply computes p.
+// Multiply enqueues the matrix multiplication p on s.
 func Multiply(s *Stream, p Product) error { return MultiplyBatch(s, p, 1, 0, 0, 0) }
 
 // MultiplyBatch computes count products. p describes the first, and the matrices of the following products are
@@ -51,8 +51,9 @@ func (d *Device) tiling(m, n, k, count int) tiling {
 	return tiling{"multiply64", 64, d.parts(squares(64), k, m*n*count)}
 }
 
-// parts returns how many parts to split a sum of the given length into, for the given number of tiles. All partial
-// results must fit in a stream's scratch buffer.
+// parts returns how many thread blocks should share each tile's sums of the given length (split-K), so that a
+// kernel with few tiles keeps the GPU busy. results is the number of outputs. All partial results must fit in a
+// stream's scratch buffer.
 func (d *Device) parts(tiles, length, results int) int {
 	return max(1, min(2*d.processors/max(tiles, 1), length/128, scratchBytes/max(4*results, 1)))
 }
@@ -60,8 +61,8 @@ func (d *Device) parts(tiles, length, results int) int {
 // Rounding is the format that operands are rounded to before they are multiplied.
 type Rounding int
 
-// Exact keeps all 24 significant bits and does not use tensor cores. TF32 keeps 11 bits. BFloat16 keeps 8 bits, and
-// tensor cores process it at twice the rate of TF32.
+// The rounding formats. Exact keeps all 24 significant bits and does not use tensor cores. TF32 keeps 11 bits.
+// BFloat16 keeps 8 bits, and tensor cores process it at twice the rate of TF32.
 const (
 	Exact Rounding = iota
 	TF32
@@ -72,7 +73,7 @@ const (
 // rounded returns the name of the kernel variant for d.Rounding.
 func (d *Device) rounded(kernel string) string { return forms[kernel][d.Rounding] }
 
-// forms holds the variant names of the kernels that support rounding.
+// forms maps each kernel that can round its operands to the names of its variants, indexed by Rounding.
 var forms = formsOf("multiply64", "multiply128", "convolve", "convolveGradientX", "convolveGradientFilter",
 	"attention32", "attentionGradientQueries32", "attentionGradientKeys32",
 	"attention64", "attentionGradientQueries64", "attentionGradientKeys64",

@@ -69,7 +69,7 @@ func (s *Stream) launch(kernel string, g grid, arguments ...argument) error {
 	return nil
 }
 
-// find looks up a kernel and caches it.
+// find looks up the named kernel in the device's CUDA module and caches its handle in s.
 func (s *Stream) find(kernel string) (f uintptr, err error) {
 	err = s.device.call(moduleGetFunction, uintptr(unsafe.Pointer(&f)), s.device.module,
 		uintptr(unsafe.Pointer(unsafe.StringData(kernel+"\x00"))))

@@ -31,10 +31,11 @@ func CrossEntropyIndexGradient(s *Stream, dst, logits, labels, g Pointer, l Logi
 	return s.launch("crossEntropyIndexGradient", l.each(), at(dst), at(logits), at(labels), at(g), size(l.Positions), size(l.Classes), s.device.report())
 }
 
-// each returns a grid with one block per position.
+// each returns a launch grid with one thread block per position of every row.
 func (l Logits) each() grid { return blocks(l.Rows*l.Positions, l.Classes) }
 
-// mean calls of to compute the loss per position, and averages it for each row.
+// mean stores each row's loss, averaged over its positions, in loss. The callback enqueues the kernel that
+// computes the loss per position.
 func (l Logits) mean(s *Stream, loss, labels Pointer, of func(each Pointer) error) error {
 	if l.Positions == 1 {
 		return of(loss)

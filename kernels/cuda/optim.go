@@ -30,7 +30,8 @@ func Adam(s *Stream, u optim.Adam, p Pointer, g Gradient, m, v Pointer) error {
 	return s.launch("adam", s.over(g.N), append(list, moments(u.Moments)...)...)
 }
 
-// Adaptive applies an RMSProp or AdaGrad step. v holds the average or the sum of the squared gradients.
+// Adaptive applies an RMSProp or AdaGrad step to the parameters p. v holds the average or the sum of the squared
+// gradients.
 func Adaptive(s *Stream, u optim.Adaptive, p Pointer, g Gradient, v Pointer) error {
 	return s.launch("adaptive", s.over(g.N), at(p), at(g.At), at(v), size(g.N), size(g.Width), number(u.Factor), number(u.Decay), number(u.Rate),
 		number(u.Beta), number(u.Fresh), number(u.Epsilon))

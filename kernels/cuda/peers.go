@@ -37,21 +37,21 @@ func (d *Device) ClosePeer(p Pointer) error {
 	return firstError(d.Synchronize(), d.call(ipcCloseMemHandle, uintptr(p)))
 }
 
-// ShareOf returns the range [first, end) of n elements that a rank sums on behalf of its host. n must be a multiple
-// of 4, and so are first and end.
+// ShareOf returns the range [first, end) of an n-element buffer that the given rank reduces in a GPU all-reduce
+// among the ranks of one host. n must be a multiple of 4, and so are first and end.
 func ShareOf(n, rank, ranks int) (first, end int) {
 	return n / 4 * rank / ranks * 4, n / 4 * (rank + 1) / ranks * 4
 }
 
-// SumPeers performs this rank's part of an all-reduce of n elements within a host. of holds each rank's buffer. The
-// rank sums its share and writes the result to every buffer, so all buffers are bit-identical once every rank has
-// finished. No rank may start before all buffers are ready.
+// SumPeers performs this rank's part of an all-reduce of n elements within a host. The slice holds the device
+// buffer of each rank. The rank sums its share (see [ShareOf]) and writes the result to every buffer, so all
+// buffers are bit-identical once every rank has finished. No rank may start before all buffers are ready.
 func SumPeers(s *Stream, of []Pointer, rank, n int) error {
 	return s.sumPeers("sumPeers", of, rank, n)
 }
 
-// SumShare writes this rank's share of the sums to to, and leaves the ranks' buffers unchanged. It also works on a
-// stream from NewCopies.
+// SumShare is like [SumPeers], but writes this rank's share of the sums to a separate buffer (to) and leaves the
+// ranks' buffers unchanged. It also works on a stream from NewCopies.
 func SumShare(s *Stream, to Pointer, of []Pointer, rank, n int) error {
 	return s.sumPeers("sumShare", of, rank, n, at(to))
 }

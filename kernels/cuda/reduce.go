@@ -40,8 +40,8 @@ func Reduce(s *Stream, f Reduction, dst, x Pointer, shape []int, axes uint) erro
 	return s.launch("reduceParts", s.over(outputs), size(int(f)), at(dst), at(s.scratch), size(outputs), size(n), size(g.y))
 }
 
-// shares returns how many blocks to split each output's n elements across, given the number of blocks without
-// splitting. Each block writes one float64 per output to the stream's scratch buffer.
+// shares returns how many thread blocks should share the reduction of each output's n elements, given the number of
+// blocks without such splitting. Each block writes one float64 per output to the stream's scratch buffer.
 func (d *Device) shares(blocks, n, results int) int {
 	return max(1, min(4*d.processors/max(blocks, 1), n/1024, scratchBytes/max(8*results, 1)))
 }
@@ -68,7 +68,8 @@ func MaxGradient(s *Stream, dst, x, top, g Pointer, shape []int, axes uint) erro
 	return s.launch("maxGradient", s.over(n), w.arguments(append(s.list[:0], at(dst), at(x), at(top), at(g), size(n)))...)
 }
 
-// split returns one walk over the axes that remain and one over the axes that are reduced.
+// split divides a tensor's axes for a reduction. It returns the strides of the axes that remain (kept), and those
+// of the reduced axes (along), whose bits are set in axes.
 func split(shape []int, axes uint) (kept, along walk, err error) {
 	step := 1
 	for _, n := range shape {

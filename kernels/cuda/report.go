@@ -17,12 +17,14 @@ type report struct {
 // kinds names the error kinds, as numbered by the kernels.
 var kinds = [...]string{1: "label", 2: "index"}
 
-// report returns the kernel argument that points to the device's report.
+// report returns the kernel argument that points to the buffer in which kernels report an out-of-range label or
+// index.
 func (d *Device) report() argument {
 	return at(Pointer(uintptr(unsafe.Pointer(unsafe.SliceData(d.wrong)))))
 }
 
-// reported returns and clears the error that kernels have reported since the last call.
+// reported returns and clears the out-of-range label or index error that kernels have reported since the last call,
+// if any.
 func (d *Device) reported() error {
 	r := (*report)(unsafe.Pointer(unsafe.SliceData(d.wrong)))
 	if r == nil || r.kind == 0 {

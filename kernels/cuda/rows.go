@@ -4,7 +4,8 @@ package cuda
 // elements are Lines{rows, n, 1}.
 type Lines struct{ Outer, N, Inner int }
 
-// blocks returns a grid with one block per line, and as many threads as a line of n elements keeps busy.
+// blocks returns a launch grid for the given number of lines (rows of n elements). It has one thread block per
+// line, with as many threads as n elements keep busy.
 func blocks(lines, n int) grid {
 	threads := 32
 	for threads < 512 && threads*4 < n {

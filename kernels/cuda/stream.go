@@ -27,7 +27,7 @@ type Stream struct {
 // scratchBytes is the size of a stream's buffer for partial results.
 const scratchBytes = 32 << 20
 
-// NewCopies creates a stream for copies.
+// NewCopies creates a stream without scratch memory, for memory copies and for kernels that need none.
 func (d *Device) NewCopies() (*Stream, error) {
 	s := &Stream{device: d, kernels: make(map[string]uintptr)}
 	for i := range s.cells {
@@ -57,7 +57,7 @@ func (d *Device) NewStream() (*Stream, error) {
 	return s, nil
 }
 
-// queue is like Device.call, but does not allocate.
+// queue calls driver function f with up to four arguments. Unlike Device.call, it does not allocate.
 //
 //go:uintptrescapes
 func (s *Stream) queue(f function, a, b, c, d uintptr) error {

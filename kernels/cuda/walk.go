@@ -5,11 +5,12 @@ import (
 	"slices"
 )
 
-// maxAxes is the maximum number of dimensions in a walk.
+// maxAxes is the maximum number of tensor dimensions that the strided GPU kernels support, after contiguous
+// dimensions are merged.
 const maxAxes = 8
 
-// A walk iterates over a tensor and tracks two offsets, with strides a and b along each axis. The kernels define
-// the same struct.
+// A walk describes a strided iteration over a tensor for a GPU kernel. It tracks two offsets, with strides a and b
+// along each axis. The kernels define the same struct.
 type walk struct {
 	n          int
 	size, a, b [maxAxes]int

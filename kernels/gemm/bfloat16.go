@@ -27,8 +27,9 @@ func multiplyPairs(w *Workspace, p *Product) bool {
 	return true
 }
 
-// pairs packs x into pairs. x holds depth elements for each of n sums, with one sum per row, or one per column if
-// columns is set.
+// pairs rounds matrix x to bfloat16 and packs each two values that are adjacent along the K dimension into one
+// float32. x has n rows of depth elements, or n such columns if columns is set. The result is stored in *memory and
+// has row stride width.
 func pairs(memory *[]float32, x []float32, step, n, depth int, columns bool) (made []float32, width int) {
 	half := (depth + 1) / 2
 	if len(*memory) < n*half {
@@ -56,7 +57,8 @@ func pairs(memory *[]float32, x []float32, step, n, depth int, columns bool) (ma
 	return made, half
 }
 
-// pairRow packs adjacent elements into pairs. The last vector may overlap the previous one.
+// pairRow rounds src to bfloat16 and packs each two adjacent elements into one element of dst. The last vector may
+// overlap the previous one.
 func pairRow(dst, src []float32) {
 	const numbers = 32
 	even := len(src) &^ 1
@@ -75,7 +77,7 @@ func pairRow(dst, src []float32) {
 	}
 }
 
-// pairRows packs the elements in the same column of two rows into pairs.
+// pairRows rounds two rows to bfloat16 and packs first[i] and second[i] into dst[i].
 func pairRows(dst, first, second []float32) {
 	const numbers = 16
 	n := len(dst)

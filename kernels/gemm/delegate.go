@@ -2,7 +2,8 @@ package gemm
 
 import "github.com/gorun-ml/gorun/kernels/gemm/openblas"
 
-// least is the value of M·N·K from which a library that packs both matrices is faster.
+// least is the value of M·N·K from which a matrix multiplication is delegated to the BLAS library. From that size,
+// a library that packs both matrices is faster.
 const least = 1 << 16
 
 // Library returns the name of the BLAS library that computes large products, or "" if there is none.

@@ -10,8 +10,8 @@ import (
 // place and in storage order, and prefetch at a steady rate. AVX2 is enough to saturate memory bandwidth, so CPUs
 // with AVX-512 run the same code.
 
-// A strip is up to stripRows rows of A and a part of B. The assembly depends on the field offsets. Steps are in
-// bytes.
+// A strip holds the arguments of the assembly kernels for products with few rows: up to stripRows rows of A and a
+// part of B. The assembly depends on the field offsets. Steps are in bytes.
 type strip struct {
 	a                       *float32
 	b                       unsafe.Pointer
@@ -38,7 +38,8 @@ const (
 	dotsAhead  = 4096 // bytes
 )
 
-// few computes p without packing B if that is faster, and reports whether it did.
+// few computes p with the kernels for an A with few rows, which read B without packing it, if that is faster. It
+// reports whether it did.
 func (l *level) few(w *Workspace, p *Product) bool {
 	switch {
 	case p.TransA || p.Alpha != 1 || p.Beta != 0 && p.Beta != 1:
@@ -63,7 +64,8 @@ func (l *level) few(w *Workspace, p *Product) bool {
 	return true
 }
 
-// start returns a strip for p whose sums have row stride cols, and the element size of B.
+// start returns the initial arguments of the few-row kernels for p, where the sums have row stride cols. size is
+// the element size of B in bytes.
 func (p *Product) start(cols int) (s strip, size int) {
 	size = 4
 	if p.B16 != nil {
@@ -80,8 +82,8 @@ func (p *Product) address(i int) unsafe.Pointer {
 	return unsafe.Pointer(&p.B[i])
 }
 
-// sweep multiplies by a B that is not transposed. It adds in the same order as the tiles, so the results are
-// bit-identical.
+// sweep computes p for an A with few rows and a B that is not transposed, reading B in storage order. It adds in
+// the same order as the tile kernels, so the results are bit-identical.
 func sweep(w *Workspace, p *Product) {
 	sums := grown(&w.sums, p.M*p.N)
 	s, size := p.start(p.N)
@@ -102,7 +104,8 @@ func sweep(w *Workspace, p *Product) {
 	}
 }
 
-// dots multiplies by a transposed B. Each element of C is the dot product of two rows.
+// dots computes p for a transposed B without packing it. Each element of C is the dot product of a row of A and a
+// stored row of B.
 func (l *level) dots(w *Workspace, p *Product) {
 	block := max(stripRows, blockBytes/4/p.K/stripRows*stripRows)
 	for i := 0; i < p.M; i += block {
@@ -124,8 +127,8 @@ func (l *level) dots(w *Workspace, p *Product) {
 	}
 }
 
-// vectorDots sets sums to the dot products over the rows' whole vectors, and returns the number of elements
-// covered.
+// vectorDots sets sums to the dot products of the rows of A and of a transposed B, using assembly. It covers only
+// whole SIMD vectors of the K dimension, and returns the number of elements covered.
 func (p *Product) vectorDots(sums []float32, step int) int {
 	s, size := p.start(step)
 	passes := (p.M + stripRows - 1) / stripRows
@@ -145,7 +148,8 @@ func (p *Product) vectorDots(sums []float32, step int) int {
 	return s.depth * stripLanes
 }
 
-// plainDots adds the rest of the dot products, starting at element from.
+// plainDots adds to sums, in pure Go, the part of the dot products that vectorDots did not cover: indices [from, K)
+// of the K dimension.
 func (p *Product) plainDots(sums []float32, step, from int) {
 	for j := range p.N {
 		for i := range p.M {
@@ -164,7 +168,8 @@ func (p *Product) plainDots(sums []float32, step, from int) {
 	}
 }
 
-// accumulate adds to C the partial sums for one range of the depth. step is the row stride of sums.
+// accumulate adds to C the partial sums for one range of the K dimension. step is the row stride of sums. For the
+// last range, it also applies the bias and ReLU.
 func (p *Product) accumulate(sums []float32, step int, first, last bool) {
 	for i := range p.M {
 		c, row := p.C[i*p.LDC:][:p.N], sums[i*step:][:p.N]

@@ -62,7 +62,8 @@ type Workspace struct {
 	gathered []float32 // a block of a transposed A
 }
 
-// Multiply computes p. It panics if a matrix doesn't fit into its slice.
+// Multiply computes the matrix multiplication p, with w as scratch memory. It panics if a matrix doesn't fit into
+// its slice.
 func Multiply(w *Workspace, p Product) {
 	if p.B16 == nil && !w.FewRows && (w.BFloat16 && multiplyPairs(w, &p) || delegate(&p)) {
 		return
@@ -88,8 +89,8 @@ func MultiplyBatch(w *Workspace, p Product, count, stepA, stepB, stepC int) {
 	}
 }
 
-// depth is the maximum number of elements that a tile reads from a row of A. A panel of B with that many rows stays
-// in the L2 cache while all rows of A are processed.
+// depth is the block size along the K dimension: the maximum number of elements that a tile reads from a row of A.
+// A panel of B with that many rows stays in the L2 cache while all rows of A are processed.
 const depth = 384
 
 // packFrom is the number of times that a panel of B must be used for optional packing to pay off.

@@ -21,7 +21,8 @@ func supported() []*level {
 	return all
 }
 
-// paired is the level that multiplies bfloat16 pairs, or nil if the CPU does not support that.
+// paired is the kernel implementation that multiplies pairs of bfloat16 values (AVX512-BF16), or nil if the CPU
+// does not support that.
 var paired = func() *level {
 	if !cpu.X86.HasAVX512BF16 || fastest.kind != avx512 {
 		return nil
@@ -31,7 +32,8 @@ var paired = func() *level {
 	return &l
 }()
 
-// run dispatches with a switch because an indirect call would make every tile escape to the heap.
+// run computes one tile of C with the kernel for l's instruction set. It dispatches with a switch because an
+// indirect call would make every tile escape to the heap.
 func (l *level) run(t *tile) {
 	switch l.kind {
 	case bfloat16:
@@ -45,7 +47,7 @@ func (l *level) run(t *tile) {
 	}
 }
 
-// turn transposes l.lanes rows that are srcStep elements apart.
+// turn transposes l.lanes rows of src, each with 4·fours elements, into dst. The steps are row strides in elements.
 func (l *level) turn(dst, src []float32, dstStep, srcStep, fours int) {
 	if l.kind >= avx512 {
 		turnAVX512(&dst[0], &src[0], 4*dstStep, 4*srcStep, fours)

@@ -4,7 +4,7 @@ package gemm
 
 func supported() []*level { return []*level{inGo} }
 
-// paired is always nil on this architecture.
+// paired is nil, because this architecture has no kernel that multiplies bfloat16 values.
 var paired *level
 
 func roundRow(dst, src *float32, n int)            {}

@@ -60,7 +60,8 @@ func (l *level) gather(w *Workspace, p *Product, k, depth int) {
 	}
 }
 
-// packHalves is pack for a bfloat16 B. A transposed B is first widened and then transposed.
+// packHalves copies a panel of a bfloat16 B into w.panel as float32, in the same layout as pack. A transposed B is
+// first widened and then transposed.
 func (l *level) packHalves(w *Workspace, p *Product, k, depth, j, cols int) {
 	if !p.TransB {
 		l.widen(w.panel, p.B16[k*p.LDB+j:], l.lanes*l.vectors, p.LDB, depth, cols)

@@ -33,12 +33,12 @@ const (
 	bfloat16 // bfloat16 pairs, with AVX-512
 )
 
-// levels lists the levels that this CPU supports, with the fastest last.
+// levels lists the kernel implementations (one per instruction set) that this CPU supports, with the fastest last.
 var levels = supported()
 
 var fastest = levels[len(levels)-1]
 
-// columns sets the width of the tile.
+// columns sets tile t to a width of cols columns, including its number of vectors and the mask for the last one.
 func (l *level) columns(t *tile, cols int) {
 	t.cols = cols
 	t.vectors = (cols + l.lanes - 1) / l.lanes
@@ -56,8 +56,8 @@ func (l *level) columns(t *tile, cols int) {
 	t.mask[0] = 1<<rest - 1
 }
 
-// load sets the number of depth steps that may use unmasked loads of B. The lanes past the last column are ignored,
-// but must be readable.
+// load sets t.whole, the number of rows of B that the tile kernel may read with unmasked loads. The lanes past the
+// last column are ignored, but must be readable.
 func (l *level) load(t *tile) {
 	switch {
 	case t.cols == t.vectors*l.lanes:
@@ -69,7 +69,7 @@ func (l *level) load(t *tile) {
 	}
 }
 
-// plain computes a tile without assembly.
+// plain computes one tile of C in pure Go.
 func (t *tile) plain() {
 	at := func(p *float32, bytes int) *float32 { return (*float32)(unsafe.Add(unsafe.Pointer(p), bytes)) }
 	var sums [portableCols]float32

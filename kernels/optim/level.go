@@ -11,8 +11,8 @@ type level struct {
 	squares   func(x []float32, sums *[lanes]float64)
 }
 
-// levels lists the levels that this CPU supports, with the fastest last.
+// levels lists the kernel implementations (one per instruction set) that this CPU supports, with the fastest last.
 var levels = supported()
 
-// active is the level in use.
+// active holds the kernels in use: those of the fastest instruction set that this CPU supports.
 var active = levels[len(levels)-1]

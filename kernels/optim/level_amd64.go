@@ -32,7 +32,8 @@ func supported() []*level {
 	return all
 }
 
-// level returns a level that processes whole vectors in assembly and the remaining elements in Go.
+// level returns optimizer kernels that process whole SIMD vectors with the assembly in s, and the remaining
+// elements in Go.
 func (s *assembly) level() *level {
 	whole := func(p []float32) int { return len(p) &^ (s.elements - 1) }
 	return &level{

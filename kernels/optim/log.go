@@ -4,8 +4,9 @@ package optim
 // three fit the L2 cache.
 const PieceLength = 4096
 
-// A Log is a Unit that records updates instead of applying them. It splits them into pieces, which can run later,
-// in any order and in different processes. Running all pieces gives the same bits as a Processor.
+// A Log is a [Unit] that records optimizer updates instead of applying them. It splits them into pieces of at most
+// PieceLength parameters, which can run later, in any order and in different processes. Running all pieces gives
+// the same bits as a [Processor].
 //
 // A Log keeps references to the slices passed to it and never writes to gradients. The zero value is an empty log.
 type Log struct {
@@ -25,7 +26,7 @@ const (
 	kindLAMB // direction, then sgd
 )
 
-// logged is the update of one tensor.
+// logged is the recorded optimizer update of one parameter tensor.
 type logged struct {
 	kind      updateKind
 	sgd       SGD
@@ -59,25 +60,26 @@ func (l *Log) add(u logged, g Gradient, arrays ...[]float32) {
 	l.updates = append(l.updates, u)
 }
 
-// SGD logs u.Update.
+// SGD records an SGD update of the parameters p, to be applied by Run.
 func (l *Log) SGD(u SGD, p []float32, g Gradient) { l.add(logged{kind: kindSGD, sgd: u}, g, p) }
 
-// Momentum logs u.Update.
+// Momentum records a momentum update of the parameters p and the momentum buffer m, to be applied by Run.
 func (l *Log) Momentum(u Momentum, p []float32, g Gradient, m []float32) {
 	l.add(logged{kind: kindMomentum, momentum: u}, g, p, m)
 }
 
-// Adam logs u.Update.
+// Adam records an Adam update of the parameters p and the moments m and v, to be applied by Run.
 func (l *Log) Adam(u Adam, p []float32, g Gradient, m, v []float32) {
 	l.add(logged{kind: kindAdam, adam: u}, g, p, m, v)
 }
 
-// Adaptive logs u.Update.
+// Adaptive records an RMSProp or AdaGrad update of the parameters p and the accumulator v, to be applied by Run.
 func (l *Log) Adaptive(u Adaptive, p []float32, g Gradient, v []float32) {
 	l.add(logged{kind: kindAdaptive, adaptive: u}, g, p, v)
 }
 
-// LAMB computes the norms immediately, on copies of the data, and logs the update.
+// LAMB records a LAMB update, to be applied by Run. It computes the norms for the trust ratio immediately, on
+// copies of the data.
 func (l *Log) LAMB(u Direction, rate float32, p, g, m, v []float32) {
 	c := &l.norms
 	c.ofP, c.ofG = Squares{}, Squares{}
@@ -87,7 +89,7 @@ func (l *Log) LAMB(u Direction, rate float32, p, g, m, v []float32) {
 	l.add(logged{kind: kindLAMB, direction: u, sgd: c.descent(rate)}, Gradient{Data: g}, p, m, v)
 }
 
-// LARS computes the norms immediately and logs the update.
+// LARS records a LARS update, to be applied by Run. It computes the norms for the trust ratio immediately.
 func (l *Log) LARS(u Momentum, trust float32, p, g, m []float32) {
 	l.Momentum(l.norms.trusted(u, trust, p, g), p, Gradient{Data: g}, m)
 }
@@ -96,7 +98,7 @@ func (l *Log) copied(scratch int, x []float32) []float32 {
 	return l.scratch[scratch][:copy(l.scratch[scratch][:], x)]
 }
 
-// Pieces returns the number of pieces.
+// Pieces returns the number of independent pieces that the recorded updates have been split into.
 func (l *Log) Pieces() int { return len(l.pieces) }
 
 // Changes returns the memory that piece i writes: the parameters and up to two moments.
@@ -110,7 +112,7 @@ func (l *Log) Changes(i int) (arrays [3][]float32) {
 	return arrays
 }
 
-// Run applies piece i.
+// Run applies piece i of the recorded updates to its range of the parameters and the optimizer state.
 func (l *Log) Run(i int) {
 	u, g, a := &l.updates[l.pieces[i].update], l.pieces[i].g, l.Changes(i)
 	switch u.kind {

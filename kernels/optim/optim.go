@@ -45,7 +45,7 @@ func (u Momentum) Update(p, g, m []float32) {
 	}
 }
 
-// weights returns the coefficients of d and m in the update direction.
+// weights returns the coefficients of the gradient (own) and of the momentum buffer (past) in the update direction.
 func (u Momentum) weights() (own, past float32) {
 	if u.Nesterov {
 		return 1, u.Momentum

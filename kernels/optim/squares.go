@@ -2,8 +2,8 @@ package optim
 
 import "math"
 
-// lanes is the number of partial sums. It is the same on every CPU, so the order of additions and the result are
-// too.
+// lanes is the number of partial sums in a Squares. It is the same on every CPU, so the order of additions and the
+// result are too.
 const lanes = 32
 
 // Squares accumulates a sum of squares in float64, where the square of a float32 is exact. The zero value is an

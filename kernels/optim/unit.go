@@ -18,34 +18,37 @@ type Unit interface {
 // Processor is the Unit that runs on the CPU.
 type Processor struct{ ofP, ofG Squares }
 
-// SGD applies u.Update.
+// SGD applies an SGD update to the parameters p, or to the rows of p that a sparse g covers.
 func (*Processor) SGD(u SGD, p []float32, g Gradient) {
 	g.each(len(p), func(lo, hi int, g []float32) { u.Update(p[lo:hi], g) })
 }
 
-// Momentum applies u.Update.
+// Momentum applies a momentum update to the parameters p and the buffer m, or to the rows that a sparse g covers.
 func (*Processor) Momentum(u Momentum, p []float32, g Gradient, m []float32) {
 	g.each(len(p), func(lo, hi int, g []float32) { u.Update(p[lo:hi], g, m[lo:hi]) })
 }
 
-// Adam applies u.Update.
+// Adam applies an Adam update to the parameters p and the moments m and v, or to the rows that a sparse g covers.
 func (*Processor) Adam(u Adam, p []float32, g Gradient, m, v []float32) {
 	g.each(len(p), func(lo, hi int, g []float32) { u.Update(p[lo:hi], g, m[lo:hi], v[lo:hi]) })
 }
 
-// Adaptive applies u.Update.
+// Adaptive applies an RMSProp or AdaGrad update to the parameters p and the accumulator v, or to the rows that a
+// sparse g covers.
 func (*Processor) Adaptive(u Adaptive, p []float32, g Gradient, v []float32) {
 	g.each(len(p), func(lo, hi int, g []float32) { u.Update(p[lo:hi], g, v[lo:hi]) })
 }
 
-// LAMB implements Unit in two passes.
+// LAMB applies a LAMB update to p in two passes: the first computes the direction and the norms, and the second
+// takes the step. It overwrites g.
 func (c *Processor) LAMB(u Direction, rate float32, p, g, m, v []float32) {
 	c.ofP, c.ofG = Squares{}, Squares{}
 	u.Update(p, g, m, v, &c.ofP, &c.ofG)
 	c.descent(rate).Update(p, g)
 }
 
-// descent returns the second pass of LAMB. The first pass must have summed the squares.
+// descent returns the SGD step that completes a LAMB update, with rate scaled by the trust ratio. c must hold the
+// squared norms of the parameters and of the direction.
 func (c *Processor) descent(rate float32) SGD {
 	if p, g := c.ofP.Norm(), c.ofG.Norm(); p > 0 && g > 0 {
 		rate = float32(float64(rate) * (p / g))
@@ -53,12 +56,14 @@ func (c *Processor) descent(rate float32) SGD {
 	return SGD{Factor: 1, Rate: rate}
 }
 
-// LARS implements Unit in two passes.
+// LARS applies a LARS update to p in two passes: the first computes the norms, and the second takes a momentum
+// step.
 func (c *Processor) LARS(u Momentum, trust float32, p, g, m []float32) {
 	c.trusted(u, trust, p, g).Update(p, g, m)
 }
 
-// trusted runs the first pass of LARS and returns the update for the second.
+// trusted computes the norms of p and g, and returns u with its gradient coefficient scaled by the LARS trust
+// ratio.
 func (c *Processor) trusted(u Momentum, trust float32, p, g []float32) Momentum {
 	c.ofP, c.ofG = Squares{}, Squares{}
 	c.ofP.Add(p)

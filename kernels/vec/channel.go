@@ -8,7 +8,8 @@ func Affine(dst, x []float32, scale, shift float32) { fastest.affine.on(dst, x, 
 // AffineReLU sets dst to max(scale·x + shift, 0).
 func AffineReLU(dst, x []float32, scale, shift float32) { fastest.affineReLU.on(dst, x, scale, shift) }
 
-// SumsAbout returns Σ g and Σ g·(x − mean).
+// SumsAbout returns Σ g and Σ g·(x − mean), the sums that the batch norm gradient needs for one channel. g is the
+// output gradient.
 func SumsAbout(x, g []float32, mean float32) (sum, product float32) {
 	if len(x) == 0 {
 		return 0, 0

@@ -3,7 +3,8 @@ package vec
 // In this file, x̂ = (x − mean)·rate is a layer norm's normalized row, before the gain and offset are applied. With
 // a mean of 0, it is the normalized row of an RMS norm.
 
-// Normalize sets dst to (x − mean)·rate·gain + offset. If offset is nil, it sets dst to x·rate·gain.
+// Normalize applies a layer norm to one row: it sets dst to (x − mean)·rate·gain + offset, where rate is the
+// reciprocal standard deviation. If offset is nil, it sets dst to x·rate·gain, as in an RMS norm.
 func Normalize(dst, x, gain, offset []float32, mean, rate float32) {
 	n := len(dst)
 	switch {
@@ -15,7 +16,8 @@ func Normalize(dst, x, gain, offset []float32, mean, rate float32) {
 	}
 }
 
-// NormSums returns Σ g·gain and Σ g·gain·x̂, where x̂ = (x − mean)·rate.
+// NormSums returns the two sums that the layer norm gradient needs for one row: Σ g·gain and Σ g·gain·x̂. g is the
+// output gradient, and x̂ = (x − mean)·rate.
 func NormSums(x, gain, g []float32, mean, rate float32) (sum, product float32) {
 	n := len(x)
 	if n == 0 {

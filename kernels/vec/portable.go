@@ -5,8 +5,8 @@ import (
 	"unsafe"
 )
 
-// inGo is the pure Go level: the reference for the assembly, and the fallback on other CPUs. It evaluates functions
-// in float64.
+// inGo holds the pure Go kernels: the reference for the assembly, and the fallback on other CPUs. They evaluate
+// functions in float64.
 var inGo = &level{
 	name: "portable",
 

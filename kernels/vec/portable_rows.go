@@ -37,7 +37,8 @@ func portableLargest(x *float32, n int) float32 {
 	return most
 }
 
-// portableExpShifted computes only the sum if dst is nil.
+// portableExpShifted sets dst to exp(x − shift) and returns the sum, in pure Go. If dst is nil, it computes only
+// the sum.
 func portableExpShifted(dst, x *float32, shift float32, n int) float32 {
 	sum := 0.0
 	for i, v := range slice(x, n) {

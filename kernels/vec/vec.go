@@ -44,7 +44,7 @@ type level struct {
 	dropout                                                         func(dst, x *float32, key0, key1 uint32, keep, scale float32, n int)
 }
 
-// levels lists the levels that this CPU supports, with the fastest last.
+// levels lists the kernel implementations (one per instruction set) that this CPU supports, with the fastest last.
 var levels = supported()
 
 var fastest = levels[len(levels)-1]

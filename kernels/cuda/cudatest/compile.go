@@ -14,7 +14,8 @@ import (
 	"github.com/gorun-ml/gorun/kernels/cuda/src"
 )
 
-// Build compiles the fake driver, unless the cache has it, and returns its path.
+// Build compiles the fake CUDA driver with the given C++ compiler, unless it is in the user's cache directory, and
+// returns the library's path.
 func Build(compiler string) (string, error) { return BuildWith(compiler) }
 
 // BuildWith is like Build, but also compiles in the kernels of the given CUDA C files. They must be extern "C" and

@@ -5,7 +5,7 @@ package openblas
 // Linked reports whether OpenBLAS is linked in.
 const Linked = false
 
-// Name returns "".
+// Name returns "", because OpenBLAS is not linked in.
 func Name() string { return "" }
 
 // Multiply panics, because OpenBLAS is not linked in.

@@ -39,9 +39,10 @@ func (f Fields) Mask(at int) reg.Register {
 	return m
 }
 
-// Parts emits body, which must return, for vectors whose masks are in the given fields. With AVX2, it emits a
-// second, unmasked version for whole vectors. On some CPUs (Zen 1), a masked load costs as much as two
-// multiplications, and a masked store as much as ten.
+// Parts emits body, which must end with a return, for SIMD vectors that may be partly filled. masks lists the
+// offsets of the struct fields that hold their lane masks. With AVX2, it emits a second, unmasked version for whole
+// vectors. On some CPUs (Zen 1), a masked load costs as much as two multiplications, and a masked store as much as
+// ten.
 func (f Fields) Parts(name string, masks []int, body func(name string, masked bool)) {
 	if !f.Wide() {
 		for _, at := range masks {
@@ -76,7 +77,8 @@ func (w *Writer) StoreMasked(from reg.VecVirtual, mask reg.Register, to operand.
 	}
 }
 
-// Size is the size of a tile.
+// Size is the size of a tile, the block of a result that a kernel keeps in registers: its rows, and its SIMD
+// vectors per row.
 type Size struct{ Rows, Vectors int }
 
 // Each emits body for every tile size up to most, and a dispatch on the fields at atRows and atVectors. Edge tiles

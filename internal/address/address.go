@@ -39,8 +39,8 @@ func Own() (all []Address, err error) {
 	return all, nil
 }
 
-// Local reports whether ip refers to the host that has the addresses in have, so that a connection to ip stays on
-// that host.
+// Local reports whether ip is a loopback or unspecified address or one of a host's own addresses, which are listed
+// in have. A connection to such an address stays on that host.
 func Local(have []Address, ip netip.Addr) bool {
 	ip = ip.Unmap()
 	return ip.IsLoopback() || ip.IsUnspecified() ||
@@ -54,9 +54,9 @@ var virtualNICs = []string{
 	"cni", "cali", "flannel", "weave", "kube", "nodelocaldns",
 }
 
-// Reachable returns the address in have that other hosts are most likely to reach, or the zero Addr if there is
-// none. It excludes loopback addresses, and link-local IPv6 addresses, which are usable only with the client's
-// interface name.
+// Reachable returns the one of a host's addresses (have) that other hosts are most likely to reach, or the zero
+// Addr if there is none. It excludes loopback addresses, and link-local IPv6 addresses, which are usable only with
+// the client's interface name.
 func Reachable(have []Address) (best netip.Addr) {
 	least := 0
 	for _, a := range have {

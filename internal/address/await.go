@@ -19,7 +19,7 @@ const (
 	hostsFile     = "/etc/hosts"
 )
 
-// ErrNoAnswer means that no connection attempt completed.
+// ErrNoAnswer is returned by Await if its context is done before any connection attempt has succeeded or failed.
 var ErrNoAnswer = errors.New("no answer")
 
 // Await connects to addr (HOST:PORT), retrying until the name resolves and the port accepts connections. Attempts

@@ -22,7 +22,7 @@ const (
 // keepAlive detects a peer that has silently disappeared in about 3.5 s.
 var keepAlive = net.KeepAliveConfig{Enable: true, Idle: time.Second, Interval: time.Second, Count: 3}
 
-// A Listener is a net.Listener that returns only connections whose peers have proved that they hold the key. It
+// A Listener is a net.Listener that returns only connections whose peers have proved that they hold the shared key. It
 // allows 64 unauthenticated connections at a time, for 2 s each. At the limit, it evicts the oldest one. A
 // legitimate peer authenticates within milliseconds, so a flood of idle connections cannot lock it out.
 type Listener struct {
@@ -51,7 +51,7 @@ func (e Ends) Listen(l net.Listener, refused func(addr net.Addr, why error)) *Li
 	return p
 }
 
-// Accept returns the next connection whose peer holds the key.
+// Accept returns the next connection whose peer has proved, in a TLS handshake, that it holds the shared key.
 func (l *Listener) Accept() (net.Conn, error) {
 	select {
 	case c := <-l.admitted:

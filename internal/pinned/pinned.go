@@ -12,7 +12,8 @@ import (
 	"time"
 )
 
-// ErrOther means that the peer has a different key.
+// ErrOther is the TLS handshake error for a peer whose certificate does not have the public key derived from the
+// shared secret.
 var ErrOther = errors.New("the peer has a different key")
 
 // Ends holds the TLS configurations for the two ends of a connection.

@@ -23,7 +23,8 @@ const (
 	Phases      = 2
 )
 
-// ErrFenced means that a later generation has taken over the segment.
+// ErrFenced is returned by Write if a process of a later generation (a later membership of the job) has taken over
+// the segment by calling Fence.
 var ErrFenced = errors.New("a later generation has taken over the shared state")
 
 // Work is an update of a segment, divided into pieces. A piece must not read or write memory that another piece
@@ -36,7 +37,7 @@ type Work interface {
 	Run(piece int)
 }
 
-// A Change is an all-or-nothing update of a segment.
+// A Change is an all-or-nothing update of a shared-memory [Segment], which several writer processes apply together.
 type Change struct {
 	Generation, Turn uint64 // Turn numbers the changes of a generation, from 1
 	Writers          int
@@ -44,7 +45,7 @@ type Change struct {
 	Work [Phases]Work
 }
 
-// serial returns an even number that increases with every change.
+// serial returns the change's ID in the segment's metadata: an even number that increases with every change.
 func (c *Change) serial() uint64 { return c.Generation<<40 | c.Turn<<1 }
 
 // ledger is the metadata of a segment. It is stored after the data.
@@ -57,7 +58,8 @@ type ledger struct {
 	copies     [MostWriters][MostNumbers]float32
 }
 
-// stamps holds one writer's progress, in its own cache line.
+// stamps records, in its own cache line, how far one writer process has applied its share of each phase of a
+// Change.
 type stamps struct {
 	of [Phases]struct {
 		serial   atomic.Uint64
@@ -84,8 +86,8 @@ func (s *Segment) Decide(c *Change, commit bool) (committed bool) {
 	}
 }
 
-// Write applies the rest of a writer's share of one phase of a committed change. No other process of this
-// generation may work on that share concurrently.
+// Write applies the pieces that the given writer has not completed yet, in one phase of the committed change c. No
+// other process of this generation may work on that writer's pieces concurrently.
 func (s *Segment) Write(c *Change, phase, writer int) (err error) {
 	work := c.Work[phase]
 	if work == nil || writer >= c.Writers {

@@ -36,7 +36,8 @@ func (s *Segment) Offer() Offer {
 // Is reports whether s is the segment that o offers. It returns false if s is nil.
 func (s *Segment) Is(o Offer) bool { return s != nil && s.ledger.nonce == [2]int64(o[offerNonce:]) }
 
-// Pages rounds bytes up to a whole number of pages, and at least one. Segments and windows must have such sizes.
+// Pages rounds bytes up to a multiple of the page size, and to at least one page. The size of a [Segment] or a
+// [Window] must be such a multiple.
 func Pages(bytes int) int {
 	page := os.Getpagesize()
 	return max((bytes+page-1)/page, 1) * page
@@ -68,7 +69,8 @@ func (s *Segment) Fence(ctx context.Context, generation uint64) error {
 	}
 }
 
-// kill kills a stale writer, guarding against reuse of its PID.
+// kill kills the process with the given PID if it is still writing to the segment in an earlier generation. It
+// guards against reuse of the PID.
 func (s *Segment) kill(process int) error {
 	p, err := os.FindProcess(process) // the handle keeps referring to this process
 	if err != nil {

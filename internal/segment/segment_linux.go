@@ -101,7 +101,7 @@ func Open(o Offer) (*Segment, error) {
 	return s, err
 }
 
-// attach returns a Segment that owns fd.
+// attach maps the metadata of the memfd fd, whose data has the given size, and returns a Segment that owns fd.
 func attach(fd, bytes int) (*Segment, error) {
 	at, err := unix.MmapPtr(fd, int64(bytes), nil, uintptr(ledgerBytes), unix.PROT_READ|unix.PROT_WRITE, unix.MAP_SHARED)
 	if err != nil {

@@ -147,7 +147,8 @@ func (p Port) replay(t *testing.T) {
 	p.member(t, "after a replay")
 }
 
-// drip is a slowloris attack. It sends one byte at a time, so the connection is never idle.
+// drip runs a slowloris test against the listener. It sends one byte at a time, so the connection is never idle,
+// and expects the server to disconnect.
 func (p Port) drip(t *testing.T) {
 	var all sync.WaitGroup
 	defer all.Wait()

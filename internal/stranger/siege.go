@@ -37,7 +37,8 @@ func Besiege(ctx context.Context, tcp, udp []string) (made int) {
 	return int(n.Load())
 }
 
-// holdIdle keeps opening connections that send nothing, replacing the oldest.
+// holdIdle keeps opening TCP connections to addr that send nothing, closing the oldest at the limit, until ctx is
+// done. It returns the number of connections made.
 func holdIdle(ctx context.Context, addr string) (made int) {
 	var there []net.Conn
 	defer func() {

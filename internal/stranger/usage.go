@@ -35,7 +35,8 @@ func heap() uint64 {
 	return m.HeapAlloc
 }
 
-// awaitBaseline waits until resource usage is back at f, and fails the test on a timeout.
+// awaitBaseline waits until the process's goroutines, descriptors and heap are back at the earlier snapshot f, and
+// fails the test on a timeout.
 func (f usage) awaitBaseline(t *testing.T) {
 	t.Helper()
 	tick := time.NewTicker(lookEvery)

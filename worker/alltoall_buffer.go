@@ -19,7 +19,8 @@ func (m *allToAllBuffer[T]) begin() {
 	m.out, m.sends, m.receives, m.sealed, m.coming = m.out[:0], m.sends[:0], m.receives[:0], 0, 0
 }
 
-// seal ends the data for the current rank, and sets the number of elements to receive from it.
+// seal assigns the elements appended to m.out since the last call to the next destination rank. coming is the
+// number of elements to receive from that rank.
 func (m *allToAllBuffer[T]) seal(coming int) {
 	m.sends, m.receives = append(m.sends, len(m.out)-m.sealed), append(m.receives, coming)
 	m.sealed, m.coming = len(m.out), m.coming+coming

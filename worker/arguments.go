@@ -28,7 +28,8 @@ func (s *Session) reportRun(meta checkpoint.Meta) {
 	}
 }
 
-// changedArguments describes each argument that differs. known is false if either list was not recorded.
+// changedArguments compares the program arguments recorded in a checkpoint (before) with this job's (now), and
+// describes each that differs. known is false if either list was not recorded.
 func changedArguments(before, now string) (changes []string, known bool) {
 	was, knownBefore := control.ParseArguments(before)
 	is, knownNow := control.ParseArguments(now)

@@ -99,17 +99,19 @@ func (s *Session) localRanks() (n int) {
 	return n
 }
 
-// A budget holds a host's memory and what its ranks need apart from their steps, in bytes.
+// A budget holds a host's total memory and the memory that its ranks need for weights, gradients and optimizer
+// state, in bytes.
 type budget struct {
 	host        int64
 	ranks       int
 	shared, own int64 // per host and per rank
 }
 
-// room returns the memory available to one rank for a step.
+// room returns the bytes that remain for one rank's training step after the host's weights, gradients and optimizer
+// state. It is at least 1.
 func (b budget) room() int64 { return max((b.host-b.shared)/int64(b.ranks)-b.own, 1) }
 
-// check returns an error if the state alone exceeds the host's memory.
+// check returns an error if the weights, gradients and optimizer state of the host's ranks alone exceed its memory.
 func (b budget) check() error {
 	needs := b.shared + int64(b.ranks)*b.own
 	if needs <= b.host {
@@ -123,7 +125,8 @@ func (b budget) check() error {
 		ram.Bytes(b.own), b.ranks, ram.Bytes(b.host-b.shared), remedy)
 }
 
-// refuse returns the error for a step that needs too much memory, with a suggestion that would fit.
+// refuse returns the error for a training step that needs more than the available memory (step bytes per rank, for
+// the given rows). It suggests settings that would fit.
 func (b budget) refuse(step int64, rows, accumulate int) error {
 	remedy := "use shorter samples or fewer ranks per host, or train fewer weights"
 	if fit := int(b.room() / (step/int64(rows) + 1)); fit > 0 {

@@ -15,7 +15,7 @@ type batchSized interface {
 // nodeBinder is an Observer with Buffers that the program sets, such as the frozen nodes of a gorgonia graph.
 // They are sent, compared and saved like other buffers, but have no averaged or best version.
 type nodeBinder interface {
-	// BoundNodes updates those buffers and returns their names.
+	// BoundNodes refreshes the buffers that the program sets, and returns their names.
 	BoundNodes() []string
 }
 
@@ -26,8 +26,8 @@ func (st *State) boundNodes() []string {
 	return nil
 }
 
-// withBoundNodes adds the current values of any bound nodes that a checkpoint lacks. Checkpoints written by earlier
-// versions of gorun do not contain bound nodes.
+// withBoundNodes returns a checkpoint's tensors, got, plus the current values of any program-set buffers (see
+// nodeBinder) that it lacks. Checkpoints written by earlier versions of gorun do not contain these buffers.
 func (st *State) withBoundNodes(got []checkpoint.Tensor) []checkpoint.Tensor {
 	bound := st.boundNodes()
 	for _, t := range st.model {

@@ -20,7 +20,8 @@ type bucket struct {
 	due     bool           // to be all-reduced after the backward pass
 }
 
-// sent returns the buffer that is all-reduced.
+// sent returns the buffer that is all-reduced for the bucket: its low-precision copy if it has one, and otherwise
+// its float32 gradients.
 func (b *bucket) sent() kernels.Vector {
 	if b.wire.Type != 0 {
 		return b.wire
@@ -51,7 +52,8 @@ type allocator interface {
 	Free(p []byte) error
 }
 
-// bucketLimits holds the maximum bucket sizes. A single gradient may exceed them.
+// bucketLimits holds the maximum sizes in bytes of the first gradient bucket and of the rest. A single gradient may
+// exceed them.
 type bucketLimits struct {
 	first int // in bytes; small, so that communication starts early
 	rest  int
@@ -65,7 +67,7 @@ func (l bucketLimits) of(i int) int {
 	return l.rest
 }
 
-// bucketContents describes the data to be laid out in buckets.
+// bucketContents describes the gradients and statistics that newBuckets lays out in all-reduce buckets.
 type bucketContents struct {
 	params []Tensor
 	order  []int        // order in which gradients become ready
@@ -182,8 +184,8 @@ func (b *buckets) bind(m GradientBinder) (release func()) {
 	return func() { m.BindGradients(nil) }
 }
 
-// add stores the first gradient of a step and accumulates later ones. It skips the copy if grad is already in the
-// bucket.
+// add copies a parameter's gradient into its bucket if first is set, and otherwise adds it to the gradient
+// accumulated there. It skips the copy if grad is already in the bucket.
 func (b *buckets) add(param int, grad []float32, first bool) {
 	dst := kernels.As[float32](b.grads[param].Data)
 	if first {

@@ -9,9 +9,9 @@ import (
 	"github.com/gorun-ml/gorun/kernels"
 )
 
-// A bucketPool keeps the buckets of a finished session for the next session, which usually needs the same sizes.
-// New memory costs one page fault per page, in every rank that shares it, and that is a large part of recovery
-// time. Reused memory is not zeroed.
+// A bucketPool keeps the memory of a finished session's gradient buckets for the next session, which usually needs
+// the same sizes. New memory costs one page fault per page, in every rank that shares it, and that is a large part
+// of recovery time. Reused memory is not zeroed.
 //
 // Only the training goroutine may use the pool.
 type bucketPool struct {
@@ -37,7 +37,8 @@ func (s *bucketPool) reserve(bytes int, over <-chan struct{}) {
 	})
 }
 
-// bucketBytes returns an upper bound on the size of a state's buckets, for any layout.
+// bucketBytes returns an upper bound on the total size of the gradient buckets for st's model, however the
+// gradients are grouped.
 func bucketBytes(st *State) int {
 	bytes, typ := bucketStride, kernels.Float32
 	if st.Wire != 0 {

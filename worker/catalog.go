@@ -20,7 +20,8 @@ type catalog struct {
 	groups  [][]int        // sorted sets of ranks that hold the same shard
 }
 
-// A catalogEntry describes a full tensor, without its data, and its shards.
+// A catalogEntry describes one tensor of a partitioned state: its full shape and type, without data, and which
+// ranks hold each of its shards.
 type catalogEntry struct {
 	checkpoint.Tensor
 	weight bool // the tensor belongs to the model
@@ -29,7 +30,8 @@ type catalogEntry struct {
 	odd    bool  // ranks disagree on the type or shape
 }
 
-// A claim is a rank's description of one of its tensors.
+// A claim is a rank's description of a tensor shard that it holds. Ranks exchange their claims to build the catalog
+// of shards.
 type claim struct {
 	Name   string
 	Type   int
@@ -38,7 +40,7 @@ type claim struct {
 	Weight bool  `json:",omitzero"`
 }
 
-// claims encodes descriptions of the given shards.
+// claims returns JSON descriptions of this rank's tensor shards, parts, for sending to the other ranks.
 func (st *State) claims(parts []checkpoint.Part) ([]byte, error) {
 	weights := map[string]bool{}
 	for _, t := range st.model {
@@ -54,8 +56,9 @@ func (st *State) claims(parts []checkpoint.Part) ([]byte, error) {
 	return json.Marshal(all)
 }
 
-// exchangeClaims all-gathers the ranks' claims. Ranks with identical claims form a kind, and only the first rank of
-// each kind sends its claims. It is collective.
+// exchangeClaims all-gathers the ranks' descriptions of the shards that they hold (claims). kinds lists the
+// distinct descriptions, and kindOf[r] is the index of rank r's. Only the first rank with each description sends
+// it. It is collective.
 func exchangeClaims(c *collective.Comm, own []byte) (kinds [][]claim, kindOf []int, err error) {
 	said := make([]int64, 2*c.Size())
 	if err := c.AllGather(kernels.Of(said), kernels.Of([]int64{int64(digest(string(own))), int64(len(own))})); err != nil {
@@ -87,7 +90,8 @@ func exchangeClaims(c *collective.Comm, own []byte) (kinds [][]claim, kindOf []i
 	return kinds, kindOf, nil
 }
 
-// newCatalog lists tensors in the order in which the ranks report them.
+// newCatalog builds the catalog of which ranks hold which shards from the results of exchangeClaims. It lists
+// tensors in the order in which the ranks report them.
 func newCatalog(kinds [][]claim, kindOf []int) *catalog {
 	c := &catalog{index: map[string]int{}}
 	var holders [][][]int // by tensor and shard: the kinds that hold it
@@ -131,7 +135,8 @@ func ranksOfKinds(kinds, kindOf []int) (ranks []int) {
 	return ranks
 }
 
-// find returns the index of a shard, or -1. All Cuts that cover the full tensor are treated as equal.
+// find returns the index of shard c among the tensor's shards, or -1. All Cuts that cover the full tensor are
+// treated as equal.
 func (t *catalogEntry) find(c Cut) int {
 	return slices.IndexFunc(t.cuts, func(o Cut) bool { return o.Equal(c) || o.Full() && c.Full() })
 }
@@ -160,8 +165,8 @@ func (c *catalog) whole() ([]checkpoint.Tensor, error) {
 	return all, nil
 }
 
-// shard returns the data that a rank writes to a checkpoint. Ranks that hold the same shard divide the writing
-// among them.
+// shard returns the data that the given rank writes to a checkpoint, out of the tensor shards that it holds
+// (parts). Ranks that hold the same shard divide the writing among them.
 func (c *catalog) shard(parts []checkpoint.Part, rank, ranks int) (*checkpoint.Shard, error) {
 	if _, err := c.whole(); err != nil {
 		return nil, err
@@ -195,7 +200,8 @@ func (c *catalog) shard(parts []checkpoint.Part, rank, ranks int) (*checkpoint.S
 	return checkpoint.CutGroups(groups, slices.Max(shares), rank, ranks)
 }
 
-// shardCatalog returns this rank's shards and the catalog of all ranks. The first call is collective.
+// shardCatalog returns this rank's tensor shards, and the catalog of which ranks hold which shards. The first call
+// is collective.
 func (s *Session) shardCatalog() ([]checkpoint.Part, *catalog, error) {
 	parts, err := s.st.parts()
 	if err != nil || s.catalog != nil {
@@ -215,7 +221,7 @@ func (s *Session) shardCatalog() ([]checkpoint.Part, *catalog, error) {
 	return parts, s.catalog, nil
 }
 
-// shardOfParts returns the data that this rank writes for a partitioned state. It is collective.
+// shardOfParts returns the data that this rank writes to a checkpoint of a partitioned state. It is collective.
 func (s *Session) shardOfParts() (*checkpoint.Shard, error) {
 	parts, c, err := s.shardCatalog()
 	if err != nil {

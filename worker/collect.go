@@ -73,7 +73,8 @@ func (s *Session) collect(prefix string, into *wholeCopy) (whole []checkpoint.Te
 	return into.end(whole), nil
 }
 
-// A collector gathers shards on the first rank of its group.
+// A collector gathers the shards of a partitioned model's tensors on the first rank of its communicator, which
+// assembles the full tensors.
 type collector struct {
 	comm             *collective.Comm
 	doing            *activity
@@ -82,7 +83,8 @@ type collector struct {
 	received, window []byte
 }
 
-// tensor gathers the i-th tensor. Rank r sends the shard cuts[r], or nothing if that is nil.
+// tensor gathers the shards of t, and stores the full tensor as the i-th tensor of x.into. Rank r sends the shard
+// cuts[r], or nothing if that is nil.
 func (x *collector) tensor(i int, t checkpoint.Tensor, cuts []*Cut) error {
 	rank, width := x.comm.Rank(), t.Data.Type.Size()
 	if rank == 0 && x.window == nil {
@@ -146,7 +148,8 @@ func (p *process) scratchDirs() []string {
 	return []string{"/var/tmp", os.TempDir()}
 }
 
-// begin allocates space for tensors, which must be the same set in every call.
+// begin prepares w to receive the given tensors, which must be the same set in every call. The first call creates
+// the backing file in the first usable directory of folders.
 func (w *wholeCopy) begin(tensors []checkpoint.Tensor, folders []string) {
 	if w.offsets == nil {
 		const line = 64
@@ -187,7 +190,8 @@ func (w *wholeCopy) write(i, at int, data []byte) {
 	}
 }
 
-// end points the tensors at their data and returns them. It returns nil if a write failed.
+// end points each of the gathered tensors at its data in w, and returns them. It returns nil if writing the data
+// failed.
 func (w *wholeCopy) end(tensors []checkpoint.Tensor) []checkpoint.Tensor {
 	if w.err != nil {
 		return nil

@@ -6,7 +6,8 @@ import "github.com/gorun-ml/gorun/topology"
 // determines the choice of algorithms and bucket sizes.
 func (s *Session) Links() topology.Links { return s.links }
 
-// limits returns this session's bucket size limits.
+// limits returns the maximum sizes of this session's gradient buckets: State.BucketBytes if it is set, and
+// otherwise sizes derived from the cost model.
 func (s *Session) limits() bucketLimits {
 	if n := s.st.BucketBytes; n > 0 {
 		return bucketLimits{n, n}

@@ -15,13 +15,14 @@ import (
 	"github.com/gorun-ml/gorun/worker/probe"
 )
 
-// costsMaxAge is how long cached measurements stay valid. Networks change over time.
+// costsMaxAge is how long cached measurements of communication costs stay valid. Networks change over time.
 const costsMaxAge = 7 * 24 * time.Hour
 
-// maxCostsFileBytes limits the size of a costs file.
+// maxCostsFileBytes limits the size of a cache file with measured communication costs.
 const maxCostsFileBytes = 16 << 20
 
-// cachedCosts is the file format for link costs, which later jobs on the same hosts reuse.
+// cachedCosts is the format of the cache file for measured communication costs, which later jobs on the same hosts
+// reuse.
 type cachedCosts struct {
 	Format   int             `json:"format"`
 	Hosts    string          `json:"hosts"` // includes the transport
@@ -31,13 +32,15 @@ type cachedCosts struct {
 
 const costsFormat = 3
 
-// costsPath returns the cache file for a key.
+// costsPath returns the path of the file in dir that caches communication costs. key identifies the hosts and the
+// transport.
 func costsPath(dir, key string) string {
 	sum := sha256.Sum256([]byte(key))
 	return filepath.Join(dir, "links-"+hex.EncodeToString(sum[:8])+".json")
 }
 
-// loadCosts reads cached costs. It ignores a file that is expired, corrupt or for a different key.
+// loadCosts reads the communication costs that are cached in dir for key, which identifies the hosts and the
+// transport. It reports false for a file that is missing, expired, corrupt or for a different key.
 func loadCosts(dir, key string, now time.Time) (topology.Links, bool) {
 	file, err := os.Open(costsPath(dir, key))
 	if err != nil {
@@ -59,8 +62,8 @@ func loadCosts(dir, key string, now time.Time) (topology.Links, bool) {
 	return links, err == nil
 }
 
-// A costsFile is the destination for costs that are about to be measured. Costs that cannot be cached are measured
-// only on explicit request.
+// A costsFile is the cache file for communication costs that are about to be measured. Costs that cannot be cached
+// are measured only on explicit request.
 type costsFile struct {
 	dir   string
 	file  *os.File // temporary; nil if the costs are for this job only
@@ -71,7 +74,8 @@ type costsFile struct {
 	earlier *topology.Links
 }
 
-// newCostsFile returns nil if the costs cannot be cached and force is false.
+// newCostsFile creates a temporary file in dir for communication costs that are about to be measured. It returns
+// nil if that fails and force is false.
 func newCostsFile(dir, key string, force bool) *costsFile {
 	k := &costsFile{dir: dir, force: force}
 	err := os.MkdirAll(dir, 0o700)
@@ -94,7 +98,7 @@ func linksChanged(before, now topology.Links) bool {
 	return false
 }
 
-// drop removes the temporary file.
+// drop closes and removes the temporary cache file. It does nothing on a nil costsFile.
 func (k *costsFile) drop() {
 	if k != nil && k.file != nil {
 		_ = os.Remove(k.file.Name()) // it is empty
@@ -102,8 +106,8 @@ func (k *costsFile) drop() {
 	}
 }
 
-// keep caches links and returns the costs to use. If another job on the same hosts has cached costs in the
-// meantime, those take precedence.
+// keep writes the measured communication costs, links, to the cache and returns the costs that the job should use.
+// If another job on the same hosts has cached costs in the meantime, those take precedence.
 func (k *costsFile) keep(key string, links topology.Links, now time.Time) topology.Links {
 	if k.earlier != nil && !linksChanged(*k.earlier, links) {
 		k.drop()

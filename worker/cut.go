@@ -20,7 +20,8 @@ const (
 	bestPrefix      = "extra.best."
 )
 
-// A shardHolder is a partitioning in which ranks hold shards of tensors. Checkpoints and Trained reassemble them.
+// A shardHolder is a partitioning (a way of distributing the state) in which ranks hold shards of tensors.
+// Checkpoints and Session.Trained reassemble the full tensors.
 type shardHolder interface {
 	partitioning
 	// parts returns all tensors that this rank holds, with at most one shard per tensor. The result does not change
@@ -59,7 +60,7 @@ func withCuts(all, model []Tensor, cuts []Cut) []checkpoint.Part {
 	return parts
 }
 
-// owners maps a tensor to the model tensor that it belongs to.
+// owners finds the model tensor that a state tensor, such as an optimizer moment or an averaged weight, belongs to.
 type owners struct {
 	model []Tensor
 	index map[string]int

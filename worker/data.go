@@ -29,7 +29,8 @@ func drawingFrom(d Data) sampleReader {
 	return func(_, sample int, inputs ...[]float32) error { return d.Row(sample, inputs...) }
 }
 
-// sized returns p with Samples filled in from Data.
+// sized returns p with Samples set to the length of Data if it was 0. It returns an error if Samples exceeds that
+// length.
 func (p Sampler) sized() (Sampler, error) {
 	if p.Data == nil {
 		return p, nil
@@ -44,7 +45,7 @@ func (p Sampler) sized() (Sampler, error) {
 	return p, nil
 }
 
-// share returns this rank's part of step t.
+// share returns the Step for step number t, with this rank's share of the global batch.
 func (s *Session) share(t int) (Step, error) {
 	if a := s.stepper.ahead; a != nil {
 		return a.step(t)

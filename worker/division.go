@@ -5,9 +5,9 @@ import (
 	"slices"
 )
 
-// divide assigns each shard to an owner and a backup rank. Owners get contiguous runs of shards, in the given order
-// and of about equal size. hosts maps ranks to hosts. The backup is on a different host unless one host has more
-// than half of the ranks.
+// divide assigns each parameter's optimizer shard to an owner and a backup rank (second). Owners get contiguous
+// runs of shards, in the given order and of about equal size. hosts maps ranks to hosts. The backup is on a
+// different host unless one host has more than half of the ranks.
 func divide(sizes, order, hosts []int) (owner, second []int) {
 	total, at := 0, 0
 	for _, n := range sizes {
@@ -24,8 +24,8 @@ func divide(sizes, order, hosts []int) (owner, second []int) {
 	return owner, second
 }
 
-// backupRanks pairs each rank with another rank. With the ranks sorted by host, the partner is k positions later,
-// where k is the number of ranks on the largest host.
+// backupRanks returns, for each rank, the rank that backs up its state. hosts maps ranks to hosts. With the ranks
+// sorted by host, the backup is k positions later, where k is the number of ranks on the largest host.
 //
 //	hosts  a a b b c
 //	rank   0 1 2 3 4

@@ -24,11 +24,13 @@ import (
 var (
 	// errInterrupted ends a session that was asked to stop and will not complete a step soon.
 	errInterrupted = errors.New("was interrupted for a checkpoint")
-	// errEmergencyOver ends an emergency generation after it has saved what it could.
+	// errEmergencyOver ends an emergency generation, in which the ranks only save a checkpoint before one of them
+	// exits, after it has saved what it could.
 	errEmergencyOver = fmt.Errorf("the emergency checkpoint is over: %w", errSuperseded)
 )
 
-// emergency holds a process's state for emergency checkpoints.
+// emergency holds a process's state for emergency checkpoints, which save the unsaved steps before a failing or
+// stopped rank exits.
 type emergency struct {
 	possible bool         // checkpoints are enabled and the launcher supports emergency generations
 	fallback string       // directory to use if the checkpoint directory fails; "" for none
@@ -40,7 +42,7 @@ type emergency struct {
 	running  sync.Mutex   // held during Run
 }
 
-// enter marks the start of Run, and returns a function that marks its end.
+// enter marks the start of Run, so that emergency.wait blocks. It returns a function that marks the end of Run.
 func (e *emergency) enter() (leave func()) {
 	if !e.possible {
 		return func() {}
@@ -49,7 +51,8 @@ func (e *emergency) enter() (leave func()) {
 	return e.running.Unlock
 }
 
-// wait blocks until canceling the program's context cannot lose a checkpoint.
+// wait blocks until Run is not running, if emergency checkpoints are enabled. After that, canceling the program's
+// context cannot lose a checkpoint.
 func (e *emergency) wait() { e.enter()() }
 
 // survives reports whether the process joins the next generation after its session ended with err.
@@ -158,7 +161,9 @@ func (p *process) announceSave(ctx context.Context, step int) {
 	}
 }
 
-// saveEmergency runs the session of an emergency generation. It is collective.
+// saveEmergency replaces training in an emergency generation, which a rank requests before it exits. The ranks
+// synchronize their state and save a checkpoint. It returns errEmergencyOver unless another error ends the session.
+// It is collective.
 func (s *Session) saveEmergency() error {
 	if r := s.st.roles; r != nil && s.size < r.count() {
 		return errEmergencyOver // part of the model is lost

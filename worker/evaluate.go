@@ -45,7 +45,8 @@ func (s *Session) evaluate(samples int, read Row, score func(sample int, output 
 	return means[0], nil
 }
 
-// An evalPass is a forward pass over a data set.
+// An evalPass describes one evaluation: a forward pass over a data set that averages one or more values, such as
+// the loss and metrics.
 type evalPass struct {
 	samples int
 	read    Row
@@ -74,8 +75,8 @@ type scored struct {
 	loss, weight   float64 // weight is the fraction of the sample's targets that are not ignored
 }
 
-// means runs an evalPass and returns its values averaged over the samples of all ranks. A mean is NaN if there are
-// samples but their total weight is 0. It is collective.
+// means runs the evaluation w and returns each of its values averaged over the samples of all ranks. A mean is NaN
+// if there are samples but their total weight is 0. It is collective.
 func (s *Session) means(w evalPass) (_ []float64, err error) {
 	if err := s.publishSoon(); err != nil {
 		return nil, err
@@ -137,7 +138,8 @@ func (s *Session) batches(samples, rows int) (own, most int, err error) {
 	return own, int(all[0]), err
 }
 
-// sums returns the weightedSums of this rank's samples.
+// sums runs the model on this rank's share of the evaluation's samples, and returns the accumulated values in the
+// layout of weightedSums.
 func (s *Session) sums(w evalPass) ([]float64, error) {
 	m := s.st.Model
 	f, err := newFeed(m)

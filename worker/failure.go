@@ -56,7 +56,7 @@ func BadInput(err error) error {
 	return inputError{err}
 }
 
-// A disagreement is a difference between ranks that cannot be repaired.
+// A disagreement is the error for ranks that differ irreparably, for example in their tensors, settings or data.
 type disagreement struct {
 	rank int // the rank that differs
 	error
@@ -64,7 +64,8 @@ type disagreement struct {
 
 func (e disagreement) Unwrap() error { return e.error }
 
-// diverged marks a disagreement about the state itself, which therefore must not be saved.
+// diverged wraps the error for ranks whose training states differ irreparably. Such a state must not be saved in a
+// checkpoint.
 type diverged struct{ error }
 
 func (e diverged) Unwrap() error { return e.error }
@@ -149,7 +150,7 @@ func isBadInput(err error) bool {
 	return errors.As(err, &e) && e.BadInput()
 }
 
-// classify returns the kind of an error and its exit status.
+// classify returns the failure kind to report to the launcher for err, and the process's exit status.
 func classify(err error) (control.Kind, int) {
 	var nonFinite *NonFiniteError
 	var pause paused

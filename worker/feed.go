@@ -75,7 +75,7 @@ func (f *feed) take(p *rowBuffers, lo, hi int) {
 	f.count(hi - lo)
 }
 
-// count masks all rows but the first n.
+// count sets the model's mask so that the first n rows count as samples and the remaining rows as padding.
 func (f *feed) count(n int) {
 	for i := range f.mask {
 		f.mask[i] = 0

@@ -87,11 +87,12 @@ func newProber(samples int, widths []int) *prober {
 	return p
 }
 
-// digestsOf returns the part of the fingerprint that belongs to a probe.
+// digestsOf returns the digests, one per model input, of the probe-th sample in the fingerprint.
 func (p *prober) digestsOf(probe int) []float32 { return p.digests[probe*len(p.rows):][:len(p.rows)] }
 
-// readAll reads each sample twice. It stops at the first failure, when all inputs have turned out to
-// be random, or when more returns false, so that it disturbs an unusual reader as little as possible.
+// readAll computes the fingerprint by reading each of the chosen samples twice. It stops at the first failure, when
+// all inputs have turned out to be random, or when more returns false, so that it disturbs an unusual reader as
+// little as possible.
 func (p *prober) readAll(read Row, more func() bool) {
 	random := make([]bool, len(p.rows))
 	for probe := range p.samples {
@@ -107,7 +108,8 @@ func (p *prober) readAll(read Row, more func() bool) {
 	}
 }
 
-// readProbe reads a sample several times, and reports whether that succeeded.
+// readProbe reads the probe-th sample of the fingerprint the given number of times and records its digests. An
+// input that differs between reads is marked as random. It reports whether all reads succeeded.
 func (p *prober) readProbe(read Row, probe, times int) bool {
 	digests := p.digestsOf(probe)
 	for range times {

@@ -12,7 +12,8 @@ import (
 	"github.com/gorun-ml/gorun/worker/probe"
 )
 
-// measure is the message that rank 0 sends instead of costs to make all ranks measure them.
+// measure is the message that rank 0 broadcasts, in place of the communication costs, to make all ranks measure
+// those costs.
 const measure = "measure"
 
 // costs returns the communication cost model for a generation. Rank 0 decides, so that all ranks choose the same
@@ -87,13 +88,14 @@ func (p *process) costs(mesh transport.Mesh, w topology.World, gen rendezvous.Ge
 	return links, nil
 }
 
-// generationCosts is the cost model that a generation used.
+// generationCosts is the communication cost model that a generation used, with the names of its hosts.
 type generationCosts struct {
 	hosts []string // indexed by host number in links
 	links topology.Links
 }
 
-// among returns the costs between the given hosts. It reports false if f lacks any of the hosts.
+// among returns f's communication costs, restricted and renumbered to the given hosts. It reports false if f lacks
+// any of the hosts.
 func (f *generationCosts) among(hosts []string) (topology.Links, bool) {
 	if f == nil {
 		return topology.Links{}, false
@@ -118,8 +120,8 @@ func hostNames(w topology.World, members []rendezvous.Member) (names []string) {
 	return names
 }
 
-// knownCosts looks for costs that need not be measured. If it returns a costsFile, the caller must measure the
-// costs and store them there.
+// knownCosts looks up the communication costs for key (the hosts and the transport) in this process's memory and in
+// the cache directory. If it returns a costsFile, the caller must measure the costs and store them there.
 func (p *process) knownCosts(key string, first bool, order []int) (links topology.Links, found bool, kept *costsFile) {
 	if p.network.Deterministic {
 		return links, false, nil

@@ -15,10 +15,11 @@ import (
 	"github.com/gorun-ml/gorun/internal/control"
 )
 
-// maxFlights is the number of flight records kept per job and host. Older ones are removed.
+// maxFlights is the number of flight records (logs of a rank's last collectives) kept per job and host. Older ones
+// are removed.
 const maxFlights = 128
 
-// errPanicked is the error recorded for a function that panicked instead of returning.
+// errPanicked is the error recorded for a training function that panicked instead of returning.
 var errPanicked = errors.New("panicked")
 
 // recordFailure writes a flight record with the last operations of a session that failed with err.
@@ -41,7 +42,8 @@ func (s *Session) recordFailure(err error) {
 	}
 }
 
-// writeFlightNow writes the flight record synchronously.
+// writeFlightNow synchronously writes the session's flight record, the log of its last collectives, with the reason
+// why.
 func (s *Session) writeFlightNow(why string) {
 	if s.p.flight == "" {
 		return
@@ -49,7 +51,8 @@ func (s *Session) writeFlightNow(why string) {
 	s.p.warnFlight(writeFlight(s.p.flight, s.flight(why)))
 }
 
-// flight returns the session's flight record.
+// flight returns the session's flight record: its last collectives and step timings, and the reason why the record
+// was taken.
 func (s *Session) flight(why string) control.Flight {
 	f := control.Flight{Head: s.p.flightHead(s.gen.ID, s.rank, s.size), Operations: operations(s.comm, s.gen.ID, s.p.doing.began)}
 	f.Head.Steps, f.Head.Why = s.st.step, why
@@ -57,7 +60,7 @@ func (s *Session) flight(why string) control.Flight {
 	return f
 }
 
-// flightHead returns the header that identifies this rank.
+// flightHead returns the header of a flight record, which identifies the job, the generation and this rank.
 func (p *process) flightHead(generation uint64, rank, size int) control.FlightHead {
 	return control.FlightHead{
 		Job: p.name, Rank: rank, Size: size, Generation: generation, Member: p.self.ID, Host: p.self.Host, PID: p.self.PID,
@@ -71,7 +74,7 @@ func (p *process) warnFlight(err error) {
 	}
 }
 
-// writeFlight writes a record atomically, and removes the oldest records if there are too many.
+// writeFlight atomically writes flight record f to dir, and removes the oldest records if there are too many.
 func writeFlight(dir string, f control.Flight) error {
 	if len(f.Operations) == 0 {
 		return nil
@@ -139,8 +142,8 @@ func (p *process) writeStacks() error {
 	return os.WriteFile(filepath.Join(p.flight, fmt.Sprintf("rank-%d-stacks.txt", p.rank.Load())), text[:n], 0o600)
 }
 
-// trimFlights removes the oldest records beyond maxFlights. It ignores errors, because other ranks trim the same
-// directory, possibly concurrently.
+// trimFlights removes the oldest flight records in dir beyond maxFlights. It ignores errors, because other ranks
+// trim the same directory, possibly concurrently.
 func trimFlights(dir string) {
 	entries, err := os.ReadDir(dir)
 	if err != nil || len(entries) <= maxFlights {

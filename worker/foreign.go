@@ -52,8 +52,8 @@ func (s *Session) FixRanks(fixed bool) error {
 	return nil
 }
 
-// SaveHeld writes rank 0's latest snapshot as a checkpoint, if checkpoints are enabled. It is collective, and
-// returns when the checkpoint is durable.
+// SaveHeld writes rank 0's latest snapshot of a [Foreign] state as a checkpoint, if checkpoints are enabled. It is
+// collective, and returns when the checkpoint is durable.
 func (s *Session) SaveHeld() error {
 	if s.err != nil || s.p.saves.Dir == "" {
 		return s.err
@@ -75,7 +75,8 @@ func (s *Session) SaveHeld() error {
 	return nil
 }
 
-// rollBack resets a foreign state's step count to that of its latest snapshot.
+// rollBack resets the step count to that of the program's latest snapshot, if another framework trains the state
+// (see Foreign).
 func (st *State) rollBack() {
 	if st.Foreign != nil {
 		st.step, st.ready = st.Foreign.Held()
@@ -97,7 +98,8 @@ func (p *process) checkForeign(st *State) error {
 	return nil
 }
 
-// checkHeld rejects --checkpoint for a program that takes no snapshots, which could neither save nor resume.
+// checkHeld rejects --checkpoint for a Foreign state (one trained by another framework) that has no snapshot,
+// because such a program could neither save nor resume.
 func (s *Session) checkHeld() error {
 	if s.st.Foreign == nil || s.p.saves.Dir == "" {
 		return nil
@@ -111,8 +113,9 @@ func (s *Session) checkHeld() error {
 	return BadInput(errors.New("--checkpoint: this program neither saves nor resumes, because it trains outside hvd.elastic.run"))
 }
 
-// prepareSave makes the state ready to be saved. It is collective. Rank 0 alone writes a Foreign state, because the
-// state may differ between ranks, for example in batch normalization statistics.
+// prepareSave makes the state ready to be written to a checkpoint, for example by downloading it from the GPU. It
+// is collective. Rank 0 alone writes a Foreign state, because the state may differ between ranks, for example in
+// batch normalization statistics.
 func (s *Session) prepareSave() (err error) {
 	if len(s.st.kept) > 0 { // the sizes may have changed
 		return s.beginSaving()
@@ -137,7 +140,7 @@ func (s *Session) prepareSave() (err error) {
 	return err
 }
 
-// loaded is the inverse of stored.
+// loaded converts checkpoint tensors to worker Tensors that share their memory. It is the inverse of stored.
 func loaded(ts []checkpoint.Tensor) []Tensor {
 	out := make([]Tensor, 0, len(ts))
 	for _, t := range ts {

@@ -11,7 +11,8 @@ import (
 	"github.com/gorun-ml/gorun/worker/checkpoint"
 )
 
-// Indices of a parameter's versions, which are stored as the first tensors of its shard.
+// Indices of the copies of a parameter that FSDP keeps: the current weights and the best weights. They are the
+// first tensors of the parameter's shard.
 const (
 	trainedVersion = iota
 	bestVersion    // only with Validation.KeepBest
@@ -87,7 +88,8 @@ func (st *State) shardParams(params []Tensor) error {
 	return st.setPartitioning(st.fsdp, "ShardParameters")
 }
 
-// exclude removes the sharded tensors from the replicated ones.
+// exclude removes the tensors that FSDP shards from st's list of replicated tensors, and drops st's references to
+// the parameters' memory.
 func (o *fsdpState) exclude(st *State) {
 	if o == nil {
 		return
@@ -107,7 +109,7 @@ func (o *fsdpState) exclude(st *State) {
 	}
 }
 
-// parts returns the replicated tensors and those of the local shards.
+// parts returns the tensors that this rank holds under FSDP: the replicated tensors and those of its local shards.
 func (o *fsdpState) parts(st *State) ([]checkpoint.Part, error) {
 	all, seen := slices.Clone(st.all), map[string]bool{}
 	for _, p := range o.sharded.parts {
@@ -120,7 +122,7 @@ func (o *fsdpState) parts(st *State) ([]checkpoint.Part, error) {
 	return withCuts(all, nil, nil), nil
 }
 
-// join gives each rank its shards as of the latest step.
+// join gives each rank its FSDP shards as of the latest step, at the start of a generation. It is collective.
 func (o *fsdpState) join(c *collective.Comm, st *State, all []syncStatus, from int, first func() error) error {
 	if !st.ready {
 		o.clear()
@@ -203,7 +205,8 @@ func (o *fsdpState) initStepper(x *stepper) error {
 	return nil
 }
 
-// apply updates the local shards once all ranks can update theirs.
+// apply runs the optimizer on this rank's FSDP shards, after a barrier has shown that all ranks have their summed
+// gradients.
 func (o *fsdpState) apply(x *stepper, rate, factor float64) error {
 	o.due = pendingUpdate{x.st.step + 1, rate, factor}
 	x.timings.record(&x.timings.optimizer)
@@ -217,7 +220,8 @@ func (o *fsdpState) apply(x *stepper, rate, factor float64) error {
 	return o.complete(x.st.step + 1)
 }
 
-// complete applies the pending update if it results in the given step count.
+// complete applies the pending optimizer update to the local shards, if it is the update that brings the step count
+// to steps.
 func (o *fsdpState) complete(steps int) error {
 	due := o.due
 	if due.steps == 0 || due.steps != steps {
@@ -235,8 +239,9 @@ func (o *fsdpState) complete(steps int) error {
 	return nil
 }
 
-// keepBest copies the local parameters if the best validation followed this step. Every generation repeats it,
-// because a shard may come from a rank that had not made the copy yet.
+// keepBest copies the local parameter shards to their best-weights copies, if the best validation so far followed
+// the current step. Every generation repeats it, because a shard may come from a rank that had not made the copy
+// yet.
 func (o *fsdpState) keepBest(st *State) {
 	if o == nil || st.best == nil || st.record.counts[bestStep] != int64(st.step) {
 		return

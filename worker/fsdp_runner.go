@@ -10,9 +10,9 @@ import (
 // fsdpLane carries the FSDP collectives. Lane 0 stays free for all-reduces inside a pass.
 const fsdpLane = 2
 
-// An fsdpRunner runs the passes of a session with sharded parameters. The owner of each parameter group broadcasts
-// it ahead of its use. The group's gradients are all-reduced, and only the two ranks that hold the group keep the
-// sum.
+// An fsdpRunner runs the forward and backward passes of a session with sharded parameters (FSDP). The owner of each
+// parameter group broadcasts it ahead of its use. The group's gradients are all-reduced, and only the two ranks
+// that hold the group keep the sum.
 type fsdpRunner struct {
 	*fsdpState
 	s         *Session
@@ -39,7 +39,7 @@ func (l *fsdpRunner) freeWindow() (err error) {
 	return err
 }
 
-// growWindow makes the window hold at least size elements.
+// growWindow makes the buffer for gathered parameters and gradients (the window) hold at least size elements.
 func (l *fsdpRunner) growWindow(size int) (err error) {
 	if 4*size <= len(l.buffer) {
 		return nil
@@ -53,12 +53,14 @@ func (l *fsdpRunner) growWindow(size int) (err error) {
 	return nil
 }
 
-// window returns the memory of a lease.
+// window returns the part of the shared buffer that holds a parameter group, or its gradients, during the given
+// lease.
 func (l *fsdpRunner) window(of *lease) []float32 {
 	return kernels.As[float32](kernels.Vector{Type: kernels.Float32, Bytes: l.buffer[4*of.at:][:4*of.size]})
 }
 
-// place calls tell with the memory of each parameter of a lease.
+// place calls tell for each parameter of the lease's group, with the part of the shared buffer that holds its
+// values or gradient.
 func (l *fsdpRunner) place(of *lease, tell func(param int, data []float32)) {
 	window := l.window(of)
 	for _, i := range of.params {
@@ -68,7 +70,8 @@ func (l *fsdpRunner) place(of *lease, tell func(param int, data []float32)) {
 	}
 }
 
-// schedule returns the cached schedule of a pass.
+// schedule returns the plan of FSDP broadcasts and all-reduces for a forward or backward pass, computing it on
+// first use.
 func (l *fsdpRunner) schedule(pass Loan) *passSchedule {
 	if l.schedules[pass] == nil {
 		l.schedules[pass] = newPassSchedule(pass.Uses(), l.groups)
@@ -76,7 +79,8 @@ func (l *fsdpRunner) schedule(pass Loan) *passSchedule {
 	return l.schedules[pass]
 }
 
-// run runs a pass. It is collective.
+// run executes a forward or backward pass under FSDP, fetching parameters and reducing gradients between its
+// instructions. It is collective.
 func (l *fsdpRunner) run(pass Loan) error {
 	l.pass, l.plan, l.begun, l.ended, l.orders = pass, l.schedule(pass), 0, 0, nil
 	if err := l.growWindow(l.plan.window); err != nil {
@@ -142,7 +146,8 @@ func (l *fsdpRunner) syncBefore(instruction int) (err error) {
 	return err
 }
 
-// waiting records the time that a step waits for parameter groups as communication.
+// waiting marks the start (begins is true) or the end of a wait for FSDP collectives. In a training step, the wait
+// is recorded as communication time.
 func (l *fsdpRunner) waiting(begins bool) {
 	l.s.Waiting(begins)
 	switch x := l.s.stepper; {
@@ -154,7 +159,8 @@ func (l *fsdpRunner) waiting(begins bool) {
 	}
 }
 
-// communicate runs the collective of a lease.
+// communicate runs the collective for one parameter group. It either broadcasts the group's parameters, or
+// all-reduces its gradients and keeps the sums of the local shards.
 func (l *fsdpRunner) communicate(of *lease) error {
 	if !of.gradients {
 		return l.fetch(of)
@@ -174,7 +180,7 @@ func (l *fsdpRunner) communicate(of *lease) error {
 	return nil
 }
 
-// fetch broadcasts a parameter group from its owner into the windows of all ranks.
+// fetch broadcasts a parameter group from its owner into every rank's buffer for gathered parameters.
 func (l *fsdpRunner) fetch(of *lease) error {
 	owner := l.owner[of.params[0]]
 	if owner == l.s.rank {

@@ -5,7 +5,8 @@ import (
 	"slices"
 )
 
-// A paramGroup is a set of parameters that have the same owner and are consecutive in the backward pass.
+// A paramGroup is a set of parameters that FSDP broadcasts and reduces together. They have the same owner and are
+// consecutive in the backward pass.
 type paramGroup struct {
 	params []int
 	size   int // in elements
@@ -57,7 +58,7 @@ type passSchedule struct {
 	trains     bool        // the pass computes gradients
 }
 
-// A syncPoint describes what happens between two instructions.
+// A syncPoint lists the FSDP collectives that must start or finish between two instructions of a pass.
 type syncPoint struct {
 	begun, ended int   // number of collectives that must have started, and finished
 	arrive       []int // leases whose parameters are used from here on
@@ -89,7 +90,8 @@ func newPassSchedule(uses []Use, paramGroups []paramGroup) *passSchedule {
 	return t
 }
 
-// parameterLeases keeps a group resident between two uses if at most one other group is fetched in between.
+// parameterLeases returns the periods (leases) during which each parameter group must be in memory for a pass. A
+// group stays resident between two uses if at most one other group is fetched in between.
 func parameterLeases(uses []Use, paramGroups []paramGroup, of map[int]int) (all []lease) {
 	type recent struct{ lease, leases int } // a group's latest lease, and the lease count at its last use
 	seen := map[int]recent{}
@@ -110,7 +112,8 @@ func parameterLeases(uses []Use, paramGroups []paramGroup, of map[int]int) (all 
 	return all
 }
 
-// gradientLeases returns one lease per group. Each lasts until the next group's gradients are complete.
+// gradientLeases returns the period (lease) during which each parameter group's gradients occupy memory. Each lasts
+// until the next group's gradients are complete.
 func gradientLeases(uses []Use, paramGroups []paramGroup, of map[int]int) (all []lease) {
 	seen := map[int]int{}
 	for at, u := range uses {
@@ -132,8 +135,8 @@ func gradientLeases(uses []Use, paramGroups []paramGroup, of map[int]int) (all [
 	return all
 }
 
-// placeLeases assigns each lease, largest first, the lowest offset that is free for its duration. It returns the
-// window size in elements.
+// placeLeases lays out the leases in the buffer that they share. It assigns each lease, largest first, the lowest
+// offset that is free for its duration, and returns the buffer's size in elements.
 func placeLeases(leases []lease) (size int) {
 	const line = 16 // elements per cache line
 	slices.SortStableFunc(leases, func(a, b lease) int { return cmp.Compare(b.size, a.size) })

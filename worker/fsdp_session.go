@@ -9,7 +9,8 @@ import (
 	"github.com/gorun-ml/gorun/kernels/optim"
 )
 
-// beginFSDP is called before the ranks of a session synchronize.
+// beginFSDP creates the session's fsdpRunner if parameters are sharded. It is called before the ranks synchronize
+// their state.
 func (s *Session) beginFSDP() {
 	o := s.st.fsdp
 	if o == nil {
@@ -20,7 +21,9 @@ func (s *Session) beginFSDP() {
 	o.runner.before = o.runner.syncBefore
 }
 
-// activateFSDP is called once each rank has its shards. It is collective.
+// activateFSDP prepares FSDP for training once each rank has its shards. It releases the other parameter memory and
+// groups the parameters for communication. If a shard was lost, it rolls all ranks back to a checkpoint instead. It
+// is collective.
 func (s *Session) activateFSDP() error {
 	o := s.st.fsdp
 	if o == nil {
@@ -46,7 +49,7 @@ func (o *fsdpState) borrow(pass Loan) error {
 	return BadInput(errors.New("with ShardParameters no rank has all parameters: use Session.Evaluate, or call the model on rank 0 after the loop over Steps"))
 }
 
-// endFSDP releases the window when a session ends.
+// endFSDP releases the buffer for gathered parameters when a session ends.
 func (s *Session) endFSDP() error {
 	o := s.st.fsdp
 	if o == nil || o.runner == nil {
@@ -75,7 +78,8 @@ func (l *fsdpRunner) deal(from int) error {
 	return nil
 }
 
-// sweep wraps Session.sums. With FSDP every pass is collective, so a rank with fewer samples runs extra passes.
+// sweep runs this rank's share of an evaluation, like Session.sums, but also supports sharded parameters and
+// tables. With FSDP every pass is collective, so a rank with fewer samples runs extra passes.
 func (s *Session) sweep(w evalPass) ([]float64, error) {
 	if t := s.st.tables; t != nil {
 		return t.sweep(w)
@@ -103,8 +107,8 @@ func (s *Session) sweep(w evalPass) ([]float64, error) {
 	return sums, err
 }
 
-// An fsdpRoute handles only the loss and the gradient norm, because the fsdpRunner has already summed the
-// gradients.
+// An fsdpRoute is the gradient path (see route) under FSDP. It reduces only the loss and the gradient norm, because
+// the fsdpRunner has already summed the gradients.
 type fsdpRoute struct {
 	route
 	*fsdpState

@@ -62,7 +62,8 @@ func (s *Session) setWholeHook(on bool) {
 	})
 }
 
-// beginWhole is called before the training function.
+// beginWhole lets the program request the full weights of a partitioned model, which rank 0 has not gathered yet.
+// It is called before the training function.
 func (s *Session) beginWhole() {
 	s.whole.owed = s.st.inParts()
 	s.setWholeHook(true)
@@ -89,8 +90,9 @@ func (s *Session) enterLoop(yield func(Step) bool) func(Step) bool {
 	}
 }
 
-// endLoop is called after a loop over Steps has run to completion. If a new generation passes through several loops
-// without a step, only the first gathers the weights. It is collective.
+// endLoop gathers the full weights of a partitioned model on rank 0, after a loop over Steps has run to completion.
+// If a new generation passes through several loops without a step, only the first gathers the weights. It is
+// collective.
 func (s *Session) endLoop() {
 	w := &s.whole
 	if w.looping && w.after == s.st.step+1 {
@@ -102,15 +104,16 @@ func (s *Session) endLoop() {
 	w.after = s.st.step + 1
 }
 
-// exitLoop is called after every loop over Steps, however it ended.
+// exitLoop marks rank 0's full copy of a partitioned model as outdated. It is called after every loop over Steps,
+// however it ended.
 func (s *Session) exitLoop() {
 	if s.whole.looping {
 		s.whole = wholeWeights{owed: true}
 	}
 }
 
-// offerWhole gathers the full weights on rank 0 if its copy is outdated and rank 0 passes wanted = true. An error
-// ends the session. It is collective.
+// offerWhole gathers the full weights of a partitioned model on rank 0, if its copy is outdated and rank 0 passes
+// wanted = true. An error ends the session. It is collective.
 func (s *Session) offerWhole(wanted bool) {
 	if !s.whole.owed || s.err != nil {
 		return
@@ -131,7 +134,8 @@ func (s *Session) offerWhole(wanted bool) {
 	}
 }
 
-// choices are the name prefixes of the weights that Session.chosen can select.
+// choices lists the tensor name prefixes of the weights that Session.chosen can select: the current, the averaged
+// and the best weights.
 var choices = [...]string{"", averagePrefix, bestPrefix}
 
 func (s *Session) choice() int64 {
@@ -175,7 +179,8 @@ func (s *Session) gatherWhole(prefix string) (err error) {
 	return nil
 }
 
-// askWhole makes the full weights available for the named calls, or returns an error that explains why it cannot.
+// askWhole makes the full weights of a partitioned model available on rank 0, or returns an error that explains why
+// it cannot. calls names the methods that need the weights, for the error message.
 func (s *Session) askWhole(calls string) error {
 	switch {
 	case s.whole.looping:

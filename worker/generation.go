@@ -19,7 +19,8 @@ type watchResult struct {
 	err error
 }
 
-// generation runs one generation and returns the next. An error makes this rank exit.
+// generation runs this rank's session in gen, one period with fixed membership, and returns the generation that
+// follows. An error makes this rank exit.
 func (p *process) generation(ctx context.Context, gen rendezvous.Generation, rank int, st *State,
 	train func(context.Context, *Session) error,
 ) (rendezvous.Generation, error) {
@@ -154,9 +155,9 @@ func (p *process) rejoin(ctx, watch context.Context, end context.CancelCauseFunc
 	}
 }
 
-// awaitStep waits for the current step to end before a planned generation begins. The step may take any amount of
-// time. awaitStep also returns if this rank has been blocked on its peers for a long time, because it may be
-// waiting for a hung rank that is not in the next generation and that nothing else monitors.
+// awaitStep waits for the current step to end before a planned generation (a resize) begins. The step may take any
+// amount of time. awaitStep also returns if this rank has been blocked on its peers for a long time, because it may
+// be waiting for a hung rank that is not in the next generation and that nothing else monitors.
 func (p *process) awaitStep(ctx context.Context, over <-chan struct{}) {
 	look := time.NewTicker(plannedLook)
 	defer look.Stop()

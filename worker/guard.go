@@ -17,8 +17,8 @@ const (
 	maxRollbacks = 3  // rollbacks to a checkpoint
 )
 
-// badSteps counts how non-finite steps were handled. It is sent with the state, so that new ranks have the same
-// counts.
+// badSteps counts the steps with a non-finite loss or gradient that were skipped or caused a rollback. It is sent
+// with the state, so that new ranks have the same counts.
 type badSteps struct {
 	row     int // consecutive skipped steps, up to the latest
 	skipped int // total skipped steps
@@ -32,7 +32,7 @@ type restartError struct{ why string }
 func (e restartError) Error() string { return e.why }
 func (e restartError) Unwrap() error { return errSuperseded }
 
-// checkGuards rejects guard settings that this process cannot honor.
+// checkGuards rejects --on-nan restore if checkpoints are disabled.
 func (p *process) checkGuards() error {
 	if p.guards.OnNaN == control.OnNaNRestore && p.saves.Dir == "" {
 		return BadInput(errors.New("GORUN_ON_NAN=restore: there are no checkpoints to restore: start the program with gorun --checkpoint DIR --on-nan restore"))
@@ -40,7 +40,8 @@ func (p *process) checkGuards() error {
 	return nil
 }
 
-// guardLayout returns the guard settings as a line of the layout, the text that must be identical on all ranks.
+// guardLayout returns the --on-nan and --verify-every settings as a line of the layout, the text that must be
+// identical on all ranks.
 func (p *process) guardLayout() string {
 	return fmt.Sprintf("on NaN %s, state verified every %d steps\n", p.guards.OnNaN, p.guards.VerifyEvery)
 }

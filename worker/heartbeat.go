@@ -22,7 +22,8 @@ const (
 	saves
 )
 
-// set records the start of an activity, even if it is the current one.
+// set records that the training goroutine starts to compute (works), wait for peers (waits) or write a checkpoint
+// (saves). It restarts the activity's timer even if the activity is unchanged.
 func (a *activity) set(what int) { a.word.Store(int64(time.Since(a.began))&^3 | int64(what)) }
 
 // stay is like set, but keeps the start time if the activity is unchanged.
@@ -56,7 +57,8 @@ func (p *process) heartbeat(every time.Duration, tell func(control.Pulse) error)
 	}
 }
 
-// heldShards returns State.shards as of the last generation that this rank has joined.
+// heldShards returns the parts of a partitioned state that this rank held when it last joined a generation, or nil
+// if it has the full state.
 func (p *process) heldShards() []control.Shard {
 	if shards := p.shards.Load(); shards != nil {
 		return *shards

@@ -17,7 +17,7 @@ const (
 	freeHistograms = 100  // steps with histograms before the limit of one per second applies
 )
 
-// histogramPace decides which steps record histograms.
+// histogramPace decides which steps record parameter histograms, from the --histograms interval and a rate limit.
 type histogramPace struct {
 	every  int // steps; 0 for never
 	taken  int

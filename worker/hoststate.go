@@ -72,7 +72,8 @@ func (st *State) checkShared() error {
 	return nil
 }
 
-// shareAmongHost lays out the shared window if ShareState is set. The state's tensors must exist.
+// shareAmongHost computes where each tensor goes in the memory that the ranks of a host share, if ShareState is
+// set. The state's tensors must exist.
 func (st *State) shareAmongHost() error {
 	if !st.ShareState {
 		return nil
@@ -123,7 +124,8 @@ func (h *hostState) shared() int {
 	return h.params
 }
 
-// createSegment copies this rank's values into a new segment that no other rank has opened yet.
+// createSegment copies this rank's parameters and moments into a new shared-memory segment, which no other rank has
+// opened yet, and switches the state to it.
 func (h *hostState) createSegment(st *State) error {
 	fresh, err := segment.Create(h.bytes, func(data []byte) error {
 		for i, t := range st.all {
@@ -139,7 +141,8 @@ func (h *hostState) createSegment(st *State) error {
 	return h.adopt(st, fresh)
 }
 
-// adopt maps next into the window and takes ownership of it.
+// adopt makes the shared-memory segment next this rank's copy of the state: it maps next at the state's fixed
+// addresses and takes ownership of it.
 func (h *hostState) adopt(st *State, next *segment.Segment) (err error) {
 	old, first := h.segment, h.window.Bytes == nil
 	if first {
@@ -163,7 +166,7 @@ func (h *hostState) adopt(st *State, next *segment.Segment) (err error) {
 	return errors.Join(err, old.Close(), h.fence())
 }
 
-// relocate switches the model, the optimizer and the state from their own memory to the window.
+// relocate switches the tensors of the model, the optimizer and st from private memory to the host's shared memory.
 func (h *hostState) relocate(st *State) error {
 	places := map[*float32]int{}
 	for i, t := range st.all {

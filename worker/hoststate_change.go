@@ -52,7 +52,8 @@ func (h *hostState) commit(work [segment.Phases]segment.Work) error {
 	return nil
 }
 
-// fencedOut converts the error of a fenced write into errSuperseded, which ends the generation.
+// fencedOut converts segment.ErrFenced, which means that a later generation has taken over the shared state, into
+// errSuperseded, which ends this generation.
 func fencedOut(err error) error {
 	if errors.Is(err, segment.ErrFenced) {
 		return errSuperseded
@@ -71,7 +72,8 @@ func (h *hostState) barrier() error {
 	return h.local.Barrier()
 }
 
-// broken returns an error if the last change is committed but incomplete. The state must not be read in that case.
+// broken returns an error if the last update of the host's shared state is committed but only partly written. The
+// state must not be read in that case.
 func (h *hostState) broken() error {
 	if h == nil {
 		return nil
@@ -79,8 +81,8 @@ func (h *hostState) broken() error {
 	return h.interrupted
 }
 
-// apply records the full optimizer step on every rank, and commits it together with the update of the moving
-// average.
+// apply runs an optimizer step on the host's shared state. Every rank records the full step, and the ranks then
+// commit it together with the update of the moving average.
 func (h *hostState) apply(x *stepper, rate, factor float64) (err error) {
 	h.before = h.before[:0]
 	for _, t := range h.counters {
@@ -104,7 +106,8 @@ func (h *hostState) apply(x *stepper, rate, factor float64) (err error) {
 	return err
 }
 
-// skip updates the moving average for a step that is about to be skipped and was already counted as skipped.
+// skip updates the shared moving average of the weights for a non-finite step that is about to be skipped. If that
+// fails, it undoes the step's entry in the counts of skipped steps.
 func (h *hostState) skip(st *State) error {
 	if h == nil || st.average == nil {
 		return nil
@@ -117,7 +120,8 @@ func (h *hostState) skip(st *State) error {
 	return err
 }
 
-// averageUpdate returns the current step's update of the moving average, or nil.
+// averageUpdate returns the work that updates the shared moving average of the weights for the current step, or nil
+// if there is no average.
 func (h *hostState) averageUpdate(st *State) segment.Work {
 	if st.average == nil {
 		return nil
@@ -147,7 +151,8 @@ func (h *hostState) keepBest(st *State, values []float64) error {
 	return h.commit([...]segment.Work{&blending{to: h.numbers(h.best, h.block), from: h.numbers(from, h.block), copies: true}, nil})
 }
 
-// A blending moves values toward other values by a fraction of the difference, or copies them.
+// A blending is an update of shared weights, as segment.Work. It moves the values in to toward those in from by the
+// fraction share, or copies them if copies is set.
 type blending struct {
 	to, from []float32
 	share    float32

@@ -17,14 +17,14 @@ const (
 	segmentMessage  = 64 << 20         // bytes of a segment per broadcast
 )
 
-// enter begins a session. Like leave, it does nothing on a nil hostState.
+// enter attaches the host's shared state to a new session. Like leave, it does nothing on a nil hostState.
 func (h *hostState) enter(s *Session) {
 	if h != nil {
 		h.session, h.interrupted = s, nil
 	}
 }
 
-// leave ends a session whose mesh is closed.
+// leave closes the communicator of this host's ranks at the end of a session. The session's mesh must be closed.
 func (h *hostState) leave() error {
 	if h == nil || h.local == nil {
 		return nil
@@ -37,7 +37,8 @@ func (h *hostState) leave() error {
 	return local.Close()
 }
 
-// fence prevents ranks of earlier generations from writing.
+// fence prevents ranks of earlier generations from writing to the host's shared state, and kills any that is in the
+// middle of a write.
 func (h *hostState) fence() error {
 	ctx, cancel := awake.WithTimeoutCause(h.session.ctx, stragglerWithin,
 		fmt.Errorf("a replaced rank that was writing the shared state did not exit within %v of being killed", stragglerWithin))
@@ -94,8 +95,8 @@ func (h *hostState) join(c *collective.Comm, st *State, all []syncStatus, _ int,
 	return h.complete(st, next, func() error { return st.joinReplicated(c, all, from, func() error { return nil }) })
 }
 
-// joinLocal completes a change that a lost rank left unfinished, and sends the host's state to the local ranks that
-// lack it.
+// joinLocal completes an update of the shared state that a lost rank left unfinished, and sends the host's state to
+// the local ranks that lack it.
 func (h *hostState) joinLocal(st *State, mates []syncStatus) error {
 	holder, behind := newest(mates)
 	if !mates[holder].ready {
@@ -153,8 +154,8 @@ func (h *hostState) finish() error {
 	return nil
 }
 
-// send broadcasts the segment of the group's first rank to the rest of the group, which has one rank per host. On
-// the receiving ranks, it returns the new segment.
+// send copies the shared state from the first rank of group to the other ranks of group, which has one rank per
+// host. On the receiving ranks, it returns a new shared-memory segment with that state.
 func (h *hostState) send(c *collective.Comm, group []int) (next *segment.Segment, err error) {
 	if len(group) == 1 || !slices.Contains(group, c.Rank()) {
 		return nil, nil
@@ -177,9 +178,9 @@ func (h *hostState) send(c *collective.Comm, group []int) (next *segment.Segment
 	return segment.Create(h.bytes, broadcast)
 }
 
-// offer makes the host's ranks open a segment of rank owner. That segment is fresh if the owner passes a non-nil
-// fresh, and the owner's current segment otherwise. offer returns the segment, or nil on ranks that already map it.
-// It is collective on the host.
+// offer makes the host's ranks open a shared-memory segment of the local rank owner. The owner offers the argument
+// fresh if it is not nil, and otherwise its current segment. offer returns the segment, or nil on ranks that
+// already map it. It is collective on the host.
 func (h *hostState) offer(owner int, fresh *segment.Segment) (next *segment.Segment, err error) {
 	var offer segment.Offer
 	next = fresh
@@ -207,8 +208,8 @@ func (h *hostState) offer(owner int, fresh *segment.Segment) (next *segment.Segm
 	return next, nil
 }
 
-// complete calls receive to transfer the per-rank part of the state. A rank that received this part then switches
-// to the segment next, unless next is nil.
+// complete calls receive to transfer the part of the state that is not in shared memory, such as counters and
+// buffers. A rank that received this part then switches to the shared-memory segment next, unless next is nil.
 func (h *hostState) complete(st *State, next *segment.Segment, receive func() error) error {
 	all, ready, step := st.all, st.ready, st.step
 	st.all = h.own
@@ -223,9 +224,9 @@ func (h *hostState) complete(st *State, next *segment.Segment, receive func() er
 	return err
 }
 
-// outvote resolves mismatches in shared tensors with one vote per host, and returns the other mismatches. Hosts in
-// the minority discard their state and receive it in the next generation, because an in-place repair could be left
-// half done.
+// outvote handles tensors that differ between ranks (splits) under ShareState. It decides those in shared memory
+// with one vote per host, and returns the other mismatches. Hosts in the minority discard their state and receive
+// it in the next generation, because an in-place repair could be left half done.
 func (s *Session) outvote(splits []mismatch) (others []mismatch, err error) {
 	h, world := s.st.host, s.comm.World()
 	if h == nil {

@@ -12,8 +12,9 @@ import (
 	"github.com/gorun-ml/gorun/worker/checkpoint"
 )
 
-// kept is the part of a state whose size is not known in advance, such as the trees grown so far. The most recently
-// changed entry is last. An entry without data is a name that the program has requested.
+// kept holds the data that the program has stored with Session.Keep. It is the part of a state whose size is not
+// known in advance, such as the trees grown so far. The most recently changed entry is last. An entry without data
+// is a name that the program has requested.
 type kept []keptEntry
 
 type keptEntry struct {
@@ -116,7 +117,7 @@ func keptNamed(text []byte) (kept, error) {
 	return k, err
 }
 
-// keptIn separates the kept data from a checkpoint's other tensors.
+// keptIn separates the data stored with Session.Keep from a checkpoint's other tensors.
 func keptIn(m checkpoint.Meta, all []checkpoint.Tensor) (k kept, rest []checkpoint.Tensor, err error) {
 	text, ok := m.Extra[keptNote]
 	if !ok {

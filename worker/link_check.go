@@ -23,7 +23,8 @@ var efforts = []probe.Effort{
 	{Least: 2, Most: 256, For: time.Second},
 }
 
-// A linkFinding is rank 0's conclusion from a measurement, which it sends to all ranks.
+// A linkFinding is rank 0's conclusion from a bandwidth measurement of the links between hosts, which it sends to
+// all ranks.
 type linkFinding struct {
 	Doubts  bool // a longer measurement is needed
 	Changed bool
@@ -50,7 +51,8 @@ func (s *Session) predictSums() time.Duration {
 	return topology.Select(s.comm.World(), topology.Collective{Kind: topology.AllReduce}, int64(bucketBytes(s.st)), s.links).Time
 }
 
-// markLinks requests a measurement after the next step, if one is due.
+// markLinks sets the flag in this rank's control vector that makes all ranks measure the links between hosts after
+// the step, if a measurement is due.
 func (s *Session) markLinks(w *controlVector) {
 	if s.watch != nil && s.watch.due {
 		w[wordLinks] = 1
@@ -64,8 +66,8 @@ func (s *Session) timeLinks(b *stepTimings) {
 	}
 }
 
-// checkLinks measures the links between two steps. If a link has changed and plans depend on measured costs, the
-// session ends after the loop body. It is collective.
+// checkLinks measures the bandwidth between hosts, between two steps. If a link has changed and the choice of
+// algorithms depends on measured costs, the session ends after the loop body. It is collective.
 func (s *Session) checkLinks() {
 	s.p.doing.set(waits)
 	defer s.p.doing.set(works)
@@ -78,7 +80,8 @@ func (s *Session) checkLinks() {
 	}
 }
 
-// replan ends the session if its costs are outdated. It is collective.
+// replan ends the session if a link between hosts has changed speed, so that the next generation measures the
+// communication costs and selects its algorithms again. It is collective.
 func (s *Session) replan() {
 	if !s.p.outdated || s.err != nil {
 		return
@@ -91,7 +94,8 @@ func (s *Session) replan() {
 	s.fail(err)
 }
 
-// measureLinks measures the links on all ranks, and reports whether they should replan.
+// measureLinks measures the bandwidth between hosts, and reports whether it has changed so that the ranks should
+// select their algorithms again. It is collective.
 func (s *Session) measureLinks() (changed bool, err error) {
 	began, hosts := time.Now(), hostNames(s.comm.World(), s.gen.Members)
 	found := linkFinding{Doubts: true}
@@ -120,7 +124,8 @@ func (s *Session) measureLinks() (changed bool, err error) {
 	return found.Changed, nil
 }
 
-// judgeLinks logs the links that have changed.
+// judgeLinks compares measured bandwidths with earlier ones, logs the links that have slowed down or recovered, and
+// returns the result to send to all ranks.
 func (s *Session) judgeLinks(rates []probe.Rate, hosts []string) linkFinding {
 	known := s.p.rates.clone()
 	slowed, mended := known.judge(rates, hosts)

@@ -30,7 +30,8 @@ type linkWatch struct {
 
 func farLonger(a, b time.Duration) bool { return a > farTimes*b+farBy }
 
-// step records how long a step waited.
+// step records how long a training step waited for its all-reduces, and sets w.due if recent waits call for
+// measuring the links.
 func (w *linkWatch) step(waited time.Duration, now time.Time) {
 	if w.steps == 0 {
 		w.since, w.least = now, waited
@@ -53,7 +54,8 @@ func (w *linkWatch) step(waited time.Duration, now time.Time) {
 	}
 }
 
-// measured records that a measurement has just finished, and sets the earliest time for the next one.
+// measured records that a measurement of the links between hosts has just finished, and sets the earliest time for
+// the next one. slow is true if a link is slow.
 func (w *linkWatch) measured(slow bool, took time.Duration, now time.Time) {
 	w.due, w.unknown, w.slow, w.steps = false, false, slow, 0
 	w.calm, w.again = now.Add(calmTimes*took), now.Add(max(againTimes*took, againLeast))

@@ -331,7 +331,8 @@ func fromStep(ctx context.Context) (*process, error) {
 	return joinStep(ctx, step, os.Args, os.Stdout, os.Stderr)
 }
 
-// bareRank returns a process that has joined other ranks without a launcher.
+// bareRank returns the process state for a rank that has joined other ranks through the rendezvous bare, without a
+// launcher.
 func bareRank(bare *control.Bare, rank int) (*process, error) {
 	cores := usableCPUs()
 	fabric, err := listen(bare.Bind(), bare.Job(), bare.Secret(), cores)
@@ -356,7 +357,7 @@ func listen(bind, job string, secret [control.SecretBytes]byte, cores int) (*tcp
 	return tcp.Listen(tcp.Config{Listen: net.JoinHostPort(bind, "0"), Job: job, Secret: secret, Version: protocol, CRC32C: kernels.CRC32C, Cores: cores})
 }
 
-// alone returns a job that consists of this process only.
+// alone returns the process state for a single-rank job without a launcher.
 func alone() (*process, error) {
 	name := rand.Text()[:8]
 	return &process{

@@ -30,7 +30,7 @@ func numberings(m Model) (all []numbering) {
 	return all
 }
 
-// takes reports whether v is a valid index.
+// takes reports whether v is a valid index value for the model input that n describes.
 func (n numbering) takes(v float32) bool {
 	return v == float32(int(v)) && v < float32(n.Below) && (v >= 0 || n.Negative)
 }
@@ -40,7 +40,8 @@ func (n numbering) refuse(sample int, v float32, name string) error {
 		"fix the data, or enlarge the model", sample, v, name, n.Below, n.What, n.Below-1))
 }
 
-// check validates the indices in a sample.
+// check returns an error if a sample has an out-of-range value in an input that holds indices. cells has the
+// sample's row for each input.
 func (f *feed) check(sample int, cells [][]float32) error {
 	for _, n := range f.numbered {
 		for _, v := range cells[n.input] {
@@ -110,8 +111,9 @@ func (f *feed) match(d Data) error {
 	return nil
 }
 
-// guarded wraps read for the first step. If read indexes past the model's inputs or past the end of one, the panic
-// becomes a descriptive error. For any other panic, read is called again so that the panic propagates.
+// guarded wraps the sample reader read for the first step. If read indexes past the model's inputs or past the end
+// of one, the panic becomes a descriptive error. For any other panic, read is called again so that the panic
+// propagates.
 func (f *feed) guarded(read Row) Row {
 	tried := false
 	return func(sample int, inputs ...[]float32) error {

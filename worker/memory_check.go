@@ -73,8 +73,9 @@ func (at rankCounts) check(st *State, p *Sampler, host int64) error {
 	return BadInput(fmt.Errorf("a rank needs %v, and this host has %v for each: %s; gorun plan compares divisions", needs, ram.Bytes(room), plan.Advice()))
 }
 
-// least returns a lower bound in bytes for this host's ranks under features that sizing does not model, or 0 if
-// none is used. It excludes activations and buffers.
+// least returns a lower bound on the bytes of memory that this host's ranks need with ShardParameters, ShareState
+// or row-sharded tables, which package sizing does not model. It returns 0 if none of them is used. It excludes
+// activations and buffers.
 func (at rankCounts) least(st *State, d *sizing.Description) float64 {
 	var params, tables float64
 	for _, v := range d.Variants {
@@ -108,7 +109,8 @@ func (st *State) dividedTables() []Table {
 	return nil
 }
 
-// unpriced names the memory-saving feature in use that sizing does not model, if any.
+// unpriced returns the name of the memory-saving feature that st uses and that package sizing does not model, or ""
+// if there is none.
 func (st *State) unpriced() string {
 	switch {
 	case st.ShardParameters:

@@ -38,7 +38,7 @@ type meshGroups struct {
 	meshStep
 }
 
-// A tie is a model tensor that several stages share.
+// A tie is a model tensor that several pipeline stages share, such as tied input and output embeddings.
 type tie struct {
 	index   int   // index among this mesh coordinate's tensors, or -1
 	stages  []int // ranks in the tied group
@@ -95,7 +95,8 @@ func newMeshGroups(c *collective.Comm, r *roles) (t *meshGroups, err error) {
 	return t, err
 }
 
-// spare reports whether this rank is in no replica.
+// spare reports whether this rank is a spare: one left over after forming complete model replicas, which computes
+// no samples.
 func (t *meshGroups) spare() bool { return t.replica == t.replicas }
 
 // scores reports whether this rank computes the metrics for its replica. Without model parallelism, every rank
@@ -152,7 +153,8 @@ func (t *meshGroups) align(model []Tensor) error {
 	return nil
 }
 
-// fromFirstPart broadcasts the replicated tensors from the first rank of the tensor-parallel group.
+// fromFirstPart broadcasts, within the tensor-parallel group, those of the tensors that are replicated rather than
+// sharded. The group's first rank is the source.
 func (t *meshGroups) fromFirstPart(tensors []Tensor) error {
 	for _, i := range t.alike {
 		if t.parts != nil && i < len(tensors) {
@@ -175,7 +177,8 @@ func (t *meshGroups) sumParts(numbers []float32) error {
 	return t.parts.AllReduce(kernels.Of(numbers), kernels.Sum)
 }
 
-// closeGroups closes the communicators after the mesh has closed. It does nothing on nil roles.
+// closeGroups closes this generation's tensor-parallel, pipeline and data-parallel communicators, after the mesh
+// has closed. It does nothing on nil roles.
 func (r *roles) closeGroups() (err error) {
 	if r == nil || r.groups == nil {
 		return nil

@@ -29,8 +29,9 @@ const (
 	roleWords
 )
 
-// pendingSums holds the data that is needed, together with the lastUpdate, to apply a step at one mesh coordinate.
-// The gradients are in buckets, which the pool keeps until the next generation has allocated its own.
+// pendingSums holds the summed gradients and statistics that a model-parallel rank needs, together with the
+// lastUpdate, to apply a step at one mesh coordinate. The gradients are in buckets, which the pool keeps until the
+// next generation has allocated its own.
 type pendingSums struct {
 	st      *State
 	grads   []Tensor
@@ -38,7 +39,8 @@ type pendingSums struct {
 	buffers []byte    // Observer buffers after the step, on a passive rank
 }
 
-// lastUpdate holds the optimizer arguments of the last step.
+// lastUpdate holds the last step's learning rate and gradient factor, and whether the step was applied. The
+// constants below index it.
 type lastUpdate [3]float64
 
 const (
@@ -89,7 +91,8 @@ func (t *meshGroups) freeCopy() error {
 	return t.fed.free()
 }
 
-// reduce is the model-parallel version of stepper.reduce.
+// reduce runs a model-parallel rank's share of a step and sums its gradients, as stepper.reduce does without model
+// parallelism. It takes this rank's control vector and returns the reduced one.
 func (t *meshGroups) reduce(x *stepper, step Step, read Row, w controlVector) (controlVector, error) {
 	t.pending = t.pending[:0]
 	if !t.spare() {
@@ -123,7 +126,8 @@ func (t *meshGroups) reduce(x *stepper, step Step, read Row, w controlVector) (c
 	return all, err
 }
 
-// complete waits until this rank has the summed gradients for all states that it holds.
+// complete waits until this rank has the step's summed gradients for its own mesh coordinate and for any that it
+// backs up.
 func (t *meshGroups) complete(x *stepper, weight int) error {
 	if !t.spare() {
 		x.start(len(x.buckets.list) - 1)
@@ -186,8 +190,9 @@ func (t *meshGroups) sumTies(grads []Tensor) error {
 	return nil
 }
 
-// relay sends this rank's summed gradients to its passive peer, and receives those of the mesh coordinate that this
-// rank backs up. Sends and receives alternate by bucket, because backup ranks form a ring.
+// relay sends this rank's summed gradients to its passive peer, the rank that keeps a backup of its state. It also
+// receives the gradients of the mesh coordinate that this rank backs up. Sends and receives alternate by bucket,
+// because backup ranks form a ring.
 func (t *meshGroups) relay(x *stepper, weight int) (err error) {
 	var out, in int
 	if t.feeds {
@@ -215,7 +220,8 @@ func (t *meshGroups) relay(x *stepper, weight int) (err error) {
 }
 
 // foresee computes the values that an Observer's buffers will have after this step and stores them in t.ahead. The
-// buffers are left unchanged. The values are for the passive peer, which has no model to compute them with.
+// buffers are left unchanged. The values are for the rank that backs up this one, which has no model to compute
+// them with.
 func (t *meshGroups) foresee(x *stepper, weight int) {
 	buffers, at := x.st.model[len(x.params):], 0
 	for _, b := range buffers {
@@ -267,7 +273,7 @@ func (t *meshGroups) agree(x *stepper, w controlVector) (all controlVector, err 
 	return all, nil
 }
 
-// apply updates all states that this rank holds.
+// apply runs the optimizer step on the state of this rank's mesh coordinate and on any backup that it keeps.
 func (r *roles) apply(_ *stepper, rate, factor float64) error {
 	r.last = lastUpdate{lastRate: rate, lastFactor: factor, lastApplied: 1}
 	for _, p := range r.pending {
@@ -282,8 +288,8 @@ func (r *roles) apply(_ *stepper, rate, factor float64) error {
 	return nil
 }
 
-// rollForward applies the last step, which other ranks have applied, to this rank's tensors. The counters are
-// already up to date.
+// rollForward applies the last step to the tensors of a model-parallel rank that missed it, although other ranks
+// applied it. The state's counters are already up to date.
 func (r *roles) rollForward(st *State) error {
 	if r.last[lastApplied] != 0 {
 		if err := r.apply(nil, r.last[lastRate], r.last[lastFactor]); err != nil {

@@ -87,7 +87,8 @@ type Sure interface {
 // those rows are sent, clipped and updated. The optimizer must be a SparseOptimizer.
 type Sparse interface {
 	Model
-	// SparseParams returns the indices of those parameters. The result must not depend on the batch size.
+	// SparseParams returns the indices of the parameters with sparse gradients. The result must not depend on the
+	// batch size.
 	SparseParams() []int
 }
 
@@ -98,7 +99,7 @@ type HasIndexInputs = Indexed
 // Indexed is the original name of [HasIndexInputs], which documents it.
 type Indexed interface {
 	Model
-	// Indices returns one entry per input, as of the last Compile.
+	// Indices returns the valid index range of each of the model's inputs, as of the last Compile.
 	Indices() []Index
 }
 
@@ -176,7 +177,7 @@ type Spent struct {
 // A Noticer is a Model that can provide a one-line note to show to the user after Compile.
 type Noticer interface {
 	Model
-	// Notice returns the note, or "" if there is none.
+	// Notice returns a one-line note to show to the user after Compile, or "" if there is none.
 	Notice() string
 }
 
@@ -227,7 +228,7 @@ type DeviceOptimizer = Movable
 // Movable is the original name of [DeviceOptimizer], which documents it.
 type Movable interface {
 	Fused
-	// RunOn makes later steps run on u.
+	// RunOn makes later optimizer steps execute their updates on u, which may be the CPU or a GPU.
 	RunOn(u optim.Unit)
 }
 

@@ -48,7 +48,7 @@ const sharedMemory = "shared"
 // Transports lists the values of Network.Transport.
 func Transports() []string { return []string{TransportAuto, TransportShm, TransportTCP} }
 
-// over fills the unset fields of n from env.
+// over returns n with its unset transport and flags taken from env, the settings from environment variables.
 func (n Network) over(env Network) Network {
 	if n.Transport == "" {
 		n.Transport = env.Transport
@@ -144,7 +144,7 @@ func apart(mesh transport.Mesh, members []rendezvous.Member, rank int) int {
 	})
 }
 
-// whyApart returns the reason that a mesh shares no memory.
+// whyApart returns the reason that the ranks on this host cannot share memory in mesh.
 func whyApart(mesh transport.Mesh) string {
 	if m, ok := mesh.(interface {
 		Shared() (ok bool, why string)

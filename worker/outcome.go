@@ -36,7 +36,8 @@ type Outcome struct {
 	ReducedBytes int64
 }
 
-// totals holds the values that the ranks sum after a step.
+// totals holds the values, such as the weighted loss and the sample count, that the ranks sum after each step of a
+// Foreign state.
 type totals [5]float64
 
 const (
@@ -130,7 +131,8 @@ func (s *Session) BeginEpoch(epoch int) error {
 	return s.err
 }
 
-// exchangeOutcome returns the control vector and the totals over all ranks.
+// exchangeOutcome calls meet, and then reduces the control vector and the totals of a Foreign state's step over all
+// ranks. It is collective.
 func (s *Session) exchangeOutcome(o Outcome, meet func() error) (all controlVector, sums totals, err error) {
 	if s.ctx.Err() != nil { // a single rank has no collective that would fail
 		return all, sums, context.Cause(s.ctx)

@@ -49,10 +49,10 @@ func incompatible(a, b string) error {
 	return BadInput(fmt.Errorf("worker.State: %s cannot be combined with %s: remove one of them", a, b))
 }
 
-// gone reports whether a part of the state is lost.
+// gone reports whether a shard of a partitioned state was lost with all ranks that held it.
 func (st *State) gone() bool { return st.held != nil && st.held.missing() != "" }
 
-// shard returns the data that a rank writes to a checkpoint.
+// shard returns the given rank's share of the state, which that rank writes to a checkpoint.
 func (st *State) shard(rank, ranks int) (*checkpoint.Shard, error) {
 	if h, ok := st.held.(customSaver); ok {
 		return h.shard(st, rank, ranks)
@@ -60,7 +60,8 @@ func (st *State) shard(rank, ranks int) (*checkpoint.Shard, error) {
 	return checkpoint.Cut(st.tensors(), checkpoint.Own{}, rank, ranks)
 }
 
-// successors returns, on all ranks, the ranks that stay in the planned generation and its size. It is collective.
+// successors returns, on all ranks, the current ranks that stay in the job after a planned resize, and the job's
+// new size. It is collective.
 func (s *Session) successors() (staying []int, size int, err error) {
 	knows := []int64{-1} // a rank that knows the planned generation
 	select {

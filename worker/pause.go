@@ -43,7 +43,8 @@ func (s *Session) atMaxSteps() bool {
 	return limit > 0 && s.jobStep() >= limit
 }
 
-// pause saves the state between two steps, and returns the error that ends the session. It is collective.
+// pause saves a checkpoint between two steps because the job has reached --stop-after or --max-steps, and returns
+// the error that ends the session. It is collective.
 func (s *Session) pause() error {
 	var e paused
 	if !s.atMaxSteps() {

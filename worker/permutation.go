@@ -18,10 +18,10 @@ type permutation struct {
 	touched uint32 // keeps the compiler from removing the prefetch reads
 }
 
-// ahead is the number of positions prefetched at a time.
+// ahead is the number of swap positions that shuffle draws and prefetches at a time.
 const ahead = 64
 
-// shuffle computes the order of an epoch, reusing o if it is not nil.
+// shuffle computes the random order of the samples in an epoch, reusing o's memory if o is not nil.
 func shuffle(o *permutation, samples int, seed uint64, epoch int) *permutation {
 	if o == nil {
 		o = &permutation{}

@@ -18,7 +18,7 @@ import (
 // Run. It gets the list of finished phases and their results from its peers or from a checkpoint. It then replays
 // those phases locally (see phase_replay.go) until it has caught up.
 
-// phases tracks a process's progress through the phases of its job.
+// phases tracks a process's progress through the phases of its job. Each call to Run is one phase.
 type phases struct {
 	history
 	at         int         // number of calls to Run that have returned
@@ -29,14 +29,14 @@ type phases struct {
 	collective atomic.Bool // the program has run its own collectives in this phase
 }
 
-// history records the finished phases of a job. It is the same on all ranks.
+// history records the phases (calls to Run) that a job has finished. It is the same on all ranks.
 type history struct {
 	Finished []*phase `json:"finished"`
 	Saved    bool     `json:"saved"`   // the current phase may have a checkpoint
 	Lineage  string   `json:"lineage"` // the run that the checkpoints belong to
 }
 
-// phase holds the results of a finished phase.
+// phase holds the results of a finished call to Run, so that a process that starts later can replay that call.
 type phase struct {
 	Steps      int               `json:"steps"`
 	Epochs     int               `json:"epochs"`
@@ -56,13 +56,14 @@ const (
 	extraPrefix   = "extra."
 )
 
-// errBehind ends a session in which some rank has to replay a finished phase.
+// errBehind ends a session in which a newly started rank must first replay calls to Run that the job has already
+// finished.
 var errBehind = restartError{"ranks that have just started replay the phases that the job has finished"}
 
-// behind reports whether the job has already finished the phase that this process is in.
+// behind reports whether the job has already finished the call to Run (phase) that this process is in.
 func (h *phases) behind() bool { return h.at < len(h.Finished) }
 
-// steps returns the number of steps before the program's current phase.
+// steps returns the number of steps that the job applied before the program's current call to Run.
 func (h *phases) steps() (n int) {
 	for _, f := range h.Finished[:min(h.at, len(h.Finished))] {
 		n += f.Steps
@@ -70,7 +71,7 @@ func (h *phases) steps() (n int) {
 	return n
 }
 
-// epochs returns the number of epochs before the program's current phase.
+// epochs returns the number of epochs that the job trained before the program's current call to Run.
 func (h *phases) epochs() (n int) {
 	for _, f := range h.Finished[:min(h.at, len(h.Finished))] {
 		n += f.Epochs
@@ -78,11 +79,11 @@ func (h *phases) epochs() (n int) {
 	return n
 }
 
-// jobStep returns the number of steps that the job has applied, in all of its phases.
+// jobStep returns the number of steps that the job has applied, over all calls to Run so far.
 func (s *Session) jobStep() int { return s.p.phases.steps() + s.st.step }
 
-// renumber converts a report's steps and epochs from per-phase to job-wide counts. A 0 means unknown and is left
-// unchanged.
+// renumber converts a report's steps and epochs from counts within the current call to Run to job-wide counts. A 0
+// means unknown and is left unchanged.
 func (h *phases) renumber(r *control.Report) {
 	shift := func(n *int, by int) {
 		if *n > 0 {
@@ -95,8 +96,8 @@ func (h *phases) renumber(r *control.Report) {
 	shift(&r.Epochs, h.epochs())
 }
 
-// outline returns the results of the phase that the session has finished. The tensors alias live memory, and are
-// copied only if another phase follows.
+// outline returns the results of the call to Run (phase) that the session has finished. The tensors alias live
+// memory, and are copied only if another phase follows.
 func (s *Session) outline() *phase {
 	st := s.st
 	f := &phase{Steps: st.step, Collective: s.p.phases.collective.Load(), Validated: map[string]uint64{}}
@@ -159,7 +160,8 @@ func (p *process) enterPhase(st *State) error {
 	return p.releaseHolds()
 }
 
-// rewind resets the counters of a State that an earlier phase trained. It keeps the tensors.
+// rewind resets the step count and other progress of a State that an earlier call to Run trained. It keeps the
+// tensors.
 func (st *State) rewind() {
 	st.step, st.ready, st.torn, st.position, st.after = 0, false, false, position{}, lastStepInfo{}
 	st.batches, st.shares, st.scores, st.worlds, st.kept, st.bad = nil, nil, nil, nil, nil, badSteps{}
@@ -168,8 +170,8 @@ func (st *State) rewind() {
 	}
 }
 
-// beginPhase replaces Session.first for a later phase that has no checkpoint. The phase starts from the State as
-// the program has prepared it.
+// beginPhase initializes the state for a second or later call to Run that has no checkpoint yet, in place of
+// Session.first. Training starts from the State as the program has prepared it.
 func (s *Session) beginPhase() error {
 	h := &s.p.phases
 	if h.replayed {

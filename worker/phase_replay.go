@@ -18,7 +18,8 @@ import (
 	"github.com/gorun-ml/gorun/worker/checkpoint"
 )
 
-// mostResults is the maximum number of results of Evaluate and Mean that a phase stores for a replay.
+// mostResults is the maximum number of results of Evaluate and Mean that are stored per call to Run, for processes
+// that later replay that call.
 const mostResults = 10_000
 
 // Replaying reports whether the program is catching up by repeating work that the job has already finished. That
@@ -55,8 +56,9 @@ func (f *phase) validated() map[string]float64 {
 	return named
 }
 
-// agreeOnPhase sends the history of the rank in the latest phase to all ranks. If any rank has a phase to replay,
-// it returns errBehind on all ranks. It is collective.
+// agreeOnPhase makes the ranks agree on which call to Run (phase) the job is in. If some ranks are behind, the most
+// advanced rank sends them the results of the finished phases, and agreeOnPhase returns errBehind on all ranks. It
+// is collective.
 func (s *Session) agreeOnPhase() error {
 	if s.gen.ID == 1 {
 		return nil
@@ -82,8 +84,8 @@ func (s *Session) agreeOnPhase() error {
 	return cmp.Or(s.comm.Barrier(), error(errBehind))
 }
 
-// broadcast sends root's history to all ranks and returns it. A receiving rank discards the tensors unless keep is
-// true.
+// broadcast sends root's history of finished phases to all ranks and returns it. A receiving rank discards the
+// phases' tensors unless keep is true.
 func (h history) broadcast(c *collective.Comm, root int, keep bool) (history, error) {
 	type outline struct {
 		Phase int
@@ -132,9 +134,9 @@ func (h history) broadcast(c *collective.Comm, root int, keep bool) (history, er
 	return head.History, err
 }
 
-// replay calls train for a phase that the job has already finished, without communicating with other ranks. If the
-// program ran its own collectives in that phase, the replay runs as a single-rank job, so that those collectives
-// give complete results.
+// replay calls train for a call to Run (phase) that the job has already finished, without communicating with other
+// ranks. If the program ran its own collectives in that phase, the replay runs as a single-rank job, so that those
+// collectives give complete results.
 func (p *process) replay(ctx context.Context, st *State, train func(context.Context, *Session) error) error {
 	f := p.phases.Finished[p.phases.at]
 	p.phases.replayed = true

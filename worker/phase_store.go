@@ -9,10 +9,10 @@ import (
 	"github.com/gorun-ml/gorun/worker/checkpoint"
 )
 
-// phasesNote is the checkpoint key for the history of earlier phases.
+// phasesNote is the key in a checkpoint's metadata for the history of earlier phases (calls to Run).
 const phasesNote = "phases"
 
-// note adds the history to a checkpoint.
+// note adds the history of finished phases (calls to Run) to a checkpoint's metadata.
 func (h *phases) note(m checkpoint.Meta) {
 	if h.at == 0 {
 		return
@@ -22,8 +22,8 @@ func (h *phases) note(m checkpoint.Meta) {
 	m.Extra[phasesNote] = string(text)
 }
 
-// findPhase checks that a checkpoint belongs to the program's current phase. If it belongs to a later one,
-// findPhase adopts its history and returns errBehind.
+// findPhase checks that a checkpoint belongs to the program's current phase (call to Run). If it belongs to a later
+// one, findPhase adopts its history of finished phases and returns errBehind.
 func (s *Session) findPhase(m checkpoint.Meta) error {
 	var found history
 	if text, ok := m.Extra[phasesNote]; ok {
@@ -46,7 +46,7 @@ func (s *Session) findPhase(m checkpoint.Meta) error {
 	return errBehind
 }
 
-// storePhases writes the tensors of each finished phase once, to a directory next to the checkpoints.
+// storePhases writes the tensors of each finished phase (call to Run) once, to a directory next to the checkpoints.
 func (p *process) storePhases(ctx context.Context) error {
 	for _, f := range p.phases.Finished {
 		if f.stored || len(f.tensors) == 0 {

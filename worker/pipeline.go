@@ -57,7 +57,8 @@ func newPipeline(t *meshGroups) (*pipeline, error) {
 	return p, nil
 }
 
-// close must be called after the mesh has closed or all messages have arrived. It does nothing on a nil pipeline.
+// close closes the pipes to the neighboring stages. It must be called after the mesh has closed or all messages
+// have arrived. It does nothing on a nil pipeline.
 func (p *pipeline) close() error {
 	if p == nil {
 		return nil
@@ -65,7 +66,8 @@ func (p *pipeline) close() error {
 	return errors.Join(p.activations.Close(), p.gradients.Close())
 }
 
-// follow refreshes the chunks after the model was recompiled.
+// follow reloads the sizes of this stage's model chunks, and resizes the receive buffer, if the model was compiled
+// for a different number of rows.
 func (p *pipeline) follow() {
 	if p.rows == p.model.Rows() {
 		return
@@ -79,7 +81,8 @@ func (p *pipeline) follow() {
 	p.inbox = make([]float32, largest)
 }
 
-// reserve builds the schedule and makes the model plan its memory for it, unless that is already done.
+// reserve builds the pipeline schedule and makes the model reserve activation memory for it, unless that is already
+// done.
 func (p *pipeline) reserve(x *stepper) error {
 	p.follow()
 	if p.schedule.MicroBatches == x.st.Accumulate {
@@ -124,7 +127,8 @@ func (p *pipeline) pass(x *stepper, step Step, read Row) (loss float64, err erro
 	return loss, nil
 }
 
-// act executes one action and records its time. Waiting for a neighbor counts as the pipeline bubble.
+// act executes one action of the pipeline schedule (a pass, a send or a receive) and records its time. Waiting for
+// a neighbor counts as the pipeline bubble.
 func (p *pipeline) act(a topology.Action, step Step, read Row) (loss float64, err error) {
 	times, c := &p.x.timings, p.chunks[a.Chunk]
 	entry := &times.compute
@@ -172,7 +176,8 @@ func (p *pipeline) forward(a topology.Action, step Step, read Row) (loss float64
 	return loss, err
 }
 
-// gradient passes a gradient term to the stepper. A parameter's last term may start its bucket's all-reduce.
+// gradient passes one micro-batch's contribution to a parameter's gradient to the stepper. The parameter's last
+// contribution may start its bucket's all-reduce.
 func (p *pipeline) gradient(param int, grad []float32) {
 	p.arrived[param]++
 	p.x.first, p.x.last = p.arrived[param] == 1, p.arrived[param] == p.terms[param]
@@ -190,7 +195,8 @@ func (p *pipeline) receive(from *collective.Pipe, n int) error {
 	return from.Receive(kernels.Of(p.message))
 }
 
-// send forwards the output of the last pass.
+// send sends the result of the last pass, an activation or an input gradient, to a neighboring stage. Empty results
+// are not sent.
 func (p *pipeline) send(to *collective.Pipe) error {
 	if len(p.message) == 0 {
 		return nil

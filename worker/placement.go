@@ -55,7 +55,8 @@ func newPlacement(gpu *device.GPU, st *State) (*placement, error) {
 	return r, nil
 }
 
-// moveToDevice makes the device's copy authoritative.
+// moveToDevice uploads the parameters and optimizer state if necessary, and makes the GPU's copy the authoritative
+// one.
 func (r *placement) moveToDevice() error {
 	err := r.upload()
 	if r != nil && err == nil {
@@ -64,7 +65,8 @@ func (r *placement) moveToDevice() error {
 	return err
 }
 
-// upload uploads the host's copy for read-only use.
+// upload copies the parameters and optimizer state to the GPU for read-only use, unless the GPU's copy is already
+// authoritative.
 func (r *placement) upload() error {
 	if r == nil || r.onDevice {
 		return nil
@@ -77,7 +79,8 @@ func (r *placement) upload() error {
 	return nil
 }
 
-// download downloads the device's copy for read-only use.
+// download copies the parameters and optimizer state to the host for read-only use, if the GPU's copy is
+// authoritative.
 func (r *placement) download() error {
 	if r == nil || !r.onDevice {
 		return nil
@@ -100,7 +103,8 @@ func (r *placement) downloadRange(t Tensor, lo, hi int) {
 	}
 }
 
-// moveToHost makes the host's copy authoritative.
+// moveToHost downloads the parameters and optimizer state if necessary, and makes the host's copy the authoritative
+// one.
 func (r *placement) moveToHost() error {
 	err := r.download()
 	if r != nil && err == nil {
@@ -109,7 +113,7 @@ func (r *placement) moveToHost() error {
 	return err
 }
 
-// scale sets the factor by which the device multiplies gradients when it packs them.
+// scale sets the factor by which the GPU multiplies gradients when it converts them to lower precision for sending.
 func (r *placement) scale(s scaling) {
 	if r != nil {
 		r.gpu.Scale(s.factor())

@@ -29,8 +29,9 @@ type planning struct {
 	of      *State // nil until Run is called
 }
 
-// plan replaces training. The batch size is known only once the training function calls Steps, so plan calls that
-// function with a session that has no model.
+// plan replaces training in a process that gorun plan started: it writes a description of st and exits. The batch
+// size is known only once the training function calls Steps, so plan calls that function with a session that has no
+// model.
 func (p *process) plan(ctx context.Context, st *State, train func(context.Context, *Session) error) error {
 	m := p.planning
 	m.of = st
@@ -55,7 +56,8 @@ func (p *process) plan(ctx context.Context, st *State, train func(context.Contex
 	return err
 }
 
-// write describes the state, as it would be trained on a sampler's batches.
+// write writes the description file for gorun plan. It describes the State as it would be trained on the batches of
+// sampler p.
 func (m *planning) write(p Sampler) error {
 	if p.Batch < 1 {
 		return p.check()
@@ -71,7 +73,8 @@ func (m *planning) write(p Sampler) error {
 	return os.WriteFile(filepath.Join(m.dir, sizing.DescriptionFile), text, 0o600)
 }
 
-// description returns the input for package sizing. The model must be a describer.
+// description returns the sizes, timings and parallelism settings of st, as input for package sizing. The model
+// must be a describer.
 func (st *State) description(r sizing.Request, p Sampler) (*sizing.Description, error) {
 	d := &sizing.Description{Batch: p.Batch, ScaleBatch: p.ScaleBatch, Schedule: st.Pipeline, SecondCopy: st.SecondCopy, Unpriced: st.unpriced()}
 	d.Own = sizing.Division{

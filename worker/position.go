@@ -55,7 +55,8 @@ func (p Sampler) total(from position, size int) int {
 	return from.Step + p.steps(p.Samples-from.Used, size) + (p.Epochs-1-from.Epoch)*p.steps(p.Samples, size)
 }
 
-// moved returns the position from which a job with size ranks continues, given the number of steps applied so far.
+// moved returns the position in the data from which a job with size ranks continues, given its previous position
+// (from) and the number of steps applied so far.
 func (p Sampler) moved(from position, step, size, ramp int) position {
 	switch {
 	case !p.ScaleBatch:
@@ -92,7 +93,7 @@ func (s Schedule) at(step int, ranks float64) float64 {
 	return rate
 }
 
-// positionWords is the length of position.words.
+// positionWords is the number of int64 values in an encoded position (see position.words).
 const positionWords = 9
 
 // words encodes a position for sending to other ranks.
@@ -107,7 +108,8 @@ func positionFrom(w []int64) position {
 	return position{int(w[0]), int(w[1]), int(w[2]), int(w[3]), int(w[4]), math.Float64frombits(uint64(w[5])), series{int(w[6]), int(w[7]), int(w[8])}}
 }
 
-// positionKey is the checkpoint key for the position.
+// positionKey is the key in a checkpoint's metadata for the training position: the step, the epoch and the samples
+// used.
 const positionKey = "position"
 
 func (from position) store(m checkpoint.Meta) {

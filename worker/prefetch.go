@@ -120,7 +120,7 @@ func (a *prefetch) reader() {
 	}
 }
 
-// unread returns the oldest buffers with unclaimed rows.
+// unread returns the buffers of the oldest step that has rows no reader has claimed yet, or nil.
 func (a *prefetch) unread() *rowBuffers {
 	for t := a.at; t < a.dealt; t++ {
 		if p := a.place(t); p.taken < len(p.mine) {
@@ -145,7 +145,7 @@ func (a *prefetch) deal() {
 	a.ready.Signal()
 }
 
-// fill reads rows [lo, hi) of p.
+// fill reads the samples for rows [lo, hi) of a step's buffers, p. On error, it returns the row that failed.
 func (a *prefetch) fill(p *rowBuffers, lo, hi int, cells [][]float32) (failed int, err error) {
 	for i := lo; i < hi; i++ {
 		for k, w := range a.widths {
@@ -161,7 +161,8 @@ func (a *prefetch) fill(p *rowBuffers, lo, hi int, cells [][]float32) (failed in
 	return 0, nil
 }
 
-// step returns this rank's part of step t, and frees the buffers of earlier steps.
+// step waits until step t has been assigned its samples, and returns this rank's Step. It frees the buffers of
+// earlier steps.
 func (a *prefetch) step(t int) (Step, error) {
 	a.mu.Lock()
 	defer a.mu.Unlock()
@@ -189,7 +190,7 @@ func (a *prefetch) rows(t int) (*rowBuffers, error) {
 	return p, p.err
 }
 
-// busy returns the fraction of time spent reading.
+// busy returns the time that the prefetching goroutines recently spent reading samples, as a fraction of wall time.
 func (a *prefetch) busy() float64 {
 	if a == nil {
 		return 0

@@ -48,7 +48,8 @@ func (s *Session) preflightOutput() error {
 	return nil
 }
 
-// asRefusal wraps an error from firstFailure in a preflightError, unless the error is a lost connection.
+// asRefusal wraps the failure of a check before training in a preflightError. Other errors, such as a lost
+// connection, are returned unchanged.
 func asRefusal(err error) error {
 	if errors.As(err, new(unsaved)) {
 		return preflightError{err}

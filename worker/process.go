@@ -161,7 +161,8 @@ func (p *process) close(ctx context.Context) error {
 	return errors.Join(p.rest(ctx), p.fabric.Close(), p.job.Close())
 }
 
-// rest ends the process's goroutines.
+// rest stops the process's background goroutines, closes its checkpoint saver, and releases the resources that
+// Session.Hold opened.
 func (p *process) rest(ctx context.Context) error {
 	close(p.ended)
 	var err error

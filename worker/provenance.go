@@ -20,7 +20,8 @@ type stepRange struct {
 // mostStretches limits the number of stepRanges kept. The oldest are dropped.
 const mostStretches = 64
 
-// passed appends next to the list was. It first drops the list's last range if that range has no steps.
+// passed appends next, the step range of a new generation, to the earlier ranges (was) and returns the list. It
+// first drops the list's last range if that range has no steps.
 func passed(was []stepRange, next stepRange) []stepRange {
 	if n := len(was); n > 0 && (was[n-1].from == next.from || was[n-1].generation == next.generation) {
 		if was[n-1].generation == next.generation {

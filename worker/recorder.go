@@ -10,7 +10,8 @@ import (
 	"github.com/gorun-ml/gorun/internal/rendezvous"
 )
 
-// A recorder gives other goroutines access to the operations of a rank's last two generations.
+// A recorder gives other goroutines access to the collective operations of a rank's last two generations, for
+// flight records.
 type recorder struct {
 	mu     sync.Mutex
 	head   control.FlightHead
@@ -26,7 +27,7 @@ func (r *recorder) enter(p *process, gen rendezvous.Generation, rank int) {
 	r.head, r.began = p.flightHead(gen.ID, rank, len(gen.Members)), p.doing.began
 }
 
-// begin starts tracking a session's operations.
+// begin makes c, the communicator of a new session, the source of the recorded collective operations.
 func (r *recorder) begin(c *collective.Comm) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
@@ -40,7 +41,8 @@ func (r *recorder) end() {
 	r.before, r.comm = operations(r.comm, r.head.Generation, r.began), nil
 }
 
-// flightNow returns this rank's recent operations, or nil before its first generation. Any goroutine may call it.
+// flightNow returns a flight record with this rank's recent collectives and step timings, or nil before its first
+// generation. Any goroutine may call it.
 func (p *process) flightNow() *control.Flight {
 	r := &p.recorder
 	r.mu.Lock()
@@ -61,7 +63,8 @@ func (p *process) flightNow() *control.Flight {
 	return f
 }
 
-// complete adds the spans and the time to a record, and reports whether older spans were dropped.
+// complete adds the timings of recent steps (spans) and the current time to flight record f. It reports whether
+// older spans were dropped.
 func (p *process) complete(f *control.Flight) (forgot bool) {
 	f.Spans, forgot = p.doing.past.since(p.doing.began)
 	now := time.Now()

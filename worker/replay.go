@@ -46,8 +46,8 @@ func aftermathFrom(w []int64) lastStepInfo {
 	return lastStepInfo{stage: stage(w[0]), epoch: int(w[1]), weight: int(w[2]), loss: math.Float64frombits(uint64(w[3]))}
 }
 
-// agreedStage returns the stage that all ranks resume from. It uses the stage of the former rank 0, because only
-// that rank logs and saves. If that rank is lost, the loop body runs again.
+// agreedStage returns the point in the training loop that all ranks resume from after step. It uses the progress of
+// the former rank 0, because only that rank logs and saves. If that rank is lost, the loop body runs again.
 func agreedStage(all []syncStatus, step int) stage {
 	for _, s := range all {
 		if s.ready && s.step == step && s.after.led {
@@ -57,14 +57,14 @@ func agreedStage(all []syncStatus, step int) stage {
 	return inBody
 }
 
-// applied records a step whose loop body has not finished yet.
+// applied records that step was applied with the given loss, and that the rest of its loop body has not run yet.
 func (s *Session) applied(step Step, loss float64) {
 	s.st.after = lastStepInfo{led: s.rank == 0, epoch: step.Epoch, weight: step.Weight, loss: loss}
 	s.resumes = nextStep + 1
 }
 
-// again returns the last step if an earlier generation did not finish its loop body and it belongs to the current
-// loop.
+// again returns the last applied step, for Steps to yield once more, if an earlier generation did not finish that
+// step's loop body and the step belongs to the current loop.
 func (s *Session) again(total int) (step Step, ok bool) {
 	ok = s.resumes == inBody && s.st.step > s.st.position.Series.Step && s.st.step <= total
 	return Step{Number: s.st.step - 1, Epoch: s.st.after.epoch, Weight: s.st.after.weight, Samples: s.repeated, Again: true}, ok
@@ -77,8 +77,8 @@ func (s *Session) moveOn(total int) {
 	}
 }
 
-// completed records the end of a loop body. Planned generations start here, so that no rank leaves in the middle of
-// a loop body.
+// completed records the end of one iteration of the loop over Steps. A planned resize ends the session here, so
+// that no rank leaves in the middle of a loop body.
 func (s *Session) completed() {
 	if s.err != nil {
 		return
@@ -110,10 +110,11 @@ type score struct {
 	Value  string `json:"value"`            // a string, because it may be NaN
 }
 
-// mostScores limits the number of scores kept. The oldest are dropped.
+// mostScores limits the number of Evaluate results that are kept for later generations. The oldest are dropped.
 const mostScores = 1000
 
-// remember stores a score for later generations.
+// remember stores the result of an Evaluate call, so that a later generation that repeats the call gets the same
+// result. call counts the calls since the last loop over Steps.
 func (s *Session) remember(call int, value float64) {
 	if s.loop == 0 {
 		return
@@ -124,7 +125,8 @@ func (s *Session) remember(call int, value float64) {
 	s.st.scores = s.st.scores[max(0, len(s.st.scores)-mostScores):]
 }
 
-// recall returns the score of an earlier call, if any rank has it. It is collective.
+// recall returns the result that an earlier generation got from the same Evaluate call, if any rank has it. It is
+// collective.
 func (s *Session) recall(call int) (value float64, known bool, err error) {
 	at := slices.IndexFunc(s.st.scores, func(o score) bool { return o.Series == s.series && o.Epochs == s.loop && o.Call == call })
 	if at < 0 && s.Replaying() { // the job resumed with different Epochs for a finished loop
@@ -158,7 +160,8 @@ const (
 	scoresKey    = "scores"
 )
 
-// aftermathNote is a lastStepInfo as stored in a manifest.
+// aftermathNote is the form in which a checkpoint's manifest stores the last step's loss, its batch size, and
+// whether its loop body finished.
 type aftermathNote struct {
 	Completed bool   `json:"completed"` // the loop body has finished
 	Weight    int    `json:"weight"`
@@ -175,8 +178,8 @@ func (st *State) noteAftermath(m checkpoint.Meta) {
 	}
 }
 
-// restoreAftermath reads what noteAftermath wrote. For checkpoints without that note, the loop body counts as
-// finished.
+// restoreAftermath loads the last step's loss and loop progress, and the stored Evaluate results, from a
+// checkpoint's metadata (see noteAftermath). For checkpoints without them, the loop body counts as finished.
 func (st *State) restoreAftermath(m checkpoint.Meta) error {
 	st.after, st.scores = lastStepInfo{stage: afterBody, epoch: m.Epoch}, nil
 	text, ok := m.Extra[aftermathKey]

@@ -51,7 +51,8 @@ func (h holders) only(rank int) {
 	copy(h.of(rank), bytes.Repeat([]byte{1}, h.parts))
 }
 
-// survey all-gathers which shards each rank holds. If worth is false, this rank reports none. It is collective.
+// survey all-gathers which optimizer shards each rank holds. If worth is false, this rank's shards are outdated and
+// it reports none. It is collective.
 func (d *sharded) survey(c *collective.Comm, worth bool) (holders, error) {
 	own := make([]byte, len(d.parts))
 	for i, p := range d.parts {
@@ -94,7 +95,8 @@ func (d *sharded) join(c *collective.Comm, st *State, all []syncStatus, from int
 	return d.spread(c, has, st.step)
 }
 
-// backup snapshots a state with ShardOptimizer in which each rank still holds all shards.
+// backup copies a state with ShardOptimizer in which each rank still holds all shards. It returns a function that
+// restores the copy.
 func (st *State) backup() (restore func()) {
 	before, parts := *st, slices.Clone(st.sharded.parts)
 	for i := range parts {
@@ -133,7 +135,8 @@ func (d *sharded) settle(c *collective.Comm, ready, behind bool) (holders, error
 	return d.survey(c, !behind || d.apart)
 }
 
-// spread sends each rank its shards. step is the number of steps applied so far. It is collective.
+// spread assigns the optimizer shards to this generation's ranks, and sends each rank those that it lacks. step is
+// the number of steps applied so far. It is collective.
 func (d *sharded) spread(c *collective.Comm, has holders, step int) (err error) {
 	d.ahead = false // ranks that were behind have caught up
 	d.lost = -1
@@ -170,7 +173,7 @@ func (d *sharded) spread(c *collective.Comm, has holders, step int) (err error) 
 	return nil
 }
 
-// assign distributes the shards among the given ranks.
+// assign chooses which of the given ranks owns each optimizer shard, and which ranks hold it. It moves no data.
 func (d *sharded) assign(ranks, hosts []int) {
 	sizes, theirs := d.sizes(), make([]int, len(ranks))
 	for k, r := range ranks {
@@ -212,8 +215,9 @@ func (d *sharded) moves(has holders) (all []move) {
 	return all
 }
 
-// exchange performs the moves in rounds. Received shards take effect only once all of them have arrived. exchange
-// returns after every rank has received its shards, and senders keep their copies until then.
+// exchange transfers optimizer shards between ranks as listed in moves, in rounds of limited size. Received shards
+// take effect only once all of them have arrived. exchange returns after every rank has received its shards, and
+// senders keep their copies until then.
 func (d *sharded) exchange(c *collective.Comm, moves []move) (err error) {
 	fresh := map[int]optimizerShard{}
 	for len(moves) > 0 {
@@ -233,7 +237,7 @@ func (d *sharded) exchange(c *collective.Comm, moves []move) (err error) {
 	return c.Barrier()
 }
 
-// round performs some moves concurrently, and stores received shards in fresh.
+// round transfers the shards in moves with one all-to-all, and stores those that this rank receives in fresh.
 func (d *sharded) round(c *collective.Comm, moves []move, fresh map[int]optimizerShard) error {
 	rank := c.Rank()
 	var out, in []byte

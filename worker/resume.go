@@ -12,8 +12,8 @@ import (
 	"github.com/gorun-ml/gorun/worker/checkpoint"
 )
 
-// first initializes the state. A resumed job loads the latest valid checkpoint. A job that lost all ranks loads its
-// own latest checkpoint. Otherwise the model keeps its initial values.
+// first initializes the training state when no rank has any. A resumed job loads the latest valid checkpoint. A job
+// that lost all ranks loads its own latest checkpoint. Otherwise the model keeps its initial values.
 func (s *Session) first() error {
 	return s.firstBy(func(ctx context.Context, run string) (checkpoint.Found, error) { return s.p.archive.Latest(ctx, run) }, s.st.restore)
 }

@@ -9,10 +9,10 @@ import (
 	"github.com/gorun-ml/gorun/worker/checkpoint"
 )
 
-// resumeParts is the counterpart of Session.first for a partitioned state. Rank 0 reads a checkpoint and broadcasts
-// it piece by piece, and each rank keeps the data that belongs to its shards. A rank therefore needs memory for
-// only one extra piece, and only rank 0 needs access to the directory. If there is no checkpoint, the tensors are
-// unchanged. It is collective.
+// resumeParts loads a checkpoint into a partitioned state, as Session.first does for a replicated one. Rank 0 reads
+// the checkpoint and broadcasts it piece by piece, and each rank keeps the data that belongs to its shards. A rank
+// therefore needs memory for only one extra piece, and only rank 0 needs access to the directory. If there is no
+// checkpoint, the tensors are unchanged. It is collective.
 func (s *Session) resumeParts() (resumed bool, err error) {
 	st := s.st
 	if s.p.saves.Dir == "" {
@@ -56,7 +56,7 @@ type checkpointStreamer struct {
 	resumed bool
 }
 
-// Fields of the header that precedes each piece. The final header has no tensor.
+// Fields of the header that rank 0 broadcasts before each piece of a checkpoint. The final header has no tensor.
 const (
 	pieceTensor = iota // the tensor's catalog index, or noCheckpoint, or checkpointDealt
 	pieceAxis
@@ -95,8 +95,8 @@ func (d *checkpointStreamer) deal() error {
 	return d.s.comm.Broadcast(kernels.Of(last[:]), 0)
 }
 
-// send broadcasts a piece. It skips a piece that does not match the model; that mismatch is reported after the
-// checkpoint has been verified.
+// send broadcasts one piece of a checkpoint's tensor, with its header. It skips a piece that does not match the
+// model; that mismatch is reported after the checkpoint has been verified.
 func (d *checkpointStreamer) send(p checkpoint.Piece) error {
 	i, ok := d.catalog.index[p.Name]
 	if !ok || d.catalog.tensors[i].Data.Type != p.Data.Type || !slices.Equal(d.catalog.tensors[i].Shape, p.Shape) {
@@ -112,7 +112,8 @@ func (d *checkpointStreamer) send(p checkpoint.Piece) error {
 	return d.share(i, p)
 }
 
-// receive receives the pieces that rank 0 broadcasts. It runs on all other ranks.
+// receive receives the pieces of the checkpoint that rank 0 broadcasts, and copies them into this rank's shards. It
+// runs on all ranks but 0.
 func (d *checkpointStreamer) receive() error {
 	var w [pieceWords]int64
 	var room []int64 // aligned for any type
@@ -136,7 +137,8 @@ func (d *checkpointStreamer) receive() error {
 	}
 }
 
-// share broadcasts the data of an announced piece, and keeps this rank's part.
+// share broadcasts the data of a checkpoint piece whose header was already sent, and copies the part that this rank
+// holds into its shard.
 func (d *checkpointStreamer) share(tensor int, p checkpoint.Piece) error {
 	d.dealt, d.s.st.ready, d.s.st.torn = true, false, true
 	d.s.p.doing.set(waits) // reset the stall timer, since there was progress

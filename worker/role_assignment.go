@@ -8,17 +8,20 @@ import (
 // nobody is the placeholder for "no rank" and for "no role".
 const nobody = -1
 
-// A roleAssignment maps ranks to roles for a generation. Roles are numbered stage × parts + part.
+// A roleAssignment maps ranks to roles (mesh coordinates; see Role) for a generation. A role's number is stage ×
+// tensor-parallel degree + shard index.
 type roleAssignment struct {
 	ranks   [][]int    // by replica and role
 	byRank  []rankRole // by rank
 	passive []int      // by role: the passive peer, a rank that applies updates without computing samples; or nobody
 }
 
-// A rankRole is a rank's role and replica. A spare's replica equals the number of replicas.
+// A rankRole is a rank's role (mesh coordinate) and the index of its model replica. For a spare, which is in no
+// replica, the index equals the number of replicas.
 type rankRole struct{ role, replica int }
 
-// peers returns the ranks whose model has the role. A spare comes last.
+// peers returns the data-parallel peers for a role: the ranks whose model is at that mesh coordinate. A spare comes
+// last.
 func (d roleAssignment) peers(role int) (ranks []int) {
 	for _, replica := range d.ranks {
 		ranks = append(ranks, replica[role])
@@ -29,7 +32,7 @@ func (d roleAssignment) peers(role int) (ranks []int) {
 	return ranks
 }
 
-// A roleAssigner holds an assignment in progress.
+// A roleAssigner holds the state of assignRoles while it assigns mesh coordinates (roles) to ranks.
 type roleAssigner struct {
 	parts int
 	hosts []int   // by rank
@@ -148,7 +151,8 @@ func (d *roleAssigner) fill(free []int) []int {
 	return free
 }
 
-// completing returns a missing role whose stage is partly on the host, or nobody.
+// completing returns a role (mesh coordinate) that still needs a rank and would help to complete a tensor-parallel
+// group on the host. It returns nobody if there is none.
 func (d *roleAssigner) completing(host int) int {
 	for role, n := range d.on[host] {
 		if d.needs[role] > 0 && n < slices.Max(d.stage(d.on[host], role)) {
@@ -158,7 +162,8 @@ func (d *roleAssigner) completing(host int) int {
 	return nobody
 }
 
-// opening returns the first role of a stage whose roles are all missing, or nobody. It prefers a stage that is not
+// opening returns the first role of a pipeline stage in which every role still needs a rank, so that a new
+// tensor-parallel group can start on the host. It returns nobody if there is none. It prefers a stage that is not
 // on the host yet, so that data-parallel peers do not fail together.
 func (d *roleAssigner) opening(host int) int {
 	best, on := nobody, d.on[host]
@@ -196,8 +201,9 @@ func (d *roleAssigner) replicas(n int) [][]int {
 	return ranks
 }
 
-// pair is used if there is a single replica. It assigns a backup rank, on another host if possible, to each role
-// that has no spare. Hosts are numbered by role, so that the pairs survive a renumbering of the ranks.
+// pair assigns a backup rank, on another host if possible, to each role (mesh coordinate) that has no spare. It is
+// used if there is a single replica. Hosts are numbered by role, so that the pairs survive a renumbering of the
+// ranks.
 func (d roleAssignment) pair(hosts []int) {
 	ranks := d.ranks[0]
 	numbers := make([]int, len(ranks))

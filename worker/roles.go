@@ -41,7 +41,7 @@ type roles struct {
 	lost       string // the role whose loss forced a restart
 }
 
-// divided reports whether Split or Stages is in use.
+// divided reports whether tensor parallelism (Split) or pipeline parallelism (Stages) is in use.
 func (st *State) divided() bool { return st.Split > 1 || st.Stages > 1 }
 
 // checkDivision validates Split and Stages.
@@ -100,15 +100,16 @@ func (r *roles) String() string {
 	return fmt.Sprintf("Split %d × Stages %d", r.parts, r.stages)
 }
 
-// count returns the number of roles, which is the number of ranks per replica.
+// count returns the number of mesh coordinates (roles), which is the number of ranks per model replica.
 func (r *roles) count() int { return r.parts * r.stages }
 
-// numbered returns the Role with the given number.
+// numbered returns the Role for a role number, which is stage × tensor-parallel degree + shard index.
 func (r *roles) numbered(role int) Role {
 	return Role{Part: role % r.parts, Parts: r.parts, Stage: role / r.parts, Stages: r.stages, Chunks: r.chunks}
 }
 
-// take gives the model a role, with initial values and a fresh optimizer.
+// take reduces the model to its shard for the given role (mesh coordinate), with initial values and a fresh
+// optimizer.
 func (r *roles) take(st *State, role int) error {
 	st.ready, r.role = false, nobody
 	st.all, st.model, st.optimizer, st.average, st.best, st.Optimizer = []Tensor{}, nil, nil, nil, nil, r.settings.Another()
@@ -125,7 +126,7 @@ func (r *roles) take(st *State, role int) error {
 	return nil
 }
 
-// microBatches returns State.Accumulate for a per-replica batch of rows rows.
+// microBatches returns the number of micro-batches per step for a per-replica batch with the given number of rows.
 func (r *roles) microBatches(rows int) int { return sizing.MicroBatches(r.accumulate, r.stages, rows) }
 
 func (r *roles) layout() string {
@@ -137,10 +138,11 @@ func (r *roles) layout() string {
 	return text
 }
 
-// missing always returns "", because join has already rolled back to a checkpoint.
+// missing names the part of the state that no rank holds. It always returns "" (none), because roles.join has
+// already recovered from such a loss by rolling back to a checkpoint.
 func (r *roles) missing() string { return "" }
 
-// common returns the tensors that are replicated across all roles.
+// common returns the tensors that every rank of a model-parallel job holds: State.Extra and the validation record.
 func (st *State) common() []Tensor { return extra(slices.Concat(st.Extra, st.validated)) }
 
 // without returns the state's tensors except the given ones.
@@ -150,7 +152,8 @@ func (st *State) without(those []Tensor) []Tensor {
 	})
 }
 
-// backups returns this rank's backups of other roles. Entries may be nil.
+// backups returns the copies of other mesh coordinates' states that this rank keeps, indexed by role. Entries may
+// be nil.
 func (st *State) backups() []*State {
 	if st.roles == nil {
 		return nil

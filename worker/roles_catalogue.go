@@ -10,7 +10,7 @@ import (
 	"github.com/gorun-ml/gorun/kernels"
 )
 
-// roleTensors describes a role's tensors to ranks with other roles.
+// roleTensors describes the tensors of one role (mesh coordinate) to the ranks that have other roles.
 type roleTensors struct {
 	Tensors       []described // all but State.Extra: parameters first, then buffers
 	Params, Model int         // number of parameters, and number of parameters plus buffers
@@ -27,7 +27,7 @@ type described struct {
 	IsCut bool // sharded across the tensor-parallel group
 }
 
-// describe describes the model's current role.
+// describe returns the metadata of the tensors that this rank's model has in its current role (mesh coordinate).
 func (r *roles) describe(st *State) roleTensors {
 	d, cuts := roleTensors{Params: len(r.model.Params()), Model: len(st.model), Order: r.model.BackwardOrder()}, r.model.Cuts()
 	_, d.Base = st.base()
@@ -100,7 +100,7 @@ func (r *roles) ties(part int) map[string][]int {
 	return stages
 }
 
-// A backupModel holds the tensors of a role that this rank stores but does not compute.
+// A backupModel holds the tensors of a role (mesh coordinate) that this rank backs up but does not compute.
 type backupModel struct {
 	Observer        // always nil; embedded only to satisfy the interface
 	params, buffers []Tensor
@@ -109,7 +109,7 @@ type backupModel struct {
 func (m backupModel) Params() []Tensor  { return m.params }
 func (m backupModel) Buffers() []Tensor { return m.buffers }
 
-// newBackup allocates a copy of a role's state.
+// newBackup allocates a State in which this rank can keep a backup of another role (mesh coordinate).
 func (r *roles) newBackup(st *State, role int) (*State, error) {
 	d := r.catalogue[role]
 	var tensors []Tensor

@@ -9,8 +9,9 @@ import (
 	"github.com/gorun-ml/gorun/kernels"
 )
 
-// join assigns the roles and gives each rank the state of its role. If a role is lost or training has not started,
-// all ranks initialize the state with first, which is collective here.
+// join assigns mesh coordinates (roles) to the ranks at the start of a generation, and gives each rank the state of
+// its role. If a role is lost or training has not started, all ranks initialize the state by calling first, which
+// is collective here.
 func (r *roles) join(c *collective.Comm, st *State, all []syncStatus, from int, first func() error) error {
 	step := 0
 	if all[from].ready {
@@ -70,8 +71,8 @@ func (r *roles) join(c *collective.Comm, st *State, all []syncStatus, from int, 
 	return r.spread(c, st)
 }
 
-// advance brings the state common to all roles to the latest step. A rank that missed that step's control vector
-// applies the step now. It is collective.
+// advance brings the counters and tensors that all model-parallel ranks share to the latest step. A rank that
+// missed that step's control vector applies the step now. It is collective.
 func (r *roles) advance(c *collective.Comm, st *State, all []syncStatus, step int) error {
 	abreast := st.ready && st.step == step
 	lead := []int64{math.MinInt64} // elects the lowest rank that has completed the latest validation
@@ -101,8 +102,9 @@ func (r *roles) advance(c *collective.Comm, st *State, all []syncStatus, step in
 	return nil
 }
 
-// adopt broadcasts root's counters and common tensors, and applies them atomically. An up-to-date rank keeps its
-// own State.Extra, as it does without model parallelism. It is collective.
+// adopt broadcasts root's counters and the tensors that all model-parallel ranks share, and applies them
+// atomically. An up-to-date rank (abreast is set) keeps its own State.Extra, as it does without model parallelism.
+// It is collective.
 func (r *roles) adopt(c *collective.Comm, st *State, root int, abreast bool) error {
 	counts, last, common := st.counts(), r.last, st.common()
 	var data []byte

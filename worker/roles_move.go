@@ -9,13 +9,14 @@ import (
 	"github.com/gorun-ml/gorun/kernels"
 )
 
-// How a rank holds a role.
+// The ways in which a rank can hold the state of a role (mesh coordinate): as a backup, or in its own model.
 const (
 	heldAsCopy  = 1
 	heldInModel = 2
 )
 
-// survey all-gathers how each rank holds each role. It is collective.
+// survey all-gathers whether each rank holds each role's state in its model, as a backup, or not at all. It is
+// collective.
 func (r *roles) survey(c *collective.Comm, st *State) (holders, error) {
 	own := make([]byte, r.count())
 	for role, second := range r.copies {
@@ -30,7 +31,8 @@ func (r *roles) survey(c *collective.Comm, st *State) (holders, error) {
 	return h, c.AllGather(kernels.Of(h.has), kernels.Of(own))
 }
 
-// spread sends each role's state to the assigned ranks that lack it. It is collective.
+// spread sends the state of each role (mesh coordinate) to the ranks that are assigned to it or back it up, and
+// that lack it. It is collective.
 func (r *roles) spread(c *collective.Comm, st *State) error {
 	has, err := r.survey(c, st)
 	if err != nil {
@@ -57,8 +59,8 @@ func (r *roles) spread(c *collective.Comm, st *State) error {
 	return nil
 }
 
-// send transfers a role's state to takers. They store it in their model if it has that role, and otherwise in a
-// backup. Other ranks need not call it.
+// send transfers the state of a role (mesh coordinate) from rank source to the ranks in takers. They store it in
+// their model if it has that role, and otherwise in a backup. Other ranks need not call it.
 func (r *roles) send(c *collective.Comm, st *State, role, source int, takers []int) (err error) {
 	takes := slices.Contains(takers, c.Rank())
 	if len(takers) == 0 || !takes && c.Rank() != source {
@@ -104,9 +106,9 @@ func broadcastAmong(c *collective.Comm, ranks []int, tensors []Tensor) (err erro
 	return nil
 }
 
-// handOver transfers the roles that only departing ranks hold. If possible, a remaining rank switches to such a
-// role, provided that it has a data-parallel peer that also remains. Otherwise a remaining rank keeps a backup of
-// the role for a future rank.
+// handOver transfers the state of the roles (mesh coordinates) that only departing ranks hold, before a resize. If
+// possible, a remaining rank switches to such a role, provided that it has a data-parallel peer that also remains.
+// Otherwise a remaining rank keeps a backup of the role for a future rank.
 func (r *roles) handOver(c *collective.Comm, staying []int) error {
 	st := r.state
 	has, err := r.survey(c, st)

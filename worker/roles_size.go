@@ -11,7 +11,8 @@ import (
 // replacedWithin is how long the job waits for new ranks when too few remain for a replica.
 const replacedWithin = time.Minute
 
-// lostRole is the error for a job without checkpoints that has lost every copy of a role.
+// lostRole is the error for a model-parallel job without checkpoints that has lost every copy of one part of the
+// model.
 type lostRole struct {
 	role string
 	step int
@@ -53,8 +54,8 @@ func (s *Session) enough() error {
 	return tooFew{BadInput(fmt.Errorf("%d ranks are left, and %s needs %d: resume with more, and a --min-np of %[3]d or more", s.size, r, r.count()))}
 }
 
-// shrinksTooFar saves a checkpoint and fails the job if the planned generation has too few ranks for the model. It
-// is collective.
+// shrinksTooFar saves a checkpoint and fails the job if a planned resize leaves fewer ranks than one model replica
+// needs. It is collective.
 func (s *Session) shrinksTooFar() error {
 	r := s.st.roles
 	if r == nil {
@@ -102,7 +103,8 @@ func (s *Session) synchronise() error {
 	return nil
 }
 
-// firstOfRoles initializes the state from a checkpoint, if there is one. It is collective.
+// firstOfRoles initializes a model-parallel state from a checkpoint, if there is one. It warns if a part of the
+// model was lost. It is collective.
 func (s *Session) firstOfRoles() error {
 	if lost := s.st.roles.lost; lost != "" {
 		s.Log("warning: %s was lost with all ranks that held it: all ranks go back to the newest checkpoint, or to the beginning if there is none yet", lost)

@@ -23,14 +23,16 @@ type route interface {
 	close() error
 }
 
-// An inspector is a route whose gradients do not pass through the host as they are computed.
+// An inspector is a route whose gradients stay on the GPU as they are computed, so that it must check them for NaN
+// and infinity itself.
 type inspector interface {
 	// inspect returns a parameter whose gradient is not finite, or -1.
 	inspect() (param int, err error)
 }
 
-// findRoute returns the fastest route for this session. If bound is true, the model writes its gradients into the
-// buckets. If apart is true, the GPUs may sum the gradients by peer access, and the call is collective.
+// findRoute returns the fastest way to sum this session's gradients over the ranks (see route). If bound is true,
+// the model writes its gradients into the buckets. If apart is true, the GPUs may sum the gradients by peer access,
+// and the call is collective.
 func (x *stepper) findRoute(bound, apart bool) (route, error) {
 	p := x.st.placement
 	if p == nil {
@@ -51,7 +53,8 @@ func (x *stepper) findRoute(bound, apart bool) (route, error) {
 	return &hostRoute{sums: &x.sums, scaling: &x.scaling, gpu: &m}, m.share(false)
 }
 
-// leave stops the route's communication outside the session's communicator. It does nothing on a nil stepper.
+// leave ends the stepper's communication outside the session's communicator: it waits for background table lookups,
+// and closes the inter-host group of the GPU all-reduce. It does nothing on a nil stepper.
 func (x *stepper) leave() error {
 	if x == nil {
 		return nil

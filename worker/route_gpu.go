@@ -9,14 +9,15 @@ import (
 	"github.com/gorun-ml/gorun/worker/device"
 )
 
-// mirrored is a set of buckets with copies on a GPU. It may be nil.
+// mirrored is a set of gradient buckets that have copies on a GPU. A *mirrored may be nil.
 type mirrored struct {
 	gpu     *device.GPU
 	buckets *buckets
 	norm    float64 // gradient norm at the last inspect
 }
 
-// hold allocates all buckets on the GPU, or none on error.
+// hold allocates a GPU copy of every bucket, by calling the function one on the bucket's host memory. On error, it
+// releases the copies that it made.
 func (m *mirrored) hold(one func(x []byte) error) error {
 	for i := range m.buckets.list {
 		if err := one(kernels.Of(m.buckets.list[i].data).Bytes); err != nil {
@@ -26,8 +27,8 @@ func (m *mirrored) hold(one func(x []byte) error) error {
 	return nil
 }
 
-// share is like hold, for gradients that are copied between GPU and host. If packed is set, they are copied in
-// lower precision.
+// share allocates GPU copies of all buckets, for gradients that are transferred between GPU and host. If packed is
+// set, they are transferred in lower precision.
 func (m *mirrored) share(packed bool) error {
 	i := 0
 	return m.hold(func(x []byte) error {
@@ -126,7 +127,8 @@ func (r *packedRoute) finish(finite bool) error {
 
 func (r *packedRoute) close() error { return r.release() }
 
-// aloneRoute leaves gradients on the GPU where they were computed.
+// aloneRoute is the gradient path of a single rank with a GPU. There is nothing to sum, so the gradients stay on
+// the GPU.
 type aloneRoute struct {
 	mirrored
 	*sums // all-reduces only the loss

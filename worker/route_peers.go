@@ -116,7 +116,8 @@ func unanimous(c *collective.Comm, yes bool) (bool, error) {
 	return no[0] == 0 && err == nil, err
 }
 
-// logRoute logs the gradient route in the first generation.
+// logRoute logs, in the first generation, whether gradients are reduced on the GPUs or why they go through host
+// memory.
 func (s *Session) logRoute() {
 	if s.gen.ID > 1 || s.st.placement == nil {
 		return

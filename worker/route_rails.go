@@ -52,7 +52,8 @@ func (r *railRoute) finish(finite bool) error { return r.sumUp(finite, r.gpu.All
 
 func (r *railRoute) close() error { return errors.Join(r.disband(), r.peerRoute.close()) }
 
-// disband closes the rail. Later calls do nothing.
+// disband closes the communicator of this rank's rail, the ranks with the same local rank on all hosts. Later calls
+// do nothing.
 func (r *railRoute) disband() error {
 	if r.rail == nil {
 		return nil
@@ -62,7 +63,7 @@ func (r *railRoute) disband() error {
 	return rail.Close()
 }
 
-// around returns the ranks on a rank's host, and those on its rail.
+// around returns the ranks on the given rank's host, and its rail: the ranks with the same local rank on all hosts.
 func around(w topology.World, rank int) (host, rail []int) {
 	hosts := w.ByHost()
 	host = hosts[slices.IndexFunc(hosts, func(ranks []int) bool { return slices.Contains(ranks, rank) })]

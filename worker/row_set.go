@@ -2,8 +2,8 @@ package worker
 
 import "math/bits"
 
-// A rowSet numbers distinct rows in order of first appearance. It is a hash table with linear probing, so its size
-// depends on the rows used in a step and not on the table.
+// A rowSet numbers the distinct row indices of an embedding table in order of first appearance. It is a hash table
+// with linear probing, so its size depends on the rows used in a step and not on the size of the embedding table.
 type rowSet struct {
 	list  []int32
 	cells []int32 // 1-based indices into list; at most half are in use

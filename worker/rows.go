@@ -22,8 +22,8 @@ func (r Rows) At(i int) (number int, grad []float32) {
 	return int(row[0]), row[1:]
 }
 
-// A rowSum sums rows with the same index. Rows are stored in order of first appearance, which is rank order, so all
-// ranks get bit-identical results.
+// A rowSum accumulates a sparse gradient by summing rows with the same table index. Rows are stored in order of
+// first appearance, which is rank order, so all ranks get bit-identical results.
 type rowSum struct {
 	Rows
 	places []int32 // table index -> 1-based position in Rows; 0 if absent

@@ -27,7 +27,7 @@ const (
 // errSuperseded ends a session whose generation is no longer the current one.
 var errSuperseded = errors.New("the next generation has begun")
 
-// errPlanned ends a session after a step that all of its ranks have completed.
+// errPlanned ends a session for a planned resize, after a step that all of its ranks have completed.
 var errPlanned = fmt.Errorf("the job is being resized: %w", errSuperseded)
 
 // ErrReleased means that the job was scaled down and continues without this process. The training function should
@@ -62,7 +62,8 @@ func Run(ctx context.Context, st *State, train func(ctx context.Context, s *Sess
 	return errors.Join(err, p.close(ctx))
 }
 
-// run runs one phase of the job.
+// run implements one call to Run: it trains st with the other ranks, or replays the call if the job has already
+// finished it.
 func (p *process) run(ctx context.Context, st *State, train func(context.Context, *Session) error) error {
 	if st == nil {
 		st = &State{}
@@ -89,8 +90,8 @@ func (p *process) run(ctx context.Context, st *State, train func(context.Context
 	return err
 }
 
-// join takes part in the job's generations until the phase has finished. It returns early if the job turns out to
-// have finished this phase already.
+// join registers with the job and takes part in its generations until the current call to Run (phase) has finished.
+// It returns early if the job turns out to have finished this phase already.
 func (p *process) join(ctx context.Context, st *State, train func(context.Context, *Session) error) (err error) {
 	if err := p.checkState(st); err != nil {
 		return err

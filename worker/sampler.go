@@ -105,7 +105,8 @@ func (s *shares) step(t, rank, size int) Step {
 	return step
 }
 
-// last returns this rank's part of the step before t, redistributed over the current ranks.
+// last returns this rank's samples of the step before t, redistributed over the current ranks. weight is the size
+// of that step's global batch.
 func (s *shares) last(t, weight, rank, size int) []int {
 	epoch, end, _ := s.find(s.from, t, size)
 	if end == 0 {

@@ -97,7 +97,8 @@ func (s *Session) saveFallback() (path string, lost error) {
 	return path, lost
 }
 
-// progressEvery is the interval at which the progress of a blocking checkpoint is polled.
+// progressEvery is the interval at which showProgress checks how much of a blocking checkpoint this rank has
+// written.
 const progressEvery = 10 * time.Second
 
 // showProgress periodically reports to the launcher and the user if this rank has written more of its shard. It
@@ -226,7 +227,8 @@ func (s *Session) broadcastBool(rank int, yes bool) (bool, error) {
 	return said[0] != 0, err
 }
 
-// unsaved broadcasts the error of the rank whose write failed. It is collective.
+// unsaved broadcasts the error message of the given rank, whose write failed, and returns it as an unsaved error on
+// all ranks. own is this rank's error. It is collective.
 func (s *Session) unsaved(rank int, own error) error {
 	var text []byte
 	if rank == s.rank {

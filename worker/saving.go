@@ -19,7 +19,8 @@ import (
 	"github.com/gorun-ml/gorun/worker/probe"
 )
 
-// fenceWithin limits the wait for the job's current generation number.
+// fenceWithin limits how long a rank waits for the job to report its current generation number, which it checks
+// before publishing a checkpoint.
 const fenceWithin = 10 * time.Second
 
 // settleWithin limits how long an evaluation waits for a checkpoint that is being written.
@@ -106,7 +107,8 @@ func (p *process) shared(run string) string {
 	return run
 }
 
-// current returns a function that checks whether generation gen may still publish.
+// current returns a function that fails with checkpoint.ErrFenced if generation gen has been replaced and may no
+// longer publish checkpoints.
 func (p *process) current(gen uint64) func(ctx context.Context) error {
 	return func(ctx context.Context) error {
 		ctx, cancel := awake.WithTimeoutCause(ctx, fenceWithin, fmt.Errorf("the job did not report its generation within %v", fenceWithin))
@@ -134,7 +136,8 @@ func (p *process) current(gen uint64) func(ctx context.Context) error {
 	}
 }
 
-// beginSaving determines the data that this rank writes to checkpoints.
+// beginSaving opens the checkpoint location, and determines the data that this rank writes to checkpoints. It does
+// nothing if checkpoints are disabled.
 func (s *Session) beginSaving() (err error) {
 	c := s.p.saves
 	if c.Dir == "" {
@@ -286,8 +289,8 @@ func (s *Session) publishSoon() error {
 	return s.publishWritten()
 }
 
-// exchange all-gathers the checksums of the written files. failed is the first rank whose write failed, or -1. It
-// is collective.
+// exchange all-gathers the checksums of the checkpoint files that the ranks have written. failed is the first rank
+// whose write failed, or -1. It is collective.
 func (s *Session) exchange(sums []checkpoint.Sum, failure error) (all []checkpoint.Sum, failed int, err error) {
 	const words = 1 + 32/8
 	files := s.saving.shard.Files()
@@ -353,7 +356,7 @@ func (p *process) published(m checkpoint.Meta) func(path string, err error) {
 	}
 }
 
-// isSaved reports whether rank 0 has published the checkpoint.
+// isSaved reports whether this process, as rank 0, has published the checkpoint that m describes.
 func (p *process) isSaved(m checkpoint.Meta) bool {
 	saved := p.saved.Load()
 	return saved != nil && saved.Step == m.Step && saved.Generation == m.Generation

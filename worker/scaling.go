@@ -24,10 +24,11 @@ const (
 	holdsFor      = 2000
 )
 
-// factor returns the scale factor.
+// factor returns the power of two by which float16 gradients are multiplied.
 func (s scaling) factor() float32 { return float32(math.Ldexp(1, s.exponent)) }
 
-// lower halves the factor after an overflow. It reports false if the factor is already at its minimum.
+// lower halves the gradient scale after a float16 overflow. It reports false if the scale is already at its
+// minimum.
 func (s *scaling) lower() bool {
 	if s.exponent == leastExponent {
 		return false
@@ -36,7 +37,8 @@ func (s *scaling) lower() bool {
 	return true
 }
 
-// applied returns the scaling after a step without overflow.
+// applied returns the gradient scale after a step without overflow. The scale doubles after holdsFor such steps in
+// a row.
 func (s scaling) applied() scaling {
 	s.held++
 	if s.held == holdsFor {
@@ -45,14 +47,14 @@ func (s scaling) applied() scaling {
 	return s
 }
 
-// scalingKey is the checkpoint key for the scaling.
+// scalingKey is the key in a checkpoint's metadata for the float16 gradient scale.
 const scalingKey = "gradient_scaling"
 
 func (s scaling) store(m checkpoint.Meta) {
 	m.Extra[scalingKey] = fmt.Sprintf("%d %d", s.exponent, s.held)
 }
 
-// scalingOf returns a checkpoint's scaling, or the initial scaling if it has none.
+// scalingOf returns the float16 gradient scale stored in a checkpoint, or the initial scale if it has none.
 func scalingOf(m checkpoint.Meta) (s scaling, err error) {
 	text, ok := m.Extra[scalingKey]
 	if !ok {
@@ -65,7 +67,7 @@ func scalingOf(m checkpoint.Meta) (s scaling, err error) {
 	return s, err
 }
 
-// checkWire rejects unsupported wire types.
+// checkWire returns an error unless gradients can be all-reduced in type t, the value of State.Wire.
 func checkWire(t kernels.Type) error {
 	switch t {
 	case 0, kernels.Float32, kernels.Float16, kernels.BFloat16, kernels.Block8:

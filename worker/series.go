@@ -20,8 +20,8 @@ type series struct {
 // start returns the position before the series's first step.
 func (g series) start() position { return position{Step: g.Step, Epoch: g.Epoch, Series: g} }
 
-// enterSeries determines the series of a loop with sampler p, and starts the series if it is new. It reports false
-// if the state is already past that series.
+// enterSeries determines which series (loops over Steps that share one epoch count) a loop with sampler p belongs
+// to, and starts the series if it is new. It reports false if the state is already past that series.
 func (s *Session) enterSeries(p Sampler) (current bool) {
 	st, before := s.st, s.sampler
 	otherData := before != nil && !sameTrajectory(*before, p)
@@ -45,7 +45,8 @@ func (s *Session) enterSeries(p Sampler) (current bool) {
 	return true
 }
 
-// sampled returns the sampler of the state's current series, or nil if this rank has not seen that sampler.
+// sampled returns the sampler that the state's current series of loops trains with, or nil if this rank has not
+// seen that sampler.
 func (st *State) sampled() *Sampler {
 	if st.batches == nil || st.batches.Samples == 0 || st.batchesOf != st.position.Series.Number {
 		return nil

@@ -16,7 +16,8 @@ import (
 	"github.com/gorun-ml/gorun/worker/device"
 )
 
-// session runs one generation from start to finish. Its mesh stays open for slower peers until the generation ends.
+// session connects to the other ranks of gen, and runs this rank's Session from start to finish. The connections
+// stay open for slower peers until the generation ends.
 func (p *process) session(ctx context.Context, gen rendezvous.Generation, rank int, st *State,
 	train func(context.Context, *Session) error, planned <-chan struct{}, next *rendezvous.Generation,
 ) error {
@@ -93,7 +94,8 @@ func (s *Session) superseded() error {
 	return nil
 }
 
-// live synchronizes the state, trains, and finishes.
+// live synchronizes the state with the other ranks, calls the program's training function, and then saves the final
+// state and reports to the launcher.
 func (s *Session) live(train func(context.Context, *Session) error) (err error) {
 	err = errPanicked // overwritten by a normal return
 	defer func() { s.recordFailure(err) }()
@@ -205,8 +207,8 @@ func (s *Session) finish() error {
 	return nil
 }
 
-// over handles a planned generation that was announced after this rank's last step. It waits for the launcher's
-// decision, and reports whether the job is done because all ranks finished.
+// over handles a resize (a planned generation) that was announced after this rank's last step. It waits for the
+// launcher's decision, and reports whether the job is done because all ranks finished.
 func (s *Session) over() bool {
 	ctx, cancel := context.WithTimeout(s.ctx, endNews)
 	defer cancel()
@@ -221,7 +223,7 @@ func (s *Session) over() bool {
 	return true
 }
 
-// world numbers the hosts of a generation in order of their first rank.
+// world returns the placement of a generation's ranks on hosts. Hosts are numbered in order of their first rank.
 func world(gen rendezvous.Generation) topology.World {
 	var w topology.World
 	var hosts []string

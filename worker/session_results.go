@@ -42,7 +42,7 @@ func (s *Session) saveSkipped() error {
 	return nil
 }
 
-// write writes the model's file on rank 0.
+// write writes the model's weights to a safetensors file at path. It runs on rank 0.
 func (s *Session) write(path string) error {
 	s.p.doing.set(saves)
 	defer s.p.doing.set(works)

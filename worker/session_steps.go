@@ -92,7 +92,8 @@ func (s *Session) Fit(p Sampler) error {
 	return s.err
 }
 
-// begin starts a loop over Steps. It reports false if the state is already past the loop's series.
+// begin prepares a loop over Steps with sampler p. It reports false if the state is already past the series of
+// loops that this loop belongs to.
 func (s *Session) begin(p Sampler) (current bool, err error) {
 	if m := s.p.planning; m != nil {
 		m.exit(m.write(p))

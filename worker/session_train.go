@@ -129,7 +129,8 @@ func (s *Session) step(step Step, read Row) (controlVector, error) {
 		"test the memory of the hosts, and resume from a checkpoint", s.st.step+1, maxRepairs)}}
 }
 
-// controlVector returns this rank's control vector for the next step.
+// controlVector returns this rank's flags for the next step, such as stop, checkpoint and resize requests, and its
+// state hash. The ranks max-reduce them.
 func (s *Session) controlVector() controlVector {
 	s.p.doing.set(works)
 	mine := controlVector{wordGeneration: int64(s.gen.ID)}

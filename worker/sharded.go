@@ -39,7 +39,8 @@ type sharded struct {
 	lost     int              // a shard that no rank holds, or -1; same on all ranks
 }
 
-// A optimizerShard is the optimizer shard for one parameter. It has no memory on ranks that do not hold it.
+// An optimizerShard is the optimizer and its state for one parameter. It has no memory on ranks that do not hold
+// it.
 type optimizerShard struct {
 	optimizer Optimizer
 	tensors   []Tensor
@@ -202,7 +203,8 @@ func (d *sharded) gather(x *stepper) error {
 	return x.comm.Barrier()
 }
 
-// owned returns the number of elements of each bucket that each rank owns. They are contiguous and in rank order.
+// owned returns, by bucket and rank, the number of gradient elements whose optimizer shards the rank owns. Each
+// rank's elements are contiguous, and in rank order.
 func (d *sharded) owned(b *buckets, ranks int) [][]int {
 	counts := make([][]int, len(b.list))
 	for k := range counts {
@@ -238,7 +240,8 @@ func size(t Tensor) int64 {
 	return n
 }
 
-// unify copies the first tensor of each name to the others with that name.
+// unify makes shard tensors with the same name, such as the step counter, identical by copying the first to the
+// others.
 func (d *sharded) unify() {
 	first := map[string][]byte{}
 	for _, p := range d.parts {

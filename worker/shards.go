@@ -23,18 +23,20 @@ func (st *State) shards() []control.Shard {
 	return nil
 }
 
-// shards numbers the parameters in assignment order, so that each rank has few ranges.
+// shards returns the optimizer shards that this rank holds, as fractions of all parameters. It numbers the
+// parameters in assignment order, so that each rank has few ranges.
 func (d *sharded) shards() []control.Shard {
 	return shardsOf(len(d.order), func(i int) bool { return d.parts[d.order[i]].optimizer != nil })
 }
 
-// shardOf returns piece i of n.
+// shardOf returns the i-th of n equal parts of the state, as a range within [0, 1].
 func shardOf(i, n int) control.Shard {
 	return control.Shard{From: float64(i) / float64(n), To: float64(i+1) / float64(n)}
 }
 
-// shardsOf returns those of the n pieces for which has is true, with adjacent pieces merged. The first element may
-// be an empty shard, so that a rank that holds nothing is not mistaken for a full replica.
+// shardsOf divides the state into n equal parts and returns the ranges of the parts for which has is true, with
+// adjacent parts merged. The first element may be an empty range, so that a rank that holds nothing is not mistaken
+// for a full replica.
 func shardsOf(n int, has func(i int) bool) []control.Shard {
 	held := []control.Shard{{}}
 	for i := range n {

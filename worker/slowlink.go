@@ -10,7 +10,8 @@ import (
 	"github.com/gorun-ml/gorun/worker/probe"
 )
 
-// A link is slow if another link, or its own best measurement, is slowTimes times faster.
+// slowTimes is the threshold for a slow link between hosts: another link, or its own best measurement, must be this
+// many times faster.
 const slowTimes = 5
 
 // A linkRecord holds the measured bandwidth of a link between two hosts, in GB/s.
@@ -19,7 +20,7 @@ type linkRecord struct {
 	Slow float64 // bandwidth when it was reported as slow; 0 if it is not slow
 }
 
-// linkRecords holds a job's records, keyed by linkName.
+// linkRecords holds the measured bandwidths of a job's links between hosts, keyed by linkName.
 type linkRecords map[string]linkRecord
 
 func linkName(r probe.Rate, hosts []string) string {
@@ -29,14 +30,15 @@ func linkName(r probe.Rate, hosts []string) string {
 
 func byRate(a, b probe.Rate) int { return cmp.Compare(a.Least, b.Least) }
 
-// doubts reports whether any link may be slow. A short measurement is enough to show that a link is fast.
+// doubts reports whether any of the measured links may be slow, so that a longer measurement is needed. A short
+// measurement is enough to show that a link is fast.
 func (known linkRecords) doubts(rates []probe.Rate, hosts []string) bool {
 	return slices.ContainsFunc(rates, func(r probe.Rate) bool {
 		return slowTimes*r.Least <= max(known[linkName(r, hosts)].Best, slices.MaxFunc(rates, byRate).Least)
 	})
 }
 
-// accuses reports whether judge would find a slow link.
+// accuses reports whether the measured rates show a link that has become slow. Unlike judge, it records nothing.
 func (known linkRecords) accuses(rates []probe.Rate, hosts []string) bool {
 	slowed, _ := known.clone().judge(rates, hosts)
 	return slowed != ""
@@ -49,9 +51,9 @@ func (known linkRecords) clone() linkRecords {
 	return other
 }
 
-// judge records rates. It returns a message about the slowest link that has become slow, and another about the
-// slowest link that has recovered. A link counts as slow only if the upper bound of its bandwidth is far below the
-// lower bound of another measurement. A busy host alone cannot cause that.
+// judge records the measured bandwidths, rates. It returns a message about the slowest link that has become slow,
+// and another about the slowest link that has recovered. A link counts as slow only if the upper bound of its
+// bandwidth is far below the lower bound of another measurement. A busy host alone cannot cause that.
 func (known linkRecords) judge(rates []probe.Rate, hosts []string) (slowed, mended string) {
 	rates = slices.SortedStableFunc(slices.Values(rates), byRate)
 	for _, r := range rates {

@@ -8,7 +8,8 @@ import (
 	"github.com/gorun-ml/gorun/kernels"
 )
 
-// mostTableRows is the limit up to which float32 represents every integer.
+// mostTableRows is the maximum number of rows in a sparse or row-sharded embedding table. Row indices are stored as
+// float32, which represents every integer up to this limit.
 const mostTableRows = 1 << 24
 
 // sparseRows all-gathers the sparse gradients of a step:
@@ -35,7 +36,8 @@ type sparseParam struct {
 	all  rowSum // summed over all ranks; unused with a single rank
 }
 
-// newSparseRows returns nil if m has no sparse gradients.
+// newSparseRows returns the buffers for exchanging m's sparse gradients among the given number of ranks, or nil if
+// m has no sparse gradients.
 func newSparseRows(m Model, ranks int) (*sparseRows, error) {
 	of := sparseParams(m)
 	if len(of) == 0 {
@@ -99,7 +101,8 @@ func (x *sparseRows) add(param int, grad []float32) (mine bool) {
 	return true
 }
 
-// gather all-gathers and sums the rows of all tables.
+// gather all-gathers the ranks' sparse gradients of all embedding tables, and sums them on every rank. It is
+// collective.
 func (x *sparseRows) gather(c *collective.Comm) error {
 	if x == nil || c.Size() == 1 {
 		return nil
@@ -118,7 +121,7 @@ func (x *sparseRows) gather(c *collective.Comm) error {
 	return nil
 }
 
-// exchange gathers one table's rows and adds them up.
+// exchange all-gathers the ranks' sparse gradients of the i-th embedding table, and sums them.
 func (x *sparseRows) exchange(c *collective.Comm, i int) error {
 	t, total := &x.list[i], 0
 	for rank := range x.cut {

@@ -12,8 +12,8 @@ type PipelineModel = Staged
 // Staged is the original name of [PipelineModel], which documents it.
 type Staged interface {
 	Splittable
-	// Reserve prepares for slots[c] micro-batches in flight in chunk c, until the next Compile. If apart is set,
-	// weight gradients are deferred to BackwardWeights.
+	// Reserve prepares activation memory for slots[c] micro-batches in flight in chunk c, until the next Compile.
+	// If apart is set, weight gradients are deferred to BackwardWeights.
 	Reserve(slots []int, apart bool) error
 	// Chunk describes one of this stage's chunks, as of the last Compile.
 	Chunk(chunk int) Chunk

@@ -235,7 +235,8 @@ func (st *State) initTensors() error {
 	return st.shareAmongHost()
 }
 
-// extra prefixes the names of the program's own tensors.
+// extra returns the tensors with "extra." prefixed to their names, as the state lists tensors that belong to
+// neither the model nor the optimizer.
 func extra(ts []Tensor) []Tensor {
 	out := make([]Tensor, 0, len(ts))
 	for _, t := range ts {

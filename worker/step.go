@@ -34,7 +34,8 @@ const (
 // rank detects that itself. All other values are smaller.
 const oddSum = math.MaxInt64
 
-// A stepper runs the steps of a session. It owns only per-step state.
+// A stepper runs the training steps of a session: the forward and backward passes, the gradient all-reduce and the
+// optimizer update. It owns only per-step state.
 type stepper struct {
 	sums
 	route         route
@@ -157,7 +158,8 @@ func (x *stepper) gradient(param int, grad []float32) {
 	}
 }
 
-// sum all-reduces values during a pass. Buckets in flight use other lanes.
+// sum all-reduces numbers in place during a forward or backward pass, as synchronized batch normalization needs.
+// Buckets in flight use other lanes.
 func (x *stepper) sum(numbers []float32) error {
 	x.timings.record(&x.timings.compute)
 	x.doing.set(waits)
@@ -246,7 +248,8 @@ func (x *stepper) pass(step Step, read Row) (loss float64, err error) {
 	return loss, nil
 }
 
-// checkFinite checks whether this rank's gradients and loss are finite.
+// checkFinite stores this rank's loss in the last bucket, and sets x.nonFiniteCode if the loss or a gradient on the
+// GPU is NaN or infinite.
 func (x *stepper) checkFinite(loss float64) error {
 	if x.hidden != nil {
 		param, err := x.hidden.inspect()
@@ -314,7 +317,8 @@ func (x *stepper) fill(step Step, lo, hi int, read Row) error {
 	return err
 }
 
-// nonFinite decodes the non-finite value that the control vector reports.
+// nonFinite returns the error for the NaN or infinity that the reduced control vector w reports, with the rank and
+// the gradient or loss at fault.
 func (x *stepper) nonFinite(w controlVector) *NonFiniteError {
 	odd := w[wordNonFinite]
 	if odd == oddSum {

@@ -8,7 +8,7 @@ import (
 	"github.com/gorun-ml/gorun/kernels/optim"
 )
 
-// sums all-reduces buckets in host memory. Several run concurrently, on separate lanes.
+// sums all-reduces gradient buckets in host memory. Several all-reduces run concurrently, on separate lanes.
 type sums struct {
 	comm    *collective.Comm
 	buckets *buckets
@@ -60,7 +60,8 @@ func (s *sums) wait(arrived func(b *bucket) error) (err error) {
 	return err
 }
 
-// measure implements route.measure for sums in host memory.
+// measure adds the squares of the summed dense gradients to squares. It returns 0 as the norm of the remaining
+// gradients, because all are in host memory.
 func (s *sums) measure(squares *optim.Squares) (norm float64) {
 	for i, g := range s.buckets.grads {
 		if s.buckets.of[i] >= 0 {
@@ -73,8 +74,9 @@ func (s *sums) measure(squares *optim.Squares) (norm float64) {
 // errTooLarge means that a sum overflows float16 at every scale.
 var errTooLarge = errors.New("the sum of gradients is too large for the wire type")
 
-// fit retries until no sum overflows float16. After an overflow, all ranks halve the scale and send the gradients
-// again, so the step is not lost. repack converts a bucket again.
+// fit repeats the all-reduce of float16 gradients until no sum overflows. After an overflow, all ranks halve the
+// gradient scale and send the gradients again, so the step is not lost. repack converts a bucket with the new
+// scale.
 func (s *sums) fit(by *scaling, repack func(b *bucket) error) error {
 	for !s.buckets.fit() {
 		if !by.lower() {

@@ -12,7 +12,8 @@ import (
 	"github.com/gorun-ml/gorun/kernels"
 )
 
-// syncStatus is a rank's status at the start of a generation.
+// syncStatus describes the training state that a rank has at the start of a generation. The ranks exchange it to
+// find the latest state.
 type syncStatus struct {
 	ready  bool
 	torn   bool
@@ -151,13 +152,15 @@ func stream(c *collective.Comm, st *State, root int, spared bool) error {
 	return nil
 }
 
-// adopt sets the counters of a state whose tensors this rank has received.
+// adopt marks the state as valid after this rank has received its tensors, and sets its counters from counts, as
+// encoded by State.counts.
 func (st *State) adopt(counts []int64) {
 	st.ready, st.torn = true, false
 	st.takeCounts(counts)
 }
 
-// takeCounts decodes the result of counts from another rank.
+// takeCounts sets the step count, the position and the other counters from counts, which another rank encoded with
+// State.counts.
 func (st *State) takeCounts(counts []int64) {
 	st.step = int(counts[0])
 	k := &st.bad
@@ -168,7 +171,8 @@ func (st *State) takeCounts(counts []int64) {
 	st.lineage = textOf(counts[11+positionWords:])
 }
 
-// counts encodes the parts of the state that are not tensors.
+// counts encodes the step count, the position and the other parts of the state that are not tensors, for sending to
+// other ranks.
 func (st *State) counts() []int64 {
 	k := st.bad
 	return slices.Concat(
@@ -198,7 +202,7 @@ func textOf(words []int64) string {
 	return strings.TrimRight(string(text), "\x00")
 }
 
-// gather all-gathers the ranks' statuses.
+// gather all-gathers each rank's syncStatus, which describes the training state that the rank has.
 func gather(c *collective.Comm, s syncStatus) ([]syncStatus, error) {
 	own := append([]int64{0, int64(s.step), int64(s.digest), int64(s.after.stage), 0}, s.at.words()...)
 	if s.after.led {
@@ -225,8 +229,8 @@ func gather(c *collective.Comm, s syncStatus) ([]syncStatus, error) {
 	return all, nil
 }
 
-// agree checks that all ranks have the same layout. If the digests differ, the ranks exchange their full layouts,
-// so that the error can name the tensor.
+// agree checks that all ranks have the same layout, the text that lists their tensors and settings. If the digests
+// differ, the ranks exchange their full layouts, so that the error can name the tensor.
 func agree(c *collective.Comm, all []syncStatus, layout string) error {
 	other := -1
 	for r, s := range all {

@@ -5,8 +5,8 @@ import (
 	"github.com/gorun-ml/gorun/kernels/vec"
 )
 
-// deliver sends row gradients to the ranks that hold the rows, in request order, and sums them there. It is
-// collective.
+// deliver sends the gradients of embedding rows to the ranks that hold the rows, in request order, and sums them
+// there. It is collective.
 func (l *tableLookUp) deliver() error {
 	l.rows.begin()
 	for peer, parts := range l.holds {
@@ -28,7 +28,7 @@ func (l *tableLookUp) deliver() error {
 	return err
 }
 
-// sum adds up the received gradients in rank order.
+// sum adds up the embedding row gradients that this rank received for its shards (in), in rank order.
 func (l *tableLookUp) sum(in []float32) {
 	for c, share := range l.shares {
 		for k, r := range share.ranges {
@@ -54,7 +54,8 @@ func (l *tableLookUp) sum(in []float32) {
 	}
 }
 
-// number labels the sums with their row indices. Like a rowSum, it drops all-zero rows, which come from padding.
+// number labels each summed gradient in r.sum with its row index from rows. Like a rowSum, it drops all-zero rows,
+// which come from padding.
 func (r *rowRange) number(rows []int32) {
 	kept := r.sum.Packed[:0]
 	for place, row := range rows {

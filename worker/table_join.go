@@ -9,7 +9,8 @@ import (
 	"github.com/gorun-ml/gorun/kernels"
 )
 
-// join brings the rows to the latest step and moves them to their holders for this generation.
+// join brings the row-sharded embedding tables to the latest step, and moves their rows to the ranks that hold them
+// in this generation.
 func (t *tables) join(c *collective.Comm, st *State, all []syncStatus, from int, first func() error) error {
 	has, err := t.survey(c, all[from].step)
 	if err != nil {
@@ -50,7 +51,8 @@ func (t *tables) reaches(step int) bool {
 	return t.step == step || t.step+1 == step && t.summed == step
 }
 
-// survey all-gathers the portions that each rank has for a step, and the latest update. It is collective.
+// survey all-gathers which embedding table shards (portions) each rank holds for the given step. It also sets
+// t.last to the latest update that any rank applied. It is collective.
 func (t *tables) survey(c *collective.Comm, step int) (has [][]portion, err error) {
 	var own []int64
 	for _, share := range t.shares {
@@ -87,8 +89,8 @@ func (t *tables) survey(c *collective.Comm, step int) (has [][]portion, err erro
 	return has, nil
 }
 
-// catchUp performs the work that other ranks completed just before a rank was lost, which is applying a step or
-// saving the best rows. It is collective.
+// catchUp performs the work on this rank's embedding table shards that other ranks completed just before a rank was
+// lost: applying a step, or saving the best rows. It is collective.
 func (t *tables) catchUp(c *collective.Comm) error {
 	st := t.st
 	if !t.reaches(st.step) {
@@ -110,7 +112,8 @@ func (t *tables) catchUp(c *collective.Comm) error {
 	return err
 }
 
-// goBack discards the state on all ranks after rows were lost, and initializes it again. It is collective.
+// goBack discards the state on all ranks after embedding rows were lost, and reloads it from a checkpoint or the
+// initial values. It is collective.
 func (t *tables) goBack(c *collective.Comm, all []syncStatus) error {
 	st := t.st
 	st.ready, st.torn = false, st.torn || st.ready
@@ -137,7 +140,8 @@ func (t *tables) start(c *collective.Comm, all []syncStatus, from int) error {
 	return err
 }
 
-// renew gives this rank one new shard, with initial values if initial is set.
+// renew replaces this rank's embedding table shards with one new shard. It has the tables' initial values if
+// initial is set, and zeros otherwise.
 func (t *tables) renew(c *collective.Comm, initial bool) error {
 	const noStep = -2 // join sets the real step
 	t.shares, t.step, t.summed, t.last = nil, noStep, 0, tableUpdate{}
@@ -152,8 +156,8 @@ func (t *tables) renew(c *collective.Comm, initial bool) error {
 	return nil
 }
 
-// handOver redistributes the rows among the given ranks. Each rank keeps its old rows until all transfers are
-// complete.
+// handOver redistributes the rows of the embedding tables among the given ranks. Each rank keeps its old rows until
+// all transfers are complete.
 func (t *tables) handOver(c *collective.Comm, ranks []int) error {
 	has, err := t.survey(c, t.step)
 	if err != nil {
@@ -199,7 +203,8 @@ func (t *tables) handOver(c *collective.Comm, ranks []int) error {
 	return nil
 }
 
-// move performs one round of moves. This rank's incoming rows go into one of next.
+// move performs one round of embedding row transfers, in which each rank r receives moves[r][round]. This rank's
+// incoming rows go into one of the shards in next.
 func (t *tables) move(c *collective.Comm, m *allToAllBuffer[byte], moves [][]rowMove, round int, next []*tableShare) error {
 	var into [][]byte
 	source, size := -1, 0
@@ -234,7 +239,7 @@ func (t *tables) move(c *collective.Comm, m *allToAllBuffer[byte], moves [][]row
 	return nil
 }
 
-// shareOf returns the shard for a portion, or nil.
+// shareOf returns the embedding table shard in shares that holds portion p, or nil.
 func shareOf(shares []*tableShare, p portion) *tableShare {
 	if i := slices.IndexFunc(shares, func(s *tableShare) bool { return s.portion == p }); i >= 0 {
 		return shares[i]

@@ -7,14 +7,14 @@ import (
 	"github.com/gorun-ml/gorun/kernels/vec"
 )
 
-// The times at which a row's owner can send it.
+// The times at which the owner of an embedding row can send it to the ranks that look it up.
 const (
 	rowEarly byte = iota // during the previous step, which does not change it
 	rowLate              // when the step begins
 )
 
-// A tableLookUp fetches the rows that the ranks need for one step or one evaluation batch. Each exchange covers all
-// tables, and a rank requests each distinct row once.
+// A tableLookUp fetches the embedding rows that the ranks need for one step or one evaluation batch, from the ranks
+// that own them. Each exchange covers all row-sharded tables, and a rank requests each distinct row once.
 type tableLookUp struct {
 	*tables
 	lane   *collective.Lane
@@ -26,7 +26,7 @@ type tableLookUp struct {
 	rows   allToAllBuffer[float32]
 }
 
-// askedRows holds the rows that this rank requests from a table.
+// askedRows holds the rows of one embedding table that this rank requests, with their values and gradients.
 type askedRows struct {
 	set           rowSet
 	places        []int32   // position in set of each index in each micro-batch
@@ -35,14 +35,16 @@ type askedRows struct {
 	values, grads []float32
 }
 
-// servedRows holds the rows that all ranks request from a local range. Indices are relative to the range.
+// servedRows holds the rows that all ranks request from this rank's shard of one embedding table. Indices are
+// relative to the shard's first row.
 type servedRows struct {
 	set  rowSet
 	to   [][]int32 // by rank: positions in set
 	when []byte    // by position in set
 }
 
-// newLookUp returns a lookup that contacts the given number of holders per row. Gradients go to all of them.
+// newLookUp returns a tableLookUp that sends its requests and gradients to the given number of holders of each
+// embedding row.
 func (t *tables) newLookUp(lane *collective.Lane, holders int) *tableLookUp {
 	l := &tableLookUp{tables: t, lane: lane, asked: make([]askedRows, len(t.list)), served: make([][]servedRows, holders)}
 	for k := range l.asked {
@@ -54,7 +56,7 @@ func (t *tables) newLookUp(lane *collective.Lane, holders int) *tableLookUp {
 	return l
 }
 
-// forget clears this rank's requests.
+// forget clears the set of embedding rows that this rank requests.
 func (l *tableLookUp) forget() {
 	for k := range l.asked {
 		l.asked[k].set.reset(0)
@@ -85,8 +87,8 @@ func (l *tableLookUp) note(part, parts int) error {
 	return nil
 }
 
-// ask sends the row requests to the ranks that hold the rows. All rows are initially marked rowLate. It is
-// collective.
+// ask sends this rank's requests for embedding rows to the ranks that hold the rows. All rows are initially marked
+// rowLate. It is collective.
 func (l *tableLookUp) ask() error {
 	for k, table := range l.list {
 		a := &l.asked[k]
@@ -122,7 +124,8 @@ func (l *tableLookUp) ask() error {
 	return err
 }
 
-// count returns the number of rows that each rank requests from each local range. It is collective.
+// count exchanges the sizes of the row requests. It returns how many rows each rank requests from each table in
+// each of this rank's shards. It is collective.
 func (l *tableLookUp) count() ([]int32, error) {
 	l.counts.begin()
 	for _, parts := range l.holds {
@@ -136,7 +139,8 @@ func (l *tableLookUp) count() ([]int32, error) {
 	return l.counts.swap(l.lane)
 }
 
-// hear records the requests that this rank received.
+// hear records which embedding rows each rank requests from this rank. ids holds the row indices, and counts their
+// number per rank, shard and table.
 func (l *tableLookUp) hear(counts, ids []int32) {
 	each := len(l.served) * len(l.list)
 	for i := range each {
@@ -157,7 +161,8 @@ func (l *tableLookUp) hear(counts, ids []int32) {
 	}
 }
 
-// advise marks the rows that the previous step does not use as early, and informs the requesters. It is collective.
+// advise marks the requested rows that the previous step's lookup (before) does not use as rowEarly, so that they
+// can be prefetched, and informs the requesting ranks. It is collective.
 func (l *tableLookUp) advise(before *tableLookUp) error {
 	for k := range l.list {
 		s := &l.served[0][k]
@@ -227,7 +232,8 @@ func (l *tableLookUp) fetch(when byte, best bool) error {
 	return err
 }
 
-// supply gives the model the rows for a micro-batch.
+// supply writes the fetched embedding rows for micro-batch number part into the model. The backward pass calls
+// ready with their gradients.
 func (l *tableLookUp) supply(part int, ready func(table int, grad []float32)) {
 	for k, to := range l.model.Supply(ready) {
 		a, width := &l.asked[k], l.list[k].Width
@@ -238,7 +244,8 @@ func (l *tableLookUp) supply(part int, ready func(table int, grad []float32)) {
 	}
 }
 
-// add accumulates the gradients of the rows that supply provided.
+// add accumulates the gradients of one table's embedding rows for micro-batch number part, in the order in which
+// supply provided the rows.
 func (l *tableLookUp) add(part, table int, grad []float32) {
 	a, width := &l.asked[table], l.list[table].Width
 	if part == 0 {

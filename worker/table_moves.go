@@ -2,12 +2,13 @@ package worker
 
 import "slices"
 
-// movedNumbers is the approximate number of table elements per move, not counting moments.
+// movedNumbers is the approximate number of embedding table elements in one rowMove, not counting optimizer
+// moments.
 const movedNumbers = 1 << 18
 
-// dealRows assigns each of the given ranks a shard to own and, if copies is more than 1, a shard to back up. The
-// backup is of a shard on another host if possible. A rank keeps its current shard even if the rank was renumbered.
-// Ranks that are not in the list get nothing.
+// dealRows assigns each of the given ranks an embedding table shard to own and, if copies is more than 1, a shard
+// to back up. The backup is of a shard on another host if possible. A rank keeps its current shard even if the rank
+// was renumbered. Ranks that are not in the list get nothing.
 func dealRows(ranks, hosts []int, has [][]portion, copies int) (holds [][]int) {
 	holds, owners := make([][]int, len(has)), slices.Repeat([]int{-1}, len(ranks))
 	for _, r := range ranks {
@@ -42,8 +43,9 @@ type rowMove struct {
 	out, in         portion
 }
 
-// rowMoves returns the moves that fill a portion on a rank, using the rank's own rows if possible. lacking is a
-// table with a row that no rank has, or -1.
+// rowMoves returns the transfers that give a rank all embedding rows of the shard in, using the rank's own rows if
+// possible. has lists the shards that each rank holds. lacking is the index of a table with a row that no rank has,
+// or -1.
 func rowMoves(list []Table, has [][]portion, rank int, in portion) (moves []rowMove, lacking int) {
 	for k, table := range list {
 		for at, end := in.of(table); at < end; {

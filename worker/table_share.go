@@ -8,7 +8,8 @@ import (
 	"github.com/gorun-ml/gorun/kernels"
 )
 
-// A portion identifies one shard of every table. part is the shard's index, and parts is the number of shards.
+// A portion identifies one shard of every row-sharded embedding table. part is the shard's index, and parts is the
+// number of shards.
 type portion struct{ part, parts int }
 
 // of returns the portion's row range in t.
@@ -23,13 +24,13 @@ func partOf(row, rows, parts int) int {
 	return (row - longer) / each
 }
 
-// A tableShare holds one portion of all tables.
+// A tableShare is a shard of the embedding tables that a rank holds: one range of rows from each table.
 type tableShare struct {
 	portion
 	ranges []*rowRange // by table
 }
 
-// A rowRange is a range of a table's rows with its own optimizer.
+// A rowRange is a range of an embedding table's rows, with its own optimizer.
 type rowRange struct {
 	cut           Cut
 	weights, best []float32
@@ -42,7 +43,7 @@ type rowRange struct {
 	rows  [1]*Rows
 }
 
-// newShare returns a shard with zero weights and fresh optimizer state.
+// newShare allocates the embedding table shard for portion p, with zero weights and fresh optimizer state.
 func (t *tables) newShare(p portion) (*tableShare, error) {
 	share := &tableShare{portion: p}
 	for _, table := range t.list {
@@ -101,7 +102,7 @@ func (s *tableShare) initialise(list []Table) {
 	}
 }
 
-// update applies the sums of a step's gradients.
+// update runs the optimizer on the shard's rows, with the summed gradients of a step and the rate and factor in u.
 func (s *tableShare) update(u tableUpdate) error {
 	for _, r := range s.ranges {
 		if err := r.optimizer.StepRows(u.rate, u.factor, r.tensors[:1], r.grads[:], r.rows[:]); err != nil {

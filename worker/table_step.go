@@ -44,7 +44,8 @@ func newTableStep(t *tables, x *stepper) *tableStep {
 	return y
 }
 
-// begin fetches the step's remaining rows, and starts prefetching those of the next step. It is collective.
+// begin fetches the embedding rows of this step that were not prefetched, and starts prefetching those of the next
+// step. It is collective.
 func (y *tableStep) begin(step Step, read Row) (err error) {
 	if y == nil {
 		return nil
@@ -81,8 +82,8 @@ func (y *tableStep) begin(step Step, read Row) (err error) {
 	return nil
 }
 
-// prepare records the rows of the next step, and looks them up concurrently with the pass if a core is free. Errors
-// in its samples are reported when that step begins.
+// prepare records the embedding rows that step number needs, and looks them up concurrently with the current pass
+// if a core is free. Errors in that step's samples are reported when it begins.
 func (y *tableStep) prepare(number int) {
 	inputs, err := y.x.ahead.peek(number)
 	if err == nil {
@@ -98,7 +99,8 @@ func (y *tableStep) prepare(number int) {
 	}
 }
 
-// lookAhead fetches the early rows of the next step. It is collective.
+// lookAhead prefetches the embedding rows that the next step needs and the current step does not change. It is
+// collective.
 func (y *tableStep) lookAhead() error {
 	if err := y.next.ask(); err != nil {
 		return err
@@ -131,7 +133,7 @@ func (y *tableStep) load(step Step, read Row) (*rowBuffers, error) {
 	return p, nil
 }
 
-// note records the rows of all micro-batches of a step in l.
+// note records in l the embedding rows that all micro-batches of a step look up.
 func (y *tableStep) note(l *tableLookUp, inputs *rowBuffers) error {
 	rows, samples := y.model.Rows(), len(inputs.mine)
 	for part := range y.st.Accumulate {
@@ -157,14 +159,15 @@ func (y *tableStep) gradient(table int, grad []float32) {
 	y.now.add(y.part, table, grad)
 }
 
-// join waits for the background lookup.
+// join waits for the goroutine that prefetches the next step's embedding rows.
 func (y *tableStep) join() {
 	if y != nil {
 		y.under.Wait()
 	}
 }
 
-// finish sends the row gradients to their holders. It precedes the control vector, and is collective.
+// finish sends the gradients of the embedding rows to the ranks that hold the rows. It must precede the all-reduce
+// of the control vector, and is collective.
 func (y *tableStep) finish() error {
 	if y == nil {
 		return nil
@@ -196,8 +199,8 @@ func (y *tableStep) norm() float64 {
 	return math.Sqrt(y.squares[0])
 }
 
-// sweep wraps Session.sums to fetch the rows for each batch. A rank with fewer batches keeps serving its rows. It
-// is collective.
+// sweep runs this rank's share of an evaluation, like Session.sums, and fetches the embedding rows for each batch.
+// A rank with fewer batches keeps serving its rows. It is collective.
 func (t *tables) sweep(w evalPass) ([]float64, error) {
 	s, rows := t.s, t.model.Rows()
 	own, most, err := s.batches(w.samples, rows)
@@ -230,7 +233,8 @@ func (t *tables) sweep(w evalPass) ([]float64, error) {
 	return sums, err
 }
 
-// peek is like rows for the next step, without freeing the current step's buffers.
+// peek waits until the samples of the upcoming step t have been read, and returns them. Unlike prefetch.step, it
+// does not free the current step's buffers.
 func (a *prefetch) peek(t int) (*rowBuffers, error) {
 	a.mu.Lock()
 	for a.dealt <= t && a.ended == nil {

@@ -37,8 +37,8 @@ type Table struct {
 // dividedTables is the name for row-sharded tables in error messages.
 const dividedTables = "an Embedding that is Divided"
 
-// leastCopied is the minimum number of ranks at which rows get a backup by default. With two ranks, backups would
-// make each rank hold all rows.
+// leastCopied is the minimum number of ranks at which the rows of sharded embedding tables get a backup by default.
+// With two ranks, backups would make each rank hold all rows.
 const leastCopied = 3
 
 // tables is the partitioning for row-sharded embedding tables. With n ranks, each table is divided into n row
@@ -63,7 +63,8 @@ type tables struct {
 	last   tableUpdate   // the latest update that any rank is known to have applied
 }
 
-// A tableUpdate holds the optimizer arguments for a step, counted from 1.
+// A tableUpdate holds the learning rate and the gradient factor with which a step, counted from 1, updates the
+// embedding tables.
 type tableUpdate struct {
 	step         int
 	rate, factor float64
@@ -130,7 +131,8 @@ func (t *tables) initStepper(x *stepper) error {
 	return nil
 }
 
-// apply updates the replicated parameters.
+// apply runs the optimizer step on the replicated parameters. The embedding tables are updated separately, by
+// tables.update.
 func (t *tables) apply(x *stepper, rate, factor float64) error {
 	return update(t.st.Optimizer, rate, factor, x.params, x.buckets.grads)
 }
@@ -144,14 +146,15 @@ func (t *tables) update(rate, factor float64) error {
 	return t.advance()
 }
 
-// skip counts a step without applying it.
+// skip advances the embedding tables' step count without applying the step's gradients.
 func (t *tables) skip() {
 	if t != nil {
 		t.step, t.summed = t.step+1, 0
 	}
 }
 
-// advance applies the step whose gradients the shards hold. If no rank applied that step, it was skipped.
+// advance applies the next step to this rank's embedding table shards, using the summed gradients that they hold.
+// If no rank applied that step, it was skipped, and advance only counts it.
 func (t *tables) advance() error {
 	t.skip()
 	if t.last.step != t.step {
@@ -165,7 +168,7 @@ func (t *tables) advance() error {
 	return nil
 }
 
-// keepBest copies the rows that were validated.
+// keepBest saves the current rows of this rank's embedding table shards as the best weights.
 func (t *tables) keepBest() {
 	if t == nil {
 		return
@@ -193,5 +196,6 @@ func (t *tables) has(name string) bool {
 	return t != nil && slices.ContainsFunc(t.list, func(table Table) bool { return table.Name == name })
 }
 
-// missing always returns "", because join rolls back to a checkpoint itself.
+// missing names the part of the state that no rank holds. It always returns "" (none), because tables.join recovers
+// from lost rows by rolling back to a checkpoint.
 func (t *tables) missing() string { return "" }

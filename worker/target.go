@@ -89,7 +89,8 @@ func (s *Session) chooseTarget() error {
 	return nil
 }
 
-// inferTarget returns the target of a model with more than two inputs.
+// inferTarget returns the index of the input that validation metrics should get as their target, for a model with
+// more than two inputs.
 func (s *Session) inferTarget() (int, error) {
 	inputs, output, err := s.describeInputs()
 	if err != nil {
@@ -121,7 +122,7 @@ func (s *Session) inferTarget() (int, error) {
 	return last, nil
 }
 
-// needsTarget reports whether m is one of this package's metrics.
+// needsTarget reports whether m is Accuracy or AbsoluteError, which are known to read their target.
 func needsTarget(m Metric) bool {
 	code := reflect.ValueOf(m).Pointer()
 	return code == reflect.ValueOf(Accuracy).Pointer() || code == reflect.ValueOf(AbsoluteError).Pointer()

@@ -18,7 +18,8 @@ type timeline struct {
 	spans [timelineSpans]stretch
 }
 
-// A stretch is a span within a step or, if part is empty, a whole step.
+// A stretch is a timed interval within a step, where part names its category, such as "compute". If part is empty,
+// it is a whole step.
 type stretch struct {
 	part         string
 	step         int

@@ -30,7 +30,8 @@ func (b *stepTimings) open(line *timeline) {
 	b.opened = b.at
 }
 
-// record adds the time since the last call to entry, and returns that time.
+// record adds the time since the last recorded moment to entry, which is one of b's categories, and returns that
+// time.
 func (b *stepTimings) record(entry *time.Duration) time.Duration {
 	return b.recordUntil(entry, time.Now())
 }

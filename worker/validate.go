@@ -91,7 +91,8 @@ func (s *Session) validate() error {
 	return s.conclude(values)
 }
 
-// conclude updates the state with the results of a validation.
+// conclude records the metric values of a validation. It keeps the weights if they are the best so far, and logs an
+// early stop or a reduced learning rate.
 func (s *Session) conclude(values []float64) error {
 	r := s.st.record
 	before := r.factor()

@@ -88,7 +88,8 @@ func (v *Validation) used() bool {
 	return v.Data != nil || v.Metrics != nil || v.Every != 0 || v.Target != "" || v.compares()
 }
 
-// A record holds the validation results. Its slices are tensors of the state.
+// A record holds a job's validation results: the last and the best metric values, and their steps. Its slices are
+// tensors of the state, so they are synchronized and saved with it.
 type record struct {
 	*Validation
 	names      []string
@@ -145,7 +146,7 @@ func (r *record) peak() string {
 	return fmt.Sprintf("%s was best after step %d", r.goal(), r.counts[bestStep])
 }
 
-// pending reports whether a validation is due and not done. Like the next two methods, it accepts a nil record.
+// pending reports whether a validation is due and not done. It returns false for a nil record.
 func (r *record) pending() bool { return r != nil && r.counts[doneStep] < r.counts[dueStep] }
 
 // stoppedEarly reports whether training has stopped early.

@@ -45,7 +45,8 @@ func checkValueName(name string) error {
 	return nil
 }
 
-// note keeps a value for the next report.
+// note stores the value of a custom metric for the next report to the launcher. An invalid name or value is left
+// out, with a warning.
 func (s *Session) note(name string, value float64) {
 	v := &s.st.reported
 	if v.latest == nil {
@@ -87,7 +88,8 @@ func (s *Session) note(name string, value float64) {
 	v.latest[name], v.step[name], v.fresh[name] = value, value, true
 }
 
-// hold delays rank 0's report until the next step begins, because the program may add metrics to it.
+// hold queues a step's report to the launcher. Rank 0 delays it until the next step begins, because the program may
+// add metrics to it. Other ranks send it immediately.
 func (s *Session) hold(r control.Report) {
 	s.p.phases.renumber(&r)
 	s.held = r
@@ -96,7 +98,7 @@ func (s *Session) hold(r control.Report) {
 	}
 }
 
-// release sends the report that is held, if any.
+// release sends the launcher the step report that hold queued, if any, with the custom metrics reported since.
 func (s *Session) release() {
 	clear(s.st.reported.fresh)
 	if s.held.Size == 0 {

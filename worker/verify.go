@@ -9,7 +9,8 @@ import (
 	"github.com/gorun-ml/gorun/kernels"
 )
 
-// maxRepairs is the number of attempts at one step if ranks differ.
+// maxRepairs is the number of times that a step is attempted if the ranks' states keep differing and must be
+// repaired.
 const maxRepairs = 3
 
 // A stateVerifier detects ranks whose parameters or optimizer state have diverged, for example through a bit flip
@@ -29,7 +30,8 @@ type stateVerifier struct {
 	every   int
 }
 
-// newStateVerifier returns nil if there is nothing to compare.
+// newStateVerifier returns a verifier that compares st between ranks at the given interval in steps. It returns
+// nil if verification is off or no two ranks hold the same state.
 func newStateVerifier(st *State, every, size int) *stateVerifier {
 	if every == 0 || size == 1 || st.roles != nil && size == st.roles.count() {
 		return nil
@@ -68,8 +70,8 @@ func (v *stateVerifier) mark(w *controlVector, step int) {
 	}
 }
 
-// differs reports whether the reduced control vector shows different hashes. The maximum complement is the
-// complement of the minimum hash.
+// differs reports whether the reduced control vector shows that the ranks' state hashes differ. The maximum of the
+// hashes' complements is the complement of the minimum hash.
 func (v *stateVerifier) differs(w controlVector) bool {
 	return v != nil && w[wordHash] != ^w[wordInverse]
 }
@@ -80,7 +82,8 @@ type mismatch struct {
 	groups [][]int // ranks with equal values, largest group first
 }
 
-// from returns a rank of the largest group, and reports whether that group is a majority.
+// from returns a rank whose copy of the tensor is the most common one, and reports whether a majority of the ranks
+// has that copy.
 func (s mismatch) from() (rank int, ok bool) {
 	n := 0
 	for _, g := range s.groups {
@@ -89,7 +92,7 @@ func (s mismatch) from() (rank int, ok bool) {
 	return s.groups[0][0], 2*len(s.groups[0]) > n
 }
 
-// odd returns the ranks outside the largest group.
+// odd returns the ranks whose copy of the tensor differs from the most common one.
 func (s mismatch) odd() []int { return slices.Concat(s.groups[1:]...) }
 
 // compare finds the tensors that differ. sums holds the checksums of rank 0's tensors, then rank 1's, and so on.
@@ -188,7 +191,8 @@ func (s *Session) alike() (groups [][]int) {
 	return groups
 }
 
-// splits returns, on all ranks, the tensors that differ within any group that alike returns. It is collective.
+// splits compares checksums of all tensors between the ranks that must have identical state, and returns the
+// tensors that differ, on all ranks. It is collective.
 func (s *Session) splits() (splits []mismatch, err error) {
 	most := len(s.verifier.tensors)
 	if s.groups != nil {
@@ -247,7 +251,7 @@ func (s *Session) difference(splits []mismatch) string {
 	return strings.Join(names, ", ") + " had different values in " + what
 }
 
-// undecided returns the fatal error for a mismatch without a majority.
+// undecided returns the fatal error for a tensor that differs between ranks when no value has a majority.
 func (s *Session) undecided(x mismatch) error {
 	var groups []string
 	for _, g := range x.groups {

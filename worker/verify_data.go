@@ -157,8 +157,9 @@ func (s *Session) compareRanks(p *prober, read Row, set string) error {
 		s.stepper.feed.inputs[d.input].name, set, p.samples[d.probe], d.reference, listRanks(d.others), dataCauses))
 }
 
-// confirmedDifference gathers the ranks' fingerprints and compares those that pick returns. It returns
-// a difference only if it is still there after the sample was read again. It is collective.
+// confirmedDifference gathers the ranks' data fingerprints, and compares the fingerprints that the function pick
+// returns for them. It returns a difference only if it is still there after the sample was read again. It is
+// collective.
 func (s *Session) confirmedDifference(p *prober, read Row, pick func(ranks []fingerprint) []fingerprint) (*dataDifference, error) {
 	var suspected *dataDifference
 	for { // each round either confirms a difference or removes it

@@ -68,7 +68,8 @@ func (v *sumVerifier) hashParts(hashes []int64, st *State, part, parts int) {
 	}
 }
 
-// mark puts the hash of the last step into a control vector.
+// mark puts the state hash from the last step of Session.Sum into this rank's control vector, for comparison with
+// the other ranks.
 func (v *sumVerifier) mark(w *controlVector) {
 	if v != nil {
 		w[wordHash], w[wordInverse] = v.hash, ^v.hash
@@ -190,7 +191,8 @@ func (s *Session) sumSplits() (wrong []mismatch, err error) {
 	return wrong, nil
 }
 
-// followsCPUs reports whether ranks with the same kind of CPU agree on a tensor.
+// followsCPUs reports whether a tensor differs only between ranks with different kinds of CPU, so that rounding may
+// explain the mismatch x.
 func followsCPUs(x mismatch, cpus []int64) bool {
 	groupOf := map[int64]int{}
 	for group, ranks := range x.groups {

@@ -89,7 +89,7 @@ func (st *State) averaged() weights {
 	return st.average
 }
 
-// keepBest copies the weights that were validated.
+// keepBest saves the weights that were just validated (the moving average, if there is one) as the best weights.
 func (st *State) keepBest() error {
 	st.tables.keepBest()
 	for _, second := range st.backups() {

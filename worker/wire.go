@@ -4,7 +4,8 @@ import (
 	"github.com/gorun-ml/gorun/kernels"
 )
 
-// pack multiplies a bucket's gradients by factor in place, and converts them to the wire type.
+// pack multiplies a bucket's gradients by factor in place, and converts them to the lower-precision type in which
+// they are sent (State.Wire).
 func (b *bucket) pack(factor float32) {
 	if factor != 1 {
 		kernels.Scale32(b.data, factor)
@@ -12,7 +13,7 @@ func (b *bucket) pack(factor float32) {
 	kernels.Convert(b.wire, kernels.Of(b.data))
 }
 
-// unpack converts the sums back to float32 and multiplies them by factor.
+// unpack converts a bucket's all-reduced sums from lower precision back to float32, and multiplies them by factor.
 func (b *bucket) unpack(factor float32) {
 	kernels.Convert(kernels.Of(b.data), b.wire)
 	if factor != 1 {
@@ -28,7 +29,8 @@ func (b *buckets) packed() []bucket {
 	return b.list[:len(b.list)-1]
 }
 
-// fit reports whether no sum overflowed float16. The result is the same on all ranks.
+// fit reports whether all summed gradients that were sent as float16 are finite, which means that none overflowed.
+// The result is the same on all ranks.
 func (b *buckets) fit() bool {
 	for i := range b.packed() {
 		if w := b.list[i].wire; w.Type == kernels.Float16 && !kernels.FiniteF16(kernels.As[kernels.F16](w)) {

@@ -73,7 +73,8 @@ func links(w topology.World, all []times, cores int) (topology.Links, error) {
 	return l, nil
 }
 
-// memory fits the host's memory and cache bandwidth, and adds them to l.
+// memory returns l with the host's memory bandwidth, cache bandwidth and shared-memory all-reduce times, fitted to
+// the measurements of all ranks.
 func memory(l topology.Links, all []times, ranks, cores int) (topology.Links, error) {
 	far, near := copied(all, copying, ranks), copied(all, cached, ranks)
 	// A copy is so short that ranks in excess of the cores don't contend with it. They copy one after another.
@@ -107,7 +108,8 @@ func singleConnSaturates(all []times) bool {
 	return len(one) > 0 && 2*one[0].Time < 3*several[len(several)-1].Time
 }
 
-// copied returns the slowest rank's copy times, by the number of bytes read plus written.
+// copied returns the slowest rank's times for one kind of memory measurement, as samples whose size is the number
+// of bytes that a rank read plus wrote.
 func copied(all []times, kind, ranks int) []topology.Sample {
 	found := worst(all, kind)
 	for i := range found {
@@ -125,7 +127,8 @@ func throughOrigin(found []topology.Sample) []topology.Sample {
 	return append(found, topology.Sample{Time: time.Nanosecond})
 }
 
-// samples returns one rank's measurements of a kind.
+// samples returns one rank's times for one kind of measurement (such as local or burst), with one sample per
+// measured size.
 func samples(t *times, kind int) []topology.Sample {
 	var found []topology.Sample
 	for i, bytes := range sizes[kind] {
@@ -136,7 +139,8 @@ func samples(t *times, kind int) []topology.Sample {
 	return found
 }
 
-// worst returns the slowest rank's time for each size, which is when a concurrent operation completes.
+// worst returns, for each size of one kind of measurement, the slowest rank's time, which is when a concurrent
+// operation completes.
 func worst(all []times, kind int) []topology.Sample {
 	var slowest times
 	for _, t := range all {

@@ -15,7 +15,8 @@ const (
 	small   = 8 << 10
 )
 
-// pingPong times round trips for sizes[kind][lo:hi].
+// pingPong times round trips to peer for the message sizes sizes[kind][lo:hi], and stores the results in p.times.
+// The rank with leads set sends first.
 func (p *prober) pingPong(kind, lo, hi, peer int, leads bool) error {
 	for i, bytes := range sizes[kind][lo:hi] {
 		n := pings
@@ -33,7 +34,8 @@ func (p *prober) pingPong(kind, lo, hi, peer int, leads bool) error {
 	return nil
 }
 
-// ping times n round trips of the given size, and returns half the typical time.
+// ping times n round trips of the given size to peer. On the rank that sends first (leads), it returns half the
+// typical round-trip time in seconds. On the other rank, it returns 0.
 func (p *prober) ping(peer int, leads bool, bytes, n int) (float64, error) {
 	c, err := p.mesh.Conn(peer, lane)
 	if err != nil {
@@ -125,7 +127,8 @@ func (p *prober) sendRecv(to, from, bytes, lanes int) (float64, error) {
 	return lowerQuartile(took[1:]), nil // the first run includes connecting and waiting for late ranks
 }
 
-// exchangeLane exchanges one lane's part of the messages.
+// exchangeLane sends bytes of the test message, starting at offset at, to one rank while receiving as many from
+// another, on the given lane.
 func (p *prober) exchangeLane(lane, to, from, at, bytes int) error {
 	out, err := p.mesh.Conn(to, lane)
 	if err != nil {

@@ -21,11 +21,11 @@ const lane = 0
 // from 0.
 const boardLane = transport.MaxLanes - 1
 
-// maxTransfer is the longest transfer time in seconds, excluding latency, after which the next message size, four
-// times larger, is still tried.
+// maxTransfer limits the time spent on slow links. The probe tries the next message size, which is four times
+// larger, only if the last transfer took less than this many seconds, excluding latency.
 const maxTransfer = 1e-3
 
-// prober is one rank's state during a measurement.
+// prober is one rank's state while the ranks measure their communication costs.
 type prober struct {
 	mesh  transport.Mesh
 	rank  int

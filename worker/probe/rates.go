@@ -18,14 +18,15 @@ type Rate struct {
 	Most  float64 // after subtracting the delays that short messages also see; may be infinite
 }
 
-// Effort sets how long a link is measured. It runs for the duration For, but for at least Least and at most Most
-// round trips.
+// Effort sets how long [Rates] measures each link. The measurement runs for the duration For, but for at least
+// Least and at most Most round trips.
 type Effort struct {
 	Least, Most int
 	For         time.Duration
 }
 
-// rateBytes is the size of a long message. Traffic shapers let shorter bursts through at full speed.
+// rateBytes is the size of the long messages with which Rates measures bandwidth. Traffic shapers let shorter
+// bursts through at full speed.
 const rateBytes = 256 << 10
 
 // Indices in a rank's times of the values that Rates measures, as half round trips.
@@ -53,7 +54,8 @@ func Rates(mesh transport.Mesh, w topology.World, rank int, e Effort) (rates []R
 	return rates, nil
 }
 
-// tryAll measures the links round by round, and returns the times of all ranks on rank 0.
+// tryAll measures the bandwidth between pairs of hosts, one round of disjoint pairs at a time. On rank 0, it
+// returns the times of all ranks.
 func (p *prober) tryAll(e Effort) ([]times, error) {
 	mine := slices.IndexFunc(p.hosts, func(ranks []int) bool { return ranks[0] == p.rank })
 	if mine >= 0 {
@@ -72,7 +74,8 @@ func (p *prober) tryAll(e Effort) ([]times, error) {
 	return p.tree.gather(&p.times)
 }
 
-// try alternates long and short ping-pongs. The leader's short message signals whether more follow.
+// try measures the link to peer by alternating ping-pongs of long and short messages, and stores the results in
+// p.times[kind]. The rank with leads set sends first, and its short message signals whether more follow.
 func (p *prober) try(kind, peer int, leads bool, e Effort) error {
 	if _, err := p.ping(peer, leads, tinyBytes, 1); err != nil { // connects
 		return err

@@ -26,7 +26,8 @@ const (
 	maxBatches = 3
 )
 
-// noOffset is the offset that a rank publishes if it could not allocate its vector.
+// noOffset is the shared-memory location that a rank publishes if it could not allocate its vector for the
+// all-reduce benchmark.
 const noOffset = ^uint64(0)
 
 // shared reports whether the ranks of the host can access each other's memory.
@@ -102,8 +103,8 @@ func (p *prober) sums(w transport.Window) (err error) {
 	return nil
 }
 
-// time returns the typical time in seconds until the last rank has the sum of vectors of the given size. It
-// measures up to most sums.
+// time runs up to most shared-memory all-reduces on vectors of the given size. It returns the typical time in
+// seconds until the last rank has the result.
 func (s *sumBench) time(bytes, most int) (float64, error) {
 	rounds := max(5, min(most, (64<<20)/max(bytes, 1)))
 	took := make([]float64, rounds)

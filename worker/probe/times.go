@@ -15,13 +15,13 @@ const (
 	kinds    = remote + maxRounds
 )
 
-// maxRounds limits the number of other hosts that each host is measured against.
+// maxRounds limits the number of other hosts to which the probe measures each host's link.
 const maxRounds = 4
 
 // tinyBytes is the size of the smallest message.
 const tinyBytes = 4
 
-// sizes lists the message sizes of each kind in bytes, in ascending order.
+// sizes lists the message or buffer sizes in bytes for each kind of measurement, in ascending order.
 var sizes = [kinds][]int{
 	local:      {tinyBytes, 4 << 10, 64 << 10, 256 << 10, 1 << 20},
 	burst:      {tinyBytes},
@@ -38,14 +38,16 @@ var sizes = [kinds][]int{
 	remote + 3: {tinyBytes, 4 << 10, 64 << 10, 256 << 10},
 }
 
-// maxSizes is the maximum number of sizes per kind.
+// maxSizes is the maximum number of sizes per kind of measurement.
 const maxSizes = 7
 
-// times holds one rank's measurements in seconds, with 0 for those that it did not take.
+// times holds one rank's measured times in seconds, indexed by kind of measurement and size. An entry is 0 if the
+// rank did not take that measurement.
 type times [kinds][maxSizes]float64
 
 // timesBytes is the length of times on the wire.
 const timesBytes = 8 * kinds * maxSizes
 
-// share returns one rank's part of a size that is a total over all ranks of a host.
+// share returns one rank's part of sizes[kind][i], rounded down to 64 bytes, for measurements whose size is a total
+// over all ranks of a host.
 func share(kind, i, ranks int) int { return sizes[kind][i] / ranks &^ 63 }

@@ -105,7 +105,7 @@ func (t *tree) broadcast(step uint16, p []byte) error {
 	return nil
 }
 
-// gather returns all ranks' times on rank 0.
+// gather collects the measured times of all ranks. It returns them on rank 0, and nil on other ranks.
 func (t *tree) gather(own *times) ([]times, error) {
 	all := make([]byte, 0, t.span(t.rank)*timesBytes)
 	for _, kind := range own {
@@ -135,7 +135,8 @@ func (t *tree) gather(own *times) ([]times, error) {
 	return ranks, nil
 }
 
-// maxBroadcast limits the memory that a rank allocates based on a received length.
+// maxBroadcast is the size of the largest message that Tell accepts. It limits the memory that a rank allocates
+// based on a received length.
 const maxBroadcast = 16 << 20
 
 // Tell broadcasts a message from rank 0, and returns it on all ranks. Every rank must call it.

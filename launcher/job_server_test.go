@@ -278,7 +278,7 @@ func TestJobsThatCannotBeAsked(t *testing.T) {
 	}
 	elsewhere := s.job
 	elsewhere.Here, elsewhere.Broker = false, "127.0.0.1:4711"
-	status(elsewhere, control.StatusNoHost, "job j1 listens on 127.0.0.1:4711 of host h1 only: ask there, or start it with --bind")
+	status(elsewhere, control.StatusNoHost, "job j1 listens only on 127.0.0.1:4711 of host h1; run this command there, or start the job with --bind")
 	gone := s.job
 	gone.Broker = "127.0.0.1:9"
 	status(gone, control.StatusNoHost, "can't be reached at 127.0.0.1:9")
@@ -301,10 +301,10 @@ func TestJobsThatCannotBeAsked(t *testing.T) {
 	if f, err := steer.Pick(all, "j2"); err != nil || f.Seed != "another" {
 		t.Errorf("%v (%v)", f, err)
 	}
-	if _, err := steer.Pick(all, "j"); err == nil || err.Error() != "job j: 2 have a name like that: choose one of j1 on h1, j2 on h1" {
+	if _, err := steer.Pick(all, "j"); err == nil || err.Error() != "job j: matches 2 jobs; choose one of j1 on h1, j2 on h1" {
 		t.Error(err)
 	}
-	if _, err := steer.Pick(all, "k"); err == nil || err.Error() != "job k: there is none of that name: there is j1 on h1, j2 on h1" {
+	if _, err := steer.Pick(all, "k"); err == nil || err.Error() != "job k: no such job; running jobs: j1 on h1, j2 on h1" {
 		t.Error(err)
 	}
 }
@@ -332,7 +332,7 @@ func TestAttachLetsGo(t *testing.T) {
 		t.Errorf("status %d (%v), want %d", status, err, steer.StatusDetached)
 	}
 	got, err := os.ReadFile(out.Name())
-	if want := "gorun: job j1 goes on: gorun attach j1 shows it again, gorun stop j1 ends it\n"; err != nil || !strings.HasSuffix(string(got), want) {
+	if want := "gorun: job j1 is still running: gorun attach j1 shows it again, gorun stop j1 stops it\n"; err != nil || !strings.HasSuffix(string(got), want) {
 		t.Errorf("%q (%v), want %q", got, err, want)
 	}
 }

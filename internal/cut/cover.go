@@ -24,7 +24,7 @@ func (c Cut) Before(element int) int {
 // Cover returns an error unless the cuts contain each element of the tensor exactly once.
 func Cover(cuts []Cut) error {
 	if len(cuts) == 0 {
-		return errors.New("no part has any of it")
+		return errors.New("no shard contains any of it")
 	}
 	if len(cuts) == 1 && cuts[0].Full() {
 		return nil
@@ -34,11 +34,11 @@ func Cover(cuts []Cut) error {
 	for _, c := range cuts {
 		switch {
 		case c.IsZero() || !slices.Equal(c.Whole, first.Whole) || c.Axis != first.Axis || c.blocks() != first.blocks():
-			return errors.New("its parts are cut in different ways")
+			return errors.New("its shards are partitioned in different ways")
 		case c.From == c.To:
 			continue
 		case c.From < row:
-			return fmt.Errorf("two parts have its rows %d to %d", c.From, min(row, c.To))
+			return fmt.Errorf("two shards contain rows %d to %d", c.From, min(row, c.To))
 		case c.From > row:
 			return fmt.Errorf("no shard contains rows %d to %d", row, c.From)
 		}

@@ -141,7 +141,7 @@ func TestABundleIsCopiedSlowly(t *testing.T) {
 		for line := range said {
 			got = append(got, line)
 		}
-		want := []string{"serving m, version 1", "reload failed: bundle " + dir + ": 2/MLmodel is missing: the bundle is not what was written", "serving m, version 2"}
+		want := []string{"serving m, version 1", "reload failed: bundle " + dir + ": 2/MLmodel is missing: the bundle is damaged or was modified", "serving m, version 2"}
 		if !slices.Equal(got, want) {
 			t.Errorf("said %q, want %q", got, want)
 		}
@@ -271,7 +271,7 @@ func TestADamagedVersionLeavesTheOthers(t *testing.T) {
 		do   func() error
 		want float32
 	}{
-		{"3/metrics.json has another digest", func() error { return os.WriteFile(filepath.Join(dir, "3", "metrics.json"), nil, 0o644) }, 4},
+		{"3/metrics.json does not match its checksum", func() error { return os.WriteFile(filepath.Join(dir, "3", "metrics.json"), nil, 0o644) }, 4},
 		{"2/notes.txt is not listed", func() error { return os.WriteFile(filepath.Join(dir, "2", "notes.txt"), nil, 0o644) }, 2},
 		{"2/MLmodel is missing", func() error { return os.RemoveAll(filepath.Join(dir, "2")) }, 2},
 	} {

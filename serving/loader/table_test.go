@@ -36,7 +36,7 @@ func TestATableIsServed(t *testing.T) {
 			t.Errorf("%s: %v", carrier, got)
 		}
 	}
-	if strings.Count(said, "warning") != 1 || !strings.Contains(said, `warning: m, version 1: a request's row 1, column "carrier": training never saw "ZZ"`) {
+	if strings.Count(said, "warning: ") != 1 || !strings.Contains(said, `warning: m, version 1: a request's row 1, column "carrier": training never saw "ZZ"`) {
 		t.Errorf("it said %q", said)
 	}
 }
@@ -57,7 +57,7 @@ func TestChangedColumnsAreReported(t *testing.T) {
 		t.Fatal(err)
 	}
 	const want = `column 1 of version 3 is "b", where the earlier version 1 has "a"`
-	if got := models.List()[2].About().Changed; got != want || strings.Count(said, "warning") != 1 || !strings.Contains(said, want) {
+	if got := models.List()[2].About().Changed; got != want || strings.Count(said, "warning: ") != 1 || !strings.Contains(said, want) {
 		t.Errorf("version 3 has %q, and the log %q; want %s once in each", got, said, want)
 	}
 }

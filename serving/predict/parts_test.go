@@ -19,7 +19,7 @@ import (
 // TestAMendedInput has the same command go on where the input was at fault.
 func TestAMendedInput(t *testing.T) {
 	dir, input, output := double(t, 1), file(t, "in.csv", "x\none\n"), filepath.Join(t.TempDir(), "out.csv")
-	if err := all(dir, input, nil, output); err == nil || !strings.Contains(err.Error(), `"one" is no number`) {
+	if err := all(dir, input, nil, output); err == nil || !strings.Contains(err.Error(), `"one" is not a number`) {
 		t.Fatal(err)
 	}
 	if err := os.WriteFile(input, []byte("x\n1\n"), 0o644); err != nil {

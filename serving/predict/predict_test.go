@@ -204,18 +204,18 @@ func TestOrdinaryFiles(t *testing.T) {
 		{"in.jsonl", "[1,2]\n[null,4.5]\n", "", "3", ""},
 		{"in.jsonl", `{"x.1": 2, "x.0": 1}` + "\n" + `{"x.0": 3, "x.1": 4.5}`, "", "", ""},
 
-		{"in.csv", "x.0,x.1\n1,2\n,4.5\n", "", "", `row 2, column "x.0": "" is no number: the value is missing: fill it in, or set a replacement with --missing`},
+		{"in.csv", "x.0,x.1\n1,2\n,4.5\n", "", "", `row 2, column "x.0": "" is not a number: the value is missing: fill it in, or set a replacement with --missing`},
 		{"in.csv", "5.1,3.5,setosa\n4.9,3,setosa\n", "", "", "begins with a row of numbers"},
 		{"in.csv", "x.0;x.1\n1;1,234\n3;4,5\n", "", "", `"1,234" may be thousands or a fraction`},
 		{"in.csv", "x.0;x.1\n1;1.234\n3;4,5\n", "", "", `column "x.1": line 3 has a number with a decimal comma, line 2 one with a point`},
-		{"in.csv", "x.0;x.1\n2.000;0,5\n3;4\n", "", "", "line 2 has a number with a decimal comma, so that one with a point in line 2 may be one of thousands"},
+		{"in.csv", "x.0;x.1\n2.000;0,5\n3;4\n", "", "", "line 2 has a number with a decimal comma, so a point in line 2 may be a thousands separator"},
 		{"in.jsonl", "[1,2]\n[null,4.5]\n", "", "", "row 2: x has null: a value is missing: fill it in, or set a replacement with --missing"},
 		{"in.csv", "x.0,x.1\n1,2\n", "", "1,2,3", "--missing has 3 values, but an input row has 2"},
 		{"in.csv", "x.0,x.1\n1,2\n", "", "mean", `--missing "mean" is not a number`},
 		{"in.jsonl", `{"a": 1, "city": "Bonn", "b": 2}` + "\n" + `{"b": 4.5, "a": 3}`, "", "", ""}, // with a warning
 		{"in.jsonl", `{"b": 2, "a": 1, "c": 3}`, "", "", `row 1: has no x: the row has ["b" "a" "c"], so list the input columns with --columns`},
 		{"in.jsonl", `{"b": 2, "a": 1}` + "\n" + `{"b": 2}`, "a,b", "", `row 2: has no "a"`},
-		{"in.jsonl", "[\n[1,2],\n[3,4]\n]", "", "", "row 1 is not JSON: want a row a line, not one array or object over several"},
+		{"in.jsonl", "[\n[1,2],\n[3,4]\n]", "", "", "row 1 is not JSON: want one row per line, not an array or object that spans several"},
 	} {
 		list := func(s string) []string {
 			if s == "" {
@@ -278,7 +278,7 @@ func TestBadInput(t *testing.T) {
 		{"in.csv", "a,b,c\n1,2,3\n", "a", "out.csv", "--columns names 1 columns, a row of the model's inputs has 2 values"},
 		{"in.csv", "a,b,c\n1,2,3\n", "a,d", "out.csv", `in.csv has no column "d", only ["a" "b" "c"]`},
 		{"in.csv", "a,b\n1,2\n3\n", "", "out.csv", "in.csv: line 3 has 1 fields, want 2"},
-		{"in.csv", "a,b\n1,2\n3,four\n", "", "out.csv", `in.csv, row 2, column "b": "four" is no number`},
+		{"in.csv", "a,b\n1,2\n3,four\n", "", "out.csv", `in.csv, row 2, column "b": "four" is not a number`},
 		{"in.jsonl", "[1,2]\n[3\n", "", "out.csv", "in.jsonl, row 2 is not JSON"},
 		{"in.jsonl", "[1,2]\n\n[3]\n", "", "out.csv", "in.jsonl, row 2: x has 1 numbers, want 2"},
 		{"in.jsonl", `{"z":[1,2]}`, "", "out.csv", "in.jsonl, row 1: has no x"},

@@ -31,10 +31,10 @@ func TestExplain(t *testing.T) {
 	}{
 		{`{"instances":[[1,2]]}`, 200, `{"predictions":[[203]],"version":"200",` + reason + `"value":203,"base":200,"gap":0,"attributions":[1,2]}]}`},
 		{`{"instances":[[1,2]],"version":100,"class":0,"reference":[2,5],"strongest":1}`, 200, reason + `"value":103,"base":107,"gap":0,"names":["x.1"],"attributions":[-3]}]}`},
-		{`{"instances":[[1,2]],"method":"treeshap"}`, 400, "ask for occlusion"},
+		{`{"instances":[[1,2]],"method":"treeshap"}`, 400, "use occlusion"},
 		{`{"instances":[[1,2]],"class":"cat"}`, 400, "no class"},
 		{`{"instances":[[1,2]],"reference":[1]}`, 400, "the reference: "},
-		{`{"instances":[[1,2]],"heat_map":true}`, 400, "takes no pictures"},
+		{`{"instances":[[1,2]],"heat_map":true}`, 400, "does not take images"},
 		{`{"instances":[[1,2]],"strongest":"all"}`, 400, `\"strongest\" cannot be a JSON string`},
 		{`{"instances":[[1,2]],"version":"7"}`, 404, "version 7"},
 		{`{"instances":[` + strings.Repeat("[1,2],", explainRows) + `[1,2]]}`, 400, "at most 64"},

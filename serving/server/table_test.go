@@ -82,7 +82,7 @@ func TestTablesAreAskedFor(t *testing.T) {
 		{v1, `{"instances":[{"carrier":"<b>U, A","id":[7],"Stops":2},["3","AA"]]}`, 200, `{"predictions":[` + late + `,` + late + `]}`},
 		{v1, `{"instances":[{"carrier":"ZZ","stops":null}]}`, 200, `"late":0.25}}],"warnings":["row 1, column \"carrier\": training never saw \"ZZ\": taken as missing, in 1 row"]}`},
 		{v1, `{"instances":[{"stops":1}]}`, 400, `the request has no column \"carrier\"`},
-		{v1, `{"instances":[[1,"AA"],{"stops":"many","carrier":"AA"}]}`, 400, `row 2: column \"stops\": \"many\" is no number`},
+		{v1, `{"instances":[[1,"AA"],{"stops":"many","carrier":"AA"}]}`, 400, `row 2: column \"stops\": \"many\" is not a number`},
 		{v1, "id,carrier,stops\r\n1,\"<b>U, A\",2\r\n2,,NA\r\n", 200, "label,probability.on time,probability.late\nlate,0.25,0.75\non time,0.75,0.25\n"},
 		{v1, "3,AA\n", 200, "late,0.25,0.75\n"},
 		{v1, "stops,airline\n3,AA\n", 400, `first line has no column \"carrier\"`},
@@ -92,11 +92,11 @@ func TestTablesAreAskedFor(t *testing.T) {
 		{v2, `{"inputs":[{"name":"carrier","datatype":"BYTES","shape":[1],"data":["AA"]}]}`, 400, `has no column \"stops\"`},
 		{v2, `{"inputs":[{"name":"carrier","datatype":"BYTES","shape":[1],"data":["AA"]},{"name":"stops","datatype":"INT64","shape":[2],"data":[3,4]}]}`, 400, `input stops has 2 values`},
 		{v2, `{"inputs":[{"name":"input","datatype":"FP32","shape":[1,2],"data":[2,1]}]}`, 200, `"parameters":{"warnings":"column \"carrier\" was read as indices`},
-		{v2, `{"inputs":[{"name":"input","datatype":"FP32","shape":[2,2],"data":[2,NaN,2,2]}]}`, 400, `row 2, column \"carrier\": input takes the index of a category, from 0 to 1, and 2 is none`},
-		{v2, `{"inputs":[{"name":"input","datatype":"FP32","shape":[1,2],"data":[2,0.5]}]}`, 400, `and 0.5 is none`},
-		{v2, `{"inputs":[{"name":"input","datatype":"FP32","shape":[1,2],"data":[2,-1]}]}`, 400, `and -1 is none`},
+		{v2, `{"inputs":[{"name":"input","datatype":"FP32","shape":[2,2],"data":[2,NaN,2,2]}]}`, 400, `row 2, column \"carrier\": input takes the index of a category, from 0 to 1, not 2:`},
+		{v2, `{"inputs":[{"name":"input","datatype":"FP32","shape":[1,2],"data":[2,0.5]}]}`, 400, `not 0.5:`},
+		{v2, `{"inputs":[{"name":"input","datatype":"FP32","shape":[1,2],"data":[2,-1]}]}`, 400, `not -1:`},
 		{v2, `{"inputs":[{"name":"carrier","datatype":"BYTES","shape":[1],"data":["ZZ"]},{"name":"stops","datatype":"FP32","shape":[1],"data":[3]}]}`, 200, `"warnings":"row 1, column \"carrier\": training never saw`},
-		{v1, `{"instances":[{"id":1,"stops":3,"carrier":"AA"},{"id":2,"stops":3},{"id":3,"stops":3,"carier":"AA"}]}`, 200, `"warnings":["row 3 has no column \"carrier\", and its key \"carier\" is none of the model's: taken as missing, in 1 row"]}`},
+		{v1, `{"instances":[{"id":1,"stops":3,"carrier":"AA"},{"id":2,"stops":3},{"id":3,"stops":3,"carier":"AA"}]}`, 200, `"warnings":["row 3 has no column \"carrier\", and its key \"carier\" is not a model column: taken as missing, in 1 row"]}`},
 		{v1, `{"instances":[{"stops":NaN,"carrier":"\" NaN"}]}`, 200, `"late":0.25}}],"warnings":["row 1, column \"carrier\": training never saw \"\\\" NaN\"`},
 		{v1, `{"dataframe_records":[{"carrier":"AA","stops":3}]}`, 200, `{"predictions":[` + late + `]}`},
 		{v1, `{"dataframe_split":{"columns":["carrier","stops"],"index":[7,8],"data":[["AA",3],["<b>U, A",2]]}}`, 200, `{"predictions":[` + late + `,` + late + `]}`},
@@ -105,7 +105,7 @@ func TestTablesAreAskedFor(t *testing.T) {
 		{v1, `{"dataframe_split":{"columns":["stops","stops"],"data":[[1,2]]}}`, 400, `the column \"stops\" twice`},
 		{v1, `{"dataframe_split":{"data":[[3,"AA"]]},"instances":[[3,"AA"]]}`, 400, `want only one of`},
 		{wide, `{"instances":[{"2":3,"999999":1},{"1":1,"2":2},{"1":3}]}`, 200, `{"predictions":[` + late + `,` + late + `,` + late + `]}`},
-		{wide, `{"instances":[{"1":1}` + strings.Repeat(",{}", 16) + `]}`, 400, "a request takes 16 rows at most"},
+		{wide, `{"instances":[{"1":1}` + strings.Repeat(",{}", 16) + `]}`, 400, "a request can have at most 16 rows"},
 	} {
 		media := map[bool]string{true: "application/json", false: "text/csv"}[c.body[0] == '{']
 		r, err := http.Post(h.URL+c.path, media, strings.NewReader(c.body))

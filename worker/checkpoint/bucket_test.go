@@ -114,7 +114,7 @@ func TestBucketIsPublishedToOnce(t *testing.T) {
 		publish(t, a, m, sample(5), maxFileBytes)
 		return nil
 	})
-	if err == nil || !strings.Contains(err.Error(), "changed meanwhile") {
+	if err == nil || !strings.Contains(err.Error(), "modified concurrently") {
 		t.Errorf("%v, want a conflict", err)
 	}
 	f, err := a.Latest(ctx, "another")

@@ -140,8 +140,8 @@ func TestPartsThatMakeNoWhole(t *testing.T) {
 	}{
 		"no shard contains rows 2 to 3":  {parts: [][]Part{rows(1, 0, 2), rows(1, 3, 6)}},
 		"no shard contains rows 5 to 6":  {parts: [][]Part{rows(1, 0, 2), rows(1, 2, 5)}},
-		"two parts have its rows 2 to 3": {parts: [][]Part{rows(1, 0, 3), rows(1, 2, 6)}},
-		"cut in different ways":          {parts: [][]Part{rows(0, 0, 3), rows(1, 3, 6)}},
+		"two shards contain rows 2 to 3": {parts: [][]Part{rows(1, 0, 3), rows(1, 2, 6)}},
+		"partitioned in different ways":  {parts: [][]Part{rows(0, 0, 3), rows(1, 3, 6)}},
 		"don't continue":                 {parts: append(good, good[0])},
 		"is missing":                     {good, os.Remove},
 		"SHA-256 differs": {good, func(path string) error {

@@ -119,7 +119,7 @@ func TestDivergedWeights(t *testing.T) {
 	}
 	_, want, _ := run(3, func(int) bool { return false })
 	c, got, err := run(3, func(step int) bool { return step == 2 })
-	if err != nil || !slices.EqualFunc(got, want, slices.Equal) || !said(c, "rank 1 (host h) held other bits in w2") {
+	if err != nil || !slices.EqualFunc(got, want, slices.Equal) || !said(c, "rank 1 (host h) had different values in w2") {
 		t.Errorf("one flip on one of 3 ranks gave %v, %v and %q; want %v and a warning", got, err, c.Said(), want)
 	}
 	for n, diverges := range map[int]func(int) bool{2: func(step int) bool { return step == 2 }, 3: func(int) bool { return true }} {

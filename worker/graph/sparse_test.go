@@ -160,7 +160,7 @@ func TestSparseGradientRefuses(t *testing.T) {
 		taken := G.Must(Apply(op.Embedding{Sparse: true}, table, G.Must(G.Slice(words, nil, G.S(0)))))
 		return Net{Inputs: G.Nodes{words}, Params: childrenOf(table), Losses: G.Must(SquaredError(taken, words)), Outputs: taken}, nil
 	})
-	if err == nil || !strings.Contains(err.Error(), "it is sparse, which only a parameter's own may be") {
+	if err == nil || !strings.Contains(err.Error(), "it is sparse, and only the gradient of a parameter can be sparse") {
 		t.Errorf("of a table that is computed: %v", err)
 	}
 }

@@ -125,7 +125,7 @@ func TestHeadsAreWrittenInTheFilesOperatorSet(t *testing.T) {
 			}
 			net.Layer = nn.Sequential{f.Layer(), nn.LayerNorm{}}
 			_, err := export.Save(t.TempDir(), export.Trained{Net: net, Tensors: stepped(must(fed(net, 2)))})
-			if refused := err != nil && strings.Contains(err.Error(), "LayerNormalization of operator set 17"); refused != (set < 17) {
+			if refused := err != nil && strings.Contains(err.Error(), "LayerNormalization from operator set 17"); refused != (set < 17) {
 				t.Errorf("a layer norm in set %d: %v", set, err)
 			}
 		})

@@ -224,12 +224,12 @@ type whole struct{ worker.Model }
 func TestDivisionsThatAreRefused(t *testing.T) {
 	for want, change := range map[string]func(st *worker.State){
 		"Split 3 needs 3 ranks, and the job has 2: start it with -np 3": func(st *worker.State) { st.Split = 3 },
-		"Split is -1":                          func(st *worker.State) { st.Split = -1 },
-		"is not Splittable":                    func(st *worker.State) { st.Model, st.Validation = whole{st.Model}, worker.Validation{} },
-		"*optimizer.Pruned is not Divisible":   func(st *worker.State) { st.Optimizer = &optimizer.Pruned{} },
-		"combined with *optimizer.LAMB":        func(st *worker.State) { st.Optimizer = &optimizer.LAMB{} },
-		"Split 2 can't be combined with Shard": func(st *worker.State) { st.ShardOptimizer = true },
-		"Split 2 can't be combined with Wire":  func(st *worker.State) { st.Wire = kernels.BFloat16 },
+		"Split is -1":       func(st *worker.State) { st.Split = -1 },
+		"is not Splittable": func(st *worker.State) { st.Model, st.Validation = whole{st.Model}, worker.Validation{} },
+		"*optimizer.Pruned is not a ShardableOptimizer": func(st *worker.State) { st.Optimizer = &optimizer.Pruned{} },
+		"combined with *optimizer.LAMB":                 func(st *worker.State) { st.Optimizer = &optimizer.LAMB{} },
+		"Split 2 cannot be combined with Shard":         func(st *worker.State) { st.ShardOptimizer = true },
+		"Split 2 cannot be combined with Wire":          func(st *worker.State) { st.Wire = kernels.BFloat16 },
 	} {
 		p := &troupe{ranks: 2, steps: 1, net: poet(), state: func(st *worker.State) { st.Split = 2; change(st) }}
 		if err := p.run(); err == nil || !strings.Contains(err.Error(), want) || len(p.numbers) > 0 {

@@ -129,7 +129,7 @@ func (j *clickJob) at(events map[int]func(*seattest.Job)) {
 }
 
 func (j *clickJob) wentBack() bool {
-	return slices.ContainsFunc(j.Said(), func(line string) bool { return strings.Contains(line, "go back") })
+	return slices.ContainsFunc(j.Said(), func(line string) bool { return strings.Contains(line, "roll back") })
 }
 
 // follows runs j, and compares it with whole tables on one rank.

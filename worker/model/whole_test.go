@@ -254,9 +254,9 @@ func TestWhereTheWholeModelIsRefused(t *testing.T) {
 		inBody bool
 		call   func(s *worker.Session, m *model.Model) error
 	}{
-		{"within a loop over Steps", 0, true, func(s *worker.Session, _ *model.Model) error { return s.Save(path) }},
-		{"within a loop over Steps", 0, true, func(_ *worker.Session, m *model.Model) error { return m.Compile(1) }},
-		{"within a loop over Steps", 1, true, func(_ *worker.Session, m *model.Model) error { _, err := m.Forward(); return err }},
+		{"inside a loop over Steps", 0, true, func(s *worker.Session, _ *model.Model) error { return s.Save(path) }},
+		{"inside a loop over Steps", 0, true, func(_ *worker.Session, m *model.Model) error { return m.Compile(1) }},
+		{"inside a loop over Steps", 1, true, func(_ *worker.Session, m *model.Model) error { _, err := m.Forward(); return err }},
 		{"only rank 0 has", 1, false, func(_ *worker.Session, m *model.Model) error { _, _, err := m.Score(); return err }},
 		{"only rank 0 has", 1, false, func(s *worker.Session, _ *model.Model) error { s.Trained(); return nil }},
 		{own.Error(), 1, true, func(*worker.Session, *model.Model) error { return own }},

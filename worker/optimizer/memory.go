@@ -76,12 +76,12 @@ func (m *memory) begin(params, grads []worker.Tensor, rows []*worker.Rows) error
 	for i, n := range m.sizes {
 		if lazy(i, rows) {
 			if w := rows[i].Width; params[i].Data.Len() != n || w < 1 || n%w != 0 {
-				return fmt.Errorf("%s: %s has %d numbers and rows of %d in its gradient, Init was given %d", m.name, params[i].Name, params[i].Data.Len(), w, n)
+				return fmt.Errorf("%s: %s has %d elements and rows of %d in its gradient, Init was given %d", m.name, params[i].Name, params[i].Data.Len(), w, n)
 			}
 			continue
 		}
 		if params[i].Data.Len() != n || grads[i].Data.Len() != n {
-			return fmt.Errorf("%s: %s has %d numbers and its gradient %d, Init was given %d", m.name, params[i].Name, params[i].Data.Len(), grads[i].Data.Len(), n)
+			return fmt.Errorf("%s: %s has %d elements and its gradient %d, Init was given %d", m.name, params[i].Name, params[i].Data.Len(), grads[i].Data.Len(), n)
 		}
 	}
 	m.steps[0]++

@@ -54,7 +54,7 @@ func TestADividedModelSavesWhatOneRankDoes(t *testing.T) {
 		}
 		// It has no weights then, and must not save the untrained ones.
 		err := tunings[name].saveInParts(2, never, true)
-		if _, saved := os.Stat(never); err == nil || !strings.Contains(err.Error(), "within a loop over Steps") || saved == nil {
+		if _, saved := os.Stat(never); err == nil || !strings.Contains(err.Error(), "inside a loop over Steps") || saved == nil {
 			t.Errorf("%s: %v, want a refusal and no folder", name, err)
 		}
 	}

@@ -40,18 +40,18 @@ func TestAllDifferencesComeInOneError(t *testing.T) {
 	dir := edited(t, tiny("llama"), configFile,
 		`"num_hidden_layers": 2`, `"num_hidden_layers": 1`, `"intermediate_size": 24`, `"intermediate_size": 20`, `"attention_bias": false`, `"attention_bias": true`)
 	refused(t, failure(opened(t, dir).Net()),
-		"they lack model.layers.0.self_attn.q_proj.bias", "no place for model.layers.1.input_layernorm.weight", "and 4 more",
-		"model.layers.0.mlp.up_proj.weight is 24×16 and not 20×16")
+		"missing tensors: model.layers.0.self_attn.q_proj.bias", "unexpected tensors: model.layers.1.input_layernorm.weight", "and 4 more",
+		"model.layers.0.mlp.up_proj.weight has shape 24×16, want 20×16")
 }
 
 func TestWrongNets(t *testing.T) {
 	f := opened(t, tiny("gpt2"))
 	for want, l := range map[string]nn.LoRA{
-		"the Linear layers are called c_attn, c_proj, c_fc": {Rank: 2, Of: "q_proj"},
-		"no regular expression":                             {Rank: 2, Of: "*.c_attn"},
-		"want at least 1":                                   {},
-		"want a rank of at most 16":                         {Rank: 17},
-		"a Dropout from 0 to below 1":                       {Rank: 1, Dropout: 1},
+		"the Linear layers are named c_attn, c_proj, c_fc": {Rank: 2, Of: "q_proj"},
+		"invalid regular expression":                       {Rank: 2, Of: "*.c_attn"},
+		"want at least 1":                                  {},
+		"want a rank of at most 16":                        {Rank: 17},
+		"a Dropout in [0, 1)":                              {Rank: 1, Dropout: 1},
 	} {
 		refused(t, failure(f.Net(l)), want)
 	}

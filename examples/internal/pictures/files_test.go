@@ -31,7 +31,7 @@ func TestLoadRefuses(t *testing.T) {
 		"label":     {Files{images, labels, images, big}, "big: label 1 is 10, want 0 to 9"},
 		"swapped":   {Files{labels, images, images, labels}, "labels: has uint8 of shape [2], want images"},
 		"pixels":    {Files{images, labels, wide, labels}, "wide: images have 3 × 1 pixels, but those in " + images.Path + " have 2 × 1"},
-		"digest":    {Files{File{images.Path, strings.Repeat("0", 64)}, labels, images, labels}, "altered"},
+		"digest":    {Files{File{images.Path, strings.Repeat("0", 64)}, labels, images, labels}, "the file is corrupt"},
 		"not given": {Files{images, labels, images, File{}}, "nowhere"},
 		"as it was": {Files{images, labels, images, labels}, ""},
 	} {

@@ -27,6 +27,7 @@ import (
 // Messages just under a frame, just over a frame, and of several frames plus a remainder are reduced correctly,
 // whether or not the plan sends from the buffer that it reduces into.
 func TestDrivenSizes(t *testing.T) {
+	testsize.Long(t)
 	const piece = collective.PieceBytes / 4
 	for _, n := range []int{2, 3, 4} {
 		loopback().Run(t, n, func(t testing.TB, rank int, c *collective.Comm) {
@@ -45,6 +46,7 @@ func TestDrivenSizes(t *testing.T) {
 
 // A rank with blocking connections interoperates with ranks that use non-blocking flows.
 func TestDrivenBesideBlocking(t *testing.T) {
+	testsize.Long(t)
 	setup := collectivetest.Setup{Fabric: func(rank int) (transport.Fabric, error) {
 		c := tcp.Config{Job: "test", Version: "test", CRC32C: kernels.CRC32C}
 		if rank == 1 {

@@ -8,6 +8,7 @@ import (
 	"github.com/gorun-ml/gorun/collective/collectivetest"
 	"github.com/gorun-ml/gorun/collective/transport"
 	"github.com/gorun-ml/gorun/collective/transport/tcp"
+	"github.com/gorun-ml/gorun/internal/testsize"
 	"github.com/gorun-ml/gorun/kernels"
 )
 
@@ -24,6 +25,7 @@ func sockets(c tcp.Config) collectivetest.Setup {
 }
 
 func TestOverTCP(t *testing.T) {
+	testsize.Long(t)
 	testOver(t, loopback(), 2, 5)
 	t.Run("equal", func(t *testing.T) { testEqual(t, loopback(), 4) })
 	t.Run("mismatch", func(t *testing.T) { testMismatch(t, loopback(), []int{2, 4}) })

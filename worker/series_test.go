@@ -11,6 +11,7 @@ import (
 	"testing"
 
 	"github.com/gorun-ml/gorun/internal/control"
+	"github.com/gorun-ml/gorun/internal/testsize"
 )
 
 // trainLoops runs one loop for each sampler on two ranks, and kills a rank before step killAt. It
@@ -68,6 +69,7 @@ func TestEveryLoopTrains(t *testing.T) {
 }
 
 func TestAJobResumesInItsLoop(t *testing.T) {
+	testsize.Long(t)
 	a, b := Sampler{Samples: 40, Batch: 20, Epochs: 2, Seed: 1}, Sampler{Samples: 30, Batch: 10, Epochs: 1, Seed: 1}
 	longer, other := b, b
 	longer.Epochs, other.Batch = 2, 6

@@ -12,6 +12,7 @@ import (
 	"github.com/gorun-ml/gorun/collective"
 	"github.com/gorun-ml/gorun/collective/collectivetest"
 	"github.com/gorun-ml/gorun/internal/control"
+	"github.com/gorun-ml/gorun/internal/testsize"
 )
 
 // shardedOf3 enables optimizer sharding for jobs with 3 or more ranks.
@@ -54,6 +55,7 @@ func (all stops) at(step int, meddle func()) {
 // TestShardedFollowsWhole trains with sharded optimizer state, with and without losing ranks. The results must
 // match those of unsharded training, bit for bit if no rank is lost.
 func TestShardedFollowsWhole(t *testing.T) {
+	testsize.Long(t)
 	p := Sampler{Samples: 600, Batch: 20, Epochs: 6, Seed: 4} // 180 steps
 	lostAt := []int{40, 80, 120}
 	for _, size := range []int{1, 2, 3, 4, 7} {

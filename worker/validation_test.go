@@ -15,6 +15,7 @@ import (
 	"github.com/gorun-ml/gorun/collective/transport"
 	"github.com/gorun-ml/gorun/internal/approx"
 	"github.com/gorun-ml/gorun/internal/control"
+	"github.com/gorun-ml/gorun/internal/testsize"
 	"github.com/gorun-ml/gorun/kernels"
 )
 
@@ -94,6 +95,7 @@ func (j scripted) run(t *testing.T, reported map[int]bool) (result scriptedResul
 }
 
 func TestValidationsAreNeitherSkippedNorRepeated(t *testing.T) {
+	testsize.Long(t)
 	want, errs := scripted{victim: -1}.run(t, map[int]bool{})
 	if len(errs) > 0 || want.steps != 6*perEpoch || want.validated["script"] != 3 {
 		t.Fatalf("undisturbed: %+v, %v", want, errs)

@@ -21,6 +21,7 @@ import (
 // the engine makes of the bundle with the trained graph's outputs, for some of MNIST's test
 // images.
 func TestBundlesAnswerAsWasTrained(t *testing.T) {
+	testsize.Long(t)
 	train, test, err := digits.Files{}.Load()
 	if err != nil {
 		t.Fatal(err)

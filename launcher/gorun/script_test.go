@@ -38,8 +38,8 @@ func TestMain(m *testing.M) {
 var (
 	// shortScripts are quick, and together run most commands once.
 	shortScripts = []string{
-		"bundle", "doctor", "elastic", "gang", "generate", "help", "kube", "learn", "maxsteps", "mismatch", "ps",
-		"records", "resize", "serve", "signals", "topology", "train", "usage",
+		"bundle", "doctor", "elastic", "generate", "help", "kube", "learn", "maxsteps", "mismatch", "ps", "records", "serve",
+		"signals", "topology",
 	}
 	// raceScripts cover the state that the command's goroutines share.
 	raceScripts = []string{"agent", "detach", "elastic", "hosts", "pause", "resize", "siege", "steer", "stop", "train"}

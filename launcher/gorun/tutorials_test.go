@@ -80,8 +80,8 @@ go() {
 func TestTutorials(t *testing.T) {
 	for name, tut := range tutorials {
 		t.Run(name, func(t *testing.T) {
-			if testing.Short() && name != "readme" || testsize.Race {
-				t.Skip("builds and runs several jobs")
+			if testsize.Small() {
+				t.Skip("builds and runs several jobs: run make test-all")
 			}
 			for _, tool := range append(tut.tools, "bash") {
 				if _, err := exec.LookPath(tool); err != nil {

@@ -14,6 +14,7 @@ import (
 
 	"github.com/gorun-ml/gorun/internal/control"
 	"github.com/gorun-ml/gorun/internal/rendezvous"
+	"github.com/gorun-ml/gorun/internal/testsize"
 )
 
 var endingSchedules = flag.Int("endings", 2000, "play so many random schedules that end a job")
@@ -27,6 +28,7 @@ var endingSchedules = flag.Int("endings", 2000, "play so many random schedules t
 //
 // The job is the real state machine. Its ranks are models of package worker: see modelRank.
 func TestEndings(t *testing.T) {
+	testsize.Long(t)
 	seen := map[string]int{}
 	for k := range *endingSchedules {
 		seed := *seedFrom + uint64(k)

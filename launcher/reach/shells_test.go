@@ -7,6 +7,8 @@ import (
 	"strings"
 	"testing"
 	"time"
+
+	"github.com/gorun-ml/gorun/internal/testsize"
 )
 
 // shells lists login shells, each with the startup file that it reads even for a single command.
@@ -26,6 +28,7 @@ var shells = []struct{ name, rc, variable string }{
 // TestLoginShells starts an agent through each installed login shell, with and without a startup file that prints.
 // One argument contains the characters that are special to shells.
 func TestLoginShells(t *testing.T) {
+	testsize.Long(t)
 	s := newStage(t) // shared, so that gorun is uploaded once
 	for _, shell := range shells {
 		path, err := exec.LookPath(shell.name)

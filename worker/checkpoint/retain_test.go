@@ -10,6 +10,8 @@ import (
 	"sync"
 	"testing"
 	"time"
+
+	"github.com/gorun-ml/gorun/internal/testsize"
 )
 
 func TestRetainKeepsTheNewest(t *testing.T) {
@@ -195,6 +197,7 @@ func TestLeftovers(t *testing.T) {
 // Readers beside a writer that also removes what is old see whole checkpoints, never an
 // older one than before, and nothing damaged.
 func TestReadersBesideAWriter(t *testing.T) {
+	testsize.Long(t)
 	dir := t.TempDir()
 	mustWrite(t, dir, 1)
 	stop := make(chan struct{})

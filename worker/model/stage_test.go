@@ -11,6 +11,7 @@ import (
 	"github.com/gorun-ml/gorun/internal/approx"
 	"github.com/gorun-ml/gorun/internal/control"
 	"github.com/gorun-ml/gorun/internal/seat/seattest"
+	"github.com/gorun-ml/gorun/internal/testsize"
 	"github.com/gorun-ml/gorun/topology"
 	"github.com/gorun-ml/gorun/worker"
 	"github.com/gorun-ml/gorun/worker/nn"
@@ -101,6 +102,7 @@ func stagedJob(t *testing.T, job *seattest.Job, net nn.Net, st worker.State, fro
 }
 
 func TestStagesHaveTheLossOfOneRank(t *testing.T) {
+	testsize.Long(t)
 	for _, c := range []struct {
 		name            string
 		net             nn.Net

@@ -4,9 +4,12 @@ import (
 	"slices"
 	"strings"
 	"testing"
+
+	"github.com/gorun-ml/gorun/internal/testsize"
 )
 
 func TestFashionMNIST(t *testing.T) {
+	testsize.Long(t)
 	cache := t.TempDir()
 	t.Setenv("XDG_CACHE_HOME", cache)
 	t.Setenv("HOME", cache)

@@ -4,9 +4,12 @@ import (
 	"os"
 	"path/filepath"
 	"testing"
+
+	"github.com/gorun-ml/gorun/internal/testsize"
 )
 
 func TestMNISTIsKeptUnpacked(t *testing.T) {
+	testsize.Long(t)
 	cache := t.TempDir()
 	t.Setenv("XDG_CACHE_HOME", cache)
 	t.Setenv("HOME", cache)

@@ -168,6 +168,7 @@ func compare(t *testing.T, k *Tokenizer, digests []string) {
 }
 
 func TestFuzzedTextsAsHuggingFace(t *testing.T) {
+	testsize.Long(t)
 	for name, digests := range golden(t, "tiny.txt") {
 		t.Run(name, func(t *testing.T) { compare(t, tiny(t, name), digests) })
 	}

@@ -39,17 +39,17 @@ const (
 
 // Flags declares the flags.
 func (o *Options) Flags(fs *flag.FlagSet) {
-	fs.StringVar(&o.Sizes, "s", "4,1K,64K,1M,16M,64M", "comma-separated `SIZES` in bytes")
+	fs.StringVar(&o.Sizes, "s", "4,1K,64K,1M,16M,64M", "`SIZES` in bytes")
 	fs.Float64Var(&o.Seconds, "t", 1, "`SECONDS` to measure each size for")
-	fs.StringVar(&o.Name, "p", "gorun", "`NAME` to print in the first column")
-	fs.StringVar(&o.Transport, "transport", "", "`TRANSPORT` to use: auto, shm, tcp, or inproc, which runs\n"+
+	fs.StringVar(&o.Name, "p", "gorun", "`NAME` for the first column")
+	fs.StringVar(&o.Transport, "transport", "", "`TRANSPORT`: auto, shm, tcp, or inproc, which runs\n"+
 		"all ranks as goroutines of one process (default:\n$GORUN_TRANSPORT, else auto)")
-	fs.StringVar(&o.Alloc, "alloc", allocShared, "`KIND` of buffer: shared (memory that the ranks of a\nhost share) or slice (a Go slice)")
+	fs.StringVar(&o.Alloc, "alloc", allocShared, "`KIND` of buffer: shared (in shared memory) or slice\n(a Go slice)")
 	fs.StringVar(&o.Algorithm, "algorithm", "", "use the algorithm with this `NAME` for all sizes")
 	fs.BoolVar(&o.Encrypt, "encrypt", false, "encrypt TCP traffic")
 	fs.BoolVar(&o.Header, "header", false, "print the column names first")
 	fs.BoolVar(&o.JSON, "json", false, "print one JSON object per size instead of CSV")
-	fs.BoolVar(&o.Explain, "explain", false, "explain the choice of algorithm, show its predicted\ntime, and measure all other algorithms")
+	fs.BoolVar(&o.Explain, "explain", false, "explain the choice of algorithm, show its\npredicted time, and measure all other algorithms")
 	fs.IntVar(&o.Ranks, "ranks", 2, "run `N` goroutines if -transport inproc is used in a\nsingle process")
 }
 

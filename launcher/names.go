@@ -38,8 +38,9 @@ type destination struct {
 	err   error // the lookup error
 }
 
-// isHere reports whether name refers to the local host, whose addresses are in have. An alias with a nonstandard
-// port is a different system, such as a container whose port is published on this host.
+// isHere reports whether name, which resolved to p, refers to the local host. The slice have lists the local
+// addresses. An ssh alias with a nonstandard port counts as another host, because it may be a container whose port
+// is published on this one.
 func (p destination) isHere(name string, have []address.Address) bool {
 	alias := !strings.EqualFold(p.route.Host, name)
 	literal, err := netip.ParseAddr(p.route.Host)
@@ -86,9 +87,11 @@ func withoutUser(name string) string {
 	return name
 }
 
-// identify returns a copy of a host list in which entries for the same host are merged. The local host, whose
-// addresses are in have, gets the name in host. Any other host gets its first listed name. Two remote names are
-// only merged if both have been resolved in places.
+// identify returns a copy of a host list in which entries for the same host are merged. Entries for the local host
+// are renamed to the value of the host parameter. Any other host keeps its first listed name.
+//
+// The slice have lists the local addresses, and the map places holds the names resolved so far. Two remote names
+// are merged only if both are in that map.
 func identify(all []hosts.Host, host string, have []address.Address, places map[string]destination) []hosts.Host {
 	all = slices.Clone(all)
 	for i := range all {
@@ -108,8 +111,8 @@ func identify(all []hosts.Host, host string, have []address.Address, places map[
 	return hosts.Merge(all)
 }
 
-// Identify merges entries of a host list that refer to the same host. Entries for the local host are renamed to the
-// value of the host parameter. route returns the ssh destination of each other name.
+// Identify returns a copy of a host list in which entries for the same host are merged. The host parameter is the
+// name to use for the local host. The function route looks up the other names in the ssh configuration.
 func Identify(all []hosts.Host, host string, route func(string) Route) ([]hosts.Host, error) {
 	have, err := address.Own()
 	if err != nil {

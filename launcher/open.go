@@ -24,8 +24,10 @@ type endpoints struct {
 type eventSink func(job.Event) error
 
 // open connects engine e to broker b, starts serving the job's control plane, and sets the engine's dependencies.
-// From then on, the job's output is also stored in folder. role returns whether this process is the leader that
-// answers requests. ranks and users receive the events that come from ranks and from commands such as gorun stop.
+// From then on, the job's output is also stored in folder.
+//
+// The function role tells whether this process is the leader, which answers requests. Events from the job's ranks
+// go to the sink ranks. Events from commands such as gorun stop go to the sink users.
 func (l *launch) open(e *engine, b *broker, folder string, role func() control.Role, ranks, users eventSink) (_ *endpoints, err error) {
 	d := new(endpoints)
 	defer func() {

@@ -152,7 +152,8 @@ func ParseRanks(s string) (int, error) {
 	return n, nil
 }
 
-// checkpointing returns Checkpoint with defaults applied, as it is passed to ranks.
+// checkpointing returns the checkpoint settings that are passed to ranks: o.Checkpoint, with the default interval
+// filled in if the user set none.
 func (o *Options) checkpointing() control.Checkpointing {
 	c := o.Checkpoint
 	if c.Dir != "" && !o.EverySet && c.Every == 0 && c.Interval == 0 {
@@ -380,7 +381,8 @@ func (o Options) without(flag string) *Options {
 	return &o
 }
 
-// resume returns the command that resumes a run from its newest checkpoint. An empty run means the latest one.
+// resume returns the gorun command line that resumes the run with the given ID from its newest checkpoint. If the
+// ID is "", the command resumes the latest run.
 func (o *Options) resume(run string) string {
 	flag := "--resume"
 	if run != "" {

@@ -12,9 +12,9 @@ import (
 	"github.com/gorun-ml/gorun/internal/store"
 )
 
-// checkOutputs returns an error if --verdict or --output is not writable. Otherwise the problem would show late:
-// the verdict is written at the end, and a rank's log at its first line. --metrics is opened before the ranks
-// start.
+// checkOutputs returns an error if the path of --verdict or --output is not writable. Without this check the
+// problem would show late, because the verdict is written at the end of the job, and a rank's log file when the
+// rank first prints. --metrics needs no check, because that file is opened before the ranks start.
 func (l *launch) checkOutputs() error {
 	if l.Detach { // other hosts write them
 		return nil

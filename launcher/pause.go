@@ -91,7 +91,8 @@ func (f *spawner) agentsOf(members []string) (agents []string) {
 	return agents
 }
 
-// pause orders all remote agents to stop their ranks, and waits for acknowledgments from the agents in ranked.
+// pause orders all remote agents to suspend their ranks. It then waits up to pausedWithin for the listed agents,
+// those that have ranks, to acknowledge the order.
 func (c *remoteAgents) pause(ranked []string) {
 	c.orderAll(control.AgentOrder{Pause: true})
 	timer := time.NewTimer(pausedWithin)

@@ -111,9 +111,11 @@ func (s *recruiter) look(ctx context.Context, look func(context.Context) ([]host
 	}
 }
 
-// startBatch concurrently starts agents on the first hosts in found, as many as are needed for the wanted slots,
-// and returns the remaining hosts. It subtracts the slots gained from want.Slots. A slow host's slots still count
-// as wanted, because ranks on a departing host can't wait. The job releases any surplus.
+// startBatch concurrently starts agents on the first hosts in found, as many as are needed for want.Slots, and
+// returns the remaining hosts. It subtracts the slots that it gains from want.Slots.
+//
+// It waits at most recruitStagger. The slots of a slower host are not subtracted, so the caller tries other hosts
+// too. The hurry is for ranks that must move off a departing host. The job releases any surplus slots.
 func (s *recruiter) startBatch(ctx context.Context, found []hosts.Host, want *job.Recruiting) (rest []hosts.Host) {
 	ready := make(chan int, len(found)) // a host's slots; 0 if it could not be used
 	asked, slots := 0, want.Slots
@@ -149,8 +151,8 @@ func (s *recruiter) startBatch(ctx context.Context, found []hosts.Host, want *jo
 	return rest
 }
 
-// reserve reports whether an agent may be started on a host now, given its backoff. If so, further attempts on the
-// host are blocked until the method tried records the outcome.
+// reserve reports whether an agent may be started on a host now, given the host's backoff. If so, it blocks further
+// attempts on the host until recruiter.tried records the outcome.
 func (s *recruiter) reserve(host string) bool {
 	s.mu.Lock()
 	defer s.mu.Unlock()

@@ -40,8 +40,8 @@ type Reach struct {
 	Addr  func(host string) (string, error) // returns a host's address; if nil, the name is used
 	Route func(host string) Route           // returns where ssh connects to; nil if each host has only one name
 
-	// Components gives each host's component of a heterogeneous Slurm job. All is called once for each
-	// component. It is nil for other jobs.
+	// Components maps each host name to its component of a heterogeneous Slurm job, and is nil for other jobs. The
+	// function Reach.All is called once per component.
 	Components map[string]int
 
 	// Arrived returns the hosts that registered themselves with the launcher and have no job agent yet, and a
@@ -65,8 +65,8 @@ type Reach struct {
 	Agents string
 	// Roster returns the hosts that can currently run a replacement coordinator replica. It may be nil.
 	Roster func(ctx context.Context) ([]string, error)
-	// Census returns each cluster host's count of a job's coordinator processes and slots, by host name. It fails
-	// if any host doesn't respond. It is nil if Roster is nil.
+	// Census asks every host of the cluster how many coordinator processes and slots a job has there, and returns
+	// the answers by host name. It fails if any host doesn't respond. It is nil if Roster is nil.
 	Census func(ctx context.Context, job string) (map[string]Presence, error)
 	// Vacated waits until the job holds no slots on the given hosts. It is nil if slots are not tracked.
 	Vacated func(ctx context.Context, job string, hosts []string)
@@ -81,8 +81,9 @@ const (
 
 var errNoReach = errors.New("there is no way to start an agent on it")
 
-// sourced returns err with a note on where the host list came from, if err is a Refusal and the user didn't type
-// the list. A scheduler's variables may be left over from a finished job, or may have been passed into a container.
+// sourced extends err with the origin of the host list, if err is a Refusal and the user didn't type that list. The
+// list may be wrong, because a scheduler's variables can be left over from a finished job or be passed into a
+// container.
 func (l *launch) sourced(err error) error {
 	r, refused := err.(*Refusal)
 	if !refused || l.HostsFrom == "" || strings.Contains(r.Text, l.HostsFrom) {
@@ -296,8 +297,8 @@ func (c *remoteAgents) boot(ctx context.Context, names []string, l agentConfig) 
 	return slices.Concat(found...)
 }
 
-// listing returns the job list entry of an attached job on a cluster, and nil for other jobs. The cluster's agents
-// complete it with the name, broker and owner from the agentConfig.
+// listing returns the entry under which a cluster lists this job. It returns nil if the job is detached or doesn't
+// run on a cluster. The cluster's agents fill in the job's name, broker and owner from the agentConfig.
 func (l *launch) listing() *joblist.Entry {
 	if l.Reach.Agents == "" || l.Detach {
 		return nil

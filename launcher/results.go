@@ -122,8 +122,9 @@ func (l *launch) shareCheckpoints(hello map[string]control.AgentHello) error {
 	return nil
 }
 
-// share lets an agent's user write checkpoints that the owner can read. It returns why that is impossible, or "".
-// It only grants access to an empty directory, because anyone with the cluster's key can act as that user.
+// share sets up the checkpoint directory so that a.User, the user that an agent runs as, can write checkpoints that
+// the job's owner can read. It returns "" on success, and otherwise the reason for the failure. It grants access
+// only if the directory is empty, because anyone with the cluster's key can act as that user.
 func (p *folderProbe) share(a control.FolderAccess) (problem string) {
 	grant := words.Quote([]string{"setfacl", "-R", "-m", "u:" + a.User + ":rwX", p.Dir})
 	switch {

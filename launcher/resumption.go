@@ -80,8 +80,9 @@ func (r *Resumer) resume(ctx context.Context, a jobstore.Assessment, since time.
 	return l.detachQuietly(ctx)
 }
 
-// resize sets the number of ranks that a job resumes with. ranks is the number requested by gorun resize, or 0. An
-// elastic job starts on the free slots and grows later.
+// resize sets the number of ranks that a job resumes with. The ranks parameter is the size that the user requested
+// with gorun resize, or 0 if there was no request. An elastic job starts with as many ranks as there are free
+// slots, within its limits, and grows later.
 func (o *Options) resize(ranks int, free []hosts.Host) {
 	if !o.elastic() {
 		o.NP = cmp.Or(ranks, o.NP)
@@ -96,8 +97,9 @@ func (o *Options) resize(ranks int, free []hosts.Host) {
 	o.NP = max(o.MinNP, min(slots, o.MaxNP))
 }
 
-// chooseRun makes the job continue its own run. Plain --resume would take whichever run saved last. A job that has
-// saved nothing starts as it did the first time.
+// chooseRun makes a restarted job resume from the checkpoints that it wrote itself. Plain --resume would pick
+// whichever run last saved to the checkpoint directory, which may be another job's. A job that has saved nothing
+// starts as it did the first time.
 func (r *Resumer) chooseRun(ctx context.Context, l *launch) error {
 	run := l.resumed.Run
 	if run == "" { // a checkpoint may be newer than the record
@@ -133,7 +135,8 @@ func (l *launch) detachQuietly(ctx context.Context) error {
 	return err
 }
 
-// offer publishes the stored files to the new coordinator replicas.
+// offer makes the job's stored task, and the files that the task needs, available for the new coordinator replicas
+// to fetch.
 func (r *resumption) offer(agents *control.Agents) error {
 	agents.OfferBytes(r.task)
 	for _, path := range r.files {

@@ -171,9 +171,9 @@ func room(err error) string {
 	return ""
 }
 
-// means returns text such as " · over tcp · encrypted" for the first line of the job's output. The transport is
-// only shown for ranks that are expected to use the worker API. If shared memory turns out to be unavailable, the
-// ranks report that themselves.
+// means describes how the ranks communicate, for the first line of the job's output, as in " · over tcp ·
+// encrypted". It names the transport only if the ranks are expected to use the worker API. If shared memory later
+// turns out to be unavailable, the ranks report that themselves.
 func (l *launch) means() string {
 	means := ""
 	switch {

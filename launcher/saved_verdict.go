@@ -12,7 +12,8 @@ import (
 	"github.com/gorun-ml/gorun/launcher/job"
 )
 
-// savedPhrase matches the phrase that Session.Save, export and pretrained add to a job's last line.
+// savedPhrase matches a phrase such as "model saved to PATH, version 2" in a job's final summary line. Session.Save
+// and the packages export and pretrained add such phrases.
 var savedPhrase = regexp.MustCompile(`^((?:model|adapters) saved to )(.+?)(?:, version ([0-9]+))?$`)
 
 // warnings returns a line for each directory whose files remain on a remote host.
@@ -42,8 +43,9 @@ func (f *remoteFolder) stays() bool {
 	return f.State != control.FolderEmpty && f.State != control.FolderSent
 }
 
-// correct returns verdict v with the paths of saved models and files updated to their current locations. firstHost
-// is the host of rank 0. Files that were copied back are in dir on ownHost, the launcher's host.
+// correct returns the verdict v with the paths of saved models and files updated to where those files are now.
+// firstHost is the host of rank 0, and ownHost is the launcher's host. Files that were copied back to the
+// launcher's host are in the directory dir.
 func (r *remoteFolders) correct(v job.Verdict, firstHost, ownHost, dir string) job.Verdict {
 	r.mu.Lock()
 	defer r.mu.Unlock()

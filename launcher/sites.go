@@ -22,9 +22,11 @@ type sites struct {
 	places   map[string]destination // the names resolved so far
 }
 
-// list returns the hosts that the job may use, without duplicates, and places the ranks if all slot counts are
-// known. Only hosts that may get ranks are resolved. That can reveal duplicates and change the placement, so list
-// repeats until there are no new names.
+// list returns the hosts that the job may use, without duplicates. If all their slot counts are known, it also
+// places the ranks.
+//
+// It resolves only the names of hosts that may get ranks. Two names may turn out to be the same host, which can
+// move ranks to hosts that are not resolved yet. It therefore repeats until no new name needs resolving.
 func (l *launch) list() (*sites, error) {
 	s := &sites{listed: slices.Clone(l.Hosts), hello: map[string]control.AgentHello{}, places: map[string]destination{}}
 	if len(s.listed) == 0 {
@@ -122,8 +124,8 @@ func (l *launch) place(s *sites) (err error) {
 	return nil
 }
 
-// take limits the job's capacity on each host to the ranks placed there, plus as many free slots as the job needs
-// to grow to most ranks.
+// take sets how many slots the job claims on each host. It claims one for each rank placed there, plus enough free
+// slots overall to grow to the given maximum number of ranks.
 func (s *sites) take(most int) {
 	more := most - len(s.placed)
 	for i, slots := range s.capacity {

@@ -59,9 +59,10 @@ func (s *slurmJob) configure(config string) {
 // slurmEnding lists the job states in which Slurm kills processes after KillWait.
 var slurmEnding = []string{"COMPLETING", "CANCELLED", "TIMEOUT", "PREEMPTED", "DEADLINE", "NODE_FAIL", "FAILED", "OUT_OF_MEMORY", "REQUEUED", "PENDING"}
 
-// killsAt returns the deadline for gorun's ranks to exit after a signal at the given time. It returns the zero time
-// if there is no deadline or it is unknown. A signal to a job that is still running is only a warning, so the
-// deadline then depends on the job's end time.
+// killsAt returns the time by which the ranks must have exited, given that gorun received a signal at the given
+// time. If Slurm is already ending the job, its KillWait period counts from the signal. Otherwise the signal is
+// only a warning, and the period counts from the job's time limit. killsAt returns the zero time if there is no
+// deadline or it is unknown.
 func (s *slurmJob) killsAt(ctx context.Context, signalled time.Time) time.Time {
 	if s.killWait == 0 {
 		return time.Time{}

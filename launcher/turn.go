@@ -16,7 +16,8 @@ type Queue interface {
 	// Wait blocks until it is the job's turn. It returns the hosts with the slots that the job may take, and the
 	// hosts that may run a detached job's coordinator replicas. It calls say with status updates.
 	Wait(ctx context.Context, w Wanted, say func(string)) (free []hosts.Host, keep []string, err error)
-	// Outrun reports whether another job took the slots first. If so, the job keeps waiting.
+	// Outrun reports whether the job failed to start because the slots that Wait returned were gone: another job
+	// took them first, or their host was lost. If so, the job waits again.
 	Outrun() bool
 	// Leave gives up the job's place in the queue. It is idempotent.
 	Leave()
@@ -71,7 +72,8 @@ func (l *launch) leaveQueue() {
 	}
 }
 
-// spare returns the function that finds slots for a growing job.
+// spare returns the function that finds free slots for a job that only wants to grow: r.Spare, or r.Look if that is
+// nil.
 func (r Reach) spare() func(context.Context) ([]hosts.Host, error) {
 	if r.Spare != nil {
 		return r.Spare

@@ -5,8 +5,9 @@ import (
 	"strings"
 )
 
-// untidyLines match go build's errors for a module that is missing from go.mod or go.sum. Its own advice, go get,
-// fails for a module that is replaced by a directory, and names only one of many packages.
+// untidyLines match go build's errors for a module that is missing from go.mod or go.sum. They leave out the go get
+// command that go build suggests. That command fails for a module that is replaced by a directory, and it names
+// only one of possibly many missing packages.
 var untidyLines = []*regexp.Regexp{
 	regexp.MustCompile(`(missing go\.sum entry .*?)(?: \(imported by .*\))?; to add`),
 	regexp.MustCompile(`(no required module provides package \S+); to add`),

@@ -23,8 +23,8 @@ func (o *Options) ignored(v job.Verdict, idle bool) string {
 	return ""
 }
 
-// unused returns a line about the flags that had no effect on a job without worker.Run, or "". stepped reports
-// whether its ranks reported steps anyway.
+// unused returns a line that lists the flags that had no effect because the program never called worker.Run, or ""
+// if there are none. stepped is true if the ranks reported training steps even so.
 func (o *Options) unused(stepped bool) string {
 	var flags []string
 	for _, f := range []struct {

@@ -88,8 +88,9 @@ func (o *Options) checkObjects(address string, one bool) error {
 	return nil
 }
 
-// stage redirects outputs that are object store URLs to local files. A resumed job first downloads the existing
-// objects. A new job truncates them, as it would files.
+// stage redirects --metrics and --output to local files if they are object store URLs. The files are uploaded
+// later. A resumed job first downloads the existing objects. A new job discards their contents, as it would for
+// local files.
 func (l *launch) stage(ctx context.Context) error {
 	if store.IsAddress(l.Metrics) {
 		prefix, name := mirror.Split(l.Metrics)

@@ -44,9 +44,9 @@ func (e *engine) sendOn(n syscall.Signal) {
 // sameSignalWithin is the time within which Slurm is assumed to deliver one signal to all nodes.
 const sameSignalWithin = time.Second
 
-// sendOnHere forwards SIGUSR1 or SIGUSR2 to the ranks on this host, unless it just did. It is used when Slurm sent
-// the signal to the job steps, which reaches the ranks on all other hosts, but not to the batch script. It is
-// called with mu held.
+// sendOnHere forwards SIGUSR1 or SIGUSR2 to the ranks on this host only. It is for a signal that Slurm sent to the
+// job steps. Such a signal reaches the ranks on all other hosts, but not the batch script that runs the launcher.
+// It does nothing if the same signal was forwarded within sameSignalWithin. It is called with mu held.
 func (e *engine) sendOnHere(n syscall.Signal, now time.Time) {
 	if e.sentOn.signal == n && now.Sub(e.sentOn.at) < sameSignalWithin {
 		return

@@ -35,7 +35,7 @@ type viewKind struct {
 	variables  []string      // variables that it reads with l.viewVariable, also on coordinators; NAME* matches a prefix
 	everywhere bool          // every coordinator replica runs it, not only the leader
 	holds      time.Duration // how long it may buffer steps before writing them
-	// count returns the job's number of views of this kind. Most kinds use one(condition).
+	// count returns how many views of this kind the job has. For most kinds that is 0 or 1.
 	count func(l *launch) int
 	// check validates the settings on the launcher's host, before the program is built. It may complete l.Views.
 	check func(l *launch) error
@@ -72,8 +72,9 @@ func one(asked bool) int {
 	return 0
 }
 
-// viewVariable looks up an environment variable for a view (a dashboard or notifier), like os.LookupEnv. It prefers
-// the user's environment to that of a coordinator's host.
+// viewVariable looks up an environment variable for a view (a dashboard or notifier), like os.LookupEnv. It first
+// searches the variables copied from the user's environment. It then searches this process's own, which in a
+// coordinator replica come from that replica's host.
 func (l *launch) viewVariable(name string) (string, bool) {
 	if value, ok := lookIn(l.Views.Environ)(name); ok {
 		return value, true

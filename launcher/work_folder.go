@@ -21,8 +21,9 @@ const (
 	ranksFolder  = "work"      // where ranks run, on a host that lacks the launcher's working directory
 )
 
-// workFolder creates a directory for a job's files on this host, and cleans up after killed processes. remove
-// deletes the directory, except for files that ranks have saved in it.
+// workFolder creates a temporary directory for a job's files on this host. It first cleans up the directories that
+// killed gorun processes left behind. The returned function deletes the new directory, except for files that ranks
+// have saved in it.
 func workFolder(job string) (path string, remove func(), err error) {
 	sweep(os.TempDir())
 	if path, err = os.MkdirTemp("", "gorun-"+job+"-"); err != nil { // 0700
@@ -60,8 +61,8 @@ func sweep(dir string) {
 	}
 }
 
-// cleanFolder removes a job's directory. If ranks have saved files in it, only gorun's own files are removed. That
-// includes heldFile, so later sweeps skip the directory.
+// cleanFolder removes a job's temporary directory. If ranks have saved files in it, only gorun's own files are
+// removed. These include the lock file, heldFile, without which later cleanups skip the directory.
 func cleanFolder(folder string) {
 	if _, err := os.Lstat(filepath.Join(folder, ranksFolder)); errors.Is(err, fs.ErrNotExist) || !hasSavedFiles(folder) {
 		_ = os.RemoveAll(folder) // leftovers are in the system's temporary directory
@@ -94,13 +95,14 @@ func (s supplied) matches(info fs.FileInfo) bool {
 	return info.Size() == s.Bytes && info.ModTime().UnixNano() == s.Modified
 }
 
-// writeSupplied stores the list of supplied files, by their paths relative to folder. The list is on disk so that
-// another process can clean up if this one is killed.
+// writeSupplied stores the list of input files that gorun copied into folder, keyed by relative path. The list is
+// on disk so that another process can clean up if this one is killed.
 func writeSupplied(folder string, files map[string]supplied) error {
 	return disk.Replace(filepath.Join(folder, suppliedFile), func(w io.Writer) error { return gob.NewEncoder(w).Encode(files) })
 }
 
-// readSupplied returns what writeSupplied stored. Without that list, all files count as saved by ranks.
+// readSupplied returns the list of input files that gorun copied into folder, as stored by writeSupplied. It
+// returns nil if the list is unreadable, in which case all files in folder are assumed to be the ranks' output.
 func readSupplied(folder string) (files map[string]supplied) {
 	f, err := os.Open(filepath.Join(folder, suppliedFile))
 	if err != nil {
@@ -113,8 +115,9 @@ func readSupplied(folder string) (files map[string]supplied) {
 	return files
 }
 
-// walkSavedFiles calls visit for each file and link in folder that a rank has created or changed. name is
-// relative to folder. original is the digest that a changed file was supplied with.
+// walkSavedFiles calls visit for each file and link in folder that a rank has created or changed. The name passed
+// to visit is relative to folder. If the file is an input that gorun copied there, original is its digest from
+// before the change.
 func walkSavedFiles(folder string, visit func(name string, info fs.FileInfo, original string) error) error {
 	given := readSupplied(folder)
 	return filepath.WalkDir(folder, func(path string, entry fs.DirEntry, err error) error {

@@ -39,15 +39,16 @@ func (v workerEvents) Said(member, line string) error {
 	return v.post(job.Said{Member: member, Line: line})
 }
 
-// replicatedEvents extends workerEvents to a control.Recorder, for an engine in a coordinator replica.
+// replicatedEvents is the message handler of an engine in a coordinator replica. It adds the Recorded method to
+// workerEvents, so that it implements control.Recorder.
 type replicatedEvents struct {
 	workerEvents
 	e *engine
 }
 
-// Recorded returns a receipt that acknowledges the step reports already written to the metrics file and the views.
-// Ranks keep later reports, which another replica may need. ready is false until the job has begun and this replica
-// has caught up.
+// Recorded returns an acknowledgment of the step reports that have been written to the metrics file and to the
+// views, such as TensorBoard. Ranks keep all later reports, in case another coordinator replica needs them. The
+// ready result is false until the job has begun and this replica's state is up to date.
 func (v replicatedEvents) Recorded() (written control.Receipt, ready bool) {
 	v.e.mu.Lock()
 	defer v.e.mu.Unlock()

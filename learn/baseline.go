@@ -14,7 +14,8 @@ import (
 	"github.com/gorun-ml/gorun/serving/onnx"
 )
 
-// rowsPerParameter is the number of training rows per parameter above which a model is assumed not to overfit.
+// rowsPerParameter is a threshold for overfitting. A model is assumed not to overfit if it was trained on at least
+// this many rows per parameter.
 const rowsPerParameter = 10
 
 // input returns cells, a row-major matrix with width columns, as the input tensor of a model.
@@ -22,10 +23,12 @@ func input(cells []float32, width int) []serving.Tensor {
 	return []serving.Tensor{{Name: "input", Type: serving.FP32, Shape: []int{len(cells) / width, width}, Data: kernels.Of(cells).Bytes}}
 }
 
-// driftBaseline returns the drift baseline of m. Input distributions are measured on the table's rows. Output
-// distributions are too, unless m is large enough to overfit: it would then be more confident on those rows than on
-// any real traffic, which would look like drift. The outputs of such a model are measured on validation rows, or
-// are not monitored if there are none.
+// driftBaseline returns the distributions of m's inputs and outputs that a server compares live traffic with to
+// detect drift. Both are normally measured on training rows.
+//
+// A model that is large enough to overfit is more confident on its training rows than on any real traffic, which
+// would look like drift. The outputs of such a model are therefore measured on validation rows, or are not
+// monitored if there are none.
 func driftBaseline(m *onnx.Model, from *samples, p *bundle.Preprocessing) ([]baseline.Distribution, error) {
 	if len(from.rows) == 0 {
 		return nil, nil
@@ -77,9 +80,11 @@ func parameters(m *onnx.Model) (count int) {
 	return count
 }
 
-// measure runs the model e on the rows in cells and returns the distributions of its inputs and outputs for a drift
-// baseline, named after columns and classes. Categorical columns get no distribution, because the mean of their
-// indices is meaningless. Their counts are attached to the next distribution.
+// measure runs the model e on the rows in cells, and returns the distributions of its inputs and outputs for a
+// drift baseline. Each distribution is named after its column or class.
+//
+// A categorical column gets no distribution of its own, because the mean of category indices is meaningless. Its
+// category counts are stored in the Columns of the next distribution in the result.
 func measure(e serving.Model, cells []float32, p *bundle.Preprocessing) ([]baseline.Distribution, error) {
 	var batches [][]serving.Tensor
 	const batch = 16 // small, because preprocessing can make rows much wider

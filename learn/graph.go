@@ -27,8 +27,9 @@ func widthOf(values []onnx.Value) int {
 	return values[0].Shape[1].Size
 }
 
-// join combines a chain of models into one graph that outputs the last model's scores. Names are prefixed with the
-// model's position in the chain.
+// join combines a chain of models into one ONNX graph, in which each model's output is the next one's input. The
+// graph outputs the last model's scores. The names within each model's graph are prefixed with its position in the
+// chain.
 func join(columns int, chain []Model) (*onnx.Model, error) {
 	if len(chain) == 0 {
 		return nil, errors.New("there is no model to save: pass at least one")
@@ -83,9 +84,13 @@ func merged(sets []onnx.Set, m *onnx.Model) ([]onnx.Set, error) {
 	return sets, nil
 }
 
-// linked returns a copy of the ONNX graph scores, extended with nodes that apply link to turn the raw scores into
-// predictions. The outputs are "label" and "probabilities" for a classifier, "cluster" for clustering, "prediction"
-// for a single score of a target, and otherwise "components".
+// linked takes an ONNX graph that outputs raw scores, and returns a copy that applies the link function to turn
+// them into predictions. The copy's outputs are named:
+//
+//   - "label" and "probabilities" for a classifier
+//   - "cluster" for clustering
+//   - "prediction" for regression
+//   - "components" otherwise
 func linked(scores *onnx.Model, link Link, labels []string, targeted bool) (*onnx.Model, error) {
 	m := *scores
 	m.Nodes, m.Tensors = slices.Clone(m.Nodes), slices.Clone(m.Tensors)

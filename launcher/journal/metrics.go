@@ -60,7 +60,7 @@ type StepID struct {
 	step       int
 }
 
-// Compare orders steps by generation, then by number.
+// Compare orders steps by generation (a period with a fixed set of ranks), and then by step number.
 func (a StepID) Compare(b StepID) int {
 	switch {
 	case a.generation != b.generation:
@@ -90,9 +90,10 @@ const maxOpen = 4096
 // NewStepReports returns an empty StepReports.
 func NewStepReports() *StepReports { return &StepReports{open: map[StepID]*stepReport{}} }
 
-// Add records one rank's report and returns the steps that it closes, in order. A step is closed when all ranks of
-// its generation have reported it. Each rank's reports arrive in order, so older steps are then closed too. The
-// exception is a step whose ranks have all left the job: Add waits briefly for its reports.
+// Add records one rank's report and returns the metrics of the steps that it closes, in order. A step is closed
+// once all ranks that ran it have reported it. Older steps are closed along with it, because each rank's reports
+// arrive in order. That does not hold for an older step whose ranks have all left the job, so such a step is given
+// up to lateSeconds for its reports to arrive.
 func (l *StepReports) Add(r control.Report) []Metrics {
 	id := StepOf(r)
 	if id.Compare(l.last) <= 0 {
@@ -143,8 +144,8 @@ func (l *StepReports) Add(r control.Report) []Metrics {
 // broker.
 const lateSeconds = 3
 
-// awaits reports whether step t must be held back, because a step of an earlier generation has no reports yet and
-// they may still arrive.
+// awaits reports whether step t must stay open for now. It must if an earlier step, which ran before the set of
+// ranks changed, has no reports yet and they may still arrive.
 func (l *StepReports) awaits(t *stepReport) bool {
 	if l.last == (StepID{}) || t.id.generation == l.last.generation {
 		return false

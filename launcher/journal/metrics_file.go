@@ -139,7 +139,7 @@ func (m *MetricsFile) hold(steps []Metrics) {
 	m.held = slices.Delete(m.held, 0, max(len(m.held)-maxHeld, 0))
 }
 
-// Write queues steps for writing. It only returns the first error, because training continues regardless.
+// Write queues steps for writing. It returns a write error only once, because training continues regardless.
 func (m *MetricsFile) Write(steps []Metrics) error {
 	if m == nil {
 		return nil

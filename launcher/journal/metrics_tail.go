@@ -17,8 +17,9 @@ const (
 	lockEvery  = 5 * time.Millisecond
 )
 
-// A metricsTail appends to a metrics file. A replica may learn late that it has lost leadership, so two replicas
-// may briefly write concurrently. Each therefore locks the file and appends only the steps after its last line.
+// A metricsTail appends steps to a metrics file. Two coordinator replicas may briefly write concurrently, because
+// the old leader may learn late that it has been replaced. Each writer therefore locks the file, and appends only
+// the steps that are newer than the file's last line.
 type metricsTail struct {
 	f       *os.File
 	shared  bool    // other coordinator replicas may write too

@@ -11,7 +11,8 @@ func (o *Output) Note(line string) { o.Log.Info().Msg(line) }
 // Warn logs a problem that the job survives.
 func (o *Output) Warn(line string) { o.Log.Warn().Msg(line) }
 
-// Tell logs a message from the job's state machine, with its generation, host and rank as structured fields.
+// Tell logs a message from the job's state machine. The host, rank and generation (period with a fixed set of
+// ranks) that the message concerns become structured log fields.
 func (o *Output) Tell(n job.Note) {
 	e := o.Log.Info()
 	if n.Trouble {

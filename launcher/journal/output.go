@@ -367,7 +367,8 @@ func (o *Output) run() {
 	}
 }
 
-// write writes p. It only returns the first error, so that a closed pipe is reported once.
+// write writes p to the sink. After one write has failed, later failures return nil, so that a closed pipe is
+// reported only once.
 func (s *Sink) write(p []byte) error {
 	if s.failed {
 		_, _ = s.W.Write(p) // a full disk may have space again; the loss was already reported

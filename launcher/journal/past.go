@@ -78,7 +78,7 @@ func Replace(path string, data []byte) error {
 	return nil
 }
 
-// Shorten limits events to most entries, keeping the first event and the newest ones.
+// Shorten returns events cut down to the given maximum length. It keeps the first event and the newest ones.
 func Shorten(events []control.Event, most int) []control.Event {
 	if n := len(events); n > most {
 		return append(events[:1:1], events[n-most+1:]...)

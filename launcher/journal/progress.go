@@ -43,8 +43,8 @@ type Progress struct {
 // NewProgress returns a Progress for a job that starts at now.
 func NewProgress(now time.Time) *Progress { return &Progress{printedAt: now, none: true} }
 
-// Add records the next completed step. It returns a line to print permanently at the end of an epoch and, if plain
-// is set, every PlainEvery. Otherwise it returns "".
+// Add records the next completed step. It returns a progress line to print as ordinary output, or "" if none is
+// due. A line is due at the end of an epoch. If plain is set, one is also due at intervals of PlainEvery.
 func (p *Progress) Add(m Metrics, now time.Time, plain bool) (keep string) {
 	p.average(m)
 	if m.Epoch != p.epoch || m.Generation != p.generation || m.last.What != p.now.last.What {
@@ -76,7 +76,8 @@ func (p *Progress) Add(m Metrics, now time.Time, plain bool) (keep string) {
 	return p.Line() + p.named()
 }
 
-// average adds a step to its epoch's loss and values. Without epochs, the loss is the last step's.
+// average adds step m to the current epoch's running averages of the loss and the program's metrics. If the job has
+// no epochs, they cover only the latest step.
 func (p *Progress) average(m Metrics) {
 	if m.Epoch != p.epoch || m.Epoch == 0 || m.Step < p.now.Step {
 		p.losses, p.weight, p.values = 0, 0, nil

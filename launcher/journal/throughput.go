@@ -1,8 +1,8 @@
 package journal
 
-// Throughput measures how many samples a job trains on per second. It leaves out the first step of every
-// generation, which includes start-up or recovery, and steps that report no samples. It adds up the
-// durations that ranks report, so it does not depend on the hosts' clocks agreeing.
+// Throughput measures how many samples a job trains on per second. It leaves out steps that report no samples. It
+// also leaves out the first step of each generation (period with a fixed set of ranks), which includes start-up or
+// recovery. It adds up the durations that ranks report, so it does not depend on the hosts' clocks agreeing.
 //
 // The zero value is ready to use.
 type Throughput struct {

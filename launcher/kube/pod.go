@@ -82,7 +82,8 @@ func newWorkload(p Pod, component string, taken ...string) (w workload, err erro
 }
 
 // useAzureIdentity adds the label that AKS requires for workload identity, if the workload has a service account
-// and appears to run on Azure. gorun's flags are passed separately, because Pod holds only the program's arguments.
+// and appears to run on Azure. One sign of Azure is an Azure URL in the program's arguments or in gorun's own
+// flags. The caller passes those flags, because Pod does not hold them.
 func (w workload) useAzureIdentity(flags ...string) {
 	inAzure := func(arg string) bool { return strings.Contains(arg, "az://") || strings.Contains(arg, ".azurecr.io/") }
 	if w.Account != "" && (w.Spot == "aks" || slices.ContainsFunc(slices.Concat(flags, w.Args, w.Env, []string{w.Image}), inAzure)) {

@@ -29,7 +29,7 @@ type HostHealth struct {
 	Problems []string `json:"problems"`
 }
 
-// An Examination runs gorun with args on a host and returns its output.
+// An Examination is a function that checks a host's health. It runs gorun there with args and returns the output.
 type Examination func(ctx context.Context, host string, args []string) ([]byte, error)
 
 // ExamineHosts examines all hosts concurrently. It listens on bind while it does so, and each host checks that it

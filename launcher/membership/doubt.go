@@ -85,7 +85,7 @@ func (m *Membership) responds(ctx context.Context, s Sighting) bool {
 	}
 }
 
-// pings reports whether a host answers at least one of up to most pings.
+// pings sends up to the given number of pings to the host in s, and reports whether it answered any.
 func (m *Membership) pings(s Sighting, most int) bool {
 	addr, err := netip.ParseAddrPort(s.Addr)
 	if err != nil {
@@ -126,7 +126,8 @@ func (o *observer) doubted(s Sighting) bool {
 	return o.suspects[s.Host].Since.Equal(s.Since)
 }
 
-// confirmDeath reports the host as dead, unless there is newer news about it.
+// confirmDeath accepts s, a gossip report that a host is dead, and queues it as a membership change. It does
+// nothing if a newer report about that host has superseded s.
 func (o *observer) confirmDeath(s Sighting) {
 	o.mu.Lock()
 	defer o.mu.Unlock()

@@ -145,7 +145,8 @@ func (o *observer) others() []string {
 	return addrs
 }
 
-// near returns the other hosts that have answered a ping in time.
+// near returns the other live hosts that are close enough to be monitored by pings: each has answered at least one
+// ping before it timed out.
 func (o *observer) near() (all []Sighting) {
 	o.mu.Lock()
 	defer o.mu.Unlock()
@@ -168,7 +169,8 @@ func (o *observer) miss(s Sighting) {
 	}
 }
 
-// revive reports a host as alive again if this host had declared it dead for missing its probes (see miss).
+// revive announces that a host is alive again, if observer.miss had declared it dead for not answering this host's
+// probes.
 func (o *observer) revive(s Sighting) {
 	o.mu.Lock()
 	defer o.mu.Unlock()

@@ -221,7 +221,7 @@ func (a *Agent) Signal(member string, s syscall.Signal) {
 }
 
 // ending returns how a process ended. A SIGKILL that the agent didn't send is attributed to the OOM killer if the
-// cgroup has counted a kill.
+// cgroup has recorded an OOM kill since the process started.
 func (a *Agent) ending(p *process) job.Ending {
 	end := EndingOf(p.cmd.ProcessState)
 	if end.Signal == syscall.SIGKILL && !p.killed.Load() && a.memory.Claim(p.oomKills) {

@@ -130,8 +130,9 @@ func (s *Stream) endLine() {
 	s.pass()
 }
 
-// line appends one output line, the concatenation of a and b, to the pending output. If the end byte is not 0,
-// gorun has split the line, and adds that byte to the prefixed output but not to the raw output.
+// line appends one line, the concatenation of a and b, to both pending outputs: the raw one, and the one that has
+// rank prefixes. The parameter end is 0 if the rank terminated the line itself. Otherwise gorun is breaking the
+// line here, and end is the terminator, which is added only to the prefixed output.
 func (s *Stream) line(prefix string, a, b []byte, end byte) {
 	s.move()
 	if s.NoDump && s.Watch.outOfMemory() {

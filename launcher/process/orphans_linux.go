@@ -95,8 +95,9 @@ const (
 	orphans
 )
 
-// ownerOf uses a child's process group to determine who reaps it. Worker processes have their own groups, so their
-// orphans are never in this process's group, unlike most commands that this process starts.
+// ownerOf returns who must reap the child process pid, judging by its process group. A child in this process's own
+// group is taken to be a command that this process started. It can't be an orphan of a worker process, because
+// workers have their own groups.
 func ownerOf(pid int) owner {
 	group, session, ended := zombie(pid)
 	own, _ := unix.Getsid(0) // never fails for the caller

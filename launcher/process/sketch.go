@@ -22,7 +22,7 @@ type sketch struct {
 	ended  bool // no more sketches are emitted
 }
 
-// over resets the sketch at the end of a line.
+// over clears the state of a redrawn line, such as a progress bar, once that line has ended.
 func (k *sketch) over() { k.before, k.drawn, k.shown = nil, false, nil }
 
 func (k *sketch) end() {
@@ -45,7 +45,8 @@ func (s *Stream) redraw() {
 	s.partial = s.partial[:0]
 }
 
-// looks returns the current state of a redrawn line. It is empty if the line was erased or is an ordinary line.
+// looks returns the visible text of the line that the rank is redrawing, such as a progress bar. The result is
+// empty if the rank erased the line or is not redrawing it.
 func (s *Stream) looks() []byte {
 	if !s.sketch.drawn && !returned(s.partial) {
 		return nil

@@ -9,7 +9,8 @@ import (
 )
 
 const (
-	// tracebackLines is the number of lines after an exception beyond which it counts as handled.
+	// tracebackLines is the number of output lines that may follow a Python exception. If more follow, the program
+	// is assumed to have handled the exception.
 	tracebackLines = 200
 	// stderrTimeout limits the wait for the standard error of a process that has exited.
 	stderrTimeout = 500 * time.Millisecond

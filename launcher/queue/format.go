@@ -31,8 +31,8 @@ func (t Turn) String() string {
 	return s
 }
 
-// Late returns the error message for a queued job that did not start within bound, the --wait limit. The stands
-// parameter describes what the job is waiting for, as Turn.String does.
+// Late returns the error message for a queued job that did not start within its --wait limit. The string argument
+// describes what the job is still waiting for, in the form of Turn.String.
 func Late(bound time.Duration, stands string) string {
 	return fmt.Sprintf("the job did not start within the --wait limit of %s: it %s", words.Lasted(bound), stands)
 }

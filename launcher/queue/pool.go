@@ -75,8 +75,8 @@ func enter(all []Host, holds []Hold, uses []Use, tickets []Ticket) (entries []en
 	return entries, every
 }
 
-// add counts the slots that a queued job requests toward its user's share of every pool that overlaps the job's
-// own, so that users take turns.
+// add charges a queued job's requested slots to its user, in the job's pool of hosts and in every pool that
+// overlaps it. That moves the user's next job back in the queue, so that users take turns.
 func (all pools) add(e entry) {
 	for _, p := range all {
 		if p == e.of || p.overlaps(e.of) {

@@ -76,8 +76,9 @@ type Turn struct {
 	Now   bool           `json:"-"` // the reserved slots are enough to start
 }
 
-// Line sorts tickets into queue order and reserves free slots for them. Tickets are ordered by their user's share
-// of the matching hosts, smallest first, and then by longest wait. open holds the unreserved slots, in host order.
+// Line sorts the queued jobs' tickets into queue order and reserves free slots for them. Each job is compared by
+// its user's share of the hosts that the job can run on. The smallest share goes first, and ties go to the longest
+// wait. The second result lists the hosts that still have unreserved slots, in their original order.
 func Line(all []Host, holds []Hold, uses []Use, tickets []Ticket) (turns []Turn, open []Host) {
 	open = slices.Clone(all)
 	rest, pools := enter(all, holds, uses, tickets)

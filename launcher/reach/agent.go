@@ -173,8 +173,8 @@ func (a *Agent) watch() {
 	}()
 }
 
-// exited reports whether the process exited by itself. Its state is unknown if the launcher reaped it while
-// cleaning up processes that ranks left behind.
+// exited reports whether the process exited by itself, rather than from a signal. It returns false if that is
+// unknown, which happens if the launcher reaped the process while cleaning up processes that ranks left behind.
 func (a *Agent) exited() bool {
 	state := a.cmd.ProcessState
 	return state != nil && state.Exited()

@@ -98,7 +98,8 @@ func (a Arrival) hello() hello {
 	}
 }
 
-// refuses compares a node's hello with node 0's own, and returns the reason for rejecting the node, or nil.
+// refuses compares h, the hello message of a connecting node, with node 0's own hello. It returns the reason to
+// reject the node, or nil to accept it.
 func (own hello) refuses(h hello) *words.Refusal {
 	status, why := control.StatusDisagree, ""
 	switch {

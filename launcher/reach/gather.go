@@ -34,9 +34,9 @@ func (l *Lobby) Idle() (idle []hosts.Host, changed <-chan struct{}) {
 
 func (g *connectedNode) idle() bool { return g != nil && g.agent == nil && !g.leaving }
 
-// Gather waits until all nodes have connected, and returns those other than node 0. Once the callback enough
-// returns true for the connected nodes, it waits only briefly for the rest, because they can join later. It fails
-// if too few nodes have connected by the timeout, within.
+// Gather waits until all nodes have connected, and returns those other than node 0. The callback reports whether
+// the nodes connected so far are enough to start the job. Once they are, Gather waits only briefly for the rest,
+// which can join later. It fails if too few nodes connect within the given timeout.
 func (l *Lobby) Gather(ctx context.Context, within time.Duration, enough func(others []hosts.Host) bool) ([]hosts.Host, error) {
 	late, cancel := awake.WithTimeoutCause(context.Background(), within, nil)
 	defer cancel()

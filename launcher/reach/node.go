@@ -38,9 +38,10 @@ type Node struct {
 // Serve runs the node until the job ends. It returns nil if the job succeeded, and otherwise a words.Refusal with
 // the job's status.
 //
-// When leave is done, the ranks leave this node after a step that all ranks complete. When ctx is done, they are
-// killed. leave must be done whenever ctx is. A node that has left returns status 75, or nil if the platform does
-// not restart nodes.
+// The two contexts stop the node in different ways. Canceling the leave context is graceful: this node's ranks
+// leave the job after a step that all ranks complete. Canceling ctx kills them, and must cancel the leave context
+// too. If the node has left the job, the returned error has status 75, or is nil if the platform does not restart
+// nodes.
 func (n Node) Serve(ctx, leave context.Context) error {
 	for within, again := n.Start, false; ; within, again = n.Return, true {
 		l, answer, err := n.arrive(leave, within, again)

@@ -109,8 +109,9 @@ func (v slurm) component(n int) []string {
 // perNode lists the variables from which srun reads a job's per-node resource requests.
 var perNode = []string{"SLURM_MEM_PER_NODE", "SLURM_MEM_PER_CPU", "SLURM_MEM_PER_GPU", "SLURM_GPUS", "SLURM_GPUS_PER_NODE"}
 
-// ofComponent returns the environment for a step on component n of a heterogeneous job. Variables
-// without a suffix describe the first component, so the resources of component n take their place.
+// ofComponent returns the environment for a Slurm job step on component n of a heterogeneous job. Slurm gives each
+// component's resource variables a suffix, such as _HET_GROUP_1, and the variables without a suffix describe
+// component 0. ofComponent replaces the latter with the values for component n.
 func ofComponent(environ []string, n int) []string {
 	var kept, own []string
 	for _, kv := range environ {

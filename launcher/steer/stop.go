@@ -75,8 +75,9 @@ type waitSpec struct {
 	done   func(control.Event) bool // nil to wait for the job's end
 }
 
-// wait prints a job's events as they occur, until w.done matches one or the job ends. It returns nil in the first
-// case, and otherwise how the job ended, without printing that. r is the reply that subscribe returned.
+// wait prints a job's events as they occur, starting after r, the reply that subscribe returned. It returns nil as
+// soon as w.done matches an event. If the job ends first, it returns how the job ended and leaves it to the caller
+// to print that.
 func (f Found) wait(ctx context.Context, v *control.Visitor, r control.EventsReply, w waitSpec, stdout, stderr *os.File) (*control.End, error) {
 	o, err := journal.NewOutput(journal.NewSink(stdout), journal.NewSink(stderr), journal.Manner{})
 	if err != nil {

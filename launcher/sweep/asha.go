@@ -42,8 +42,8 @@ func (s *study) next() (event, bool) {
 	return event{}, false
 }
 
-// promotable returns the best paused trial that qualifies for promotion from the given ASHA rung, or nil. closed
-// means that no more trials can reach the rung, in which case its best trial always qualifies.
+// promotable returns the best paused trial that qualifies for promotion from the given ASHA rung, or nil. The
+// closed parameter is true if no more trials can reach the rung. The rung's best trial then always qualifies.
 func (s *study) promotable(rung int, closed bool) *trial {
 	all, places := s.standings(rung)
 	if closed {

@@ -51,8 +51,8 @@ func judge(v job.Verdict, c *curve, limit int) (outcome, event) {
 	return decided, e
 }
 
-// measure returns the event that records the final value of the metric, for a job that finished or paused after
-// limit epochs. The event marks the trial as failed if the metric is missing or not finite.
+// measure returns the event that records a trial's metric value when its job has finished or paused. limit is the
+// epoch at which the job was to pause. The event marks the trial as failed if the metric is missing or not finite.
 func measure(v job.Verdict, c *curve, limit int) event {
 	if v.OK {
 		limit = 0

@@ -53,8 +53,8 @@ func (s slots) take(n int) slots {
 	return taken
 }
 
-// share moves free slots from s to trials, round-robin. Each element of among holds one trial's slots, and grows
-// only on the hosts that it already uses. The parameter most limits each trial's total.
+// share deals the free slots in s out to trials, round-robin. Each element of the slice holds one trial's slots. A
+// trial gains slots only on the hosts that it already uses, and only up to the given maximum per trial.
 func (s slots) share(among []slots, most int) {
 	for dealt := true; dealt; {
 		dealt = false
@@ -68,8 +68,8 @@ func (s slots) share(among []slots, most int) {
 	}
 }
 
-// doubles reports whether the free slots s would suffice to double a trial's slots, own, on the same hosts and
-// within the given maximum.
+// doubles reports whether the free slots in s would let a trial grow to twice its own slots. The trial must stay on
+// the same hosts and within the given maximum.
 func (s slots) doubles(own slots, most int) bool {
 	grown := maps.Clone(own)
 	maps.Clone(s).share([]slots{grown}, most)

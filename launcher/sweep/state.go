@@ -36,8 +36,9 @@ type state struct {
 	file *os.File
 }
 
-// openState opens the state file in dir and replays its events into the empty study s. An earlier sweep in dir that
-// has no results is discarded if it failed or had a different plan, since the user has presumably fixed something.
+// openState opens the state file in dir and replays its events into the empty study s. If the file is from a sweep
+// that has no results yet, and that sweep failed or had a different plan, openState starts afresh instead. The user
+// has presumably fixed something since.
 func openState(dir string, s *study, digest string) (_ *state, err error) {
 	path := filepath.Join(dir, stateName)
 	entries, _ := os.ReadDir(dir) // the calls below report any error

@@ -54,9 +54,12 @@ func (s *study) promising(random *rand.Rand) point {
 	return chosen
 }
 
-// merit ranks the trials for TPE, best first, with failed trials last. It omits trials that have no result yet.
-// Values from different ASHA rungs are not comparable, so the first rung orders all trials, and each later rung
-// reorders its own trials among the positions that they occupy.
+// merit returns the trials in order for TPE, best first, with failed trials last. It omits trials that have no
+// result yet.
+//
+// Values from different ASHA rungs are not comparable. So all trials are first sorted by their values at the first
+// rung. Then, for each later rung, the trials that reached it are sorted among themselves by their values there,
+// while the other trials keep their positions.
 func (s *study) merit() []*trial {
 	order, _ := s.standings(0)
 	for rung := 1; rung < len(s.rungs); rung++ {

@@ -21,8 +21,9 @@ type process struct {
 // clock.
 func (p *process) at(seconds float64) int64 { return p.began + micros(seconds) }
 
-// until returns the time at which an unfinished operation is drawn as ending: the start of the next operation on
-// its lane or of the next generation, or else the time of the record.
+// until returns the end time to draw for an operation that never finished. That is the start of the next operation
+// on the same lane (a sequence of collectives), or of the first operation after the set of ranks changed. If there
+// is neither, it is the time at which the flight record was taken.
 func (p *process) until(o control.FlightOperation) float64 {
 	for _, later := range p.operations {
 		if later.Generation > o.Generation || later.Generation == o.Generation && later.Group == o.Group && later.Lane == o.Lane && later.Seq > o.Seq {
@@ -136,9 +137,11 @@ func hasMet(clock []*process, placed map[syncPoint]syncTimes) bool {
 	return false
 }
 
-// offset returns the microseconds by which to shift one host's clock to align it with the hosts that are already
-// placed. The maps hold the times of all-reduces on each side. The offset is 0 if no all-reduce appears to end
-// before all ranks have started it. Otherwise it makes the median all-reduce end at the same time on both clocks.
+// offset returns the microseconds by which to shift one host's clock to match the hosts that are already aligned.
+// The first map holds the all-reduce times on that host, and the second those on the aligned hosts.
+//
+// No all-reduce can end before all ranks have started it. If the clocks already agree with that rule, the offset is
+// 0. Otherwise it is based on the median difference between an all-reduce's end times on the two clocks.
 func offset(own, placed map[syncPoint]syncTimes) int64 {
 	least, most := int64(math.MinInt64), int64(math.MaxInt64)
 	var apart []int64

@@ -29,7 +29,8 @@ type Job struct {
 	// Asked and Answered bound the time at which the records were taken, in Unix seconds on the job's clock. They
 	// are 0 if unknown.
 	Asked, Answered float64
-	// Left reports that the ranks wrote the records after a failure, rather than on request.
+	// Left is true if the ranks left the flight records on disk after a failure, and false if they sent them on
+	// request.
 	Left bool
 }
 
@@ -68,7 +69,7 @@ type builder struct {
 	summary  Summary
 }
 
-// jobProcess is the process ID of the job-level tracks. The ranks have the following IDs.
+// jobProcess is the process ID in the trace of the job-level tracks. The ranks are numbered from jobProcess+1.
 const jobProcess = 1
 
 // Write writes the timeline of j to w in the Chrome trace event format, and returns a summary of the ranks and

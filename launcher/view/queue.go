@@ -104,8 +104,9 @@ func (q *queue) written(m job.Mark) {
 	q.mark = q.mark.Max(m)
 }
 
-// shown returns the position up to which the view has written the job's steps and events, for sending to other
-// coordinator replicas. The position never covers an event that is still queued.
+// shown returns a mark that names the newest step and event that the view has written. The mark is sent to the
+// other coordinator replicas, which discard everything up to it. Its event time is therefore always before that of
+// any event that is still queued.
 func (q *queue) shown() job.Mark {
 	q.mu.Lock()
 	defer q.mu.Unlock()

@@ -31,6 +31,9 @@ type Source struct {
 //	          ┌► queue ─► pump ─► view        the leader, or the launcher of an attached job
 //	engine ───┤
 //	          └► queue ◄─ marks               another coordinator replica, until it becomes leader
+//
+// A pump is the goroutine that feeds one view from its queue. Marks say how far the leader's views have got, so
+// that the other replicas can discard that part of their queues.
 type Set struct {
 	feeds []*feed
 
@@ -170,9 +173,9 @@ func (s *Set) Shown(marks map[string]job.Mark) {
 	}
 }
 
-// Receipt adjusts r, the acknowledgment that tells ranks which step reports they may discard. The result makes
-// ranks also retain the reports of steps that a view has not written yet, because other coordinator replicas may
-// have missed them.
+// Receipt takes r, an acknowledgment that lets ranks discard their step reports up to some step. It returns r
+// lowered, if necessary, to a step that all leader-only views have written. Ranks must keep the later reports,
+// because the other coordinator replicas may have missed them.
 func (s *Set) Receipt(r control.Receipt) control.Receipt {
 	if s == nil {
 		return r

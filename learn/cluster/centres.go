@@ -77,16 +77,17 @@ func (c *centres) scores(t *matrix.Thread, b *table.Block) []float32 {
 	return scores
 }
 
-// rounding returns a bound on the error of a squared distance that is derived from a float32 score (see
-// centres.scores), relative to the sum of the squared norms of the row and the center. The bound holds for a dot
-// product of this many terms, summed in any order.
+// rounding returns a bound on the relative rounding error of a squared distance that is derived from a float32
+// score (see centres.scores). The absolute error is at most the result times ‖row‖² + ‖center‖². The bound holds
+// for a dot product with the given number of terms, summed in any order.
 func rounding(terms int) float64 { return float64(terms+8) * 0x1p-23 }
 
 // underflow bounds the absolute error that float32 underflow in a dot product adds to a squared distance.
 const underflow = 1e-36
 
-// estimate returns the squared distance from a row of b to a center. It derives the distance from the row's score
-// for that center and its squared norm, square, unless the rounding error would be significant.
+// estimate returns the squared distance from a row of b to a center. The parameter square is the row's squared
+// norm, and score is its result from centres.scores for that center. The distance is normally square − 2·score, but
+// is computed directly if the rounding error of that formula would be significant.
 func (c *centres) estimate(b *table.Block, row, centre int, square float64, terms int, score float32) float64 {
 	if far := square - 2*float64(score); far > 4*rounding(terms)*(square+c.squares[centre])+underflow {
 		return far
@@ -94,9 +95,10 @@ func (c *centres) estimate(b *table.Block, row, centre int, square float64, term
 	return c.distance(b, row, centre)
 }
 
-// nearest returns the center closest to a row whose squared norm is square. Ties go to the first. Every other
-// center is at least margin farther away. Exact distances are computed only for centers whose scores are within
-// rounding error of the best.
+// nearest returns the index of the center that is closest to a row of b, the lowest in case of a tie. It also
+// returns a margin: every other center is at least that much farther away. The parameter square is the row's
+// squared norm. Exact distances are computed only for centers whose float32 scores are within rounding error of the
+// best.
 func (c *centres) nearest(b *table.Block, row int, square float64, terms int, scores []float32) (centre int, margin float64) {
 	slack := rounding(terms)
 	base := (1-slack)*square - underflow

@@ -16,8 +16,9 @@ const (
 	localIterations = 30
 )
 
-// around returns a local space whose only rows are those of b, a block that is replicated on every rank. Clustering
-// it needs no communication. The weights of b must add up to the total weight of s.
+// around returns a space (a set of rows to cluster) that consists only of the rows of b. Every rank must pass the
+// same b, so that the result can be clustered locally, without communication. The weights of b must add up to the
+// total weight of s.
 func (s *space) around(b table.Block) *space {
 	rows := *s.Rows
 	rows.Blocks = []table.Block{b}
@@ -40,9 +41,10 @@ func (s *space) around(b table.Block) *space {
 	return local
 }
 
-// best runs k-means several times on s, a local space that holds the k-means|| candidates, and returns the centers
-// with the lowest inertia. All runs together cost about as much as a few iterations over a table with tableValues
-// values.
+// best runs k-means several times on the rows of s, and returns the centers with the lowest inertia. The rows are
+// the candidates that k-means|| sampled, of which every rank has a copy. tableValues is the number of stored values
+// in the full table. It limits the number of runs, so that together they cost about as much as a few iterations
+// over that table.
 func (s *space) best(k int, tableValues float64, random *rand.Rand) (best []float32, err error) {
 	b := &s.Blocks[0]
 	values := float64(len(b.Dense) + len(b.Values))

@@ -17,8 +17,8 @@ type member struct {
 	margin  float32 // every other center is at least this much farther away
 }
 
-// lloyd runs Lloyd's algorithm. None of it needs checkpointing: a lloyd rebuilt from the centers alone gives
-// bit-identical results.
+// lloyd holds the working state of Lloyd's k-means algorithm. Only the centers need to be checkpointed, because a
+// lloyd that is rebuilt from them gives bit-identical results.
 type lloyd struct {
 	*space
 	centres centres
@@ -42,12 +42,12 @@ func newLloyd(s *space, first []float32) *lloyd {
 	return l
 }
 
-// caution is the fraction by which each row's distance margin (see member) is reduced, to allow for rounding error
-// in the margin itself.
+// caution is a safety factor for rounding error. Each update of a row's margin, the extra distance to its
+// second-nearest center (see member), also shrinks the margin by this fraction.
 const caution = 1e-6
 
-// assign assigns each row of a block to its nearest center and updates the per-cluster sums. It skips rows whose
-// margin proves that their cluster hasn't changed.
+// assign assigns each row of a block to its nearest center and updates the per-cluster sums. It skips a row if the
+// centers have moved too little for its nearest center to change (see member.margin).
 func (l *lloyd) assign(t *matrix.Thread, block int) {
 	b, members, k := &l.Blocks[block], l.members[block], l.centres.k
 	var room [table.BlockRows]int32
@@ -82,7 +82,7 @@ func (l *lloyd) assign(t *matrix.Thread, block int) {
 	}
 }
 
-// take replaces the contents of the destination block with the given rows of b, and returns that block.
+// take copies the given rows of b into its first argument, replacing that block's contents, and returns that block.
 func (s *space) take(to, b *table.Block, rows []int32) *table.Block {
 	empty(to, matrix.Sparse(b))
 	for _, i := range rows {
@@ -111,8 +111,9 @@ func extend(b *table.Block, index []int32, values []float32, weight float64) {
 	b.Starts = append(b.Starts, int32(len(b.Index)))
 }
 
-// iterate assigns all rows and updates the centers. It returns the sum of the centers' squared shifts and the
-// inertia after the update. It is collective unless the space is local.
+// iterate runs one k-means iteration: it assigns all rows to clusters and updates the centers. It returns the sum
+// of the squared distances that the centers moved, and the inertia after the update. It is collective, unless every
+// rank holds all the rows (space.local).
 func (l *lloyd) iterate() (moved, inertia float64, err error) {
 	if err := l.Each(l.sums.Threads, l.assign); err != nil {
 		return 0, 0, err

@@ -25,8 +25,8 @@ func (s *space) pick(b *table.Block, row int, distance float64) pick {
 	return pick{Row: b.First + row, Distance: distance, Index: slices.Clone(index), Values: slices.Clone(values)}
 }
 
-// spread writes a row in dense form to the destination slice. The row is given as index and values, and index is
-// empty if it is already dense.
+// spread writes a row in dense form to its first argument. A sparse row is given as column indices and values. For
+// a dense row, index is empty.
 func (s *space) spread(to []float32, index []int32, values []float32) {
 	if len(index) < len(values) {
 		copy(to, values)

@@ -13,8 +13,9 @@ import (
 // rounds is the number of sampling rounds of k-means||. More are run if there are still too few candidates.
 const rounds = 5
 
-// mostMeans is the largest candidates × columns for which k-means|| replaces each candidate of a sparse table with
-// the dense mean of its nearest rows. The means also must not have more than 16 times as many values as the table.
+// mostMeans limits the memory that k-means|| uses for a sparse table. Its candidate centers are normally replaced
+// by the means of their nearest rows, and those means are dense. That step is skipped if candidates × columns
+// exceeds mostMeans, or 16 times the number of values stored in the table.
 const mostMeans = 1 << 25
 
 // sampler holds the state of k-means||. Each round samples rows with a probability proportional to their squared
@@ -120,9 +121,10 @@ func (w *sampler) admit(fresh []pick) (float64, error) {
 	return totals[0], nil
 }
 
-// summary returns the candidates as rows replicated on every rank, each weighted by the rows that are nearest to
-// it. A candidate is replaced by the mean of those rows, which represents them better, unless dense means of sparse
-// rows would take too much memory.
+// summary returns the k-means|| candidates as a small weighted set of rows, of which every rank has a copy. A
+// candidate's weight is the total weight of the table rows that are nearest to it. Each candidate is also replaced
+// by the mean of those rows, which represents them better. That is skipped for a sparse table if the dense means
+// would take too much memory.
 func (w *sampler) summary() (*space, error) {
 	d, sparse := w.Columns, w.Table.Sparse() && float64(len(w.candidates)*w.Columns) > min(mostMeans, 16*w.values())
 	width := d + 1

@@ -17,8 +17,9 @@ type space struct {
 	scale    []float64 // fixed-point scale for each column's weighted values, followed by the scale for weights
 }
 
-// newSpace returns the space for clustering rows. It chooses each column's fixed-point scale so that, by the
-// Cauchy-Schwarz inequality, no sum of its values exceeds 2⁶¹.
+// newSpace prepares rows for clustering, given their column statistics m. Cluster sums are accumulated as integers,
+// so it chooses a fixed-point scale for each column. By the Cauchy-Schwarz inequality, no sum of a column's scaled
+// values then exceeds 2⁶¹.
 func newSpace(rows *matrix.Rows, m matrix.Moments) *space {
 	d := rows.Columns
 	s := &space{Rows: rows, weight: m.Weight, scale: make([]float64, d+1)}
@@ -36,8 +37,9 @@ func newSpace(rows *matrix.Rows, m matrix.Moments) *space {
 	return s
 }
 
-// add adds sign × row to a cluster's sums: one per column, followed by the weight. Integer sums are independent of
-// order, and subtracting a row exactly undoes adding it.
+// add adds a weighted row of b to a cluster's sums if sign is 1, and subtracts it if sign is −1. Each cluster has
+// one sum per column, followed by the sum of its weights. The sums are integers, so they don't depend on the order
+// of the rows, and subtracting a row exactly undoes adding it.
 func (s *space) add(sums []int64, cluster int, b *table.Block, row int, sign float64) {
 	d, w := s.Columns, sign*matrix.Weight(b, row)
 	to := sums[cluster*(d+1):][:d+1]
@@ -55,7 +57,8 @@ func (s *space) add(sums []int64, cluster int, b *table.Block, row int, sign flo
 	}
 }
 
-// mean returns a cluster's weight and the squared length of its mean, which it writes to centre unless the weight is 0.
+// mean computes a cluster's mean from sums and writes it to centre. It returns the cluster's weight and the squared
+// norm of the mean. If the weight is 0, centre is left unchanged.
 func (s *space) mean(sums []int64, cluster int, centre []float32) (weight, square float64) {
 	d := s.Columns
 	from := sums[cluster*(d+1):][:d+1]

@@ -60,8 +60,8 @@ func (e *Encoder) takes(t *table.Table) error {
 	return nil
 }
 
-// encode writes the preprocessed features of r to row i of out. fold selects the means for target encoding: the
-// row's fold, or Options.Folds for the means of all training rows.
+// encode writes the preprocessed features of r to row i of out. For target encoding, it uses the category means
+// that leave out the given fold. If fold equals Options.Folds, it uses the means of all training rows.
 func (e *Encoder) encode(r *row, fold int, out *table.Block, i int) {
 	put := func(column int, x float32) {
 		if !e.sparse {

@@ -45,8 +45,8 @@ type rule struct {
 	*coding // nil for numeric columns and for method Keep
 }
 
-// coding maps a categorical column to its output columns, by one-hot, hash or target encoding. It is indexed by
-// level: the index of a cell's category, or the number of categories if the cell is missing.
+// coding maps a categorical column to its output columns, by one-hot, hash or target encoding. Its lookup tables
+// have one entry per level. There is a level for each category, in order, and a last one for missing values.
 type coding struct {
 	names []string // output column names
 	slots []int32  // for OneHot and Hash: per level, the output column that is 1, or -1

@@ -29,8 +29,9 @@ func (f *fitter) classes() (count int, of func(target float32) int, err error) {
 	return bins.Counts[0], func(y float32) int { return int(bins.Bin(0, y)) }, nil
 }
 
-// informations returns the mutual information of each column with the target. It sums the weight of each class in
-// each bin or category group of each column. The first record of sums (see tally) covers all rows.
+// informations returns the mutual information of each column with the target. One pass builds a weighted
+// contingency table for every column. Each bin of a numeric column, or group of categories, has one record of sums
+// (see tally) with the weight of each class. Record 0 holds the class weights of the whole table.
 func (f *fitter) informations() ([]float64, error) {
 	classes, classOf, err := f.classes()
 	if err != nil {
@@ -79,8 +80,8 @@ func (f *fitter) informations() ([]float64, error) {
 }
 
 // information returns the mutual information between a column and the target. joint is their weighted contingency
-// table, with one record per bin and one element per class, and all holds the total weight of each class. The
-// result excludes the bias expected by chance, about (records − 1)(classes − 1) / 2·rows (Miller 1955).
+// table, stored bin by bin with one element per class. The slice all holds the total weight of each class. The bias
+// expected by chance, about (bins − 1)(classes − 1) / (2·rows), is subtracted from the result (Miller 1955).
 func information(joint, all []float64, rows int) float64 {
 	total, classes := occupied(all)
 	sum, records := 0.0, 0

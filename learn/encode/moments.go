@@ -7,9 +7,11 @@ import (
 	"github.com/gorun-ml/gorun/worker"
 )
 
-// unit is an affine map from a column's range into [-1, 1], close to 0. Exact sums share one fixed-point scale, so
-// without this map a column of large values, such as nanoseconds, would make a column of small fractions lose
-// precision. Zeros stay zeros, so sparse rows can skip them.
+// unit normalizes a column's values into [-1, 1] by subtracting shift and dividing by size. A column that contains
+// 0 is not shifted, so sparse rows can still skip their zeros.
+//
+// Columns are normalized because their exact sums share one fixed-point scale. Otherwise a column of large values,
+// such as nanoseconds, would make a column of small fractions lose precision.
 type unit struct{ shift, size, per float64 }
 
 func unitOf(c table.Column) unit {
@@ -26,8 +28,8 @@ func (u unit) of(x float64) float64 { return (x - u.shift) * u.per }
 // moment holds the weight, mean and variance of the non-missing values of a numeric column.
 type moment struct{ weight, mean, variance float64 }
 
-// moment returns a column's mean and variance in its original units, given the total weight and the weighted sums
-// of the values that u mapped and of their squares.
+// moment returns a column's mean and variance in its original units. The arguments are the total weight, Σ weight·x
+// and Σ weight·x², where x is a value that has been normalized by u.
 func (u unit) moment(weight, sum, squares float64) moment {
 	if weight <= 0 {
 		return moment{}
@@ -42,8 +44,9 @@ func (u unit) moment(weight, sum, squares float64) moment {
 
 // measure computes the moments of all numeric columns and the counts of all categories.
 //
-// A numeric column has one record: the weight of its missing values and the two sums for its moment. A categorical
-// column has one record per level: its weight and row count. The last record is for the target.
+// The sums are laid out as records of three numbers (see tally). A numeric column has one record: the weight of its
+// missing values, and the weighted sums of its values and of their squares. A categorical column has a record for
+// each category and one for missing values, each with a weight and a row count. The last record is for the target.
 func (f *fitter) measure() error {
 	const width = 3
 	columns := f.t.Columns()

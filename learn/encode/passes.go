@@ -27,9 +27,9 @@ type fitter struct {
 	weights [][]float64 // per categorical column, the weight of each level
 }
 
-// kept returns the n values of the statistic that what names. If the session's checkpointed state holds them, as it
-// does after a recovery, they are not recomputed. Otherwise kept calls find and stores the result in a session
-// step.
+// kept returns a statistic of n values, identified by the string argument. If the session's checkpointed state
+// already holds the statistic, as it does after a recovery, it is not recomputed. Otherwise kept computes it by
+// calling find, and adds it to that state in one session step.
 func (f *fitter) kept(what string, n int, find func() ([]float64, error)) ([]float64, error) {
 	f.passes++
 	name := f.name + "-" + what
@@ -58,8 +58,9 @@ func (f *fitter) kept(what string, n int, find func() ([]float64, error)) ([]flo
 	})
 }
 
-// tally accumulates sums over one block of rows. The sums form records of width elements each, such as one record
-// per category. Its cost is proportional to the number of records that the block touches.
+// tally accumulates sums over one block of table rows. The sums are grouped into records of equal width, such as
+// one record per category. It tracks which records were added to, so that merging and clearing it costs time only
+// for those.
 type tally struct {
 	width   int
 	sums    []float64
@@ -67,7 +68,7 @@ type tally struct {
 	touched []int
 }
 
-// at returns the sums of record i for the caller to add to, and marks the record as touched.
+// at returns the sums of record i for the caller to add to. It adds i to t.touched, the list of records in use.
 func (t *tally) at(i int) []float64 {
 	if !t.marked[i] {
 		t.marked[i], t.touched = true, append(t.touched, i)
@@ -75,8 +76,9 @@ func (t *tally) at(i int) []float64 {
 	return t.sums[i*t.width:][:t.width]
 }
 
-// pass makes one pass over the table, in which count adds each row to a tally of records × width sums. It returns
-// the totals over all ranks. what describes the pass in error messages.
+// pass makes one pass over the table and returns sums that are totaled over all ranks. The sums form the given
+// number of records, each with width elements. The callback count adds one row's contribution to them. The string
+// argument names the pass in error messages.
 func (f *fitter) pass(what string, records, width int, count func(to *tally, r *row)) ([]float64, error) {
 	if records*width > mostSums {
 		return nil, worker.BadInput(fmt.Errorf("%s takes %d sums, and the limit is %d: "+

@@ -69,8 +69,8 @@ func (r *row) category(c int) float32 {
 	return r.values[c]
 }
 
-// level returns the category index that the cell x holds. For a missing or invalid cell it returns categories, the
-// number of categories.
+// level returns the category index that the cell x holds, given the column's number of categories. A missing or
+// invalid cell gets the index after the last category.
 func level(x float32, categories int) int {
 	if x >= 0 && x < float32(categories) && x == float32(int(x)) {
 		return int(x)

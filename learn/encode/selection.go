@@ -59,9 +59,9 @@ func (f *fitter) gains() ([]float64, error) {
 	return scores, nil
 }
 
-// pools groups the categories of column c for feature selection, and returns the group of each level (see coding)
-// and the number of groups. Rare categories share a group, because each alone would appear to predict the target.
-// It returns nil for a numeric column.
+// pools groups the categories of column c for feature selection. Rare categories share a group, because each alone
+// would appear to predict the target. It returns the group number of each category, followed by that of missing
+// values, and the number of groups. It returns nil for a numeric column.
 func (f *fitter) pools(c, classes int) (places []int32, count int) {
 	if f.rows[c] == nil {
 		return nil, 0
@@ -73,9 +73,13 @@ func (f *fitter) pools(c, classes int) (places []int32, count int) {
 	return k.slots, len(k.names) + 1
 }
 
-// correlations computes the Correlation scores in one pass. Record 0 covers all rows, and each group of categories
-// has a record. The record of a numeric column sums the response times the value, using the mean for missing
-// values.
+// correlations returns each column's score for the Correlation criterion. It makes one pass, which accumulates
+// these records of sums (see tally):
+//
+//   - Record 0 sums the weights and the target vectors (see response) of all rows.
+//   - A categorical column has the same sums for each group of categories.
+//   - A numeric column has one record, which sums the target vector times the column's value. A missing value counts
+//     as the column's mean.
 func (f *fitter) correlations() ([]float64, error) {
 	columns, y := f.t.Columns(), f.response()
 	units, pools, first := make([]unit, len(columns)), make([][]int32, len(columns)), make([]int, len(columns)+1)
@@ -124,8 +128,8 @@ func (f *fitter) correlations() ([]float64, error) {
 	return scores, nil
 }
 
-// squaredMean returns the weight of a group of rows times the squared norm of their mean target vector. record
-// holds the group's sums, as response.add accumulates them.
+// squaredMean returns weight × ‖mean target vector‖² for a group of rows. record holds the group's total weight,
+// followed by the weighted sum of its target vectors (see response.add).
 func squaredMean(record []float64) (sum float64) {
 	for _, v := range record[1:] {
 		sum += v * v / record[0]
@@ -145,7 +149,9 @@ func explainedByPools(records, all []float64) (sum float64, terms int) {
 	return sum - squaredMean(all), terms - 1
 }
 
-// explainedByNumber returns the sum of squares explained by a linear regression on one column.
+// explainedByNumber returns the target's sum of squares that is explained by a linear regression on one numeric
+// column. products holds the weighted sums of the target times the column, and all holds those of the target alone.
+// m holds the column's moments, and u is its normalization.
 func explainedByNumber(products, all []float64, m moment, u unit) (sum float64) {
 	if m.variance == 0 {
 		return 0

@@ -10,9 +10,10 @@ import (
 	"github.com/gorun-ml/gorun/learn/table"
 )
 
-// oneHot returns the one-hot coding of a categorical column, with at most width output columns. A category gets its
-// own output column if its row count reaches least, and the most frequent are preferred if width is too small. The
-// remaining categories share the last column. rows holds the row count of each level.
+// oneHot returns the one-hot coding of a categorical column. rows holds the row count of each category. The
+// parameter least is the row count that a category needs to get its own output column, and width is the maximum
+// number of output columns. If too many categories qualify, the most frequent are preferred. All remaining
+// categories share the last column.
 func oneHot(column table.Column, rows []float64, least, width int) *coding {
 	var seen []int
 	for c := range column.Categories {
@@ -42,8 +43,8 @@ func oneHot(column table.Column, rows []float64, least, width int) *coding {
 	return k
 }
 
-// hashed returns the coding of a categorical column that hashes category names into width buckets. Only non-empty
-// buckets become output columns.
+// hashed returns the hash encoding of a categorical column. Each category's name is hashed into one of the given
+// number of buckets. Only non-empty buckets become output columns.
 func hashed(column table.Column, rows []float64, width int) *coding {
 	buckets := make([]uint64, len(column.Categories))
 	var used []uint64

@@ -7,8 +7,8 @@ import (
 	"slices"
 )
 
-// response converts a row's target to a vector: a single normalized value (see unit) for regression, or a one-hot
-// vector for classification.
+// response converts a row's target to a vector, called the target vector. For classification it is one-hot. For
+// regression it has a single element: the target, normalized into [-1, 1] by the embedded unit.
 type response struct {
 	unit
 	classes []string
@@ -24,7 +24,8 @@ func (f *fitter) response() response {
 
 func (y response) width() int { return max(len(y.classes), 1) }
 
-// of returns the index and value of the only element of a target's vector that can be nonzero.
+// of converts a target to a vector (see response). At most one element of that vector is nonzero, so it returns
+// only that element's index and value.
 func (y response) of(target float32) (k int, value float64) {
 	if y.classes != nil {
 		return int(target), 1
@@ -32,8 +33,8 @@ func (y response) of(target float32) (k int, value float64) {
 	return 0, y.unit.of(float64(target))
 }
 
-// add adds row r to the sums in record: its weight to record[0], and its weighted target vector to the remaining
-// elements.
+// add accumulates row r into record. It adds the row's weight to record[0], and the weight times the row's target
+// vector (see response) to record[1:].
 func (y response) add(record []float64, r *row) {
 	k, value := y.of(r.target)
 	record[0] += r.weight
@@ -89,8 +90,9 @@ func (f *fitter) byTarget(c int) (*coding, error) {
 	return k, nil
 }
 
-// means converts the target sums of each fold and category into the smoothed out-of-fold means of target encoding,
-// keeping the last width elements of each mean vector. The global mean used for smoothing also excludes the fold.
+// means returns the smoothed out-of-fold means for target encoding, given the target's sums for each fold and
+// category. Each mean is smoothed toward the global mean, which leaves out the same fold. Only the last width
+// elements of each mean vector are returned, so that the first of two classes can be dropped.
 func (f *fitter) means(sums []float64, y response, width int) (means []float64) {
 	folds, record := f.options.Folds, 1+y.width()
 	smoothing := f.options.Smoothing * (f.weight / float64(f.t.Rows()))
@@ -118,9 +120,9 @@ func (f *fitter) means(sums []float64, y response, width int) (means []float64) 
 	return means
 }
 
-// standard returns the offsets and factors with which Options.Scale standardizes target-encoded columns. It uses
-// the target's standard deviation, because that of the category means would amplify the noise of an uninformative
-// column.
+// standard returns the offsets and factors that standardize target-encoded columns if Options.Scale is set. It
+// divides by the standard deviation of the target, not of the encoded column. An uninformative column's category
+// means hardly differ, so scaling them to unit variance would amplify noise.
 func (f *fitter) standard(sums []float64, y response) (offsets, factors []float64) {
 	all := addRecords(make([]float64, 1+y.width()), sums)
 	offsets, factors = make([]float64, len(all)), slices.Repeat([]float64{1}, len(all))

@@ -90,8 +90,8 @@ func (p *problem) covariance() ([]float64, error) {
 // diagonal returns the offset of row i in a packed upper triangle with d columns.
 func diagonal(d, i int) int { return i*d - i*(i-1)/2 }
 
-// panel is the number of rows of the covariance matrix's upper triangle that one matrix multiplication computes.
-// Its work below the diagonal is wasted.
+// panel is the number of rows of the covariance matrix that denseTriangle computes with one matrix multiplication.
+// Only the upper triangle is needed, so the part of each product that lies below the diagonal is wasted work.
 const panel = 96
 
 // denseTriangle computes the upper triangle of the weighted Gram matrix bᵀ·weights·b of a dense block. It passes
@@ -110,7 +110,8 @@ func denseTriangle(t *matrix.Thread, b *table.Block, d int, add func(i int, row 
 	}
 }
 
-// sparseTriangle is denseTriangle for sparse rows. A row's cost is quadratic in its number of stored values.
+// sparseTriangle computes the upper triangle of the weighted Gram matrix of a sparse block, as denseTriangle does
+// for a dense one. A row's cost is quadratic in its number of stored values.
 func sparseTriangle(t *matrix.Thread, b *table.Block, d int, add func(i int, row []float32)) {
 	part := matrix.Grown(&t.Scores, diagonal(d, d))
 	clear(part)

@@ -124,8 +124,9 @@ type problem struct {
 	moments matrix.Moments
 	shift   matrix.Shift
 	mean    []float64 // mean of each column after subtracting shift
-	// sizes holds the root mean square of each shifted column. By Cauchy-Schwarz, no weighted mean of products
-	// exceeds the product of two sizes, so sums can be scaled to integers.
+	// sizes holds the root mean square of each column after subtracting the matrix.Shift. By Cauchy-Schwarz, the
+	// weighted mean of the product of columns i and j is at most sizes[i]·sizes[j]. That bound gives the
+	// fixed-point scale for summing such products as integers.
 	sizes []float64
 
 	state     *matrix.State

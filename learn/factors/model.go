@@ -38,8 +38,9 @@ func (p *problem) model() *Model {
 	k, n := p.Components, float64(p.rows.Table.Rows())
 	m := &Model{Columns: matrix.Names(p.rows.Table), Mean: slices.Clone(p.moments.Mean), Passes: int(p.Passes), Converged: p.Converged, axes: signed(p.axes, k)}
 	m.affine = matrix.Affine{Shift: p.shift, Weights: m.axes}
-	// gross is the variance that each component would have without cancellation between columns. Rounding error is
-	// a small fraction of it.
+	// gross holds the variance that each component would have if the columns' contributions to it did not cancel
+	// each other. The rounding error of a component's variance is a small fraction of this, so a variance below
+	// that level is treated as 0.
 	gross := make([]float64, k)
 	for i, v := range m.axes {
 		gross[i%k] += float64(v) * float64(v) * (p.moments.Variance[i/k] + p.mean[i/k]*p.mean[i/k])

@@ -156,8 +156,9 @@ func addIntegers(to []int64, x []float32, scale float64) {
 }
 
 // uncentre converts covariances to uncentered second moments, for truncated SVD, by adding the outer product of the
-// column means. It updates s.image in place and returns an updated copy of covariance, which is the covariance
-// matrix projected onto the basis.
+// column means. It does so for two matrices. s.image, the covariance matrix times the basis, is updated in place.
+// The argument, the covariance matrix projected onto the basis, is left unchanged, and its updated copy is
+// returned.
 func (s *subspace) uncentre(covariance []float64) []float64 {
 	width, along := s.basis.width, s.basis.project(s.moments.Mean)
 	for j, mean := range s.moments.Mean {
@@ -172,9 +173,10 @@ func (s *subspace) uncentre(covariance []float64) []float64 {
 	return moments
 }
 
-// advance turns s.image into the next basis by orthonormalizing it. It first shifts all eigenvalues down by lower,
-// which widens the ratios between them (Feng, Yu, Xie and Tang 2024, "dashSVD"). A small multiple of the old basis
-// keeps the vectors independent if the table has low rank.
+// advance computes the next basis by orthonormalizing s.image, the covariance matrix times the current basis. It
+// first subtracts lower × basis. That shifts all eigenvalues down, which widens the ratios between them (Feng, Yu,
+// Xie and Tang 2024, "dashSVD"). It also adds a small multiple of the current basis, which keeps the vectors
+// independent if the data matrix has low rank.
 func (s *subspace) advance(lower float64) {
 	const trace = 1e-5
 	width := s.basis.width

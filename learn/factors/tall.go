@@ -14,8 +14,8 @@ type tall struct {
 	width   int
 }
 
-// inner returns aᵀ·b, which must be symmetric. It mirrors the upper triangle, whose error is set by the later,
-// smaller columns of b.
+// inner returns aᵀ·b, which must be symmetric. It overwrites the lower triangle with the upper one, which is more
+// accurate. An element's rounding error scales with its column of b, and the later columns of b are smaller.
 func (a tall) inner(b tall) []float64 {
 	const stretch = 1024 // rows that are added up in float32
 	n := a.width
@@ -54,9 +54,12 @@ func (a tall) project(x []float64) []float64 {
 	return sums
 }
 
-// orthonormal returns an orthonormal basis of a's columns, stored in either a or room, and the other buffer. Each
-// round of Cholesky QR improves the condition number, and the first round that starts well conditioned is the last
-// (Fukaya, Kannan, Nakatsukasa, Yamamoto and Yanagisawa 2020, "Shifted Cholesky QR").
+// orthonormal returns an orthonormal basis of the columns of the matrix a. The second argument is scratch space of
+// the same shape. Both are overwritten: one is returned as the basis, and the other for reuse.
+//
+// It repeats Cholesky QR, which improves the condition number in each round. It stops after the first round whose
+// input was already well conditioned (Fukaya, Kannan, Nakatsukasa, Yamamoto and Yanagisawa 2020, "Shifted Cholesky
+// QR").
 func orthonormal(a, room tall) (basis, other tall) {
 	const (
 		rounds = 10

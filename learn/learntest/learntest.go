@@ -33,8 +33,8 @@ const (
 )
 
 // Disturbed calls f on a random number of ranks, and kills ranks and resizes the job at random. The first fault
-// occurs within three steps. As under gorun, f is called again in each generation and must return the session's
-// errors. A killed rank keeps running until its next collective fails.
+// occurs within three steps. As under gorun, f must return the session's errors, and is called again whenever the
+// set of ranks changes. A killed rank keeps running until its next collective fails.
 func Disturbed(t testing.TB, seed uint64, f func(s *worker.Session) error) {
 	t.Helper()
 	random := rand.New(rand.NewPCG(seed, 1))

@@ -59,8 +59,9 @@ func (l Loss) suiting(target table.Column) (Loss, error) {
 	return Softmax, nil
 }
 
-// derive returns the weighted sum of a block's losses, and overwrites the scores in z with the derivatives of that
-// sum. The scores exclude the intercept, which is added in float64 because targets may be far from 0.
+// derive returns the weighted sum of the losses of a block's rows. On entry z holds the rows' scores without the
+// intercept. On return it holds the derivatives of the sum with respect to those scores. The intercept is passed
+// separately and added in float64, because targets may be far from 0.
 func (l Loss) derive(t *matrix.Thread, b *table.Block, z []float32, intercept []float64, delta float64) (sum float64) {
 	switch l {
 	case Logistic:
@@ -115,7 +116,8 @@ func logistic(t *matrix.Thread, b *table.Block, z []float32, intercept float64) 
 	return sum
 }
 
-// log1p returns log(1 + x), given the logarithm of 1 + x rounded to float32.
+// log1p returns log(1 + x), accurately even for small x. The second argument must be log(float32(1 + x)). log1p
+// corrects it for the bits of x that were lost in that addition.
 func log1p(x, rounded float32) float64 {
 	sum := 1 + x
 	return float64(rounded) + float64((x-(sum-1))/sum)

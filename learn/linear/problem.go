@@ -30,9 +30,10 @@ type problem struct {
 	intercept    []float64 // for shifted rows
 }
 
-// flattening is the ratio of a classification loss's curvature near the minimum to its initial curvature. If
-// columns were scaled for the initial curvature, rare columns would later take steps that are too long (compare
-// Hsia, Chiang and Lin 2018).
+// flattening is the assumed ratio of a classification loss's curvature near the minimum to its curvature at the
+// start. The columns are scaled (preconditioned) for this lower curvature. If they were scaled for the initial one,
+// the solver's later steps would be too long for columns that are rarely nonzero (compare Hsia, Chiang and Lin
+// 2018).
 const flattening = 0.05
 
 // newProblem sets up the objective for fitting a linear model to t. It computes the statistics of the columns and

@@ -1,5 +1,5 @@
-// Package otel exports a run to an OpenTelemetry collector: its metrics, and a trace of its generations and
-// checkpoint saves.
+// Package otel exports a run's metrics and a trace to an OpenTelemetry collector. The trace shows the run's
+// checkpoint saves and its generations (periods with a fixed set of ranks).
 package otel
 
 import (
@@ -123,8 +123,8 @@ func (s *sender) send(ctx context.Context) (err error) {
 	return nil
 }
 
-// undelivered reports whether an export should be retried. OTLP forbids retrying after a partial success, for which
-// the library exports no error type.
+// undelivered reports whether an export that returned err should be retried. OTLP forbids retrying after a partial
+// success. That case is recognized by the error's text, because the library exports no type for it.
 func undelivered(err error) bool {
 	return err != nil && !strings.Contains(err.Error(), "OTLP partial success")
 }

@@ -80,7 +80,8 @@ func (c *curve) rollBack(step int) {
 	c.changes++
 }
 
-// seen records which version of a curve, and how many of its points, a browser has received.
+// seen records how much of a curve a browser has received: the curve's two change counters and its number of
+// points, as of the last update that was sent.
 type seen struct{ shape, changes, points int }
 
 // A patch holds the points of a curve that a client is missing, starting at index From.

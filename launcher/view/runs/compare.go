@@ -9,8 +9,8 @@ import (
 )
 
 const (
-	// marks is the number of evenly spaced steps at which the runs' metrics are compared. The same number of times
-	// is used.
+	// marks is the number of evenly spaced points at which the runs' metrics are compared, on both the step axis
+	// and the time axis.
 	marks = 4
 	// smoothing is the width of the window over which the loss is averaged for a comparison, as a fraction of the
 	// range that all runs cover.
@@ -92,8 +92,8 @@ func (k Kept) lastPoint() (last float64) {
 	return last
 }
 
-// marksOf samples the named metric of every run at evenly spaced positions in the interval (from, to]. The function
-// on selects the axis, steps or seconds. Positions are rounded to multiples of 1/parts.
+// marksOf samples the named metric of every run at evenly spaced positions in the interval (from, to]. The axis
+// argument determines whether positions are steps or seconds. Positions are rounded to multiples of 1/parts.
 func marksOf(all []Kept, name string, on axis, from, to, parts float64) []Mark {
 	found, window := []Mark{}, 0.0
 	if name == lossName { // the loss of a single batch is too noisy

@@ -89,8 +89,8 @@ type axis func(Point) float64
 func steps(p Point) float64   { return float64(p.Step) }
 func seconds(p Point) float64 { return p.Seconds }
 
-// at returns the curve's mean value over the interval (x-window, x], on the axis of steps or seconds that the
-// function on selects. If the interval has no points, it returns the value of the last point before it, or NaN if
+// at returns the curve's mean value over the interval (x-window, x]. The axis argument determines whether x is in
+// steps or seconds. If the interval has no points, the result is the value of the last point before it, or NaN if
 // there is none.
 func (c Curve) at(on axis, x, window float64) float64 {
 	end := len(c)

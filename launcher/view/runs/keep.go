@@ -85,8 +85,9 @@ func (r *recorder) step(m journal.Metrics) {
 	})
 }
 
-// values calls take for each metric that the program reported, except the loss. If the metrics would exceed
-// maxCurves, it visits them in name order, so that all coordinator replicas keep the same ones.
+// values calls take(name, value) for each metric that the program reported, except the loss. If the run has no room
+// for all of them (see maxCurves), it visits them in name order, so that all coordinator replicas keep the same
+// metrics.
 func (r *recorder) values(all *control.Values, take func(name string, value float64)) {
 	if all == nil {
 		return
@@ -102,8 +103,8 @@ func (r *recorder) values(all *control.Values, take func(name string, value floa
 	}
 }
 
-// note appends a value to the named metric's curve, at the latest step. It returns false if the run already has
-// maxCurves other curves or the value is too large to plot.
+// note appends a value to the named metric's curve, at the latest step, and reports whether it did. It skips a
+// value that is too large to plot, and a new metric if the run already has maxCurves curves.
 func (r *recorder) note(name string, value float64) bool {
 	k := &r.run
 	c, known := k.Curves[name]

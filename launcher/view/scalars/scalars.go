@@ -19,8 +19,8 @@ type Point struct {
 	Value float64
 }
 
-// windowSeconds is the window over which timings are averaged. The timings of individual short steps are noisy, and
-// would take five times as much space as the loss.
+// windowSeconds is the window over which step timings are averaged. Without averaging, the timings of short steps
+// would be noisy, and would take five times as much storage as the loss curve.
 const windowSeconds = 1
 
 // Curves converts a job's per-step metrics into points of named time series, and averages step timings over

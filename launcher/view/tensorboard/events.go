@@ -58,7 +58,8 @@ func (s eventLog) rewind(step int) {
 	}
 }
 
-// appendTo appends to file the latest text of each event kind that has changed.
+// appendTo appends TensorBoard records to file, one for each kind of job event that has changed since the last
+// call. Each record holds the text of that kind's events at their latest step.
 func (s eventLog) appendTo(file []byte) []byte {
 	for i, c := range s {
 		if !c.changed {

@@ -66,8 +66,9 @@ func Open(dir string, lookup func(string) (string, bool), run view.Run) (view.Vi
 	return w, nil
 }
 
-// Show encodes a batch of steps and events, and writes the buffered records when they are due. It never fails after
-// consuming a batch, because the batch would be redelivered. The next call reports the failure instead.
+// Show encodes a batch of steps and events, and writes the buffered records when they are due. If that write fails,
+// Show still returns nil, because an error would cause the batch to be redelivered and encoded twice. The next call
+// retries the write first, and returns any error.
 func (w *writer) Show(ctx context.Context, b view.Batch) error {
 	if w.needsRetry {
 		if err := w.flush(ctx); err != nil {

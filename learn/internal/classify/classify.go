@@ -77,8 +77,9 @@ func measure(s *worker.Session, t *table.Table, blocks []table.Block, outputs in
 	return nil
 }
 
-// sampleRates returns the fraction of each class's rows to sample for the AUC, so that about limit probabilities at
-// most are gathered. It is collective.
+// sampleRates returns, for each class, the fraction of its rows to sample for the AUC. Each sampled row contributes
+// one probability per class, and the rates keep the total number of probabilities roughly within limit. It is
+// collective.
 func sampleRates(s *worker.Session, t *table.Table, blocks []table.Block, classes, limit int) ([]float64, error) {
 	rates := slices.Repeat([]float64{1}, classes)
 	if t.Rows()*classes <= limit {
@@ -104,7 +105,8 @@ func uniform(row int) float64 {
 	return float64(random.Uint64()>>11) / (1 << 53)
 }
 
-// softmax turns logits into probabilities. A single logit belongs to the second of two classes.
+// softmax turns logits into probabilities. If there is only one logit, the classifier is binary and the logit is
+// that of the second class.
 func softmax(probabilities, logits []float32) {
 	if len(logits) == 1 {
 		odds := math.Exp(-float64(logits[0]))
@@ -121,7 +123,8 @@ func softmax(probabilities, logits []float32) {
 	}
 }
 
-// auc returns the AUC of the samples of all ranks.
+// auc returns the AUC of the rows that all ranks sampled. gathered has one buffer of float32 values per rank. Each
+// row in a buffer consists of its label, its weight and one probability per class.
 func auc(gathered [][]byte, classes int) float64 {
 	var labels []int
 	var weights, probabilities []float32

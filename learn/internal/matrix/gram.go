@@ -8,7 +8,8 @@ import (
 // cachedNumbers is roughly the number of floats that fit in the L2 cache.
 const cachedNumbers = 1 << 18
 
-// Gram computes bᵀ·weights·(b·w + bias), where w is columns × k. It passes the result to add as Transposed does.
+// Gram computes bᵀ·D·(b·w + bias), where D is the diagonal matrix of b's row weights and w is columns × k. It
+// passes the result to the callback in pieces, as [Thread.Transposed] does.
 //
 // Sparse rows access w and the result randomly. If those do not fit in the cache, the block is first sorted by
 // column, so that both are traversed once, sequentially.

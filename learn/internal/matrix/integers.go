@@ -6,9 +6,9 @@ import (
 	"github.com/gorun-ml/gorun/kernels"
 )
 
-// Fitting returns the fixed-point scale for a sum whose magnitude is at most bound: the largest power of two whose
-// product with bound stays below 2⁶¹. Terms multiplied by it can be summed as int64, which is independent of order
-// and cheaper than a Pass.
+// Fitting returns the fixed-point scale for a sum whose magnitude is at most bound. That is the largest power of
+// two for which scale × bound is below 2⁶¹. Terms multiplied by the scale can be summed as int64. Such a sum is
+// independent of order, and cheaper than the exact floating-point sum of a [Pass].
 func Fitting(bound float64) float64 {
 	_, exponent := math.Frexp(bound)
 	return math.Ldexp(1, 61-exponent)

@@ -124,8 +124,9 @@ func addSparse(sums, pivot []float64, index []int32, values []float32, w float64
 const farFrom = 4
 
 // A Shift is a vector that is subtracted from each row before a matrix multiplication, to preserve float32
-// precision. It holds the means of the columns whose mean is far from 0. Such columns are nonzero in at least 16 of
-// 17 rows, so sparse rows stay sparse.
+// precision. For a column whose mean is far from 0 (see farFrom) it holds that mean, and for any other column 0.
+// Sparse rows stay sparse, because a mean can be that far from 0 only if at least 16/17 of the column's values are
+// nonzero.
 type Shift struct {
 	by      []float32 // for each column; nil if all are 0
 	columns []int32   // indices of the nonzero elements of by

@@ -9,7 +9,8 @@ import (
 	"github.com/gorun-ml/gorun/learn/table"
 )
 
-// A Thread holds one goroutine's scratch memory for computing on blocks. The zero value is usable but has no Sum.
+// A Thread holds one goroutine's scratch memory for computing on blocks of rows. The zero value is ready to use,
+// except that its Sum field is nil.
 type Thread struct {
 	Number        int
 	Sum           *exact.Sum
@@ -97,9 +98,11 @@ func scatter(to []float32, step int, index []int32, values []float32, factor flo
 	}
 }
 
-// Transposed computes bᵀ·r, where r is rows × k. The result is a columns × k matrix followed by the k column sums
-// of r. Whole rows of the result are passed to add with the offset of their first element. Zero rows may be
-// skipped.
+// Transposed computes bᵀ·r, where r is rows × k. The result is a row-major columns × k matrix, plus one extra row
+// with the column sums of r.
+//
+// The result is passed to the callback in pieces. Each call receives one or more whole rows, and the offset of
+// their first element in the result. Rows that are all zeros may be skipped.
 func (t *Thread) Transposed(b *table.Block, columns int, r []float32, k int, add func(at int, rows []float32)) {
 	d := columns
 	part := Grown(&t.part, (d+1)*k)
@@ -138,8 +141,9 @@ func (t *Thread) Transposed(b *table.Block, columns int, r []float32, k int, add
 	flush(d, d+1)
 }
 
-// used calls f with column ranges that cover all stored values of b, so that the cost of a sparse block is
-// proportional to its stored values. Each column corresponds to k elements.
+// used calls f with ranges of columns that together cover all stored values of b. For a sparse block it skips
+// unused columns, so that the caller's cost is proportional to the number of stored values. k is the number of
+// elements that f processes per column, which determines whether skipping is worthwhile.
 func (t *Thread) used(b *table.Block, columns, k int, f func(from, to int)) {
 	if !Sparse(b) || columns*k <= 2*int(b.Starts[b.Rows]-b.Starts[0]) {
 		f(0, columns)

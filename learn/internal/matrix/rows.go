@@ -86,8 +86,8 @@ func Weight(b *table.Block, row int) float64 {
 	return float64(b.Weight[row])
 }
 
-// First returns the number of the first row for which fits is true, or 0 if there is none. Rows are numbered from
-// 1, before any split. It is collective.
+// First returns the number of the first row, over all ranks, for which the predicate is true, or 0 if there is
+// none. The number is 1-based, and refers to the original table, before any Table.Split. It is collective.
 func (r *Rows) First(fits func(b *table.Block, row int) bool) (int, error) {
 	first := []int64{math.MaxInt64}
 	for at := range r.Blocks {
@@ -106,12 +106,13 @@ func (r *Rows) First(fits func(b *table.Block, row int) bool) (int, error) {
 	return r.Table.Origin(int(first[0])) + 1, nil
 }
 
-// threadNumbers bounds the number of accumulators that all threads of a rank hold together, unless a single thread
-// needs more.
+// threadNumbers limits the total number of running sums that a rank's threads hold. Rows.Threads stays within it by
+// using fewer threads, but always uses at least one.
 const threadNumbers = 1 << 23
 
-// Threads returns scratch state for each goroutine that should process this rank's blocks. Each goroutine will
-// accumulate totals sums, so a large totals reduces their number, to bound memory use.
+// Threads returns scratch state for each goroutine that should process this rank's blocks. The argument is the
+// number of sums that each goroutine will accumulate. If it is large, fewer goroutines are used, to bound memory
+// use.
 func (r *Rows) Threads(totals int) []*Thread {
 	threads := make([]*Thread, max(1, min(runtime.GOMAXPROCS(0), len(r.Blocks), threadNumbers/max(totals, 1))))
 	for i := range threads {
@@ -120,17 +121,18 @@ func (r *Rows) Threads(totals int) []*Thread {
 	return threads
 }
 
-// Err returns an error once the generation has ended, for example because a rank was lost. It is not collective,
-// because an empty sum sends nothing.
+// Err returns an error once the current generation (a period with a fixed set of ranks) has ended, for example
+// because a rank was lost. It is not collective: it calls AllSum without vectors, which sends nothing.
 func (r *Rows) Err() error { return r.Session.AllSum() }
 
 // Each calls f once for each of this rank's blocks, in parallel on the given threads. It stops early with an error
-// if the generation ends, for example because a rank was lost.
+// if the ranks must regroup, for example because one was lost (see [Rows.Err]).
 func (r *Rows) Each(threads []*Thread, f func(t *Thread, block int)) error {
 	return ranks.Each(r.Session, len(r.Blocks), len(threads), func(block, thread int) { f(threads[thread], block) })
 }
 
-// A Pass computes the exact sum of one vector per block of rows, over all ranks. It reuses its memory across runs.
+// A Pass is a pass over the table, in which each block of rows contributes one vector. It sums these vectors
+// exactly, over all ranks. It can be run repeatedly, and reuses its memory.
 type Pass struct {
 	rows    *Rows
 	threads []*Thread
@@ -146,8 +148,9 @@ func (r *Rows) Pass(n int) *Pass {
 	return p
 }
 
-// Run calls f for each of this rank's blocks, and f adds the block's contribution to t.Sum. Run returns the totals
-// over all ranks, which are valid until the next call. It is collective.
+// Run calls f for each of this rank's blocks of rows. f must add the block's contribution to the Sum field of the
+// Thread that it is given. Run returns the totals over all ranks, which are valid until the next call. It is
+// collective.
 func (p *Pass) Run(f func(t *Thread, block int)) ([]float64, error) {
 	for _, t := range p.threads {
 		t.Sum.Reset()

@@ -10,8 +10,9 @@ import (
 	"github.com/gorun-ml/gorun/worker"
 )
 
-// State holds the arrays that a learner carries from step to step. The session retains them without copying. Once a
-// step has stored an array, only a later step may modify it.
+// State holds the arrays that a learner carries from one training step to the next, and that are saved in
+// checkpoints. The session refers to the arrays without copying them. So once [State.Step] has stored an array, it
+// may be modified only within a later call of Step.
 type State struct {
 	session *worker.Session
 	name    string
@@ -63,8 +64,8 @@ func (st *State) Drop(name string) {
 	st.parts[slices.IndexFunc(st.parts, func(p section) bool { return p.name == st.name+"."+name })].data = nil
 }
 
-// Step runs one session step. It calls apply, which must change the state's arrays identically on all ranks, and
-// then stores the arrays in the session. It is collective.
+// Step runs one training step of the session. It calls apply, and then stores the state's arrays in the session for
+// checkpoints and recovery. apply must change the arrays identically on all ranks. Step is collective.
 func (st *State) Step(apply func() worker.Progress) error {
 	return st.session.Sum(nil, func() worker.Progress {
 		progress := apply()

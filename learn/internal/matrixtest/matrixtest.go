@@ -20,8 +20,9 @@ import (
 	"github.com/gorun-ml/gorun/worker"
 )
 
-// Random returns dense rows with correlated columns and weights from 0 to 3. About the fraction share of the values
-// is nonzero. The first column is always nonzero and is offset by mean.
+// Random returns a random dense table with correlated columns and row weights from 0 to 3. The share parameter is
+// the approximate fraction of values that are nonzero. The first column is always nonzero, and the mean parameter
+// is added to it.
 func Random(seed uint64, rows, columns int, share float64, mean float32) table.Memory {
 	random := rand.New(rand.NewPCG(seed, 0))
 	m := table.Memory{Columns: make([]table.Column, columns), Dense: make([]float32, rows*columns)}

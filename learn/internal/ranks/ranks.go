@@ -10,8 +10,8 @@ import (
 	"github.com/gorun-ml/gorun/worker"
 )
 
-// Each calls f for n tasks, using up to threads goroutines on this rank. It stops early when a rank is lost, so
-// that the next generation does not wait for useless work. It is not collective.
+// Each calls f for n tasks, using up to the given number of goroutines on this rank. It stops early with an error
+// when a rank is lost, so that recovery does not wait for useless work. It is not collective.
 func Each(s *worker.Session, n, threads int, f func(task, thread int)) error {
 	var next atomic.Int64
 	work := func(thread int) bool {

@@ -73,8 +73,8 @@ func one(asked bool) int {
 }
 
 // viewVariable looks up an environment variable for a view (a dashboard or notifier), like os.LookupEnv. It first
-// searches the variables copied from the user's environment. It then searches this process's own, which in a
-// coordinator replica come from that replica's host.
+// searches the variables copied from the user's environment. In a coordinator replica, it then falls back to
+// the environment on that replica's host.
 func (l *launch) viewVariable(name string) (string, bool) {
 	if value, ok := lookIn(l.Views.Environ)(name); ok {
 		return value, true

@@ -67,13 +67,13 @@ func fromBlocks(dst []float32, src []byte) {
 	}
 }
 
-// lowest is the biased float32 exponent at or below which a Block8 block decodes to all zeros. It applies to the
-// block's largest value.
+// lowest is the underflow threshold of Block8, as a biased float32 exponent. A block decodes to all zeros if the
+// exponent of its largest value is at or below it.
 const lowest = 6
 
 // toBlock encodes 31 float32 values as one Block8 block, rounding to nearest even. A non-finite value is stored as
-// -128, with an exponent so large that fromBlock decodes it as infinite. The largest finite value then gets only 6
-// bits.
+// -128, and the block gets an exponent so large that fromBlock decodes that as infinite. In such a block, even the
+// largest finite float32 keeps only 6 bits of precision.
 func toBlock(dst []byte, x *[blockNumbers]float32) {
 	var most uint32
 	for _, v := range x {

@@ -56,7 +56,8 @@ func (e encoder) expand(b *nn.Builder, name string, units int, x nn.Value) nn.Va
 	return b.Apply(name+"_act", activations[e.Activation], b.Apply(name, dense(units, true), x))
 }
 
-// feed applies the feed-forward half of a block, with the two named layers.
+// feed applies the feed-forward network of a transformer block, followed by dropout. wide names the linear layer
+// that expands x to the hidden size, and narrow names the one that projects it back.
 func (e encoder) feed(b *nn.Builder, wide, narrow string, x nn.Value) nn.Value {
 	x = b.Apply(narrow, dense(e.Width, true), e.expand(b, wide, e.Hidden, x))
 	return drop(b, narrow+"_dropout", e.Dropout, x)

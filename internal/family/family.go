@@ -3,8 +3,8 @@
 // Tensors have the names and layouts that transformers uses, so its files load without conversion, and saved models
 // load in transformers. This package does no file I/O.
 //
-// Generative models depend on a token's position only through Builder.Places and op.Attention. All other operators
-// treat each position independently, so a KV cache can replace the earlier positions.
+// In generative models, only the position IDs (Builder.Places) and op.Attention depend on a token's position. All
+// other operators treat each position independently, so a KV cache can replace the earlier positions.
 package family
 
 import (
@@ -59,25 +59,26 @@ type Description struct {
 	Input nn.Shape
 	Layer nn.Layer
 	Loss  nn.Loss
-	// Head lists the layers that are newly initialized if the file lacks them or has another size. They are trained
-	// along with adapters. The last one produces the class logits.
+	// Head lists the layers of the task's output head. They are newly initialized if the weights file lacks them or
+	// stores them with another size. They stay trainable when fine-tuning with adapters. The last one produces the
+	// class logits.
 	Head   []string
 	Config []byte // config.json to save
 
-	// Name returns the network's name for a stored tensor. used is false for buffers, the heads of other tasks, and
-	// copies of a tied head.
+	// Name maps a tensor's name in the weights file to its name in the network. used is false for tensors that the
+	// network does not load: buffers, the heads of other tasks, and copies of a tied head.
 	Name func(stored string) (name string, used bool)
-	// Module returns the name that transformers gives a layer or tensor after loading, which is the name that PEFT
-	// uses. Name is its inverse.
+	// Module maps the network's name for a layer or tensor to the name that it has in a loaded transformers model,
+	// which PEFT also uses. The function in the Name field maps it back.
 	Module func(name string) string
 }
 
 // A network holds the config.json settings of one architecture, such as BERT or Llama, and builds its layers.
 type network interface {
-	// traits validates the settings, and fills in the traits that follow from them.
+	// traits validates the architecture's settings, and sets the fields of t that follow from them.
 	traits(t *Traits) error
-	// describe sets Layer, Head and Name, for a classifier if t has Classes. It returns the name of the classifier
-	// architecture in transformers.
+	// describe sets d.Layer, d.Head and d.Name. It builds a classifier if t.Classes is set. It returns the name of
+	// the classifier architecture in transformers.
 	describe(d *Description, t Task, traits Traits) (architecture string, err error)
 }
 

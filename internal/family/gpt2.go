@@ -7,7 +7,8 @@ import (
 	"github.com/gorun-ml/gorun/worker/op"
 )
 
-// gpt2 is the decoder of Radford et al. 2019. The weights of its blocks are in × out.
+// gpt2 is the decoder of Radford et al. 2019. The linear layers of its blocks store their weights with shape inputs
+// × outputs, the transpose of PyTorch's Linear.
 type gpt2 struct {
 	tokens
 	aliases

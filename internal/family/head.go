@@ -25,8 +25,9 @@ func (h head) is(suffixes ...string) bool {
 	return len(h.Architectures) > 0 && slices.ContainsFunc(suffixes, func(s string) bool { return strings.HasSuffix(h.Architectures[0], s) })
 }
 
-// traits sets t.Labels if the model is a classifier, and clears t.Writes unless its head predicts tokens. It
-// returns an error for a quantized or pruned model.
+// traits records in t what the model's saved head outputs. For a classifier, it sets t.Labels to the class names.
+// It clears t.Writes, which marks a model that generates text, unless the head predicts tokens. It returns an error
+// for a quantized or pruned model.
 func (h head) traits(t *Traits) error {
 	switch {
 	case len(h.Quantization) > 0:
@@ -88,8 +89,8 @@ func Numbered(n int) []string {
 	return names
 }
 
-// classifier returns the config.json to save for a classifier with task t. own is true if the model keeps its
-// original head. Otherwise the labels are replaced with t.Classes.
+// classifier returns the config.json to save with a classifier for task t. If own is true, the model keeps its
+// original head and labels. Otherwise the labels are replaced with t.Classes.
 func (f *Family) classifier(architecture string, t Task, own bool) ([]byte, error) {
 	var stored map[string]json.RawMessage
 	if err := decode(f.config, &stored); err != nil {

@@ -50,8 +50,8 @@ var familyKeys = map[string]settings.Rules{
 	"vit": encoderKeys.With(settings.Rules{Harmless: "encoder_stride pooler_output_size pooler_act"}),
 }
 
-// aliases holds BERT's names for sizes that other architectures name differently. As in transformers, an alias
-// takes precedence.
+// aliases holds three sizes under BERT's config.json keys, for architectures that have their own keys for them. If
+// a file has both keys, BERT's takes precedence, as in transformers.
 type aliases struct {
 	AliasWidth  int `json:"hidden_size"`
 	AliasLayers int `json:"num_hidden_layers"`

@@ -12,8 +12,8 @@ func dense(out int, bias bool) nn.Linear {
 	return nn.Linear{Out: out, NoBias: !bias, Transposed: true, Init: nn.Normal(0.02)}
 }
 
-// headed returns a linear layer for an attention query, key or value projection. Tensor parallelism shards it only
-// at the boundaries between the given number of groups of heads.
+// headed returns a linear layer for an attention query, key or value projection. Its outputs form the given number
+// of groups of attention heads, and tensor parallelism never splits a group across ranks.
 func headed(out, groups int, bias bool) nn.Linear {
 	l := dense(out, bias)
 	l.Heads = groups
@@ -52,7 +52,8 @@ func stack(b *nn.Builder, name string, n int, x nn.Value, block func(b *nn.Build
 // add returns x + y.
 func add(b *nn.Builder, x, y nn.Value) nn.Value { return b.Op(op.Add{}, x, y) }
 
-// reshape returns x with a new shape, in the notation of op.Reshape.
+// reshape returns x with the given shape. As in op.Reshape, a 0 keeps the size of that dimension, and a -1 is
+// inferred.
 func reshape(b *nn.Builder, x nn.Value, to ...int) nn.Value {
 	return b.Op(op.Reshape{To: op.DimsOf(to...)}, x)
 }

@@ -5,8 +5,8 @@ import (
 	"github.com/gorun-ml/gorun/worker/op"
 )
 
-// Padding describes the padding token. Opens and Closes are set if the tokenizer also puts that token at the start
-// or end of a text, as happens when the pad token is the end-of-text token.
+// Padding describes the padding token. Opens is set if the tokenizer also puts that token at the start of every
+// text, and Closes if it puts it at the end. That happens when the pad token is the end-of-text token.
 type Padding struct {
 	Token         int
 	Opens, Closes bool
@@ -16,7 +16,8 @@ type Padding struct {
 // two ends of a sequence are padding. Within a text, the same token counts as text.
 func (p Padding) mask(b *nn.Builder, ids nn.Value) nn.Value {
 	other := compare(b, ids, "!=", p.Token)
-	// reached is 1 from the first non-pad token on or, in reverse, up to the last.
+	// reached returns a mask that is 1 at and after the first non-pad token. If reverse is set, the mask is 1 at
+	// and before the last non-pad token.
 	reached := func(reverse bool) nn.Value {
 		return compare(b, add(b, other, b.Op(op.SumBefore{Reverse: reverse}, other)), ">", 0)
 	}

@@ -8,7 +8,7 @@ import (
 	"github.com/gorun-ml/gorun/worker/nn"
 )
 
-// resnet is the network of He et al. 2015 under transformers' names.
+// resnet is the ResNet of He et al. 2015, with the setting and tensor names of the transformers library.
 type resnet struct {
 	pixels
 	Stem       int        `json:"embedding_size"`

@@ -50,8 +50,8 @@ func within(most int, s sizes) error {
 	return nil
 }
 
-// divides returns an error unless the setting parts, such as the number of heads, is a divisor of the setting
-// whole. The names are their keys in config.json.
+// divides returns an error unless one setting (parts), such as the number of heads, is a divisor of another
+// (whole). partsName and wholeName are their keys in config.json.
 func divides(partsName string, parts int, wholeName string, whole int) error {
 	if parts < 1 || whole%parts != 0 {
 		return fmt.Errorf("%s is %d: want a divisor of %s, which is %d", partsName, parts, wholeName, whole)

@@ -7,10 +7,12 @@ import (
 	"github.com/gorun-ml/gorun/topology"
 )
 
-// Shared names the all-reduce through the shared memory of one host, which is not a plan of topology.
+// Shared is the algorithm name for an all-reduce through the shared memory of one host. Unlike the other
+// algorithms, it is not one that topology.Select chooses from.
 const Shared = "shared"
 
-// Fastest returns the all-reduce that ranks would choose for a size in bytes, and its duration.
+// Fastest returns the all-reduce algorithm that the ranks would choose for a buffer of the given size, and its
+// predicted duration.
 func Fastest(w topology.World, l topology.Links, bytes int64) (algorithm string, took time.Duration) {
 	choice := topology.Select(w, topology.Collective{Kind: topology.AllReduce}, bytes, l)
 	shared, ok := AllReduce(w, l, Shared, bytes)

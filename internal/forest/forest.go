@@ -34,8 +34,9 @@ type Forest struct {
 	Trees   []Tree
 	Base    []float64 // each score before the first tree; its length is the number of scores
 	Columns int
-	// Categories holds the number of categories of each column, or 0 for a numeric column. A cell that is not a
-	// valid index is an unknown category. Categories may be nil if no node has a Set.
+	// Categories holds the number of categories of each column, or 0 for a numeric column. The values of a
+	// categorical column are category indices, and any other value counts as an unknown category. Categories may be
+	// nil if there are no categorical splits.
 	Categories []int
 }
 

@@ -13,9 +13,9 @@ import (
 // ErrNoTrees is returned for a model that contains no tree ensemble.
 var ErrNoTrees = errors.New("the model has no trees")
 
-// FromONNX recovers a forest written by Forest.ONNX, without its gains. m must have passed Check, and may contain
-// other models before and after the forest. input names the value that feeds the forest, which m.Until(input)
-// computes.
+// FromONNX recovers a forest written by Forest.ONNX, except for Node.Gain. m must have passed its Check method. Its
+// graph may chain other models before and after the forest. input is the ONNX value that feeds the forest, and
+// m.Until(input) is the model that computes it.
 func FromONNX(m *onnx.Model) (f *Forest, input onnx.Value, err error) {
 	r := reader{model: m, producers: map[string]*onnx.Node{}}
 	var trees []*onnx.Node
@@ -103,9 +103,9 @@ func (r *reader) read(trees *onnx.Node) (input string, err error) {
 	return shaped.In[0], r.forest.check()
 }
 
-// readSides recovers the categorical splits on one column from the lookup nodes that Forest.addSides wrote. sides
-// names the lookup's output, and columns names the forest's input. It reports whether the nodes have the expected
-// form.
+// readSides is the inverse of Forest.addSides. It recovers the categorical splits on one column from the ONNX nodes
+// that look up whether a row goes left or right. The arguments name the output of that lookup (sides) and the
+// forest's input (columns). It reports whether the nodes have the expected form.
 func (r *reader) readSides(sides, columns string) bool {
 	gather := r.producer(sides, "Gather", 2)
 	if gather == nil {

@@ -77,8 +77,8 @@ func (p path) extend(s step) path {
 	return p
 }
 
-// unwound returns the sum of the weights that p would have without step k. It writes the weights to into if that is
-// not nil.
+// unwound returns the sum of the TreeSHAP subset weights that p would have if step k were removed. If the second
+// argument is not nil, it receives the individual weights.
 func (p path) unwound(k int, into path) (sum float64) {
 	n, s := len(p)-1, p[k]
 	rest, all := p[n].weight, float64(n+1)

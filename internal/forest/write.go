@@ -14,11 +14,13 @@ const (
 	lookUp   = "ai.onnx.ml.LabelEncoder"
 )
 
-// ONNX returns the forest as a model from "input", float32 [N, columns], to the scores in "output". Values and
-// covers are rounded to float32. The covers are stored in nodes_hitrates.
+// ONNX converts the forest to an ONNX model. The model reads "input", float32 [N, columns], and writes the scores
+// to "output". Node.Value and Node.Cover are rounded to float32. The covers are stored in the attribute
+// nodes_hitrates.
 //
-// The ONNX operator has no set membership test, and a chain of comparisons would cost one node per member. Each set
-// therefore becomes an extra column, 0 for left and 1 for right, which is looked up beforehand:
+// A categorical split tests membership in a set. The ONNX operator has no such test, and a chain of comparisons
+// would cost one node per member. Each set therefore becomes an extra input column, 0 for left and 1 for right.
+// That column is looked up beforehand in a table, called sides here:
 //
 //	input ─ Reshape ─┬──────────────────────────────────────────────┬─ Concat ─ TreeEnsembleRegressor
 //	                 └─ Gather ─ LabelEncoder ─ Gather from sides ──┘
@@ -52,7 +54,8 @@ func (f *Forest) ONNX() (*onnx.Model, error) {
 	return m, nil
 }
 
-// sets returns one node for each distinct categorical split, by column.
+// sets returns the forest's distinct categorical splits, grouped by the column that they test. Each is represented
+// by one of the nodes that use it.
 func (f *Forest) sets() map[int32][]*Node {
 	sets, seen := map[int32][]*Node{}, map[string]bool{}
 	for _, t := range f.Trees {
@@ -75,9 +78,10 @@ func (n *Node) key() string {
 	return string(key)
 }
 
-// addSides adds ONNX nodes that look up which side each categorical split on one column sends a row to, as one
-// extra column per split. It returns the name of their output. Row 0 of the lookup table is for missing and unknown
-// values, and row 1 is for categories that are in no split's Set.
+// addSides adds ONNX nodes that evaluate the categorical splits on one column with a lookup table. They produce one
+// extra column per split, which is 0 where a row goes left and 1 where it goes right. addSides returns the name of
+// that output. Row 0 of the table is for missing and unknown values, and row 1 is for categories that are in no
+// split's Set.
 func (f *Forest) addSides(m *onnx.Model, column int32, splits []*Node) string {
 	keys, rows := make([]float32, f.Categories[column]), make([]int64, f.Categories[column])
 	for c := range keys {

@@ -30,8 +30,8 @@ func (g *Gate) Enter(c net.Conn) {
 	g.waiting = append(g.waiting, c)
 }
 
-// Prove records the outcome of c's authentication, which succeeded if member is true. It reports whether the
-// connection is admitted, which also requires room under the Members limit.
+// Prove records the outcome of c's authentication. Pass true if it succeeded. Prove reports whether c is admitted,
+// which is the case if it authenticated and the number of admitted connections is below g.Members.
 func (g *Gate) Prove(c net.Conn, member bool) bool {
 	g.mu.Lock()
 	defer g.mu.Unlock()

@@ -6,8 +6,8 @@ import (
 	"sync/atomic"
 )
 
-// A batch of rows to insert is at most 1/batchFraction of the rows already inserted, because the rows of one batch
-// cannot link to each other. largestBatch caps its size to keep steps short.
+// Limits on a batch of rows to insert. The rows of one batch cannot link to each other, so a batch is at most
+// 1/batchFraction of the rows already inserted. It is also at most largestBatch rows, to keep steps short.
 const (
 	batchFraction = 16
 	largestBatch  = 1024
@@ -21,9 +21,9 @@ type Share struct {
 	Err        func() error // a non-nil result aborts the work; called only from the caller's goroutine
 }
 
-// A Builder inserts rows in batches. For each batch, all ranks call Search, Prune and Commit on identical graphs.
-// Search and Prune return vectors that are zero outside this rank's share, and the caller must all-reduce them in
-// place. Only Commit changes the graph.
+// A Builder inserts rows into a graph in batches, and divides the work among ranks. For each batch, all ranks call
+// Search, Prune and Commit on identical graphs. Search and Prune return slices in which only this rank's results
+// are filled in and the rest is zero. The caller must all-reduce them in place. Only Commit changes the graph.
 type Builder struct {
 	graph     *Graph
 	share     Share
@@ -136,7 +136,8 @@ func (b *Builder) Commit() int {
 	return len(b.batch)
 }
 
-// eachList calls f for each existing adjacency list that gets back links to the current batch, with those links.
+// eachList calls f once for each existing adjacency list that is to gain links to rows of the current batch. It
+// passes the list and those new links.
 func (b *Builder) eachList(f func(list []int32, more []reverse)) {
 	for rest := b.back; len(rest) > 0; {
 		n := 1

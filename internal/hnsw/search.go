@@ -78,7 +78,8 @@ func (s *Searcher) Search(query []float32, k, effort int) ([]Neighbour, error) {
 // noRow is the value of a search's without parameter when no row is excluded.
 const noRow = -1
 
-// find stores up to effort nodes near x in s.best. It excludes the row without, which must not be the entry point.
+// find searches for nodes near x, and stores the nearest in s.best. effort is the maximum number of results. The
+// last argument is a row to exclude, or noRow. It must not be the graph's entry point.
 func (s *Searcher) find(x []float32, effort int, without int32) {
 	s.descend(x, 0, without)
 	s.walk(x, 0, effort, without)
@@ -87,8 +88,8 @@ func (s *Searcher) find(x []float32, effort int, without int32) {
 	}
 }
 
-// descend searches greedily for x from the entry point through the layers above level, and leaves the nearest node
-// that it finds in s.best. It skips the row without.
+// descend searches greedily for x, from the graph's entry point down through the layers above the given level. It
+// leaves the nearest node that it finds in s.best. The last argument is a row to exclude, or noRow.
 func (s *Searcher) descend(x []float32, level int, without int32) {
 	s.best, s.rows = s.best[:0], append(s.rows[:0], s.graph.entry)
 	s.consider(x, s.rows, 1)
@@ -97,8 +98,9 @@ func (s *Searcher) descend(x []float32, level int, without int32) {
 	}
 }
 
-// walk runs a best-first search for x in one layer, starting from the candidates in s.best and keeping the nearest
-// effort of them. It is SEARCH-LAYER (algorithm 2 of the HNSW paper), with one sorted array in place of two heaps.
+// walk runs a best-first search for x in one layer, starting from the candidates in s.best. effort (HNSW's ef) is
+// the number of nearest candidates that it keeps. It is SEARCH-LAYER (algorithm 2 of the HNSW paper), with one
+// sorted array in place of two heaps.
 func (s *Searcher) walk(x []float32, level, effort int, without int32) {
 	s.walks++
 	if s.walks == 0 {

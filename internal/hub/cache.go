@@ -42,8 +42,9 @@ func (c cache) path(parts ...string) string {
 
 func (c cache) snapshot(commit string) string { return c.path("snapshots", commit) }
 
-// tempPath returns the path that this host downloads a blob to. On Lustre, GPFS and some NFS mounts, flock excludes
-// only processes of the same host, so the name is derived from the host and the lock's directory.
+// tempPath returns the temporary file into which this host downloads a blob. On Lustre, GPFS and some NFS mounts,
+// flock excludes only processes of the same host, so two hosts may download the blob at once. To keep them apart,
+// the file name is derived from the host name and the cache root, which holds the locks.
 func (c cache) tempPath(digest string) string {
 	host, _ := os.Hostname() // without a name, hosts share the file, which the size check detects
 	owner := sha256.Sum256([]byte(host + "\x00" + c.root))
@@ -125,7 +126,7 @@ func (c cache) link(commit string, f remote) error {
 	return nil
 }
 
-// lockTimeout is how long a process may hold a lock while the model's blobs don't grow.
+// lockTimeout is how long a process waits for a cache lock while the holder's download makes no progress.
 const lockTimeout = 15 * time.Minute
 
 // lock acquires one of the model's lock files in the cache. It keeps waiting as long as the holder's download makes

@@ -13,8 +13,8 @@ import (
 	"github.com/gorun-ml/gorun/internal/weights"
 )
 
-// inputFiles lists the files for prompting a model and preprocessing its input. The two that hasInputFiles checks
-// are downloaded last, so their presence implies that the rest is complete.
+// inputFiles lists a model's tokenizer, chat template, generation and image preprocessing files, in download order.
+// hasInputFiles checks only the last two, because their presence implies that the rest is complete.
 var inputFiles = []string{
 	"generation_config.json", "tokenizer_config.json", "special_tokens_map.json", "added_tokens.json",
 	"chat_template.jinja", "chat_template.json", "vocab.json", "vocab.txt", "merges.txt", "tokenizer.model",

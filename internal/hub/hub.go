@@ -97,8 +97,8 @@ type model struct {
 	revision string
 }
 
-// Lengths are checked separately, because compiling counted repetitions would add almost a millisecond to program
-// startup.
+// The valid forms of a model name and a revision. The patterns don't limit the length, because compiling counted
+// repetitions would add almost a millisecond to program startup. Lengths are checked separately.
 var (
 	modelName = regexp.MustCompile(`^(\w[\w.-]*/)?\w[\w.-]*$`)
 	revision  = regexp.MustCompile(`^\w[\w.+/-]*$`)

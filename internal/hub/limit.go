@@ -11,8 +11,9 @@ import (
 // ErrRateLimit means that the hub kept rejecting requests because of its rate limit. A later attempt may succeed.
 var ErrRateLimit = errors.New("the hub's rate limit is reached")
 
-// longestLimit is the total time that a request waits for the rate limit, which covers two of the hub's five-minute
-// windows. It is shorter than lockTimeout, so that the ranks waiting for this rank don't give up first.
+// longestLimit is the maximum total time that a request waits for the hub's rate limit to reset. It covers two of
+// the hub's five-minute windows. It is shorter than lockTimeout, so that ranks waiting for this rank's download
+// don't give up first.
 const longestLimit = 11 * time.Minute
 
 // higherLimit returns advice on how to avoid the rate limit.

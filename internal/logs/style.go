@@ -27,7 +27,8 @@ const (
 // Formats returns the valid values of Style.Format.
 func Formats() []string { return []string{Text, JSON} }
 
-// Levels returns the valid values of Style.Level. The levels below info report faults in gorun's own connections.
+// Levels returns the valid values of Style.Level. The levels trace and debug also report faults in gorun's own
+// network connections.
 func Levels() []string { return []string{"trace", "debug", "info", "warn", "error"} }
 
 // level returns zerolog's name for the level. It also accepts Horovod's WARNING and FATAL.
@@ -77,8 +78,8 @@ func stamp(e *zerolog.Event, _ zerolog.Level, _ string) {
 	e.Str(zerolog.TimestampFieldName, time.Now().Format("2006-01-02T15:04:05.000Z07:00"))
 }
 
-// Fields that affect a record's text form. Other fields appear only in JSON, because the message already contains
-// the same information.
+// The names of the log fields that affect how a record is printed as text. Other fields appear only in JSON,
+// because the message already contains the same information.
 const (
 	Kind   = "kind"   // Progress or Result: the line is printed without the "gorun:" prefix
 	Stream = "stream" // the output stream, of the rank in the "rank" field, that the line came from
@@ -86,7 +87,7 @@ const (
 	Output = "output" // output lines of another program, printed after the message
 )
 
-// Values of the field Kind.
+// The values of the log field "kind".
 const (
 	Progress = "progress"
 	Result   = "result"

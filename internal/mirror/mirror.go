@@ -36,9 +36,10 @@ type Host struct {
 // fetchers is the number of concurrent downloads.
 const fetchers = 16
 
-// Local returns a local path for text, which is a path or an object store URL. An object or prefix is downloaded
-// unless its current version is cached. A * in the last path segment matches any characters, and yields a
-// directory. The error does not mention text; the caller should add it.
+// Local returns a local path for its argument, which is a path or an object store URL. It downloads the object or
+// prefix at a URL, unless the current version is cached. A * in the URL's last segment matches any characters, and
+// the result is then a directory of the matches. Errors do not include the path or URL, so the caller should add
+// it.
 func (h Host) Local(ctx context.Context, text string) (string, error) {
 	address, err := Resolve(text)
 	if err != nil {
@@ -122,8 +123,8 @@ func exists(path string) bool {
 	return err == nil
 }
 
-// tidy removes the partial downloads that killed processes left in dir. It keeps the directory named by part, which
-// is about to be resumed.
+// tidy removes the partial downloads that killed processes left in dir. The second argument is the one to keep,
+// because it is about to be resumed.
 func tidy(dir, part string) error {
 	entries, err := os.ReadDir(dir)
 	for _, e := range entries {
@@ -134,8 +135,8 @@ func tidy(dir, part string) error {
 	return err
 }
 
-// fill downloads the objects of s concurrently into the staging directory named by part. It skips objects that an
-// earlier attempt has completed.
+// fill downloads the objects of s concurrently into a staging directory (part). It skips objects that an earlier
+// attempt has completed.
 func (h Host) fill(ctx context.Context, address string, s source, part string) error {
 	place := func(o store.Object) string {
 		if s.file {
@@ -179,8 +180,8 @@ func (h Host) fill(ctx context.Context, address string, s source, part string) e
 	return context.Cause(ctx)
 }
 
-// download atomically saves the named object to a local file, and counts its bytes in meter. Its temporary file is
-// in the staging directory named by part, where the next process can clean it up.
+// download atomically saves the named object to a local file (to), and counts its bytes in meter. It keeps its
+// temporary file in the staging directory (part), where the next process can clean it up.
 func download(ctx context.Context, b *store.Bucket, name, part, to string, meter io.Writer) error {
 	r, _, err := b.Get(ctx, name)
 	if errors.Is(err, fs.ErrNotExist) {

@@ -27,7 +27,8 @@ type Index struct {
 	Graph  *hnsw.Graph
 	K      int // neighbors per query; at most the number of rows
 	Effort int
-	// Numbers or Names, if set, holds an ID for each row. Otherwise results contain row numbers.
+	// Numbers holds an integer ID for each row, and Names a string ID. Search results use whichever is set, or row
+	// numbers if neither is.
 	Numbers []int64
 	Names   []string
 }

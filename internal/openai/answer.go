@@ -56,8 +56,8 @@ func (a Answer) Total(u Usage) []byte { return a.body(chunk, []fields{}, &u) }
 
 const chunk = "chat.completion.chunk"
 
-// choice returns entry i of a response's "choices" list. For a completion it holds c.Text, and for a chat it holds
-// message under the given key.
+// choice returns entry i of a response's "choices" list. For a completion, the entry holds c.Text. For a chat, it
+// holds the given message in the field that key names.
 func (a Answer) choice(i int, c Choice, key string, message fields) fields {
 	f := fields{"index": i, "finish_reason": orNull(c.Reason), "logprobs": nil}
 	if a.Chat {

@@ -69,7 +69,7 @@ func (o *object) takeIf(field string, to any, want string, inRange func() bool) 
 type ignorable map[string][]string
 
 // end finishes parsing the object and returns its first error. Any field that was not consumed is an error, unless
-// harmless allows its value.
+// the argument lists the field and its value as ignorable.
 func (o *object) end(harmless ignorable) error {
 	for _, field := range slices.Sorted(maps.Keys(o.fields)) {
 		values, known := harmless[field]

@@ -58,8 +58,8 @@ func ParseChat(body []byte) (Request, error) {
 	return r, o.end(ignoredSettings)
 }
 
-// ignoredSettings lists parameters that gorun doesn't support, with the values at which they have no effect.
-// Parameters without values never affect the response.
+// ignoredSettings lists parameters that gorun doesn't support, with the values at which they have no effect. A
+// parameter with a nil list never affects the response, so any value is accepted.
 var ignoredSettings = ignorable{
 	"frequency_penalty": {"0"}, "presence_penalty": {"0"},
 	"logit_bias": {"{}"}, "logprobs": {"false"}, "top_logprobs": {"0"},

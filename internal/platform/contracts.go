@@ -34,8 +34,8 @@ func (h node) kubeflow(n *Nodes) (err error) {
 }
 
 // ranks fills in n from the torch.distributed variables, for platforms that run one process per node, such as
-// PyTorchJob and Volcano's plugin. If a node runs several processes, they are already ranks and are not treated as
-// nodes, so it sets n.Count to 0.
+// PyTorchJob and Volcano's plugin. If the variables show several processes per node, each process is already a rank
+// rather than a node. n.Count is then set to 0.
 func (h node) ranks(n *Nodes) (err error) {
 	if maxCount(h.env["LOCAL_WORLD_SIZE"]) > 1 || maxCount(h.env["LOCAL_RANK"]) > 0 {
 		n.Count = 0

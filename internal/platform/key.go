@@ -40,7 +40,7 @@ func ReadKey(file string) ([]byte, error) {
 	return sum[:], nil
 }
 
-// Trusted returns the warning to print when the job has no key file, so that it trusts anyone on the platform's
+// Trusted returns the warning to print when the job has no key file. Such a job trusts anyone on the platform's
 // network.
 func (n Nodes) Trusted() string {
 	return fmt.Sprintf("no key (GORUN_KEY_FILE): the platform's network is trusted: anyone who can reach port %d of node 0, "+

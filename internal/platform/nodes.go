@@ -23,7 +23,7 @@ const (
 	maxSlots = 1 << 12 // per node
 )
 
-// Here holds the inputs from which a node determines its position in a job.
+// Here gives access to this node's environment, files and host names, from which it determines its index in a job.
 type Here struct {
 	Environ []string
 	Read    func(path string) ([]byte, error)
@@ -79,9 +79,9 @@ var describers = map[string]func(node, *Nodes) error{
 // jobIDs lists the variables in which platforms store an ID that distinguishes jobs with the same name.
 var jobIDs = []string{"GORUN_JOB_ID", "TRAINING_JOB_NAME", "CLOUD_ML_JOB_ID", "AZUREML_RUN_ID", "AZ_BATCH_JOB_ID"}
 
-// Find returns the nodes that a platform has started for this job, and this node's place among them. If Count is 0,
-// [Promised] may still detect nodes of a platform that gorun does not support. gorun's own variables take
-// precedence over the platform's.
+// Find returns the nodes that a platform has started for this job, and this node's index among them. gorun's own
+// variables take precedence over the platform's. If the result's Count is 0, the job may still have several nodes
+// on a platform that gorun does not support. [Promised] detects that case.
 func Find(here Here) (Nodes, error) {
 	h := node{here, variablesOf(here.Environ)}
 	n := Nodes{Port: DefaultPort, KeyFile: h.env["GORUN_KEY_FILE"]}
@@ -149,7 +149,8 @@ func (n *Nodes) setFirst(variable, value string) error {
 	return nil
 }
 
-// master sets node 0's address from MASTER_ADDR and MASTER_PORT, with the given prefix.
+// master sets node 0's address from the variables MASTER_ADDR and MASTER_PORT. prefix is prepended to both variable
+// names.
 func (h node) master(prefix string, n *Nodes) error {
 	host, port := h.env[prefix+"MASTER_ADDR"], h.env[prefix+"MASTER_PORT"]
 	if host != "" && port != "" {

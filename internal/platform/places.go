@@ -43,8 +43,8 @@ const (
 // terminationLog is the file that Kubernetes displays for a terminated container.
 const terminationLog = "/dev/termination-log"
 
-// FindPlaces determines Places from the environment and the platform's files. It sets Failure even if it returns an
-// error.
+// FindPlaces returns the job's input and output locations, from the environment and the platform's files. It sets
+// p.Failure, the file for reporting a failure to the platform, even if it returns an error.
 func FindPlaces(environ []string, files Files) (p Places, err error) {
 	env := make(map[string]string, len(environ))
 	for _, kv := range environ {

@@ -12,7 +12,8 @@ import (
 	"strings"
 )
 
-// A Promise is evidence that a platform has started the same command several times for one job.
+// A Promise is evidence, such as an environment variable, that this process is one of several copies of a command
+// that a platform has started for one job.
 type Promise struct {
 	Variable string // environment variable or file that shows this
 	Platform string
@@ -25,8 +26,8 @@ func (p Promise) String() string {
 	return fmt.Sprintf("%s: %s has started %d %s for one job, and each would train by itself", p.Variable, p.Platform, p.Count, p.Of)
 }
 
-// Ranked is the value of Promise.Variable when the platform has set WORLD_SIZE. The processes of such a job can
-// rendezvous without the launcher, by also using RANK, MASTER_ADDR and MASTER_PORT.
+// Ranked is the value of Promise.Variable when the evidence of a multi-process job is that WORLD_SIZE is set. The
+// processes of such a job can rendezvous without the launcher, by also using RANK, MASTER_ADDR and MASTER_PORT.
 const Ranked = "WORLD_SIZE"
 
 // resources is the file in which Amazon SageMaker describes the job in every container.
@@ -140,7 +141,8 @@ func pmiSize(env map[string]string) int {
 	return maxCount(env["PMI_SIZE"])
 }
 
-// instances returns 2 on a multi-instance Azure Batch node whose environment lacks the node count, and 0 otherwise.
+// instances returns a lower bound on the node count of a multi-instance Azure Batch task whose environment lacks
+// the actual count. That is 2 for such a task, and 0 otherwise.
 func instances(env map[string]string) int {
 	if env["AZ_BATCH_MASTER_NODE"] == "" || env["AZ_BATCH_HOST_LIST"]+env["AZ_BATCH_NODE_LIST"]+env["AZUREML_NODE_COUNT"] != "" {
 		return 0

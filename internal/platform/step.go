@@ -9,8 +9,8 @@ import (
 	"time"
 )
 
-// The tasks of a step rendezvous on a port derived from the step's name. The range is above Linux's ephemeral ports
-// and above the range that Slurm's manual suggests for srun.
+// The tasks of a Slurm job step rendezvous on a port in this range, which is derived from the step's name. The
+// range is above Linux's ephemeral ports and above the range that Slurm's manual suggests for srun.
 const (
 	firstStepPort = 63100
 	stepPortCount = 2400
@@ -115,8 +115,9 @@ func firstNode(list string) string {
 	return name.String()
 }
 
-// unusedComponents returns the number of components of a heterogeneous job if the step runs on
-// fewer nodes than they have. srun uses only the first component unless it is told otherwise.
+// unusedComponents detects a step that runs on only some of the nodes of a heterogeneous Slurm job. That happens
+// because srun uses only the job's first component by default. It returns the job's total number of components in
+// that case, and 0 otherwise.
 func (h node) unusedComponents() int {
 	components, nodes := min(maxCount(h.env["SLURM_HET_SIZE"]), maxNodes), 0
 	for i := range components {
@@ -128,8 +129,9 @@ func (h node) unusedComponents() int {
 	return components
 }
 
-// inBatchScript reports whether this process belongs to a batch script. A script submitted from inside a step
-// inherits all of that step's variables, so only the process title of its slurmstepd identifies it.
+// inBatchScript reports whether this process belongs to a Slurm batch script rather than to a job step. The
+// environment can't tell, because a script submitted from inside a step inherits all of that step's variables. It
+// therefore checks the process title of slurmstepd, the daemon that started the script.
 func (h node) inBatchScript() bool {
 	parent := h.stat(h.env["SLURM_TASK_PID"], statParent)
 	if parent == "" {
@@ -139,8 +141,9 @@ func (h node) inBatchScript() bool {
 	return strings.Contains(string(title), ".batch]")
 }
 
-// inShell reports whether this process was started from the shell of srun --pty, which only task 0
-// has. The tasks of an srun typed there inherit SLURM_PTY_PORT, but not the terminal.
+// inShell reports whether this process was started from the interactive shell of srun --pty, which only task 0 has.
+// The tasks of a nested srun in that shell also inherit SLURM_PTY_PORT, so it checks for a controlling terminal,
+// which they lack.
 func (h node) inShell() bool {
 	if h.env["SLURM_PTY_PORT"] == "" {
 		return false
@@ -170,7 +173,7 @@ func (h node) stat(pid string, field int) string {
 	return fields[field-1]
 }
 
-// Trusted returns the warning to print when the job has no key file, so that it trusts the cluster's other users.
+// Trusted returns the warning to print when the job has no key file. Such a job trusts the cluster's other users.
 func (s Step) Trusted() string {
 	return "no key (GORUN_KEY_FILE): the cluster's users are trusted: anyone who reaches the tasks' ports during startup can join the job and read its data"
 }

@@ -5,8 +5,9 @@ import "strings"
 // highlightColors is the number of palette entries reserved for highlighted lines.
 const highlightColors = 3
 
-// palette lists the colors for light and dark backgrounds. The first ones stand out. All can be distinguished with
-// red-green color blindness (after Okabe and Ito, Color Universal Design, 2008).
+// palette lists the line colors, each with a variant for light and for dark backgrounds. The first entries are for
+// highlighted lines. All can be distinguished with red-green color blindness (after Okabe and Ito, Color Universal
+// Design, 2008).
 var palette = []struct{ light, dark string }{
 	{"#c2410c", "#fb923c"},
 	{"#be185d", "#f472b6"},

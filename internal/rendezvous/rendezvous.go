@@ -21,13 +21,14 @@ type Member struct {
 	// Fixed means that the member's program cannot continue with a different set of ranks. The member registers
 	// again if this changes.
 	Fixed bool `json:"fixed,omitempty"`
-	// Gang means that the member joins only to report its steps. Its job fails, stops and restarts as if no rank
-	// had joined.
+	// Gang means that the member's program manages its own training state, and registers only to report its steps.
+	// The launcher handles failures, stops and restarts as for a program that does not use the worker API.
 	Gang bool `json:"gang,omitempty"`
-	// Least is the number of ranks that together hold the member's model. It is 0 if a single rank holds it.
+	// Least is the minimum number of ranks that the member's model needs, because it is partitioned across that
+	// many. It is 0 if a single rank holds the model.
 	Least int `json:"least,omitempty"`
-	// After is set when the member calls worker.Run again and so registers for another training phase. It is the ID
-	// of the Done generation that ended the previous phase.
+	// After is set when the member calls worker.Run again, which starts another training phase. It is the ID of the
+	// last generation of the previous phase, in which Generation.Done was set.
 	After uint64 `json:"after,omitempty"`
 	// Phase is the number of worker.Run calls that the member has completed.
 	Phase int `json:"phase,omitempty"`

@@ -2,12 +2,13 @@ package rendezvous
 
 import "cmp"
 
-// summarize merges the sightings into one status per member. The result does not depend on their order.
+// summarize merges the observers' reports (sightings) into one status per member. The result does not depend on
+// their order.
 //
 // Dead and Leaving are final, regardless of who reports them and when, because an ID names a single incarnation of
-// a process. For the other states, each observer's newest sighting counts, and ties go to the worse state. Across
-// observers, a suspicion overrides any registration until its observer retracts it. The caller must drop the
-// sightings of observers that have exited.
+// a process. For the other states, each observer's newest report counts, and ties go to the worse state. If one
+// observer reports Suspect, that overrides Registered from all others, until the same observer retracts it. The
+// caller must drop the reports of observers that have exited.
 func summarize(seen []Sighting) map[string]memberStatus {
 	type view struct{ member, by string }
 	newest := make(map[view]Sighting)

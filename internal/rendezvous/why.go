@@ -51,7 +51,8 @@ func (c *change) losses() []string {
 	return parts
 }
 
-// lossText lists members by their rank before the change.
+// lossText describes the lost members for a message, as in "rank 3 (pid 12 on a)". lost holds their ranks in the
+// previous generation.
 func (c *change) lossText(lost []int) string {
 	names := make([]string, 0, maxNamed)
 	for _, r := range lost[:min(len(lost), maxNamed)] {
@@ -64,8 +65,8 @@ func (c *change) lossText(lost []int) string {
 	return "ranks " + list(names, len(lost))
 }
 
-// joinText lists the newcomers by their rank after the change. Unless hosts is set, it omits the host if the
-// newcomers and the lost members all share it.
+// joinText describes the joining members for a message, as in "pid 12 on a as rank 3". It omits the host names if
+// all joining and lost members are on the same host, unless the argument is true.
 func (c *change) joinText(hosts bool) string {
 	for _, lost := range [][]int{c.died, c.left, c.released} {
 		for _, r := range lost {

@@ -23,11 +23,15 @@ import (
 	"time"
 )
 
-// Timing parameters. Each follower considers the leader dead after heartbeatTimeout plus a random delay of up to
-// maxJitter. Once a majority does, a new leader is elected within milliseconds. If two followers become candidates
-// at the same moment (2% of elections), the election takes one to two more heartbeatTimeouts. A leader that has no
-// contact with a majority for leaderLease steps down before any follower times out. A member can pause without
-// effect for leaderLease minus the heartbeat interval, which is up to twice minHeartbeat.
+// Timing parameters.
+//
+// Each follower considers the leader dead after heartbeatTimeout plus a random delay of up to maxJitter. Once a
+// majority does, a new leader is elected within milliseconds. If two followers become candidates at the same moment
+// (2% of elections), the election takes one to two more heartbeatTimeouts.
+//
+// A leader that has no contact with a majority for leaderLease steps down before any follower times out. The
+// longest pause of a member that has no effect is therefore leaderLease minus one heartbeat interval. That interval
+// is up to twice minHeartbeat.
 const (
 	heartbeatTimeout = 700 * time.Millisecond // time without contact before a follower considers the leader dead
 	maxJitter        = 250 * time.Millisecond

@@ -19,8 +19,8 @@ type terms struct {
 
 func newTerms() *terms { return &terms{changed: make(chan struct{})} }
 
-// announce reserves and returns the number of the next leadership term, when Raft reports that this member has been
-// elected. The term starts with begin, unless the method over cancels it first.
+// announce reserves and returns the number of this member's next leadership term. Call it when Raft reports that
+// the member has been elected. A later call to t.begin starts the term, unless t.over has canceled it in between.
 func (t *terms) announce() int {
 	t.mu.Lock()
 	defer t.mu.Unlock()
@@ -28,7 +28,8 @@ func (t *terms) announce() int {
 	return t.number
 }
 
-// begin starts the leadership term whose number announce returned, unless this member has lost leadership since.
+// begin starts the leadership term with the given number, which t.announce reserved. It does nothing if this member
+// has lost leadership in between.
 func (t *terms) begin(number int) {
 	t.mu.Lock()
 	defer t.mu.Unlock()

@@ -9,10 +9,10 @@ import (
 	"github.com/hashicorp/raft"
 )
 
-// A watch schedules a follower's checks for a dead leader. Raft checks only periodically, so in the worst case it
-// detects a dead leader after two to three timeouts, and an election needs a majority to have done so. Timely
-// checks reduce this to heartbeatTimeout plus a random jitter, which keeps the followers from all becoming
-// candidates at the same moment.
+// A watch makes a follower check for a dead leader as soon as its timeout expires. By itself, the Raft library
+// checks only periodically and may take two to three timeouts to notice. An election has to wait until a majority
+// has noticed. With a watch, a follower notices after heartbeatTimeout plus a random jitter. The jitter keeps the
+// followers from all becoming candidates at the same moment.
 type watch struct {
 	patience time.Duration
 	looked   time.Time

@@ -10,8 +10,8 @@ import (
 	"github.com/gorun-ml/gorun/internal/rendezvous"
 )
 
-// A Job is a rank's connection to the rest of its job. It is backed by the launcher's control plane, by the
-// standalone rendezvous on rank 0, or by nothing.
+// A Job is a rank's connection to the rest of its job. It talks to the launcher's control plane or, without a
+// launcher, to the rendezvous on rank 0. A process that runs alone uses a local implementation.
 type Job interface {
 	Register(ctx context.Context, m rendezvous.Member) error
 	Watch(ctx context.Context, after uint64) (rendezvous.Generation, error)

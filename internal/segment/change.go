@@ -41,7 +41,8 @@ type Work interface {
 type Change struct {
 	Generation, Turn uint64 // Turn numbers the changes of a generation, from 1
 	Writers          int
-	// Work holds the work of each phase, or nil. A phase starts after all writers have completed the previous one.
+	// Work holds the update to apply in each phase, or nil for an unused phase. A phase starts after all writers
+	// have completed the previous one.
 	Work [Phases]Work
 }
 
@@ -58,8 +59,8 @@ type ledger struct {
 	copies     [MostWriters][MostNumbers]float32
 }
 
-// stamps records, in its own cache line, how far one writer process has applied its share of each phase of a
-// Change.
+// stamps records the progress of one writer process through its pieces of a Change, for each phase. It is padded to
+// fill a cache line.
 type stamps struct {
 	of [Phases]struct {
 		serial   atomic.Uint64
@@ -86,8 +87,9 @@ func (s *Segment) Decide(c *Change, commit bool) (committed bool) {
 	}
 }
 
-// Write applies the pieces that the given writer has not completed yet, in one phase of the committed change c. No
-// other process of this generation may work on that writer's pieces concurrently.
+// Write applies one writer's share of the pieces in one phase of the committed change c. It skips pieces that are
+// already complete. No other process of this generation (the job's current membership) may work on that writer's
+// pieces concurrently.
 func (s *Segment) Write(c *Change, phase, writer int) (err error) {
 	work := c.Work[phase]
 	if work == nil || writer >= c.Writers {
@@ -123,7 +125,8 @@ func (s *Segment) Write(c *Change, phase, writer int) (err error) {
 	return nil
 }
 
-// Finish applies all remaining pieces of a committed change, for every writer. Call it after Fence.
+// Finish completes a committed change whose writers were interrupted, by applying the remaining pieces of all of
+// them. Call it after Fence.
 func (s *Segment) Finish(c *Change) error {
 	for phase := range Phases {
 		for writer := range c.Writers {

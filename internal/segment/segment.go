@@ -43,9 +43,9 @@ func Pages(bytes int) int {
 	return max((bytes+page-1)/page, 1) * page
 }
 
-// Fence makes this process a writer of the given generation, and waits until no earlier generation can write. It
-// kills any process that is in the middle of such a write, because that process is not in this generation and might
-// never resume.
+// Fence makes this process a writer in the given generation (a membership of the job), and waits until no process
+// of an earlier generation can write. It kills any such process that is in the middle of a write, because that
+// process is not in this generation and might never resume.
 func (s *Segment) Fence(ctx context.Context, generation uint64) error {
 	s.generation = generation
 	for newest := &s.ledger.generation; ; {

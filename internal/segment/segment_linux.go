@@ -119,8 +119,9 @@ func (s *Segment) Close() error {
 	return errors.Join(unix.MunmapPtr(unsafe.Pointer(s.ledger), uintptr(ledgerBytes)), unix.Close(s.fd))
 }
 
-// hold acquires or releases the file lock that a process holds while it writes. The lock's offset encodes the
-// generation and the PID. The kernel releases it once all threads of the process have exited.
+// hold acquires (writes is true) or releases the file lock that marks this process as writing to the segment. The
+// lock covers one byte, whose offset encodes the process's generation and PID. The kernel releases it once all
+// threads of the process have exited.
 func (s *Segment) hold(writes bool) error {
 	lock := unix.Flock_t{Type: unix.F_UNLCK, Start: int64(s.generation)<<32 | int64(s.process), Len: 1}
 	if writes {

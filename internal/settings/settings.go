@@ -18,8 +18,8 @@ import (
 type Rules struct {
 	// Harmless lists the keys that never change a result, separated by white space.
 	Harmless string
-	// Unsupported maps each key that is not implemented to a JSON list of the values at which it
-	// has no effect. null never has an effect.
+	// Unsupported maps each key that gorun does not implement to a JSON list of the values that are accepted
+	// anyway, because they have no effect. null is always accepted.
 	Unsupported map[string]string
 }
 
@@ -31,12 +31,12 @@ func (r Rules) With(more Rules) Rules {
 	return Rules{r.Harmless + " " + more.Harmless, unsupported}
 }
 
-// Keys returns all keys that the rules name, in the form of Harmless.
+// Keys returns all harmless and unsupported keys in r, separated by white space.
 func (r Rules) Keys() string {
 	return r.Harmless + " " + strings.Join(slices.Sorted(maps.Keys(r.Unsupported)), " ")
 }
 
-// Findings lists the keys of a file that are neither supported nor harmless.
+// Findings lists the keys of a configuration file that gorun neither supports nor knows to be safe to ignore.
 type Findings struct {
 	Unknown     []string // paths, such as rope_parameters.beta
 	Unsupported []string // phrases, such as "num_beams is 4"
@@ -91,8 +91,8 @@ func (c *checker) object(prefix string, text []byte, fields map[string]reflect.T
 	}
 }
 
-// value classifies the keys of the JSON objects within text, which is a value that was decoded into the Go type t.
-// prefix is the value's path in the file.
+// value checks the keys of all JSON objects nested in one JSON value (text) against the Go type t that it was
+// decoded into. prefix is the value's path in the file.
 func (c *checker) value(prefix string, text []byte, t reflect.Type) {
 	if !hasKeys(t) {
 		return

@@ -50,7 +50,8 @@ func newSite(c Cluster, d *Description) *site {
 	return s
 }
 
-// shared returns the CPU nanoseconds for a shared-memory all-reduce of the given number of elements.
+// shared returns the CPU nanoseconds for a shared-memory all-reduce of the given number of elements. If copies is
+// set, the time includes copying the data between private and shared memory.
 func (s *site) shared(ranks int, numbers float64, copies bool) float64 {
 	// Adding a number reads eight bytes and writes four.
 	l := topology.Links{Memory: topology.Memory{Tick: s.links.Memory.Tick, CoreGBps: 12 / s.addNS}}
@@ -60,9 +61,10 @@ func (s *site) shared(ranks int, numbers float64, copies bool) float64 {
 // bucket is the largest all-reduce, in bytes, that is predicted directly. Larger ones are extrapolated linearly.
 const bucket = 16 << 20
 
-// allReduce returns the predicted nanoseconds for an all-reduce of numbers elements, when all groups of the job run
-// one concurrently. ranks is the size of a group, and stride is the distance between the ranks of its members.
-// local reports whether each group is on one host, where the CPUs do the work.
+// allReduce returns the predicted nanoseconds for an all-reduce of the given number of elements within one process
+// group. It assumes that all such groups of the job run one concurrently. ranks is the size of a group, and stride
+// is the difference between the ranks of consecutive members. local reports whether each group is on one host,
+// where the CPUs do the work.
 func (s *site) allReduce(ranks, stride int, numbers float64, copies bool) (ns float64, local bool) {
 	together := max(1, s.OnHost/stride)
 	if s.hosts == 1 || ranks <= together {

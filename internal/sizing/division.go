@@ -52,12 +52,12 @@ func MicroBatches(asked, stages, rows int) int {
 // ranks returns the number of ranks per replica.
 func (d Division) ranks() int { return d.Split * d.Stages }
 
-// uses reports whether a job with the given number of ranks can be divided into model replicas of replica ranks
-// each, with at most an eighth of the ranks left over.
+// uses reports whether model replicas of a given size fit a job with at most an eighth of its ranks left over. The
+// arguments are the number of ranks in one replica and in the job.
 func uses(replica, ranks int) bool { return replica <= ranks && ranks%replica <= ranks/8 }
 
-// Splits returns the tensor-parallel degrees to consider, in increasing order: 1, the program's own, and divisors
-// of the ranks per host.
+// Splits returns the tensor-parallel degrees to consider, in increasing order. They are 1, the degree that the
+// training program sets (own), and divisors of the number of ranks per host.
 func (r Request) Splits(own int) (all []int) {
 	for parts := 1; parts <= max(own, min(r.OnHost, mostParts)); parts++ {
 		if parts == 1 || parts == own || parts <= mostParts && r.OnHost%parts == 0 && uses(parts, r.Ranks) {
@@ -67,8 +67,8 @@ func (r Request) Splits(own int) (all []int) {
 	return all
 }
 
-// Stages returns the numbers of pipeline stages to consider for the tensor-parallel degree parts, in increasing
-// order. They include own, the program's own setting.
+// Stages returns the numbers of pipeline stages to consider for a given tensor-parallel degree (parts), in
+// increasing order. They include the number that the training program sets (own).
 func (r Request) Stages(parts, own int) (all []int) {
 	for stages := 1; stages <= max(own, mostStages); stages++ {
 		even := r.Ranks%(parts*stages) == 0 || stages <= 8 && uses(parts*stages, r.Ranks)

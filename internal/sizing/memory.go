@@ -6,11 +6,13 @@ import (
 	"github.com/gorun-ml/gorun/topology"
 )
 
-// runtimeBytes is a rank's memory without a model: code, stacks, connections and packed operands.
+// runtimeBytes is a rank's memory without a model: code, stacks, connections and the packing buffers of matrix
+// multiplication.
 const runtimeBytes = 24 << 20
 
-// LeastSharded is the minimum number of ranks for which optimizer sharding (State.ShardOptimizer) takes effect.
-// Each shard is kept on two ranks in two versions, so fewer ranks would save no memory.
+// LeastSharded is the minimum number of ranks for which optimizer sharding (State.ShardOptimizer) takes effect. To
+// survive a failure, each shard is kept on two ranks, and both keep its state from before and after the step. With
+// these four copies, fewer ranks would save no memory.
 const LeastSharded = 5
 
 // Memory is the memory that one rank needs, in bytes.
@@ -43,7 +45,8 @@ func (j *job) chunks(stage int) (runs [][]Layer) {
 }
 
 // recomputes reports whether the activations of layer i in a model chunk are recomputed in the backward pass
-// (activation checkpointing). State.Recompute skips the chunk's last layer, because its backward pass comes first.
+// (activation checkpointing). State.Recompute does not apply to the chunk's last layer, because the backward pass
+// needs that layer's activations first.
 func (j *job) recomputes(run []Layer, i int) bool {
 	return run[i].Recomputes || j.Recompute && i < len(run)-1
 }

@@ -85,7 +85,8 @@ func settle(d *Description, c Cluster) (*site, error) {
 	return newSite(c, d), d.check()
 }
 
-// own returns the parallelism layout that the program itself sets, with its effective number of micro-batches.
+// own returns the parallelism layout that the training program configures, with its effective number of
+// micro-batches.
 func (s *site) own(d *Description) Division {
 	own := d.Own
 	own.Accumulate = MicroBatches(own.Accumulate, own.Stages, d.share(s.Ranks/own.ranks()))

@@ -40,9 +40,12 @@ func (p Plan) Write(out io.Writer) error {
 	return b.Flush()
 }
 
-// shown selects the layouts that the table lists. A layout's shape is its replicas × tensor-parallel degree ×
-// pipeline stages. The table has the best layout of each of the best shapes, all layouts of the recommended shape
-// and of plain data parallelism, and the program's own.
+// shown selects the layouts that the table of gorun plan lists. A layout's shape is its replicas × tensor-parallel
+// degree × pipeline stages. The table has:
+//   - the best layout of each of the top few shapes
+//   - all layouts of the recommended shape
+//   - all layouts of plain data parallelism
+//   - the layout that the training program configures
 func (p Plan) shown() (rows []Option) {
 	var shapes []string
 	for _, o := range p.Options {

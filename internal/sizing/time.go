@@ -118,8 +118,8 @@ func (j *job) together(work []float64, crowd float64) float64 {
 	return max(most, crowd*all/float64(len(work)))
 }
 
-// stretched returns the duration of the pipeline schedule p in nanoseconds when there are crowd ranks per core.
-// Each interval is stretched by the ratio of busy ranks to cores.
+// stretched returns the duration of the pipeline schedule p in nanoseconds when ranks compete for cores. crowd is
+// the number of ranks per core. Each interval of the schedule is lengthened by the ratio of busy ranks to cores.
 func (j *job) stretched(p topology.Priced, crowd float64) (ns float64) {
 	if crowd <= 1 || !j.mixed() {
 		return float64(p.Time) * max(1, crowd)

@@ -99,7 +99,8 @@ func (a azure) fault(resp *http.Response, text []byte) fault {
 
 func (a azure) stat(ctx context.Context, key string) (int64, string, error) { return a.head(ctx, key) }
 
-// put uploads a large object in concurrent blocks, because computing MD5 is about as slow as the network.
+// put uploads an object. It splits a large object into blocks and uploads them concurrently, because computing
+// their MD5 checksums takes about as long as sending them.
 func (a azure) put(ctx context.Context, key string, c content, was *string) error {
 	q := request{verb: writing, method: http.MethodPut, key: key, header: conditional(map[string]string{}, was), body: c}
 	if c.bytes <= a.policy.part {

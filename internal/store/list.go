@@ -55,8 +55,8 @@ func (b *Bucket) matching(ctx context.Context, pattern string) (all []Object, er
 	return all, nil
 }
 
-// appendList appends to all the objects whose names start with begin, fetching every page of the listing. If
-// shallow is set, each directory is a single entry.
+// appendList lists the objects whose names have the given prefix (begin), and appends them to the given slice. It
+// fetches every page of the listing. If shallow is set, each directory is a single entry.
 func (b *Bucket) appendList(ctx context.Context, all []Object, begin string, shallow bool) ([]Object, error) {
 	token, seen := "", map[string]bool{}
 	for len(all) < maxObjects && len(seen) < maxPages {

@@ -9,8 +9,9 @@ import (
 	"strings"
 )
 
-// A workbook is loaded into memory, where a small file can take gigabytes: it is compressed, its cells share
-// strings, and each row is padded up to its last cell. Ordinary workbooks stay far below these limits.
+// These constants set the memory budget for reading an Excel workbook. A workbook is loaded whole, and a small file
+// can take gigabytes: it is compressed, its cells share strings, and each row is padded up to its last cell.
+// Ordinary workbooks stay far below the budget.
 const (
 	baseBytes = 128 << 20 // allowance for any workbook
 	expansion = 400       // additional bytes allowed per byte of the file
@@ -65,8 +66,8 @@ func checkSize(path string) (*budget, error) {
 	return &budget{int(min(most, 1<<40))}, nil
 }
 
-// padding counts the empty cells that a worksheet's XML omits before the last cell of each row. excelize allocates
-// memory for them.
+// padding counts the empty cells that precede a non-empty cell in the rows of a worksheet. The XML omits these
+// cells, but excelize allocates memory for them.
 func padding(f *zip.File) (gaps int64, err error) {
 	file, err := f.Open()
 	if err != nil {

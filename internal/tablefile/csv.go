@@ -16,8 +16,9 @@ import (
 // column_2 and so on, by their position in the file.
 const Rest = "..."
 
-// named returns the column names for a file without a header, whose first row has width fields. It expands the
-// placeholder Rest in the user's names.
+// named returns the column names for a file without a header. width is the number of fields in its first row. If
+// the user's names contain the placeholder Rest ("..."), it is replaced with generated names for the remaining
+// columns.
 func named(names []string, width int) ([]string, error) {
 	at := slices.Index(names, Rest)
 	switch {
@@ -118,8 +119,8 @@ type Records struct {
 	fields []string
 }
 
-// Records returns a reader that starts at the row at from, which is on the given line. The zero Place is the first
-// row.
+// Records returns a reader for the rows of a CSV file, starting at the given position. The zero Place is the first
+// row. line is the line number of that position.
 func (r *Reader) Records(h *Header, from text.Place, line int) (*Records, error) {
 	in, err := r.content(from.File)
 	if err != nil {
@@ -163,5 +164,6 @@ func (r *Records) Line(field int) int { return r.before + r.rows.Line(field) }
 // Place returns the file position of the row that Read last returned, from which Reader.Records can resume reading.
 func (r *Records) Place() text.Place { return r.rows.Place() }
 
-// Dropped returns the number of trailing empty rows that were skipped despite Options.Empty.
+// Dropped returns the number of empty rows at the end of the file that were skipped although Options.Empty keeps
+// other empty rows.
 func (r *Records) Dropped() int { return r.rows.Dropped() }

@@ -116,7 +116,8 @@ var (
 	objectStart = regexp.MustCompile(`^\{\s*(?:"(?:[^"\\]|\\.)*"\s*:|\})`)
 	anyLibsvm   = regexp.MustCompile(libsvmPreamble + `(?:[-+]?[\d.,]+(?:[eE][-+]?\d+)?[ \t]+)?(?:qid:\S+|\d+:(?:[-+\d.eE]+|(?i:nan)))(?:\s|$)`)
 
-	// labelledLibsvm is stricter, because a line of a CSV file may be a time such as 12:30.
+	// labelledLibsvm is a stricter form of anyLibsvm that requires a label. It is used for files with a CSV
+	// extension, where a time such as 12:30 would otherwise pass for an index:value pair.
 	labelledLibsvm = regexp.MustCompile(libsvmPreamble + `[-+]?[\d.]+(?:[eE][-+]?\d+)? +(?:qid:\S+|\d+:[-+\d.eE]+)(?: |\r?\n|$)`)
 )
 

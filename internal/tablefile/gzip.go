@@ -67,8 +67,9 @@ func (p *streams) unpack(f *os.File) (in io.Reader, err error) {
 	return in, err
 }
 
-// lookBack is the number of decompressed bytes that a stream retains. Row readers read ahead by less than this, so
-// the row after their last one is still available.
+// lookBack is the number of recently decompressed bytes that a stream retains for seeking backward. Row readers
+// read ahead by less than this. The next reader can therefore start at the row after the previous reader's last,
+// without decompressing the file again.
 const lookBack = 512 << 10
 
 // stream is a seekable reader for the decompressed content of a file. Seeking back by more than lookBack restarts

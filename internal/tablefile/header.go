@@ -50,21 +50,23 @@ type Header struct {
 	second int // the line of a second row of the header, if there seems to be one
 }
 
-// An Element locates a table column in a Parquet file. It gives the leaf column, whose rows are single values or
-// lists of Width values, and the offset within such a list.
+// An Element locates a table column in a Parquet file. Leaf is the index of a Parquet leaf column. If each of its
+// rows is a list of Width values, Offset selects one of them.
 type Element struct {
 	Leaf, Offset, Width int
 	List                bool
 	Stored              Type // the type if the file's Arrow schema is ignored
 }
 
-// Seconds is the unit that training records for a column of durations.
+// Seconds is the text.Format unit of a model's column that was trained on durations.
 const Seconds = "s"
 
-// Reading returns the type as which column k of a Parquet file is read for a model's non-categorical column of
-// format f. declared reports whether the file's Arrow schema applies. It applies only if the model's column is
-// known to hold what the schema declares: dates, times or seconds. Any other column gets the raw stored values, on
-// which its model was trained.
+// Reading returns the type to use when column k of a Parquet file is read as input for a trained model. f is the
+// format of the model's column, which is not categorical.
+//
+// If f shows that the model expects dates, times or seconds, and the file's Arrow schema declares the same, that
+// type is used and declared is true. Any other column is read as its raw stored values, on which the model was
+// trained.
 func (h *Header) Reading(k int, f text.Format) (t Type, declared bool) {
 	switch t = h.Types[k]; {
 	case t == Duration && (f.Unit == Seconds || f.Kind == text.Clock):

@@ -112,9 +112,10 @@ func appendQuoted(out []byte, s string) []byte {
 	return append(out, quoted...)
 }
 
-// Flatten adds the partition columns and the flattened nested values to a valid JSON row that is an object. The
-// row's own keys come last, so that they take precedence. own lists the partition columns that the file itself
-// contains, as returned by OwnKeys.
+// Flatten returns a JSON row with extra top-level keys for the file's Hive partition columns and for each nested
+// value. The row must be valid JSON, and is unchanged unless it is an object. Its original keys come last, so that
+// they take precedence. The second argument is the result of OwnKeys: partition columns that are not added, because
+// the file itself contains them.
 func (r *Reader) Flatten(row []byte, own []string) []byte {
 	keys := slices.DeleteFunc(r.keys(), func(k Key) bool { return slices.Contains(own, k.Name) })
 	if row[0] != '{' || len(keys) == 0 && !bytes.ContainsAny(row[1:], "{[") {
@@ -135,8 +136,9 @@ func (r *Reader) Flatten(row []byte, own []string) []byte {
 	return append(flat, row[1:]...)
 }
 
-// OwnKeys appends to own the partition columns that a valid JSON row contains. As in training, another row of the
-// same file that lacks such a key gets a missing value, not the partition's value.
+// OwnKeys finds the Hive partition columns that also occur as keys in a valid JSON row, and appends them to the
+// given list. Such a column is then read from the rows of the whole file, as in training. A row that lacks the key
+// gets a missing value, not the partition's value.
 func (r *Reader) OwnKeys(own []string, row []byte) []string {
 	if keys := r.keys(); len(keys) > len(own) {
 		Members(row, func(name, _ string) {
@@ -173,7 +175,7 @@ type evidence struct {
 
 // Columns reads all rows of a JSON Lines file, and adds their columns to h in order of first occurrence. A column
 // of strings has the type Text, unless they are dates. A column that mixes strings with other values is Text only
-// if a string has a leading zero.
+// if a string has a leading zero, like the code "007".
 func (r *Reader) Columns(h *Header) error {
 	lines, err := r.Lines(h, text.Place{})
 	if err != nil {

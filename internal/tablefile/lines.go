@@ -25,7 +25,8 @@ type Lines struct {
 	line     int
 }
 
-// Lines returns a reader that starts at the row at from. The zero Place is the first row.
+// Lines returns a reader for the rows of a JSON Lines or libsvm file, starting at the given position. The zero
+// Place is the first row.
 func (r *Reader) Lines(h *Header, from text.Place) (*Lines, error) {
 	in, err := r.content(from.File)
 	if err != nil {

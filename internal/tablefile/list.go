@@ -136,8 +136,8 @@ func (l *listing) expand(path string) error {
 	return nil
 }
 
-// folder adds the table files under a directory. Files such as .txt and part-00000 are used only if there are no
-// others, because notes and settings have such names too.
+// folder adds the table files under a directory. It prefers files with the extension of a table format. It falls
+// back on names such as part-00000 or *.txt only if there are none, because notes and settings have such names too.
 func (l *listing) folder(path string, info fs.FileInfo) error {
 	all, err := walk(path, []fs.FileInfo{info})
 	if err != nil {
@@ -165,8 +165,9 @@ func (l *listing) folder(path string, info fs.FileInfo) error {
 	return errors.New("is a directory without a file that ends in .csv, .tsv, .jsonl, .parquet, .xlsx, .svm, .npy or .txt: name the files")
 }
 
-// walk returns all files under a directory, recursively, except hidden ones. It follows symbolic links, except
-// those that point back to a directory in above, which would form a cycle.
+// walk returns all files under a directory, recursively, except hidden ones. The second argument lists the
+// directories that are being visited. walk follows symbolic links unless they point to one of those, which would
+// form a cycle.
 func walk(folder string, above []fs.FileInfo) (files []File, err error) {
 	entries, err := os.ReadDir(folder)
 	if err != nil {

@@ -14,8 +14,9 @@ type Key struct {
 	Name  string
 	Value string // empty for a missing value
 
-	// Outer is set if the directory is not under the one that the user named. It may not be a partition at all, as
-	// in runs/rate=0.1/train.csv, so it is used only if a model needs a column of that name.
+	// Outer is set if the key=value directory is not below the directory that the user named. It may then not be a
+	// partition at all, as in runs/rate=0.1/train.csv. Such a key is used only if a model needs a column of that
+	// name.
 	Outer bool
 }
 

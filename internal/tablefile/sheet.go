@@ -25,7 +25,8 @@ type sheet struct {
 // area is the range of rows and columns that a merged cell covers. The bounds are zero-based and inclusive.
 type area struct{ top, left, bottom, right int }
 
-// fill sets every cell that a covers to value, except the top left one. It skips cells beyond the end of rows.
+// fill sets all cells of the merged range to value, except the top left one. It skips cells that the given rows
+// don't have.
 func (a area) fill(rows [][]string, value string) {
 	for i := a.top; i <= min(a.bottom, len(rows)-1); i++ {
 		for k := a.left; k <= min(a.right, len(rows[i])-1); k++ {

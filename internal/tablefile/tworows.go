@@ -59,8 +59,8 @@ func secondHeader(rows *text.Rows) (line int) {
 	return line
 }
 
-// Explain adds the likely cause to an error about a file whose header seems to have two rows. Such a file
-// is not refused by itself, because its second row may also be data.
+// Explain adds a hint to err if the file's header seems to have two rows, which is the likely cause. A two-row
+// header alone is not an error, because the second row may also be data.
 func (h *Header) Explain(err error) error {
 	if err == nil || h == nil || h.second == 0 {
 		return err

@@ -46,8 +46,8 @@ func Canonical(name string) string {
 	return ""
 }
 
-// Index returns the index of the category that a field names, or -1. unseen reports that the field is
-// neither a category nor a missing value.
+// Index returns the index of the category in a table cell, or -1. unseen is true if the cell is neither a known
+// category nor a missing value.
 func (c *Categories) Index(field string) (index int, unseen bool) {
 	name := Category(field)
 	if i, ok := c.exact[name]; ok {

@@ -113,16 +113,18 @@ type Format struct {
 // FormatsKey is the key of a Parquet file's metadata that holds Formats by column name, as JSON.
 const FormatsKey = "gorun.formats"
 
-// A Spelling holds a column's decimal mark, unit and date order, which resolve cells that are ambiguous by
-// themselves. The zero value reads 1.234 as a fraction and 01.02.2024 as 1 February, and rejects 1,234, 01/02/2024
-// and units.
+// A Spelling holds a column's decimal mark, unit and date order, which are needed to parse otherwise ambiguous
+// cells. The zero value reads the point in 1.234 as a decimal point, and 01.02.2024 as 1 February. It rejects
+// "1,234", "01/02/2024" and numbers with units.
 type Spelling struct {
-	// Decimal is "." if commas separate thousands, and "," if they are the decimal mark.
+	// Decimal is the column's decimal mark, if that is needed to interpret commas. It is "." if commas separate
+	// thousands, and "," if they are the decimal mark.
 	Decimal string `json:"decimal,omitempty"`
 	// Grouped is set if points separate thousands, in a column with decimal commas.
 	Grouped bool   `json:"grouped,omitempty"`
 	Unit    string `json:"unit,omitempty"`
-	// Order is "dmy", "mdy" or "ymd". It applies to dates with dots only if Dots is set.
+	// Order is the order of day, month and year: "dmy", "mdy" or "ymd". It applies to dates written with dots, such
+	// as 01.02.2024, only if Dots is set.
 	Order string `json:"date_order,omitempty"`
 	Dots  bool   `json:"dots,omitempty"`
 }
@@ -161,7 +163,8 @@ type cellError struct {
 
 func (r cellError) Is(target error) bool { return target == r.is }
 
-// WithFlags adds to err the flag of gorun learn and gorun predict that resolves an ambiguous cell.
+// WithFlags adds a hint to an error about an ambiguous number or date. The hint names the command-line flag of
+// gorun learn and gorun predict that resolves the ambiguity. Other errors are unchanged.
 func WithFlags(err error) error {
 	switch {
 	case errors.Is(err, ErrAmbiguous):
@@ -186,8 +189,8 @@ func (k Kind) Advice(field string) string {
 	return "; if it is a spreadsheet's serial date, format the column as dates before saving it"
 }
 
-// Plain reports whether the fast path, Float, gives the right value for every cell that it accepts in a column of
-// this format. That holds for numeric columns without thousands separators.
+// Plain reports whether a column of this format can be parsed with the fast function [Float], whose values are then
+// correct for all cells that it accepts. That holds for numeric columns without thousands separators.
 func (f Format) Plain() bool { return f.Kind == Number && f.Decimal != "." && !f.Grouped }
 
 // Read parses a cell of a column in format f. It returns the value, which is NaN if the cell is missing, and the
@@ -227,7 +230,7 @@ func (f Format) Value(c Cell) (float32, error) {
 	return float32(math.NaN()), ErrKind
 }
 
-// scale converts seconds since 1970 to the unit of a Date or a Time.
+// scale converts seconds since 1970 to a cell's numeric value: days if k is Date, and otherwise seconds.
 func (k Kind) scale(seconds float64) float32 {
 	if k == Date {
 		seconds /= 24 * 60 * 60

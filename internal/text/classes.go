@@ -18,9 +18,10 @@ type meaning struct {
 // someUnit is a wildcard unit, which lets a plain number match amounts in any unit.
 const someUnit = "*"
 
-// meanings returns the spelling-independent keys for matching a class label by value. own holds the keys under
-// which c is indexed, and sought holds the keys to look up to find equal values. Dates are read in every order that
-// excluded does not rule out.
+// meanings returns the map keys for matching a class label by its value, however it is written. The first result
+// holds the keys under which to store c, and the second holds the keys to look up to find labels equal to c. A date
+// has one key for each order of day, month and year, except the orders whose flags, such as NotDMY, are set in
+// excluded.
 func meanings(c Cell, excluded Signs) (own, sought []meaning) {
 	switch c.Kind {
 	case Boolean, Clock:
@@ -77,8 +78,8 @@ func NewClasses(names []string) *Categories {
 	return c
 }
 
-// Same returns the indices of the classes that may have the same value as field in another spelling, in ascending
-// order. c must come from NewClasses.
+// Same returns the indices of the classes whose value may equal that of field, even if it is written differently,
+// as with $3,009.50 and 3009.5. They are in ascending order. c must come from NewClasses.
 func (c *Categories) Same(field string) (classes []int) {
 	_, sought := meanings(Parse(field), 0)
 	for _, m := range sought {
@@ -88,8 +89,8 @@ func (c *Categories) Same(field string) (classes []int) {
 	return slices.Compact(classes)
 }
 
-// byValue returns the only class that has the field's value, or -1. A plain number never matches a percentage,
-// because it could also be a fraction.
+// byValue returns the index of the class whose value equals that of field, or -1 unless there is exactly one. A
+// plain number never matches a percentage, because 0.45 could mean 45% or 0.45%.
 func (c *Categories) byValue(field string) int {
 	if c.values == nil {
 		return -1

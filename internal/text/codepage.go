@@ -12,8 +12,9 @@ import (
 	"golang.org/x/text/encoding/charmap"
 )
 
-// alphabet is a candidate interpretation of non-UTF-8 bytes: the letters of some languages in a Windows code page.
-// é is the same byte in all of them, but the byte for French è is Czech č.
+// alphabet is a candidate interpretation of non-UTF-8 bytes: a Windows code page, and the letters that some
+// languages use in it. The candidates agree on some bytes, such as é, and differ on others: the byte for French è
+// is Czech č.
 type alphabet struct {
 	page    *charmap.Charmap
 	letters string
@@ -136,7 +137,8 @@ func (r alphabet) fits(word []byte, i int) bool {
 	return strings.ContainsRune(symbols, c) && beside(isLetter) < 2
 }
 
-// page returns the only code page in which all words are plausible.
+// page returns the code page in which all words of the text are plausible. It returns an error if there is none, or
+// if the result is ambiguous.
 func (e *evidence) page() (string, error) {
 	if 10*e.utf8 > e.mixed+e.pure {
 		return "", fmt.Errorf("line %d: %q is not UTF-8, but the rest of the file is: fix that line", e.line, e.first)

@@ -2,8 +2,9 @@ package text
 
 import "fmt"
 
-// Decimals tracks the decimal marks of a numeric column that is read in one pass without a Format, so that 1.234 is
-// read as a fraction. It records the lines that cast doubt on that interpretation.
+// Decimals checks the decimal marks of a numeric column that is read in one pass without a Format. Such a reader
+// takes the point in 1.234 as a decimal point. Decimals records the first line with each notation, to detect
+// afterwards that the point may have been a thousands separator.
 type Decimals struct{ comma, point, thousands int }
 
 // See records which decimal mark a cell of the column uses. line is the cell's line number, for error messages.
@@ -20,8 +21,8 @@ func (d *Decimals) See(field string, line int) {
 	}
 }
 
-// Differ returns an error if one column has decimal commas and another has numbers whose points could therefore be
-// thousands separators.
+// Differ returns an error if one column has decimal commas and another has numbers such as 1.234. The points in
+// those numbers could then be thousands separators.
 func Differ(columns []Decimals) error {
 	comma, thousands := 0, 0
 	for _, d := range columns {

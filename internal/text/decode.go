@@ -84,8 +84,8 @@ func (f Form) decode(out, block []byte, last bool) (text, rest []byte, err error
 	return out, nil, nil
 }
 
-// A Place is the position of a row: Skip bytes of decoded text after the file offset File, at which decoding can
-// start.
+// A Place is the position of a row in an encoded file. To reach the row, start decoding at the file offset File,
+// and discard the first Skip bytes of decoded text.
 type Place struct{ File, Skip int64 }
 
 // A Reader decodes a file to UTF-8 without a byte-order mark, with lines that end in \n or \r\n.

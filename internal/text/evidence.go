@@ -7,8 +7,9 @@ import (
 	"strings"
 )
 
-// Evidence records how the cells of a column are written, as the first example of each combination of signs and
-// unit. It does not depend on the order in which cells are added.
+// Evidence records the notations that occur in a column, such as decimal commas or currency symbols. It keeps the
+// earliest cell in the files for each combination of notation flags ([Signs]) and unit. It does not depend on the
+// order in which cells are added.
 type Evidence []Example
 
 // An Example is a cell that illustrates one way in which a column's values are written, with its position in the
@@ -27,15 +28,16 @@ func (x Example) compare(y Example) int {
 	return cmp.Or(cmp.Compare(x.File, y.File), cmp.Compare(x.Line, y.Line))
 }
 
-// See records how cell c, at the given file and line, is written. It does not retain the cell's memory.
+// See records the notation of cell c, such as its decimal mark and unit. file and line give the cell's position.
+// See does not retain the cell's memory.
 func (e *Evidence) See(c Cell, file, line int) {
 	if c.Signs != 0 {
 		e.Add(Example{file, line, c.field, c.Signs, c.Unit})
 	}
 }
 
-// Add records an example, unless an earlier cell with the same signs and unit is already recorded or the limit of
-// mostExamples is reached. x may come from another Evidence.
+// Add records the example x, which may come from another Evidence. It does nothing if an earlier cell with the same
+// notation flags and unit is already recorded. It adds no new combinations once there are mostExamples of them.
 func (e *Evidence) Add(x Example) {
 	at := slices.IndexFunc(*e, func(y Example) bool { return x.Signs == y.Signs && x.Unit == y.Unit })
 	if at >= 0 && (*e)[at].compare(x) <= 0 || at < 0 && len(*e) == mostExamples {
@@ -69,7 +71,8 @@ func (e Evidence) Units() (units []string) {
 
 func (e Evidence) sorted() []Example { return slices.SortedFunc(slices.Values(e), Example.compare) }
 
-// First returns the earliest example that has any of the given signs, or the zero Example if there is none.
+// First returns the earliest example that has any of the given notation flags, or the zero Example if there is
+// none.
 func (e Evidence) First(signs Signs) Example {
 	for _, x := range e.sorted() {
 		if x.Signs&signs != 0 {
@@ -108,11 +111,12 @@ func (c Conventions) Check() error {
 	return nil
 }
 
-// Settle determines the decimal mark and date order of a file's columns. formats holds the formats known from
-// training. In order of precedence, it uses the user's conventions, a column's own cells, the known format, and the
-// decimal mark of the other columns. Evidence.Check rejects cells that remain ambiguous.
+// Settle determines the decimal mark and date order of each column of a file. formats holds the formats known from
+// training. It uses, in order of precedence, the user's settings (given), the column's own cells, the format from
+// training, and the decimal mark of the other columns. Evidence.Check rejects cells that remain ambiguous.
 //
-// Each assumption is a sentence for the user, or empty: it explains a reading that is likely but not certain.
+// assumptions has one entry per column. It is a sentence for the user if the column's format is likely but not
+// certain, and is otherwise empty.
 func Settle(formats []Format, columns []Evidence, given Conventions) (settled []Format, assumptions []string) {
 	var all, foreign Signs // foreign: of columns whose mark is not the known one
 	for k, e := range columns {
@@ -141,9 +145,9 @@ func Settle(formats []Format, columns []Evidence, given Conventions) (settled []
 	return settled, assumptions
 }
 
-// settleMark sets a numeric column's decimal mark from its evidence e. all holds the signs of all columns in the
-// file, and foreign those of the columns whose mark differs from the one known from training. It returns a note for
-// the user if it had to guess.
+// settleMark sets a numeric column's decimal mark from the notations seen in it (e). The other two arguments are
+// unions of notation flags: over all columns of the file (all), and over the columns whose decimal mark differs
+// from the one seen in training (foreign). It returns a note for the user if it had to guess.
 func (f *Format) settleMark(e Evidence, all, foreign Signs) (assumption string) {
 	s := e.Signs()
 	english := slices.ContainsFunc(e.Units(), PointCurrency)

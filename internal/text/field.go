@@ -12,8 +12,8 @@ import (
 // alike replaces characters that look like a space, and removes invisible ones.
 var alike = strings.NewReplacer("\u00a0", " ", "\u202f", " ", "\u200b", "", "\ufeff", "")
 
-// Clean trims a field and normalizes it, so that strings that look the same compare equal. For example, macOS
-// writes é as two code points.
+// Clean trims a field and normalizes its Unicode, so that strings that look the same compare equal. For example, é
+// may be one code point or, as macOS writes it, two.
 func Clean(field string) string {
 	field = strings.TrimSpace(strings.TrimRight(field, "\x00"))
 	for i := range len(field) {
@@ -60,9 +60,9 @@ func among(words []string, field string) bool {
 	return false
 }
 
-// Headless reports whether a table's first row is data instead of a header. Numbers are accepted as names if they
-// form a sequence, such as indices from 0 or years. A sequence that does not start at 0 is taken as data if the
-// second row is one too.
+// Headless reports whether a table's first row is data instead of a header. A first row with numbers is data,
+// unless they are evenly spaced integers, such as column indices or years. Even then it is data if the numbers
+// don't start at 0 and those of the second row are evenly spaced too.
 func Headless(first, second []string) bool {
 	numbers, from, counts := counting(first)
 	if numbers == 0 || counts && from == 0 {
@@ -75,8 +75,9 @@ func Headless(first, second []string) bool {
 	return numbers > 0 && counts
 }
 
-// counting returns the number of numeric fields, the first of them, and whether they are integers that increase in
-// equal steps. A single number qualifies if it is 0 or a year.
+// counting tests whether the numeric fields of a row are integers that increase in equal steps, like column indices
+// or years. It returns how many numeric fields there are, the first one's value, and the result of the test. A
+// single number passes if it is 0 or a year.
 func counting(fields []string) (numbers, from int, counts bool) {
 	counts = true
 	var last, step int

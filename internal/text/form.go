@@ -26,8 +26,9 @@ var errUTF32 = errors.New("is UTF-32: save it as UTF-8")
 // blockSize is the number of bytes decoded at a time.
 const blockSize = 64 << 10
 
-// Survey detects the Form of a text, reading all of it if necessary. A byte-order mark takes precedence, followed
-// by encoding if it is not empty. Otherwise the text is UTF-8 unless its content shows that it is not.
+// Survey detects a text file's encoding and line endings, reading all of it if necessary. A byte-order mark takes
+// precedence, followed by the encoding argument if it is not empty. Otherwise the text is UTF-8 unless its content
+// shows that it is not.
 func Survey(f io.ReadSeeker, encoding string) (Form, error) {
 	block := make([]byte, blockSize)
 	n, err := io.ReadFull(f, block)

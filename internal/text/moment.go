@@ -8,8 +8,8 @@ import (
 	"time"
 )
 
-// Orders lists the possible orders of day, month and year in a date, as Spelling.Order names them. The flag NotDMY
-// << i means that a date is invalid in Orders[i].
+// Orders lists the possible orders of day, month and year in a date, which are the values of Spelling.Order. The
+// flags NotDMY, NotMDY and NotYMD are in the same order, so NotDMY<<i marks a date as invalid in Orders[i].
 var Orders = []string{"dmy", "mdy", "ymd"}
 
 var orderNames = map[string]string{"dmy": "day/month/year", "mdy": "month/day/year", "ymd": "year/month/day"}

@@ -12,9 +12,9 @@ import (
 const Exact = 1 << 24
 
 // Float parses a number without a unit, rounding as strconv does. Values beyond the float32 range become infinite.
-// An ambiguous separator is read as a decimal mark. NaN is not accepted.
+// A point or comma that could also separate thousands, as in 1,234, is read as a decimal mark. NaN is not accepted.
 //
-// Float is a fast path that returns the same value and signs as Parse.
+// Float is a fast path that returns the same value and notation flags ([Signs]) as Parse.
 func Float(field string) (v float32, s Signs, ok bool) {
 	i, negative := 0, false
 	if len(field) > 0 && (field[0] == '-' || field[0] == '+') {
@@ -78,13 +78,15 @@ func LeadingZero(s string) bool { return len(s) > 1 && s[0] == '0' && leadingDig
 // tens lists the powers of ten that float64 represents exactly.
 var tens = [...]float64{1, 1e1, 1e2, 1e3, 1e4, 1e5, 1e6, 1e7, 1e8, 1e9, 1e10, 1e11, 1e12, 1e13, 1e14, 1e15, 1e16, 1e17, 1e18, 1e19, 1e20, 1e21, 1e22}
 
-// Float returns the value of a Number. An ambiguous separator is read as a decimal mark.
+// Float returns the value of a cell of kind Number. A point or comma that could also separate thousands, as in
+// 1,234, is read as a decimal mark.
 func (c Cell) Float() float32 {
 	x, _ := strconv.ParseFloat(c.plain, 32) // infinite beyond the range
 	return float32(x)
 }
 
-// Digits returns a Number in strconv syntax, with all its digits. It rejects ambiguous numbers such as 1,234.
+// Digits returns a numeric cell as text that strconv can parse, without losing precision. It rejects ambiguous
+// numbers such as 1,234.
 func (c Cell) Digits() (string, error) {
 	if c.Kind != Number || c.Unit != "" {
 		return "", fmt.Errorf("%q is not a number", c.field)
@@ -170,7 +172,8 @@ func unmark(body string) (plain string, signs Signs) {
 	return body, Point
 }
 
-// groupedBy maps a thousands separator to the signs that it implies.
+// groupedBy maps a thousands separator to the notation flags that it implies. For example, if commas separate
+// thousands, the decimal mark is a point.
 var groupedBy = map[byte]Signs{',': Point | Grouped, '.': Comma | Grouped}
 
 // grouping scans the thousands groups after a number's first separator, body[at]. It returns the offset where they
@@ -200,8 +203,9 @@ func leadingDigits(s string) (n int) {
 	return n
 }
 
-// Stored checks a number that a binary file or a tensor holds without a unit. It returns an error if the column
-// holds percentages and v is neither 0 nor NaN, because 0.45 could mean 45% or 0.45%.
+// Stored checks that v, a number from a binary file or a tensor, is valid input for a column of format f. Such a
+// number has no unit, so in a column of percentages 0.45 could mean 45% or 0.45%. For such a column, Stored returns
+// an error unless v is 0 or NaN.
 func (f Format) Stored(v float32) error {
 	if !Percentage(f.Unit) || v == 0 || v != v {
 		return nil

@@ -77,8 +77,9 @@ func (r *records) read() ([]string, error) {
 	}
 }
 
-// split extracts the fields that end within the complete 8-byte words of an unquoted record, and returns the rest.
-// It scans eight bytes at a time, because numeric fields are too short for a search per field to pay off.
+// split splits a CSV record without quotes into r.fields. It scans for separators eight bytes at a time, because
+// numeric fields are too short for a search per field to pay off. A tail of fewer than eight bytes is not scanned.
+// split returns the text after the last separator that it found.
 func (r *records) split(raw []byte, record string) (rest string) {
 	const ones, low = 0x0101010101010101, 0x7f7f7f7f7f7f7f7f
 	fields, commas, begin := r.fields, ones*uint64(r.comma[0]), 0

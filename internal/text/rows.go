@@ -60,8 +60,8 @@ type WidthError struct{ Fields, Want int }
 // Error returns a message with both field counts.
 func (e *WidthError) Error() string { return fmt.Sprintf("has %d fields, want %d", e.Fields, e.Want) }
 
-// Header reads the header row and returns the column names. Trailing unnamed columns are dropped, and must be
-// empty. Call Header before Keep.
+// Header reads the header row and returns the column names. Trailing unnamed columns are dropped, and must be empty
+// in all rows. Call Header before [Rows.Keep], so that empty rows above the header are skipped.
 func (r *Rows) Header() ([]string, error) {
 	fields, err := r.Read()
 	if err != nil {
@@ -87,9 +87,10 @@ type Empty uint8
 const (
 	// SkipEmpty skips all empty rows, such as the blank rows of a spreadsheet.
 	SkipEmpty Empty = iota
-	// InnerEmpty returns the empty rows before the last non-empty row, so that rows keep their positions.
+	// InnerEmpty keeps the empty rows before the last non-empty row, so that rows keep their positions.
 	InnerEmpty
-	// AllEmpty also returns trailing empty rows, except blank lines.
+	// AllEmpty is like InnerEmpty, but also keeps trailing rows that consist only of separators. Trailing blank
+	// lines are still skipped.
 	AllEmpty
 )
 
@@ -97,7 +98,8 @@ const (
 // blank line.
 func (r *Rows) Keep(e Empty) { r.empty = e }
 
-// Dropped returns the number of trailing empty rows that Read skipped despite Keep.
+// Dropped returns the number of empty rows at the end of the file that Read skipped although [Rows.Keep] told it to
+// return other empty rows.
 func (r *Rows) Dropped() int { return r.dropped }
 
 // Read returns the next row, which is valid until the next call, or io.EOF after the last.
@@ -203,7 +205,8 @@ func (r *Rows) checkTotals(last []string) error {
 	return nil
 }
 
-// blank reports whether a row has no value. A pair of quotes alone is a missing value.
+// blank reports whether all fields of a row are empty. A line with only a quoted empty string ("") is not blank: it
+// is a row with a missing value.
 func (r *Rows) blank(fields []string) bool {
 	for _, f := range fields {
 		if strings.TrimSpace(f) != "" {

@@ -65,8 +65,9 @@ func SurveyTable(f io.ReadSeeker, encoding string, comma rune) (t Table, err err
 // contain commas.
 func (t Table) Commas() bool { return t.Comma == 0 }
 
-// title returns the length of the preamble above a multi-column table. A preamble consists of lines without
-// separators, or of a single field followed either by an empty row or by names and then numbers.
+// title returns the length in bytes of the title lines above a multi-column table. A title line has text only in
+// its first field. It either has no separators, or is followed by an empty row, or is followed by a row of column
+// names and then a row with numbers.
 func title(text string, comma rune) (above int) {
 	r := newReader(strings.NewReader(text), comma)
 	next := func() (fields []string, filled int) {

@@ -17,7 +17,8 @@ func calledTotal(fields []string) bool {
 		!slices.ContainsFunc(fields[1:], func(field string) bool { return strings.TrimSpace(field) != "" && !numeric(field) })
 }
 
-// Totals distinguishes a spreadsheet's totals row from a last row whose first cell is a category such as Total.
+// Totals detects a spreadsheet's totals row at the end of a table. It sums the columns to tell such a row from a
+// data row whose first cell just happens to be a word like Total.
 type Totals struct {
 	names   []string // the labels from totalNames that earlier rows begin with
 	columns []columnSum
@@ -56,9 +57,9 @@ func (t *Totals) Add(fields []string) {
 	}
 }
 
-// Check returns an error if last, the table's last row, is a totals row instead of data. Such a row has a label
-// like Total that no earlier row has, and either matches the sum of a column or leaves empty a text column that all
-// other rows fill.
+// Check returns an error if the table's last row is a totals row instead of data. A totals row has a label like
+// Total that no earlier row has. In addition, one of its cells either equals the sum of its column, or is empty in
+// a text column that all other rows fill.
 func (t *Totals) Check(last []string) error {
 	if !calledTotal(last) || among(t.names, strings.TrimSpace(last[0])) {
 		return nil

@@ -12,7 +12,7 @@ var currencies = strings.Fields(`USD EUR GBP JPY CHF CAD AUD NZD CNY RMB HKD SGD
 	PLN CZK HUF RON RUB UAH TRY ILS AED SAR ZAR NGN KES EGP BRL MXN ARS CLP COP kr kr. zł Kč Ft Fr. Rs Rs. Rp 円 元 원`)
 
 // measures lists the units of measurement that may follow a number. A one-letter unit needs a space before it,
-// because 3A and 5m are more often names.
+// because cells such as 3A and 5m are more often labels than quantities.
 var measures = strings.Fields(`% ‰ ° °C °F ℃ mg g kg t lb lbs oz mm cm m km in ft mi m² m2 m³ m3 sqft ml mL l L ms s sec min h
 	km/h m/s mph W kW MW kWh MWh V Hz kHz MHz GHz Pa hPa kPa bar kB KB MB GB TB kcal`)
 
@@ -28,7 +28,8 @@ func PointCurrency(unit string) bool {
 	return slices.Contains([]string{"$", "US$", "£", "¥", "₹"}, unit)
 }
 
-// Percentage reports whether a unit is % or ‰. A plain number beside such a unit may as well be a fraction.
+// Percentage reports whether a unit is % or ‰. In a column with such a unit, a number without it is ambiguous: 0.45
+// could mean 45% or 0.45%.
 func Percentage(unit string) bool { return unit == "%" || unit == "‰" }
 
 // stripUnit splits a field into an unsigned number, its sign and its unit. In accounting formats, a negative number

@@ -30,8 +30,9 @@ func (p pending) elements() int {
 
 func (p pending) bytes() int64 { return int64(p.elements()) * int64(p.Type.Size()) }
 
-// inFileOrder sorts tensors so that sizes that are multiples of a cache line come first, then multiples of half a
-// line, and so on. The format allows no gaps, and this order aligns every tensor without padding.
+// inFileOrder returns the tensors in the order in which they are written. Tensors whose size is a multiple of 64
+// bytes (a cache line) come first, then multiples of 32, and so on. The safetensors format allows no gaps, and this
+// order aligns every tensor without padding.
 func inFileOrder(tensors []pending) []pending {
 	alignment := func(p pending) int { return bits.TrailingZeros64(uint64(p.bytes()) | 64) }
 	return slices.SortedStableFunc(slices.Values(tensors), func(a, b pending) int {
@@ -71,7 +72,8 @@ type encoder struct {
 	in, out []byte
 }
 
-// copy reads n elements of type from, and writes them as type to.
+// copy reads n elements from r, converts them, and writes them. The first argument is the type to write, and the
+// second is the type to read.
 func (e *encoder) copy(to, from kernels.Type, r io.ReaderAt, n int) error {
 	if e.in == nil {
 		e.in, e.out = alignedBytes(piece), alignedBytes(piece)

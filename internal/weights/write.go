@@ -25,7 +25,8 @@ type Source struct {
 	Name  string
 	Shape []int
 	Type  kernels.Type // the stored type; floating-point data of another type is converted
-	// Data is called once. Its result may be reused when another Source's Data is called.
+	// Data returns the tensor's elements, and is called once. The result needs to stay valid only until Data is
+	// called on another Source, so sources may share a buffer.
 	Data func() (kernels.Vector, error)
 }
 

@@ -19,7 +19,8 @@ type Relay struct {
 	open   map[net.Conn]bool
 }
 
-// NewRelay starts a relay to the address to. It wraps each accepted connection with change.
+// NewRelay starts a relay that forwards connections to the given address. It wraps each accepted connection with
+// the given function.
 func NewRelay(to string, change func(net.Conn) net.Conn) (*Relay, error) {
 	l, err := net.Listen("tcp", "127.0.0.1:0")
 	if err != nil {

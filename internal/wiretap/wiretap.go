@@ -14,7 +14,7 @@ type Tap struct {
 	heard []*bytes.Buffer // one per connection and direction
 }
 
-// Listen starts a tap in front of the address to.
+// Listen starts a Tap that forwards connections to the given address and records their traffic.
 func Listen(to string) (*Tap, error) {
 	t := new(Tap)
 	var err error

@@ -1,12 +1,13 @@
 package conv
 
 // gradientFilter computes the filter gradient df from the input x and the output gradient g, a few images at a
-// time. It transposes their part of g, so that a SIMD vector holds output channels, and pads their part of x:
+// time. For those images, it pads x, and transposes g so that a SIMD vector holds consecutive output channels. It
+// then computes:
 //
-//	df[channel, place][out] += x[pixel's position + place's] · g[pixel][out]    over pixels
+//	df[in channel, filter position][out channel] += x[in channel][pixel + filter position] · g[pixel][out channel]
 //
-// g and the sums are stored in strips that are a few vectors of output channels wide. A strip fits the L1 cache and
-// is read sequentially.
+// The sum runs over the output pixels. g and the sums are stored in strips, each of which covers a few vectors of
+// output channels. A strip fits the L1 cache and is read sequentially.
 func (s Shape) gradientFilter(l *level, w *Workspace, x, g, df []float32) {
 	s.fit(x, df, g)
 	f := filterPass{Shape: s, l: l, w: w, in: s.In / s.Groups, out: s.Out / s.Groups, pixels: s.OutH() * s.OutW()}
@@ -51,12 +52,12 @@ type filterPass struct {
 	sums         []float32
 }
 
-// strip returns the width of a full strip: the number of output channels that are stored contiguously in the
-// transposed gradient and in the sums.
+// strip returns the number of output channels in a full strip. The transposed output gradient and the partial sums
+// are stored as such strips of channels, each contiguous in memory.
 func (f *filterPass) strip() int { return f.l.lanes * f.l.filter.vectors }
 
-// widthOf returns the number of output channels, padded to whole vectors, in the contiguous strip that starts at
-// channel o.
+// widthOf returns the number of output channels in the strip (see filterPass.strip) that starts at channel o,
+// rounded up to whole SIMD vectors.
 func (f *filterPass) widthOf(o int) int { return min(f.strip(), f.wide-o) }
 
 // fill copies one channel group of the current images, starting at image first, from the input x into a zero-padded
@@ -137,8 +138,8 @@ func (f *filterPass) multiply(fresh bool) {
 	}
 }
 
-// place returns the input offset that filter element k (a channel and a position) multiplies for the first output
-// pixel.
+// place returns the offset in the padded input of the value that filter element k multiplies for the first output
+// pixel. k enumerates the input channels and filter positions.
 func (f *filterPass) place(k int) int {
 	square := f.KH * f.KW
 	c, at := k/square, k%square

@@ -1,18 +1,19 @@
 package conv
 
-// A pass is a forward convolution or an input gradient. The two differ in whether the stride applies to the source
-// or to the result. Each group of the result has rows channels, and each of them is a sum over depth source
-// channels.
+// A pass computes a forward convolution or an input gradient. It reads a source (the input or the output gradient)
+// and writes a result. The stride applies to the source in a forward pass, and to the result in a gradient pass. In
+// each channel group, the result has p.rows channels, and each is a sum over p.depth source channels.
 //
-// A phase is a set of result pixels that are multiples of toStep apart:
+// The result is computed in phases. A phase is a set of result pixels, toStep apart, that use the same filter
+// positions (taps):
 //
 //	result[y + i·toStep] = Σ source[i·fromStep + tap] · weight[tap]    over channels and taps
 //
 // Parts of the source are copied with zero padding, so that all indexing reduces to adding offsets. The copy uses
-// whichever of two layouts wastes less work (see best):
+// whichever of two layouts wastes less work (see pass.best):
 //
-//	pixels  [channel][y][x]         one image; a vector is pixels of a row, the last cut short
-//	images  [channel][y][x][image]  a vector's images; any step, any width
+//	byPixels  [channel][y][x]         a SIMD vector holds pixels of one row; a row's last vector may be partial
+//	byImages  [channel][y][x][image]  a SIMD vector holds one pixel of several images; suits any stride and width
 type pass struct {
 	images, groups      int
 	rows, depth, places int // places is the number of filter positions
@@ -27,8 +28,8 @@ type area struct{ h, w int }
 // A tap is a filter position: its offset in the source and its index in the filter.
 type tap struct{ dy, dx, at int }
 
-// A phase is a set of result pixels that use the same filter positions: those from (y, x) on, pass.toStep apart.
-// taps is the range of these positions in Workspace.taps.
+// A phase is a set of result pixels that use the same filter positions. Its first pixel is (y, x), and the others
+// follow at intervals of pass.toStep. taps is the range of its filter positions in Workspace.taps.
 type phase struct {
 	y, x  int
 	taps  [2]int
@@ -46,9 +47,12 @@ func (p *pass) flatten(w *Workspace) {
 	}
 }
 
-// packFilter packs the filter into blocks that are two tiles high, with the rows of a block interleaved weight by
-// weight. For a rows × depth × places filter, each block is one matrix to transpose. If transposed is set, the
-// filter is depth × rows × places, and each depth index has its own matrix.
+// packFilter rearranges the filter into w.filter for the convolution kernel. Each block of the packed filter covers
+// as many result channels as two tiles do. Within a block, the result channel is the innermost dimension.
+//
+// A filter is normally result channels × source channels × positions, so packing a block takes one matrix
+// transpose. If transposed is set, the filter is source channels × result channels × positions, and each source
+// channel takes its own transpose.
 func (p *pass) packFilter(l *level, w *Workspace, filter []float32, transposed bool) {
 	if w.made {
 		return
@@ -73,8 +77,8 @@ func (p *pass) packFilter(l *level, w *Workspace, filter []float32, transposed b
 	}
 }
 
-// sourceBytes is the amount of source data that is copied at a time. It exceeds the L2 cache, but only some of the
-// channels are in use at any moment.
+// sourceBytes is the size limit of the padded copy of a convolution's source. It may exceed the L2 cache, because
+// only some of the copy's channels are in use at any moment.
 const sourceBytes = 2 << 20
 
 // A slab is the part of a convolution pass that is computed from one padded copy of the source: a range of result
@@ -106,8 +110,8 @@ const (
 	byImages
 )
 
-// run computes the pass, one slab at a time, for all images, channel groups and result rows. f is the layout of the
-// source copy.
+// run computes the whole pass. It loops over the images, the channel groups and ranges of result rows, and computes
+// each such part as a slab. f is the layout of the padded copy of the source.
 func (p *pass) run(l *level, f form, w *Workspace) {
 	s := slab{pass: p, w: w, l: l, lanes: 1}
 	if f == best {
@@ -147,8 +151,8 @@ func (p *pass) best(l *level, w *Workspace) form {
 	return byPixels
 }
 
-// measure sets the dimensions of the padded copy of the source, sizes the workspace's buffers, and returns the
-// number of result rows that one copy covers.
+// measure sets the dimensions of the padded copy of the convolution's source, and sizes the workspace's buffers. It
+// returns the number of result rows that can be computed from one such copy.
 func (s *slab) measure() (high int) {
 	taps := s.w.taps
 	low, top := tap{}, tap{}
@@ -198,8 +202,9 @@ func (s *slab) resultRow() int {
 	return (s.to.w + s.toStep[1] - 1) / s.toStep[1] * s.toStep[1]
 }
 
-// tables builds the tables of source and weight offsets that the convolution kernel reads: one table per phase,
-// with one entry per channel and filter position.
+// tables builds the offset tables through which the convolution kernel reads the source and the weights. Each phase
+// (a set of result pixels that use the same filter positions) has its own table, with one entry per source channel
+// and filter position.
 func (s *slab) tables() {
 	s.w.table = s.w.table[:0]
 	for i := range s.w.phases {

@@ -2,12 +2,13 @@ package conv
 
 import "unsafe"
 
-// tableLength is the approximate number of products that the convolution kernel adds to each sum in one call. That
-// much of the source and the weights stays in the L1 cache while all output channels are processed.
+// tableLength is the approximate number of offset table entries (source channels × filter positions) that the
+// convolution kernel processes in one call. It is small enough for their source pixels and weights to stay in the
+// L1 cache while all output channels are processed.
 const tableLength = 288
 
-// compute computes the slab's rows of the convolution. It makes a padded copy of the source, multiplies it by the
-// filter, and stores the results.
+// compute computes the part of the convolution's result that s covers. It makes a padded copy of the source,
+// multiplies it by the filter, and stores the results.
 func (s *slab) compute() {
 	if s.lanes > 1 {
 		s.fillImages()
@@ -42,8 +43,8 @@ func (s *slab) resultChannel(r int) []float32 {
 // in the padding.
 func (s *slab) sourceRow() int { return s.y0/s.toStep[0]*s.fromStep[0] + s.dy }
 
-// fillPixels makes the slab's padded copy of one source image, reordered so that pixels one stride apart become
-// adjacent.
+// fillPixels copies the rows of one source image that s needs into the workspace, with zero padding. It reorders
+// each row so that pixels one stride apart become adjacent.
 func (s *slab) fillPixels() {
 	step := s.fromStep[1]
 	top := s.sourceRow()
@@ -80,8 +81,8 @@ func (s *slab) fillPixels() {
 	}
 }
 
-// fillImages makes the slab's padded copy of several source images, one per vector lane, interleaved pixel by
-// pixel.
+// fillImages copies the rows of several source images that s needs into the workspace, with zero padding. It
+// interleaves the images pixel by pixel, so that each SIMD lane holds one image.
 func (s *slab) fillImages() {
 	images := min(s.lanes, s.images-s.first)
 	apart := s.groups * s.depth * s.from.h * s.from.w
@@ -144,9 +145,9 @@ func (s *slab) drainPixels() {
 	}
 }
 
-// multiply computes the slab's result pixels that belong to phase ph (the pixels that use the same filter
-// positions). From the outside in, it loops over ranges of the summed channels, tiles of pixels, and result
-// channels.
+// multiply computes the result pixels of s that belong to phase ph (the pixels that use the same filter positions).
+// Its outer loop is over ranges of source channels, its middle loop over tiles of pixels, and its inner loop over
+// result channels.
 func (s *slab) multiply(ph *phase) {
 	down := (s.y1 - s.y0 - ph.y + s.toStep[0] - 1) / s.toStep[0]
 	across := (s.to.w - ph.x + s.toStep[1] - 1) / s.toStep[1]
@@ -170,8 +171,8 @@ func (s *slab) multiply(ph *phase) {
 	}
 }
 
-// tiles runs the convolution kernel over the down × across result pixels of phase ph, a few vectors of pixels at a
-// time.
+// tiles runs the convolution kernel over the result pixels of ph, a few SIMD vectors of pixels at a time. These
+// pixels form a grid, whose height and width are the arguments down and across.
 func (s *slab) tiles(t *tile, ph *phase, down, across int, biased bool) {
 	var c [maxVectors]*float32
 	source, result := s.w.source, s.w.result
@@ -201,7 +202,8 @@ func (s *slab) tiles(t *tile, ph *phase, down, across int, biased bool) {
 	}
 }
 
-// vector returns the offset in the source copy at which pixel (i, j) of a phase starts.
+// vector returns the offset in the padded source copy from which the kernel reads for one result pixel. i and j are
+// that pixel's row and column among the pixels of its phase.
 func (s *slab) vector(i, j int) int {
 	if s.lanes > 1 {
 		return i*s.fromStep[0]*s.rowStep + j*s.fromStep[1]*s.lanes
@@ -209,7 +211,8 @@ func (s *slab) vector(i, j int) int {
 	return i*s.fromStep[0]*s.rowStep + j
 }
 
-// place returns the result offset of pixel (i, j) of a phase, relative to the slab's first row.
+// place returns the offset at which a result pixel is stored, relative to the first row that s covers. i and j are
+// the pixel's row and column among the pixels of ph.
 func (s *slab) place(ph *phase, i, j int) int {
 	y := ph.y + i*s.toStep[0]
 	switch {
@@ -241,7 +244,8 @@ func (s *slab) rowsOf(t *tile, c *[maxVectors]*float32, biased bool) {
 	}
 }
 
-// zero clears the result pixels of a phase to which no filter position contributes.
+// zero clears the result pixels of ph. It takes the place of the multiplication when no filter position contributes
+// to these pixels.
 func (s *slab) zero(ph *phase, down, across int) {
 	result := s.w.result
 	if s.direct {

@@ -8,8 +8,8 @@ import (
 // maxVectors is the maximum number of SIMD vectors of pixels in a tile, for any instruction set.
 const maxVectors = 3
 
-// A tile is a part of the result whose sums fit in registers: a few vectors of pixels for a few channels, which are
-// its rows. The assembly depends on the field offsets.
+// A tile holds the kernel's arguments for a part of the result whose sums fit in registers. Each of its few rows is
+// a result channel, and its columns are a few SIMD vectors of pixels. The assembly depends on the field offsets.
 type tile struct {
 	a             *float32 // weights, one per row
 	b, c          [maxVectors]*float32
@@ -37,8 +37,8 @@ func flagOf(b bool) flag {
 // one 32-bit word per lane.
 type mask [8]uint32
 
-// A filterTile is a part of the filter gradient: a few filter elements, which are its rows, for a few vectors of
-// output channels.
+// A filterTile holds the kernel's arguments for a small part of the filter gradient. Each of its few rows is a
+// filter element, and its columns are a few SIMD vectors of output channels.
 type filterTile struct {
 	x             [6]*float32 // the first pixel of each row
 	g, c          *float32

@@ -16,8 +16,8 @@ import (
 // channels) by (channels × channels). The gradients apply the same steps in reverse. A vector holds channels, so
 // images are transposed on input and on output.
 
-// side is the width in pixels of the input squares that the Winograd algorithm transforms. Each element of the
-// square has its own matrix multiplication.
+// side is the width in pixels of the square input tiles that the Winograd algorithm transforms. The algorithm runs
+// one matrix multiplication for each of a tile's side × side elements.
 const (
 	side     = 4
 	matrices = side * side
@@ -27,8 +27,9 @@ const (
 // enough to reuse the transformed filter well, and small enough for the transformed squares to stay in cache.
 const squaresAtOnce = 256
 
-// sandwich holds the arguments of a Winograd transform m·x·mᵀ, where each element of x consists of one or more
-// vectors. The assembly has the matrices m built in and depends on the field offsets.
+// sandwich holds the arguments of the kernels that compute a Winograd transform m·x·mᵀ. They transform many
+// channels at once, so each element of x consists of one or more SIMD vectors. The assembly has the constant
+// matrices m built in, and depends on the field offsets.
 type sandwich struct {
 	from, to     *float32
 	fromRow      int // this and the following strides are in bytes
@@ -84,8 +85,8 @@ func (q *squares) each() int { return q.count[0] * q.count[1] }
 // images returns how many images the Winograd algorithm processes at a time, for a batch with the given total.
 func (q *squares) images(all int) int { return min(all, (squaresAtOnce+q.each()-1)/q.each()) }
 
-// convolve applies the Winograd algorithm to the images in x, which have depth channels, and writes the results to
-// out. w.filter must hold the transformed filter.
+// convolve convolves the images in x with the Winograd algorithm, and writes the results to out. depth and channels
+// are the numbers of input and output channels. w.filter must hold the transformed filter.
 func (l *level) convolve(w *Workspace, images int, from, to area, padding [2]int, depth, channels int, x, bias []float32, relu bool, out []float32) {
 	q := l.cut(w, to, padding, depth)
 	chunk := q.images(images)
@@ -124,8 +125,8 @@ func (l *level) convolve(w *Workspace, images int, from, to area, padding [2]int
 	}
 }
 
-// transformInput applies the Winograd input transform to n images of x. It writes the resulting 16 matrices to the
-// workspace, where each occupies the number of rows given by high.
+// transformInput applies the Winograd input transform to n images of x. It writes 16 matrices to the workspace, one
+// for each element of a 4×4 input tile. The last argument is the number of rows reserved for each matrix.
 func (q *squares) transformInput(x []float32, from area, n, high int) {
 	wide, tall := 2*q.count[1]+2, 2*q.count[0]+2
 	input, pixels := grow(&q.w.input, matrices*high*q.channels), grow(&q.w.source, tall*wide*q.channels)
@@ -144,8 +145,9 @@ func (q *squares) transformInput(x []float32, from area, n, high int) {
 	}
 }
 
-// toChannelsLast converts an image to channels-last layout, with wide pixels per row. It reads each group of
-// channels sequentially, which suits the hardware prefetcher.
+// toChannelsLast converts an image from channels-first to channels-last layout. The argument wide is the
+// destination's row stride in pixels. It reads each group of channels sequentially, which suits the hardware
+// prefetcher.
 func (l *level) toChannelsLast(to []float32, wide int, from []float32, of area, channels int) {
 	size := of.h * of.w
 	for c := 0; c < channels; c += l.lanes {

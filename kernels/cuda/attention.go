@@ -2,8 +2,9 @@ package cuda
 
 import "fmt"
 
-// Heads holds the dimensions of an op.Attention. Each of the Rows sequences has Places positions. Each position
-// stores the queries of all Count heads, then the keys, then the values, with Size elements each.
+// Heads holds the dimensions of an op.Attention: the batch size (Rows), the number of heads (Count), the sequence
+// length (Places) and the head size (Size). The input stores, for each position, the queries of all heads, then the
+// keys, then the values.
 type Heads struct {
 	Rows, Count, Places, Size int
 	Causal                    bool
@@ -19,8 +20,8 @@ var attention = []struct {
 	{128, "attention128", "attentionGradientQueries128", "attentionGradientKeys128"},
 }
 
-// Attention computes softmax(q·kᵀ/√size)·v for each row and head. It stores each query's log-sum-exp in saved,
-// which is rows × heads × places.
+// Attention computes softmax(q·kᵀ/√size)·v for each sequence and head. For the backward pass, it stores each
+// query's log-sum-exp in the buffer saved, whose shape is batch × heads × sequence length.
 func Attention(s *Stream, dst, saved, qkv Pointer, h Heads) error {
 	by, err := h.kernels()
 	if err != nil {
@@ -29,8 +30,8 @@ func Attention(s *Stream, dst, saved, qkv Pointer, h Heads) error {
 	return s.launch(s.device.rounded(attention[by].forward), s.device.tiles(h), h.sizes(append(s.list[:0], at(dst), at(saved), at(qkv)))...)
 }
 
-// AttentionGradient computes the gradient of qkv from Attention's result and saved values, and from the output
-// gradient g.
+// AttentionGradient computes the gradient of qkv from the output gradient g. The arguments result and saved are the
+// output and the log-sum-exp values that Attention wrote.
 func AttentionGradient(s *Stream, dst, result, saved, qkv, g Pointer, h Heads) error {
 	by, err := h.kernels()
 	if err != nil {
@@ -47,8 +48,8 @@ func AttentionGradient(s *Stream, dst, result, saved, qkv, g Pointer, h Heads) e
 	return s.launch(s.device.rounded(attention[by].keys), s.device.tiles(h), list...)
 }
 
-// kernels returns the index, in the attention table, of the smallest kernels that support h's head size. It returns
-// an error if h is too large.
+// kernels selects the attention kernels with the smallest head size limit that is sufficient for h, and returns
+// their index in the variable attention. It returns an error if h is too large.
 func (h Heads) kernels() (int, error) {
 	if n := h.Rows * h.Count * h.Places; 4*n > scratchBytes {
 		return 0, fmt.Errorf("attention of %d × %d × %d queries: the GPU kernels support at most %d", h.Rows, h.Count, h.Places, scratchBytes/4)

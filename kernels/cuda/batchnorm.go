@@ -7,14 +7,16 @@ type Channels struct {
 	Eps                    float32 // added to variances
 }
 
-// BatchMoments computes three sums for each channel: Σ weight, Σ weight·mean(x − shift) and Σ weight·mean((x −
-// shift)²). dst is 3 × channels.
+// BatchMoments computes three sums over the rows for each channel, and stores them in dst, which is 3 × channels. w
+// is a row's weight in mask, each mean is over the row's pixels, and shift has one value per channel:
+//
+//	Σ w,  Σ w·mean(x − shift),  Σ w·mean((x − shift)²)
 func BatchMoments(s *Stream, dst, x, mask, shift Pointer, c Channels) error {
 	return s.launch("batchMoments", c.each(), at(dst), at(x), at(mask), at(shift), size(c.Rows), size(c.Channels), size(c.Pixels))
 }
 
-// Statistics holds the statistics that a batch norm uses. In training, these are Moments, computed with Mean as the
-// shift. If Moments is 0, they are the running Mean and Variance.
+// Statistics holds the statistics that a batch norm uses. In training, Moments is the output of BatchMoments, and
+// Mean is the shift that was passed to it. If Moments is null, Mean and Variance are the running statistics.
 type Statistics struct{ Moments, Mean, Variance Pointer }
 
 // BatchNorm normalizes each channel, multiplies it by its gain and adds its offset. If relu is set, it then applies
@@ -35,8 +37,8 @@ func BatchNormSums(s *Stream, dst, x, mask, g Pointer, by Statistics, c Channels
 		size(c.Rows), size(c.Channels), size(c.Pixels), number(c.Eps))
 }
 
-// BatchNormGradient computes the gradient of x. sums is the result of BatchNormSums over the same rows as the
-// moments.
+// BatchNormGradient computes the gradient of x. sums is the result of BatchNormSums, and must cover the same rows
+// as by.Moments.
 func BatchNormGradient(s *Stream, dst, x, mask, g, gain, sums Pointer, by Statistics, c Channels) error {
 	err := s.launch("batchNormGradientFactors", s.over(c.Channels), at(s.scratch), at(gain), at(sums),
 		at(by.Moments), at(by.Mean), size(c.Channels), size(c.Pixels), number(c.Eps))

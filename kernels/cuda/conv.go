@@ -13,7 +13,8 @@ func ConvolveGradientX(s *Stream, dst, g, filter Pointer, c conv.Shape) error {
 	return convolution(s, "convolveGradientX", c, c.In, c.H*c.W, at(dst), at(g), at(filter))
 }
 
-// convolution launches a kernel over tiles of 64 channels and 128 pixels.
+// convolution launches the named convolution kernel. Each thread block computes a tile of 64 channels and 128
+// pixels.
 func convolution(s *Stream, kernel string, c conv.Shape, channels, pixels int, places ...argument) error {
 	if err := c.Check(); err != nil {
 		return err

@@ -6,8 +6,8 @@ import (
 	"github.com/gorun-ml/gorun/kernels"
 )
 
-// Convert multiplies src by the factor by and converts it to another type, rounding like kernels.Convert. One of
-// the two types must be kernels.Float32. The other may be Float32, Float16, BFloat16 or Block8.
+// Convert computes dst = by·src and converts the result to dst's type, rounding like kernels.Convert. One of the
+// two types must be kernels.Float32. The other may be Float32, Float16, BFloat16 or Block8.
 func Convert(s *Stream, dst Pointer, to kernels.Type, src Pointer, from kernels.Type, by float32, n int) error {
 	switch {
 	case to == kernels.Float32 && from == kernels.Float32:

@@ -67,7 +67,7 @@ type Operand struct {
 	N  int
 }
 
-// Combine applies f to n pairs of elements. dst may be an operand that is not repeated.
+// Combine computes dst = f(a, b) for n elements. dst may be the same buffer as an operand that is not broadcast.
 func Combine(s *Stream, f Combination, dst Pointer, n int, a, b Operand) error {
 	return s.launch("combine", s.over(n), size(int(f)), at(dst), size(n), at(a.At), size(a.N), at(b.At), size(b.N))
 }
@@ -78,12 +78,12 @@ func CombineGradient(s *Stream, f Combination, of int, dst, g Pointer, n int, a,
 	return s.launch("combineGradient", s.over(n), size(int(f)), size(of), at(dst), at(g), size(n), at(a.At), size(a.N), at(b.At), size(b.N))
 }
 
-// Scale sets the n elements of dst to x times the factor by. dst may be x.
+// Scale computes dst = by·x for n elements. dst may be x.
 func Scale(s *Stream, dst, x Pointer, by float32, n int) error {
 	return s.launch("scale", s.over(n), at(dst), at(x), number(by), size(n))
 }
 
-// AddScaled adds x times the factor by to the n elements of dst.
+// AddScaled computes dst += by·x for n elements.
 func AddScaled(s *Stream, dst, x Pointer, by float32, n int) error {
 	return s.launch("addScaled", s.over(n), at(dst), at(x), number(by), size(n))
 }

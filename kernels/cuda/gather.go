@@ -4,14 +4,16 @@ package cuda
 // table is Table{1, rows, n}.
 type Table struct{ Outer, Size, Inner int }
 
-// Gather copies the slices of x at the count indices in places. dst is Outer × count × Inner.
+// Gather selects slices of x along the middle axis of t, as in an embedding lookup. The argument places holds the
+// indices, and count is their number. dst is Outer × count × Inner.
 func Gather(s *Stream, dst, x, places Pointer, count int, t Table) error {
 	n := t.Outer * count * t.Inner
 	return s.launch("gather", s.over(n), at(dst), at(x), at(places), size(n), size(count), size(t.Size), size(t.Inner), s.device.report())
 }
 
-// Scatter computes the gradient of Gather. It zeroes dst and adds each slice of g, which is Outer × count × Inner,
-// at its index. Indices may repeat. Slices are added in the order of places.
+// Scatter computes the gradient of Gather. It zeroes dst and then adds each slice of g to the slice of dst that its
+// index selects. g is Outer × count × Inner. Indices may repeat, and their slices are added in the order in which
+// the indices occur.
 func Scatter(s *Stream, dst, g, places Pointer, count int, t Table) error {
 	if err := s.Fill(dst, 0, t.Outer*t.Size*t.Inner); err != nil {
 		return err

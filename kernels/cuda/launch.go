@@ -13,7 +13,8 @@ type grid struct {
 	threads int
 }
 
-// The maximum number of blocks in the first dimension of a grid, and in the other two.
+// The CUDA limits on the number of blocks in a grid's x dimension (most), and in its y and z dimensions
+// (mostBeside).
 const most, mostBeside = 1<<31 - 1, 1<<16 - 1
 
 // over returns a grid of 256-thread blocks for n elements, with no more blocks than the device runs concurrently.

@@ -34,8 +34,8 @@ func CrossEntropyIndexGradient(s *Stream, dst, logits, labels, g Pointer, l Logi
 // each returns a launch grid with one thread block per position of every row.
 func (l Logits) each() grid { return blocks(l.Rows*l.Positions, l.Classes) }
 
-// mean stores each row's loss, averaged over its positions, in loss. The callback enqueues the kernel that
-// computes the loss per position.
+// mean computes each row's loss as the mean over its positions, and stores it in the buffer loss. The callback must
+// enqueue a kernel that writes the loss of each position to the buffer that it is given.
 func (l Logits) mean(s *Stream, loss, labels Pointer, of func(each Pointer) error) error {
 	if l.Positions == 1 {
 		return of(loss)

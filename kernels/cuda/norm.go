@@ -13,12 +13,14 @@ func Normalize(s *Stream, dst, rates, means, x, gain, offset Pointer, n Norm) er
 	return s.launch("normalize", blocks(n.Rows, n.N), at(dst), at(rates), at(means), at(x), at(gain), at(offset), size(n.N), number(n.Eps), whether(n.RMS))
 }
 
-// NormalizeGradient computes the gradient of x from the output gradient g. dst may be g.
+// NormalizeGradient computes the gradient of x from the output gradient g. rates and means are the inverse standard
+// deviations and the means that Normalize stored. dst may be g.
 func NormalizeGradient(s *Stream, dst, g, x, gain, rates, means Pointer, n Norm) error {
 	return s.launch("normalizeGradient", blocks(n.Rows, n.N), at(dst), at(g), at(x), at(gain), at(rates), at(means), size(n.N), whether(n.RMS))
 }
 
-// GainGradient computes the gradient of the gain. The gradient of the offset is the sum of g's rows.
+// GainGradient computes the gradient of a layer norm's gain (its scale parameter). The offset needs no such
+// function, because its gradient is the sum of g's rows.
 func GainGradient(s *Stream, dst, g, x, rates, means Pointer, n Norm) error {
 	shared := grid{(n.N + 31) / 32, 1, 1, 1024}
 	shared.y = s.device.shares(shared.x, 32*n.Rows, n.N)

@@ -47,9 +47,9 @@ func LAMB(s *Stream, u optim.Direction, rate float32, p, g, m, v Pointer, n int)
 	return s.launch("lamb", s.over(n), at(p), at(g), at(s.scratch), size(partial(n).x), size(n), number(rate))
 }
 
-// LARS is Momentum with a per-tensor rate (You, Gitman and Ginsburg 2017, algorithm 1). It multiplies u.Fresh by
-// trust times the norm of p, divided by the norm of the gradient and the weight decay. The norms stay on the
-// device.
+// LARS applies SGD with momentum and a per-tensor rate (You, Gitman and Ginsburg 2017, algorithm 1). It scales
+// u.Fresh, the weight of the new gradient in the momentum, by trust·‖p‖ / (u.Factor·‖g‖ + u.Decay·‖p‖). The norms
+// stay on the device.
 func LARS(s *Stream, u optim.Momentum, trust float32, p, g, m Pointer, n int) error {
 	if err := s.launch("norms", partial(n), at(p), at(g), at(s.scratch), size(n)); err != nil {
 		return err
@@ -66,7 +66,8 @@ func AddSquares(s *Stream, sum, x Pointer, n int) error {
 	return s.launch("addPartial", grid{1, 1, 1, 256}, at(sum), at(s.scratch), size(partial(n).x))
 }
 
-// partial returns a grid for n elements in which each block writes two partial sums to the stream's scratch buffer.
+// partial returns the launch grid for a kernel that reduces n elements. Each block of such a kernel writes two
+// partial sums to the stream's scratch buffer.
 func partial(n int) grid { return grid{min((n+2047)/2048, 1024), 1, 1, 256} }
 
 func moments(m optim.Moments) []argument {

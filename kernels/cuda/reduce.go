@@ -40,13 +40,15 @@ func Reduce(s *Stream, f Reduction, dst, x Pointer, shape []int, axes uint) erro
 	return s.launch("reduceParts", s.over(outputs), size(int(f)), at(dst), at(s.scratch), size(outputs), size(n), size(g.y))
 }
 
-// shares returns how many thread blocks should share the reduction of each output's n elements, given the number of
-// blocks without such splitting. Each block writes one float64 per output to the stream's scratch buffer.
+// shares returns the number of thread blocks across which to split the reduction of each output. The arguments are
+// the number of blocks without splitting, the elements per output, and the number of outputs. Each block writes one
+// float64 per output to the stream's scratch buffer.
 func (d *Device) shares(blocks, n, results int) int {
 	return max(1, min(4*d.processors/max(blocks, 1), n/1024, scratchBytes/max(8*results, 1)))
 }
 
-// MaxGradient computes the gradient of a Max reduction. It is g where x equals the maximum top, and 0 elsewhere.
+// MaxGradient computes the gradient of a Max reduction, whose output is passed as top. The gradient is g where x
+// equals the maximum, and 0 elsewhere.
 func MaxGradient(s *Stream, dst, x, top, g Pointer, shape []int, axes uint) error {
 	var w walk
 	step, reduced := 1, 1
@@ -68,8 +70,8 @@ func MaxGradient(s *Stream, dst, x, top, g Pointer, shape []int, axes uint) erro
 	return s.launch("maxGradient", s.over(n), w.arguments(append(s.list[:0], at(dst), at(x), at(top), at(g), size(n)))...)
 }
 
-// split divides a tensor's axes for a reduction. It returns the strides of the axes that remain (kept), and those
-// of the reduced axes (along), whose bits are set in axes.
+// split separates a tensor's axes into those that a reduction keeps and those that it reduces, and returns the
+// sizes and strides of each group. Axis i is reduced if bit i of axes is set.
 func split(shape []int, axes uint) (kept, along walk, err error) {
 	step := 1
 	for _, n := range shape {

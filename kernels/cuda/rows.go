@@ -4,8 +4,8 @@ package cuda
 // elements are Lines{rows, n, 1}.
 type Lines struct{ Outer, N, Inner int }
 
-// blocks returns a launch grid for the given number of lines (rows of n elements). It has one thread block per
-// line, with as many threads as n elements keep busy.
+// blocks returns a launch grid with one thread block for each row of n elements. The first argument is the number
+// of rows. The block size grows with n, from 32 to 512 threads.
 func blocks(lines, n int) grid {
 	threads := 32
 	for threads < 512 && threads*4 < n {

@@ -9,8 +9,8 @@ import (
 // dimensions are merged.
 const maxAxes = 8
 
-// A walk describes a strided iteration over a tensor for a GPU kernel. It tracks two offsets, with strides a and b
-// along each axis. The kernels define the same struct.
+// A walk describes a strided iteration for a GPU kernel. Along each axis it has a size and two strides, a and b, so
+// that it can index two tensors at once. The CUDA source defines the same struct.
 type walk struct {
 	n          int
 	size, a, b [maxAxes]int
@@ -57,8 +57,8 @@ func (w *walk) arguments(to []argument) []argument {
 // An Axis holds the size of a tensor dimension and its stride, in elements, in the destination and in the source.
 type Axis struct{ Size, To, From int }
 
-// Arrange performs a strided copy from x to dst. It can transpose, broadcast (From is 0 along a repeated axis),
-// extract a slice or write into a slice.
+// Arrange performs a strided copy from x to dst. It can transpose, extract a slice or write into a slice. It
+// broadcasts along an axis whose source stride, Axis.From, is 0.
 func Arrange(s *Stream, dst, x Pointer, axes ...Axis) error {
 	var w walk
 	for _, a := range axes {

@@ -6,8 +6,8 @@ import "math"
 // Two values that belong to the same sum are packed into the space of one float32. The multiplication then runs on
 // matrices of pairs, with half the depth.
 
-// Packing pairs takes an extra pass over A and B. It pays off if C has at least worthPairs rows and worthPairs
-// columns, and at least worthBoth rows and columns together.
+// The smallest products for which bfloat16 operands pay off, given that converting A and B takes an extra pass. M
+// and N must each be at least worthPairs, and their sum must be at least worthBoth.
 const (
 	worthPairs = 32
 	worthBoth  = 96
@@ -27,9 +27,9 @@ func multiplyPairs(w *Workspace, p *Product) bool {
 	return true
 }
 
-// pairs rounds matrix x to bfloat16 and packs each two values that are adjacent along the K dimension into one
-// float32. x has n rows of depth elements, or n such columns if columns is set. The result is stored in *memory and
-// has row stride width.
+// pairs rounds the matrix x to bfloat16, and packs each pair of neighbors along the K dimension into one float32.
+// depth is the size of K, and n is the size of the other dimension. x is n × depth, or depth × n if columns is
+// true. pairs returns the packed matrix, which is stored in *memory, and its row stride.
 func pairs(memory *[]float32, x []float32, step, n, depth int, columns bool) (made []float32, width int) {
 	half := (depth + 1) / 2
 	if len(*memory) < n*half {
@@ -57,8 +57,8 @@ func pairs(memory *[]float32, x []float32, step, n, depth int, columns bool) (ma
 	return made, half
 }
 
-// pairRow rounds src to bfloat16 and packs each two adjacent elements into one element of dst. The last vector may
-// overlap the previous one.
+// pairRow rounds src to bfloat16 and packs each pair of adjacent elements into one element of dst. If src does not
+// fill whole SIMD vectors, the last vector overlaps the previous one.
 func pairRow(dst, src []float32) {
 	const numbers = 32
 	even := len(src) &^ 1

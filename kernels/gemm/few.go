@@ -10,8 +10,8 @@ import (
 // place and in storage order, and prefetch at a steady rate. AVX2 is enough to saturate memory bandwidth, so CPUs
 // with AVX-512 run the same code.
 
-// A strip holds the arguments of the assembly kernels for products with few rows: up to stripRows rows of A and a
-// part of B. The assembly depends on the field offsets. Steps are in bytes.
+// A strip holds the arguments of the assembly kernels for products whose A has few rows. It covers up to stripRows
+// rows of A and a part of B. The assembly depends on the field offsets. The fields named Step are strides in bytes.
 type strip struct {
 	a                       *float32
 	b                       unsafe.Pointer
@@ -64,8 +64,8 @@ func (l *level) few(w *Workspace, p *Product) bool {
 	return true
 }
 
-// start returns the initial arguments of the few-row kernels for p, where the sums have row stride cols. size is
-// the element size of B in bytes.
+// start returns the initial kernel arguments for a product p whose A has few rows, and the size in bytes of an
+// element of B. cols is the row stride of the buffer for the sums.
 func (p *Product) start(cols int) (s strip, size int) {
 	size = 4
 	if p.B16 != nil {
@@ -104,8 +104,8 @@ func sweep(w *Workspace, p *Product) {
 	}
 }
 
-// dots computes p for a transposed B without packing it. Each element of C is the dot product of a row of A and a
-// stored row of B.
+// dots computes the product p when B is transposed, without packing B. Each element of C is then the dot product of
+// a row of A and a row of B as it is stored.
 func (l *level) dots(w *Workspace, p *Product) {
 	block := max(stripRows, blockBytes/4/p.K/stripRows*stripRows)
 	for i := 0; i < p.M; i += block {

@@ -18,7 +18,7 @@ import (
 	"github.com/gorun-ml/gorun/internal/seat"
 )
 
-// A Job is an in-process elastic job. Its methods may be called from its ranks and from Heard.
+// A Job is an in-process elastic job. Its methods may be called from its ranks and from the Heard callback.
 type Job struct {
 	Ranks int
 	// Main is the program of each rank. It must pass ctx to worker.Run.
@@ -107,7 +107,7 @@ func (j *Job) Said() []string {
 	return slices.Clone(j.said)
 }
 
-// filled starts ranks until there are n.
+// filled starts new ranks and appends them to members until there are n. It returns the extended slice.
 func (j *Job) filled(members []rendezvous.Member, n int) []rendezvous.Member {
 	for len(members) < n {
 		id := fmt.Sprint("rank-", len(j.all))
@@ -167,7 +167,8 @@ func (r *rank) Report(report control.Report) error {
 	return nil
 }
 
-// Finish completes the job once its last rank has finished, even if a planned generation is pending.
+// Finish records that this rank has finished training. It completes the job once all ranks have, even if a planned
+// membership change is pending.
 func (r *rank) Finish(_ context.Context, f control.Finish) error {
 	j := r.job
 	j.mu.Lock()

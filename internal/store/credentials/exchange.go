@@ -29,8 +29,8 @@ type exchange struct {
 // Do implements the AWS SDK's HTTP client interface.
 func (e *exchange) Do(r *http.Request) (*http.Response, error) { return e.RoundTrip(r) }
 
-// RoundTrip sends a request for the vendor's library and records its outcome. It returns an error for any status
-// other than 2xx.
+// RoundTrip sends a request on behalf of a cloud vendor's SDK, and records whether it failed. It returns an error
+// for any status other than 2xx.
 func (e *exchange) RoundTrip(r *http.Request) (*http.Response, error) {
 	resp, err := e.send(r)
 	e.mu.Lock()

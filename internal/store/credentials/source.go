@@ -16,8 +16,8 @@ const (
 	refreshMargin = 5 * time.Minute
 	// minRefreshInterval is the minimum time between refreshes of credentials that are still valid.
 	minRefreshInterval = 10 * time.Second
-	// propagationTimeout is how long a rejection is retried if the cause may be a new identity that is still
-	// propagating. Azure recommends at least 70 s.
+	// propagationTimeout is how long to retry a rejected credentials request if the cause may be a newly created
+	// cloud identity that has not propagated yet. Azure recommends at least 70 s.
 	propagationTimeout = 75 * time.Second
 )
 

@@ -37,8 +37,8 @@ func (m *memory) get(key string) object {
 	return m.objects[key]
 }
 
-// put stores an object if the precondition function, may, accepts the object's current version number, which is ""
-// for a new object. It reports whether the object was stored.
+// put stores an object if a precondition holds, and reports whether it did. The callback decides that from the
+// object's current version number, which is "" for a new object.
 func (m *memory) put(key string, data []byte, may func(generation string) bool) (object, bool) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
@@ -56,8 +56,9 @@ func (m *memory) remove(key string) {
 	delete(m.objects, key)
 }
 
-// page calls show for a limited number of entries, starting at key from, and returns the key of the next entry.
-// With a delimiter, a directory is a single entry whose object has no generation.
+// page produces one page of a listing, by calling show for each entry. The arguments give the first key (from) and
+// the maximum number of entries (most). It returns the first key of the next page. With a delimiter, a directory is
+// a single entry whose object has an empty version number.
 func (m *memory) page(prefix, delimiter, from, most string, show func(key string, o object)) (next string) {
 	m.mu.Lock()
 	defer m.mu.Unlock()

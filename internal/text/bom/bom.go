@@ -1,6 +1,6 @@
 // Package bom decodes UTF-8 and UTF-16 text with the line endings of any system. It detects the encoding from the
-// byte-order mark, or from the bytes if there is none. It is meant for programs that read only names and keys.
-// Package text also supports code pages.
+// byte-order mark, or from the bytes if there is none. It suffices for programs that read only ASCII content, such
+// as host names and keys. For legacy code pages, use package text.
 package bom
 
 import (

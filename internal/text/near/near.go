@@ -3,8 +3,8 @@ package near
 
 import "strings"
 
-// Nearest returns the name closest to word if its edit distance is no greater than most and is less than half its
-// length. Otherwise it returns "".
+// Nearest returns the name with the smallest edit distance to word, or "" if none is close enough. The distance
+// must not exceed the given maximum, and must be less than half the name's length.
 func Nearest(word string, names []string, most int) string {
 	best := ""
 	for _, name := range names {

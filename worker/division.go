@@ -5,9 +5,10 @@ import (
 	"slices"
 )
 
-// divide assigns each parameter's optimizer shard to an owner and a backup rank (second). Owners get contiguous
-// runs of shards, in the given order and of about equal size. hosts maps ranks to hosts. The backup is on a
-// different host unless one host has more than half of the ranks.
+// divide assigns two ranks to each parameter's optimizer state: an owner, and a second rank that keeps a backup.
+// The parameters are taken in the given order, and each owner gets a contiguous range of about equal size. The
+// slice hosts gives each rank's host. The backup is on a different host unless one host has more than half of the
+// ranks.
 func divide(sizes, order, hosts []int) (owner, second []int) {
 	total, at := 0, 0
 	for _, n := range sizes {
@@ -24,12 +25,13 @@ func divide(sizes, order, hosts []int) (owner, second []int) {
 	return owner, second
 }
 
-// backupRanks returns, for each rank, the rank that backs up its state. hosts maps ranks to hosts. With the ranks
-// sorted by host, the backup is k positions later, where k is the number of ranks on the largest host.
+// backupRanks returns, for each rank, the rank that backs up its state. The slice hosts gives each rank's host. The
+// ranks are sorted by host into a ring, and each rank's backup is k positions later. Here k is the number of ranks
+// on the largest host, but at most half of all ranks.
 //
-//	hosts  a a b b c
-//	rank   0 1 2 3 4
-//	with   2 3 4 0 1
+//	host    a a b b c
+//	rank    0 1 2 3 4
+//	backup  2 3 4 0 1
 func backupRanks(hosts []int) []int {
 	ranks, most := make([]int, len(hosts)), map[int]int{}
 	on := 0

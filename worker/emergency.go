@@ -24,8 +24,8 @@ import (
 var (
 	// errInterrupted ends a session that was asked to stop and will not complete a step soon.
 	errInterrupted = errors.New("was interrupted for a checkpoint")
-	// errEmergencyOver ends an emergency generation, in which the ranks only save a checkpoint before one of them
-	// exits, after it has saved what it could.
+	// errEmergencyOver ends an emergency generation once the ranks have saved what they could. In such a generation
+	// the ranks do not train. They only save a checkpoint, because one of them is about to exit.
 	errEmergencyOver = fmt.Errorf("the emergency checkpoint is over: %w", errSuperseded)
 )
 
@@ -161,9 +161,9 @@ func (p *process) announceSave(ctx context.Context, step int) {
 	}
 }
 
-// saveEmergency replaces training in an emergency generation, which a rank requests before it exits. The ranks
-// synchronize their state and save a checkpoint. It returns errEmergencyOver unless another error ends the session.
-// It is collective.
+// saveEmergency synchronizes the ranks' state and saves a checkpoint. It runs instead of the training function in
+// an emergency generation, which a rank requests when it is about to exit. It returns errEmergencyOver unless
+// another error ends the session. It is collective.
 func (s *Session) saveEmergency() error {
 	if r := s.st.roles; r != nil && s.size < r.count() {
 		return errEmergencyOver // part of the model is lost

@@ -7,9 +7,11 @@ import (
 )
 
 // Evaluate runs the model on samples 0 to samples-1, divided among the ranks, and returns the mean of score over
-// those samples. It is collective. A new generation runs the training function from the top, so it may repeat a
-// call that was made after an earlier epoch. Evaluate then returns the earlier result, because the model has
-// changed since.
+// those samples. It is collective.
+//
+// After a recovery or a resize, the training function runs again from the top, and may repeat a call of Evaluate
+// that it made after an earlier epoch. The model has changed since then, so Evaluate returns the recorded result of
+// the original call.
 func (s *Session) Evaluate(samples int, read Row, score func(sample int, output []float32) float64) (float64, error) {
 	return s.recorded(func() (float64, error) { return s.evaluate(samples, read, score) })
 }
@@ -127,8 +129,9 @@ func (s *Session) interrupted() error {
 	return s.superseded()
 }
 
-// batches returns the number of evaluation batches on this rank and the maximum over all ranks. A new rank may be
-// compiled for a different batch size. It is collective.
+// batches returns the number of evaluation batches on this rank, and the maximum over all ranks. The maximum needs
+// an all-reduce, because a rank that has just joined may have compiled its model for a different batch size. It is
+// collective.
 func (s *Session) batches(samples, rows int) (own, most int, err error) {
 	own = (samples*(s.rank+1)/s.size - samples*s.rank/s.size + rows - 1) / rows
 	all := []int64{int64(own)}

@@ -78,8 +78,8 @@ type unsaved struct {
 
 func (e unsaved) Unwrap() error { return e.error }
 
-// lost reports whether err ends only the current generation, so that this rank can join the next one. It returns
-// false for a device failure, because the rank's state is lost with the device.
+// lost reports whether this rank can recover from err by joining the job's next generation (set of ranks), as it
+// can after the loss of a peer. It returns false for a GPU failure, because the rank's state is lost with the GPU.
 func lost(err error) bool {
 	if device.Gone(err) {
 		return false
@@ -137,7 +137,8 @@ func culprit(err error) *int {
 }
 
 // agreed reports whether every rank fails with err after the same operation. In that case a rank closes its
-// connections without an abort message, which could overtake data that slower ranks have yet to read.
+// connections without sending an abort message. Such a message could interrupt slower ranks before they have read
+// that operation's data.
 func agreed(err error) bool {
 	return errors.Is(err, ErrStopped) || errors.Is(err, errPlanned) || errors.Is(err, errEmergencyOver) || errors.As(err, new(restartError)) ||
 		errors.As(err, new(*NonFiniteError)) || errors.As(err, new(disagreement)) || errors.As(err, new(unsaved)) ||

@@ -16,9 +16,9 @@ const (
 	digestTolerance = 1e-3
 )
 
-// A fingerprint summarizes a data set. It has a digest of each input of a few samples, at
-// [probe*inputs + input]. NaN marks a sample that was not read, and +Inf an input that differed
-// between two reads of one sample, as it does with random augmentation.
+// A fingerprint summarizes a data set by a few of its samples, called probes. It holds one digest (see rowDigest)
+// for each probe and model input, at index probe*inputs + input. NaN marks a sample that was not read. +Inf marks
+// an input that differed between two reads of the same sample, as happens with random augmentation.
 type fingerprint []float32
 
 var (
@@ -42,9 +42,9 @@ func probeSamples(n int) []int {
 	return samples
 }
 
-// rowDigest projects row onto a fixed random direction. Unlike a hash, it changes little when the
-// values change little. The logarithm keeps a column of large values from hiding the other columns.
-// Checkpoints hold these digests, so the function must not change.
+// rowDigest summarizes row as one number, by projecting it onto a fixed random direction. Unlike a hash, the result
+// changes little when the values change little. The values are first put on a logarithmic scale, so that a column
+// of large values does not hide the other columns. Checkpoints hold these digests, so the function must not change.
 func rowDigest(row []float32) float32 {
 	const largest = 100 // above the logarithm of every finite float32
 	weights := rand.NewPCG(1, 2)
@@ -87,7 +87,7 @@ func newProber(samples int, widths []int) *prober {
 	return p
 }
 
-// digestsOf returns the digests, one per model input, of the probe-th sample in the fingerprint.
+// digestsOf returns the digests of sample p.samples[probe], one per model input.
 func (p *prober) digestsOf(probe int) []float32 { return p.digests[probe*len(p.rows):][:len(p.rows)] }
 
 // readAll computes the fingerprint by reading each of the chosen samples twice. It stops at the first failure, when
@@ -108,8 +108,8 @@ func (p *prober) readAll(read Row, more func() bool) {
 	}
 }
 
-// readProbe reads the probe-th sample of the fingerprint the given number of times and records its digests. An
-// input that differs between reads is marked as random. It reports whether all reads succeeded.
+// readProbe reads sample p.samples[probe] the given number of times and records its digests. An input that differs
+// between reads is marked as random. It reports whether all reads succeeded.
 func (p *prober) readProbe(read Row, probe, times int) bool {
 	digests := p.digestsOf(probe)
 	for range times {
@@ -145,9 +145,9 @@ func (p *prober) forget(probe int) {
 	}
 }
 
-// forgetDefaults discards the digests of samples outside this rank's share if they are all identical. That
-// indicates a reader that has loaded only its own share, and returns zeros or another default for all other
-// samples.
+// forgetDefaults discards digests that seem to come from placeholder data. A reader that has loaded only this
+// rank's samples (share) may return zeros or another default for all others. So if the digests of the other samples
+// are all identical, they are discarded.
 func (p *prober) forgetDefaults(share []int) {
 	var outside []int
 	for probe, sample := range p.samples {

@@ -16,17 +16,18 @@ import (
 // those costs.
 const measure = "measure"
 
-// costs returns the communication cost model for a generation. Rank 0 decides, so that all ranks choose the same
-// algorithms:
+// costs returns the communication cost model for a generation. Rank 0 decides where it comes from, so that all
+// ranks choose the same collective algorithms:
 //
-//	--deterministic          use the defaults
-//	a link has changed       measure and cache
-//	known in this process    reuse, so generations on the same hosts choose alike
-//	cached by another job    reuse for a week, so jobs on the same hosts choose alike
-//	first generation         measure and cache; use the defaults if caching is impossible,
-//	                         because the next job would sum in a different order
-//	later, fewer hosts       reuse the previous costs for the remaining hosts
-//	later                    use the defaults, because measuring would delay recovery
+//	Situation                       Action
+//	--deterministic                 use the default costs
+//	a link has changed speed        measure and cache
+//	known in this process           reuse, so generations on the same hosts choose the same algorithms
+//	cached by another job           reuse for a week, so jobs on the same hosts choose the same algorithms
+//	first generation                measure and cache; use the defaults if caching is impossible,
+//	                                because the next job would sum in a different order
+//	later generation, fewer hosts   reuse the previous costs for the remaining hosts
+//	any other later generation      use the defaults, because measuring would delay recovery
 func (p *process) costs(mesh transport.Mesh, w topology.World, gen rendezvous.Generation, rank int) (topology.Links, error) {
 	outdated := p.outdated
 	p.outdated = false
@@ -120,8 +121,9 @@ func hostNames(w topology.World, members []rendezvous.Member) (names []string) {
 	return names
 }
 
-// knownCosts looks up the communication costs for key (the hosts and the transport) in this process's memory and in
-// the cache directory. If it returns a costsFile, the caller must measure the costs and store them there.
+// knownCosts looks up previously measured communication costs, first in this process's memory and then in the cache
+// directory. The key identifies the hosts and the transport. If the returned costsFile is not nil, the caller must
+// measure the costs and store them in that file.
 func (p *process) knownCosts(key string, first bool, order []int) (links topology.Links, found bool, kept *costsFile) {
 	if p.network.Deterministic {
 		return links, false, nil
@@ -146,8 +148,8 @@ func (p *process) knownCosts(key string, first bool, order []int) (links topolog
 	return links, false, kept
 }
 
-// hostsOf returns a sorted list of a world's hosts with their rank counts. Host numbers depend on which ranks
-// survive, so order maps each host number to its position in that list.
+// hostsOf returns a sorted, space-separated list of the hosts of w, each as name:ranks. The numbering of the hosts
+// in w depends on which ranks have survived, so hostsOf also returns each host number's position in the list.
 func hostsOf(w topology.World, members []rendezvous.Member) (names string, order []int) {
 	byHost := w.ByHost()
 	list := make([]string, len(byHost))

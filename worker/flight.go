@@ -42,8 +42,8 @@ func (s *Session) recordFailure(err error) {
 	}
 }
 
-// writeFlightNow synchronously writes the session's flight record, the log of its last collectives, with the reason
-// why.
+// writeFlightNow synchronously writes the session's flight record, a log of its last collectives. The argument is
+// the reason for writing it, which is included in the record.
 func (s *Session) writeFlightNow(why string) {
 	if s.p.flight == "" {
 		return

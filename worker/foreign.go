@@ -23,8 +23,9 @@ type Foreign interface {
 	Restore([]Tensor) error
 }
 
-// Source returns the rank that had the latest state when the generation began. held is false if no rank had any
-// state, in which case the source started from scratch or from a checkpoint.
+// Source returns the rank that had the latest training state when the current generation began, and from which the
+// other ranks copy it. The result held is false if no rank had any state. In that case the returned rank starts
+// from scratch or from a checkpoint.
 func (s *Session) Source() (rank int, held bool) { return s.st.source, s.st.inherited }
 
 // Waiting sets whether this rank is blocked on other ranks in one of the program's own collectives, so that it is
@@ -114,8 +115,8 @@ func (s *Session) checkHeld() error {
 }
 
 // prepareSave makes the state ready to be written to a checkpoint, for example by downloading it from the GPU. It
-// is collective. Rank 0 alone writes a Foreign state, because the state may differ between ranks, for example in
-// batch normalization statistics.
+// is collective. If another framework trains the state (see Foreign), only rank 0 writes it, because parts such as
+// batch norm statistics may differ between ranks.
 func (s *Session) prepareSave() (err error) {
 	if len(s.st.kept) > 0 { // the sizes may have changed
 		return s.beginSaving()
@@ -140,7 +141,8 @@ func (s *Session) prepareSave() (err error) {
 	return err
 }
 
-// loaded converts checkpoint tensors to worker Tensors that share their memory. It is the inverse of stored.
+// loaded converts checkpoint tensors to worker Tensors that share their memory. The function stored converts in the
+// other direction.
 func loaded(ts []checkpoint.Tensor) []Tensor {
 	out := make([]Tensor, 0, len(ts))
 	for _, t := range ts {

@@ -36,7 +36,8 @@ type fsdpState struct {
 	runner   *fsdpRunner   // nil between sessions
 }
 
-// A pendingUpdate is an optimizer update that is ready to be applied once the barrier completes.
+// A pendingUpdate is an optimizer update that a rank has prepared, but may apply only once it is known that all
+// ranks have their summed gradients (see fsdpState).
 type pendingUpdate struct {
 	steps        int // step count after the update; 0 for none
 	rate, factor float64
@@ -122,7 +123,8 @@ func (o *fsdpState) parts(st *State) ([]checkpoint.Part, error) {
 	return withCuts(all, nil, nil), nil
 }
 
-// join gives each rank its FSDP shards as of the latest step, at the start of a generation. It is collective.
+// join brings each rank's FSDP shards up to date with the latest step. It runs when the job starts, and whenever
+// its set of ranks changes. It is collective.
 func (o *fsdpState) join(c *collective.Comm, st *State, all []syncStatus, from int, first func() error) error {
 	if !st.ready {
 		o.clear()
@@ -145,8 +147,8 @@ func (o *fsdpState) join(c *collective.Comm, st *State, all []syncStatus, from i
 	return o.spread(c, has, max(st.step, 1))
 }
 
-// start initializes each rank's shards from a checkpoint or, if there is none, from the initial values of rank
-// from. It is collective.
+// start initializes each rank's shards from a checkpoint. If there is none, it broadcasts the initial values of the
+// source rank, which is given by the argument from. It is collective.
 func (o *fsdpState) start(c *collective.Comm, st *State, all []syncStatus, from int) (err error) {
 	ranks := make([]int, c.Size())
 	for r := range ranks {
@@ -205,8 +207,8 @@ func (o *fsdpState) initStepper(x *stepper) error {
 	return nil
 }
 
-// apply runs the optimizer on this rank's FSDP shards, after a barrier has shown that all ranks have their summed
-// gradients.
+// apply runs the optimizer on this rank's FSDP shards. It first waits at a barrier, to be sure that all ranks have
+// their summed gradients.
 func (o *fsdpState) apply(x *stepper, rate, factor float64) error {
 	o.due = pendingUpdate{x.st.step + 1, rate, factor}
 	x.timings.record(&x.timings.optimizer)
@@ -220,8 +222,8 @@ func (o *fsdpState) apply(x *stepper, rate, factor float64) error {
 	return o.complete(x.st.step + 1)
 }
 
-// complete applies the pending optimizer update to the local shards, if it is the update that brings the step count
-// to steps.
+// complete applies the pending optimizer update to the local shards. The argument is the step count that the update
+// must lead to. If no such update is pending, complete does nothing.
 func (o *fsdpState) complete(steps int) error {
 	due := o.due
 	if due.steps == 0 || due.steps != steps {
@@ -239,9 +241,9 @@ func (o *fsdpState) complete(steps int) error {
 	return nil
 }
 
-// keepBest copies the local parameter shards to their best-weights copies, if the best validation so far followed
-// the current step. Every generation repeats it, because a shard may come from a rank that had not made the copy
-// yet.
+// keepBest saves the local parameter shards as the best weights, if the best validation result so far belongs to
+// the current step. It is called again whenever the set of ranks changes, because a shard may have come from a rank
+// that had not saved it yet.
 func (o *fsdpState) keepBest(st *State) {
 	if o == nil || st.best == nil || st.record.counts[bestStep] != int64(st.step) {
 		return

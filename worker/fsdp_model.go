@@ -7,7 +7,8 @@ type ShardableModel = Borrower
 // Borrower is the original name of [ShardableModel], which documents it.
 type Borrower interface {
 	Model
-	// Borrow makes later calls of Backward, Forward and Score pass their work to run instead of executing it.
+	// Borrow installs a callback that executes the model's passes. Afterwards, Backward, Forward and Score hand
+	// their pass to the callback instead of executing it themselves.
 	Borrow(run func(pass Loan) error)
 }
 

@@ -7,12 +7,13 @@ import (
 	"github.com/gorun-ml/gorun/kernels"
 )
 
-// fsdpLane carries the FSDP collectives. Lane 0 stays free for all-reduces inside a pass.
+// fsdpLane is the communicator lane that carries the FSDP collectives. Lanes run concurrently, so lane 0 stays free
+// for the model's own all-reduces during a pass.
 const fsdpLane = 2
 
-// An fsdpRunner runs the forward and backward passes of a session with sharded parameters (FSDP). The owner of each
-// parameter group broadcasts it ahead of its use. The group's gradients are all-reduced, and only the two ranks
-// that hold the group keep the sum.
+// An fsdpRunner runs the forward and backward passes of a session with sharded parameters (FSDP). Each parameter
+// group is stored on two ranks, its owner and a backup. The owner broadcasts the group shortly before it is used.
+// The group's gradients are all-reduced, and only those two ranks keep the sum.
 type fsdpRunner struct {
 	*fsdpState
 	s         *Session
@@ -53,14 +54,14 @@ func (l *fsdpRunner) growWindow(size int) (err error) {
 	return nil
 }
 
-// window returns the part of the shared buffer that holds a parameter group, or its gradients, during the given
-// lease.
+// window returns the memory that a lease reserves for a parameter group's values or gradients. It is part of the
+// buffer that all groups share.
 func (l *fsdpRunner) window(of *lease) []float32 {
 	return kernels.As[float32](kernels.Vector{Type: kernels.Float32, Bytes: l.buffer[4*of.at:][:4*of.size]})
 }
 
-// place calls tell for each parameter of the lease's group, with the part of the shared buffer that holds its
-// values or gradient.
+// place divides the memory that a lease reserves among the parameters of its group. It calls the callback with each
+// parameter's index and the memory for its values or gradient.
 func (l *fsdpRunner) place(of *lease, tell func(param int, data []float32)) {
 	window := l.window(of)
 	for _, i := range of.params {
@@ -105,8 +106,8 @@ func (l *fsdpRunner) run(pass Loan) error {
 }
 
 // startBackground starts a goroutine that runs the collectives concurrently with the pass, and returns a function
-// that waits for the goroutine. The goroutine exits even after an error, because the other ranks either start the
-// same collectives or close the mesh.
+// that waits for the goroutine to exit. That wait ends even after an error, because the other ranks either start
+// the same collectives or close their connections.
 func (l *fsdpRunner) startBackground() (join func()) {
 	l.orders, l.done = make(chan int, len(l.plan.leases)), make(chan error, len(l.plan.leases))
 	var courier sync.WaitGroup

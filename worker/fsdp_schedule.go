@@ -12,8 +12,8 @@ type paramGroup struct {
 	size   int // in elements
 }
 
-// groupParams divides the parameters into groups, each limited to most elements. A parameter that exceeds the limit
-// gets its own group.
+// groupParams divides the parameters into groups. The last argument is the maximum number of elements per group. A
+// parameter that exceeds it gets its own group.
 func groupParams(sizes, order, owner []int, most int) (all []paramGroup) {
 	for _, i := range order {
 		if n := len(all); n == 0 || owner[all[n-1].params[0]] != owner[i] || all[n-1].size+sizes[i] > most {
@@ -90,8 +90,8 @@ func newPassSchedule(uses []Use, paramGroups []paramGroup) *passSchedule {
 	return t
 }
 
-// parameterLeases returns the periods (leases) during which each parameter group must be in memory for a pass. A
-// group stays resident between two uses if at most one other group is fetched in between.
+// parameterLeases returns the periods (leases) during which each parameter group must be in memory for a pass. Two
+// uses of a group share one lease, which saves a broadcast, if at most one other group is fetched between them.
 func parameterLeases(uses []Use, paramGroups []paramGroup, of map[int]int) (all []lease) {
 	type recent struct{ lease, leases int } // a group's latest lease, and the lease count at its last use
 	seen := map[int]recent{}

@@ -40,8 +40,8 @@ func (s *Session) activateFSDP() error {
 	return nil
 }
 
-// borrow runs a forward or backward pass on behalf of the model. It is the callback passed to
-// ShardableModel.Borrow.
+// borrow runs one of the model's passes under FSDP. It is the callback passed to ShardableModel.Borrow. It fails if
+// the user's program has called the model directly, rather than through the session.
 func (o *fsdpState) borrow(pass Loan) error {
 	if l := o.runner; l != nil && l.s.whole.working {
 		return l.run(pass)
@@ -60,7 +60,7 @@ func (s *Session) endFSDP() error {
 	return l.freeWindow()
 }
 
-// deal initializes all shards from the model of rank from. It is collective.
+// deal initializes all shards by broadcasting the parameters of the given rank's model. It is collective.
 func (l *fsdpRunner) deal(from int) error {
 	for i, p := range l.params {
 		if err := l.growWindow(p.Data.Len()); err != nil {
@@ -78,8 +78,9 @@ func (l *fsdpRunner) deal(from int) error {
 	return nil
 }
 
-// sweep runs this rank's share of an evaluation, like Session.sums, but also supports sharded parameters and
-// tables. With FSDP every pass is collective, so a rank with fewer samples runs extra passes.
+// sweep runs this rank's part of an evaluation. It is like Session.sums, but also supports FSDP and row-sharded
+// embedding tables. Under FSDP every pass is collective, so a rank with fewer batches runs extra passes to match
+// the others.
 func (s *Session) sweep(w evalPass) ([]float64, error) {
 	if t := s.st.tables; t != nil {
 		return t.sweep(w)
@@ -107,8 +108,8 @@ func (s *Session) sweep(w evalPass) ([]float64, error) {
 	return sums, err
 }
 
-// An fsdpRoute is the gradient path (see route) under FSDP. It reduces only the loss and the gradient norm, because
-// the fsdpRunner has already summed the gradients.
+// An fsdpRoute is the route, or method of reducing gradients, that is used under FSDP. It all-reduces only the loss
+// and the gradient norm, because the fsdpRunner has already summed the gradients.
 type fsdpRoute struct {
 	route
 	*fsdpState

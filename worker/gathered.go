@@ -15,22 +15,26 @@ type Gatherable interface {
 	Model
 	// Outline returns the names and shapes of the unpartitioned model's Params, followed by its Buffers.
 	Outline() ([]Tensor, error)
-	// WholeBy sets a callback that Compile, Forward and related methods call first. nil removes it. If whole
-	// returns tensors, in the order of Outline, the methods operate on a full model backed by that memory. If it
-	// returns an error, they fail. If it returns neither, they operate on this rank's shard.
+	// WholeBy sets a callback that provides the full model's weights, or removes it if the argument is nil.
+	// Compile, Forward and related methods call it first, and act on its result:
+	//   - If it returns tensors, in the order of Outline, they operate on a full model backed by that memory.
+	//   - If it returns an error, they fail.
+	//   - If it returns neither, they operate on this rank's shard.
 	WholeBy(whole func() ([]Tensor, error))
 }
 
+// wholeWeights tracks the gathering of a partitioned model's full weights on rank 0.
+//
 // Only rank 0 saves and exports the model, and the other ranks cannot know when it will do so. All ranks therefore
 // send their weights to rank 0 when a loop over Steps ends. They do not send them before the first loop, because
 // that would slow every recovery. They also cannot send them after the program breaks out of a loop, because one
-// rank may have left with an error. In those two cases, rank 0 broadcasts before each collective Session call
-// whether it needs the weights:
+// rank may have left with an error.
+//
+// In those two cases, rank 0 broadcasts before each collective Session call whether it needs the weights. In this
+// example only rank 0 calls Save, and the other ranks receive its "yes" at the start of their call of Mean:
 //
 //	rank 0    break   Save: "yes", gathers   Mean
 //	others    break   Mean: "yes", send      Mean
-//
-// wholeWeights is a session's state in that protocol.
 type wholeWeights struct {
 	owed    bool // rank 0 has not gathered the current weights; same on all ranks
 	looping bool // within a loop over Steps
@@ -75,8 +79,9 @@ func (s *Session) working(now bool) (was bool) {
 	return was
 }
 
-// enterLoop is called before a loop over Steps. It wraps yield so that, during the loop body, calls to the model
-// count as the program's and not the session's. It is collective.
+// enterLoop is called before a loop over Steps. For a partitioned model, it wraps yield to clear s.whole.working
+// while the loop's body runs. That flag distinguishes the session's own calls to the model from those of the user's
+// program. It is collective.
 func (s *Session) enterLoop(yield func(Step) bool) func(Step) bool {
 	if !s.st.inParts() {
 		return yield
@@ -91,8 +96,8 @@ func (s *Session) enterLoop(yield func(Step) bool) func(Step) bool {
 }
 
 // endLoop gathers the full weights of a partitioned model on rank 0, after a loop over Steps has run to completion.
-// If a new generation passes through several loops without a step, only the first gathers the weights. It is
-// collective.
+// After a recovery, the program may pass through several finished loops without running a step. Only the first of
+// these gathers the weights. It is collective.
 func (s *Session) endLoop() {
 	w := &s.whole
 	if w.looping && w.after == s.st.step+1 {
@@ -196,7 +201,8 @@ func (s *Session) askWhole(calls string) error {
 	return s.whole.err
 }
 
-// trainedWhole implements Trained for a partitioned model. If it returns nil, it also ends the session.
+// trainedWhole implements Session.Trained for a partitioned model. On failure, it ends the session with the error
+// and returns nil.
 func (s *Session) trainedWhole() []checkpoint.Tensor {
 	err := s.askWhole("Save, Trained and exports")
 	if err == nil && s.whole.chosen == nil {

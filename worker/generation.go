@@ -83,8 +83,9 @@ func (p *process) generation(ctx context.Context, gen rendezvous.Generation, ran
 	return gen, cmp.Or(p.emergency.failure, err)
 }
 
-// rejoin waits for the generation after gen, whose session ended with err. The watch for that generation runs under
-// watch, is canceled by end, and sends its result to next.
+// rejoin waits for the generation that follows gen, after this rank's session in gen has ended with err. A
+// goroutine that the caller started is already watching for that generation. The arguments watch and end are that
+// goroutine's context and cancel function, and the channel next receives its result.
 func (p *process) rejoin(ctx, watch context.Context, end context.CancelCauseFunc, gen rendezvous.Generation,
 	st *State, err error, next <-chan watchResult,
 ) (rendezvous.Generation, error) {
@@ -155,9 +156,10 @@ func (p *process) rejoin(ctx, watch context.Context, end context.CancelCauseFunc
 	}
 }
 
-// awaitStep waits for the current step to end before a planned generation (a resize) begins. The step may take any
-// amount of time. awaitStep also returns if this rank has been blocked on its peers for a long time, because it may
-// be waiting for a hung rank that is not in the next generation and that nothing else monitors.
+// awaitStep delays a planned resize until the current step has ended, however long that takes.
+//
+// It returns early if this rank has been blocked on its peers for a long time. The step may then be waiting for a
+// hung rank that the resize removes, and nothing else would detect that hang.
 func (p *process) awaitStep(ctx context.Context, over <-chan struct{}) {
 	look := time.NewTicker(plannedLook)
 	defer look.Stop()

@@ -26,7 +26,8 @@ type badSteps struct {
 	bad     int // the step that caused the last rollback
 }
 
-// A restartError ends a session on all ranks after the same operation, so that they restart in a new generation.
+// A restartError makes all ranks end their session at the same point and start a new one, in a new generation. The
+// processes keep running.
 type restartError struct{ why string }
 
 func (e restartError) Error() string { return e.why }
@@ -40,8 +41,8 @@ func (p *process) checkGuards() error {
 	return nil
 }
 
-// guardLayout returns the --on-nan and --verify-every settings as a line of the layout, the text that must be
-// identical on all ranks.
+// guardLayout returns the --on-nan and --verify-every settings as a line of text. It is appended to State.layout,
+// the description of the state that must be identical on all ranks.
 func (p *process) guardLayout() string {
 	return fmt.Sprintf("on NaN %s, state verified every %d steps\n", p.guards.OnNaN, p.guards.VerifyEvery)
 }

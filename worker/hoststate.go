@@ -14,17 +14,18 @@ import (
 
 // Relocatable is a Model or an Optimizer whose tensors can be moved to other memory. State.ShareState requires it.
 type Relocatable interface {
-	// Relocate calls move for each parameter, or for each float32 tensor that Init returned, and from then on uses
-	// the slice that move returns. That slice already contains the values. Afterwards a Model's Rows returns 0.
+	// Relocate moves tensors to other memory: a Model's parameters, or the float32 tensors that an Optimizer's Init
+	// returned. It calls move for each tensor, and from then on uses the returned slice, which already contains the
+	// values. A Model must be compiled again afterwards, and its Rows method returns 0 until then.
 	Relocate(move func([]float32) []float32) error
 }
 
-// hostState is the single copy of the state that the ranks of a host share. Each rank maps it into a fixed address
-// range, its window:
+// hostState is the single copy of the training state that the ranks of a host share. Each rank maps it into a fixed
+// address range, called its window:
 //
-//	[ parameters | their average | the best ones | moments ]
+//	[ parameters | their moving average | best parameters so far | optimizer moments ]
 //
-// The first three sections have the same layout. Counters, buffers and Extra are private to each rank.
+// The first three sections have the same layout. Counters, buffers and State.Extra are private to each rank.
 type hostState struct {
 	params        int   // number of model parameters
 	block         int   // their size in bytes
@@ -141,8 +142,8 @@ func (h *hostState) createSegment(st *State) error {
 	return h.adopt(st, fresh)
 }
 
-// adopt makes the shared-memory segment next this rank's copy of the state: it maps next at the state's fixed
-// addresses and takes ownership of it.
+// adopt switches this rank to the state in the given shared-memory segment. It maps the segment at the state's
+// fixed addresses, and takes ownership of it.
 func (h *hostState) adopt(st *State, next *segment.Segment) (err error) {
 	old, first := h.segment, h.window.Bytes == nil
 	if first {
@@ -211,8 +212,9 @@ func (h *hostState) close(st *State) error {
 	return err
 }
 
-// substitute switches the model to the averaged or the best weights, until it is called again with undo. Other
-// ranks may still be reading the shared parameters, so it remaps the window instead of swapping values.
+// substitute switches the model to w, the averaged or the best weights. A second call with undo set switches it
+// back. Under ShareState, other ranks may still be reading the shared parameters, so substitute changes this rank's
+// memory mapping instead of swapping the values.
 func (st *State) substitute(w weights, undo bool) error {
 	h := st.host
 	w[h.shared():].swap(st.model[h.shared():])

@@ -26,9 +26,10 @@ var errGivenUp = fmt.Errorf("another rank on this host abandoned the step: %w", 
 //	decide    the first rank commits the change, or aborts it if its barrier failed
 //	write     each rank writes its share, with a barrier after each phase
 //
-// An error means that nothing changed on any rank. A committed change takes effect even if a rank is lost. In that
-// case interrupted is set, and a survivor completes the change at the start of the next generation. The gradients
-// stay valid until then, because the pool keeps the buckets.
+// An error means that nothing changed on any rank. A committed change takes effect even if a rank is lost while it
+// is being written. In that case h.interrupted is set, and a surviving rank completes the change at the start of
+// the next generation. The gradients that it needs stay valid until then, because the memory pool does not free
+// their buckets.
 func (h *hostState) commit(work [segment.Phases]segment.Work) error {
 	c := &h.change
 	if generation := h.session.gen.ID; c.Generation != generation {
@@ -81,8 +82,9 @@ func (h *hostState) broken() error {
 	return h.interrupted
 }
 
-// apply runs an optimizer step on the host's shared state. Every rank records the full step, and the ranks then
-// commit it together with the update of the moving average.
+// apply runs an optimizer step on the host's shared state. Each rank first records all of the step's updates in
+// h.log, without executing them. The ranks then commit them, together with the update of the weights' moving
+// average.
 func (h *hostState) apply(x *stepper, rate, factor float64) (err error) {
 	h.before = h.before[:0]
 	for _, t := range h.counters {
@@ -106,8 +108,8 @@ func (h *hostState) apply(x *stepper, rate, factor float64) (err error) {
 	return err
 }
 
-// skip updates the shared moving average of the weights for a non-finite step that is about to be skipped. If that
-// fails, it undoes the step's entry in the counts of skipped steps.
+// skip updates the shared moving average of the weights, for a step that is about to be skipped because it is not
+// finite. If the update fails, skip decrements the counts of skipped steps, which already include this step.
 func (h *hostState) skip(st *State) error {
 	if h == nil || st.average == nil {
 		return nil
@@ -151,8 +153,10 @@ func (h *hostState) keepBest(st *State, values []float64) error {
 	return h.commit([...]segment.Work{&blending{to: h.numbers(h.best, h.block), from: h.numbers(from, h.block), copies: true}, nil})
 }
 
-// A blending is an update of shared weights, as segment.Work. It moves the values in to toward those in from by the
-// fraction share, or copies them if copies is set.
+// A blending is a segment.Work that copies or interpolates weights in shared memory. It computes:
+//
+//	to = from                    if copies is set
+//	to += share * (from - to)    otherwise
 type blending struct {
 	to, from []float32
 	share    float32

@@ -37,8 +37,8 @@ func (h *hostState) leave() error {
 	return local.Close()
 }
 
-// fence prevents ranks of earlier generations from writing to the host's shared state, and kills any that is in the
-// middle of a write.
+// fence prevents processes that are left over from earlier generations, such as replaced ranks, from writing to the
+// host's shared state. It kills any such process that is in the middle of a write.
 func (h *hostState) fence() error {
 	ctx, cancel := awake.WithTimeoutCause(h.session.ctx, stragglerWithin,
 		fmt.Errorf("a replaced rank that was writing the shared state did not exit within %v of being killed", stragglerWithin))
@@ -46,8 +46,9 @@ func (h *hostState) fence() error {
 	return h.segment.Fence(ctx, h.session.gen.ID)
 }
 
-// join synchronizes the ranks within each host first, and then the hosts. A rank switches to another segment only
-// after it has received the rest of that state, so its state stays consistent if any rank is lost meanwhile.
+// join brings the shared state up to date, first among the ranks of each host and then across hosts. A rank
+// switches to a newer shared-memory segment only after it has received the matching private state, such as counters
+// and buffers. Its state therefore stays consistent if another rank is lost meanwhile.
 func (h *hostState) join(c *collective.Comm, st *State, all []syncStatus, _ int, first func() error) (err error) {
 	mates := c.World().ByHost()[c.World().Hosts[c.Rank()]]
 	h.local = c
@@ -178,9 +179,9 @@ func (h *hostState) send(c *collective.Comm, group []int) (next *segment.Segment
 	return segment.Create(h.bytes, broadcast)
 }
 
-// offer makes the host's ranks open a shared-memory segment of the local rank owner. The owner offers the argument
-// fresh if it is not nil, and otherwise its current segment. offer returns the segment, or nil on ranks that
-// already map it. It is collective on the host.
+// offer makes all ranks of the host open a shared-memory segment that belongs to one of them. The argument owner is
+// that rank's local index. The owner passes a new segment to share, or nil to share its current one. offer returns
+// the segment, or nil on ranks that already map it. It is collective on the host.
 func (h *hostState) offer(owner int, fresh *segment.Segment) (next *segment.Segment, err error) {
 	var offer segment.Offer
 	next = fresh
@@ -208,8 +209,9 @@ func (h *hostState) offer(owner int, fresh *segment.Segment) (next *segment.Segm
 	return next, nil
 }
 
-// complete calls receive to transfer the part of the state that is not in shared memory, such as counters and
-// buffers. A rank that received this part then switches to the shared-memory segment next, unless next is nil.
+// complete finishes a state transfer. It calls the receive callback to transfer the private part of the state, such
+// as counters and buffers. If this rank has received that part, it then switches to the given shared-memory
+// segment, unless that is nil.
 func (h *hostState) complete(st *State, next *segment.Segment, receive func() error) error {
 	all, ready, step := st.all, st.ready, st.step
 	st.all = h.own
@@ -224,9 +226,11 @@ func (h *hostState) complete(st *State, next *segment.Segment, receive func() er
 	return err
 }
 
-// outvote handles tensors that differ between ranks (splits) under ShareState. It decides those in shared memory
-// with one vote per host, and returns the other mismatches. Hosts in the minority discard their state and receive
-// it in the next generation, because an in-place repair could be left half done.
+// outvote resolves mismatches between the ranks' tensors under ShareState. For a tensor in shared memory, it takes
+// a majority vote with one vote per host. It returns the mismatches in all other tensors to the caller.
+//
+// Hosts in the minority discard their state and receive a new copy in the next generation. They do not repair it in
+// place, because such a repair could be left half done.
 func (s *Session) outvote(splits []mismatch) (others []mismatch, err error) {
 	h, world := s.st.host, s.comm.World()
 	if h == nil {

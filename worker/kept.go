@@ -12,9 +12,9 @@ import (
 	"github.com/gorun-ml/gorun/worker/checkpoint"
 )
 
-// kept holds the data that the program has stored with Session.Keep. It is the part of a state whose size is not
-// known in advance, such as the trees grown so far. The most recently changed entry is last. An entry without data
-// is a name that the program has requested.
+// kept holds the named data that the program has stored with Session.Keep. This is training state whose size is not
+// known in advance, such as the trees of a gradient boosting model. The most recently changed entry is last. An
+// entry without data stands for a name that the program has asked for with Session.Kept.
 type kept []keptEntry
 
 type keptEntry struct {
@@ -22,7 +22,8 @@ type keptEntry struct {
 	data []byte
 }
 
-// A checkpoint stores kept data as tensors with keptPrefix, and the order of the names under keptNote.
+// A checkpoint stores the data from Session.Keep as tensors whose names start with keptPrefix. The order of the
+// entries is in its metadata, under the key keptNote.
 const (
 	keptPrefix = "kept."
 	keptNote   = "kept"
@@ -35,9 +36,9 @@ func (k kept) find(name string) int {
 // Kept returns the data that Keep stored under name, in this or an earlier generation, or nil if there is none. All
 // ranks must request the same names in the same order.
 //
-// The name should encode the settings of the computation. If a job resumes with different settings, it then
-// requests an unknown name before it has requested the name most recently stored in the checkpoint. Kept detects
-// this and fails instead of mixing the results.
+// The name should encode the settings of the computation, so that a job that resumes with different settings
+// requests a different name. Kept then fails instead of mixing the results. Specifically, it fails if an unknown
+// name is requested before the name that was stored most recently.
 func (s *Session) Kept(name string) ([]byte, error) {
 	if s.err != nil {
 		return nil, s.err

@@ -66,8 +66,9 @@ func (s *Session) timeLinks(b *stepTimings) {
 	}
 }
 
-// checkLinks measures the bandwidth between hosts, between two steps. If a link has changed and the choice of
-// algorithms depends on measured costs, the session ends after the loop body. It is collective.
+// checkLinks measures the bandwidth between hosts. It runs between two steps. If a link has changed speed and the
+// collective algorithms were chosen from measured costs, checkLinks marks those costs as outdated. Session.replan
+// then ends the session after the loop body. It is collective.
 func (s *Session) checkLinks() {
 	s.p.doing.set(waits)
 	defer s.p.doing.set(works)
@@ -80,8 +81,8 @@ func (s *Session) checkLinks() {
 	}
 }
 
-// replan ends the session if a link between hosts has changed speed, so that the next generation measures the
-// communication costs and selects its algorithms again. It is collective.
+// replan ends the session if checkLinks has found that a link between hosts changed speed. The next session then
+// measures the communication costs and selects its collective algorithms again. It is collective.
 func (s *Session) replan() {
 	if !s.p.outdated || s.err != nil {
 		return

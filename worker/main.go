@@ -331,8 +331,8 @@ func fromStep(ctx context.Context) (*process, error) {
 	return joinStep(ctx, step, os.Args, os.Stdout, os.Stderr)
 }
 
-// bareRank returns the process state for a rank that has joined other ranks through the rendezvous bare, without a
-// launcher.
+// bareRank returns the process state for a rank that runs without the launcher. The first argument is the
+// rendezvous through which the rank has found the other ranks.
 func bareRank(bare *control.Bare, rank int) (*process, error) {
 	cores := usableCPUs()
 	fabric, err := listen(bare.Bind(), bare.Job(), bare.Secret(), cores)

@@ -140,7 +140,9 @@ func (f *feed) try(sample int, read Row, inputs [][]float32) (done bool, err err
 	return true, err
 }
 
-// exceeded reports whether p is an out-of-range panic on the list of inputs or on one input.
+// exceeded reports whether the panic p seems to come from a sample reader that indexed past the model's inputs, or
+// past the end of one of them. It compares the bound in the panic's message with the number of inputs and with
+// their widths.
 func (f *feed) exceeded(p runtime.Error) bool {
 	text := p.Error()
 	bound, err := strconv.Atoi(text[strings.LastIndex(text, " ")+1:])

@@ -30,9 +30,9 @@ func (s *Session) checkSteps(p Sampler) error {
 	return rankCounts{s.size, s.localRanks()}.check(s.st, &p, int64(ram.Total()))
 }
 
-// check returns an error with advice if this host's ranks need more memory than host, which is in bytes. It assumes
-// that all hosts are like this one. If p is nil, it assumes micro-batches of one row. It accepts any model that
-// cannot be described.
+// check returns an error with advice if this host's ranks need more memory than the host has. The last argument is
+// the host's memory in bytes. It assumes that all hosts are like this one. If the sampler is nil, it assumes
+// micro-batches of one row. It returns nil if the model cannot report its sizes (see describer).
 func (at rankCounts) check(st *State, p *Sampler, host int64) error {
 	if _, describes := st.Model.(describer); !describes || st.Optimizer == nil || host == 0 {
 		return nil

@@ -10,12 +10,16 @@ import (
 	"github.com/gorun-ml/gorun/topology"
 )
 
-// meshGroups holds a rank's process groups in one generation of a model-parallel job:
+// meshGroups holds a rank's process groups in one generation of a model-parallel job. In this example, horizontal
+// lines join tensor-parallel groups, and vertical lines join pipeline groups:
 //
-//	            replica 0        replica 1
-//	stage 0     0 ─parts─ 1      4 ─────── 5      data-parallel peers: 0 and 4, 1 and 5, …
-//	            │ stages  │      │         │
-//	stage 1     2 ─────── 3      6 ─────── 7      8, a spare: rank 0 sends it its sums
+//	          replica 0    replica 1
+//	stage 0    0 ─── 1      4 ─── 5
+//	           │     │      │     │
+//	stage 1    2 ─── 3      6 ─── 7
+//
+// Ranks 0 and 4 are data-parallel peers, as are 1 and 5, and so on. A rank 8 would be a spare, which computes
+// nothing and receives the summed gradients from rank 0.
 type meshGroups struct {
 	*roles
 	role              Role
@@ -105,8 +109,9 @@ func (t *meshGroups) scores() bool {
 	return t == nil || t.role.Part == 0 && t.role.Stage == t.role.Stages-1
 }
 
-// findTies finds the tensors that are shared with other mesh coordinates. If this pipeline stage has tied tensors,
-// it returns all stages that have any.
+// findTies finds this rank's tensors that other ranks of its model replica also hold: those that are tied across
+// pipeline stages, and those that are replicated in the tensor-parallel group. If this stage has tied tensors, it
+// returns all stages that have any. Otherwise it returns nil.
 func (t *meshGroups) findTies(own roleTensors) (among []int) {
 	stages := t.roles.ties(t.role.Part)
 	for i, x := range own.Tensors[:own.Model] {
@@ -177,8 +182,8 @@ func (t *meshGroups) sumParts(numbers []float32) error {
 	return t.parts.AllReduce(kernels.Of(numbers), kernels.Sum)
 }
 
-// closeGroups closes this generation's tensor-parallel, pipeline and data-parallel communicators, after the mesh
-// has closed. It does nothing on nil roles.
+// closeGroups closes this generation's tensor-parallel, pipeline and data-parallel communicators. The session's
+// connections (its transport.Mesh) must already be closed. It does nothing if r is nil.
 func (r *roles) closeGroups() (err error) {
 	if r == nil || r.groups == nil {
 		return nil

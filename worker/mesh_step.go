@@ -19,8 +19,9 @@ type meshStep struct {
 	ahead    []byte      // updated buffers to send to the passive peer
 }
 
-// Fields that the control vector has for each mesh coordinate. Ranks at other coordinates send the minimum value,
-// so the max-reduction yields the values sent by that coordinate's ranks.
+// Indices of the values that are appended to the controlVector for each mesh coordinate (pipeline stage and
+// tensor-parallel shard). The vector is all-reduced with max. Each rank sets the values of other coordinates to the
+// minimum, so the result for a coordinate comes only from its own ranks.
 const (
 	roleLoss = iota
 	roleSquares
@@ -29,9 +30,10 @@ const (
 	roleWords
 )
 
-// pendingSums holds the summed gradients and statistics that a model-parallel rank needs, together with the
-// lastUpdate, to apply a step at one mesh coordinate. The gradients are in buckets, which the pool keeps until the
-// next generation has allocated its own.
+// pendingSums holds the all-reduced gradients and statistics of the last step, for one mesh coordinate (pipeline
+// stage and tensor-parallel shard). Together with a lastUpdate, they are what a rank needs to apply that step. The
+// gradients stay valid after a failure, because the memory pool keeps their buckets until the next generation has
+// allocated its own.
 type pendingSums struct {
 	st      *State
 	grads   []Tensor
@@ -91,8 +93,9 @@ func (t *meshGroups) freeCopy() error {
 	return t.fed.free()
 }
 
-// reduce runs a model-parallel rank's share of a step and sums its gradients, as stepper.reduce does without model
-// parallelism. It takes this rank's control vector and returns the reduced one.
+// reduce is the model-parallel counterpart of stepper.reduce. It runs this rank's forward and backward passes for a
+// step, and sums the gradients over the ranks. It also all-reduces w, the status that ranks exchange before they
+// apply a step, and returns the result.
 func (t *meshGroups) reduce(x *stepper, step Step, read Row, w controlVector) (controlVector, error) {
 	t.pending = t.pending[:0]
 	if !t.spare() {
@@ -126,8 +129,8 @@ func (t *meshGroups) reduce(x *stepper, step Step, read Row, w controlVector) (c
 	return all, err
 }
 
-// complete waits until this rank has the step's summed gradients for its own mesh coordinate and for any that it
-// backs up.
+// complete waits until this rank has the step's summed gradients. These are the gradients of its own part of the
+// model and, if it keeps a backup of another rank's state, those of that part too.
 func (t *meshGroups) complete(x *stepper, weight int) error {
 	if !t.spare() {
 		x.start(len(x.buckets.list) - 1)
@@ -191,8 +194,8 @@ func (t *meshGroups) sumTies(grads []Tensor) error {
 }
 
 // relay sends this rank's summed gradients to its passive peer, the rank that keeps a backup of its state. It also
-// receives the gradients of the mesh coordinate that this rank backs up. Sends and receives alternate by bucket,
-// because backup ranks form a ring.
+// receives the gradients for the backup that this rank keeps. The backup ranks form a ring, so each rank alternates
+// between sending a bucket and receiving one.
 func (t *meshGroups) relay(x *stepper, weight int) (err error) {
 	var out, in int
 	if t.feeds {
@@ -219,9 +222,9 @@ func (t *meshGroups) relay(x *stepper, weight int) (err error) {
 	return err
 }
 
-// foresee computes the values that an Observer's buffers will have after this step and stores them in t.ahead. The
-// buffers are left unchanged. The values are for the rank that backs up this one, which has no model to compute
-// them with.
+// foresee computes the values that the model's buffers, such as batch norm statistics, will have after this step.
+// It stores them in t.ahead and leaves the buffers unchanged. They are sent to the rank that keeps a backup of this
+// rank's state, because that rank has no model with which to compute them.
 func (t *meshGroups) foresee(x *stepper, weight int) {
 	buffers, at := x.st.model[len(x.params):], 0
 	for _, b := range buffers {
@@ -288,8 +291,8 @@ func (r *roles) apply(_ *stepper, rate, factor float64) error {
 	return nil
 }
 
-// rollForward applies the last step to the tensors of a model-parallel rank that missed it, although other ranks
-// applied it. The state's counters are already up to date.
+// rollForward lets a model-parallel rank catch up if other ranks have applied the last step and it has not. It
+// applies that step to the rank's tensors. The state's counters are already up to date.
 func (r *roles) rollForward(st *State) error {
 	if r.last[lastApplied] != 0 {
 		if err := r.apply(nil, r.last[lastRate], r.last[lastFactor]); err != nil {

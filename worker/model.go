@@ -150,7 +150,7 @@ type DeviceModel = Portable
 type Portable interface {
 	Model
 	// ComputeOn makes later calls to Compile target d, and discards what was compiled before. Params, Inputs and
-	// gradients keep their host memory, whose addresses identify the corresponding copies on d.
+	// gradients keep their host memory. The device uses their host addresses as keys to find its own copies.
 	ComputeOn(d program.Device) error
 	// Device returns the device chosen by the last Compile. It differs from the argument of ComputeOn if that
 	// device lacks an operator.

@@ -48,7 +48,8 @@ const sharedMemory = "shared"
 // Transports lists the values of Network.Transport.
 func Transports() []string { return []string{TransportAuto, TransportShm, TransportTCP} }
 
-// over returns n with its unset transport and flags taken from env, the settings from environment variables.
+// over merges n with env, the settings from environment variables. The transport of env applies if n has none.
+// Deterministic and Encrypt are set if either of the two sets them.
 func (n Network) over(env Network) Network {
 	if n.Transport == "" {
 		n.Transport = env.Transport
@@ -96,8 +97,9 @@ func networkFromEnvironment(lookup func(string) (string, bool)) (Network, error)
 	return n, nil
 }
 
-// connect configures communication before this process publishes its address. Every rank gets the shared-memory
-// fabric, so that a rank that must not use it can tell its peers.
+// connect configures communication before this process publishes its address. It adds the shared-memory transport
+// even on a rank that is restricted to TCP, because that transport is how the rank tells its peers about the
+// restriction.
 func (p *process) connect(n Network) error {
 	if err := n.Check(); err != nil {
 		return BadInput(err)
@@ -168,7 +170,8 @@ func (n Network) satisfied(mesh transport.Mesh, members []rendezvous.Member, ran
 	return nil
 }
 
-// reportAlgorithm logs, once per phase, if gradients are not summed by the requested algorithm.
+// reportAlgorithm logs a message if some or all gradients are not summed by the all-reduce algorithm that the user
+// requested. It does so once per call of Run.
 func (s *Session) reportAlgorithm() {
 	used, asked := s.p.network.Algorithm, s.p.algorithm
 	if used == "" || s.size == 1 || s.st.inherited {

@@ -35,8 +35,9 @@ func (l *layout) keysOf(instruction int) cuda.Pointer {
 	return 0
 }
 
-// gradient returns the host memory that a hook's gradient is downloaded to. That is the array bound to the hook if
-// it has a mirror (a resident GPU buffer), and a staging buffer otherwise.
+// gradient returns the host memory that one of the program's gradients is downloaded to. The argument hook is the
+// gradient's index in Program.Hooks. If the gradient is bound to a host array that has a mirror (a resident GPU
+// buffer), the result is that array. Otherwise it is a staging buffer.
 func (l *layout) gradient(s *step, hook int) []float32 {
 	t := &s.program.Tensors[s.program.Hooks[hook].Value]
 	if offset := l.home[t.Root]; offset >= 0 {
@@ -53,7 +54,7 @@ func (l *layout) deliver(s *step, hook int) {
 	}
 }
 
-// read returns the host copy of v, which must be an output of the program or a hook's gradient.
+// read returns the host copy of v, which must be one of the program's outputs or gradients (see program.Hook).
 func (l *layout) read(s *step, v program.Value) []float32 {
 	t := &s.program.Tensors[v]
 	if t.Place == program.External && s.hook[t.Root] {

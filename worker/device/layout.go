@@ -8,8 +8,9 @@ import (
 	"github.com/gorun-ml/gorun/worker/program"
 )
 
-// A layout holds the device addresses of the host arrays that are bound to a step, and the division of the step's
-// code into segments. It stays valid as long as the same arrays are bound and have the same GPU mirrors.
+// A layout holds the device addresses of the host arrays that are bound to a loaded program (a step). It also holds
+// the division of the program's instructions into segments, which the GPU runs without involving the host. It stays
+// valid as long as the same arrays are bound and have the same GPU mirrors.
 type layout struct {
 	external []cuda.Pointer // device address of each External tensor, indexed by Tensor.Root
 
@@ -60,9 +61,9 @@ type allReduced struct {
 // lets the host process the first gradients while later ones are in flight.
 const maxTransfer = 4 << 20
 
-// A transfer is one download of gradients that are contiguous on both the device and the host: a bucket, or part of
-// one. A compressed bucket is always transferred whole. For a bucket that is exposed to peer GPUs nothing is
-// copied, and the host is only notified when the bucket is complete.
+// A transfer is one device-to-host copy of gradients that are contiguous on both sides: a gradient bucket, or part
+// of one. A compressed bucket is always copied whole. A bucket that is all-reduced directly between GPUs (see
+// GPU.Expose) is not copied. Its transfer only notifies the host that the bucket is complete.
 type transfer struct {
 	hooks   []int
 	from    cuda.Pointer
@@ -186,7 +187,7 @@ func (t *transfer) precedes(next *transfer) bool {
 		uintptr(unsafe.Pointer(&t.to[0]))+uintptr(len(t.to)) == uintptr(unsafe.Pointer(&next.to[0]))
 }
 
-// sizeOf returns the total number of elements in the given hooks.
+// sizeOf returns the total number of elements in the gradients with the given indices in Program.Hooks.
 func (s *step) sizeOf(hooks []int) (n int) {
 	for _, hook := range hooks {
 		n += s.program.Tensors[s.program.Hooks[hook].Value].Shape.Size()

@@ -54,7 +54,7 @@ func (t mirrors) find(x []float32) *mirror {
 // would partly pin their neighbors, and CUDA cannot copy a partly pinned array.
 const maxSmallObject = 32 << 10
 
-// insert adds a mirror.
+// insert adds w to the list, and keeps the list sorted by host address.
 func (t *mirrors) insert(w mirror) {
 	i, _ := slices.BinarySearchFunc(*t, w, func(a, b mirror) int { return cmp.Compare(a.host, b.host) })
 	*t = slices.Insert(*t, i, w)
@@ -69,11 +69,12 @@ func (t mirrors) hidden() mirrors {
 // in place of x.
 func (g *GPU) Hold(x []byte) error { return g.hold(x, false, kernels.Vector{}) }
 
-// Share allocates a GPU mirror for x like Hold, for gradients that are sent to other ranks. When a program
-// completes a gradient in the mirror, it is copied to x while the program continues.
+// Share is like Hold, for gradients that are sent to other ranks. It allocates a GPU mirror for x. As soon as a
+// program completes a gradient in the mirror, the gradient is copied to x while the program continues.
 //
-// If wire has a type, the gradients are compressed to that type instead. They are copied to wire once all gradients
-// in x are complete, and x is not modified. The destination, x or wire, must be page-aligned.
+// The argument wire is an optional host buffer for compressed gradients. If its element type is set, the gradients
+// are converted to that type and copied to wire instead, once all of them are complete. In that case x is not
+// modified. The destination, x or wire, must be page-aligned.
 func (g *GPU) Share(x []byte, wire kernels.Vector) error { return g.hold(x, true, wire) }
 
 func (g *GPU) hold(x []byte, share bool, packed kernels.Vector) error {

@@ -57,9 +57,9 @@ func (g *GPU) Expose(arrays [][]byte) (key Key, err error) {
 	return key, g.wrap(err)
 }
 
-// Meet opens the GPU memory that each rank on this host has allocated with Expose, given the ranks' keys and this
-// rank's index among them. It also frees this rank's previously exposed memory. Every peer must therefore have
-// closed that memory or left the job.
+// Meet opens the GPU memory that the other ranks on this host have allocated with Expose. The slice keys holds each
+// rank's key, and rank is this rank's index in it. Meet also frees the memory that this rank exposed before its
+// last call of Part. Every peer must therefore have closed that older memory or left the job.
 func (g *GPU) Meet(rank int, keys []Key) error {
 	leave, err := g.enter()
 	if err != nil {
@@ -95,8 +95,8 @@ func (g *GPU) Sum() error {
 	return g.synchronize()
 }
 
-// Part disconnects this GPU from the peer-to-peer all-reduce between the GPUs of its host. It undoes Divide, Meet
-// and Expose.
+// Part disconnects this GPU from the peer-to-peer all-reduce between the GPUs of its host. It undoes the calls of
+// [GPU.Divide], [GPU.Meet] and [GPU.Expose].
 func (g *GPU) Part() error {
 	leave, err := g.enter()
 	if err != nil {

@@ -18,9 +18,11 @@ const selfTestSize = 1 << 16
 func mark(rank, i int) float32 { return float32((1 + i%251) << rank) }
 
 // Prove tests peer-to-peer access between the GPUs of a host by all-reducing a known pattern. All ranks must call
-// it after Meet, before the exposed memory holds gradients. The function together is a barrier that reports whether
-// all ranks have succeeded so far. The result ok reports whether the test passed on all ranks. The first error is
-// this rank's test failure, and the second is the barrier's.
+// it after Meet, before the exposed memory holds gradients.
+//
+// The callback together must act as a barrier, and report whether all ranks have passed true to it. Prove reports
+// whether the test passed on all ranks. Its first error is the reason that the test failed on this rank. Its second
+// error is the one that the callback returned.
 func (g *GPU) Prove(together func(ok bool) (bool, error)) (ok bool, why, err error) {
 	p := &g.peers
 	x := make([]float32, min(selfTestSize, p.bytes/4))

@@ -2,8 +2,9 @@ package device
 
 import "github.com/gorun-ml/gorun/kernels/cuda"
 
-// A share is the part of an array that this rank reduces for all ranks of its host. In a multi-host job, it is then
-// all-reduced across the hosts:
+// A share is the slice of an array that this rank sums over the GPUs of its host, as in a reduce-scatter. In a
+// multi-host job, the sum is then all-reduced across the hosts. Here ranks 0 and 1 each hold an array [a b], and
+// the share is a:
 //
 //	devices   a0 b0, a1 b1 ──► a0+a1 ─┐                           ┌─► a, to all ranks
 //	host                              └─ all-reduce with others ──┘
@@ -15,8 +16,9 @@ type share struct {
 	sums       int // offset in peers.sums
 }
 
-// Divide splits each array that was passed to Expose into one share per rank of this host, for ReduceScatter and
-// AllGather, which replace Sum. Programs then signal an array's gradients once the whole array is complete.
+// Divide prepares for ReduceScatter and AllGather, which the caller then uses instead of Sum. It splits each array
+// that was passed to Expose into slices (shares), one per rank of this host. Afterwards, a program reports the
+// gradients in an array as ready only when the whole array is complete.
 func (g *GPU) Divide(arrays [][]float32) error {
 	leave, err := g.enter()
 	if err != nil {
@@ -47,9 +49,10 @@ func (g *GPU) Divide(arrays [][]float32) error {
 	return nil
 }
 
-// ReduceScatter sums this rank's share of an array over the ranks of the host, overlapping with compute, and
-// returns it in host memory. The array must be complete on all ranks. The caller owns the sums until AllGather.
-// ReduceScatter avoids the gradient download stream, which waits for every gradient in turn.
+// ReduceScatter sums this rank's slice of an array (see Divide) over the ranks of the host, and returns the sums in
+// host memory. The array must be complete on all ranks. The caller owns the sums until AllGather. The work overlaps
+// with compute. It does not use the CUDA stream for gradient downloads, because that stream waits for every
+// gradient in turn.
 func (g *GPU) ReduceScatter(array int) (sums []float32, err error) {
 	leave, err := g.enter()
 	if err != nil {
@@ -68,9 +71,9 @@ func (g *GPU) ReduceScatter(array int) (sums []float32, err error) {
 	return s.host, g.wrap(g.up.Synchronize())
 }
 
-// AllGather copies this rank's shares from host memory to all ranks' GPUs, and waits for the copies. The arrays are
-// complete once AllGather has returned on all ranks. No rank may call it until all ranks have finished with their
-// local values.
+// AllGather copies the sums that ReduceScatter returned from host memory into the arrays on all ranks' GPUs, and
+// waits for the copies. The arrays are complete once AllGather has returned on all ranks. Because it overwrites
+// them, no rank may call it while another rank still needs their old values.
 func (g *GPU) AllGather() error {
 	leave, err := g.enter()
 	if err != nil {

@@ -11,12 +11,13 @@ import (
 	"github.com/gorun-ml/gorun/worker/program"
 )
 
-// step is a program loaded on a GPU. Its code is split into segments at the points where gradients are downloaded.
-// Each segment is captured once as a CUDA graph, and then replayed:
+// step is a program loaded on a GPU. Its instructions are split into segments at the points where gradients are
+// downloaded. Each segment is captured once as a CUDA graph, and then replayed. In this timeline, the gradients of
+// two layers are downloaded and reported as ready while later segments run:
 //
-//	compute   inputs ─ seg. 0 ─────── seg. 1 ─────── seg. 2 ─ results
-//	down                    └─ w2, b2 ─┐   └─ w1, b1 ─┐
-//	host                               ready          ready
+//	compute    inputs ─ seg. 0 ─────── seg. 1 ─────── seg. 2 ─ results
+//	download                 └─ w2, b2 ─┐   └─ w1, b1 ─┐
+//	host                                ready          ready
 type step struct {
 	gpu       *GPU
 	program   *program.Program
@@ -82,7 +83,8 @@ func (g *GPU) Load(p *program.Program) (_ program.Step, err error) {
 	return s, g.compute.Synchronize()
 }
 
-// Bind sets the host array of the External tensor v. The next run recomputes the device addresses.
+// Bind sets the host array for v, which must be a tensor in the caller's memory (program.External), such as an
+// input or a parameter. The next run recomputes the device addresses.
 func (s *step) Bind(v program.Value, data []float32) {
 	t := &s.program.Tensors[v]
 	if n := t.Shape.Size(); data != nil && len(data) != n {

@@ -34,7 +34,8 @@ func (g *GPU) update(queue func(d cuda.Gradient, at []cuda.Pointer) error, d opt
 	g.failed = err
 }
 
-// gradient returns the device location of d. A dense gradient is in its mirror, and a sparse one is uploaded first.
+// gradient returns the device location of the gradient d. A dense gradient is already on the GPU, in the mirror of
+// its host array (see Hold). A sparse gradient is uploaded first.
 func (g *GPU) gradient(d optim.Gradient) (cuda.Gradient, error) {
 	if d.Width > 0 {
 		return g.uploadSparse(d)

@@ -21,8 +21,8 @@ type wire struct {
 // Scale sets the factor by which later runs multiply gradients before compressing them.
 func (g *GPU) Scale(by float32) { g.factor = by }
 
-// Pack scales the gradients in the GPU mirror of x by the given factor and compresses them again. It waits until
-// they are downloaded to the wire buffer that was passed to Share.
+// Pack repeats the compression of the gradients in the GPU mirror of x, with a new scale factor. It downloads the
+// result to the buffer for compressed gradients that was passed to Share, and waits for the download.
 func (g *GPU) Pack(x []float32, by float32) error {
 	return g.withWire(x, func(w *mirror) error {
 		if err := g.pack(w, by); err != nil {

@@ -89,8 +89,8 @@ func (l *link) run(ctx context.Context, snap *snapshot) error {
 	})
 }
 
-// try runs f on the worker's goroutine, in the current session or in the next one if there is none. It returns
-// alive = false if worker.Run has returned instead.
+// try runs f on the goroutine of worker.Run, and returns f's error. If no session is active, f runs in the next
+// one. The result alive is false if worker.Run returned before f finished.
 func (l *link) try(f func(session) error) (alive bool, err error) {
 	l.joined = true
 	r := request{f, make(chan error, 1)}

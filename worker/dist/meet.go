@@ -29,22 +29,23 @@ func callName(call int64) string {
 	return [...]string{"starts a loop", "ends the loop's body", "leaves the loop", "calls job.Close", "calls job.Loss"}[call]
 }
 
-// signal holds the values that ranks exchange before each collective. Comparing calls turns a branch that only some
-// ranks take into a clear error.
+// signal holds the values that a rank sends to the others before each collective (see Job.meet). Among them is the
+// call that the rank has reached. If only some ranks take a branch, their calls differ, and the job fails with a
+// clear error.
 type signal struct {
 	call      int64
 	notFinite int    // 1 + the index of the first gradient that is not finite, or 0
 	hash      uint32 // of the gradients, in the first step only
 }
 
-// signals summarizes the signal values of all ranks: a gradient that is not finite, if any, and whether the
-// gradient hashes are equal.
+// signals is the result of combining all ranks' signal values. It identifies a non-finite gradient and its rank, if
+// there is one, and tells whether all ranks have the same gradient hash.
 type signals struct {
 	notFinite, notFiniteRank int
 	sameHash                 bool
 }
 
-// The entries of the vector that meet reduces by its maximum. A minimum is the maximum of the negation.
+// Indices into the vector that Job.meet all-reduces with max. Entries that need a minimum are stored negated.
 const (
 	highestCall = iota
 	lowestCall
@@ -58,8 +59,9 @@ const (
 // meet is a barrier that also checks that all ranks have reached the same call, such as Solver.Step or Job.Loss. It
 // is collective.
 //
-// If this rank leaves the loop or closes the job and others do not, meet sets j.abandoned and returns nil: the
-// program is probably returning an error, which is the better one to report.
+// If this rank leaves the loop or closes the job while other ranks continue, meet sets j.abandoned and returns no
+// error. The user's program is then probably returning an error of its own, which is more useful to report than the
+// mismatch.
 func (j *Job) meet(s session, own signal) (signals, error) {
 	tagged := func(value int64) int64 { return value<<32 | int64(s.Rank()) } // identifies the rank that holds the maximum
 	leaves := own.call == callLeave || own.call == callClose

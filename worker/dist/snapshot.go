@@ -32,8 +32,8 @@ type progress struct {
 	EpochsBefore int // epochs in earlier loops
 	Ranks        int // world size of the last step
 
-	// Left is set if the program has left the loop early. Checkpoints omit it, because the cause may
-	// have been an error: a resumed job continues the loop.
+	// Left is set if the program has left the loop early. It is not saved in checkpoints, so a resumed job
+	// continues the loop. This is because the program may have left it on an error.
 	Left bool
 }
 

@@ -77,9 +77,9 @@ func (s *Solver) Set(options ...G.SolverOpt) {
 	}
 }
 
-// Step averages the gradients of model over all ranks, applies them and zeroes them. All ranks must call the
-// same solvers in the same order, inside a loop over Batches. The nodes may belong to a rebuilt graph if they
-// are bound to the tensors that the job knows.
+// Step averages the gradients of model over all ranks, applies them and zeroes them. All ranks must call the same
+// solvers in the same order, inside a loop over Batches. If the program rebuilds its graph, model may hold the new
+// nodes, provided that they are bound to the same tensors as the original ones.
 //
 // A learnable that has no gradient on a rank counts as having a zero gradient there. If a rank is lost, Step
 // leaves the weights as they are, and the loop repeats the step. Step always returns nil: an error ends the job.

@@ -35,11 +35,12 @@ type notFinite struct {
 	name string
 }
 
-// accumulating reports whether the pass has left gradients for a later solver.Step.
+// accumulating reports whether the loop's body has returned without calling Solver.Step, as it does under gradient
+// accumulation.
 func (p *pass) accumulating() bool { return p.ran && !p.stepped }
 
-// meet is the barrier Job.meet for calls inside the loop. It records the waiting time, and a rank that keeps others
-// waiting counts as a straggler.
+// meet calls the barrier Job.meet from inside the training loop, and adds the time spent there to the step's
+// waiting time. A rank that keeps the others waiting counts as a straggler.
 func (l *loop) meet(s session, own signal) (signals, error) {
 	began := time.Now()
 	s.Waiting(true)
@@ -113,8 +114,8 @@ func (l *loop) endStep(s session) error {
 	return l.commit(s, false)
 }
 
-// endEarly completes a step in which the program has left the loop by break or return. The step is committed only
-// if it has called a solver. It is collective.
+// endEarly completes a step in which the program has left the loop by break or return. The step counts as completed
+// (see commit) only if the loop's body has called Solver.Step. It is collective.
 func (l *loop) endEarly(s session) error {
 	j := l.job
 	if _, err := l.meet(s, signal{call: callLeave}); err != nil || j.abandoned != nil {

@@ -88,8 +88,9 @@ func (s sketch) near(other sketch) bool {
 	return math.Abs(s.Projection-other.Projection) <= bound && math.Abs(s.Norm-other.Norm) <= bound
 }
 
-// observe records summaries of a solver's gradients during a trial pass, for comparison across ranks. It also
-// summarizes the input nodes of their graph that have a value but are not synchronized by the job.
+// observe records summaries of a solver's gradients during a trial pass, in which all ranks get the same batch and
+// compare their results. It also summarizes the graph's input nodes that have a value but are not synchronized by
+// the job.
 func (p *pass) observe(st *state, model []G.ValueGrad, grads []kernels.Vector) {
 	var graphs []*G.ExprGraph
 	for i, w := range model {
@@ -111,9 +112,9 @@ func (p *pass) observeNodes(st *state, graphs []*G.ExprGraph) {
 	}
 }
 
-// untracked is a sketch of all nodes that have a value before the first loop but are not part of the state. The
-// sketch itself is saved in checkpoints. A resumed single-rank job, which has no peers to compare with, uses it to
-// detect that those nodes have changed.
+// untracked is a summary (see sketch) of the nodes that have a value before the first loop but are not synchronized
+// or saved by the job. Checkpoints include the summary, so that a resumed job can detect that those values have
+// changed. This serves single-rank jobs, which have no other ranks to compare with.
 type untracked struct{ own, job [2]float64 }
 
 func (u *untracked) record(st *state) {
@@ -161,8 +162,9 @@ func match(reference, own []sketch) []sketch {
 	return matched
 }
 
-// add compares the tensor summaries of one more trial pass: with rank 0's in the first pass, and with this rank's
-// own first pass in later ones. It is collective.
+// add adds the tensor summaries from one trial pass to the comparison. Those of the first pass are compared with
+// rank 0's, to find the tensors that differ between ranks. Those of later passes are compared with this rank's
+// first pass, to find the tensors that are random. It is collective.
 func (c *comparison) add(s session, sketches []sketch) (err error) {
 	s.Waiting(true)
 	defer s.Waiting(false)
@@ -187,8 +189,9 @@ func (c *comparison) add(s session, sketches []sketch) (err error) {
 	return s.Comm().AllReduce(kernels.Of(c.random), kernels.Max)
 }
 
-// suspect returns the index of a tensor that differs between ranks and is not known to be random, or -1. It prefers
-// a node's value to a gradient, because that is nearer to the cause. If all gradients agree, it returns -1.
+// suspect returns the index of the tensor to blame for a difference between ranks: one that differs and is not
+// known to be random. It prefers a node's value to a gradient, because the value is nearer to the cause. It returns
+// -1 if there is no such tensor, or if all gradients agree.
 func (c *comparison) suspect() int {
 	node, gradient, gradientsAgree := -1, -1, true
 	for i, s := range slices.Backward(c.reference) {

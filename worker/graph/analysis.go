@@ -14,8 +14,8 @@ import (
 // of 2, an input too often has the shape of a weight.
 const unusualRows = 17
 
-// errUnnamed signals that the graph has unnamed nodes, so its first build must be repeated at the batch size
-// unusualRows.
+// errUnnamed reports that the graph has unnamed nodes. The caller must then build and analyze the graph again with
+// a special batch size (see unusualRows).
 var errUnnamed = errors.New("the graph has unnamed nodes")
 
 // rowAnalysis records how a graph depends on its number of rows. A single graph doesn't show that, so it is found
@@ -98,9 +98,11 @@ func digests(lists ...G.Nodes) (all []uint32) {
 	return all
 }
 
-// sharedVariables returns the names of the variables of d (leaves that Net doesn't list) that don't depend on the
-// batch size. double is a build with twice as many rows as d. again is a second build with as many rows as d, which
-// distinguishes random values from values computed from the number of rows.
+// sharedVariables returns the names of the variables of d that don't depend on the batch size. A variable is a leaf
+// node that the Net doesn't list.
+//
+// It compares d with two more builds of the same graph. The second argument has twice the batch size of d. The
+// third has the same batch size as d, which distinguishes random values from values computed from the batch size.
 func sharedVariables(d, double, again *description) (shared []string, err error) {
 	if !slices.Equal(digests(d.constants), digests(again.constants)) {
 		return nil, errors.New("G.NewConstant gets different values in each call of build, so ranks would differ: " +
@@ -126,9 +128,12 @@ func sharedVariables(d, double, again *description) (shared []string, err error)
 	return shared, nil
 }
 
-// measure checks that the graph d computes the rows of a batch independently. It records where the rows lie in the
-// operands of dropouts, batch norms and loss terms, and how each loss term scales with the batch size. double is a
-// build with twice as many rows, or nil if d has nothing that needs it.
+// measure checks that the graph d computes the rows of a batch independently. For the operand of each dropout,
+// batch norm and loss term, it records which elements belong to which row. It also records how each loss term
+// scales with the batch size.
+//
+// The argument double is the same graph built for twice the batch size. It may be nil if d has no dropouts, batch
+// norms or loss terms.
 func (v *rowAnalysis) measure(d, double *description) error {
 	var checks []rowCheck
 	if d.cost == nil {
@@ -190,9 +195,10 @@ func (v *rowAnalysis) measure(d, double *description) error {
 	return nil
 }
 
-// stridesOf lists the possible numbers of consecutive elements per batch row in a tensor, largest first, given its
-// shapes for a batch size of rows and for twice that. There are none unless exactly one dimension grows with the
-// batch size.
+// stridesOf returns the possible strides of a tensor, largest first. A stride is the number of consecutive elements
+// that belong to one row of the batch. The first argument is the tensor's shape at a batch size of rows, and the
+// second is its shape at twice that size. The result is empty unless exactly one dimension grows with the batch
+// size.
 func stridesOf(shape, double []int, rows int) (candidates []stride) {
 	inner := 1
 	for axis, size := range slices.Backward(shape) {
@@ -246,7 +252,8 @@ func powersOf(d, double *description) ([]int, error) {
 	return powers, nil
 }
 
-// part returns the tensor that the loss term sums for k = 0, and the term's scalar factor k-1 otherwise.
+// part returns the k-th node of a loss term. Node 0 is the tensor that the term sums, and the following nodes are
+// its scalar factors.
 func (t *summand) part(k int) *G.Node {
 	if k == 0 {
 		return t.summed
@@ -254,8 +261,9 @@ func (t *summand) part(k int) *G.Node {
 	return t.factors[k-1].node
 }
 
-// termSizes returns the L1 norm of the summed tensor and of each scalar factor, for each term of a scalar loss. It
-// uses a test batch that repeats after period rows, and returns nil if the values can't be computed.
+// termSizes evaluates a scalar loss on a test batch, in which row r holds test sample r % period. For each term of
+// the loss, it returns the L1 norm of the summed tensor, followed by that of each scalar factor. It returns nil if
+// the values can't be computed.
 func (d *description) termSizes(period int) [][]float64 {
 	var parts G.Nodes
 	for _, t := range d.terms {

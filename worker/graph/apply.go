@@ -96,8 +96,8 @@ func (a *opAdapter) InferShape(in ...G.DimSizer) (tensor.Shape, error) {
 	return tensor.Shape(s).Clone(), err
 }
 
-// SymDiff returns nodes for the operands' gradients. Every backward step becomes a node, but the compiled program
-// runs only the steps that it needs.
+// SymDiff returns nodes for the operands' gradients. It adds a node for every step in the operator's op.Backward.
+// Steps whose results are not needed cost nothing, because the compiled program omits them.
 func (a *opAdapter) SymDiff(in G.Nodes, out, grad *G.Node) (G.Nodes, error) {
 	shapes := make([]op.Shape, len(in))
 	for i, n := range in {

@@ -17,9 +17,9 @@ var errNormWithoutRows = fmt.Errorf("G.BatchNorm is applied to a node whose firs
 // normName returns the name of a tensor of the i-th batch norm.
 func normName(i int, tensor string) string { return fmt.Sprintf("batchnorm_%d.%s", i, tensor) }
 
-// shareAffines replaces the scale and the bias that G.BatchNorm creates if it is given nil. Those have the shape of
-// its operand, so each row of a batch would have its own parameters. Their first row is broadcast to all rows
-// instead.
+// shareAffines replaces the default scale and bias of each batch norm, which G.BatchNorm creates if it is given
+// nil. The defaults have the full shape of the input, so each row of a batch would have its own parameters. The
+// replacements hold only the first row, and are broadcast to all rows.
 func (d *description) shareAffines() error {
 	if len(d.norms) == 0 {
 		return nil
@@ -145,8 +145,9 @@ func epsilonOf(norm *G.Node) float32 {
 	return max(float32(stockNode{norm}.field("epsilon").Float()), math.SmallestNonzeroFloat32)
 }
 
-// normByBatch normalizes with the batch statistics during training. Each row of the batch occupies repeats
-// consecutive positions in the operand's first dimension.
+// normByBatch returns a batch norm node that uses the batch statistics during training. The operand's first
+// dimension may be a multiple of the batch size. The argument repeats is the number of consecutive positions in
+// that dimension that belong to one row of the batch.
 func (d *description) normByBatch(c *chain, norm, mean, variance *G.Node, repeats int) *G.Node {
 	x, shape, mask := childrenOf(norm)[0], norm.Shape(), d.mask
 	if shape[0] != d.rows {

@@ -85,8 +85,8 @@ func isSum(n *G.Node) bool {
 	return typeOf(n) == "sumOp"
 }
 
-// linearParts expresses the sum of n's elements as a linear combination of the sums of its operands' elements. It
-// returns nil if that is not possible.
+// linearParts rewrites sum(n) as a linear combination of the sums of n's operands. For example, sum(a - b) becomes
+// sum(a) - sum(b). It returns nil if that is not possible.
 func linearParts(n *G.Node, varies map[*G.Node]bool) []summand {
 	children := childrenOf(n)
 	part := func(i int, scale float64, factors ...factor) summand {
@@ -208,7 +208,8 @@ func (d *description) meanLoss(losses []float32) float32 {
 	return float32(mean)
 }
 
-// errNotOverRows returns the error for a cost term whose body has no batch dimension.
+// errNotOverRows returns the error for a term of a scalar loss that can't be split by row, because the node that it
+// sums has no batch dimension.
 func errNotOverRows(body *G.Node) error {
 	return fmt.Errorf("Net.Losses can't be split into the losses of rows, because %s is applied to the whole batch: "+
 		"return a mean or a sum over the rows, %s", callOf(body), orOwnLoop)

@@ -31,9 +31,11 @@ type discarded struct {
 	rows  int
 }
 
-// description is the graph from one call of the user's build function. It has been checked, rewritten to gorun's
-// operators where gorgonia's can't be used, and its leaves are bound to memory. Params and States correspond to
-// params and states by position, and Losses has one value per row.
+// description is the graph from one call of the user's build function, prepared for training. It has been checked,
+// its leaves are bound to memory, and gorun's operators replace those of gorgonia that can't be used.
+//
+// The tensors params[i] and states[i] hold the values of the nodes Net.Params[i] and Net.States[i]. Net.Losses has
+// one value per row.
 type description struct {
 	Net
 	graph          *G.ExprGraph
@@ -62,8 +64,9 @@ func (m *Model) describe(rows int) (*description, error) {
 	return m.source.describe(rows, params, states)
 }
 
-// redescribe rebuilds the graph for the compiled batch size, if some unlisted leaf node depends on the batch size.
-// A program that keeps the nodes from the latest call of its build function can then keep calling G.Let on them.
+// redescribe calls the user's build function again with the compiled batch size, so that its latest nodes have that
+// size. A program that keeps those nodes can then go on calling G.Let on them. This is needed only if the graph has
+// a variable (a leaf that the Net doesn't list) that depends on the batch size.
 func (m *Model) redescribe() error {
 	if m.Rows() == 0 || !m.source.bindings.hasLocals() {
 		return nil

@@ -64,7 +64,7 @@ func (fallback) Backward(in []op.Shape) op.Backward {
 	return op.Backward{Of: slices.Repeat([]int{op.None}, len(in))}
 }
 
-// Random keeps the operator from being computed once at compile time, since it may have state.
+// Random is a marker method that prevents constant folding. The operator need not be random, but it may have state.
 func (fallback) Random() {}
 
 // Opaque marks the operator as one that package model can neither differentiate nor run twice.

@@ -34,7 +34,8 @@ func indicesOf(needed, inputs G.Nodes) []worker.Index {
 	return all
 }
 
-// indexOf returns the range of n's second operand, if that is an index.
+// indexOf returns the valid index range if n's operator uses its second operand as indices, as an embedding lookup
+// does. Otherwise it returns the zero Index.
 func indexOf(n *G.Node) worker.Index {
 	children := childrenOf(n)
 	if a, ok := n.Op().(*opAdapter); ok && len(children) >= 2 {

@@ -30,9 +30,9 @@ type bindings struct {
 	readers   map[readKey][]weak.Pointer[G.Value]
 }
 
-// variable is a leaf node that the user's Net doesn't list as an input, parameter or state. A shared variable is
-// stored as one of the model's states. A local variable depends on the batch size, like the initial state of a
-// recurrent network, and exists once per batch size.
+// variable is a leaf node that the user's Net doesn't list as an input, parameter or state. There are two kinds. A
+// shared variable is independent of the batch size, and is stored as one of the model's states. A local variable
+// depends on the batch size, like the initial state of a recurrent network, and exists once per batch size.
 type variable struct {
 	name    string
 	rows    int // the batch size of a local variable; 0 for a shared one
@@ -52,7 +52,8 @@ type watch struct {
 	digest uint32
 }
 
-// holder records a node and the value that it was bound to. If the node's value differs from it, Let was called.
+// holder records a node and the value that this package bound it to. If the node later has another value, the
+// user's program has called G.Let on it.
 type holder struct {
 	node     weak.Pointer[G.Node]
 	value    G.Value
@@ -103,8 +104,8 @@ func (b *bindings) addWeight(n *G.Node, data []float32) error {
 	return b.hold(n, dense(n.Shape(), data), nil)
 }
 
-// addShared binds n, an unlisted leaf that does not depend on the batch size, to data, the memory of the model's
-// state for it.
+// addShared binds the leaf n to data, the memory of the model state that stores it. The leaf must be a variable
+// that does not depend on the batch size.
 func (b *bindings) addShared(n *G.Node, data []float32) error {
 	b.mu.Lock()
 	defer b.mu.Unlock()
@@ -113,8 +114,8 @@ func (b *bindings) addShared(n *G.Node, data []float32) error {
 	return b.hold(n, v.value, v)
 }
 
-// addLocal binds n, an unlisted leaf that depends on the batch size, to the memory for a batch size of rows, and
-// returns that memory.
+// addLocal binds the leaf n, a variable that depends on the batch size, to its memory for the given batch size. It
+// returns that memory, which it allocates on first use.
 func (b *bindings) addLocal(n *G.Node, rows int) ([]float32, error) {
 	b.mu.Lock()
 	defer b.mu.Unlock()
@@ -153,8 +154,9 @@ func (b *bindings) hasLocals() bool {
 	return slices.ContainsFunc(b.variables, func(v *variable) bool { return v.rows > 0 })
 }
 
-// find returns the variable for the leaf n and the given batch size (0 if shared), and creates it if necessary. It
-// starts checking the tensor that the build function has given to n for writes.
+// find returns the variable for the leaf n and the given batch size, and creates it if necessary. The batch size is
+// 0 for a variable that doesn't depend on it. If the user's build function has bound a tensor to n, find may start
+// watching that tensor for in-place writes.
 func (b *bindings) find(n *G.Node, rows int) *variable {
 	i := slices.IndexFunc(b.variables, func(v *variable) bool { return v.name == n.Name() && v.rows == rows })
 	if i < 0 {

@@ -36,8 +36,9 @@ func graphField[T any](g *G.ExprGraph, offset uintptr) *T {
 var errAveragePool1D = errors.New("G.AveragePool1D computes a maximum in gorgonia: " +
 	"call G.AveragePool2D with a kernel of 1 × k")
 
-// describeUnmerged calls the user's build function, and returns a graph in which gorgonia has not wrongly merged
-// the nodes of calls with different arguments. It builds the graph again if hashes may have collided.
+// describeUnmerged calls the user's build function, and returns a graph without wrongly merged nodes. gorgonia
+// merges nodes by hash, and calls with different arguments can produce the same hash. If that may have happened,
+// describeUnmerged builds the graph again with merging disabled for those hashes.
 func (s *source) describeUnmerged(rows int) (*G.ExprGraph, Net, error) {
 	first := G.NewGraph()
 	net, err := describe(s.build, first, rows)
@@ -186,11 +187,13 @@ func newGuard(g *G.ExprGraph, hash uint32) *guard {
 	return o
 }
 
-// Hashcode is called by gorgonia while it looks for an existing node with the guarded hash. It empties the rest of
-// the collision list, so that none is found. The guard's own node has no operands, so it equals no other.
+// Hashcode prevents a merge, as a side effect. gorgonia calls it while it searches the collision list for a node
+// that equals a new one. Hashcode removes all other nodes from the list, so that the search finds nothing. The
+// guard's own node stays, but it has no operands and so equals no other node.
 //
-// gorgonia also looks up each operand of a new node, and gives it a new ID if it isn't found. Names are made from
-// IDs, so the list is kept for that purpose while it can't give the wrong node.
+// gorgonia also searches the list for each operand of a new node, and gives the operand a new ID if it isn't found.
+// That would change node names, which are made from IDs. Hashcode therefore leaves the list intact for such a
+// search, as long as only one node has had the hash.
 func (o *guard) Hashcode() uint32 {
 	list := o.lists[o.hash]
 	if !o.several && len(list) > 1 && calledBy("gorgonia.org/gorgonia.(*Node).fixChildren") {
@@ -218,8 +221,8 @@ func calledBy(function string) bool {
 }
 
 // removeGuards removes the guards that kept gorgonia from merging nodes in g. It gives each guarded node its own
-// hash, so that later nodes are merged correctly. It also removes repeats from the graph's list of nodes: gorgonia
-// has added some again each time that they were operands.
+// hash, so that later nodes are merged correctly. It also removes duplicates from the graph's list of nodes. These
+// arise because gorgonia adds a guarded node to the list again when it is used as an operand.
 func removeGuards(g *G.ExprGraph, guards map[uint32]*guard) {
 	all, byHash := graphField[G.Nodes](g, allOffset), *graphField[map[uint32]*G.Node](g, byHashOffset)
 	seen := make(map[*G.Node]bool)

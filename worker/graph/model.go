@@ -196,8 +196,8 @@ func (s *source) batchOf(d *description, rows int) (*model.Batch, error) {
 	return b, nil
 }
 
-// prepare updates the variables, padding rows and loss coefficients of graph d before a pass in which only the
-// given number of leading rows hold samples.
+// prepare readies the graph d for a pass, by updating its variables, its padding rows and the coefficients of its
+// loss terms. The argument rows is the number of leading rows that hold samples.
 func (s *source) prepare(d *description, rows int, training bool) error {
 	if err := s.bindings.prepare(d.rows); err != nil {
 		return worker.BadInput(err)
@@ -219,8 +219,8 @@ func (m *Model) SetBatchSize(samples int) {
 	}
 }
 
-// BoundNodes returns the names of the Buffers that hold frozen nodes, after applying any calls of
-// gorgonia.Let to them.
+// BoundNodes returns the names of the Buffers that the program can set with gorgonia.Let. These are leaf nodes that
+// the Net doesn't list (see Net). BoundNodes first copies the values of any pending Let calls into the buffers.
 func (m *Model) BoundNodes() []string {
 	if m.source == nil {
 		return nil

@@ -8,9 +8,11 @@ import (
 	G "gorgonia.org/gorgonia"
 )
 
-// keepOrder makes the schedule train signal completed gradients in the same order as the first schedule for the
-// same parameters, and returns that order. Ranks with different batch sizes must agree on it, but their graphs may
-// differ: G.Auto, and with it G.BatchNorm and G.GroupNorm, leaves out the broadcast along a single row.
+// keepOrder makes a training schedule report completed gradients in a fixed order, and returns that order. The
+// first schedule that is built for a set of parameters defines the order.
+//
+// All ranks must use the same order, but ranks with different batch sizes may have different graphs. For example,
+// G.Auto omits the broadcast if there is only one row, and G.BatchNorm and G.GroupNorm use G.Auto.
 func (s *source) keepOrder(train *schedule, params G.Nodes, order []int) []int {
 	names := make([]string, len(params))
 	for i, n := range params {

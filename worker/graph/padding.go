@@ -11,9 +11,9 @@ import (
 // maxExtraRows limits the search for a number of rows at which gorgonia does not merge unnamed nodes.
 const maxExtraRows = 8
 
-// describeAtLeast is like describe, but may add a few rows of padding. Padding is needed if an unnamed input would
-// have the shape of another unnamed node. It is also often needed for a single row, which gorgonia turns into
-// scalars.
+// describeAtLeast is like describe, but may build the graph for a few more rows, which serve as padding. This is
+// needed if an unnamed input would have the same shape as another unnamed node, because gorgonia would merge the
+// two. It is also often needed for a batch size of 1, at which gorgonia turns tensors into scalars.
 func (s *source) describeAtLeast(rows int, params, states []worker.Tensor) (*description, error) {
 	if s.analysis != nil && s.analysis.scalar {
 		rows = max(rows, 2)

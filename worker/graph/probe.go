@@ -26,8 +26,8 @@ type probe struct {
 	whole   bool // all inputs get 0 or 1
 }
 
-// newProbe returns a probe that computes the wanted nodes for a test batch that repeats after period rows. It
-// returns nil if the nodes can't be computed for test inputs.
+// newProbe returns a probe that computes the wanted nodes for a test batch, in which row r holds test sample r %
+// period. It returns nil if the nodes can't be computed for test inputs.
 func (d *description) newProbe(wanted G.Nodes, period int) *probe {
 	l := newSchedule()
 	if err := l.WantAll(wanted...); err != nil {
@@ -61,8 +61,8 @@ func (p *probe) close() {
 }
 
 // run computes the probe's nodes for the test batch, or returns nil if an operator fails. The given row is masked
-// as padding, unless it is -1. With a direction of ±1, that row also gets another row's test values, shifted one
-// way or the other.
+// as padding, unless it is -1. If direction is 1 or -1, that row's inputs are also changed: they become those of
+// the next test sample, plus or minus a random perturbation.
 func (p *probe) run(row int, direction float32) map[*G.Node][]float32 {
 	d := p.d
 	for r := range d.rows {
@@ -90,7 +90,8 @@ func (p *probe) run(row int, direction float32) map[*G.Node][]float32 {
 	return values
 }
 
-// fill writes a test sample for an input: values between 0 and 1, or for an index 0 or 1.
+// fill writes the pseudo-random values of one test sample for the given input. The values are between 0 and 1, or
+// exactly 0 or 1 if the input holds indices. A direction of 1 or -1 adds or subtracts a random perturbation.
 func (p *probe) fill(to []float32, input, sample int, direction float32) {
 	random := rand.New(rand.NewPCG(uint64(input), uint64(sample)))
 	for i := range to {
@@ -144,9 +145,9 @@ func largest(values []float32) (most float64) {
 	return most
 }
 
-// perturbWeights changes weights that would hide how the outputs depend on the inputs, until restore is called.
-// Small parameters are scaled up by a power of two, which can be undone exactly. Tensors that are all 0 or unset
-// get random values.
+// perturbWeights temporarily changes weights that are so small that they would hide how the outputs depend on the
+// inputs. It returns a function that restores them. Small parameters are scaled up by a power of two, which can be
+// undone exactly. Tensors that are all 0 or unset get random values.
 func (d *description) perturbWeights() (restore func()) {
 	var undo []func()
 	random := rand.New(rand.NewPCG(1, 2))
@@ -188,17 +189,19 @@ func (d *description) perturbWeights() (restore func()) {
 	}
 }
 
-// rowCheck names a node in which each element must depend on only one row of the batch, with the possible layouts
-// of its rows.
+// rowCheck is a node for checkRowsApart to check: each of its elements must depend on only one row of the batch.
+// The field candidates lists the ways in which the elements may be assigned to rows (see stride).
 type rowCheck struct {
 	node       *G.Node
 	label      string
 	candidates []stride
 }
 
-// checkRowsApart checks that each element of the given nodes depends on only one row of the batch, and returns each
-// node's number of consecutive elements per row. Dependencies on rows that Mask excludes are allowed, and so are
-// graphs that sum over all ranks with op.AllSum.
+// checkRowsApart checks that each element of the given nodes depends on only one row of the batch. It returns each
+// node's stride, the number of consecutive elements that belong to one row.
+//
+// There are two exceptions. An element may depend on other rows if masking those rows as padding removes the
+// dependency. A node is also accepted if it depends on an op.AllSum, which sums over all ranks.
 func (d *description) checkRowsApart(checks []rowCheck) (map[*G.Node]stride, error) {
 	var wanted G.Nodes
 	for _, c := range checks {

@@ -135,7 +135,8 @@ func (b *bindings) addReads(reads []read) {
 	}
 }
 
-// deliver stores the results of a pass in the destinations of gorgonia.Read from every call of build.
+// deliver copies the results of a pass into the variables that the user's program has passed to gorgonia.Read. It
+// updates those from every call of the user's build function, not only the call that created d.
 func (s *source) deliver(d *description, l *schedule, p model.Pass) error {
 	for _, r := range d.reads {
 		n := r.node

@@ -112,8 +112,9 @@ func (r *resizer) Op(o op.Op, shape nn.Shape, operands []nn.Value) (any, error) 
 	return out, r.err
 }
 
-// follow returns the product of the dimensions before the batch dimension in o's result, given that product (outer)
-// for operand i. It returns 0 if o mixes the rows.
+// follow tracks the batch dimension from operand i of o to its result. A position of the batch dimension is given
+// as the product of the dimensions in front of it. The argument outer is that product for the operand, and follow
+// returns it for the result. It returns 0 if o mixes the rows.
 func (r *resizer) follow(o op.Op, in []op.Shape, i, outer int, out op.Shape) int {
 	switch o := o.(type) {
 	case op.Reshape:
@@ -131,8 +132,9 @@ func (r *resizer) follow(o op.Op, in []op.Shape, i, outer int, out op.Shape) int
 	return out[:to].Size() * within
 }
 
-// locate returns the axis of s that contains the rows, and how many times the rows repeat along it. The axis is -1
-// if the rows are spread over several axes.
+// locate returns the axis of s that contains the batch dimension, for a tensor that is laid out as outer × batch ×
+// inner. That axis may also include a factor of outer, which locate returns too. The axis is -1 if the batch
+// dimension is spread over several axes.
 func (r *resizer) locate(s op.Shape, outer int) (axis, within int) {
 	for axis := range s {
 		if before := s[:axis].Size(); outer%before == 0 && before*s[axis]%(outer*r.batch) == 0 {
@@ -160,8 +162,9 @@ func withShape(o op.Op, s op.Shape) op.Op {
 	return o
 }
 
-// repeated resizes a tensor that does not depend on the inputs but has the batch's shape: a broadcast bias,
-// an initial state, or a weight for each row. Row k of the result is its row k modulo the batch size.
+// repeated resizes a tensor that has a batch dimension but does not depend on the inputs, such as a broadcast bias,
+// an initial state or a per-row weight. It repeats the rows cyclically: row k of the result is row k % r.batch of
+// t.
 func (r *resizer) repeated(t *traced, outer int) nn.Value {
 	axis, within := r.locate(t.shape, outer)
 	shape := r.stretched(t.shape, axis)
@@ -205,8 +208,9 @@ func (r *resizer) apply(o op.Op, operands ...nn.Value) (v nn.Value) {
 	return v
 }
 
-// tiedAxis returns the axis of o's result that an axis of operand i maps to one to one: position p of the
-// result depends on no other position of the operand. It returns -1 if there is none, or o is unknown.
+// tiedAxis returns the axis of o's result that corresponds to the given axis of operand i. Two axes correspond if
+// each position along the result's axis depends only on the same position along the operand's. It returns -1 if
+// there is no such axis, or if it does not know the operator.
 func tiedAxis(o op.Op, in []op.Shape, i, axis int) int {
 	last := len(in[i]) - 1
 	keptIf := func(kept bool) int {

@@ -9,9 +9,9 @@ import (
 	"gorgonia.org/tensor"
 )
 
-// withoutStabilization turns gorgonia's rewriting of formulas off until the returned function is called.
-// gorgonia rewrites nodes that have other users: after Log(p), where p is a SoftMax, p itself holds logarithms.
-// The function rewrite does the same job without that fault.
+// withoutStabilization disables gorgonia's rewriting of formulas for numerical stability, and returns a function
+// that restores the setting. That rewriting modifies nodes that are also used elsewhere: after Log(p), where p is a
+// SoftMax, p itself holds logarithms. The function rewrite in this file does the same job without that bug.
 func withoutStabilization() (restore func()) {
 	x := G.NewScalar(G.NewGraph(), tensor.Float32, G.WithName("x"))
 	if on := G.Must(G.Neg(G.Must(G.Neg(x)))) == x; !on { // gorgonia has no getter
@@ -93,8 +93,9 @@ func rewrittenLog1p(y *G.Node) *G.Node {
 	return nil
 }
 
-// rewrittenNorm recognizes sum^root as the result of G.Norm for an odd p, in which gorgonia omits the absolute
-// value. It returns the corrected norm, or nil for any other formula.
+// rewrittenNorm corrects the p-norm that G.Norm builds for an odd p. gorgonia computes (Σ xᵖ)^(1/p), without taking
+// the absolute value of x. The arguments are the base and the exponent of the outer power. It returns the corrected
+// norm, or nil if they belong to any other formula.
 func rewrittenNorm(sum, root *G.Node) *G.Node {
 	if typeOf(sum) != "sumOp" || functionOf(childrenOf(sum)[0]) != "^" {
 		return nil

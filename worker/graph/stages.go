@@ -14,9 +14,9 @@ func (m *Model) Take(r worker.Role) error {
 	return err
 }
 
-// weights returns the parameters and states that the whole graph is bound to. A pipeline stage holds only some
-// parameters, so params is then nil, which selects the initial values. An export gets the trained values from
-// Session.Trained.
+// weights returns the parameters and states to bind the full graph to. If the model is a pipeline stage, it holds
+// only some of the parameters, so weights returns nil params and the graph gets its initial values. Exports are not
+// affected, because they take the trained values from Session.Trained.
 func (m *Model) weights() (params, states []worker.Tensor) {
 	if m.staged {
 		return nil, m.states

@@ -110,9 +110,11 @@ func (l *lowering) stock(n *G.Node, in []program.Value) (program.Value, error) {
 	return r.values[r.result], nil
 }
 
-// derivativeOf returns the translation of a gradient operator that G.Grad creates, given the translation of its
-// forward operator, whose attributes it shares. The gradient operator's first operand is that of the forward
-// operator, and its last is the gradient of the result.
+// derivativeOf returns a function that translates one of the gradient operators that G.Grad creates. Its argument
+// is the function that translates the corresponding forward operator.
+//
+// The gradient operator must have the same attributes and the same first operand as the forward operator. Its last
+// operand is the gradient of the forward result.
 func derivativeOf(lower func(*recipe, stockNode) term) func(*recipe, stockNode) term {
 	return func(r *recipe, n stockNode) term {
 		forward := newRecipe(r.builder, r.values[0])

@@ -184,7 +184,8 @@ func (c *inference) leaf(t hm.Type, shape tensor.Shape, data []float32) *G.Node 
 	return n
 }
 
-// batchNorm normalizes x by the operator's running statistics. G.BatchNorm applies scale and bias by other nodes.
+// batchNorm normalizes x with the running statistics of norm. It applies no scale or bias, because G.BatchNorm
+// creates separate nodes for those.
 func (c *inference) batchNorm(norm *G.BatchNormOp, epsilon float64, x *G.Node) (*G.Node, error) {
 	filled := func(v float32, shape ...int) *G.Node {
 		t := G.TensorType{Dims: len(shape), Of: tensor.Float32}

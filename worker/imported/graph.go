@@ -89,8 +89,8 @@ func (f *File) lastValues() (names []string) {
 }
 
 // arrange determines whether the graph can run on a whole batch or only on one row at a time. It returns an error
-// if the rows are not independent, because ranks split and pad a batch arbitrarily. The analysis is the one that
-// serving uses, with the weights as constants.
+// if the rows are not independent, because ranks split and pad a batch arbitrarily. It uses the same analysis as
+// model serving, and so treats the weights as constants.
 func (p *plan) arrange() error {
 	constants, err := translate.NewConstants(p.joined)
 	if err != nil {

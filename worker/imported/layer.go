@@ -56,7 +56,7 @@ type step struct {
 	out program.Value
 }
 
-// needed returns the steps that a trace's result depends on.
+// needed returns the operators of the translated graph t that its output depends on, in execution order.
 func needed(t *translate.Trace) (steps []step) {
 	var all []step
 	_ = t.Steps(func(o op.Op, in []program.Value, out program.Value) error { // fails only if the callback does

@@ -8,7 +8,8 @@ import (
 	"github.com/gorun-ml/gorun/serving/onnx"
 )
 
-// lift converts Constant nodes to initializers, if the file stores all its weights in such nodes.
+// lift converts float32 Constant nodes to ONNX initializers, so that they can be trained. It does so only if the
+// model has no float32 initializers, which means that the exporter stored all weights as Constant nodes.
 func lift(m *onnx.Model) {
 	if slices.ContainsFunc(m.Tensors, func(t onnx.Tensor) bool { return t.Type == onnx.Float32 }) {
 		return

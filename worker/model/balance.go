@@ -17,7 +17,8 @@ type load struct {
 }
 
 const (
-	// perElement is the cost of moving one element through memory, in matrix multiplication operations.
+	// perElement is the cost of moving one element through memory. Its unit is one arithmetic operation of a matrix
+	// multiplication.
 	perElement = 40
 	// perSent is the cost of sending one element to another rank and receiving its gradient, in matrix
 	// multiplication operations.
@@ -100,8 +101,9 @@ func balance(loads []load, runs int) (starts []int) {
 		w, m := share(work, before[n].work), share(before[to].memory-before[from].memory, before[n].memory)/2
 		return w*w + m*m
 	}
-	// least[to] is the lowest cost of covering the segments before index to with the runs so far. begins[run][to]
-	// is the start of the last of those runs.
+	// Dynamic programming, adding one run at a time. least[i] is the lowest cost of dividing the first i segments
+	// among the runs added so far. begins[r][i] is the start of run r in the best such division that ends with run
+	// r.
 	least, begins := slices.Repeat([]int64{math.MaxInt64}, n+1), make([][]int, runs)
 	least[0] = 0
 	for run := range runs {

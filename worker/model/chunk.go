@@ -130,8 +130,8 @@ func (t *tape) backward(s *autodiff.Schedule[*node], end, seed *node, wanted []*
 	return nil
 }
 
-// learnIn assigns to chunk c the buffer updates whose batch statistics are computed by one of ops, and appends
-// those updates to b.Learn.
+// learnIn finds the buffer updates, such as those of batch norms, whose statistics are computed by one of ops. It
+// assigns them to the pipeline chunk c, and appends them to b.Learn.
 func (t *tape) learnIn(c *chunk, b *Batch, ops []*node) {
 	for _, l := range b.Learn {
 		c.seenAt += l.Size

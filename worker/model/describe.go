@@ -144,8 +144,9 @@ func (s *sketch) Differentiate(n, grad *node) ([]*node, error) {
 // origin returns the forward operator that a node of the backward pass belongs to.
 func (s *sketch) origin(n *node) *node { return s.origins[min(n.id-s.forward, len(s.origins))-1] }
 
-// cut balances the network over each candidate number of pipeline stages. It stores the indices of the segments at
-// which the chunks start in starts, keyed by the total number of chunks.
+// cut partitions the network into balanced pipeline chunks, once for each candidate stage count in stages. The
+// argument chunks is the number of chunks per stage. The results go into the map starts, which is keyed by the
+// total number of chunks and lists the index of each chunk's first segment.
 func (s *sketch) cut(starts map[int][]int, stages []int, chunks int) {
 	loads := s.network.loads()
 	for _, runs := range stages {
@@ -242,8 +243,8 @@ func (s *sketch) work(n *node) int64 {
 	return s.network.work(n)
 }
 
-// given reports whether the forward value n is independent of the weights, in which case it may hold indices such
-// as token IDs. It reports false for the padding mask.
+// given reports whether n may hold indices, such as token IDs. That is assumed for every value of the forward pass
+// that does not depend on the weights, except for the padding mask.
 func (s *sketch) given(n *node) bool {
 	_, learnt := s.network.trained[n]
 	return n.id <= s.forward && !learnt && n.name != "mask"

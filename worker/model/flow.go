@@ -72,8 +72,9 @@ func (t *tape) flow(losses, outputs *node) *flow {
 	return f
 }
 
-// deepestFirst reorders the operators so that the operand that depends on the longest chain of weights is computed
-// first. A short branch then runs just before its consumer, and its result crosses no cut.
+// deepestFirst reorders the operators so that the deepest operand of each is computed first. An operand's depth is
+// the number of weight uses on the longest path to it. A shallow branch then runs just before its consumer, so its
+// result need not be sent between pipeline stages.
 func (f *flow) deepestFirst() *flow {
 	depth := map[*node]int{} // number of weight uses on the longest path to each operator
 	for _, n := range f.ops {
@@ -102,8 +103,9 @@ func (f *flow) deepestFirst() *flow {
 	return f
 }
 
-// byWeight reorders the operators so that each new weight is needed as late as possible. All time steps of a
-// recurrent layer then come before the next layer, and few weights are tied across stages.
+// byWeight reorders the operators so that the first use of each weight comes as late as possible. For example, all
+// time steps of a recurrent layer then run before the next layer starts. As a result, few weights are needed by
+// more than one pipeline stage.
 func (f *flow) byWeight() *flow {
 	number := map[*node]int{} // 1-based index of each weight, in order of first use
 	level := map[*node]int{}  // the highest such index that each operator depends on
@@ -175,8 +177,8 @@ func (f *flow) outline() outline {
 	return o
 }
 
-// withOperands returns the given operators, which have fixed positions in the flow, each preceded by the unpinned
-// operators that it needs and that every segment recomputes.
+// withOperands returns the given pinned operators together with the unpinned operators that they need (see flow).
+// Each unpinned operator is listed once, before its first consumer.
 func (f *flow) withOperands(pinned []*node) (ops []*node) {
 	listed := map[*node]bool{}
 	var list func(n *node)

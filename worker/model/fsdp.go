@@ -127,7 +127,7 @@ func (l *shardedPass) bind(values []program.Value, data []float32) {
 	}
 }
 
-// Run runs the program, and calls before ahead of each instruction.
+// Run runs the program. It calls the callback with the index of each instruction before executing that instruction.
 func (l *shardedPass) Run(before func(instruction int) error) error {
 	l.pass.step.(program.Watched).Watch(before)
 	if err := l.pass.Run(l.draw, l.ready); err != nil {

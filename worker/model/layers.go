@@ -197,8 +197,8 @@ func (l *leaves) tensors() []worker.Tensor {
 	return tensors
 }
 
-// add appends a leaf. If known is set, the leaf reuses the memory of the corresponding tensor from an earlier
-// build. Otherwise it stays unallocated.
+// add appends the leaf n. The flag known tells whether l.given holds the tensors from an earlier build of the
+// network. If so, n reuses the memory of its counterpart there. Otherwise n stays unallocated.
 func (l *leaves) add(n *node, known bool, initial func([]float32)) error {
 	i := len(l.nodes)
 	l.nodes = append(l.nodes, n)

@@ -22,9 +22,9 @@ type Part struct {
 	Transposed []string
 }
 
-// Load reads weights and running statistics from a safetensors file, matching tensors by name. Within the selected
-// part, the file and the model must have the same names and shapes. Otherwise Load changes nothing and returns an
-// error that lists all differences.
+// Load reads weights and running statistics from a safetensors file, matching tensors by name. The argument part
+// can restrict it to some of the tensors (see [Part]). The selected tensors must have the same names and shapes in
+// the file and in the model. Otherwise Load changes nothing and returns an error that lists all differences.
 func (m *Model) Load(path string, part Part) error {
 	if err := m.load(path, part); err != nil {
 		return worker.BadInput(fmt.Errorf("loading %s: %w", path, err))

@@ -102,8 +102,8 @@ type Batch struct {
 	After  func(p Pass) error
 	// Load prepares the training and inference passes to run on a device.
 	Load func(on program.Device) (train, predict Pass, err error)
-	// Scoring prepares the evaluation pass for Model.Score, in which Read(0) returns the outputs and Read(1) the
-	// losses. The device is nil if the training and inference passes came from Otherwise.
+	// Scoring prepares the evaluation pass for Model.Score. In that pass, Read(0) returns the outputs and Read(1)
+	// the losses. The device is nil if the model uses the fallback passes of Batch.Otherwise.
 	Scoring func(on program.Device) (Pass, error)
 	// Otherwise, if not nil, provides fallback passes when the network cannot be compiled to a program. Its
 	// argument is the compilation error.
@@ -246,8 +246,9 @@ func (m *Model) adopt(b *Batch) {
 	m.seen = make([]float32, seen)
 }
 
-// prepare compiles the training and inference passes for a device, within a memory limit of room bytes on the CPU.
-// If the device lacks an operator, the whole step runs on the host CPU.
+// prepare compiles the training and inference passes for the given device. If the device lacks an operator, the
+// whole step runs on the host CPU instead. The argument room is the memory limit in bytes, and applies only on the
+// CPU.
 func (b *batch) prepare(on program.Device, host program.CPU, room int64) (err error) {
 	b.device, b.notice = on, b.Notice
 	b.train, b.predict, err = b.Load(withMemoryLimit(on, room))

@@ -14,7 +14,8 @@ import (
 var _ worker.Splittable = (*Model)(nil)
 
 // network is the definition of a model, together with this rank's mesh coordinate (its tensor-parallel shard and
-// pipeline stage). It holds either nn layers or a Source whose programs are traced.
+// pipeline stage). The definition is either a network of nn layers or a Source. For a Source, the graph is
+// recovered from its compiled programs (see trace).
 type network struct {
 	nn.Net
 	source   *origin         // builds the full model; nil for nn layers
@@ -81,8 +82,8 @@ func (m *Model) fill() {
 }
 
 // Take restricts the model to the tensor-parallel shard and pipeline stage that r selects. The zero Role restores
-// the full model. The tensors are reallocated and start from their slices of the full model's values before
-// training. Call Compile afterwards. If Take fails, the model is unchanged.
+// the full model. The tensors are reallocated, and each is set to its slice of the values that the full model had
+// before training. Call Compile afterwards. If Take fails, the model is unchanged.
 //
 // The full model is never in memory, except for the tensors that the program has set with Load or through Params.
 func (m *Model) Take(r worker.Role) error {
@@ -156,8 +157,8 @@ func (m *Model) set(name string, values kernels.Vector) {
 	}
 }
 
-// Cuts returns this rank's shard of each tensor in Params, followed by each tensor in Buffers (which includes
-// frozen parameters).
+// Cuts describes which slice of each full tensor this rank holds under tensor parallelism. It returns one entry for
+// each tensor in Params, followed by one for each tensor in Buffers (which includes frozen parameters).
 func (m *Model) Cuts() []worker.Cut {
 	var cuts []worker.Cut
 	for _, t := range slices.Concat(m.params, m.states) {

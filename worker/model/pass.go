@@ -19,7 +19,8 @@ type Pass interface {
 	Close() error
 }
 
-// Planned is a Pass that runs a compiled program. The program's hooks signal the parameters' gradients.
+// Planned is a Pass that runs a compiled program. The program reports each parameter's gradient as soon as it is
+// complete (see program.Hook).
 type Planned struct {
 	Program *program.Program
 

@@ -62,9 +62,11 @@ func (o outline) markBlocks() {
 }
 
 // blocks groups a network's segments into activation checkpointing blocks, and returns the index at which each
-// block starts. inner and borders are the sizes of each segment's activations and inputs. It minimizes the total
-// size of all blocks' inputs plus the size of the activations in the largest block. It searches over limits for the
-// block size, as in Chen et al. 2016 (Training Deep Nets with Sublinear Memory Cost, appendix A).
+// block starts. inner[i] is the size of segment i's activations, and borders[i] is the size of its inputs.
+//
+// It minimizes the memory needed: the inputs of all blocks, plus the activations of the largest block. To do so it
+// tries a range of limits on the block size, as in Chen et al. 2016 (Training Deep Nets with Sublinear Memory Cost,
+// appendix A).
 func blocks(inner, borders []int) (best []int) {
 	least := math.MaxInt
 	for limit := max(slices.Max(inner), 1); ; limit += limit/8 + 1 {

@@ -54,9 +54,10 @@ func addRecomputation(b *Batch) error {
 	return nil
 }
 
-// byBlock reorders a backward pass so that it finishes with one activation checkpointing block before it needs the
-// preceding block. In the original order, the gradient of each shared weight visits all blocks, which keeps all
-// their recomputed activations alive. Gradient-ready notifications and all-reduces keep their relative order.
+// byBlock reorders a backward pass to process one activation checkpointing block at a time, from last to first. The
+// original order may compute the whole gradient of one shared weight before that of the next. Each such gradient
+// reads all blocks, so all their recomputed activations would stay in memory. Gradient-ready notifications and
+// all-reduces keep their relative order.
 func (t *tape) byBlock(backward []entry, dropped map[*node]bool, wanted []*node) (ordered []entry) {
 	needs := map[*node]int{} // the earliest block that each value needs; blocks are numbered -1, -2 and so on
 	for n := range dropped {

@@ -27,13 +27,15 @@ type outline struct {
 type segment struct {
 	in  []*node // its inputs: none for the first segment, and several only in a traced program
 	ops []*node
-	// first is the name of the segment's first weight, and again is the number of earlier reads of that weight.
-	// Together they identify the segment independently of the batch size and the tensor-parallel degree.
+	// The field first is the name of the segment's first weight. The field again counts how often that weight is
+	// read before this segment. Together they identify the segment independently of the batch size and the
+	// tensor-parallel degree.
 	first string
 	again int
 }
 
-// crossing returns the number of elements in the segment's inputs.
+// crossing returns the number of elements that cross the boundary into the segment, which is the total size of its
+// inputs.
 func (s segment) crossing() (elements int) {
 	for _, n := range s.in {
 		elements += n.shape.Size()

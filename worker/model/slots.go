@@ -87,8 +87,8 @@ func (m *Model) ForwardChunk(chunk, slot int, in []float32) (out []float32, loss
 	return nil, m.batch.weightedLoss(s.step.Read(c.values[c.losses])), nil
 }
 
-// BackwardChunk runs a chunk's backward pass and returns the gradient of its input. It also computes the weight
-// gradients, unless Reserve was called with apart set.
+// BackwardChunk runs a pipeline chunk's backward pass and returns the gradient of its input. It also computes the
+// weight gradients, unless they are deferred to BackwardWeights (see Reserve).
 func (m *Model) BackwardChunk(chunk, slot int, gradOut []float32, ready func(param int, grad []float32)) (gradIn []float32, err error) {
 	c := m.batch.chunks[chunk]
 	s := &c.slots[slot]

@@ -16,14 +16,14 @@ var (
 		"remove it, and use the loss that Session.Train returns, or Session.Evaluate")
 )
 
-// origin is the Source of the unpartitioned model, together with the tensors that all of its builds share, on every
-// pipeline stage.
+// origin holds the Source of the full, unpartitioned model. Every pipeline stage builds the full network from it,
+// and all those builds use the tensors that are listed here.
 type origin struct {
 	describe Source
 	params   []worker.Tensor // the full model's parameters, unallocated
-	// states are the full model's states. Those named in bound are set by the user's program, for example with
-	// gorgonia's Let. Every stage holds the bound states, always in this memory. The other states only provide
-	// initial values.
+	// states are the full model's states (buffers). The field bound names those that the user's program sets
+	// itself, for example with gorgonia's Let. Every pipeline stage holds those states, and uses this memory for
+	// them. The other entries only provide initial values.
 	states []worker.Tensor
 	bound  []string
 }
@@ -37,8 +37,9 @@ func (m *Model) origin() *origin {
 	return o
 }
 
-// whole builds the full network for tracing. If params is nil, the parameters get their initial values. Otherwise
-// params and states belong to one pipeline stage, and the other stages' parameters share one scratch buffer.
+// whole builds the full network, so that its graph can be traced. If params is nil, the parameters get their
+// initial values. Otherwise params and states are the tensors of one pipeline stage. To save memory, the parameters
+// of all other stages then overlap in one scratch buffer.
 func (o *origin) whole(rows int, params, states []worker.Tensor) (*Batch, error) {
 	if params == nil {
 		return o.describe(rows, nil, o.states)

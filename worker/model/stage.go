@@ -41,8 +41,8 @@ func (n network) chunkStarts() ([]segment, error) {
 	return first, nil
 }
 
-// runs merges the network's segments into one contiguous run per pipeline chunk. The argument first lists the
-// segment at which each run starts.
+// runs merges consecutive segments of the network, and returns one merged segment (a run) per pipeline chunk. Its
+// argument lists the first segment of each chunk.
 func (o outline) runs(first []segment) ([]segment, error) {
 	runs, to := make([]segment, len(first)), len(o.segments)
 	for i, like := range slices.Backward(first) {
@@ -63,8 +63,8 @@ func (o outline) runs(first []segment) ([]segment, error) {
 }
 
 // stage returns the Batch of this rank's pipeline stage, given a tape with the whole network. Only this stage's
-// tensors get memory, which they take from params and states. The function held reports whether a tensor belongs to
-// the stage.
+// tensors get memory, which they take from params and states. It also returns a function that reports whether a
+// tensor belongs to the stage.
 func (t *tape) stage(built nn.Built, first []segment, params, states []worker.Tensor) (b *Batch, held func(*node) bool, err error) {
 	o := t.outline(built)
 	runs, err := o.runs(first)
@@ -109,9 +109,9 @@ func (t *tape) stage(built nn.Built, first []segment, params, states []worker.Te
 	return b, held, nil
 }
 
-// held returns a function that reports whether this pipeline stage holds a weight. A stage holds the weights that
-// its chunks (runs) read. The first stage also holds unused weights, and all stages hold the states that the user's
-// program sets.
+// held returns a function that reports whether this pipeline stage holds a weight. Its argument lists the pipeline
+// chunks of all stages. A stage holds the weights that its own chunks read. The first stage also holds the unused
+// weights. All stages hold the states that the user's program sets itself.
 func (t *tape) held(runs []segment) func(*node) bool {
 	readHere := map[*node]bool{}
 	for i, run := range runs {
@@ -128,8 +128,8 @@ func (t *tape) held(runs []segment) func(*node) bool {
 	}
 }
 
-// narrow removes the tensors that this pipeline stage does not hold. If known is set, the remaining tensors reuse
-// the memory of the tensors from an earlier build, which are in the second argument.
+// narrow removes the tensors that this pipeline stage does not hold. The flag known tells whether the second
+// argument holds the stage's tensors from an earlier build. If so, the remaining tensors reuse their memory.
 func (l *leaves) narrow(held func(*node) bool, given []worker.Tensor, known bool) error {
 	all := l.nodes
 	l.given, l.nodes = given, nil

@@ -41,8 +41,8 @@ type timing struct {
 	ns         float64
 }
 
-// bench is the memory on which one core times operators. Each run uses the next region of it, because a real step
-// finds little of its data in the cache.
+// bench is the memory that one core uses to time operators. Each timed run uses a new region of it. That keeps the
+// CPU cache cold, as it mostly is in a real training step.
 type bench struct {
 	results       []float32
 	read, written int
@@ -72,11 +72,13 @@ func newStopwatch(busy int, on program.CPU) *stopwatch {
 	return w
 }
 
-// allow sets the timing deadline to 1/shares of the budget from now.
+// allow sets the deadline for timing operators. It divides timingBudget into the given number of equal parts, and
+// allows one part, starting now.
 func (w *stopwatch) allow(shares int) { w.until = time.Now().Add(timingBudget / time.Duration(shares)) }
 
-// time returns the run time in nanoseconds of a node with the given operation count. The function given reports
-// whether an operand may hold indices.
+// time returns the run time of n in nanoseconds, either measured or estimated from its operation count. The
+// callback reports whether an operand may hold indices, in which case it is filled with zeros instead of random
+// values.
 func (w *stopwatch) time(n *node, operations int64, given func(*node) bool) float64 {
 	switch n.op.(type) {
 	case op.Alias, op.Leave:
@@ -130,8 +132,8 @@ func (w *stopwatch) measure(n *node, given func(*node) bool) (ns float64, ok boo
 	return float64(sorted[(len(sorted)-1)/2]), true
 }
 
-// runs times an operator three times, or more often if it is fast. It returns nil if the operator panics, which can
-// happen with random input.
+// runs executes the operator n on random data, and returns the duration of each run. It does three runs, or more if
+// they are short. It returns nil if the operator panics, which random data can cause.
 func (w *stopwatch) runs(b *bench, n *node, saved int, given func(*node) bool) (times []time.Duration) {
 	defer func() {
 		if recover() != nil {

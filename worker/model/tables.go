@@ -15,9 +15,9 @@ import (
 
 var _ worker.HasEmbeddingTables = (*Model)(nil)
 
-// lookUps holds the row-sharded embedding tables of a network. The passes never access a table. Instead, the rows
-// that a batch looks up form a leaf that the session fills. These leaves are differentiated like parameters, with
-// indices after the last real parameter.
+// lookUps holds the row-sharded embedding tables of a network. The forward and backward passes never access a
+// table. Instead, the session copies the rows that a batch needs into a leaf tensor, one per table. These leaves
+// get gradients as if they were extra parameters, numbered after the real ones.
 type lookUps struct {
 	tables    []worker.Table
 	ids, rows []*node // indexed by table

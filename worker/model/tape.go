@@ -82,9 +82,9 @@ func (t *tape) Tensor(k nn.Kind, name string, s nn.Shape, initial func(to []floa
 	return n, nil
 }
 
-// Stored records a frozen tensor of the network's Base. It is neither a parameter nor a state, because every rank
-// reads it from the same file. Its values are loaded later, because a sketch needs none and a pipeline stage needs
-// only its own.
+// Stored records a frozen tensor of the network's pretrained model (nn.Base). It is neither a parameter nor a
+// state, because every rank reads it from the same file. Its values are loaded later, because estimating time and
+// memory needs no values, and a pipeline stage needs only its own.
 func (t *tape) Stored(name string, s nn.Shape, values func() []float32) (any, error) {
 	n := t.node(node{name: name, shape: s, values: values})
 	t.stored.nodes = append(t.stored.nodes, n)

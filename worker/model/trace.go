@@ -12,8 +12,9 @@ import (
 	"github.com/gorun-ml/gorun/worker/program"
 )
 
-// A trace converts the compiled programs of a Batch back into a tape. Pipeline stages, Recompute and gorun plan
-// operate on a tape, so they work with any front end.
+// A trace converts the compiled programs of a Batch back into a graph of nodes (a tape). Pipeline partitioning,
+// activation checkpointing and gorun plan all need a tape. Tracing lets them support any front end, such as
+// gorgonia graphs.
 type trace struct {
 	*tape
 	train, predict *Planned           // compiled, without memory for activations
@@ -51,8 +52,9 @@ func newTrace(b *Batch) (*trace, error) {
 	return r, nil
 }
 
-// leaf returns the node for a buffer, and creates it with the given name on the first call. The node takes the
-// largest shape seen, because a program may have more rows than its Batch exposes.
+// leaf returns the leaf node for the memory that starts at data, and creates it with the given name on the first
+// call. If calls for the same address differ in size, the node takes the largest. This happens because a program
+// may have more rows than its Batch exposes.
 func (r *trace) leaf(name string, s op.Shape, data []float32) *node {
 	n := r.leaves[&data[0]]
 	if n == nil {
@@ -122,7 +124,8 @@ func (r *trace) read(x *Planned) (wanted []*node, err error) {
 	return wanted, nil
 }
 
-// given returns the leaf of a tensor that no instruction computes: a constant, or one that is bound to memory.
+// given returns the leaf node for a tensor that no instruction computes. That is either a constant, or a tensor in
+// the caller's memory, such as an input or a parameter.
 func (r *trace) given(t program.Tensor, memory []float32) *node {
 	if t.Place != program.Constant {
 		return r.leaf(t.Name, t.Shape, memory)
@@ -148,9 +151,9 @@ func (r *trace) list(n *node) {
 	}
 }
 
-// retrace implements network.record for a Source. The returned tape holds only the forward pass, which is later
-// differentiated operator by operator. Its parameters and states are unallocated, and have initializers only if
-// params is nil.
+// retrace implements network.record for a model that was created from a Source, by tracing its compiled programs.
+// The returned tape holds only the forward pass, because the backward pass is later derived from it again. The
+// tape's parameters and states are unallocated, and have initializers only if params is nil.
 func retrace(source *origin, rows int, params, states []worker.Tensor) (*tape, nn.Built, error) {
 	b, err := source.whole(rows, params, states)
 	if err != nil {
@@ -198,8 +201,8 @@ func retrace(source *origin, rows int, params, states []worker.Tensor) (*tape, n
 	return r.tape, built, nil
 }
 
-// computed returns n if it is an operator's result, or a new op.Copy of n if it is a leaf. Only an operator belongs
-// to exactly one pipeline stage.
+// computed returns n if it is an operator's result, or a new op.Copy of n if it is a leaf. The result therefore
+// belongs to exactly one pipeline stage, whereas a leaf may be held by several.
 func (t *tape) computed(n *node) *node {
 	if n.op != nil {
 		return n
@@ -213,8 +216,9 @@ func copying(data []float32) func(to []float32) { return func(to []float32) { co
 // opaque is an operator that runs external code. It may have state, and its Backward does not return its gradient.
 type opaque interface{ Opaque() }
 
-// checkGradients returns an error if the gradients cannot be derived from a program's forward pass. That is the
-// case with an opaque operator, or with an op.Alias other than Reshape, because an alias has no instruction.
+// checkGradients returns an error if the backward pass cannot be derived from the instructions of p's forward pass.
+// There are two such cases. An opaque operator does not describe its gradient. An op.Alias other than Reshape
+// compiles to no instruction, so its gradient would be lost.
 func checkGradients(p *program.Program) error {
 	for _, c := range p.Code {
 		if _, is := c.Op.(opaque); is {

@@ -21,8 +21,9 @@ func (m *Model) WholeBy(whole func() ([]worker.Tensor, error)) {
 	m.wholeBy, m.gathered = whole, nil
 }
 
-// whole returns the gathered full model, or nil if the user's calls should go to m itself. The full model is
-// compiled for the given batch size. If rows is 0, it keeps its batch size, or initially takes that of m.
+// whole returns the full model, built from the weights that were gathered from all ranks (see WholeBy). It returns
+// nil if the user's calls should go to m itself. The full model is compiled for a batch size of rows. If rows is 0,
+// it keeps its current batch size, or uses that of m if it has not been compiled yet.
 func (m *Model) whole(rows int) (*Model, error) {
 	if m.wholeBy == nil {
 		return nil, nil

@@ -93,9 +93,9 @@ func (s *baseMatcher) differences() error {
 	return fmt.Errorf("the pretrained weights do not match the network: %s", strings.Join(found, "; "))
 }
 
-// stored declares a frozen tensor of the Base. A Backend with a Stored method receives a function that loads the
-// values. That function returns the Base's own memory where possible, and a copy if the values need conversion or
-// the local shard is not contiguous.
+// stored declares a frozen tensor of the pretrained model (Base). If the Backend has a Stored method, that method
+// receives a function that loads the values on demand. The function returns the Base's own memory where possible.
+// It returns a copy if the values need conversion, or if this rank's shard is not contiguous.
 func (b *Builder) stored(name string, s Shape, takesHalf bool, l layout) matrix {
 	to, ok := b.to.(interface {
 		Stored(name string, s Shape, values func() []float32) (any, error)

@@ -65,7 +65,8 @@ type Built struct {
 
 	Adapted []Adapted // the layers that have an adapter
 
-	// Cuts and Uncut are set only for a tensor-parallel shard. Output and Loss are never sharded.
+	// Cuts and Uncut describe how the weights are sharded, and are set only under tensor parallelism. The fields
+	// Output and Loss always hold full, unsharded values.
 	Cuts  map[string]cut.Cut // the local shard of each sharded tensor, as a worker.Cut
 	Uncut []string           // the layers that are replicated on all shards
 }

@@ -15,8 +15,8 @@ type Division struct {
 	// Blocks is the number of matrices that are concatenated along Axis, such as q, k and v. Each is sharded
 	// separately. 0 means 1.
 	Blocks int
-	// Heads is the number of attention heads per block. Shards get whole heads, and it is an error to have more
-	// shards than heads. 0 allows a split at any index.
+	// Heads is the number of attention heads in each of the concatenated matrices (see Blocks). Shards get whole
+	// heads, and it is an error to have more shards than heads. 0 allows a split at any index.
 	Heads int
 }
 
@@ -27,9 +27,11 @@ func (b *Builder) Part(name string, initial Init, d Division, shape ...int) Valu
 	return b.tensor(Param, name, initial, shape, false, b.layout(name, d, shape)).Value
 }
 
-// layout describes how a value is sharded under tensor parallelism. The sharded axis consists of blocks, such as q,
-// k and v. Each block has the same number of indivisible units, such as attention heads, which are distributed over
-// the shards. The zero layout means that the value is replicated.
+// layout describes how a value is sharded under tensor parallelism. The zero layout means that the value is
+// replicated.
+//
+// The sharded axis is a concatenation of blocks, such as the q, k and v of a fused projection. Each block consists
+// of the same number of indivisible units, such as attention heads. A shard gets some of the units of every block.
 type layout struct {
 	axis   int
 	blocks op.Dims
@@ -52,7 +54,8 @@ func (l layout) even() bool { return len(slices.Compact(l.blocks.List())) == 1 }
 // plain reports whether each shard is one contiguous range of the given axis.
 func (l layout) plain(axis int) bool { return l.axis == axis && len(l.blocks.List()) == 1 }
 
-// maxBlocks is the largest number of blocks in a sharded axis. It equals the capacity of op.Dims.
+// maxBlocks is the largest number of tensors, such as q, k and v, that can be concatenated along a sharded axis
+// (see layout). It equals the capacity of op.Dims.
 const maxBlocks = 8
 
 // layout returns the tensor-parallel layout of a tensor of shape s that is sharded as d specifies. It validates d
@@ -81,8 +84,8 @@ func (d *description) keep(l layout) op.Keep {
 	return op.Keep{Axis: l.axis, Blocks: l.blocks, Units: l.units, From: from, To: to}
 }
 
-// cut returns the position of this rank's tensor-parallel shard within a tensor of the given full shape. All blocks
-// of l must have the same size.
+// cut returns the position of this rank's tensor-parallel shard within a tensor that has layout l and the given
+// full shape. The blocks of l, such as q, k and v, must all have the same size.
 func (d *description) cut(l layout, whole Shape) cut.Cut {
 	if !l.divided() {
 		return cut.Cut{}
@@ -146,7 +149,8 @@ func (b *Builder) Gather(v Value) Value {
 	return b.emit(op.Leave{}, b.emit(op.Spread(b.keep(v.layout)), v.local()))
 }
 
-// reshard returns the local shard of v in layout l, whatever the current layout of v.
+// reshard returns this rank's shard of v under layout l. If v has another layout, it is gathered first and then
+// sliced.
 func (b *Builder) reshard(l layout, v Value) Value {
 	if v.layout == l {
 		return v.local()
@@ -154,8 +158,8 @@ func (b *Builder) reshard(l layout, v Value) Value {
 	return b.emit(b.keep(l), b.enterSharded(v))
 }
 
-// enterSharded gathers v and applies op.Enter, which marks it as a replicated operand of a tensor-parallel
-// computation.
+// enterSharded prepares v for use as a replicated operand of a tensor-parallel computation. It gathers v if it is
+// sharded, and applies op.Enter, which all-reduces the gradient of v in the backward pass.
 func (b *Builder) enterSharded(v Value) Value { return b.emit(op.Enter{}, b.Gather(v)) }
 
 // OpInParts is like Op, but each tensor-parallel shard computes its own slice of the result. It uses the local

@@ -54,8 +54,9 @@ func (l GRU) ApplyMasked(b *Builder, x, mask Value) Value {
 type cell struct {
 	name          string
 	gates, states int
-	// next returns the new states, of which the first is the output. Its arguments input and hidden are the gate
-	// projections of the input and of state[0].
+	// next computes one time step and returns the new states. The first state is the hidden state, which is also
+	// the output. The arguments input and hidden are the step's input and the previous hidden state, each already
+	// projected by its weights for all gates.
 	next func(b *Builder, input, hidden Value, state []Value) []Value
 }
 

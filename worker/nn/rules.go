@@ -48,8 +48,8 @@ func (b *Builder) applySharded(o op.Op, s Shape, in []Value) (Value, bool) {
 	return Value{}, false
 }
 
-// pairs is the sharding rule for element-wise binary operators. The operand y must have the same layout as x, or be
-// a scalar or a bias.
+// pairs is the tensor-parallel sharding rule for element-wise binary operators. The operand y must be sharded like
+// x, or be broadcast to x, as a scalar or a bias is.
 func (b *Builder) pairs(o op.Op, s Shape, x, y Value) (Value, bool) {
 	l, over := x.layout, len(x.Shape)-len(y.Shape)
 	switch {
@@ -117,8 +117,9 @@ func (b *Builder) concat(o op.Concat, s Shape, in []Value) (Value, bool) {
 	return b.onShards(o, in).shardOf(s, layout{o.Axis, op.DimsOf(blocks...), units}), true
 }
 
-// rotary is the tensor-parallel sharding rule for op.Rotary: it applies RoPE to this shard's heads. The rotated
-// heads must exactly fill the layout's leading blocks, and no unit of the layout may split a head.
+// rotary is the tensor-parallel sharding rule for op.Rotary: it applies RoPE to this shard's heads. It requires
+// that the rotated heads exactly fill the first blocks of x's layout, such as q and k, and that no head can be
+// split between shards.
 func (b *Builder) rotary(o op.Rotary, x, places Value) (Value, bool) {
 	l, left := x.layout, o.Heads*o.Size
 	for _, block := range l.blocks.List() {
@@ -135,8 +136,9 @@ func (b *Builder) rotary(o op.Rotary, x, places Value) (Value, bool) {
 	return b.emit(o, x.local(), b.Gather(places)).shardOf(x.Shape, l), true
 }
 
-// attention is the tensor-parallel sharding rule for op.Attention: it computes attention for this shard's heads.
-// Queries, keys and values must be one block of the layout each, and no unit may split a key-value group.
+// attention is the tensor-parallel sharding rule for op.Attention: it computes attention for this shard's heads. It
+// requires that the queries, keys and values are each sharded separately, as the three blocks of the input's
+// layout. Heads that share their keys and values must be on the same shard.
 func (b *Builder) attention(o op.Attention, s Shape, in []Value) (Value, bool) {
 	l, groups, width := in[0].layout, o.Groups, s[2]
 	if groups == 0 {

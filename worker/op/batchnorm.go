@@ -160,7 +160,8 @@ func (o batchNormSums) Run(c *Call) {
 	}
 }
 
-// sumsAboutPadding is like vec.SumsAbout for a padding row, in which x may hold any value where g is 0.
+// sumsAboutPadding returns Σ g and Σ g·(x - mean) for a padding row. Unlike vec.SumsAbout, it skips the elements
+// where g is 0, because x may hold any value there.
 func sumsAboutPadding(x, g []float32, mean float32) (plain, along float32) {
 	for i, v := range g[:len(x)] {
 		if v != 0 {
@@ -171,10 +172,12 @@ func sumsAboutPadding(x, g []float32, mean float32) (plain, along float32) {
 	return plain, along
 }
 
-// batchNormGradX computes the gradient of x. With x̂ the normalized x and n the mask-weighted number of pixels in
-// all rows, it is
+// batchNormGradX computes the gradient of a batch norm's input x:
 //
-//	gain/deviation · (g - weight/n · (Σ g + x̂ · Σ g·x̂))
+//	gain/σ · (g - mask/n · (Σ g + x̂ · Σ g·x̂))
+//
+// Here g is the output gradient, σ is the batch standard deviation, x̂ is the normalized x, and mask is the row's
+// weight. The count n is the mask-weighted number of pixels in all rows.
 type batchNormGradX struct{ eps float32 }
 
 func (batchNormGradX) Shape(in []Shape) (Shape, error) { return in[0], nil }

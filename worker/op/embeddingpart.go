@@ -7,7 +7,7 @@ import (
 )
 
 // EmbeddingPart is an Embedding on one tensor-parallel shard, which holds a range of the table's rows. IDs outside
-// that range give zeros, so that summing the shards' results with Leave gives the full result.
+// that range give zeros, so an all-reduce of the shards' results (the [Leave] operator) gives the full result.
 type EmbeddingPart struct {
 	Rows int  // number of rows in the full table
 	From int  // index of the shard's first row

@@ -27,7 +27,8 @@ func (a Attention) heads(qkv Shape) heads {
 	}
 }
 
-// maxScores returns the largest number of attention scores that one block of queries can have.
+// maxScores returns the size of the largest score matrix that Attention computes at a time: that of one block of
+// queries against all keys.
 func (h heads) maxScores() int { return min(queries, h.places) * h.places }
 
 // A block is the unit in which Attention is computed: a range of queries of one sample and head, together with the
@@ -78,8 +79,8 @@ func (h heads) each(c *Call, bias []float32, f func(block)) {
 }
 
 // padding scans one sequence's key mask, and returns the position at which its trailing padding starts, so that the
-// caller can skip it. If there is also padding before that position, it returns an additive attention bias for it,
-// stored in the buffer room.
+// caller can skip it. If there is also padding before that position, it returns an additive attention bias that is
+// -Inf there and 0 elsewhere. The first argument provides the memory for the bias.
 func padding(room, mask []float32) (end int, bias []float32) {
 	end = len(mask)
 	for end > 0 && mask[end-1] == 0 {
@@ -105,8 +106,8 @@ func (h heads) span(query int) (from, to int) {
 	return 0, h.places
 }
 
-// visible returns the part of row i of a block's scores that its query attends to, and the offset of that part. It
-// zeroes the rest of the row.
+// visible takes the score matrix of the query block b, and returns the scores of the keys that its i-th query may
+// attend to. It also returns their offset within the query's row, and zeroes the rest of that row.
 func (h heads) visible(scores []float32, b block, i int) (part []float32, from int) {
 	row := scores[i*b.seen:][:b.seen]
 	from, to := h.span(b.first + i)

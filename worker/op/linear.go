@@ -15,8 +15,8 @@ type Linear struct {
 	Bias   bool // the third operand is a bias
 	ReLU   bool
 	TransB bool // w has shape out × in, as in PyTorch
-	// Half indicates that w is bfloat16, packed two per float32. The last dimension of its View is then half that
-	// of w. Such a w has no gradient.
+	// Half indicates that the weight w is bfloat16, with two values packed into each float32. The operand's last
+	// dimension is then half of the weight's real size. Such a weight has no gradient.
 	Half bool
 }
 
@@ -25,7 +25,8 @@ type layout struct{ TransB, Half bool }
 
 func (l Linear) layout() layout { return layout{l.TransB, l.Half} }
 
-// sizes returns the dimensions and the row stride of a weight whose View has shape w.
+// sizes returns a weight's input size, output size and row stride. The argument is the shape in which the weight is
+// stored, which may be transposed or packed.
 func (l layout) sizes(w Shape) (in, out, stride int) {
 	stride = w[1]
 	if l.Half {

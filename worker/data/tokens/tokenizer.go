@@ -9,8 +9,11 @@ import (
 
 // A Tokenizer converts between text and the token IDs of a pretrained model, with the same results as Hugging
 // Face's tokenizers library. It is safe for concurrent use. Encoding has these stages:
-//
-//	text → added tokens → normalizer → added tokens → words → model → template → tokens
+//   - match the added tokens in the raw text
+//   - normalize the rest, and match the added tokens in the normalized text
+//   - split the rest into words (pre-tokenization)
+//   - split each word into tokens with the subword model
+//   - insert special tokens, as the post-processor's template specifies
 type Tokenizer struct {
 	raw, normalized *finder
 	normalizer      normalizer
@@ -121,7 +124,8 @@ type workspace struct {
 	paths   []path
 }
 
-// sized returns n uninitialized elements. It reuses and grows *kept, unless n is too large to retain.
+// sized returns a slice of n uninitialized elements. It uses the scratch buffer *kept, and grows that if necessary.
+// If n is very large, it allocates a separate slice, so that the scratch buffer stays small.
 func sized[E any](kept *[]E, n int) []E {
 	if n > 1<<16 {
 		return make([]E, n)

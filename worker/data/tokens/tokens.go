@@ -66,7 +66,8 @@ func (w Windows) Columns() (seen, next data.Column, err error) {
 	return window{w, 0}, window{w, 1}, nil
 }
 
-// window is a column of windows whose starts are shifted by offset tokens.
+// window is a data.Column in which each sample is one window of tokens. The field offset shifts every window: it is
+// 0 for the inputs and 1 for the targets.
 type window struct {
 	Windows
 	offset int

@@ -2,7 +2,7 @@ package topology
 
 import "fmt"
 
-// Named is a registered algorithm, with the ID and name that identify it in frames, flags and logs.
+// Named is a registered algorithm. Its ID identifies it in network messages, and its name in flags and logs.
 type Named struct {
 	ID   uint8  // wire ID; never reused for another algorithm
 	Name string // unique within a Kind

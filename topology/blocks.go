@@ -1,19 +1,18 @@
 package topology
 
-// blocks assigns a block of the data, which is a span of chunks, to each rank of a group. After a reduce-scatter,
-// member i holds span at(i). The spans are computed where possible, so that building one rank's plan does not
-// allocate a list of all ranks.
+// blocks divides an operation's data among the ranks of a group. Block i is the range of chunks that the rank at
+// position i holds after a reduce-scatter. Where possible, the ranges are computed rather than stored, so that
+// building one rank's plan does not allocate an entry for every rank.
 type blocks struct {
 	lo, n int    // by default, block i is chunk lo+i of buffer 0
 	ranks []int  // if set, block i is chunk ranks[i]
 	spans []Span // if set, block i is spans[i]
 }
 
-// units returns n single-chunk blocks of buffer 0, starting at chunk lo.
+// units returns a division of the data into n blocks, in which block i is just chunk lo+i of buffer 0.
 func units(lo, n int) blocks { return blocks{lo: lo, n: n} }
 
-// own returns the division of the data in which each member of g is assigned the chunk whose number is the member's
-// rank.
+// own returns a division of the data among the members of g, in which rank r gets chunk r.
 func (g group) own() blocks { return blocks{n: len(g.ranks), ranks: g.ranks} }
 
 // size returns the number of blocks.

@@ -33,8 +33,8 @@ const boundRanks = 16
 // outgoing network link and the cores.
 type load struct{ bus, out, cores float64 }
 
-// least returns a lower bound on the script's run time, assuming that no rank ever waits for a message. It counts
-// the send and receive costs per rank and per host.
+// least returns a lower bound, in nanoseconds, on the run time of the plans in s. It assumes that no rank ever
+// waits for a message, and only adds up the send and receive costs per rank and per host.
 func (s *script) least() float64 {
 	l := s.links
 	longest := 0.0

@@ -3,10 +3,12 @@ package topology
 import "math/bits"
 
 // circulant is the reduce-scatter and all-gather of the circulant all-reduce. It takes ⌈log₂ n⌉ rounds per phase
-// for any number of ranks n, and each round halves the number of blocks that a rank is still reducing. It moves the
-// minimum amount of data, (n−1)/n per phase (Träff, Optimal, Non-pipelined Reduce-scatter and Allreduce Algorithms,
-// arXiv 2410.14234, 2024). Rank p holds partial sums of s blocks. It sends the far half, blocks p+h … p+s−1, to
-// rank p+h, and receives blocks p … p+s−h−1 from rank p−h.
+// for any number of ranks n. It moves the minimum amount of data, (n−1)/n per phase (Träff, Optimal, Non-pipelined
+// Reduce-scatter and Allreduce Algorithms, arXiv 2410.14234, 2024).
+//
+// The data is divided into n blocks. Each round of the reduce-scatter halves the number of blocks, s, for which a
+// rank still holds partial sums. With h = ⌈s/2⌉, rank p sends blocks p+h … p+s−1 to rank p+h, and receives blocks p
+// … p+s−h−1 from rank p−h.
 //
 //	n = 5, rank 0:   partial sums of 0 1 2 3 4
 //	s = 5, h = 3     send [3 4] to 3, reduce [0 1] from 2
@@ -66,7 +68,8 @@ type arc struct {
 	n     int
 }
 
-// arc returns n blocks starting at block lo, wrapping around. The blocks must be contiguous.
+// arc returns the range of n blocks that starts at block lo, wrapping around from the last block to the first.
+// Consecutive blocks of b must be adjacent in the buffer.
 func (b blocks) arc(lo, n int) arc {
 	if over := lo + n - b.size(); over > 0 {
 		return arc{[2]Span{b.join(lo, b.size()), b.join(0, over)}, 2}
@@ -74,8 +77,8 @@ func (b blocks) arc(lo, n int) arc {
 	return arc{[2]Span{b.join(lo, lo+n)}, 1}
 }
 
-// swap appends steps that send one range of blocks (out) to a peer while receiving another range (in) from a second
-// peer. It adds two steps if either range wraps around.
+// swap appends a step that sends one range of blocks (out) to a peer while it receives another range (in) from a
+// second peer. If either range wraps around from the last block to the first, it appends two steps instead.
 func swap(steps []Step, to int, out arc, from int, in arc, reduce bool) []Step {
 	for i := range max(out.n, in.n) {
 		step := Step{SendTo: None, RecvFrom: None}

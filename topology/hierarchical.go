@@ -62,18 +62,19 @@ func (p *Plan) extend(track int, steps []Step, before []Ref) []Ref {
 	return []Ref{{track, len(p.Tracks[track]) - 1}}
 }
 
-// level describes the inter-host level of the hierarchical all-reduce: the ranks of each host, and the number of
-// rails (see rail). Each rail reduces len(hosts) chunks.
+// level describes the stage of the hierarchical all-reduce that runs between hosts. It lists the ranks of each
+// host, and counts the rails: groups of one rank per host that each all-reduce len(hosts) chunks of the data.
 type level struct {
 	hosts [][]int
 	rails int
 }
 
-// share returns the rails (inter-host groups; see rail) numbered [lo, hi), which the rank at position pos on a host
-// with n ranks belongs to.
+// share returns the range [lo, hi) of the inter-host groups (see rail) that a rank belongs to. pos is the rank's
+// position among the n ranks of its host.
 func (l level) share(pos, n int) (lo, hi int) { return pos * l.rails / n, (pos + 1) * l.rails / n }
 
-// parts returns the span that each rank of a host holds after the reduce-scatter within the host.
+// parts returns the range of chunks that each rank of a host holds after the reduce-scatter within the host. base
+// is the first chunk of the data being reduced.
 func (l level) parts(host group, base int) blocks {
 	parts := make([]Span, host.size())
 	for pos := range parts {

@@ -54,7 +54,8 @@ func newInterpreter(c Collective, plans []Plan) *interpreter {
 	return r
 }
 
-// holds reports whether a rank has data in a chunk of buffer 0 at the start of the operation.
+// holds reports whether a rank starts the operation with input data in the given chunk of buffer 0, the operation's
+// data buffer.
 func (c Collective) holds(rank, chunk int) bool {
 	switch c.Kind {
 	case Broadcast, Scatter:
@@ -190,8 +191,8 @@ func (r *interpreter) pass(from, to *actor) error {
 	return nil
 }
 
-// agree checks that the sender and the receiver name the same chunks, so that the lengths match however the data is
-// split.
+// agree returns an error unless the chunks that a message's sender sends (out) are the chunks that its receiver
+// expects (in). The two lengths then match regardless of how the data is divided into chunks.
 func (r *interpreter) agree(from, to *actor, out, in Span) error {
 	same := out.Lo == in.Lo && out.Hi == in.Hi
 	if r.c.Kind == AllToAll { // each pair's data has its own length and must not be forwarded
@@ -288,7 +289,8 @@ func (c Collective) promises(rank, chunk int) bool {
 	return true
 }
 
-// source returns the rank that a chunk's final content comes from. one is false if the chunk is a reduction.
+// source returns the rank whose data a chunk must hold at the end of the operation. If the chunk must hold a
+// reduction over all ranks instead, the second result is false.
 func (c Collective) source(chunk int) (rank int, one bool) {
 	switch c.Kind {
 	case Broadcast, Scatter:

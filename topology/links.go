@@ -56,15 +56,16 @@ type Links struct {
 	Memory Memory // costs of operations in shared memory
 }
 
-// Parameters of the collective runtime, which apply to every network.
+// Values of Links.PieceBytes, Links.InlineBytes and Links.Handoff. They describe how package collective runs plans,
+// so they are the same for every network.
 const (
 	pieceBytes  = 256 << 10
 	inlineBytes = 8 << 10
 	handoff     = 30 * time.Microsecond
 )
 
-// Renumbered returns l for a world with different host numbers. Host h becomes host to[h], or is dropped if to[h]
-// is negative.
+// Renumbered returns a copy of l with the hosts renumbered. to[h] is the new number of host h, or negative to drop
+// that host.
 func (l Links) Renumbered(to []int) Links {
 	pairs, racks := l.Pairs, l.Racks
 	l.Pairs = nil
@@ -128,8 +129,8 @@ func Gigabit() Links { return ethernet(60*time.Microsecond, 0.112) }
 // TenGigabit returns the cost model for hosts connected by 10 Gbit/s Ethernet.
 func TenGigabit() Links { return ethernet(30*time.Microsecond, 1.12) }
 
-// ethernet returns a network cost model. It does not limit cores, because cluster hosts have more than the two that
-// Loopback assumes.
+// ethernet returns the cost model for hosts connected by Ethernet with the given latency and bandwidth. It starts
+// from Loopback but removes that model's limit of two cores per host, because cluster hosts have more.
 func ethernet(latency time.Duration, gbps float64) Links {
 	l := Loopback()
 	l.Remote, l.NICGBps = Link{latency, gbps}, gbps

@@ -4,9 +4,9 @@ package topology
 // of a message may be unaligned.
 const pieceUnit = 4 << 10
 
-// Piece returns the frame size for a message of the given length, where most is the maximum frame size. It aims for
-// half of the message, so that the link carries the second piece while the first is reduced and forwarded. The
-// result is at least most/2, because smaller frames are not worth their overhead.
+// Piece returns the size of the frames that a message of the given length is split into, up to a maximum frame size
+// (most). It aims for two frames, so that the link carries the second while the first is reduced and forwarded. The
+// result is at least half the maximum, because smaller frames are not worth their overhead.
 func Piece(bytes, most int64) int64 {
 	half := ((bytes+1)/2 + pieceUnit - 1) / pieceUnit * pieceUnit
 	return min(max(half, most/2), most)
@@ -88,7 +88,8 @@ func (t *timeline) send(n int32, now float64) {
 	}
 }
 
-// take simulates the next receive of track n. now is when its first piece has arrived and can be reduced or stored.
+// take simulates the next receive of track n. The argument now is the time at which the message's first frame has
+// arrived and can be reduced or stored.
 func (t *timeline) take(n int32, now float64) {
 	c, track, l := &t.progress[n], &t.tracks[n], t.links
 	k := track.lo + c.recvs

@@ -54,9 +54,9 @@ func (k *PipelineKind) UnmarshalText(name []byte) error {
 // A Verb is the type of an [Action]: a compute pass, a send or a receive.
 type Verb uint8
 
-// The verbs. Activations flow to the next stage and gradients to the previous one, wrapping around between the last
-// stage and the first. Each direction is a FIFO channel. A receive blocks until its message arrives. A send copies
-// its data, and blocks only while Schedule.Buffers messages are outstanding on its channel.
+// The types of pipeline actions. Activations flow to the next stage and gradients to the previous one, wrapping
+// around between the last stage and the first. Each direction is a FIFO channel. A receive blocks until its message
+// arrives. A send copies its data, and blocks only while Schedule.Buffers messages are outstanding on its channel.
 const (
 	Forward           Verb = iota // forward pass; includes the loss in the model's last chunk
 	Backward                      // BackwardInput and BackwardWeights combined
@@ -99,8 +99,9 @@ func (a Action) String() string {
 }
 
 // A Schedule lists the actions of every pipeline stage for one training step. The model is split into Stages ×
-// Chunks chunks of consecutive layers, which are called runs when they are numbered across the whole model. Run r
-// is chunk r / Stages of stage r % Stages.
+// Chunks model chunks of consecutive layers, which are assigned to the stages round-robin. A chunk's index in the
+// whole model is called its run (see [Schedule.Run]). Run r belongs to stage r % Stages, where its local index is r
+// / Stages.
 type Schedule struct {
 	Kind                         PipelineKind
 	Stages, Chunks, MicroBatches int

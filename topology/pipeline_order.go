@@ -43,9 +43,10 @@ func (s Schedule) passes(stage int) []Action {
 	return all
 }
 
-// rounds returns the order of the forward passes and of the backward passes, which is the same on all stages.
-// Micro-batches go through all chunks in rounds, and longest is the size of the largest round. If possible, a round
-// has at least one micro-batch per stage, because a shorter round leaves stages idle.
+// rounds returns the order of the forward passes and of the backward passes, which is the same on all stages. The
+// micro-batches are divided into groups called rounds, and each round passes through all of a stage's model chunks
+// before the next begins. longest is the number of micro-batches in the largest round. If possible, a round has at
+// least as many micro-batches as there are stages, because a shorter round leaves stages idle.
 func (s Schedule) rounds() (forward, backward []Action, longest int) {
 	n := max(1, s.MicroBatches/s.Stages)
 	for round, first := 0, 0; round < n; round++ {

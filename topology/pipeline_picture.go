@@ -18,7 +18,7 @@ func (p Priced) Title() string {
 	return fmt.Sprintf("%v, predicted %v, idle %.1f %%", p.Schedule, round(p.Time), 100*p.Idle())
 }
 
-// letters abbreviates the compute verbs, indexed by Verb.
+// letters holds the chart labels of Forward, Backward, BackwardInput and BackwardWeights, indexed by Verb.
 const letters = "FBIW"
 
 // label returns a short name for a pass, such as F3. With several chunks, the names are F3a, F3b and so on.

@@ -47,8 +47,8 @@ type move struct {
 	farthest bool // the message goes to another rack
 }
 
-// newScript returns an empty simulator input (see script) for an operation of the given size. shape is any rank's
-// plan, and determines the chunks. turn selects the ranks to simulate.
+// newScript returns an empty simulator input (see script) for an operation of the given size. The argument shape is
+// any one rank's plan, from which newScript takes the number of chunks. The symmetry selects the ranks to simulate.
 func newScript(w World, l *Links, bytes int64, shape Plan, turn symmetry) *script {
 	if len(shape.Tracks) > 1 {
 		l = l.inTracks()
@@ -125,9 +125,11 @@ func (s *script) bytes(peer int, span Span) int64 {
 	return s.bounds[span.Hi] - s.bounds[span.Lo]
 }
 
-// track converts the steps of one track of a rank's plan to moves and appends them to the script. It omits empty
-// steps unless s.keep is set. If asked is set and steps may be omitted, kept[i] is the number of moves emitted for
-// steps 0 through i.
+// track converts one track of a rank's plan to the simulator's form of steps (see move), and appends it to the
+// script. It omits steps that transfer no data, unless s.keep is set.
+//
+// The result lets the caller renumber dependencies: kept[i] is how many of steps 0 through i were not omitted. It
+// is nil if the argument asked is false or s.keep is set.
 func (s *script) track(rank int, steps []Step, inline, asked bool) (kept []int32) {
 	lo := len(s.moves)
 	received := s.receipts(steps)
@@ -226,7 +228,8 @@ func (r *receipts) add(span Span, move int32) {
 	}
 }
 
-// last returns the last move that received data overlapping span, and whether it received exactly that span.
+// last returns the index of the most recent simulator step (see move) that received any chunk of span, or -1 if
+// there is none. exact reports whether that step received exactly span.
 func (r *receipts) last(span Span) (move int32, exact bool) {
 	if r.chunks == nil {
 		for i := len(r.list) - 1; i >= 0; i-- {
@@ -245,9 +248,9 @@ func (r *receipts) last(span Span) (move int32, exact bool) {
 	return found.move - 1, found.span == span
 }
 
-// cuts returns the byte offsets of a plan's chunks when the data is split evenly into 4-byte elements. For an
-// all-to-all, all chunks are rounded up to the same size, because the sender and the receiver use different chunk
-// numbers for the same message.
+// cuts returns the byte offsets of the boundaries between a plan's chunks. The data is treated as 4-byte elements,
+// which are divided evenly among the chunks. For an all-to-all, all chunks are rounded up to the same size, because
+// the sender and the receiver use different chunk numbers for the same message.
 func cuts(bytes int64, p Plan) []int64 {
 	elements, n := (bytes+3)/4, int64(p.Chunks)
 	for _, steps := range p.Tracks {

@@ -17,8 +17,8 @@ type Choice struct {
 	Why       string        // human-readable comparison with the runner-up
 }
 
-// margin is the factor by which an algorithm's predicted time must beat that of a preferred algorithm for Select to
-// choose it. It keeps inaccuracies of the cost model from deciding.
+// margin is how many times faster an algorithm must be predicted to run for Select to choose it over one that comes
+// earlier in the order of preference. Without it, small errors in the cost model would decide the choice.
 const margin = 1.1
 
 // smallWorld is the largest world for which Select builds all plans of all algorithms.
@@ -86,8 +86,9 @@ func Select(w World, c Collective, bytes int64, l Links) Choice {
 	return Choice{ID: n.ID, Name: n.Name, Algorithm: n.Algorithm(c.Root), Time: duration(times[winner]), Why: why}
 }
 
-// simulationOrder returns the order in which to simulate the candidates, given their lower bounds. Candidates near
-// the smallest bound come first, in order of preference. The rest are sorted by bound.
+// simulationOrder returns the order in which Select simulates the candidate algorithms. least holds the lower
+// bounds on their run times. Candidates within a factor of margin of the smallest bound come first, in order of
+// preference. The rest are sorted by bound.
 func simulationOrder(least []float64) []int {
 	near := margin * slices.Min(least)
 	order := naturals(len(least))
@@ -97,9 +98,9 @@ func simulationOrder(least []float64) []int {
 	return order
 }
 
-// decided reports whether Select's choice is certain regardless of the remaining simulations. That holds if an
-// algorithm's time is within the margin of every candidate's lower bound, and all algorithms preferred to it are
-// too slow.
+// decided reports whether Select's choice is certain regardless of the remaining simulations. least holds the lower
+// bounds on the candidates' run times. The choice is certain once an algorithm's simulated time is within a factor
+// of margin of the smallest bound, and every algorithm earlier in the order of preference is known to be too slow.
 func decided(least, times []float64, best float64) bool {
 	good := margin * slices.Min(least)
 	for i, took := range times {

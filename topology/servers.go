@@ -29,8 +29,8 @@ func ParameterServer(w World, rank int) Plan {
 	return single(w, rank, servers, append(pushes, pulls...))
 }
 
-// serverShards returns the shard that each rank serves, or None, and the number of servers.
-// The servers are spread evenly over the hosts.
+// serverShards chooses the ranks that act as parameter servers, spread evenly over the hosts, and returns their
+// number. shards[r] is the shard that rank r serves, or None if r is not a server.
 func serverShards(w World) (shards []int, servers int) {
 	hosts := w.ByHost()
 	servers = min(len(hosts), (w.Size()+ranksPerServer-1)/ranksPerServer)

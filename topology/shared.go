@@ -21,8 +21,9 @@ type Memory struct {
 	Sums     []Sample
 }
 
-// measured interpolates the time of an all-reduce linearly between the samples in m.Sums. Beyond the last sample,
-// it assumes the same time per byte.
+// measured estimates the time of an all-reduce by linear interpolation between the measurements in m.Sums. Above
+// the largest measured size, it assumes that size's time per byte. ok is false if there are too few measurements
+// for this number of ranks.
 func (m *Memory) measured(ranks int, bytes int64) (ns float64, ok bool) {
 	if ranks != m.Ranks || len(m.Sums) < 2 {
 		return 0, false
@@ -48,15 +49,15 @@ type Cache struct {
 // SharedTime predicts the time of an all-reduce among the ranks of one host, which reduce directly from each
 // other's memory:
 //
-//	tick                 all ranks have started
-//	ranks × share        each rank reads its share of all ranks' data and writes the sum to all
-//	tick                 all ranks have finished
+//	barrier   all ranks have started
+//	reduce    each rank reads its share of all ranks' data and writes the sum to all ranks
+//	barrier   all ranks have finished
 //
-// A share is 1/n of the data, so each rank reads and writes the data size once. If there are more ranks than cores,
-// the ranks take turns.
+// With n ranks, a share is 1/n of the data, so each rank reads and writes the data size once. If there are more
+// ranks than cores, the ranks take turns.
 //
 // If copies is set, the data is in private memory. Each rank then first copies its data to shared memory, writes
-// the sum of its share once, and copies the whole result out after the second tick.
+// the sum of its share once, and copies the whole result out after the second barrier.
 //
 // If l has measured all-reduce times for this number of ranks, SharedTime uses them and adds only the copies.
 func SharedTime(ranks int, bytes int64, l Links, copies bool) time.Duration {

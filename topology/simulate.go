@@ -29,8 +29,8 @@ func play(w World, a Algorithm, first Plan, bytes int64, l *Links, turn symmetry
 	return start(buildScript(w, a, first, bytes, l, turn))
 }
 
-// buildScript builds the plans of algorithm a for the ranks that turn selects, and converts them to the simulator's
-// input. first is any one rank's plan.
+// buildScript builds the plans of algorithm a and converts them to the simulator's input. It includes only the
+// ranks that the symmetry selects for simulation. The argument first is any one rank's plan.
 func buildScript(w World, a Algorithm, first Plan, bytes int64, l *Links, turn symmetry) *script {
 	s := newScript(w, l, bytes, first, turn)
 	n := turn.size(w)
@@ -55,9 +55,9 @@ func (t *timeline) complete() bool {
 	return true
 }
 
-// extrapolate approximates the run time of a plan that has one chunk per rank and whose length grows with the
-// number of ranks. It simulates a subset of the hosts with the same chunk size, and scales the time by the ratio of
-// the rank counts.
+// extrapolate approximates the run time of an algorithm that is too large to simulate in full. Its plans must have
+// one chunk per rank, and a length that grows with the number of ranks. extrapolate simulates a subset of the hosts
+// with the same chunk size, and scales the time by the ratio of the rank counts.
 func extrapolate(w World, a Algorithm, bytes int64, l Links, limit float64) float64 {
 	hosts := w.ByHost()
 	stride := 2

@@ -30,7 +30,8 @@ func (w symmetry) size(world World) int {
 	return w.few
 }
 
-// number returns a rank's number in the simulation. Ranks that are not simulated have numbers of at least size.
+// number returns a rank's index in the simulation. The simulated ranks come first, so the index of any other rank
+// is at least w.size(world).
 func (w symmetry) number(rank int) int {
 	if w.few == 0 {
 		return rank
@@ -38,9 +39,9 @@ func (w symmetry) number(rank int) int {
 	return w.at[rank]
 }
 
-// sends maps the two ends of a message, the sender (rank) and the receiver (to), into the simulation. stands is the
-// simulated rank that represents the receiver, and key is the sender's number from that representative's point of
-// view.
+// sends maps the two ends of a message, the sender (rank) and the receiver (to), into the simulation. The first
+// result is the simulated rank that represents the receiver. The second is the index of the rank from which that
+// representative receives the equivalent message.
 func (w symmetry) sends(rank, to int) (stands, key int32) {
 	if w.few == 0 {
 		return int32(to), int32(rank)
@@ -50,15 +51,16 @@ func (w symmetry) sends(rank, to int) (stands, key int32) {
 	return stands, int32((w.at[rank] - at + int(stands) + n) % n)
 }
 
-// Limits on the total steps of all ranks. Up to wholeSteps, every rank is simulated. Above maxSteps, simulate
-// approximates if it can.
+// Limits on the total number of steps in all ranks' plans. Up to wholeSteps, every rank is simulated. Above
+// maxSteps, the run time is approximated if possible.
 const (
 	wholeSteps = 1 << 18
 	maxSteps   = 1 << 22
 )
 
-// findSymmetry looks for a rotational symmetry in the plans of a, where first is any one of them. It also returns
-// the size for which the symmetry holds, which may differ slightly from bytes so that the chunks are even.
+// findSymmetry looks for a rotation of the ranks that leaves the plans of algorithm a unchanged (see symmetry). The
+// argument first is any one rank's plan. findSymmetry also returns the data size for which the symmetry holds. That
+// may differ slightly from bytes, because the chunk sizes must repeat with the rotation too.
 func findSymmetry(w World, a Algorithm, first Plan, bytes int64, l *Links) (symmetry, int64, bool) {
 	n := w.Size()
 	period, even := rotationPeriod(w, l)
@@ -88,8 +90,8 @@ func findSymmetry(w World, a Algorithm, first Plan, bytes int64, l *Links) (symm
 	return t, 4 * cut, t.holds(w, a, 4*cut)
 }
 
-// rotationPeriod returns the number of ranks, in host order, after which the world repeats. even is false if it
-// does not repeat.
+// rotationPeriod returns the number of ranks, in host order, after which the layout of hosts and racks repeats. The
+// second result is false if the layout is irregular, for example if hosts have different numbers of ranks.
 func rotationPeriod(w World, l *Links) (period int, even bool) {
 	hosts := w.ByHost()
 	for _, ranks := range hosts {
@@ -135,8 +137,8 @@ func alike(pairs map[[2]int]Link) bool {
 	return most.GBps <= 1.5*least.GBps && most.Latency <= 2*least.Latency+100*time.Microsecond
 }
 
-// holds reports whether the symmetry is valid for algorithm a. It checks, for a sample of ranks, that their plans
-// are rotations of their representatives' plans.
+// holds reports whether the symmetry is valid for algorithm a. For a sample of ranks, it checks that each has the
+// same plan as the simulated rank that represents it, with the peers rotated accordingly.
 func (w symmetry) holds(world World, a Algorithm, bytes int64) bool {
 	n := len(w.order)
 	for _, at := range []int{0, w.few / 2, w.few - 1} {

@@ -39,14 +39,15 @@ func Timeline(w World, plans []Plan, bytes int64, l Links) []Event {
 	return events
 }
 
-// timeline is a discrete-event simulation of a script. It models how package collective runs a plan: each track
-// sends in order and receives in order, and forwards data only after receiving it. A message leaves as soon as its
-// sender is ready, whether or not the receiver is. A host's shared resources serve messages one at a time, in the
-// order sent, at full rate.
+// timeline is a discrete-event simulation of one collective operation's plans (see script). It models how package
+// collective runs a plan: each track sends in order and receives in order, and forwards data only after receiving
+// it. A message leaves as soon as its sender is ready, whether or not the receiver is. A host's shared resources
+// serve messages one at a time, in the order sent, at full rate.
 //
-// A message is a single event regardless of its number of pieces. It is described by the arrival times of its first
-// piece (the head) and its last piece (the tail). Forwarding can start at the head, and ends no earlier than one
-// piece after the tail (Kermani and Kleinrock, Virtual cut-through, Computer Networks 3, 1979).
+// A message is a single event, however many pieces (frames) it is split into. It is described by the arrival times
+// of its first piece (the head) and its last piece (the tail). Forwarding can start when the head arrives, and ends
+// no earlier than one piece's time after the tail arrives (Kermani and Kleinrock, Virtual cut-through, Computer
+// Networks 3, 1979).
 type timeline struct {
 	*script
 	progress []trackProgress
@@ -62,7 +63,7 @@ type timeline struct {
 	last                   float64
 }
 
-// An interval holds the times of a message's first and last piece.
+// An interval holds the simulated times of a message's first frame (head) and last frame (tail).
 type interval struct{ head, tail float64 }
 
 // trackProgress is the simulation state of one track.
@@ -148,7 +149,8 @@ func (t *timeline) run(limit float64) float64 {
 	}
 }
 
-// settle schedules the next sends and receives of track n whose start times are known.
+// settle advances the simulation of track n as far as it can for now. It schedules the track's next sends and
+// receives for as long as their start times are known.
 func (t *timeline) settle(n int32) {
 	for t.maySend(n) || t.mayReceive(n) {
 	}
@@ -166,8 +168,8 @@ func (t *timeline) wake(n int32) {
 	}
 }
 
-// free unblocks a simulated send or receive: it returns ready if s is the waiting state given by waited, and s
-// otherwise.
+// free returns the state of a simulated send or receive after a wait has ended. If s is that kind of wait (waited),
+// the result is the constant ready. Otherwise it is s.
 func (s state) free(waited state) state {
 	if s == waited {
 		return ready

@@ -98,8 +98,9 @@ func TreeIn(segments int) Algorithm {
 	}
 }
 
-// upAndDown returns two tracks, numbered track and track+1. The first reduces to the root of a tree, and the second
-// broadcasts from it. Each segment's broadcast depends on its reduction.
+// upAndDown returns this rank's steps for an all-reduce over tree s, as two tracks. The first reduces the data to
+// the root, and the second broadcasts each segment once it has been reduced. The argument track is the index that
+// the first of the two will have in the plan.
 func (g group) upAndDown(s shape, segments blocks, track int) [][]Step {
 	up, done := g.up(s, segments)
 	after := make([][]Ref, segments.size())
@@ -137,8 +138,9 @@ func (g group) up(s shape, segments blocks) (steps []Step, done []int) {
 	return steps, done
 }
 
-// down returns the steps that broadcast segments from the root. If after is not nil, segment i waits for after[i].
-// A rank sends the previous segment to its last child while it receives the next one.
+// down returns this rank's steps for broadcasting the data from the root of tree s, segment by segment. after[i]
+// lists the steps that segment i must wait for; the slice may be nil. While a rank receives a segment, it sends the
+// previous one to its last child.
 func (g group) down(s shape, segments blocks, after [][]Ref) []Step {
 	parent, children := s(g.me, g.size())
 	steps := make([]Step, 0, segments.size()*max(1, len(children))+1)

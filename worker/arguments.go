@@ -12,7 +12,8 @@ import (
 	"github.com/gorun-ml/gorun/worker/checkpoint"
 )
 
-// argumentsNote is the key of control.Checkpointing.Arguments in a checkpoint's Extra.
+// argumentsNote is the key in a checkpoint's Meta.Extra for the program's arguments
+// (control.Checkpointing.Arguments).
 const argumentsNote = "arguments"
 
 // reportRun logs which run a resumed job continues, and whether that run's program arguments differed.

@@ -20,8 +20,9 @@ type Based interface {
 	// Base returns the frozen weights, which are never modified, and a digest that identifies their file. The
 	// digest is empty if there are no frozen weights.
 	Base() (frozen []Tensor, digest string)
-	// Within sets a memory limit: Compile returns a *RoomError if a step would need more than bytes. 0 means no
-	// limit. Within reports whether the model has a frozen base. A model without one ignores the limit.
+	// Within limits the memory of a training step, so that Compile returns a *RoomError if a step would need more
+	// than bytes. 0 means no limit. The result reports whether the model has frozen pretrained weights. A model
+	// without them ignores the limit.
 	Within(bytes int64) bool
 }
 
@@ -54,9 +55,10 @@ func (st *State) checkBase(m checkpoint.Meta) error {
 	return nil
 }
 
-// checkMemoryBudget rejects a state that does not fit in host memory for all local ranks, before the ranks allocate
-// it. It passes the memory that remains for a step to the model. It skips a model-parallel model, which is not
-// partitioned yet at this point; checkState and checkSteps cover that case.
+// checkMemoryBudget returns an error if the training state of all local ranks would not fit in host memory. It runs
+// before the ranks allocate that state, and tells the model how much memory remains for a step. It applies only to
+// a model with frozen weights (see HasFrozenBase). It skips a model-parallel model, which is not partitioned yet at
+// this point; checkState and checkSteps cover that case.
 func (s *Session) checkMemoryBudget() error {
 	m, ok := s.st.Model.(HasFrozenBase)
 	if !ok || s.st.roles != nil || !m.Within(0) {
@@ -125,8 +127,8 @@ func (b budget) check() error {
 		ram.Bytes(b.own), b.ranks, ram.Bytes(b.host-b.shared), remedy)
 }
 
-// refuse returns the error for a training step that needs more than the available memory (step bytes per rank, for
-// the given rows). It suggests settings that would fit.
+// refuse returns the error for a training step that needs more than the available memory. The argument step is the
+// number of bytes that each rank needs for its batch of rows. The error suggests settings that would fit.
 func (b budget) refuse(step int64, rows, accumulate int) error {
 	remedy := "use shorter samples or fewer ranks per host, or train fewer weights"
 	if fit := int(b.room() / (step/int64(rows) + 1)); fit > 0 {

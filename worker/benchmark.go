@@ -28,8 +28,9 @@ func (s *Session) setup() *control.Setup {
 	return setup
 }
 
-// reducedBytes returns the number of bytes that a step all-reduces. This is the size of the model's gradients or,
-// without a model, the size of the last step's all-reduces that are still in the flight recorder.
+// reducedBytes returns the number of bytes that a step all-reduces. With a model, this is the size of its
+// gradients. Without one, it is the total of the last step's all-reduces that are still in the communicator's log
+// of recent operations (Comm.Flight), plus Outcome.ReducedBytes.
 func (s *Session) reducedBytes() (bytes int64) {
 	if s.st.Model != nil {
 		return int64(bucketBytes(s.st))

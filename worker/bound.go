@@ -6,14 +6,16 @@ import (
 	"github.com/gorun-ml/gorun/worker/checkpoint"
 )
 
-// batchSized is a Model whose loss depends on the size of the global batch, as a sum over its samples does.
+// batchSized is a Model whose loss depends on the size of the global batch, for example because the loss is a sum
+// over the samples.
 type batchSized interface {
 	// SetBatchSize is called before each step with the number of samples on all ranks.
 	SetBatchSize(samples int)
 }
 
-// nodeBinder is an Observer with Buffers that the program sets, such as the frozen nodes of a gorgonia graph.
-// They are sent, compared and saved like other buffers, but have no averaged or best version.
+// nodeBinder is a model (see Observer) in which the user's program sets some of the buffers itself, such as the
+// frozen nodes of a gorgonia graph. Like other buffers, they are sent to new ranks, compared across ranks and saved
+// in checkpoints. They are left out of the averaged weights and the best weights.
 type nodeBinder interface {
 	// BoundNodes refreshes the buffers that the program sets, and returns their names.
 	BoundNodes() []string

@@ -34,8 +34,9 @@ func (b *bucket) sent() kernels.Vector {
 //	backward order   b3  w3 | b2   w2 | b1   w1  loss
 //	                 bucket0  bucket1   bucket2
 //
-// The last bucket also holds the summed loss and an Observer's statistics. If gradients are sent in lower precision
-// or bypass host memory, the last bucket holds no gradients.
+// The last bucket also holds the summed loss and the statistics of an Observer, such as those of batch
+// normalization. If gradients are sent in lower precision or bypass host memory, it holds only those values and no
+// gradients.
 type buckets struct {
 	list   []bucket
 	of     []int // parameter -> bucket, or -1 for a sparse gradient

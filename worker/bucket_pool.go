@@ -23,11 +23,11 @@ type bucketPool struct {
 	lent      [][]byte
 }
 
-// bucketStride is the alignment of buckets within the reserved block, so that no two share a page.
+// bucketStride is the alignment of buckets within a bucketPool's preallocated memory, so that no two share a page.
 const bucketStride = 4096
 
-// reserve allocates and prefaults gradient memory in the background while a process joins a job, before the bucket
-// layout is known. Prefaulting stops when over is closed.
+// reserve allocates gradient memory and touches its pages in the background. It is called while a process joins a
+// job, before the bucket layout is known. Closing the channel stops it from touching further pages.
 func (s *bucketPool) reserve(bytes int, over <-chan struct{}) {
 	s.reserving.Go(func() {
 		// If memory is short, the error is reported when a bucket is allocated.
@@ -95,7 +95,7 @@ func (s *bucketPool) clear() error {
 	return errors.Join(errs...)
 }
 
-// within returns the offset of p in the reserved block, or -1 if p is outside it.
+// within returns the offset of p in the pool's preallocated memory, s.reserved, or -1 if p is outside it.
 func (s *bucketPool) within(p []byte) int {
 	at := uintptr(unsafe.Pointer(unsafe.SliceData(p))) - uintptr(unsafe.Pointer(unsafe.SliceData(s.reserved)))
 	if at >= uintptr(len(s.reserved)) {

@@ -56,9 +56,9 @@ func (st *State) claims(parts []checkpoint.Part) ([]byte, error) {
 	return json.Marshal(all)
 }
 
-// exchangeClaims all-gathers the ranks' descriptions of the shards that they hold (claims). kinds lists the
-// distinct descriptions, and kindOf[r] is the index of rank r's. Only the first rank with each description sends
-// it. It is collective.
+// exchangeClaims all-gathers each rank's list of the tensor shards that it holds (see claim). own is this rank's
+// list, as JSON. Many ranks have identical lists, so only the first rank with each list sends it. kinds holds the
+// distinct lists, and kinds[kindOf[r]] is the list of rank r. It is collective.
 func exchangeClaims(c *collective.Comm, own []byte) (kinds [][]claim, kindOf []int, err error) {
 	said := make([]int64, 2*c.Size())
 	if err := c.AllGather(kernels.Of(said), kernels.Of([]int64{int64(digest(string(own))), int64(len(own))})); err != nil {

@@ -15,8 +15,9 @@ import (
 // collectWindow is the number of bytes of a full tensor that rank 0 assembles at a time.
 const collectWindow = 1 << 20
 
-// collect gathers the shards of the model's tensors on rank 0. With a prefix, it gathers the tensors named
-// prefix+name instead. On rank 0 it returns the full tensors, or nil if they could not be stored. It is collective.
+// collect gathers the shards of the model's tensors on rank 0. A non-empty prefix selects another copy of the
+// weights instead, such as the averaged weights, whose tensors are named prefix+name. On rank 0, collect returns
+// the full tensors, or nil if they could not be stored. It is collective.
 func (s *Session) collect(prefix string, into *wholeCopy) (whole []checkpoint.Tensor, err error) {
 	parts, c, err := s.shardCatalog()
 	if err != nil {
@@ -174,8 +175,9 @@ func (w *wholeCopy) begin(tensors []checkpoint.Tensor, folders []string) {
 	}
 }
 
-// write stores data at an offset in the i-th tensor. It writes to the file rather than the mapping, so that a full
-// disk causes an error instead of a signal, and the pages are not charged to the process.
+// write stores data at an offset in the i-th tensor. It writes to the backing file rather than through the memory
+// mapping. A full disk then causes an error instead of a signal, and the pages don't count toward the process's
+// memory use.
 func (w *wholeCopy) write(i, at int, data []byte) {
 	switch {
 	case w.file == nil:
@@ -190,8 +192,8 @@ func (w *wholeCopy) write(i, at int, data []byte) {
 	}
 }
 
-// end points each of the gathered tensors at its data in w, and returns them. It returns nil if writing the data
-// failed.
+// end finishes a gather. It sets each tensor's Data to the bytes that w stores for it, and returns the tensors. It
+// returns nil if writing the data failed.
 func (w *wholeCopy) end(tensors []checkpoint.Tensor) []checkpoint.Tensor {
 	if w.err != nil {
 		return nil

@@ -21,8 +21,8 @@ const (
 	maxBucket = 32 << 20
 	// maxLatencyFraction is the largest fraction of a bucket's all-reduce time that may be fixed overhead.
 	maxLatencyFraction = 0.1
-	// firstBucketDivisor is how many times smaller the first bucket is, so that communication starts early in the
-	// backward pass.
+	// firstBucketDivisor is the ratio of the other gradient buckets' size to the first bucket's. A small first
+	// bucket lets communication start early in the backward pass.
 	firstBucketDivisor = 8
 )
 

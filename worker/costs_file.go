@@ -62,15 +62,15 @@ func loadCosts(dir, key string, now time.Time) (topology.Links, bool) {
 	return links, err == nil
 }
 
-// A costsFile is the cache file for communication costs that are about to be measured. Costs that cannot be cached
-// are measured only on explicit request.
+// A costsFile is the cache file for communication costs that are about to be measured. If the file cannot be
+// created, the costs are not measured either, unless that was explicitly requested.
 type costsFile struct {
 	dir   string
 	file  *os.File // temporary; nil if the costs are for this job only
 	force bool     // overwrite costs cached by other jobs
 
-	// earlier holds the previously cached costs. They stay in effect unless a link has changed, so that two runs
-	// with the same seed sum in the same order.
+	// earlier holds the previously cached costs, which stay in effect unless a link has changed. New costs could
+	// select another all-reduce algorithm, and two runs with the same seed would then sum in a different order.
 	earlier *topology.Links
 }
 

@@ -24,9 +24,9 @@ type Progress struct {
 // on every rank and must not communicate. The ranks compare those changes, and the job fails if they differ. Sum is
 // collective.
 //
-// As with Train, the step is either applied on all ranks or repeated in the next generation. It is reported to the
-// launcher, and any pending checkpoint, stop or resize follows it. A stop or a resize ends the session with an
-// error.
+// As with Train, the step is either applied on all ranks or, after a failure, repeated by the job's next set of
+// ranks. The step is reported to the launcher. Any pending checkpoint, stop or resize takes place after it. A stop
+// or a resize ends the session with an error.
 func (s *Session) Sum(vectors []kernels.Vector, apply func() Progress) error {
 	if s.err != nil {
 		return s.err
@@ -80,7 +80,8 @@ func (s *Session) Sum(vectors []kernels.Vector, apply func() Progress) error {
 	return s.err
 }
 
-// AllSum sums vectors over all ranks in place, as part of a step that ends with Sum. It is collective.
+// AllSum sums vectors over all ranks in place, without ending the step. Use it for intermediate sums in a step that
+// a call to [Session.Sum] completes. It is collective.
 func (s *Session) AllSum(vectors ...kernels.Vector) error {
 	s.p.phases.collective.Store(true)
 	s.offerWhole(false)

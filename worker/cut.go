@@ -8,12 +8,14 @@ import (
 	"github.com/gorun-ml/gorun/worker/checkpoint"
 )
 
-// A Cut describes the shard of a tensor that a rank holds. Whole is the shape of the full tensor. Its dimension
-// Axis consists of Blocks equal blocks, and the rank holds rows [From, To) of each block. The zero Cut means that
-// the tensor is replicated. Take copies a shard out of a full tensor, and Put copies it back.
+// A Cut describes the shard of a tensor that a rank holds. Its field Whole is the shape of the full tensor. That
+// tensor is divided along dimension Axis into a number of equal blocks (Blocks), and the rank holds indices [From,
+// To) of each block. The zero Cut means that the tensor is replicated. The method Take copies a shard out of a full
+// tensor, and Put copies it back.
 type Cut = cut.Cut
 
-// Name prefixes of the state's tensors. The model's own tensors have none.
+// Name prefixes of the tensors for optimizer state, averaged weights and best weights. The model's own tensors have
+// no prefix.
 const (
 	optimizerPrefix = "optimizer."
 	averagePrefix   = "extra.average."
@@ -24,8 +26,8 @@ const (
 // Checkpoints and Session.Trained reassemble the full tensors.
 type shardHolder interface {
 	partitioning
-	// parts returns all tensors that this rank holds, with at most one shard per tensor. The result does not change
-	// during a generation.
+	// parts returns all tensors that this rank holds, with at most one shard per tensor. The result stays the same
+	// for as long as the job's set of ranks does.
 	parts(st *State) ([]checkpoint.Part, error)
 }
 
@@ -47,8 +49,9 @@ func (st *State) parts() ([]checkpoint.Part, error) {
 	return withCuts(st.all, st.model, cuts), nil
 }
 
-// withCuts pairs each tensor in all with its Cut. Optimizer moments, averaged weights and best weights get the Cut
-// of their parameter. If cuts is shorter than model, the remaining tensors are replicated.
+// withCuts pairs each of the state's tensors (all) with the Cut that describes its shard. cuts[i] is the Cut of
+// model[i], and model tensors beyond the end of cuts are replicated. Optimizer moments, averaged weights and best
+// weights get the Cut of their parameter.
 func withCuts(all, model []Tensor, cuts []Cut) []checkpoint.Part {
 	owners, parts := ownersOf(model), make([]checkpoint.Part, len(all))
 	for i, t := range all {
@@ -74,8 +77,9 @@ func ownersOf(model []Tensor) owners {
 	return o
 }
 
-// of returns the index of the model tensor that has t's shape and the longest name that is a suffix of t's name. It
-// returns -1 if there is none, and for the program's Extra tensors.
+// of returns the index of the model tensor that t belongs to. That tensor has t's shape, and its name is a suffix
+// of t's name. If several match, the longest name wins. The result is -1 if none matches, and for tensors that the
+// program added to State.Extra.
 func (o owners) of(t Tensor) int {
 	follows := slices.ContainsFunc([]string{optimizerPrefix, averagePrefix, bestPrefix}, func(p string) bool { return strings.HasPrefix(t.Name, p) })
 	for name, more := t.Name, true; more; more = more && follows {

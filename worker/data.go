@@ -54,7 +54,8 @@ func (s *Session) share(t int) (Step, error) {
 	return s.shares.step(t, replica, replicas), nil
 }
 
-// row returns the function that Train reads samples with, or nil if they are prefetched.
+// row validates the Row functions that were passed to Train, and returns the one that reads samples. It returns nil
+// if the samples are prefetched from the sampler's Data instead.
 func (s *Session) row(read []Row) (Row, error) {
 	switch fed := s.stepper.ahead != nil; {
 	case fed && len(read) > 0:

@@ -264,8 +264,8 @@ func (p *Plan) Parts() int {
 	return (p.Rows + PartRows - 1) / PartRows
 }
 
-// RowsDone returns how many rows of the input's first parts (see [PartRows]) already have their predictions on
-// disk. The argument is the number of parts to consider.
+// RowsDone returns the number of rows whose predictions are already on disk. It counts only the parts (see
+// [PartRows]) numbered 0 to parts-1.
 func (p *Plan) RowsDone(parts int) (rows int) {
 	for part := range parts {
 		if p.Done(part) {

@@ -43,8 +43,8 @@ type reasons struct {
 	array     bool           // write only the attributions, without predictions
 }
 
-// initReasons fills in the defaults of the plan's Reasons and returns the explainer state, or nil if the plan has
-// no Reasons.
+// initReasons prepares to explain the predictions of m as p.Reasons requests, and fills in the defaults of those
+// options. It returns nil if p.Reasons is nil.
 func (p *Plan) initReasons(m serving.Engine) (*reasons, error) {
 	if p.Reasons == nil || p.reasons != nil {
 		return p.reasons, nil

@@ -47,9 +47,9 @@ type Rank interface {
 	Barrier() error
 }
 
-// Share computes this rank's share of a distributed batch prediction. The ranks work in rounds of one part (see
-// [PartRows]) per rank, with a barrier after each round. The barrier detects lost ranks, and the next generation of
-// ranks then computes the missing parts.
+// Share computes this rank's share of a distributed batch prediction. The ranks work in rounds, in each of which
+// every rank computes one part of the input (see [PartRows]). A barrier after each round detects lost ranks. When
+// the job resumes with a new set of ranks, they compute the missing parts.
 func Share(ctx context.Context, w *Worker, r Rank, done func(parts int)) error {
 	for first := 0; first < w.plan.Parts(); first += r.Size() {
 		if part := first + r.Rank(); part < w.plan.Parts() && !w.plan.Done(part) {

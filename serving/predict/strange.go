@@ -5,9 +5,9 @@ import (
 	"github.com/gorun-ml/gorun/serving/bundle"
 )
 
-// Strange returns a warning if the scale of the first input rows differs greatly from the training data's, unless
-// those rows have already been computed. Otherwise it returns "". It also returns "" for tabular models, because a
-// table may be sorted, so its first rows are rarely representative.
+// Strange returns a warning if the values in the first input rows are on a very different scale from the training
+// data, and "" otherwise. It skips the check if those rows already have predictions. It also skips tabular models,
+// because a table may be sorted, so its first rows are rarely representative.
 func (w *Worker) Strange() (string, error) {
 	if w.plan.Tabular || w.plan.Rows == 0 || w.plan.Done(0) {
 		return "", nil

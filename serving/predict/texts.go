@@ -32,7 +32,7 @@ func (p *Plan) scanFor(m serving.Engine, reader *texts.Reader) (serving.Engine, 
 	return m, err
 }
 
-// hasTexts scans the input as text and returns an error if its first rows are not text.
+// hasTexts tries to read the plan's input as text, and returns an error if the first rows cannot be read that way.
 func (p *Plan) hasTexts(reader *texts.Reader) error {
 	if err := p.scan(reader.Specs()); err != nil {
 		return err

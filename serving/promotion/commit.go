@@ -20,10 +20,11 @@ var ErrLost = errors.New("nothing was changed: promote again")
 // compare-and-swap, so concurrent promotions with the same record number use Burns's mutual exclusion algorithm
 // (Burns and Lynch, "Bounds on shared memory for mutual exclusion", 1993):
 //
-//	claim, then list the tags
-//	a rival is done, or claims with a lower digest   lose
-//	a rival claims with a higher digest              wait until it is done or has lost
-//	no rival                                         done
+// Each promotion writes its record as a claim, lists the tags to find rival promotions, and then decides:
+//
+//	a rival has committed, or its claim has a lower digest   lose
+//	a rival's claim has a higher digest                      wait until it commits or loses
+//	there is no rival                                        commit
 //
 // Each promotion writes before it reads, so of any two, at least one sees the other.
 func (l ledger) commit(ctx context.Context, r *Record, key *ecdsa.PrivateKey) (digest string, err error) {
@@ -87,8 +88,9 @@ func (l ledger) contend(ctx context.Context, own slot) error {
 	}
 }
 
-// point moves the alias's tag to the version that record r promotes. A later promotion may already have moved the
-// tag, so point then rereads the records and follows the newest.
+// point moves the alias's tag to the version that record r promotes. That could undo a later promotion that has
+// already moved the tag. point therefore rereads the records afterwards, and moves the tag again if there is a
+// newer one.
 func (l ledger) point(ctx context.Context, r *Record) error {
 	for {
 		if err := l.alias.At(r.To.Digest).Tag(ctx, r.Alias); err != nil {

@@ -24,16 +24,19 @@ type Standing struct {
 	Seen    Mark    // store this, even across restarts, and pass it to the next call
 }
 
-// A promotion writes its record and then moves the tag. A follower that reads between the two steps retries with
-// exponential backoff.
+// The first and last pauses of Current's exponential backoff. A promotion writes its record and then moves the tag,
+// so a reader that arrives between the two steps sees a mismatch and must retry.
 const (
 	firstPause = 50 * time.Millisecond
 	lastPause  = 400 * time.Millisecond
 )
 
-// Current returns the model version that an alias of the form HOST/NAME:ALIAS points to. If there are trusted keys,
-// the newest promotion record must be signed by one of them, must not be older than the record that seen marks, and
-// must match the tag. Otherwise the error wraps ErrRefused. Without keys, the tag itself is trusted.
+// Current returns the model version that an alias of the form HOST/NAME:ALIAS points to. seen identifies the newest
+// promotion record that the caller has seen so far.
+//
+// If there are trusted keys, the newest record must be signed by one of them, must not be older than the one
+// already seen, and must match the tag. Otherwise the error wraps ErrRefused. Without keys, the tag itself is
+// trusted.
 func Current(ctx context.Context, alias *registry.Repository, trusted signature.Keys, seen Mark) (Standing, error) {
 	if err := CheckAlias(alias.Reference()); err != nil {
 		return Standing{Seen: seen}, err
@@ -64,7 +67,8 @@ func Current(ctx context.Context, alias *registry.Repository, trusted signature.
 }
 
 // head lists the alias's promotion records and reads the newest, which is nil if there is none. It returns
-// ErrRefused if the history forks, or if the newest record is untrusted or conflicts with the one that seen marks.
+// ErrRefused if the history forks, or if the newest record is untrusted. It also does so if the history has been
+// rolled back or rewritten since the caller saw the record identified by seen.
 func (l ledger) head(ctx context.Context, seen Mark) (all []slot, head *Entry, err error) {
 	if all, err = l.list(ctx); err != nil {
 		return nil, nil, err
@@ -92,8 +96,8 @@ func (l ledger) head(ctx context.Context, seen Mark) (all []slot, head *Entry, e
 	return all, head, nil
 }
 
-// lookBack limits how many promotion records are read to explain why an alias's tag does not match its newest
-// record, because a server polls repeatedly.
+// lookBack limits how many recent promotion records are searched to explain why an alias's tag does not match its
+// newest record. A server repeats that search at every poll, so it must be cheap.
 const lookBack = 8
 
 // mismatch returns the error for an alias whose tag points to digest, which is not the target of the newest

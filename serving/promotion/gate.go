@@ -11,7 +11,8 @@ import (
 	"github.com/gorun-ml/gorun/serving/evaluate"
 )
 
-// ErrGate is wrapped by the error for a version that fails the promotion gate, or that followers would refuse.
+// ErrGate is wrapped by the error for a version that fails the promotion gate, or that the servers following the
+// alias would refuse as incompatible.
 var ErrGate = errors.New("does not pass")
 
 // DefaultTolerance is how much a classifier's secondary metrics may decline in a promotion if [Gate.Tolerance] is
@@ -28,10 +29,11 @@ type Gate struct {
 
 	MinAUC     *float64 `json:"min_auc,omitempty"`
 	MaxLogLoss *float64 `json:"max_log_loss,omitempty"`
-	// Metric is the metric that the margins apply to. If it is empty, accuracy or RMSE is used.
+	// Metric is the metric that Margin and GroupMargin apply to. If it is empty, accuracy or RMSE is used.
 	Metric evaluate.Metric `json:"metric,omitempty"`
-	// Tolerance is how much a classifier's other metrics may be worse than the current version's. For a log loss
-	// above 1, it is a fraction of that loss. A negative margin increases the tolerance.
+	// Tolerance is how much worse than the current version a classifier may score on metrics other than Metric. If
+	// the current log loss is above 1, the tolerance for it is a fraction of that loss. If Margin or GroupMargin is
+	// negative, the decline that it allows is added to the tolerance.
 	Tolerance *float64 `json:"tolerance,omitempty"`
 }
 
@@ -168,8 +170,8 @@ func (g Gate) judge(fresh evaluate.Scores, old *evaluate.Scores, groups []evalua
 	return m, nil
 }
 
-// fails describes the gate threshold that the test result f misses, or returns "" if f passes. main is true if the
-// gate's margins apply to f's metric.
+// fails returns a description of the threshold that the test result f misses, or "" if f passes. If main is set,
+// f's metric must improve by the gate's margin. Any other metric only has to stay within the gate's tolerance.
 func (g Gate) fails(c criterion, f Figure, main bool) string {
 	if c.bound != nil && c.better*(f.New-*c.bound) < -rounding {
 		return fmt.Sprintf("misses %s %v", c.flag, *c.bound)

@@ -53,9 +53,9 @@ func History(ctx context.Context, repository *registry.Repository, trusted signa
 	return chains, nil
 }
 
-// faults returns a message for each problem in an alias's promotion records: a fork, a broken link, or a newest
-// record that does not match points, the digest that the tag points to. If keys is set, an untrusted record is also
-// a problem.
+// faults returns a message for each problem in an alias's promotion records: a fork, a missing or altered
+// predecessor, or a newest record that does not match the tag. The argument points is the digest that the tag
+// refers to. If keys is set, an untrusted record is also a problem.
 func faults(records []*Entry, points string, keys bool) (found []string) {
 	done := slices.DeleteFunc(slices.Clone(records), func(e *Entry) bool { return e.State != Done })
 	numbers, stands := make(map[string]int), false

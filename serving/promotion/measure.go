@@ -20,7 +20,7 @@ import (
 )
 
 // pulled is a model version that was downloaded for testing, and loaded the same way as a server would load it. Its
-// queue is closed.
+// request queue is already closed, so it cannot run inference.
 type pulled struct {
 	named   *registry.Repository
 	dir     string

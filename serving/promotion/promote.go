@@ -106,9 +106,10 @@ func (q *Request) check() error {
 	return q.Gate.check()
 }
 
-// predecessor returns the promotion record that the next record will follow, or nil if there is none. After a fork,
-// it chooses the branch whose target is points, the digest that the tag points to. Signing may start at any record,
-// but then all later records must be signed.
+// predecessor returns the promotion record that the next record will follow, or nil if there is none. If the
+// history has forked, it chooses the branch that matches the alias's tag, whose digest is the argument points.
+// signs is whether the next record will be signed. Once an alias has a signed record, all later records must be
+// signed too.
 func (l ledger) predecessor(ctx context.Context, all []slot, points string, signs bool) (head *Entry, err error) {
 	for _, s := range newest(all) {
 		e, err := l.read(ctx, s)

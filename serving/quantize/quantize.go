@@ -113,7 +113,8 @@ type product struct {
 	conv   bool // a convolution rather than a matrix multiplication
 }
 
-// productOf reports whether n multiplies by a constant weight in a way that has an 8-bit equivalent.
+// productOf reports whether node n is a matrix multiplication or convolution by a constant weight that can be
+// quantized to 8 bits. If so, p describes it.
 func (e *editor) productOf(n *onnx.Node) (p product, ok bool) {
 	if len(n.In) < 2 {
 		return p, false

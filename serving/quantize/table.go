@@ -17,9 +17,9 @@ import (
 // isTabular reports whether a bundle's model was trained on a table.
 func isTabular(p *bundle.Preprocessing) bool { return p != nil && p.Table != nil }
 
-// tables measures the size, accuracy and latency of variants that were trained on tables. Each model reads the rows
-// with its own columns and categories. A classifier is correct if it predicts the row's target. Without a target,
-// the first variant's predictions count as correct.
+// tables measures the size, accuracy and latency of variants that were trained on tabular data. Each model parses
+// the test rows with its own columns and categories. A classifier's accuracy is measured against the rows' labels
+// or, if there are none, against the first variant's predictions.
 func (t *Trial) tables(variants []Variant, prepared []*bundle.Preprocessing) ([]Measured, error) {
 	all := make([]Measured, len(variants))
 	var first []string

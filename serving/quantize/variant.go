@@ -21,8 +21,8 @@ type Request struct {
 	Output    string  // bundle that the variant is added to
 }
 
-// Make quantizes the model, measures the variant and the original, and passes the results to tell. It writes the
-// variant unless accuracy drops by more than r.Drop.
+// Make quantizes the model, measures both the quantized variant and the original, and passes the measurements to
+// the callback tell. It writes the variant unless accuracy drops by more than r.Drop.
 func (r *Request) Make(tell func([]Measured) error) error {
 	prepared, err := bundle.Prepared(r.Bundle, r.Version)
 	if err != nil {

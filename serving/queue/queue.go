@@ -141,8 +141,8 @@ func (q *Queue) enter(r *request) (*batch, error) {
 	return b, nil
 }
 
-// leave releases the model replica that batch b belongs to. If requests are waiting, a new goroutine runs them on
-// that replica, so that the caller can respond to its own request.
+// leave releases the model replica that ran batch b. If requests are waiting, they run on that replica in a new
+// goroutine, so that the caller is free to respond to its own request.
 func (q *Queue) leave(b *batch) {
 	if q.fill(b) {
 		q.busy.Go(func() {

@@ -35,8 +35,8 @@ func checkDestination(dir string, replace bool) error {
 	return nil
 }
 
-// place moves a downloaded bundle from the directory fresh to dir, atomically if possible. The previous contents of
-// dir end up at one of the other two paths.
+// place moves a downloaded bundle from its temporary directory (fresh) to dir, atomically if possible. The previous
+// contents of dir end up in the temporary directory after an atomic swap, and otherwise at the backup path (aside).
 func place(fresh, dir, aside string) error {
 	if exchange(fresh, dir) {
 		return nil
@@ -44,8 +44,8 @@ func place(fresh, dir, aside string) error {
 	return move(fresh, dir, aside)
 }
 
-// move replaces dir with the directory fresh in two renames, keeping the old dir at the third path. If the second
-// rename fails, it restores dir.
+// move replaces dir with a downloaded directory (fresh) in two renames. The first moves the old dir to a backup
+// path (aside). If the second rename fails, move restores dir.
 func move(fresh, dir, aside string) error {
 	err := os.Rename(dir, aside)
 	if err != nil && !errors.Is(err, fs.ErrNotExist) {

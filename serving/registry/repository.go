@@ -35,7 +35,7 @@ type Repository struct {
 // Plain selects when to connect to a registry with plain HTTP instead of HTTPS.
 type Plain int
 
-// The choices for Plain.
+// The policies for when to use plain HTTP instead of HTTPS.
 const (
 	PlainLoopback Plain = iota // only for registries on this machine
 	PlainAlways

@@ -66,8 +66,9 @@ func (v *Version) Inputs() []serving.Spec {
 	return inputs
 }
 
-// Listed returns the input specs to show to clients in the model's metadata: the table columns if the version has
-// named columns and a converter (Texts), and otherwise the model's input tensors.
+// Listed returns the input specs to show to clients in the model's metadata. If the version has named table columns
+// and an input converter (v.Texts), they are the inputs that the converter accepts. Otherwise they are the model's
+// input tensors.
 func (v *Version) Listed() []serving.Spec {
 	if v.Texts != nil && len(v.About().Columns) > 0 {
 		return v.Texts.Specs()

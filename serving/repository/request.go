@@ -17,7 +17,8 @@ type Request struct {
 	// ReadFor, if set, is the version from Lookup for which In was parsed. If that version has since been unloaded,
 	// the request fails with ErrUnknown.
 	ReadFor *Version
-	// Reread parses the request for another version. It is nil if In suits every version with the same inputs.
+	// Reread parses the request again for a different version of the model, such as a canary candidate. It is nil
+	// if the tensors in the field In are valid for every version with the same input specs.
 	Reread func(*Version) ([]serving.Tensor, error)
 	// Unseen returns the request's table cells whose categories the given version did not see in training, for
 	// Answer.Unseen. It may be nil.

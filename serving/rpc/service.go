@@ -24,8 +24,8 @@ type Service struct {
 	Version string // gorun's version
 	// Run runs inference on the named model, and returns the version that answered and its outputs.
 	Run func(ctx context.Context, model, version string, in []serving.Tensor) (*repository.Version, []serving.Tensor, error)
-	// Exact returns the unrounded outputs of the Run call for the request that ctx belongs to. It may be nil, or
-	// return nil.
+	// Exact returns the outputs of Run for the request in ctx, as they were before the server rounded them to its
+	// configured number of decimal places. It may be nil, or return nil, in which case Run's outputs are used.
 	Exact func(ctx context.Context) []serving.Tensor
 	// Warnings returns warnings about the outputs of Run for a request. It may be nil.
 	Warnings func(ctx context.Context) []string

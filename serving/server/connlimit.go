@@ -47,7 +47,8 @@ type clientConn struct {
 	accepted time.Time
 	state    atomic.Int32 // an http.ConnState
 	last     atomic.Int64 // connLimiter.clock at the last read or response
-	// requests counts the requests that are fully read but not yet answered. It is set to evicted on eviction.
+	// requests counts the requests that are fully read but not yet answered. When the limiter closes the connection
+	// to make room, it stores the negative constant evicted here.
 	requests atomic.Int64
 }
 
@@ -161,8 +162,9 @@ func (g *clientConn) markBusy() (done func(), err error) {
 	return done, nil
 }
 
-// Listen listens on a TCP address. Use it instead of net.Listen, which enables Multipath TCP. A socket filter
-// cannot be attached to such a listener, and without the filter Serve occasionally drops a client during shutdown.
+// Listen listens on a TCP address, with Multipath TCP disabled. Use it instead of net.Listen, which enables that.
+// During shutdown, Serve blocks new connections with a socket filter, which a Multipath TCP listener does not
+// support. Without the filter, a client is occasionally dropped.
 func Listen(ctx context.Context, address string) (net.Listener, error) {
 	var plain net.ListenConfig
 	plain.SetMultipathTCP(false)

@@ -21,8 +21,9 @@ import (
 	"github.com/gorun-ml/gorun/serving/tabular"
 )
 
-// An explanation costs hundreds of predictions, so only one request is explained at a time, on one thread. Its
-// batches share the queue with ordinary predictions, but are hidden from the repository's watchers.
+// Limits on :explain requests. An explanation costs hundreds of predictions, so only one request is explained at a
+// time, on one thread. Those predictions share the model's queue with ordinary ones, but are not reported to a
+// repository.Watcher such as the drift monitor.
 const (
 	explainRows    = 64
 	explainBytes   = 16 << 20 // total size of the model's input

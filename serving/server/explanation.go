@@ -21,12 +21,13 @@ type explanation struct {
 	HeatMap      []byte         `json:"heat_map,omitempty"`
 }
 
-// maxNamed is the number of attributions per row, strongest first, to which an :explain response with feature names
-// is limited by default.
+// maxNamed is the default limit on attributions per row in an :explain response that includes feature names. The
+// strongest attributions are kept.
 const maxNamed = 4096
 
-// formatExplanation converts x to its JSON form, with either all attributions in input order or only the strongest.
-// Names are omitted only when all attributions of a plain array are listed.
+// formatExplanation converts x to its JSON form. It lists either all attributions in input order, or only the
+// strongest. Each attribution comes with its feature's name, unless all of them are listed and named is false, as
+// for a plain array.
 func (s *Server) formatExplanation(x *explain.Explanation, q explainRequest, named bool) (r explanation, err error) {
 	number := func(v float64) float32 {
 		if !(math.Abs(v) <= math.MaxFloat32) {

@@ -37,8 +37,8 @@ func listed(body []byte) ([]json.RawMessage, error) {
 	return nil, errors.New(`want {"instances": [row, ...]} with at least one row`)
 }
 
-// splitFrame repeats a pandas data frame's column names in every row. The result may grow to frameBytes, or to
-// frameGrowth times the frame's original size if that is more.
+// Limits on the output of splitFrame, which repeats a pandas data frame's column names in every row. The output may
+// have frameBytes bytes, or frameGrowth times the size of the input if that is more.
 const frameBytes, frameGrowth = 64 << 20, 16
 
 // splitFrame converts a data frame in pandas' "split" orientation to one object per row. The rows stay arrays if

@@ -71,7 +71,8 @@ func newMetrics(models *repository.Repository) *metrics {
 	return m
 }
 
-// The counters of these statuses are initialized to zero, so that alerts see the first failure as an increase.
+// The HTTP statuses and gRPC codes whose counters are exported as zero from the start, so that alerts see the first
+// failure as an increase.
 var (
 	statuses = []int{
 		http.StatusOK, http.StatusBadRequest, http.StatusUnauthorized, http.StatusNotFound, http.StatusMethodNotAllowed,

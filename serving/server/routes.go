@@ -89,8 +89,8 @@ func (s *Server) ready(w http.ResponseWriter, _ *http.Request) {
 	healthy(w, nil)
 }
 
-// healthy responds to both liveness and readiness checks. The protocol's text specifies the field "live" for both,
-// but KServe's client reads "ready".
+// healthy responds to both liveness and readiness checks, with the JSON fields "live" and "ready". The protocol
+// specification requires "live" for both checks, but KServe's client reads "ready".
 func healthy(w http.ResponseWriter, _ *http.Request) {
 	answer(w, map[string]bool{"live": true, "ready": true})
 }

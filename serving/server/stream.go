@@ -11,8 +11,8 @@ import (
 	"github.com/gorun-ml/gorun/internal/openai"
 )
 
-// A stream is a long-running response that may be sent as server-sent events. The header is sent with the first
-// event, so an earlier error still gets its own HTTP status.
+// A stream is a long-running response that may be sent as server-sent events. The HTTP header is delayed until the
+// first event, so that an error before that event can still set the HTTP status.
 type stream struct {
 	w            http.ResponseWriter
 	control      *http.ResponseController

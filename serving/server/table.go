@@ -13,7 +13,8 @@ import (
 	"github.com/gorun-ml/gorun/serving/tabular"
 )
 
-// A table is a request to a tabular model, as parsed by one version.
+// A table holds the parsed rows of a request to a tabular model. The parsing is specific to one version of the
+// model.
 type table struct {
 	version *repository.Version
 	reader  *tabular.Reader
@@ -68,9 +69,9 @@ func fromTensors(in []serving.Tensor) func(*table) error {
 	}
 }
 
-// askTable runs a request to a tabular model on the version q.ReadFor, or on a canary candidate in its place. size
-// is the request's size in bytes, and read parses it. askTable returns the outputs, and the request as parsed by
-// the version that answered.
+// askTable runs a request to a tabular model. Either the version q.ReadFor answers it, or the candidate version of
+// a canary rollout does. The callback read parses the request, and size is its length in bytes. askTable returns
+// the request as parsed for the version that answered, and that version's outputs.
 func (s *Server) askTable(ctx context.Context, q repository.Request, size int, read func(*table) error) (table, []serving.Tensor, error) {
 	t, err := readTable(q.ReadFor, read)
 	if err != nil {

@@ -19,7 +19,8 @@ type Writer struct {
 	Places int // context length: the maximum tokens of prompt and completion together
 	// Generate is typically the Generate method of a [generate.Model].
 	Generate func(ctx context.Context, r generate.Request, piece func(text string) error) (generate.Result, error)
-	// Defaults is typically the Defaults method of a [generate.Model]. If it is nil, the protocol's defaults apply.
+	// Defaults applies the model's default generation settings, such as the temperature, to a request. It is
+	// typically the Defaults method of a [generate.Model]. If it is nil, the protocol's defaults apply.
 	Defaults func(generate.Request) generate.Request
 	// Chat returns the prompt tokens for a conversation. It is nil if the model has no chat template.
 	Chat func(ctx context.Context, messages []chat.Message) ([]int, error)

@@ -53,8 +53,8 @@ func VerifyEach(dir string, trusted Keys) (contents map[string]string, damaged m
 	return contents, damaged, check(dir, trusted, contents, damaged)
 }
 
-// check returns an error unless trusted is empty or one of its keys has signed contents, the digests of the
-// bundle's files. Files of damaged versions are left out of the comparison.
+// check returns an error unless a trusted key has signed the bundle's current files, whose digests are in contents.
+// It ignores the files of the model versions listed in damaged. If there are no trusted keys, it checks nothing.
 func check(dir string, trusted Keys, contents map[string]string, damaged map[int]error) error {
 	if len(trusted) == 0 {
 		return nil

@@ -95,9 +95,12 @@ func (b *Rows) observe(column int, field string) {
 	b.evidence[column].See(text.Parse(field), 0, b.rows)
 }
 
-// Settle determines the decimal marks and date orders of a file that was read into a Rows from [Reader.Survey],
-// starting from those of the training data. It returns the Spellings to use for reading the file, and notes on its
-// assumptions. It returns an error for a cell that is still ambiguous or that contradicts its column.
+// Settle determines how a file writes numbers and dates: each column's decimal mark and its order of day and month.
+// b must come from [Reader.Survey] and must have read the file. The formats of the training data are the starting
+// point.
+//
+// Settle returns the value for Rows.Spellings with which to read the file, and notes on its assumptions. It returns
+// an error for a cell that is still ambiguous or that contradicts its column's format.
 func (b *Rows) Settle(given text.Conventions) (spellings map[int]text.Spelling, notes []string, err error) {
 	formats := make([]text.Format, len(b.evidence))
 	for c := range formats {

@@ -49,7 +49,8 @@ func (b *Rows) Libsvm(line string) error {
 	return nil
 }
 
-// prefix returns the name prefix of numbered columns.
+// prefix returns the prefix of the column names if they consist of a prefix and consecutive numbers, and ""
+// otherwise.
 func (r *Reader) prefix() string {
 	if n := r.about.Table.Numbered; n != nil {
 		return n.Prefix

@@ -86,8 +86,9 @@ func constant[T float32 | int64](m *onnx.Model, n *onnx.Node, k int, of onnx.Typ
 	return numbers
 }
 
-// fold merges a preprocessing node of the graph, such as a Scaler or Imputer, into the Product's per-column terms.
-// It reports false unless the node treats each column independently.
+// fold merges n, a preprocessing node of the ONNX graph such as a Scaler or Imputer, into the scale, offset and
+// missing-value replacement that p keeps for each column. It reports false unless the node treats each column
+// independently.
 func (p *Product) fold(m *onnx.Model, n *onnx.Node) bool {
 	each := func(numbers any, do func(t *term, v float64)) bool {
 		list, _ := numbers.([]float32)

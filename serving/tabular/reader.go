@@ -62,7 +62,8 @@ func (r *Reader) index() {
 	}
 }
 
-// enter maps key to at, or to -1 if the key is already present.
+// enter records a column's index (at) under key. If the key is already present, it records -1 instead, because the
+// key is ambiguous.
 func enter(places map[string]int, key string, at int) {
 	if _, taken := places[key]; taken {
 		at = -1
@@ -100,7 +101,8 @@ func (r *Reader) Kind(column int) string { return string(r.formats[column].Kind)
 // Unit returns a column's unit, such as $ or s, or "" if the training data had none.
 func (r *Reader) Unit(column int) string { return r.formats[column].Unit }
 
-// Sparse reports whether a column omitted from a row is 0.
+// Sparse reports whether the model takes sparse rows, in which an omitted column means 0 rather than a missing
+// value.
 func (r *Reader) Sparse() bool { return r.about.Table.Sparse }
 
 // Labels returns a classifier's class names.

@@ -14,7 +14,8 @@ import (
 	"github.com/gorun-ml/gorun/serving"
 )
 
-// The dense form of a request is limited to requestBytes or four times the request's size, whichever is larger.
+// requestBytes limits the size of a request's rows once they are expanded to a dense input tensor. The limit is
+// four times the size of the request if that is larger.
 const requestBytes = 64 << 20
 
 // request returns an empty Rows for parsing an inference request. Unlike other Rows, it records the text of each
@@ -37,8 +38,8 @@ func (b *Rows) remember(column int, field string) {
 	}
 }
 
-// checkSize returns an error if the given number of rows, expanded to a dense input tensor, would be too large for
-// a request of the given size in bytes.
+// checkSize returns an error if a request's rows would exceed the size limit (see requestBytes) once they are
+// expanded to a dense input tensor. bytes is the size of the request.
 func (r *Reader) checkSize(rows, bytes int) error {
 	if most := max(requestBytes, 4*int64(bytes)) / r.Bytes(1); int64(rows) > max(most, 1) {
 		return fmt.Errorf("the model has %d columns, so a request can have at most %d rows: send fewer", r.Width(), max(most, 1))

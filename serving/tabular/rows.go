@@ -20,7 +20,8 @@ type Rows struct {
 	Fill []float32
 	// Commas indicates that the input uses decimal commas, so 1,234 is read as 1.234.
 	Commas bool
-	// Spellings overrides the training formats of some columns, as determined by Settle for a file.
+	// Spellings holds, by column, the number and date formats of a file that differ from those of the training
+	// data. [Rows.Settle] determines them.
 	Spellings map[int]text.Spelling
 
 	reader      *Reader
@@ -96,8 +97,9 @@ func (b *Rows) Text(column int, field string) error {
 	return b.set(column, v)
 }
 
-// Number sets a cell of the last row to v, which may be the name of a category. NaN is a missing value. A
-// percentage column rejects any number other than 0; pass the number with its unit to Literal instead.
+// Number sets a cell of the last row to v. NaN is a missing value. In a categorical column, v is formatted as text
+// and looked up as a category. A percentage column rejects any number other than 0, because its scale is ambiguous;
+// pass the number with its unit to Literal instead.
 func (b *Rows) Number(column int, v float32) error {
 	if b.reader.percentages {
 		if err := b.reader.formats[column].Stored(v); err != nil {

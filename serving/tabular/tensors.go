@@ -14,9 +14,9 @@ import (
 	"github.com/gorun-ml/gorun/serving/v2"
 )
 
-// Specs returns the inputs that a server advertises for the model. If the model has no categories or percentages,
-// that is its own input tensor. Otherwise there is one input per column, because a client cannot know the category
-// indexes or the scale.
+// Specs returns the inputs that a server advertises for the model. If the model has no categorical or percentage
+// columns, that is the model's own input tensor. Otherwise there is one input per column, because a client cannot
+// know how the model numbers the categories or scales the percentages.
 func (r *Reader) Specs() (specs []serving.Spec) {
 	if len(r.categories) == 0 && !r.percentages {
 		return []serving.Spec{r.input}
@@ -45,7 +45,8 @@ func (r *Reader) Indexed() string {
 	return r.Name(slices.Min(slices.Collect(maps.Keys(r.categories))))
 }
 
-// Read converts an Open Inference Protocol request to the model's input. An Encoded request is returned unchanged.
+// Read converts an Open Inference Protocol request to the model's input. A request that already holds that input
+// (see [Reader.Encoded]) is returned unchanged.
 func (r *Reader) Read(in []serving.Tensor) ([]serving.Tensor, error) {
 	if r.Encoded(in) {
 		return in, r.checkIndices(in)
@@ -57,8 +58,8 @@ func (r *Reader) Read(in []serving.Tensor) ([]serving.Tensor, error) {
 	return b.Input(0, b.Len(), nil), nil
 }
 
-// checkIndices returns an error if an encoded input has an invalid category index, which the model would silently
-// treat as missing.
+// checkIndices returns an error if a request that holds the model's own input tensor (see Reader.Encoded) has an
+// invalid category index. The model would silently treat it as a missing value.
 func (r *Reader) checkIndices(in []serving.Tensor) error {
 	if len(r.categories) == 0 || len(in) == 0 || r.input.Check(&in[0]) != nil {
 		return nil // the caller checks types and shapes

@@ -15,10 +15,12 @@ type unknownKey struct {
 	without    []int // the columns that none of these rows has
 }
 
-// Limits on the number of keys tracked and on the length of names compared.
+// Limits on the search for misspelled column names: the number of unknown JSON keys that are tracked, and the
+// number of bytes of each name that are compared.
 const maxUnknownKeys, comparedBytes = 100, 100
 
-// noteUnknownKeys tracks the keys of the last row that Match found no column for.
+// noteUnknownKeys records the JSON keys of the last row that match no model column, as possible misspellings.
+// columns is the result of Match for keys.
 func (b *Rows) noteUnknownKeys(keys []string, columns []int) {
 	if b.reader.Sparse() || !slices.Contains(columns, -1) {
 		return
@@ -49,8 +51,9 @@ func (b *Rows) noteUnknownKeys(keys []string, columns []int) {
 	}
 }
 
-// misspelled returns the JSON keys that may be misspelled column names, because they match no column and never
-// appear together with some column. Each is paired with the most similar such column.
+// misspelled returns the JSON keys that may be misspelled column names. Such a key matches no column, and at least
+// one column is absent from every row that has the key. Each key is paired with the most similar of those absent
+// columns.
 func (b *Rows) misspelled() (list []*Unseen) {
 	short := func(name string) string { return name[:min(len(name), comparedBytes)] }
 	for _, s := range b.unknownKeys {

@@ -22,8 +22,8 @@ func hashes(h bundle.Hashing) bool {
 // maxWords is the maximum length of an n-gram.
 const maxWords = 100
 
-// Hash applies feature hashing to text. It stores the distinct hash buckets of the text's n-grams, in order, in the
-// given slice until that is full.
+// Hash applies feature hashing to text. It hashes each n-gram to a bucket number, and stores the distinct numbers
+// in the destination slice in order of first occurrence. It stops when the slice is full.
 func Hash(text string, h bundle.Hashing, to []int) {
 	longest := slices.Max(h.NGrams)
 	last := make([]string, longest) // the most recent words, newest last

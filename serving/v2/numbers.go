@@ -16,9 +16,9 @@ import (
 // maxDepth is the maximum nesting depth of the JSON arrays that hold a tensor's data.
 const maxDepth = 16
 
-// Numbers parses a flat or nested JSON array into tensor data of type t, in row-major order. It returns an error if
-// the number of elements exceeds the argument most, or if data is anything other than a single array of such
-// elements.
+// Numbers parses a flat or nested JSON array into tensor data of type t, in row-major order. The last argument is
+// the maximum number of elements. Numbers returns an error if there are more, or if data is anything other than a
+// single array of values of type t.
 func Numbers(data []byte, t serving.Type, most int) ([]byte, error) {
 	size := t.Bytes()
 	out := make([]byte, 0, size*min(most, len(data)/2+1)) // a number and its separator take at least two bytes

@@ -80,7 +80,8 @@ func ParseRequest(body []byte, header int) (*Request, error) {
 	return j.request(body[header:])
 }
 
-// maxDecoded limits how many inputs or outputs may be decoded before maxInputs is checked.
+// maxDecoded is a loose limit on a request's inputs or outputs that is checked before the JSON is decoded, to bound
+// the memory that decoding uses. The exact limit, maxInputs, is checked afterwards.
 const maxDecoded = 1 << 12
 
 // tooManyElements reports whether the lists in the top-level object exceed maxDecoded elements. It runs before

@@ -10,9 +10,10 @@
 //	  manifest.json                             the run that wrote the files, and the SHA-256 of each
 //	  manifest-77b0c1d2e3f4.json                the manifest of another run's files, if there are any
 //
-// A file's name includes its run, its generation and a prefix of its checksum, so a file that a manifest lists is
-// never overwritten with different contents. A checkpoint exists only once it has a manifest. If writers are killed
-// at any point, the newest valid checkpoint is either the previous one or the new one.
+// A file's name includes the ID of the job that wrote it, that job's generation and a prefix of the file's
+// checksum. (A job starts a new generation whenever its set of ranks changes.) A file that a manifest lists is
+// therefore never overwritten with different contents. A checkpoint exists only once it has a manifest. If writers
+// are killed at any point, the newest valid checkpoint is either the previous one or the new one.
 //
 // If a model is sharded, each rank writes the shards that it holds. Readers still see whole tensors.
 package checkpoint
@@ -58,7 +59,7 @@ var (
 	ErrDamaged = errors.New("corrupt or incomplete")
 	// ErrNewer means that a checkpoint has a newer format than this program supports.
 	ErrNewer = errors.New("written by a newer gorun")
-	// ErrFenced means that the writer belongs to an outdated generation, and the job has continued without it.
+	// ErrFenced means that the job has continued with a new set of ranks (a new generation), without this writer.
 	ErrFenced = errors.New("the job has continued without this generation")
 	// ErrMismatch means that a checkpoint's tensors don't match the current model.
 	ErrMismatch = errors.New("from another model")

@@ -30,15 +30,16 @@ const (
 	claimTimeout = 2 * time.Second // timeout for storing or removing a claim in a bucket
 )
 
-// protects reports whether claim c forbids the job whose Meta.Run is run to remove the checkpoint with manifest m.
-// Another job's claim protects the claimed checkpoint if it belongs to run, and otherwise all checkpoints from the
-// same writer.
+// protects reports whether claim c forbids a job to remove the checkpoint with manifest m. run is that job's
+// Meta.Run. Only another job's claim can do so, and only for checkpoints written by c.writer. If the removing job
+// is that writer, just the claimed step is protected. Otherwise all of the writer's checkpoints are.
 func (c claim) protects(m manifest, run string) bool {
 	return c.holder != run && c.writer == m.Run && (m.Run != run || c.step == m.Step)
 }
 
-// objectName returns the name of the empty object that records the claim in an object store. For a job's claim on
-// its own checkpoints, the name has step 0, so that one object covers all of them.
+// objectName returns the name of the empty object that records the claim in an object store. If a job claims a
+// checkpoint that it wrote itself, the name has 0 in place of the step, so that one object serves for all of the
+// job's checkpoints.
 func (c claim) objectName() string {
 	if c.holder == c.writer {
 		c.step = 0
@@ -56,8 +57,9 @@ func parseClaim(name string) (c claim, ok bool) {
 	return claim{holder: parts[0], writer: parts[1], step: step}, err == nil
 }
 
-// claims returns the in-use markers that other running jobs hold on this archive's checkpoints: locks on manifests,
-// and unexpired claim objects. loose lists the objects outside step directories.
+// claims returns the markers with which other running jobs protect this archive's checkpoints from removal (see
+// claim). In a directory, they are locks on manifests. In an object store, they are the unexpired marker objects in
+// loose, which lists the objects outside step directories.
 func (a *Archive) claims(all []published, loose []object, now time.Time) (claims []claim) {
 	for _, p := range all {
 		if p.known() && a.store.locked(objectName(p.step, p.file)) {
@@ -101,8 +103,8 @@ type bucketClaim struct {
 	stored time.Time
 }
 
-// claim marks a checkpoint as in use by storing an empty object in the bucket, and removes this archive's previous
-// marker. It ignores errors, because a claim only matters if a second job continues the same run.
+// claim marks a checkpoint as in use by storing an empty marker object in the bucket, and removes this archive's
+// previous marker. It ignores errors, because the marker matters only if a second job continues the same run.
 func (b bucket) claim(ctx context.Context, c claim) {
 	b.claimed.mu.Lock()
 	defer b.claimed.mu.Unlock()

@@ -101,8 +101,8 @@ func (l *coverage) end() ([]Tensor, error) {
 	return l.tensors, nil
 }
 
-// complete returns an error unless spans cover each element of a tensor exactly once. The spans of one shard are
-// consecutive in the files.
+// complete returns an error unless spans cover each element of a tensor exactly once. The spans must be in the
+// order of the checkpoint's files, in which each span of a shard begins where the previous one ended.
 func complete(spans []span) error {
 	slices.SortStableFunc(spans, func(a, b span) int { return cmp.Compare(a.cut.From, b.cut.From) })
 	var cuts []cut.Cut

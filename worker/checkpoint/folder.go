@@ -77,8 +77,8 @@ func (f *folder) place(ctx context.Context, name string, b blob, may func(contex
 	return f.disk.syncDir(dir)
 }
 
-// publish implements storage.publish for a directory. A rename can't be made conditional on the object's old
-// version, so the version is ignored and the precondition may is checked just before the rename.
+// publish implements storage.publish for a directory. It ignores the expected version, because a rename can't be
+// made conditional on one. It calls the precondition check (may) just before the rename.
 func (f *folder) publish(ctx context.Context, name, _ string, b blob, may func(context.Context) error) error {
 	return f.place(ctx, name, b, may)
 }

@@ -14,13 +14,15 @@ import (
 //	run 4bd1   100 ── 110 ── 120 ── 130     job 4bd1, then job 90d2
 //	             └─── 105 ── 110            job 07be, now run 07be
 
-// forkSuffix is appended to a run's name to name its fork, when the forking job's own ID can't be used because the
-// run is already named after that job.
+// forkSuffix helps to name a fork, the new run that a job starts when another job has continued the same run
+// concurrently. A fork is normally named after the forking job's ID. If the original run already has that name, the
+// fork gets the run's name plus forkSuffix.
 const forkSuffix = "x"
 
-// Resume declares that this archive's job continues from f, which Latest or Stream returned. Other jobs will not
-// remove that checkpoint until this job publishes its own or calls Close. run is the job's Meta.Run. Resume reports
-// whether another running job is known to continue the same history.
+// Resume declares that this archive's job continues from the checkpoint f, which Latest or Stream returned. run is
+// the job's Meta.Run. Other jobs will not remove that checkpoint until this job publishes its own or calls Close.
+// Resume reports whether another running job is known to depend on that checkpoint too, and so continues the same
+// history.
 func (a *Archive) Resume(ctx context.Context, f Found, run string) (contested bool) {
 	a.mu.Lock()
 	a.resumed = f.lastOrder
@@ -31,18 +33,19 @@ func (a *Archive) Resume(ctx context.Context, f Found, run string) (contested bo
 	return contested
 }
 
-// Lineage returns the ID of the run that the checkpoint last published through this archive belongs to, or "" if
-// there is none. It differs from that checkpoint's Meta.Lineage if the job has forked, because another job
-// continued the same run concurrently.
+// Lineage returns the run ID under which this archive last published a checkpoint, or "" if it has published none.
+// If another job continued the same run concurrently, this job has split off into a new run, and the result differs
+// from the Meta.Lineage that was passed to Publish.
 func (a *Archive) Lineage() string {
 	a.mu.Lock()
 	defer a.mu.Unlock()
 	return a.lineage
 }
 
-// lineageFor returns the ID of the run that a job's next checkpoint belongs to. That is a new, forked run if
-// another job has published to the same run in the meantime. resumed is the latest order timestamp (see
-// manifest.order) in the archive when the job resumed, or the zero time if that is not known.
+// lineageFor returns the ID of the run that a job's next checkpoint belongs to. If another job has published to the
+// same run in the meantime, the histories have diverged, and the result names a new run. resumed is the timestamp
+// (see manifest.order) of the archive's newest checkpoint when the job resumed, or the zero time if that is not
+// known.
 func lineageFor(m Meta, all []published, resumed time.Time) string {
 	lineage, since := cmp.Or(m.Lineage, m.Run), resumed
 	var newest manifest // of this job
@@ -67,8 +70,8 @@ func lineageFor(m Meta, all []published, resumed time.Time) string {
 	return lineage
 }
 
-// precedes reports whether another job's checkpoint of the same run is part of the history of the job with the
-// given Meta.Run, as opposed to having been published concurrently.
+// precedes reports whether m, which another job published in the same run, is part of this job's history rather
+// than concurrent with it. run is this job's Meta.Run, and resumed is as for lineageFor.
 func (m manifest) precedes(run string, resumed time.Time) bool {
 	if strings.HasPrefix(m.lineage(), run) {
 		return false // the job began that run

@@ -28,8 +28,8 @@ func (c candidate) equal(o candidate) bool {
 	return c.step == o.step && c.file == o.file && slices.Equal(c.objects, o.objects)
 }
 
-// candidates lists the archive. It returns one candidate per manifest, and one for each step that has objects but
-// no manifest, highest step first. It also returns the objects that belong to no step.
+// candidates lists the archive and returns its possible checkpoints, highest step first. There is one for each
+// manifest, and one for each step that has files but no manifest. loose holds the objects outside step directories.
 func (a *Archive) candidates(ctx context.Context) (found []candidate, loose []object, err error) {
 	objects, err := a.store.list(ctx)
 	if err != nil {

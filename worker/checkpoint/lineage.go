@@ -15,16 +15,18 @@ import (
 // of a run record the first job's ID as their lineage. A checkpoint without a recorded lineage belongs to the run
 // of the job that wrote it.
 
-// lineageKey is the key in a manifest's Extra that holds the ID of the checkpoint's run, which is the ID of the
-// run's first job. Older readers ignore it and choose the highest step.
+// lineageKey is the key in a manifest's Extra for the ID of the checkpoint's run. A run is a sequence of jobs, each
+// resuming from the one before, and has the ID of its first job. Older versions of gorun ignore this key and resume
+// from the highest step.
 const lineageKey = "lineage"
 
 func (m manifest) lineage() string { return cmp.Or(m.Extra[lineageKey], m.Run, m.Job) }
 
 const writtenByPrefix = "by:"
 
-// WrittenBy returns a run argument for Latest and Stream that selects only the checkpoints whose Meta.Run is run.
-// Passing run itself also selects the checkpoints of other jobs that have resumed from it.
+// WrittenBy returns a value for the run argument of Latest and Stream that selects only the checkpoints written by
+// one job, the one whose Meta.Run is run. The plain ID would also select the checkpoints of later jobs that resumed
+// from it.
 func WrittenBy(run string) string { return writtenByPrefix + run }
 
 // of reports whether a checkpoint belongs to run. The empty string matches any run.
@@ -56,8 +58,8 @@ type published struct {
 	err      error
 }
 
-// published reads the manifests of the possible checkpoints in found. It keeps the candidates without a manifest,
-// and drops a stale second manifest of the same run and step.
+// published reads the manifests of the possible checkpoints in found. A candidate without a manifest stays in the
+// result. If a crash has left two manifests for the same run and step, the stale one is dropped.
 func (a *Archive) published(ctx context.Context, found []candidate) []published {
 	all := make([]published, 0, len(found))
 	for _, c := range found {
@@ -78,7 +80,8 @@ func (a *Archive) published(ctx context.Context, found []candidate) []published 
 	return all
 }
 
-// known reports whether the checkpoint's run is known, which is possible even for a newer format.
+// known reports whether the checkpoint has a manifest that identifies its run. That can be true even if the
+// manifest's format is too new to read in full.
 func (p published) known() bool { return p.file != "" && p.manifest.lineage() != "" }
 
 // latestRun returns the ID of the run that published a checkpoint most recently, or "" if none is known.
@@ -113,9 +116,9 @@ func inRun(all []published, run string) []published {
 	})
 }
 
-// unreadable returns an error for each checkpoint that is not in selected and whose manifest can't be read, because
-// any of them may be the one that the user wants. If the user has named the run, checkpoints known to belong to
-// another run are not reported.
+// unreadable returns an error for each checkpoint outside selected whose manifest can't be read, because any of
+// them may be the one that the user wants. If the user chose the run explicitly (named is true), checkpoints known
+// to belong to another run are not reported.
 func unreadable(all, selected []published, run string, named bool) (skipped []error) {
 	if strings.HasPrefix(run, writtenByPrefix) {
 		return nil
@@ -147,8 +150,8 @@ func (c candidate) writers() (runs []string) {
 // ErrNoRun means that the named run has no checkpoint, or that the name matches several runs.
 var ErrNoRun = errors.New("no such run")
 
-// Find resolves a name to a run. The name is a run ID, or the name of a job that has written checkpoints of the
-// run.
+// Find returns the ID of the run that name refers to. name is either a run ID, or the name (Meta.Job) of a job that
+// has written checkpoints of the run.
 func (a *Archive) Find(ctx context.Context, name string) (run string, err error) {
 	found, _, err := a.candidates(ctx)
 	if err != nil {
@@ -194,8 +197,8 @@ func (a *Archive) Shared(ctx context.Context, run string) bool {
 	return false
 }
 
-// setAside copies the existing manifest.json of next's step to a name that includes its run, if it belongs to a
-// different run than next. Publishing next then doesn't destroy the other run's checkpoint.
+// setAside preserves another run's checkpoint of the same step before the manifest next is published. If the step's
+// manifest.json belongs to a different run, setAside copies it to a file named after that run.
 func (a *Archive) setAside(ctx context.Context, next manifest) error {
 	raw, err := a.rawManifest(ctx, next.Step, manifestName)
 	if err != nil {

@@ -19,7 +19,8 @@ const (
 	maxManifest      = 8 << 20 // some 40,000 files
 )
 
-// manifest is the contents of manifest.json. Format 1 has no Run or Ranks, and a single file.
+// manifest is the contents of manifest.json. In format version 1, Run and Ranks are absent and Files has a single
+// entry.
 type manifest struct {
 	Format     int               `json:"format"`
 	Job        string            `json:"job"`

@@ -36,15 +36,17 @@ func Split(address string) (archive string, step int, ok bool) {
 	return archive, step, true
 }
 
-// A Try identifies one attempt to write a checkpoint, by its run, generation and step.
+// A Try identifies one attempt to write a checkpoint: the job's ID (Meta.Run), its generation, which advances
+// whenever the job's set of ranks changes, and the training step.
 type Try struct {
 	Run        string
 	Generation uint64
 	Step       int
 }
 
-// partName is the parsed name of a checkpoint file: its number, the file count, the run and generation, and a
-// checksum prefix. Rewriting a file of the same name therefore always writes the same contents.
+// partName is the parsed name of a checkpoint file: its number, the file count, the writing job's ID and generation
+// (see Try), and a checksum prefix. Because the name includes the checksum, rewriting a file of the same name
+// always writes the same contents.
 type partName struct {
 	number, of int
 	run        string

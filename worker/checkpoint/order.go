@@ -19,8 +19,8 @@ func (m manifest) order() time.Time {
 	return m.Created
 }
 
-// lastOrder returns the order timestamp (see manifest.order) of the checkpoint that was published last, or the zero
-// time if there is none.
+// lastOrder returns the timestamp by which the most recently published checkpoint is sorted (see manifest.order),
+// or the zero time if there is none.
 func lastOrder(all []published) (last time.Time) {
 	for _, p := range all {
 		if p.known() && p.manifest.order().After(last) {
@@ -30,8 +30,8 @@ func lastOrder(all []published) (last time.Time) {
 	return last
 }
 
-// placeAfter makes the new manifest m sort after all existing checkpoints, by recording a later logical timestamp
-// if its creation time is not late enough.
+// placeAfter makes the new manifest m sort after all existing checkpoints. If m's creation time would not do so,
+// for example because of clock skew, it records a later timestamp in m to sort by (see manifest.order).
 func (m *manifest) placeAfter(all []published) {
 	if last := lastOrder(all); !m.Created.After(last) {
 		m.note(orderKey, last.Add(time.Millisecond).Format(time.RFC3339Nano))

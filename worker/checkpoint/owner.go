@@ -26,7 +26,8 @@ func diskFor(lookup func(string) (string, bool)) disk {
 	return osDisk{}
 }
 
-// ownersDisk is an osDisk that gives the job's owner access to everything it creates.
+// ownersDisk wraps the real file system for ranks that run as a different user than the job's owner. It gives the
+// owner access to every file and directory that it creates.
 type ownersDisk struct {
 	osDisk
 	owner int

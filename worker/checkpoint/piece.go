@@ -8,8 +8,8 @@ import (
 	"github.com/gorun-ml/gorun/kernels"
 )
 
-// A Part is the shard of a tensor that a rank holds. Cut specifies which slice of the whole tensor that is, and the
-// zero Cut means the whole tensor.
+// A Part is the shard of a tensor that a rank holds. The field Cut gives the shard's position in the whole tensor.
+// If Cut is zero, the rank holds the whole tensor.
 type Part struct {
 	Tensor
 	Cut cut.Cut
@@ -53,7 +53,7 @@ type Piece struct {
 	Data  kernels.Vector // valid only until the callback that received it returns
 }
 
-// Fill copies into the shard p those elements of the given piece that fall within it. Both must belong to the same
+// Fill copies the elements that the given piece has in common with the shard p into p. Both must belong to the same
 // whole tensor, but they may be sharded differently.
 func (p Part) Fill(from Piece) {
 	width := p.Data.Type.Size()

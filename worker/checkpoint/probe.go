@@ -33,8 +33,9 @@ func (a *Archive) probeFailed(err error) error {
 	return &IOError{What: "checkpoints in " + a.address, Err: err}
 }
 
-// Probe tests whether one rank of a run can write to the archive. In a directory, it leaves a small file for
-// FindProbes until remove is called. remove is never nil.
+// Probe tests whether one rank of a run can write to the archive. If the archive is a directory, Probe leaves a
+// small file there for [Archive.FindProbes] to look for. The returned function, which is never nil, removes that
+// file.
 func (a *Archive) Probe(ctx context.Context, run string, rank int) (remove func(), err error) {
 	f, ok := a.store.(*folder)
 	switch {

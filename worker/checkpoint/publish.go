@@ -50,7 +50,7 @@ func (a *Archive) put(ctx context.Context, try Try, s *Shard, data [][]byte) (su
 // Written returns the total size of the checkpoint files that this Archive has made durable.
 func (a *Archive) Written() int64 { return a.written.Load() }
 
-// live returns the shard's data, which aliases the live training state.
+// live returns the shard's data without copying it, so the slices change as training continues.
 func (s *Shard) live() (data [][]byte) {
 	for _, p := range s.parts {
 		data = append(data, p.data...)
@@ -59,9 +59,11 @@ func (s *Shard) live() (data [][]byte) {
 }
 
 // Publish commits a checkpoint by writing its manifest, and returns its path. All ranks must have written their
-// files, and sums must be in rank order. Publish calls current to verify that the job has not continued in a newer
-// generation without this writer, and aborts if that returns an error. An existing checkpoint of the same step is
-// replaced. On success the checkpoint is durable. On any error, older checkpoints are unaffected.
+// files, and sums must be in rank order. An existing checkpoint of the same step is replaced. On success the
+// checkpoint is durable. On any error, older checkpoints are unaffected.
+//
+// The callback current must return an error if the job has continued with a new set of ranks, without this writer.
+// Publish then aborts.
 func (a *Archive) Publish(ctx context.Context, m Meta, sums []Sum, current func(ctx context.Context) error) (path string, err error) {
 	if m.Step < 0 {
 		return "", fmt.Errorf("%s: the step must not be negative", a.what(m.Step))
@@ -130,7 +132,8 @@ func (a *Archive) Publish(ctx context.Context, m Meta, sums []Sum, current func(
 	return a.path(m.Step), nil
 }
 
-// locate records in the new manifest out which run it belongs to, and makes it sort after the existing checkpoints.
+// locate completes a new manifest (out). It records the run that the checkpoint belongs to, and makes it sort after
+// the existing checkpoints.
 func (a *Archive) locate(ctx context.Context, out *manifest, m Meta) {
 	found, _, _ := a.candidates(ctx) // a failed listing must not prevent the checkpoint
 	all := a.published(ctx, found)
@@ -154,8 +157,8 @@ func (a *Archive) what(step int) string {
 	return fmt.Sprintf("checkpoint of step %d in %s", step, a.address)
 }
 
-// failed adds context to a write error. Fencing and cancellation are not storage failures, so they are not wrapped
-// in IOError.
+// failed adds context to a write error and wraps it in an IOError. ErrFenced and cancellation are not storage
+// failures, so they get only the context.
 func (a *Archive) failed(ctx context.Context, step int, bytes int64, err error) error {
 	switch {
 	case err == nil:

@@ -8,8 +8,8 @@ import (
 	"time"
 )
 
-// abandoned is the age at which a file that belongs to no checkpoint is assumed to be left over from a crash, if
-// nothing else is known about its run.
+// abandoned is the age after which a data file that no manifest lists is assumed to be left over from a crash. It
+// applies if the file's name does not show that its write attempt is over (see orphan).
 const abandoned = time.Hour
 
 // Retention selects the checkpoints to keep: the newest Keep, and all that are younger than For.
@@ -19,12 +19,13 @@ type Retention struct {
 	Run  string // count and remove only checkpoints of this run or lineage; "" for all
 }
 
-// Retain removes the checkpoints that r does not keep, and files left by crashed attempts. last is the run's newest
-// attempt, which must have finished, so unpublished files of earlier attempts can be removed.
+// Retain removes the checkpoints that r does not keep, and files left by crashed attempts to write one. last is the
+// run's newest attempt, which must have finished. No earlier attempt can then still be published, so its
+// unpublished files are safe to remove.
 //
-// A checkpoint with a corrupt manifest does not count toward r.Keep. Steps after last are neither counted nor
-// removed, because the run couldn't resume from them. Retain also keeps checkpoints that another running job needs,
-// and checkpoints of a job that has continued the same run concurrently.
+// A checkpoint with a corrupt manifest does not count toward r.Keep. Checkpoints beyond last.Step are neither
+// counted nor removed, because the run couldn't resume from them. Retain also keeps checkpoints that another
+// running job needs, and checkpoints of a job that has continued the same run concurrently.
 func (a *Archive) Retain(ctx context.Context, r Retention, last Try, now time.Time) error {
 	if r.Keep < 1 {
 		return fmt.Errorf("keep %d checkpoints in %s: must be at least 1", r.Keep, a.address)
@@ -139,8 +140,9 @@ func (m manifest) names(object string) bool {
 	return false
 }
 
-// orphan reports whether a file that belongs to no checkpoint can never become part of one. Only names that gorun
-// generates qualify, because a model.safetensors may be the user's.
+// orphan reports whether o, a file that no manifest lists, can never become part of a checkpoint. That holds if it
+// comes from this job's finished attempt (last) or an earlier one, or if it is old (see abandoned). Only names that
+// gorun generates qualify, because a model.safetensors may be the user's.
 func orphan(o object, last Try, now time.Time) bool {
 	step, file, _ := parseObject(o.name)
 	p, ours := parsePart(file)

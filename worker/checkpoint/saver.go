@@ -11,8 +11,8 @@ import (
 // shard, and a background goroutine writes it. When all ranks have finished, rank 0's goroutine publishes the
 // checkpoint:
 //
-//	every rank   Save ─copy─► put ─► Taken
-//	rank 0                             └─► Publish ─► check the generation ─► manifest ─► Retain
+//	every rank   Save ─copy─► write the files ─► Taken returns their checksums
+//	rank 0                                         └─► Publish ─► check for ErrFenced ─► write the manifest ─► Retain
 //
 // A Saver buffers only one shard, so the caller must postpone a save while it is Busy. A slow disk therefore
 // reduces the checkpoint frequency, but never increases memory use or step time.

@@ -33,8 +33,8 @@ type shardFile struct {
 	data   [][]byte
 }
 
-// fraction is the metadata for a tensor of which a checkpoint file holds only a part. It records the position of
-// that flat range of elements within the whole tensor.
+// fraction is the metadata for a tensor that is split across checkpoint files. A file holds a range of consecutive
+// elements, and fraction records where that range lies in the whole tensor.
 type fraction struct {
 	Name  string     `json:"name"`
 	Shape []int      `json:"shape"` // of the whole tensor
@@ -42,8 +42,8 @@ type fraction struct {
 	Cut   *storedCut `json:"cut,omitempty"`
 }
 
-// storedCut is the JSON form of a cut.Cut, which identifies a shard of a tensor. The tensor's shape is in the
-// enclosing fraction. Only checkpoint format 3 uses it.
+// storedCut is the JSON form of a cut.Cut, which identifies a shard of a tensor. It omits the tensor's shape, which
+// is in fraction.Shape. Only checkpoints of a sharded state (format 3) use it.
 type storedCut struct {
 	Axis   int `json:"axis"`
 	Blocks int `json:"blocks"`
@@ -75,9 +75,9 @@ type Own struct {
 	Most    int64 // the largest size of such state on any rank, in bytes
 }
 
-// Cut returns the part of a checkpoint that one rank writes: its even share of tensors, which are replicated on all
-// ranks, and all of own. The Shard aliases the tensors' memory, so a Saver saves their contents at the time of the
-// save.
+// Cut returns the part of a checkpoint that one rank writes. The given tensors are replicated on all ranks, so each
+// rank writes an equal share of them. The rank also writes all of the state that only it holds (own). The Shard
+// aliases the tensors' memory, so a Saver saves their contents at the time of the save.
 func Cut(tensors []Tensor, own Own, rank, ranks int) (*Shard, error) {
 	return cutReplicated(tensors, own, rank, ranks, maxFileBytes)
 }
@@ -91,15 +91,16 @@ func cutReplicated(tensors []Tensor, own Own, rank, ranks int, most int64) (*Sha
 	return cutGroups(groups, (bytes+int64(ranks)-1)/int64(ranks)+own.Most, rank, ranks, most)
 }
 
-// A Group is a list of tensor shards that is replicated on several ranks. Those ranks divide the writing evenly.
+// A Group is a list of tensor shards of which several ranks, its holders, have identical copies. Each holder writes
+// an equal share of it to a checkpoint.
 type Group struct {
 	Parts           []Part
 	Holder, Holders int // this rank's index among those ranks, and their count
 }
 
-// CutGroups is like Cut, for a state that is sharded across the ranks. share is the maximum number of bytes that
-// any rank writes. Each element must belong to the groups of exactly one set of holders. The checkpoint's
-// Meta.Divided must be set.
+// CutGroups is like Cut, for a state that is sharded across the ranks. groups holds this rank's shards, grouped by
+// the set of ranks that hold them. Every element of the state must be in the Group of exactly one such set. share
+// is the maximum number of bytes that any rank writes. The checkpoint's Meta.Divided must be set.
 func CutGroups(groups []Group, share int64, rank, ranks int) (*Shard, error) {
 	return cutGroups(groups, share, rank, ranks, maxFileBytes)
 }
@@ -163,8 +164,9 @@ func (p *pieces) add(q pieces) {
 	p.tensors, p.fractions, p.bytes = append(p.tensors, q.tensors...), append(p.fractions, q.fractions...), p.bytes+q.bytes
 }
 
-// border returns the byte offset at which part i begins when total bytes are divided evenly into n parts. It is
-// rounded down to a multiple of 8. Wider elements come first in the layout, so no element crosses such an offset.
+// border returns the byte offset at which part i begins when total bytes are divided evenly into n parts. The
+// offset is rounded down to a multiple of 8. That never splits an element, because tensors with wider element types
+// are laid out first, which aligns every element.
 func border(total int64, i, n int) int64 {
 	if i == n {
 		return total

@@ -20,8 +20,9 @@ import (
 type storage interface {
 	// put writes an object atomically and durably, replacing any object of the same name.
 	put(ctx context.Context, name string, b blob) error
-	// publish is a conditional put. If the store supports versions, it fails unless the object's version is still
-	// was, as returned by stat. It calls may as late as possible, and aborts if may returns an error.
+	// publish is a conditional put. Its third argument (was) is the object's expected version, as returned by stat.
+	// If the store supports versions, publish fails if the version has changed. It also calls the precondition
+	// check (may) as late as possible, and aborts if that returns an error.
 	publish(ctx context.Context, name, was string, b blob, may func(context.Context) error) error
 	get(ctx context.Context, name string) (io.ReadCloser, int64, error)
 	stat(ctx context.Context, name string) (bytes int64, version string, err error)

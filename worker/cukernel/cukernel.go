@@ -16,8 +16,8 @@ import (
 	"github.com/gorun-ml/gorun/worker/op"
 )
 
-// A Call holds the arguments of an operator's GPU launch, in the types of package cu. The context is current on the
-// calling thread.
+// A Call holds the arguments of an operator's GPU launch, in the types of package cu. Its CUDA context is already
+// current on the calling thread.
 //
 // Work that is enqueued on the stream is captured once and replayed in later steps. A launch may therefore enqueue
 // kernels and copies, but must not synchronize with the device or allocate device memory.

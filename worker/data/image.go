@@ -20,8 +20,8 @@ func (m Image) Flip(input int) Change {
 	}
 }
 
-// Crop returns a random-crop augmentation for the given input. It pads the image with border zeros on each side and
-// crops it back to its size, which shifts it by up to border pixels on each axis.
+// Crop returns a random-crop augmentation for the image in the given input. It pads each side with zeros and crops
+// the image back to its size. border is the width of the padding in pixels, and so the largest shift on each axis.
 func (m Image) Crop(input, border int) Change {
 	return func(r *rand.Rand, inputs [][]float32) {
 		down, right := r.IntN(2*border+1)-border, r.IntN(2*border+1)-border

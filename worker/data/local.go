@@ -19,9 +19,9 @@ func Local(ctx context.Context, address string) (string, error) {
 	return local, nil
 }
 
-// Channel returns the location of a named input channel, as provided by the managed training platform that started
-// the job. If there is no such channel, it returns otherwise. The name may be followed by the path of a file in the
-// channel. Use Channel as a flag's default, so that the flag can override it:
+// Channel returns the location of an input channel, a named dataset that a managed training platform provides to
+// the job. If there is no such channel, it returns the second argument. The name may be followed by the path of a
+// file in the channel. Use Channel as a flag's default, so that the flag can override it:
 //
 //	file = flag.String("table", data.Channel("train/rows.csv", "rows.csv"), "")
 func Channel(name, otherwise string) string {

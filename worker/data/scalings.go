@@ -50,8 +50,9 @@ func scalings(c Column) (list []Scaling) {
 	}
 }
 
-// scalings merges the scalings of the joined columns into scalings with one entry per feature, last scaling first.
-// A column with fewer scalings gets the identity in the remaining ones.
+// scalings combines the scalings of the joined columns. Element i of the result holds every column's i-th scaling,
+// counting back from the last one applied, with one mean and deviation per feature. A column that has no i-th
+// scaling contributes the identity.
 func (j joined) scalings() (list []Scaling) {
 	width := j.Width()
 	at := 0

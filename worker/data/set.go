@@ -79,8 +79,9 @@ func (s *Set) Row(sample int, inputs ...[]float32) error {
 const maxScanned = 1 << 22
 
 // Outside searches a column for a value that is not a valid index, and returns the first sample that has one. A
-// valid index is an integer less than below, and is non-negative unless negative is set. Outside checks at most the
-// first 4 million values. It reports nothing if the set has augmentations, because they may change the values.
+// valid index is an integer less than the given limit (below). Negative integers are valid only if the last
+// argument is true. Outside checks at most the first 4 million values. It reports nothing if the set has
+// augmentations, because they may change the values.
 func (s *Set) Outside(column, below int, negative bool) (sample int, value float32, found bool) {
 	if len(s.changes) > 0 || s.widths[column] == 0 {
 		return 0, 0, false
@@ -99,8 +100,8 @@ func (s *Set) Outside(column, below int, negative bool) (sample int, value float
 	return 0, 0, false
 }
 
-// Classes returns an error that names the first sample whose class is out of range for a OneHot column. It checks
-// at most the first 4 million samples.
+// Classes checks that the class indices of all OneHot columns are in range. Its error names the first sample with
+// an invalid one. It checks at most the first 4 million samples.
 func (s *Set) Classes() error {
 	for _, c := range s.columns {
 		o, ok := c.(oneHot)
@@ -165,7 +166,8 @@ func (s *Set) Slice(lo, hi int) *Set {
 	return &part
 }
 
-// Split randomly divides the set in two. taken has the fraction part of the samples, and rest has the remainder.
+// Split randomly divides the set in two. The argument part is the fraction of the samples, from 0 to 1, that goes
+// to the second result (taken). The first result has the remainder.
 func (s *Set) Split(part float64, seed uint64) (rest, taken *Set) {
 	numbers := rand.New(rand.NewPCG(seed, 0)).Perm(s.n)
 	for i, n := range numbers {
@@ -186,8 +188,9 @@ func (s *Set) number(sample int) int {
 	return s.numbers[sample]
 }
 
-// Right returns 1 if the largest element of output is at the sample's class index, and 0 otherwise. Its mean is the
-// top-1 accuracy. The last column must hold the class, as an index or one-hot.
+// Right returns 1 if the model's output predicts the sample's class, and 0 otherwise. The prediction is the index
+// of the largest element, so the mean over all samples is the top-1 accuracy. The set's last column must hold the
+// class, as an index or one-hot.
 func (s *Set) Right(sample int, output []float32) float64 {
 	k := len(s.columns) - 1
 	label := make([]float32, s.widths[k])

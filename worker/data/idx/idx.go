@@ -74,7 +74,7 @@ func open(f *mapped.File, digest string) (a *data.Array, err error) {
 	return a, checkSize(a, int64(len(a.Bytes)), want)
 }
 
-// Read reads an array that must end where r ends.
+// Read reads an IDX array from r. Any data after the array is an error.
 func Read(r io.Reader) (*data.Array, error) {
 	in := bufio.NewReaderSize(r, 64<<10)
 	a, want, err := header(in)

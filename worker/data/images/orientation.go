@@ -24,7 +24,8 @@ var orientations = map[uint32]orientation{
 }
 
 // cover resizes and center-crops an image that is stored in orientation o, and writes it upright to the destination
-// slice. It rotates after resizing, because the result has far fewer pixels than a photograph.
+// slice. It resizes before it rotates, which is cheaper because the resized image has far fewer pixels than a
+// photograph.
 func (o orientation) cover(to []float32, shape data.Image, picture image.Image) {
 	if o == (orientation{}) {
 		cover(to, shape, picture)

@@ -90,9 +90,10 @@ func (t taps) of(pixel int) float32 {
 	return 0
 }
 
-// filterTaps returns the taps for n output pixels, for a center crop of size source pixels at the given scale. The
-// filter is a triangle around the pixel's center. Its width is two output pixels or two source pixels, whichever is
-// larger, so downscaling skips no source pixel.
+// filterTaps returns the source pixels and weights for each of n output pixels along one axis. size is the source
+// length, which is center-cropped, and scale is the number of source pixels per output pixel. The filter is a
+// triangle around the pixel's center. Its width is two output pixels or two source pixels, whichever is larger, so
+// downscaling skips no source pixel.
 func filterTaps(n, size int, scale float64) []taps {
 	wide := max(scale, 1)
 	cut := (float64(size) - scale*float64(n)) / 2

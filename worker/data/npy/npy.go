@@ -63,7 +63,8 @@ func open(f *mapped.File) (a *data.Array, err error) {
 	return Parse(f.Bytes)
 }
 
-// within reports whether view aliases the end of whole, as opposed to being a copy.
+// within reports whether the first slice (view) shares memory with the second (whole), as opposed to being a copy.
+// It compares the addresses of their last bytes.
 func within(view, whole []byte) bool {
 	return &view[len(view)-1] == &whole[len(whole)-1]
 }

@@ -104,10 +104,10 @@ func zoneOf(name string) *time.Location {
 	return nil
 }
 
-// Declared returns the type of each leaf according to the Arrow schema in the file's metadata, which Leaves and
-// Select ignore. Only that schema records durations, time zones and some dates and times. A dictionary column (a
-// pandas category) is reported as HoldsTexts regardless of its value type, and after this call Select reads it as
-// text.
+// Declared returns the type of each leaf column according to the Arrow schema in the file's metadata. Only that
+// schema records durations, time zones and some dates and times. [Cursor.Leaves] and [Cursor.Select] ignore it,
+// with one exception: after this call, Select reads a dictionary column (a pandas category) as text. Declared
+// reports such a column as HoldsTexts regardless of its value type.
 func (c *Cursor) Declared() (holds []Holds, err error) {
 	err = recovered(func() error {
 		fields, declared := arrowFields(c.footer), make([]column, len(c.columns))
@@ -174,8 +174,8 @@ func (t flat) slot(i int) int {
 	return 0
 }
 
-// number returns field i of the table, which must be an enumeration with fewer than 256 members. If the field is
-// absent, it returns the default otherwise.
+// number returns field i of the FlatBuffers table, or the second argument if the field is absent. The field must be
+// an enumeration with fewer than 256 members.
 func (t flat) number(i, otherwise int) int {
 	if at := t.slot(i); at > 0 {
 		return int(t.bytes[at])

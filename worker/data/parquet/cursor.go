@@ -122,8 +122,9 @@ func (c column) firstList(groups []parquet.RowGroup) (length int, err error) {
 	return max(length, 1), err
 }
 
-// Select adds a leaf to the columns that Read decodes, as text or as numbers. It returns the index to pass to
-// Numbers or Texts. Call Seek after Select and before Read.
+// Select adds the column c.Leaves[leaf] to those that Read decodes. It is decoded as text if texts is set, and
+// otherwise as numbers. Select returns the index to pass to Numbers or Texts. Call Seek after Select and before
+// Read.
 func (c *Cursor) Select(leaf int, texts bool) (int, error) {
 	l := c.Leaves[leaf]
 	if l.List > 0 && (texts || l.Holds == HoldsTexts) {

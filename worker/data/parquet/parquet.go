@@ -206,10 +206,12 @@ type lists struct {
 	values []float32
 }
 
-// listError is an error that already names its row. A bad list is detected only when the next row begins.
+// listError reports a row whose list has the wrong length. It already names that row, because the length is known
+// only when the next row begins, and the caller would add the wrong row number.
 type listError struct{ error }
 
-// read reads a list column. If gaps is set, a row without a list gets one NaN per element.
+// read reads a column in which each row holds a list of the same length. If gaps is set, a row without a list is
+// filled with that many NaNs.
 func (l *lists) read(t *Table, f *parquet.File, c column, gaps bool) error {
 	l.width = 0
 	early, length, rows := 0, 0, 0 // rows before the first list, length of the current list, and rows seen

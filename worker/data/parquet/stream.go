@@ -131,7 +131,8 @@ func (s *stream) endList() error {
 	return nil
 }
 
-// spread appends values to out, and inserts none for each definition level that marks a null.
+// spread appends a page's non-null values to out, with a placeholder (none) inserted for each null. levels holds
+// the Parquet definition levels, in which any level other than full marks a null.
 func spread[T any](out, values []T, levels []byte, full byte, none T) []T {
 	if len(levels) <= len(values) {
 		return append(out, values...)

@@ -7,7 +7,8 @@ import (
 	"github.com/parquet-go/parquet-go"
 )
 
-// A Column describes a column for a Writer. Zero is any value of the column's Go type.
+// A Column describes a column for a Writer. The field Zero specifies the column's Go type by example; its value is
+// ignored.
 type Column struct {
 	Name string
 	Zero any

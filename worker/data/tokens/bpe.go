@@ -7,7 +7,8 @@ import (
 )
 
 // bpe is byte-pair encoding (Sennrich, Haddow and Birch 2016). It splits a word into characters, and repeatedly
-// merges the adjacent pair with the lowest rank until no pair has a rank.
+// merges adjacent pairs until no merge rule applies. A rule's position in the list of merges is called its rank,
+// and the lowest rank is applied first.
 type bpe struct {
 	ids            map[string]int32
 	merges         map[uint64]merge // keyed by the pair of token IDs
@@ -122,7 +123,8 @@ func (m *bpe) encode(to []int, word string, w *workspace) []int {
 	return to
 }
 
-// characters appends a word's initial tokens, before any merges.
+// characters appends the token IDs of a word's individual characters to the destination slice. They are the input
+// to the BPE merges.
 func (m *bpe) characters(to []int, word string) []int {
 	owed := false // an unknown token is pending, and may be fused with the following ones
 	for at, r := range word {

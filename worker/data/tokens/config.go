@@ -103,8 +103,8 @@ func (c *config) decodeConfig(text []byte) error {
 }
 
 // decodeSpecial reads the special tokens from text, the contents of the named settings file. They replace tokens
-// already read only if override is set. The file's remaining keys are checked against the fields of the struct
-// others, and an unsupported setting is an error.
+// already read only if override is set. The last argument is a struct whose fields declare the other settings that
+// the file may have. An unsupported setting is an error.
 func (c *config) decodeSpecial(name string, text []byte, override bool, others any) error {
 	var all map[string]json.RawMessage
 	if err := json.Unmarshal(text, &all); err != nil {

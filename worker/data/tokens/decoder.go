@@ -11,8 +11,8 @@ type decoder struct {
 	strips   int // maximum number of times that strip is removed from the start of the text
 }
 
-// stages gives the required order of the step types in a tokenizer.json decoder. Types that are not listed have
-// stage 0, and transform each token independently.
+// stages gives the order in which step types must appear in the decoder of a tokenizer.json, lowest number first.
+// Types that are not listed count as 0 and so come first. They transform each token independently.
 var stages = map[string]int{"ByteFallback": 1, "ByteLevel": 1, "Fuse": 2, "Strip": 3}
 
 // tidy lists the cleanups that the WordPiece decoder applies to a token and its leading space.

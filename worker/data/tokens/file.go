@@ -78,7 +78,7 @@ func (s *step) flat() (steps []step) {
 	return steps
 }
 
-// or returns *setting, or otherwise if the file omits the setting.
+// or returns *setting, or the given default if the file omits the setting.
 func or[T any](setting *T, otherwise T) T {
 	if setting == nil {
 		return otherwise

@@ -57,8 +57,8 @@ func ReadTokenizerFiles(path func(name string) string) (*Tokenizer, error) {
 	return nil, fmt.Errorf("tokenizer %s: has no tokenizer.json: copy it from the base model", filepath.Dir(file))
 }
 
-// read returns the tokenizer at path, with the settings applied. file holds its JSON, or is nil to read the JSON
-// from path.
+// read parses a tokenizer.json and applies the settings in c to it. The JSON is taken from file or, if file is nil,
+// read from path.
 func (c *config) read(path string, file []byte) (t *Tokenizer, err error) {
 	if file == nil {
 		if file, err = os.ReadFile(path); err == nil {

@@ -78,7 +78,8 @@ func (f form) decompose(to []ordered, s string) []ordered {
 	return to
 }
 
-// compose combines each starter with the following unblocked characters, in place.
+// compose applies Unicode's canonical composition (UAX #15) in place. It merges each base character with the
+// following characters that can combine with it, such as accents, unless a character in between blocks them.
 func compose(characters []ordered) []ordered {
 	out, starter := characters[:0], -1
 	for _, c := range characters {

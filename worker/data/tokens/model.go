@@ -114,8 +114,8 @@ func newModel(f *modelFile, v *vocabulary) (model, error) {
 	}
 }
 
-// byteTokens holds the IDs of the byte fallback tokens <0x00> to <0xFF>, or none where one is missing. They encode
-// text that has no other token.
+// byteTokens holds the IDs of the byte fallback tokens <0x00> to <0xFF>, which encode text that has no other token.
+// The entry for a token that the vocabulary lacks is -1 (the constant none).
 type byteTokens [256]int32
 
 // newByteTokens looks up the byte fallback tokens in the vocabulary ids. It returns nil for a model without byte

@@ -72,7 +72,8 @@ func (c *config) steps(f *tokenizerFile, parts map[string]json.RawMessage) objec
 	if c.generic() {
 		return changed
 	}
-	// set gives a key a value in all steps of one type within a part of the file.
+	// set assigns value to key in every step of type kind within one section of tokenizer.json, such as
+	// "normalizer".
 	set := func(part, kind, key string, value any) {
 		root, ok := changed[part]
 		if !ok {

@@ -80,8 +80,8 @@ func contraction(s string, anyCase bool) int {
 	return 0
 }
 
-// spaces matches \s+(?!\S)|\s+, given that the white space ends at end. If there are several spaces, the last is
-// left for the next word.
+// spaces returns the length of the match of \s+(?!\S)|\s+ at the start of s, where s[:end] is the leading white
+// space. If a word follows several spaces, the last space is left for that word.
 func spaces(s string, end int) int {
 	if _, last := utf8.DecodeLastRuneInString(s[:end]); end < len(s) && last < end {
 		return end - last

@@ -1,8 +1,9 @@
 package tokens
 
-// queue is a priority queue of the possible merges in a word, ordered by rank and then by position. A single heap
-// for a multi-megabyte word would miss the cache at every step. The merges of a long word are therefore kept in one
-// list per rank, and move to the heap when their rank is reached.
+// queue is a priority queue of the possible BPE merges in a word. They are ordered by rank, which is the merge
+// rule's priority, and then by position. A single heap for a multi-megabyte word would miss the cache at every
+// step. The merges of a long word are therefore kept in one list per rank, and move to the heap when their rank is
+// reached.
 type queue struct {
 	heap  heap
 	later [][]int32 // positions, by rank; nil for a short word
@@ -17,7 +18,8 @@ func (q *queue) push(rank, at int32) {
 	}
 }
 
-// pop removes and returns the next merge. The rank is none if the queue is empty.
+// pop removes the next merge and returns its priority (rank) and position. Both are -1 (the constant none) if the
+// queue is empty.
 func (q *queue) pop() (rank, at int32) {
 	for ; len(q.heap) == 0; q.turn++ {
 		if q.turn == len(q.later) {

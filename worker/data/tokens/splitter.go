@@ -44,8 +44,8 @@ func split(cuts []cut, s string, first bool, word func(string)) {
 	}
 }
 
-// newSplitter returns the splitter for a file's pre-tokenizer steps. changed is true if a normalizer runs before
-// them.
+// newSplitter returns the splitter for the pre-tokenizer steps of a tokenizer.json. The argument changed is whether
+// a normalizer may have changed the text before those steps run.
 func newSplitter(steps []step, changed bool) (splitter, error) {
 	var p splitter
 	for i, s := range steps {

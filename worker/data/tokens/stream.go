@@ -31,8 +31,8 @@ type Stream struct {
 	holdRuns bool   // byte tokens are held until their run ends
 }
 
-// Stream returns a Stream for a new text. Many tokenizers drop the space before a text's first word. To continue a
-// prompt, add its tokens first and discard their text.
+// Stream returns a Stream that decodes a new text. Many tokenizers drop the space before a text's first word. To
+// keep that space when decoding the continuation of a prompt, first add the prompt's tokens and discard their text.
 func (t *Tokenizer) Stream() *Stream { return &Stream{t: t, strips: t.decoder.strips} }
 
 // Add decodes a token and returns the complete characters that became available, which may be none.
@@ -94,7 +94,8 @@ func (s *Stream) characters(all bool) string {
 	return b.String()
 }
 
-// stripped removes from piece the prefix that the decoder strips from the start of the text.
+// stripped applies the decoder's Strip step, which removes a prefix from the start of the whole text. It returns
+// piece, the next decoded fragment, without any of that prefix that is still to be removed.
 func (s *Stream) stripped(piece string) string {
 	for s.strips > 0 && piece != "" {
 		rest, found := strings.CutPrefix(piece, s.t.decoder.strip)

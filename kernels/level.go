@@ -24,8 +24,8 @@ var levels = supported()
 // active holds the kernels in use: those of the fastest instruction set that this CPU supports.
 var active = levels[len(levels)-1]
 
-// finish completes l's kernel tables and returns l. It makes Average use the Sum kernels, and wraps every reduction
-// kernel with argument checks.
+// finish fills in the entries of l that are derived from its reduction kernels, and returns l. Average reuses the
+// Sum kernels. l.folds gets a wrapper for each reduction kernel that checks the arguments.
 func (l *level) finish() *level {
 	l.kernels[Average] = l.kernels[Sum]
 	for op := Sum; op <= Average; op++ {

@@ -37,8 +37,9 @@ func supported() []*level {
 	return all
 }
 
-// over returns a copy of the kernel set l that processes whole SIMD vectors with the assembly in s. It falls back
-// to l's kernels for the remaining elements and for operations without assembly.
+// over returns a copy of the kernel set l in which the assembly kernels in s take precedence. The assembly
+// processes only whole SIMD vectors. l's kernels still handle the remaining elements, and operations that have no
+// assembly.
 func (s *assembly) over(l level) *level {
 	l.name = s.name
 	for op := Sum; op < Average; op++ {
@@ -104,8 +105,8 @@ const line = 64
 // checked is the number of bytes that the checksum kernel processes per iteration.
 const checked = 256
 
-// step returns the number of bytes of type t that one vector processes. Float16 takes half a vector because it is
-// widened, and Block8 takes one block.
+// step returns how many bytes of input of type t a kernel processes per SIMD register. For Float16 that is half the
+// register width, because the values are widened to float32. For Block8 it is one block.
 func (s *assembly) step(t Type) int {
 	switch t {
 	case Float16:
@@ -140,7 +141,8 @@ func (s *assembly) factor(f func(dst *byte, n int, by float64), t Type, rest fun
 	}
 }
 
-// chunk is the number of elements that the conversions and magnitude process at a time.
+// chunk is the number of elements that the assembly kernels for type conversion and for the maximum absolute value
+// process at a time.
 const chunk = 16
 
 func converter(f func(dst, src *byte, n int), to, from int, rest func(dst, src []byte)) func(dst, src []byte) {

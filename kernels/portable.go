@@ -11,7 +11,8 @@ type number interface {
 	float32 | float64 | int8 | int32 | int64 | uint8
 }
 
-// portable returns the pure Go kernels, which run on every CPU. The caller must call finish on the result.
+// portable returns the pure Go kernels, which run on every CPU. The caller must complete the result with
+// level.finish before using it.
 func portable() level {
 	l := level{name: "portable", magnitude: magnitude, checksum: checksum, stream: plainCopy}
 	portableOf[float32](&l)

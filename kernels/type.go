@@ -18,8 +18,8 @@ const (
 	Int32
 	Int64
 	Uint8
-	// Block8 is block floating point: one element is a block of 31 8-bit values with a shared exponent. Convert
-	// creates such vectors from float32. They support only Sum and Average.
+	// Block8 is a block floating point type. Each element is a block of 31 values, of 8 bits each, that share an
+	// exponent. Convert creates Block8 vectors from float32. Their only reductions are Sum and Average.
 	Block8
 )
 

@@ -102,8 +102,8 @@ func startBrokerAmong(ctx context.Context, bind string, port int, secret [contro
 	return b, nil
 }
 
-// brokerLog forwards the NATS server's log at debug and trace level. gorun itself handles the errors that it
-// reports.
+// brokerLog forwards the NATS server's log to gorun's logger. It uses only the debug and trace levels, because
+// gorun detects and handles the server's errors separately.
 type brokerLog struct{ log zerolog.Logger }
 
 func (b brokerLog) Noticef(format string, v ...any) { b.log.Debug().Msgf(format, v...) }
@@ -119,8 +119,8 @@ const (
 )
 
 // connections returns the broker's connection limit, given the process's limit on open files. Half of the
-// descriptors are left for the launcher. A member that is rejected retries for longer than an unauthenticated
-// client can stay connected.
+// descriptors are left for the launcher. Unauthenticated clients count toward the limit, but they time out before a
+// rejected worker stops retrying.
 func connections(files uint64) int {
 	if files == 0 {
 		return maxConnections
@@ -170,8 +170,9 @@ func canListen(ctx context.Context, bind string, port int) error {
 // addr returns the broker's address as host:port.
 func (b *broker) addr() string { return b.server.Addr().String() }
 
-// connect returns a connection for the launcher's own use. It is an ordinary TCP connection, because over an
-// in-process pipe the server would fall back to plaintext if the client is slow to start the handshake.
+// connect returns the launcher's own client connection to the broker. It uses TCP although the broker runs in the
+// same process. Over an in-process pipe, the NATS server would fall back to plaintext if the client were slow to
+// start the TLS handshake.
 func (b *broker) connect() (*nats.Conn, error) {
 	within, cancel := awake.WithTimeoutCause(context.Background(), brokerReady, nil)
 	defer cancel()

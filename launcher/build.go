@@ -185,7 +185,7 @@ func withTag(ctx context.Context, dir, tag string) string {
 }
 
 // build resolves the program and, if it is Go source, compiles it into folder once for all ranks. If gpu is set, it
-// includes GPU support. A long build reports its progress to the sink named to, which may be nil.
+// includes GPU support. The last parameter receives the progress output of a long build, and may be nil.
 func build(ctx context.Context, program, folder string, gpu bool, to *journal.Sink) (binary, error) {
 	t, err := resolve(ctx, program)
 	if err != nil {

@@ -40,7 +40,8 @@ func notInPath(program string) error {
 	return refuse("%s: not in PATH; to run the file in this directory, use ./%s", program, program)
 }
 
-// notFound returns the error for a program name that matches nothing. Many systems have python3 but no python.
+// notFound returns the error for a program name that matches nothing. For "python", it suggests python3 if that is
+// installed, because many systems have only the latter.
 func notFound(program string) error {
 	if _, err := exec.LookPath("python3"); program == "python" && err == nil {
 		return refuse("python: not in PATH, but python3 is: type gorun python3 ...")

@@ -102,7 +102,7 @@ func (a coordinatorAddr) at(port int) string { return net.JoinHostPort(a.Addr, f
 
 type coordinatorAddrs []coordinatorAddr
 
-// list returns every replica's address, with the port that the function selects.
+// list returns a host:port address for every replica. The callback selects which of a replica's ports to use.
 func (s coordinatorAddrs) list(port func(coordinatorAddr) int) []string {
 	var all []string
 	for _, k := range s {

@@ -41,8 +41,8 @@ func (k *coordinator) handOver(ctx context.Context) {
 	}
 }
 
-// resigned reports whether this departing replica has been removed from the Raft group. Until then it counts toward
-// the quorum. If it is the leader, resigned tries to remove it.
+// resigned reports whether this replica, which is shutting down, has been removed from the Raft group. Until then
+// it counts toward the quorum. If this replica is still the leader, the call also tries to perform that removal.
 func (k *coordinator) resigned(ctx context.Context) bool {
 	if _, counts := k.group.Load().Members()[k.self]; !counts {
 		return true
@@ -213,9 +213,9 @@ func (k *coordinator) lost(ctx context.Context, host, why string) {
 	})
 }
 
-// supersede replaces the named coordinator replica in the Raft group with a standby replica. If leaves is set, the
-// replica is shutting down and is removed even if there is no standby. Dead members are removed before it, so that
-// the remaining members have a quorum.
+// supersede replaces the named coordinator replica in the Raft group with a standby replica. The parameter "leaves"
+// means that the named replica is shutting down, so it is removed even if there is no standby. In that case, dead
+// members are removed first, so that the remaining members still have a quorum.
 func (k *coordinator) supersede(ctx context.Context, name string, leaves bool) {
 	g := k.group.Load()
 	if _, is := g.Members()[name]; !is {
@@ -244,17 +244,17 @@ func (k *coordinator) isGone(name string) bool {
 	return gone
 }
 
-// sees reports whether another coordinator replica is reachable. Besides gossip, it checks the connections between
-// the replicas' brokers, because they recover from a partition sooner.
+// sees reports whether another coordinator replica is reachable, according to either gossip or the connections
+// between the replicas' brokers. Those connections recover from a partition sooner than gossip does.
 func (k *coordinator) sees() bool {
 	return k.routes() > 0 || slices.ContainsFunc(*k.present.Load(), func(o coordinatorAddr) bool {
 		return o.Host != k.self && !k.isGone(coordinatorPrefix+o.Host)
 	})
 }
 
-// brokers returns the comma-separated broker addresses for a host's agents and ranks. If only one of several wanted
-// replicas is left, its broker is listed twice, because only a client with several addresses gives up when there is
-// no leader.
+// brokers returns the comma-separated broker addresses for a host's agents and ranks. If the job should have
+// several replicas but only one is left, that replica's broker is listed twice. A client with a single address
+// would assume that there is always a leader, and would not give up when there is none.
 func (k *coordinator) brokers(host string) string {
 	there := *k.present.Load()
 	if len(there) == 1 && k.spec.Wanted > 1 {

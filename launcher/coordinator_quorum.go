@@ -14,10 +14,10 @@ import (
 	"github.com/gorun-ml/gorun/internal/replica"
 )
 
-// Raft can't distinguish a dead quorum from a partitioned one, but the cluster's agents can, because they count
-// processes. A replica without a leader broadcasts a roll call and compares the responses with that count. If all
-// live replicas respond and they don't form a quorum, the replica with the newest log continues alone and adds new
-// replicas.
+// Raft can't tell whether a majority of replicas has died or is only partitioned away. The cluster's agents can,
+// because each one counts the replica processes on its host. A replica without a leader broadcasts a status request
+// (a roll call) and compares the number of responses with the agents' count. If all live replicas have responded
+// and are too few for a quorum, the one with the newest log continues alone and adds new replicas.
 //
 // That log may lack the last decisions of the dead replicas. Recovery therefore waits until the job's agents have
 // exited because their leases expired, and the job resumes from its checkpoint.
@@ -78,8 +78,9 @@ func anyLed(roll []replicaStatus) bool {
 	return slices.ContainsFunc(roll, func(s replicaStatus) bool { return s.Led })
 }
 
-// awaited interprets the other replicas' statuses for a standby replica, which has no Raft log. It reports whether
-// a Raft member remains that could add the standby, and whether the job has ended.
+// awaited tells a standby replica, which has no Raft log yet, whether it may still be needed. roll holds the
+// statuses of the live replicas. member is true if one of them is a Raft member, which could add the standby to the
+// group. ended is true if the job has ended.
 func awaited(roll []replicaStatus) (member, ended bool) {
 	for _, s := range roll {
 		member, ended = member || s.Log.Index > 0, ended || s.Ended
@@ -121,8 +122,8 @@ func (k *coordinator) callRoll(ctx context.Context) (roll []replicaStatus) {
 	}
 }
 
-// watchQuorum recovers the job if its quorum dies, and lets a standby detect that it isn't needed. It runs until
-// ctx is done.
+// watchQuorum recovers the job if a majority of its coordinator replicas dies. On a standby replica, it instead
+// checks whether the standby is still needed. It runs until ctx is done.
 func (k *coordinator) watchQuorum(ctx context.Context) {
 	if k.l.Reach.Census == nil || k.spec.Wanted < 2 {
 		return
@@ -153,8 +154,8 @@ func (k *coordinator) watchQuorum(ctx context.Context) {
 	}
 }
 
-// inherit makes this replica the only member of the Raft group if the quorum has died and this replica is the one
-// that may take over (see heir).
+// inherit recovers from the death of a majority of the replicas, by making this replica the only member of the Raft
+// group. It does nothing unless the function heir selects this replica.
 func (k *coordinator) inherit(ctx context.Context, hosts []string) {
 	// Take the census first. If a replica dies before the roll call, the counts then differ, and the next call
 	// decides.

@@ -20,8 +20,8 @@ const (
 	storeLook     = time.Second      // interval between checks for a changed record
 	storeProgress = 3 * time.Second  // interval between writes if only steps and events have changed
 	storeAgain    = 30 * time.Second // delay before retrying a store that failed
-	// departureEchoes is added to the job's own timeouts to get the period in which a failure is attributed to a
-	// host shutdown.
+	// departureEchoes is a safety margin. A job's failure is attributed to a host shutdown if it follows the
+	// shutdown by less than the grace period, plus the elastic timeout, plus this margin.
 	departureEchoes = time.Minute
 )
 
@@ -47,7 +47,8 @@ type intents struct {
 	ranks     int       // number of ranks requested by gorun resize; 0 if none
 }
 
-// note updates i from a log record. decided reports whether the job acted on the record.
+// note records the stop, shutdown or resize request in log record r, if it has one. decided is whether the job
+// acted on r.
 func (i *intents) note(r job.Record, decided bool) {
 	switch {
 	case r.Signal != nil:
@@ -73,9 +74,11 @@ func (i intents) suspends(o *Options, v job.Verdict, ended time.Time) bool {
 	return false
 }
 
-// claim locks and writes the job's record in this host's store for the first time, on one of the job's initial
-// replicas. When a job resumes, claim fails if another attempt has taken the record, or if this host was a voter
-// and the write fails. Any other failure is reported in the job's log by the next write.
+// claim locks the job's entry in this host's job store and writes the first record. It runs on each of the job's
+// initial replicas.
+//
+// It returns an error only for a job that is resuming, in two cases: another attempt to resume has taken the entry,
+// or the write fails on a host that was a Raft voter. Any other failure is left for the next write to log.
 func (s *storedJob) claim(spec *coordinatorSpec, host string) error {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -88,8 +91,9 @@ func (s *storedJob) claim(spec *coordinatorSpec, host string) error {
 	return nil
 }
 
-// write writes r to the host's job store. The first call locks the job's entry and stores spec, and fails if the
-// store has an attempt numbered higher than newest. It is called with mu held.
+// write writes r to the host's job store. The first call also locks the job's entry and stores spec. That call
+// fails if the store holds a later attempt to resume the job than attempt number "newest". write is called with mu
+// held.
 func (s *storedJob) write(spec *coordinatorSpec, r jobstore.Record, newest int) error {
 	if s.held == nil {
 		held, err := s.store.Hold(r.ID, newest)
@@ -110,7 +114,7 @@ func (s *storedJob) write(spec *coordinatorSpec, r jobstore.Record, newest int) 
 }
 
 // close stops further writes to the job store. If this replica holds the lock on the job's record, close passes the
-// record to the function last, which must release it.
+// lock to the callback, which must release it.
 func (s *storedJob) close(last func(*jobstore.Held)) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -156,8 +160,8 @@ func (k *coordinator) current() (r jobstore.Record, spec coordinatorSpec) {
 	return r, k.spec
 }
 
-// persist writes the job's record to the host's job store if it has changed. Changes to steps and events alone are
-// rate-limited, unless the parameter all is true.
+// persist writes the job's record to the host's job store if it has changed. If only the step count and the events
+// have changed, writes are rate-limited. Passing true bypasses the rate limit.
 func (k *coordinator) persist(all bool) {
 	s := k.stored
 	s.mu.Lock()

@@ -11,8 +11,9 @@ import (
 	"github.com/gorun-ml/gorun/internal/control"
 )
 
-// Hosts are restarted, upgraded and drained while a job runs. The leader starts replacements for lost replicas, and
-// ensures that a majority is never on hosts that are about to shut down:
+// Hosts are restarted, upgraded and drained while a job runs. The Raft leader therefore starts replacements for
+// lost coordinator replicas, and ensures that a majority is never on hosts that are about to shut down. A new
+// replica registers with a hello message, and receives the job's description (spec) in return:
 //
 //	start a replica ──► it sends a hello ──► the hello is committed ──► it receives the spec ──► it may vote
 const (
@@ -53,7 +54,8 @@ func (k *coordinator) refresh(ctx context.Context, config agentConfig) {
 }
 
 // missUnsighted marks replicas as gone if gossip has never reported them and they don't accept connections. Gossip
-// can't detect a replica that died between its hello and joining, or before this replica joined.
+// can't detect the death of a replica that it never saw alive. Such a replica registered but died before it joined
+// the gossip group, or before this replica did.
 func (k *coordinator) missUnsighted(ctx context.Context) {
 	for _, o := range *k.present.Load() {
 		k.mu.Lock()
@@ -75,8 +77,8 @@ func (k *coordinator) missUnsighted(ctx context.Context) {
 	}
 }
 
-// startReplica starts one coordinator replica if the job has too few. It picks a host from there, the list of
-// usable hosts, that has no replica yet. again holds the earliest time at which each host may be retried.
+// startReplica starts one coordinator replica if the job has too few. Of the given usable hosts, it picks one that
+// has no replica yet. The map holds the earliest time at which each host may be retried.
 func (k *coordinator) startReplica(ctx context.Context, there []string, again map[string]time.Time, config agentConfig) {
 	missing, kept := k.spec.Wanted, map[string]bool{}
 	for _, o := range *k.present.Load() {

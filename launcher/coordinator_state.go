@@ -93,8 +93,8 @@ func (k *coordinator) verdict() job.Verdict {
 	return k.folders.correct(k.job.Verdict(k.ended), k.job.FirstHost(), "", "")
 }
 
-// write sets whether this replica writes the metrics file and updates the views (dashboards and notifiers), which
-// only the leader may do. lead reports whether it is the leader.
+// write turns this replica's output on or off: writing the metrics file, and updating dashboards and notifiers.
+// Only the Raft leader may produce that output. lead is whether this replica is the leader.
 func (k *coordinator) write(lead bool) {
 	k.mu.Lock()
 	defer k.mu.Unlock()
@@ -171,7 +171,7 @@ func (k *coordinator) Apply(_ uint64, entry []byte) any {
 	return nil
 }
 
-// sharedEvents limits the number of events in the history stored on each host that ran ranks.
+// sharedEvents is the maximum number of events in the shortened copy of a job's event log that hosts store on disk.
 const sharedEvents = 256
 
 // dismiss runs when the job ends. It writes the metrics of the remaining steps, and orders all agents to exit.
@@ -300,8 +300,9 @@ func (k *coordinator) waitsFor() []string {
 	return missing
 }
 
-// missing returns the hosts whose agents must still register before the detached job can start. The launcher exits
-// once there are none, so in that case missing first records in the job store that the job has begun.
+// missing returns the hosts whose agents must still register before the detached job can start. An empty result
+// makes the launcher exit. Before it returns one, missing therefore records in the job store that the job has
+// begun.
 func (k *coordinator) missing() []string {
 	k.mu.Lock()
 	missing := k.waitsFor()

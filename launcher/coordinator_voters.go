@@ -81,9 +81,10 @@ func (s raftMembers) leaderFirst() []string {
 	return slices.Concat(s.voters[i:], s.voters[:i])
 }
 
-// reconfigure adds and removes Raft members until no more changes are needed or a change fails. The next call
-// continues from there. hosts lists the hosts that may keep a replica, and nil means all. leaving names a replica
-// to replace even if it is alive. It is called with k.changing held.
+// reconfigure adds and removes Raft members until no more changes are needed or a change fails. After a failure,
+// the next call continues the work. hosts lists the hosts that may run a replica, and nil means all hosts. If
+// "leaving" names a replica, that replica is replaced even if it is alive. reconfigure is called with k.changing
+// held.
 func (k *coordinator) reconfigure(ctx context.Context, hosts []string, leaving string) {
 	g := k.group.Load()
 	for range 2 * maxReplicas {

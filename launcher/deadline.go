@@ -45,9 +45,10 @@ func (d *deadlines) stop(e job.StopAsked) {
 	}
 }
 
-// askSlurm asks Slurm when it will kill the job, once for each stop request, until ctx is done. Ranks may have
-// received the same signal, so the stop request itself can't wait for Slurm's answer. The deadline follows in a
-// second request marked Relayed, which does not count as a second signal.
+// askSlurm asks Slurm when it will kill the job, once for each stop request, until ctx is done. The stop request
+// has already been forwarded without waiting for the answer, because the ranks may have received the same signal.
+// askSlurm passes the deadline to the job in a second stop request. That one is marked Relayed, so that it does not
+// count as a second signal.
 func (d *deadlines) askSlurm(ctx context.Context) {
 	for d.slurm != nil {
 		select {

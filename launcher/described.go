@@ -32,8 +32,9 @@ func (o *Options) typed() (program string, args []string) {
 	return o.Program, o.Args
 }
 
-// recordedArguments returns the program's arguments as its checkpoints record them. Secrets are masked first, so a
-// new token does not count as a change. gorun's built-in programs compare their settings themselves.
+// recordedArguments returns the program's arguments in the form in which checkpoints store them, to detect changes
+// when a job resumes. Secrets are masked, so a new token does not count as a change. It returns "" for gorun's
+// built-in programs, which compare their settings themselves.
 func (o *Options) recordedArguments() string {
 	if o.Checkpoint.Dir == "" || o.Own {
 		return ""

@@ -171,9 +171,9 @@ func (l *launch) startCoordinators(
 	return spec, c, nil
 }
 
-// coordinatorHosts returns the hosts that run coordinator replicas. With three or more, the job survives the loss
-// of any one. Two are no better than one, so then only one is used. A resumed job must include the hosts whose
-// stored records form its quorum.
+// coordinatorHosts chooses the hosts that run coordinator replicas. With three or more replicas, the job survives
+// the loss of any one. Two replicas tolerate no more failures than one, so a job with two hosts gets one replica.
+// For a resumed job, the result always includes the majority of hosts whose stored records allowed it to resume.
 func (l *launch) coordinatorHosts() []string {
 	var names, quorum []string
 	if l.resumed != nil {
@@ -221,8 +221,8 @@ func (l *launch) coordinatorSpec(c *remoteAgents, names []string, offered *launc
 	return s, nil
 }
 
-// abridged shortens a command line to fit into a message, by replacing excess arguments with "...". Ranks get the
-// full arguments from the task.
+// abridged shortens a command line to fit into a message, by replacing excess arguments with "...". Ranks are
+// unaffected, because their arguments are sent separately, in a control.Task.
 func abridged(command []string, programAt int) []string {
 	bytes := 0
 	for i, word := range command {

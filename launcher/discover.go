@@ -96,8 +96,8 @@ func discover(script string, signals <-chan os.Signal, within time.Duration) ([]
 	return all, nil
 }
 
-// limited is an io.Writer that buffers up to most bytes. A write that exceeds the limit fails, as do all later
-// writes.
+// limited is an io.Writer that buffers a limited number of bytes. A write that exceeds the limit fails, as do all
+// later writes.
 type limited struct {
 	text []byte
 	most int

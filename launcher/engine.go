@@ -30,9 +30,10 @@ type starter interface {
 	endAll() // stops all agents that have joined
 }
 
-// An engine runs a job from its first rank to its verdict. It passes events to the job state machine one at a time,
-// and performs the resulting actions. A launcher has one engine. In a detached job, each coordinator replica has
-// one, and all of them apply the same events in the same order.
+// An engine runs a job from the start of its first rank to its final result. It passes events to the job's state
+// machine one at a time, and performs the resulting actions. A job that stays attached to its launcher has one
+// engine. In a detached job, each coordinator replica has one, and all of them apply the same events in the same
+// order. Events flow through the methods receive, commit and take:
 //
 //	workers, agents, signals ──► receive ──► commit ──► take ──► job
 //	timers, stall detection ───────────────────┘          └────► processes, other hosts, output
@@ -176,8 +177,8 @@ func (e *engine) find(look func(now time.Time) []job.Event) {
 	}
 }
 
-// decides reports whether this engine may commit events. That is true for an attached job's only engine, and for
-// the Raft leader in a detached job.
+// decides reports whether this engine may feed new events to the job's state machine. In an attached job, the only
+// engine always may. In a detached job, only the Raft leader's engine may.
 func (e *engine) decides() bool { return e.share == nil || e.leads.Load() }
 
 // commit applies an event to the job's state machine. In a detached job, it replicates the event to every
@@ -274,16 +275,17 @@ func (e *engine) isOver() bool {
 }
 
 const (
-	// drift is the assumed bound on clock drift: the clock rates of two hosts differ by at most 1/drift.
+	// drift bounds the assumed clock drift between two hosts: their clocks diverge by at most one part in this
+	// many.
 	drift = 1000
-	// leap is the largest forward jump of the job's clock (see engine.now) that doesn't reset the estimated offsets
-	// of the hosts' clocks.
+	// leap is the threshold for a forward jump of the job's clock (see engine.now). A larger jump discards the
+	// estimated offsets between that clock and the hosts' clocks.
 	leap = 50 * time.Millisecond
 )
 
-// advance synchronizes the job's clock (see now) with at, the timestamp of the newest event. An event that took
-// long to replicate doesn't set the clock back, because a follower corrects it only by as much as clocks can drift.
-// It is called with mu held.
+// advance synchronizes the job's clock (see engine.now) with the timestamp of the newest event. An event that took
+// long to replicate has an old timestamp, which must not set the clock back. A follower therefore corrects its
+// clock backward only by as much as clocks can have drifted. advance is called with mu held.
 func (e *engine) advance(at time.Time) {
 	now, took := e.clock.now(), time.Duration(0)
 	if !e.at.IsZero() {

@@ -11,8 +11,9 @@ import (
 	"github.com/gorun-ml/gorun/launcher/journal"
 )
 
-// receive handles an event from a worker or an agent. Step reports are frequent and can only trigger the end of an
-// outage, so they are normally replicated just once per second.
+// receive handles an event from a worker or an agent. Step reports are normally replicated just once per second,
+// because they are frequent and rarely change the job's state, as when one shows that training has resumed after a
+// failure.
 func (e *engine) receive(ev job.Event) error {
 	switch ev := ev.(type) {
 	case job.Pulsed:

@@ -11,7 +11,7 @@ import (
 )
 
 // pastFlights is the number of recent jobs whose flight records are kept for gorun explain. A flight record lists a
-// rank's last operations, and is written when its generation fails.
+// rank's last operations. A rank writes one when a failure interrupts training.
 const pastFlights = 16
 
 // flightFolder returns the directory where a host's ranks write flight records (their last operations before a

@@ -47,7 +47,9 @@ type agentConfig struct {
 	Step    bool     `json:"step,omitempty"`    // started by srun, so signals are meant for the whole job
 	User    string   `json:"user,omitempty"`    // the job's owner, which the cluster agent reports to clients
 
-	// Listing lets the host's agent list an attached job, whose launcher may be another user's or on a host without an agent.
+	// Listing is the entry under which the host's cluster agent lists an attached job for gorun ps. The launcher's
+	// own entry is not enough, because the launcher may belong to another user or run on a host without a cluster
+	// agent.
 	Listing *joblist.Entry `json:"listing,omitempty"`
 	// Probe asks the agent to test its access to the checkpoint directory.
 	Probe *folderProbe `json:"probe,omitempty"`

@@ -36,8 +36,8 @@ func newStager(folder, cache string, fetch func(digest string, w io.Writer) erro
 	return &stager{folder: folder, cache: cache, fetch: fetch, tasks: map[string]*control.Task{}, found: map[string]os.FileInfo{}, given: map[string]supplied{}}
 }
 
-// ready makes the program and files of a task (see control.Task) available on this host, and returns the process
-// spec for starting a rank. digest identifies the task.
+// ready makes a job's program and files available on this host, and returns the process spec for starting a rank.
+// digest identifies the control.Task that lists them.
 func (s *stager) ready(digest string) (o process.Spec, err error) {
 	t := s.tasks[digest]
 	if t == nil {
@@ -105,9 +105,9 @@ func (s *stager) args(t *control.Task, dir string) ([]string, error) {
 	return args, nil
 }
 
-// same reports whether the file at path has the given digest. If held is false, a file that matched once keeps
-// matching even if it changes later, just as ranks on the launcher's host would see the change. If held is true, a
-// changed file is hashed again.
+// same reports whether the file at path has the given digest. If held is true, the content must stay exactly the
+// same, so a file that has changed is hashed again. Otherwise a file that matched once keeps matching. Later ranks
+// then use the changed file, just as they would on the launcher's host.
 func (s *stager) same(path, digest string, held bool) bool {
 	info, err := os.Stat(path)
 	if err != nil || !info.Mode().IsRegular() {
@@ -241,7 +241,8 @@ func (s *stager) put(digest, path string, mode os.FileMode) error {
 	return roomThere(err)
 }
 
-// roomThere adds advice to a disk-full error that will be reported on another host.
+// roomThere adds advice to err if it is a disk-full error. The advice says "that host", because the user reads the
+// error on the launcher's host.
 func roomThere(err error) error {
 	if errors.Is(err, syscall.ENOSPC) || errors.Is(err, syscall.EDQUOT) {
 		return fmt.Errorf("%w: free some space on that host", err)

@@ -13,8 +13,8 @@ import (
 // is reused.
 const mostDraws = 1000
 
-// drawName returns a random job name of four hex digits that is not in the set known. If id, a scheduler's job ID,
-// is not empty, the name is prefixed with it.
+// drawName returns a random job name of four hex digits, avoiding the names that are already known. id is a
+// scheduler's job ID. If it is not empty, the name is prefixed with it.
 func drawName(id string, known map[string]bool, random io.Reader) (name string) {
 	for range mostDraws {
 		var drawn [2]byte

@@ -93,18 +93,19 @@ func MultiplyBatch(w *Workspace, p Product, count, stepA, stepB, stepC int) {
 // A panel of B with that many rows stays in the L2 cache while all rows of A are processed.
 const depth = 384
 
-// packFrom is the number of times that a panel of B must be used for optional packing to pay off.
+// packFrom is the minimum number of tiles that must read a panel of B for packing it to pay off. A transposed or
+// bfloat16 B is packed regardless.
 const packFrom = 6
 
-// gatherFrom is the number of columns of C from which a large transposed A is packed. Without packing, each element
-// that a tile reads for a row is in a different cache line, and often in a different page.
+// gatherFrom is the minimum number of columns of C for which a large transposed A is packed. Without packing,
+// consecutive elements of a row of op(A) are in different cache lines, and often in different pages.
 const gatherFrom = 384
 
-// blockBytes is the size of the block of A that is multiplied by all of B before the next block. It fits the L2
-// cache, and its pages and those of C fit the TLB.
+// blockBytes is the size of one block of rows of A. Each block is multiplied by all of B before the next one
+// starts. A block fits in the L2 cache, and the TLB can map both it and its rows of C.
 const blockBytes = 256 << 10
 
-// multiply computes p, one block of A at a time.
+// multiply computes the matrix multiplication p, one block of rows of A at a time.
 func (l *level) multiply(w *Workspace, p *Product) {
 	p.check()
 	if p.M == 0 || p.N == 0 {

@@ -47,7 +47,8 @@ func (l *level) run(t *tile) {
 	}
 }
 
-// turn transposes l.lanes rows of src, each with 4·fours elements, into dst. The steps are row strides in elements.
+// turn transposes a block of src into dst. The block has one row per SIMD lane, and its number of columns is 4
+// times the parameter fours. dstStep and srcStep are row strides in elements.
 func (l *level) turn(dst, src []float32, dstStep, srcStep, fours int) {
 	if l.kind >= avx512 {
 		turnAVX512(&dst[0], &src[0], 4*dstStep, 4*srcStep, fours)

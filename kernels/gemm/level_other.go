@@ -4,7 +4,8 @@ package gemm
 
 func supported() []*level { return []*level{inGo} }
 
-// paired is nil, because this architecture has no kernel that multiplies bfloat16 values.
+// paired would be the kernel implementation that multiplies pairs of bfloat16 values. It is nil, because this
+// architecture has none.
 var paired *level
 
 func roundRow(dst, src *float32, n int)            {}
@@ -12,7 +13,7 @@ func roundRows(dst, first, second *float32, n int) {}
 
 func (l *level) run(t *tile) { t.plain() }
 
-// The following stubs are never called at the portable level.
+// The following functions are stubs for the amd64 assembly. The pure Go implementation never calls them.
 func (l *level) turn(dst, src []float32, dstStep, srcStep, fours int) {}
 
 func (l *level) copyRows(dst, src []float32, dstStep, srcStep, rows int) {}

@@ -5,7 +5,8 @@ import (
 	"unsafe"
 )
 
-// A tile is a part of C whose sums fit in registers. The assembly depends on the field offsets. Steps are in bytes.
+// A tile holds the kernel arguments for computing one block of C, which is small enough to be accumulated in
+// registers. The assembly depends on the field offsets. Strides are in bytes.
 type tile struct {
 	a, b, c, bias      *float32
 	rowStep, depthStep int // strides of A

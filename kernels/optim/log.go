@@ -101,7 +101,8 @@ func (l *Log) copied(scratch int, x []float32) []float32 {
 // Pieces returns the number of independent pieces that the recorded updates have been split into.
 func (l *Log) Pieces() int { return len(l.pieces) }
 
-// Changes returns the memory that piece i writes: the parameters and up to two moments.
+// Changes returns the slices that Run(i) modifies: a range of the parameters, and the same range of up to two
+// optimizer state arrays.
 func (l *Log) Changes(i int) (arrays [3][]float32) {
 	x := &l.pieces[i]
 	for k, a := range &l.updates[x.update].arrays {

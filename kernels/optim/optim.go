@@ -13,7 +13,8 @@ import (
 	"iter"
 )
 
-// SGD is plain gradient descent. It moves 12 bytes per element:
+// SGD holds the coefficients of a plain gradient descent update. Its memory traffic is 12 bytes per element. For
+// parameters p and gradient g, it computes:
 //
 //	d = Factor·g + Decay·p
 //	p = p − Rate·d
@@ -27,7 +28,8 @@ func (u SGD) Update(p, g []float32) {
 	}
 }
 
-// Momentum is SGD with momentum. It moves 20 bytes per element:
+// Momentum holds the coefficients of an update by SGD with momentum. Its memory traffic is 20 bytes per element.
+// For parameters p, gradient g and momentum buffer m, it computes:
 //
 //	d = Factor·g + Decay·p
 //	m = Momentum·m + Fresh·d
@@ -54,16 +56,17 @@ func (u Momentum) weights() (own, past float32) {
 }
 
 // Moments holds the coefficients for the moving averages of the gradient and its square. First = 1/(1−Beta1ᵗ) and
-// Root = 1/√(1−Beta2ᵗ) are the bias corrections. Fresh1 and Fresh2 are 1−Beta1 and 1−Beta2, each rounded only once.
+// Root = 1/√(1−Beta2ᵗ) are the bias corrections at step t. Fresh1 = 1−Beta1 and Fresh2 = 1−Beta2 weight the new
+// gradient. They are separate fields so that the caller can subtract in float64 and round to float32 only once.
 type Moments struct {
 	Beta1, Fresh1, Beta2, Fresh2 float32
 	First, Root                  float32
 	Epsilon                      float32
 }
 
-// Adam is algorithm 1 of Kingma and Ba (2015). It moves 28 bytes per element. Decay is L2 regularization, which is
-// added to the gradient. Keep is the decoupled weight decay of AdamW (Loshchilov and Hutter 2019), and is 1 for no
-// decay:
+// Adam holds the coefficients of an Adam update (Kingma and Ba 2015, algorithm 1). Its memory traffic is 28 bytes
+// per element. Decay is L2 regularization, which is added to the gradient. Keep is the factor for the decoupled
+// weight decay of AdamW (Loshchilov and Hutter 2019), and is 1 for no decay. The update computes:
 //
 //	d = Factor·g + Decay·p
 //	m = Beta1·m + Fresh1·d
@@ -82,8 +85,8 @@ func (u Adam) Update(p, g, m, v []float32) {
 	}
 }
 
-// Direction is the first pass of LAMB (You et al. 2020, algorithm 2). It moves 28 bytes per element and overwrites
-// the gradient with the update direction:
+// Direction holds the coefficients for the first pass of LAMB (You et al. 2020, algorithm 2). Its memory traffic is
+// 28 bytes per element. The pass overwrites the gradient with the update direction:
 //
 //	m = Beta1·m + Fresh1·Factor·g
 //	v = Beta2·v + Fresh2·(Factor·g)²
@@ -93,11 +96,12 @@ type Direction struct {
 	Moments
 }
 
-// directionLength is the number of elements that a Direction processes at a time: 32 KiB across four slices.
+// directionLength is the number of elements that Direction.Update processes at a time. That many elements of p, g,
+// m and v total 32 KiB, so they are still in cache when their squares are summed.
 const directionLength = 2048
 
-// Update overwrites g and updates the moments m and v. While the data is in cache, it adds the squares of p to ofP
-// and the squares of the new g to ofG.
+// Update updates the moments m and v, and overwrites the gradient g with the update direction. It also accumulates
+// the squared norm of p in ofP and that of the direction in ofG, while the data is in cache.
 func (u Direction) Update(p, g, m, v []float32, ofP, ofG *Squares) {
 	check("direction", len(p), len(g), len(m), len(v))
 	for lo, hi := range pieces(len(p), directionLength) {
@@ -107,8 +111,9 @@ func (u Direction) Update(p, g, m, v []float32, ofP, ofG *Squares) {
 	}
 }
 
-// Adaptive divides the gradient by the square root of an average or sum of squared gradients. It is RMSProp if Beta
-// is less than 1, and AdaGrad if Beta and Fresh are 1. It moves 20 bytes per element:
+// Adaptive holds the coefficients of an update that divides the gradient by the square root of v, an average or sum
+// of squared gradients. It is RMSProp if Beta is less than 1, and AdaGrad if Beta and Fresh are 1. Its memory
+// traffic is 20 bytes per element. It computes:
 //
 //	d = Factor·g + Decay·p
 //	v = Beta·v + Fresh·d²
@@ -129,7 +134,7 @@ func (u Adaptive) Update(p, g, v []float32) {
 // delay other goroutines.
 const maxPerCall = 1 << 18
 
-// pieces splits [0, n) into ranges no longer than most.
+// pieces splits [0, n) into consecutive ranges [lo, hi) with the given maximum length.
 func pieces(n, most int) iter.Seq2[int, int] {
 	return func(yield func(lo, hi int) bool) {
 		for lo := 0; lo < n && yield(lo, min(lo+most, n)); lo += most {

@@ -7,11 +7,11 @@ type Unit interface {
 	Momentum(u Momentum, p []float32, g Gradient, m []float32)
 	Adam(u Adam, p []float32, g Gradient, m, v []float32)
 	Adaptive(u Adaptive, p []float32, g Gradient, v []float32)
-	// LAMB subtracts the Direction from p, scaled by rate times the norm of p divided by the norm of the direction.
-	// It overwrites g.
+	// LAMB computes the update direction d (see Direction), and subtracts rate·(‖p‖/‖d‖)·d from p. It overwrites g
+	// with d.
 	LAMB(u Direction, rate float32, p, g, m, v []float32)
-	// LARS is Momentum with Fresh multiplied by trust times the norm of p, divided by the norm of the gradient and
-	// the weight decay.
+	// LARS applies the momentum update u, with u.Fresh multiplied by the trust ratio
+	// trust·‖p‖ / (u.Factor·‖g‖ + u.Decay·‖p‖).
 	LARS(u Momentum, trust float32, p, g, m []float32)
 }
 

@@ -49,9 +49,9 @@ var levels = supported()
 
 var fastest = levels[len(levels)-1]
 
-// maxPerCall is the maximum number of elements per kernel call. Assembly cannot be preempted, so a call blocks
-// garbage collection and occupies what may be the rank's only CPU. Touching new memory can also take 10 µs per
-// page.
+// maxPerCall is the maximum number of elements per kernel call. Calls must be short, because assembly cannot be
+// preempted: it blocks garbage collection and occupies what may be the rank's only CPU. Even a simple kernel can be
+// slow, since the first access to new memory can take 10 µs per page.
 const maxPerCall = 1 << 18
 
 // pause is a preemption point. A call into assembly is not one, but the prologue of a non-leaf function is.

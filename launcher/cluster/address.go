@@ -30,8 +30,9 @@ func OwnAddress(join []string) string {
 	return "127.0.0.1"
 }
 
-// externalAddr maps a resolved address of a --join name to the address that other hosts see. This host's own name
-// may resolve to loopback locally, where the daemon does not listen.
+// externalAddr returns the IP address at which to contact a host named in --join, given the ip that its name
+// resolved to. That is normally ip. However, this host's own name may resolve to a loopback address, on which the
+// daemon does not listen. externalAddr then returns the daemon's address.
 func (d *Daemon) externalAddr(host, ip string) string {
 	own, _, _ := net.SplitHostPort(d.Addr()) // always a valid address
 	if address.Stays(ip) && !address.Stays(host) && !address.Stays(own) {

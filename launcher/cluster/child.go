@@ -46,8 +46,8 @@ type child struct {
 	stderr []string
 }
 
-// startChild starts a job agent, passes it the open file of its slot claim, held, and writes config to its standard
-// input. The job agent must read config within the timeout bound.
+// startChild starts a job agent and writes config to its standard input. The job agent inherits the open claim
+// file, which records the slots that it holds. The last parameter is the timeout for the job agent to read config.
 func startChild(command []string, config []byte, held *claim, bound time.Duration) (*child, error) {
 	var files []*os.File
 	pipe := func() (r, w *os.File, err error) {

@@ -136,8 +136,8 @@ func dialControl(ctx context.Context, addr string, creds credentials) (*tls.Conn
 	return dialNamed(ctx, addr, addr, creds)
 }
 
-// dialNamed opens an authenticated TLS connection to a daemon's control port. The parameter at is the address to
-// dial. Error messages show addr instead, the address that users know.
+// dialNamed opens an authenticated TLS connection to a daemon's control port. It dials the first address. The
+// second one, addr, is the address that users know, and only appears in error messages.
 func dialNamed(ctx context.Context, at, addr string, creds credentials) (*tls.Conn, error) {
 	bounded, cancel := context.WithTimeout(ctx, dialBound)
 	defer cancel()

@@ -261,9 +261,9 @@ func (d *Daemon) run(ctx context.Context, t *tls.Conn, r startRequest, command [
 	}
 }
 
-// supervise tells the client on t when job agent c is ready, and later when it has exited. It stops the job agent
-// if it isn't ready in time, if left is closed because the client is done, or if ctx is done. given is closed once
-// the agent's slots are free.
+// supervise tells the client on connection t when job agent c is ready, and later when it has exited. It stops the
+// job agent if it isn't ready in time, if the client is done, or if ctx is done. The caller closes the channel
+// "left" when the client is done, and the channel "given" once the agent's slots are free.
 func (d *Daemon) supervise(ctx context.Context, t *tls.Conn, c *child, given, left <-chan struct{}) {
 	bound := time.NewTimer(d.o.ReadyBound)
 	defer bound.Stop()

@@ -56,8 +56,8 @@ type Options struct {
 const (
 	defaultReady = 30 * time.Second // a busy host can take more than 10 s
 	defaultGrace = 5 * time.Second
-	// patience makes gossip declare a host dead 1.4 to 2 s after its last message, so that a host survives a
-	// one-second pause.
+	// patience is the number of gossip probe intervals for which a host may be silent. With this value, a host is
+	// declared dead 1.4 to 2 s after its last message, so it survives a one-second pause.
 	patience    = 6
 	rejoinEvery = 5 * time.Second
 	rejoinHosts = 3 // lost hosts to retry per round

@@ -66,8 +66,8 @@ func (c *child) alive() bool {
 	return !c.gone
 }
 
-// childExited frees the slots of a job agent that has exited. It updates the ledger of slot usage last, so that a
-// client that sees no job holding slots also finds the slots free.
+// childExited frees the slots of a job agent that has exited. It removes the job from the ledger (the record of
+// which jobs hold slots) last. A client that no longer sees the job there can thus rely on the slots being free.
 func (d *Daemon) childExited(c *child) {
 	d.mu.Lock()
 	delete(d.children, c) // prevents further shrinking of its claim

@@ -92,8 +92,8 @@ func (l *ledger) remember(u queue.Use) {
 	l.uses[u.User] = timedUse{u, now}
 }
 
-// wait adds or renews a queued job's request for slots, t. The request lasts as long as the client connection that
-// the parameter by identifies. wait returns ErrStopped if gorun stop has canceled the job.
+// wait adds or renews a queued job's request for slots, t. The first parameter identifies the client connection,
+// and the request lasts as long as that connection. wait returns ErrStopped if gorun stop has canceled the job.
 func (l *ledger) wait(by any, t queue.Ticket, stoppable bool) error {
 	t.User, t.Job = cut(plain(t.User), maxName), cut(plain(t.Job), maxName)
 	data, err := json.Marshal(t)
@@ -116,7 +116,7 @@ func (l *ledger) wait(by any, t queue.Ticket, stoppable bool) error {
 	return nil
 }
 
-// withdraw removes the queued job, if any, of the client connection that the parameter by identifies.
+// withdraw removes the job, if any, that the given client connection has queued.
 func (l *ledger) withdraw(by any) {
 	l.mu.Lock()
 	defer l.mu.Unlock()

@@ -182,8 +182,8 @@ func (q Queue) Turns() []queue.Turn {
 	return turns
 }
 
-// Told returns the cluster's hosts, each with the jobs that hold its slots (Held, one entry per job) and the jobs
-// queued there (Waiting).
+// Told returns the cluster's hosts with their Held and Waiting fields filled in. Held has one entry for each job
+// that holds slots on the host. Waiting lists the jobs that are queued there.
 func (q Queue) Told() []HostInfo {
 	turns := q.Turns()
 	hosts := slices.Clone(q.Hosts)

@@ -28,7 +28,8 @@ type request struct {
 	Past string `json:"past,omitempty"`
 	// Runs requests recorded runs. The response is in its Past field.
 	Runs *runsRequest `json:"runs,omitempty"`
-	// Stored is a query about the detached jobs on the host's disk. The response is in its Past field.
+	// Stored is an encoded query about the detached jobs on the host's disk. The daemon returns the answer in
+	// response.Past.
 	Stored []byte `json:"stored,omitempty"`
 	// Census requests the number of coordinator processes and slots that the given job has on this host.
 	Census string `json:"census,omitempty"`
@@ -48,8 +49,8 @@ type startRequest struct {
 	Lasting  bool   `json:"lasting,omitempty"`  // the job agent may be detached; coordinators take no slots
 }
 
-// A response is a message from a daemon. It carries one result, except that Queue accompanies Status. Ended is sent
-// without a request.
+// A response is a message from a daemon. Normally only one field is set, but Queue is sent together with Status.
+// The daemon sends Ended unprompted, when a job agent exits.
 type response struct {
 	Refused  *refusal  `json:"refused,omitempty"`
 	Bring    bool      `json:"bring,omitempty"` // refused because the daemon lacks the client's binary, which the client may upload

@@ -13,9 +13,9 @@ import (
 	"github.com/gorun-ml/gorun/worker/checkpoint"
 )
 
-// oneCheckpoint reports whether address names a single checkpoint rather than a checkpoint directory (an archive).
-// If so, it also returns the directory that contains the checkpoint. It resolves "." and symbolic links, because
-// ranks would otherwise write into the checkpoint through them.
+// oneCheckpoint reports whether address names a single checkpoint rather than a directory of checkpoints. If so,
+// archive is the directory that contains the checkpoint. "." and symbolic links are resolved first. Otherwise such
+// a path could pass for a directory of checkpoints, and ranks would write into the checkpoint.
 func oneCheckpoint(address string) (archive string, ok bool) {
 	if archive, _, ok = checkpoint.Split(address); ok || store.IsAddress(address) {
 		return archive, ok
@@ -32,8 +32,8 @@ func oneCheckpoint(address string) (archive string, ok bool) {
 }
 
 // checkArchive returns a usage error if --checkpoint names a single checkpoint instead of a directory, or if
-// --resume names a run that the directory lacks. It runs before the program is built. The run is checked only if
-// local is true, meaning that all ranks see this host's file system.
+// --resume names a training run that has no checkpoints there. The second check is made only if local is true,
+// meaning that all ranks see this host's file system. checkArchive is called before the program is built.
 func checkArchive(ctx context.Context, c control.Checkpointing, local bool) error {
 	if c.Dir == "" {
 		return nil

@@ -91,8 +91,8 @@ func (o *addFlags) run(file, dir string) (string, error) {
 	return made, nil
 }
 
-// inputs describes the model inputs of version number of the bundle in dir. It returns "" if that version does not
-// exist.
+// inputs describes the model's inputs in the given version of the bundle in dir. It returns "" if that version does
+// not exist.
 func inputs(dir string, number int) string {
 	d, err := bundle.Describe(dir, number)
 	if err != nil {

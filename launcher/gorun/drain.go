@@ -101,8 +101,8 @@ func (l *jobFinder) drain(cmd *cobra.Command, host string, undo bool) error {
 	return err
 }
 
-// joinOwnCluster points l at the agents of a cluster job that is registered on this host, if there is such a job.
-// It does nothing if l already has an agent to query.
+// joinOwnCluster finds a cluster to query if l has none. It looks for a job that is listed on this host and runs on
+// a cluster, and makes l query that job's cluster agents.
 func (l *jobFinder) joinOwnCluster() {
 	if l.hasCluster() {
 		return
@@ -150,9 +150,9 @@ func (d *drainState) askAll() (failed error) {
 	return failed
 }
 
-// confirm waits until every job that holds slots on the host being drained has left it. The host's agent knows of
-// all such jobs, including any that were unlisted or had not started when the drain request was sent. confirm sends
-// the request to those jobs again.
+// confirm waits until every job that holds slots on the host being drained has left it. It asks the host's cluster
+// agent, which also knows of jobs that the drain request missed because they were not in the job list or had not
+// started yet. While such jobs remain, confirm keeps sending the request.
 func (d *drainState) confirm(client *cluster.Client) error {
 	ctx, host := d.cmd.Context(), d.request.Host
 	for began := time.Now(); ; {

@@ -100,8 +100,8 @@ func (r *hostTracker) undrained(ctx context.Context) (names []string, err error)
 	return names, err
 }
 
-// shrink tells a host's cluster agent that one of a job's agents needs fewer slots, so that other jobs can use the
-// rest.
+// shrink reduces the slots that a job agent holds on a host to the given number, so that other jobs can use the
+// rest. It sends the request to the host's cluster agent.
 func (r *hostTracker) shrink(ctx context.Context, host, job, agent string, slots int) error {
 	if _, err := r.all(ctx); err != nil {
 		return err

@@ -15,8 +15,9 @@ import (
 // flagsOfNodes are the flags that the help of gorun node shows. The command accepts all job flags.
 var flagsOfNodes = []string{"np", "min-np", "checkpoint", "checkpoint-every", "metrics", "key"}
 
-// withoutVariable lists the flags of gorun node that cannot be set by a GORUN_* environment variable. GORUN_GRACE
-// holds the platform's grace period, and the other names would mean something else in a container image.
+// withoutVariable lists the flags of gorun node that cannot be set by a GORUN_* environment variable, because the
+// variable would be ambiguous. GORUN_GRACE holds the platform's grace period rather than --grace. Names such as
+// GORUN_VERSION would mean something else in a container image.
 var withoutVariable = []string{"help", "help-all", "version", "grace", "host", "key"}
 
 // nodeCommand returns the gorun node command, which a platform such as Kubernetes starts on each node. It reuses

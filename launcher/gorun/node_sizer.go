@@ -15,8 +15,8 @@ type nodeSizer struct {
 	options launcher.Options // as given on the command line
 }
 
-// slots sets each node's slot count, in place. With -np, all nodes get the same count, so that a returning node
-// takes back only its own share.
+// slots sets each node's slot count, in place. With -np, the slots are divided evenly among the nodes, so that a
+// node that rejoins after a failure takes back only its own share of the ranks.
 func (s nodeSizer) slots(nodes []hosts.Host) []hosts.Host {
 	o, each := s.options, 0
 	if o.NP > 0 {
@@ -42,9 +42,9 @@ func (s nodeSizer) enough(there []hosts.Host) bool {
 	return !o.Gang && (o.MinNP > 0 || s.nodes.Least > 0) && slotsOf(there) >= o.MinNP && len(there) >= s.nodes.Least
 }
 
-// ranks returns the job's initial number of ranks on the given nodes, and its elastic bounds. By default the job
-// survives the loss of every node but node 0, because the global batch size is fixed. If the batch scales with the
-// ranks, the job waits for lost nodes instead.
+// ranks returns the job's initial number of ranks on the given nodes, and its minimum and maximum. By default the
+// minimum is 1: the global batch size is fixed, so training can continue even if only node 0 is left. If the batch
+// size scales with the ranks, the minimum is the initial number, so the job waits for lost nodes instead.
 func (s nodeSizer) ranks(there []hosts.Host) (np, least, most int) {
 	o, slots := s.options, slotsOf(there)
 	np = min(cmp.Or(o.NP, o.MaxNP, slots), slots)

@@ -359,8 +359,8 @@ func (o *serveFlags) listen(ctx context.Context, port int) (net.Listener, error)
 	return l, nil
 }
 
-// containerArgs applies --container. It listens on all interfaces unless bound is set, and drops a trailing "serve"
-// argument.
+// containerArgs applies --container. It makes the server listen on all interfaces, unless bound says that --bind
+// was given. It returns args without the trailing "serve" that SageMaker adds.
 func (o *serveFlags) containerArgs(args []string, bound bool) []string {
 	if !bound {
 		o.bind = ""

@@ -127,8 +127,8 @@ func (g *accessFlags) follow(models *repository.Repository) {
 	})
 }
 
-// close closes the audit log and writes its head checksum to the server's own log, which is out of reach of anyone
-// who can modify the audit log.
+// close closes the audit log and writes the last checksum of its hash chain to the server's own log. Someone who
+// tampers with the audit log cannot change that copy.
 func (g *accessFlags) close(say func(string)) {
 	if g.log == nil {
 		return

@@ -38,7 +38,7 @@ type secretFile struct {
 }
 
 // watchSecrets reloads --token-file and --key until ctx is done. token is the server's initial bearer token. When
-// the trusted keys change, it sends on the channel named again, so that the loader retries the bundles that it
+// the trusted keys change, watchSecrets sends on the given channel, so that the loader retries the bundles that it
 // rejected.
 func (o *serveFlags) watchSecrets(ctx context.Context, s *server.Server, token string, l *loader.Loader, again chan<- struct{}) {
 	files := []*secretFile{{flag: "token-file", path: o.tokenFile, reload: func() (bool, error) {

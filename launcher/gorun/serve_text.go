@@ -37,8 +37,9 @@ func (w *textModels) has(name string) bool {
 	return slices.ContainsFunc(w.served, func(s server.Writer) bool { return s.Name == name })
 }
 
-// openTextModels loads the arguments that are language models, and returns the rest, which are bundles. A name that
-// cannot be loaded from the Hub is returned as a bundle, because its directory may appear later.
+// openTextModels loads the arguments that are language models, and returns the other arguments, which name bundles.
+// An OWNER/NAME argument that cannot be loaded from the Hugging Face Hub is returned too, because it may be the
+// path of a bundle that does not exist yet.
 func (o *serveFlags) openTextModels(ctx context.Context, args []string) (w *textModels, bundles []string, err error) {
 	w = &textModels{failed: make(map[string]error)}
 	for _, arg := range args {

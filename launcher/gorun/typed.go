@@ -14,9 +14,9 @@ import (
 	"github.com/gorun-ml/gorun/launcher"
 )
 
-// normalise rewrites flags into the form that the parser accepts. It handles -np and other long names with a single
-// dash, as mpirun and Go programs use them, and the flags of other launchers. It stops at PROGRAM, because the
-// remaining arguments belong to the program.
+// normalise rewrites flags into the form that the parser accepts. It adds the second dash to long flags that have
+// only one, such as -np, which is the style of mpirun and of Go programs. It also translates the flags of other
+// launchers. It stops at PROGRAM, because the remaining arguments belong to the program.
 func normalise(cmd *cobra.Command, args []string) []string {
 	if cmd.DisableFlagParsing || len(args) == 0 {
 		return args
@@ -77,7 +77,7 @@ func isLong(cmd *cobra.Command, typed string) bool {
 	return cmd.Flags().Lookup(typed[1:]) != nil && !slices.Contains(f.names, typed) || ok && !cmd.HasParent() && !owned(cmd, "-"+typed)
 }
 
-// owned reports whether the command-line argument typed, such as --np=4 or -H, is a flag that cmd defines.
+// owned reports whether a command-line argument, such as --np=4 or -H, is a flag that cmd defines.
 func owned(cmd *cobra.Command, typed string) bool {
 	typed, _, _ = strings.Cut(typed, "=")
 	if name, long := strings.CutPrefix(typed, "--"); long {

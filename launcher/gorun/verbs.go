@@ -37,9 +37,11 @@ var verbs = []verb{
 }
 
 // likelyCommand returns the gorun subcommand that the user probably meant by typing word in place of PROGRAM, or ""
-// if there is none. direct is true if word immediately follows "gorun", where subcommands go. Only then does it
-// consider typos, and verbs that could be program names. A typo must have the right first letter, so that "train"
-// is not mistaken for "drain". "sleep" is exempt, although it resembles "sweep".
+// if there is none. It recognizes the subcommands of other tools (see verbs), and typos.
+//
+// direct is true if word immediately follows "gorun", where subcommands go. If it is false, typos are not
+// considered, and neither are words that could also be program names. A typo must have the right first letter, so
+// that "train" is not mistaken for "drain". The program "sleep" is never taken for a typo of "sweep".
 func likelyCommand(word string, direct bool, commands []string) string {
 	for _, v := range verbs {
 		if slices.Contains(v.words, word) && (direct || !v.program) {

@@ -124,8 +124,8 @@ func (w *waiter) look(ctx context.Context, want launcher.Wanted) (turn queue.Tur
 	return turn, free, keep, err
 }
 
-// Outrun reports whether the job's last attempt to start failed because a host had too few free slots after all, or
-// was lost.
+// Outrun reports whether the job's last attempt to start failed because slots that had seemed free were gone:
+// another job took them first, or their host was lost.
 func (w *waiter) Outrun() bool { return w.outrun.Load() }
 
 // refused is called when a host fails to start a job agent. If the host lacked slots or was unreachable, it makes

@@ -10,7 +10,7 @@ import (
 	"strings"
 )
 
-// Limits on input, which are checked before memory is allocated.
+// Limits on the size of a host list. They are checked before memory is allocated.
 const (
 	maxHosts = 1 << 16
 	maxSlots = 1 << 16 // per host

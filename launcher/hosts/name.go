@@ -123,8 +123,8 @@ func identity(name string) string {
 	return strings.ToLower(host)
 }
 
-// differInCase reports whether two names differ only in letter case. Such duplicates are taken as intentional,
-// whereas an exact duplicate is probably a mistake.
+// differInCase reports whether two names differ only in letter case. The parsers allow a host to be listed twice
+// under such names, which they take as intentional. An exact duplicate is probably a mistake.
 func differInCase(a, b string) bool { return a != b && strings.EqualFold(a, b) }
 
 // show formats s for an error message: truncated, on one line and safe for a terminal.

@@ -18,8 +18,9 @@ type Allocation struct {
 	Ranks     int    // number of ranks that the scheduler specifies; 0 if it doesn't
 	Self      string // this node's name; "" if unknown
 
-	// Task is this process's index among Tasks processes that run the same command, and Step is the scheduler's
-	// name for that group. Tasks is 0 unless there are several.
+	// Task is this process's index among the copies of this command that the scheduler has started, and Tasks is
+	// their number. Tasks is 0 unless there are several. Step is the scheduler's name for the group, such as a
+	// Slurm job step.
 	Task, Tasks int
 	Step        string
 

@@ -279,8 +279,8 @@ func slurmNodes(v variables) (Allocation, error) {
 	return a, nil
 }
 
-// taskOf reads this process's task index within a step. A batch script is not a step, although it has a task number
-// and may specify a task count for its steps.
+// taskOf sets a.Task, a.Tasks and a.Step if this process is one of several tasks of a Slurm job step. It ignores a
+// batch script, which is not a job step although Slurm gives it a task number and possibly a task count.
 func (a *Allocation) taskOf(v variables) error {
 	tasks, step := v.get("SLURM_STEP_NUM_TASKS"), v.get("SLURM_STEP_ID")
 	if tasks == "" || step == "" {
@@ -306,9 +306,11 @@ func (a *Allocation) taskOf(v variables) error {
 	return nil
 }
 
-// slurmCounts returns each node's slots from its task count or, failing that, its CPU count. It returns nil if
-// neither is set. In a step with fewer nodes than the job, the task variables describe the step, while the node
-// list that gorun uses still describes the job. In that case, ours is false.
+// slurmCounts returns each node's number of slots, which is its task count or, failing that, its CPU count. It
+// returns nil if neither is set.
+//
+// The result "ours" reports whether Slurm's task variables apply to the job's node list. They don't in a job step
+// with fewer nodes than the job, because they then describe only the step.
 func slurmCounts(v variables, nodes int) (counts []int, ours bool, err error) {
 	var mismatch error
 	for _, name := range []string{"SLURM_TASKS_PER_NODE", "SLURM_JOB_CPUS_PER_NODE"} {

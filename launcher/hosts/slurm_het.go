@@ -7,9 +7,9 @@ import (
 	"strconv"
 )
 
-// addComponents extends an allocation to all components of a heterogeneous job. Slurm's regular variables describe
-// only the first component. The exception is a step that was started on other components, whose nodes are left
-// unchanged.
+// addComponents extends an allocation to all components of a heterogeneous Slurm job. That is needed because
+// Slurm's regular variables normally describe only the first component. If they already name nodes of another
+// component, because a job step was started there, the allocation's hosts are left unchanged.
 func (a *Allocation) addComponents(v variables) error {
 	size := cmp.Or(v.get("SLURM_HET_SIZE"), v.get("SLURM_PACK_SIZE"))
 	if size == "" {

@@ -69,8 +69,9 @@ func deterministic(f control.Failure) bool {
 	return false
 }
 
-// causeOf returns the cause and exit status for a rank's exit or reported failure. steps is the job's step count,
-// which stands in for the rank's own because ranks step together and a dying rank's last reports are lost.
+// causeOf returns the cause and exit status for a rank's exit or reported failure. steps is the job's step count.
+// It is used if the rank's own count is lower, because ranks advance in lockstep and a dying rank's last reports
+// are lost.
 func causeOf(c *candidate, steps int) (Cause, int) {
 	cause := Cause{Rank: c.rank, Host: c.host, Step: max(c.step, steps), PID: c.pid, member: c.member, Stderr: c.tail.Lines}
 	if f := c.failure; f != nil {

@@ -31,8 +31,8 @@ func (j *Job) survives(lost func(*candidate) bool) bool {
 	return complete(left)
 }
 
-// copies returns the shards of the training state that the process holds. A rank that holds state but has reported
-// no shards is a full replica.
+// copies returns the shards of the training state that the process holds. If a rank holds state but has reported no
+// shards, the result is a single shard that covers the whole state.
 func (c *candidate) copies() []control.Shard {
 	switch {
 	case c.exited || c.failure != nil || c.stalled != "":
@@ -43,7 +43,7 @@ func (c *candidate) copies() []control.Shard {
 	return c.shards
 }
 
-// complete reports whether the shards together cover the whole training state. It sorts them in place.
+// complete reports whether the shards together cover the whole training state. It sorts the slice in place.
 func complete(shards []control.Shard) bool {
 	slices.SortFunc(shards, func(a, b control.Shard) int { return cmp.Compare(a.From, b.From) })
 	covered := 0.0
@@ -65,7 +65,8 @@ func onHost(host string) func(*candidate) bool {
 	return func(c *candidate) bool { return c.host == host }
 }
 
-// awaitedNote is part of every line that says why the job waits for a rank or a host.
+// awaitedNote is the common text of the warnings that the job keeps waiting for an unresponsive rank or host,
+// because it holds the only copy of some training state.
 const awaitedNote = ": giving it up would lose trained state: waiting up to "
 
 // awaitRank warns that the job keeps waiting for an unresponsive rank because it holds the only copy of some
@@ -77,5 +78,6 @@ func (j *Job) awaitRank(e Awaited) {
 	}
 }
 
-// announced reports whether the job has logged, since its last step, that it is waiting for c.
+// announced reports whether the job has already warned that it is waiting for the unresponsive rank c. Only a
+// warning since the last completed step counts.
 func (j *Job) announced(c *candidate) bool { return c.awaited && c.awaitedAt == j.steps }

@@ -68,7 +68,8 @@ func (j *Job) MayDrain(host string) (done bool, err error) {
 	return s.emptied, nil
 }
 
-// fits returns an error if the job would have too few slots for its ranks without the host at index site.
+// fits checks that the job's ranks fit on the other hosts if the host with the given index is drained. It returns
+// an error if there would be too few slots.
 func (j *Job) fits(site int) error {
 	s := j.hostAt(site)
 	was := s.draining
@@ -86,15 +87,15 @@ func (j *Job) fits(site int) error {
 		words.Plural(need, "rank"), j.Sites[site], left, remedy)
 }
 
-// Ranks on a draining host wait roomWithin for another host to join, and at least roomNext after each host that
-// does.
+// Timeouts for draining a host whose ranks don't fit on the other hosts. The job waits up to roomWithin for new
+// hosts to join. Each time one joins, the deadline is extended to at least roomNext from then.
 const (
 	roomWithin = 6 * time.Second
 	roomNext   = 3 * time.Second
 )
 
-// await gives the ranks on draining hosts at least roomNext more to find free slots elsewhere. It is called when a
-// host has just joined, since more may follow.
+// await extends the deadline for finding slots for the ranks of draining hosts, to at least roomNext from now. It
+// is called when a host has just joined, since more may follow.
 func (j *Job) await(now time.Time) {
 	for site, s := range j.hostRecords {
 		if next := now.Add(roomNext); s.draining && !s.roomBy.IsZero() && s.roomBy.Before(next) && j.fits(site) != nil {
@@ -201,8 +202,8 @@ func (j *Job) drain(e DrainAsked, now time.Time) {
 }
 
 // overcommit handles a host that is shutting down when the other hosts lack slots for its ranks. It reports whether
-// the ranks move anyway, oversubscribing the other hosts. In an elastic job they don't: the job continues with the
-// other ranks' state, as if the host were lost.
+// the ranks move anyway. A fixed-size job moves them and oversubscribes the other hosts. An elastic job instead
+// treats the host as lost, and continues with the training state that the other ranks hold.
 func (j *Job) overcommit(site int, e DrainAsked, now time.Time) bool {
 	e.Host = j.Sites[site]
 	j.cancelDrains("host " + e.Host + " is about to shut down (" + e.By + "), and there is no room elsewhere")
@@ -234,12 +235,12 @@ func (j *Job) stopWithHost(e DrainAsked, why string, now time.Time) {
 	}, now)
 }
 
-// shutFor is how long the job rejects new agents on a host that was drained while the job was not using it. Such
-// agents were started before the drain.
+// shutFor is how long the job rejects new job agents on a host that was drained while the job was not using it. An
+// agent that registers within this time must have been started before the drain.
 const shutFor = 3 * time.Second
 
-// elsewhere reports whether ranks may be started on any host other than the one at index than. With -1, it checks
-// all hosts.
+// elsewhere reports whether ranks may be started on any host except the one with the given index. An index of -1
+// excludes no host.
 func (j *Job) elsewhere(than int) bool {
 	for site := range j.Sites {
 		if site != than && j.usable(site) {
@@ -292,9 +293,9 @@ func (j *Job) moved() bool {
 	return ready >= j.NP
 }
 
-// stateDonor returns the member ID of a drained or evicted rank that must stay for one more generation, because no
-// remaining rank has the training state yet. New ranks receive the state from it. It returns "" if no donor is
-// needed.
+// stateDonor returns the member ID of a departing (drained or evicted) rank that must hand its training state to
+// the new ranks, because no rank that stays has the state yet. The donor remains a member for one more generation.
+// stateDonor returns "" if no donor is needed.
 func (j *Job) stateDonor() string {
 	first := ""
 	for _, m := range j.gen.Members {
@@ -310,8 +311,9 @@ func (j *Job) stateDonor() string {
 	return first
 }
 
-// inherits reports whether step report r is the first of the current generation while ranks are being drained or
-// evicted. Such a report shows that all ranks have received the training state, so a departing rank may leave.
+// inherits reports whether step report r shows that the training state has been handed over, so that drained or
+// evicted ranks may leave. The first report of the current generation shows that, because every rank needs the
+// state to complete a step.
 func (j *Job) inherits(r control.Report) bool {
 	return !j.held && r.Generation == j.gen.ID && j.drains()
 }
@@ -336,7 +338,7 @@ func (j *Job) cancelDrains(why string) {
 	j.cancelEvictions()
 }
 
-// staysNote and notDrained surround the host's name in the message that a drain was canceled. The reason follows.
+// Parts of the message that a drain was canceled, which is staysNote + host + notDrained + reason.
 const (
 	staysNote  = "ranks stay on "
 	notDrained = ", which is not drained: "

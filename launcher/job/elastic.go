@@ -81,8 +81,8 @@ func (j *Job) usable(site int) bool {
 	return !gone && (s == nil || !s.draining)
 }
 
-// room returns the total number of slots on the hosts where ranks may be started, or the constant unbounded if
-// there is no limit.
+// room returns the total number of slots on the hosts where ranks may be started. If there is no limit, it returns
+// a very large number (unbounded).
 func (j *Job) room() int {
 	total := 0
 	for site, n := range j.Capacity {
@@ -242,8 +242,8 @@ func (j *Job) hostUp(e HostUp, now time.Time) {
 	j.await(now)
 }
 
-// relieve moves ranks from oversubscribed hosts to free slots elsewhere. A host can be oversubscribed if the ranks
-// of a lost host had nowhere else to go.
+// relieve moves ranks from oversubscribed hosts to free slots elsewhere. A host becomes oversubscribed when it
+// takes over the ranks of a lost host because no other host has room for them.
 func (j *Job) relieve() {
 	if j.Oversubscribe || j.grows() {
 		return

@@ -15,11 +15,11 @@ import (
 // unsaved steps are neither signaled nor killed until they have saved them; see saves.go.
 
 const (
-	// echoWithin is the period in which a repeated signal counts as the same request. A closed terminal and
-	// timeout(1) both send two signals.
+	// echoWithin is the period in which a repeated signal counts as the same stop request. It is needed because
+	// closing a terminal sends two signals, and so does timeout(1).
 	echoWithin = 500 * time.Millisecond
-	// exitFactor times the grace period is how long a program may keep running after worker.Run returns. The
-	// default is an hour.
+	// exitFactor limits how long a program may keep running after worker.Run returns, as a multiple of the grace
+	// period. With the default grace period, the limit is an hour.
 	exitFactor = 720
 )
 
@@ -38,7 +38,8 @@ func (j *Job) fail(cause Cause, status int, now time.Time) {
 	j.stop(words.Line(cause.String()), j.Checkpoint && !j.fixed(), now)
 }
 
-// stopResumable ends the job with the exit status that asks for it to be resumed.
+// stopResumable stops the job gracefully. Its exit status, control.StatusTemporary, tells the caller that the job
+// should be resumed.
 func (j *Job) stopResumable(cause Cause, now time.Time) {
 	j.cause, j.status = &cause, control.StatusTemporary
 	j.cause.Step = j.steps
@@ -46,8 +47,8 @@ func (j *Job) stopResumable(cause Cause, now time.Time) {
 }
 
 // stop asks all processes to exit, and schedules their kill for the end of the grace period. If orderly is set,
-// ranks that are training get only a command, so that they stop after the same step. All other processes get
-// SIGTERM.
+// ranks that are training get a stop message instead of a signal, so that they all stop after the same step. All
+// other processes get SIGTERM.
 func (j *Job) stop(why string, orderly bool, now time.Time) {
 	trained := j.phase == training
 	if j.counts() && j.atMaxSteps() { // all ranks are about to exit, and have nothing to save
@@ -78,8 +79,8 @@ func (j *Job) windDown(c control.Command, now time.Time) {
 	j.killAt = j.graceFrom(now)
 }
 
-// graceFrom returns when to kill processes that are asked to exit now. Up to a tenth of the grace period is
-// reserved for the kill, so that all processes are gone within it.
+// graceFrom returns when to kill processes that are asked to exit now. That is slightly before the grace period
+// ends, by up to a tenth of it, so that the killed processes are gone by its end.
 func (j *Job) graceFrom(now time.Time) time.Time {
 	return j.beforeDeadline(now.Add(j.Grace - min(j.Grace/10, 500*time.Millisecond)))
 }
@@ -113,7 +114,8 @@ func (j *Job) exitWithin() time.Duration {
 	return min(j.Grace, math.MaxInt64/exitFactor) * exitFactor
 }
 
-// lateExitAt returns when to log that the job is waiting for a program's work after worker.Run, or zero for never.
+// lateExitAt returns when to log that the job is waiting for a program that is still running after worker.Run has
+// returned. The zero time means never.
 func (j *Job) lateExitAt() time.Time {
 	if j.phase != finishing || j.finishedAt.IsZero() {
 		return time.Time{}
@@ -212,9 +214,9 @@ func (j *Job) signalled(e StopAsked, now time.Time) {
 	}
 }
 
-// signalledAgain handles a request to stop a job that is already ending. A second signal to gorun kills the ranks.
-// While a checkpoint is pending, only gorun stop --now or a Ctrl-C after a warning kills them, because schedulers
-// and shells repeat their signals.
+// signalledAgain handles a request to stop a job that is already ending. Normally, a second signal to gorun kills
+// the ranks. While they are saving a checkpoint it doesn't, because schedulers and shells repeat their signals.
+// Only gorun stop --now kills them then, or another Ctrl-C after a warning that the checkpoint would be lost.
 func (j *Job) signalledAgain(e StopAsked, now time.Time) {
 	if !j.killAt.IsZero() {
 		j.killAt = j.beforeDeadline(j.killAt)

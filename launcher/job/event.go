@@ -52,8 +52,9 @@ type (
 	}
 	Said   struct{ Member, Line string }
 	Pulsed struct{ Pulse control.Pulse }
-	// Stalled reports that a rank hangs. If silent is set, its heartbeats have stopped, so it is unknown where it
-	// hangs. If early is set, the event is only a warning, and the rank may still recover.
+	// Stalled reports that a rank hangs. The field "silent" means that its heartbeats have stopped, so it is
+	// unknown where it hangs. The field "early" means that the event is only a warning, and the rank may still
+	// recover.
 	Stalled struct {
 		member string
 		why    string
@@ -82,9 +83,10 @@ type (
 	Slowed struct{ slowness }
 	// HostLost reports that a host has stopped responding, or that its agent has exited.
 	HostLost struct{ Host, Why string }
-	// StopAsked is a request to stop the job. A request relayed from another host doesn't count as a second signal,
-	// because schedulers signal all processes of a job. Neither does one from gorun stop, which may retry and sets
-	// Now to force a kill.
+	// StopAsked is a request to stop the job. A second signal normally kills the ranks, but two kinds of request
+	// never count as one. A request that is Relayed from another host doesn't, because schedulers signal all
+	// processes of a job. A request from gorun stop doesn't, because that command may retry. It sets Now to force a
+	// kill.
 	StopAsked struct {
 		Signal  syscall.Signal
 		Relayed bool
@@ -100,9 +102,9 @@ type (
 		slots int
 		hello control.AgentHello
 	}
-	// DrainAsked is a request to move ranks off a host or, with Undo, to allow them back. Leaves means that the
-	// host is about to shut down, and Host is then the agent's name. Last means that the host runs the job's
-	// launcher or its last coordinator replica, so the job must end.
+	// DrainAsked is a request to move ranks off a host or, if Undo is set, to allow them back. If Leaves is set,
+	// the host is about to shut down, and Host holds the name of its agent instead of the host name. If Last is
+	// set, the host runs the job's launcher or its last coordinator replica, so the job must end.
 	DrainAsked struct {
 		Host   string
 		By     string
@@ -165,8 +167,8 @@ func (e StopAsked) asked() string {
 type Act interface{ isAct() }
 
 type (
-	// Start starts a worker process in a slot. Attempt counts the starts of a gang, whose ranks all restart
-	// together.
+	// Start starts a worker process in a slot. Attempt applies to a program whose ranks all restart together (a
+	// gang), and counts how often they have been started.
 	Start struct {
 		Member  string
 		Slot    int
@@ -188,14 +190,14 @@ type (
 	}
 	// Command sends a command to all ranks.
 	Command struct{ Command control.Command }
-	// Label sets the rank shown in front of a worker process's output.
+	// Label sets the rank number that prefixes each line of a worker process's output.
 	Label struct {
 		Member string
 		Rank   int
 	}
 	// EndAgent stops the agent of a lost host, in case it is still running.
 	EndAgent struct{ Host string }
-	// UseAgent makes the named job agent the one that starts worker processes on Host.
+	// UseAgent selects the job agent through which worker processes are started on Host from now on.
 	UseAgent struct {
 		Host, Agent string
 		Hello       control.AgentHello

@@ -39,9 +39,9 @@ func (j *Job) frozenAt(c *candidate) time.Time {
 	return c.frozen.since.Add(j.Stall)
 }
 
-// judgeFrozen warns about ranks without heartbeats (see frozen) that have been stopped by a signal for longer than
-// the stall timeout. Killing such a rank loses the work of all ranks, so judgeFrozen only kills it if --stall was
-// given and not all ranks are stopped.
+// judgeFrozen handles ranks that don't use the worker API and have been stopped by a signal, such as SIGSTOP, for
+// longer than the stall timeout. It normally only warns, because killing such a rank loses the work of all ranks.
+// It kills the rank only if --stall was given and some other rank is not stopped.
 func (j *Job) judgeFrozen(due func(time.Time) bool, now time.Time) {
 	all := j.candidates()
 	for _, c := range all {

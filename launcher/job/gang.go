@@ -15,7 +15,8 @@ import (
 // and the first rank to exit need not be the first that failed: a rank that raises an exception closes its
 // connections, and may exit long after the peers that notice.
 
-// consequence matches the exceptions of a rank that has lost a peer, or that gorun is stopping.
+// consequence matches the text of exceptions that are not a root cause. A rank raises them because it has lost a
+// peer, or because gorun is stopping it.
 var consequence = regexp.MustCompile(`gloo.*(by peer|Timed out|Read error|Broken pipe|Socket closed|Connection reset)` +
 	`|Connection closed by peer|Dist(Network|Store|Backend)Error: .*(Failed to recv|reset by peer|Broken pipe|[Tt]imed out|wait timeout)` +
 	`|ncclRemoteError|remote process exited|Watchdog caught collective` +
@@ -24,19 +25,20 @@ var consequence = regexp.MustCompile(`gloo.*(by peer|Timed out|Read error|Broken
 	`|gorun: .*(rank \d+ ends with|has not ended within|has taken no message)` + // the Python package of 0.2.0
 	`|killed by signal: Terminated|SignalException`)
 
-// LostPeer reports whether the last exception follows from another rank's failure or absence.
+// LostPeer reports whether the last exception in the process's standard error was caused by another rank's failure
+// or absence.
 func (t Tail) LostPeer() bool { return consequence.MatchString(t.Raised) }
 
-// A follower is the first rank of a gang (ranks that restart together) that exited only because it lost a peer. Its
-// failure follows from another rank's, which the job then tries to identify.
+// A follower is a rank that was the first to exit, but only because it lost a peer. The root cause is then in
+// another rank, which the job tries to identify. Only gangs, whose ranks all restart together, have followers.
 type follower struct {
 	*candidate           // nil for none
 	until      time.Time // deadline for finding the root cause; zero after it has passed
 	remedy     string    // for the restart message
 }
 
-// maxRestarts returns the job's restart limit. It is 0 for a program that has not used the worker API so far,
-// unless GangRestarts is set.
+// maxRestarts returns the job's restart limit. A program that has not used the worker API so far can only be
+// restarted as a whole, so its limit is 0 unless GangRestarts allows that.
 func (j *Job) maxRestarts() int {
 	if j.mayBeGang() && !j.hasJoined() && !j.GangRestarts {
 		return 0
@@ -61,8 +63,9 @@ func (j *Job) gangExit(c *candidate, now time.Time) {
 	}
 }
 
-// endAttempt stops all ranks of a gang because rank c has failed. If they are to be restarted, it returns the log
-// text that announces the restart. Otherwise it fails the job and returns "".
+// endAttempt stops all ranks because rank c has failed, in a job whose ranks can only restart together (a gang). If
+// they are to be restarted, it returns the log text that announces the restart. Otherwise it fails the job and
+// returns "".
 func (j *Job) endAttempt(c *candidate, now time.Time) (remedy string) {
 	if !j.GangRestarts || j.restarts >= j.Restarts {
 		j.blame(c, now)
@@ -75,8 +78,8 @@ func (j *Job) endAttempt(c *candidate, now time.Time) (remedy string) {
 	return fmt.Sprintf("restarting all ranks (restart %d of %d)", j.restarts, j.Restarts)
 }
 
-// awaitFirstCause stops all ranks of a gang if one rank has exited after losing a peer, and no other rank has
-// failed on its own by the deadline.
+// awaitFirstCause ends the wait for a root cause after a rank has exited only because it lost a peer. If no other
+// rank has failed on its own by the deadline, it stops all ranks.
 func (j *Job) awaitFirstCause(due func(time.Time) bool, now time.Time) {
 	f := &j.follower
 	switch {
@@ -89,8 +92,9 @@ func (j *Job) awaitFirstCause(due func(time.Time) bool, now time.Time) {
 	}
 }
 
-// nameFirstCause finds the root cause for a gang in which the first rank to exit had only lost a peer. It logs the
-// cause or makes it the job's. It is called once all ranks' output has been read.
+// nameFirstCause finds the root cause of a failure in which the first rank to exit had only lost a peer. If the
+// ranks are restarting, it logs that cause. If the job has failed, it blames that cause instead of the first rank.
+// It is called once all ranks' output has been read.
 func (j *Job) nameFirstCause() {
 	f := j.follower
 	j.follower = (follower{})
@@ -106,9 +110,9 @@ func (j *Job) nameFirstCause() {
 	}
 }
 
-// firstCause returns the root cause and exit status for a gang in which the rank named by the lost parameter exited
-// after losing a peer. It blames another rank that raised an exception, or else the only rank that did not lose a
-// peer. Failing that, it returns the rank's own failure.
+// firstCause returns the root cause and exit status of a failure in which the given rank exited after losing a
+// peer. It blames another rank that raised an exception, or else the only rank that did not lose a peer. Failing
+// that, it blames the given rank.
 func (j *Job) firstCause(lost *candidate) (Cause, int) {
 	noticed, status := causeOf(lost, j.steps)
 	others := slices.DeleteFunc(j.candidates(), func(c *candidate) bool { return c.end.LostPeer })

@@ -122,14 +122,15 @@ func (j *Job) hostLost(host, why string, now time.Time) {
 	j.fence(now)
 }
 
-// awaitsHosts reports whether the job survives the loss of all its hosts. It then resumes from its newest
-// checkpoint on other cluster hosts, or on the same hosts when the partition heals.
+// awaitsHosts reports whether the job would wait for hosts, rather than fail, if it lost all of them. It would then
+// resume from its newest checkpoint, on other cluster hosts or on the same ones after a network partition heals.
 func (j *Job) awaitsHosts() bool {
 	return j.Joins && j.Checkpoint && j.gen.ID > 0 && j.ElasticTimeout > 0
 }
 
-// lostTogether reports whether another host was lost during the current outage. Such losses count as one fault, as
-// when a switch fails. A second loss of the same host counts as a new fault.
+// lostTogether reports whether the loss of the given host is part of an ongoing fault, because another host was
+// lost since training was interrupted. A failed switch, for example, takes several hosts with it but counts as one
+// fault. A second loss of the same host counts as a new fault.
 func (j *Job) lostTogether(site int) bool {
 	since := func(s *hostRecord) bool { return s != nil && !s.lost.Before(j.outage.since) && s.losses > 0 }
 	if j.outage.since.IsZero() || since(j.hostRecords[site]) {
@@ -143,9 +144,12 @@ func (j *Job) lostTogether(site int) bool {
 	return false
 }
 
-// fence prevents split-brain training. It blocks new generations and new processes for control.LeaseWithin while
-// unreachable ranks may still be training, because a partitioned host would not learn of the next generation. No
-// fence is needed if a reachable rank shares their state, because they can't complete a step without it.
+// fence prevents split-brain training. Ranks on a partitioned host would not learn of a new generation, and may
+// keep training until their lease expires. fence therefore blocks new generations and new processes for that long
+// (control.LeaseWithin).
+//
+// It does nothing if a reachable rank also holds training state, because the unreachable ranks can't complete a
+// step without that rank.
 func (j *Job) fence(now time.Time) {
 	if j.phase != training || j.gen.ID == 0 || now.Before(j.fenced) {
 		return
@@ -171,8 +175,9 @@ func (j *Job) fence(now time.Time) {
 		"then resuming from the newest checkpoint", control.LeaseWithin)
 }
 
-// hold marks all ranks of the newest generation as holding the training state. That is known once the generation
-// has completed a step, or if it starts without any previous state.
+// hold marks all ranks of the newest generation as holding the training state. It is called when the generation
+// completes its first step, which proves that they have the state. If there is no earlier state for them to
+// receive, it is called when the generation starts.
 func (j *Job) hold() {
 	j.held = true
 	for _, m := range j.gen.Members {

@@ -41,9 +41,9 @@ type Rules struct {
 	Grace        time.Duration
 	Checkpoint   bool   // the job has a checkpoint directory
 	Stacks       string // suffix for messages: ", in DIR", where DIR receives stack dumps on the launcher's host; "" if unknown
-	// Stall is the heartbeat timeout, from which the timeouts for paused hosts are derived. If it is 0, paused
-	// hosts are never treated as lost. HostStall is how long a host may be paused if other hosts have a copy of its
-	// training state.
+	// Stall is the heartbeat timeout. HostStall is how long a paused host (one whose kernel responds but whose
+	// agent doesn't) is tolerated if other hosts have a copy of its training state. Without such a copy, the limit
+	// is a multiple of Stall. If Stall is 0, paused hosts are never treated as lost.
 	Stall, HostStall time.Duration
 	// MinNP and MaxNP bound the size of an elastic job. Both are 0 for a fixed-size job.
 	MinNP, MaxNP   int
@@ -67,14 +67,14 @@ const (
 	// settleLost is the delay before blaming a rank that lost its peers. The rank that really failed is likely to
 	// be reported within this time.
 	settleLost = 500 * time.Millisecond
-	// DrainWithin limits the wait for processes that survive SIGKILL, and for output pipes that processes outside
-	// the process group hold open.
+	// DrainWithin limits the wait for killed processes to exit and for their output to end. A process may survive
+	// SIGKILL, or one outside its process group may hold its output pipes open.
 	DrainWithin = 2 * time.Second
-	// uselessFor is how long a process that has not yet joined may take to exit once every rank has finished. It
-	// holds no state that is needed.
+	// uselessFor is the grace period for a process that is still waiting to become a rank when training finishes.
+	// It is short, because such a process holds no state that is needed.
 	uselessFor = time.Second
-	// maxStranded is the number of times that ranks may reconnect in a new generation after connection errors,
-	// without completing a step, before the job fails.
+	// maxStranded is how many times the ranks may reconnect after connection errors without completing a step.
+	// After that, the job fails.
 	maxStranded = 3
 )
 
@@ -380,8 +380,8 @@ func (j *Job) clock(now time.Time) {
 	}
 }
 
-// settle ends the job, or restarts a gang, once all worker processes have exited or the wait for them has timed
-// out.
+// settle acts once all worker processes have exited, or the wait for them has timed out. It then ends the job or,
+// if all ranks are being restarted together, starts them again.
 func (j *Job) settle(now time.Time) {
 	gone := true
 	for _, c := range j.candidates() {
@@ -454,8 +454,8 @@ func (j *Job) Verdict(now time.Time) Verdict {
 	return v
 }
 
-// unfit reports whether the job failed before its first step because of the checkpoint that it resumed from. See
-// Verdict.Unfit.
+// unfit reports whether the job failed before its first step because the ranks rejected the checkpoint that it
+// resumed from. See Verdict.Unfit.
 func (j *Job) unfit() bool {
 	refused := j.status == control.StatusUsage || j.status == control.StatusDisagree
 	return refused && j.saves.path != "" && j.saves.path == j.saves.resumed.Path && j.steps <= j.saves.resumed.Step

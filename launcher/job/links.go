@@ -13,11 +13,11 @@ import (
 // nothing. Reconnecting doesn't help then, and the job drops one of the two hosts.
 
 const (
-	// maxLinkFailures is the number of generations in which the connection between two hosts may fail, without a
-	// completed step, before the job drops one of the hosts.
+	// maxLinkFailures is how many times the connection between two hosts may fail before the job drops one of the
+	// hosts. Failures count once per generation, and only while no step completes.
 	maxLinkFailures = 2
-	// linkLosses is the loss count given to a host that was dropped for a broken link. The host is still up, so
-	// without a long cooldown it would be reused immediately.
+	// linkLosses lengthens the cooldown of a host that was dropped because of a broken link: the host is treated as
+	// if it had been lost this many times. It is still up, so it would otherwise be reused immediately.
 	linkLosses = 7
 )
 
@@ -92,9 +92,9 @@ func (j *Job) agentOf(host string) string {
 	return host
 }
 
-// worse returns which of a broken link's two hosts the job should drop. It prefers a host whose training state is
-// replicated elsewhere, then the one with more broken links, then the one with the highest rank. It never returns
-// the launcher's host.
+// worse returns which of a broken link's two hosts the job should drop. It prefers to drop a host whose training
+// state is replicated elsewhere, then the one with more broken links, then the one that runs the highest-numbered
+// rank. It never returns the launcher's host.
 func (j *Job) worse(l link) string {
 	var broken, top [2]int
 	for i, host := range l {

@@ -8,12 +8,14 @@ type Mark struct {
 	Event      float64 `json:"event,omitempty"` // time of the newest event, in Unix seconds
 }
 
-// Covers reports whether a step is at or before the mark.
+// Covers reports whether the given step is no newer than the one that m records. Steps are ordered by generation,
+// and then by number.
 func (m Mark) Covers(generation uint64, step int) bool {
 	return generation < m.Generation || generation == m.Generation && step <= m.Step
 }
 
-// Max returns a mark with the later step and the later event of m and o.
+// Max merges the marks m and o. The result has the newer of their steps and, independently, the newer of their
+// events.
 func (m Mark) Max(o Mark) Mark {
 	if !m.Covers(o.Generation, o.Step) {
 		m.Generation, m.Step = o.Generation, o.Step

@@ -12,9 +12,9 @@ import (
 
 func (j *Job) atMaxSteps() bool { return j.cause != nil && j.cause.Kind == control.KindMaxSteps }
 
-// counts reports whether the job is a gang whose ranks have registered only to report their steps, as the ranks of
-// a torch.distributed program do under --max-steps. They form a generation, but the job still fails, stops and
-// restarts like any gang.
+// counts reports whether the ranks have registered with the job only so that it can count their steps. The ranks of
+// a torch.distributed program do that under --max-steps. They form a generation, but otherwise behave like ranks
+// that don't use the worker API: they fail, stop and restart together.
 func (j *Job) counts() bool { return !j.counted.IsZero() }
 
 // stopCounting clears the state of ranks that registered only to report their steps (see counts), so that the

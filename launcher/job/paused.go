@@ -9,7 +9,7 @@ import (
 // A host is paused when its kernel accepts connections but its agent doesn't answer, as when it swaps
 // or its container is frozen. It is given up after Rules.HostStall, or much later if it holds the only copy.
 
-// pauseNoticed is about how long a host has been paused when gossip reports it.
+// pauseNoticed is the approximate delay between the start of a host's pause and its detection by gossip.
 const pauseNoticed = 2 * time.Second
 
 // Unanswered is the reason recorded for a host that was lost without announcing its departure.
@@ -69,7 +69,8 @@ func (j *Job) pauseOf(site int) *hostPause {
 // onPausedHost reports whether c's host is paused.
 func (j *Job) onPausedHost(c *candidate) bool { return j.pauseOf(j.slots[c.slot].site) != nil }
 
-// pauseDeadlines calls the function at with each time at which a paused host may have to be treated as lost.
+// pauseDeadlines passes the deadlines of all paused hosts to the callback. At each deadline, the job may have to
+// treat the host as lost.
 func (j *Job) pauseDeadlines(at func(time.Time)) {
 	for site := range j.Sites {
 		if p := j.pauseOf(site); p != nil && j.Stall > 0 {

@@ -11,13 +11,14 @@ import (
 // When all ranks have finished, the program may either exit or call worker.Run again. In the second case its ranks
 // register again, and the job goes back to training.
 
-// continues reports whether a rank has called worker.Run again since all had finished.
+// continues reports whether rank c has called worker.Run again, after all ranks finished the previous call.
 func (j *Job) continues(c *candidate) bool { return c.alive() && c.record.After == j.gen.ID }
 
 // exitedAfterRun handles the exit of a process once all ranks have finished training. A rank that fails at this
-// point fails the job, because its work after worker.Run is incomplete. If it was killed or lost with its host, the
-// decision is delayed: the other ranks may finish their own work, or call worker.Run again, in which case it is
-// replaced.
+// point fails the job, because its work after worker.Run is incomplete.
+//
+// If the rank was killed or lost with its host, the decision is delayed. That lets the other ranks finish their own
+// work. If they call worker.Run again instead, the rank is replaced.
 func (j *Job) exitedAfterRun(c *candidate, now time.Time) {
 	switch {
 	case c.end.Status == 0 || !j.ranked(c):
@@ -29,8 +30,8 @@ func (j *Job) exitedAfterRun(c *candidate, now time.Time) {
 	}
 }
 
-// nextPhase starts another training phase once every live process has called worker.Run again after the previous
-// call returned. It does nothing if no process is alive.
+// nextPhase resumes training for a program that calls worker.Run more than once. Each call is a phase. The next
+// phase starts once every live process has made its next call, provided that at least one is alive.
 func (j *Job) nextPhase(now time.Time) {
 	all := j.candidates()
 	if j.phase != finishing || !slices.ContainsFunc(all, j.continues) ||

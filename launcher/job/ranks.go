@@ -14,7 +14,8 @@ import (
 	"github.com/gorun-ml/gorun/launcher/words"
 )
 
-// mayBeGang reports whether the program is allowed to run without using the worker API.
+// mayBeGang reports whether the program is allowed to run without using the worker API. Its ranks are then a gang:
+// they can only fail and restart together.
 func (j *Job) mayBeGang() bool { return j.Gang || !j.Source }
 
 func (j *Job) hasJoined() bool { return !j.joined.IsZero() }
@@ -93,8 +94,9 @@ func (j *Job) startAll(now time.Time) {
 	}
 }
 
-// addSpares adds the slots for spares. It is only called once the program is known to use the worker API, because
-// in a gang a spare would run the whole program as an extra rank.
+// addSpares adds the slots for spares, which are standby processes that replace failed ranks. It is only called
+// once the program is known to use the worker API. In any other program, a spare would not wait, but run as an
+// extra rank.
 func (j *Job) addSpares() {
 	for range j.Spares {
 		j.slots = append(j.slots, slot{site: j.pickHost()})
@@ -178,9 +180,11 @@ func (j *Job) report(r control.Report) {
 	}
 }
 
-// wake sends SIGTERM to processes that the job has released but that still wait for a generation, because they were
-// in one so briefly that they never learned of it. This must wait until the other ranks have left that generation,
-// because a signal to one rank stops the whole generation.
+// wake sends SIGTERM to processes that the job no longer needs but that are still waiting to become ranks. Such a
+// process was a member of a generation so briefly that it never learned of it.
+//
+// wake must not be called until the other ranks have left that generation, because a signal to one rank stops all
+// ranks of its generation.
 func (j *Job) wake() {
 	for _, c := range j.candidates() {
 		if c.released && c.alive() && !c.holds && j.phase == training {
@@ -229,9 +233,9 @@ func (j *Job) failed(f control.Failure, now time.Time) {
 	}
 }
 
-// stranded handles a live rank's report that it has lost its connections to its peers. It makes the ranks reconnect
-// in a new generation, and fails the job if that repeatedly doesn't help. Retries are unlimited if the ranks are
-// only waiting for a busy peer.
+// stranded handles a live rank's report that it has lost its connections to its peers. It makes all ranks reconnect
+// by forming a new generation, and fails the job after too many such attempts. There is no limit if connecting
+// failed only because a peer was still busy.
 func (j *Job) stranded(e Stranded, now time.Time) {
 	s := e.Stranded
 	c := j.members[s.Member]
@@ -310,8 +314,9 @@ func (j *Job) finish(f control.Finish, now time.Time) {
 	}
 }
 
-// finished returns the generation whose ranks have all finished, if any. It may be an older generation: joining
-// ranks wait for the next step of the existing ranks, and after the last step there is none.
+// finished returns the generation whose ranks have all finished training, if any. That is not always the newest
+// one. The running ranks switch to a new generation at their next step, so one that was formed during the last step
+// never takes effect.
 func (j *Job) finished() (g rendezvous.Generation, all bool) {
 	for _, g := range append(j.earlier[:len(j.earlier):len(j.earlier)], j.gen) {
 		if !slices.ContainsFunc(g.Members, func(m rendezvous.Member) bool {
@@ -498,7 +503,8 @@ func (j *Job) regroup(now time.Time) (committed bool) {
 	return true
 }
 
-// advance commits a generation and assigns ranks to its members.
+// advance makes next the job's current generation, publishes it with a Commit action, and assigns ranks to its
+// members.
 func (j *Job) advance(next rendezvous.Generation, now time.Time) {
 	j.do(Commit{j.gen.ID, next})
 	before := j.gen

@@ -201,11 +201,13 @@ func DecodeRecord(data []byte) (r Record, err error) {
 	return r, nil
 }
 
-// A History is a compacted log of a job's records. Replaying it reproduces the job's state. It keeps only the last
-// reports between two decisions and the newest log messages, so it stays short even if the job runs for weeks.
+// A History is a compacted log of a job's records. Replaying it reproduces the job's state. From each run of step
+// reports that caused no action, it keeps only each rank's latest ones. It also drops old log messages. It thus
+// stays short even if the job runs for weeks.
 type History []Record
 
-// Add appends a record and compacts the history. decided reports whether the job acted on the record.
+// Add appends a record and compacts the history. decided is whether the record's event caused the job to emit any
+// action.
 func (h *History) Add(r Record, decided bool) {
 	r.decided = decided
 	switch {
@@ -235,8 +237,8 @@ const maxSaid = 1024
 // maxSaved is the number of checkpoint reports (Saved records) that a History keeps.
 const maxSaved = 4096
 
-// forget drops the oldest records that match the predicate kind, until one more can be added without exceeding the
-// limit given by most.
+// forget makes room for one more record of a kind, given a predicate for that kind and the maximum number to keep.
+// It drops the oldest matching records.
 func (h *History) forget(kind func(Record) bool, most int) {
 	n := 0
 	for _, r := range *h {
@@ -256,8 +258,8 @@ func (h *History) forget(kind func(Record) bool, most int) {
 	})
 }
 
-// idle reports whether r is a step report that caused no action, or only records the progress of views. A History
-// can compact such records.
+// idle reports whether a History may drop r once a newer record replaces it. That applies to step reports that
+// caused no action, and to records of how far dashboards and notifiers have been updated.
 func (r Record) idle() bool { return r.Reported != nil && !r.decided || r.Shown != nil }
 
 // supersedes reports whether r and the earlier record o are step reports from the same rank, and r makes o

@@ -21,8 +21,8 @@ type sameStepFailures struct {
 	last  time.Time
 }
 
-// fails records a rank's failure and returns the number of consecutive failures. If the program reports no steps,
-// failures count as consecutive when they are less than steadyFor apart.
+// fails records a rank's failure and returns how many times in a row the job has failed without completing a step.
+// For a program that reports no steps, the count resets after a period of steadyFor without failures.
 func (a *sameStepFailures) fails(generation uint64, tries, steps int, now time.Time) int {
 	if steps > a.step || steps == 0 && now.Sub(a.last) >= steadyFor {
 		*a = sameStepFailures{step: steps, gen: a.gen, tries: a.tries}
@@ -38,7 +38,8 @@ func (a *sameStepFailures) fails(generation uint64, tries, steps int, now time.T
 	return a.times
 }
 
-// observe records a step report. Reports of steps before a failure may arrive after the failure.
+// observe handles a step report that may have arrived late. A step that was completed before the last failure is
+// not progress, so observe moves the step of that failure up to it.
 func (a *sameStepFailures) observe(generation uint64, step int) {
 	if generation <= a.gen {
 		a.step = max(a.step, step)
@@ -51,22 +52,23 @@ func (j *Job) restart(now time.Time) {
 	j.restarted, j.restartSteps, j.recovering = now, j.steps, true
 }
 
-// sameEvent reports whether the loss of worker process c belongs to the fault that the last restart counted. That
-// is so if c was already running then and no step has completed since. A process that was started later counts
-// again, so a crash loop uses up its restarts.
+// sameEvent reports whether the loss of worker process c is part of the fault that caused the last restart, so that
+// it doesn't count as another restart. That is so if c was already running then and no step has completed since.
+// The loss of a process that was started later does count, so that a crash loop uses up the job's restarts.
 //
-// The report of a step can arrive after the death that follows it. So a process that exits well after the
-// restart, in a generation that was formed since, counts again too.
+// A step may have completed unnoticed, because its report can arrive after the news of a later crash. The loss
+// therefore also counts if c exited well after the restart and a new generation has been formed since.
 func (j *Job) sameEvent(c *candidate) bool {
 	later := c.exited && c.end.lost == "" && c.stalled == "" && j.since.After(j.restarted) && c.since.Sub(j.restarted) > togetherWithin
 	return j.recovering && c.restarts < j.restarts+j.forgiven && !later
 }
 
-// togetherWithin is the maximum spread between the exit reports of processes that were killed together.
+// togetherWithin is the maximum time between the exit reports of processes that were killed together.
 const togetherWithin = 250 * time.Millisecond
 
-// recovers reports whether step report r shows that a step has completed since the last restart. Reports of the
-// failed generation can arrive late, so during an outage only a later generation counts.
+// recovers reports whether step report r shows that a step has completed since the last restart. Reports from
+// before the failure can arrive late. While training is interrupted, r therefore counts only if it comes from a
+// later generation than the one that failed.
 func (j *Job) recovers(r control.Report) bool {
 	return j.outage.ends(r) || j.outage.since.IsZero() && r.Step > j.restartSteps
 }

@@ -10,7 +10,7 @@ import (
 	"github.com/gorun-ml/gorun/launcher/words"
 )
 
-// growSettle is how long new ranks wait for each other, so that they cause one generation change instead of one
+// growSettle is how long new ranks wait for each other, so that they join in one membership change instead of one
 // each.
 const growSettle = 500 * time.Millisecond
 
@@ -49,8 +49,8 @@ func (j *Job) least() (n int) {
 	return n
 }
 
-// needs raises an elastic job's MinNP to least, the number of ranks that the model is sharded across. If the job
-// has fewer ranks than that, the ranks report the error.
+// needs raises an elastic job's MinNP to the given number of ranks, across which the model is sharded. It does
+// nothing if the job has fewer ranks than that, because the ranks report that error themselves.
 func (j *Job) needs(least int) {
 	if j.elastic() && j.MinNP < least && least <= j.NP {
 		j.note("the model is sharded across %d ranks: --min-np is %[1]d instead of %d", least, j.MinNP)
@@ -84,8 +84,8 @@ func (j *Job) Lacks(np int) int { return max(np+j.Spares-j.room(), 0) }
 // spares.
 func (j *Job) awaited() int { return j.NP - j.staying() + j.Spares - len(j.unrankedSlots()) }
 
-// vacant returns how many more worker processes fit on the job's hosts now. There is no limit unless hosts may join
-// or a drain is in progress.
+// vacant returns how many more worker processes fit on the job's hosts now. Slot limits are enforced only if new
+// hosts may join or a drain is in progress. Otherwise the result is the constant unbounded.
 func (j *Job) vacant() int {
 	switch {
 	case !j.Joins && !j.drains():
@@ -110,7 +110,8 @@ func (j *Job) vacant() int {
 	return n
 }
 
-// add starts n more worker processes, reusing retired slots where possible.
+// add starts n more worker processes. It reuses entries of j.slots that are no longer in use (retired) before it
+// appends new ones.
 func (j *Job) add(n int, now time.Time) {
 	for range n {
 		i := slices.IndexFunc(j.slots, func(s slot) bool { return s.retired && s.current.exited && s.current.drained })
@@ -176,8 +177,8 @@ func (j *Job) dispensable(c *candidate) bool {
 	return true
 }
 
-// giveUp stops a worker process that the job can do without, and cancels the growth, rank move or spare that it was
-// started for.
+// giveUp stops a worker process that the job can do without, and abandons the purpose for which it was started.
+// That may be growing the job, replacing a departing rank, or standing by as a spare.
 func (j *Job) giveUp(c *candidate, why string) {
 	if c.released {
 		return
@@ -217,8 +218,8 @@ func (j *Job) policy() rendezvous.Policy {
 	return p
 }
 
-// settledAt returns when worker process c, which was started to grow the job, stops waiting for other new processes
-// to join with it. It returns the zero time for any other process.
+// settledAt returns when the job stops waiting for more new processes to join together with c. It returns the zero
+// time unless c was started to grow the job and is ready to join.
 func (j *Job) settledAt(c *candidate) time.Time {
 	if j.phase != training || !j.grows() || !c.registered || c.exited || c.released || j.ranked(c) {
 		return time.Time{}
@@ -226,8 +227,9 @@ func (j *Job) settledAt(c *candidate) time.Time {
 	return c.since.Add(growSettle << min(j.slots[c.slot].failures, 6))
 }
 
-// release marks the members of generation before as no longer needed if a planned change, such as a resize or
-// drain, has left them out of the current generation. They exit by themselves when they learn of it.
+// release marks the ranks that a planned change, such as a resize or drain, has removed as no longer needed. They
+// are the members of the previous generation (before) that the current one leaves out. They exit by themselves when
+// they learn of the new generation.
 func (j *Job) release(before rendezvous.Generation) {
 	for _, m := range before.Members {
 		c := j.members[m.ID]

@@ -86,7 +86,8 @@ func (j *Job) holders() (all []*candidate) {
 // saving reports whether the job is ending and its ranks may still write a last checkpoint.
 func (j *Job) saving() bool { return j.saves.owed && !j.saves.concluded && len(j.holders()) > 0 }
 
-// awaitSave extends the kill deadline of ranks that hold unsaved steps, and reports whether it did.
+// awaitSave postpones killing the ranks of an ending job while they may still checkpoint steps that have not been
+// saved. It reports whether it did.
 func (j *Job) awaitSave(now time.Time) bool {
 	v := &j.saves
 	if !j.saving() || j.steps <= v.step {
@@ -111,7 +112,8 @@ func (j *Job) awaitSave(now time.Time) bool {
 }
 
 // askedToSave handles a rank's request for an emergency generation, in which the surviving ranks reconnect only to
-// save a checkpoint. The request may also ask to replace an emergency generation whose connections failed.
+// save a checkpoint. If the ranks of an emergency generation lose their connections, the request is for another
+// one.
 func (j *Job) askedToSave(c *candidate, s control.Stranded) {
 	if s.Generation == j.gen.ID {
 		c.stranded = s.Generation
@@ -122,9 +124,9 @@ func (j *Job) askedToSave(c *candidate, s control.Stranded) {
 	}
 }
 
-// emergency commits an emergency generation, in which the surviving ranks reconnect only to save a checkpoint, if a
-// rank has asked for one. It reports whether a rank is waiting for that checkpoint, in which case no other
-// generation may be formed yet.
+// emergency forms an emergency generation if a rank has asked for one. In such a generation, the surviving ranks
+// reconnect only to save a checkpoint. emergency reports whether a rank is waiting for that checkpoint, in which
+// case no other generation may be formed yet.
 func (j *Job) emergency(now time.Time) bool {
 	if j.phase != training && j.phase != stopping || j.gen.Done || !j.giveUpAt.IsZero() {
 		return false
@@ -145,8 +147,9 @@ func (j *Job) emergency(now time.Time) bool {
 	return true
 }
 
-// holdUpSave returns Stalled events for ranks that block the final checkpoint, provided that the other ranks hold
-// all of the state. An ending job doesn't need those ranks, so they get no more time than the heartbeat timeout.
+// holdUpSave returns Stalled events for ranks that keep the others from saving the final checkpoint. It does so
+// only if the other ranks hold all of the training state. The job then doesn't need the blocking ranks, so it waits
+// no longer than the heartbeat timeout for them.
 func (s *Stalls) holdUpSave(j *Job, now time.Time) (all []Event) {
 	limit := max(min(s.limit, j.Grace), 3*control.PulseEvery(s.limit))
 	var late []string
@@ -168,8 +171,9 @@ func (s *Stalls) holdUpSave(j *Job, now time.Time) (all []Event) {
 	return all
 }
 
-// judgeSaves adds information about unsaved steps to a verdict. A stop whose checkpoint could not be written must
-// not look like one that can be resumed without loss.
+// judgeSaves records in the job's result v whether and why its last steps were not checkpointed. If the job was
+// stopped but could not write its checkpoint, judgeSaves also changes the exit status, so that nobody expects to
+// resume it without loss.
 func (j *Job) judgeSaves(v *Verdict) {
 	s := j.saves
 	v.FailedSaves = s.failed

@@ -62,8 +62,8 @@ type streak struct {
 	from  int // the step at which it began
 }
 
-// update records whether the rank is slow now (on), and reports whether it has been slow for at least slowSteps
-// steps and the duration slowFor.
+// update records whether the rank is currently slow. It reports whether the rank has been slow continuously, both
+// for slowSteps steps and for the duration slowFor.
 func (s *streak) update(on bool, steps int, now time.Time) (long bool) {
 	if !on || !s.on {
 		*s = streak{on, now, steps}
@@ -81,8 +81,8 @@ type slowness struct {
 	Evict   bool    `json:"evict,omitempty"`
 }
 
-// NewPaces returns a detector that evicts ranks which are evict times slower than the median. If evict is 0, it
-// only warns.
+// NewPaces returns a straggler detector. evict is the slowdown factor, relative to the median rank, at which a rank
+// is replaced. If it is 0, the detector only warns.
 func NewPaces(evict float64) *Paces { return &Paces{evict: evict, ranks: map[string]*pace{}} }
 
 // Hear records the time that a rank spent on local work, from its step report. It ignores reports from older
@@ -107,8 +107,8 @@ func (p *Paces) Hear(r control.Report) {
 // median returns the median local work time of the recent steps.
 func (p *pace) median() float64 { return lowerMedian(p.own[:min(p.steps, slowSteps)]) }
 
-// lowerMedian returns the median, or the lower of the two middle values. With two ranks, the faster one is thus the
-// baseline.
+// lowerMedian returns the median. For an even number of values, it returns the lower of the two middle ones, so
+// that in a job with two ranks the slower one is compared with the faster one.
 func lowerMedian(of []float64) float64 {
 	sorted := slices.Sorted(slices.Values(of))
 	return sorted[(len(sorted)-1)/2]
@@ -215,7 +215,8 @@ func (j *Job) shuns(site int) bool {
 	})
 }
 
-// cancelEvictions keeps evicted ranks, because their replacements are unavailable.
+// cancelEvictions keeps the ranks that were about to be evicted. It is called when their replacements are
+// unavailable.
 func (j *Job) cancelEvictions() {
 	for _, c := range j.candidates() {
 		if c.evicted && !c.exited && !c.released {
@@ -227,8 +228,9 @@ func (j *Job) cancelEvictions() {
 	}
 }
 
-// roomier reports whether host a is better than host b for a new process. It prefers a host with free slots from
-// which no rank is being evicted, and then the host with more room or less oversubscription.
+// roomier reports whether host a is better than host b for a new process. room holds each host's free slots, and is
+// negative for an oversubscribed host. A host is preferred if it has free slots and none of its ranks is being
+// evicted. Otherwise the host with more room is better.
 func (j *Job) roomier(room []int, a, b int) bool {
 	free := func(site int) int {
 		if room[site] > 0 && !j.shuns(site) {

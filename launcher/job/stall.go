@@ -12,8 +12,8 @@ import (
 	"github.com/gorun-ml/gorun/launcher/words"
 )
 
-// stallSaves is how many heartbeat timeouts a rank may keep its peers waiting while it writes a file. It replaces
-// control.StallWorks for such a rank.
+// stallSaves limits how long a rank may keep its peers waiting while it writes a file, as a multiple of the
+// heartbeat timeout. The limit for other work is control.StallWorks.
 const stallSaves = 60
 
 // dumpFor is how long a hung rank has to dump its stacks after SIGQUIT.
@@ -38,7 +38,7 @@ type heartbeat struct {
 	overdue bool // the next heartbeat is overdue
 }
 
-// NewStalls returns a detector with the heartbeat timeout limit. A limit of 0 disables detection.
+// NewStalls returns a detector of hung ranks with the given heartbeat timeout. A timeout of 0 disables detection.
 func NewStalls(limit time.Duration) *Stalls {
 	return &Stalls{limit: limit, heartbeats: map[string]heartbeat{}}
 }
@@ -48,8 +48,9 @@ func (s *Stalls) Every() time.Duration {
 	return control.PulseEvery(s.limit) / 2
 }
 
-// Hear records a heartbeat. The duration that a rank reports for its current activity is capped at the previous
-// duration plus the time since the previous heartbeat, so that time in which the job was paused doesn't count.
+// Hear records a heartbeat. A heartbeat says how long the rank has been in its current activity, which includes any
+// time for which the job was paused. To exclude that time, Hear lets the duration grow by no more than the job's
+// clock has advanced since the previous heartbeat.
 func (s *Stalls) Hear(p control.Pulse, now time.Time) {
 	h, known := s.heartbeats[p.Member]
 	if h.overdue {
@@ -64,12 +65,16 @@ func (s *Stalls) Hear(p control.Pulse, now time.Time) {
 // where describes the activity of a rank that keeps its peers waiting.
 var where = map[control.Doing]string{control.Works: "is in its own code", control.Saves: "is writing a file"}
 
-// Find returns events for hung ranks. A rank only counts as hung if other ranks must wait for it. Either its
-// heartbeats have stopped while a responsive rank is blocked, or it is busy with local work while ranks that hold
-// the state have waited for a long time. A newcomer's wait doesn't count, because it may join while all other ranks
-// are busy. If no rank is blocked, or all are, none is hung.
+// Find returns events for hung ranks. A rank only counts as hung if other ranks must wait for it, in one of two
+// ways:
+//   - Its heartbeats have stopped, and a responsive rank is blocked.
+//   - It is busy with local work, and ranks that hold training state have been blocked for a long time.
 //
-// Find also returns events for changes in the shards that ranks hold, because heartbeats are not replicated.
+// The wait of a newly joined rank doesn't count, because it may join while all other ranks are busy. If no rank is
+// blocked, or all are, none is hung.
+//
+// Find also returns an event when a rank's heartbeat shows a change in the shards that it holds. The job can only
+// learn of the change that way, because events are replicated and heartbeats are not.
 func (s *Stalls) Find(j *Job, now time.Time) []Event {
 	s.progress(j, now)
 	s.forget(j)
@@ -147,12 +152,12 @@ func (s *Stalls) Find(j *Job, now time.Time) []Event {
 	return nil
 }
 
-// reportAfter returns how long a rank may be silent before it is reported. The margin ensures a report within the
-// timeout.
+// reportAfter returns how long a rank may go without a heartbeat before it is reported as hung. It is shorter than
+// the heartbeat timeout, so that the report arrives before the timeout has passed.
 func (s *Stalls) reportAfter() time.Duration { return s.limit * 8 / 10 }
 
-// progress checks whether the job has completed a step since the last check. If so, it resets the wait times,
-// because earlier heartbeats describe a wait that is over.
+// progress checks whether the job has completed a step since the last check. If so, it resets the times for which
+// ranks count as blocked. Heartbeats from before that step describe waits that have ended.
 func (s *Stalls) progress(j *Job, now time.Time) {
 	if s.gen > 0 && (j.steps > s.steps || j.held && !s.held) {
 		s.moved = now
@@ -165,7 +170,8 @@ func (s *Stalls) progress(j *Job, now time.Time) {
 	s.steps, s.held = j.steps, j.held
 }
 
-// holdings returns a Holds event for each rank whose heartbeat lists shards that differ from the job's record.
+// holdings returns a Holds event for each rank whose shards of the training state, according to its last heartbeat,
+// differ from those that the job has recorded.
 func (s *Stalls) holdings(j *Job) (news []Event) {
 	for _, c := range j.candidates() {
 		if h, heard := s.heartbeats[c.member]; heard && !h.assumed && !slices.Equal(h.pulse.Held(), c.shards) {
@@ -175,8 +181,9 @@ func (s *Stalls) holdings(j *Job) (news []Event) {
 	return news
 }
 
-// judge returns a Stalled event for each hung rank. If onlyCopy is set, the ranks hold the only copy of some
-// training state. They then get control.StallOnlyCopy times the timeout, and an Awaited event announces the wait.
+// judge returns a Stalled event for each hung rank. onlyCopy means that the ranks hold the only copy of some
+// training state. The timeout is then multiplied by control.StallOnlyCopy. Until it expires, judge returns Awaited
+// events instead, which announce the wait.
 func (s *Stalls) judge(j *Job, onlyCopy bool, ranks ...hanging) (all []Event) {
 	within := control.StallOnlyCopy * s.limit
 	for _, h := range ranks {
@@ -191,8 +198,8 @@ func (s *Stalls) judge(j *Job, onlyCopy bool, ranks ...hanging) (all []Event) {
 }
 
 // lingering returns events for ranks that were removed from the job but neither exit nor send heartbeats. The
-// normal timeout applies if other ranks are waiting for them in their last common step. Otherwise they get longer,
-// because they may be finishing a checkpoint.
+// normal heartbeat timeout applies if other ranks are still waiting for such a rank to finish its last step.
+// Otherwise the timeout is longer, because the rank may be finishing a checkpoint.
 func (s *Stalls) lingering(j *Job, now time.Time) (all []Event) {
 	for _, c := range j.candidates() {
 		if !c.departs() || c.stalled != "" {
@@ -220,9 +227,9 @@ func silentFor(d time.Duration) string {
 	return fmt.Sprintf("sent no heartbeat for %v (is it stopped?)", round(d))
 }
 
-// Explain adds to a Stranded event the rank that it was waiting for: one that has sent no heartbeat in this
-// generation, because it is busy or paused. Find decides how long that may last. Other events are returned
-// unchanged.
+// Explain annotates a Stranded event, which reports that a rank could not connect to its peers, with the peer that
+// held it up. That is a rank that has sent no heartbeat in the current generation, because it is busy or paused.
+// Find decides when such a peer counts as hung. Other events are returned unchanged.
 func (s *Stalls) Explain(e Event, j *Job, _ time.Time) Event {
 	stranded, is := e.(Stranded)
 	if !is || stranded.Stranded.Generation != j.gen.ID {
@@ -249,8 +256,8 @@ type hanging struct {
 	since time.Duration
 }
 
-// forget drops the heartbeats of members that have left the newest generation, except for released ranks that are
-// still running.
+// forget drops the heartbeats of processes that are not members of the newest generation. It keeps those of ranks
+// that were removed from the job, as by a resize, and are still running.
 func (s *Stalls) forget(j *Job) {
 	if s.gen == j.gen.ID {
 		return
@@ -270,8 +277,8 @@ func round(d time.Duration) time.Duration {
 }
 
 // stall handles a Stalled event by killing the hung rank, so that it is replaced. A rank that still sends
-// heartbeats is first made to dump its stacks. An early warning only makes all ranks dump their stacks, because the
-// rank may itself be waiting for another.
+// heartbeats is first made to dump its stacks. If the event is only an early warning, nothing is killed. All ranks
+// then dump their stacks, because the suspected rank may itself be waiting for another.
 func (j *Job) stall(e Stalled, now time.Time) {
 	c := j.members[e.member]
 	if c.departs() && e.silent && c.stalled == "" {

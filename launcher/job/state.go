@@ -18,7 +18,7 @@ type RankState struct {
 }
 
 // Ranks returns the states of the processes that are training or about to, each with a distinct rank. It omits
-// released processes, even if they are still running.
+// processes that were removed from the job, as by a resize, even if they are still running.
 func (j *Job) Ranks() []RankState {
 	ranks, taken := []RankState{}, map[int]bool{}
 	all := slices.DeleteFunc(j.candidates(), func(c *candidate) bool { return c.exited || c.released })
@@ -100,7 +100,8 @@ func (j *Job) Hear(r control.Report) (decides bool) {
 // SetThroughput sets the samples per second that the verdict reports. No decision depends on it.
 func (j *Job) SetThroughput(samplesPerSecond float64) { j.throughput = samplesPerSecond }
 
-// Idle reports whether the job succeeded or was stopped without any rank calling worker.Run.
+// Idle reports whether the job ended without a failure although no rank ever called worker.Run. v is the job's
+// result.
 func (j *Job) Idle(v Verdict) bool {
 	return !j.hasJoined() && j.mayBeGang() && (v.OK || v.Cause.Kind == control.KindStopped)
 }

@@ -137,7 +137,7 @@ func (j *Job) deathOf(member string) (kind, detail string) {
 	return kind, words.Line(cause.String()) + ": the job ends"
 }
 
-// noteOf returns the text of the first Note action in acts that starts with the prefix begins, or "" if there is
+// noteOf returns the text of the first Note action in acts that starts with the given prefix, or "" if there is
 // none.
 func noteOf(acts []Act, begins string) string {
 	for _, a := range acts {
@@ -148,8 +148,7 @@ func noteOf(acts []Act, begins string) string {
 	return ""
 }
 
-// noteAfter returns the text that follows the prefix begins in the first Note action that starts with it, or "" if
-// there is none.
+// noteAfter is like noteOf, but removes the prefix from the result.
 func noteAfter(acts []Act, begins string) string {
 	return strings.TrimPrefix(noteOf(acts, begins), begins)
 }

@@ -66,7 +66,8 @@ func (j *Job) surplus(site int) int {
 	return max(min(has, spare), 0)
 }
 
-// shrink releases slots on a host, starting with those of its newest agents.
+// shrink returns the given number of a host's slots to the cluster. It takes them from the job's newest agents on
+// that host first.
 func (j *Job) shrink(site, by int) {
 	s := j.hostAt(site)
 	j.Capacity[site] -= by

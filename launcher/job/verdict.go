@@ -27,8 +27,8 @@ type Verdict struct {
 	Fallback    string  `json:"fallback,omitempty"`     // a copy of the last failed checkpoint, in the state directory
 	Summary     string  `json:"summary,omitempty"`
 	Flight      string  `json:"flight,omitempty"` // directory with the ranks' last operations before a failure
-	// Values holds the last values that the program reported. Once it has finished, they are those of the model
-	// that it kept.
+	// Values holds the last metrics that the program reported. If the program has finished, they describe the model
+	// that it kept as its result.
 	Values *control.Values `json:"values,omitempty"`
 	// NotFinite lists the names that Values omits because their last value was NaN or infinite.
 	NotFinite []string `json:"not_finite,omitempty"`

@@ -20,12 +20,12 @@ const (
 	answerBlocks = 64        // blocks scanned for one response
 )
 
-// A Backlog stores the most recent output of the ranks and of gorun, as it was displayed, for gorun logs and other
-// clients. Lines are numbered from 0. Add copies lines to memory and writes to the file once per block. Readers
-// never block writers.
+// A Backlog stores the most recent output of the ranks and of gorun, as it was displayed. Clients such as gorun
+// logs read it. Lines are numbered from 0. Add collects lines in memory, and writes them to a file one block at a
+// time. Readers never block writers.
 //
-// The file is a ring buffer of blocks. Each block is a sequence of pieces, which are runs of lines from one source.
-// A piece's header fields have these sizes in bytes:
+// The file is a ring buffer of blocks. Within a block, consecutive lines from one source share a header, and
+// together with it form a piece. The numbers are the sizes of the header fields in bytes:
 //
 //	│ origin 1 │ rank 4 │ lines 4 │ bytes 4 │ text │ origin │ …
 type Backlog struct {
@@ -141,8 +141,8 @@ func (b *Backlog) Close() {
 	_ = b.file.Close() // the contents are no longer needed
 }
 
-// wait blocks until the line numbered from exists, the backlog has ended, or ctx is done. It reports whether new
-// lines arrived during the wait, in which case more may follow shortly.
+// wait blocks until the line with the given number exists, the backlog has ended, or ctx is done. It reports
+// whether new lines arrived during the wait, in which case more may follow shortly.
 func (b *Backlog) wait(ctx context.Context, from uint64) (coming bool) {
 	b.mu.Lock()
 	if b.next > from || b.ended {
@@ -285,7 +285,8 @@ type piece struct {
 	text   []byte
 }
 
-// cutPiece decodes the first run of lines in a Backlog block, and returns it with the rest of the block.
+// cutPiece decodes the first piece (a header and the output lines that follow it) in data, and returns it with the
+// remaining bytes.
 func cutPiece(data []byte) (p piece, rest []byte) {
 	size := int(wire.BigEndian.Uint32(data[9:]))
 	return piece{

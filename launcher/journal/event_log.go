@@ -23,7 +23,7 @@ const (
 // 0. See does nothing on a nil EventLog.
 type EventLog struct {
 	job string
-	// Also, if not nil, is called with every event except the job's end. It must not block, and must be set before
+	// Also is an optional callback for every event except the job's end. It must not block, and must be set before
 	// the first event.
 	Also func(control.Event)
 

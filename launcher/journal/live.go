@@ -22,8 +22,9 @@ type lineSource struct {
 	from control.Origin
 }
 
-// sketched records the current state of a line that a rank is redrawing. An empty line means that it was erased. It
-// reports whether the line must be printed normally, because there is no terminal to update it in place.
+// sketched records the current text of a line that a rank keeps redrawing, such as a progress bar. Empty text means
+// that the line was erased. sketched returns true if there is no terminal on which to update the line in place, so
+// that the caller must print it normally.
 func (o *Output) sketched(to *Sink, by lineSource, line []byte) bool {
 	o.mu.Lock()
 	defer o.mu.Unlock()

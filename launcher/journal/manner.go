@@ -12,7 +12,7 @@ import (
 	"github.com/gorun-ml/gorun/internal/logs"
 )
 
-// Manner configures an Output.
+// Manner holds the options for how an Output displays and stores the lines that the ranks and gorun print.
 type Manner struct {
 	Files  string     // directory for per-rank log files; "" for none
 	Append bool       // append to existing files instead of replacing them

@@ -33,14 +33,16 @@ type Metrics struct {
 	Skipped     bool    `json:"skipped,omitempty"` // the update was not finite, and was not applied
 	// Values holds the program's own metrics and validation results.
 	Values *control.Values `json:"values,omitempty"`
-	// Histograms holds parameter histograms for views. They are not written to the file.
+	// Histograms holds histograms of the model's parameters, for dashboards. They are not written to the metrics
+	// file.
 	Histograms *control.Histograms `json:"-"`
 
 	last position // for the progress line
 }
 
-// position locates a step in its run: the step and epoch numbers and their totals. Metrics holds it instead of the
-// whole control.Report, because every dashboard and notifier gets a copy of every step.
+// position locates a step in its training run: the step and epoch numbers and their totals. These fields come from
+// control.Report. Metrics omits the rest of the report to stay small, because every dashboard and notifier gets a
+// copy for every step.
 type position struct {
 	Step, Steps, Epoch, Epochs, StepOfEpoch, StepsPerEpoch int
 	What                                                   string

@@ -13,7 +13,8 @@ type Fields struct {
 	args reg.GPVirtual
 }
 
-// Fields loads the struct pointer from the parameter t.
+// Fields returns an accessor for the struct that the generated function's parameter t points to. It emits the load
+// of that pointer.
 func (w *Writer) Fields() Fields { return Fields{w, w.Argument("t")} }
 
 // At returns the address of a field.
@@ -39,10 +40,11 @@ func (f Fields) Mask(at int) reg.Register {
 	return m
 }
 
-// Parts emits body, which must end with a return, for SIMD vectors that may be partly filled. masks lists the
-// offsets of the struct fields that hold their lane masks. With AVX2, it emits a second, unmasked version for whole
-// vectors. On some CPUs (Zen 1), a masked load costs as much as two multiplications, and a masked store as much as
-// ten.
+// Parts calls body to emit code for SIMD vectors that may be partly filled. That code must end with a return. masks
+// lists the offsets of the struct fields that hold the vectors' lane masks.
+//
+// With AVX2, Parts also emits an unmasked version, which runs if all vectors are full. Masking is slow on some
+// CPUs: on Zen 1, a masked load costs as much as two multiplications, and a masked store as much as ten.
 func (f Fields) Parts(name string, masks []int, body func(name string, masked bool)) {
 	if !f.Wide() {
 		for _, at := range masks {
@@ -81,8 +83,9 @@ func (w *Writer) StoreMasked(from reg.VecVirtual, mask reg.Register, to operand.
 // vectors per row.
 type Size struct{ Rows, Vectors int }
 
-// Each emits body for every tile size up to most, and a dispatch on the fields at atRows and atVectors. Edge tiles
-// therefore do no extra work. body must end with a return.
+// Each emits specialized code for every tile size from 1×1 to the given maximum, so that the smaller tiles at a
+// matrix's edges do no extra work. It calls body for each size, whose code must end with a return. At run time, the
+// struct fields at the offsets atRows and atVectors select the size.
 func (f Fields) Each(most Size, atRows, atVectors int, body func(name string, s Size)) {
 	rows, vectors := f.Word(atRows), f.Word(atVectors)
 	for r := most.Rows; r > 0; r-- {

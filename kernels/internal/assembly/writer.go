@@ -32,7 +32,8 @@ func New() Writer {
 // Wide reports whether w emits AVX-512.
 func (w *Writer) Wide() bool { return w.Width == AVX512 }
 
-// Begin starts a function that exists for both widths, and appends AVX2 or AVX512 to its name.
+// Begin starts emitting a function that has both an AVX2 and an AVX-512 version. It appends AVX2 or AVX512 to the
+// name, according to w.Width.
 func (w *Writer) Begin(name, signature, doc string) {
 	if w.Wide() {
 		name += "AVX512"
@@ -116,9 +117,11 @@ func (w *Writer) Zero(v reg.VecVirtual) {
 // Turns is the unroll factor of Loop.
 const Turns = 4
 
-// Loop emits a loop that runs until the parameter n is exhausted, unrolled four times while enough remains. Each
-// call of body consumes unit of n and processes the i-th piece after the pointers. n must be a multiple of unit.
-// advance moves the pointers by the given number of pieces.
+// Loop emits a loop that counts the generated function's parameter n down to 0. Each iteration subtracts unit,
+// which must divide n. The loop is unrolled four times while at least four iterations remain.
+//
+// body(i) emits the work of one iteration, on the data that is i iterations past the current pointers. advance(k)
+// emits code that moves the pointers forward by k iterations.
 func (w *Writer) Loop(unit int, body func(i int), advance func(pieces int)) {
 	n := w.Argument("n")
 	turn := func(times int) {

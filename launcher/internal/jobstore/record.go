@@ -1,9 +1,10 @@
 // Package jobstore stores detached jobs on disk, so that they can resume after all their processes are lost.
 //
 // Each coordinator replica of a job writes a Record to its host's Store, and holds a lock on the record while it
-// runs. When no replica is left, the agents compare their copies with Assess. The job may resume only if a majority
-// of its last voters have a copy. The new replicas start on those hosts and must acquire their locks. Any two
-// majorities share a host, so the job resumes only once, regardless of the order in which hosts come back.
+// runs. When no replica is left, the hosts' agents compare their copies of the record with Assess. The job may
+// resume only if a copy is available on a majority of the hosts that last ran its Raft voters. The new replicas
+// start on those hosts, and each must lock its host's record. Any two majorities share a host, so the job resumes
+// only once, regardless of the order in which hosts come back.
 package jobstore
 
 import (
@@ -29,13 +30,14 @@ type Record struct {
 	Started time.Time `json:"started"`
 	Written time.Time `json:"written"`
 
-	// Attempt counts the attempts to resume the job. Term and Index identify the last entry of the replica's Raft
-	// log in that attempt.
+	// Attempt is the number of times that the job has tried to resume, and is 0 in its first run. Term and Index
+	// identify the last entry that the replica's Raft log has reached in this attempt.
 	Attempt int    `json:"attempt"`
 	Term    uint64 `json:"term"`
 	Index   uint64 `json:"index"`
-	// Voters lists the hosts of the voting replicas. While a new attempt is starting, Voters still lists the
-	// previous attempt's voters and Next lists the new ones. Either group may have written a newer record.
+	// Voters lists the hosts of the replicas that are Raft voters. While the job is resuming, Voters still lists
+	// those of the previous attempt, and Next lists the new ones. A newer record than this one may then exist on a
+	// host in either list.
 	Voters []string `json:"voters"`
 	Next   []string `json:"next,omitempty"`
 	Hosts  []string `json:"hosts"` // hosts that may be running ranks

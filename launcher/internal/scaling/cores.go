@@ -23,8 +23,9 @@ func hostsOf(setups []control.Setup) []pool {
 	return group(setups, func(s control.Setup) (string, int) { return s.Host, s.Cores })
 }
 
-// group sorts ranks into pools of shared cores. The callback returns the key and core count of a rank's pool. Ranks
-// whose key is empty are omitted.
+// group sorts ranks into pools, which are sets of ranks that share cores. setups has one entry per rank. For each
+// rank, the callback returns a key that identifies its pool, and the pool's number of cores. Ranks whose key is
+// empty are omitted.
 func group(setups []control.Setup, of func(control.Setup) (key string, cores int)) (pools []pool) {
 	index := map[string]int{}
 	for _, s := range setups {

@@ -80,12 +80,13 @@ func newModel(scaling string, measured, anchors []Point) model {
 	return m
 }
 
-// point predicts the throughput of a job with the size and algorithm of v. It extrapolates from the largest anchor
-// that is smaller than v, or else from the first anchor. An anchor is a measured point at which ranks did not share
-// cores. point returns false if the program cannot run at that size.
+// point predicts the throughput of a job with the size and algorithm of v. anchors holds the measured points at
+// which ranks did not share cores. point extrapolates from the largest anchor with fewer ranks than v, or else from
+// the first anchor. It returns false if the program cannot run at that size.
 //
-// Computation time is proportional to the batch per rank. Communication time is that of a simulated all-reduce,
-// corrected by the anchor's measurement: either the backward pass hides part of it, or each step has extra
+// Computation time is proportional to the batch per rank. Communication time comes from a simulated all-reduce,
+// corrected by comparing the simulation with the anchor's measurement. If the measured time was shorter, the
+// backward pass is assumed to hide part of the all-reduce. If it was longer, each step is assumed to have extra
 // overhead.
 func (m model) point(anchors []Point, v variant) (Point, bool) {
 	if v.ranks == 1 {

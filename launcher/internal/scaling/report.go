@@ -28,7 +28,8 @@ const (
 type Report struct {
 	Program string `json:"program"`
 	Scaling string `json:"scaling"` // strong, weak, mixed or unknown
-	// Unit is the unit of throughput: "samples", or per-rank "batches" if the program reports no samples.
+	// Unit names what throughput counts: "samples", or "batches" if the program reports no sample counts. Each
+	// rank's batch then counts as one.
 	Unit       string   `json:"unit"`
 	Warmup     int      `json:"warmup"`
 	Steps      int      `json:"steps"`

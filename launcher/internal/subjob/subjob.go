@@ -38,7 +38,8 @@ type Job struct {
 	err     error // the result of waiting for the process
 }
 
-// Flags returns the flags that make gorun write its metrics and verdict to the job's directory.
+// Flags returns the flags that make gorun write the job's metrics and final result (--verdict) to the job's
+// directory.
 func (j *Job) Flags() []string {
 	return []string{"--metrics", filepath.Join(j.Dir, MetricsName), "--verdict", filepath.Join(j.Dir, VerdictName)}
 }

@@ -71,9 +71,9 @@ func countCategories(s *worker.Session, t *table.Table) ([][]int32, error) {
 	return counts, s.AllSum(kernels.Of(all))
 }
 
-// forgetUnique replaces each category that occurs in only one row with a missing value, which is how the model
-// would see that row in a request. The baseline then has the fraction of unseen categories to expect in traffic
-// (Good 1953).
+// forgetUnique replaces each category that occurs in only one row with a missing value. Had that row been a request
+// instead of a training row, its category would have been unknown and treated as missing. The drift baseline thus
+// contains the fraction of unknown categories to expect in live traffic (the Good-Turing estimate; Good 1953).
 func (from *samples) forgetUnique() {
 	forget := func(cells []float32) {
 		for at, v := range cells {

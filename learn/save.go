@@ -31,15 +31,18 @@ func Check(dir string) error {
 // accepts t's columns by name, and applies the last model's Link to produce predictions. If the bundle's newest
 // version has the same columns in a different order, the new version keeps that order.
 //
-// Save is collective, and only rank 0 writes. If a later generation calls Save again, no second version is added.
+// Save is collective, and only rank 0 writes. If the job calls Save again after a failure or resize, no second
+// version is added.
 func Save(s *worker.Session, dir string, t *table.Table, chain ...Model) error {
 	return SaveValidated(s, dir, t, t, nil, chain...)
 }
 
-// SaveValidated is like Save, for a chain that was trained on train and has never seen held. Both tables have t's
-// columns: either they come from t.Split, or train is t and held is a separate file. The drift baseline then
-// includes predictions for unseen rows, which the server needs to monitor the outputs of an overfitted model. held
-// may be nil.
+// SaveValidated is like Save, for models that were trained on the table train and have never seen the validation
+// table held, which may be nil. Both tables must have t's columns: either they come from t.Split, or train is t and
+// held is a separate file.
+//
+// The drift baseline then includes predictions for the validation rows. The server needs these to monitor an
+// overfitted model, whose predictions for training rows are not typical.
 func SaveValidated(s *worker.Session, dir string, t, train, held *table.Table, chain ...Model) error {
 	from, err := collect(s, t, train, held)
 	if err != nil || s.Rank() != 0 {
@@ -54,8 +57,9 @@ func SaveValidated(s *worker.Session, dir string, t, train, held *table.Table, c
 	return export.Finished(s, dir, v)
 }
 
-// version builds a new bundle version from a chain of models: its ONNX graph, preprocessing, metrics and drift
-// baseline. before lists the columns of the bundle's newest version.
+// version builds a new bundle version from a pipeline of models, in which each feeds the next. The version holds
+// the ONNX graph, preprocessing, metrics and drift baseline. The argument before lists the input columns of the
+// bundle's newest existing version.
 func version(t *table.Table, from *samples, chain []Model, before []string) (v bundle.Version, err error) {
 	columns := t.Columns()
 	scores, err := join(len(columns), chain)

@@ -11,8 +11,9 @@ import (
 	"github.com/gorun-ml/gorun/worker"
 )
 
-// A Whole is a standalone model whose graph defines its own outputs instead of scores, such as a nearest-neighbor
-// index. It does not accept missing values.
+// A Whole is a complete model, such as a nearest-neighbor index, whose ONNX graph is saved as it is. Unlike a
+// [Model], its graph computes the final outputs rather than raw scores for a [Link]. It does not accept missing
+// values.
 type Whole struct {
 	Graph      *onnx.Model    // has a single input, like the graph of a Model
 	Engine     serving.Model  // computes the same outputs as Graph

@@ -126,8 +126,8 @@ func (p *problem) begin(s *search) error {
 	return nil
 }
 
-// place converts the solver's parameter vector x to the model's units, and stores the result in p.coefficients and
-// p.intercept.
+// place sets p.coefficients and p.intercept from the solver's parameter vector x. The solver works with centered
+// and rescaled columns, and place undoes that transformation.
 func (p *problem) place(x []float64) {
 	d, k := p.rows.Columns, p.k
 	for c := range k {
@@ -142,8 +142,8 @@ func (p *problem) place(x []float64) {
 	}
 }
 
-// score returns b with p.shift subtracted, and its raw scores under the current coefficients, without the
-// intercept.
+// score subtracts the column offsets p.shift from the rows of b. It returns the shifted block and its raw scores
+// under the current coefficients. The scores exclude the intercept.
 func (p *problem) score(t *matrix.Thread, b *table.Block) (*table.Block, []float32) {
 	b = t.Shifted(b, p.shift)
 	z := matrix.Grown(&t.Scores, b.Rows*p.k)

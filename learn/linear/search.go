@@ -81,8 +81,9 @@ func (s *search) slope(i int) float64 {
 	return math.Copysign(max(math.Abs(g)-s.l1[i], 0), g)
 }
 
-// judge tests for convergence. The gradient is measured relative to the residuals, which shrink with the square
-// root of the objective until rounding error dominates.
+// judge tests for convergence by comparing the largest gradient element with the tolerance. The gradient is
+// measured relative to the size of the residuals, which is estimated as the square root of the objective divided by
+// its initial value. The estimate has a floor, because rounding error eventually dominates.
 func (s *search) judge() {
 	steepest := 0.0
 	for i := range s.x {

@@ -27,9 +27,9 @@ type Options struct {
 	SearchEffort int
 	// K is the number of neighbors that a query returns (default 10), limited to the number of rows.
 	K int
-	// ID names the column, or the target, whose values identify rows in results. It is not part of the vectors.
-	// Without it, results contain zero-based row numbers. A string column must also be set as table.Options.Naming,
-	// or the table drops it.
+	// ID names the column that identifies rows in search results. It may be the table's target, and it is not part
+	// of the vectors. If ID is empty, results contain zero-based row numbers. If the column holds strings, also set
+	// table.Options.Naming to it, or the table drops it.
 	ID   string
 	Seed uint64 // seeds the insertion order
 }

@@ -7,8 +7,9 @@ import (
 	"github.com/gorun-ml/gorun/worker"
 )
 
-// Save adds a version to the bundle dir, creating the bundle if necessary. The bundle accepts the vector columns by
-// name. Only rank 0 writes. If a later generation calls Save again, no second version is added.
+// Save adds m as a new version to the bundle in dir, creating the bundle if necessary. Requests to the saved model
+// may give the vector's columns by name. Only rank 0 writes. If the job calls Save again after a failure or resize,
+// no second version is added.
 func Save(s *worker.Session, dir string, m *Model) error {
 	if s.Rank() != 0 {
 		return nil

@@ -85,8 +85,8 @@ func (b *Bins) searches() []search {
 	return all
 }
 
-// bin looks up the histogram bin of every stride-th element of values and stores it in the destination slice. A
-// missing value gets the bin none.
+// bin looks up the histogram bin of every stride-th element of values and stores the bins in its first argument.
+// The last argument is the bin to use for missing values.
 func (e *search) bin(to []uint8, values []float32, stride int, none uint8) {
 	for i := range to {
 		v := values[i*stride]

@@ -42,10 +42,15 @@ func (b *Bins) Bin(c int, v float32) uint8 {
 	return uint8(from)
 }
 
-// Bins computes up to most bins per column, including one for missing values. most must be between 2 and 256. If a
-// column has few distinct values, each gets a bin. Otherwise frequent values do, and the remaining bins hold about
-// equal numbers of rows. For a dense table, Bins samples at most about a million rows, chosen by row number. It is
-// collective, and the first call is a session step.
+// Bins divides the values of each column into histogram bins. The argument most is the maximum number of bins per
+// column, including one for missing values, and must be between 2 and 256.
+//
+// If a column has few distinct values, each gets its own bin. Otherwise only frequent values get their own bins,
+// and the remaining bins hold about equal numbers of rows. For a dense table, Bins samples at most about a million
+// rows, chosen by row number.
+//
+// Bins is collective. The first call counts as one training step and stores the result in the job's checkpointed
+// state.
 func (t *Table) Bins(s *worker.Session, most int) (*Bins, error) {
 	if most < 2 || most > 256 {
 		return nil, worker.BadInput(fmt.Errorf("%d bins: use 2 to 256", most))

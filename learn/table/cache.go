@@ -188,8 +188,8 @@ func (d *tempPart) add(arrays [][]byte) {
 	}
 }
 
-// revise calls f to modify each block in the temporary file, and writes the changes back. The first argument is a
-// mask: f receives only the slices of a Block that are non-empty in the mask.
+// revise calls f to modify each block in the temporary file, and writes the changes back. The first argument
+// selects the fields to load: a slice field is filled in for f only if it is non-empty in that argument.
 func (d *tempPart) revise(which Block, f func(Block)) error {
 	file, err := os.OpenFile(d.path, os.O_RDWR, 0)
 	if err != nil {

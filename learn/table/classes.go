@@ -9,9 +9,12 @@ import (
 	"github.com/gorun-ml/gorun/worker/data"
 )
 
-// classes determines the classes of the target in field k. Booleans that differ in case are merged, as are 1 and
-// 1.0 from different files. Any other value that the files spell differently is an error, unless --categories names
-// the target. Spellings that occur in the same file are assumed to be distinct classes.
+// classes determines the class names of the target, which is field k. One value may be written in several ways:
+//
+//   - Booleans that differ only in case are merged into one class.
+//   - Forms such as 1 and 1.0 are merged if they come from different files.
+//   - Any other difference between files is an error, unless --categories names the target.
+//   - Other forms that occur together in one file are assumed to be distinct classes.
 func (v *validator) classes(k int, f *field) error {
 	t := &v.seen.tallies[k]
 	apart := func(a, b string) bool {

@@ -10,8 +10,9 @@ import (
 	"github.com/gorun-ml/gorun/internal/text"
 )
 
-// readFormats reads the column formats from a Parquet file's metadata. A server's prediction log stores parsed
-// values, and the formats record how its clients wrote them.
+// readFormats reads the column formats, such as units and date orders, from a Parquet file's metadata. A model
+// server writes this metadata when it logs requests. The log holds parsed values, so only the formats show how
+// clients wrote the original text.
 func (f *file) readFormats() (err error) {
 	if f.formats, err = f.head.Declared(); err != nil || len(f.formats) == 0 {
 		return err
@@ -56,14 +57,15 @@ func (src *source) declarations() map[string]text.Format {
 	return all
 }
 
-// formatted reports whether any file's metadata has a format for the column. Such a column is parsed as values even
-// in files that store it as strings because an earlier model treated it as categorical.
+// formatted reports whether any file's metadata gives a number or date format for the named column. If so, the
+// column is parsed in that format even in files that store it as strings. A server's request log stores strings if
+// the model that it served treated the column as categorical.
 func (src *source) formatted(name string) bool {
 	return slices.ContainsFunc(src.files, func(f *file) bool { return f.formats[name] != text.Format{} })
 }
 
-// declare sets the initial kind and spelling of the features and the target from the formats that the files
-// declare. It skips fields whose type is already final.
+// declare sets the initial type and the number or date format of each feature and of the target. formats holds what
+// the input files declare, by column name. Fields whose type is already final are skipped.
 func (sc *schema) declare(formats map[string]text.Format) {
 	for k := range sc.Fields {
 		f := &sc.Fields[k]
@@ -73,8 +75,9 @@ func (sc *schema) declare(formats map[string]text.Format) {
 	}
 }
 
-// stored checks the current row's value of field k, which a binary file (Parquet or NPY) stores without a unit. It
-// returns an error if the column holds percentages, because the value could be either a percentage or a fraction.
+// stored checks the current row's value of field k, which was read from a binary file (Parquet or NPY) and so has
+// no unit. If the column holds percentages, a nonzero value is an error, because 0.45 could mean either 45% or
+// 0.45%.
 func (sc *scanner) stored(k int) error {
 	if err := sc.Fields[k].format().Stored(sc.row[k]); err != nil {
 		return &cellError{sc.at, sc.Fields[k].Name, err}

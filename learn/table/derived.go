@@ -149,9 +149,10 @@ func (t *Table) derive(from *Table, f func(in Block, k int) (Block, error)) {
 	}
 }
 
-// made returns a loader that applies f to every block of one part of t (see Table.parts) and concatenates the
-// results. The parameter each is the number of arrays that f returns per block. Results are computed once per host
-// and cached under id, or once per table if t is in memory.
+// made returns a function that computes derived data for one part of t, a run of blocks that is cached as a unit.
+// That function applies f to every block of the part and concatenates the resulting arrays. The parameter each is
+// the number of arrays that f returns per block. Results are computed once per host and cached under id. For an
+// in-memory table, they are computed once and kept in memory.
 func (t *Table) made(id string, each int, f func(in Block, k int) ([][]byte, error)) func(part int) ([][]byte, error) {
 	fill := func(part int, add func(arrays [][]byte)) error {
 		blocks, err := t.load(part)

@@ -43,9 +43,9 @@ func (t *Table) Folds(s *worker.Session, k int, seed uint64) ([]Fold, error) {
 	return folds, nil
 }
 
-// stratum assigns the rows of one class, or all rows or groups of a table, to cross-validation folds in order. Each
-// run of k consecutive items covers all k folds, starting at a random one. The shorter last run starts at fold
-// rest.
+// stratum assigns a sequence of items to k cross-validation folds. The items are the rows of one class or, without
+// stratification, all rows or ranking groups of a table. They are dealt round-robin, k at a time, and each round
+// starts at a random fold. If fewer than k items remain for the last round, the field rest gives its starting fold.
 type stratum struct {
 	seed        uint64
 	size, dealt int

@@ -18,8 +18,9 @@ type grouping struct {
 	ending   bool // the current group contains the first row of the next piece
 }
 
-// next takes the next row's group key and reports whether the row begins a new group. beyond is set if the row is
-// past the end of the piece being read. next returns io.EOF once the piece's last group has ended.
+// next takes the next row's ranking group key (query ID) and reports whether the row begins a new group. The
+// argument beyond is true if the row lies past the end of the file range being read. Reading continues there until
+// the current group is complete, and then next returns io.EOF.
 func (g *grouping) next(key string, beyond bool) (begins bool, err error) {
 	if text.NoClass(key) {
 		return false, errors.New("has no group: fill it in, or remove the row")

@@ -11,9 +11,9 @@ import (
 	"github.com/gorun-ml/gorun/worker"
 )
 
-// histogram counts the values of all columns, at the resolution that binning needs. A value's key is an integer
-// with the same sort order, so cells of keys have the same relative resolution at every magnitude. Each pass over
-// the rows subdivides the cells that have too many rows:
+// histogram counts the values of all columns, finely enough to choose bin edges. Each value is mapped to a key, an
+// integer with the same sort order. A cell counts the values in one range of keys, which gives the same relative
+// resolution at every magnitude. Each pass over the rows subdivides the cells that have too many rows:
 //
 //	pass 1   [    negative    ][              positive              ]
 //	pass 2   [  ][  ][  ][  ]  [   ][   ][       ][       ][   ][   ]
@@ -105,8 +105,8 @@ func (t *Table) histogram(s *worker.Session, bins int) (*histogram, error) {
 	}
 }
 
-// need estimates the memory for a histogram pass that adds this many nodes and cells. It includes the copies that
-// are made when the slices grow.
+// need estimates the memory for the next pass over the rows, given how many cells and tree nodes the pass adds to
+// the histogram. It includes the copies that are made when the slices grow.
 func (h *histogram) need(t *Table, bins, nodes, cells int) memory.Need {
 	const nodeBytes, cellBytes, sumBytes = 24, 20, 16
 	const perBin = 120 // measured upper bound on the bytes per bin over all passes
@@ -121,7 +121,8 @@ func (h *histogram) need(t *Table, bins, nodes, cells int) memory.Need {
 	return need
 }
 
-// divide appends a node that subdivides the key range of c into new, empty cells of 1<<shift keys each.
+// divide subdivides histogram cell c into new, empty cells that each cover 2^shift keys (values mapped to sortable
+// integers). It appends them to h.cells, and appends the node that groups them to h.nodes.
 func (h *histogram) divide(c cell, shift uint8) {
 	first, from, to := len(h.cells), c.least>>shift, c.greatest>>shift
 	for range to - from + 1 {
@@ -221,8 +222,9 @@ func (h *histogram) total(s *worker.Session) error {
 	return nil
 }
 
-// leaves appends a column's non-empty, undivided histogram cells to cells, in ascending order, and their indices in
-// h.cells to places. The cell for zeros has the index -1.
+// leaves lists a column's finest histogram cells, those that were not subdivided, in ascending order. It skips
+// empty ones. It appends the cells to the argument cells, and their indices in h.cells to the argument places. The
+// cell for zeros is not stored in h.cells, and gets the index -1.
 func (h *histogram) leaves(column int, cells []cell, places []int32) ([]cell, []int32) {
 	root := h.nodes[column].first
 	cells, places = h.under(root, cells, places)
@@ -243,14 +245,17 @@ func (h *histogram) under(at int32, cells []cell, places []int32) ([]cell, []int
 	return cells, places
 }
 
-// division is a planned subdivision of histogram cell at into at most ways cells of 1<<shift keys each.
+// division is a plan to subdivide one histogram cell, h.cells[at]. The field ways is the maximum number of new
+// cells, and each of them covers 2^shift keys.
 type division struct {
 	at, ways int32
 	shift    uint8
 }
 
-// refine chooses the multi-valued cells to subdivide: those with more than a quarter of a bin's rows, or all of
-// them if every value may get its own bin. It also returns the number of new cells.
+// refine chooses the histogram cells to subdivide in the next pass, and also returns the number of new cells. Only
+// cells with more than one distinct value are candidates. One is chosen if it holds more than a quarter of the rows
+// intended for one bin. All are chosen if the column is categorical or may have few enough values to give each its
+// own bin.
 func (h *histogram) refine(columns []Column, bins int) (divisions []division, fresh int) {
 	var cells []cell
 	var places []int32

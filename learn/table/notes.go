@@ -53,8 +53,8 @@ func (v *validator) noteCodes(k int) {
 	}
 }
 
-// coarseSteps is the number of float32 rounding steps that a time column's range must span. For a narrower range,
-// the user gets a note about lost precision. It equals the number of histogram bins that trees use.
+// coarseSteps is the threshold for warning that a time column loses precision as float32. The user is warned if the
+// column's range spans fewer than this many float32 values. It equals the number of histogram bins that trees use.
 const coarseSteps = 256
 
 // columnList formats column names for a message.
@@ -65,9 +65,9 @@ func columnList(names []string) string {
 	return "columns " + some(names)
 }
 
-// texts checks a field that was inferred to be categorical. It returns an error if the field has many distinct
-// numbers or dates and only a few distinct words, even if the words fill most rows. Otherwise it adds a note if
-// numbers or dates make up a large fraction of the categories.
+// texts checks whether field k, which was inferred to be categorical, really holds numbers or dates. It returns an
+// error if many of the distinct values are numbers or dates and only a few are words, even if the words fill most
+// rows. Otherwise it adds a note for the user if numbers or dates make up a large fraction of the categories.
 func (v *validator) texts(k int) error {
 	t := &v.seen.tallies[k]
 	declared := v.Fields[k].Verbatim && !v.Fields[k].named && k < v.features()

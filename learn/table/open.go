@@ -16,8 +16,9 @@ import (
 // may be a file, a directory, a glob pattern or an object store URL. Hive partition keys become columns, and
 // book.xlsx#Sheet2 selects a sheet. The files must have the same content on every host.
 //
-// Each rank parses its share into a cache on its host. Open is collective, and the first call is a session step.
-// Later generations do not parse again what is already cached on their host.
+// Each rank parses its share of the rows into a cache on its host. After a failure or resize, rows that a host has
+// already cached are not parsed again. Open is collective. The first call counts as one training step and stores
+// the table's description in the job's checkpointed state.
 func Open(s *worker.Session, o Options, paths ...string) (*Table, error) {
 	if err := o.conventions().Check(); err != nil {
 		return nil, worker.BadInput(err)
@@ -97,8 +98,8 @@ func (src *source) readAll(s *worker.Session, c *cache) (*Table, []byte, error) 
 	return t, kept, nil
 }
 
-// inspect does all the work that precedes parsing rows: checksums, plain copies, the schema and the pieces. It is
-// collective.
+// inspect does all the work that precedes parsing rows. It checksums the files, makes decompressed UTF-8 copies
+// where needed, determines the schema, and splits the files into pieces to parse in parallel. It is collective.
 func (src *source) inspect(s *worker.Session, c *cache) (m *manifest, sc *schema, notes []string, err error) {
 	counted, err := takeCensus(s, src.files, src.o)
 	if err != nil {
@@ -130,7 +131,8 @@ func (src *source) inspect(s *worker.Session, c *cache) (m *manifest, sc *schema
 	return m, sc, notes, err
 }
 
-// copy substitutes this host's plain copies for the files that need one. Each rank starts with a different file.
+// copy redirects each file that cannot be parsed directly, such as a compressed one, to a decompressed UTF-8 copy
+// on this host. It creates the copies if necessary. Each rank starts with a different file, to spread the work.
 func (src *source) copy(s *worker.Session, c *cache, m *manifest) error {
 	first, _ := portion(s.Rank(), s.Size(), len(m.Copied))
 	for _, i := range slices.Concat(m.Copied[first:], m.Copied[:first]) {
@@ -145,12 +147,12 @@ func (src *source) copy(s *worker.Session, c *cache, m *manifest) error {
 	return nil
 }
 
-// mark returns the name prefix of a marker file, which records that this host's files in their current state belong
-// to a table.
+// mark returns the path of a marker file, to which the caller appends a table ID. The marker records that this
+// host's input files were verified against that table. The path changes whenever the files are modified.
 func (src *source) mark(c *cache) string { return filepath.Join(c.dir, "checked-"+stampOf(src.files)) }
 
-// reopen returns the table of an earlier generation or job. The files are checked again if a host is new or they
-// have been modified.
+// reopen rebuilds a table that was first opened before a failure, resize or resume. kept is its serialized
+// manifest. The files' checksums are verified again if a host is new or the files have been modified.
 func (src *source) reopen(s *worker.Session, c *cache, kept []byte) (*Table, error) {
 	m := new(manifest)
 	if err := json.Unmarshal(kept, m); err != nil {

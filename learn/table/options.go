@@ -11,7 +11,7 @@ import (
 // A Task specifies whether the target column is read as classes (classification) or as numbers (regression).
 type Task int
 
-// The tasks.
+// The ways to interpret the target column.
 const (
 	// Guess treats the target as classes if it holds strings, booleans or at most 32 distinct integers. A ranking
 	// target is always numeric. Classes and Numbers force classification and regression.
@@ -64,12 +64,14 @@ func (o *Options) conventions() text.Conventions {
 // optionsKey formats Options for the key under which a checkpoint stores the table.
 type optionsKey Options
 
-// alwaysKeyed lists the fields of Options that are included in a table's checkpoint key (see optionsKey) even when
-// they are zero, as they are in every release.
+// alwaysKeyed lists the fields of Options that are part of a table's checkpoint key (see optionsKey) even when they
+// are zero. Every gorun release includes these fields, so omitting one would change the keys of existing
+// checkpoints.
 const alwaysKeyed = " Target Weight Group Task Columns Ignore Categories Naming Like Encoding Comma Names pieceBytes "
 
-// GoString formats the options like %#v, but omits zero fields that are not in alwaysKeyed, so that existing
-// checkpoints still resume. Infinite is omitted because it does not change any table that can be read without it.
+// GoString formats the options like %#v, for use in a checkpoint key. It omits zero fields that are not in
+// alwaysKeyed, so that adding an option does not keep existing checkpoints from resuming. It always omits
+// Options.Infinite, which only makes a table readable that would otherwise be rejected.
 func (o optionsKey) GoString() string {
 	o.Infinite = false
 	var parts []string

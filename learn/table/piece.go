@@ -9,10 +9,12 @@ import (
 	"github.com/gorun-ml/gorun/worker"
 )
 
-// piece is a range of rows in one file. One thread reads it, and it becomes one part of the table.
+// piece is a range of rows in one input file, and the unit of parallel parsing. One thread parses it into a run of
+// blocks, which is cached as one part of the table.
 //
-// A piece begins at a multiple of BlockRows records, so that the same rows produce the same blocks in every format.
-// Empty lines count as records. A ranking group that contains a piece's first row belongs to the previous piece.
+// A piece begins at a multiple of BlockRows records, so that the same rows produce the same blocks in every file
+// format. Empty lines count as records. Ranking groups (queries) are never split: the group that contains a piece's
+// first row is read with the previous piece.
 type piece struct {
 	File     int
 	From, To int64 // byte offsets for a text file, otherwise row numbers
@@ -27,8 +29,9 @@ const mostPieces = 4096
 // Pieces are larger if there would be more than mostPieces.
 func (o *Options) piece() int64 { return cmp.Or(o.pieceBytes, 2<<20) }
 
-// cut specifies where a piece of a text file starts, relative to a byte range (span) of the file. The field ends
-// counts the record-ending line feeds between the start of the span and the start of the piece.
+// cut locates the start of a piece of a text file, before its exact byte offset is known. It identifies a
+// fixed-size byte range (span) of the file, and the number of records that end between the start of that range and
+// the start of the piece. The field ends holds that number.
 type cut struct {
 	piece  int
 	at     int64 // file offset of the span
@@ -109,9 +112,9 @@ func (f *file) weight() int64 {
 	return 4 * int64(f.head.Rows) * int64(len(f.names))
 }
 
-// cuts returns the positions at which to split a text file into pieces. The parameter each is the number of records
-// per piece, and length is the size of each span in bytes. above holds the counts for the lines before the first
-// record.
+// cuts returns the positions at which to split a text file into pieces for parallel parsing. spans holds the line
+// counts of the file's consecutive byte ranges, and length is the size of one such range. The parameter each is the
+// number of records per piece. The parameter above holds the line counts of the text before the first record.
 func (f *file) cuts(above span, spans []span, length, each int64) (cuts []cut) {
 	ends := func(s span, parity int64) int64 {
 		if f.format == formatCSV {

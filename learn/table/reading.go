@@ -39,8 +39,11 @@ type report struct {
 }
 
 // mostReadings limits the number of passes over the rows during type inference. Another pass is needed only if a
-// field's type changes: after the initial guess, when a target's new type changes which rows are skipped, and when
-// a target is reread as text to test for classes (see trial).
+// field's type changes, which happens in these cases:
+//
+//   - The initial guess was wrong.
+//   - The target's new type changes which rows are skipped.
+//   - The target is reread as text, to test whether it holds classes (see the type trial).
 const mostReadings = 6
 
 // guess infers the field types from the first block, so that few tables need a second pass.

@@ -6,8 +6,8 @@ import (
 	"github.com/gorun-ml/gorun/worker"
 )
 
-// revision holds the changes that turn the blocks that one scanner parsed into their final form: it drops columns,
-// replaces thread-local category codes with the final ones, and renumbers sparse indices and groups.
+// revision holds the edits that finalize the blocks that one thread has parsed. The edits drop columns, replace the
+// thread's own category codes with the table-wide ones, and renumber sparse column indices and ranking groups.
 type revision struct {
 	which   Block       // mask: non-empty in the slices that change
 	columns []int       // indices of the features that are kept

@@ -12,8 +12,8 @@ import (
 // rows iterates over the rows of an input file, starting at the first row of a piece. Each file format has an
 // implementation.
 type rows interface {
-	// next advances to the next row and reports whether it is beyond the piece. It returns io.EOF at the end of the
-	// file.
+	// next advances to the next row and reports whether that row lies past the end of the piece (the file range
+	// assigned to this iterator). It returns io.EOF at the end of the file.
 	next() (beyond bool, err error)
 	// line returns the line number for a text file, and otherwise the row number.
 	line() int
@@ -56,8 +56,9 @@ func newScanner(of *schema) *scanner {
 // errEnough ends a scan early.
 var errEnough = errors.New("enough rows")
 
-// scan parses the rows of piece p from r and passes each block to emit, reusing the block's memory afterwards.
-// Ranking groups are numbered from 0. begins is set if the piece is the first of its file.
+// scan parses the rows of the file range p, which it reads from r, and passes each block to emit. It reuses the
+// block's memory after emit returns. Ranking groups are numbered from 0 within p. The argument begins is true if p
+// is at the start of its file.
 func (sc *scanner) scan(r rows, p piece, begins bool, emit func(Block) error) error {
 	b, grouped := &sc.block, sc.Group != ""
 	reset := func() {
@@ -164,8 +165,9 @@ func (sc *scanner) add() {
 	sc.rows++
 }
 
-// outside handles a value of field k that is outside the range seen so far. It extends the range, and records where
-// the first missing value, infinite value or negative weight occurs, since each of those is outside the range.
+// outside is called when a value of field k is not within the minimum and maximum seen so far, and extends that
+// range. Missing values, infinite values and negative weights also take this path, so it records where the first of
+// each occurs.
 func (sc *scanner) outside(k int, v float32) {
 	switch t := &sc.tallies[k]; {
 	case missing(v) && sc.fields.absent[k] == 0:

@@ -111,8 +111,9 @@ func indexOf(names []string) (index, error) {
 	return x, nil
 }
 
-// find returns the index of a column, or the indices of all elements of a list column. The error suggests a similar
-// name.
+// find returns the index of the named column, or the indices of all elements of a list column. If there is no such
+// column, the error suggests a similar name. The argument wanted is a clause for that error, which says why the
+// column is expected.
 func (x index) find(name, wanted string) ([]int, error) {
 	if at, ok := x.places[name]; ok {
 		return []int{at}, nil
@@ -268,8 +269,8 @@ func (src *source) schemaOf(f *file) (sc *schema, notes []string, err error) {
 
 var errNoFeatures = errors.New("has no column left to learn from")
 
-// places returns the indices of the fields and the group column in f. wanted explains in errors why a column is
-// expected.
+// places returns the column index in file f of each of the schema's fields, and that of the ranking group column.
+// The argument wanted is a clause for the error about a missing column, which says why the column is expected.
 func (sc *schema) places(f *file, wanted string) (places []int, group int, err error) {
 	x, err := indexOf(f.names)
 	if err != nil {
@@ -296,8 +297,9 @@ func (sc *schema) places(f *file, wanted string) (places []int, group int, err e
 
 func (k Kind) plural() string { return text.Kind(k).Plural() }
 
-// parses reports whether the values of a Parquet column of kind k must be converted to strings and parsed to fill
-// field f, instead of being copied as numbers. Times of day are stored as seconds, so they are copied.
+// parses reports whether field f must be filled by converting a Parquet column of kind k to strings and parsing
+// them. Otherwise the values are copied as numbers. A numeric column is also copied into a time-of-day field,
+// because times of day are stored as seconds.
 func (f *field) parses(k Kind) bool { return f.Text || k != f.Kind && (k != Number || f.Kind != Clock) }
 
 // converts reports whether a Parquet column of kind k may be read into a field of the given kind, such as times

@@ -15,9 +15,9 @@ func (t *Table) Share(s *worker.Session) ([]Block, error) {
 	return shareOf(s, t, "preparing rows", t.load)
 }
 
-// shareOf loads the parts of t that contain this rank's blocks, in parallel, and returns one element for each of
-// the rank's non-empty blocks. load must return one element per block of a part. what labels the progress lines. It
-// is collective.
+// shareOf returns one T for each non-empty block that is assigned to this rank. It calls load, in parallel, for
+// each part (cached run of blocks) of t that contains such blocks. load must return one T per block of the part.
+// The argument what is the label for progress messages. shareOf is collective.
 func shareOf[T any](s *worker.Session, t *Table, what string, load func(part int) ([]T, error)) ([]T, error) {
 	from, to := t.dealt(s.Rank(), s.Size()), t.dealt(s.Rank()+1, s.Size())
 	first, end := 0, 0

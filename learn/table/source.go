@@ -85,7 +85,8 @@ func (src *source) choose() (sc *schema, notes []string, err error) {
 }
 
 // admit returns an error if file f lacks a column of the schema or stores it with an incompatible type. It also
-// marks the fields that f stores as numbers (see field.numbered).
+// sets field.numbered for each column that f stores with a numeric type. The argument wanted is as for
+// schema.places.
 func (sc *schema) admit(f *file, wanted string) error {
 	places, _, err := sc.places(f, wanted)
 	for k, at := range places {
@@ -96,9 +97,9 @@ func (sc *schema) admit(f *file, wanted string) error {
 	return err
 }
 
-// unite reconciles the column lists of the input files. Every JSON Lines file gets the union of all keys, because
-// writers omit nulls. If one file declares a column as text, it is text in all files, unless another file's
-// metadata has a format for it.
+// unite reconciles the column lists of the input files. Every JSON Lines file gets the keys of all such files as
+// its columns, because writers omit null values. A column that one file declares as text is treated as text in all
+// files. The exception is a column for which some file's metadata gives a number or date format.
 func (src *source) unite() {
 	var keys []string
 	known, texts := map[string]bool{}, map[string]bool{}
@@ -234,7 +235,8 @@ func (src *source) closeReaders() {
 	src.parked = nil
 }
 
-// numbersAsText returns a note for each column that a file declares to be text, although it looks like measurements.
+// numbersAsText returns a note to the user for each column that a file declares as text, although its values are
+// all numbers and some have a decimal point.
 func numbersAsText(fields []field) (notes []string) {
 	noNumber := func(s string) bool {
 		_, err := strconv.ParseFloat(s, 64)

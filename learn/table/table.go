@@ -19,7 +19,7 @@ import (
 // A Kind is the data type that a column's float32 values represent.
 type Kind string
 
-// The column kinds. A categorical column also has the zero Kind.
+// The column kinds. Categorical columns have no kind of their own: they use Number, the zero Kind.
 const (
 	Number  Kind = ""
 	Boolean Kind = "boolean" // false is 0, true is 1
@@ -78,7 +78,8 @@ type Table struct {
 	files  *source           // nil if the table is not backed by files
 	origin func(row int) int // nil unless a Split renumbered the rows
 
-	// load returns the blocks of a part. It may be called concurrently.
+	// load returns the blocks of one part, a run of blocks that is built and cached as a unit. It may be called
+	// concurrently.
 	load func(part int) ([]Block, error)
 }
 

@@ -96,8 +96,9 @@ func (t *tally) count(kind text.Kind, n int) {
 	}
 }
 
-// countCategories adds the cells that other counted as categories to t's cell counts by kind, by parsing each
-// category's name. It does nothing unless other's type is still being inferred.
+// countCategories handles a column that was provisionally read as categorical while its type is being inferred. For
+// each category in the tally other, it parses the name to find its kind, such as number or date, and adds the
+// category's count to t's count for that kind. It does nothing for any other column.
 func (t *tally) countCategories(other *tally) {
 	for code := 0; other.typing && code < len(other.names); code++ {
 		t.count(text.Parse(other.names[code]).Kind, int(other.counts[code]))
@@ -140,7 +141,7 @@ func (t *tally) distinct(v float32) {
 	}
 }
 
-// isWhole reports whether v is an integer that no other integer rounds to.
+// isWhole reports whether v is an integer in the range where float32 represents every integer exactly.
 func isWhole(v float32) bool { return v > -text.Exact && v < text.Exact && v == float32(int32(v)) }
 
 func (t *tally) overflow() {

@@ -24,9 +24,9 @@ func (seen *findings) values(k int) int { return seen.rows - int(seen.fields.abs
 // few reports whether the strays (cells of the wrong kind) are rare enough to be mistakes rather than categories.
 func few(strays, values int) bool { return strays < values && strays <= max(1, (strays+values)/10) }
 
-// retype infers the type and spelling of each field, and reports whether any changed, in which case the rows must
-// be read again. The tallies do not depend on the type that a field was read as, so the result depends on neither
-// the initial guess nor the row order.
+// retype infers the type and the number or date format of each field from the column statistics in seen. It reports
+// whether any changed, in which case the rows must be read again. The statistics do not depend on the type that a
+// field was read as, so the result depends on neither the initial guess nor the row order.
 func (sc *schema) retype(seen *findings, o *Options) (changed bool) {
 	was := slices.Clone(sc.Fields)
 	formats, evidence := make([]text.Format, len(was)), make([]text.Evidence, len(was))
@@ -62,9 +62,10 @@ func (sc *schema) retype(seen *findings, o *Options) (changed bool) {
 	return changed
 }
 
-// settlePoints resolves a column in which every point could be a thousands separator, as in 1.310, and no cell
-// reveals the decimal mark. Thousands are likely for currencies, and next to integers unless large is set, which
-// means that some number is 1000 or more without a separator. all holds the signs of all columns.
+// settlePoints decides whether a value such as 1.310 is a fraction or means 1310, for a column in which no cell
+// reveals the decimal mark. The point is likely to separate thousands if the column is a currency, or if it also
+// holds integers that are all below 1000. The argument large is true if some number of 1000 or more is written
+// without a separator. The argument all holds the format clues of all columns combined.
 func (f *field) settlePoints(e text.Evidence, all text.Signs, large bool) {
 	signs, unit := e.Signs(), f.Spelling.Unit
 	if signs&(text.PointOrThousands|text.CommaOrThousands|text.Point|text.Comma) != text.PointOrThousands {
@@ -121,8 +122,8 @@ func (sc *schema) decide(k int, seen *findings, o *Options) {
 	}
 }
 
-// commonest returns the most frequent kind among the cells of field k. fits is false if the other cells are too
-// many to be mistakes, which makes the column categorical.
+// commonest returns the most frequent kind of value, such as number or date, among the cells of field k. The result
+// fits is false if cells of other kinds are too frequent to be data entry mistakes. The column is then categorical.
 func (seen *findings) commonest(k int, f *field) (kind Kind, fits bool) {
 	t := &seen.tallies[k]
 	counts, least, greatest := t.Parsed, t.Least, t.Greatest
@@ -151,8 +152,8 @@ func (seen *findings) commonest(k int, f *field) (kind Kind, fits bool) {
 	return kind, strays == 0 || few(strays, values) || measured && strays < values && strays == words && len(t.Spellings) <= fewSpellings
 }
 
-// trial is the state of the test whether a target holds classes. In that test, the target is read again as text to
-// count its distinct values.
+// trial tracks the progress of testing whether the target column holds class labels. For that test, the target is
+// read again as text to count its distinct values.
 type trial int
 
 const (
@@ -161,9 +162,10 @@ const (
 	failed
 )
 
-// mayBeClasses reports whether a target that was read as text has few enough distinct values, repeated often
-// enough, to be classes. values is the number of non-missing cells. Unless respelled is set, as for dates or units,
-// the values must be integers.
+// mayBeClasses reports whether a target that was read as text could hold class labels: it must have few distinct
+// values, and they must repeat often enough. values is the number of non-missing cells. The argument respelled is
+// true if the cells are not plain numbers, such as dates or numbers with units. If it is false, the values must
+// also be integers.
 func (t *tally) mayBeClasses(values int, respelled bool) bool {
 	fraction := func(name string) bool { return strings.ContainsAny(name, ".,eE") }
 	return !t.Over && len(t.Counts) <= fewClasses && 2*len(t.Counts) <= values && (respelled || !slices.ContainsFunc(t.categories(), fraction))

@@ -81,7 +81,8 @@ func (v *validator) empty(final []field) error {
 	return nil
 }
 
-// at returns an error located at the first cell of field k with the given anomaly.
+// at returns a formatted error that names the file, line and column of the first cell in field k that has the given
+// anomaly, such as a missing or infinite value.
 func (v *validator) at(k int, what anomaly, format string, args ...any) error {
 	return v.files[v.seen.tallies[k].First[what].File].cell(&cellError{v.seen.tallies[k].First[what], v.Fields[k].Name, fmt.Errorf(format, args...)})
 }

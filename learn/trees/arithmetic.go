@@ -56,7 +56,8 @@ func (l *logSum) total() float64 {
 	return l.sum + log(l.product)
 }
 
-// Random bits depend only on a key and an index, such as a row number, and never on the rank or thread.
+// The purposes of random numbers, each of which gets its own key (see key). A random number depends only on the key
+// and an index, such as a row number, and never on the rank or thread.
 const (
 	forRounding = iota
 	forRows

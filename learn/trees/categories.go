@@ -46,8 +46,9 @@ func (s *searcher) categories(index int, c *column, cells, counts []int64) {
 	s.firstOf(bins[:n], index, c, cells, counts, absent)
 }
 
-// firstOf tries every prefix of bins as the left side of a categorical split, and stores the best split in s.found
-// if it is an improvement. The bins in absent, which have no rows in this node, go to the heavier side.
+// firstOf tries every prefix of the sorted list bins as the left side of a categorical split. It stores the best
+// split in s.found if that is an improvement. The set absent holds the bins that have no rows in this node. They go
+// to the child with the larger hessian sum.
 func (s *searcher) firstOf(bins []uint8, index int, c *column, cells, counts []int64, absent set) {
 	var ordered, orderedCounts [256]int64
 	for i, bin := range bins {

@@ -8,12 +8,13 @@ import (
 	"github.com/gorun-ml/gorun/learn/table"
 )
 
-// A column with more categories than bins is called wide. Its rare categories share a bin, so splits cannot
-// separate them. For such a column the trees also get its effects as extra numeric columns. An effect is how much
-// each category adds to a score beyond what the other columns explain.
+// A categorical column with more categories than histogram bins is called wide. Its rare categories share a bin, so
+// splits cannot separate them. To compensate, the trees get extra numeric columns, called effects. An effect maps
+// each category of a wide column to how much it adds to the model's score, beyond what the other columns explain.
 //
-// This is target encoding (Micci-Barreca 2001) of residuals. Effects are ridge regressions of the
-// gradients, and are backfitted in turn with a small pilot model of the other columns:
+// This is target encoding (Micci-Barreca 2001) of residuals. Effects are fitted to the gradients by ridge
+// regression. Fitting them alternates with fitting a few pilot trees, a small model of the other columns
+// (backfitting):
 //
 //	effects ─► pilot trees ─► effects ─► pilot trees ─► effects
 //
@@ -32,8 +33,9 @@ const (
 // category to one of the model's scores.
 type effect struct {
 	column, output int
-	// values has shape (levels, effectFolds+1). A level is a category, and the last level is the missing value.
-	// Each level has one estimate without each fold, followed by one from all rows.
+	// values has shape (levels, effectFolds+1). There is one level per category, plus a last one for missing
+	// values. Element f of a level is estimated from all rows outside cross-validation fold f, and the last element
+	// from all rows.
 	values []float32
 }
 
@@ -193,9 +195,9 @@ func (e *estimator) update(pilot *objective, sweeps int) ([]scale, error) {
 	return scales, err
 }
 
-// estimate fits the per-category values of an effect, given the other effects, and leaves them nil if the effect is
-// not significant. If by is not negative, it fits a slope instead: the categories' interaction with column by. It
-// is collective.
+// estimate fits the per-category values of one target encoding (effect), given the other encodings. It leaves the
+// values nil if they are not statistically significant. If the argument by is not negative, it is a column index,
+// and estimate instead fits the interaction between the categories and that column. It is collective.
 func (e *estimator) estimate(one *effect, by int, others []effect, s scale) error {
 	e.room += len(one.values)
 	one.values = nil
@@ -212,8 +214,9 @@ func (e *estimator) estimate(one *effect, by int, others []effect, s scale) erro
 	return nil
 }
 
-// count returns the gradient and hessian sums of each category of an effect's column, by fold, after removing what
-// the other effects explain. It is collective.
+// count returns the gradient and hessian sums of each category of a target-encoded column, by cross-validation
+// fold. It first removes from the gradients what the other target encodings explain. The arguments are as for
+// estimate. It is collective.
 func (e *estimator) count(one *effect, by int, others []effect, s scale) ([]levelSums, error) {
 	const held, hessian, width = effectFolds + 1, 2*effectFolds + 1, 3*effectFolds + 1
 	levels := make([]levelSums, len(e.grid.columns[one.column].binOf)+1)

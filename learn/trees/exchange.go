@@ -6,11 +6,13 @@ import (
 	"github.com/gorun-ml/gorun/kernels"
 )
 
-// exchange reduce-scatters the histograms of all ranks. Each rank owns a range of columns, and only the owner
-// receives, stores and searches their sums.
+// exchange reduce-scatters the gradient histograms of all ranks. Each rank owns a range of columns, and only the
+// owner receives and stores their sums and searches them for splits. The buffer holds the histograms of several
+// tree nodes, grouped by owner. Each histogram has one or two arrays, called planes, which are padded to the length
+// in the field part:
 //
 //	buffer:  | for rank 0: node 0, node 1, … | for rank 1: node 0, node 1, … |
-//	a node:  | plane 0: the owner's cells, padded to part | plane 1, if rows are counted |
+//	a node:  | plane 0: gradient and hessian sums | plane 1, if needed: row counts |
 type exchange struct {
 	executor
 	firstColumn, firstCell []int // start of each rank's range, followed by the end

@@ -19,8 +19,9 @@ func halves(cell int64) (g, h float64) { return float64(cell >> 32), float64(uin
 // scale holds the quantization factors of a tree: the number of integer units per 1.0 of gradient and of hessian.
 type scale struct{ g, h float64 }
 
-// scaleFor returns a quantization factor: the largest power of two that keeps the scaled sum a sixteenth below
-// limit. By Hoeffding's inequality, stochastic rounding exceeds that margin with probability below exp(-2⁵⁵/rows).
+// scaleFor returns a quantization factor: the largest power of two for which sum times the factor is at most 15/16
+// of limit. The remaining 1/16 is headroom for stochastic rounding. By Hoeffding's inequality, rounding exceeds it
+// with probability below exp(-2⁵⁵/rows).
 func scaleFor(sum, limit float64) float64 {
 	if sum == 0 {
 		return 1
@@ -114,9 +115,10 @@ type draw struct {
 	fraction         float64
 }
 
-// quantise quantizes the gradients and hessians of one output in place, and samples the rows for a tree by moving
-// them to the front of each stretch's order. It returns the span of sampled rows in each stretch, and their totals
-// over all ranks. It is collective.
+// quantise prepares the rows for growing one tree. It quantizes the gradients and hessians of one output in place,
+// and draws the row subsample. For each stretch (group of rows that are partitioned together), it returns the range
+// of stretch.order that lists the sampled rows. It also returns the totals of the sampled rows over all ranks. It
+// is collective.
 func (r *rows) quantise(t executor, d draw) ([]span, sum, error) {
 	spans, cells := make([]span, len(r.stretches)), make([]int64, len(r.stretches))
 	err := t.each(len(r.stretches), func(i, _ int) {
@@ -142,8 +144,9 @@ func (r *rows) quantise(t executor, d draw) ([]span, sum, error) {
 	return spans, sum{total[0], total[1]}, err
 }
 
-// round quantizes packed gradient pairs to integer histogram cells in place, with stochastic rounding, and returns
-// their sum. first is the table row number of the first pair.
+// round quantizes gradients and hessians in place, with stochastic rounding. Each element of pairs holds one row's
+// two values, as float32 on entry (see pair) and as integers on return (see halves). round returns the sum of the
+// quantized elements. first is the table row number of pairs[0].
 func round(pairs []int64, first int, d draw) (total int64) {
 	const fraction = 24 // bits
 	gs, hs, key := d.g*(1<<fraction), d.h*(1<<fraction), d.rounding
@@ -157,8 +160,9 @@ func round(pairs []int64, first int, d draw) (total int64) {
 	return total
 }
 
-// sample draws the row subsample for a tree, and moves the sampled rows to the front of s.order. It returns their
-// span and the packed sum of their gradients and hessians.
+// sample draws the row subsample for a tree, and moves the sampled rows to the front of s.order. It returns the
+// range of s.order that they occupy, and the sums of their gradients and hessians, packed into one int64 (see
+// halves).
 func (s *stretch) sample(d draw) (in span, total int64) {
 	bound := int64(d.fraction * (1 << 53))
 	drawn, others := 0, s.spare

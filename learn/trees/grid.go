@@ -95,8 +95,9 @@ func transpose(to, from []uint8, rows, width int) {
 	}
 }
 
-// view interprets b.Bins, as grid.arrange produced it, without copying. For a dense block that is never used to
-// build histograms, plain column-major bins are enough.
+// view wraps the bytes in b.Bins as a binned, without copying. They normally come from grid.arrange. A dense block
+// that is never used to build histograms needs no row-major copy, so its Bins may instead be in the table's plain
+// column-major layout.
 func (g *grid) view(b table.BinnedBlock) binned {
 	if b.Starts != nil {
 		return binned{cells: kernels.As[int32](kernels.Vector{Type: kernels.Int32, Bytes: b.Bins})}

@@ -39,8 +39,9 @@ type leaf struct {
 	best      split
 }
 
-// newGrower returns a grower. The caller must close its exchange. If every row's hessian is 1, the hessian sums
-// double as row counts.
+// newGrower returns a grower. The caller must close the grower's exchange field, which holds the communication
+// buffer. unitHessians is true if every row's hessian is 1. The hessian sums then equal the row counts, so rows
+// need not be counted separately.
 func newGrower(t executor, o Options, r *rows, unitHessians bool, b budget) *grower {
 	g := &grower{executor: t, o: o, grid: r.grid, rows: r, planes: 1, counters: make([]*counter, t.threads)}
 	if unitHessians {

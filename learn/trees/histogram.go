@@ -74,8 +74,8 @@ func (g *grower) count(nodes []*leaf) error {
 	})
 }
 
-// hand adds a thread's partial histogram, cells, to its destination in the reduce-scatter buffer, and clears cells.
-// The caller must hold j.mu.
+// hand adds one thread's partial histogram (cells) to a region of the reduce-scatter buffer (to), and then clears
+// the partial histogram. The caller must hold j.mu.
 func (j *job) hand(to, cells []int64) {
 	if j.begun {
 		kernels.Fold(kernels.Sum, kernels.Int64, kernels.Of(to[:len(cells)]).Bytes, kernels.Of(cells).Bytes)

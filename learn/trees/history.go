@@ -15,14 +15,14 @@ type roundResult struct {
 	stamp                uint32 // a checksum of the history up to here
 }
 
-// history holds the completed boosting rounds. Its encoding, bytes, is the entire state that ranks share and
-// checkpoints store:
+// history holds the completed boosting rounds. The field bytes is their encoding, and is the entire state that
+// ranks share and checkpoints store. It consists of a head followed by the rounds:
 //
-//	head:   float64 of Huber's delta, and of the base of each output
-//	round:  four float64 of measures, then a tree for each output
+//	head:   float64 delta of the Huber loss, float64 base score of each output
+//	round:  four float64 (training loss and metric, validation loss and metric), then a tree for each output
 //	tree:   uint32 number of nodes, then the nodes
 //	leaf:   int32 -1, float32 cover, float32 value
-//	split:  int32 column, float32 cover, float32 gain, int32 left child, 256 bits of bins
+//	split:  int32 column, float32 cover, float32 gain, int32 left child, 256-bit set of the bins that go left
 type history struct {
 	objective
 	rounds []roundResult

@@ -6,13 +6,14 @@ import (
 	"github.com/gorun-ml/gorun/learn/table"
 )
 
-// One target of 1e9 among values near 1 would cost the other rows their precision in two ways:
+// Settings for extreme outliers in a regression target. One target of 1e9 among values near 1 would cost the other
+// rows their precision in two ways:
 //
-//   - The mean is far from all of them, so their float32 scores would first have to cancel it.
-//     With outliers, the base score is the median instead.
-//   - Gradients are rounded in units that follow from their total, which the outlier dominates for
-//     as long as it shares a bin with ordinary rows. With outliers, every second tree therefore
-//     ignores the rows with huge residuals, and fits the others in fine units.
+//   - The mean is far from all ordinary rows, so their float32 scores would first have to cancel it. If there are
+//     outliers, the base score is therefore the median instead.
+//   - The gradient quantization step grows with the total of the gradients. The outlier dominates that total
+//     for as long as it shares a bin with ordinary rows. If there are outliers, every second tree therefore ignores
+//     the rows with huge residuals, and fits the others with a fine step.
 const (
 	outlierSpreads = 1 << 16 // minimum distance of an outlier from the median, in spreads
 	ignoredSpreads = 1 << 10 // minimum size of a huge residual, in spreads

@@ -61,11 +61,13 @@ func (g *grower) refit(leaves []*leaf, o *objective) error {
 	return err
 }
 
-// quantiles returns a weighted quantile for each of several sets of values that are distributed across ranks. The
-// result is the smallest value at which the cumulative weight reaches levels[set] of the total, or 0 for a set with
-// no weight. visit must list this rank's values, and is called several times. It is collective.
+// quantiles returns one weighted quantile for each of several sets of values that are distributed across ranks.
+// levels[i] is the quantile level for set i, such as 0.5 for the median. The result for a set is the smallest value
+// at which the cumulative weight reaches that fraction of the total, or 0 if the set has no weight. visit must call
+// add for each of this rank's values, and is called once per pass. quantiles is collective.
 //
-// This is a radix select. Each pass finds some more of the result's bits from a histogram of integers.
+// This is a radix select. Each pass all-reduces a histogram of the values' next few bits, which determines those
+// bits of the result.
 func (t executor) quantiles(levels []float64, visit func(add func(set int, value float32, weight int64))) ([]float32, error) {
 	bits := 8
 	if len(levels) > 1024 {

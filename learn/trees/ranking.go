@@ -49,8 +49,8 @@ func lambdas(b *table.Block, scores []float32, pairs []int64) (t tally) {
 	return t
 }
 
-// sort resets r for a ranking group with the given relevance grades and scores, and orders its rows by descending
-// score.
+// sort prepares r for one query's rows, given their relevance labels (grades) and current scores. It orders the
+// rows by descending score.
 func (r *ranker) sort(grades, scores []float32) {
 	r.order, r.gains, r.g, r.h = r.order[:0], r.gains[:0], r.g[:0], r.h[:0]
 	for row := range grades {

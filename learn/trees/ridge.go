@@ -53,8 +53,9 @@ func solve(levels []levelSums, rows int) []float32 {
 	return values
 }
 
-// centre subtracts the overall mean gradient from each category's gradient sum, and returns the sum of the
-// hessians. The function of selects which of a category's sums to center.
+// centre adjusts each category's gradient sum so that the mean gradient over all categories is 0, and returns the
+// total of the hessians. Each category has several sums, by fold, and the function argument selects the one to
+// adjust.
 func centre(levels []levelSums, of func(*levelSums) *moment) float64 {
 	var all moment
 	for i := range levels {
@@ -68,8 +69,9 @@ func centre(levels []levelSums, of func(*levelSums) *moment) float64 {
 	return all.h
 }
 
-// agreement returns a z-score for the hypothesis that each category's gradient sums have the same sign in different
-// folds. If the categories have no effect, the products of two folds' sums are uncorrelated and have mean 0.
+// agreement measures how consistently each category's gradient sum has the same sign in different cross-validation
+// folds, as a z-score. The statistic adds up the products of the sums of every two folds. Under the null hypothesis
+// that the categories have no effect, these products are uncorrelated and have mean 0.
 func agreement(levels []levelSums, penalty float64) float64 {
 	var sum, squares float64
 	for i := range levels {

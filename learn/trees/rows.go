@@ -6,8 +6,9 @@ import (
 	"github.com/gorun-ml/gorun/learn/table"
 )
 
-// stretchRows is roughly the number of rows that are partitioned into nodes together. Their scores and order stay
-// in the CPU cache, so the cost per row does not depend on the table size.
+// stretchRows is roughly the number of rows in a stretch, a group of rows that is partitioned among tree nodes
+// independently of the other rows. A stretch's scores and row order fit in the CPU cache, so the cost per row does
+// not depend on the table size.
 const stretchRows = 16 << 10
 
 // rows holds this rank's rows of a table, with their histogram bins, current scores and gradients.
@@ -48,8 +49,8 @@ func rowsIn(spans []span) (n int64) {
 	return n
 }
 
-// newRows groups this rank's binned blocks into stretches and allocates their scores. It allocates gradients only
-// if trained is set.
+// newRows allocates scores for this rank's binned blocks, and groups the blocks into cache-sized runs (see
+// stretch). It also allocates gradients if the argument trained is true, meaning that these are training rows.
 func newRows(g *grid, sparse bool, share []table.BinnedBlock, outputs int, trained bool) *rows {
 	n := 0
 	for _, b := range share {

@@ -5,8 +5,9 @@ import "sync"
 // taskCells is roughly the number of histogram cells that one thread searches for splits in one task.
 const taskCells = 4 << 10
 
-// family is a leaf whose histogram is built from its rows, and optionally its sibling. The sibling holds the
-// parent's histogram and derives its own by subtraction.
+// family is a pair of leaves for the histogram subtraction trick. The histogram of the leaf counted is built from
+// its rows. Its sibling, which may be nil, starts with the parent's histogram and gets its own by subtracting that
+// of counted.
 type family struct{ counted, sibling *leaf }
 
 // search builds the histograms of the given leaves and their siblings, and finds each leaf's best split over all

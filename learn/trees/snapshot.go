@@ -11,9 +11,9 @@ import (
 	"github.com/gorun-ml/gorun/kernels"
 )
 
-// snapshots periodically saves the current scores of a rank's rows as files in the host's cache, so that recovery
-// from a failure or resize need not run all rows through all trees again. They are only an optimization: recovery
-// without them is slower but gives the same result.
+// snapshots periodically saves the current scores of a rank's rows to files in the host's cache. Recovery from a
+// failure or resize then need not run all rows through all trees again. The files are only an optimization:
+// recovery without them is slower but gives the same result.
 type snapshots struct {
 	folder, prefix string // snapshots are disabled if folder is empty
 	every          int    // interval in rounds

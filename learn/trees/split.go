@@ -40,8 +40,8 @@ type rules struct {
 // bounds is the allowed range of a leaf's value.
 type bounds struct{ low, high float64 }
 
-// value returns the optimal value, within b, of a leaf with the gradient and hessian sums in cell. score is twice
-// the resulting reduction in loss.
+// value returns the optimal value of a leaf, clamped to the bounds b. cell holds the leaf's packed gradient and
+// hessian sums (see halves). The result score is twice the loss reduction that the value achieves.
 func (r *rules) value(cell int64, b bounds) (value, score float64) {
 	g, h := halves(cell)
 	h += r.l2
@@ -96,9 +96,9 @@ func (s *searcher) numbers(index int, c *column, cells, counts []int64) {
 // heavier reports whether the left side has more weight. Values that the node has not seen go to the heavier side.
 func (s *searcher) heavier(left int64) bool { return uint32(left) > uint32(s.cell-left) }
 
-// scan tries each split point of a column's histogram, by moving its cells to the left side one at a time. It
-// returns the index of the last left cell and the left sum of the best split, or -1 if no split beats the best so
-// far.
+// scan tries each split point of a column's histogram, by moving its bins to the left child one at a time. For the
+// best split, it returns the index of the last bin on the left and the left child's packed gradient and hessian
+// sums. The index is -1 if no split beats the best so far.
 func (s *searcher) scan(cells, counts []int64, left sum, direction int8) (last int, best int64) {
 	last = -1
 	counted := 0

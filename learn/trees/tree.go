@@ -68,8 +68,9 @@ func (g *grid) unbin(t tree, output int) forest.Tree {
 	return forest.Tree{Nodes: nodes, Output: output}
 }
 
-// byCategories sets a split's categories from its left bins. There may be thousands of rare categories in the last
-// bin, so they are never listed. If they go left, the children are swapped instead.
+// byCategories converts a categorical split from the set of bins that go left to a list of categories, which it
+// stores in the given forest node. The last bin may be shared by thousands of rare categories, which are never
+// listed. If that bin goes left, the other side's categories are listed instead and the children are swapped.
 func (c *column) byCategories(to *forest.Node, left set) {
 	listed := 1
 	if len(c.binOf) > c.bins && left.bit(uint8(c.bins-1)) == 1 {

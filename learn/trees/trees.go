@@ -3,13 +3,14 @@
 // [Fit].
 //
 // Gradients are quantized to integers, whose sums do not depend on order. The trees are therefore bit-identical on
-// any number of ranks and threads. Each boosting round is one session step:
+// any number of ranks and threads. Each boosting round is one training step of the worker session. A rank builds
+// histograms from its own rows, and searches its own range of columns for splits:
 //
-//	each rank's rows        between ranks               each rank's columns
-//	gradients, rounded
-//	┌► histograms ───────── reduce-scatter by column ─► siblings by subtraction, best splits
-//	└─ rows to children ◄── all-gather of the splits ◄──┘
-//	scores, losses ──────── Session.Sum
+//	on each rank's rows         between ranks               on each rank's columns
+//	quantize gradients
+//	┌► build histograms ─────── reduce-scatter by column ─► subtract for siblings, find best splits
+//	└─ move rows to children ◄─ all-gather of the splits ◄──┘
+//	update scores, losses ───── Session.Sum
 package trees
 
 import (
@@ -25,8 +26,8 @@ import (
 	"github.com/gorun-ml/gorun/worker"
 )
 
-// Fit trains trees to predict the table's target. It is collective. It resumes from the rounds that an earlier
-// generation or a checkpoint completed with the same table and options.
+// Fit trains trees to predict the table's target. It is collective. After a failure, a resize or a restart from a
+// checkpoint, it resumes from the boosting rounds that were already completed with the same table and options.
 func Fit(s *worker.Session, t *table.Table, o Options) (*Model, error) {
 	return fit(s, t, o, usualBudget)
 }
@@ -65,8 +66,8 @@ func fit(s *worker.Session, t *table.Table, o Options, b budget) (*Model, error)
 	return f.model()
 }
 
-// digestOf hashes everything that affects the trees, except the number of rounds. Checkpoints store the digest, so
-// a new option may change it only when that option is set.
+// digestOf hashes everything that affects the trees, except the number of rounds. Checkpoints store the digest. To
+// keep existing checkpoints valid, an option that is added later must affect the digest only when it is set.
 func digestOf(t *table.Table, o Options) string {
 	validation := ""
 	if o.Validation != nil {

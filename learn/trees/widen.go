@@ -129,11 +129,11 @@ func decodeEffects(kept []byte, columns []table.Column) (effects []effect, err e
 }
 
 // lookUpEffects returns the forest's ONNX graph, preceded by nodes that look up the target encodings (effects) and
-// append them to the input columns:
+// append them to the input columns. The lower branch is repeated for each target-encoded column. It selects the
+// column, maps its category to an index, and looks that up in a table of shape [categories+1, effects]:
 //
-//	input ─┬────────────────────────────────────────────┬─ Concat ─ forest
-//	       └─ Gather ─ LabelEncoder ─ Gather from values ┘
-//	          a column  its level      [levels, effects]    once for each wide column
+//	input ─┬──────────────────────────────────┬─ Concat ─ forest
+//	       └─ Gather ─ LabelEncoder ─ Gather ─┘
 func lookUpEffects(forest *onnx.Model, columns int, effects []effect) (*onnx.Model, error) {
 	const widened = "widened"
 	m := forest.Renamed(func(name string) string {

@@ -11,8 +11,8 @@ import (
 // A Kind identifies a collective operation.
 type Kind int
 
-// The collective operations. See the collective.Comm methods of the same names for how they use Dst and Src.
-// Operations on a single vector use Dst.
+// The collective operations. Each passes Call.Dst and Call.Src to the collective.Comm method of the same name,
+// which documents their meaning. Operations that take a single buffer use Call.Dst.
 const (
 	AllReduce Kind = iota
 	Reduce

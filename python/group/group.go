@@ -35,7 +35,8 @@ type Config struct {
 	// Algorithm is the all-reduce algorithm for all sizes: a name from package topology, or "shared". If it is
 	// empty, the algorithm is chosen by size.
 	Algorithm string
-	// Usual selects algorithms only from the layout of processes on hosts, without measuring communication costs.
+	// Usual skips measuring the network. Collective algorithms are then chosen from default communication costs,
+	// which depend only on how the processes are placed on hosts.
 	Usual bool
 	// Patience is the timeout for joining and for each operation.
 	Patience time.Duration
@@ -143,7 +144,8 @@ func checkAlgorithm(name string, mesh transport.Mesh, size int) error {
 	return err
 }
 
-// costs returns the communication cost model. Costs between hosts are measured, which takes a few milliseconds.
+// costs returns the communication cost model from which collective algorithms are chosen. If the group spans
+// several hosts and Config.Usual is not set, it measures the costs, which takes a few milliseconds.
 func (g *Group) costs(mesh transport.Mesh, w topology.World, rank int) (topology.Links, error) {
 	if g.c.Usual || len(w.ByHost()) == 1 {
 		return probe.Usual(w), nil

@@ -191,7 +191,8 @@ func (b *mailbox) unreachable(peer int) (err error) {
 	return err
 }
 
-// close waits until no message's memory is in use. The mesh must already be closed.
+// close shuts the mailbox down and waits until no transfer uses a message's buffer. The connections to the peers
+// must already be closed.
 func (b *mailbox) close() {
 	b.mu.Lock()
 	b.closed = true

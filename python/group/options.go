@@ -69,8 +69,9 @@ func OpenFrom(text []byte, lookup func(string) (string, bool)) (*Group, error) {
 	return g, err
 }
 
-// jobSecret returns the job's secret, or nil if gorun did not start the program directly. An intermediate process
-// passes on the environment, but not the secret.
+// jobSecret returns the job's authentication secret, which gorun passes to its child on an inherited file
+// descriptor. It returns nil if gorun did not start the program directly. A process in between passes on the
+// environment variables, but not the secret.
 func jobSecret(lookup func(string) (string, bool)) ([]byte, error) {
 	text, launched := lookup("GORUN_SECRET_FD")
 	if !launched {

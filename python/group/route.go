@@ -10,8 +10,9 @@ import (
 	"github.com/gorun-ml/gorun/kernels"
 )
 
-// The transport lanes (separate connections to a peer) that carry point-to-point control frames and data. The
-// group's communicator does not use them, because it has a single lane and creates no subgroups.
+// The lanes that carry point-to-point control frames and data. A lane is a separate, numbered connection to a peer.
+// These numbers cannot clash with the group's collectives, whose communicator uses only one lane and creates no
+// subgroups.
 const (
 	noticeLane = transport.QuietLane + 1
 	dataLane   = transport.QuietLane - 1
@@ -48,8 +49,8 @@ func decodeNotice(from int, b [noticeBytes]byte) notice {
 	return notice{from: from, id: at(0), tag: at(8), bytes: int(at(16)), of: kernels.Type(b[24]), accepts: b[25] != 0}
 }
 
-// matches reports whether n is the notice that m is waiting for: the acceptance of a send, or an offer that fits a
-// receive.
+// matches reports whether n is the control frame that message m is waiting for. A send waits for its receiver to
+// accept it. A receive waits for an offer with the same tag from the right sender.
 func (n notice) matches(m Message) bool {
 	if m.Send {
 		return n.accepts && n.from == m.Peer && n.id == m.ID

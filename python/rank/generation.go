@@ -14,8 +14,8 @@ import (
 )
 
 // A Generation is a rank's handle on one generation of the job, a period with fixed membership. It is valid from
-// [Rank.Next] until [Rank.Leave]. It numbers the process groups that the rank belongs to, and group 0 contains all
-// ranks. Each group runs one operation at a time.
+// [Rank.Next] until [Rank.Leave]. It holds the process groups that the rank belongs to, each identified by a
+// number. Group 0 contains all ranks. Each group runs one operation at a time.
 type Generation struct {
 	ctx     context.Context // canceled when the generation ends
 	session *worker.Session
@@ -26,11 +26,13 @@ type Generation struct {
 // Session returns the generation's worker session.
 func (g *Generation) Session() *worker.Session { return g.session }
 
-// Err returns the error that ended the generation, or nil while it is active.
+// Err returns the error that ended this period of fixed membership, such as the loss of a rank, or nil if it has
+// not ended.
 func (g *Generation) Err() error { return cmp.Or(g.session.Err(), g.session.Comm().Err()) }
 
-// Check returns an error if the generation has been canceled or its communicator has failed. Unlike Err, it is
-// meant for a rank that is blocked outside gorun's operations, for example in NCCL. Any goroutine may call it.
+// Check returns an error if g has been canceled or its communicator has failed. It lets a rank notice a failure
+// while it is blocked outside gorun's operations, for example in NCCL. Unlike Err, it may be called from any
+// goroutine.
 func (g *Generation) Check() error { return cmp.Or(context.Cause(g.ctx), g.session.Comm().Err()) }
 
 // Group creates a group of the given ranks, identified by number. All of those ranks must call it.
@@ -72,9 +74,10 @@ func (g *Generation) Comm(number int) (*collective.Comm, error) {
 	return comm.(*collective.Comm), nil
 }
 
-// Do runs the collective operation c on comm. about describes the operation and must be the same on all ranks;
-// otherwise they get a Disagreement. It is "" for the later phases of an operation that the ranks have already
-// agreed on. In an AllGather with DstCounts, each rank contributes the number of elements given there.
+// Do runs the collective operation c on comm. The string about describes the operation. The ranks first compare
+// their descriptions, and all get a [Disagreement] error if they differ. An empty string skips that check, for the
+// later phases of an operation that has already passed it. In an AllGather with DstCounts, each rank contributes
+// the number of elements given there.
 func (g *Generation) Do(comm *collective.Comm, about string, c group.Call) error {
 	g.session.Waiting(true)
 	defer g.session.Waiting(false)

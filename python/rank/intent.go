@@ -23,9 +23,9 @@ func (d Disagreement) Error() string { return string(d) }
 // Is reports whether target is transport.ErrMismatch.
 func (Disagreement) Is(target error) bool { return target == transport.ErrMismatch }
 
-// An intent describes the operation that a rank is about to run. Ranks all-reduce their intents with Max before
-// each operation, because a communicator checks neither shapes nor names, and because idle ranks must learn what
-// the active ranks are reducing.
+// An intent describes the collective operation that a rank is about to run. Before each operation, the ranks
+// all-reduce their intents with Max. This detects mismatched calls, since a communicator checks neither shapes nor
+// names. It also tells idle ranks, which have run out of data, what the other ranks are reducing.
 type intent [7]int64
 
 const (
@@ -48,7 +48,8 @@ func intentOf(about string, c group.Call) intent {
 	return intent{sum, ^sum, int64(c.Kind), int64(c.Dst.Type), int64(c.Op), int64(len(c.Dst.Bytes)), 0}
 }
 
-// idling returns the intent of an idle rank, which any other intent overrides.
+// idling returns the intent of a rank that has run out of data. Its operation fields have the minimum value, so
+// that an all-reduce with Max yields the operation of the other ranks.
 func idling() intent {
 	const none = math.MinInt64
 	return intent{none, none, none, none, none, none, 1}

@@ -1,6 +1,7 @@
 // Package rank lets a program in another language act as a rank of a gorun job.
 //
-// worker.Run calls a function once per generation. Here that function only passes its session to the program's own
+// A job runs as a series of generations, which are periods with fixed membership. worker.Run calls a training
+// function once per generation. In this package, that function only hands its worker.Session to the other program's
 // thread, and waits until that thread is done with it:
 //
 //	program   Start ─ Next ─ Do, EndStep, … ─ Leave ─ Next ─ …
@@ -42,7 +43,8 @@ type Place struct {
 	Size       int    `json:"size"`
 	LocalRank  int    `json:"local_rank"`
 	LocalSize  int    `json:"local_size"`
-	// CrossRank and CrossSize are this host's index among, and the number of, the hosts that have this local rank.
+	// CrossRank and CrossSize are as in Horovod. CrossSize is the number of hosts that have a process with this
+	// local rank, and CrossRank is this host's index among them.
 	CrossRank   int  `json:"cross_rank"`
 	CrossSize   int  `json:"cross_size"`
 	Homogeneous bool `json:"homogeneous"` // all hosts have the same number of ranks
@@ -65,7 +67,7 @@ type News struct {
 }
 
 // Start begins to join the gorun job that the environment specifies, and returns without waiting. Call [Rank.Next]
-// to wait for the first generation.
+// to wait until the rank has joined.
 func Start() *Rank {
 	stop := make(chan struct{})
 	r := &Rank{Stop: sync.OnceFunc(func() { close(stop) }), begun: make(chan *Generation), results: make(chan error), ended: make(chan struct{})}
@@ -126,7 +128,8 @@ func (r *Rank) Generation() *Generation { return r.current.Load() }
 // A Reason states why a program leaves a generation.
 type Reason int
 
-// Reasons for leaving. With any but the first two, operations may still be in progress.
+// The reasons that a program passes to [Rank.Leave]. Unless the reason is Finished or Interrupted, collective
+// operations may still be in progress.
 const (
 	Finished    Reason = iota // the program completed
 	Interrupted               // an operation failed, or the job's membership is changing

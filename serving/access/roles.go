@@ -83,8 +83,9 @@ type role struct {
 	rate   Rate
 }
 
-// A member is one entry of a role's "who" list. It matches callers whose claim has a value that matches pattern.
-// For the static token, pattern is empty.
+// A member is one entry of a role's "who" list, such as groups=shop. It matches a caller if any of the caller's
+// values for the named claim (groups) matches the pattern (shop). The entry for the static bearer token has an
+// empty pattern.
 type member struct{ claim, pattern string }
 
 func (m member) is(c Caller) bool {

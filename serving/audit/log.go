@@ -106,9 +106,9 @@ func (l *Log) resume() error {
 	return l.write(Entry{Event: "torn", Reason: string(bytes.TrimRight(rest, "\x00"))})
 }
 
-// torn reports whether rest, the bytes after the log's last newline, could be a partial line left by a crash. Some
-// file systems pad such a line with zeros. If the line includes part of its checksum, that part must be correct;
-// otherwise the line was modified.
+// torn reports whether the bytes after the log's last newline could be a partial line left by a crash. Some file
+// systems pad such a line with zeros. If the line is long enough to include part of its checksum, that part must be
+// correct. A wrong checksum indicates tampering rather than a crash.
 func torn(rest []byte) bool {
 	begun := bytes.TrimRight(rest, "\x00")
 	if sealed, stated, found := bytes.Cut(begun, []byte(sumField)); found && !bytes.HasPrefix([]byte(sumOf(sealed)+closing), stated) {

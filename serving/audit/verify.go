@@ -60,8 +60,9 @@ func Verify(from io.Reader, known string) (r Report, err error) {
 	return r, nil
 }
 
-// find returns the current position of the line that was written as line n, searching after position n. It returns
-// 0 if there is no such line.
+// find locates an audit log entry that was moved. The reader must be positioned after line n of the file. find
+// returns the line number at which the entry with the recorded number n now appears, or 0 if it is not in the rest
+// of the file.
 func find(lines *bufio.Reader, n int) int {
 	for at := n + 1; ; at++ {
 		line, err := lines.ReadSlice('\n')

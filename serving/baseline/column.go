@@ -96,8 +96,8 @@ type Row struct {
 // Width returns the number of elements in the row.
 func (r *Row) Width() int { return len(r.Data) / r.Type.Bytes() }
 
-// Take returns a statistic of the row, or NaN if it is undefined. For Number and Any, it returns the element at
-// index at.
+// Take returns the given statistic of the row, or NaN if it is undefined. The statistics [Number] and [Any] are a
+// single element of the row, and the last argument is that element's index.
 func (r *Row) Take(of Statistic, at int) float64 {
 	switch of {
 	case Mean:
@@ -161,13 +161,14 @@ func (c *Column) count(x []float64, categorical bool) {
 	}
 }
 
-// frequent returns the categories that get their own bin, in ascending order, and the rows of x to count in the
-// bins.
+// frequent chooses the categories in x that get their own histogram bin, and returns them in ascending order. It
+// also returns the elements of x that should be counted in the histogram.
 //
-// Categories that are frequent in a sample by chance are rarer in live traffic, which would look like drift. So if
-// categories must be selected, they are selected on one half of the rows and counted on the other half. A rare
-// category in a column with missing values also implies selection, because similar categories with only one row
-// were turned into missing values.
+// Choosing and counting on the same rows causes selection bias: a category that is frequent in the sample by chance
+// is rarer in live traffic, which would look like drift. So if not all categories can be kept, they are chosen on
+// one half of the rows and counted on the other half. The same is done for a column that has both rare categories
+// and missing values. Its categories may already have been selected, because those with only one row were turned
+// into missing values.
 func frequent(x []float64) (categories, counted []float64) {
 	times := tally(x)
 	rare := slices.ContainsFunc(slices.Collect(maps.Values(times)), func(n int) bool { return n < rareTimes })

@@ -114,8 +114,9 @@ func (d Distribution) Coarse() Column {
 	return c
 }
 
-// begin returns the smallest value that falls in bin k of an equal-width histogram over [least, most]. It uses
-// bisection, because integers often lie exactly on an edge, where rounding decides the bin.
+// begin returns the lower edge of bin k in an equal-width histogram from least to most. It finds the edge by
+// bisection on the formula that assigns values to bins. Integers often lie exactly on an edge, where floating-point
+// rounding decides the bin, so the edge must agree with that formula exactly.
 func begin(k int, least, most float64) float64 {
 	width, below, above := (most-least)/ranges, least, most
 	for range 200 {

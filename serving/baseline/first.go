@@ -18,13 +18,14 @@ type First struct {
 	given  collection
 }
 
-// NewFirst returns a First that calls say at most once, if [Strange] would report a problem with the requests.
+// NewFirst returns a checker for the first requests to a model. before holds the model's baseline distributions. If
+// the inputs look wrongly scaled (see [Strange]), the checker calls say once with a warning.
 func NewFirst(before []Distribution, say func(why string)) *First {
 	return &First{before: before, say: say}
 }
 
-// See records the inputs of a request. Once it has collected enough values, it compares them with the baseline and
-// ignores later requests.
+// See records the inputs of a request. Once f has collected enough values, it compares their scale with that of the
+// training data, and ignores all later requests.
 func (f *First) See(in []serving.Tensor) {
 	if f.enough.Load() {
 		return

@@ -57,9 +57,10 @@ const bomModel = "model"
 
 func bomVersion(number int) string { return "version-" + strconv.Itoa(number) }
 
-// buildBOM returns the SBOM of a bundle with the listed files. modules are the Go modules of the program that wrote
-// the newest version. The modules of other versions are copied from the previous SBOM, before, as are those of the
-// newest if modules is empty.
+// buildBOM returns the software bill of materials (SBOM) of a bundle. listed maps the bundle's files to their
+// digests, and before is the previous SBOM. modules lists the Go modules of the program that wrote the newest
+// version. The module lists of all other versions are copied from the previous SBOM. If modules is empty, the
+// newest version's list is copied too.
 func buildBOM(name string, listed map[string]string, newest int, modules []debug.Module, before bom) bom {
 	b := bom{
 		Format: "CycloneDX", Spec: "1.5", Version: 1,

@@ -34,8 +34,8 @@ type stored struct {
 	version string            // the store's version of the SHA256SUMS object
 }
 
-// claim is the name prefix of the object that reserves a version number. The object is never deleted, because a
-// slow writer might not know that the number is taken.
+// claim is the name prefix of the marker objects that reserve version numbers in an object store. A marker is never
+// deleted, because a slow concurrent writer could otherwise reserve the same number again.
 const claim = unfinished + "version-"
 
 // openStored opens a bundle in an object store and reads its SHA256SUMS, if there is one. The caller must close the
@@ -220,8 +220,8 @@ func (s *stored) publish(ctx context.Context, dir string, before []store.Object)
 }
 
 // replaceList commits an update by overwriting SHA256SUMS with list, provided that the object is unchanged since it
-// was read. It returns store.ErrChanged only if another writer committed first, because its caller then uploads
-// everything again.
+// was read. The caller responds to store.ErrChanged by uploading everything again. replaceList therefore returns
+// that error only if another writer really committed first, and not if the store merely rejects conditional writes.
 func (s *stored) replaceList(ctx context.Context, list []byte) error {
 	refused := s.Replace(ctx, sums, s.version, mirror.Body(list))
 	if !errors.Is(refused, store.ErrChanged) {

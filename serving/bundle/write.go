@@ -34,8 +34,9 @@ func write(dir string, v Version, step func()) (number int, err error) {
 	return writeAfter(dir, v, 0, step)
 }
 
-// writeAfter adds v to a local bundle. The new version number is greater than all existing ones, and also greater
-// than the argument taken.
+// writeAfter adds v to a local bundle and returns its version number. That number is greater than all versions in
+// dir. It is also greater than the argument taken, the highest number that is in use elsewhere, such as in an
+// object store.
 func writeAfter(dir string, v Version, taken int, step func()) (number int, err error) {
 	var modules []debug.Module
 	if info, ok := debug.ReadBuildInfo(); ok {

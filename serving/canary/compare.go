@@ -13,7 +13,7 @@ import (
 )
 
 // Fits returns an error if the candidate's inputs or outputs are incompatible with clients of the served version.
-// Both registry followers and the promotion gate use it.
+// Package follow calls it before a rollout, and package promotion before a promotion.
 func Fits(served, candidate *repository.Version) error {
 	if was, is := takes(served), takes(candidate); was != is {
 		return fmt.Errorf("it has different inputs: %s", contrast(is, was))
@@ -63,8 +63,9 @@ func contrast(is, was string) string {
 	return fmt.Sprintf("%s%.120s, where the served version has %s%.120s", cut, is[from:], cut, was[from:])
 }
 
-// disagreement returns the fraction of rows in which the first outputs of two responses differ. Labels and integers
-// must be equal, class scores must select the same label, and other rows must be within distance.
+// disagreement returns the fraction of rows on which two responses differ, comparing only the first output tensor
+// of each. Strings and integers must be equal. Class scores must select the same label. For other floating-point
+// rows, the argument distance is the largest relative Euclidean distance that counts as agreement (see near).
 func disagreement(served, candidate []serving.Tensor, servedLabels, labels []string, distance float64) float64 {
 	if len(served) == 0 || len(candidate) == 0 {
 		return 0

@@ -2,8 +2,8 @@
 // a model, alongside the served version. The pure function [Decide] chooses whether to raise that fraction or roll
 // back.
 //
-//	request ─┬─ weight ─▶ candidate ── fails ─▶ served version
-//	         └─ others ─▶ served version ┄ shadow ┄▶ candidate, compared and not answered
+//	request ─┬─ canary's share ─▶ candidate ── if it fails ─▶ served version
+//	         └─ the rest ───────▶ served version ┄ mirrored ┄▶ candidate, whose response is only compared
 package canary
 
 import (
@@ -26,7 +26,8 @@ type Rules struct {
 	Distance     float64 // relative distance beyond which two numeric rows disagree
 }
 
-// Defaults returns the default rules of gorun serve. First has no default.
+// Defaults returns the default rules of gorun serve. It leaves Rules.First, the candidate's initial percentage of
+// the requests, unset.
 func Defaults() Rules {
 	return Rules{Answers: 500, Failures: 0.001, Slower: 2, Disagreement: 0.1, Distance: 0.1}
 }

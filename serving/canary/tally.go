@@ -15,9 +15,9 @@ type tally struct {
 	evidence Evidence
 	why      string // the reason for the rollback
 
-	// last is the latency of the served version's latest response, or 0 once that has been paired with a candidate
-	// response. Both responses of a pair see the same machine load, and a stall that delays many responses affects
-	// only one pair.
+	// last is the latency of the served version's latest response. The next candidate response is compared with it,
+	// and then it is reset to 0. Pairing responses this way means that both saw the same machine load, and that a
+	// stall that delays many responses affects only one comparison.
 	last time.Duration
 }
 

@@ -101,8 +101,9 @@ func (t *Trial) count(change func(*tally)) {
 	}
 }
 
-// Answer runs a request on the served version or the candidate, chosen at random by the candidate's weight. It
-// falls back if the candidate fails, so it returns an error only if the served version fails.
+// Answer routes a request at random to the candidate or the served version, according to the candidate's current
+// percentage of the requests. If the candidate fails, the served version handles the request instead. The response
+// therefore holds an error only if the served version fails.
 func (t *Trial) Answer(ctx context.Context, v *repository.Version, q repository.Request) repository.Answer {
 	if v != t.served { // the request arrived before or after the trial
 		return v.Answer(ctx, q.In)

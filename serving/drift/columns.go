@@ -67,8 +67,9 @@ func width(s serving.Spec) int {
 	return s.Row()
 }
 
-// coarse derives columns from the histograms of an older baseline that has no Columns. Such a baseline has a single
-// histogram for all elements of a wide row, so one element is sampled from each row.
+// coarse derives the columns to monitor from a baseline in the older format, which has only overall histograms and
+// no Columns. For a row of more than 32 elements, such a baseline pools all elements in one histogram. That
+// histogram is then compared with one element sampled from each row.
 func (m *model) coarse(before []baseline.Distribution) (all []baseline.Column) {
 	const apart = 32 // rows up to this width have one histogram per element
 	for i, s := range slices.Concat(m.inputs, m.outputs) {

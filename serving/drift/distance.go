@@ -37,8 +37,8 @@ func distance(was, is []float64, rows int, ordered bool) (d Distance) {
 	return d
 }
 
-// limit returns the drift thresholds for a histogram with the given number of bins (ranges), when the given number
-// of columns is monitored. The two compared samples have m and n rows.
+// limit returns the PSI and KS thresholds above which a column counts as drifted. m and n are the sizes of the two
+// compared samples, ranges is the number of histogram bins, and columns is the number of columns being monitored.
 //
 // Without drift, PSI is approximately (1/m + 1/n)·χ² with ranges−1 degrees of freedom (Yurdakul and Naranjo 2020).
 // The χ² quantile uses the Wilson-Hilferty approximation, and the KS quantile uses Smirnov's. The false alarm

@@ -150,8 +150,9 @@ func stride(n int) int {
 	}
 }
 
-// cut points w.row at one row of each input and output tensor of a: the row with index at, out of the given number
-// of rows. In a tensor with a different number of rows, it selects the row at the same relative position.
+// cut selects one row of the request and response a, and stores that row of each input and output tensor in w.row,
+// without copying. The argument at is the row's index, and rows is the batch size. In a tensor with a different
+// number of rows, cut selects the row at the same relative position.
 func (w *watch) cut(a repository.Answer, at, rows int) {
 	row := w.row
 	for _, tensors := range [][]serving.Tensor{a.In, a.Out} {

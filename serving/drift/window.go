@@ -59,8 +59,9 @@ func (c *column) count(at int, x float64) {
 	}
 }
 
-// check computes the distances between the column's sliding window and its baseline, and then clears the oldest
-// block for reuse. newest is the index of the block that has just filled up.
+// check computes the drift distances (PSI and KS) between the column's sliding window and its baseline. The window
+// is a ring of histograms, one per block of consecutive rows, and newest is the index of the one that has just
+// filled up. check then clears the oldest histogram for reuse.
 func (c *column) check(newest, rows, columns int) {
 	clear(c.window)
 	sum := 0.0
@@ -86,8 +87,8 @@ func (c *column) check(newest, rows, columns int) {
 	}
 }
 
-// A window is the sliding window over a model version's recent rows. It decides whether the drift alarm is on, and
-// never reads the clock.
+// A window is the sliding window over a model version's recent rows. It decides whether the drift alarm is on. It
+// advances by row count only, never by time.
 type window struct {
 	columns []column
 	counted int // total rows counted

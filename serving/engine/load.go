@@ -57,8 +57,10 @@ func load(m *onnx.Model) (*loaded, error) {
 	return nil, err
 }
 
-// openSizes returns pairs of sizes to try for dynamic dimensions other than the batch dimension. Window sizes and
-// position limits restrict the sizes that a model accepts, so no single pair works for all models.
+// openSizes returns pairs of trial sizes for the dynamic dimensions other than the batch dimension, such as
+// sequence length or image size. Translating a model with both sizes of a pair shows which output dimensions vary.
+// No single pair works for all models, because kernel sizes and maximum sequence lengths restrict the sizes that a
+// model accepts.
 func openSizes(declared []onnx.Value) [][2]int {
 	for _, v := range declared {
 		for i, d := range v.Shape {
@@ -70,8 +72,9 @@ func openSizes(declared []onnx.Value) [][2]int {
 	return [][2]int{{1, 1}}
 }
 
-// analyze determines the model's batch mode and output shapes by translating it with trial input sizes. open holds
-// two sizes to try for dynamic dimensions.
+// analyze determines the model's output shapes and whether its rows can be batched (see batchMode). It does so by
+// translating the ONNX graph to a program for several trial input sizes. The argument open holds two sizes to try
+// for dynamic dimensions other than the batch dimension.
 func (l *loaded) analyze(declared []onnx.Value, open [2]int) error {
 	if rows := rowsOf(declared); rows != 0 {
 		two, err := l.translate(declared, 2, open[0])
@@ -122,8 +125,9 @@ func rowsOf(declared []onnx.Value) int {
 	return rows
 }
 
-// translate translates the model to a program for the given batch size, using the size open for all other dynamic
-// dimensions. If rows is 0, it uses the declared first dimension, or 2 if that is dynamic.
+// translate converts the ONNX graph to a program with fixed shapes. rows is the batch size, and the argument open
+// is the size to use for all other dynamic dimensions. If rows is 0, the batch size is the declared first
+// dimension, or 2 if that is dynamic.
 func (l *loaded) translate(declared []onnx.Value, rows, open int) (*translate.Program, error) {
 	return translate.Translate(l.onnx, l.constants, sized(declared, rows, open), rows)
 }
@@ -148,8 +152,9 @@ func sized(declared []onnx.Value, rows, open int) []translate.Input {
 	return in
 }
 
-// declare sets l.inputs and l.outputs from the declared inputs and the translated program p. It translates the
-// model again with other sizes to find the output dimensions that depend on dynamic input dimensions.
+// declare sets l.inputs and l.outputs from the model's declared inputs and from p, the model translated with the
+// size open[0] for its dynamic dimensions. To find the output dimensions that are dynamic, it translates the model
+// again with other input sizes and compares the output shapes.
 func (l *loaded) declare(declared []onnx.Value, p *translate.Program, open [2]int) error {
 	l.inputs, l.outputs = specs(declared, l.mode != whole), nil
 	other := p

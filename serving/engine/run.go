@@ -128,8 +128,9 @@ func (e *Engine) compileForRequest(in []serving.Tensor, texts *texts) (*compiled
 	return &compiled{Program: p, step: step}, err
 }
 
-// fill copies a request's tensor into memory that holds elements of type typ. It pads by repeating the rows,
-// because a model may reject other values. For example, it may have no category 0.
+// fill copies a request's tensor into an input buffer whose elements have type typ. If the buffer has more rows
+// than the tensor, fill pads it by repeating the tensor's rows. Padding with zeros could fail, for example if the
+// model has no category 0.
 func fill(memory []float32, typ onnx.Type, t serving.Tensor, texts *texts) error {
 	if t.Type == serving.BYTES {
 		n, err := texts.read(memory, t.Data)

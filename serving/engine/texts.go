@@ -5,15 +5,17 @@ import (
 	"github.com/gorun-ml/gorun/worker/translate"
 )
 
-// texts maps strings to the integer IDs that programs compute with. Strings that the model does not contain get
-// temporary IDs, which last for one run.
+// texts maps strings to integer IDs, because compiled programs compute only with numbers. Strings that occur as
+// constants in the model have fixed IDs. Any other string in a request gets a temporary ID, which lasts for one
+// run.
 type texts struct {
 	known  *translate.Constants
 	others []string
 	number map[string]int64
 }
 
-// firstTempID is the first ID for strings that the model does not contain.
+// firstTempID is the lowest temporary ID. Temporary IDs stand for request strings that do not occur as constants in
+// the model.
 const firstTempID = 1 << 40
 
 // read writes the IDs of the strings in data to memory and returns the number of float32 elements used.

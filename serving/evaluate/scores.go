@@ -26,7 +26,8 @@ type Scores struct {
 	Unseen []*tabular.Unseen // categories in the test set that were not seen in training
 	Notes  []string          // notes on how the rows were parsed
 
-	// StoredLabels reports that the labels are durations, and were read as their stored integers, not as seconds.
+	// StoredLabels is true if the label column has a duration type but the model was not trained on seconds. The
+	// labels were then read as the raw integers in the file, without conversion to seconds.
 	StoredLabels bool
 
 	probabilities []float32 // (rows, classes); nil if the model has none

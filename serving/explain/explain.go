@@ -41,7 +41,8 @@ type Model struct {
 	Baseline        []baseline.Distribution
 }
 
-// Of returns a Model with the inputs, outputs and Mixes of the loaded model m. The other fields are left unset.
+// Of returns a Model whose Inputs, Outputs and Mixes fields describe the loaded model m. The other fields are left
+// unset.
 func Of(m serving.Model) Model {
 	mixer, ok := m.(interface{ Mixes() bool })
 	return Model{Inputs: m.Inputs(), Outputs: m.Outputs(), Mixes: ok && mixer.Mixes()}
@@ -55,7 +56,8 @@ type Options struct {
 	Method Method
 	// Class selects the output value to explain, by label or index. If it is empty, the largest value is explained.
 	Class string
-	// Reference is the row that inputs are compared with. If it is nil, it is derived from the baseline.
+	// Reference is the input row against which attributions are measured, such as the starting point of integrated
+	// gradients. If it is nil, a neutral row is derived from the training data statistics in Model.Baseline.
 	Reference []serving.Tensor
 }
 

@@ -53,8 +53,8 @@ func (e *Explainer) Named() bool {
 	return len(in) == 1 && !isDynamic(in[0]) && e.about.Width() == in[0].Row()
 }
 
-// Parts returns the number of attributions per row and a function that names them. n is 0 if the number varies by
-// row.
+// Parts returns the number of features in a row, each of which gets one attribution, and a function that returns a
+// feature's name given its index. n is 0 if the number varies by row, as it does for text.
 func (e *Explainer) Parts() (n int, name func(part int) string) {
 	var row []serving.Tensor
 	for _, s := range e.model.Inputs {

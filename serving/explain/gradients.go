@@ -69,8 +69,9 @@ func (q *request) integrate() error {
 	}
 }
 
-// add runs one batch of integrated gradients. For each t in points, it computes the gradient at the input from +
-// t·way and adds it to total.
+// add runs one batch of integrated gradients. The path starts at the reference row (from) and runs along the vector
+// to the explained row (way). For each fraction t in points, add computes the gradient at from+t·way and adds it to
+// total.
 func (s *gradientProgram) add(w *gradientRunner, total, from, way, points []float64) error {
 	first := 0
 	for _, in := range w.in {

@@ -12,7 +12,8 @@ import (
 // hidden is added to masked attention scores. Its exponential is 0.
 const hidden = -1e30
 
-// attention expands op.Attention into basic ONNX operators. T is the sequence length:
+// attention expands op.Attention into basic ONNX operators. Below, T is the sequence length, d is the size of one
+// head, and D is heads × d:
 //
 //	rows × T × 3D ── q, k, v: rows × heads × T × d ── softmax(q·kᵀ/√d + mask)·v ── rows × T × D
 func attention(o op.Attention) write {
@@ -54,8 +55,9 @@ func attention(o op.Attention) write {
 	}
 }
 
-// causal adds a constant causal attention mask for a sequence of length places, and returns its name. The mask is
-// additive, and hides future positions and positions outside the sliding window.
+// causal adds a constant causal attention mask to the graph and returns its name. The first argument is the
+// sequence length. The mask is additive. It hides future positions and, if window is positive, positions outside
+// the sliding window.
 func (w *writer) causal(places, window int) string {
 	x := make([]float32, places*places)
 	for i := range places {
@@ -68,9 +70,10 @@ func (w *writer) causal(places, window int) string {
 	return w.constant("mask", x, places, places)
 }
 
-// rotary exports rotary position embedding (RoPE) as the ONNX nodes for x·cos + partner·sin, where an element's
-// partner is the other element of its pair. The first element of a pair has the negative frequency, and elements
-// that are not rotated have frequency 0.
+// rotary exports rotary position embedding (RoPE) as ONNX nodes. RoPE rotates pairs of elements, which is written
+// here as x·cos(θ) + partner·sin(θ). An element's partner is the other element of its pair, and θ is the position
+// times the element's frequency. The first element of each pair gets a negated frequency, which supplies the
+// rotation's minus sign. Elements that are not rotated get frequency 0.
 func rotary(o op.Rotary) write {
 	return func(w *writer, in []string, operands []nn.Value) string {
 		n, half := operands[0].Shape[2], o.Size/2

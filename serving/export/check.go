@@ -46,5 +46,6 @@ type permanentError struct{ error }
 // Unwrap returns the underlying error.
 func (r permanentError) Unwrap() error { return r.error }
 
-// BadInput tells package worker not to restart the rank.
+// BadInput marks the error as one that a retry cannot fix. Package worker checks for this method, and does not
+// restart the rank.
 func (permanentError) BadInput() bool { return true }

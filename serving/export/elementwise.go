@@ -72,8 +72,8 @@ func pairwise(f string) (write, bool) {
 }
 
 // beforeBroadcast returns the ONNX name of the smaller value that v was broadcast from, reshaped to align with v's
-// last axes. ONNX's arithmetic broadcasts without a copy, so a bias becomes a single Add. It reports false if v is
-// not a broadcast.
+// last axes. It reports false if v is not the result of a broadcast. ONNX's arithmetic operators broadcast
+// implicitly and without a copy, so using the smaller value lets a bias be exported as a single Add.
 func (w *writer) beforeBroadcast(v nn.Value) (string, bool) {
 	shape := slices.Clone(v.Shape)
 	found := false

@@ -13,7 +13,8 @@ import (
 	"github.com/gorun-ml/gorun/worker/op"
 )
 
-// The default names of a model's input and output. Input is always used for a model with a single input.
+// The default names of an exported model's input and output. If a model has only one input, it is always named
+// "input".
 const (
 	Input  = "input"
 	Output = "output"

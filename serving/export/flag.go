@@ -8,12 +8,12 @@ import (
 	"github.com/gorun-ml/gorun/worker/nn"
 )
 
-// Flag defines a flag for a bundle's directory or object store URL. It defaults to the platform's model output
-// location. An invalid model name, or a directory that holds something other than a bundle, is rejected when flags
-// are parsed rather than after training.
+// Flag defines a command-line flag that says where to save the bundle, as a directory or an object store URL. It
+// defaults to the model output location of the training platform, such as SageMaker. An invalid model name, or a
+// directory that holds something other than a bundle, is rejected when flags are parsed rather than after training.
 //
-// If the flag names a directory and worker.State.CheckOutput is nil, the job checks that directory before its first
-// step, and warns if State.Model can't be exported.
+// If the flag names a directory, the job checks that it is writable before the first training step, and warns if
+// worker.State.Model can't be exported. Setting worker.State.CheckOutput replaces these checks.
 func Flag(name, usage string) *string {
 	places, _ := platform.OwnPlaces() // gorun has already rejected the job if these are invalid
 	f := &folderFlag{places.Model}
@@ -39,9 +39,10 @@ func (f *folderFlag) Set(text string) error {
 	return bundle.CheckFolder(text)
 }
 
-// OutputChecks returns two checks to run before training: that the bundle directory is writable, and that model, a
-// worker.Model, can be exported. Both are nil if the flag is empty. Package worker looks for this method among the
-// flags, because neither package imports the other.
+// OutputChecks returns two checks to run before training. The first checks that the bundle directory is writable.
+// The second checks that model, a worker.Model, can be exported. Both are nil if the flag is empty. Neither this
+// package nor package worker imports the other, so worker finds the checks by looking for a command-line flag whose
+// value has this method.
 func (f *folderFlag) OutputChecks(model any) (folder, network func() error) {
 	if f.dir == "" {
 		return nil, nil

@@ -93,8 +93,8 @@ func (w *writer) selectors(m op.Im2Col, channels int) string {
 	return w.constant("selectors", x, channels*size, 1, m.Kernel[0], m.Kernel[1])
 }
 
-// convTranspose appends an ONNX ConvTranspose node for the input x, whose shape is s. ONNX expresses the output
-// size as padding added to the smallest possible size.
+// convTranspose appends an ONNX ConvTranspose node for the input x, whose shape is s. It converts o's output size
+// to ONNX's output_padding, which is the amount by which that size exceeds the smallest possible one.
 func (w *writer) convTranspose(o op.ConvTranspose2D, x, filters string, s nn.Shape, kernel [2]int) string {
 	stride, dilation, extra := ones(o.Stride), ones(o.Dilation), [2]int{o.Height, o.Width}
 	for i := range extra {

@@ -30,10 +30,10 @@ const (
 // maxNetworkBytes limits the size of the network description, because every checkpoint manifest contains a copy.
 const maxNetworkBytes = 1 << 20
 
-// Notes returns the value for worker.State.Notes that lets Checkpoint export a job's checkpoints. The notes record
-// t's network, preprocessing and provenance. A network that can't be exported is still trained, after a warning;
-// use Check to reject it instead. The notes are computed on the first call, so that a restarted rank does not delay
-// the other ranks.
+// Notes returns a function to assign to worker.State.Notes. It records t's network, preprocessing and provenance in
+// the job's checkpoints, so that [Checkpoint] can export them later. If the network can't be exported, the job
+// prints a warning and still trains; use [Check] to fail instead. The function does its work on its first call
+// rather than up front, so that a restarted rank does not delay the other ranks.
 func Notes(t Trained) func() map[string]string {
 	return sync.OnceValue(func() map[string]string { return notes(t) })
 }

@@ -122,9 +122,9 @@ func scale(m *onnx.Model, input int, steps []data.Scaling) error {
 	return nil
 }
 
-// perChannel converts per-channel means or deviations, given in the second argument, to an ONNX constant. A single
-// value becomes a scalar. Several values are expanded to the shape of a row, with each covering an equal share of
-// it.
+// perChannel converts per-channel means or standard deviations, given in the second argument, to an ONNX constant.
+// A single value becomes a scalar. With several values, the constant has the shape of one input row in
+// channels-first order, and each value is repeated over its channel.
 func perChannel(row op.Shape, by []float32) (onnx.Tensor, error) {
 	if len(by) == 1 {
 		return onnx.Tensor{Type: onnx.Float32, Shape: []int{}, Data: floats(by)}, nil

@@ -20,9 +20,10 @@ import (
 
 var errRows = errors.New("the structure of the network depends on its number of rows")
 
-// rowCounts are the sets of batch sizes to try, in order. Two sizes suffice to show that nothing differs, as in a
-// network of layers. With three, the first two give a solution and the third checks it. There are several sets
-// because a skeleton can differ by accident, if another dimension equals its batch size.
+// rowCounts lists the sets of batch sizes at which a network is built, to find out how its graph depends on the
+// batch size. The sets are tried in order. Two sizes suffice if the graphs do not differ, as in a plain stack of
+// layers. With three sizes, the first two determine a formula for each difference and the third verifies it. There
+// are several sets because a graph can differ by accident, when another dimension happens to equal the batch size.
 var rowCounts = [][]int{{2, 3}, {7, 11, 67}, {13, 17, 71}}
 
 // anyRows returns the ONNX graph of network n with a dynamic batch size. It returns errRows if the network's
@@ -86,8 +87,9 @@ func (all skeletons) generalize() bool {
 	return true
 }
 
-// open marks the dimensions that depend on the batch size as dynamic, in the inputs or outputs of all[0]. side
-// selects the inputs or the outputs. It reports false if a dimension is not linear in the batch size.
+// open makes dynamic each dimension of the first graph's inputs or outputs that depends on the batch size. The
+// function side returns a graph's inputs or its outputs, whichever are to be changed. open reports false if a
+// dimension is not a linear function of the batch size.
 func (all skeletons) open(side func(*skeleton) []onnx.Value) bool {
 	for i, v := range side(all[0]) {
 		sizes, ok := all.fitAll(collect(all, func(d *skeleton) []int {
@@ -178,8 +180,9 @@ func (s *solver) solveList(name string, lists [][]int) (string, bool) {
 	return s.list(sizes...), true
 }
 
-// solveFloats implements solve for a float constant that is filled with one value, is a scalar that depends on the
-// batch size, or has a slice for each row.
+// solveFloats implements solve for a float constant. It recognizes three patterns: a tensor filled with a single
+// value, a scalar that is a linear function of the batch size, and a tensor with one slice per batch row (see
+// solveRows).
 func (s *solver) solveFloats(shape []size, values [][]float32) (string, bool) {
 	fill := values[0][0]
 	differs := func(x []float32) bool { return slices.ContainsFunc(x, func(v float32) bool { return v != fill }) }
@@ -210,8 +213,9 @@ func (s *solver) solveFloats(shape []size, values [][]float32) (string, bool) {
 	return "", false
 }
 
-// solveRows implements solve for a constant of shape outer × rows × inner in which row r is base + r·step. The step
-// is 0 where all rows are the same, and the width of a row for indices into a flattened batch.
+// solveRows implements solve for a constant of shape outer × batch size × inner, in which the slice for batch row r
+// equals base + r·step. For example, step is 0 if all rows have the same slice. If the constant holds indices into
+// a flattened batch, step is the number of elements per row.
 func (s *solver) solveRows(outer int, values [][]float32) (string, bool) {
 	rows := s.skeletons[0].rows
 	inner := len(values[0]) / outer / rows

@@ -23,7 +23,8 @@ type Trained struct {
 	// data.Normalize is built into the model, which then takes raw values.
 	Samples Samples
 	// Preprocessing describes how raw data is converted to the model's input, or is nil if no conversion is needed.
-	// Its Divide is built into the model unless the samples record their own scaling.
+	// The division by Preprocessing.Divide becomes part of the exported graph. If Samples records its own scaling,
+	// that scaling is used instead.
 	Preprocessing *bundle.Preprocessing
 }
 

@@ -25,10 +25,12 @@ type Session interface {
 	Summary(format string, args ...any)
 }
 
-// FromSession saves the network that s has trained to the bundle dir and reports this in the job's summary line.
-// Only rank 0 writes. t.Tensors is replaced by the session's tensors, and t.Provenance is added to the provenance
-// from the session and the program's build. If membership changes during the save, the ranks call FromSession
-// again; a model that this run has already saved is not saved twice.
+// FromSession saves the network that s has trained to the bundle in dir, and reports this in the job's summary
+// line. Only rank 0 writes. The weights come from the session, so t.Tensors is ignored. The saved provenance
+// combines t.Provenance with that of the session and of the program's build.
+//
+// If a rank fails or the job is resized during the save, the ranks call FromSession again. A model that this run
+// has already saved is not saved twice.
 func FromSession(s Session, dir string, t Trained) error {
 	if !exports(s) {
 		return nil
@@ -68,8 +70,8 @@ func ended(s Session) error {
 	return nil
 }
 
-// exports reports whether this rank writes the bundle. Rank 0 does, unless it is replaying finished work or the job
-// is a benchmark.
+// exports reports whether this rank writes the bundle. Only rank 0 does. It does not if the job is a benchmark, or
+// if it is catching up by repeating work that the job has already finished (see worker.Session.Replaying).
 func exports(s Session) bool {
 	if job, ok := s.(interface{ Benchmark() bool }); ok && job.Benchmark() {
 		return false

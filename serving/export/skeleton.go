@@ -20,8 +20,9 @@ type skeleton struct {
 	ports  []nn.Port // the network's inputs
 }
 
-// foreignInputs reports whether the exported model takes the inputs of an imported ONNX file that the network uses
-// as a layer, instead of the network's own inputs.
+// foreignInputs reports whether the exported model's inputs come from an imported ONNX file rather than from the
+// network. This happens if the network's first layer is such a file, and the file takes anything other than a
+// single float32 input.
 func (d *skeleton) foreignInputs() bool { return d.writer.inputs != nil }
 
 // outline converts network n to an ONNX graph without weight values, with a dynamic batch size. If the network's

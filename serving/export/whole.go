@@ -10,9 +10,10 @@ import (
 	"github.com/gorun-ml/gorun/worker/nn"
 )
 
-// Whole exports a layer that was imported from an ONNX file, by copying its graph unchanged. piece is that graph,
-// an *onnx.Model. The first operand stands for the file's own inputs, and the other operands supply the graph's
-// remaining inputs.
+// Whole exports a layer that was imported from an ONNX file, by copying its graph unchanged. The argument piece
+// must be that graph, as an *onnx.Model. The graph's inputs begin with those of the original file, and operands[0],
+// the layer's input, stands for all of these. Each further operand is connected to one of the graph's remaining
+// inputs, in order.
 func (w *writer) Whole(piece any, operands []nn.Value) (any, error) {
 	m, ok := piece.(*onnx.Model)
 	if !ok {

@@ -30,7 +30,8 @@ type Follower struct {
 	State  string         // state directory; may be shared with other followers and servers
 	Tell   func(Event)
 
-	// served is owned by the trial's goroutine during a trial, and otherwise by the caller of Start and Run.
+	// served is the release that is being served. It has no lock: during a canary trial only the trial's goroutine
+	// uses it, and at other times only the goroutine that calls Start and Run.
 	served *release // nil until the first release is loaded
 
 	mu        sync.Mutex
@@ -80,8 +81,9 @@ func (f *Follower) Model() string {
 	return name[:strings.IndexAny(name, ":@")]
 }
 
-// Start serves the last good release without contacting the registry. If there is none, it serves the release that
-// the tag points to. After any error other than ErrState, the caller may still call Run, which keeps retrying.
+// Start begins serving the model. It restores the last good release from the state directory, without contacting
+// the registry. If there is none, it serves the release that the registry tag points to. If Start fails with an
+// error other than ErrState, the caller may still call Run, which keeps retrying.
 func (f *Follower) Start(ctx context.Context) error {
 	m, err := f.loadState()
 	if err != nil {
@@ -115,7 +117,8 @@ func (f *Follower) Run(ctx context.Context, every time.Duration) {
 	}
 }
 
-// Close stops any trial and releases the bundle copies on disk. The served version stays in the repository.
+// Close stops any canary trial and marks the local bundle copies as no longer in use, so that they may be deleted
+// later. The served version stays loaded in the model repository.
 func (f *Follower) Close() {
 	f.endTrial()
 	if f.served != nil {
@@ -123,8 +126,9 @@ func (f *Follower) Close() {
 	}
 }
 
-// resolve asks the registry for the release that the followed tag points to. If the Follower was given a digest
-// instead, resolve returns it without a promotion record, because a digest is immutable.
+// resolve asks the registry which release the followed tag points to, and for the record of the promotion that
+// moved the tag there. If the Follower was given a digest instead of a tag, resolve returns just that digest. A
+// digest is immutable, so it needs no record.
 func (f *Follower) resolve(ctx context.Context) (promotion.Standing, error) {
 	if digest := f.Tag.Reference(); strings.Contains(digest, ":") {
 		return promotion.Standing{Digest: digest}, nil

@@ -50,8 +50,9 @@ func (f *Follower) takeOver(ctx context.Context, r *release, why string, p *cana
 	f.discard(old)
 }
 
-// beginTrial starts a canary trial of r, which runs until it is decided or endTrial is called. recorded is true if
-// the tag was moved by a recorded promotion.
+// beginTrial starts a canary trial of release r. The trial runs until r is promoted or rolled back, or until
+// endTrial is called. The argument recorded is true if the registry has a promotion record for the tag's move to r.
+// It selects the advice to print after a rollback.
 func (f *Follower) beginTrial(ctx context.Context, r *release, recorded bool) {
 	models := f.Loader.Models
 	if r.Version != f.served.Version { // clients may request it by version number

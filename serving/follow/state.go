@@ -55,8 +55,8 @@ func (f *Follower) copyOf(r canary.Release) string {
 	return filepath.Join(f.folder(), filepath.Base(strings.ReplaceAll(r.Digest, ":", "-")))
 }
 
-// loadState reads the state file. If this server has trusted keys but the file was written without any, only the
-// rollbacks are kept.
+// loadState reads the state file. If this server verifies signatures but the file was written by one that did not,
+// the releases that it names are not trusted. Only the list of rolled-back releases is then kept.
 func (f *Follower) loadState() (tagState, error) {
 	var m tagState
 	if err := disk.Private(f.folder()); err != nil {

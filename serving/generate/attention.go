@@ -56,9 +56,9 @@ func (a *attention) earliest(place int) int {
 	return max(0, place+1-a.window)
 }
 
-// attend computes attention for the tokens in s and the query heads that share one KV head (group), reading the KV
-// cache page by page. Masked positions have weight 0 and do not change the sums, so a token's result does not
-// depend on the span that it is in.
+// attend computes attention for the consecutive tokens in s, reading the KV cache page by page. It handles the
+// query heads that share one KV head, whose index is group. Masked positions have weight 0 and do not change the
+// sums, so a token's result does not depend on which other tokens are processed with it.
 func (a *attention) attend(w *op.Workspace, s span, group int, qkv, out operand) {
 	heads := a.heads / a.groups
 	queries, width := s.count*heads, heads*a.size

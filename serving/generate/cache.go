@@ -5,10 +5,11 @@ const pageTokens = 64
 
 func pagesFor(places int) int { return (places + pageTokens - 1) / pageTokens }
 
-// cache is the paged KV cache of one request. Each page holds keys and values for all layers:
+// cache is the paged KV cache of one request. Each page holds the keys and values of pageTokens positions, for all
+// layers and KV heads:
 //
 //	layer 0                                     layer 1
-//	group 0             group 1
+//	KV head 0           KV head 1
 //	keys     values     keys     values    …    …          each pageTokens × head dimension
 type cache struct {
 	pages  [][]float32

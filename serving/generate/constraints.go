@@ -36,7 +36,8 @@ func (m *Model) banned(to, tokens []int, prompt int) []int {
 	if len(tokens) < shortest {
 		to = append(to, m.ends...)
 	}
-	// ban forbids the last token of run if the sequence ends with the rest of run.
+	// ban prevents the given n-gram from being completed: if tokens ends with its first n-1 tokens, its last token
+	// is forbidden.
 	ban := func(run []int) {
 		if n := len(run) - 1; n <= len(tokens) && slices.Equal(run[:n], tokens[len(tokens)-n:]) {
 			to = append(to, run[n])

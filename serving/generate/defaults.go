@@ -42,8 +42,9 @@ func readGeneration(f *pretrained.File) (family.Generation, error) {
 }
 
 // Defaults returns r with Temperature, TopK, TopP, MinP, RepetitionPenalty, MaxTokens and Stop overridden by the
-// model's generation_config.json. Callers should then apply their user's settings. The file's do_sample chooses
-// between sampling and greedy decoding. If it is absent, r.Temperature does.
+// model's generation_config.json. Callers should apply their user's settings afterwards. The file's do_sample
+// setting chooses between sampling and greedy decoding. If the file lacks it, the result samples only if
+// r.Temperature is positive.
 func (m *Model) Defaults(r Request) Request {
 	g := m.generation
 	switch {

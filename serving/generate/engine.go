@@ -6,9 +6,10 @@ import (
 	"github.com/gorun-ml/gorun/worker/program"
 )
 
-// An engine runs the single-token program on a batch of rows. Each tensor in the memory plan has room for all rows,
-// stored consecutively. Matrix multiplications process all rows together, so the weights are read from memory only
-// once. Other operators process one row at a time, so their shapes never change.
+// An engine runs the model's forward pass on a batch in which each row is one token. The forward pass is compiled
+// for a single token, and the engine gives each of its tensors room for all rows, stored consecutively. Matrix
+// multiplications process all rows together, so the weights are read from memory only once. Other operators process
+// one row at a time, so their shapes never change.
 type engine struct {
 	*code
 	mostRows       int
@@ -40,7 +41,8 @@ type instruction struct {
 	call  op.Call
 }
 
-// An operand is a tensor whose rows are step elements apart. A constant has step 0 and is shared by all rows.
+// An operand is a tensor with one row per token of the batch. The field step is the stride between rows, in
+// elements. A constant has stride 0, so all rows share it.
 type operand struct {
 	data       []float32
 	size, step int
@@ -48,7 +50,8 @@ type operand struct {
 
 func (o operand) row(r int) []float32 { return o.data[r*o.step:][:o.size:o.size] }
 
-// A span is a run of rows that hold consecutive tokens of one request.
+// A span is a range of batch rows that hold consecutive tokens of one request. The field row is its first batch
+// row, and place is that token's position in the request's sequence.
 type span struct {
 	cache             *cache
 	row, place, count int
@@ -111,9 +114,10 @@ func (e *engine) add(c *cache, tokens []int, first, end int) {
 	}
 }
 
-// run executes one forward pass over the rows queued by add. It stores their keys and values in the KV caches, and
-// computes logits for as many leading rows as wanted specifies. wanted must fall on a boundary between calls to
-// add. The other rows stop at the last attention layer.
+// run executes one forward pass over the rows queued by add, and stores their keys and values in the KV caches. The
+// argument wanted is the number of rows, from the start of the batch, that need logits. It must not split the rows
+// of one call to add. The remaining rows only fill the KV cache, so their computation stops at the last attention
+// layer.
 func (e *engine) run(wanted int) {
 	for at := range e.instructions {
 		i := &e.instructions[at]

@@ -112,9 +112,10 @@ func mass(all []candidate) (sum float64) {
 	return sum
 }
 
-// likeliest implements top-k and top-p filtering. It returns, in no particular order, the smallest set of most
-// likely candidates whose measure (their count or their probability mass) is at least the argument enough. It moves
-// them to the front of the slice, in linear time (quickselect; Hoare 1961, Find).
+// likeliest implements top-k and top-p filtering. The function measure returns the size of a set of candidates:
+// their count for top-k, or their probability mass for top-p. The argument enough is k or the required mass.
+// likeliest returns the smallest set of most likely candidates that reaches this size, in no particular order. It
+// moves them to the front of the slice, in linear time (quickselect; Hoare 1961, Find).
 func likeliest(all []candidate, enough float64, measure func([]candidate) float64) []candidate {
 	in, out := 0, len(all) // all[:in] are kept, and all[out:] are not
 	for in < out {

@@ -15,9 +15,9 @@ type limits struct {
 // cache.
 type progress struct{ known, cached int }
 
-// schedule plans one decoding step. requests must be ordered oldest first. For each request that gets to run,
-// schedule appends to rows the number of tokens to compute, which may be 0. The remaining requests wait and lose
-// their KV caches.
+// schedule plans one decoding step. requests must be ordered oldest first. It admits a prefix of them, and for each
+// appends to rows the number of its tokens to process in this step, which may be 0. The remaining requests wait and
+// lose their KV caches.
 //
 // Memory is not reserved for tokens that may never be generated. When it runs out, the newest request is preempted
 // and recomputes its cache later (Kwon et al. 2023, PagedAttention). It resumes only after an older request has

@@ -39,8 +39,8 @@ func (t *text) piece(i int) []byte {
 }
 
 // addToken decodes a generated token, appends its text, and reports whether a stop word ended the text. A special
-// token has no text, but a stop word may contain its name. Such a token is spelled out while it could be part of a
-// stop word, and is never streamed.
+// token normally adds no text, but a stop word may contain its name. In that case the name is appended temporarily,
+// so that the stop word can match. It is removed again before the text is streamed (see unhide).
 func (t *text) addToken(token int) (stopped bool) {
 	more := t.stream.Add(token)
 	if more != "" || len(t.stops) == 0 {
@@ -55,8 +55,8 @@ func (t *text) addToken(token int) (stopped bool) {
 	return t.add(name, false)
 }
 
-// unhide deletes the special tokens that addToken spelled out for matching stop words, if they begin before the
-// byte offset end. It returns end, adjusted for the deleted bytes.
+// unhide deletes the names of special tokens that addToken inserted temporarily to match stop words. It deletes
+// only those that begin before the given byte offset, and returns that offset adjusted for the deleted bytes.
 func (t *text) unhide(end int) int {
 	for len(t.hidden) > 0 && t.hidden[0][0] < end {
 		from, to := t.hidden[0][0], t.hidden[0][1]

@@ -9,8 +9,9 @@ import (
 	"path/filepath"
 )
 
-// Archive packs the OCI layout directory named by layout into a tar file that container engines can load. The first
-// path is the output file. It is written atomically, and the same layout produces the same bytes.
+// Archive packs an OCI layout directory into a tar file that container engines can load. The argument to is the
+// path of the tar file, and layout is the directory. The file is written atomically, and the same layout always
+// produces the same bytes.
 func Archive(ctx context.Context, to, layout string) (err error) {
 	if err := os.MkdirAll(filepath.Dir(to), 0o755); err != nil {
 		return err

@@ -81,8 +81,8 @@ func collect(all map[string]File, name, file string, above []fs.FileInfo) error 
 	return err
 }
 
-// place adds f, keyed by its path in the image, to the map of collected files. It returns an error, which names the
-// local path from, if a different file already has that path.
+// place adds f to the map of collected files, keyed by its path in the image. It returns an error if a different
+// file already has that path. The last argument is f's local path, for the error message.
 func place(all map[string]File, f File, from string) error {
 	if other, taken := all[f.name]; taken && other != f {
 		return fmt.Errorf("%s: another file also maps to /%s/%s in the image: rename one", from, workPath, f.name)

@@ -44,9 +44,9 @@ type Image struct {
 	Bytes    int64  // compressed size of the layers
 }
 
-// Write builds a container image that serves the bundle dir with the gorun binary at path program. It verifies the
-// bundle, which must be signed by one of the trusted keys if any are given. The image is written as an OCI layout
-// to the first path, a directory that must not exist and is created atomically.
+// Write builds a container image that serves the bundle in dir. program is the path of the gorun binary to include.
+// Write verifies the bundle, which must be signed by one of the trusted keys if any are given. The argument to is
+// the output directory, which must not exist. It is created atomically, as an OCI layout.
 func Write(ctx context.Context, to, dir string, trusted signature.Keys, program string) (made Image, err error) {
 	if _, err := os.Lstat(to); err == nil {
 		return made, fmt.Errorf("%s exists: remove it, or choose another directory", to)

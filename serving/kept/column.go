@@ -131,9 +131,9 @@ func cellOf(table *bundle.Table, name string) (parquet.Node, func(float32) parqu
 	return parquet.Leaf(parquet.FloatType), parquet.FloatValue
 }
 
-// formatsOf returns the kinds and spellings of a table's columns as JSON, or "" if there are none. Logged values
-// are normalized, so a model trained on them needs this metadata to learn how clients format them. table may be
-// nil.
+// formatsOf returns the types and the number and date formats of a table's columns as JSON, or "" if there are
+// none. table may be nil. The prediction log stores parsed values rather than the clients' text. A model that is
+// trained on the log needs this metadata to parse requests in the clients' formats.
 func formatsOf(table *bundle.Table) string {
 	if table == nil || len(table.Kinds)+len(table.Spellings) == 0 {
 		return ""

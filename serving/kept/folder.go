@@ -29,8 +29,8 @@ const (
 	rowBytes   = 64 // memory per row in the ID index
 )
 
-// charge returns how many bytes a file with the given size and row count contributes to the prediction log's size
-// limit. It includes the file's index entries, so that the limit also bounds memory.
+// charge returns how many bytes of the prediction log's size limit a file uses, given its size and row count. It
+// includes the memory for the file's rows in the ID index, so that the limit also bounds memory.
 func charge(bytes int64, rows int) int64 { return max(bytes, blockBytes) + int64(rows)*rowBytes }
 
 // A folder tracks the files in the prediction log's directory and indexes their rows by ID. Other servers may add

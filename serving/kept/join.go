@@ -28,7 +28,8 @@ type receipt struct {
 	Warnings []string `json:"warnings,omitempty"`
 }
 
-// count counts a label that was not joined, and adds a warning for the first few of each kind.
+// count records that an uploaded label could not be joined with the logged row that has the given ID. kind points
+// to r's counter for that cause. The first few labels per cause also add a warning with the reason, why.
 func (r *receipt) count(kind *int, id, why string) {
 	const told = 3
 	*kind++

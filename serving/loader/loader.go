@@ -107,8 +107,8 @@ func (l *Loader) Watch(ctx context.Context, every time.Duration, now <-chan stru
 // copied does not match its digests yet.
 const settleTime = 100 * time.Millisecond
 
-// check reloads bundle k if it has changed on disk, or if a reload was explicitly requested (asked). It does
-// nothing while the bundle is still changing.
+// check reloads the bundle if it has changed on disk. If the argument asked is true, a reload was explicitly
+// requested, and check reloads even an unchanged bundle. It does nothing while the bundle is still being written.
 func (l *Loader) check(ctx context.Context, k *trackedBundle, asked bool) {
 	state := stateOf(k.dir)
 	if state == k.state && !asked {

@@ -40,7 +40,7 @@ func (l *Loader) Share(line string) error {
 	return nil
 }
 
-// awaited returns a warning for each version that a model's traffic split, shares, names but that is not loaded.
+// awaited returns a warning for each version that is in a model's traffic split but is not loaded.
 func (l *Loader) awaited(model string, shares []repository.Share) (lines []string) {
 	if !l.knows(model) {
 		return []string{"the traffic split names the unknown model " + model}

@@ -145,9 +145,9 @@ func (p *Plan) collect(in cells, part int) (*tabular.Rows, error) {
 	return rows, in.add(part, rows)
 }
 
-// split optimizes a tabular model with many columns that begins with a matrix multiplication. It removes that
-// multiplication from the model so that the worker can compute it on sparse rows. If the user chose an engine other
-// than gorun's own, that engine runs the whole model instead.
+// split speeds up a tabular model that has many columns and begins with a matrix multiplication. It removes that
+// multiplication from the ONNX graph, so that the worker can compute it directly on sparse rows. It does nothing if
+// the user chose an engine other than gorun's own, which then runs the whole model.
 func (w *Worker) split(open engine.Opener) error {
 	p := w.plan
 	if !p.reader.Wide() || p.Engine != "" || p.Reasons != nil {

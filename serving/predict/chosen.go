@@ -2,7 +2,8 @@ package predict
 
 import "github.com/gorun-ml/gorun/serving"
 
-// A Chooser extracts a classifier's predicted class from its outputs, in the same way as the Label prediction.
+// A Chooser extracts a classifier's predicted class from its outputs. It gives the same result as a batch
+// prediction job that requests [Label].
 type Chooser struct{ answers *answers }
 
 // NewChooser returns a Chooser for a model with these outputs, or nil if the model is not a classifier. labels may
@@ -27,8 +28,9 @@ func (c *Chooser) Choose(outputs []serving.Tensor) ([]string, error) {
 	return serving.Strings(chosen[0].Data)
 }
 
-// Probabilities returns the probability of each of Classes for each row, in the same way as the Probabilities
-// prediction. It returns nil if the model does not output probabilities.
+// Probabilities returns, for each row, the probability of each class in [Chooser.Classes]. It gives the same result
+// as a batch prediction job that requests [Probabilities]. It returns nil if the model does not output
+// probabilities.
 func (c *Chooser) Probabilities(outputs []serving.Tensor) []float32 {
 	if c.answers.of < 0 {
 		return nil

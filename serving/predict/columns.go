@@ -73,8 +73,8 @@ type parquetColumn struct {
 	percent string // % or ‰, if the file declares that unit
 }
 
-// set stores v, with the column's percent sign if it has one, as this column's value in the row that was added
-// last.
+// set stores v as this column's value in the most recently added row. If the file declares the column's unit as %
+// or ‰, set passes v as text with that sign appended.
 func (c parquetColumn) set(to *tabular.Rows, v float32) error {
 	if c.percent == "" || v != v {
 		return to.Number(c.at, v)
@@ -88,7 +88,8 @@ var kinds = map[tablefile.Type][]string{
 	tablefile.Number: {"", "clock"}, tablefile.Boolean: {"", "boolean"}, tablefile.Date: {"date"}, tablefile.Time: {"time"},
 }
 
-// undeclared names the types whose stored integers have a unit that the model may not have been trained in.
+// undeclared maps the Parquet types that store integers with a time unit to their names in a warning. The warning
+// is given if the model was trained on plain numbers in such a column, and so gets the stored integers.
 var undeclared = map[tablefile.Type]string{tablefile.Duration: "durations", tablefile.Date: "dates", tablefile.Time: "times"}
 
 // typeNotes returns the notes for the user about Parquet columns whose type differs from the training data's, such

@@ -30,8 +30,8 @@ func counted(names []string) bool {
 	return from0 || from1
 }
 
-// headless reports whether the first line of a CSV file, whose fields are names, is data rather than a header.
-// second holds the fields of the next line.
+// headless reports whether the first line of a CSV file is data rather than a header. The arguments are the fields
+// of the first and second lines.
 func headless(names, second []string) bool {
 	numbers := !slices.ContainsFunc(names, func(name string) bool {
 		_, err := strconv.ParseFloat(name, 64)
@@ -161,8 +161,9 @@ func (s *csvSource) read(part int) ([]serving.Tensor, error) {
 	})
 }
 
-// numeric returns the indexes of the CSV columns that feed a non-tabular model. For a tabular model, it only checks
-// that the header, names, has the model's columns.
+// numeric returns the indexes of the CSV columns that feed the model, given the column names in the header. A
+// tabular model finds its columns by name itself, so for such a model numeric only checks that they are all
+// present.
 func (p *Plan) numeric(names []string, specs []serving.Spec) (at []int, err error) {
 	if !p.Tabular {
 		return choose(p.Input, names, p.Columns, specs)

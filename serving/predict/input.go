@@ -113,9 +113,10 @@ func includes(names, wanted []string) bool {
 	return !slices.ContainsFunc(wanted, func(name string) bool { return text.Find(names, name) < 0 })
 }
 
-// choose returns the index in names, a table's header, of the column that feeds each element of the model's input
-// row. It uses the columns that the user listed (asked), if any. Otherwise it uses the columns named after the
-// inputs (x, or x.0, x.1 and so on), or all columns if the model has one input.
+// choose maps each element of the model's input row to a column of a table, and returns the column indexes. names
+// is the table's header, and asked holds the columns that the user listed. If the user listed none, choose uses the
+// columns that are named after the model's inputs (x, or x.0, x.1 and so on). Failing that, it uses all columns if
+// the model has one input.
 func choose(path string, names, asked []string, specs []serving.Spec) (at []int, err error) {
 	for _, s := range specs {
 		if slices.Contains(s.Shape[1:], serving.Open) {
@@ -163,9 +164,10 @@ func empty(specs []serving.Spec, rows int) []serving.Tensor {
 	return in
 }
 
-// adopt decides which input columns feed a non-tabular model if the user listed none. names are the input's column
-// names or JSON keys. If they include any column that the bundle names, adopt selects the bundle's columns in
-// order, and missing ones are reported later. If the bundle names no columns, it selects all but those in p.Keep.
+// adopt sets p.Columns, the input columns that feed a non-tabular model, if the user listed none. names holds the
+// input file's column names or JSON keys. If these include any column that the model was trained on, adopt selects
+// all training columns in their original order. Missing ones are reported later. If the bundle records no training
+// columns, adopt selects all columns except those in p.Keep.
 func (p *Plan) adopt(names []string, specs []serving.Spec) error {
 	if p.Tabular || len(p.Columns) > 0 || names == nil || includes(names, columnNames(specs)) {
 		return nil

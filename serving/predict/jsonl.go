@@ -68,7 +68,7 @@ func (p *Plan) chooseKeys(first []byte, specs []serving.Spec) error {
 	return err
 }
 
-// numbered returns the keys of an object whose values are numbers.
+// numbered returns those of the given keys that have a numeric value in the JSON object row.
 func numbered(row []byte, keys []string) (found []string) {
 	var values map[string]any
 	if json.Unmarshal(row, &values) != nil {

@@ -37,8 +37,8 @@ func (p *Plan) cannotKeep() error {
 	return fmt.Errorf("%s: columns can be kept only from .csv, .tsv and .jsonl files", p.Input)
 }
 
-// toKeep returns " to keep", for errors such as `has no column "id" to keep`. It returns "" if p.Keep is empty, as
-// when [Column] reads a column.
+// toKeep returns the suffix " to keep" for an error about a column in p.Keep, as in `has no column "id" to keep`.
+// It returns "" if p.Keep is empty, which is the case when the function [Column] reads a column.
 func (p *Plan) toKeep() string {
 	if len(p.Keep) == 0 {
 		return ""

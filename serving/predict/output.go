@@ -56,8 +56,8 @@ func (p *Plan) encoder(outputs []serving.Spec) (*answers, encoder, error) {
 }
 
 // answerName returns the name of a prediction column in the output. For a tabular model, it adds the prefix
-// "predicted_" if an input column with the same name is copied to the output. A table's target is often named
-// label.
+// "predicted_" if an input column with the same name is copied to the output. That clash is common, because both a
+// table's target and the predicted class are often named "label".
 func (p *Plan) answerName(name string) string {
 	if p.Tabular && slices.Contains(p.Keep, name) {
 		return "predicted_" + name

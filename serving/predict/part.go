@@ -56,7 +56,8 @@ type Worker struct {
 	answers *answers
 }
 
-// NewWorker opens the plan's input and loads its model with open, which must be the plan's engine.
+// NewWorker opens the plan's input and loads its model. The function open must load the model with the same
+// inference engine that the plan was made for.
 func NewWorker(p *Plan, open engine.Opener) (*Worker, error) {
 	m, err := load(p, open)
 	if err != nil {
@@ -249,8 +250,8 @@ func link(from, to string) error {
 	return os.Rename(from, to) // a file system without hard links still reports an existing file first
 }
 
-// create writes a file atomically. It fills a temporary file in folder, which must be on the same file system, and
-// calls name to move that file to path.
+// create writes the file at path atomically. It calls fill to write a temporary file in folder, which must be on
+// the same file system. It then moves that file to path with the function argument name, such as os.Rename.
 func create(path, folder string, name func(from, to string) error, fill func(f *os.File) error) error {
 	f, err := os.CreateTemp(folder, newName)
 	if err != nil {

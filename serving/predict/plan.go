@@ -57,7 +57,8 @@ type Plan struct {
 	Tabular bool       `json:"tabular,omitempty"` // the model is tabular; the bundle describes how cells are parsed
 	Commas  bool       `json:"commas,omitempty"`  // Deprecated: Spellings has the decimal mark of each column.
 
-	// Spellings holds the decimal marks and date orders of the columns in which they differ from the training data.
+	// Spellings holds the input file's decimal mark and date order, by column. It lists only the columns that are
+	// written differently from the training data.
 	Spellings   map[int]text.Spelling `json:"spellings,omitempty"`
 	assumed     []string              // notes on the Spellings that are likely but not certain
 	conventions text.Conventions
@@ -90,7 +91,8 @@ type Plan struct {
 	// Counted indicates that the input's header is just consecutive numbers, so it may really be a row of data.
 	Counted bool `json:"-"`
 
-	// Guessed lists the columns that feed the model in file order because neither the model nor the user named any.
+	// Guessed is set if neither the model nor the user named the input columns. It lists the columns that were
+	// assumed instead, in the order in which they appear in the file.
 	Guessed []string `json:"-"`
 
 	encoding string // text encoding given by the user
@@ -109,11 +111,12 @@ type Request struct {
 	Engine  string   // engine name to pass to the ranks
 	Answers []string // Output, Label, Probability or Probabilities; nil means Output
 	Keep    []string // input columns to copy before the predictions
-	// Missing holds the replacements for missing values: one for all columns, or one per column. If it is empty, a
-	// missing value is an error.
+	// Missing holds the values to substitute for missing ones: either a single value for all columns, or one per
+	// column. If it is empty, a missing value is an error.
 	Missing  []string
 	Encoding string // text encoding; detected if empty
-	// Names gives the column names of an input without a header. "..." stands for any number of columns.
+	// Names gives the column names of an input file that has no header. The special name "..." is a placeholder for
+	// any number of columns, as in {"id", "...", "y"}.
 	Names []string
 	// Decimal and DateOrder resolve ambiguous cells for a tabular model. Decimal is "point" or "comma", and
 	// DateOrder is "dmy", "mdy" or "ymd".

@@ -56,8 +56,8 @@ func (l *Lane) AllToAllV(dst kernels.Vector, dstCounts []int, src kernels.Vector
 	return l.exchange(&c, prog, tag, uneven(src.Bytes, l.cut(0, srcCounts, size)), uneven(dst.Bytes, l.cut(1, dstCounts, size)))
 }
 
-// exchange runs an all-to-all from the send buffer (from) into the receive buffer (to). AllToAllV also sends its
-// empty messages, so that ranks whose counts disagree detect the mismatch.
+// exchange runs an all-to-all. The parameter from is the send buffer, and to is the receive buffer. For AllToAllV,
+// empty messages are sent too, so that ranks whose counts disagree detect the mismatch.
 func (l *Lane) exchange(c *call, prog *program, tag transport.Tag, from, to view) error {
 	rank := l.comm.rank
 	copy(to.bytes(rank, rank+1), from.bytes(rank, rank+1))

@@ -16,8 +16,8 @@ type selector struct {
 	forced uint8 // ID of the all-reduce algorithm for all sizes; 0 if none is forced
 	shares bool  // all ranks share memory
 	byID   map[uint8]topology.Named
-	// made caches the chosen algorithm ID by operation kind and size class. An entry is 0 until the first lane that
-	// needs it fills it in.
+	// made caches the chosen algorithm ID, indexed by operation kind and by size class (see the function class). An
+	// entry is 0 until it is first needed.
 	made [watching + 1][66]atomic.Uint32
 }
 
@@ -62,7 +62,8 @@ func (c *selector) algorithm(k kind, bytes int) uint8 {
 // class returns the size class of bytes. Class n covers 0.75 to 1.5 times 2ⁿ⁻¹ bytes.
 func class(bytes int) int { return bits.Len(uint(bytes) + uint(bytes)/3) }
 
-// choose selects the algorithm for a size class, using the power of two in that class as the size.
+// choose selects the algorithm for a size class, which is a range of message sizes around a power of two. It
+// assumes that the message has exactly that size.
 func (c *selector) choose(k kind, class int) uint8 {
 	bytes := 1 << max(0, class-1)
 	// Small broadcasts use messages, because the root can send and continue. With shared memory it would have to

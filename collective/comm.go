@@ -27,16 +27,16 @@ import (
 type Options struct {
 	// Lanes is the number of operations that can run concurrently (default 4).
 	Lanes int
-	// Tracks is the maximum number of tracks in one operation's plan (default 4). A track is a sequence of send and
-	// receive steps that runs concurrently with the plan's other tracks. Each track of each lane needs its own
-	// connection to a peer, and a mesh provides 62 per peer.
+	// Tracks is the maximum number of tracks that one operation may use (default 4). A track is a sequence of send
+	// and receive steps, and the tracks of an operation run concurrently. Each track of each lane needs its own
+	// connection to a peer. A mesh provides 62 connections per peer.
 	Tracks int
 	// GroupLanes is the number of lanes in communicators created by Sub (default 2, at most Lanes).
 	GroupLanes int
 	// Queue is the maximum number of pending asynchronous operations per lane (default 64).
 	Queue int
 	// Algorithm forces an all-reduce algorithm for all message sizes. It is a name from package topology. If it is
-	// empty, the algorithm is selected by message size and world.
+	// empty, the algorithm is selected by the message size and the placement of ranks on hosts.
 	Algorithm string
 	// Links is the cost model used to select algorithms. If it is nil, constants for a typical network are used.
 	Links *topology.Links
@@ -58,8 +58,9 @@ func (o Options) withDefaults() Options {
 // errClosed is returned by operations on a closed communicator.
 var errClosed = errors.New("the communicator is closed")
 
-// A Comm is one rank's handle on a communicator, which consists of all ranks of a mesh or of a subset of them. The
-// collective methods of Comm run on lane 0.
+// A Comm is one rank's handle on a communicator, which consists of all ranks of a [transport.Mesh] or of a subset
+// of them. A communicator has several lanes, which run operations concurrently (see [Lane]). The collective methods
+// of Comm use lane 0.
 type Comm struct {
 	core    *core
 	options Options
@@ -154,9 +155,9 @@ func (c *Comm) Free(p []byte) error {
 	return nil
 }
 
-// Leave declares that this rank will start no more operations. If another rank is waiting for this one in an
-// operation, which would otherwise hang forever, the returned channel is closed and Err returns an error that names
-// both ranks.
+// Leave declares that this rank will start no more operations. Another rank that waits for this one in an operation
+// would hang forever. If that happens, the returned channel is closed, and Err returns an error that names both
+// ranks.
 func (c *Comm) Leave() (over <-chan struct{}) {
 	l := c.lanes[0]
 	l.lock()
@@ -169,8 +170,10 @@ func (c *Comm) Leave() (over <-chan struct{}) {
 func (c *Comm) Err() error { return c.core.failed() }
 
 // Close waits for running and queued operations and then stops the communicator's goroutines. To abandon those
-// operations instead, first close the mesh with a cause. Close does not close the mesh or any groups. Close each
-// group before the communicator that it was created from.
+// operations instead, first close the mesh with an error.
+//
+// Close does not close the mesh, or the process groups that were created from c. The caller must close those groups
+// before c.
 func (c *Comm) Close() error {
 	c.closing.Do(func() {
 		free := true

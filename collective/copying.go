@@ -26,7 +26,7 @@ type copyTuner struct {
 	took  time.Duration // elapsed time, excluding waits
 }
 
-// staging identifies a kind of operation that copies through the shared staging areas.
+// staging identifies a kind of operation that copies private vectors through staging buffers in shared memory.
 type staging int
 
 const (
@@ -49,8 +49,8 @@ const (
 	trialPeriod = 256 // operations between the starts of two trials
 )
 
-// next reports whether the next operation should copy with non-temporal stores (past), and whether it should be
-// timed (trying).
+// next returns how the next operation should copy. The result past selects non-temporal stores, which bypass the
+// cache. The result trying means that the operation should be timed.
 func (t *trial) next() (past, trying bool) {
 	turn := t.begun % trialPeriod
 	t.begun++
@@ -105,7 +105,8 @@ func (c *copyTuner) end() {
 	}
 }
 
-// put copies src to dst, which other ranks will read, with the kind of stores that begin selected.
+// put copies src to dst, which other ranks will read. It uses ordinary or non-temporal stores, as chosen by
+// copyTuner.begin.
 func (c *copyTuner) put(dst, src []byte) {
 	if c.past {
 		kernels.Stream(dst, src)

@@ -8,9 +8,9 @@ import (
 	"github.com/gorun-ml/gorun/collective/transport"
 )
 
-// The transport's two quiet lanes (see transport.QuietLane) are shared by all communicators of a mesh: one carries
-// watchdog reports, and the other negotiates new process groups. Every other lane is assigned to at most one
-// communicator, so that traffic of different communicators never mixes.
+// All communicators of a mesh share the transport's two lanes for infrequent messages (see transport.QuietLane).
+// One carries watchdog reports, and the other negotiates new process groups. Every other lane is assigned to at
+// most one communicator, so that traffic of different communicators never mixes.
 const (
 	watchLane = transport.QuietLane
 	groupLane = transport.QuietLane + 1
@@ -73,7 +73,7 @@ func findLanes(free uint64, n int) int {
 
 func laneBits(first, n int) uint64 { return (1<<n - 1) << first }
 
-// occupy marks transport lanes as in use. release frees them.
+// occupy marks the transport lanes in the given bit set as in use, until core.release frees them.
 func (c *core) occupy(lanes uint64) {
 	c.mu.Lock()
 	c.free &^= lanes

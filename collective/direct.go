@@ -137,7 +137,8 @@ func reducerFor(x kernels.Vector, op kernels.Op) reducer {
 	return reducer{x.Type, op, kernels.Folder(op, x.Type), kernels.IntoFolder(op, x.Type)}
 }
 
-// fold reduces the whole of every rank's input (s.sources) into x.
+// fold reduces the inputs of all ranks (s.sources) into x, over their full length rather than only this rank's
+// part.
 func (s *shared) fold(x kernels.Vector, op kernels.Op) {
 	f := reducerFor(x, op)
 	for lo := 0; lo < len(x.Bytes); lo += blockBytes {

@@ -22,9 +22,11 @@ func (d *disagreement) Is(target error) bool { return target == transport.ErrMis
 // Unwrap returns the transport's error.
 func (d *disagreement) Unwrap() error { return d.err }
 
-// explain converts a mismatch that the transport detected, locally or at a peer, into a disagreement. Other errors
-// are returned unchanged. The look callback may refine the mismatch from this rank's history. It returns the name
-// of the lane, if known, and an optional note to append.
+// explain adds a readable description to err if it reports that ranks called different operations, whether this
+// rank or a peer detected that. Other errors are returned unchanged.
+//
+// The callback look may refine the mismatch from this rank's history of operations. It returns the name of the
+// lane, if known, and an optional note to append to the message.
 func explain(err error, look func(m *transport.MismatchError) (where, note string)) error {
 	if _, ok := errors.AsType[*disagreement](err); ok {
 		return err
@@ -42,8 +44,8 @@ func explain(err error, look func(m *transport.MismatchError) (where, note strin
 	return err
 }
 
-// differ returns an error message that describes how the operations of the two ranks in m differ. where names the
-// lane and may be empty.
+// differ returns an error message that describes how the operations of the two ranks in m differ. The argument
+// where is a phrase such as " on lane 2", or is empty.
 func differ(where string, m *transport.MismatchError) string {
 	a, want, b, got := m.Self, m.Want, m.Peer, m.Got
 	mine, theirs := describe(want), describe(got)

@@ -63,8 +63,8 @@ func (e *executor) wait() error {
 	return e.prog.waiter.Wait(&e.waiting)
 }
 
-// waited returns the index of the plan step to name in the error when executor.wait fails. It prefers a blocked
-// receive to a blocked send.
+// waited returns the index of a plan step that is blocked on a connection, for the error message when executor.wait
+// fails. It prefers a blocked receive to a blocked send.
 func (e *executor) waited() (step int) {
 	for t := range e.prog.tracks {
 		switch turn := &e.tracks[t]; {
@@ -101,8 +101,9 @@ type cursor struct {
 	held      bool // the piece has arrived but is not reduced yet
 }
 
-// mark encodes a cursor position as one comparable integer: all steps before step are complete, and so are the
-// given bytes of step itself. The end of a step is encoded as the start of the next.
+// mark encodes a cursor position as an integer, so that positions can be compared. The position is a step index and
+// the number of bytes of that step that have been transferred. The end of a step is encoded as the start of the
+// next.
 func mark(step, bytes int) uint64 { return uint64(step)<<40 | uint64(bytes) }
 
 // nextStep advances the cursor to the next step.
@@ -112,8 +113,9 @@ func (c *cursor) nextStep() {
 	c.at = mark(c.step, 0)
 }
 
-// reached reports whether cursor c has advanced far enough to satisfy dependency w, so that the opposite direction
-// may transfer its message up to byte hi. An empty message, as in a barrier, depends on the whole step.
+// reached reports whether cursor c has advanced far enough to satisfy dependency w. If so, the track's other cursor
+// may transfer its message up to byte offset hi. An empty message, as in a barrier, must wait until the step that w
+// refers to is complete.
 func (c *cursor) reached(w dependency, hi int) bool {
 	return w.step < 0 || c.step > w.step || hi > 0 && c.at >= w.mark(hi)
 }
@@ -239,9 +241,9 @@ func (e *executor) pull(t *trackState, steps []step) (bool, error) {
 	return true, nil
 }
 
-// place chooses where the next incoming piece of step s's message is received: at its final position in the vector,
-// or in scratch memory if the data at that position has not been sent yet. It returns false if the piece must wait
-// instead.
+// place chooses the destination for the next frame that step s receives. That is the frame's final position in the
+// vector, or scratch memory if the data at that position has not been sent yet. It returns false if the receive
+// must wait for a send instead.
 func (e *executor) place(t *trackState, s *step) bool {
 	c := &t.in
 	c.piece, c.fold, c.inScratch = c.pieces.bytes(), e.folding(s), false

@@ -32,8 +32,8 @@ type fault struct {
 	err  error
 }
 
-// run executes the compiled plan prog on the operation's buffers, views. If every is set, empty messages are sent
-// too. After a failure, the buffers may remain in use until pumps.settle returns.
+// run executes the compiled plan prog on the buffers in views. Empty messages are skipped unless the flag every is
+// set. After a failure, the buffers may remain in use until pumps.settle returns.
 func (e *executor) run(prog *program, tag transport.Tag, fold transport.Fold, every bool, views [2]view) fault {
 	e.prog, e.tag, e.fold, e.every, e.views = prog, tag, fold, every, views
 	f := e.drive()
@@ -65,8 +65,8 @@ func (e *executor) folding(s *step) transport.Fold {
 	return nil
 }
 
-// pieces iterates over the frames of one message. The split depends only on the length, so the sender and the
-// receiver agree on it.
+// pieces is an iterator that splits one message into pieces, each of which is sent as one frame. The split depends
+// only on the length, so the sender and the receiver agree on it.
 type pieces struct {
 	all    []byte
 	size   int // size of every piece but the last

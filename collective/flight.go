@@ -26,8 +26,9 @@ type Flown struct {
 // flightEntries is the maximum number of operations that Flight returns.
 const flightEntries = 256
 
-// A span holds the start and end times of an operation for the flight recorder, relative to the start of the
-// watchdog. It is stored next to the operation's tag, so recording it costs only two clock reads.
+// A span holds the start and end times of an operation for the flight recorder. The times are relative to
+// watchdog.began. The watchdog already records every operation's tag, so adding the span costs only two clock
+// reads.
 type span struct {
 	begun, ended time.Duration
 	step         int64
@@ -57,8 +58,8 @@ func (c *Comm) Flight() []Flown {
 	return all[max(0, len(all)-flightEntries):]
 }
 
-// flown appends a flight recorder entry to all for each operation that r remembers. began is the time that r's
-// timestamps are relative to.
+// flown appends one flight recorder entry per operation in r to the given slice, and returns the result. The
+// timestamps in r are relative to the argument began.
 func (r *record) flown(all []Flown, began time.Time) []Flown {
 	r.mu.Lock()
 	defer r.mu.Unlock()

@@ -58,7 +58,8 @@ func (x *Named) reduction(op kernels.Op, hash uint16) call {
 }
 
 // reduceShort copies the small vectors (up to shortBytes) in a prefix of xs into the fusion buffer and all-reduces
-// them as one operation. It returns the length of the prefix. like is the signature of all vectors in the call.
+// them as one operation. It returns the length of the prefix. The argument like is a hash of all vectors in the
+// call (see signature), which must be equal on all ranks.
 func (l *Lane) reduceShort(xs []Named, op kernels.Op, like uint16) (n int, err error) {
 	if l.pack == nil {
 		if l.pack, err = l.comm.Alloc(packBytes); err != nil {

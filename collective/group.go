@@ -90,8 +90,8 @@ func (c *Comm) worldOf(ranks []int) (w topology.World, number []int) {
 var errNoRoom = errors.New("the members have no free connections in common; " +
 	"close unused groups, or reduce Options.GroupLanes or Options.Tracks")
 
-// noLane is sent in place of a lane number, while a new group is negotiated, if its members have no range of free
-// transport lanes in common.
+// noLane is an invalid lane number. In the negotiation of a new process group, it means that the members have no
+// range of free transport lanes in common.
 const noLane = 1 << 8
 
 // agree negotiates the resources for a new process group: n consecutive transport lanes that are free on every

@@ -59,9 +59,11 @@ type call struct {
 	name string
 }
 
-// tag returns the tag for the operation's frames. An unrooted operation uses the Root field for a hash of the
-// lane's history. Ranks can diverge unnoticed, if each sends data that no peer waits for. The hash exposes that in
-// the next unrooted operation.
+// tag returns the tag for the operation's frames.
+//
+// An operation without a root rank stores a hash of the lane's earlier operations in the Root field. Ranks that ran
+// different operations may not notice it, if each only sent data that no peer waited for. Their hashes then differ,
+// so the next operation without a root detects the mismatch.
 func (c *call) tag(seq uint32, history uint64) transport.Tag {
 	tag := transport.Tag{Seq: seq, Kind: uint8(c.kind), Type: uint8(c.typ), Op: uint8(c.op), Algo: c.algo, Root: uint16(history >> 48)}
 	tag.Bytes = uint64(c.size) | uint64(c.hash)<<sizeBits
@@ -221,8 +223,8 @@ func (l *Lane) room(bytes int) []byte {
 	return l.scratch[:bytes]
 }
 
-// cut converts the element counts of consecutive chunks to byte offsets, for elements of size bytes. The result is
-// stored in l.cuts[i] and is valid until the lane's next operation.
+// cut converts the element counts of consecutive chunks to byte offsets, given the element size in bytes. The
+// result is stored in l.cuts[i] and is valid until the lane's next operation.
 func (l *Lane) cut(i int, counts []int, size int) []int {
 	cuts := append(l.cuts[i][:0], 0)
 	for _, n := range counts {

@@ -59,7 +59,7 @@ func (k kind) shared() bool {
 	return false
 }
 
-// contract returns the topology.Kind whose plans implement operations of kind k.
+// contract maps k to the corresponding kind of collective in package topology, which plans its messages.
 func (k kind) contract() topology.Kind {
 	switch k {
 	case reduceScatter:

@@ -38,9 +38,11 @@ type pipeEnd struct {
 	record *record
 }
 
-// Pipe creates a pipe that sends to rank to and receives from rank from. Either may be [topology.None]. All ranks
-// of c must call Pipe, in the same order relative to other calls of Pipe and Sub. Send blocks once buffers messages
-// are waiting for the receiver. The name labels the messages in errors and in the flight recorder.
+// Pipe creates a pipe. The arguments to and from are the destination rank and the source rank, and either may be
+// [topology.None]. The argument buffers is the number of messages that may wait for the receiver before Send
+// blocks. The name labels the messages in errors and in the flight recorder.
+//
+// All ranks of c must call Pipe, in the same order relative to other calls of Pipe and Sub.
 func (c *Comm) Pipe(name string, to, from, buffers int) (*Pipe, error) {
 	for _, peer := range []int{to, from} {
 		if peer != topology.None && (peer < 0 || peer >= c.Size() || peer == c.rank) {

@@ -7,14 +7,18 @@ import (
 	"github.com/gorun-ml/gorun/topology"
 )
 
-// A program is a plan compiled for one lane. Peer ranks are resolved to connections, and the send and the receive
-// of each step have explicit dependencies.
+// A program is a [topology.Plan] compiled for one lane. Peer ranks are resolved to connections, and the send and
+// the receive of each step have explicit dependencies.
 //
-// The steps of a plan are full duplex and sequential. If they were executed literally, each step would wait for its
-// slower direction. Only two orderings are really needed: data must be received before it is forwarded, and it must
-// be sent before it is overwritten. A track therefore runs as two ordered streams, one of sends and one of
-// receives, which wait for each other only where their spans overlap. If the spans are identical, the streams
-// synchronize per piece, so that one piece is forwarded while the next is still arriving.
+// A plan consists of tracks, which are concurrent sequences of steps. Each step sends and receives at the same
+// time. If the steps were executed literally, each would wait for its slower direction. Only two orderings are
+// really needed: data must be received before it is forwarded, and it must be sent before it is overwritten. A
+// track therefore runs as two ordered streams, one of sends and one of receives. They wait for each other only
+// where they access the same data.
+//
+// A plan divides the buffer into chunks, and each message is sent in pieces (p0, p1, …). If a send and a receive
+// cover exactly the same chunks, the streams synchronize per piece. One piece is then forwarded while the next is
+// still arriving:
 //
 //	receive  | chunk 3: p0 p1 p2 p3 | chunk 2: p0 p1 p2 p3 | …
 //	send     | chunk 0 …            |  chunk 3: p0 p1 p2 p3  | …
@@ -26,7 +30,7 @@ type program struct {
 	calls  bool             // send small frames with blocking calls
 }
 
-// A chunkRange is the chunks [lo, hi).
+// A chunkRange is the range [lo, hi) of the chunks into which a plan divides a buffer.
 type chunkRange struct{ lo, hi int }
 
 type step struct {
@@ -37,26 +41,28 @@ type step struct {
 	// Per-peer message numbers for the frame tags. The sender and the receiver count them identically.
 	sendNo, recvNo uint16
 
-	// behind is the last earlier receive that overlaps send. Its data must arrive before the send starts.
+	// behind is the last earlier step that receives into data that this step sends. That data must arrive before it
+	// is sent.
 	behind dependency
-	// ahead is the last earlier send that overlaps recv. Its data must be sent before it is overwritten.
+	// ahead is the last earlier step that sends data that this step receives into. That data must be sent before it
+	// is overwritten.
 	ahead dependency
-	// apart is set if this step's own send and recv overlap. The incoming data is then received into scratch
-	// memory, and reduced into place after the old data has been sent.
+	// apart is set if this step receives into data that it also sends. The incoming data then goes to scratch
+	// memory, and is reduced into place after the old data has been sent.
 	apart bool
 
 	after []topology.Ref
 }
 
-// A dependency refers to a step in the opposite direction of the same track. If exact is set, the two spans are
-// identical and the dependency is tracked per piece.
+// A dependency makes a send wait for the receive of an earlier step on the same track, or a receive wait for an
+// earlier send. If exact is set, both cover the same chunks, and each piece of the message waits only for the
+// matching piece.
 type dependency struct {
 	step  int // -1 if there is no dependency
 	exact bool
 }
 
-// mark returns the position that the opposite direction must reach before the piece that ends at byte hi of the
-// span can proceed.
+// mark returns the cursor position at which w is satisfied for the first hi bytes of the waiting message.
 func (w dependency) mark(hi int) uint64 {
 	if w.exact {
 		return mark(w.step, hi)
@@ -68,8 +74,8 @@ func overlap(a, b topology.Span) bool {
 	return a.Buf == b.Buf && a.Lo < b.Hi && b.Lo < a.Hi
 }
 
-// compile turns plan p into a program for mesh. It uses pumps if the connections have only blocking calls. connect
-// returns a track's connection to a peer.
+// compile turns plan p into a program for mesh. The callback connect returns the connection to a peer for one of
+// the plan's tracks. Connections that have only blocking calls are wrapped in the non-blocking adapters of pumps.
 func compile(p topology.Plan, mesh transport.Mesh, pumps *pumps, connect func(track, peer int) (transport.Conn, error)) (*program, error) {
 	g := &program{chunks: p.Chunks, tracks: make([][]step, len(p.Tracks))}
 	for i := range g.touch {
@@ -124,8 +130,8 @@ func native(c transport.Conn) transport.Flow {
 	return f
 }
 
-// flow sets the non-blocking transport.Flow of every step's connections, using the given function to convert each
-// connection. It returns false if that function returns nil for any of them.
+// flow converts the connections of every step to non-blocking transport.Flow values with the given function, and
+// stores them in the step. It returns false if that function returns nil for any connection.
 func (g *program) flow(of func(transport.Conn) transport.Flow) (all bool) {
 	for _, steps := range g.tracks {
 		for k := range steps {
@@ -144,7 +150,7 @@ func (g *program) flow(of func(transport.Conn) transport.Flow) (all bool) {
 	return true
 }
 
-// span extends the range of chunks that the program touches, g.touch, to cover s.
+// span widens g.touch, the range of chunks that the program accesses, to include the chunks of s.
 func (g *program) span(s topology.Span) {
 	if s.Hi <= s.Lo {
 		return

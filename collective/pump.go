@@ -104,8 +104,9 @@ func (s *pumps) Wait(w *transport.Waiting) error {
 	return nil
 }
 
-// begin starts the blocking Send or Recv that is scheduled on h, if any. The call runs on the caller's goroutine if
-// the argument here is true, and otherwise on h's worker goroutine. begin reports whether the call has returned.
+// begin starts the blocking Send or Recv that is scheduled on h, if any. If the flag here is set, the call runs on
+// the caller's goroutine. Otherwise it runs on h's worker goroutine. The result reports whether the call has
+// already returned.
 func (s *pumps) begin(h *half, here bool) (ended bool) {
 	if h.state != wanted {
 		return false

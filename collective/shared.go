@@ -54,7 +54,8 @@ const (
 )
 
 const (
-	// blockBytes is the number of bytes reduced at a time. The blocks of all ranks fit in the L1 cache.
+	// blockBytes is the number of bytes reduced at a time. This many bytes from every rank fit in the L1 cache
+	// together.
 	blockBytes = 8 << 10
 	// onceBytes is the size of the largest vector that every rank copies to shared memory and reduces in full (the
 	// "once" strategy; see shared).
@@ -63,13 +64,14 @@ const (
 	// caches, and larger pieces need fewer waits. If there are more ranks than cores, each wait costs a full
 	// scheduler round.
 	stageBytes = 256 << 10
-	// stages is the number of staged pieces that a rank's shared-memory area holds at a time. See swap and scatter.
+	// stages is the number of consecutive pieces of a vector that a rank's staging buffers hold at a time. See swap
+	// and scatter.
 	stages = 4
 )
 
-// Layout of a rank's area, its scratch buffer in shared memory (see transport.Board). An area starts with two
-// buffers for the "once" strategy, which are used alternately. The staging buffers follow. The end of the area
-// holds the tick at which the rank last finished an operation.
+// Layout of a rank's area, which is its scratch buffer in shared memory (see transport.Board). An area starts with
+// two alternating buffers for copies of small vectors (see shared.once). The staging buffers follow. The end of the
+// area holds the clock tick at which the rank last finished an operation.
 const (
 	stagesAt = 2 * onceBytes
 	endedAt  = transport.AreaBytes - 64
@@ -90,8 +92,9 @@ func shares(m transport.Mesh, ranks []int) bool {
 	return true
 }
 
-// newShared returns rank me's state for shared-memory operations on the given transport lane. tick is the initial
-// clock value, which no rank's clock on the lane's board may have passed.
+// newShared returns the state for shared-memory operations on the given transport lane. The argument me is the
+// caller's index in ranks. The rank's logical clock (see transport.Board) starts at tick, and no rank's clock on
+// this lane may be past that value.
 func newShared(w transport.Window, ranks []int, me, lane int, tick uint32) (*shared, error) {
 	board, err := w.Board(lane)
 	if err != nil {
@@ -159,8 +162,8 @@ func (s *shared) begin(tag transport.Tag, p []byte) error {
 	return s.awaitStart(tag)
 }
 
-// exposed returns rank r's input to the current operation: the n bytes that it passed to begin. It returns nil if
-// they are in r's private memory.
+// exposed returns the n bytes of input that rank r passed to shared.begin for the current operation. It returns nil
+// if they are in r's private memory.
 func (s *shared) exposed(r, n int) ([]byte, error) {
 	switch {
 	case n <= bodyBytes:
@@ -188,8 +191,8 @@ func (s *shared) loadSources(n int) (reached bool, err error) {
 	return reached, nil
 }
 
-// finish waits until no rank is accessing another rank's vector. n is the size of the longest vector. Up to
-// onceBytes no wait is needed, because the peers read copies.
+// finish waits until no rank is accessing another rank's vector. n is the size of the longest vector. If n is at
+// most onceBytes, it returns immediately, because peers read copies of such small vectors.
 func (s *shared) finish(n int) error {
 	if n <= onceBytes {
 		return nil
@@ -246,8 +249,10 @@ func (s *shared) awaitStart(tag transport.Tag) error {
 func (s *shared) note(r int) []byte { return s.board.Note(s.ranks[r], s.tick) }
 
 // once returns the shared-memory buffer that holds rank r's copy of a small vector, for the operation that starts
-// at tick. Two alternating buffers are enough. A rank that starts operation k+2 has finished k+1, which every peer
-// must have started, so no peer is still reading the buffer of operation k.
+// at the given clock tick.
+//
+// Two alternating buffers are enough. Before a rank starts operation k+2, it has finished operation k+1. Every peer
+// has then started k+1, so none is still reading the buffer of operation k.
 func (s *shared) once(r int, tick uint32) []byte {
 	return s.board.Area(s.ranks[r])[int(tick&1)*onceBytes:][:onceBytes]
 }

@@ -40,15 +40,19 @@ func (s *shared) swap(x kernels.Vector, op kernels.Op) error {
 	return nil
 }
 
-// scatter is the shared-memory all-reduce for vectors in private memory. Each rank is responsible for reducing one
-// part of the vector, and the parts are split into pieces. For each piece, a rank first copies the data that its
-// peers reduce to its area, which is its scratch buffer in shared memory (out). It then reduces its own piece of
-// all vectors into its vector and its area. Finally it copies the peers' results from their areas (in):
+// scatter is the shared-memory all-reduce for vectors in private memory. The vector is divided into one part per
+// rank, which that rank reduces. Each part is processed in pieces, and each piece goes through three phases:
+//
+//	out     copy the data that the peers reduce to this rank's staging buffers in shared memory
+//	reduce  reduce this rank's piece across all ranks, into x and into a staging buffer
+//	in      copy the peers' results from their staging buffers into x
+//
+// The phases of successive pieces overlap. At each "tick", the rank signals its peers by advancing its clock:
 //
 //	out 0, tick, out 1, tick, reduce 0, tick, in 0, out 2, tick, reduce 1, tick, in 1, …
 //
-// Piece k overwrites piece k−4, which no peer still needs. Before "in k−2", this rank waited for the peers' tick of
-// "reduce k−2", which they publish after "in k−3".
+// In the staging buffers, piece k overwrites piece k−4, which no peer still needs. Before "in k−2", this rank
+// waited for the peers' tick of "reduce k−2", which they publish after "in k−3".
 func (s *shared) scatter(x kernels.Vector, op kernels.Op) error {
 	s.copying.begin(scattered, len(x.Bytes))
 	defer s.copying.end()
@@ -113,7 +117,8 @@ func (s *shared) piece(x kernels.Vector, p, k, piece int) []byte {
 	return x.Bytes[min(lo+k*piece, hi):min(lo+(k+1)*piece, hi)]
 }
 
-// out copies piece k of every part of x that a peer reduces to this rank's staging buffers in shared memory.
+// out copies to this rank's staging buffers the data that its peers will reduce: piece k of each peer's part of x.
+// The argument piece is the piece size in bytes.
 func (s *shared) out(x kernels.Vector, k, piece int) {
 	for p := range s.ranks {
 		if p != s.me {
@@ -141,7 +146,8 @@ func (s *shared) reducePiece(x kernels.Vector, op kernels.Op, k, piece int) {
 	}
 }
 
-// in copies piece k of each peer's reduced part from that peer's staging buffer into x.
+// in copies the peers' results for piece k from their staging buffers into x. The argument piece is the piece size
+// in bytes.
 func (s *shared) in(x kernels.Vector, k, piece int) {
 	for p := range s.ranks {
 		if p != s.me {
@@ -150,9 +156,9 @@ func (s *shared) in(x kernels.Vector, k, piece int) {
 	}
 }
 
-// scatterParts is the shared-memory reduce-scatter for vectors in private memory. It is the first half of
-// shared.scatter, with the result in dst. In the staging buffers, piece k overwrites piece k−4, which the peers
-// reduced before they published piece k−3.
+// scatterParts is the shared-memory reduce-scatter for vectors in private memory. It runs the "out" and "reduce"
+// phases of shared.scatter, and stores the result in dst. In the staging buffers, piece k overwrites piece k−4.
+// That is safe because the peers reduced piece k−4 before they published piece k−3.
 func (s *shared) scatterParts(dst, src kernels.Vector, op kernels.Op) error {
 	s.copying.begin(scatteredParts, len(src.Bytes))
 	defer s.copying.end()

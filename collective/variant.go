@@ -2,8 +2,8 @@ package collective
 
 import "github.com/gorun-ml/gorun/topology"
 
-// With returns a communicator for the same ranks that uses the named all-reduce algorithm for all message sizes. As
-// with Sub, every rank must call With and close the result.
+// With returns a communicator for the same ranks that uses the named all-reduce algorithm for all message sizes.
+// Like [Comm.Sub], it is collective: every rank must call it, and must close the result.
 func (c *Comm) With(algorithm string) (*Comm, error) {
 	o := c.options
 	o.Lanes, o.Algorithm = 1, algorithm

@@ -1,6 +1,7 @@
 package collective
 
-// A view maps the chunks of one of a plan's buffers to memory. The zero view is an empty buffer.
+// A view maps chunk indices to memory, for one buffer of an operation. A topology.Plan addresses its buffers only
+// by chunk. The zero view is an empty buffer.
 type view struct {
 	data []byte // the buffer from byte shift on
 	// Even chunks: chunk c of chunks starts at element count*c/chunks.

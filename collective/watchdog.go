@@ -13,8 +13,9 @@ import (
 // peers after 2, 4, 8, … periods.
 const watchInterval = 50 * time.Millisecond
 
-// The watchdog detects mismatched operations that frame tags cannot reveal. Either all ranks are waiting for frames
-// that the other ranks' plans never send, or some ranks have finished an operation that others are still in.
+// The watchdog detects ranks that run different operations when no frame with a wrong tag arrives to reveal it.
+// That happens in two cases: all ranks are waiting for frames that the others never send, or some ranks have
+// finished an operation that others are still in.
 //
 // A rank that has been blocked for a while reports its operation to rank 0, which relays the report to all ranks. A
 // rank that started a different operation at the same sequence number of that lane closes the mesh, with an error
@@ -252,7 +253,8 @@ func (r *record) at(seq uint32) (transport.Tag, bool) {
 	return r.tags[seq%historyLen], true
 }
 
-// close stops the watchdog's goroutines, and the peers' goroutines that serve its links.
+// close stops the watchdog's goroutines. It also sends each linked peer a goodbye, which stops that peer's
+// goroutine for the link.
 func (w *watchdog) close() {
 	if w.size < 2 {
 		return
@@ -264,11 +266,11 @@ func (w *watchdog) close() {
 	w.done.Wait()
 }
 
-// frameBytes is the length of a watchdog report on the wire:
+// frameBytes is the length of a watchdog report on the wire. The fields and their sizes in bytes are:
 //
 //	rank 4 · lane 4 · group 8 · tag 20
 //
-// Reports do not use the tag's Step field. A nonzero Step marks a goodbye.
+// Reports do not use the tag's Step field. A nonzero Step therefore marks a goodbye, the last message on a link.
 const (
 	frameBytes = reportTag + transport.TagBytes
 	reportTag  = 16

@@ -27,8 +27,7 @@ type Waiting struct {
 	Since   time.Time // time of the first try
 }
 
-// Of resets w so that it waits only for flow out to be writable or flow in to be readable, and returns w. Either
-// flow may be nil.
+// Of resets w to hold one outgoing flow and one incoming flow, and returns w. Either flow may be nil.
 func (w *Waiting) Of(out, in Flow) *Waiting {
 	w.Reset()
 	if out != nil {

@@ -25,8 +25,9 @@ type Plan struct {
 	// Made, if not nil, is called when the connection breaks or a frame stalls.
 	Made func()
 
-	// Window enables shared memory if the transport supports it. Each call of transport.Board.Publish then counts
-	// as a frame of transport.NoteBytes. If Window is false, all data is sent as frames.
+	// Window enables shared memory if the transport supports it. For fault injection, each call of
+	// transport.Board.Publish then counts as sending a frame of transport.NoteBytes bytes. If Window is false, all
+	// data is sent as frames.
 	Window bool
 }
 

@@ -7,8 +7,8 @@ import (
 	"github.com/gorun-ml/gorun/internal/wiretap"
 )
 
-// Relay puts f behind a faulty TCP proxy. On every connection that a peer dials, the bytes from f have the faults
-// in b. Both endpoints still use real sockets.
+// Relay puts f behind a TCP proxy that injects the faults described by b. They affect the bytes that f sends on
+// every connection that a peer dials. Both endpoints still use real sockets.
 func Relay(f transport.Fabric, b Bytes) (transport.Fabric, error) {
 	r, err := wiretap.NewRelay(f.Addr(), Stream(b))
 	if err != nil {

@@ -15,7 +15,8 @@ type board struct {
 	cells map[int]*cell
 }
 
-// A cell holds one rank's clock, notes and scratch area on a transport.Board.
+// A cell holds one rank's share of a transport.Board: its logical clock, the small messages published with its
+// clock ticks, and its scratch buffer.
 type cell struct {
 	mu    sync.Mutex
 	moved sync.Cond // signaled when the clock advances or a mesh closes

@@ -90,8 +90,9 @@ func (m *Mesh) conn(other *Mesh, number int) (*conn, error) {
 	return c, nil
 }
 
-// lower returns m's end of a lane to the higher rank other, creating it if necessary. Unlike conn, it is called by
-// that higher rank and works even after m has closed, so that frames sent before then can still be received.
+// lower returns m's end of a lane to the given mesh, whose rank is higher, creating it if necessary. Unlike
+// Mesh.conn, it is called by the higher rank. It works even after m has closed, so that the frames that m sent
+// earlier can still be received.
 func (m *Mesh) lower(other *Mesh, number int) *conn {
 	key := lane{other.self, number}
 	m.mu.Lock()
@@ -201,7 +202,8 @@ func (m *Mesh) others() []*Mesh {
 	return found
 }
 
-// gone returns the error that a peer's call gets when it needs rank p, whose mesh m has closed.
+// gone returns the error that other ranks get when they try to communicate with m after it has closed. p identifies
+// m's rank.
 func (m *Mesh) gone(p transport.Peer) error {
 	switch why := m.Err(); why {
 	case errKilled:
@@ -214,7 +216,7 @@ func (m *Mesh) gone(p transport.Peer) error {
 	}
 }
 
-// lost returns the error for a call that needs peer, after either m or peer has closed. In the second case, m may
+// lost returns the error for a transfer between m and peer after either mesh has closed. If peer has closed, m may
 // not have been notified yet.
 func (m *Mesh) lost(peer *Mesh) error {
 	if err := m.Err(); err != nil {

@@ -126,7 +126,7 @@ func (f *Fabric) Mesh(ctx context.Context, gen uint64, self int, peers []transpo
 	return m, nil
 }
 
-// join waits until all peers have joined the mesh's generation. The network must be locked.
+// join waits until every peer has created its mesh for the same generation as m. The network must be locked.
 func (m *Mesh) join(ctx context.Context) error {
 	for {
 		if err := m.Err(); err != nil {

@@ -23,7 +23,8 @@ type arena struct {
 
 const sealed = unix.F_SEAL_SHRINK | unix.F_SEAL_GROW | unix.F_SEAL_SEAL
 
-// newArena creates an arena of reach bytes, or a smaller one if there is not enough address space.
+// newArena creates an arena whose size in bytes is the argument reach (see Config.Reach). The arena is smaller if
+// there is not enough address space.
 func newArena(reach uint64) (*arena, error) {
 	if reach == 0 {
 		var info unix.Sysinfo_t
@@ -189,7 +190,8 @@ func (a *arena) alloc(bytes int, user bool) (block, error) {
 	return b, nil
 }
 
-// span returns the byte range of the entries for s in the arena's table that maps each page to its block.
+// span returns the location of the page table entries for the pages in s, as a byte range of the arena. The page
+// table maps each page to the block that owns it.
 func (a *arena) span(s span) span {
 	return span{pagesAt + s.from/a.page*4, pagesAt + (s.to-1)/a.page*4 + 4}
 }

@@ -81,8 +81,8 @@ type ringer struct {
 	bells map[uint64]int // maps the peer's descriptor to the local one, or to −1 if it cannot be opened
 }
 
-// wakeAt writes to the wakeup pipe that the peer has published in its lane state e. If the pipe cannot be opened,
-// the sleeper wakes up later by timeout.
+// wakeAt wakes the peer by writing to its wakeup pipe, whose descriptor number the peer has published in e. If the
+// pipe cannot be opened, the peer wakes up later by timeout.
 func (r *ringer) wakeAt(e *end) {
 	number := e.bell.Load()
 	r.mu.Lock()

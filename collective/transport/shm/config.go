@@ -23,9 +23,10 @@ type Config struct {
 	// Ring is the size of a lane's ring buffer in bytes, which limits the data in flight (default 256 KiB).
 	Ring int
 	// Spin is how long a rank busy-waits for a local peer before it sleeps (default 300 µs). It applies when every
-	// rank on the host has its own core. With more ranks than cores, ranks yield instead. Spin must exceed the
-	// wakeup latency. Otherwise, once one of two ranks that alternately wait for each other has slept, both sleep
-	// on every exchange.
+	// rank on the host has its own core. With more ranks than cores, ranks yield instead.
+	//
+	// Spin must exceed the wakeup latency. Otherwise a rank falls asleep while its peer is still waking up, and
+	// from then on the two sleep on every exchange.
 	Spin time.Duration
 	// Nap is how long a rank sleeps before it rechecks, in case the peer that should wake it has died (default 10
 	// ms).

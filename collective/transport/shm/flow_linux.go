@@ -101,7 +101,8 @@ func (b *localWaits) find(w *transport.Waiting) {
 	}
 }
 
-// occupy sets or clears the busy flag of every call in b. Shared memory is not unmapped while a call is busy.
+// occupy marks the waits in b as accessing shared memory, or clears that mark. The memory is not unmapped while a
+// wait is marked.
 func (b *localWaits) occupy(busy bool) {
 	for _, c := range b.calls[:b.n] {
 		c.busy.Store(busy)

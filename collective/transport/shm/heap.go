@@ -16,7 +16,7 @@ type heap struct {
 
 type span struct{ from, to uint64 }
 
-// A block is an allocated span. The caller's memory starts at offset data.
+// A block is an allocated address range. The field data is the offset at which the caller's memory starts.
 type block struct {
 	span
 	data  uint64

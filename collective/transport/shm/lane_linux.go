@@ -174,8 +174,8 @@ func (l *lane) write() {
 	l.notify(&l.ours.drain)
 }
 
-// forRoom returns the condition that a blocked sender waits for: the outgoing ring has enough free space for the
-// rest of the frame, or a quarter of the ring is free if that is less.
+// forRoom returns the condition that a blocked sender waits for: enough free space in the outgoing ring. Enough is
+// the rest of the frame or a quarter of the ring, whichever is smaller.
 func (l *lane) forRoom() wait {
 	want := min(up(uint64(unit+l.left), unit), uint64(len(l.out)/4))
 	return wait{from: l.peer, w: &l.theirs.tail, sleep: &l.theirs.space, target: l.head + max(want, unit) - uint64(len(l.out))}

@@ -8,14 +8,15 @@ import (
 	"github.com/gorun-ml/gorun/collective/transport"
 )
 
-// Layout of a process's shared memory. Outside the blocks, a page uses physical memory only once it is touched.
+// Layout of a process's shared memory. Except in the blocks section, a page uses physical memory only once it is
+// touched.
 //
 //	head     identity of the memory, and the last generation that the process left
-//	clocks   board clocks, two cache lines per lane
-//	ends     lane state, per local peer and lane
-//	areas    board areas, one per lane
-//	pages    table that maps each page to its block
-//	blocks   memory returned by Alloc, and ring buffers
+//	clocks   logical clocks of transport.Board, two cache lines per lane
+//	ends     ring buffer positions and sleep flags, per local peer and lane
+//	areas    scratch buffers of transport.Board, one per lane
+//	pages    table that maps each page to the block that owns it
+//	blocks   allocations: memory returned by Alloc, and ring buffers
 const (
 	headAt   = 0
 	clocksAt = 64 << 10
@@ -30,8 +31,8 @@ const (
 
 	minReach = pagesAt + 64<<20
 
-	// maxReach lets a process map the arenas of the maximum number of local peers in half of the 128 TiB address
-	// space.
+	// maxReach is the largest default size of a process's shared memory. At this size, the memory of maxNeighbours
+	// processes fits in half of the 128 TiB address space.
 	maxReach = 1 << 46 / maxNeighbours
 )
 
@@ -53,7 +54,8 @@ func (m *memory) bytes(off uint64, n int) []byte {
 	return unsafe.Slice((*byte)(m.at(off)), n)
 }
 
-// A word is a value that peers wait on. A flag is set by a peer that sleeps until a word changes.
+// A word is a value in shared memory whose changes peers wait for. A peer sets a flag before it sleeps on a word,
+// so that the writer knows to wake it.
 type (
 	word = atomic.Uint64
 	flag = atomic.Uint32
@@ -73,8 +75,8 @@ const magic = 0x316d68736e75726f
 
 func (m *memory) head() *head { return (*head)(m.at(headAt)) }
 
-// A line holds a tick of a rank's transport.Board clock and the note published with it. Each lane has two, for even
-// and for odd ticks.
+// A line holds one value (tick) of a rank's transport.Board clock, and the small message published with that tick.
+// Each lane has two lines, one for even and one for odd ticks.
 type line struct {
 	now   word // low 32 bits of the generation, followed by the tick
 	note  [transport.NoteBytes]byte
@@ -90,8 +92,8 @@ func (m *memory) area(lane int) []byte {
 	return m.bytes(areasAt+uint64(lane)*transport.AreaBytes, transport.AreaBytes)[:transport.AreaBytes:transport.AreaBytes]
 }
 
-// An end is the state of one lane that a process publishes to one local peer. The owning process writes the words,
-// and the peer sets the sleep flags.
+// An end is one process's side of a lane to a local peer, stored in that process's shared memory. The process
+// writes the fields of type word, and the peer sets those of type flag.
 type end struct {
 	ring  word // offset of the outgoing ring, or 0 if it is not allocated yet
 	size  word // size of the outgoing ring
@@ -112,8 +114,7 @@ func endAt(neighbour, lane int) uint64 {
 
 func (m *memory) end(neighbour, lane int) *end { return (*end)(m.at(endAt(neighbour, lane))) }
 
-// ring returns the ring buffer whose offset and size are published in lane state e, or nil if they do not describe
-// a valid ring in m.
+// ring returns the ring buffer in m whose offset and size are stored in e, or nil if those values are invalid.
 func (m *memory) ring(e *end) []byte {
 	at, size := e.ring.Load(), e.size.Load()
 	if size < minRing || size > m.size || size&(size-1) != 0 || !m.holds(at, int(size)) {
@@ -136,7 +137,7 @@ func (m *memory) holds(off uint64, n int) bool {
 	return id != 0 && id == m.owner(off+uint64(n)-1).Load()
 }
 
-// mark records id as the owner of the pages in s.
+// mark records in the page table that the pages in s belong to the block with the given ID.
 func (m *memory) mark(s span, id uint32) {
 	for off := s.from; off < s.to; off += m.page {
 		m.owner(off).Store(id)

@@ -10,8 +10,8 @@ import (
 )
 
 // share sets up shared memory among the ranks on this host. Either every rank maps the memory of all the others, or
-// none does. All peers have joined at this point, so none is still in an earlier generation. The fabric must be
-// locked.
+// none does. It runs after all peers have joined the new TCP mesh, so none is still using the mesh of an earlier
+// generation. The fabric must be locked.
 func (f *Fabric) share(m *Mesh, peers []transport.Peer) error {
 	group := localPeers(m.self, peers)
 	if err := f.resetArena(group); err != nil {
@@ -126,8 +126,9 @@ func (f *Fabric) offer() offer {
 	return o
 }
 
-// trackPeers records that the peers in group are about to learn how to map this process's shared memory, so that
-// they can be fenced off later.
+// trackPeers records the peers in group as processes that may map this process's shared memory. It is called before
+// they learn how to map it. If one is later dropped from the job, resetArena uses this record to cut off its
+// access.
 func (f *Fabric) trackPeers(self int, group []transport.Peer) {
 	for _, p := range group {
 		if _, ok := f.mappedBy[p.Addr]; !ok && p.Rank != self {
@@ -180,8 +181,8 @@ func (f *Fabric) forget(keep map[nonce]bool) {
 	}
 }
 
-// ringers returns a ringer, which wakes a sleeping peer process, for the process of each offer. Ringers are reused
-// across generations.
+// ringers returns one ringer per offer, for waking the peer process that made the offer. Ringers are reused across
+// generations.
 func (f *Fabric) ringers(offers []offer) []*ringer {
 	var all []*ringer
 	for _, o := range offers {
@@ -207,9 +208,9 @@ func (m *Mesh) setPeers(group []transport.Peer, maps []*memory, ringers []*ringe
 	}
 }
 
-// A negotiation is the exchange over TCP in which the ranks of a host set up shared memory, before the lane is used
-// for anything else. All messages are relayed by the first rank. With 64 ranks, connecting every pair would take
-// longer than all other setup before the first all-reduce.
+// A negotiation is the exchange in which the ranks of a host set up shared memory. It runs on a TCP lane before
+// that lane carries any other traffic. The host's first rank relays all messages, to avoid connecting every pair.
+// With 64 ranks, that would take longer than all other setup before the first all-reduce.
 type negotiation struct {
 	conns []transport.Conn // by index in the group; ranks other than the first use only conns[0]
 	index int              // this rank's index in the group

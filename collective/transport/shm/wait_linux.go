@@ -135,8 +135,8 @@ func notify(sleep *flag) {
 	}
 }
 
-// notify wakes the lane's peer if it sleeps on the given flag. Unlike the function notify, it also handles a peer
-// that sleeps on its wakeup pipe rather than on the futex.
+// notify wakes the lane's peer if the given flag shows that it is asleep. The peer may be sleeping on the futex or
+// on its wakeup pipe. The package-level function notify handles only the futex.
 func (l *lane) notify(sleep *flag) {
 	if sleep.Load() == awake {
 		return

@@ -8,14 +8,14 @@ import (
 	"github.com/gorun-ml/gorun/collective/transport"
 )
 
-// The payload of an abort:
+// The payload of an abort message encodes a transport.AbortError. The columns are offset, field and size:
 //
-//	0 rank  4
-//	4 by    4
-//	8 kind  1
-//	9 found 1   1 if a mismatch follows
+//	0 rank  4   the rank at fault
+//	4 by    4   the rank that first saw the failure
+//	8 kind  1   see transport.KindCode
+//	9 found 1   1 if the next line, a transport.MismatchError, is present
 //	  self 4, peer 4, bytes wanted 8, bytes got 8, tag wanted 20, tag got 20
-//	  text      the rest
+//	  text      the error message, up to the end of the payload
 const (
 	abortBytes    = 10
 	mismatchBytes = 24 + 2*transport.TagBytes

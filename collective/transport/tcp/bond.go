@@ -11,8 +11,9 @@ import (
 	"github.com/gorun-ml/gorun/collective/transport"
 )
 
-// maxDrain is the most stale data that is drained from a lane in order to reuse it. Draining more would delay the
-// transfer of the survivors' state, which follows.
+// maxDrain is the maximum number of stale bytes that are discarded from a lane in order to reuse it after a
+// failure. Discarding more would delay the next phase of recovery, in which the surviving ranks transfer their
+// training state.
 const maxDrain = 1 << 20
 
 // A bond holds the idle connections between two processes from one generation to the next. After a failure, the
@@ -85,8 +86,9 @@ func (m *Mesh) sendTotals(c *control, lanes map[int]socket) error {
 	return c.write(header{kind: kindRest}, encodeRest(all), m.fabric.c.Linger)
 }
 
-// bind drains the stale data from the lanes to a peer that has reported how many bytes it sent. It returns them
-// with the control connection as a bond, for reuse in the next generation.
+// bind prepares the connections to one peer for reuse in the next generation. The peer has reported how many bytes
+// it sent on each lane, and bind discards those that are still unread. It returns a bond that holds the drained
+// lanes and the control connection c.
 func (m *Mesh) bind(c *control, lanes map[int]socket, until time.Time) *bond {
 	b := &bond{conn: c.conn, lanes: map[int]socket{}}
 	var mu sync.Mutex
@@ -197,8 +199,9 @@ func (m *Mesh) acceptResume(p transport.Peer, b *bond) bool {
 	}) == nil
 }
 
-// readJoin reads the peer's join or joined message from the bond's control connection and checks it against want.
-// It returns the bit set of the lanes that both sides have kept.
+// readJoin reads the message with which the peer starts a new generation on the bond's control connection. The
+// argument kind selects the request or the reply, and want is the expected content. It returns the bit set of the
+// lanes that both sides have kept.
 func (b *bond) readJoin(kind uint8, want joinMessage) (both uint64, err error) {
 	b.conn.SetReadDeadline(time.Time{})
 	h, body, err := readMessage(b.conn)
@@ -239,8 +242,8 @@ func (m *Mesh) adopt(p transport.Peer, b *bond, both uint64, answer func(status)
 	return nil
 }
 
-// dropBond closes connections kept from the previous generation, after the new generation could not be started on
-// them.
+// dropBond closes b, the connections kept from the previous generation. It is called when the attempt to reuse them
+// has failed.
 func (m *Mesh) dropBond(b *bond) {
 	m.mu.Lock()
 	defer m.mu.Unlock()

@@ -47,8 +47,8 @@ func (m *Mesh) needsControl(peer transport.Peer) error {
 	return nil
 }
 
-// admit installs conn as the control connection to peer and starts reading from it. The mesh must be locked, and
-// needsControl must have succeeded.
+// admit installs conn as the control connection to peer and starts reading from it. The caller must hold the mesh's
+// lock, and must have checked that Mesh.needsControl returns nil.
 func (m *Mesh) admit(peer transport.Peer, conn *wire, answer func(status) error) {
 	c := &control{peer: peer, conn: conn, left: make(chan struct{})}
 	m.controls[peer.Rank] = c
@@ -126,8 +126,8 @@ func (c *control) write(h header, body []byte, within time.Duration) error {
 	return writeMessage(c.conn, h, body, within)
 }
 
-// request sends a control message unless the mesh is closed. After that, the connection may belong to the next
-// generation.
+// request sends a control message. It fails if the mesh is closed, because the next generation's mesh may then be
+// using the connection.
 func (m *Mesh) request(c *control, h header) error {
 	c.mu.Lock()
 	defer c.mu.Unlock()

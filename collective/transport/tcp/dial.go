@@ -19,8 +19,8 @@ const (
 	// A peer is considered unreachable after this many consecutive dials time out, each after the handshake
 	// timeout. On a reachable host, the kernel would respond even if the process were busy.
 	unanswered = 4
-	// laneTimeout bounds the creation of a lane. The peer is known to be alive, and it accepts lanes in the
-	// background.
+	// laneTimeout bounds the time to connect a lane. It need not allow for a late peer, because the peer is known
+	// to be alive and accepts connections in the background.
 	laneTimeout = 10 * time.Second
 	// maxHandshakes limits a rank's concurrent handshakes. Without a limit, the handshakes of 64 ranks on two cores
 	// slow each other down until they time out.

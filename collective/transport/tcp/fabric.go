@@ -151,9 +151,9 @@ func (f *Fabric) Mesh(ctx context.Context, gen uint64, self int, peers []transpo
 	return m, nil
 }
 
-// open registers the new mesh m and gives it the idle connections kept from the previous generation. It returns the
-// inbound connections that were waiting for m's generation (guests), and separately those waiting for earlier
-// generations, which this rank has skipped (late).
+// open registers the new mesh m and gives it the idle connections kept from the previous generation. It also
+// returns the inbound connections that have been waiting for this rank. Those in guests are for m's generation.
+// Those in late are for earlier generations, which this rank has skipped.
 func (f *Fabric) open(m *Mesh) (guests, late []*inbound, err error) {
 	f.mu.Lock()
 	defer f.mu.Unlock()

@@ -152,7 +152,7 @@ func (t *transcript) mac(role string, said []byte) []byte {
 	return h.Sum(nil)
 }
 
-// A refusal is a handshake reply whose status is not statusTaken.
+// A refusal is a handshake reply that rejects the connection.
 type refusal struct {
 	status status
 	newest uint64 // the acceptor's generation

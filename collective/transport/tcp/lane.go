@@ -181,7 +181,7 @@ func (l *lane) encrypt(c *wire, dialer bool) error {
 }
 
 // enter starts a blocking Send or Recv on the lane, and reports whether the call must use the raw descriptor l.fd.
-// If not, the caller may use l.conn until it calls leave.
+// If it returns false, the caller may use l.conn, and must call l.leave afterward.
 func (l *lane) enter() (raw bool) {
 	l.blocking.RLock()
 	if l.taken.Load() {
@@ -231,8 +231,8 @@ func (l *lane) hold() error {
 	return nil
 }
 
-// interrupt makes blocking calls on conn return. The mesh's error must be set, and its alarm must have woken the
-// goroutines that poll descriptors.
+// interrupt makes blocking calls on l.conn return. The caller must already have set the mesh's error, and woken the
+// goroutines that poll raw descriptors (see alarm).
 func (l *lane) interrupt() {
 	if l.conn != nil {
 		l.conn.SetDeadline(time.Unix(1, 0))

@@ -257,8 +257,9 @@ func (m *Mesh) fail(cause error) error {
 // causeTimeout is how long a broken lane waits for the control connection to report the cause.
 const causeTimeout = 100 * time.Millisecond
 
-// lost fails the mesh because a lane to peer broke. It first waits briefly for the control connection, which may
-// report that the peer aborted and which rank is at fault. If the peer has left cleanly, only this call fails.
+// lost fails the mesh because a data connection to peer broke. It first waits briefly for a message on the control
+// connection, which may report that the peer aborted and which rank is at fault. If the peer has left cleanly
+// instead, lost returns an error but leaves the mesh open.
 func (m *Mesh) lost(peer transport.Peer, why error) error {
 	m.mu.Lock()
 	err, control := m.err, m.controls[peer.Rank]

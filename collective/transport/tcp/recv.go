@@ -169,8 +169,8 @@ func (l *lane) header(b *[headerBytes]byte, tag transport.Tag, p []byte) (h head
 	return h, nil
 }
 
-// target returns the memory that the next read should fill, starting at payload offset at: a slice of p, or of the
-// staging buffer if the payload is to be reduced. Its length is limited to the size of one read.
+// target returns the destination of the next read, given the offset within the payload. That is a slice of p, or of
+// the staging buffer if the payload is to be reduced. Its length is limited to the size of one read.
 func (l *lane) target(at int, p []byte, fold transport.Fold) []byte {
 	in := &l.incoming
 	if fold == nil {
@@ -186,8 +186,9 @@ func (l *lane) target(at int, p []byte, fold transport.Fold) []byte {
 	return in.piece[at-base : min(pieceBytes, len(p)-base)]
 }
 
-// ahead returns space for the frame's trailing checksum at offset at of the receive buffer, or nil if end is false.
-// Reading the checksum together with the end of the payload saves a system call.
+// ahead returns the slice of the receive buffer, at the given offset, that receives the frame's trailing checksum.
+// It returns nil unless the flag end is set, which means that the read includes the end of the payload. Reading
+// both together saves a system call.
 func (l *lane) ahead(at int, end bool) []byte {
 	if !end {
 		return nil
@@ -195,8 +196,8 @@ func (l *lane) ahead(at int, end bool) []byte {
 	return l.incoming.buf[at : at+trailerBytes]
 }
 
-// more consumes payload from the buffer, or reads from the socket if the buffer is empty. If settled is set, it
-// skips the read, because the previous call has just drained the socket.
+// more receives more of the payload. It takes data from the receive buffer, or reads from the socket if that is
+// empty. The flag settled means that the caller has just drained the socket, so the read is skipped.
 func (l *lane) more(p []byte, fold transport.Fold, settled, raw bool) (moved int, err error) {
 	in := &l.incoming
 	if have := in.to - in.from; have > 0 {
@@ -270,9 +271,9 @@ func (l *lane) broken(err error) error {
 	return l.mesh.lost(l.peer, err)
 }
 
-// fill reads from the socket until the receive buffer holds at least the number of bytes in need, and buffers no
-// more than limit. If raw is set, it makes only one non-blocking read. whole reports whether enough bytes are
-// buffered.
+// fill reads from the socket into the receive buffer. The argument need is the minimum number of bytes to have
+// buffered, and limit is the maximum. If raw is set, fill makes only one non-blocking read. The result whole
+// reports whether the minimum was reached.
 func (l *lane) fill(need, limit int, raw bool) (moved int, whole bool, err error) {
 	in := &l.incoming
 	if in.to-in.from >= need {
@@ -306,8 +307,8 @@ func (l *lane) room(need int) {
 	}
 }
 
-// get reads from the socket. In raw mode, it does a non-blocking read into a, b and c. Otherwise it does a blocking
-// read into a, or into b if a is empty.
+// get reads from the socket. If raw is set, it makes one non-blocking read that fills the buffers a, b and c in
+// order. Otherwise it makes a blocking read into a, or into b if a is empty.
 func (l *lane) get(raw bool, a, b, c []byte) (n int, err error) {
 	if raw {
 		if err := l.hold(); err != nil {

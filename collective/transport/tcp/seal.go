@@ -36,7 +36,8 @@ const (
 	keyBytes    = 16
 	nonceBytes  = 12
 
-	// keyRecords is the maximum number of records per key. That is 2³⁷ bytes, and TLS allows 2³⁸.
+	// keyRecords is the maximum number of records that are encrypted with one key. They hold at most 2³⁷ bytes,
+	// which is below the limit of 2³⁸ in TLS.
 	keyRecords = 1 << 20
 )
 
@@ -215,8 +216,9 @@ func (s *sealed) whole() (int, error) {
 	return int(n), nil
 }
 
-// room returns the buffer for the next read. It covers only the rest of the next record, because moving excess data
-// later costs more than another system call. Only small frames read ahead.
+// room returns the part of the receive buffer that the next read should fill. It ends with the next encrypted
+// record, because moving excess data later costs more than another system call. Reads for small frames are the
+// exception, and may go past that record.
 func (s *sealed) room(begun bool, frame, got int) []byte {
 	if s.from == s.to {
 		s.from, s.to = 0, 0
@@ -242,7 +244,8 @@ func (s *sealed) room(begun bool, frame, got int) []byte {
 	return s.recvBuf[s.to:min(s.from+want, len(s.recvBuf))]
 }
 
-// open decrypts the next record, which has n bytes. The record either starts a frame or continues its payload.
+// open decrypts the next record in the receive buffer, whose plaintext has n bytes. The record either starts a
+// frame or continues its payload.
 func (l *lane) open(n int, tag transport.Tag, p []byte, fold transport.Fold) error {
 	s, in := l.sealed, &l.incoming
 	nonce, err := s.in.next()

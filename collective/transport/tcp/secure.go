@@ -131,11 +131,11 @@ func (r *recordReader) Read(p []byte) (n int, err error) {
 	return n, err
 }
 
-// keys derives a lane's keys for both directions. They depend on the TLS session, which makes them unique to it.
-// They also depend on the job's key, so breaking the key exchange of recorded traffic is not enough to decrypt it.
-//
-// A lane that is inherited from an earlier generation derives its keys from the control connection's session. The
-// keys therefore also depend on the generation and the lane number.
+// keys derives a lane's encryption keys for both directions from three inputs:
+//   - The TLS session, which makes the keys unique to that session.
+//   - The job's key, so that breaking the key exchange of recorded traffic is not enough to decrypt it.
+//   - The generation and the lane number. These are needed because all lanes that are kept from an earlier generation
+//     derive their keys from the same session, that of the control connection.
 func (w *wire) keys(jobKey []byte, gen uint64, lane int, dialer bool) (ours, theirs *cipherState, err error) {
 	s := w.tls.ConnectionState()
 	use := binary.LittleEndian.AppendUint16(binary.LittleEndian.AppendUint64(nil, gen), uint16(lane))

@@ -107,8 +107,9 @@ func (l *lane) pack(tag transport.Tag, p []byte) {
 	o.small = len(b)
 }
 
-// cut returns the header, payload and checksum bytes for a large frame's next write. The payload is written in pieces, so that each piece
-// is still in the cache after it is checksummed, and so that receives can be interleaved.
+// cut returns the data for the next write of a large frame: header bytes in a, payload in b, and checksum bytes in
+// c. The payload is written in pieces. Each piece is then still in the cache after it is checksummed, and receives
+// can be interleaved.
 func (l *lane) cut(p []byte) (a, b, c []byte) {
 	o := &l.outgoing
 	at := o.gone - headerBytes

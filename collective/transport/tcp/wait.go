@@ -141,7 +141,7 @@ func (m *Mesh) Sleep(w *transport.Waiting, bell Bell) error {
 	return m.pollAndRelease(&set, m.hold(&set, w), bell)
 }
 
-// hold adds the lanes in w to set, which keeps their descriptors open.
+// hold adds the TCP lanes in w to the poll set. Their descriptors stay open for as long as they are in the set.
 func (m *Mesh) hold(set *pollSet, w *transport.Waiting) error {
 	for _, f := range w.Out {
 		if l, ok := f.(*lane); ok {

@@ -25,8 +25,9 @@ type blocked struct {
 	errs  map[int][]error
 }
 
-// block makes each given rank receive from its left neighbor on two lanes. On a third lane, the rank sends its
-// right neighbor a frame that exceeds every buffer. block returns once all lanes are connected.
+// block starts calls that cannot complete on each of the given ranks. On two lanes, a rank receives from its left
+// neighbor, which sends nothing. On a third, it sends its right neighbor a frame that is too large to be buffered.
+// block returns once all lanes are connected.
 func (w *world) block(ranks ...int) *blocked {
 	w.t.Helper()
 	b := &blocked{w: w, errs: map[int][]error{}}

@@ -34,7 +34,7 @@ func noise(seed uint64, n int) []byte {
 	return b
 }
 
-// mixed returns the XOR of a and b, which is the result of a fold from mixer.
+// mixed returns the XOR of a and b. That is the expected result of the reduction that mixer returns.
 func mixed(a, b []byte) []byte {
 	c := make([]byte, len(a))
 	subtle.XORBytes(c, a, b)
@@ -43,8 +43,8 @@ func mixed(a, b []byte) []byte {
 
 func tag(seq int) transport.Tag { return transport.Tag{Seq: uint32(seq), Step: 3, Kind: 1, Bytes: 12} }
 
-// mixer returns a Fold that XORs bytes and validates its arguments. It works on copies, because the race detector
-// checks a copy as one access.
+// mixer returns a Fold that XORs bytes and validates its arguments. The Fold operates on copies of its slices,
+// because the race detector checks a whole copy at once rather than byte by byte.
 func mixer(t *testing.T, total int) transport.Fold {
 	seen := 0
 	return func(dst, src []byte) {

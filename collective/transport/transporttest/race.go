@@ -2,8 +2,8 @@
 
 package transporttest
 
-// The race detector is slow, so it runs the same tests with fewer and smaller frames. Allocations are counted only
-// without it.
+// raced reports whether the race detector is enabled. Because it is slow, the tests then use fewer and smaller
+// frames. They also skip counting allocations.
 const raced = true
 
 var larger []int // additional frame sizes, used only without the race detector

@@ -129,7 +129,8 @@ func testCircle(t *testing.T, s setup) {
 	})
 }
 
-// testPace delays one rank for much longer than its peers spin, so that they sleep.
+// testPace tests waking sleeping ranks. In each round, it delays one rank until its peers have stopped spinning and
+// gone to sleep.
 func testPace(t *testing.T, s setup) {
 	w := joined(t, s, 3)
 	defer w.close()

@@ -68,8 +68,9 @@ func read(path string, mode fs.FileMode) ([]entry, error) {
 	return list, err
 }
 
-// withUser returns an access control list that also grants perm to the user uid. That widens the ACL's mask, so the
-// old mask is first applied to the other entries, which would otherwise gain access too.
+// withUser returns an access control list that also grants perm to the user uid. The ACL's mask, which caps the
+// permissions of users and groups, must be widened to include perm. So that no one else gains access, their entries
+// are first restricted to the old mask.
 func withUser(list []entry, uid uint32, perm uint16) []entry {
 	was := uint16(7)
 	if i := slices.IndexFunc(list, func(e entry) bool { return e.Tag == tagMask }); i >= 0 {

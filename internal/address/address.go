@@ -90,9 +90,9 @@ func Stays(host string) bool {
 // A Lookup resolves a host name, like net.Resolver.LookupNetIP.
 type Lookup func(ctx context.Context, network, host string) ([]netip.Addr, error)
 
-// Seen returns a name or address for host that all hosts can use. This is normally host itself. If host is a name
-// other than "localhost" that resolves only to loopback, as a machine's own name does on Debian, Seen returns the
-// address from outward.
+// Seen returns a name or address by which all hosts can reach host. This is normally host itself. The exception is
+// a name other than "localhost" that resolves only to loopback, as a machine's own name does on Debian. Seen then
+// returns the address that the callback outward provides.
 func Seen(ctx context.Context, host string, lookup Lookup, outward func() netip.Addr) string {
 	if _, err := netip.ParseAddr(host); err == nil || Stays(host) {
 		return host

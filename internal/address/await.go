@@ -116,8 +116,8 @@ func listedIn(text, host string) string {
 	return host
 }
 
-// ToListen returns the host to listen on, for a server whose name may not resolve yet. It returns "", meaning all
-// addresses, unless host is a loopback name.
+// ToListen returns the host part of the listen address for a server named host. A loopback name is returned
+// unchanged. Any other name may not resolve yet, so the result is "", which means all addresses.
 func ToListen(host string) string {
 	if Stays(host) {
 		return host

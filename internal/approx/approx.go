@@ -10,8 +10,8 @@ import "math"
 // Float is a floating-point type.
 type Float interface{ ~float32 | ~float64 }
 
-// Diff returns |got-want|, or +Inf if either is NaN or infinite. It never returns NaN, so the
-// largest of several differences keeps a bad one.
+// Diff returns |got-want|, or +Inf if either is NaN or infinite. It never returns NaN, so a non-finite value is not
+// lost when the caller takes the maximum of several differences.
 func Diff[T Float](got, want T) float64 {
 	d := math.Abs(float64(got) - float64(want))
 	if math.IsNaN(d) {

@@ -1,3 +1,3 @@
-// Package arrows holds the tests that keep this module's layout: which folder may import
-// which, and the few habits that a compiler does not check.
+// Package arrows holds the tests that enforce this module's structure: which packages may import which, and a few
+// coding conventions that the compiler does not check.
 package arrows

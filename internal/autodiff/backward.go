@@ -87,7 +87,8 @@ func (s *Schedule[N]) Backward(losses, seed N, params []N) (order []int, err err
 	return order, nil
 }
 
-// influenced returns the nodes that depend differentiably on a wanted node.
+// influenced returns the nodes that need a gradient: the parameters, which are the keys of wanted, and every node
+// that depends on one through differentiable operands.
 func (s *Schedule[N]) influenced(sorted []N, wanted map[N]int) map[N]bool {
 	var none N
 	active := make(map[N]bool)

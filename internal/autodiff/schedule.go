@@ -19,7 +19,7 @@ type Graph[N comparable] interface {
 	Add(terms []N) (N, error)
 	// Sparse reports whether a gradient is in the sparse format of op.Sparse.
 	Sparse(grad N) bool
-	// Check returns an error if a leaf has no value.
+	// Check returns an error if a leaf, which is a node without operands, has no value bound to it.
 	Check(leaf N) error
 	// Place describes a node for an error message.
 	Place(n N) string

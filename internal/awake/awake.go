@@ -8,7 +8,8 @@ import (
 	"time"
 )
 
-// slice is the timer's period, and therefore the most that a suspension counts toward a timeout.
+// slice is the longest interval that a Timer waits at a time. A suspension of the process therefore counts for at
+// most this much of a timeout.
 const slice = time.Second
 
 // A Timer calls a function after a timeout, unless it is stopped first.

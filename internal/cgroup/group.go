@@ -151,7 +151,7 @@ func statistic(folder, name string) float64 {
 // ancestor.
 func Processors() int { return usable(runtime.GOMAXPROCS(0), Own("cpu").Processors()) }
 
-// usable returns the smaller of procs and the CPU quota, which is rounded up.
+// usable returns procs, capped at the given CPU quota rounded up to whole CPUs. A quota of 0 means no limit.
 func usable(procs int, allowed float64) int {
 	if allowed == 0 {
 		return procs

@@ -62,9 +62,9 @@ func (g *Memory) Kills() (n int64, ok bool) {
 	return 0, false
 }
 
-// Claim reports whether the OOM killer accounts for the exit of a process. before is the result of Kills from when
-// that process started. Claim returns true if a later kill has not yet been attributed to another exit, and marks
-// that kill as attributed.
+// Claim reports whether the exit of a process can be attributed to the OOM killer. The argument before is the count
+// that Kills returned when the process started. Claim returns true if an OOM kill has happened since then that no
+// earlier call has claimed. Each kill can be claimed only once.
 func (g *Memory) Claim(before int64) bool {
 	n, ok := g.Kills()
 	if !ok {

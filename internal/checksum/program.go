@@ -23,8 +23,9 @@ type program struct {
 var programs sync.Map // of *program, by path
 
 // Program is like File, but caches the checksum in memory and on disk, and rereads the file only after it changes.
-// If the name of the file's directory is a checksum, Program returns that name without reading the file, since the
-// file was stored there under its checksum.
+//
+// If the name of the file's directory is a SHA-256, the file is assumed to be stored under its own checksum.
+// Program then returns that name without reading the file.
 func Program(path string) (string, error) {
 	if name := filepath.Base(filepath.Dir(path)); len(name) == 2*sha256.Size {
 		if _, err := hex.DecodeString(name); err == nil {
@@ -60,8 +61,8 @@ func (p *program) ask(path string, now time.Time) (string, error) {
 	return sum, nil
 }
 
-// timeResolution is the coarsest timestamp resolution of any file system. The checksum of a file that changed more
-// recently is not cached on disk, because another change could go unnoticed.
+// timeResolution is the coarsest timestamp resolution of any file system. If a file changed less than this long
+// ago, its checksum is not cached on disk, because another change might not alter its timestamp.
 const timeResolution = 2 * time.Second
 
 // stateOf returns a fingerprint of a file's metadata, and the time of its last change.

@@ -80,9 +80,11 @@ type AgentHello struct {
 	// was started to join a running job.
 	Host  string `json:"host,omitempty"`
 	Slots int    `json:"slots,omitempty"`
-	// Keeper is true if the agent is a coordinator replica, reachable at Addr.
+	// Keeper is true if the agent also runs one of the job's coordinator replicas. The replica is reachable at
+	// Addr.
 	Keeper bool `json:"keeper,omitempty"`
-	// Machine identifies the machine. Two agents have the same value if one host was logged in to under two names.
+	// Machine is a machine ID. It lets the launcher detect that two host names that it reached over SSH are the
+	// same machine.
 	Machine string `json:"machine,omitempty"`
 	// Access is set if the agent was asked to inspect the checkpoint directory and runs as a different user than
 	// the launcher.
@@ -120,7 +122,8 @@ type AgentExited struct {
 	// bytes, or 0 if there is none.
 	Starved bool  `json:"starved,omitempty"`
 	Limit   int64 `json:"limit,omitempty"`
-	// LostPeer is true if the process's last exception was about another rank.
+	// LostPeer is true if the last exception that the process printed was caused by the failure or absence of
+	// another rank.
 	LostPeer bool `json:"lost_peer,omitempty"`
 }
 
@@ -193,9 +196,9 @@ type orderQueue struct {
 	more    chan struct{} // closed when an order is added
 }
 
-// ServeAgents starts serving agents. It calls tell for each agent message, one at a time and in each agent's send
-// order. The messages include rank output. If tell blocks, only agents are delayed. Errors from tell are treated
-// like errors from a Handler.
+// ServeAgents starts serving agents. It calls the callback tell for each agent message, including those with rank
+// output. Calls are made one at a time, in each agent's send order. If the callback blocks, only agents are
+// delayed. Its errors have the same meaning as those of a [Handler] method.
 func (h *Hub) ServeAgents(tell func(AgentNews) error) (*Agents, error) {
 	a := &Agents{hub: h, deliver: tell, newsSeqs: make(lastSeqs), outputSeqs: make(lastSeqs), queues: map[string]*orderQueue{}, files: map[string]content{}}
 	err := errors.Join(h.serve(subjectOrders, a.orders), h.serve(subjectFile, a.file), h.serve(subjectNews, a.news))
@@ -288,8 +291,8 @@ func (a *Agents) orders(m *nats.Msg) {
 	})
 }
 
-// news passes a message from an agent to the ServeAgents callback exactly once. In a detached job, every
-// coordinator replica delivers rank output, but only the leader delivers other messages.
+// news passes a message from an agent to the ServeAgents callback exactly once. If the job has several coordinator
+// replicas, all of them pass on rank output, but only the leader passes on other messages.
 func (a *Agents) news(m *nats.Msg) {
 	l, err := decode[envelope](m.Data)
 	var n AgentNews

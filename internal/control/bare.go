@@ -209,8 +209,8 @@ func (b *Bare) tell(ctx context.Context, op string, v any) error {
 	return nil
 }
 
-// Register registers m as a rank. Its slot must equal its rank. The first generation starts once all ranks have
-// registered.
+// Register tells rank 0 that process m is ready to train. m.Slot must equal its rank. Training starts once all
+// ranks have registered.
 func (b *Bare) Register(ctx context.Context, m rendezvous.Member) error {
 	return b.tell(ctx, opRegister, m)
 }

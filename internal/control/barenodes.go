@@ -14,7 +14,8 @@ import (
 // nodesProtocol is the protocol version for ranks that run on a platform without a launcher.
 const nodesProtocol = "gorun-bare-1"
 
-// A Node describes one of the nodes that a platform started. Each node runs one rank and no launcher.
+// A Node describes one of the nodes that a training platform, such as Kubeflow or SageMaker, has started. Each node
+// runs one rank and no launcher.
 type Node struct {
 	Job          string // the platform's name for the job
 	Index, Count int
@@ -23,9 +24,9 @@ type Node struct {
 	Key          []byte // key shared by all nodes, in the form that pinned.New takes
 }
 
-// DialNodes joins a job without a launcher, as [DialBare] does, on nodes that a platform has started. It tolerates
-// a delay before node 0's name resolves, even on node 0 itself. All traffic uses TLS, authenticated by the shared
-// key.
+// DialNodes joins a job without a launcher, as [DialBare] does, on nodes that a training platform has started. It
+// tolerates a delay before node 0's name resolves, even on node 0 itself. All traffic uses TLS, authenticated by
+// n.Key.
 func DialNodes(ctx context.Context, n Node) (*Bare, error) {
 	ends, port := pinned.New(n.Key, nodesProtocol), strconv.Itoa(n.Port)
 	var server *bareServer

@@ -25,9 +25,9 @@ const (
 	helloBytes         = 4 << 10         // maximum bytes that a connection may send before its hello is accepted
 )
 
-// bareServer is the control plane server that rank 0 runs when there is no launcher. Each phase of the job (one
-// call of worker.Run) has one training generation and a final generation that marks it as done. A lost rank cannot
-// be replaced.
+// bareServer is the control plane server that rank 0 runs when there is no launcher. A lost rank cannot be
+// replaced, so the membership never changes. For each phase of the job (one call of worker.Run), the server
+// publishes two generations: one that starts training, and one that marks the phase as done.
 type bareServer struct {
 	size     int
 	job      string // the platform's name for the job; "" without a platform
@@ -312,8 +312,8 @@ func (s *bareServer) register(c *bareConn, m rendezvous.Member) error {
 	return s.store.Commit(s.life, next.ID-1, next)
 }
 
-// nextPhase commits a new training generation once all ranks have called worker.Run again. It fails the job if some
-// rank has exited instead. The caller must hold mu.
+// nextPhase starts the job's next phase, by publishing a new generation, once all ranks have called worker.Run
+// again. It fails the job if some rank has exited instead. The caller must hold mu.
 func (s *bareServer) nextPhase() error {
 	waiting := 0
 	for _, c := range s.ranks {

@@ -18,9 +18,9 @@ import (
 // tasksProtocol is the protocol version for the tasks of a scheduler's job step.
 const tasksProtocol = "gorun-tasks-1"
 
-// nextPortAfter is how long a task of a Slurm job step retries the rendezvous ports that it has tried so far,
-// before it also tries the next one. The first port is almost always correct, and the others may belong to
-// unrelated programs.
+// nextPortAfter is the delay before a task of a Slurm job step adds the next candidate port to those on which it
+// looks for the rendezvous. The first port is almost always correct, and the others may belong to unrelated
+// programs.
 const nextPortAfter = time.Second
 
 // A StepTask is one of the processes that a scheduler started together as a job step, without a launcher.
@@ -34,7 +34,8 @@ type StepTask struct {
 	Key          []byte // key shared by all tasks
 }
 
-// A Seat is the rank assignment that a task of a job step receives once all tasks have met (see [DialStep]).
+// A Seat is the rank assignment that one task of a scheduler's job step receives, once all tasks have connected
+// (see [DialStep]).
 type Seat struct {
 	Rank int    `json:"rank"`
 	Size int    `json:"size"`

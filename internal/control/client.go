@@ -149,8 +149,9 @@ func pingEvery(brokers string) time.Duration {
 	return pingAlone
 }
 
-// LeaseWithin is the longest time that an unreachable rank can keep training. After that time, the rank has noticed
-// that it lost the launcher (or all coordinator replicas that could lead the job) and has exited.
+// LeaseWithin is the longest time that a rank can keep training once it is cut off from the control plane. By then,
+// the rank has noticed the loss and has exited. Cut off means that it cannot reach the launcher, or any coordinator
+// replica that could lead the job.
 const LeaseWithin = (pingsMissed+1)*pingAlone + goneAfter
 
 // listen subscribes to commands and fetches the current command.
@@ -215,8 +216,8 @@ func (c *Client) Register(ctx context.Context, m rendezvous.Member) error {
 	return c.tell(ctx, subjectRegister, m)
 }
 
-// Watch blocks until there is a generation newer than after, and returns the newest. It retries across reconnects
-// until ctx is done or the launcher is gone (ErrLost).
+// Watch blocks until the job has a generation whose ID is greater than the given one, and returns the newest. It
+// retries across reconnects until ctx is done or the launcher is gone (ErrLost).
 func (c *Client) Watch(ctx context.Context, after uint64) (rendezvous.Generation, error) {
 	body, err := encode(watchRequest{After: after})
 	if err != nil {
@@ -233,8 +234,8 @@ func (c *Client) Watch(ctx context.Context, after uint64) (rendezvous.Generation
 	}
 }
 
-// Current returns the job's current generation (its membership) according to the leader. In contrast, Watch may be
-// answered by a coordinator replica that is partitioned from the leader.
+// Current returns the job's current generation, as confirmed by the leader of the coordinator replicas. Watch gives
+// no such guarantee, because a replica that is partitioned from the leader may answer it.
 func (c *Client) Current(ctx context.Context) (rendezvous.Generation, error) {
 	r, err := c.request(ctx, subjectCurrent, nil, responseTimeout)
 	if err == nil && r.Generation == nil {

@@ -25,8 +25,9 @@ func (c *commands) received(o order) {
 	c.offer(o.Command)
 }
 
-// initial handles the launcher command that was current when this client connected. A stop also applies to ranks
-// that join later, but a checkpoint request applies only to the ranks that were present.
+// initial handles the last command that the launcher issued before this client connected. It delivers a stop, which
+// also applies to ranks that join later. It drops a checkpoint request, which applies only to the ranks that were
+// present.
 func (c *commands) initial(o order) {
 	c.mu.Lock()
 	defer c.mu.Unlock()

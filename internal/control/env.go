@@ -52,7 +52,8 @@ type Checkpointing struct {
 	Resume   bool
 	Run      string // run to resume, by its name or that of one of its jobs; "" for the latest
 	Owner    int    // user ID that needs access to the files that ranks write; 0 if no action is needed
-	// Arguments holds the program's arguments, from EncodeArguments. If it is "", arguments are not compared.
+	// Arguments holds the program's arguments, as encoded by EncodeArguments. They are stored in checkpoints, so
+	// that a resumed job can report which arguments have changed. If it is "", arguments are not compared.
 	Arguments string
 }
 

@@ -18,7 +18,8 @@ type Flight struct {
 	Spans      []FlightSpan      `json:"spans"`
 }
 
-// FlightHead identifies the rank that a flight record belongs to, and the reason for the record.
+// FlightHead is the header of a flight record (see [Flight]). It identifies the rank, and says why the record was
+// captured.
 type FlightHead struct {
 	Job        string  `json:"job"`
 	T          float64 `json:"t"` // Unix seconds
@@ -56,15 +57,15 @@ type FlightSpan struct {
 	Ended float64 `json:"ended"`
 }
 
-// File name suffixes of a flight record. FlightFile holds the head and the operations, and SpansFile holds the
-// spans. Both files have one JSON object per line.
+// File name suffixes of a saved flight record. FlightFile holds the [FlightHead] and the collective operations, and
+// SpansFile holds the timing spans. Both files have one JSON object per line.
 const (
 	FlightFile = ".jsonl"
 	SpansFile  = ".spans"
 )
 
-// ServeFlight responds to requests for this rank's flight record (its recent collective operations) with the result
-// of take, and does not respond if the result is nil. take may be called from any goroutine.
+// ServeFlight responds to requests for this rank's flight record (its recent collective operations). The callback
+// take captures the record, and may be called from any goroutine. If it returns nil, no response is sent.
 //
 // All ranks capture their records concurrently, so that the records cover the same moment. Each rank holds its
 // record until it is fetched, because sending many records together would overflow a connection.
@@ -87,8 +88,8 @@ func (c *Client) ServeFlight(take func() *Flight) error {
 }
 
 // Flights collects the flight records (recent collective operations) of all ranks. It waits until the given number
-// of ranks have responded, or for at most the duration within. Ranks of older releases don't respond. A rank that
-// exits before its record is fetched is omitted.
+// of ranks have responded or the given timeout expires. Ranks that run an older release of gorun don't respond. A
+// rank that exits before its record is fetched is omitted.
 func (v *Visitor) Flights(ctx context.Context, ranks int, within time.Duration) ([]Flight, error) {
 	inbox := v.nc.NewInbox()
 	sub, err := v.nc.SubscribeSync(inbox)

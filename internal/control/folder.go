@@ -32,6 +32,7 @@ type FilePiece struct {
 	Data []byte `json:"data,omitempty"`
 	// SHA256 is the digest of the whole file. Only its last piece has it.
 	SHA256 string `json:"sha256,omitempty"`
-	// Original is the digest that the file had before ranks changed it, if the launcher supplied it.
+	// Original is set if the file originally came from the launcher. It is the file's digest before the ranks
+	// changed it.
 	Original string `json:"original,omitempty"`
 }

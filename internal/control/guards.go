@@ -18,13 +18,14 @@ const (
 // OnNaNs returns the valid values of Guards.OnNaN.
 func OnNaNs() []string { return []string{OnNaNStop, OnNaNSkip, OnNaNRestore} }
 
-// DefaultVerifyEvery is the default number of steps over which ranks compare their entire state. The optimizer
-// reads and writes the entire state in every step, so reading another 1% costs less than 1% of a step.
+// DefaultVerifyEvery is the default number of steps that it takes to compare the entire training state across
+// ranks, so each step compares 1% of it. That costs less than 1% of a step, because the optimizer already reads and
+// writes the entire state in every step.
 const DefaultVerifyEvery = 100
 
 // StepsOnlyVariable is the environment variable that is "true" in a rank that connects to its job only to report
-// steps. Such a rank belongs to a gang (ranks that don't use the worker API and restart together), and sets the
-// variable itself.
+// steps. The rank sets the variable itself. Such ranks don't use the worker API, and are all restarted together (a
+// gang).
 const StepsOnlyVariable = "GORUN_STEPS_ONLY"
 
 // Guards configures the protections against training that goes wrong without crashing, or runs too long.

@@ -22,9 +22,11 @@ const (
 )
 
 // A Handler receives the workers' messages, one call at a time and in each worker's send order. Its methods must
-// not block for long and must not call Hub.Close. If a method returns nil, the message is considered permanently
-// recorded. If it returns ErrElsewhere, the message is neither acknowledged nor marked as seen, and the sender
-// retries until some hub responds.
+// not block for long and must not call Hub.Close.
+//
+// If a method returns nil, the message is considered permanently recorded. It returns [ErrElsewhere] to leave the
+// message to another coordinator replica. The message is then neither acknowledged nor marked as seen, and the
+// sender retries until some replica responds.
 type Handler interface {
 	Registered(m rendezvous.Member) error // a candidate is ready to be assigned a rank
 	Reported(r Report)
@@ -34,8 +36,8 @@ type Handler interface {
 	Saved(s Saved) error
 	Stranded(s Stranded) error
 	Said(member, line string) error
-	// Current returns nil if the generation in the Hub's rendezvous store is known to be the newest, which on a
-	// coordinator replica requires that it is still the leader.
+	// Current returns nil if the Hub's rendezvous store is known to hold the newest generation. A coordinator
+	// replica knows that only while it is the leader.
 	Current() error
 }
 
@@ -84,9 +86,10 @@ const (
 	Absent                 // this hub has no job state yet and does not respond
 )
 
-// NewSharedHub returns the Hub for one of a detached job's coordinator replicas. role reports the replica's current
-// leadership state. Every hub serves generations and orders, and receives output and reports. Only the leader
-// handles acknowledged messages, file requests and queries about the job.
+// NewSharedHub returns the Hub for one of a detached job's coordinator replicas. The callback role reports whether
+// the replica is currently the leader. Every replica serves generations and commands, and receives rank output and
+// step reports. Only the leader handles messages that need an acknowledgment, file requests and queries about the
+// job.
 func NewSharedHub(nc *nats.Conn, job string, store rendezvous.Store, h Handler, role func() Role) (*Hub, error) {
 	p, err := prefix(job)
 	if err != nil {
@@ -128,8 +131,8 @@ func (h *Hub) leads(m *nats.Msg) bool {
 	return role == Leads
 }
 
-// Turn announces that this hub has become the leader. Clients that are waiting for another hub's response resend
-// their requests.
+// Turn announces that this hub's coordinator replica has become the leader. Clients that are waiting for a response
+// from the previous leader then resend their requests.
 func (h *Hub) Turn() error {
 	if err := h.nc.Publish(h.prefix+subjectTurn, nil); err != nil {
 		return fmt.Errorf("control: announcing the new leader: %w", err)
@@ -195,8 +198,8 @@ func (h *Hub) up(m *nats.Msg) {
 	}
 }
 
-// current responds with the up-to-date generation. Any hub's store may be stale, including this one's until it has
-// checked with the other hubs.
+// current responds to a request for the job's newest generation. The rendezvous store of a coordinator replica may
+// be stale, so the hub first confirms through Handler.Current that its own is up to date.
 func (h *Hub) current(m *nats.Msg) {
 	err := h.handler.Current()
 	if errors.Is(err, ErrElsewhere) {
@@ -218,8 +221,8 @@ func (h *Hub) current(m *nats.Msg) {
 // lastSeqs deduplicates retried messages. It maps each sender to the sequence number of its last handled message.
 type lastSeqs map[string]uint64
 
-// once calls deliver unless message l is a duplicate. It records l as seen unless deliver returns ErrElsewhere. A
-// sender has only one message in flight, so storing its last sequence number is enough.
+// once calls the function deliver unless message l is a duplicate. It then records l as seen, unless the result is
+// ErrElsewhere. A sender has only one message in flight, so storing its last sequence number is enough.
 func (h lastSeqs) once(l envelope, deliver func() error) error {
 	if l.Seq <= h[l.From] {
 		return nil
@@ -374,8 +377,8 @@ func (h *Hub) ServePS(state func() any) error {
 }
 
 // serveState responds to requests on subject with the result of calling state, while this hub is the leader.
-// Followers stay silent because they cannot know how stale their state is: a CLI command may reach a hub that the
-// other hubs cannot reach.
+// Followers stay silent, because they cannot know how stale their state is. A follower that is partitioned from the
+// other replicas may still be reachable by a CLI command.
 func (h *Hub) serveState(subject string, state func() any) error {
 	return h.serve(subject, func(m *nats.Msg) {
 		if h.role() == Leads {
@@ -393,9 +396,9 @@ func (h *Hub) ServeKeepers(keepers func() Keepers) error {
 	return nil
 }
 
-// ServeBegun answers requests about whether a detached job has started. The response is the result of missing: the
-// hosts that the job still waits for. Any hub that has the job's state responds, because a stale response only
-// makes the client ask again.
+// ServeBegun answers requests about whether a detached job has started. The callback missing provides the response,
+// which lists the hosts that the job still waits for. Any coordinator replica that has the job's state responds,
+// because a stale response only makes the client ask again.
 func (h *Hub) ServeBegun(missing func() []string) error {
 	err := h.serve(subjectBegun, func(m *nats.Msg) {
 		if h.role() != Absent {

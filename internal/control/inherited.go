@@ -7,9 +7,9 @@ import (
 	"sync"
 )
 
-// SecretPipeVariable is the environment variable that holds the PipeID of the pipe with the job's secret. It is
-// needed because a wrapper process may pass on the environment without the descriptor, whose number may then refer
-// to another file.
+// SecretPipeVariable is the environment variable that identifies the pipe from which a worker reads the job's
+// secret (see [PipeID]). The descriptor number alone is not enough. A wrapper process may pass on the environment
+// but not the descriptor, and the number may then refer to another file.
 const SecretPipeVariable = "GORUN_SECRET_PIPE"
 
 // inherited caches the job's secret, which a process can read only once.

@@ -24,8 +24,8 @@ const (
 	leaseEvery = 1 * time.Second // delay between a renewal and the next request
 )
 
-// lease is a rank's time-limited permission to train, which only the leader among the coordinator replicas renews.
-// It keeps a partitioned rank from training after it has been replaced.
+// lease is a rank's time-limited permission to train. Only the leader of the coordinator replicas renews it. A rank
+// that is partitioned from the leader therefore stops training, rather than continuing after it has been replaced.
 type lease struct {
 	term time.Duration // 0 if the client needs no lease
 
@@ -34,8 +34,8 @@ type lease struct {
 	lapsed  bool // the lease has expired since AwaitLease last checked the generation
 }
 
-// renew extends the lease by a full term from the time asked, at which the renewal was requested. It remembers
-// whether the lease had expired in between.
+// renew extends the lease by a full term. The argument is the time at which the renewal was requested, which is
+// when the new term starts. If the lease has already expired, renew records that lapse.
 func (l *lease) renew(asked time.Time) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -43,8 +43,8 @@ func (l *lease) renew(asked time.Time) {
 	l.renewed = asked
 }
 
-// confirm extends the lease by a full term from the time asked, and clears any earlier expiry. The leader must have
-// confirmed that the rank had not been replaced at that time.
+// confirm is like renew, but clears any earlier lapse. The leader must have confirmed that the rank had not been
+// replaced at the given time.
 func (l *lease) confirm(asked time.Time) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -62,9 +62,10 @@ func (l *lease) age() (age time.Duration, valid bool) {
 	return age, age < l.term && !l.lapsed
 }
 
-// AwaitLease returns immediately if the lease has been valid without interruption. Otherwise it blocks until the
-// leader confirms that this rank of the given generation has not been replaced, ctx is done or the client shuts
-// down. Ranks call it between steps.
+// AwaitLease blocks until this rank may continue training in the given generation. Ranks call it between steps. It
+// returns immediately if the rank's lease, its time-limited permission to train, has never lapsed. Otherwise it
+// waits for the leader to confirm that the rank has not been replaced. It also returns if ctx is done or the client
+// shuts down.
 func (c *Client) AwaitLease(ctx context.Context, generation uint64) {
 	for try := 1; ctx.Err() == nil && c.link.life.Err() == nil; try++ {
 		if _, valid := c.lease.age(); valid {
@@ -80,7 +81,8 @@ func (c *Client) AwaitLease(ctx context.Context, generation uint64) {
 	}
 }
 
-// keepLease renews the lease periodically, and shuts down the client when renewal fails for a whole term.
+// keepLease renews the lease periodically. It shuts down the client if no renewal succeeds for the full duration of
+// a lease.
 func (c *Client) keepLease() {
 	holdLease(c.link.life, c.lease.term, func(ctx context.Context) error {
 		asked := time.Now()
@@ -97,10 +99,11 @@ func (c *Client) keepLease() {
 	c.nc.Close()
 }
 
-// holdLease keeps a lease alive by calling renew periodically. It returns when life is done, or when this process
-// has run for a whole term without a renewal. A term is measured from the start of the successful attempt.
-// Measuring from later would be unsafe, and measuring from earlier would also charge the duration of an election to
-// the next term.
+// holdLease keeps a lease of duration term alive by calling renew periodically. It returns when the context is
+// done, or when this process has run for a whole term without a renewal.
+//
+// A term starts when the successful renewal attempt began. A later start would be unsafe. An earlier start would
+// shorten the term by the time spent on failed attempts, such as during a leader election.
 func holdLease(life context.Context, term time.Duration, renew func(context.Context) error) {
 	ctx, cancel := awake.WithTimeoutCause(life, term, ErrLost) // a successful Dial counts as the first renewal
 	for try := 1; ctx.Err() == nil; try++ {

@@ -33,8 +33,8 @@ type content struct {
 	data []byte
 }
 
-// piece returns the response to a fileRequest: a type byte, followed by up to fileBytes of the content starting at
-// offset.
+// piece returns the response to a fileRequest for the given offset. It consists of a byte that says whether this is
+// the last piece, followed by at most fileBytes bytes of the content.
 func (c content) piece(offset int64) ([]byte, error) {
 	offset = max(offset, 0)
 	answer := make([]byte, 1, 1+fileBytes)
@@ -104,8 +104,8 @@ type longAnswer struct {
 	asked time.Time
 }
 
-// hold stores a response that is too large for one message, for the duration longFor. It returns a short message
-// that tells the client where to fetch it.
+// hold stores a response that is too large for one message, until it expires (see longFor). It returns a short
+// message that tells the client where to fetch it.
 func (l *longAnswers) hold(data []byte, now time.Time) *nats.Msg {
 	sum := sha256.Sum256(data)
 	digest := hex.EncodeToString(sum[:])
@@ -150,8 +150,8 @@ func answerPiece(m *nats.Msg, c content, offset int64, err error) {
 	}
 }
 
-// fullResponse returns the payload of m, fetching it in pieces if m holds only its location. once requests one
-// piece and must apply a timeout.
+// fullResponse returns the payload of response m. If the payload was too large for one message, m holds only its
+// location, and fullResponse fetches it in pieces. The callback once requests one piece, and must apply a timeout.
 func fullResponse(m *nats.Msg, once func(subject string, body []byte) (*nats.Msg, error)) ([]byte, error) {
 	subject, digest, long := strings.Cut(m.Header.Get(longHeader), " ")
 	if !long {

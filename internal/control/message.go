@@ -3,6 +3,9 @@
 //
 // A Hub is the launcher's end. Ranks and agents connect with a Client, and CLI commands connect with a Visitor. In
 // a job without a launcher, ranks use Bare instead, and rank 0 runs the server.
+//
+// A generation is a numbered period of the job with a fixed set of ranks. A detached job has coordinator replicas
+// on several hosts in place of the launcher process. Each replica has its own Hub, and one of them is the leader.
 package control
 
 // A Report is a rank's record of one completed step. Samples and Loss cover all ranks. The timings are those of
@@ -38,7 +41,8 @@ type Report struct {
 	Values *Values `json:"values,omitempty"`
 	// Histograms holds parameter histograms, which rank 0 sends periodically. Coordinators don't replicate them.
 	Histograms *Histograms `json:"-"`
-	// LeftOut holds the names of custom metrics that were not finite, each with the value 0.
+	// LeftOut lists the custom metrics that were omitted because they were NaN or infinite. Only the names matter,
+	// and all values are 0.
 	LeftOut *Values `json:"left_out,omitempty"`
 }
 
@@ -53,12 +57,13 @@ type Failure struct {
 	Status     int    `json:"status"`              // exit status that the rank will use
 	Saved      string `json:"saved,omitempty"`     // newest checkpoint, if any
 	SavedRun   string `json:"saved_run,omitempty"` // as Saved.Run
-	// Blame is the rank at fault if all ranks are exiting because of it. Nil means the sender.
+	// Blame is the rank whose failure is making all ranks exit. If it is nil, the sender is at fault.
 	Blame *int `json:"blame,omitempty"`
-	// Values holds the program's custom metrics when the job stops early, as with --stop-after. Only rank 0 sends
-	// it.
+	// Values holds the program's custom metrics if the job is stopping early, for example because of --stop-after.
+	// Only rank 0 sets it.
 	Values *Values `json:"values,omitempty"`
-	// Setup is sent by every rank of a benchmark that has reached --max-steps.
+	// Setup describes the rank's hardware and communication volume. Every rank of a benchmark job sets it when it
+	// stops at --max-steps.
 	Setup *Setup `json:"setup,omitempty"`
 }
 
@@ -110,7 +115,8 @@ type Finish struct {
 	Bundle *Bundle `json:"bundle,omitempty"`
 }
 
-// Bundle is the location of the bundle version that a job exported its model to.
+// Bundle locates the model that a job exported. A bundle is a directory of model versions for serving, and each
+// export adds one version.
 type Bundle struct {
 	Host   string `json:"host"`
 	Path   string `json:"path"`   // absolute path of the version's directory on Host
@@ -126,7 +132,8 @@ type Saved struct {
 	Run        string `json:"run,omitempty"`     // run that the checkpoint belongs to
 	// Seconds is the time from taking the snapshot until the checkpoint was durable.
 	Seconds float64 `json:"seconds,omitempty"`
-	// Pending is the ID of a member that holds the state of Step and is working on a checkpoint of it.
+	// Pending is set if the checkpoint is not written yet. It is the ID of a worker that holds the training state
+	// of Step and is working on saving it.
 	Pending string `json:"pending,omitempty"`
 	// Error explains why the checkpoint could not be written. In that case, Path is a copy in the fallback
 	// directory, or "" if there is none.
@@ -135,8 +142,8 @@ type Saved struct {
 	Background bool `json:"background,omitempty"`
 }
 
-// Stranded reports that a rank is alive, but its peer connections in a generation have failed and no known process
-// exit explains the failure.
+// Stranded reports that a rank is alive but has lost its connections to its peers, and that no known process exit
+// explains the loss.
 type Stranded struct {
 	Member     string `json:"member"`
 	Generation uint64 `json:"generation"`
@@ -144,11 +151,12 @@ type Stranded struct {
 	Why        string `json:"why,omitempty"` // set if nothing failed but the ranks request a new generation
 	// Peer is the member that the rank lost or could not connect to, or "" if unknown.
 	Peer string `json:"peer,omitempty"`
-	// Damaged lists two members between which data was corrupted in transit.
+	// Damaged is set if data was corrupted in transit. It holds the IDs of the workers at the two ends of that
+	// connection.
 	Damaged []string `json:"damaged,omitempty"`
-	// Unsaved is set if the rank is about to exit with training state that is in no checkpoint. It is the step of
-	// that state. The rank then waits for an emergency generation, in which the surviving ranks reconnect only to
-	// save a checkpoint.
+	// Unsaved is set if the rank is about to exit with training state that is in no checkpoint. Its value is the
+	// step number of that state. The rank then waits for an emergency generation, in which the surviving ranks
+	// reconnect only to save a checkpoint.
 	Unsaved int `json:"unsaved,omitempty"`
 }
 

@@ -26,8 +26,9 @@ const (
 // it, whereas a paused broker does not react.
 const invalidHandshake = "\r\n\r\n\r\n"
 
-// toleratePauses restarts the client's timeouts whenever it finds a paused broker. It runs until the client shuts
-// down.
+// toleratePauses keeps the client from giving up on a broker whose host is paused. While the broker is
+// unresponsive, it probes it periodically, and restarts the client's timeouts if it is only paused. It runs until
+// the client shuts down.
 func (c *Client) toleratePauses() {
 	var excused time.Duration
 	for wait(c.link.life, pauseProbeEvery) == nil {

@@ -6,7 +6,7 @@ import "time"
 // ranks.
 type Doing string
 
-// Values of Doing.
+// The activities that a rank can report.
 const (
 	Works Doing = "works" // computing, or running the program's code between steps
 	Waits Doing = "waits" // waiting for other ranks
@@ -44,12 +44,12 @@ type Shard struct {
 // For returns how long the rank has been in its current activity.
 func (p Pulse) For() time.Duration { return time.Duration(p.ForMS * float64(time.Millisecond)) }
 
-// StallWorks is how many times the stall timeout a rank may keep its peers waiting while it is busy but still sends
-// heartbeats.
+// StallWorks is a multiplier for the stall timeout. The product is how long a busy rank that still sends heartbeats
+// may keep its peers waiting.
 const StallWorks = 12
 
-// StallOnlyCopy is how many times the stall timeout the job waits for an unresponsive rank or host that holds the
-// only copy of some training state.
+// StallOnlyCopy is a multiplier for the stall timeout. The product is how long the job waits for an unresponsive
+// rank or host that holds the only copy of some training state.
 const StallOnlyCopy = 120
 
 // PulseEvery returns the heartbeat interval for the given stall timeout. A timeout of 0 means that stall detection

@@ -18,28 +18,29 @@ import (
 //	sends 9-15,  retains from 9  ──►  accepts 10-15
 
 // A Receipt is a hub's acknowledgment of a rank's step reports. It tells the rank which reports have been written
-// to the metrics, and so need not be kept for a resend. The zero value lets the rank discard all of them.
+// to the job's metrics. The rank must keep the others in case it has to resend them. The zero value lets the rank
+// discard all of them.
 type Receipt struct {
 	Keep       bool   `json:"keep,omitempty"` // retain the reports after Generation and Step, which are not written yet
 	Generation uint64 `json:"generation,omitempty"`
 	Step       int    `json:"step,omitempty"`
 }
 
-// covers reports whether the rank may discard r, which a hub has accepted.
+// covers reports whether receipt c allows the rank to discard step report r, which a hub has already received.
 func (c Receipt) covers(r *Report) bool {
 	return !c.Keep || r.Generation < c.Generation || r.Generation == c.Generation && r.Step <= c.Step
 }
 
-// A Recorder is a Handler that may fail before it has written the step reports that it received, as a coordinator
-// replica may. Ranks keep their reports until it confirms that they are written.
+// A Recorder is a Handler that may crash between receiving step reports and writing them. A coordinator replica is
+// one. Ranks keep their reports until the Recorder confirms that they are written.
 type Recorder interface {
 	// Recorded returns a receipt for the reports written so far, and whether the handler is ready to accept
 	// reports.
 	Recorded() (written Receipt, ready bool)
 }
 
-// headerBatch is the name of the NATS header that holds the sequence numbers (see batch) of a message's step
-// reports. Without it, reports are accepted in arrival order.
+// headerBatch is the name of the NATS header that numbers the step reports in a message (see the type batch). If a
+// message lacks the header, its reports are accepted in arrival order.
 const headerBatch = "Batch"
 
 // A batch locates the step reports of one message in the sender's sequence of reports, which is numbered from 0.
@@ -56,8 +57,8 @@ func batchOf(m *nats.Msg) (b batch, ok bool) {
 	return b, err == nil
 }
 
-// reported handles a batch of reports from one rank. Followers don't acknowledge it. The leader does, or any hub if
-// there is no leader.
+// reported handles a batch of step reports from one rank. Only the leader acknowledges the batch. While there is no
+// leader, any hub does.
 func (h *Hub) reported(m *nats.Msg) {
 	receipt, ready := Receipt{}, true
 	if r, ok := h.handler.(Recorder); ok {

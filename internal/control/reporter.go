@@ -43,16 +43,17 @@ func (c *Client) sendReports(b batch, row []byte) (Receipt, error) {
 	return receiptIn(answer), nil
 }
 
-// maxReports is the capacity of a rank's queue of step reports. If the sender falls further behind, which happens
-// quickly when it is starved of CPU, steps are missing from the metrics. It also limits the reports that are
-// acknowledged but not yet written.
+// maxReports is the capacity of a rank's queue of step reports. When the queue is full, reports are dropped and
+// their steps are missing from the metrics. That happens quickly if the sending goroutine is starved of CPU. The
+// same limit applies to the reports that a rank keeps because a hub has acknowledged but not yet written them.
 const maxReports = 4096
 
 const (
 	// maxBatch and maxBatchBytes limit the number of reports and bytes in one message.
 	maxBatch      = 256
 	maxBatchBytes = MaxMessage / 4
-	// reportAckTimeout limits the wait for an acknowledgment, because no hub may be there to send one.
+	// reportAckTimeout limits the wait for the acknowledgment of step reports. Without it, the wait would not end
+	// if no hub is listening.
 	reportAckTimeout = time.Second
 	// usualPace is the default delay between a rank's messages with step reports. When all cores are busy, each
 	// message preempts a rank: one message every 10 ms costs 10% of the time of 3 ms steps.
@@ -142,8 +143,8 @@ func (p *reporter) run() {
 	}
 }
 
-// gather moves r and the queued reports after it to p.kept. If it reaches a flush marker, it stops and returns the
-// marker's channel.
+// gather appends r and the next queued reports to p.kept, the reports to deliver. If it reaches a flush marker (see
+// the type report), it stops and returns the marker's channel.
 func (p *reporter) gather(r report) (drained chan<- struct{}) {
 	for n := 1; r.drained == nil; n++ {
 		p.kept = append(p.kept, r.Report)

@@ -80,8 +80,8 @@ func appendReport(row []byte, r *Report) []byte {
 	return row
 }
 
-// cutReport decodes the first report in row. If row is malformed, ok is false. If the member ID equals former, that
-// string is reused to avoid an allocation.
+// cutReport decodes the first report in row. If row is malformed, ok is false. The argument former is a member ID
+// decoded earlier. If the report has the same ID, that string is reused to avoid an allocation.
 func cutReport(row []byte, former string) (r Report, rest []byte, ok bool) {
 	size, n := binary.Uvarint(row)
 	if row = row[max(n, 0):]; n <= 0 || size > uint64(len(row)) {

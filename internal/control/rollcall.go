@@ -42,9 +42,9 @@ func seats(tasks []presence) []Seat {
 	return all
 }
 
-// answerRollCall registers a task of a job step with the listening task, and waits for its rank assignment. It
-// keeps waiting briefly after ctx is done, because the listening task times out at about the same time and reports
-// which tasks are missing.
+// answerRollCall registers this task of a scheduler's job step with the task that hosts the rendezvous, and waits
+// for its rank assignment. It keeps waiting briefly after ctx is done. The hosting task times out at about the same
+// time, and its reply names the missing tasks.
 func answerRollCall(ctx context.Context, raw net.Conn, p presence) (Seat, error) {
 	defer context.AfterFunc(ctx, func() { _ = raw.SetReadDeadline(time.Now().Add(responseTimeout)) })()
 	c := newLineConn(raw)

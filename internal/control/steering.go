@@ -12,8 +12,8 @@ type LogRequest struct {
 	Rank  *int          `json:"rank,omitempty"`  // only lines of this rank
 	Notes bool          `json:"notes,omitempty"` // include gorun's own lines
 	Hold  time.Duration `json:"hold,omitempty"`  // how long to wait if there are no lines yet
-	// Follower identifies a client that polls until it leaves. When the job ends, the launcher waits briefly for
-	// followers to see the end. It is "" for a one-time request.
+	// Follower identifies a client that keeps polling for more, such as gorun logs -f. It is "" for a one-time
+	// request. When the job ends, the launcher waits briefly so that such clients see the end.
 	Follower string `json:"follower,omitempty"`
 }
 
@@ -37,7 +37,7 @@ type LogLines struct {
 // Origin identifies the stream that a line was written to.
 type Origin uint8
 
-// The origins of lines.
+// The streams that a line of output can come from.
 const (
 	FromStdout Origin = iota // a rank's standard output
 	FromStderr               // a rank's standard error

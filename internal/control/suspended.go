@@ -17,8 +17,8 @@ import (
 // suspendedKeepAlive detects the loss of the launcher's host within 8 s.
 var suspendedKeepAlive = net.KeepAliveConfig{Enable: true, Idle: 2 * time.Second, Interval: 2 * time.Second, Count: 3}
 
-// LauncherPauses records whether the launcher has announced that it is suspended. While it is suspended, the client
-// waits for as long as the launcher's process exists.
+// LauncherPauses records whether the launcher has announced that it is suspended. While it is, the client does not
+// time out, and waits for as long as the launcher's process exists.
 func (c *Client) LauncherPauses(does bool) { c.paused.Store(does) }
 
 // beforeReconnect returns the delay before the next reconnect attempt. If the launcher is suspended, it first
@@ -30,8 +30,8 @@ func (c *Client) beforeReconnect(tries int) time.Duration {
 	return backoff(tries)
 }
 
-// awaitResume blocks until a suspended broker resumes or exits. It sends an invalid handshake, so that the broker
-// closes the connection as soon as it runs again.
+// awaitResume blocks until the suspended launcher resumes or exits. To detect that, it connects to the launcher's
+// broker and sends an invalid handshake. The broker closes that connection as soon as it runs again.
 func (c *Client) awaitResume() {
 	address, _, _ := strings.Cut(c.env.Broker, ",")
 	dialer := net.Dialer{Timeout: dialTimeout(address), KeepAliveConfig: suspendedKeepAlive}
@@ -48,8 +48,8 @@ func (c *Client) awaitResume() {
 	}
 }
 
-// hold suspends the timeout for an unreachable broker until release is called. This also covers a disconnect that
-// is reported after hold.
+// hold stops the timer that gives up on an unreachable broker, until link.release is called. A disconnect in the
+// meantime does not start the timer either.
 func (l *link) hold() {
 	l.mu.Lock()
 	defer l.mu.Unlock()

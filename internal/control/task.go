@@ -21,12 +21,13 @@ type Task struct {
 	// Name, if set, is looked up in each host's PATH instead of copying the program. It is "" if the user specified
 	// the program by path.
 	Name string
-	// Held requires ranks that start later to run the same bytes, even if the file at Path has changed.
+	// Held pins the program's contents. Ranks that start later must run the same executable, even if the file at
+	// Path has changed.
 	Held bool
 
 	Args []string
-	// Script is the index of the argument that names an interpreter's script, or -1. The script is located or
-	// copied by the same rule as the program.
+	// Script is the index of the argument that names the script, if the program is an interpreter, and otherwise
+	// -1. As with Path, a host uses its own file if that is identical, and otherwise a copy.
 	Script       int
 	ScriptDigest string
 
@@ -35,7 +36,8 @@ type Task struct {
 	Files []File   // files to stage; if there are any, the job gets a private working directory
 }
 
-// A File is a regular file that agents can fetch from the launcher, a directory or a symbolic link.
+// A File describes a regular file, a directory or a symbolic link for the ranks' working directory. Agents fetch
+// the contents of regular files from the launcher.
 type File struct {
 	Name   string // relative to the ranks' working directory
 	Digest string // "" for a directory or link

@@ -20,8 +20,9 @@ const (
 	visitWithin = 2 * time.Second  // timeout for the launcher's first response
 	visitAgain  = 10 * time.Second // timeout for later responses, or with several replicas; allows for a failover
 	leaveWithin = time.Second
-	// visitElsewhere is how long to wait for a response before trying another broker. Brokers forward a request
-	// only one hop, so the leader is unreachable if the link between its host and this broker's host is down.
+	// visitElsewhere is how long to wait for a response before trying another broker. A broker forwards a request
+	// only one hop, so it cannot reach the leader if the link between their hosts is down. Another broker may still
+	// reach it.
 	visitElsewhere = 3 * time.Second
 )
 
@@ -44,8 +45,8 @@ type Visitor struct {
 	known  bool // the name has been handed out for use as a follower
 }
 
-// Visit connects to a job through one of its brokers, given as a comma-separated list of host:port. A Visitor is
-// not safe for concurrent use.
+// Visit connects to a job through one of its NATS brokers, given as a comma-separated list of host:port. It
+// authenticates with seed (see [BrokerSeed]). A Visitor is not safe for concurrent use.
 func Visit(ctx context.Context, job, brokers, seed string) (*Visitor, error) {
 	p, err := prefix(job)
 	if err != nil {
@@ -149,8 +150,8 @@ func (v *Visitor) Drain(ctx context.Context, q DrainRequest) (DrainReply, error)
 	return visit[DrainReply](ctx, v, subjectDrain, q, 0)
 }
 
-// Close disconnects. If the Visitor has been streaming output or events (see Name), Close first tells the launcher
-// that it has received everything.
+// Close disconnects. If the Visitor has been streaming output or events (see [Visitor.Name]), Close first tells the
+// launcher, which then need not wait for it when the job ends.
 func (v *Visitor) Close() {
 	if body, err := encode(leaveRequest{v.name}); err == nil && v.known && v.nc.IsConnected() {
 		_ = v.nc.Publish(v.prefix+subjectLeave, body) // on failure, the launcher only waits a little longer
@@ -190,9 +191,9 @@ func visit[R any](ctx context.Context, v *Visitor, subject string, q any, hold t
 	}
 }
 
-// ask retries a request until there is a response. The timeout is two seconds for the launcher's first response,
-// and ten seconds after that or if there are several replicas. hold is the additional time for which the launcher
-// may hold the request.
+// ask retries a request until there is a response. It gives up after two seconds if the launcher has never
+// responded. It allows ten seconds if the launcher has responded before, or if the job has several coordinator
+// replicas. For a long poll, the argument hold is the additional time that the launcher may take to respond.
 func (v *Visitor) ask(ctx context.Context, subject string, body []byte, hold time.Duration) ([]byte, error) {
 	patience := visitWithin
 	if v.met {

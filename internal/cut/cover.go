@@ -10,8 +10,8 @@ import (
 // Full reports whether the shard is the whole tensor.
 func (c Cut) Full() bool { return c.IsZero() || c.To-c.From == c.Length() }
 
-// Before returns the number of the shard's elements that precede the given element of the full tensor. A range of
-// the full tensor therefore maps to one range of the shard.
+// Before returns the number of the shard's elements that precede the given element of the full tensor. Applied to
+// both ends of a range of the full tensor, it gives the corresponding range of the shard.
 func (c Cut) Before(element int) int {
 	if c.Full() || element == 0 {
 		return element
@@ -21,7 +21,7 @@ func (c Cut) Before(element int) int {
 	return element/stride*have + min(max(element%stride-c.From*inner, 0), have)
 }
 
-// Cover returns an error unless the cuts contain each element of the tensor exactly once.
+// Cover returns an error unless the given shards together contain each element of the tensor exactly once.
 func Cover(cuts []Cut) error {
 	if len(cuts) == 0 {
 		return errors.New("no shard contains any of it")

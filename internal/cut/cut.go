@@ -22,9 +22,9 @@ type Cut struct {
 	From, To int
 }
 
-// Even splits an axis of a tensor into parts shards, whose sizes differ by at most one unit, and returns the Cut of
-// the shard with index part. A unit is a number of rows that stay together, such as an attention head. It must
-// divide Length.
+// Even splits a tensor evenly along an axis, and returns the Cut of one shard. The argument parts is the number of
+// shards, and part is the index of the one to return. Rows stay together in groups of size unit, such as the rows
+// of an attention head, so shards differ in size by at most one group. The unit must divide [Cut.Length].
 func Even(whole []int, axis, blocks, unit, part, parts int) Cut {
 	c := Cut{Whole: slices.Clone(whole), Axis: axis, Blocks: blocks}
 	from, to := Share(c.Length()/unit, part, parts)

@@ -2,9 +2,9 @@ package disk
 
 import "os"
 
-// EndLine completes a torn last line of a file that is open for appending, so that the next line
-// does not join it. It does nothing to a pipe or a device. If the disk is still full, the caller's
-// own write reports that.
+// EndLine appends a newline to f if its last line is incomplete, so that the next write starts a new line. f must
+// be open for appending. EndLine does nothing to a pipe or a device. It ignores errors: if the disk is full, the
+// caller's own write reports that.
 func EndLine(f *os.File) {
 	info, err := f.Stat()
 	if err != nil || !info.Mode().IsRegular() || info.Size() == 0 {

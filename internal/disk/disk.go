@@ -60,8 +60,8 @@ func Draft(path string, fill func(io.Writer) error) (draft string, err error) {
 	return draft, nil
 }
 
-// Sweep removes the temporary files of [Draft] that killed processes left in dir, if their destination's name
-// begins with prefix. The caller must hold the lock under which they are written.
+// Sweep removes temporary files that killed processes created in dir with [Draft] and never renamed. It considers
+// only files whose final name would begin with prefix. The caller must hold the lock under which they are written.
 func Sweep(dir, prefix string) {
 	entries, _ := os.ReadDir(dir)
 	for _, e := range entries {

@@ -1,10 +1,11 @@
 // Package exact implements reproducible floating-point summation: a total depends neither on the order of the terms
 // nor on how they are distributed across ranks.
 //
-// Terms are split into 40-bit digits at fixed positions, and digits are added as integers without carries. A Sum
-// keeps the three highest digits that any of its terms reaches. A larger term drops the lowest digit, no matter
-// when it is added (Demmel and Nguyen 2015, "Parallel reproducible summation"). At least 80 bits below the largest
-// term are therefore kept, and a total can hold 2²³ terms.
+// Terms are converted to fixed point and split into 40-bit digits. Digits of the same significance are added as
+// integers, without carries. A Sum keeps only three digit positions, starting from the highest that any of its
+// terms reaches. A term that needs a higher position shifts this window up and drops the lowest digit. The result
+// is the same no matter when that term is added (Demmel and Nguyen 2015, "Parallel reproducible summation"). At
+// least 80 bits below the largest term are kept, and a total can hold 2²³ terms.
 package exact
 
 import (
@@ -65,8 +66,8 @@ func (s *Sum) raise(top int) {
 	s.place(top)
 }
 
-// admit raises the scale of s to fit the term x. If x is too large or not finite, it marks s as broken and returns
-// false.
+// admit raises the fixed-point scale of s to fit the term x. If x is too large or not finite, it returns false and
+// marks s so that all totals read as NaN.
 func (s *Sum) admit(x float64) bool {
 	_, exponent := math.Frexp(x)
 	top := (exponent-lowestTop*digitBits+digitBits-1)/digitBits + lowestTop
@@ -106,7 +107,8 @@ func add[T float32 | float64](s *Sum, at int, xs []T) {
 	}
 }
 
-// Merge adds the totals of other, which must have the same length. It may raise other's scale.
+// Merge adds the totals of other to those of s. Both must have the same length. It first brings both to the larger
+// of their fixed-point scales, so it may modify other.
 func (s *Sum) Merge(other *Sum) {
 	s.raise(other.top)
 	other.raise(s.top)
@@ -135,7 +137,8 @@ func (s *Sum) Read(out []float64) {
 	}
 }
 
-// carried propagates the bits beyond 40 of each digit into the next higher digit.
+// carried performs the carries between a total's three 40-bit digits: it adds the overflow of each digit to the
+// next higher one.
 func carried(high, middle, low int64) (h, m, l int64) {
 	middle += low >> digitBits
 	return high + middle>>digitBits, middle, low

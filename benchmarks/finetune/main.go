@@ -115,7 +115,7 @@ func (b bench) prepare(ctx context.Context, dir string) (t task, err error) {
 	return t, errors.Join(saveStart(file, t.Model, b.dropout), os.WriteFile(filepath.Join(dir, "peer.py"), peer, 0o600))
 }
 
-// runs lists the runs in order, as results without measurements.
+// runs returns one result for each run to perform, in order. Only the settings are filled in.
 func (b bench) runs() (all []result, err error) {
 	for range b.rounds {
 		for word := range strings.SplitSeq(b.loras, ",") {

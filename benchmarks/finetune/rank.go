@@ -29,7 +29,8 @@ type record struct {
 
 func now() float64 { return float64(time.Now().UnixMicro()) / 1e6 }
 
-// batches presents each step as its own epoch, so that shuffling cannot change which samples a step uses.
+// batches is a data set in which each epoch is one step's batch. Shuffling within an epoch therefore cannot change
+// which samples a step uses.
 type batches struct{ task }
 
 func (b batches) Len() int { return b.Batch }

@@ -33,7 +33,8 @@ type kill struct {
 	Resumed float64 `json:"resumed_s"`
 	// Whole is the time from the kill until a step starts with the original number of ranks, or nil if none does.
 	Whole *float64 `json:"whole_s"`
-	// Lost is how much later the job ended than the median step predicts.
+	// Lost is the time that the kill added to the job: the time of the remaining steps, minus the median step time
+	// for each of them.
 	Lost float64 `json:"lost_s"`
 }
 

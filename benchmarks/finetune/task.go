@@ -79,7 +79,7 @@ func sentences(file *pretrained.File, path string, n int) ([]sample, error) {
 	return samples, nil
 }
 
-// untrained is a stand-in for a session that has not trained yet.
+// untrained imitates a training session, so that pretrained.File.Save can save a model's initial weights.
 type untrained struct{ model *model.Model }
 
 func (untrained) Rank() int              { return 0 }
@@ -92,8 +92,9 @@ func (u untrained) Trained() (all []checkpoint.Tensor) {
 	return all
 }
 
-// saveStart saves the model that both sides start from, including any new head. Dropout is the only source of
-// randomness, so without it both sides compute the same values.
+// saveStart saves the initial model for both gorun and PyTorch, including any new head. If dropout is false, it
+// disables dropout in the saved config. Dropout is the only source of randomness, so the two then compute the same
+// values.
 func saveStart(file *pretrained.File, dir string, dropout bool) error {
 	m, err := model.Of(file.Net())
 	if err != nil {

@@ -74,8 +74,11 @@ func (r *trial) read(path string) {
 	}
 }
 
-// watch measures the ranks' memory until a rank is killed. RSS is the peak that the kernel records. PSS counts
-// shared pages once. It is sampled only during the last warm-up step, because reading it is slow.
+// watch updates the ranks' total memory use, and kills rank 1 once it reaches step killAfter, if that is positive.
+// It does nothing after the kill.
+//
+// RSS is the peak that the kernel records. PSS, which counts shared pages once, is slow to read and is therefore
+// sampled only during the last warm-up step.
 func (r *trial) watch(killAfter int) {
 	if r.killed != 0 {
 		return

@@ -92,7 +92,7 @@ func gonums(s shape, a, b, c []float32) {
 	gonum.Implementation{}.Sgemm(turned[s.form[0]], turned[s.form[1]], s.m, s.n, s.k, 1, a, lda, b, ldb, 0, c, s.n)
 }
 
-// Each contender runs rounds times, for about span each time.
+// rounds is the number of times that each BLAS is timed, and span is the approximate duration of each timing.
 const (
 	rounds = 9
 	span   = 5 * time.Millisecond

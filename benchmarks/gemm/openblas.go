@@ -8,7 +8,7 @@ void cblas_sgemm(int order, int ta, int tb, int m, int n, int k, float alpha, co
 */
 import "C"
 
-// turned maps a letter of a form to the CBLAS transpose constant.
+// turned maps the letters 'n' (not transposed) and 't' (transposed) to their CBLAS constants.
 var turned = [256]C.int{'n': 111, 't': 112}
 
 var linked = []contender{{"openblas", func(s shape, a, b, c []float32) {

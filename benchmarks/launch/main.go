@@ -31,7 +31,7 @@ func main() {
 	})
 }
 
-// origin returns the time in LAUNCH_T0, or the zero time if it is unset.
+// origin returns the launch time from the environment variable LAUNCH_T0, or the zero time if it is unset.
 func origin(lookup func(string) (string, bool)) (time.Time, error) {
 	text, set := lookup("LAUNCH_T0")
 	if !set || text == "" {

@@ -16,7 +16,7 @@ import (
 // jobTimeout is the time limit for one job.
 const jobTimeout = 2 * time.Minute
 
-// bench holds the settings for measuring a part.
+// bench holds the settings for running one experiment.
 type bench struct {
 	gorun string
 	quick bool   // run only a smoke test
@@ -68,7 +68,8 @@ func (b *bench) job(ctx context.Context, flags []string, args ...string) (o outc
 	return o, nil
 }
 
-// call runs gorun on the part's rank function and returns its output. gorun keeps all its files in dir.
+// call runs the current experiment's training program under gorun and returns the output. gorun keeps all its files
+// in dir.
 func (b *bench) call(ctx context.Context, dir string, flags, args []string) ([]byte, error) {
 	self, err := os.Executable()
 	if err != nil {

@@ -23,12 +23,12 @@ import (
 	"github.com/gorun-ml/gorun/worker"
 )
 
-// A experiment is one measurement.
+// An experiment is one part of the benchmark, as selected by -part. It produces one table.
 type experiment struct {
 	name string
 	// measure returns a table whose first row is the header.
 	measure func(ctx context.Context, b *bench) ([][]string, error)
-	// rank is the training program that bench.job starts, or nil if the part starts no job.
+	// rank is the training program that each rank runs (see bench.job), or nil if the experiment starts no job.
 	rank func(ctx context.Context, args []string) error
 }
 

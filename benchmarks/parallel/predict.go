@@ -50,8 +50,8 @@ func measurePredictions(ctx context.Context, b *bench) ([][]string, error) {
 	return rows, nil
 }
 
-// asPlanned runs t with the plan's number of micro-batches. It returns the predicted and the measured step time in
-// milliseconds.
+// asPlanned runs t with the number of micro-batches that gorun plan chose for its parallel layout. It returns the
+// predicted and the measured step time in milliseconds.
 func (t *transformer) asPlanned(ctx context.Context, b *bench, plan sizing.Plan) (predicted, measured float64, err error) {
 	i := slices.IndexFunc(plan.Options, func(o sizing.Option) bool {
 		return o.Split == t.Split && o.Stages == t.Stages && o.Recompute == t.Recompute && !o.ShardOptimizer

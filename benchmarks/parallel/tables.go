@@ -15,7 +15,8 @@ import (
 	"github.com/gorun-ml/gorun/worker/optimizer"
 )
 
-// A step matches examples/spam: 64 samples of 256 IDs, of which about 9,000 are distinct.
+// The batch size and the embedding lookups per sample are those of examples/spam. About 9,000 of a batch's IDs are
+// distinct.
 const tableBatch, tableLooks = 64, 256
 
 // measureTables times a step on 2 ranks with a sparse embedding table, and with row-sharded tables of the same and

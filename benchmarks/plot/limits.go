@@ -9,12 +9,14 @@ import (
 )
 
 // ReadLimits reads hardware limits as lines of name,value,unit. From them, it derives lower bounds on the
-// all-reduce time for the given ranks and sizes:
+// all-reduce time for the given ranks and sizes. It uses two kinds of line:
 //
-//	shm all-reduce np=2 1024 KiB shared buffers,49,us     used as is; the same for private buffers
-//	loopback TCP both ways at once each way,2.1,GB/s      each rank sends 2(n−1)/n of the data, from 16 MiB on
+//	shm all-reduce np=2 1024 KiB shared buffers,49,us
+//	loopback TCP both ways at once each way,2.1,GB/s
 //
-// The TCP bandwidth was measured with two processes. More ranks are assumed to share the same total.
+// The first kind is already a lower bound, for shared or for private buffers. The second is a bandwidth. It gives a
+// bound for sizes of 16 MiB and more, assuming that each of n ranks sends 2(n−1)/n of the data. The bandwidth was
+// measured with two processes. More ranks are assumed to share the same total.
 func ReadLimits(in io.Reader, ranks int, sizes []int64) ([]Limit, error) {
 	shared := Limit{"limit, shared buffers", map[int64]float64{}}
 	private := Limit{"limit, copies", map[int64]float64{}}

@@ -24,14 +24,14 @@ type cell struct {
 	bytes int64
 }
 
-// Time returns a peer's median time in µs, and whether it was measured.
+// Time returns the median time in µs of the library named peer for the given size, and whether it was measured.
 func (m *Measured) Time(peer string, bytes int64) (us float64, ok bool) {
 	us, ok = m.times[cell{peer, bytes}]
 	return us, ok
 }
 
-// ReadMeasured reads CSV lines of peer,np,bytes,iters,min_us,median_us. A header and extra fields are allowed. If
-// ranks is not 0, lines with another number of ranks are skipped.
+// ReadMeasured reads CSV lines of peer,np,bytes,iters,min_us,median_us, where peer names the library and np is the
+// number of ranks. A header and extra fields are allowed. If ranks is not 0, lines with a different np are skipped.
 func ReadMeasured(in io.Reader, ranks int) (*Measured, error) {
 	m := &Measured{Ranks: ranks, times: make(map[cell]float64), raw: make(map[cell][]float64)}
 	r := csv.NewReader(in)
@@ -100,7 +100,7 @@ func (m *Measured) add(fields []string, ranks int) error {
 	return nil
 }
 
-// Lines returns one chart line per peer. It highlights the peers whose names start with ours.
+// Lines returns one chart line per library. The parameter ours is the name prefix of the libraries to highlight.
 func (m *Measured) Lines(ours string) []Line {
 	var lines []Line
 	for _, peer := range m.Peers {
@@ -117,7 +117,8 @@ func (m *Measured) Lines(ours string) []Line {
 
 func isOurs(peer, ours string) bool { return ours != "" && strings.HasPrefix(peer, ours) }
 
-// A Limit holds hardware lower bounds, in µs, for some of the sizes.
+// A Limit holds lower bounds on the all-reduce time that the hardware imposes. Times maps a size in bytes to its
+// bound in µs, and need not cover every size.
 type Limit struct {
 	Name  string
 	Times map[int64]float64
@@ -141,7 +142,7 @@ func median(x []float64) float64 {
 	return sorted[len(sorted)/2]
 }
 
-// Only returns a copy of m with only the peers whose names start with ours.
+// Only returns a copy of m that is restricted to the libraries whose names have the given prefix.
 func (m *Measured) Only(ours string) *Measured {
 	only := *m
 	only.Peers = nil

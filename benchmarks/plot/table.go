@@ -9,9 +9,11 @@ import (
 	"strings"
 )
 
-// Table writes the times as a Markdown table with one row per peer and one column per size. The best time for each
-// size is bold. For peers whose names start with ours, it adds the ratio to the best other peer, where less than 1
-// means faster. The limits come last.
+// Table writes the times as a Markdown table with one row per library and one column per size. The best time for
+// each size is bold. The hardware limits come last.
+//
+// The parameter ours is the name prefix of this project's rows. Those rows also show the ratio to the best other
+// library, where less than 1 means faster.
 func Table(out io.Writer, m *Measured, ours string, limits []Limit) error {
 	b := bufio.NewWriter(out)
 	fmt.Fprintf(b, "| np %d, µs |", m.Ranks)

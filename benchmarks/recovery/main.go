@@ -136,7 +136,7 @@ func run(ctx context.Context, args []string, out, errs io.Writer) int {
 	return 0
 }
 
-// results runs the benchmark, or reads earlier results.
+// results runs the benchmark and returns its results. If b.from is set, it reads them from that file instead.
 func (b *bench) results(ctx context.Context, out, errs io.Writer) ([]Result, error) {
 	if b.from != "" {
 		f, err := os.Open(b.from)

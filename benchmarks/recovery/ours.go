@@ -15,7 +15,8 @@ import (
 	"time"
 )
 
-// settled is the number of steps before the fault. It is halfway between two of torchrun's checkpoints.
+// settled is the number of steps that a job runs before the fault is injected. The fault then falls halfway between
+// two of torchrun's checkpoints.
 const settled = 55
 
 // step holds the relevant fields of a line of --metrics output.
@@ -87,7 +88,8 @@ func (b *bench) ours(ctx context.Context) (r Result, err error) {
 	return r, err
 }
 
-// named returns the seconds from at until the job reported the rank as lost.
+// named returns the detection time: the seconds between the fault, at the given time, and the job's rank-lost event
+// for m.
 func (s *stage) named(ctx context.Context, m member, at time.Time) (*float64, error) {
 	ask := exec.CommandContext(ctx, s.gorun, "events", "--json", m.Job)
 	ask.Env = s.env
@@ -112,7 +114,8 @@ func (s *stage) named(ctx context.Context, m member, at time.Time) (*float64, er
 	return nil, fmt.Errorf("gorun events: rank %d was not lost in %s", m.Rank, out)
 }
 
-// outcome finds the first step of a later generation.
+// outcome returns the result of a repetition, given its steps and the time of the fault. Recovery ends with the
+// first step that completes after the ranks have regrouped.
 func (b *bench) outcome(all []step, at time.Time) Result {
 	name := "gorun"
 	if b.spares > 0 {

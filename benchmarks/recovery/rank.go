@@ -31,7 +31,8 @@ func rank(args []string) {
 	})
 }
 
-// block is a model whose weights all converge to the mean of the samples.
+// block is a trivial model with one weight vector of configurable size. Training moves every weight toward the mean
+// of the samples.
 type block struct {
 	weights      []float32
 	gradient     []float32 // the worker's send buffer

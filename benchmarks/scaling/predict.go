@@ -23,7 +23,8 @@ type point struct {
 	efficiency, achieved float64 // predicted and measured scaling efficiency, or 0 if unknown
 }
 
-// predict computes all points, and calls progress before each one.
+// predict returns a prediction for each combination of size and rank count, together with any measurement for it.
+// It calls progress before each one.
 func (j job) predict(beside measured, progress func(ranks int, bytes int64)) ([]point, error) {
 	var points []point
 	for _, size := range j.bytes {
@@ -49,7 +50,8 @@ func (j job) predict(beside measured, progress func(ranks int, bytes int64)) ([]
 // measured holds the measurements by number of ranks.
 type measured map[int]*plot.Measured
 
-// readMeasured reads the lines of the peers whose names start with ours. It returns an error if there are none.
+// readMeasured reads all-reduce times from a CSV file. It keeps only the libraries whose names have the given
+// prefix, and returns an error if there are none.
 func readMeasured(path, ours string, ranks []int) (measured, error) {
 	if path == "" {
 		return nil, nil
@@ -78,7 +80,7 @@ func readMeasured(path, ours string, ranks []int) (measured, error) {
 	return nil, fmt.Errorf("-measured %s: %w", path, last)
 }
 
-// time returns the best measured time, or 0.
+// time returns the fastest measured all-reduce time in µs for the given rank count and size, or 0 if there is none.
 func (m measured) time(ranks int, bytes int64) float64 {
 	best := 0.0
 	if of := m[ranks]; of != nil {

@@ -35,8 +35,8 @@ func saveBundle(dir string, hidden []int, seed uint64) (version int, err error) 
 	return export.Save(dir, export.Trained{Net: net, Tensors: tensors})
 }
 
-// replace adds new versions to the bundle in dir. It waits for the server to load each version before it adds the
-// next.
+// replace makes the server reload its model the given number of times. Each time, it adds a new version to the
+// model directory dir, and waits until the server has loaded it.
 func replace(t target, dir string, hidden []int, times int) error {
 	for i := range times {
 		version, err := saveBundle(dir, hidden, uint64(i)+2)

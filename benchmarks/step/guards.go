@@ -8,9 +8,9 @@ import (
 	"github.com/gorun-ml/gorun/worker"
 )
 
-// guards returns the milliseconds per step that go into detecting non-finite values and diverged ranks. A worker
-// scans every gradient that might be non-finite, and hashes part of the state, so that it covers all of it in 100
-// steps. guards measures this by running the last batch again.
+// guards returns the milliseconds per step that go into detecting non-finite values and diverged ranks. In each
+// step, a worker scans the gradients that are not known to be finite, and hashes 1% of the training state. guards
+// times the same work while it runs the last batch again.
 func guards(m worker.Model) (float64, error) {
 	const rounds = 21
 	sure, _ := m.(worker.FiniteChecker)

@@ -57,7 +57,7 @@ func (o options) prepare() (*worker.State, *samples, error) {
 }
 
 // measure trains and times the steps. Each epoch has one step, so shuffling cannot change which samples a step
-// uses, and both programs train on the same batches.
+// uses. This program and torch_step.py therefore train on the same batches.
 func (o options) measure(s *worker.Session, data *samples) (result, []float64, error) {
 	took, losses := make([]time.Duration, 0, o.steps), make([]float64, 0, o.steps)
 	memory := newMemory(warm(o.steps))

@@ -2,8 +2,8 @@ package main
 
 import "github.com/gorun-ml/gorun/worker/nn"
 
-// samples is a synthetic data set that torch_step.py reproduces exactly. It cycles through a few batches, one per
-// epoch.
+// samples is a synthetic data set that torch_step.py reproduces exactly. Each epoch is a single batch, and
+// successive epochs cycle through a few distinct batches.
 type samples struct {
 	batch           int
 	inputs, targets [][]float32
@@ -18,7 +18,7 @@ func newSamples(shape nn.Shape, batch, pool int, draw func(i int, shape nn.Shape
 	return s
 }
 
-// Len returns the size of an epoch.
+// Len returns the number of samples per epoch, which is one batch.
 func (s *samples) Len() int { return s.batch }
 
 // Row copies a sample of the first epoch.

@@ -18,7 +18,7 @@ import (
 // ours is gorun's name among the tools.
 const ours = "gorun"
 
-// Files in a task's directory.
+// Names of the files that a gorun job writes to its task's directory.
 const (
 	resultFile = "result.json"
 	victimFile = "victim" // the PID of the last rank

@@ -1,7 +1,7 @@
 // Command tables compares gorun's tabular learners with XGBoost, LightGBM, scikit-learn, hnswlib and Spark MLlib.
 // The tools run alternately, with the same files and the same number of threads.
 //
-//	benchmarks/tables/run.sh                      # all parts; installs the peers
+//	benchmarks/tables/run.sh                      # all comparisons; installs the other tools
 //	benchmarks/tables/run.sh -parts trees,kill
 //
 // It prints one line of CSV per run, and saves the CSV and a plot in benchmarks/results.

@@ -17,7 +17,7 @@ type taskGroup struct {
 
 var (
 	sklearn = []string{"scikit-learn"}
-	// generated has one task of each kind that Spark also supports.
+	// generated lists tasks on synthetic data, one for each kind of model that Spark also supports.
 	generated = []task{
 		boosted("generated", million, 20), logistic("generated", million, 1e-4), clusters("generated", million), components("generated", million, 10),
 	}
@@ -48,7 +48,7 @@ func partNames() string {
 	return strings.Join(names, ",")
 }
 
-// beside runs gorun, and then each peer.
+// beside runs task t with gorun, and then with each library that p compares it to.
 func beside(ctx context.Context, b *bench, p taskGroup, t task) error {
 	for _, tool := range append([]string{ours}, p.peers...) {
 		m, err := b.learn(ctx, tool, t)
@@ -60,7 +60,7 @@ func beside(ctx context.Context, b *bench, p taskGroup, t task) error {
 	return nil
 }
 
-// oneAndMore runs gorun on one rank, and on as many as there are threads.
+// oneAndMore runs task t with one rank, and then with b.threads ranks (at least two).
 func oneAndMore(ctx context.Context, b *bench, p taskGroup, t task) error {
 	for _, t.Threads = range []int{1, max(b.threads, 2)} {
 		if err := beside(ctx, b, p, t); err != nil {
@@ -86,7 +86,7 @@ func killed(ctx context.Context, b *bench, p taskGroup, t task) error {
 	return err
 }
 
-// searched builds each tool's index and searches it with increasing ef.
+// searched builds each tool's HNSW index and measures its recall and throughput at increasing search breadths (ef).
 func searched(ctx context.Context, b *bench, p taskGroup, t task) error {
 	truth, err := b.peers.ask("nearest", t)
 	if err != nil {

@@ -94,7 +94,8 @@ func fit(s *worker.Session, rows *table.Table, t task) (model, error) {
 	return neighbours.Fit(s, rows, neighbours.Options{Links: t.Links, BuildEffort: t.Effort, K: nearest})
 }
 
-// mark waits for all ranks. If at is not set yet, it records the wall-clock time and this rank's CPU time there.
+// mark waits for all ranks. It then stores the wall-clock time and this rank's CPU time in *at, unless *at is
+// already set.
 func mark(s *worker.Session, at *spent) error {
 	if err := s.AllSum(kernels.Of([]float64{0})); err != nil || at[0] != 0 {
 		return err
@@ -105,7 +106,9 @@ func mark(s *worker.Session, at *spent) error {
 	return err
 }
 
-// totalUsage sums the resources that all ranks have used so far. A killed rank's usage is not included.
+// totalUsage returns the time and memory that the ranks have used so far. The arguments began and read are the
+// times before and after the data was read. CPU time and memory are summed over the ranks, excluding any that was
+// killed.
 func totalUsage(s *worker.Session, began, read spent) (measured, error) {
 	var now spent
 	if err := mark(s, &now); err != nil {
@@ -150,7 +153,8 @@ func writeResults(s *worker.Session, t task, learnt model, test *table.Table, m 
 	return writeJSON(filepath.Join(t.Folder, resultFile), m)
 }
 
-// score writes this rank's part of the file.
+// score writes the model's predictions for this rank's rows to their offsets in the file at path, which all ranks
+// share.
 func score(m scorer, blocks []table.Block, path string) error {
 	f, err := os.OpenFile(path, os.O_WRONLY|os.O_CREATE, 0o600)
 	for _, b := range blocks {

@@ -44,7 +44,8 @@ func (b *bench) add(r row) {
 	fmt.Fprintln(b.out, r)
 }
 
-// keep writes the CSV and the plot. If only some parts ran, their names are added to the file names.
+// keep writes the CSV and the plot. If -parts selected only some of the comparisons, their names are added to the
+// file names.
 func (b *bench) keep() error {
 	if len(b.rows) == 0 {
 		return nil
@@ -101,7 +102,8 @@ func charts(rows []row) (all []plot.Chart) {
 	return all
 }
 
-// drawn returns the chart, the line and the point for a row.
+// drawn returns where result r is plotted: its chart, the name of its line in that chart, and its point on that
+// line.
 func (r row) drawn() (c plot.Chart, line string, at plot.Point) {
 	t := r.task
 	c = plot.Chart{Title: t.Kind + ", " + t.Data, Note: t.settings()}

@@ -57,7 +57,7 @@ type search struct {
 // nearest is the number of neighbors per query.
 const nearest = 10
 
-// Rows of the tables.
+// Row counts of the data sets.
 const (
 	fashionRows = 60_000
 	flightsRows = 261_876
@@ -99,7 +99,8 @@ func (b *bench) prepare(t task) (_ task, err error) {
 	return t, err
 }
 
-// file creates a table if it is missing, and reads it once so that it is in the page cache for every tool.
+// file returns the path of a data set's Parquet file, creating it if it is missing. It reads the file once, so that
+// it is in the page cache for every tool.
 func (b *bench) file(name string, test bool, rows int) (string, error) {
 	path := filepath.Join(b.data, fmt.Sprintf("%s-%d.parquet", name, rows))
 	if test {

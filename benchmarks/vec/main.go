@@ -34,7 +34,8 @@ type result struct {
 // GBps returns the bandwidth, counting each byte read or written once.
 func (r result) GBps() float64 { return float64(r.bytes*r.numbers) / r.best.Seconds() / 1e9 }
 
-// measure runs all kernels in alternation, so that background load affects them equally. The copy comes first.
+// measure runs all kernels in alternation, so that background load affects them equally. The first result is the
+// baseline, a plain copy.
 func measure(n, rounds, times int) (names []string, results []result) {
 	dst, x, y := make([]float32, n), make([]float32, n), make([]float32, n)
 	for i := range x {

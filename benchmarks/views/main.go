@@ -29,8 +29,8 @@ type setup struct {
 	flags, env []string
 }
 
-// setups returns the setups to compare. The first has no integrations at all, because run history is disabled
-// without a state directory.
+// setups returns the setups to compare: no integration, each one alone, and all together. Run history counts as an
+// integration. It is enabled only in the setups that set a state directory.
 func setups(server, dir string) []setup {
 	each := []setup{
 		{"kept runs", nil, []string{"XDG_STATE_HOME=" + dir}},

@@ -88,8 +88,8 @@ func train(ctx context.Context) error {
 	return generateSample(ctx)
 }
 
-// windows returns a sampler over n token windows, spread evenly across the text. If the text is short, the windows
-// overlap or repeat.
+// windows returns a sampler that yields n token sequences, whose starts are spread evenly across the text. If the
+// text is short, the sequences overlap or repeat.
 func windows(file *pretrained.File, n int) (p worker.Sampler, err error) {
 	tokenizer, err := file.Tokenizer()
 	if err != nil {

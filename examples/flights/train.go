@@ -33,8 +33,8 @@ func main() {
 	})
 }
 
-// train is called again after a rank fails or the job is resized. The calls that it makes then resume where they
-// left off.
+// train fits the trees. It is called again after a rank fails or the job is resized, and the library calls in it
+// then resume where they left off.
 func train(_ context.Context, s *worker.Session) error {
 	flights, err := table.Open(s, table.Options{Target: "delayed"}, *file)
 	if err != nil {

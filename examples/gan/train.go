@@ -2,8 +2,9 @@
 //
 //	gorun -np 3 examples/gan/train.go
 //
-// The generator learns to turn noise into points on a circle. The program has two graphs, two tape machines
-// and two solvers, in float64. The lines that mention job or b are all that package dist adds.
+// The generator learns to turn noise into points on a circle. The generator and the critic each have their own
+// gorgonia graph, tape machine and solver, in float64. Only the lines that use the variables job or b, from package
+// dist, are specific to distributed training.
 package main
 
 import (
@@ -142,7 +143,8 @@ func newPlayer(generator, critic network, trainsCritic bool) *player {
 	p := &player{noise: G.NewMatrix(g, G.Float64, G.WithShape(batch, 2), G.WithName("noise"))}
 	generatorNodes, criticNodes := generator.nodes(g), critic.nodes(g)
 	p.fake = apply(generatorNodes, p.noise)
-	// distance is the least-squares loss (Mao et al., 2017) of the critic's scores for x.
+	// distance is the least-squares GAN loss (Mao et al., 2017): the mean squared difference between target and the
+	// critic's scores for x.
 	distance := func(x *G.Node, target float64) *G.Node {
 		return G.Must(G.Mean(G.Must(G.Square(G.Must(G.Sub(apply(criticNodes, x), G.NewConstant(target)))))))
 	}
@@ -161,7 +163,7 @@ func newPlayer(generator, critic network, trainsCritic bool) *player {
 	return p
 }
 
-// run computes the graph for new noise.
+// run samples a new batch of noise and executes the graph on it.
 func (p *player) run(random *rand.Rand) error {
 	p.vm.Reset()
 	return errors.Join(G.Let(p.noise, matrix(normal(random, 2*batch, 1))), p.vm.RunAll())

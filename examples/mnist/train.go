@@ -83,8 +83,8 @@ func run(ctx context.Context) error {
 	})
 }
 
-// network returns the model: a perceptron with one hidden layer, or two convolutions followed by
-// that perceptron. graph.New calls the function below for each batch size that a rank computes.
+// network returns the model: a perceptron with one hidden layer, or two convolutions followed by that perceptron.
+// The callback passed to graph.New builds the graph, once for each local batch size that a rank uses.
 func network(kind string, image data.Image) (*graph.Model, error) {
 	if kind != "mlp" && kind != "cnn" {
 		return nil, fmt.Errorf("--model %s: want mlp or cnn", kind)

@@ -124,7 +124,8 @@ func fullModel(net nn.Net, trained []checkpoint.Tensor) (*model.Model, error) {
 	return m, m.Compile(1)
 }
 
-// generate continues the beginning of the text. It samples each character from the model's predicted distribution.
+// generate uses the start of the training text as a prompt and continues it. It samples each character from the
+// model's predicted distribution.
 func generate(net nn.Net, trained []checkpoint.Tensor, text data.Column, vocabulary *tokens.Vocabulary) (string, error) {
 	model, err := fullModel(net, trained)
 	if err != nil {

@@ -66,7 +66,7 @@ func (f Files) Load(s Source) (train, test Set, err error) {
 	return f.open()
 }
 
-// complete replaces each file that has no path with the result of find.
+// complete fills in the files that have no path. It calls find with the index of each such file in f.all.
 func (f *Files) complete(s Source, find func(i int) (File, error)) error {
 	for i, own := range f.all() {
 		if own.Path != "" {
@@ -94,7 +94,8 @@ func (f Files) open() (train, test Set, err error) {
 	return train, test, nil
 }
 
-// Kept returns the cache location of the decompressed file i.
+// Kept returns the cache path and the expected digest of the i-th of the data set's four files, in decompressed
+// form.
 func (s Source) Kept(i int) (File, error) {
 	path, err := cache.Path(s.Name, strings.TrimSuffix(s.Packed.all()[i].Path, ".gz"))
 	return File{path, s.Unpacked[i]}, err

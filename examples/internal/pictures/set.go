@@ -60,7 +60,8 @@ func (s Set) Digest() string {
 	return "sha256:" + hex.EncodeToString(h.Sum(nil))
 }
 
-// Preprocessing returns the metadata that a server needs for these images: the pixel divisor and the class names.
+// Preprocessing returns the metadata that an inference server needs for these images: the divisor that scales
+// pixels to [0, 1], and the class names.
 func Preprocessing(labels ...string) *bundle.Preprocessing {
 	return &bundle.Preprocessing{Divide: 255, Labels: labels}
 }

@@ -64,8 +64,9 @@ func subjectAndBody(mail string) string {
 	return body
 }
 
-// Set encodes the emails as a data set with two columns. The first holds an email's first distinct unigrams and
-// bigrams, up to most, hashed to 1 … buckets-1 and padded with zeros. The second is 1 for spam and 0 otherwise.
+// Set encodes the emails as a data set with two columns. The first holds the distinct hashes of an email's unigrams
+// and bigrams, in order, each in the range [1, buckets). It is truncated or padded with zeros to the length given
+// by the argument most. The second column is 1 for spam and 0 otherwise.
 func (m *Mails) Set(buckets, most int) (*data.Set, error) {
 	if buckets < 2 || most < 1 {
 		return nil, fmt.Errorf("%d n-grams and %d buckets: want at least 1 n-gram and 2 buckets", most, buckets)

@@ -13,10 +13,10 @@ import (
 // ErrResized is returned by EndStep on all ranks when the job is resized. The training function should return it.
 var ErrResized = errPlanned
 
-// An Outcome describes a step that a program with a Foreign state has applied on this rank.
+// An Outcome describes a step that this rank has applied with another framework, such as PyTorch (see [Foreign]).
 type Outcome struct {
-	// Snapshot reports that the latest snapshot was taken after this step. Checkpoints and resizes happen only
-	// after such steps.
+	// Snapshot reports whether the program took a snapshot of its state after this step. Checkpoints and resizes
+	// happen only after such steps.
 	Snapshot bool
 	// Loss is the mean over this rank's samples, and Weight is its weight in the mean over all ranks. Weight is 0
 	// if the loss is unknown.
@@ -36,8 +36,7 @@ type Outcome struct {
 	ReducedBytes int64
 }
 
-// totals holds the values, such as the weighted loss and the sample count, that the ranks sum after each step of a
-// Foreign state.
+// totals holds the values that the ranks sum in EndStep, such as the weighted loss and the sample count.
 type totals [5]float64
 
 const (
@@ -59,12 +58,13 @@ func (s *Session) totals(o Outcome) totals {
 	return t
 }
 
-// EndStep counts and reports a step of a Foreign state, and then performs any pending checkpoint, resize
-// (ErrResized) or stop (ErrStopped). It is collective.
+// EndStep counts and reports a step that the program trained with another framework (see [Foreign]). It then
+// performs any pending checkpoint, resize (ErrResized) or stop (ErrStopped). It is collective.
 //
-// meet is called first. The program uses it to check that all ranks have reached the end of a step. If a rank is
-// lost during EndStep, a step with a snapshot is still reported, with this rank's loss, because it will not be
-// repeated.
+// EndStep first calls the function meet, in which the program checks that all ranks have reached the end of a step.
+//
+// If a rank is lost during EndStep and o.Snapshot is set, the step will not be repeated. It is therefore still
+// reported, with this rank's loss.
 func (s *Session) EndStep(o Outcome, meet func() error) error {
 	if s.err != nil {
 		return s.err
@@ -131,8 +131,8 @@ func (s *Session) BeginEpoch(epoch int) error {
 	return s.err
 }
 
-// exchangeOutcome calls meet, and then reduces the control vector and the totals of a Foreign state's step over all
-// ranks. It is collective.
+// exchangeOutcome performs the communication of EndStep. It calls the function meet, and then all-reduces the
+// step's controlVector and totals. It is collective.
 func (s *Session) exchangeOutcome(o Outcome, meet func() error) (all controlVector, sums totals, err error) {
 	if s.ctx.Err() != nil { // a single rank has no collective that would fail
 		return all, sums, context.Cause(s.ctx)

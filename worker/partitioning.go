@@ -26,7 +26,8 @@ type partitioning interface {
 	missing() string
 }
 
-// A customSaver is a partitioning that adds its own full tensors to checkpoints. A shardHolder does not need it.
+// A customSaver is a partitioning that adds its own full tensors to checkpoints. A partitioning that implements
+// shardHolder does not need to, because checkpoints reassemble its tensors from their shards.
 type customSaver interface {
 	// shard returns the data that a rank writes to a checkpoint.
 	shard(st *State, rank, ranks int) (*checkpoint.Shard, error)

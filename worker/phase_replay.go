@@ -30,8 +30,9 @@ func (s *Session) Replaying() bool {
 	return s.replay != nil || s.sampler != nil && s.series < s.st.position.Series.Number
 }
 
-// recorded runs a collective call and returns its result. Outside of loops over Steps, it stores the result for a
-// later replay. During a replay, it returns the stored result without running the call.
+// recorded runs a collective call, such as Evaluate or Mean, and returns its result. Outside of loops over Steps,
+// it also stores the result. A process that later replays the finished call to Run gets the stored result, and does
+// not run the collective.
 func (s *Session) recorded(call func() (float64, error)) (float64, error) {
 	if s.replay == nil {
 		x, err := call()
@@ -160,8 +161,8 @@ func (p *process) replay(ctx context.Context, st *State, train func(context.Cont
 	return errors.Join(cmp.Or(s.err, err), comm.Close(), fabric.Close())
 }
 
-// restore sets the program's model and Extra to the values that the phase ended with. It returns a read-only view
-// of them as a State.
+// restore sets the program's model and State.Extra to the values that they had when the call to Run that f records
+// ended. It returns a read-only view of them as a State.
 func (f *phase) restore(st *State) (*State, error) {
 	with := func(prefix string) (ts []checkpoint.Tensor) {
 		for _, t := range f.tensors {

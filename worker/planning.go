@@ -95,14 +95,18 @@ func (st *State) description(r sizing.Request, p Sampler) (*sizing.Description, 
 	return d, st.Model.(describer).Describe(r, d)
 }
 
-// Default nanoseconds per element, if nothing is timed.
+// Default times of an optimizer update and of a vector addition, in nanoseconds per element. They are used if the
+// speeds are not measured.
 const (
 	usualUpdate = 1.5
 	usualAdd    = 0.5
 )
 
-// describeOptimizer runs the optimizer on one matrix to find the size of its state and, if timed is set, its speed.
-// It may use the state's own optimizer instance only if timed is set, because no training follows in that case.
+// describeOptimizer runs the optimizer on one matrix to find the size of its state. If timed is set, it also
+// measures the optimizer's speed.
+//
+// It uses a fresh copy of a ShardableOptimizer. Any other optimizer cannot be copied, so it is run only if timed is
+// set, in which case no training follows.
 func (st *State) describeOptimizer(d *sizing.Description, timed bool) error {
 	d.UpdateNS, d.AddNS = usualUpdate, usualAdd
 	o, side := st.Optimizer, 32

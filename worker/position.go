@@ -7,8 +7,9 @@ import (
 	"github.com/gorun-ml/gorun/worker/checkpoint"
 )
 
-// A position records the progress of training when the number of ranks last changed. If the global batch grows with
-// the job, a step's samples depend on the position and the current size, so the position is part of the state.
+// A position records the step, the epoch and the samples used at the time when the number of ranks last changed. If
+// the global batch grows with the number of ranks, later steps' samples can be computed only from this point and
+// the current number of ranks. The position is therefore part of the training state.
 type position struct {
 	Step  int     `json:"step"`  // steps applied
 	Epoch int     `json:"epoch"` // epoch of the next step
@@ -30,8 +31,8 @@ func (st *State) scaleBatch(p Sampler, size int) Sampler {
 	return p
 }
 
-// find returns the epoch of step t, and the number of samples and steps of that epoch that precede the step. size
-// is the job's number of ranks since the position from.
+// find returns the epoch of step t, and how many samples and steps of that epoch precede the step. It counts from
+// the given position, after which the job has had size ranks.
 func (p Sampler) find(from position, t, size int) (epoch, used, done int) {
 	t -= from.Step
 	if t < p.steps(p.Samples-from.Used, size) {
@@ -117,7 +118,8 @@ func (from position) store(m checkpoint.Meta) {
 	m.Extra[positionKey] = string(text)
 }
 
-// positionOf returns a checkpoint's position. A checkpoint without one is from a job that was never resized.
+// positionOf returns the training position (step, epoch and samples used) that a checkpoint stores. A checkpoint
+// that stores none is from a job that was never resized.
 func positionOf(m checkpoint.Meta, world int) (position, error) {
 	from := position{World: world, Ranks: float64(world)}
 	if text, ok := m.Extra[positionKey]; ok {

@@ -57,7 +57,8 @@ type rowBuffers struct {
 	err    error
 }
 
-// newPrefetch starts reading at step at, with the row widths of f.
+// newPrefetch starts prefetching samples, beginning with the given step (at). The feed f supplies the number of
+// elements per sample of each input.
 func newPrefetch(ctx context.Context, s *shares, rank, size, at int, f *feed) *prefetch {
 	readers := s.Readers
 	if readers == 0 {
@@ -145,7 +146,8 @@ func (a *prefetch) deal() {
 	a.ready.Signal()
 }
 
-// fill reads the samples for rows [lo, hi) of a step's buffers, p. On error, it returns the row that failed.
+// fill reads samples into rows [lo, hi) of p, which holds the inputs of one step. On error, it returns the row that
+// failed.
 func (a *prefetch) fill(p *rowBuffers, lo, hi int, cells [][]float32) (failed int, err error) {
 	for i := lo; i < hi; i++ {
 		for k, w := range a.widths {

@@ -57,7 +57,8 @@ func asRefusal(err error) error {
 	return err
 }
 
-// A preflightError rejects a job on all ranks. No flight record is written for it, because nothing has run yet.
+// A preflightError is a failed check before training, which rejects the job on all ranks. No flight record (the
+// diagnostic log of recent collectives) is written for it, because nothing has run yet.
 type preflightError struct{ error }
 
 func (e preflightError) Unwrap() error { return e.error }
@@ -94,9 +95,12 @@ func (s *Session) firstFailure(own error) error {
 	return s.unsaved(s.size-int(failed[0]), own)
 }
 
-// outputChecks returns the program's CheckOutput or, if that is nil, the checks of an export.Flag that names a
-// directory. If the network check fails, the caller only warns, because the program may export a network other than
-// State.Model. Either result may be nil.
+// outputChecks returns the checks to run before training. The first checks that the result can be saved, and the
+// second that the network can be exported. Either may be nil.
+//
+// If State.CheckOutput is set, it is the only check. Otherwise both come from an export.Flag that names a
+// directory. The caller only warns if the second check fails, because the program may export a network other than
+// State.Model.
 func (s *Session) outputChecks() (output, network func() error) {
 	output = s.st.CheckOutput
 	flag.VisitAll(func(f *flag.Flag) {
@@ -133,8 +137,9 @@ func (s *Session) checkOutput(check func() error) error {
 	return err
 }
 
-// warnOfExport warns if State.Notes or the network check shows that the model cannot be exported. If there is no
-// such evidence, the program may never attempt an export, so a custom operator causes only a note.
+// warnOfExport warns if the model cannot be exported, according to State.Notes or to the given export check
+// (network). If there is no such check, the program may never attempt an export. A custom operator, which ONNX
+// cannot represent, then causes only a note instead of a warning.
 func (s *Session) warnOfExport(network func() error) {
 	const warning = "warning: this model can be trained, but exporting it may fail: %v"
 	if s.rank != 0 {

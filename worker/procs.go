@@ -10,8 +10,10 @@ import (
 const maxReadFraction = 0.1
 
 // limitProcs sets GOMAXPROCS to 1 during training if every core of the host runs a rank. Otherwise goroutines that
-// wake up in each step, such as data readers, would run on another rank's core and delay all ranks. A rank keeps
-// its second thread while it writes a checkpoint. So does a pipeline stage, which sends while it computes.
+// wake up in each step, such as data readers, would run on another rank's core and delay all ranks.
+//
+// The limit does not apply while the rank writes a checkpoint, or to a pipeline stage, which sends while it
+// computes.
 func (s *Session) limitProcs(trains bool) {
 	if !s.p.share {
 		return

@@ -17,7 +17,8 @@ type stepRange struct {
 	from       int // number of steps applied before this generation
 }
 
-// mostStretches limits the number of stepRanges kept. The oldest are dropped.
+// mostStretches is the maximum number of generations whose stepRange is kept for Session.Provenance. The oldest are
+// dropped.
 const mostStretches = 64
 
 // passed appends next, the step range of a new generation, to the earlier ranges (was) and returns the list. It

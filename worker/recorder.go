@@ -10,8 +10,8 @@ import (
 	"github.com/gorun-ml/gorun/internal/rendezvous"
 )
 
-// A recorder gives other goroutines access to the collective operations of a rank's last two generations, for
-// flight records.
+// A recorder lets other goroutines read which collective operations a rank ran in its last two generations. They go
+// into flight records (control.Flight), the diagnostic logs of a rank's recent activity.
 type recorder struct {
 	mu     sync.Mutex
 	head   control.FlightHead
@@ -34,7 +34,7 @@ func (r *recorder) begin(c *collective.Comm) {
 	r.comm = c
 }
 
-// end copies the session's operations, because the communicator discards them when it is closed.
+// end saves the log of the session's collective operations, because the communicator discards it when it is closed.
 func (r *recorder) end() {
 	r.mu.Lock()
 	defer r.mu.Unlock()

@@ -20,7 +20,7 @@ import (
 //	s.Evaluate(…)                        // after a loop that an earlier generation has left behind,
 //	s.Log(…)                             // scores are remembered, and nothing is logged or saved again
 
-// stage is how far the program has progressed since the last step was applied.
+// stage is the point in the training loop that the program has reached since the last step was applied.
 type stage int64
 
 const (
@@ -46,8 +46,9 @@ func aftermathFrom(w []int64) lastStepInfo {
 	return lastStepInfo{stage: stage(w[0]), epoch: int(w[1]), weight: int(w[2]), loss: math.Float64frombits(uint64(w[3]))}
 }
 
-// agreedStage returns the point in the training loop that all ranks resume from after step. It uses the progress of
-// the former rank 0, because only that rank logs and saves. If that rank is lost, the loop body runs again.
+// agreedStage returns the point in the training loop from which all ranks resume after the given step. It is the
+// point that the previous generation's rank 0 had reached, because only that rank logs and saves. If that rank was
+// lost, the rest of the loop body runs again.
 func agreedStage(all []syncStatus, step int) stage {
 	for _, s := range all {
 		if s.ready && s.step == step && s.after.led {
@@ -63,22 +64,23 @@ func (s *Session) applied(step Step, loss float64) {
 	s.resumes = nextStep + 1
 }
 
-// again returns the last applied step, for Steps to yield once more, if an earlier generation did not finish that
-// step's loop body and the step belongs to the current loop.
+// again returns the last applied step, and reports whether Steps must yield it once more. That is the case if the
+// step belongs to the current loop, and a failure or a stop interrupted its loop body in an earlier generation.
 func (s *Session) again(total int) (step Step, ok bool) {
 	ok = s.resumes == inBody && s.st.step > s.st.position.Series.Step && s.st.step <= total
 	return Step{Number: s.st.step - 1, Epoch: s.st.after.epoch, Weight: s.st.after.weight, Samples: s.repeated, Again: true}, ok
 }
 
-// moveOn records that the program has finished the code after the last step, if the current loop has more steps.
+// moveOn records that the program is about to begin another step, and so has finished the code that follows the
+// last applied step. It does nothing if the loop has no steps left, or if the last step must be yielded again.
 func (s *Session) moveOn(total int) {
 	if _, again := s.again(total); !again && s.st.step < total && !s.st.record.stoppedEarly() {
 		s.st.after.stage = nextStep
 	}
 }
 
-// completed records the end of one iteration of the loop over Steps. A planned resize ends the session here, so
-// that no rank leaves in the middle of a loop body.
+// completed records the end of one iteration of the loop over Steps. If the job is being resized, the session ends
+// here, so that no rank leaves in the middle of a loop body.
 func (s *Session) completed() {
 	if s.err != nil {
 		return
@@ -95,8 +97,9 @@ func (s *Session) completed() {
 	s.replan()
 }
 
-// leftLoop records the end of a loop over Steps that has total steps. If a later step was already applied or
-// started, the code after the loop has already run in an earlier generation.
+// leftLoop records the end of a loop over Steps. total is the number of steps applied once that loop is complete.
+// If the job has already applied or started a later step, the code after this loop has run before, and leftLoop
+// sets s.past.
 func (s *Session) leftLoop(epochs, total int) {
 	s.past = total < s.st.step || total == s.st.step && s.st.step > 0 && s.resumes == nextStep
 	s.loop, s.calls = epochs, 0
@@ -110,7 +113,8 @@ type score struct {
 	Value  string `json:"value"`            // a string, because it may be NaN
 }
 
-// mostScores limits the number of Evaluate results that are kept for later generations. The oldest are dropped.
+// mostScores limits the number of Evaluate results that are kept for when the training function is restarted after
+// a failure or a resize. The oldest are dropped.
 const mostScores = 1000
 
 // remember stores the result of an Evaluate call, so that a later generation that repeats the call gets the same
@@ -125,8 +129,8 @@ func (s *Session) remember(call int, value float64) {
 	s.st.scores = s.st.scores[max(0, len(s.st.scores)-mostScores):]
 }
 
-// recall returns the result that an earlier generation got from the same Evaluate call, if any rank has it. It is
-// collective.
+// recall returns the result that the same Evaluate call had before the training function was restarted, if any rank
+// has it. It is collective.
 func (s *Session) recall(call int) (value float64, known bool, err error) {
 	at := slices.IndexFunc(s.st.scores, func(o score) bool { return o.Series == s.series && o.Epochs == s.loop && o.Call == call })
 	if at < 0 && s.Replaying() { // the job resumed with different Epochs for a finished loop
@@ -154,7 +158,7 @@ func (s *Session) recall(call int) (value float64, known bool, err error) {
 	return value, true, nil
 }
 
-// Checkpoint keys for the lastStepInfo and the scores.
+// Keys in a checkpoint's metadata for the last applied step (lastStepInfo) and for the stored results of Evaluate.
 const (
 	aftermathKey = "after_step"
 	scoresKey    = "scores"

@@ -40,7 +40,8 @@ func (s *Session) NotFinite(rank int, what string) error {
 // --verify-every 0.
 func (s *Session) Verifies() bool { return s.p.guards.VerifyEvery > 0 }
 
-// prepareReplicated makes the step's control vector carry a hash of the latest snapshot.
+// prepareReplicated sets up the check that all ranks have the same snapshot of a Replicated state. The ranks
+// compare a hash of the latest snapshot in the step's controlVector.
 func (s *Session) prepareReplicated(o Outcome) {
 	r, ok := s.st.Foreign.(Replicated)
 	if !ok {

@@ -95,8 +95,8 @@ func (d *sharded) join(c *collective.Comm, st *State, all []syncStatus, from int
 	return d.spread(c, has, st.step)
 }
 
-// backup copies a state with ShardOptimizer in which each rank still holds all shards. It returns a function that
-// restores the copy.
+// backup copies the state, and returns a function that restores the copy. It is for a state that has ShardOptimizer
+// set but whose optimizer shards are not distributed yet, so that each rank holds all of them.
 func (st *State) backup() (restore func()) {
 	before, parts := *st, slices.Clone(st.sharded.parts)
 	for i := range parts {
@@ -115,8 +115,9 @@ func (st *State) backup() (restore func()) {
 	}
 }
 
-// settle rolls the local optimizer shards back to the step that all ranks resume from, and all-gathers who holds
-// which. behind reports whether another rank has applied a step that this one has not. It is collective.
+// settle rolls this rank's optimizer shards back to the step that all ranks resume from. It then all-gathers which
+// shards each rank holds. The argument behind is true if another rank has applied a step that this one has not. It
+// is collective.
 func (d *sharded) settle(c *collective.Comm, ready, behind bool) (holders, error) {
 	if d.ahead && !behind {
 		for i := range d.parts {

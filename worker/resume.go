@@ -18,7 +18,8 @@ func (s *Session) first() error {
 	return s.firstBy(func(ctx context.Context, run string) (checkpoint.Found, error) { return s.p.archive.Latest(ctx, run) }, s.st.restore)
 }
 
-// firstBy is like first, with custom functions to read a checkpoint and to load its tensors.
+// firstBy initializes the training state like Session.first, but with custom functions to read a checkpoint and to
+// load its tensors.
 func (s *Session) firstBy(read latest, restore func([]checkpoint.Tensor) error) error {
 	c := s.p.saves
 	if h := &s.p.phases; h.at > 0 && !h.Saved {
@@ -107,7 +108,8 @@ func (s *Session) firstBy(read latest, restore func([]checkpoint.Tensor) error) 
 	return nil
 }
 
-// reportFork warns if a checkpoint was published under a different run than the job's previous checkpoint.
+// reportFork warns if a checkpoint was published under a different run name than the job's previous checkpoint.
+// That happens if another job has continued the same training run.
 func (p *process) reportFork(m checkpoint.Meta, run string) {
 	if before := cmp.Or(p.forked, m.Lineage, m.Run); run != before {
 		p.forked = run

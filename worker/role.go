@@ -29,11 +29,13 @@ func (r Role) String() string {
 // tied, and their gradients are summed over those stages too.
 type Splittable interface {
 	Model
-	// Take reduces the model to the given role, with its shard of the full model's initial values. Afterwards Rows
-	// returns 0. Take is called before Params, and again whenever the rank's role changes.
+	// Take shrinks the model to the part that r describes, and sets that part to its share of the full model's
+	// initial values. Afterwards the model counts as not compiled, so Rows returns 0. Take is called before Params,
+	// and again whenever the rank's role changes.
 	Take(r Role) error
-	// Cuts returns the Cut of each of Params, followed by those of an Observer's Buffers. Missing trailing entries
-	// are the zero Cut.
+	// Cuts describes which shard of each tensor this rank holds. It returns one Cut per tensor of Params and then,
+	// if the model is an Observer, one per tensor of Buffers. The list may be shorter, in which case the remaining
+	// tensors get the zero Cut (replicated).
 	Cuts() []Cut
 	// SumParts sets the function that Backward, Forward and Score call to sum x in place over the tensor-parallel
 	// group. nil disables the sum.

@@ -127,8 +127,9 @@ func (d *roleAssigner) bestPlaced(holds []int) []int {
 	return ranks
 }
 
-// fill gives the missing roles to the free ranks, which are sorted by host, and returns the ranks left over. Ranks
-// first complete the stages on their host, then start stages that fit on it, and then take any role.
+// fill assigns the vacant roles (mesh coordinates) to the ranks in free, which are sorted by host. It returns the
+// ranks left over. A rank preferably joins an incomplete tensor-parallel group on its host. Failing that, it starts
+// a new group that fits on its host. As a last resort, it takes any vacant role.
 func (d *roleAssigner) fill(free []int) []int {
 	for pass := range 3 {
 		var left []int
@@ -201,9 +202,9 @@ func (d *roleAssigner) replicas(n int) [][]int {
 	return ranks
 }
 
-// pair assigns a backup rank, on another host if possible, to each role (mesh coordinate) that has no spare. It is
-// used if there is a single replica. Hosts are numbered by role, so that the pairs survive a renumbering of the
-// ranks.
+// pair is for jobs with a single model replica. For each role (mesh coordinate) that no spare rank backs up, it
+// chooses a backup rank, on another host if possible. It orders the hosts by the roles that they hold and not by
+// rank, so that the choice stays the same if the ranks are renumbered.
 func (d roleAssignment) pair(hosts []int) {
 	ranks := d.ranks[0]
 	numbers := make([]int, len(ranks))

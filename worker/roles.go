@@ -14,8 +14,10 @@ import (
 // roles is the partitioning for tensor and pipeline parallelism. The State holds the tensors of one role, that is,
 // one mesh coordinate.
 //
-// Each role has only its own gradients, so a rank that missed a step cannot get the result from another role. Ranks
-// therefore keep their summed gradients, and exchange the control vector last:
+// Each role has only its own gradients, so a rank that missed a step cannot get the result from another role. Each
+// rank therefore keeps its summed gradients, and the controlVector is all-reduced only after them. In the diagram,
+// tied stages are those that share a tensor, and a passive peer is a rank that applies updates without computing
+// samples:
 //
 //	gradient sums    over data-parallel peers and tied stages; also sent to passive peers
 //	control vector   over all ranks; receiving it proves that all ranks have their sums

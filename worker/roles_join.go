@@ -71,8 +71,8 @@ func (r *roles) join(c *collective.Comm, st *State, all []syncStatus, from int, 
 	return r.spread(c, st)
 }
 
-// advance brings the counters and tensors that all model-parallel ranks share to the latest step. A rank that
-// missed that step's control vector applies the step now. It is collective.
+// advance brings the counters and tensors that all model-parallel ranks share to the latest step. A rank that has
+// that step's summed gradients, but was interrupted before it could apply them, applies them now. It is collective.
 func (r *roles) advance(c *collective.Comm, st *State, all []syncStatus, step int) error {
 	abreast := st.ready && st.step == step
 	lead := []int64{math.MinInt64} // elects the lowest rank that has completed the latest validation

@@ -106,9 +106,9 @@ func broadcastAmong(c *collective.Comm, ranks []int, tensors []Tensor) (err erro
 	return nil
 }
 
-// handOver transfers the state of the roles (mesh coordinates) that only departing ranks hold, before a resize. If
-// possible, a remaining rank switches to such a role, provided that it has a data-parallel peer that also remains.
-// Otherwise a remaining rank keeps a backup of the role for a future rank.
+// handOver runs before a resize. It transfers the state of each role (mesh coordinate) that only departing ranks
+// hold to a remaining rank. If several remaining ranks have the same role, one of them switches to the departing
+// role. Otherwise a remaining rank keeps the state as a backup, for a rank that joins later.
 func (r *roles) handOver(c *collective.Comm, staying []int) error {
 	st := r.state
 	has, err := r.survey(c, st)

@@ -103,8 +103,9 @@ func (s *Session) synchronise() error {
 	return nil
 }
 
-// firstOfRoles initializes a model-parallel state from a checkpoint, if there is one. It warns if a part of the
-// model was lost. It is collective.
+// firstOfRoles is Session.first for tensor and pipeline parallelism: it loads the state from a checkpoint, if there
+// is one. It logs a warning if this is needed because all ranks that held some part of the model were lost. It is
+// collective.
 func (s *Session) firstOfRoles() error {
 	if lost := s.st.roles.lost; lost != "" {
 		s.Log("warning: %s was lost with all ranks that held it: all ranks go back to the newest checkpoint, or to the beginning if there is none yet", lost)

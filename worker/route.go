@@ -17,7 +17,8 @@ type route interface {
 	// finish waits for all reductions. If the gradients of all ranks are finite, it delivers the sums to the
 	// optimizer.
 	finish(finite bool) error
-	// measure adds the summed gradients in host memory to squares, and returns the norm of the rest.
+	// measure computes the parts of the global gradient norm. It adds the squares of the all-reduced gradients that
+	// are in host memory to squares, and returns the norm of those that are not.
 	measure(squares *optim.Squares) (norm float64)
 	// close releases the route's resources. No reduction may be in flight.
 	close() error
@@ -30,9 +31,9 @@ type inspector interface {
 	inspect() (param int, err error)
 }
 
-// findRoute returns the fastest way to sum this session's gradients over the ranks (see route). If bound is true,
-// the model writes its gradients into the buckets. If apart is true, the GPUs may sum the gradients by peer access,
-// and the call is collective.
+// findRoute returns the fastest way to sum this session's gradients over the ranks (see route). The argument bound
+// is true if the model writes its gradients directly into the buckets. The argument apart is true if the GPUs may
+// sum the gradients by peer access. In that case the call is collective.
 func (x *stepper) findRoute(bound, apart bool) (route, error) {
 	p := x.st.placement
 	if p == nil {
@@ -53,8 +54,9 @@ func (x *stepper) findRoute(bound, apart bool) (route, error) {
 	return &hostRoute{sums: &x.sums, scaling: &x.scaling, gpu: &m}, m.share(false)
 }
 
-// leave ends the stepper's communication outside the session's communicator: it waits for background table lookups,
-// and closes the inter-host group of the GPU all-reduce. It does nothing on a nil stepper.
+// leave ends the stepper's communication that does not use the session's communicator directly. It waits for
+// background embedding lookups, and closes a railRoute's communicator between hosts. It does nothing on a nil
+// stepper.
 func (x *stepper) leave() error {
 	if x == nil {
 		return nil

@@ -42,8 +42,9 @@ func (r *peerRoute) measure(*optim.Squares) float64 { return r.norm }
 
 func (r *peerRoute) close() error { return r.gpu.Part() }
 
-// mayUsePeerAccess reports whether the GPUs may sum gradients by peer access. The rank layout must allow it, and no setting
-// may require another route.
+// mayUsePeerAccess reports whether the GPUs may sum gradients by reading each other's memory (CUDA peer access).
+// The placement of ranks on hosts must allow it, and no setting may require the gradients to go through host
+// memory.
 func (s *Session) mayUsePeerAccess() bool {
 	return s.groups == nil && neighbours(world(s.gen)) && s.p.network.Transport != TransportTCP && s.p.network.Algorithm == "" &&
 		s.p.device.Kind != "" && s.p.device.Kind != control.DeviceCPU && (s.st.Wire == 0 || s.st.Wire == kernels.Float32)
@@ -116,8 +117,8 @@ func unanimous(c *collective.Comm, yes bool) (bool, error) {
 	return no[0] == 0 && err == nil, err
 }
 
-// logRoute logs, in the first generation, whether gradients are reduced on the GPUs or why they go through host
-// memory.
+// logRoute logs whether gradients are reduced on the GPUs, or why they go through host memory. It does so only when
+// the job starts, and not again after a failure or a resize.
 func (s *Session) logRoute() {
 	if s.gen.ID > 1 || s.st.placement == nil {
 		return

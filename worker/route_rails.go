@@ -29,8 +29,9 @@ type railRoute struct {
 	step *stepper
 }
 
-// ready reduce-scatters bucket k and starts the all-reduce over the rail. The device continues the backward pass
-// while ready waits for other ranks.
+// ready reduce-scatters bucket k over the GPUs of this host. It then starts all-reducing this rank's shard with the
+// ranks that have the same local rank on the other hosts. The device continues the backward pass while ready waits
+// for other ranks.
 func (r *railRoute) ready(k int) error {
 	times, doing := &r.step.timings, r.step.doing
 	times.record(&times.compute)

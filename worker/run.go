@@ -37,10 +37,11 @@ var ErrReleased = errors.New("this rank is no longer needed")
 // ErrFenced means that the job replaced this process and continued without it. The process must exit.
 var ErrFenced = errors.New("this rank was replaced while it was unresponsive")
 
-// Run joins the job and calls train once per generation, until train returns nil on every rank:
+// Run joins the job and calls train. Whenever the set of ranks changes, a new generation begins and Run calls train
+// again. It finishes when train returns nil on every rank:
 //
-//	register → generation → mesh → newest state to all → train → finish
-//	              ↑______________ a rank was lost ________|
+//	register → generation → connect → newest state to all → train → finish
+//	              ↑_______________ a rank was lost __________|
 //
 // If the process was not started by a launcher, it runs as a job with one rank. A nil st means an empty State.
 //

@@ -97,16 +97,16 @@ func newShares(p Sampler, from position, was *shares) *shares {
 	return s
 }
 
-// step returns a rank's part of step t. Parts differ in size by at most one sample. A spare, for which rank equals
-// size, gets no samples.
+// step returns a rank's part of the global batch of step t. Parts differ in size by at most one sample. A spare
+// rank, which belongs to no model replica, passes rank == size and gets no samples.
 func (s *shares) step(t, rank, size int) Step {
 	step := s.deal(s.mine[:0], t, rank, size)
 	s.mine = step.Samples
 	return step
 }
 
-// last returns this rank's samples of the step before t, redistributed over the current ranks. weight is the size
-// of that step's global batch.
+// last returns this rank's part of the global batch of step t-1, when that batch is divided among the current
+// ranks. weight is the number of samples in that batch.
 func (s *shares) last(t, weight, rank, size int) []int {
 	epoch, end, _ := s.find(s.from, t, size)
 	if end == 0 {

@@ -207,8 +207,9 @@ func (s *Session) writeLast(epoch int) error {
 	return nil
 }
 
-// amend updates the manifest of a checkpoint of the last step to record that the loop body has finished. If that
-// fails, a resumed job repeats the rest of the body.
+// amend is called if the last step already has a checkpoint. It updates that checkpoint's manifest to record that
+// the program has since finished the step's loop body. If the update fails, a resumed job repeats the rest of the
+// body.
 func (s *Session) amend(err error) {
 	v := &s.saving
 	if err == nil && s.rank == 0 && v.sums != nil && s.st.after.stage != inBody {

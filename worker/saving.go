@@ -26,11 +26,12 @@ const fenceWithin = 10 * time.Second
 // settleWithin limits how long an evaluation waits for a checkpoint that is being written.
 const settleWithin = 10 * time.Second
 
-// staleAfter is the maximum age of the job's reply to a query for its generation number. An older reply cannot be
-// trusted, because this process may have been suspended and replaced in the meantime.
+// staleAfter limits the age of the answer when a rank asks the job which generation is current. An older answer
+// cannot be trusted, because this process may have been suspended and replaced in the meantime.
 const staleAfter = time.Second
 
-// saving is a session's checkpoint state, which is the same on all ranks. At most one checkpoint is in progress:
+// saving tracks a session's background checkpoints, and is the same on all ranks. After each step, the
+// controlVector tells all ranks whether any is still writing. At most one checkpoint is in progress:
 //
 //	step     t           t+1 … t+k              t+k+1
 //	ranks    copy their  control vector: some   all are done: ranks exchange checksums,
@@ -97,7 +98,8 @@ func (p *process) newest(ctx context.Context, first bool, read latest) (checkpoi
 // latest is a function that reads the newest checkpoint of a run, as Archive.Latest does.
 type latest func(ctx context.Context, run string) (checkpoint.Found, error)
 
-// shared returns run if the checkpoint location also holds other runs, and "" otherwise.
+// shared returns the given run name if the checkpoint location also holds checkpoints of other training runs, and
+// "" otherwise.
 func (p *process) shared(run string) string {
 	ctx, cancel := context.WithTimeout(context.Background(), fenceWithin)
 	defer cancel()

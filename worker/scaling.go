@@ -16,7 +16,8 @@ type scaling struct {
 	held     int // consecutive steps without overflow
 }
 
-// Bounds on the exponent, and its growth interval in steps, as in PyTorch's GradScaler.
+// The initial, largest and smallest exponent of the gradient scale, and the number of steps without overflow after
+// which the scale doubles, as in PyTorch's GradScaler.
 const (
 	firstExponent = 16
 	mostExponent  = 24

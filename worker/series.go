@@ -17,7 +17,7 @@ type series struct {
 	Epoch  int `json:"epoch"` // epochs before the series
 }
 
-// start returns the position before the series's first step.
+// start returns the training position (step and epoch) at which the series of loops begins.
 func (g series) start() position { return position{Step: g.Step, Epoch: g.Epoch, Series: g} }
 
 // enterSeries determines which series (loops over Steps that share one epoch count) a loop with sampler p belongs

@@ -12,8 +12,9 @@ import (
 	"github.com/gorun-ml/gorun/topology"
 )
 
-// lanes is the number of concurrent operations in a session. Lane 0 carries the control vector and the program's
-// collectives, and the other lanes carry buckets.
+// lanes is the number of collective operations that a session can run concurrently, each on its own
+// collective.Lane. Lane 0 carries the controlVector and the program's collectives. The other lanes carry gradient
+// buckets.
 const lanes = 4
 
 // A Session is one rank's view of one generation. Methods documented as collective must be called by every rank in
@@ -80,13 +81,15 @@ func (s *Session) Rank() int { return s.rank }
 // Size returns the number of ranks.
 func (s *Session) Size() int { return s.size }
 
-// Generation returns the number of the current generation, from 1.
+// Generation returns the number of the current generation, counted from 1. A new generation begins whenever a rank
+// fails or the job is resized.
 func (s *Session) Generation() uint64 { return s.gen.ID }
 
 // StepsDone returns the number of steps applied to the state.
 func (s *Session) StepsDone() int { return s.st.step }
 
-// Comm returns the communicator, for the program's own collectives. Lane 0 is free between calls to Train.
+// Comm returns the communicator, for the program's own collectives. Between calls to Train, the session does not
+// use its lane 0 (see collective.Lane).
 func (s *Session) Comm() *collective.Comm {
 	s.p.phases.collective.Store(true)
 	return s.comm
@@ -101,8 +104,9 @@ func (s *Session) Err() error {
 	return s.superseded()
 }
 
-// fail ends the session and records its first error. If err only reflects the end of the generation, fail records
-// the cause of that end instead, regardless of which call noticed it.
+// fail ends the session and records its first error. If err is only a symptom of the generation having ended, such
+// as a closed connection, fail records why the generation ended instead. The error thus does not depend on which
+// call noticed it.
 func (s *Session) fail(err error) error {
 	if s.err != nil {
 		return s.err

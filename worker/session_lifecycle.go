@@ -79,8 +79,8 @@ func (p *process) session(ctx context.Context, gen rendezvous.Generation, rank i
 	return errors.Join(err, closed)
 }
 
-// superseded returns an error once the session can no longer complete steps, because another generation has begun
-// or a stop has interrupted this one.
+// superseded returns an error once the session can no longer complete steps, because a newer generation has begun
+// or a request to stop the job has interrupted the session.
 func (s *Session) superseded() error {
 	if s.ctx.Err() == nil {
 		return nil
@@ -207,8 +207,9 @@ func (s *Session) finish() error {
 	return nil
 }
 
-// over handles a resize (a planned generation) that was announced after this rank's last step. It waits for the
-// launcher's decision, and reports whether the job is done because all ranks finished.
+// over is called if a resize is announced after this rank has finished training. It waits for the launcher's
+// decision. It reports whether the job has ended because all ranks finished, in which case the resize does not
+// happen.
 func (s *Session) over() bool {
 	ctx, cancel := context.WithTimeout(s.ctx, endNews)
 	defer cancel()

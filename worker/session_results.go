@@ -9,8 +9,10 @@ import (
 )
 
 // Save writes the model's weights to a safetensors file and adds the path to the job's summary line. Only rank 0
-// writes the file, and it does so atomically. If a new generation repeats a call that was made after an earlier
-// epoch, the existing file is left unchanged.
+// writes the file, and it does so atomically.
+//
+// After a failure or a resize, the training function restarts and may repeat a call to Save that training has
+// already moved past. Such a call leaves the existing file unchanged.
 func (s *Session) Save(path string) error {
 	if s.err != nil {
 		return s.err
@@ -27,8 +29,8 @@ func (s *Session) Save(path string) error {
 	return nil
 }
 
-// saveSkipped writes the files that Save skipped after the program's last loop. That happens if the job resumed
-// with fewer epochs than it had already trained.
+// saveSkipped writes the files of the calls to Save that followed the program's last loop but were skipped as
+// repeats. Save skips them if the job was resumed with fewer epochs than it had already trained.
 func (s *Session) saveSkipped() error {
 	if s.series < s.st.position.Series.Number {
 		return BadInput(fmt.Errorf("step %d was reached in a loop over Steps that this program does not have: "+
@@ -67,8 +69,8 @@ func (s *Session) Exported(folder, sha256 string) {
 	s.bundle = &control.Bundle{Host: s.p.self.Host, Path: folder, SHA256: sha256}
 }
 
-// Log prints a line once for the whole job. Only rank 0's calls take effect. Log prints nothing while a new
-// generation repeats code that already ran after an earlier epoch.
+// Log prints a line once for the whole job. Only rank 0's calls take effect. When the training function restarts
+// after a failure or a resize, Log prints nothing for code that training has already moved past.
 func (s *Session) Log(format string, args ...any) {
 	if s.rank == 0 && s.err == nil && !s.past {
 		s.p.job.Say(s.ctx, fmt.Sprintf(format, args...)) // best effort

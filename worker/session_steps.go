@@ -92,8 +92,8 @@ func (s *Session) Fit(p Sampler) error {
 	return s.err
 }
 
-// begin prepares a loop over Steps with sampler p. It reports false if the state is already past the series of
-// loops that this loop belongs to.
+// begin prepares a loop over Steps with sampler p. It reports false if the loop must be skipped, because the job
+// has already moved on to a later series of loops (see series).
 func (s *Session) begin(p Sampler) (current bool, err error) {
 	if m := s.p.planning; m != nil {
 		m.exit(m.write(p))

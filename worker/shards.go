@@ -3,8 +3,8 @@ package worker
 import "github.com/gorun-ml/gorun/internal/control"
 
 // shards returns the parts of a partitioned state that this rank holds, so that the launcher knows which ranks hold
-// the only copy. It returns nil if the rank has the full state. That includes ShareState, where the host's copy
-// lasts as long as any rank maps it.
+// the only copy of a part. It returns nil if the rank has the full state. A rank with State.ShareState counts as
+// having the full state, because the host's shared memory lasts as long as any rank maps it.
 func (st *State) shards() []control.Shard {
 	switch h := st.held.(type) {
 	case *roles:
@@ -23,8 +23,9 @@ func (st *State) shards() []control.Shard {
 	return nil
 }
 
-// shards returns the optimizer shards that this rank holds, as fractions of all parameters. It numbers the
-// parameters in assignment order, so that each rank has few ranges.
+// shards returns the optimizer shards that this rank holds, as ranges within [0, 1], where that interval stands for
+// all parameters. The parameters are ordered as they were assigned to ranks, so that a rank's shards merge into few
+// ranges.
 func (d *sharded) shards() []control.Shard {
 	return shardsOf(len(d.order), func(i int) bool { return d.parts[d.order[i]].optimizer != nil })
 }

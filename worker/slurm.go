@@ -76,8 +76,8 @@ func stepNotes(step platform.Step, seat control.Seat) (lines []string) {
 	return lines
 }
 
-// printing wraps the job of rank 0 in a Slurm step, so that the rank prints its log and summary itself, as a
-// process that trains alone does.
+// printing wraps rank 0's connection to the job when Slurm starts the ranks without a launcher. It makes the rank
+// print the job's log and summary itself, as a process that trains alone does.
 type printing struct {
 	*control.Bare
 	out io.Writer

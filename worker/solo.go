@@ -25,7 +25,7 @@ func newSolo(size int, print func(line string)) *solo {
 	return &solo{store: rendezvous.NewMemory(), size: size, print: print}
 }
 
-// Register adds a rank to the job. Once all ranks have registered, it commits the generation in which they run the
+// Register adds a rank to the job. Once all ranks have registered, it starts a generation with those ranks, for the
 // current call to Run.
 func (j *solo) Register(ctx context.Context, m rendezvous.Member) error {
 	j.mu.Lock()

@@ -12,14 +12,15 @@ type PipelineModel = Staged
 // Staged is the original name of [PipelineModel], which documents it.
 type Staged interface {
 	Splittable
-	// Reserve prepares activation memory for slots[c] micro-batches in flight in chunk c, until the next Compile.
-	// If apart is set, weight gradients are deferred to BackwardWeights.
+	// Reserve allocates activation memory for slots[c] micro-batches in flight in each chunk c. The reservation
+	// lasts until the next Compile. If the argument apart is true, BackwardChunk leaves the weight gradients to
+	// BackwardWeights.
 	Reserve(slots []int, apart bool) error
 	// Chunk describes one of this stage's chunks, as of the last Compile.
 	Chunk(chunk int) Chunk
-	// ForwardChunk runs the forward pass for the micro-batch set by Inputs, Mask and Draw. in is the output of the
-	// previous chunk. The network's last chunk returns the loss and no output. Observed then covers only this
-	// chunk.
+	// ForwardChunk runs a chunk's forward pass on the current micro-batch, as set through Model.Inputs, Model.Mask
+	// and Seeder.Draw. The argument in is the output of the previous chunk. The network's last chunk returns the
+	// loss and no output. Afterwards, Observer.Observed returns the statistics of this chunk only.
 	ForwardChunk(chunk, slot int, in []float32) (out []float32, loss float64, err error)
 	// BackwardChunk computes the gradient of the chunk's input from the gradient of its output. It also calls ready
 	// with the weight gradients, unless they are deferred.
@@ -34,7 +35,8 @@ type Staged interface {
 // A Chunk describes consecutive layers of a PipelineModel.
 type Chunk struct {
 	In, Out int // activation elements per micro-batch; 0 at the ends of the network
-	// GradIn and GradOut are the corresponding gradient sizes. They are also 0 if all earlier layers are frozen.
+	// GradIn and GradOut are the sizes of the gradients of the chunk's input and output. Like In and Out, they are
+	// 0 at the ends of the network. They are also 0 if all earlier layers are frozen.
 	GradIn, GradOut int
 	Params          []int // parameters whose gradients the chunk computes
 	Reads           bool  // the chunk needs Inputs, not just Mask

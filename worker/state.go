@@ -235,8 +235,8 @@ func (st *State) initTensors() error {
 	return st.shareAmongHost()
 }
 
-// extra returns the tensors with "extra." prefixed to their names, as the state lists tensors that belong to
-// neither the model nor the optimizer.
+// extra returns the tensors with "extra." prefixed to their names. The state uses this prefix for tensors that
+// belong to neither the model nor the optimizer.
 func extra(ts []Tensor) []Tensor {
 	out := make([]Tensor, 0, len(ts))
 	for _, t := range ts {
@@ -246,7 +246,8 @@ func extra(ts []Tensor) []Tensor {
 	return out
 }
 
-// tensors returns the replicated state as checkpoint tensors that alias the live memory.
+// tensors returns the part of the state that every rank holds in full, in the form that checkpoints take. The
+// tensors share memory with the state.
 func (st *State) tensors() []checkpoint.Tensor { return append(stored(st.all), st.kept.tensors()...) }
 
 // restore loads the tensors of a checkpoint.

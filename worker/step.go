@@ -30,8 +30,9 @@ const (
 	words
 )
 
-// oddSum is the value of wordNonFinite if every rank's gradients are finite but their float16 sum overflows. Every
-// rank detects that itself. All other values are smaller.
+// oddSum is the value of a controlVector's wordNonFinite entry if every rank's gradients are finite but their
+// float16 sum overflows. Each rank detects that case on its own. oddSum is larger than any other value of the
+// entry.
 const oddSum = math.MaxInt64
 
 // A stepper runs the training steps of a session: the forward and backward passes, the gradient all-reduce and the
@@ -248,8 +249,8 @@ func (x *stepper) pass(step Step, read Row) (loss float64, err error) {
 	return loss, nil
 }
 
-// checkFinite stores this rank's loss in the last bucket, and sets x.nonFiniteCode if the loss or a gradient on the
-// GPU is NaN or infinite.
+// checkFinite stores this rank's loss in the last gradient bucket, which sums it over the ranks. It sets
+// x.nonFiniteCode if the loss, or a gradient that is on the GPU, is NaN or infinite.
 func (x *stepper) checkFinite(loss float64) error {
 	if x.hidden != nil {
 		param, err := x.hidden.inspect()

@@ -31,7 +31,8 @@ func (s *sums) start(k int) {
 	}
 }
 
-// lane returns the lane for bucket k.
+// lane returns the communicator lane on which bucket k is all-reduced. Buckets take turns on all lanes except lane
+// 0.
 func (s *sums) lane(k int) *collective.Lane { return s.comm.Lane(1 + k%(s.comm.Lanes()-1)) }
 
 // wait completes all started all-reduces, even after an error. It passes each finished bucket to arrived, if not
@@ -60,8 +61,8 @@ func (s *sums) wait(arrived func(b *bucket) error) (err error) {
 	return err
 }
 
-// measure adds the squares of the summed dense gradients to squares. It returns 0 as the norm of the remaining
-// gradients, because all are in host memory.
+// measure adds the squares of the all-reduced dense gradients to squares, for the global gradient norm. Its result,
+// the norm of the gradients that are not in host memory, is always 0.
 func (s *sums) measure(squares *optim.Squares) (norm float64) {
 	for i, g := range s.buckets.grads {
 		if s.buckets.of[i] >= 0 {
@@ -71,7 +72,7 @@ func (s *sums) measure(squares *optim.Squares) (norm float64) {
 	return 0
 }
 
-// errTooLarge means that a sum overflows float16 at every scale.
+// errTooLarge means that the float16 sum of the gradients overflows even with the smallest gradient scale.
 var errTooLarge = errors.New("the sum of gradients is too large for the wire type")
 
 // fit repeats the all-reduce of float16 gradients until no sum overflows. After an overflow, all ranks halve the

@@ -38,8 +38,8 @@ func newest(all []syncStatus) (rank int, behind bool) {
 	return rank, behind
 }
 
-// synchronise brings all ranks to the latest state among them. If no rank has any, first is called on the rank that
-// initializes it.
+// synchronise gives all ranks the most recent training state that any of them has. If no rank has any state, one
+// rank initializes it by calling the function first.
 //
 // A step is applied only after all ranks have contributed to it. So survivors of a failure differ by at most one
 // step, and the most advanced one has that step's complete result.
@@ -60,7 +60,8 @@ func synchronise(c *collective.Comm, st *State, layout string, first func() erro
 	return st.joinReplicated(c, all, from, first)
 }
 
-// joinReplicated sends the replicated state of rank from to all ranks. It is collective.
+// joinReplicated sends the state that every rank holds in full from the source rank (from) to the ranks that lack
+// it. It is collective.
 func (st *State) joinReplicated(c *collective.Comm, all []syncStatus, from int, first func() error) error {
 	if st.ready && st.step == all[from].step {
 		// Ranks may have seen different generations without steps, so their positions can differ. A rank that is
@@ -102,12 +103,12 @@ func catchUp(c *collective.Comm, st *State, all []syncStatus, from int, first fu
 	return err
 }
 
-// errTorn ends a process that would have to supply the state to all other ranks, but whose own state is partly
-// overwritten. The process that replaces it becomes the source instead.
+// errTorn ends a process that is chosen to send its state to all other ranks, but whose state was partly
+// overwritten by an interrupted transfer. The process that replaces it becomes the source instead.
 var errTorn = errors.New("the job's state was lost with the ranks that had it, and there is no checkpoint")
 
-// takers returns, in rank order, the source rank from and all ranks that lack its state. The remaining ranks skip
-// the transfer, which saves time and memory bandwidth.
+// takers returns the ranks that take part in a state transfer, in rank order: the source (from) and all ranks that
+// lack its state. The remaining ranks skip the transfer, which saves time and memory bandwidth.
 func takers(all []syncStatus, from int) (group []int) {
 	for r, s := range all {
 		if r == from || !s.ready || s.step != all[from].step {
@@ -118,8 +119,10 @@ func takers(all []syncStatus, from int) (group []int) {
 }
 
 // stream broadcasts root's state to all ranks of c. A rank keeps its old state until the new one is complete,
-// because root may be lost during the transfer. This applies even to initial values, which are needed if all ranks
-// with trained state are lost. If spared is true, ranks outside c also have root's state. Initial values are then
+// because root may be lost during the transfer. It keeps even untrained initial values, because they are needed if
+// all ranks with trained state are lost.
+//
+// The argument spared is true if ranks outside c also have root's state. In that case, initial values are
 // overwritten in place, because allocating a second copy would dominate recovery time.
 func stream(c *collective.Comm, st *State, root int, spared bool) error {
 	counts := st.counts()

@@ -9,8 +9,8 @@ import (
 	"github.com/gorun-ml/gorun/kernels"
 )
 
-// join brings the row-sharded embedding tables to the latest step, and moves their rows to the ranks that hold them
-// in this generation.
+// join recovers the row-sharded embedding tables at the start of a generation. It brings them to the latest step,
+// and redistributes their rows over the current ranks.
 func (t *tables) join(c *collective.Comm, st *State, all []syncStatus, from int, first func() error) error {
 	has, err := t.survey(c, all[from].step)
 	if err != nil {
@@ -89,8 +89,9 @@ func (t *tables) survey(c *collective.Comm, step int) (has [][]portion, err erro
 	return has, nil
 }
 
-// catchUp performs the work on this rank's embedding table shards that other ranks completed just before a rank was
-// lost: applying a step, or saving the best rows. It is collective.
+// catchUp brings this rank's embedding table shards up to date after a failure. Just before the failure, other
+// ranks may have applied a step or saved their rows as the best weights. If so, catchUp does the same here. It is
+// collective.
 func (t *tables) catchUp(c *collective.Comm) error {
 	st := t.st
 	if !t.reaches(st.step) {
@@ -126,8 +127,8 @@ func (t *tables) goBack(c *collective.Comm, all []syncStatus) error {
 	return t.start(c, all, from)
 }
 
-// start loads the state from a checkpoint. Without one, it uses the initial values of rank from and of the tables.
-// It is collective.
+// start loads the state from a checkpoint. If there is none, the tables get their initial values, and the rest of
+// the state is copied from the source rank (from). It is collective.
 func (t *tables) start(c *collective.Comm, all []syncStatus, from int) error {
 	if err := t.renew(c, false); err != nil {
 		return err
@@ -239,7 +240,7 @@ func (t *tables) move(c *collective.Comm, m *allToAllBuffer[byte], moves [][]row
 	return nil
 }
 
-// shareOf returns the embedding table shard in shares that holds portion p, or nil.
+// shareOf returns the embedding table shard in shares that p identifies, or nil.
 func shareOf(shares []*tableShare, p portion) *tableShare {
 	if i := slices.IndexFunc(shares, func(s *tableShare) bool { return s.portion == p }); i >= 0 {
 		return shares[i]

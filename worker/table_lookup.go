@@ -87,8 +87,8 @@ func (l *tableLookUp) note(part, parts int) error {
 	return nil
 }
 
-// ask sends this rank's requests for embedding rows to the ranks that hold the rows. All rows are initially marked
-// rowLate. It is collective.
+// ask sends this rank's requests for embedding rows to the ranks that hold the rows. It marks all rows as rowLate
+// (not prefetched), which advise may change. It is collective.
 func (l *tableLookUp) ask() error {
 	for k, table := range l.list {
 		a := &l.asked[k]
@@ -161,8 +161,9 @@ func (l *tableLookUp) hear(counts, ids []int32) {
 	}
 }
 
-// advise marks the requested rows that the previous step's lookup (before) does not use as rowEarly, so that they
-// can be prefetched, and informs the requesting ranks. It is collective.
+// advise decides which of the requested embedding rows can be prefetched, and informs the requesting ranks. A row
+// qualifies, and is marked rowEarly, if the previous step does not use it. The argument before is that step's
+// lookup. It is collective.
 func (l *tableLookUp) advise(before *tableLookUp) error {
 	for k := range l.list {
 		s := &l.served[0][k]
@@ -194,8 +195,9 @@ func (l *tableLookUp) advise(before *tableLookUp) error {
 	return err
 }
 
-// fetch transfers the rows marked with when (rowEarly or rowLate) from their owners. It reads the best weights if
-// best is set, and the current weights otherwise. It is collective.
+// fetch transfers requested embedding rows from their owners. The argument when selects the rows: rowEarly for
+// those that can be prefetched, and rowLate for the others. If best is set, the rows come from the weights of the
+// best validation instead of the current weights. It is collective.
 func (l *tableLookUp) fetch(when byte, best bool) error {
 	l.rows.begin()
 	for peer, parts := range l.holds {

@@ -2,8 +2,8 @@ package worker
 
 import "slices"
 
-// movedNumbers is the approximate number of embedding table elements in one rowMove, not counting optimizer
-// moments.
+// movedNumbers is the approximate limit on the embedding weights that one transfer between ranks (a rowMove)
+// carries. It counts elements, and excludes optimizer moments.
 const movedNumbers = 1 << 18
 
 // dealRows assigns each of the given ranks an embedding table shard to own and, if copies is more than 1, a shard
@@ -43,9 +43,9 @@ type rowMove struct {
 	out, in         portion
 }
 
-// rowMoves returns the transfers that give a rank all embedding rows of the shard in, using the rank's own rows if
-// possible. has lists the shards that each rank holds. lacking is the index of a table with a row that no rank has,
-// or -1.
+// rowMoves returns the transfers that give a rank all embedding rows of the given shard (in). It prefers the rank's
+// own rows as the source. has[r] lists the shards that rank r holds. If no rank has some row, lacking is the index
+// of that row's table. Otherwise it is -1.
 func rowMoves(list []Table, has [][]portion, rank int, in portion) (moves []rowMove, lacking int) {
 	for k, table := range list {
 		for at, end := in.of(table); at < end; {
@@ -60,8 +60,9 @@ func rowMoves(list []Table, has [][]portion, rank int, in portion) (moves []rowM
 	return moves, -1
 }
 
-// rowSource returns a move for the rows that begin at row index at. The source is the first rank that holds them,
-// searching upward from rank.
+// rowSource finds a rank that holds the table row with the given index (at), searching upward from rank and
+// wrapping around. It returns a transfer of that row and the following rows of the same shard. It reports false if
+// no rank holds the row.
 func rowSource(table Table, has [][]portion, rank, at int) (rowMove, bool) {
 	for i := range has {
 		source := (rank + i) % len(has)

@@ -8,14 +8,15 @@ import (
 	"github.com/gorun-ml/gorun/kernels"
 )
 
-// A tableStep handles row-sharded tables during a session's steps. If the sampler has Data, it prefetches rows one
-// step ahead:
+// A tableStep fetches and updates the rows of row-sharded embedding tables during a session's steps. If the sampler
+// has Data, it prefetches rows one step ahead, concurrently with the forward and backward pass:
 //
 //	step t      late rows of t | pass                          | gradients | control vector | update
 //	beside it                  | asks for t+1, gets early rows |
 //
-// A row is late if step t looks it up on any rank, because step t may change it. This ensures that no row is ever
-// stale. The tableStep is nil if the model has no row-sharded tables.
+// A row that step t+1 needs is "late" if step t looks it up on any rank, because step t may change it. Late rows
+// are fetched only when step t+1 begins, so no row is ever stale. All other rows are "early", and are prefetched.
+// The tableStep is nil if the model has no row-sharded tables.
 type tableStep struct {
 	*tables
 	x         *stepper
@@ -82,8 +83,9 @@ func (y *tableStep) begin(step Step, read Row) (err error) {
 	return nil
 }
 
-// prepare records the embedding rows that step number needs, and looks them up concurrently with the current pass
-// if a core is free. Errors in that step's samples are reported when it begins.
+// prepare records the embedding rows that the given upcoming step needs. If a core is free, it starts looking them
+// up concurrently with the current forward and backward pass. Errors in the upcoming step's samples are reported
+// when that step begins.
 func (y *tableStep) prepare(number int) {
 	inputs, err := y.x.ahead.peek(number)
 	if err == nil {
@@ -199,8 +201,9 @@ func (y *tableStep) norm() float64 {
 	return math.Sqrt(y.squares[0])
 }
 
-// sweep runs this rank's share of an evaluation, like Session.sums, and fetches the embedding rows for each batch.
-// A rank with fewer batches keeps serving its rows. It is collective.
+// sweep is like Session.sums for a model with row-sharded embedding tables: it evaluates this rank's share of the
+// samples, and fetches the embedding rows for each batch. A rank that runs out of batches keeps answering the other
+// ranks' requests for rows. It is collective.
 func (t *tables) sweep(w evalPass) ([]float64, error) {
 	s, rows := t.s, t.model.Rows()
 	own, most, err := s.batches(w.samples, rows)

@@ -21,8 +21,9 @@ type Tabled interface {
 	DividedTables() []Table
 	// Numbers returns, for each table, the row indices that the current inputs look up. An index may repeat.
 	Numbers() ([][]float32, error)
-	// Supply returns, for each table, the buffer from which the next Backward, Forward or Score reads those rows,
-	// one per index. Backward calls ready with their gradients, in the same order.
+	// Supply returns, for each table, the buffer to fill with the rows that Numbers lists, one row per index. The
+	// next Backward, Forward or Score reads the rows from there. Backward calls ready with their gradients, in the
+	// same order.
 	Supply(ready func(table int, grad []float32)) [][]float32
 }
 
@@ -37,12 +38,13 @@ type Table struct {
 // dividedTables is the name for row-sharded tables in error messages.
 const dividedTables = "an Embedding that is Divided"
 
-// leastCopied is the minimum number of ranks at which the rows of sharded embedding tables get a backup by default.
-// With two ranks, backups would make each rank hold all rows.
+// leastCopied is the smallest number of ranks for which each shard of the embedding tables is, by default, backed
+// up on a second rank. With two ranks, backups would make each rank hold all rows.
 const leastCopied = 3
 
 // tables is the partitioning for row-sharded embedding tables. With n ranks, each table is divided into n row
-// ranges. A shard is the same range of all tables, with its moments. A rank owns one shard and may back up another:
+// ranges. Shard i consists of range i of every table, with its optimizer state. Each rank owns one shard and may
+// back up another, so a row can have two holders. A step runs as follows:
 //
 //	lookup           owners send the rows that a rank requests
 //	gradients        go to both holders of a row, which sum them in rank order
@@ -99,8 +101,8 @@ func (st *State) prepareTables() error {
 	return st.setPartitioning(t, dividedTables)
 }
 
-// lanes returns the number of lanes that a session needs. Table lookups get their own, because they run during a
-// pass.
+// lanes returns the number of communicator lanes (see collective.Lane) that a session needs. Embedding lookups get
+// their own lane, because they run concurrently with the forward and backward pass.
 func (st *State) lanes() int {
 	if st.tables != nil {
 		return lanes + 1
@@ -153,8 +155,8 @@ func (t *tables) skip() {
 	}
 }
 
-// advance applies the next step to this rank's embedding table shards, using the summed gradients that they hold.
-// If no rank applied that step, it was skipped, and advance only counts it.
+// advance applies a step that this rank missed to its embedding table shards, using the summed gradients that they
+// still hold. If no rank applied that step, the job skipped it, and advance only increments the step count.
 func (t *tables) advance() error {
 	t.skip()
 	if t.last.step != t.step {

@@ -78,8 +78,8 @@ func (x *stepper) markIgnored(w *controlVector) {
 	}
 }
 
-// sum adds up the counts of all ranks, if the reduced control vector shows that any target was ignored. It is
-// collective.
+// sum all-reduces the ranks' counts of ignored targets. It skips that if the reduced controlVector (all) shows that
+// no rank ignored any. It is collective.
 func (t *ignoredTargets) sum(world *collective.Comm, all *controlVector) error {
 	if all[wordTargets] == 0 {
 		return nil

@@ -73,9 +73,9 @@ func (b *stepTimings) work() int64 {
 	return int64(b.at.Sub(b.synced))
 }
 
-// splitWait divides the time spent waiting for the control vector into wait and comm. longest is the work time of
-// the slowest rank, and mine is this rank's. In the first step of a generation there are no work times, and all of
-// the time counts as wait.
+// splitWait divides the time that this rank spent in the all-reduce of the controlVector into waiting for slower
+// ranks (wait) and communication (comm). longest and mine are the results of stepTimings.work on the slowest rank
+// and on this one. In the first step of a generation they are not available, and all of the time counts as wait.
 func (b *stepTimings) splitWait(longest, mine int64) {
 	b.synced = time.Now()
 	wait := b.synced.Sub(b.at)

@@ -68,8 +68,9 @@ func update(o Optimizer, rate, factor float64, params, grads []Tensor) (err erro
 	return err
 }
 
-// clip computes the global norm of the gradients, averaged by factor, and returns the additional factor that clips
-// them. All ranks have the same gradients, so the norm is bit-identical everywhere.
+// clip returns the factor that clips the gradients to State.ClipNorm. The argument factor converts the summed
+// gradients to their average, whose global norm is what is clipped. All ranks have the same gradients, so the norm
+// is bit-identical everywhere.
 func (x *stepper) clip(factor float64) float64 {
 	if x.st.ClipNorm == 0 {
 		return 1

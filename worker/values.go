@@ -16,7 +16,7 @@ const (
 	mostNameBytes = 64
 )
 
-// values holds the custom metrics that this process has seen.
+// values holds the custom metrics that the program has passed to Session.Report in this process.
 type values struct {
 	latest map[string]float64
 	step   control.Values  // for the next report
@@ -98,7 +98,8 @@ func (s *Session) hold(r control.Report) {
 	}
 }
 
-// release sends the launcher the step report that hold queued, if any, with the custom metrics reported since.
+// release sends the step report that Session.hold has delayed, if any, to the launcher. It first adds the custom
+// metrics that the program has reported in the meantime.
 func (s *Session) release() {
 	clear(s.st.reported.fresh)
 	if s.held.Size == 0 {

@@ -14,8 +14,8 @@ import (
 const maxRepairs = 3
 
 // A stateVerifier detects ranks whose parameters or optimizer state have diverged, for example through a bit flip
-// or a faulty CPU. In each step, every rank hashes a different slice of its state, and the control vector carries
-// the hash:
+// or a faulty CPU. In each step, all ranks hash the same slice of their state, and compare the hashes through the
+// controlVector. The slice advances from step to step:
 //
 //	step     0      1      2      3   |  4 …
 //	state [ w1   |  w1 b1| w2    | velocity ]  with every = 4

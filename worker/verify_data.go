@@ -29,7 +29,7 @@ type dataRecord struct {
 	resumed bool // the record is from a checkpoint, and has not been compared yet
 }
 
-// store adds r to the notes of a checkpoint. A nil record adds nothing.
+// store adds r to a checkpoint's metadata (notes). A nil record adds nothing.
 func (r *dataRecord) store(notes map[string]string) {
 	if r != nil {
 		text, _ := json.Marshal(r) // numbers and bytes cannot fail
@@ -157,9 +157,9 @@ func (s *Session) compareRanks(p *prober, read Row, set string) error {
 		s.stepper.feed.inputs[d.input].name, set, p.samples[d.probe], d.reference, listRanks(d.others), dataCauses))
 }
 
-// confirmedDifference gathers the ranks' data fingerprints, and compares the fingerprints that the function pick
-// returns for them. It returns a difference only if it is still there after the sample was read again. It is
-// collective.
+// confirmedDifference gathers the ranks' data fingerprints and looks for a difference. The function pick receives
+// the gathered fingerprints, and returns the list to compare. A difference is returned only if it persists after
+// the sample has been read again. It is collective.
 func (s *Session) confirmedDifference(p *prober, read Row, pick func(ranks []fingerprint) []fingerprint) (*dataDifference, error) {
 	var suspected *dataDifference
 	for { // each round either confirms a difference or removes it
@@ -181,9 +181,9 @@ func (s *Session) confirmedDifference(p *prober, read Row, pick func(ranks []fin
 // compareCheckpoint compares the training data with the fingerprint in the checkpoint that the job has just resumed
 // from, if any. It is collective.
 //
-// A difference is an error only if the samples come from a Data (fixed is set) and the current loop is the one that
-// saved the checkpoint. Otherwise it is a warning, because the reader passed to Train may depend on the step, and a
-// different loop may use different data.
+// The argument fixed is true if the samples come from Sampler.Data. A difference is an error only in that case, and
+// only in the loop over Steps that saved the checkpoint. Otherwise it is a warning, because a reader that is passed
+// to Train may depend on the step, and a different loop may use different data.
 func (s *Session) compareCheckpoint(p *prober, read Row, fixed bool) error {
 	saved := make(fingerprint, len(p.digests))
 	loop := int64(0)

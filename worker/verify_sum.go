@@ -9,16 +9,18 @@ import (
 	"golang.org/x/sys/cpu"
 )
 
-// fullChecks is the number of steps of Sum that compare the whole state, at the start of a generation and after a
-// repair. These steps reveal state that a new rank did not receive.
+// fullChecks is the number of Session.Sum steps in which the ranks compare their whole state instead of one slice.
+// These checks run at the start of a generation and after a repair. They detect state that a new rank did not
+// receive.
 const fullChecks = 3
 
 // A sumVerifier compares State.Extra and the Session.Keep data between the ranks of a program that uses
 // Session.Sum.
 //
-// Like stateVerifier, it hashes a different slice of the state in each step, and the next step's control vector
-// carries the hash. It hashes both before and after apply, because only tensors that apply writes must be identical
-// on all ranks. A program may use other tensors of Extra for per-rank values.
+// Like stateVerifier, it hashes a different slice of the state in each step. The ranks compare the hash in the next
+// step's controlVector. Only tensors that the program's apply callback writes must be identical on all ranks,
+// because a program may use other tensors of Extra for per-rank values. To find out which are written, it hashes
+// both before and after that callback.
 type sumVerifier struct {
 	every    int
 	full     int   // remaining steps that compare the whole state
@@ -153,8 +155,9 @@ func (s *Session) compareSums(mayContinue bool) error {
 	return nil
 }
 
-// sumSplits returns the tensors that must be identical on all ranks but differ. If a tensor that is allowed to
-// differ does so, sumSplits logs a warning and ignores the tensor from then on. It is collective.
+// sumSplits returns the tensors of a Session.Sum program that must be identical on all ranks but differ. Some
+// tensors are allowed to differ. If one of those does, sumSplits logs a warning and ignores it from then on. It is
+// collective.
 func (s *Session) sumSplits() (wrong []mismatch, err error) {
 	v := s.sumVerifier
 	own := append(slices.Clone(v.after), cpuKind())

@@ -21,7 +21,8 @@ func (b *bucket) unpack(factor float32) {
 	}
 }
 
-// packed returns the buckets that are sent in lower precision.
+// packed returns the gradient buckets that are all-reduced in lower precision. With State.Wire set, these are all
+// but the last, which contains the loss.
 func (b *buckets) packed() []bucket {
 	if b.wire == 0 {
 		return nil

@@ -76,8 +76,8 @@ type Bounded interface {
 type Call struct {
 	In  []View
 	Out View
-	// Saved is the data kept for the backward pass. A Saver writes it, and the steps of its Backward that take its
-	// result read it.
+	// Saved is the data kept for the backward pass. A Saver writes it in Run. A step of that operator's Backward
+	// can read it if the step has the forward result as an operand.
 	Saved []float32
 	Work  *Workspace // scratch memory, valid only during Run
 	Draw  Draw
@@ -139,7 +139,7 @@ type Ref int
 const (
 	// Result refers to the result of the forward operator.
 	Result Ref = -1
-	// Given refers to the gradient of that result (grad_output in PyTorch).
+	// Given refers to the gradient of the forward operator's result (grad_output in PyTorch).
 	Given Ref = -2
 )
 

@@ -5,8 +5,10 @@ import (
 	"path/filepath"
 )
 
-// companions lists the files that are saved along with a model's weights. tokenizer_config.json comes after the
-// files that it overrides, so that saving adapters into their own directory copies all of them.
+// companions lists the files that are saved along with a model's weights, in the order in which they are copied.
+// Once an adapter directory has tokenizer_config.json, it hides some of the base model's tokenizer files (see
+// adapter.overrides). That file therefore comes after them, so that they are all copied when adapters are saved
+// into their own directory.
 var companions = []string{
 	"tokenizer.json", "vocab.txt", "special_tokens_map.json", "added_tokens.json", "chat_template.jinja",
 	"tokenizer_config.json", "generation_config.json", "preprocessor_config.json",

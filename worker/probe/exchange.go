@@ -27,7 +27,7 @@ func (p *prober) exchange(out, in transport.Conn, t transport.Tag, send, recv []
 	return err
 }
 
-// drive transfers one frame in each direction on the caller's goroutine.
+// drive sends one message and receives one, by polling both directions in turn on the caller's goroutine.
 func drive(w transport.Waiter, out, in transport.Flow, t transport.Tag, send, recv []byte) error {
 	var idle transport.Waiting
 	for out != nil || in != nil {

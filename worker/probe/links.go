@@ -127,8 +127,7 @@ func throughOrigin(found []topology.Sample) []topology.Sample {
 	return append(found, topology.Sample{Time: time.Nanosecond})
 }
 
-// samples returns one rank's times for one kind of measurement (such as local or burst), with one sample per
-// measured size.
+// samples returns one rank's times for one kind of measurement, as one (size, time) sample per measured size.
 func samples(t *times, kind int) []topology.Sample {
 	var found []topology.Sample
 	for i, bytes := range sizes[kind] {

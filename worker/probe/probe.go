@@ -13,12 +13,12 @@ import (
 	"github.com/gorun-ml/gorun/topology"
 )
 
-// lane is the transport lane for probe messages. Communicators also use this lane, so the connections made here are
-// reused.
+// lane is the transport lane (an independent set of connections) for probe messages. Communicators use the same
+// lane, so they reuse the connections that the probe opens.
 const lane = 0
 
-// boardLane is the lane of the probe's shared-memory board. Communicators don't use it, because they allocate lanes
-// from 0.
+// boardLane is the lane whose transport.Board the probe uses to synchronize ranks through shared memory. It is the
+// last lane, so it does not conflict with communicators, which allocate lanes from 0.
 const boardLane = transport.MaxLanes - 1
 
 // maxTransfer limits the time spent on slow links. The probe tries the next message size, which is four times
@@ -148,8 +148,8 @@ func (p *prober) pairs() error {
 	return nil
 }
 
-// rounds returns the XOR mask that pairs the hosts in each round. The masks cover all pairs for up to four hosts,
-// and a sample of near and far pairs for more.
+// rounds returns one mask per round of measurements. In a round, host h is paired with host h XOR mask. With up to
+// four hosts, the rounds cover all pairs. With more, they cover a sample of near and far pairs.
 func rounds(hosts int) []int {
 	switch {
 	case hosts < 2:
@@ -171,7 +171,8 @@ func rounds(hosts int) []int {
 const connections = 4
 
 // betweenHosts times a ring exchange, in which the ranks of every host concurrently send to the ranks of the next
-// host. Each host uses as many ranks as the smallest host has. The last measurement uses one connection per rank.
+// host. Each host uses as many ranks as the smallest host has. It then repeats the largest message size with only
+// one connection per rank, for comparison.
 func (p *prober) betweenHosts() error {
 	n := len(p.hosts)
 	if n < 2 {

@@ -18,8 +18,8 @@ type Rate struct {
 	Most  float64 // after subtracting the delays that short messages also see; may be infinite
 }
 
-// Effort sets how long [Rates] measures each link. The measurement runs for the duration For, but for at least
-// Least and at most Most round trips.
+// Effort sets how long [Rates] measures each link. For is the target duration. Least and Most are the minimum and
+// maximum number of round trips, and take precedence over it.
 type Effort struct {
 	Least, Most int
 	For         time.Duration
@@ -29,7 +29,8 @@ type Effort struct {
 // bursts through at full speed.
 const rateBytes = 256 << 10
 
-// Indices in a rank's times of the values that Rates measures, as half round trips.
+// Indices of the two values that Rates stores in a rank's times for each link: the fastest time of a long message,
+// and the estimated delay that is not due to bandwidth. Both are one-way times (half a round trip).
 const (
 	fastestLong = iota
 	delay
@@ -75,7 +76,8 @@ func (p *prober) tryAll(e Effort) ([]times, error) {
 }
 
 // try measures the link to peer by alternating ping-pongs of long and short messages, and stores the results in
-// p.times[kind]. The rank with leads set sends first, and its short message signals whether more follow.
+// p.times[kind]. The argument leads is true on the rank that sends first. That rank decides when to stop, and
+// signals it in its short message.
 func (p *prober) try(kind, peer int, leads bool, e Effort) error {
 	if _, err := p.ping(peer, leads, tinyBytes, 1); err != nil { // connects
 		return err

@@ -19,8 +19,9 @@ const (
 	opOverhead = 200 * time.Nanosecond
 )
 
-// Sums are timed in several batches and the fastest batch counts, because other processes may disturb one. If there
-// are more ranks than cores, they always contend and run slowly, so they time one smaller batch.
+// Limits for timing shared-memory all-reduces. They are timed in several batches, and the fastest batch counts,
+// because other processes may disturb a batch. If a host has more ranks than cores, every batch is slowed by
+// contention, so only one smaller batch is timed.
 const (
 	maxSums    = 99
 	maxBatches = 3
@@ -132,7 +133,8 @@ func (s *sumBench) time(bytes, most int) (float64, error) {
 	return lowerQuartile(took), s.meet() // before the next sum
 }
 
-// sum adds all ranks' vectors. Above onceBytes, each rank sums one chunk and writes the result to all ranks.
+// sum all-reduces the ranks' vectors through shared memory. For vectors of up to onceBytes, each rank computes the
+// whole sum itself. For larger ones, each rank sums one chunk and writes the result to all ranks.
 func (s *sumBench) sum(bytes int) error {
 	once := bytes <= onceBytes
 	at := int(s.tick&1) * onceBytes // double buffering, because other ranks may still be reading the previous input

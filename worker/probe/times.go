@@ -1,6 +1,6 @@
 package probe
 
-// The kinds of measurement. A kind has several sizes if a bandwidth is fitted to it.
+// The kinds of measurement. Those that estimate a bandwidth are taken at several message or buffer sizes.
 const (
 	local    = iota // half a round trip between two ranks of a host
 	burst           // interval between small messages in a one-way burst

@@ -38,7 +38,8 @@ func (b *Builder) Constant(v op.View) Value {
 // Apply adds an operator and returns its result.
 func (b *Builder) Apply(o op.Op, in ...Value) (Value, error) { return b.ApplyTo(o, none, in...) }
 
-// ApplyTo is like Apply, for a backward step that reads the data saved by the operator that computed saver.
+// ApplyTo is like Apply, for a backward operator that reads data saved in the forward pass (see op.Saver). The
+// argument saver is the result of the forward operator that saved the data.
 func (b *Builder) ApplyTo(o op.Op, saver Value, in ...Value) (Value, error) {
 	s, err := o.Shape(b.Shapes(in))
 	if err != nil {

@@ -118,9 +118,9 @@ func (b *Builder) alias() {
 	b.code = rest
 }
 
-// detach gives each hook (see Announce) its own tensor in the caller's memory, because the caller owns a value once
-// it is passed to the ready callback. The hook uses the value itself if nothing reads its memory afterwards, and a
-// copy otherwise.
+// detach gives each hook (a value that is passed to the ready callback; see Announce) its own tensor in the
+// caller's memory. This is needed because the caller owns the value from the callback on. If nothing reads the
+// value's memory afterwards, the value itself becomes that tensor. Otherwise it is copied.
 func (b *Builder) detach() ([]Hook, error) {
 	last := make([]int, len(b.tensors)) // last instruction that reads each root
 	for i, c := range b.code {

@@ -155,8 +155,8 @@ func (s *step) run(from, to int, d op.Draw, ready func(hook int)) (err error) {
 	return nil
 }
 
-// Finite reports whether v, the value of the hook that is being passed to the ready callback, is known to contain
-// no NaN or infinity. It does not read v.
+// Finite reports whether v is known to contain no NaN or infinity, without reading v. It is for use in the ready
+// callback, on the value that the callback is called for.
 func (s *step) Finite(v Value) bool {
 	c := &s.program.Code[s.last]
 	o, ok := c.Op.(op.Bounded)

@@ -9,14 +9,15 @@ func (b *Builder) Pause(read ...Value) {
 	b.code = append(b.code, instruction{in: read, out: none, saver: none, pause: true})
 }
 
-// Lend is like Announce, for a value that is read only during the ready callback. Such a value needs no memory of
-// its own.
+// Lend is like Announce, but the caller may read v only during the ready callback. v can therefore stay in the
+// program's memory, and needs no separate buffer.
 func (b *Builder) Lend(v Value, id int) {
 	b.code = append(b.code, instruction{in: []Value{v}, out: none, saver: none, hook: id, lent: true})
 }
 
-// arrangePhases assigns arena offsets to the lifetimes. It places those that span more than one phase (see Pause)
-// in the first kept elements, and all others after them. size is the arena's total size.
+// arrangePhases assigns arena offsets to the lifetimes. Those that span more than one phase (see Pause) go at the
+// start of the arena, and all others follow. It returns the size of that first region (kept) and the arena's total
+// size, in elements.
 func (b *Builder) arrangePhases(lives []*lifetime) (kept, size int) {
 	var long, short []*lifetime
 	before := make([]int, len(b.code)+1) // number of pauses before each instruction

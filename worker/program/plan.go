@@ -19,9 +19,9 @@ type lifetime struct {
 
 // plan assigns an offset to every tensor in the arena.
 //
-// Tensors with the same root share one lifetime, from the instruction that computes the root to the last one that
-// reads any of them. The result of an InPlace operator also shares the lifetime of its first operand, if the
-// operator is that operand's last reader.
+// Tensors that alias the same memory (see Tensor.Root) share one lifetime. It lasts from the instruction that first
+// writes the memory to the last one that reads any of the tensors. The result of an InPlace operator also shares
+// the lifetime of its first operand, if the operator is that operand's last reader.
 func (b *Builder) plan(p *Program) {
 	var lives []*lifetime
 	of := make([]*lifetime, len(b.tensors)) // indexed by root
@@ -92,7 +92,8 @@ func (b *Builder) lastReads() []int {
 	return last
 }
 
-// inPlace returns the root of the operand whose memory the result of c can reuse, or none.
+// inPlace returns the tensor whose memory the result of c can overwrite: the one that owns the memory of c's first
+// operand (see Tensor.Root). It returns the Value none if c cannot run in place.
 func (b *Builder) inPlace(c instruction, at int, last []int) Value {
 	if _, ok := c.op.(op.InPlace); !ok {
 		return none

@@ -42,13 +42,15 @@ type Program struct {
 	Code    []Instruction
 	// Arena is the size of the planned memory, in elements.
 	Arena int
-	// Pauses are the indices in Code at which the program's phases end (see Builder.Pause). It is empty if the
-	// program has no phases.
+	// Pauses are the indices in Code that divide the program into phases: sections that can be run separately (see
+	// Builder.Pause). It is empty if the program is not divided.
 	Pauses []int
-	// Kept is the number of elements at the start of the arena that carry data from one phase to a later one.
+	// Kept is the size of the region at the start of the arena whose data must survive from one phase to a later
+	// one, in elements.
 	Kept int
-	// Hooks are the tensors that a run passes to its ready callback, in order. Unless it was added with Lend, each
-	// has its own External memory, which the program does not read after the callback.
+	// Hooks are the tensors, typically gradients, for which a run calls its ready callback, in order. Each has its
+	// own External memory, which the program does not read after the callback. The exception is a hook that was
+	// added with Builder.Lend.
 	Hooks []Hook
 	// Wanted are the outputs, which can be read after a run.
 	Wanted []Value
@@ -99,11 +101,11 @@ type Device interface {
 
 // A Step is a program that is loaded on a device. It is not safe for concurrent use.
 type Step interface {
-	// Bind sets the memory of an External tensor for later runs. For a hook, data may be nil, in which case the
-	// step uses its own memory.
+	// Bind sets the memory of an External tensor for later runs. If v is one of Program.Hooks, data may be nil, and
+	// the Step then provides the memory itself.
 	Bind(v Value, data []float32)
-	// Run runs the program. As soon as a hook's value is complete, it calls ready with the hook's index in
-	// Program.Hooks.
+	// Run runs the program. As soon as a tensor in Program.Hooks has been computed, Run calls ready with its index
+	// in that list.
 	Run(d op.Draw, ready func(hook int)) error
 	// Read returns the data of an output (see Builder.Want) or a hook. It is valid until the next run.
 	Read(v Value) []float32
@@ -118,8 +120,8 @@ type FiniteChecker = Sure
 // name for it.
 type Sure interface {
 	Step
-	// Finite reports whether v, the value of the hook that is being passed to the ready callback, is guaranteed to
-	// contain no NaN or infinity. False means unknown.
+	// Finite reports whether v is guaranteed to contain no NaN or infinity. False means unknown. It is for use in
+	// the ready callback, on the value that the callback is called for.
 	Finite(v Value) bool
 }
 

@@ -57,8 +57,8 @@ func (g *graph) move(o op.Op, in ...Value) (Value, error) {
 }
 
 // run applies the operator o and returns its result, whose shape and type the caller passes in out. If all operands
-// are constant, run evaluates o immediately, and otherwise it adds o to the program. The argument ties maps the
-// operands' axes to the result's.
+// are constant, run evaluates o immediately. Otherwise it adds o to the program. The argument ties maps each
+// operand's axes to the result's axes (see tiesOf).
 func (g *graph) run(o op.Op, out Value, ties [][]int, in ...Value) (Value, error) {
 	if err := g.fits(out); err != nil {
 		return out, fmt.Errorf("the result has %w", err)

@@ -144,8 +144,9 @@ func scatterReduction(n *onnx.Node) (func(was, x float64) float64, error) {
 	}
 }
 
-// scatter implements the ONNX scatter operators. It writes updates into a copy of x, at the offsets that the last
-// argument derives from ids. Reductions are computed in float64.
+// scatter implements the ONNX scatter operators. It writes updates into a copy of x. The callback (at) converts the
+// indices in ids to offsets, and calls write with each destination offset in x and source offset in updates.
+// Reductions are computed in float64.
 func (g *graph) scatter(n *onnx.Node, x, ids, updates Value, ties [][]int, at func(ids []int64, write func(to, from int))) error {
 	join, err := scatterReduction(n)
 	if err != nil {

@@ -127,8 +127,9 @@ var vectors = map[string]struct {
 	"*": {vec.Mul, vec.Scale},
 }
 
-// vectorized is a fast path of joined for float32. The first operand must be contiguous along the last axis, and
-// the second must be contiguous or broadcast. It returns nil if the fast path does not apply.
+// vectorized returns a SIMD kernel for the named element-wise binary operation on float32, as a faster alternative
+// to the function joined. The first operand must be contiguous along the last axis, and the second must be
+// contiguous or broadcast. It returns nil if this fast path does not apply.
 func vectorized(name string, a, b, to op.Shape) func(c *op.Call) {
 	f, ok := vectors[name]
 	to, steps := flattened(to, strides(a, to), strides(b, to))

@@ -314,7 +314,7 @@ func (f *forest[T]) choose(to []T, votes []vote[T]) {
 // weights is never −0.
 func unvoted[T real](x T) bool { return x == 0 && math.Signbit(float64(x)) }
 
-// both fills its first argument with each element of x followed by that element's negation, and returns it.
+// both fills the destination (to) with x[0], -x[0], x[1], -x[1] and so on, and returns it.
 func both[T real](to, x []T) []T {
 	for i, v := range x {
 		to[2*i], to[2*i+1] = v, -v

@@ -69,7 +69,8 @@ func fractional(fast op.Op, f curve) func(g *graph, n *onnx.Node) error {
 	return func(g *graph, n *onnx.Node) error { return g.function(n, fast, f, nil) }
 }
 
-// withIntegers is like fractional, for an element-wise function that is also defined for integers, by ofWhole.
+// withIntegers returns the translator of an element-wise function that is defined for both floating-point and
+// integer types. The function ofWhole computes it for integers. The other arguments are those of fractional.
 func withIntegers(fast op.Op, f curve, ofWhole func(x int64) int64) func(g *graph, n *onnx.Node) error {
 	return func(g *graph, n *onnx.Node) error { return g.function(n, fast, f, ofWhole) }
 }

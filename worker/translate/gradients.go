@@ -89,9 +89,11 @@ func (e *GradientError) Error() string {
 	return fmt.Sprintf("%s has no gradient: exclude the weights before it from training, or end the network before it", e.node)
 }
 
-// compute adds a kernel to the program that calls run on the operands in their storage types, and returns its
-// result. The caller sets the result's type, storage type and shape in out. The kernel has no gradient, so weights
-// before it cannot be trained, unless its operand or result is an integer.
+// compute adds a kernel to the program, and returns its result. The kernel calls run on the operands, without
+// converting their storage types. The caller sets the result's type, storage type and shape in out.
+//
+// The kernel has no gradient. If both an operand and the result are floating-point, the weights that the operand
+// depends on therefore cannot be trained.
 func (g *graph) compute(name string, out Value, ties [][]int, run func(c *op.Call), in ...Value) (Value, error) {
 	return g.derive(name, out, ties, run, nil, in...)
 }
@@ -186,8 +188,9 @@ func enumerate(x []float32) {
 	}
 }
 
-// copy adds a differentiable kernel to the program whose function run only copies elements to the result, from the
-// operands listed in sources. Those must have the same storage type as out.
+// copy adds a differentiable kernel that only moves data to the program. The function run must do nothing but copy
+// elements to the result, from the operands whose indices are in sources. Those operands must have the same storage
+// type as out.
 func (g *graph) copy(name string, out Value, ties [][]int, run func(c *op.Call), sources []int, in ...Value) (Value, error) {
 	counted := len(g.counted)
 	v, err := g.derive(name, out, ties, run, copied(run, out, in, sources...), in...)

@@ -224,7 +224,7 @@ func spaceToDepth(g *graph, n *onnx.Node) error {
 	return g.result(n, v, err)
 }
 
-// reorder reshapes x to the shape split, permutes its axes by order, and reshapes the result to the last argument.
+// reorder computes reshape(transpose(reshape(x, split), order), to).
 func (g *graph) reorder(x Value, split op.Shape, order []int, to op.Shape) (Value, error) {
 	x, err := g.reshape(x, split)
 	if err == nil {

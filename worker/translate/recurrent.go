@@ -277,8 +277,8 @@ func (s sequences) run(c *op.Call, cells []direction, newCell func(d *direction)
 	}
 }
 
-// add adds state · recurrent weights + recurrent bias to each row of gates, for the half-open range of gate indices
-// that the last two arguments give.
+// add adds the recurrent term, state · recurrent weights + recurrent bias, to each row of gates. It does so only
+// for the gates with indices in [from, to).
 func (d *direction) add(w *gemm.Workspace, gates, state []float32, from, to int) {
 	rows, wide := len(state)/d.hidden, d.gates*d.hidden
 	n := (to - from) * d.hidden

@@ -7,11 +7,12 @@ import (
 	"github.com/gorun-ml/gorun/worker/op"
 )
 
-// The rows of a serving batch come from different clients. A program may only be given several clients' rows if
-// it keeps them independent. This file proves that independence from the graph.
+// A rowLayout describes where the batch dimension is in a value's memory. It is used to prove from the graph that a
+// program computes each row (sample) independently. Only such a program may batch the requests of different
+// clients.
 //
-// A rowLayout describes where the batch dimension is in a value's memory. The layout n means that the value can be
-// viewed as n × rows × …, with row r at index r of the second dimension:
+// A rowLayout with the value n means that the tensor can be viewed as n × rows × …, with row r at index r of the
+// second dimension:
 //
 //	first      rows × …          as in the inputs
 //	n          n × rows × …      as after a transposition
@@ -90,8 +91,9 @@ func (g *graph) follow(v Value, out op.Shape, ties []int) rowLayout {
 	return rowLayout(out[:ties[a]].Size() * within)
 }
 
-// axis returns the axis of s that contains the batch dimension, and how many times the batch repeats within that
-// axis.
+// axis returns the axis of s that contains the batch dimension under layout p, or -1 if no single axis does. The
+// axis may merge several dimensions, as within × rows × …, where within is the size of those that precede the
+// batch.
 func (g *graph) axis(s op.Shape, p rowLayout) (axis, within int) {
 	before := 1
 	for a, d := range s {
@@ -106,8 +108,8 @@ func (g *graph) axis(s op.Shape, p rowLayout) (axis, within int) {
 	return -1, 0
 }
 
-// alike reports whether the constant v is the same for all rows of a result with shape out and row layout p. It
-// also records v for SameRows.
+// alike reports whether the constant operand v contributes the same values to every row (sample) of a result. The
+// result has shape out, and p locates its batch dimension. If so, alike also records v for SameRows to compare.
 func (g *graph) alike(v Value, out op.Shape, p rowLayout, ties []int) bool {
 	axis, within := g.axis(out, p)
 	a := slices.Index(ties, axis)
@@ -126,9 +128,9 @@ func (g *graph) alike(v Value, out op.Shape, p rowLayout, ties []int) bool {
 	return true
 }
 
-// withinRows reports whether a kernel that copies from its first operand at constant indices keeps batch rows
-// independent: each result row must read the same offsets of the corresponding operand row. Masks that are indexed
-// by row and position are such a case. It also returns the offsets.
+// withinRows reports whether a kernel that copies from its first operand at constant indices keeps the rows of a
+// batch independent. It does if each result row reads only its own operand row, and all rows read the same offsets.
+// An example is indexing a mask by row and position. withinRows also returns those offsets.
 func (g *graph) withinRows(run func(c *op.Call), out Value, in []Value) (places []float32, ok bool) {
 	x, size := in[0].stored(), out.stored().Size()
 	if in[0].rows != first || size%g.rows != 0 || slices.ContainsFunc(in[1:], func(v Value) bool { return !v.isConstant() }) {
@@ -156,8 +158,8 @@ func bits(x []float32) []uint32 {
 	return unsafe.Slice((*uint32)(unsafe.Pointer(unsafe.SliceData(x))), len(x))
 }
 
-// SameRows reports whether p and q, which were translated for different batch sizes, compute the same function of
-// each row. That is the case if no constant depends on the batch size.
+// SameRows reports whether p and q, two translations of a graph for different batch sizes, give the same output for
+// any one row (sample). That is the case if no constant depends on the batch size.
 func (p *Program) SameRows(q *Program) bool { return sameRows(p.counted, q.counted) }
 
 func sameRows(p, q []constant) bool {

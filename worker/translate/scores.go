@@ -141,8 +141,9 @@ func transformOf(n *onnx.Node) (transform, error) {
 	return transforms[k], nil
 }
 
-// second returns the scores of both classes of a binary classifier from its single sum. The flag probable means
-// that the sum is a probability. As in ONNX Runtime, LOGISTIC is the only transform that applies to a single sum.
+// second returns the scores of both classes for a binary classifier that computes only one raw score, sum. If
+// probable is true, that score is a probability. As in ONNX Runtime, transforms other than LOGISTIC are ignored for
+// such a classifier.
 func (t transform) second(sum float64, probable bool) []float64 {
 	switch {
 	case t.name == "LOGISTIC":

@@ -103,8 +103,8 @@ func paired(name string, h Held, a, b, to op.Shape) gradient {
 	}
 }
 
-// addScaled adds x times a scale factor to the first argument, element-wise. If step is 0, it adds the scaled sum
-// of x to the first element instead.
+// addScaled computes to[i] += by·x[i] for each i. If step is 0, the destination is a broadcast scalar, and all
+// products are added to to[0].
 func addScaled(to []float32, step int, x []float32, by float32) {
 	if step == 0 {
 		to[0] += by * vec.Sum(x)

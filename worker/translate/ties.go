@@ -4,9 +4,10 @@ import (
 	"github.com/gorun-ml/gorun/worker/op"
 )
 
-// tiesOf returns the axis mapping ("ties") of an operator of package op: for each axis of each operand, the result
-// axis that it corresponds to index for index, or free (see rowLayout). It returns nil for an unknown operator,
-// which means that any output may depend on any input.
+// tiesOf returns the axis mapping ("ties") of an operator of package op. Entry [i][a] is the axis of the result
+// that corresponds, index for index, to axis a of operand i. If there is no such axis, the entry is the constant
+// free (see rowLayout). For an unknown operator tiesOf returns nil, which means that any output may depend on any
+// input.
 func tiesOf(o op.Op, in []op.Shape) [][]int {
 	switch o := o.(type) {
 	case op.Pointwise, op.ReLU, op.Tanh, op.Sigmoid, op.SiLU, op.GELU, op.Scale, op.Copy,

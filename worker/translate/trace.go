@@ -17,8 +17,9 @@ type Training struct {
 	Widen bool
 }
 
-// A Trace holds the operators of a graph that was translated for training. If an operator has no gradient, its
-// Backward contains a step whose Shape method returns a GradientError.
+// A Trace holds the operators of a graph that was translated for training. It may contain operators that have no
+// gradient. Adding the backward pass of such an operator fails with a GradientError, which the Shape method of one
+// of its backward steps returns.
 type Trace struct {
 	*program.Builder
 	In         []program.Value // always float32, whatever types the graph declares

@@ -19,8 +19,9 @@ import (
 	"github.com/gorun-ml/gorun/worker/program"
 )
 
-// An Input describes a graph input with a fully known shape. If Numbers is set, in the format that Read produces,
-// the input is treated as a constant, and the program is valid only for these values.
+// An Input describes a graph input with a fully known shape. Numbers optionally holds the input's elements, in the
+// format that [Read] produces. If it is set, the input is treated as a constant, and the program is valid only for
+// these values.
 type Input struct {
 	Name    string
 	Type    onnx.Type
@@ -38,7 +39,8 @@ type Program struct {
 	// Apart reports whether each row (index of the first dimension) of the outputs depends only on the same row of
 	// the inputs. It can be true only if the graph was translated for more than one row.
 	Apart bool
-	// counted holds the constant tensors that the graph combines with batch rows, for SameRows to compare.
+	// counted holds the constants that are operands together with batched tensors. SameRows compares them between
+	// batch sizes.
 	counted []constant
 }
 

@@ -54,7 +54,7 @@ func (g *graph) regress(n *onnx.Node, t onnx.Type) error {
 	return g.result(n, v, err)
 }
 
-// ensemble holds the trees of a node, in either single or double precision.
+// ensemble holds the decision trees of an ONNX tree ensemble operator, in either single or double precision.
 type ensemble struct {
 	single   *forest[float32]
 	double   *forest[float64]

@@ -53,8 +53,9 @@ func dot(row []float64, vector []float32) (sum float64) {
 	return sum
 }
 
-// kernelSums evaluates the SVM kernel function for each input row and each of the count support vectors. It calls f
-// to turn a row's kernel values into that row's outputs, whose number is the argument sums.
+// kernelSums evaluates the SVM kernel function (like) for each input row and each of the count support vectors. It
+// calls f to turn a row's kernel values into that row's outputs. The argument sums is the number of outputs per
+// row.
 func (g *graph) kernelSums(n *onnx.Node, vectors []float32, like similarity, count, sums int, f func(like, sums []float64)) (Value, error) {
 	x, err := g.table(n, 0)
 	if err != nil {
@@ -187,8 +188,9 @@ func oneVsOneOf(n *onnx.Node, classes int) (*oneVsOne, error) {
 	return d, nil
 }
 
-// sums computes the decision value of each pair of classes, which is positive if the first class wins. Row k of the
-// coefficients compares a class with the k-th of the other classes.
+// sums computes the decision value of each pair of classes from a row's kernel values (like). A value is positive
+// if the pair's first class wins. As in libsvm, row k of the coefficients holds each support vector's weight
+// against the k-th class other than its own.
 func (d *oneVsOne) sums(like, sums []float64) {
 	at := 0
 	for i := range d.classes {

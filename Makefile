@@ -34,10 +34,10 @@ train: ## train MNIST on 4 ranks of this machine
 # Tests use little memory, and would otherwise spend a third of their time on garbage collection.
 test test-all race racing lint: export GOGC = 400
 
-# Compiling and linking take most of this time, so benchmark programs and assembly generators are left to test-all.
+# Compiling and linking take most of this time, so benchmarks, examples and assembly generators are left to test-all.
 test: ## run the short tests
-	$(TEST) -short ./launcher/gorun ./collective ./worker \
-		$$($(GO) list -f '{{if or .TestGoFiles .XTestGoFiles}}{{.ImportPath}}{{end}}' ./... | grep -vE '/benchmarks/|/asm$$')
+	$(TEST) -short $$($(GO) list -f '{{if or .TestGoFiles .XTestGoFiles}}{{.ImportPath}}{{end}}' ./... | \
+		grep -vE '/benchmarks/|/examples/|/asm$$') ./examples/mnist
 
 # The slowest packages start first.
 test-all: ## run all tests at full size

@@ -22,8 +22,8 @@ type script struct {
 	chunks int
 }
 
-// A scriptTrack is one track of one rank's plan, in the simulator's compact form. Its steps are
-// script.moves[lo:hi].
+// A scriptTrack is a sequence of sends and receives that one rank executes in order (a track of its [Plan]), in the
+// simulator's compact form. Its steps are script.moves[lo:hi].
 type scriptTrack struct {
 	rank, lo, hi int32 // rank is the number within the simulation
 	inline       bool  // each step sends first and then receives

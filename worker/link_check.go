@@ -59,7 +59,8 @@ func (s *Session) markLinks(w *controlVector) {
 	}
 }
 
-// timeLinks passes the current step's wait time to the link monitor.
+// timeLinks records, on rank 0, how long this step spent communicating and waiting for other ranks. The link
+// monitor uses these times to detect a slow network link.
 func (s *Session) timeLinks(b *stepTimings) {
 	if s.watch != nil && s.rank == 0 {
 		s.watch.step(b.wait+b.comm, b.at)

@@ -15,7 +15,7 @@ func NoClass(field string) bool {
 var nulls = []string{`\N`, "NULL", "null", "(null)", "<null>", "[NULL]", "<nil>", "<NA>", "NaT", "#NA", "#NV", "#N/D", "#N/B", "#N/A N/A"}
 
 // Null reports whether a cell's text is a missing-value marker in every kind of column, including categorical ones.
-// Missing accepts more markers, such as NA.
+// The function [Missing] accepts more markers, such as NA.
 func Null(field string) bool {
 	return NoClass(field) || slices.Contains(nulls, field) || spreadsheetError(field)
 }

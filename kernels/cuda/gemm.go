@@ -73,7 +73,8 @@ const (
 // rounded returns the name of the kernel variant for d.Rounding.
 func (d *Device) rounded(kernel string) string { return forms[kernel][d.Rounding] }
 
-// forms maps each kernel that can round its operands to the names of its variants, indexed by Rounding.
+// forms maps each kernel that supports reduced precision to the names of its float32, TF32 and bfloat16 variants,
+// indexed by Rounding.
 var forms = formsOf("multiply64", "multiply128", "convolve", "convolveGradientX", "convolveGradientFilter",
 	"attention32", "attentionGradientQueries32", "attentionGradientKeys32",
 	"attention64", "attentionGradientQueries64", "attentionGradientKeys64",

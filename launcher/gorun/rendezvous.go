@@ -101,8 +101,9 @@ const leaveWithin = 10 * time.Minute
 // job. Such a platform either moves node 0 to another machine or ends the job itself.
 const replacedWithin = time.Hour
 
-// follow connects to node 0 and runs the ranks that it assigns to this node, until the job ends. The first signal
-// makes the ranks leave the job before the platform's deadline, and the second kills them.
+// follow connects to node 0 and runs the ranks that node 0 assigns to this node, until the job ends. If this
+// process receives a termination signal, its ranks leave the job within the platform's grace period. A second
+// signal kills them.
 func (c *command) follow(cmd *cobra.Command, a reach.Arrival) error {
 	self, err := os.Executable()
 	if err != nil {

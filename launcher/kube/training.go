@@ -127,9 +127,9 @@ func (t Training) check() error {
 	return cmp.Or(checkTexts(t.Flags...), checkTexts(t.Program))
 }
 
-// key returns the Secret with which the job's pods authenticate each other. The key depends only on the seed and
-// the name, so reapplying the manifest changes nothing. The Secret is immutable, so that it cannot be replaced
-// while the job runs.
+// key returns the Secret with which the job's pods authenticate each other. The key is derived from the user's
+// secret in the Seed field and from the job's name, so reapplying the manifest changes nothing. The Secret is
+// immutable, so that it cannot be replaced while the job runs.
 func (t Training) key(w workload) Object {
 	mac := hmac.New(sha256.New, t.Seed)
 	mac.Write([]byte(t.Namespace + "/" + t.Name))

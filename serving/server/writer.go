@@ -110,8 +110,9 @@ func (s *Server) listWriters(ctx context.Context, list map[string]any) {
 	}
 }
 
-// maxGenerationBytes returns the size limit of a text generation request, which is far more than fits in the
-// largest model's context. Parsing and tokenizing a body of the general size limit would take seconds.
+// maxGenerationBytes returns the size limit of a text generation request. It is lower than the server's general
+// body limit, because tokenizing a body of that size would take seconds. It still far exceeds the largest model's
+// context.
 func (s *Server) maxGenerationBytes() int64 {
 	const beside, perPlace = 1 << 20, 32
 	places := 0

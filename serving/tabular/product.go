@@ -33,9 +33,9 @@ const wide = 1 << 12
 // Wide reports whether the model's rows are sparse and have enough columns to make [Reader.Split] worthwhile.
 func (r *Reader) Wide() bool { return r.about.Table.Sparse && r.Width() >= wide }
 
-// Split divides the model m into the affine map at its start, a [Product] that can be computed on sparse rows, and
-// the rest of the graph, which takes the Product's result as input. Both results are nil if the model does not
-// start with such a map.
+// Split divides the model m in two. The first result is the model's leading affine layer, which can be computed on
+// sparse rows. The second is the rest of the graph, which takes that layer's output as its input. Both results are
+// nil if the model does not start with an affine layer.
 func (r *Reader) Split(m *onnx.Model) (*Product, *onnx.Model) {
 	p := &Product{terms: make([]term, r.Width())}
 	for c := range p.terms {

@@ -26,8 +26,8 @@ import (
 	G "gorgonia.org/gorgonia"
 )
 
-// A Net lists the nodes of the network that a build function has created. All nodes must be float32, except that
-// inputs may be integers.
+// A Net tells gorun which nodes of a graph are the network's inputs, parameters, loss and outputs. All nodes must
+// be float32, except that inputs may be integers.
 //
 // A node that has a value but is not listed is frozen. It keeps its value from the first call of build until
 // gorgonia.Let changes it. Like a parameter, it is sent to other ranks and saved in checkpoints.

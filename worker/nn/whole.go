@@ -16,8 +16,9 @@ func (b *Builder) Whole(piece any, result Shape, operands ...Value) (y Value, ok
 	return b.value(result, of, err), true
 }
 
-// Unnumbered returns a Builder for a layer whose parameters already have names of their own. It drops trailing
-// Sequential indices from the name prefix, but keeps a prefix that was set with Name.
+// Unnumbered returns a Builder for a layer whose parameters already have full names, such as those of a pretrained
+// model. Normally a parameter's name is prefixed with its layer's position in a Sequential. Unnumbered drops those
+// trailing indices from the prefix, but keeps a prefix that was set with Name.
 func (b *Builder) Unnumbered() *Builder {
 	inner := *b
 	for inner.path != "" {

@@ -48,7 +48,8 @@ func (s Scatter) Backward([]Shape) Backward {
 	return Backward{[]Step{{Gather{s.Axis}, []Ref{Given, 1}}}, []int{0, None}}
 }
 
-// Run zeroes the result and adds the slices.
+// Run zeroes the result, and then adds each slice of the first operand to it at the index that the second operand
+// gives.
 func (s Scatter) Run(c *Call) {
 	inner := c.In[0].Shape[s.Axis+1:].Size()
 	out := c.Out.Data

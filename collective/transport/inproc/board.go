@@ -25,7 +25,8 @@ type cell struct {
 	area  []byte // allocated on first use
 }
 
-// Board returns the clocks and buffers through which the ranks on this host synchronize on the given lane.
+// Board returns the shared buffers and sequence counters through which the ranks on this host synchronize. Each
+// lane, an independent stream of collectives, has its own.
 func (m *Mesh) Board(lane int) (transport.Board, error) {
 	if lane < 0 || lane >= transport.MaxLanes {
 		return nil, fmt.Errorf("board of lane %d: lanes are numbered from 0 to %d", lane, transport.MaxLanes-1)

@@ -4,6 +4,7 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"net"
 	"os"
 	"os/exec"
 	"strings"
@@ -166,12 +167,23 @@ func TestLateReceiver(t *testing.T) {
 	}
 }
 
-// A peer whose listener is closed is promptly reported as lost, without waiting for the context to expire.
+// A peer that is not listening is promptly reported as lost, without waiting for the context to expire.
 func TestNobodyListens(t *testing.T) {
-	a, b := listen(t, testConfig()), listen(t, testConfig())
-	peers := threePeers(a.Addr(), b.Addr())
-	a.Close()
-	_, err := b.Mesh(t.Context(), 1, 1, peers)
+	// The local port of an open connection refuses connections. Unlike the port of a closed listener, it can't be
+	// taken by another test in the meantime.
+	listener, err := net.Listen("tcp", "127.0.0.1:0")
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer listener.Close()
+	conn, err := net.Dial("tcp", listener.Addr().String())
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer conn.Close()
+
+	b := listen(t, testConfig())
+	_, err = b.Mesh(t.Context(), 1, 1, threePeers(conn.LocalAddr().String(), b.Addr()))
 	if peer, ok := errors.AsType[*transport.PeerError](err); !ok || peer.Rank != 0 || !errors.Is(err, transport.ErrLost) {
 		t.Errorf("got %v, want rank 0 to be lost", err)
 	}

@@ -87,7 +87,7 @@ def free_port() -> str:
 
 
 def taken_over(*flags: str, shown: Callable[[], Any]) -> list[tuple[int, float]]:
-    """Runs a detached job, and kills the keeper that leads once it has shown something. Returns the curve."""
+    """Runs a detached job, and kills its leading coordinator once the view has data. Returns the curve."""
     with ExitStack() as agents:
         join: list[str] = []
         for i in (1, 2, 3):
@@ -100,17 +100,17 @@ def taken_over(*flags: str, shown: Callable[[], Any]) -> list[tuple[int, float]]
         until("three agents", lambda: gorun("hosts", "--json").count('"addr"') == 3)
         here = Path.cwd()
         gorun("--detach", "-np", "3", "--metrics", f"{here}/kept.jsonl", "--verdict", f"{here}/kept.json", *flags, "../train", *GATED, f"{here}/gate")
-        agents.callback(end_keepers)
+        agents.callback(stop_coordinators)
         until("the first steps to be shown", shown)
-        leader = until("a leader", lambda: re.findall(r"(h\d) \(leads\)", gorun("ps"))[0])
+        leader = until("a leader", lambda: re.findall(r"(h\d) \(leader\)", gorun("ps"))[0])
         os.kill(json.loads(next(Path("run/gorun").glob(f"*@{leader}.json")).read_text())["pid"], signal.SIGKILL)
         Path("gate").write_text("")
         until("the verdict", lambda: json.loads(Path("kept.json").read_text())["ok"])
     return sorted(losses("kept.jsonl"))
 
 
-def end_keepers() -> None:
-    """Keepers stay for ten minutes after their job."""
+def stop_coordinators() -> None:
+    """Coordinators keep running for ten minutes after their job."""
     for entry in Path("run/gorun").glob("*@h?.json"):
         with suppress(OSError):
             pid = json.loads(entry.read_text())["pid"]
@@ -138,7 +138,7 @@ def tensorboard() -> None:
     )
     expect("steps were done twice", len(Path("restored.jsonl").read_text().splitlines()) > 40, True)
     kept = taken_over("--tensorboard", f"{Path.cwd()}/logs/kept", shown=lambda: b"loss" in next(Path("logs/kept").glob("*/*")).read_bytes())
-    expect("two keepers have written", len(list(Path("logs/kept").glob("*/*"))) >= 2 and len(kept) == 200, True)
+    expect("two coordinators have written", len(list(Path("logs/kept").glob("*/*"))) >= 2 and len(kept) == 200, True)
     for fast in ("true", "false"):  # it has two readers
         port = free_port()
         with started("board.log", sys.executable, "-m", "tensorboard.main", "--logdir", "logs", "--host", "127.0.0.1", "--port", port, "--load_fast", fast):

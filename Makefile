@@ -45,22 +45,18 @@ test-all: ## run all tests at full size
 
 # The race detector, which also checks unsafe pointers, can only find something in packages that import sync or
 # unsafe. Programs are left out, because their concurrent code is in packages that are tested here.
-RACING = $$($(GO) list -f '{{.ImportPath}} {{.Imports}} {{.TestImports}} {{.XTestImports}}' $(1) | \
-	grep -E '[[ ](sync|sync/atomic|testing/synctest|unsafe)[] ]' | cut -d ' ' -f 1 | grep -v '/launcher/gorun$$')
-CONCURRENT := $(call RACING,./collective/... ./internal/... ./launcher/... ./python/...)
-NUMERIC    := $(call RACING,./kernels/... ./learn/... ./serving/... ./topology/... ./worker/...)
-SHORT      ?= -short
+RACING = $$($(GO) list -f '{{.ImportPath}} {{.Imports}} {{.TestImports}} {{.XTestImports}}' ./... | \
+	grep -E '[[ ](sync|sync/atomic|testing/synctest|unsafe)[] ]' | cut -d ' ' -f 1 | grep -vE '/(launcher/gorun|examples/.*|benchmarks/.*)$$')
 race racing: export CGO_ENABLED = 1
 race: export GORACE = atexit_sleep_ms=0
 
 # The command's tests run alone: the detector slows jobs so much that their hosts would seem lost beside other tests.
-race: ## test with the race detector; SHORT= adds the long numeric tests; needs a C compiler
+race: ## test with the race detector; needs a C compiler
 	$(GO) test -race -vet off -timeout 20m ./launcher/gorun
-	$(GO) test -race -vet off -timeout 20m $(CONCURRENT)
-	$(GO) test -race -vet off -timeout 20m $(SHORT) $(NUMERIC)
+	$(GO) test -race -vet off -timeout 20m $(RACING)
 
 racing: # only compile what race needs
-	$(GO) list -buildvcs=false -race -test -export -f '{{""}}' ./launcher/gorun $(CONCURRENT) $(NUMERIC)
+	$(GO) list -buildvcs=false -race -test -export -f '{{""}}' ./launcher/gorun $(RACING)
 
 bench: ## build the benchmark programs into bin/
 	$(BUILD) -o bin/ ./benchmarks/...

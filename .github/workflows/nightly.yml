@@ -24,5 +24,3 @@ jobs:
           persist-credentials: false
       - run: git config --global --add safe.directory "$GITHUB_WORKSPACE"
       - run: .ci/run
-        env:
-          SHORT: "" # the race detector also runs the long tests

@@ -88,7 +88,7 @@ lint: ## run gofumpt, vet and staticcheck, and check import rules and generated 
 	if [ -n "$$unformatted" ]; then echo "not formatted, run make fmt:"; echo "$$unformatted"; exit 1; fi
 	$(GO) vet ./...
 	$(STATICCHECK) ./...
-	$(GO) test ./internal/arrows
+	$(GO) test ./internal/tools/arrows
 	scripts/generated
 
 fmt: ## format all Go files

@@ -16,8 +16,8 @@ import (
 	"github.com/gorun-ml/gorun/collective/transport/inproc"
 	"github.com/gorun-ml/gorun/collective/transport/shm"
 	"github.com/gorun-ml/gorun/collective/transport/tcp"
-	"github.com/gorun-ml/gorun/internal/late"
-	"github.com/gorun-ml/gorun/internal/testsize"
+	"github.com/gorun-ml/gorun/internal/testutil/late"
+	"github.com/gorun-ml/gorun/internal/testutil/testsize"
 	"github.com/gorun-ml/gorun/topology"
 )
 

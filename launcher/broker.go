@@ -14,10 +14,10 @@ import (
 	"github.com/nats-io/nats.go"
 	"github.com/rs/zerolog"
 
-	"github.com/gorun-ml/gorun/internal/awake"
 	"github.com/gorun-ml/gorun/internal/control"
-	"github.com/gorun-ml/gorun/internal/logs"
-	"github.com/gorun-ml/gorun/internal/pinned"
+	"github.com/gorun-ml/gorun/internal/net/pinned"
+	"github.com/gorun-ml/gorun/internal/sys/awake"
+	"github.com/gorun-ml/gorun/launcher/internal/logs"
 	"github.com/gorun-ml/gorun/launcher/machine"
 )
 

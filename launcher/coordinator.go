@@ -16,10 +16,10 @@ import (
 	"time"
 
 	"github.com/gorun-ml/gorun/internal/control"
-	"github.com/gorun-ml/gorun/internal/logs"
-	"github.com/gorun-ml/gorun/internal/ports"
-	"github.com/gorun-ml/gorun/internal/replica"
+	"github.com/gorun-ml/gorun/internal/net/ports"
 	"github.com/gorun-ml/gorun/launcher/internal/jobstore"
+	"github.com/gorun-ml/gorun/launcher/internal/logs"
+	"github.com/gorun-ml/gorun/launcher/internal/replica"
 	"github.com/gorun-ml/gorun/launcher/job"
 	"github.com/gorun-ml/gorun/launcher/joblist"
 	"github.com/gorun-ml/gorun/launcher/journal"
@@ -28,7 +28,7 @@ import (
 )
 
 // A coordinator is one replica of the process that runs a detached job. Each replica is on a different host. The
-// replicas form a Raft group (see internal/replica) and apply the same events in the same order, so they all make
+// replicas form a Raft group (see launcher/internal/replica) and apply the same events in the same order, so they all make
 // the same decisions, queue the same orders for agents, and agree on the job's membership. The leader proposes the
 // events. Followers only apply them, ready to take over.
 type coordinator struct {

@@ -11,7 +11,7 @@ import (
 
 	"github.com/nats-io/nats.go"
 
-	"github.com/gorun-ml/gorun/internal/replica"
+	"github.com/gorun-ml/gorun/launcher/internal/replica"
 )
 
 // Raft can't tell whether a majority of replicas has died or is only partitioned away. The cluster's agents can,

@@ -3,7 +3,7 @@ package launcher
 import (
 	"testing"
 
-	"github.com/gorun-ml/gorun/internal/replica"
+	"github.com/gorun-ml/gorun/launcher/internal/replica"
 )
 
 func TestWhoGoesOnWithoutAQuorum(t *testing.T) {

@@ -13,7 +13,7 @@ import (
 	"time"
 
 	"github.com/gorun-ml/gorun/internal/control"
-	"github.com/gorun-ml/gorun/internal/testsize"
+	"github.com/gorun-ml/gorun/internal/testutil/testsize"
 	"github.com/gorun-ml/gorun/launcher/hosts"
 	"github.com/gorun-ml/gorun/launcher/job"
 )

@@ -11,8 +11,8 @@ import (
 	"strings"
 	"time"
 
-	"github.com/gorun-ml/gorun/internal/checksum"
 	"github.com/gorun-ml/gorun/internal/control"
+	"github.com/gorun-ml/gorun/internal/sys/checksum"
 	"github.com/gorun-ml/gorun/launcher/view"
 )
 

@@ -8,7 +8,7 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/gorun-ml/gorun/internal/checksum"
+	"github.com/gorun-ml/gorun/internal/sys/checksum"
 )
 
 // sourcesFormat is a go list template that prints a package's inputs: the version of a released module, or else its

@@ -6,7 +6,7 @@ import (
 	"time"
 
 	"github.com/gorun-ml/gorun/internal/control"
-	"github.com/gorun-ml/gorun/internal/logs"
+	"github.com/gorun-ml/gorun/launcher/internal/logs"
 	"github.com/gorun-ml/gorun/launcher/job"
 	"github.com/gorun-ml/gorun/launcher/journal"
 )

@@ -8,9 +8,9 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/gorun-ml/gorun/internal/checksum"
 	"github.com/gorun-ml/gorun/internal/control"
-	"github.com/gorun-ml/gorun/internal/store"
+	"github.com/gorun-ml/gorun/internal/storage/store"
+	"github.com/gorun-ml/gorun/internal/sys/checksum"
 	"github.com/gorun-ml/gorun/launcher/words"
 )
 

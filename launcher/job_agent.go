@@ -14,9 +14,9 @@ import (
 	"syscall"
 	"time"
 
-	"github.com/gorun-ml/gorun/internal/cgroup"
 	"github.com/gorun-ml/gorun/internal/control"
-	"github.com/gorun-ml/gorun/internal/ports"
+	"github.com/gorun-ml/gorun/internal/net/ports"
+	"github.com/gorun-ml/gorun/internal/sys/cgroup"
 	"github.com/gorun-ml/gorun/launcher/job"
 	"github.com/gorun-ml/gorun/launcher/joblist"
 	"github.com/gorun-ml/gorun/launcher/journal"

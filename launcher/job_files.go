@@ -13,8 +13,8 @@ import (
 
 	"golang.org/x/sync/errgroup"
 
-	"github.com/gorun-ml/gorun/internal/checksum"
 	"github.com/gorun-ml/gorun/internal/control"
+	"github.com/gorun-ml/gorun/internal/sys/checksum"
 	"github.com/gorun-ml/gorun/launcher/process"
 )
 

@@ -12,7 +12,7 @@ import (
 	"sync"
 	"time"
 
-	"github.com/gorun-ml/gorun/internal/address"
+	"github.com/gorun-ml/gorun/internal/net/address"
 	"github.com/gorun-ml/gorun/launcher/hosts"
 )
 

@@ -7,8 +7,8 @@ import (
 	"slices"
 	"testing"
 
-	"github.com/gorun-ml/gorun/internal/address"
 	"github.com/gorun-ml/gorun/internal/control"
+	"github.com/gorun-ml/gorun/internal/net/address"
 	"github.com/gorun-ml/gorun/launcher/hosts"
 )
 

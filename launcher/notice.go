@@ -5,7 +5,7 @@ import (
 	"os"
 	"sync"
 
-	"github.com/gorun-ml/gorun/internal/spot"
+	"github.com/gorun-ml/gorun/launcher/internal/spot"
 )
 
 // watchPreemption polls this host's cloud provider for a spot instance preemption notice. If one arrives, it calls

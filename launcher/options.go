@@ -12,9 +12,9 @@ import (
 	"time"
 
 	"github.com/gorun-ml/gorun/internal/control"
-	"github.com/gorun-ml/gorun/internal/location"
-	"github.com/gorun-ml/gorun/internal/logs"
+	"github.com/gorun-ml/gorun/internal/storage/location"
 	"github.com/gorun-ml/gorun/launcher/hosts"
+	"github.com/gorun-ml/gorun/launcher/internal/logs"
 	"github.com/gorun-ml/gorun/launcher/job"
 	"github.com/gorun-ml/gorun/launcher/machine"
 	"github.com/gorun-ml/gorun/launcher/steer"

@@ -10,7 +10,7 @@ import (
 	"strings"
 
 	"github.com/gorun-ml/gorun/internal/control"
-	"github.com/gorun-ml/gorun/internal/ports"
+	"github.com/gorun-ml/gorun/internal/net/ports"
 	"github.com/gorun-ml/gorun/launcher/job"
 	"github.com/gorun-ml/gorun/launcher/process"
 )

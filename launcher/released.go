@@ -6,8 +6,8 @@ import (
 	"os"
 	"time"
 
-	"github.com/gorun-ml/gorun/internal/cgroup"
 	"github.com/gorun-ml/gorun/internal/control"
+	"github.com/gorun-ml/gorun/internal/sys/cgroup"
 	"github.com/gorun-ml/gorun/launcher/job"
 	"github.com/gorun-ml/gorun/launcher/journal"
 	"github.com/gorun-ml/gorun/launcher/machine"

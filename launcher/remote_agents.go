@@ -13,8 +13,8 @@ import (
 	"sync"
 	"time"
 
-	"github.com/gorun-ml/gorun/internal/awake"
 	"github.com/gorun-ml/gorun/internal/control"
+	"github.com/gorun-ml/gorun/internal/sys/awake"
 	"github.com/gorun-ml/gorun/launcher/hosts"
 	"github.com/gorun-ml/gorun/launcher/job"
 	"github.com/gorun-ml/gorun/launcher/joblist"

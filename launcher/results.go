@@ -10,8 +10,8 @@ import (
 	"slices"
 	"syscall"
 
-	"github.com/gorun-ml/gorun/internal/access"
 	"github.com/gorun-ml/gorun/internal/control"
+	"github.com/gorun-ml/gorun/internal/sys/access"
 	"github.com/gorun-ml/gorun/launcher/words"
 )
 

@@ -13,9 +13,9 @@ import (
 	"syscall"
 	"time"
 
-	"github.com/gorun-ml/gorun/internal/checksum"
 	"github.com/gorun-ml/gorun/internal/control"
-	"github.com/gorun-ml/gorun/internal/disk"
+	"github.com/gorun-ml/gorun/internal/sys/checksum"
+	"github.com/gorun-ml/gorun/internal/sys/disk"
 	"github.com/gorun-ml/gorun/launcher/words"
 )
 

@@ -8,7 +8,7 @@ import (
 	"strings"
 
 	"github.com/gorun-ml/gorun/internal/control"
-	"github.com/gorun-ml/gorun/internal/store"
+	"github.com/gorun-ml/gorun/internal/storage/store"
 	"github.com/gorun-ml/gorun/launcher/job"
 )
 

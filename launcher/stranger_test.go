@@ -13,10 +13,10 @@ import (
 	"github.com/nats-io/nats-server/v2/server"
 
 	"github.com/gorun-ml/gorun/internal/control"
-	"github.com/gorun-ml/gorun/internal/pinned"
-	"github.com/gorun-ml/gorun/internal/ports"
-	"github.com/gorun-ml/gorun/internal/stranger"
-	"github.com/gorun-ml/gorun/internal/testsize"
+	"github.com/gorun-ml/gorun/internal/net/pinned"
+	"github.com/gorun-ml/gorun/internal/net/ports"
+	"github.com/gorun-ml/gorun/internal/testutil/stranger"
+	"github.com/gorun-ml/gorun/internal/testutil/testsize"
 )
 
 // Unauthenticated clients of the broker disturb neither connected nor new ranks, even if they exceed the connection

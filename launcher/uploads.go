@@ -14,9 +14,9 @@ import (
 	"sync"
 	"time"
 
-	"github.com/gorun-ml/gorun/internal/disk"
-	"github.com/gorun-ml/gorun/internal/mirror"
-	"github.com/gorun-ml/gorun/internal/store"
+	"github.com/gorun-ml/gorun/internal/storage/mirror"
+	"github.com/gorun-ml/gorun/internal/storage/store"
+	"github.com/gorun-ml/gorun/internal/sys/disk"
 	"github.com/gorun-ml/gorun/launcher/job"
 	"github.com/gorun-ml/gorun/launcher/journal"
 )

@@ -7,9 +7,9 @@ import (
 	"testing"
 	"time"
 
-	"github.com/gorun-ml/gorun/internal/mirror"
-	"github.com/gorun-ml/gorun/internal/store"
-	"github.com/gorun-ml/gorun/internal/store/storetest"
+	"github.com/gorun-ml/gorun/internal/storage/mirror"
+	"github.com/gorun-ml/gorun/internal/storage/store"
+	"github.com/gorun-ml/gorun/internal/storage/store/storetest"
 )
 
 func TestMetricsReachTheStoreWhileTheJobRuns(t *testing.T) {

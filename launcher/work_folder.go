@@ -9,7 +9,7 @@ import (
 	"path/filepath"
 	"slices"
 
-	"github.com/gorun-ml/gorun/internal/disk"
+	"github.com/gorun-ml/gorun/internal/sys/disk"
 	"github.com/gorun-ml/gorun/launcher/private"
 )
 

@@ -4,7 +4,7 @@ import (
 	"fmt"
 	"testing"
 
-	"github.com/gorun-ml/gorun/internal/testsize"
+	"github.com/gorun-ml/gorun/internal/testutil/testsize"
 )
 
 // layouts returns worlds of n ranks: one host, one rank per host, even and uneven blocks, one large host with small

@@ -9,7 +9,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/gorun-ml/gorun/internal/approx"
+	"github.com/gorun-ml/gorun/internal/testutil/approx"
 )
 
 func pipelineOf(t testing.TB, kind PipelineKind, stages, chunks, micro int) Schedule {

@@ -6,8 +6,8 @@ import (
 	"testing"
 	"time"
 
-	"github.com/gorun-ml/gorun/internal/approx"
-	"github.com/gorun-ml/gorun/internal/testsize"
+	"github.com/gorun-ml/gorun/internal/testutil/approx"
+	"github.com/gorun-ml/gorun/internal/testutil/testsize"
 )
 
 // exactly simulates all ranks, without approximations.

@@ -5,7 +5,7 @@ import (
 	"slices"
 	"time"
 
-	"github.com/gorun-ml/gorun/internal/approx"
+	"github.com/gorun-ml/gorun/internal/testutil/approx"
 )
 
 // book records the history of a simulated job so far, against which later events are checked.

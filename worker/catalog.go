@@ -7,9 +7,9 @@ import (
 	"strings"
 
 	"github.com/gorun-ml/gorun/collective"
-	"github.com/gorun-ml/gorun/internal/cut"
 	"github.com/gorun-ml/gorun/kernels"
 	"github.com/gorun-ml/gorun/worker/checkpoint"
+	"github.com/gorun-ml/gorun/worker/internal/cut"
 )
 
 // A catalog records which ranks hold which shards of a partitioned state. It is identical on all ranks. It is built

@@ -10,9 +10,9 @@ import (
 
 	"github.com/gorun-ml/gorun/collective"
 	"github.com/gorun-ml/gorun/collective/collectivetest"
-	"github.com/gorun-ml/gorun/internal/cut"
 	"github.com/gorun-ml/gorun/kernels"
 	"github.com/gorun-ml/gorun/worker/checkpoint"
+	"github.com/gorun-ml/gorun/worker/internal/cut"
 )
 
 // cutModel is a model that implements only Cuts.

@@ -4,8 +4,8 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/gorun-ml/gorun/internal/cut"
 	"github.com/gorun-ml/gorun/worker/checkpoint"
+	"github.com/gorun-ml/gorun/worker/internal/cut"
 )
 
 // A Cut describes the shard of a tensor that a rank holds. Its field Whole is the shape of the full tensor. That

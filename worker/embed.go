@@ -4,7 +4,7 @@ import (
 	"context"
 	"errors"
 
-	"github.com/gorun-ml/gorun/internal/awake"
+	"github.com/gorun-ml/gorun/internal/sys/awake"
 )
 
 // Embed is like Main, for a library embedded in a program in another language. It leaves flags and signals to that

@@ -8,9 +8,9 @@ import (
 	"sync"
 	"time"
 
-	"github.com/gorun-ml/gorun/internal/awake"
 	"github.com/gorun-ml/gorun/internal/control"
 	"github.com/gorun-ml/gorun/internal/rendezvous"
+	"github.com/gorun-ml/gorun/internal/sys/awake"
 )
 
 // watchResult is the result of watching for the next generation.

@@ -7,9 +7,9 @@ import (
 	"slices"
 
 	"github.com/gorun-ml/gorun/collective"
-	"github.com/gorun-ml/gorun/internal/segment"
 	"github.com/gorun-ml/gorun/kernels"
 	"github.com/gorun-ml/gorun/kernels/optim"
+	"github.com/gorun-ml/gorun/worker/internal/segment"
 )
 
 // Relocatable is a Model or an Optimizer whose tensors can be moved to other memory. State.ShareState requires it.

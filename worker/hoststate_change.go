@@ -7,8 +7,8 @@ import (
 	"slices"
 
 	"github.com/gorun-ml/gorun/collective/transport"
-	"github.com/gorun-ml/gorun/internal/segment"
 	"github.com/gorun-ml/gorun/kernels/optim"
+	"github.com/gorun-ml/gorun/worker/internal/segment"
 )
 
 // An updateLog records an optimizer step so that it can be executed in pieces.

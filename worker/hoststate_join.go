@@ -7,9 +7,9 @@ import (
 	"time"
 
 	"github.com/gorun-ml/gorun/collective"
-	"github.com/gorun-ml/gorun/internal/awake"
-	"github.com/gorun-ml/gorun/internal/segment"
+	"github.com/gorun-ml/gorun/internal/sys/awake"
 	"github.com/gorun-ml/gorun/kernels"
+	"github.com/gorun-ml/gorun/worker/internal/segment"
 )
 
 const (

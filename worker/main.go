@@ -23,13 +23,13 @@ import (
 	"github.com/gorun-ml/gorun/collective/transport"
 	"github.com/gorun-ml/gorun/collective/transport/inproc"
 	"github.com/gorun-ml/gorun/collective/transport/tcp"
-	"github.com/gorun-ml/gorun/internal/address"
-	"github.com/gorun-ml/gorun/internal/awake"
 	"github.com/gorun-ml/gorun/internal/control"
+	"github.com/gorun-ml/gorun/internal/ml/sizing"
+	"github.com/gorun-ml/gorun/internal/net/address"
 	"github.com/gorun-ml/gorun/internal/platform"
 	"github.com/gorun-ml/gorun/internal/rendezvous"
-	"github.com/gorun-ml/gorun/internal/sizing"
-	"github.com/gorun-ml/gorun/internal/startup"
+	"github.com/gorun-ml/gorun/internal/sys/awake"
+	"github.com/gorun-ml/gorun/internal/sys/startup"
 	"github.com/gorun-ml/gorun/kernels"
 )
 

@@ -5,8 +5,8 @@ import (
 	"slices"
 
 	"github.com/gorun-ml/gorun/internal/control"
-	"github.com/gorun-ml/gorun/internal/ram"
-	"github.com/gorun-ml/gorun/internal/sizing"
+	"github.com/gorun-ml/gorun/internal/ml/sizing"
+	"github.com/gorun-ml/gorun/internal/sys/ram"
 	"github.com/gorun-ml/gorun/topology"
 )
 

@@ -10,7 +10,7 @@ import (
 	"testing"
 
 	"github.com/gorun-ml/gorun/internal/control"
-	"github.com/gorun-ml/gorun/internal/testsize"
+	"github.com/gorun-ml/gorun/internal/testutil/testsize"
 )
 
 // validating is a program that evaluates its model after each epoch. Before each step and each evaluation, it calls

@@ -11,7 +11,7 @@ import (
 
 	"github.com/gorun-ml/gorun/internal/control"
 	"github.com/gorun-ml/gorun/internal/rendezvous"
-	"github.com/gorun-ml/gorun/internal/seat"
+	"github.com/gorun-ml/gorun/internal/testutil/seat"
 )
 
 // Timeouts for waiting on other ranks.

@@ -14,8 +14,8 @@ import (
 	"time"
 
 	"github.com/gorun-ml/gorun/collective/transport"
-	"github.com/gorun-ml/gorun/internal/approx"
 	"github.com/gorun-ml/gorun/internal/control"
+	"github.com/gorun-ml/gorun/internal/testutil/approx"
 )
 
 // A ledger records which samples each step of a run consumed, across all rank restarts.

@@ -3,7 +3,7 @@ package worker
 import (
 	"testing"
 
-	"github.com/gorun-ml/gorun/internal/approx"
+	"github.com/gorun-ml/gorun/internal/testutil/approx"
 )
 
 // The rates match PyTorch's CosineAnnealingLR, PolynomialLR and OneCycleLR.

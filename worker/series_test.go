@@ -11,7 +11,7 @@ import (
 	"testing"
 
 	"github.com/gorun-ml/gorun/internal/control"
-	"github.com/gorun-ml/gorun/internal/testsize"
+	"github.com/gorun-ml/gorun/internal/testutil/testsize"
 )
 
 // trainLoops runs one loop for each sampler on two ranks, and kills a rank before step killAt. It

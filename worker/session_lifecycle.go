@@ -9,9 +9,9 @@ import (
 
 	"github.com/gorun-ml/gorun/collective"
 	"github.com/gorun-ml/gorun/collective/transport"
-	"github.com/gorun-ml/gorun/internal/awake"
 	"github.com/gorun-ml/gorun/internal/control"
 	"github.com/gorun-ml/gorun/internal/rendezvous"
+	"github.com/gorun-ml/gorun/internal/sys/awake"
 	"github.com/gorun-ml/gorun/topology"
 	"github.com/gorun-ml/gorun/worker/device"
 )

@@ -12,7 +12,7 @@ import (
 	"github.com/gorun-ml/gorun/collective"
 	"github.com/gorun-ml/gorun/collective/collectivetest"
 	"github.com/gorun-ml/gorun/internal/control"
-	"github.com/gorun-ml/gorun/internal/testsize"
+	"github.com/gorun-ml/gorun/internal/testutil/testsize"
 )
 
 // shardedOf3 enables optimizer sharding for jobs with 3 or more ranks.

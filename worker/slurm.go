@@ -9,11 +9,11 @@ import (
 	"path/filepath"
 	"strings"
 
-	"github.com/gorun-ml/gorun/internal/address"
-	"github.com/gorun-ml/gorun/internal/awake"
-	"github.com/gorun-ml/gorun/internal/checksum"
 	"github.com/gorun-ml/gorun/internal/control"
+	"github.com/gorun-ml/gorun/internal/net/address"
 	"github.com/gorun-ml/gorun/internal/platform"
+	"github.com/gorun-ml/gorun/internal/sys/awake"
+	"github.com/gorun-ml/gorun/internal/sys/checksum"
 )
 
 // joinStep joins this Slurm task to a job as a rank. The job consists of all tasks in the step that have the same

@@ -12,8 +12,8 @@ import (
 	"sync"
 	"testing"
 
-	"github.com/gorun-ml/gorun/internal/approx"
 	"github.com/gorun-ml/gorun/internal/control"
+	"github.com/gorun-ml/gorun/internal/testutil/approx"
 	"github.com/gorun-ml/gorun/kernels"
 )
 

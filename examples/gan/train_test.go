@@ -7,8 +7,8 @@ import (
 	"path/filepath"
 	"testing"
 
-	"github.com/gorun-ml/gorun/internal/approx"
-	"github.com/gorun-ml/gorun/internal/testsize"
+	"github.com/gorun-ml/gorun/internal/testutil/approx"
+	"github.com/gorun-ml/gorun/internal/testutil/testsize"
 )
 
 // asProgram makes the test binary run the example.

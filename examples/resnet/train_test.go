@@ -7,7 +7,7 @@ import (
 
 	"github.com/gorun-ml/gorun/examples/fashion/clothes"
 	"github.com/gorun-ml/gorun/examples/internal/pictures/picturestest"
-	"github.com/gorun-ml/gorun/internal/testsize"
+	"github.com/gorun-ml/gorun/internal/testutil/testsize"
 )
 
 // TestTrain goes through a few steps, the evaluation and the export.

@@ -13,8 +13,8 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/gorun-ml/gorun/internal/approx"
-	"github.com/gorun-ml/gorun/internal/ports"
+	"github.com/gorun-ml/gorun/internal/net/ports"
+	"github.com/gorun-ml/gorun/internal/testutil/approx"
 	"github.com/gorun-ml/gorun/kernels"
 	"github.com/gorun-ml/gorun/kernels/cuda/cudatest"
 	"github.com/gorun-ml/gorun/worker"

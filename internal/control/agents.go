@@ -10,7 +10,7 @@ import (
 
 	"github.com/nats-io/nats.go"
 
-	"github.com/gorun-ml/gorun/internal/checksum"
+	"github.com/gorun-ml/gorun/internal/sys/checksum"
 )
 
 // An AgentOrder is a command from the launcher to the agent on one host. Each order requests one action.

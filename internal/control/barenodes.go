@@ -7,8 +7,8 @@ import (
 	"net"
 	"strconv"
 
-	"github.com/gorun-ml/gorun/internal/address"
-	"github.com/gorun-ml/gorun/internal/pinned"
+	"github.com/gorun-ml/gorun/internal/net/address"
+	"github.com/gorun-ml/gorun/internal/net/pinned"
 )
 
 // nodesProtocol is the protocol version for ranks that run on a platform without a launcher.

@@ -13,7 +13,7 @@ import (
 	"syscall"
 	"time"
 
-	"github.com/gorun-ml/gorun/internal/gate"
+	"github.com/gorun-ml/gorun/internal/net/gate"
 	"github.com/gorun-ml/gorun/internal/rendezvous"
 )
 

@@ -11,8 +11,8 @@ import (
 	"strconv"
 	"time"
 
-	"github.com/gorun-ml/gorun/internal/address"
-	"github.com/gorun-ml/gorun/internal/pinned"
+	"github.com/gorun-ml/gorun/internal/net/address"
+	"github.com/gorun-ml/gorun/internal/net/pinned"
 )
 
 // tasksProtocol is the protocol version for the tasks of a scheduler's job step.

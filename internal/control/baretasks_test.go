@@ -9,7 +9,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/gorun-ml/gorun/internal/ports"
+	"github.com/gorun-ml/gorun/internal/net/ports"
 )
 
 // dialed holds the results of one task's call to DialStep.

@@ -14,9 +14,9 @@ import (
 	"github.com/nats-io/nats.go"
 	"github.com/nats-io/nuid"
 
-	"github.com/gorun-ml/gorun/internal/awake"
-	"github.com/gorun-ml/gorun/internal/pinned"
+	"github.com/gorun-ml/gorun/internal/net/pinned"
 	"github.com/gorun-ml/gorun/internal/rendezvous"
+	"github.com/gorun-ml/gorun/internal/sys/awake"
 )
 
 const (

@@ -8,7 +8,7 @@ import (
 
 	"github.com/nats-io/nats.go"
 
-	"github.com/gorun-ml/gorun/internal/awake"
+	"github.com/gorun-ml/gorun/internal/sys/awake"
 )
 
 // In a job with several coordinator replicas, a network partition can isolate some ranks together with one replica.

@@ -7,7 +7,7 @@ import (
 
 	"github.com/nats-io/nats.go"
 
-	"github.com/gorun-ml/gorun/internal/awake"
+	"github.com/gorun-ml/gorun/internal/sys/awake"
 )
 
 // A link tracks whether a client's connection is up, temporarily down or permanently lost. It gives up on a broker

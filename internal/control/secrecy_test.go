@@ -8,7 +8,7 @@ import (
 	"github.com/nats-io/nats-server/v2/server"
 	"github.com/nats-io/nats.go"
 
-	"github.com/gorun-ml/gorun/internal/wiretap"
+	"github.com/gorun-ml/gorun/internal/testutil/wiretap"
 )
 
 // tapped returns a proxy that records the traffic to and from a broker.

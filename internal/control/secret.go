@@ -10,7 +10,7 @@ import (
 	"github.com/nats-io/nats.go"
 	"github.com/nats-io/nkeys"
 
-	"github.com/gorun-ml/gorun/internal/pinned"
+	"github.com/gorun-ml/gorun/internal/net/pinned"
 )
 
 // brokerKey returns the key with which all members of a job authenticate to the broker. It is an NKey, so no

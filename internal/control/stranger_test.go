@@ -7,8 +7,8 @@ import (
 	"testing"
 	"time"
 
-	"github.com/gorun-ml/gorun/internal/stranger"
-	"github.com/gorun-ml/gorun/internal/testsize"
+	"github.com/gorun-ml/gorun/internal/testutil/stranger"
+	"github.com/gorun-ml/gorun/internal/testutil/testsize"
 )
 
 // Unauthenticated clients on rank 0's port do not disturb a job that is still waiting for ranks.

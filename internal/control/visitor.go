@@ -13,7 +13,7 @@ import (
 	"github.com/nats-io/nats.go"
 	"github.com/nats-io/nuid"
 
-	"github.com/gorun-ml/gorun/internal/pinned"
+	"github.com/gorun-ml/gorun/internal/net/pinned"
 )
 
 const (

@@ -4,7 +4,7 @@ import (
 	"math"
 	"testing"
 
-	"github.com/gorun-ml/gorun/internal/approx"
+	"github.com/gorun-ml/gorun/internal/testutil/approx"
 )
 
 // TestThreefry checks the answers that come with Random123.

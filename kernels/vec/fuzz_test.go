@@ -4,7 +4,7 @@ import (
 	"math"
 	"testing"
 
-	"github.com/gorun-ml/gorun/internal/approx"
+	"github.com/gorun-ml/gorun/internal/testutil/approx"
 )
 
 // FuzzFunctions compares every function with double precision at a number, which lies at each

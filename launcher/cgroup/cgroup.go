@@ -1,8 +1,8 @@
 // Package cgroup reports the CPU and memory limits that Linux control groups impose on this process. It forwards to
-// internal/cgroup, which ranks use too.
+// internal/sys/cgroup, which ranks use too.
 package cgroup
 
-import "github.com/gorun-ml/gorun/internal/cgroup"
+import "github.com/gorun-ml/gorun/internal/sys/cgroup"
 
 type (
 	// A Group is a process's control group for one controller.

@@ -4,7 +4,7 @@ import (
 	"net"
 	"strconv"
 
-	"github.com/gorun-ml/gorun/internal/address"
+	"github.com/gorun-ml/gorun/internal/net/address"
 	"github.com/gorun-ml/gorun/launcher/hosts"
 )
 

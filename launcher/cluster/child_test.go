@@ -11,8 +11,8 @@ import (
 	"testing"
 	"time"
 
-	"github.com/gorun-ml/gorun/internal/checksum"
-	"github.com/gorun-ml/gorun/internal/late"
+	"github.com/gorun-ml/gorun/internal/sys/checksum"
+	"github.com/gorun-ml/gorun/internal/testutil/late"
 )
 
 // freeOn waits until r sees the given numbers of free slots and jobs on host.

@@ -14,8 +14,8 @@ import (
 	"syscall"
 	"time"
 
-	"github.com/gorun-ml/gorun/internal/address"
-	"github.com/gorun-ml/gorun/internal/checksum"
+	"github.com/gorun-ml/gorun/internal/net/address"
+	"github.com/gorun-ml/gorun/internal/sys/checksum"
 )
 
 // Caller describes the process that calls Find.

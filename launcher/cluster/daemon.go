@@ -11,7 +11,7 @@ import (
 	"sync"
 	"time"
 
-	"github.com/gorun-ml/gorun/internal/gate"
+	"github.com/gorun-ml/gorun/internal/net/gate"
 	"github.com/gorun-ml/gorun/launcher/membership"
 	"github.com/gorun-ml/gorun/launcher/words"
 )

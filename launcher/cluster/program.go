@@ -12,7 +12,7 @@ import (
 	"runtime"
 	"time"
 
-	"github.com/gorun-ml/gorun/internal/checksum"
+	"github.com/gorun-ml/gorun/internal/sys/checksum"
 )
 
 // All hosts of a job must run the same gorun binary, because the protocol between launchers, coordinators and job

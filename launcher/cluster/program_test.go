@@ -7,7 +7,7 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/gorun-ml/gorun/internal/checksum"
+	"github.com/gorun-ml/gorun/internal/sys/checksum"
 )
 
 // another returns the path of a copy of the test binary with a different digest.

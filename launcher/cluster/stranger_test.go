@@ -9,8 +9,8 @@ import (
 	"testing"
 	"time"
 
-	"github.com/gorun-ml/gorun/internal/stranger"
-	"github.com/gorun-ml/gorun/internal/testsize"
+	"github.com/gorun-ml/gorun/internal/testutil/stranger"
+	"github.com/gorun-ml/gorun/internal/testutil/testsize"
 )
 
 func TestStrangersChangeNothing(t *testing.T) {

@@ -15,9 +15,9 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"github.com/gorun-ml/gorun/internal/logs"
 	"github.com/gorun-ml/gorun/launcher"
 	"github.com/gorun-ml/gorun/launcher/cluster"
+	"github.com/gorun-ml/gorun/launcher/internal/logs"
 	"github.com/gorun-ml/gorun/launcher/machine"
 	"github.com/gorun-ml/gorun/launcher/steer"
 )

@@ -6,7 +6,7 @@ import (
 
 	"github.com/rogpeppe/go-internal/testscript"
 
-	"github.com/gorun-ml/gorun/internal/store/storetest"
+	"github.com/gorun-ml/gorun/internal/storage/store/storetest"
 )
 
 // bucket N [SCHEME LOGIN] starts an object store that fails every Nth request, and points the environment to it. If

@@ -97,7 +97,7 @@ var failureTests = []struct{ fault, file, marker string }{
 	{"An elastic job has fewer slots than `--min-np`", "launcher/job/elastic_test.go", "func TestAJobThatFindsNoHostsSavesAndEnds"},
 	{"You drain a host with `gorun drain HOST`", "scripts/clusters", "agents: ranks leave a host, which is drained"},
 	{"An agent receives SIGTERM, for example on preemption", "launcher/job/elastic_test.go", "func TestAHostThatIsAboutToGoIsLeft"},
-	{"The network splits the hosts into two halves", "internal/replica/group_test.go", "func TestLeaderIsCutOff"},
+	{"The network splits the hosts into two halves", "launcher/internal/replica/group_test.go", "func TestLeaderIsCutOff"},
 	{"All hosts, or two of three coordinator replicas, are isolated", "launcher/job/islands_test.go", "func TestAllHostsAreCutOff"},
 	{"Some hosts can send to the other hosts but receive nothing from them", "scripts/lease", "two hosts of four can send to the others, but not receive"},
 	{"An ssh connection dies", "launcher/reach/reach_test.go", "func TestKilledSSHEndsTheAgent"},

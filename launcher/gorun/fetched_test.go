@@ -8,8 +8,8 @@ import (
 	"testing"
 	"time"
 
-	"github.com/gorun-ml/gorun/internal/store"
-	"github.com/gorun-ml/gorun/internal/store/storetest"
+	"github.com/gorun-ml/gorun/internal/storage/store"
+	"github.com/gorun-ml/gorun/internal/storage/store/storetest"
 )
 
 func TestPollsOfAStoreAssumeARoleOnce(t *testing.T) {

@@ -13,9 +13,9 @@ import (
 	"github.com/spf13/pflag"
 
 	"github.com/gorun-ml/gorun/internal/control"
-	"github.com/gorun-ml/gorun/internal/logs"
 	"github.com/gorun-ml/gorun/internal/platform"
 	"github.com/gorun-ml/gorun/launcher"
+	"github.com/gorun-ml/gorun/launcher/internal/logs"
 	"github.com/gorun-ml/gorun/launcher/journal"
 	"github.com/gorun-ml/gorun/launcher/reach"
 	"github.com/gorun-ml/gorun/launcher/steer"

@@ -14,7 +14,7 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"github.com/gorun-ml/gorun/internal/location"
+	"github.com/gorun-ml/gorun/internal/storage/location"
 	"github.com/gorun-ml/gorun/launcher"
 	"github.com/gorun-ml/gorun/serving/bundle"
 	"github.com/gorun-ml/gorun/serving/image"

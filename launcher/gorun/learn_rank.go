@@ -13,7 +13,7 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"github.com/gorun-ml/gorun/internal/ram"
+	"github.com/gorun-ml/gorun/internal/sys/ram"
 	"github.com/gorun-ml/gorun/learn/table"
 	"github.com/gorun-ml/gorun/serving/export"
 	"github.com/gorun-ml/gorun/worker"

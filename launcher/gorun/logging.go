@@ -6,8 +6,8 @@ import (
 	"github.com/rs/zerolog"
 	"github.com/spf13/pflag"
 
-	"github.com/gorun-ml/gorun/internal/logs"
 	"github.com/gorun-ml/gorun/launcher"
+	"github.com/gorun-ml/gorun/launcher/internal/logs"
 )
 
 // logFlags defines the logging flags of long-running commands.

@@ -9,7 +9,7 @@ import (
 	"errors"
 	"os"
 
-	"github.com/gorun-ml/gorun/internal/startup"
+	"github.com/gorun-ml/gorun/internal/sys/startup"
 	"github.com/gorun-ml/gorun/launcher"
 )
 

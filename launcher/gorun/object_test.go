@@ -5,8 +5,8 @@ import (
 
 	"github.com/rogpeppe/go-internal/testscript"
 
-	"github.com/gorun-ml/gorun/internal/mirror"
-	"github.com/gorun-ml/gorun/internal/store"
+	"github.com/gorun-ml/gorun/internal/storage/mirror"
+	"github.com/gorun-ml/gorun/internal/storage/store"
 )
 
 // object {put|get} ADDRESS FILE copies a file to the script's store, or from it.

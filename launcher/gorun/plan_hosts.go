@@ -11,8 +11,8 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/gorun-ml/gorun/internal/control"
-	"github.com/gorun-ml/gorun/internal/ram"
-	"github.com/gorun-ml/gorun/internal/sizing"
+	"github.com/gorun-ml/gorun/internal/ml/sizing"
+	"github.com/gorun-ml/gorun/internal/sys/ram"
 	"github.com/gorun-ml/gorun/launcher"
 	"github.com/gorun-ml/gorun/launcher/hosts"
 	"github.com/gorun-ml/gorun/topology"

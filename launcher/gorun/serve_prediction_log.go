@@ -10,8 +10,8 @@ import (
 
 	"github.com/spf13/pflag"
 
-	"github.com/gorun-ml/gorun/internal/location"
-	"github.com/gorun-ml/gorun/internal/store"
+	"github.com/gorun-ml/gorun/internal/storage/location"
+	"github.com/gorun-ml/gorun/internal/storage/store"
 	"github.com/gorun-ml/gorun/launcher"
 	"github.com/gorun-ml/gorun/serving/kept"
 	"github.com/gorun-ml/gorun/serving/repository"

@@ -11,7 +11,7 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/gorun-ml/gorun/internal/approx"
+	"github.com/gorun-ml/gorun/internal/testutil/approx"
 	"github.com/gorun-ml/gorun/launcher/cluster"
 	"github.com/gorun-ml/gorun/launcher/job"
 	"github.com/gorun-ml/gorun/launcher/journal"

@@ -12,7 +12,7 @@ import (
 	"github.com/spf13/cobra"
 	"github.com/spf13/pflag"
 
-	"github.com/gorun-ml/gorun/internal/location"
+	"github.com/gorun-ml/gorun/internal/storage/location"
 	"github.com/gorun-ml/gorun/launcher"
 	"github.com/gorun-ml/gorun/launcher/sweep"
 )

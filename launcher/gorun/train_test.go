@@ -8,7 +8,7 @@ import (
 	"testing"
 
 	"github.com/gorun-ml/gorun/internal/control"
-	"github.com/gorun-ml/gorun/internal/testsize"
+	"github.com/gorun-ml/gorun/internal/testutil/testsize"
 )
 
 // The training-only binary of make train runs local ranks. For other commands, it points to the full binary.

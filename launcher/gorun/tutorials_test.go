@@ -13,9 +13,9 @@ import (
 	"testing"
 	"time"
 
-	"github.com/gorun-ml/gorun/internal/ports"
-	"github.com/gorun-ml/gorun/internal/store/storetest"
-	"github.com/gorun-ml/gorun/internal/testsize"
+	"github.com/gorun-ml/gorun/internal/net/ports"
+	"github.com/gorun-ml/gorun/internal/storage/store/storetest"
+	"github.com/gorun-ml/gorun/internal/testutil/testsize"
 )
 
 // A tutorial is a page whose files and commands are run as a reader would run them.

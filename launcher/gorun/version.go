@@ -9,7 +9,7 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"github.com/gorun-ml/gorun/internal/checksum"
+	"github.com/gorun-ml/gorun/internal/sys/checksum"
 )
 
 func versionCommand() *cobra.Command {

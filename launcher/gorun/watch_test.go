@@ -11,7 +11,7 @@ import (
 
 	"github.com/rogpeppe/go-internal/testscript"
 
-	"github.com/gorun-ml/gorun/internal/ports"
+	"github.com/gorun-ml/gorun/internal/net/ports"
 	"github.com/gorun-ml/gorun/launcher/steer"
 )
 

@@ -14,7 +14,7 @@ import (
 
 	"github.com/gorun-ml/gorun/internal/control"
 	"github.com/gorun-ml/gorun/internal/rendezvous"
-	"github.com/gorun-ml/gorun/internal/testsize"
+	"github.com/gorun-ml/gorun/internal/testutil/testsize"
 )
 
 var endingSchedules = flag.Int("endings", 2000, "play so many random schedules that end a job")

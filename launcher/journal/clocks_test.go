@@ -4,7 +4,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/gorun-ml/gorun/internal/approx"
+	"github.com/gorun-ml/gorun/internal/testutil/approx"
 )
 
 // A host's clock is an hour behind and is then corrected. Its reports usually arrive quickly, but sometimes take

@@ -9,7 +9,7 @@ import (
 	"github.com/rs/zerolog"
 
 	"github.com/gorun-ml/gorun/internal/control"
-	"github.com/gorun-ml/gorun/internal/logs"
+	"github.com/gorun-ml/gorun/launcher/internal/logs"
 )
 
 // Manner holds the options for how an Output displays and stores the lines that the ranks and gorun print.

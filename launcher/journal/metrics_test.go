@@ -12,7 +12,7 @@ import (
 	"testing"
 
 	"github.com/gorun-ml/gorun/internal/control"
-	"github.com/gorun-ml/gorun/internal/testsize"
+	"github.com/gorun-ml/gorun/internal/testutil/testsize"
 )
 
 func Reported(generation uint64, size, rank, step int) control.Report {

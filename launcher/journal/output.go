@@ -18,8 +18,8 @@ import (
 	"golang.org/x/term"
 
 	"github.com/gorun-ml/gorun/internal/control"
-	"github.com/gorun-ml/gorun/internal/disk"
-	"github.com/gorun-ml/gorun/internal/logs"
+	"github.com/gorun-ml/gorun/internal/sys/disk"
+	"github.com/gorun-ml/gorun/launcher/internal/logs"
 	"github.com/gorun-ml/gorun/launcher/words"
 )
 

@@ -11,7 +11,7 @@ import (
 	"testing/synctest"
 	"time"
 
-	"github.com/gorun-ml/gorun/internal/logs"
+	"github.com/gorun-ml/gorun/launcher/internal/logs"
 	"github.com/gorun-ml/gorun/launcher/job"
 )
 

@@ -15,8 +15,8 @@ import (
 	"strings"
 	"time"
 
-	"github.com/gorun-ml/gorun/internal/cgroup"
-	"github.com/gorun-ml/gorun/internal/ram"
+	"github.com/gorun-ml/gorun/internal/sys/cgroup"
+	"github.com/gorun-ml/gorun/internal/sys/ram"
 )
 
 // Health describes a machine's resources and problems, as reported by gorun doctor.

@@ -6,8 +6,8 @@ import (
 
 	"golang.org/x/sys/unix"
 
-	"github.com/gorun-ml/gorun/internal/cgroup"
-	"github.com/gorun-ml/gorun/internal/ram"
+	"github.com/gorun-ml/gorun/internal/sys/cgroup"
+	"github.com/gorun-ml/gorun/internal/sys/ram"
 )
 
 // Here returns the limits of this machine.

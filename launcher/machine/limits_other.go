@@ -2,7 +2,7 @@
 
 package machine
 
-import "github.com/gorun-ml/gorun/internal/cgroup"
+import "github.com/gorun-ml/gorun/internal/sys/cgroup"
 
 // Here returns the limits of this machine.
 func Here() Limits { return Limits{Cores: cgroup.Processors()} }

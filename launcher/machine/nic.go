@@ -7,7 +7,7 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/gorun-ml/gorun/internal/address"
+	"github.com/gorun-ml/gorun/internal/net/address"
 	"github.com/gorun-ml/gorun/launcher/words"
 )
 

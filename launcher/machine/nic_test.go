@@ -5,7 +5,7 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/gorun-ml/gorun/internal/address"
+	"github.com/gorun-ml/gorun/internal/net/address"
 )
 
 func TestPick(t *testing.T) {

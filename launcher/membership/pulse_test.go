@@ -7,9 +7,9 @@ import (
 	"testing"
 	"time"
 
-	"github.com/gorun-ml/gorun/internal/late"
 	"github.com/gorun-ml/gorun/internal/rendezvous"
-	"github.com/gorun-ml/gorun/internal/testsize"
+	"github.com/gorun-ml/gorun/internal/testutil/late"
+	"github.com/gorun-ml/gorun/internal/testutil/testsize"
 )
 
 // decider returns a member that probes all other members directly, once it has probed each of them.

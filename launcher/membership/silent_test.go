@@ -10,8 +10,8 @@ import (
 
 	"github.com/hashicorp/memberlist"
 
-	"github.com/gorun-ml/gorun/internal/late"
 	"github.com/gorun-ml/gorun/internal/rendezvous"
+	"github.com/gorun-ml/gorun/internal/testutil/late"
 )
 
 // hung is a gagged transport that also ignores TCP connections, although its ports stay open.

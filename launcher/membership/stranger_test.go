@@ -17,8 +17,8 @@ import (
 	"github.com/hashicorp/memberlist"
 
 	"github.com/gorun-ml/gorun/internal/rendezvous"
-	"github.com/gorun-ml/gorun/internal/stranger"
-	"github.com/gorun-ml/gorun/internal/testsize"
+	"github.com/gorun-ml/gorun/internal/testutil/stranger"
+	"github.com/gorun-ml/gorun/internal/testutil/testsize"
 )
 
 // Unauthenticated clients on the gossip port neither affect existing members nor prevent new ones from joining.

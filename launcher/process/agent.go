@@ -13,8 +13,8 @@ import (
 	"syscall"
 	"time"
 
-	"github.com/gorun-ml/gorun/internal/cgroup"
 	"github.com/gorun-ml/gorun/internal/control"
+	"github.com/gorun-ml/gorun/internal/sys/cgroup"
 	"github.com/gorun-ml/gorun/launcher/job"
 )
 

@@ -7,7 +7,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/gorun-ml/gorun/internal/testsize"
+	"github.com/gorun-ml/gorun/internal/testutil/testsize"
 )
 
 // world simulates a cluster in one-minute steps.

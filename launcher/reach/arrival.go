@@ -12,7 +12,7 @@ import (
 	"time"
 
 	"github.com/gorun-ml/gorun/internal/control"
-	"github.com/gorun-ml/gorun/internal/pinned"
+	"github.com/gorun-ml/gorun/internal/net/pinned"
 	"github.com/gorun-ml/gorun/internal/platform"
 	"github.com/gorun-ml/gorun/launcher/words"
 )

@@ -8,8 +8,8 @@ import (
 	"strings"
 	"time"
 
-	"github.com/gorun-ml/gorun/internal/awake"
 	"github.com/gorun-ml/gorun/internal/control"
+	"github.com/gorun-ml/gorun/internal/sys/awake"
 	"github.com/gorun-ml/gorun/launcher/hosts"
 	"github.com/gorun-ml/gorun/launcher/words"
 )

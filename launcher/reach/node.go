@@ -11,10 +11,10 @@ import (
 	"syscall"
 	"time"
 
-	"github.com/gorun-ml/gorun/internal/address"
-	"github.com/gorun-ml/gorun/internal/awake"
 	"github.com/gorun-ml/gorun/internal/control"
-	"github.com/gorun-ml/gorun/internal/pinned"
+	"github.com/gorun-ml/gorun/internal/net/address"
+	"github.com/gorun-ml/gorun/internal/net/pinned"
+	"github.com/gorun-ml/gorun/internal/sys/awake"
 	"github.com/gorun-ml/gorun/launcher/words"
 )
 

@@ -13,7 +13,7 @@ import (
 	"strings"
 	"time"
 
-	"github.com/gorun-ml/gorun/internal/checksum"
+	"github.com/gorun-ml/gorun/internal/sys/checksum"
 )
 
 //go:embed remote.sh

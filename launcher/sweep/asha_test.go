@@ -7,8 +7,8 @@ import (
 	"slices"
 	"testing"
 
-	"github.com/gorun-ml/gorun/internal/approx"
 	"github.com/gorun-ml/gorun/internal/control"
+	"github.com/gorun-ml/gorun/internal/testutil/approx"
 )
 
 func TestRungs(t *testing.T) {

@@ -8,7 +8,7 @@ import (
 	"strings"
 	"time"
 
-	"github.com/gorun-ml/gorun/internal/store"
+	"github.com/gorun-ml/gorun/internal/storage/store"
 )
 
 // removeWithin is the timeout for removing checkpoints from an object store.

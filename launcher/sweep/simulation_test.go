@@ -8,7 +8,7 @@ import (
 	"testing"
 
 	"github.com/gorun-ml/gorun/internal/control"
-	"github.com/gorun-ml/gorun/internal/testsize"
+	"github.com/gorun-ml/gorun/internal/testutil/testsize"
 )
 
 // A landscape is a synthetic objective: the loss is a function of the hyperparameters and the number of epochs. NaN

@@ -9,7 +9,7 @@ import (
 	"os"
 	"testing"
 
-	"github.com/gorun-ml/gorun/internal/browser"
+	"github.com/gorun-ml/gorun/internal/testutil/browser"
 )
 
 var (

@@ -8,8 +8,8 @@ import (
 	"testing"
 	"unicode"
 
-	"github.com/gorun-ml/gorun/internal/approx"
-	"github.com/gorun-ml/gorun/internal/forest"
+	"github.com/gorun-ml/gorun/internal/ml/forest"
+	"github.com/gorun-ml/gorun/internal/testutil/approx"
 	"github.com/gorun-ml/gorun/kernels"
 	"github.com/gorun-ml/gorun/learn"
 	"github.com/gorun-ml/gorun/learn/learntest"

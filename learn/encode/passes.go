@@ -4,7 +4,7 @@ import (
 	"encoding/binary"
 	"fmt"
 
-	"github.com/gorun-ml/gorun/internal/exact"
+	"github.com/gorun-ml/gorun/learn/internal/exact"
 	"github.com/gorun-ml/gorun/learn/table"
 	"github.com/gorun-ml/gorun/worker"
 )

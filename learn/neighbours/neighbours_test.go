@@ -10,7 +10,7 @@ import (
 	"sync"
 	"testing"
 
-	"github.com/gorun-ml/gorun/internal/approx"
+	"github.com/gorun-ml/gorun/internal/testutil/approx"
 	"github.com/gorun-ml/gorun/learn/learntest"
 	"github.com/gorun-ml/gorun/learn/table"
 	"github.com/gorun-ml/gorun/worker"

@@ -5,7 +5,7 @@ import (
 	"path/filepath"
 	"strconv"
 
-	"github.com/gorun-ml/gorun/internal/disk"
+	"github.com/gorun-ml/gorun/internal/sys/disk"
 )
 
 // cacheRoot returns the root of the table cache, inside the user's cache directory. Container users often have

@@ -12,7 +12,7 @@ import (
 	"slices"
 	"unicode/utf8"
 
-	"github.com/gorun-ml/gorun/internal/disk"
+	"github.com/gorun-ml/gorun/internal/sys/disk"
 	"github.com/gorun-ml/gorun/internal/text"
 )
 

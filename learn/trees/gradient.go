@@ -3,8 +3,8 @@ package trees
 import (
 	"math"
 
-	"github.com/gorun-ml/gorun/internal/exact"
 	"github.com/gorun-ml/gorun/kernels"
+	"github.com/gorun-ml/gorun/learn/internal/exact"
 )
 
 // halves unpacks a histogram cell, which is an int64 with a sum of quantized gradients in its upper half and a sum

@@ -5,8 +5,8 @@ import (
 	"slices"
 	"testing"
 
-	"github.com/gorun-ml/gorun/internal/approx"
-	"github.com/gorun-ml/gorun/internal/forest"
+	"github.com/gorun-ml/gorun/internal/ml/forest"
+	"github.com/gorun-ml/gorun/internal/testutil/approx"
 	"github.com/gorun-ml/gorun/learn/learntest"
 	"github.com/gorun-ml/gorun/learn/table"
 	"github.com/gorun-ml/gorun/worker"

@@ -6,8 +6,8 @@ import (
 	"math"
 	"slices"
 
-	"github.com/gorun-ml/gorun/internal/exact"
 	"github.com/gorun-ml/gorun/kernels"
+	"github.com/gorun-ml/gorun/learn/internal/exact"
 	"github.com/gorun-ml/gorun/learn/table"
 	"github.com/gorun-ml/gorun/worker"
 )

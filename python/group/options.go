@@ -10,8 +10,8 @@ import (
 	"strconv"
 	"time"
 
-	"github.com/gorun-ml/gorun/internal/address"
 	"github.com/gorun-ml/gorun/internal/control"
+	"github.com/gorun-ml/gorun/internal/net/address"
 )
 
 // options holds the arguments with which a program opens a group.

@@ -9,7 +9,7 @@ import (
 	"sync"
 	"time"
 
-	"github.com/gorun-ml/gorun/internal/disk"
+	"github.com/gorun-ml/gorun/internal/sys/disk"
 )
 
 // A Log appends entries to an audit log. It is safe for concurrent use. A nil Log discards entries.

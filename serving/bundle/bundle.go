@@ -33,7 +33,7 @@ import (
 	"slices"
 	"strconv"
 
-	"github.com/gorun-ml/gorun/internal/store"
+	"github.com/gorun-ml/gorun/internal/storage/store"
 	"github.com/gorun-ml/gorun/serving/baseline"
 	"github.com/gorun-ml/gorun/serving/onnx"
 	"github.com/gorun-ml/gorun/worker/checkpoint"

@@ -11,8 +11,8 @@ import (
 	"os"
 	"path/filepath"
 
-	"github.com/gorun-ml/gorun/internal/mirror"
-	"github.com/gorun-ml/gorun/internal/store"
+	"github.com/gorun-ml/gorun/internal/storage/mirror"
+	"github.com/gorun-ml/gorun/internal/storage/store"
 )
 
 // SignatureFile is the name of the file that holds the signature over all other files of a bundle. The signature

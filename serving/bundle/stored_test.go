@@ -14,10 +14,10 @@ import (
 	"sync/atomic"
 	"testing"
 
-	"github.com/gorun-ml/gorun/internal/mirror"
-	"github.com/gorun-ml/gorun/internal/store"
-	"github.com/gorun-ml/gorun/internal/store/storetest"
-	"github.com/gorun-ml/gorun/internal/testsize"
+	"github.com/gorun-ml/gorun/internal/storage/mirror"
+	"github.com/gorun-ml/gorun/internal/storage/store"
+	"github.com/gorun-ml/gorun/internal/storage/store/storetest"
+	"github.com/gorun-ml/gorun/internal/testutil/testsize"
 )
 
 const inStore = "s3://" + storetest.Bucket

@@ -14,8 +14,8 @@ import (
 	"strings"
 	"syscall"
 
-	"github.com/gorun-ml/gorun/internal/disk"
-	"github.com/gorun-ml/gorun/internal/store"
+	"github.com/gorun-ml/gorun/internal/storage/store"
+	"github.com/gorun-ml/gorun/internal/sys/disk"
 	"github.com/gorun-ml/gorun/serving/onnx"
 )
 

@@ -12,8 +12,8 @@ import (
 	"time"
 	"weak"
 
-	"github.com/gorun-ml/gorun/internal/approx"
-	"github.com/gorun-ml/gorun/internal/testsize"
+	"github.com/gorun-ml/gorun/internal/testutil/approx"
+	"github.com/gorun-ml/gorun/internal/testutil/testsize"
 	"github.com/gorun-ml/gorun/serving"
 	"github.com/gorun-ml/gorun/serving/baseline"
 	"github.com/gorun-ml/gorun/serving/queue"

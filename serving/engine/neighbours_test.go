@@ -10,9 +10,9 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/gorun-ml/gorun/internal/approx"
-	"github.com/gorun-ml/gorun/internal/hnsw"
-	"github.com/gorun-ml/gorun/internal/nearest"
+	"github.com/gorun-ml/gorun/internal/ml/hnsw"
+	"github.com/gorun-ml/gorun/internal/ml/nearest"
+	"github.com/gorun-ml/gorun/internal/testutil/approx"
 	"github.com/gorun-ml/gorun/kernels"
 	"github.com/gorun-ml/gorun/serving"
 	"github.com/gorun-ml/gorun/serving/onnx"

@@ -3,7 +3,7 @@ package evaluate
 import (
 	"math"
 
-	"github.com/gorun-ml/gorun/internal/metric"
+	"github.com/gorun-ml/gorun/internal/ml/metric"
 	"github.com/gorun-ml/gorun/serving/tabular"
 )
 

@@ -13,7 +13,7 @@ import (
 	"strings"
 	"time"
 
-	"github.com/gorun-ml/gorun/internal/disk"
+	"github.com/gorun-ml/gorun/internal/sys/disk"
 	"github.com/gorun-ml/gorun/serving/canary"
 	"github.com/gorun-ml/gorun/serving/promotion"
 	"github.com/gorun-ml/gorun/serving/registry"

@@ -9,8 +9,8 @@ import (
 	"path/filepath"
 	"slices"
 
-	"github.com/gorun-ml/gorun/internal/family"
-	"github.com/gorun-ml/gorun/internal/settings"
+	"github.com/gorun-ml/gorun/internal/ml/family"
+	"github.com/gorun-ml/gorun/internal/ml/settings"
 	"github.com/gorun-ml/gorun/internal/text/bom"
 	"github.com/gorun-ml/gorun/worker/pretrained"
 )

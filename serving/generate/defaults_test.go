@@ -8,7 +8,7 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/gorun-ml/gorun/internal/settings/settingstest"
+	"github.com/gorun-ml/gorun/internal/ml/settings/settingstest"
 )
 
 // configured loads the tiny Llama 3 with files, given as name and content, and also returns its warnings.

@@ -6,7 +6,7 @@ import (
 	"io/fs"
 	"os"
 
-	"github.com/gorun-ml/gorun/internal/location"
+	"github.com/gorun-ml/gorun/internal/storage/location"
 	"github.com/gorun-ml/gorun/serving/bundle"
 )
 

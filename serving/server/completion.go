@@ -13,9 +13,9 @@ import (
 
 	"golang.org/x/sync/errgroup"
 
-	"github.com/gorun-ml/gorun/internal/openai"
 	"github.com/gorun-ml/gorun/serving/chat"
 	"github.com/gorun-ml/gorun/serving/generate"
+	"github.com/gorun-ml/gorun/serving/internal/openai"
 	"github.com/gorun-ml/gorun/serving/repository"
 )
 

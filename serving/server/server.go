@@ -17,12 +17,12 @@ import (
 	"sync/atomic"
 	"time"
 
-	"github.com/gorun-ml/gorun/internal/openai"
 	"github.com/gorun-ml/gorun/serving"
 	"github.com/gorun-ml/gorun/serving/access"
 	"github.com/gorun-ml/gorun/serving/audit"
 	"github.com/gorun-ml/gorun/serving/drift"
 	"github.com/gorun-ml/gorun/serving/generate"
+	"github.com/gorun-ml/gorun/serving/internal/openai"
 	"github.com/gorun-ml/gorun/serving/queue"
 	"github.com/gorun-ml/gorun/serving/repository"
 	"github.com/gorun-ml/gorun/serving/trace"

@@ -8,7 +8,7 @@ import (
 	"sync"
 	"time"
 
-	"github.com/gorun-ml/gorun/internal/openai"
+	"github.com/gorun-ml/gorun/serving/internal/openai"
 )
 
 // A stream is a long-running response that may be sent as server-sent events. The HTTP header is delayed until the

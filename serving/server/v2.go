@@ -11,9 +11,9 @@ import (
 	"strconv"
 	"time"
 
-	"github.com/gorun-ml/gorun/internal/openai"
 	"github.com/gorun-ml/gorun/internal/text"
 	"github.com/gorun-ml/gorun/serving"
+	"github.com/gorun-ml/gorun/serving/internal/openai"
 	"github.com/gorun-ml/gorun/serving/repository"
 	"github.com/gorun-ml/gorun/serving/tabular"
 	"github.com/gorun-ml/gorun/serving/trace"

@@ -6,10 +6,10 @@ import (
 	"fmt"
 	"net/http"
 
-	"github.com/gorun-ml/gorun/internal/openai"
 	"github.com/gorun-ml/gorun/serving/access"
 	"github.com/gorun-ml/gorun/serving/chat"
 	"github.com/gorun-ml/gorun/serving/generate"
+	"github.com/gorun-ml/gorun/serving/internal/openai"
 	"github.com/gorun-ml/gorun/serving/repository"
 )
 

@@ -10,7 +10,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/gorun-ml/gorun/internal/store/storetest"
+	"github.com/gorun-ml/gorun/internal/storage/store/storetest"
 )
 
 func openBucket(t *testing.T) (*Archive, *storetest.Server) {

@@ -6,8 +6,8 @@ import (
 	"fmt"
 	"slices"
 
-	"github.com/gorun-ml/gorun/internal/cut"
 	"github.com/gorun-ml/gorun/kernels"
+	"github.com/gorun-ml/gorun/worker/internal/cut"
 )
 
 // coverage tracks the headers of a checkpoint's files, to verify that they contain each element exactly once.

@@ -9,7 +9,7 @@ import (
 	"os"
 	"path/filepath"
 
-	"github.com/gorun-ml/gorun/internal/location"
+	"github.com/gorun-ml/gorun/internal/storage/location"
 	"github.com/gorun-ml/gorun/kernels"
 )
 

@@ -6,8 +6,8 @@ import (
 	"strconv"
 	"strings"
 
-	"github.com/gorun-ml/gorun/internal/location"
-	"github.com/gorun-ml/gorun/internal/store"
+	"github.com/gorun-ml/gorun/internal/storage/location"
+	"github.com/gorun-ml/gorun/internal/storage/store"
 )
 
 const stepPrefix = "step-"

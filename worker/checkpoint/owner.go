@@ -6,7 +6,7 @@ import (
 	"os"
 	"strconv"
 
-	"github.com/gorun-ml/gorun/internal/access"
+	"github.com/gorun-ml/gorun/internal/sys/access"
 )
 
 // ownerVariable is the environment variable that holds the user ID of a job's owner when its ranks run as another

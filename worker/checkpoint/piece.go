@@ -4,8 +4,8 @@ import (
 	"fmt"
 	"slices"
 
-	"github.com/gorun-ml/gorun/internal/cut"
 	"github.com/gorun-ml/gorun/kernels"
+	"github.com/gorun-ml/gorun/worker/internal/cut"
 )
 
 // A Part is the shard of a tensor that a rank holds. The field Cut gives the shard's position in the whole tensor.

@@ -10,8 +10,8 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/gorun-ml/gorun/internal/cut"
 	"github.com/gorun-ml/gorun/kernels"
+	"github.com/gorun-ml/gorun/worker/internal/cut"
 )
 
 // partOf copies a cut out of a tensor, element by element.

@@ -10,8 +10,8 @@ import (
 	"os"
 	"strings"
 
-	files "github.com/gorun-ml/gorun/internal/disk"
-	"github.com/gorun-ml/gorun/internal/location"
+	"github.com/gorun-ml/gorun/internal/storage/location"
+	files "github.com/gorun-ml/gorun/internal/sys/disk"
 )
 
 // Check tests whether an object store will accept a job's checkpoints, by writing and removing an empty object.

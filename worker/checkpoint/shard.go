@@ -3,8 +3,8 @@ package checkpoint
 import (
 	"encoding/json"
 
-	"github.com/gorun-ml/gorun/internal/cut"
 	"github.com/gorun-ml/gorun/kernels"
+	"github.com/gorun-ml/gorun/worker/internal/cut"
 )
 
 // maxFileBytes is the approximate size limit of one checkpoint file. A file is uploaded to an object store in a

@@ -11,8 +11,8 @@ import (
 	"sync/atomic"
 	"time"
 
-	"github.com/gorun-ml/gorun/internal/location"
-	"github.com/gorun-ml/gorun/internal/store"
+	"github.com/gorun-ml/gorun/internal/storage/location"
+	"github.com/gorun-ml/gorun/internal/storage/store"
 )
 
 // storage stores objects in a directory or a bucket, under names such as step-000000120/manifest.json. Errors for a

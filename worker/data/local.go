@@ -4,8 +4,8 @@ import (
 	"context"
 	"fmt"
 
-	"github.com/gorun-ml/gorun/internal/mirror"
 	"github.com/gorun-ml/gorun/internal/platform"
+	"github.com/gorun-ml/gorun/internal/storage/mirror"
 )
 
 // Local returns a path on this host for a file or directory, for use with custom readers. If address is an object

@@ -13,7 +13,7 @@ import (
 
 	G "gorgonia.org/gorgonia"
 
-	"github.com/gorun-ml/gorun/internal/testsize"
+	"github.com/gorun-ml/gorun/internal/testutil/testsize"
 )
 
 // faultVariable makes the test binary a training program. Its value names a fault for step 6.

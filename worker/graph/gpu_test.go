@@ -9,7 +9,7 @@ import (
 	"slices"
 	"testing"
 
-	"github.com/gorun-ml/gorun/internal/approx"
+	"github.com/gorun-ml/gorun/internal/testutil/approx"
 	"github.com/gorun-ml/gorun/kernels"
 	"github.com/gorun-ml/gorun/kernels/cuda"
 	"github.com/gorun-ml/gorun/kernels/cuda/cudatest"

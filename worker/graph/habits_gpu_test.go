@@ -6,7 +6,7 @@ import (
 	"errors"
 	"testing"
 
-	"github.com/gorun-ml/gorun/internal/approx"
+	"github.com/gorun-ml/gorun/internal/testutil/approx"
 	"github.com/gorun-ml/gorun/worker/program"
 	G "gorgonia.org/gorgonia"
 )

@@ -10,8 +10,8 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/gorun-ml/gorun/internal/approx"
-	"github.com/gorun-ml/gorun/internal/ports"
+	"github.com/gorun-ml/gorun/internal/net/ports"
+	"github.com/gorun-ml/gorun/internal/testutil/approx"
 	"github.com/gorun-ml/gorun/worker"
 	"github.com/gorun-ml/gorun/worker/graph"
 	"github.com/gorun-ml/gorun/worker/nn"

@@ -3,8 +3,8 @@ package model
 import (
 	"slices"
 
-	"github.com/gorun-ml/gorun/internal/autodiff"
 	"github.com/gorun-ml/gorun/worker"
+	"github.com/gorun-ml/gorun/worker/internal/autodiff"
 	"github.com/gorun-ml/gorun/worker/nn"
 	"github.com/gorun-ml/gorun/worker/op"
 	"github.com/gorun-ml/gorun/worker/program"

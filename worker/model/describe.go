@@ -4,9 +4,9 @@ import (
 	"errors"
 	"slices"
 
-	"github.com/gorun-ml/gorun/internal/autodiff"
-	"github.com/gorun-ml/gorun/internal/sizing"
+	"github.com/gorun-ml/gorun/internal/ml/sizing"
 	"github.com/gorun-ml/gorun/worker"
+	"github.com/gorun-ml/gorun/worker/internal/autodiff"
 	"github.com/gorun-ml/gorun/worker/op"
 )
 

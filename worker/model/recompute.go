@@ -4,7 +4,7 @@ import (
 	"math"
 	"slices"
 
-	"github.com/gorun-ml/gorun/internal/autodiff"
+	"github.com/gorun-ml/gorun/worker/internal/autodiff"
 	"github.com/gorun-ml/gorun/worker/op"
 )
 

@@ -6,7 +6,7 @@ import (
 	"math"
 	"slices"
 
-	"github.com/gorun-ml/gorun/internal/autodiff"
+	"github.com/gorun-ml/gorun/worker/internal/autodiff"
 	"github.com/gorun-ml/gorun/worker/program"
 )
 

@@ -4,7 +4,7 @@ import (
 	"cmp"
 	"slices"
 
-	"github.com/gorun-ml/gorun/internal/autodiff"
+	"github.com/gorun-ml/gorun/worker/internal/autodiff"
 	"github.com/gorun-ml/gorun/worker/nn"
 )
 

@@ -6,8 +6,8 @@ import (
 	"iter"
 	"slices"
 
-	"github.com/gorun-ml/gorun/internal/autodiff"
 	"github.com/gorun-ml/gorun/worker"
+	"github.com/gorun-ml/gorun/worker/internal/autodiff"
 	"github.com/gorun-ml/gorun/worker/nn"
 	"github.com/gorun-ml/gorun/worker/op"
 	"github.com/gorun-ml/gorun/worker/program"

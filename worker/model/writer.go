@@ -3,7 +3,7 @@ package model
 import (
 	"fmt"
 
-	"github.com/gorun-ml/gorun/internal/autodiff"
+	"github.com/gorun-ml/gorun/worker/internal/autodiff"
 	"github.com/gorun-ml/gorun/worker/program"
 )
 

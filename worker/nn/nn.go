@@ -27,7 +27,7 @@ import (
 	"errors"
 	"fmt"
 
-	"github.com/gorun-ml/gorun/internal/cut"
+	"github.com/gorun-ml/gorun/worker/internal/cut"
 	"github.com/gorun-ml/gorun/worker/op"
 )
 

@@ -4,7 +4,7 @@ import (
 	"cmp"
 	"slices"
 
-	"github.com/gorun-ml/gorun/internal/cut"
+	"github.com/gorun-ml/gorun/worker/internal/cut"
 	"github.com/gorun-ml/gorun/worker/op"
 )
 

@@ -6,7 +6,7 @@ import (
 	"os"
 	"testing"
 
-	"github.com/gorun-ml/gorun/internal/approx"
+	"github.com/gorun-ml/gorun/internal/testutil/approx"
 	"github.com/gorun-ml/gorun/worker/op"
 	"github.com/gorun-ml/gorun/worker/op/optest"
 )

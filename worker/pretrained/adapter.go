@@ -9,9 +9,9 @@ import (
 	"os"
 	"path/filepath"
 
-	"github.com/gorun-ml/gorun/internal/settings"
+	"github.com/gorun-ml/gorun/internal/ml/settings"
+	"github.com/gorun-ml/gorun/internal/ml/weights"
 	"github.com/gorun-ml/gorun/internal/text/bom"
-	"github.com/gorun-ml/gorun/internal/weights"
 )
 
 const (

@@ -12,7 +12,7 @@ import (
 	"strconv"
 	"strings"
 
-	"github.com/gorun-ml/gorun/internal/settings"
+	"github.com/gorun-ml/gorun/internal/ml/settings"
 	"github.com/gorun-ml/gorun/worker/nn"
 )
 

@@ -5,8 +5,8 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/gorun-ml/gorun/internal/family"
-	"github.com/gorun-ml/gorun/internal/settings"
+	"github.com/gorun-ml/gorun/internal/ml/family"
+	"github.com/gorun-ml/gorun/internal/ml/settings"
 	"github.com/gorun-ml/gorun/worker/checkpoint"
 	"github.com/gorun-ml/gorun/worker/nn"
 )

@@ -6,9 +6,9 @@ import (
 	"os"
 	"strconv"
 
-	"github.com/gorun-ml/gorun/internal/family"
-	"github.com/gorun-ml/gorun/internal/hub"
-	"github.com/gorun-ml/gorun/internal/mirror"
+	"github.com/gorun-ml/gorun/internal/ml/family"
+	"github.com/gorun-ml/gorun/internal/storage/hub"
+	"github.com/gorun-ml/gorun/internal/storage/mirror"
 )
 
 // find returns a model's local directory, and downloads the model if necessary. It does not download the weights of

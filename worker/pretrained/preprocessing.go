@@ -1,7 +1,7 @@
 package pretrained
 
 import (
-	"github.com/gorun-ml/gorun/internal/family"
+	"github.com/gorun-ml/gorun/internal/ml/family"
 	"github.com/gorun-ml/gorun/serving/bundle"
 )
 

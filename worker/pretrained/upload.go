@@ -8,8 +8,8 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/gorun-ml/gorun/internal/mirror"
-	"github.com/gorun-ml/gorun/internal/store"
+	"github.com/gorun-ml/gorun/internal/storage/mirror"
+	"github.com/gorun-ml/gorun/internal/storage/store"
 )
 
 // openPrefix opens an object store prefix for saving a model, and lists its objects. The caller must close the

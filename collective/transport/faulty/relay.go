@@ -4,7 +4,7 @@ import (
 	"errors"
 
 	"github.com/gorun-ml/gorun/collective/transport"
-	"github.com/gorun-ml/gorun/internal/wiretap"
+	"github.com/gorun-ml/gorun/internal/testutil/wiretap"
 )
 
 // Relay puts f behind a TCP proxy that injects the faults described by b. They affect the bytes that f sends on

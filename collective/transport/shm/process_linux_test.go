@@ -14,7 +14,7 @@ import (
 
 	"github.com/gorun-ml/gorun/collective/transport"
 	"github.com/gorun-ml/gorun/collective/transport/tcp"
-	"github.com/gorun-ml/gorun/internal/late"
+	"github.com/gorun-ml/gorun/internal/testutil/late"
 )
 
 const asRank = "serve-as-rank"

@@ -18,7 +18,7 @@ import (
 	"time"
 
 	"github.com/gorun-ml/gorun/collective/transport"
-	"github.com/gorun-ml/gorun/internal/pinned"
+	"github.com/gorun-ml/gorun/internal/net/pinned"
 )
 
 // Fabric implements [transport.Fabric]. It listens for peers and creates meshes.

@@ -9,7 +9,7 @@ import (
 	"time"
 
 	"github.com/gorun-ml/gorun/collective/transport"
-	"github.com/gorun-ml/gorun/internal/late"
+	"github.com/gorun-ml/gorun/internal/testutil/late"
 )
 
 // Unauthenticated clients that send nothing, a partial greeting or garbage do not disturb a job.

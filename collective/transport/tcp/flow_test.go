@@ -11,7 +11,7 @@ import (
 	"time"
 
 	"github.com/gorun-ml/gorun/collective/transport"
-	"github.com/gorun-ml/gorun/internal/late"
+	"github.com/gorun-ml/gorun/internal/testutil/late"
 )
 
 // flowing returns both ends of a lane between two ranks.

@@ -13,7 +13,7 @@ import (
 	"time"
 
 	"github.com/gorun-ml/gorun/collective/transport"
-	"github.com/gorun-ml/gorun/internal/late"
+	"github.com/gorun-ml/gorun/internal/testutil/late"
 )
 
 // TestMain lets the test binary run as a rank in a child process that a test can kill.

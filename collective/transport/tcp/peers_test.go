@@ -8,7 +8,7 @@ import (
 	"time"
 
 	"github.com/gorun-ml/gorun/collective/transport"
-	"github.com/gorun-ml/gorun/internal/late"
+	"github.com/gorun-ml/gorun/internal/testutil/late"
 )
 
 // beside joins generation 1 as rank 0. The test acts as rank 1 on the returned connection.

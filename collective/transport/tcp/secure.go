@@ -10,7 +10,7 @@ import (
 	"net"
 
 	"github.com/gorun-ml/gorun/collective/transport"
-	"github.com/gorun-ml/gorun/internal/pinned"
+	"github.com/gorun-ml/gorun/internal/net/pinned"
 )
 
 // An encrypted connection starts with a TLS 1.3 handshake, in which both sides prove that they hold the job's key.

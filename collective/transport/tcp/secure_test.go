@@ -12,8 +12,8 @@ import (
 	"time"
 
 	"github.com/gorun-ml/gorun/collective/transport"
-	"github.com/gorun-ml/gorun/internal/pinned"
-	"github.com/gorun-ml/gorun/internal/wiretap"
+	"github.com/gorun-ml/gorun/internal/net/pinned"
+	"github.com/gorun-ml/gorun/internal/testutil/wiretap"
 )
 
 func secretly(c Config) Config {

@@ -9,8 +9,8 @@ import (
 	"time"
 
 	"github.com/gorun-ml/gorun/collective/transport"
-	"github.com/gorun-ml/gorun/internal/stranger"
-	"github.com/gorun-ml/gorun/internal/testsize"
+	"github.com/gorun-ml/gorun/internal/testutil/stranger"
+	"github.com/gorun-ml/gorun/internal/testutil/testsize"
 )
 
 // Unauthenticated clients on a rank's port neither disturb the job nor prevent the next generation from forming.

@@ -10,7 +10,7 @@ import (
 	"time"
 
 	"github.com/gorun-ml/gorun/collective/transport"
-	"github.com/gorun-ml/gorun/internal/late"
+	"github.com/gorun-ml/gorun/internal/testutil/late"
 )
 
 // failureBound is how long a failure may take to reach all ranks on a host, in addition to the machine's scheduling

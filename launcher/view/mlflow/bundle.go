@@ -11,9 +11,9 @@ import (
 	"strings"
 	"time"
 
-	"github.com/gorun-ml/gorun/internal/checksum"
 	"github.com/gorun-ml/gorun/internal/control"
-	"github.com/gorun-ml/gorun/internal/mirror"
+	"github.com/gorun-ml/gorun/internal/storage/mirror"
+	"github.com/gorun-ml/gorun/internal/sys/checksum"
 	"github.com/gorun-ml/gorun/launcher/view"
 	"github.com/gorun-ml/gorun/launcher/words"
 )

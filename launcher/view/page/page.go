@@ -14,7 +14,7 @@ import (
 	"time"
 
 	"github.com/gorun-ml/gorun/internal/control"
-	"github.com/gorun-ml/gorun/internal/gate"
+	"github.com/gorun-ml/gorun/internal/net/gate"
 	"github.com/gorun-ml/gorun/launcher/job"
 	"github.com/gorun-ml/gorun/launcher/view"
 )

@@ -11,7 +11,7 @@ import (
 	"strings"
 	"time"
 
-	"github.com/gorun-ml/gorun/internal/store"
+	"github.com/gorun-ml/gorun/internal/storage/store"
 	"github.com/gorun-ml/gorun/launcher/words"
 )
 

@@ -11,8 +11,8 @@ import (
 	"time"
 
 	"github.com/gorun-ml/gorun/internal/control"
-	"github.com/gorun-ml/gorun/internal/location"
-	"github.com/gorun-ml/gorun/internal/store"
+	"github.com/gorun-ml/gorun/internal/storage/location"
+	"github.com/gorun-ml/gorun/internal/storage/store"
 	"github.com/gorun-ml/gorun/launcher/journal"
 	"github.com/gorun-ml/gorun/launcher/view"
 	"github.com/gorun-ml/gorun/launcher/view/scalars"

@@ -18,8 +18,8 @@ import (
 	"google.golang.org/protobuf/encoding/protowire"
 
 	"github.com/gorun-ml/gorun/internal/control"
-	"github.com/gorun-ml/gorun/internal/store"
-	"github.com/gorun-ml/gorun/internal/store/storetest"
+	"github.com/gorun-ml/gorun/internal/storage/store"
+	"github.com/gorun-ml/gorun/internal/storage/store/storetest"
 	"github.com/gorun-ml/gorun/launcher/job"
 	"github.com/gorun-ml/gorun/launcher/journal"
 	"github.com/gorun-ml/gorun/launcher/view"

@@ -6,9 +6,9 @@ import (
 	"math/rand/v2"
 	"slices"
 
-	"github.com/gorun-ml/gorun/internal/exact"
-	"github.com/gorun-ml/gorun/internal/metric"
+	"github.com/gorun-ml/gorun/internal/ml/metric"
 	"github.com/gorun-ml/gorun/kernels"
+	"github.com/gorun-ml/gorun/learn/internal/exact"
 	"github.com/gorun-ml/gorun/learn/internal/ranks"
 	"github.com/gorun-ml/gorun/learn/table"
 	"github.com/gorun-ml/gorun/worker"

@@ -3,9 +3,9 @@ package matrix
 import (
 	"math/bits"
 
-	"github.com/gorun-ml/gorun/internal/exact"
 	"github.com/gorun-ml/gorun/kernels/gemm"
 	"github.com/gorun-ml/gorun/kernels/vec"
+	"github.com/gorun-ml/gorun/learn/internal/exact"
 	"github.com/gorun-ml/gorun/learn/table"
 )
 

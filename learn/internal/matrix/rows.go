@@ -9,8 +9,8 @@ import (
 	"math"
 	"runtime"
 
-	"github.com/gorun-ml/gorun/internal/exact"
 	"github.com/gorun-ml/gorun/kernels"
+	"github.com/gorun-ml/gorun/learn/internal/exact"
 	"github.com/gorun-ml/gorun/learn/internal/ranks"
 	"github.com/gorun-ml/gorun/learn/table"
 	"github.com/gorun-ml/gorun/worker"

@@ -7,7 +7,7 @@ import (
 	"os"
 	"runtime"
 
-	"github.com/gorun-ml/gorun/internal/ram"
+	"github.com/gorun-ml/gorun/internal/sys/ram"
 	"github.com/gorun-ml/gorun/kernels"
 	"github.com/gorun-ml/gorun/learn/internal/ranks"
 	"github.com/gorun-ml/gorun/worker"

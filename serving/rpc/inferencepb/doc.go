@@ -2,4 +2,4 @@
 // inference.proto.
 package inferencepb
 
-//go:generate go run ../../../internal/protogen inference.proto google.golang.org/protobuf/cmd/protoc-gen-go google.golang.org/grpc/cmd/protoc-gen-go-grpc
+//go:generate go run ../../../internal/tools/protogen inference.proto google.golang.org/protobuf/cmd/protoc-gen-go google.golang.org/grpc/cmd/protoc-gen-go-grpc

@@ -19,7 +19,7 @@ import (
 	"strconv"
 	"strings"
 
-	"github.com/gorun-ml/gorun/internal/mirror"
+	"github.com/gorun-ml/gorun/internal/storage/mirror"
 	"github.com/gorun-ml/gorun/internal/text"
 	"github.com/gorun-ml/gorun/worker/data"
 )

@@ -18,7 +18,7 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/gorun-ml/gorun/internal/mirror"
+	"github.com/gorun-ml/gorun/internal/storage/mirror"
 	"github.com/gorun-ml/gorun/worker/data"
 )
 

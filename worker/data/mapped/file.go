@@ -9,7 +9,7 @@ import (
 	"runtime/debug"
 	"unsafe"
 
-	"github.com/gorun-ml/gorun/internal/mirror"
+	"github.com/gorun-ml/gorun/internal/storage/mirror"
 )
 
 // A File is a read-only mapping of a file. Bytes is valid until Close. Datasets never close their files.

@@ -20,7 +20,7 @@ import (
 	"github.com/parquet-go/parquet-go/compress"
 	"github.com/parquet-go/parquet-go/format"
 
-	"github.com/gorun-ml/gorun/internal/mirror"
+	"github.com/gorun-ml/gorun/internal/storage/mirror"
 	"github.com/gorun-ml/gorun/internal/text"
 	"github.com/gorun-ml/gorun/worker/data"
 )

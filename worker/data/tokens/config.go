@@ -11,7 +11,7 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/gorun-ml/gorun/internal/settings"
+	"github.com/gorun-ml/gorun/internal/ml/settings"
 	"github.com/gorun-ml/gorun/internal/text/bom"
 )
 

@@ -10,8 +10,8 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/gorun-ml/gorun/internal/settings"
-	"github.com/gorun-ml/gorun/internal/settings/settingstest"
+	"github.com/gorun-ml/gorun/internal/ml/settings"
+	"github.com/gorun-ml/gorun/internal/ml/settings/settingstest"
 )
 
 // readBeside reads a tokenizer of testdata beside other files, and also returns its warning.

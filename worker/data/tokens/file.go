@@ -7,7 +7,7 @@ import (
 	"io/fs"
 	"slices"
 
-	"github.com/gorun-ml/gorun/internal/settings"
+	"github.com/gorun-ml/gorun/internal/ml/settings"
 )
 
 // tokenizerFile is the decoded contents of a tokenizer.json. Its truncation and padding lengths are ignored,

@@ -8,7 +8,7 @@ import (
 	"path/filepath"
 	"slices"
 
-	"github.com/gorun-ml/gorun/internal/mirror"
+	"github.com/gorun-ml/gorun/internal/storage/mirror"
 	"github.com/gorun-ml/gorun/internal/text"
 )
 

@@ -13,7 +13,7 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/gorun-ml/gorun/internal/testsize"
+	"github.com/gorun-ml/gorun/internal/testutil/testsize"
 )
 
 // The digests in testdata are of Hugging Face's answers. scripts/tokens.py wrote them, and makes

@@ -7,7 +7,7 @@ import (
 	"maps"
 	"slices"
 
-	"github.com/gorun-ml/gorun/internal/settings"
+	"github.com/gorun-ml/gorun/internal/ml/settings"
 )
 
 // object is a JSON object in a tokenizer.json.

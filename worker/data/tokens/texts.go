@@ -7,7 +7,7 @@ import (
 	"os"
 	"strings"
 
-	"github.com/gorun-ml/gorun/internal/mirror"
+	"github.com/gorun-ml/gorun/internal/storage/mirror"
 	"github.com/gorun-ml/gorun/internal/text"
 	"github.com/gorun-ml/gorun/worker/data"
 )

@@ -4,7 +4,7 @@ import (
 	"slices"
 	"testing"
 
-	"github.com/gorun-ml/gorun/internal/approx"
+	"github.com/gorun-ml/gorun/internal/testutil/approx"
 	G "gorgonia.org/gorgonia"
 	"gorgonia.org/tensor"
 )

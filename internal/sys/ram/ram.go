@@ -1,0 +1,45 @@
+// Package ram reports how much memory is available to a job on this host.
+package ram
+
+import (
+	"fmt"
+	"os"
+	"strconv"
+	"strings"
+
+	"github.com/gorun-ml/gorun/internal/sys/cgroup"
+)
+
+// Total returns the host's memory in bytes, or the cgroup limit if that is lower. It returns 0 if unknown.
+func Total() uint64 {
+	total := Info("MemTotal")
+	if limit, _ := cgroup.Own("memory").Memory(); limit > 0 && (total == 0 || limit < total) {
+		return limit
+	}
+	return total
+}
+
+// Info returns the named value from /proc/meminfo in bytes, or 0 if unknown.
+func Info(name string) uint64 {
+	data, _ := os.ReadFile("/proc/meminfo")
+	for line := range strings.Lines(string(data)) {
+		if rest, ok := strings.CutPrefix(line, name+":"); ok {
+			kib, _ := strconv.ParseUint(strings.TrimSuffix(strings.TrimSpace(rest), " kB"), 10, 64)
+			return kib << 10
+		}
+	}
+	return 0
+}
+
+// Bytes is an amount of memory that prints in binary units.
+type Bytes int64
+
+func (n Bytes) String() string {
+	switch {
+	case n >= 1<<30:
+		return fmt.Sprintf("%.1f GiB", float64(n)/(1<<30))
+	case n >= 1<<20:
+		return fmt.Sprintf("%d MiB", n>>20)
+	}
+	return fmt.Sprintf("%d KiB", (n+1023)>>10)
+}

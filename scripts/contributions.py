@@ -1,5 +1,5 @@
 #!/usr/bin/env python3
-"""Prints internal/ml/forest/testdata/xgboost.json: trees that XGBoost grew, rows, and its scores and SHAP values."""
+"""Prints internal/formats/forest/testdata/xgboost.json: trees that XGBoost grew, rows, and its scores and SHAP values."""
 
 import json
 import math
@@ -19,7 +19,7 @@ def short(x: float) -> float | None:
 
 
 def nodes(tree: dict[str, Any]) -> list[dict[str, object]]:
-    """XGBoost's nodes as those of internal/ml/forest."""
+    """XGBoost's nodes as those of internal/formats/forest."""
     sets = {
         node: tree["categories"][start : start + size]
         for node, start, size in zip(tree["categories_nodes"], tree["categories_segments"], tree["categories_sizes"], strict=True)

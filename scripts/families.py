@@ -2,7 +2,7 @@
 """families.py tiny FOLDER | real FILE [N]: writes what transformers and timm compute, for the tests of families.
 
 tiny writes a small random model of each family, and beside its folder a batch with its logits and gradients:
-FOLDER is internal/ml/family/testdata. real writes N logits (2,000; 0 means all) of each of the hub's models: FILE is
+FOLDER is internal/compute/family/testdata. real writes N logits (2,000; 0 means all) of each of the hub's models: FILE is
 worker/pretrained/testdata/real.safetensors. Needs torch, transformers and timm."""
 
 import json

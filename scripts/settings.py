@@ -17,7 +17,7 @@ import transformers as hf
 
 Case = dict[str, Any]
 
-MODELS = Path("internal/ml/family/testdata")
+MODELS = Path("internal/compute/family/testdata")
 TOKENIZERS = Path("worker/data/tokens/testdata")
 FAMILIES = ["bert", "distilbert", "gpt2", "llama", "mistral", "qwen2", "qwen3", "resnet", "vit"]
 

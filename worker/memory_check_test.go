@@ -4,7 +4,7 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/gorun-ml/gorun/internal/ml/sizing"
+	"github.com/gorun-ml/gorun/internal/cost/sizing"
 )
 
 // sketched is a model with 1 GiB of parameters and 64 MiB of activations per row. It implements only Describe.

@@ -11,7 +11,7 @@ import (
 	"slices"
 	"time"
 
-	"github.com/gorun-ml/gorun/internal/ml/sizing"
+	"github.com/gorun-ml/gorun/internal/cost/sizing"
 	"github.com/gorun-ml/gorun/kernels"
 )
 

@@ -6,7 +6,7 @@ import (
 	"slices"
 
 	"github.com/gorun-ml/gorun/collective"
-	"github.com/gorun-ml/gorun/internal/ml/sizing"
+	"github.com/gorun-ml/gorun/internal/cost/sizing"
 	"github.com/gorun-ml/gorun/kernels"
 	"github.com/gorun-ml/gorun/topology"
 )

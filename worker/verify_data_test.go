@@ -11,8 +11,8 @@ import (
 	"testing"
 
 	"github.com/gorun-ml/gorun/internal/control"
+	"github.com/gorun-ml/gorun/internal/control/seat/seattest"
 	"github.com/gorun-ml/gorun/internal/testutil/approx"
-	"github.com/gorun-ml/gorun/internal/testutil/seat/seattest"
 )
 
 var verifying = control.Guards{VerifyEvery: control.DefaultVerifyEvery}

@@ -44,7 +44,7 @@ func TestTinyClassifier(t *testing.T) {
 		length: 8, batch: 2, steps: 4, test: 5, rounds: 2,
 	}.withDefaults()
 	if err := errors.Join(
-		os.CopyFS(b.model, os.DirFS("../../internal/ml/family/testdata/distilbert")),
+		os.CopyFS(b.model, os.DirFS("../../internal/compute/family/testdata/distilbert")),
 		os.CopyFS(b.model, os.DirFS("../../examples/sentiment/testdata")),
 		os.WriteFile(b.data, []byte("sentence,label\n"+strings.Repeat("a good film,yes\nbad,no\n", 10)), 0o600),
 	); err != nil {

@@ -18,7 +18,7 @@ import (
 	"time"
 
 	"github.com/gorun-ml/gorun/benchmarks/plot"
-	"github.com/gorun-ml/gorun/internal/ml/forecast"
+	"github.com/gorun-ml/gorun/internal/cost/forecast"
 	"github.com/gorun-ml/gorun/topology"
 )
 

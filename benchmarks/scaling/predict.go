@@ -10,7 +10,7 @@ import (
 	"time"
 
 	"github.com/gorun-ml/gorun/benchmarks/plot"
-	"github.com/gorun-ml/gorun/internal/ml/forecast"
+	"github.com/gorun-ml/gorun/internal/cost/forecast"
 )
 
 // point is one line of the output.

@@ -23,7 +23,7 @@ func TestSavedModelWritesTheText(t *testing.T) {
 	*name, *text = filepath.Join(dir, "tiny"), filepath.Join(dir, "my.txt")
 	*length, *steps, *rate, *prompt = 8, 80, 0.03, "the film"
 	must(t, errors.Join(
-		os.CopyFS(*name, os.DirFS("../../internal/ml/family/testdata/gpt2")),
+		os.CopyFS(*name, os.DirFS("../../internal/compute/family/testdata/gpt2")),
 		os.CopyFS(*name, os.DirFS("../sentiment/testdata")),
 		os.WriteFile(*text, []byte(strings.Repeat("the film is good . ", 20)), 0o600),
 	))

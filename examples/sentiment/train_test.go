@@ -32,7 +32,7 @@ func TestSavedModelTellsPraiseFromBlame(t *testing.T) {
 	*name, *path, *weights = filepath.Join(dir, "tiny"), filepath.Join(dir, "reviews.csv"), filepath.Join(dir, "trained")
 	*length, *epochs, *batch, *rate = 8, 10, 8, 0.01
 	must(t, errors.Join(
-		os.CopyFS(*name, os.DirFS("../../internal/ml/family/testdata/distilbert")),
+		os.CopyFS(*name, os.DirFS("../../internal/compute/family/testdata/distilbert")),
 		os.CopyFS(*name, os.DirFS("testdata")),
 		os.WriteFile(*path, []byte("label,sentence\n"+strings.Repeat("yes,the film is good\nno,the film is bad\nyes,\"good, good\"\nno,a bad film\n", 10)), 0o600),
 	))

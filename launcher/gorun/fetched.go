@@ -8,9 +8,9 @@ import (
 	"fmt"
 	"time"
 
+	"github.com/gorun-ml/gorun/internal/formats/tablefile"
 	"github.com/gorun-ml/gorun/internal/storage/mirror"
 	"github.com/gorun-ml/gorun/internal/storage/store"
-	"github.com/gorun-ml/gorun/internal/storage/tablefile"
 	"github.com/gorun-ml/gorun/serving/bundle"
 )
 

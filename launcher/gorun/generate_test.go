@@ -16,7 +16,7 @@ func tiny(ts *testscript.TestScript, neg bool, args []string) {
 		ts.Fatalf("usage: tiny DIR")
 	}
 	dir := ts.MkAbs(args[0])
-	ts.Check(os.CopyFS(dir, os.DirFS(filepath.Join(ts.Getenv("REPO"), "internal", "ml", "family", "testdata", "llama"))))
+	ts.Check(os.CopyFS(dir, os.DirFS(filepath.Join(ts.Getenv("REPO"), "internal", "compute", "family", "testdata", "llama"))))
 	vocabulary := make(map[string]int)
 	for id := range 272 {
 		character := rune(id)

@@ -3,9 +3,9 @@
 package main
 
 import (
+	"github.com/gorun-ml/gorun/internal/formats/tablefile"
 	"github.com/gorun-ml/gorun/internal/storage/location"
 	"github.com/gorun-ml/gorun/internal/storage/store"
-	"github.com/gorun-ml/gorun/internal/storage/tablefile"
 )
 
 // bytesPerRank is the number of input bytes for which gorun learn starts one rank by default. With less data, ranks

@@ -9,7 +9,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/gorun-ml/gorun/internal/control"
-	"github.com/gorun-ml/gorun/internal/storage/hub"
+	"github.com/gorun-ml/gorun/internal/formats/hub"
 	"github.com/gorun-ml/gorun/launcher"
 )
 

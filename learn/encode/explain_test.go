@@ -8,7 +8,7 @@ import (
 	"testing"
 	"unicode"
 
-	"github.com/gorun-ml/gorun/internal/ml/forest"
+	"github.com/gorun-ml/gorun/internal/formats/forest"
 	"github.com/gorun-ml/gorun/internal/testutil/approx"
 	"github.com/gorun-ml/gorun/kernels"
 	"github.com/gorun-ml/gorun/learn"

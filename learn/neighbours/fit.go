@@ -10,8 +10,8 @@ import (
 	"fmt"
 	"runtime"
 
+	"github.com/gorun-ml/gorun/internal/formats/nearest"
 	"github.com/gorun-ml/gorun/internal/ml/hnsw"
-	"github.com/gorun-ml/gorun/internal/ml/nearest"
 	"github.com/gorun-ml/gorun/kernels"
 	"github.com/gorun-ml/gorun/learn/internal/memory"
 	"github.com/gorun-ml/gorun/learn/table"

@@ -6,8 +6,8 @@ import (
 	"math"
 	"slices"
 
+	"github.com/gorun-ml/gorun/internal/formats/nearest"
 	"github.com/gorun-ml/gorun/internal/ml/hnsw"
-	"github.com/gorun-ml/gorun/internal/ml/nearest"
 	"github.com/gorun-ml/gorun/kernels"
 	"github.com/gorun-ml/gorun/learn/table"
 	"github.com/gorun-ml/gorun/serving/baseline"

@@ -3,8 +3,8 @@ package neighbours
 import (
 	"fmt"
 
+	"github.com/gorun-ml/gorun/internal/formats/nearest"
 	"github.com/gorun-ml/gorun/internal/ml/hnsw"
-	"github.com/gorun-ml/gorun/internal/ml/nearest"
 	"github.com/gorun-ml/gorun/learn/table"
 	"github.com/gorun-ml/gorun/serving/onnx"
 )

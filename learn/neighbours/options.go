@@ -4,8 +4,8 @@ import (
 	"cmp"
 	"fmt"
 
+	"github.com/gorun-ml/gorun/internal/formats/nearest"
 	"github.com/gorun-ml/gorun/internal/ml/hnsw"
-	"github.com/gorun-ml/gorun/internal/ml/nearest"
 )
 
 // The distance metrics.

@@ -10,7 +10,7 @@ import (
 	"strings"
 	"sync"
 
-	"github.com/gorun-ml/gorun/internal/storage/tablefile"
+	"github.com/gorun-ml/gorun/internal/formats/tablefile"
 	"github.com/gorun-ml/gorun/internal/text"
 )
 

@@ -9,7 +9,7 @@ import (
 	"strings"
 	"sync"
 
-	"github.com/gorun-ml/gorun/internal/storage/tablefile"
+	"github.com/gorun-ml/gorun/internal/formats/tablefile"
 )
 
 // source holds this host's copies of a table's input files, and their division into pieces for parsing.

@@ -5,7 +5,7 @@ import (
 	"math"
 	"slices"
 
-	"github.com/gorun-ml/gorun/internal/ml/forest"
+	"github.com/gorun-ml/gorun/internal/formats/forest"
 	"github.com/gorun-ml/gorun/learn"
 	"github.com/gorun-ml/gorun/learn/internal/classify"
 	"github.com/gorun-ml/gorun/learn/table"

@@ -4,7 +4,7 @@ import (
 	"math"
 	"math/bits"
 
-	"github.com/gorun-ml/gorun/internal/ml/forest"
+	"github.com/gorun-ml/gorun/internal/formats/forest"
 )
 
 // set is a bit set of a column's bins.

@@ -10,8 +10,8 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/gorun-ml/gorun/internal/formats/nearest"
 	"github.com/gorun-ml/gorun/internal/ml/hnsw"
-	"github.com/gorun-ml/gorun/internal/ml/nearest"
 	"github.com/gorun-ml/gorun/internal/testutil/approx"
 	"github.com/gorun-ml/gorun/kernels"
 	"github.com/gorun-ml/gorun/serving"

@@ -9,7 +9,7 @@ import (
 	"path/filepath"
 	"slices"
 
-	"github.com/gorun-ml/gorun/internal/ml/family"
+	"github.com/gorun-ml/gorun/internal/compute/family"
 	"github.com/gorun-ml/gorun/internal/ml/settings"
 	"github.com/gorun-ml/gorun/internal/text/bom"
 	"github.com/gorun-ml/gorun/worker/pretrained"

@@ -9,7 +9,7 @@ import (
 	"slices"
 	"testing"
 
-	"github.com/gorun-ml/gorun/internal/ml/weights"
+	"github.com/gorun-ml/gorun/internal/formats/weights"
 	"github.com/gorun-ml/gorun/internal/testutil/approx"
 	"github.com/gorun-ml/gorun/kernels"
 	"github.com/gorun-ml/gorun/worker/nn"
@@ -24,7 +24,7 @@ const letters = "abcdefghijklmnopqrstuvwxyz .,!?0123456789äöüßαβγ"
 func folder(t testing.TB, family, letters string) string {
 	t.Helper()
 	dir := t.TempDir()
-	if err := os.CopyFS(dir, os.DirFS(filepath.Join("../../internal/ml/family/testdata", family))); err != nil {
+	if err := os.CopyFS(dir, os.DirFS(filepath.Join("../../internal/compute/family/testdata", family))); err != nil {
 		t.Fatal(err)
 	}
 	vocabulary := map[string]int{}

@@ -17,7 +17,7 @@ import (
 	"slices"
 	"sync"
 
-	"github.com/gorun-ml/gorun/internal/ml/family"
+	"github.com/gorun-ml/gorun/internal/compute/family"
 	"github.com/gorun-ml/gorun/worker/data/tokens"
 	"github.com/gorun-ml/gorun/worker/pretrained"
 )

@@ -18,8 +18,8 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/gorun-ml/gorun/internal/formats/tablefile"
 	"github.com/gorun-ml/gorun/internal/storage/location"
-	"github.com/gorun-ml/gorun/internal/storage/tablefile"
 	"github.com/gorun-ml/gorun/internal/text"
 	"github.com/gorun-ml/gorun/serving/bundle"
 	"github.com/gorun-ml/gorun/serving/engine"

@@ -6,7 +6,7 @@ import (
 	"math"
 	"strconv"
 
-	"github.com/gorun-ml/gorun/internal/storage/tablefile"
+	"github.com/gorun-ml/gorun/internal/formats/tablefile"
 	"github.com/gorun-ml/gorun/serving"
 	"github.com/gorun-ml/gorun/serving/v2"
 	"github.com/gorun-ml/gorun/worker/data"

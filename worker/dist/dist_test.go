@@ -8,7 +8,7 @@ import (
 	"testing"
 
 	"github.com/gorun-ml/gorun/internal/control"
-	"github.com/gorun-ml/gorun/internal/testutil/seat/seattest"
+	"github.com/gorun-ml/gorun/internal/control/seat/seattest"
 	G "gorgonia.org/gorgonia"
 	"gorgonia.org/tensor"
 )

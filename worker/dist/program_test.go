@@ -12,8 +12,8 @@ import (
 	"testing"
 
 	"github.com/gorun-ml/gorun/internal/control"
+	"github.com/gorun-ml/gorun/internal/control/seat/seattest"
 	"github.com/gorun-ml/gorun/internal/testutil/approx"
-	"github.com/gorun-ml/gorun/internal/testutil/seat/seattest"
 	"github.com/gorun-ml/gorun/kernels"
 	"github.com/gorun-ml/gorun/worker"
 	G "gorgonia.org/gorgonia"

@@ -9,8 +9,8 @@ import (
 	"testing"
 
 	"github.com/gorun-ml/gorun/internal/control"
+	"github.com/gorun-ml/gorun/internal/control/seat/seattest"
 	"github.com/gorun-ml/gorun/internal/testutil/approx"
-	"github.com/gorun-ml/gorun/internal/testutil/seat/seattest"
 	"github.com/gorun-ml/gorun/internal/testutil/testsize"
 	"github.com/gorun-ml/gorun/topology"
 	"github.com/gorun-ml/gorun/worker"

@@ -9,8 +9,8 @@ import (
 	"os"
 	"path/filepath"
 
+	"github.com/gorun-ml/gorun/internal/formats/weights"
 	"github.com/gorun-ml/gorun/internal/ml/settings"
-	"github.com/gorun-ml/gorun/internal/ml/weights"
 	"github.com/gorun-ml/gorun/internal/text/bom"
 )
 

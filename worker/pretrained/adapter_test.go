@@ -8,8 +8,8 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/gorun-ml/gorun/internal/formats/weights"
 	"github.com/gorun-ml/gorun/internal/ml/settings/settingstest"
-	"github.com/gorun-ml/gorun/internal/ml/weights"
 	"github.com/gorun-ml/gorun/kernels"
 	"github.com/gorun-ml/gorun/worker/checkpoint"
 )

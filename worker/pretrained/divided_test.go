@@ -7,8 +7,8 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/gorun-ml/gorun/internal/control/seat/seattest"
 	"github.com/gorun-ml/gorun/internal/testutil/approx"
-	"github.com/gorun-ml/gorun/internal/testutil/seat/seattest"
 	"github.com/gorun-ml/gorun/worker"
 	"github.com/gorun-ml/gorun/worker/model"
 	"github.com/gorun-ml/gorun/worker/optimizer"

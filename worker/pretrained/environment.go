@@ -6,8 +6,8 @@ import (
 	"os"
 	"strconv"
 
-	"github.com/gorun-ml/gorun/internal/ml/family"
-	"github.com/gorun-ml/gorun/internal/storage/hub"
+	"github.com/gorun-ml/gorun/internal/compute/family"
+	"github.com/gorun-ml/gorun/internal/formats/hub"
 	"github.com/gorun-ml/gorun/internal/storage/mirror"
 )
 

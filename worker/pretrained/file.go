@@ -19,10 +19,10 @@ import (
 	"slices"
 	"sync"
 
-	"github.com/gorun-ml/gorun/internal/ml/family"
+	"github.com/gorun-ml/gorun/internal/compute/family"
+	"github.com/gorun-ml/gorun/internal/formats/hub"
+	"github.com/gorun-ml/gorun/internal/formats/weights"
 	"github.com/gorun-ml/gorun/internal/ml/settings"
-	"github.com/gorun-ml/gorun/internal/ml/weights"
-	"github.com/gorun-ml/gorun/internal/storage/hub"
 	"github.com/gorun-ml/gorun/internal/text/bom"
 	"github.com/gorun-ml/gorun/worker"
 	"github.com/gorun-ml/gorun/worker/data/tokens"

@@ -1,7 +1,7 @@
 package pretrained
 
 import (
-	"github.com/gorun-ml/gorun/internal/ml/family"
+	"github.com/gorun-ml/gorun/internal/compute/family"
 	"github.com/gorun-ml/gorun/serving/bundle"
 )
 

@@ -3,8 +3,8 @@ package pretrained
 import (
 	"fmt"
 
-	"github.com/gorun-ml/gorun/internal/ml/family"
-	"github.com/gorun-ml/gorun/internal/ml/weights"
+	"github.com/gorun-ml/gorun/internal/compute/family"
+	"github.com/gorun-ml/gorun/internal/formats/weights"
 	"github.com/gorun-ml/gorun/kernels"
 	"github.com/gorun-ml/gorun/worker/checkpoint"
 	"github.com/gorun-ml/gorun/worker/nn"

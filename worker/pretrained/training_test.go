@@ -9,7 +9,7 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/gorun-ml/gorun/internal/ml/weights"
+	"github.com/gorun-ml/gorun/internal/formats/weights"
 	"github.com/gorun-ml/gorun/internal/testutil/approx"
 	"github.com/gorun-ml/gorun/kernels"
 	"github.com/gorun-ml/gorun/worker"
@@ -19,7 +19,7 @@ import (
 )
 
 // tiny is the folder of a small random model that transformers has saved.
-func tiny(name string) string { return filepath.Join("../../internal/ml/family/testdata", name) }
+func tiny(name string) string { return filepath.Join("../../internal/compute/family/testdata", name) }
 
 func fine(t *testing.T, err error) {
 	t.Helper()

@@ -6,7 +6,7 @@ import (
 	"time"
 
 	"github.com/gorun-ml/gorun/internal/control"
-	"github.com/gorun-ml/gorun/internal/ml/forecast"
+	"github.com/gorun-ml/gorun/internal/cost/forecast"
 	"github.com/gorun-ml/gorun/internal/plot"
 	"github.com/gorun-ml/gorun/launcher/words"
 	"github.com/gorun-ml/gorun/topology"

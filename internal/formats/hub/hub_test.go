@@ -17,7 +17,7 @@ import (
 
 	"golang.org/x/sync/errgroup"
 
-	"github.com/gorun-ml/gorun/internal/ml/weights"
+	"github.com/gorun-ml/gorun/internal/formats/weights"
 )
 
 // whole finds the model, and compares its files with the hub's.

@@ -9,7 +9,7 @@ import (
 
 	"golang.org/x/sync/errgroup"
 
-	"github.com/gorun-ml/gorun/internal/ml/weights"
+	"github.com/gorun-ml/gorun/internal/formats/weights"
 	"github.com/gorun-ml/gorun/internal/sys/disk"
 )
 

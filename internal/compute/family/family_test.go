@@ -7,7 +7,7 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/gorun-ml/gorun/internal/ml/family"
+	"github.com/gorun-ml/gorun/internal/compute/family"
 	"github.com/gorun-ml/gorun/worker/nn"
 )
 

@@ -88,15 +88,16 @@ lint: ## run gofumpt, vet and staticcheck, and check import rules and generated 
 	if [ -n "$$unformatted" ]; then echo "not formatted, run make fmt:"; echo "$$unformatted"; exit 1; fi
 	$(GO) vet ./...
 	$(STATICCHECK) ./...
-	$(GO) test ./internal/tools/arrows
+	$(GO) test ./internal/tools/layers
 	scripts/generated
 
 fmt: ## format all Go files
 	$(GOFUMPT) -w .
 
-generate: ## regenerate the generated Go files and the command reference
+generate: ## regenerate the generated Go files, the command reference and the diagram of the layers
 	$(GO) generate ./...
 	$(GO) test ./launcher/gorun -run '^TestCommandReference$$' -count 1 -args -update
+	$(GO) test ./internal/tools/layers -run '^TestDiagram$$' -count 1 -args -update
 
 help: ## show this list
 	@awk -F ':.*## ' '/^[a-z-]+:.*## / { printf "make %-11s %s\n", $$1, $$2 }' $(MAKEFILE_LIST)

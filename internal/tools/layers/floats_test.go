@@ -1,4 +1,4 @@
-package arrows
+package layers
 
 import (
 	"go/ast"

@@ -1,9 +1,8 @@
-package arrows
+package layers
 
 import (
 	"os"
 	"os/exec"
-	"path/filepath"
 	"slices"
 	"strings"
 	"testing"
@@ -57,31 +56,27 @@ var gorgoniaModules = []string{
 func TestWhatProgramsLink(t *testing.T) {
 	for _, c := range linked {
 		list := exec.Command("go", "list", "-deps", "-tags", c.tags, "-f", "{{with .Module}}{{.Path}} {{$.ImportPath}}{{end}}", c.program)
-		list.Dir = moduleRoot(t)
+		list.Dir = moduleRoot
 		list.Env = append(os.Environ(), "GOOS=linux", "GOARCH=amd64", "CGO_ENABLED=0")
 		out, err := list.Output()
 		if err != nil {
 			t.Fatalf("go list %s: %v", c.program, err)
 		}
-		var told []string
+		var reported []string
 		for line := range strings.Lines(string(out)) {
-			module, pkg, _ := strings.Cut(strings.TrimSpace(line), " ")
-			if module == "" || module == "github.com/gorun-ml/gorun" || slices.Contains(c.modules, module) || slices.Contains(told, module) {
+			dependency, pkg, _ := strings.Cut(strings.TrimSpace(line), " ")
+			if dependency == "" || dependency == module || slices.Contains(c.modules, dependency) || slices.Contains(reported, dependency) {
 				continue
 			}
-			told = append(told, module)
-			t.Errorf("%s links %s, by %s: leave it out, or add it to the list with its reason", c.program, module, pkg)
+			reported = append(reported, dependency)
+			t.Errorf("%s links %s through %s: remove the import, or add the module to the list with a reason", c.program, dependency, pkg)
 		}
 	}
 }
 
 // The rows of linked for make train are valid only if both of its builds use the tag.
 func TestMakeTrainHasTheTag(t *testing.T) {
-	text, err := os.ReadFile(filepath.Join(moduleRoot(t), "Makefile"))
-	if err != nil {
-		t.Fatal(err)
-	}
-	_, recipe, _ := strings.Cut(string(text), "\ntrain:")
+	_, recipe, _ := strings.Cut(readFile(t, "Makefile"), "\ntrain:")
 	recipe, _, _ = strings.Cut(recipe, "\n\n")
 	for _, line := range strings.Split(recipe, "\n\t")[1:] {
 		if !strings.Contains(line, "-tags train") && !strings.Contains(line, "-tags=train") {

@@ -1,0 +1,82 @@
+package layers
+
+// architecture declares which packages may import which. After changing a layer, run make generate to redraw the
+// diagram in docs/design/architecture.md.
+var architecture = rules{
+	layers: []layer{
+		{"development", "Benchmarks, examples, test helpers and tools", patterns{
+			"benchmarks/...", "examples/...", "internal/{testutil,tools}/...", "collective/transport/faulty", testHelpers,
+		}},
+		{"command", "The gorun command and its subcommands", patterns{
+			"launcher/gorun", "launcher/internal/cli/...",
+		}},
+		{"products", "The launcher, the inference server, classical machine learning and the Python bindings", patterns{
+			"launcher/...", "serving/...", "learn/...", "python/...",
+		}},
+		{"training", "The training loop, parallelism, recovery, optimizers and trainable models", patterns{
+			"worker/...",
+		}},
+		{"compute", "Operators, neural network layers and compiled programs, for training and inference", patterns{
+			"worker/{nn,op,program,device,translate}/...", "serving/engine/...", "internal/compute/...",
+		}},
+		{"formats", "Checkpoints, datasets, ONNX files and model bundles", patterns{
+			"worker/{checkpoint,data}/...", "worker/internal/cut", "serving", "serving/{onnx,bundle,baseline}/...", "internal/formats/...",
+		}},
+		{"network", "Collectives, their plans and cost models, and the control plane", patterns{
+			"collective/...", "topology/...", "internal/{control,rendezvous,cost}/...",
+		}},
+		{"base", "CPU and GPU kernels, and utilities for files, sockets, object stores and text", patterns{
+			"kernels/...", "internal/...",
+		}},
+	},
+
+	separations: []separation{
+		{"products", patterns{"launcher/..."}, patterns{"worker/..."}, "the launcher runs any program and knows nothing about models"},
+		{"products", patterns{"{serving,learn,python}/..."}, patterns{"launcher/..."}, "servers and training programs run without the launcher"},
+	},
+
+	thirdParty: map[string]patterns{
+		// Code that needs cgo has a directory of its own, so that the rest builds without a C compiler.
+		"C":               {"kernels/gemm/openblas", "python/lib", "benchmarks/gemm"},
+		"gorgonia.org/cu": {"worker/cukernel", "examples/cuda-kernel"},
+
+		// serving/export tests graphs that are written with gorgonia.
+		"gorgonia.org":                    {"worker/{graph,dist,cukernel}", "worker/internal/inside", "examples/...", "serving/export"},
+		"github.com/nats-io":              {"internal/control", "launcher", "launcher/internal/broker"},
+		"github.com/hashicorp/memberlist": {"launcher/membership"},
+		"github.com/hashicorp/raft":       {"launcher/internal/replica"},
+		"github.com/spf13":                {"launcher/gorun", "launcher/internal/cli/..."},
+		"github.com/rs/zerolog":           {"launcher", "launcher/{gorun,journal}", "launcher/internal/..."},
+
+		// The tests of learn/table write Parquet metadata.
+		"github.com/parquet-go":      {"worker/data/parquet", "serving/kept", "learn/table"},
+		"github.com/xuri":            {"internal/formats/tablefile"},
+		"github.com/mmcloughlin/avo": {"kernels/..."},
+
+		// The tests of internal/storage/store use the AWS SDK too.
+		"github.com/aws":             {"internal/storage/store", "internal/storage/store/credentials"},
+		"golang.org/x/oauth2":        {"internal/storage/store/credentials"},
+		"github.com/johannesboyne":   {"internal/storage/store/storetest"},
+		"github.com/coreos/go-oidc":  {"serving/server", "internal/testutil/deployment"},
+		"go.opentelemetry.io":        {"launcher/view/otel"},
+		"github.com/ardanlabs/jinja": {"serving/chat"},
+		"golang.org/x/image":         {"worker/data/images"},
+		"oras.land":                  {"serving/registry"},
+
+		// Outside serving/registry and serving/image, only tests use this module, to run a registry.
+		"github.com/google/go-containerregistry": {"serving/{registry,image,follow,promotion}", "launcher/gorun", "internal/testutil/deployment"},
+	},
+}
+
+// entries lists the files outside main packages that may read the environment and exit the process.
+var entries = []string{
+	"internal/ml/settings/environment.go",
+	"internal/ml/settings/settingstest/settingstest.go",
+	"internal/platform/environment.go",
+	"internal/storage/mirror/environment.go",
+	"learn/table/environment.go",
+	"worker/data/images/environment.go",
+	"worker/dist/job.go",
+	"worker/main.go",
+	"worker/pretrained/environment.go",
+}

@@ -8,6 +8,7 @@ import (
 	"testing"
 
 	"github.com/gorun-ml/gorun/internal/control"
+	"github.com/gorun-ml/gorun/worker/internal/badinput"
 )
 
 // based is a regression model with a frozen base that has a digest but no tensors.
@@ -48,7 +49,7 @@ func TestACheckpointKnowsItsBase(t *testing.T) {
 		}
 	}
 	err := beside(t, saves, "bbbb")
-	if want := "trained with frozen weights aaaa, but the model has bbbb"; !errors.As(err, new(inputError)) || !strings.Contains(err.Error(), want) {
+	if want := "trained with frozen weights aaaa, but the model has bbbb"; !badinput.Is(err) || !strings.Contains(err.Error(), want) {
 		t.Errorf("%v, want bad input that says %q", err, want)
 	}
 }

@@ -10,6 +10,7 @@ import (
 	"github.com/gorun-ml/gorun/kernels"
 	"github.com/gorun-ml/gorun/worker/checkpoint"
 	"github.com/gorun-ml/gorun/worker/internal/cut"
+	"github.com/gorun-ml/gorun/worker/internal/steptime"
 )
 
 // A catalog records which ranks hold which shards of a partitioned state. It is identical on all ranks. It is built
@@ -211,8 +212,8 @@ func (s *Session) shardCatalog() ([]checkpoint.Part, *catalog, error) {
 	if err != nil {
 		return nil, nil, err
 	}
-	s.p.doing.set(waits)
-	defer s.p.doing.set(works)
+	s.p.doing.Set(steptime.Waits)
+	defer s.p.doing.Set(steptime.Works)
 	kinds, kindOf, err := exchangeClaims(s.comm, own)
 	if err != nil {
 		return nil, nil, fmt.Errorf("exchanging the ranks' shard lists: %w", err)

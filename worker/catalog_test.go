@@ -32,7 +32,7 @@ func countingUp(name string, whole []int, c Cut) Tensor {
 	if !c.IsZero() {
 		whole = c.Shape()
 	}
-	return Tensor{name, whole, kernels.Of(c.Take(x))}
+	return Tensor{Name: name, Shape: whole, Data: kernels.Of(c.Take(x))}
 }
 
 // cutSession returns a session that holds one of two shards of a large matrix, table rows that no other rank has,

@@ -10,6 +10,7 @@ import (
 	"github.com/gorun-ml/gorun/collective"
 	"github.com/gorun-ml/gorun/kernels"
 	"github.com/gorun-ml/gorun/worker/checkpoint"
+	"github.com/gorun-ml/gorun/worker/internal/steptime"
 )
 
 // collectWindow is the number of bytes of a full tensor that rank 0 assembles at a time.
@@ -78,7 +79,7 @@ func (s *Session) collect(prefix string, into *wholeCopy) (whole []checkpoint.Te
 // assembles the full tensors.
 type collector struct {
 	comm             *collective.Comm
-	doing            *activity
+	doing            *steptime.Activity
 	own              map[string]checkpoint.Part
 	into             *wholeCopy
 	received, window []byte
@@ -107,14 +108,14 @@ func (x *collector) tensor(i int, t checkpoint.Tensor, cuts []*Cut) error {
 				}
 			}
 		}
-		x.doing.set(waits)
+		x.doing.Set(steptime.Waits)
 		if err := x.comm.AllToAllV(kernels.Of(received), coming, kernels.Of(own), sent); err != nil {
 			return err
 		}
 		if rank != 0 {
 			continue
 		}
-		x.doing.set(saves)
+		x.doing.Set(steptime.Saves)
 		for _, c := range cuts {
 			if c == nil {
 				continue

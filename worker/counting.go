@@ -8,6 +8,7 @@ import (
 
 	"github.com/gorun-ml/gorun/internal/control"
 	"github.com/gorun-ml/gorun/kernels"
+	"github.com/gorun-ml/gorun/worker/internal/steptime"
 )
 
 // Progress describes a step of Session.Sum for progress reports.
@@ -57,7 +58,7 @@ func (s *Session) Sum(vectors []kernels.Vector, apply func() Progress) error {
 	s.applying = false
 	s.st.step++
 	s.p.at.Store(int64(s.jobStep()))
-	b.record(&b.optimizer)
+	b.Record(steptime.Optimizer)
 
 	err := s.verifySum()
 	if err == nil && !s.counts {
@@ -66,7 +67,7 @@ func (s *Session) Sum(vectors []kernels.Vector, apply func() Progress) error {
 	if err == nil {
 		err = s.checkpoint(Step{}, all)
 	}
-	b.record(&b.save)
+	b.Record(steptime.Save)
 	s.reportProgress(progress)
 	switch {
 	case err != nil:
@@ -108,11 +109,11 @@ func (s *Session) runCollectives(collectives func() error) error {
 		return s.fail(context.Cause(s.ctx))
 	}
 	b := &s.ownTimings
-	b.record(&b.compute)
-	s.p.doing.set(waits)
+	b.Record(steptime.Compute)
+	s.p.doing.Set(steptime.Waits)
 	err := collectives()
-	s.p.doing.set(works)
-	b.record(&b.comm)
+	s.p.doing.Set(steptime.Works)
+	b.Record(steptime.Comm)
 	if err != nil {
 		return s.fail(err)
 	}
@@ -130,6 +131,6 @@ func (s *Session) reportProgress(p Progress) {
 	if r.NotFinite = p.NoLoss || math.IsNaN(p.Loss) || math.IsInf(p.Loss, 0); !r.NotFinite {
 		r.Loss = p.Loss
 	}
-	s.ownTimings.close(&r)
+	s.ownTimings.Close(&r)
 	s.hold(r)
 }

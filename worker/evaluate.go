@@ -4,6 +4,7 @@ import (
 	"errors"
 
 	"github.com/gorun-ml/gorun/kernels"
+	"github.com/gorun-ml/gorun/worker/internal/steptime"
 )
 
 // Evaluate runs the model on samples 0 to samples-1, divided among the ranks, and returns the mean of score over
@@ -159,7 +160,7 @@ func (s *Session) sums(w evalPass) ([]float64, error) {
 		if err := s.interrupted(); err != nil {
 			return nil, err
 		}
-		s.p.doing.set(works)
+		s.p.doing.Set(steptime.Works)
 		part = part[:0]
 		for i := at; i < min(at+m.Rows(), hi); i++ {
 			part = append(part, i)

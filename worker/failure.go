@@ -9,6 +9,7 @@ import (
 	"github.com/gorun-ml/gorun/internal/rendezvous"
 	"github.com/gorun-ml/gorun/worker/checkpoint"
 	"github.com/gorun-ml/gorun/worker/device"
+	"github.com/gorun-ml/gorun/worker/internal/badinput"
 )
 
 // ErrStopped is returned by a Session's methods after the job was asked to stop. The training function should
@@ -42,19 +43,9 @@ func (e *NonFiniteError) rest() string {
 	return rest
 }
 
-// inputError marks an error that the user can fix.
-type inputError struct{ error }
-
-func (e inputError) Unwrap() error { return e.error }
-
 // BadInput marks err as caused by the user's input, such as a flag or a file. The job then exits with status 64 and
 // prints err as a single line. BadInput returns nil if err is nil.
-func BadInput(err error) error {
-	if err == nil {
-		return nil
-	}
-	return inputError{err}
-}
+func BadInput(err error) error { return badinput.Mark(err) }
 
 // A disagreement is the error for ranks that differ irreparably, for example in their tensors, settings or data.
 type disagreement struct {
@@ -160,7 +151,7 @@ func classify(err error) (control.Kind, int) {
 		return pause.kind(), control.StatusTemporary
 	case errors.Is(err, ErrStopped), errors.Is(err, errInterrupted):
 		return control.KindStopped, control.StatusTemporary
-	case errors.As(err, new(inputError)), isBadInput(err):
+	case badinput.Is(err), isBadInput(err):
 		return control.KindData, control.StatusUsage
 	case errors.As(err, new(disagreement)), errors.Is(err, transport.ErrMismatch), errors.Is(err, transport.ErrVersion), errors.Is(err, control.ErrDisagree):
 		return control.KindMismatch, control.StatusDisagree

@@ -54,7 +54,7 @@ func (s *Session) writeFlightNow(why string) {
 // flight returns the session's flight record: its last collectives and step timings, and the reason why the record
 // was taken.
 func (s *Session) flight(why string) control.Flight {
-	f := control.Flight{Head: s.p.flightHead(s.gen.ID, s.rank, s.size), Operations: operations(s.comm, s.gen.ID, s.p.doing.began)}
+	f := control.Flight{Head: s.p.flightHead(s.gen.ID, s.rank, s.size), Operations: operations(s.comm, s.gen.ID, &s.p.doing)}
 	f.Head.Steps, f.Head.Why = s.st.step, why
 	s.p.complete(&f)
 	return f

@@ -6,9 +6,7 @@ import (
 	"fmt"
 	"os"
 	"path/filepath"
-	"slices"
 	"testing"
-	"testing/synctest"
 	"time"
 
 	"github.com/gorun-ml/gorun/internal/control"
@@ -80,49 +78,5 @@ func TestFlightRecordThatCantBeWritten(t *testing.T) {
 	}
 	if err := writeFlight(filepath.Join(file, "job"), control.Flight{Operations: make([]control.FlightOperation, 1)}); err == nil {
 		t.Error("a record was written below a file")
-	}
-}
-
-// The spans of a step are contiguous, cover the whole step, and match its report.
-func TestTimelineIsTheBill(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
-		var line timeline
-		var b stepTimings
-		began := time.Now()
-		b.open(&line)
-		for step := 1; step <= timelineSpans; step++ {
-			for _, entry := range []*time.Duration{&b.input, &b.compute, &b.compute} {
-				<-time.After(time.Second)
-				b.record(entry)
-			}
-			<-time.After(4 * time.Second)
-			b.splitWait(int64(5*time.Second), int64(2*time.Second))
-			b.close(&control.Report{Step: step})
-		}
-		spans, forgot := line.since(began)
-		at := 7.0 * (timelineSpans - 1)
-		want := []control.FlightSpan{
-			{Part: "input", Begun: at, Ended: at + 1},
-			{Part: "compute", Begun: at + 1, Ended: at + 3},
-			{Part: "wait", Begun: at + 3, Ended: at + 6},
-			{Part: "comm", Begun: at + 6, Ended: at + 7},
-			{Step: timelineSpans, Begun: at, Ended: at + 7},
-		}
-		if got := spans[len(spans)-len(want):]; !forgot || len(spans) != timelineSpans || !slices.Equal(got, want) {
-			t.Errorf("%d spans, the last %v: want %d, the last %v", len(spans), got, timelineSpans, want)
-		}
-	})
-}
-
-// BenchmarkTimeline measures the per-step overhead of gorun trace, which records seven spans and the step itself.
-func BenchmarkTimeline(b *testing.B) {
-	var line timeline
-	begun := time.Now()
-	ended := begun.Add(time.Millisecond)
-	b.ReportAllocs()
-	for b.Loop() {
-		for _, part := range [...]string{"other", "input", "compute", "wait", "comm", "optimizer", "save", ""} {
-			line.add(stretch{part: part, begun: begun, ended: ended})
-		}
 	}
 }

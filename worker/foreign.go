@@ -8,6 +8,7 @@ import (
 	"github.com/gorun-ml/gorun/internal/control"
 	"github.com/gorun-ml/gorun/kernels"
 	"github.com/gorun-ml/gorun/worker/checkpoint"
+	"github.com/gorun-ml/gorun/worker/internal/steptime"
 )
 
 // Foreign is the state of a program that trains with another framework, such as PyTorch. The program takes
@@ -32,9 +33,9 @@ func (s *Session) Source() (rank int, held bool) { return s.st.source, s.st.inhe
 // not mistaken for a stalled rank. It may be called from any goroutine.
 func (s *Session) Waiting(on bool) {
 	if on {
-		s.p.doing.set(waits)
+		s.p.doing.Set(steptime.Waits)
 	} else {
-		s.p.doing.set(works)
+		s.p.doing.Set(steptime.Works)
 	}
 }
 

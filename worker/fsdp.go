@@ -9,6 +9,7 @@ import (
 	"github.com/gorun-ml/gorun/collective"
 	"github.com/gorun-ml/gorun/kernels"
 	"github.com/gorun-ml/gorun/worker/checkpoint"
+	"github.com/gorun-ml/gorun/worker/internal/steptime"
 )
 
 // Indices of the copies of a parameter that FSDP keeps: the current weights and the best weights. They are the
@@ -199,7 +200,7 @@ const leastFreed = 4 << 20
 
 // zerosLike returns a zero tensor with p's shape and a prefixed name.
 func zerosLike(p Tensor, prefix string) Tensor {
-	return Tensor{prefix + p.Name, p.Shape, kernels.Of(make([]float32, p.Data.Len()))}
+	return Tensor{Name: prefix + p.Name, Shape: p.Shape, Data: kernels.Of(make([]float32, p.Data.Len()))}
 }
 
 func (o *fsdpState) initStepper(x *stepper) error {
@@ -211,11 +212,11 @@ func (o *fsdpState) initStepper(x *stepper) error {
 // their summed gradients.
 func (o *fsdpState) apply(x *stepper, rate, factor float64) error {
 	o.due = pendingUpdate{x.st.step + 1, rate, factor}
-	x.timings.record(&x.timings.optimizer)
-	x.doing.set(waits)
+	x.timings.Record(steptime.Optimizer)
+	x.doing.Set(steptime.Waits)
 	err := x.comm.Barrier()
-	x.doing.set(works)
-	x.timings.record(&x.timings.comm)
+	x.doing.Set(steptime.Works)
+	x.timings.Record(steptime.Comm)
 	if err != nil {
 		return err
 	}

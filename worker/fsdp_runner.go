@@ -5,6 +5,7 @@ import (
 	"sync"
 
 	"github.com/gorun-ml/gorun/kernels"
+	"github.com/gorun-ml/gorun/worker/internal/steptime"
 )
 
 // fsdpLane is the communicator lane that carries the FSDP collectives. Lanes run concurrently, so lane 0 stays free
@@ -154,9 +155,9 @@ func (l *fsdpRunner) waiting(begins bool) {
 	switch x := l.s.stepper; {
 	case !l.plan.trains:
 	case begins:
-		x.timings.record(&x.timings.compute)
+		x.timings.Record(steptime.Compute)
 	default:
-		x.timings.record(&x.timings.comm)
+		x.timings.Record(steptime.Comm)
 	}
 }
 

@@ -8,6 +8,7 @@ import (
 
 	"github.com/gorun-ml/gorun/kernels"
 	"github.com/gorun-ml/gorun/worker/checkpoint"
+	"github.com/gorun-ml/gorun/worker/internal/steptime"
 )
 
 // Gatherable is a partitioned Model that the program can use as a full model between loops over Steps.
@@ -124,12 +125,12 @@ func (s *Session) offerWhole(wanted bool) {
 		return
 	}
 	defer s.working(s.working(true))
-	defer s.p.doing.set(works)
+	defer s.p.doing.Set(steptime.Works)
 	said := []int64{-1} // or an index into choices
 	if wanted {
 		said[0] = s.choice()
 	}
-	s.p.doing.set(waits)
+	s.p.doing.Set(steptime.Waits)
 	err := s.comm.Broadcast(kernels.Of(said), 0)
 	if err == nil && said[0] >= 0 {
 		err = s.gatherWhole(choices[said[0]])

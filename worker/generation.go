@@ -11,6 +11,7 @@ import (
 	"github.com/gorun-ml/gorun/internal/control"
 	"github.com/gorun-ml/gorun/internal/rendezvous"
 	"github.com/gorun-ml/gorun/internal/sys/awake"
+	"github.com/gorun-ml/gorun/worker/internal/steptime"
 )
 
 // watchResult is the result of watching for the next generation.
@@ -89,7 +90,7 @@ func (p *process) generation(ctx context.Context, gen rendezvous.Generation, ran
 func (p *process) rejoin(ctx, watch context.Context, end context.CancelCauseFunc, gen rendezvous.Generation,
 	st *State, err error, next <-chan watchResult,
 ) (rendezvous.Generation, error) {
-	p.doing.stay(waits) // from here on, this rank is waiting for late ranks
+	p.doing.Stay(steptime.Waits) // from here on, this rank is waiting for late ranks
 	// A rank that saw the failure directly reports it first, because it has more detail.
 	peer, explained := brokenPeer(err, gen.Members), deathNews
 	if peer == "" {
@@ -174,7 +175,7 @@ func (p *process) awaitStep(ctx context.Context, over <-chan struct{}) {
 		case <-ctx.Done():
 			return
 		case <-look.C:
-			if what, since := p.doing.get(); p.stall > 0 && what == control.Waits && since >= bound {
+			if what, since := p.doing.Get(); p.stall > 0 && what == control.Waits && since >= bound {
 				return
 			}
 		}

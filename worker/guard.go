@@ -9,6 +9,7 @@ import (
 	"github.com/gorun-ml/gorun/internal/control"
 	"github.com/gorun-ml/gorun/kernels"
 	"github.com/gorun-ml/gorun/worker/checkpoint"
+	"github.com/gorun-ml/gorun/worker/internal/steptime"
 )
 
 // Limits on attempts to recover from non-finite values.
@@ -88,7 +89,7 @@ func (s *Session) restoreCheckpoint(e *NonFiniteError) error {
 	const none, unusable = -1, -2
 	to := []int64{math.MinInt64}
 	if s.rank == 0 {
-		s.p.doing.set(saves)
+		s.p.doing.Set(steptime.Saves)
 		step, err := s.newestSaved()
 		to[0] = int64(step)
 		switch {
@@ -102,9 +103,9 @@ func (s *Session) restoreCheckpoint(e *NonFiniteError) error {
 	// This rank's state must not be used again, even if other ranks fail. No rank leaves the all-reduce before all
 	// ranks have reached this point.
 	s.st.ready = false
-	s.p.doing.set(waits)
+	s.p.doing.Set(steptime.Waits)
 	err := s.comm.AllReduce(kernels.Of(to), kernels.Max)
-	s.p.doing.set(works)
+	s.p.doing.Set(steptime.Works)
 	switch {
 	case err != nil:
 		return err

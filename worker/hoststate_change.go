@@ -9,6 +9,7 @@ import (
 	"github.com/gorun-ml/gorun/collective/transport"
 	"github.com/gorun-ml/gorun/kernels/optim"
 	"github.com/gorun-ml/gorun/worker/internal/segment"
+	"github.com/gorun-ml/gorun/worker/internal/steptime"
 )
 
 // An updateLog records an optimizer step so that it can be executed in pieces.
@@ -68,8 +69,8 @@ func (h *hostState) barrier() error {
 		return nil
 	}
 	doing := &h.session.p.doing
-	doing.set(waits)
-	defer doing.set(works)
+	doing.Set(steptime.Waits)
+	defer doing.Set(steptime.Works)
 	return h.local.Barrier()
 }
 

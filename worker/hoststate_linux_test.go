@@ -37,9 +37,9 @@ func (o *slowing) Init(params []Tensor) (state []Tensor, _ error) {
 	o.unit, o.steps = new(optim.Processor), []int64{0}
 	for i, p := range params {
 		o.v = append(o.v, make([]float32, p.Data.Len()))
-		state = append(state, Tensor{"v." + p.Name, p.Shape, kernels.Of(o.v[i])})
+		state = append(state, Tensor{Name: "v." + p.Name, Shape: p.Shape, Data: kernels.Of(o.v[i])})
 	}
-	return append(state, Tensor{"step", []int{1}, kernels.Of(o.steps)}), nil
+	return append(state, Tensor{Name: "step", Shape: []int{1}, Data: kernels.Of(o.steps)}), nil
 }
 
 func (o *slowing) RunOn(u optim.Unit)                     { o.unit = u }

@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"github.com/gorun-ml/gorun/topology"
+	"github.com/gorun-ml/gorun/worker/internal/steptime"
 	"github.com/gorun-ml/gorun/worker/probe"
 )
 
@@ -61,9 +62,9 @@ func (s *Session) markLinks(w *controlVector) {
 
 // timeLinks records, on rank 0, how long this step spent communicating and waiting for other ranks. The link
 // monitor uses these times to detect a slow network link.
-func (s *Session) timeLinks(b *stepTimings) {
+func (s *Session) timeLinks(b *steptime.Timer) {
 	if s.watch != nil && s.rank == 0 {
-		s.watch.step(b.wait+b.comm, b.at)
+		s.watch.step(b.Blocked())
 	}
 }
 
@@ -71,8 +72,8 @@ func (s *Session) timeLinks(b *stepTimings) {
 // collective algorithms were chosen from measured costs, checkLinks marks those costs as outdated. Session.replan
 // then ends the session after the loop body. It is collective.
 func (s *Session) checkLinks() {
-	s.p.doing.set(waits)
-	defer s.p.doing.set(works)
+	s.p.doing.Set(steptime.Waits)
+	defer s.p.doing.Set(steptime.Works)
 	changed, err := s.measureLinks()
 	if err != nil {
 		s.fail(err)
@@ -88,7 +89,7 @@ func (s *Session) replan() {
 	if !s.p.outdated || s.err != nil {
 		return
 	}
-	s.p.doing.set(waits)
+	s.p.doing.Set(steptime.Waits)
 	err := s.comm.Barrier() // the next generation would interrupt a rank that is still in the loop's body
 	if err == nil {
 		err = restartError{"a link has changed: the ranks select their algorithms again"}

@@ -31,6 +31,7 @@ import (
 	"github.com/gorun-ml/gorun/internal/sys/awake"
 	"github.com/gorun-ml/gorun/internal/sys/startup"
 	"github.com/gorun-ml/gorun/kernels"
+	"github.com/gorun-ml/gorun/worker/internal/steptime"
 )
 
 // protocol is the wire version, which must match on all ranks.
@@ -259,7 +260,7 @@ func fromLauncher(ctx context.Context, env control.Env) (*process, error) {
 		stall:     env.Stall, patience: env.Patience, grace: env.Grace, flight: env.Flight,
 		elastic: true, quiet: true, cores: cores, share: !set,
 		counts:     rankCounts{env.WorldSize, env.LocalWorldSize},
-		histograms: histogramPace{every: env.Histograms},
+		histograms: steptime.HistogramPace{Every: env.Histograms},
 		self:       rendezvous.Member{ID: env.Member, Host: env.Host, Addr: fabric.Addr(), Slot: env.Slot, PID: os.Getpid()},
 	}, nil
 }

@@ -1,12 +1,13 @@
 package worker
 
 import (
-	"errors"
 	"fmt"
 	"runtime"
 	"slices"
 	"strconv"
 	"strings"
+
+	"github.com/gorun-ml/gorun/worker/internal/badinput"
 )
 
 // A model and its data are defined separately. If they do not match, the job fails before the first step with a
@@ -71,7 +72,7 @@ func (f *feed) match(d Data) error {
 		for k, in := range f.inputs {
 			cells[k] = make([]float32, in.width)
 		}
-		if done, err := f.try(0, d.Row, cells); done && errors.As(err, new(inputError)) {
+		if done, err := f.try(0, d.Row, cells); done && badinput.Is(err) {
 			return err
 		}
 		return nil // other errors are reported when a step needs the sample

@@ -8,6 +8,7 @@ import (
 	"github.com/gorun-ml/gorun/collective"
 	"github.com/gorun-ml/gorun/kernels"
 	"github.com/gorun-ml/gorun/topology"
+	"github.com/gorun-ml/gorun/worker/internal/steptime"
 )
 
 // meshGroups holds a rank's process groups in one generation of a model-parallel job. In this example, horizontal
@@ -37,8 +38,8 @@ type meshGroups struct {
 	feeds bool             // this rank sends its summed gradients through pipe
 	feed  int              // the mesh coordinate whose summed gradients this rank receives, or nobody
 
-	doing   *activity
-	timings *stepTimings // during a pass, else nil
+	doing   *steptime.Activity
+	timings *steptime.Timer // during a pass, else nil
 	meshStep
 }
 
@@ -174,11 +175,11 @@ func (t *meshGroups) fromFirstPart(tensors []Tensor) error {
 // sumParts all-reduces values over the tensor-parallel group.
 func (t *meshGroups) sumParts(numbers []float32) error {
 	if b := t.timings; b != nil {
-		b.record(&b.compute)
-		defer b.record(&b.comm)
+		b.Record(steptime.Compute)
+		defer b.Record(steptime.Comm)
 	}
-	t.doing.set(waits)
-	defer t.doing.set(works)
+	t.doing.Set(steptime.Waits)
+	defer t.doing.Set(steptime.Works)
 	return t.parts.AllReduce(kernels.Of(numbers), kernels.Sum)
 }
 

@@ -5,6 +5,7 @@ import (
 
 	"github.com/gorun-ml/gorun/kernels"
 	"github.com/gorun-ml/gorun/kernels/optim"
+	"github.com/gorun-ml/gorun/worker/internal/steptime"
 )
 
 // meshStep holds the per-step buffers of a model-parallel rank.
@@ -112,10 +113,10 @@ func (t *meshGroups) reduce(x *stepper, step Step, read Row, w controlVector) (c
 	if x.nonFiniteCode != 0 {
 		w[wordNonFinite] = int64(t.world.Rank())<<32 | x.nonFiniteCode
 	}
-	x.doing.set(waits)
-	defer x.doing.set(works)
-	x.timings.record(&x.timings.compute)
-	w[wordWork] = x.timings.work()
+	x.doing.Set(steptime.Waits)
+	defer x.doing.Set(steptime.Works)
+	x.timings.Record(steptime.Compute)
+	w[wordWork] = x.timings.Work()
 	if err := t.complete(x, step.Weight); err != nil {
 		return controlVector{}, err
 	}
@@ -124,8 +125,8 @@ func (t *meshGroups) reduce(x *stepper, step Step, read Row, w controlVector) (c
 	if err == nil {
 		err = x.ignored.sum(t.world, &all)
 	}
-	x.timings.splitWait(all[wordWork], w[wordWork])
-	x.timings.record(&x.timings.comm)
+	x.timings.SplitWait(all[wordWork], w[wordWork])
+	x.timings.Record(steptime.Comm)
 	return all, err
 }
 

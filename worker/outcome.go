@@ -8,6 +8,7 @@ import (
 
 	"github.com/gorun-ml/gorun/internal/control"
 	"github.com/gorun-ml/gorun/kernels"
+	"github.com/gorun-ml/gorun/worker/internal/steptime"
 )
 
 // ErrResized is returned by EndStep on all ranks when the job is resized. The training function should return it.
@@ -81,12 +82,12 @@ func (s *Session) EndStep(o Outcome, meet func() error) error {
 	s.p.at.Store(int64(s.jobStep()))
 	s.comm.At(s.st.step + 1)
 	b := &s.ownTimings
-	b.record(&b.compute)
-	b.comm, b.optimizer, b.wait, b.compute = o.Comm, o.Optimizer, o.Wait, max(b.compute-o.Comm-o.Optimizer-o.Wait, 0)
+	b.Record(steptime.Compute)
+	b.SplitCompute(o.Comm, o.Optimizer, o.Wait)
 	s.prepareReplicated(o)
 
 	all, sums, err := s.exchangeOutcome(o, meet)
-	b.record(&b.wait)
+	b.Record(steptime.Wait)
 	if err != nil {
 		if o.Snapshot {
 			o.Samples *= s.size
@@ -106,7 +107,7 @@ func (s *Session) EndStep(o Outcome, meet func() error) error {
 	case !pauses:
 		err = s.checkpoint(Step{Epoch: s.st.after.epoch}, all)
 	}
-	b.record(&b.save)
+	b.Record(steptime.Save)
 	s.reportOutcome(o, sums)
 	switch {
 	case err != nil:
@@ -160,7 +161,7 @@ func (s *Session) reportOutcome(o Outcome, sums totals) {
 		r.Loss = loss
 	}
 	r.Histograms = s.histograms()
-	s.ownTimings.close(&r)
+	s.ownTimings.Close(&r)
 	s.hold(r)
 	s.release()
 }

@@ -9,6 +9,7 @@ import (
 
 	"github.com/gorun-ml/gorun/internal/control"
 	"github.com/gorun-ml/gorun/worker/checkpoint"
+	"github.com/gorun-ml/gorun/worker/internal/steptime"
 )
 
 // Each call to Run is a phase of the job. A phase counts its steps and epochs from 0, as a separate job would.
@@ -181,7 +182,7 @@ func (s *Session) beginPhase() error {
 	if s.p.saves.Dir == "" {
 		return nil
 	}
-	s.p.doing.set(saves)
+	s.p.doing.Set(steptime.Saves)
 	return s.p.storePhases(s.ctx)
 }
 

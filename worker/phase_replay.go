@@ -16,6 +16,7 @@ import (
 	"github.com/gorun-ml/gorun/kernels"
 	"github.com/gorun-ml/gorun/topology"
 	"github.com/gorun-ml/gorun/worker/checkpoint"
+	"github.com/gorun-ml/gorun/worker/internal/steptime"
 )
 
 // mostResults is the maximum number of results of Evaluate and Mean that are stored per call to Run, for processes
@@ -141,7 +142,7 @@ func (h history) broadcast(c *collective.Comm, root int, keep bool) (history, er
 func (p *process) replay(ctx context.Context, st *State, train func(context.Context, *Session) error) error {
 	f := p.phases.Finished[p.phases.at]
 	p.phases.replayed = true
-	p.doing.set(works)
+	p.doing.Set(steptime.Works)
 	shadow, err := f.restore(st)
 	if err != nil {
 		return fmt.Errorf("phase %d: %w", p.phases.at+1, err)

@@ -8,6 +8,7 @@ import (
 	"github.com/gorun-ml/gorun/collective"
 	"github.com/gorun-ml/gorun/kernels"
 	"github.com/gorun-ml/gorun/topology"
+	"github.com/gorun-ml/gorun/worker/internal/steptime"
 )
 
 // A pipeline executes one stage's actions of a pipeline schedule. It replaces stepper.pass:
@@ -131,17 +132,17 @@ func (p *pipeline) pass(x *stepper, step Step, read Row) (loss float64, err erro
 // a neighbor counts as the pipeline bubble.
 func (p *pipeline) act(a topology.Action, step Step, read Row) (loss float64, err error) {
 	times, c := &p.x.timings, p.chunks[a.Chunk]
-	entry := &times.compute
-	p.groups.doing.set(works)
+	phase := steptime.Compute
+	p.groups.doing.Set(steptime.Works)
 	switch a.Verb {
 	case topology.ReceiveActivation:
-		entry, err = &times.wait, p.receive(p.activations, c.In)
+		phase, err = steptime.Wait, p.receive(p.activations, c.In)
 	case topology.ReceiveGradient:
-		entry, err = &times.wait, p.receive(p.gradients, c.GradOut)
+		phase, err = steptime.Wait, p.receive(p.gradients, c.GradOut)
 	case topology.SendActivation:
-		entry, err = &times.comm, p.send(p.activations)
+		phase, err = steptime.Comm, p.send(p.activations)
 	case topology.SendGradient:
-		entry, err = &times.comm, p.send(p.gradients)
+		phase, err = steptime.Comm, p.send(p.gradients)
 	case topology.Forward:
 		loss, err = p.forward(a, step, read)
 	case topology.Backward, topology.BackwardInput:
@@ -149,7 +150,7 @@ func (p *pipeline) act(a topology.Action, step Step, read Row) (loss float64, er
 	case topology.BackwardWeights:
 		err = p.model.BackwardWeights(a.Chunk, a.Slot, p.ready)
 	}
-	times.record(entry)
+	times.Record(phase)
 	return loss, err
 }
 
@@ -163,7 +164,7 @@ func (p *pipeline) forward(a topology.Action, step Step, read Row) (loss float64
 	} else if err := x.fill(step, lo, hi, read); err != nil {
 		return 0, err
 	}
-	x.timings.record(&x.timings.input)
+	x.timings.Record(steptime.Input)
 	if x.seeder != nil {
 		x.seeder.Draw(x.st.batches.Seed, step.Epoch, step.Samples[lo:hi])
 	}
@@ -190,8 +191,8 @@ func (p *pipeline) receive(from *collective.Pipe, n int) error {
 	if n == 0 {
 		return nil
 	}
-	p.groups.doing.set(waits)
-	defer p.groups.doing.set(works)
+	p.groups.doing.Set(steptime.Waits)
+	defer p.groups.doing.Set(steptime.Works)
 	return from.Receive(kernels.Of(p.message))
 }
 
@@ -201,8 +202,8 @@ func (p *pipeline) send(to *collective.Pipe) error {
 	if len(p.message) == 0 {
 		return nil
 	}
-	p.groups.doing.set(waits)
-	defer p.groups.doing.set(works)
+	p.groups.doing.Set(steptime.Waits)
+	defer p.groups.doing.Set(steptime.Works)
 	return to.Send(kernels.Of(p.message))
 }
 

@@ -16,6 +16,7 @@ import (
 	"github.com/gorun-ml/gorun/topology"
 	"github.com/gorun-ml/gorun/worker/checkpoint"
 	"github.com/gorun-ml/gorun/worker/device"
+	"github.com/gorun-ml/gorun/worker/internal/steptime"
 )
 
 // process holds the state of a rank's process that persists across generations.
@@ -55,7 +56,7 @@ type process struct {
 	fits   map[string]topology.Links // communication costs, by hosts and transport
 	before *generationCosts          // the costs of the last generation
 
-	histograms histogramPace
+	histograms steptime.HistogramPace
 	holds      map[string]io.Closer // resources opened by Session.Hold
 
 	rates    linkRecords // measured rates of the links between hosts
@@ -65,7 +66,7 @@ type process struct {
 	stopped  chan struct{} // closed once the job was asked to stop
 	save     atomic.Bool   // a checkpoint was requested and not yet taken
 	at       atomic.Int64
-	doing    activity
+	doing    steptime.Activity
 	rank     atomic.Int64
 	gen      atomic.Uint64
 	saved    atomic.Pointer[control.Saved]
@@ -91,8 +92,8 @@ type process struct {
 func (p *process) start() *process {
 	p.rank.Store(-1)
 	p.cores = cmp.Or(p.cores, usableCPUs())
-	p.doing.began = time.Now()
-	p.took = p.doing.began
+	p.doing.Start()
+	p.took = time.Now()
 	p.stopped, p.ended = make(chan struct{}), make(chan struct{})
 	p.joined.Go(func() {
 		for {
@@ -173,4 +174,31 @@ func (p *process) rest(ctx context.Context) error {
 	}
 	p.joined.Wait()
 	return errors.Join(err, p.releaseHolds())
+}
+
+// heartbeat sends heartbeats until the process closes.
+func (p *process) heartbeat(every time.Duration, tell func(control.Pulse) error) {
+	tick := time.NewTicker(every)
+	defer tick.Stop()
+	for {
+		select {
+		case <-tick.C:
+			what, since := p.doing.Get()
+			_ = tell(control.Pulse{
+				Member: p.self.ID, Generation: p.gen.Load(), Doing: what, ForMS: steptime.Milliseconds(since),
+				Step: int(p.at.Load()), Shards: p.shards.Load(),
+			}) // on error, the next heartbeat is sent anyway
+		case <-p.ended:
+			return
+		}
+	}
+}
+
+// heldShards returns the parts of a partitioned state that this rank held when it last joined a generation, or nil
+// if it has the full state.
+func (p *process) heldShards() []control.Shard {
+	if shards := p.shards.Load(); shards != nil {
+		return *shards
+	}
+	return nil
 }

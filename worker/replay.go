@@ -8,6 +8,7 @@ import (
 
 	"github.com/gorun-ml/gorun/kernels"
 	"github.com/gorun-ml/gorun/worker/checkpoint"
+	"github.com/gorun-ml/gorun/worker/internal/steptime"
 )
 
 // A training function restarts from its first line in every generation, but the code between steps still takes
@@ -145,8 +146,8 @@ func (s *Session) recall(call int) (value float64, known bool, err error) {
 		value, _ = strconv.ParseFloat(s.st.scores[at].Value, 64) // cannot fail, because remember formatted the value
 		own = []int64{1, int64(math.Float64bits(value))}
 	}
-	s.p.doing.set(waits)
-	defer s.p.doing.set(works)
+	s.p.doing.Set(steptime.Waits)
+	defer s.p.doing.Set(steptime.Works)
 	if err := s.comm.AllReduce(kernels.Of(own), kernels.Max); err != nil {
 		return 0, false, s.fail(err)
 	}

@@ -7,6 +7,7 @@ import (
 
 	"github.com/gorun-ml/gorun/kernels"
 	"github.com/gorun-ml/gorun/worker/checkpoint"
+	"github.com/gorun-ml/gorun/worker/internal/steptime"
 )
 
 // resumeParts loads a checkpoint into a partitioned state, as Session.first does for a replicated one. Rank 0 reads
@@ -22,7 +23,7 @@ func (s *Session) resumeParts() (resumed bool, err error) {
 	if err != nil {
 		return false, err
 	}
-	s.p.doing.stay(waits)
+	s.p.doing.Stay(steptime.Waits)
 	d := checkpointStreamer{s: s, catalog: c, own: make([]*checkpoint.Part, len(c.tensors))}
 	for i, p := range parts {
 		d.own[c.index[p.Name]] = &parts[i]
@@ -141,7 +142,7 @@ func (d *checkpointStreamer) receive() error {
 // holds into its shard.
 func (d *checkpointStreamer) share(tensor int, p checkpoint.Piece) error {
 	d.dealt, d.s.st.ready, d.s.st.torn = true, false, true
-	d.s.p.doing.set(waits) // reset the stall timer, since there was progress
+	d.s.p.doing.Set(steptime.Waits) // reset the stall timer, since there was progress
 	if err := d.s.comm.Broadcast(p.Data, 0); err != nil {
 		return fmt.Errorf("state %s: %w", d.catalog.tensors[tensor].Name, err)
 	}

@@ -114,7 +114,7 @@ func (r *roles) newBackup(st *State, role int) (*State, error) {
 	d := r.catalogue[role]
 	var tensors []Tensor
 	for _, t := range d.Tensors[:d.Model] {
-		tensors = append(tensors, Tensor{t.Name, t.Shape, kernels.Vector{Type: kernels.Type(t.Type), Bytes: aligned(t.Bytes)}})
+		tensors = append(tensors, Tensor{Name: t.Name, Shape: t.Shape, Data: kernels.Vector{Type: kernels.Type(t.Type), Bytes: aligned(t.Bytes)}})
 	}
 	second := &State{
 		Model: backupModel{params: tensors[:d.Params], buffers: tensors[d.Params:]}, Optimizer: r.settings.Another(),

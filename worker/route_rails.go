@@ -7,6 +7,7 @@ import (
 	"github.com/gorun-ml/gorun/collective"
 	"github.com/gorun-ml/gorun/kernels"
 	"github.com/gorun-ml/gorun/topology"
+	"github.com/gorun-ml/gorun/worker/internal/steptime"
 )
 
 // railRoute reduce-scatters a bucket over the GPUs of each host. Each rank then all-reduces its shard over its
@@ -34,11 +35,11 @@ type railRoute struct {
 // for other ranks.
 func (r *railRoute) ready(k int) error {
 	times, doing := &r.step.timings, r.step.doing
-	times.record(&times.compute)
-	defer times.record(&times.comm)
-	doing.set(waits)
+	times.Record(steptime.Compute)
+	defer times.Record(steptime.Comm)
+	doing.Set(steptime.Waits)
 	err := r.comm.Barrier() // all ranks have completed the bucket
-	doing.set(works)
+	doing.Set(steptime.Works)
 	if err != nil {
 		return err
 	}

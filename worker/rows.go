@@ -6,22 +6,6 @@ import (
 	"github.com/gorun-ml/gorun/kernels/vec"
 )
 
-// Rows is the sparse gradient of an embedding table. It stores only the rows that may be nonzero.
-type Rows struct {
-	Width int // elements per row
-	// Packed holds the rows back to back. Each row is stored as its index in the table, followed by Width values.
-	Packed []float32
-}
-
-// Len returns the number of rows.
-func (r Rows) Len() int { return len(r.Packed) / (1 + r.Width) }
-
-// At returns the table index and the gradient of the i-th row.
-func (r Rows) At(i int) (number int, grad []float32) {
-	row := r.Packed[i*(1+r.Width):][:1+r.Width]
-	return int(row[0]), row[1:]
-}
-
 // A rowSum accumulates a sparse gradient by summing rows with the same table index. Rows are stored in order of
 // first appearance, which is rank order, so all ranks get bit-identical results.
 type rowSum struct {

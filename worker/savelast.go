@@ -10,6 +10,7 @@ import (
 
 	"github.com/gorun-ml/gorun/kernels"
 	"github.com/gorun-ml/gorun/worker/checkpoint"
+	"github.com/gorun-ml/gorun/worker/internal/steptime"
 )
 
 // saveLoop saves the state as soon as a loop over Steps has ended, in case the code after the loop fails. If the
@@ -81,13 +82,13 @@ func (s *Session) saveFallback() (path string, lost error) {
 	}
 	saver := checkpoint.NewSaver(archive, checkpoint.Retention{Keep: 1, Run: s.st.lineage})
 	defer func() { _ = saver.Close(s.ctx) }() // nothing is in progress
-	s.p.doing.set(saves)
+	s.p.doing.Set(steptime.Saves)
 	all, failed, lost := s.exchange(saver.SaveNow(s.ctx, s.try(), s.saving.shard))
 	if lost != nil {
 		return "", lost
 	}
 	if failed < 0 && s.rank == 0 {
-		s.p.doing.set(saves)
+		s.p.doing.Set(steptime.Saves)
 		if path, err = archive.Publish(s.ctx, s.saving.meta, all, s.p.current(s.gen.ID)); err == nil {
 			e.fellBack = true
 			_ = saver.Retain(s.ctx, s.try()) // at worst an older copy stays
@@ -137,8 +138,8 @@ func (s *Session) showProgress() (end func()) {
 // writeLast writes and publishes the checkpoint for saveLast, which handles the reporting and the fallback.
 func (s *Session) writeLast(epoch int) error {
 	v, w := &s.saving, s.p.saver
-	s.p.doing.set(saves)
-	defer s.p.doing.set(works)
+	s.p.doing.Set(steptime.Saves)
+	defer s.p.doing.Set(steptime.Works)
 	under := v.open && v.meta.Step == s.jobStep() // a checkpoint of this step is already being written
 	began := time.Now()
 	if under {
@@ -166,7 +167,7 @@ func (s *Session) writeLast(epoch int) error {
 	if under {
 		sums, err = w.Taken()
 	} else {
-		s.p.doing.set(saves)
+		s.p.doing.Set(steptime.Saves)
 		sums, err = w.SaveNow(s.ctx, s.try(), v.shard)
 	}
 	all, failed, lost := s.exchange(sums, err)
@@ -178,7 +179,7 @@ func (s *Session) writeLast(epoch int) error {
 	}
 	var path string
 	if s.rank == 0 {
-		s.p.doing.set(saves)
+		s.p.doing.Set(steptime.Saves)
 		if path, err = s.p.archive.Publish(s.ctx, v.meta, all, s.p.current(s.gen.ID)); err == nil {
 			v.sums = all
 			s.p.durable(path, v.meta, began, false)
@@ -199,7 +200,7 @@ func (s *Session) writeLast(epoch int) error {
 		return s.unsaved(0, err)
 	}
 	if s.rank == 0 {
-		s.p.doing.set(saves)
+		s.p.doing.Set(steptime.Saves)
 		if err := w.Retain(s.ctx, s.try()); err != nil && s.ctx.Err() == nil {
 			s.Log("warning: %v", err)
 		}
@@ -223,7 +224,7 @@ func (s *Session) broadcastBool(rank int, yes bool) (bool, error) {
 	if yes {
 		said[0] = 1
 	}
-	s.p.doing.set(waits)
+	s.p.doing.Set(steptime.Waits)
 	err := s.comm.Broadcast(kernels.Of(said), rank)
 	return said[0] != 0, err
 }
@@ -235,7 +236,7 @@ func (s *Session) unsaved(rank int, own error) error {
 	if rank == s.rank {
 		text = []byte(own.Error())
 	}
-	s.p.doing.set(waits)
+	s.p.doing.Set(steptime.Waits)
 	length := []int64{int64(len(text))}
 	if err := s.comm.Broadcast(kernels.Of(length), rank); err != nil {
 		return err

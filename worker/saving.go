@@ -16,6 +16,7 @@ import (
 	"github.com/gorun-ml/gorun/internal/sys/awake"
 	"github.com/gorun-ml/gorun/kernels"
 	"github.com/gorun-ml/gorun/worker/checkpoint"
+	"github.com/gorun-ml/gorun/worker/internal/steptime"
 	"github.com/gorun-ml/gorun/worker/probe"
 )
 
@@ -257,9 +258,9 @@ func (s *Session) publishNow() error {
 	if !s.saving.open {
 		return nil
 	}
-	s.p.doing.set(saves)
+	s.p.doing.Set(steptime.Saves)
 	err := s.p.saver.Wait(s.ctx)
-	s.p.doing.set(works)
+	s.p.doing.Set(steptime.Works)
 	if err != nil {
 		return err
 	}
@@ -278,7 +279,7 @@ func (s *Session) publishSoon() error {
 	ctx, cancel := context.WithTimeout(s.ctx, settleWithin)
 	defer cancel()
 	busy := []int64{0}
-	s.p.doing.set(saves)
+	s.p.doing.Set(steptime.Saves)
 	if s.p.saver.Wait(ctx) != nil {
 		busy[0] = 1
 	}
@@ -309,9 +310,9 @@ func (s *Session) exchange(sums []checkpoint.Sum, failure error) (all []checkpoi
 		}
 	}
 	flat := make([]int64, len(own)*s.size)
-	s.p.doing.set(waits)
+	s.p.doing.Set(steptime.Waits)
 	err = s.comm.AllGather(kernels.Of(flat), kernels.Of(own))
-	s.p.doing.set(works)
+	s.p.doing.Set(steptime.Works)
 	if err != nil {
 		return nil, 0, err
 	}

@@ -10,6 +10,7 @@ import (
 	"github.com/gorun-ml/gorun/internal/rendezvous"
 	"github.com/gorun-ml/gorun/kernels"
 	"github.com/gorun-ml/gorun/topology"
+	"github.com/gorun-ml/gorun/worker/internal/steptime"
 )
 
 // lanes is the number of collective operations that a session can run concurrently, each on its own
@@ -67,7 +68,7 @@ type Session struct {
 	sumVerifier *sumVerifier // nil unless the steps of Sum are verified
 
 	held       control.Report // the last step's report, until it is sent
-	ownTimings stepTimings    // timings of the current step, if the state has no Model
+	ownTimings steptime.Timer // timings of the current step, if the state has no Model
 	asked      []string       // names that Kept was called with
 	applying   bool           // within the apply of Sum
 	counts     bool           // Sum has applied a step
@@ -129,8 +130,8 @@ func (s *Session) mean(value, weight float64) (float64, error) {
 	if s.err != nil {
 		return 0, s.err
 	}
-	s.p.doing.set(waits)
-	defer s.p.doing.set(works)
+	s.p.doing.Set(steptime.Waits)
+	defer s.p.doing.Set(steptime.Works)
 	x := []float64{value * weight, weight}
 	if err := s.comm.AllReduce(kernels.Of(x), kernels.Sum); err != nil {
 		return 0, s.fail(err)

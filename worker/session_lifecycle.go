@@ -14,6 +14,7 @@ import (
 	"github.com/gorun-ml/gorun/internal/sys/awake"
 	"github.com/gorun-ml/gorun/topology"
 	"github.com/gorun-ml/gorun/worker/device"
+	"github.com/gorun-ml/gorun/worker/internal/steptime"
 )
 
 // session connects to the other ranks of gen, and runs this rank's Session from start to finish. The connections
@@ -31,7 +32,7 @@ func (p *process) session(ctx context.Context, gen rendezvous.Generation, rank i
 	bound := awake.AfterFunc(meshTimeout, func() {
 		giveUp(fmt.Errorf("not all ranks connected within %v: %w", meshTimeout, transport.ErrLost))
 	})
-	p.doing.stay(waits)
+	p.doing.Stay(steptime.Waits)
 	mesh, err := p.fabric.Mesh(connected, gen.ID, rank, peers)
 	bound.Stop()
 	if err != nil {
@@ -65,7 +66,7 @@ func (p *process) session(ctx context.Context, gen rendezvous.Generation, rank i
 	}
 	s.endSaving(err)
 	if s.abreast {
-		p.doing.set(waits)
+		p.doing.Set(steptime.Waits)
 		if s.handOver() == nil && comm.Barrier() == nil {
 			cause = err // safe after the barrier: the abort cannot overtake any data
 		}
@@ -138,7 +139,7 @@ func (s *Session) live(train func(context.Context, *Session) error) (err error) 
 	s.reportAlgorithm()
 	s.beginVerifyingSums()
 	s.resumes, s.st.after.led = s.st.after.stage, s.rank == 0
-	s.ownTimings.open(&s.p.doing.past)
+	s.ownTimings.Open(&s.p.doing)
 	if s.st.Foreign != nil {
 		if err := s.beginSaving(); err != nil {
 			return s.fail(err)
@@ -147,7 +148,7 @@ func (s *Session) live(train func(context.Context, *Session) error) (err error) 
 			return s.fail(s.pause())
 		}
 	}
-	s.p.doing.set(works)
+	s.p.doing.Set(steptime.Works)
 	defer s.release() // also after a panic
 	s.beginWhole()
 	err = s.call(train)
@@ -174,12 +175,12 @@ func (s *Session) finish() error {
 	if err := s.saveSkipped(); err != nil {
 		return s.fail(err)
 	}
-	s.p.doing.set(saves)
+	s.p.doing.Set(steptime.Saves)
 	if err := s.saveEnd(); err != nil {
 		return s.fail(err)
 	}
 	s.p.phases.last = s.outline()
-	s.p.doing.set(waits)
+	s.p.doing.Set(steptime.Waits)
 	odd := s.comm.Leave()
 	f := control.Finish{Member: s.p.self.ID, Rank: s.rank, Generation: s.gen.ID, Step: s.jobStep()}
 	if s.rank == 0 {

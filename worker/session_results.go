@@ -6,6 +6,7 @@ import (
 
 	"github.com/gorun-ml/gorun/internal/control"
 	"github.com/gorun-ml/gorun/worker/checkpoint"
+	"github.com/gorun-ml/gorun/worker/internal/steptime"
 )
 
 // Save writes the model's weights to a safetensors file and adds the path to the job's summary line. Only rank 0
@@ -46,8 +47,8 @@ func (s *Session) saveSkipped() error {
 
 // write writes the model's weights to a safetensors file at path. It runs on rank 0.
 func (s *Session) write(path string) error {
-	s.p.doing.set(saves)
-	defer s.p.doing.set(works)
+	s.p.doing.Set(steptime.Saves)
+	defer s.p.doing.Set(steptime.Works)
 	trained := s.Trained()
 	if s.err != nil {
 		return s.err

@@ -4,6 +4,8 @@ import (
 	"context"
 	"errors"
 	"fmt"
+
+	"github.com/gorun-ml/gorun/worker/internal/steptime"
 )
 
 // Train runs one training step. It reads this rank's samples with read or, if read is omitted, takes them from the
@@ -87,10 +89,10 @@ func (s *Session) train(step Step, read []Row) (loss float64, err error) {
 		}
 		return 0, s.fail(err) // the generation that completes the validation reports the step
 	}
-	s.stepper.timings.record(&s.stepper.timings.other)
+	s.stepper.timings.Record(steptime.Other)
 	err = s.checkpoint(step, all)
 	s.limitProcs(true)
-	s.stepper.timings.record(&s.stepper.timings.save)
+	s.stepper.timings.Record(steptime.Save)
 	s.report(step, loss, skipped)
 	if err != nil {
 		return 0, s.fail(err)
@@ -132,7 +134,7 @@ func (s *Session) step(step Step, read Row) (controlVector, error) {
 // controlVector returns this rank's flags for the next step, such as stop, checkpoint and resize requests, and its
 // state hash. The ranks max-reduce them.
 func (s *Session) controlVector() controlVector {
-	s.p.doing.set(works)
+	s.p.doing.Set(steptime.Works)
 	mine := controlVector{wordGeneration: int64(s.gen.ID)}
 	select {
 	case <-s.planned:

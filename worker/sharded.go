@@ -9,6 +9,7 @@ import (
 	"github.com/gorun-ml/gorun/internal/cost/sizing"
 	"github.com/gorun-ml/gorun/kernels"
 	"github.com/gorun-ml/gorun/worker/checkpoint"
+	"github.com/gorun-ml/gorun/worker/internal/steptime"
 )
 
 // sharded is optimizer state that is sharded across the ranks (ZeRO stage 1: Rajbhandari et al. 2020, section 5.1).
@@ -151,11 +152,11 @@ func (d *sharded) apply(x *stepper, rate, factor float64) error {
 	if !d.apart {
 		return nil
 	}
-	x.timings.record(&x.timings.optimizer)
-	x.doing.set(waits)
+	x.timings.Record(steptime.Optimizer)
+	x.doing.Set(steptime.Waits)
 	err := d.gather(x)
-	x.doing.set(works)
-	x.timings.record(&x.timings.comm)
+	x.doing.Set(steptime.Works)
+	x.timings.Record(steptime.Comm)
 	if err != nil {
 		return fmt.Errorf("the new parameters: %w", err)
 	}

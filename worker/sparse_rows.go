@@ -97,7 +97,7 @@ func (x *sparseRows) add(param int, grad []float32) (mine bool) {
 		return false
 	}
 	own := &x.list[x.at[param]].own
-	own.add(Rows{own.Width, grad})
+	own.add(Rows{Width: own.Width, Packed: grad})
 	return true
 }
 
@@ -136,6 +136,6 @@ func (x *sparseRows) exchange(c *collective.Comm, i int) error {
 	if err := c.AllGatherV(kernels.Of(x.pool), x.cut, kernels.Of(t.own.Packed)); err != nil {
 		return err
 	}
-	t.all.add(Rows{t.own.Width, x.pool})
+	t.all.add(Rows{Width: t.own.Width, Packed: x.pool})
 	return nil
 }

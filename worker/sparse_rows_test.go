@@ -256,8 +256,8 @@ func TestRowSum(t *testing.T) {
 	s := newRowSum(10, 2)
 	for range 2 {
 		s.clear()
-		s.add(Rows{2, []float32{7, 1, 2, 3, 0, 0, 2, 5, 0, 7, 10, 20}})
-		s.add(Rows{2, []float32{2, 1, 1, 9, 0, float32(math.Inf(1))}})
+		s.add(Rows{Width: 2, Packed: []float32{7, 1, 2, 3, 0, 0, 2, 5, 0, 7, 10, 20}})
+		s.add(Rows{Width: 2, Packed: []float32{2, 1, 1, 9, 0, float32(math.Inf(1))}})
 		want := []float32{7, 11, 22, 2, 6, 1, 9, 0, float32(math.Inf(1))}
 		if !slices.Equal(s.Packed, want) || s.Len() != 3 {
 			t.Fatalf("got %v, want %v", s.Packed, want)
@@ -270,7 +270,7 @@ func TestRowSum(t *testing.T) {
 					t.Errorf("row %v of a table of 10 was added", number)
 				}
 			}()
-			s.add(Rows{2, []float32{number, 1, 1}})
+			s.add(Rows{Width: 2, Packed: []float32{number, 1, 1}})
 		}()
 	}
 }

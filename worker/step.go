@@ -10,6 +10,7 @@ import (
 	"github.com/gorun-ml/gorun/internal/control"
 	"github.com/gorun-ml/gorun/kernels"
 	"github.com/gorun-ml/gorun/kernels/optim"
+	"github.com/gorun-ml/gorun/worker/internal/steptime"
 )
 
 // A controlVector holds what ranks must know about each other before a step is applied. It is max-reduced over all
@@ -43,7 +44,7 @@ type stepper struct {
 	limits        bucketLimits // bucket size limits
 	groups        *meshGroups  // nil without model parallelism
 	hidden        inspector    // the route, if gradients bypass the host
-	doing         *activity
+	doing         *steptime.Activity
 	st            *State
 	observer      Observer      // the model, if it implements the interface
 	finiteChecker FiniteChecker // the model, if it implements the interface
@@ -55,7 +56,7 @@ type stepper struct {
 	ahead         *prefetch // nil if Train is given a Row
 	word          controlVector
 	ignored       ignoredTargets
-	timings       stepTimings
+	timings       steptime.Timer
 	scaling       scaling // of the gradients that are sent in this step
 	norm          float64 // norm of the averaged gradients, if it was computed
 	squares       optim.Squares
@@ -68,7 +69,7 @@ type stepper struct {
 	release       func() // unbinds the buckets from the model
 }
 
-func newStepper(c *collective.Comm, st *State, l bucketLimits, m allocator, doing *activity) (*stepper, error) {
+func newStepper(c *collective.Comm, st *State, l bucketLimits, m allocator, doing *steptime.Activity) (*stepper, error) {
 	f, err := newFeed(st.Model)
 	if err != nil {
 		return nil, err
@@ -112,7 +113,7 @@ func newStepper(c *collective.Comm, st *State, l bucketLimits, m allocator, doin
 		}
 	}
 	x.ready = x.gradient
-	x.timings.open(&doing.past)
+	x.timings.Open(doing)
 	x.release = func() {}
 	if binds {
 		x.release = b.bind(binder)
@@ -162,11 +163,11 @@ func (x *stepper) gradient(param int, grad []float32) {
 // sum all-reduces numbers in place during a forward or backward pass, as synchronized batch normalization needs.
 // Buckets in flight use other lanes.
 func (x *stepper) sum(numbers []float32) error {
-	x.timings.record(&x.timings.compute)
-	x.doing.set(waits)
+	x.timings.Record(steptime.Compute)
+	x.doing.Set(steptime.Waits)
 	err := x.comm.AllReduce(kernels.Of(numbers), kernels.Sum)
-	x.doing.set(works)
-	x.timings.record(&x.timings.comm)
+	x.doing.Set(steptime.Works)
+	x.timings.Record(steptime.Comm)
 	return err
 }
 
@@ -193,7 +194,7 @@ func (x *stepper) observe() {
 // takes this rank's control vector and returns the reduced one.
 func (x *stepper) reduce(step Step, read Row, w controlVector) (controlVector, error) {
 	x.norm, x.nonFiniteCode, x.scaling, x.ignored = 0, 0, x.st.scaling, ignoredTargets{}
-	x.timings.record(&x.timings.other)
+	x.timings.Record(steptime.Other)
 	x.begin()
 	x.sparse.begin()
 	x.st.placement.scale(x.scaling)
@@ -223,19 +224,19 @@ func (x *stepper) pass(step Step, read Row) (loss float64, err error) {
 	}
 	m, parts := x.st.Model, x.st.Accumulate
 	for part := range parts {
-		x.doing.set(works)
+		x.doing.Set(steptime.Works)
 		lo := min(part*m.Rows(), len(step.Samples))
 		hi := min(lo+m.Rows(), len(step.Samples))
 		x.first, x.last = part == 0, part == parts-1
 		if err := x.fill(step, lo, hi, read); err != nil {
 			return 0, err
 		}
-		x.timings.record(&x.timings.input)
+		x.timings.Record(steptime.Input)
 		if x.seeder != nil {
 			x.seeder.Draw(x.st.batches.Seed, step.Epoch, step.Samples[lo:hi])
 		}
 		l, err := m.Backward(x.ready)
-		x.timings.record(&x.timings.compute)
+		x.timings.Record(steptime.Compute)
 		if err == nil {
 			err = x.failed
 		}
@@ -273,9 +274,9 @@ func (x *stepper) agree(w controlVector) (controlVector, error) {
 	if x.nonFiniteCode != 0 {
 		w[wordNonFinite] = int64(x.comm.Rank())<<32 | x.nonFiniteCode
 	}
-	x.doing.set(waits)
-	x.timings.record(&x.timings.compute)
-	w[wordWork] = x.timings.work()
+	x.doing.Set(steptime.Waits)
+	x.timings.Record(steptime.Compute)
+	w[wordWork] = x.timings.Work()
 	x.start(len(x.buckets.list) - 1)
 	x.word = w
 	x.markIgnored(&x.word)
@@ -283,7 +284,7 @@ func (x *stepper) agree(w controlVector) (controlVector, error) {
 	if err == nil {
 		err = x.comm.AllReduce(kernels.Of(x.word[:]), kernels.Max)
 	}
-	x.timings.splitWait(x.word[wordWork], w[wordWork])
+	x.timings.SplitWait(x.word[wordWork], w[wordWork])
 	if err == nil {
 		err = x.ignored.sum(x.comm, &x.word)
 	}
@@ -297,8 +298,8 @@ func (x *stepper) agree(w controlVector) (controlVector, error) {
 	if err == nil {
 		err = late
 	}
-	x.timings.record(&x.timings.comm)
-	x.doing.set(works)
+	x.timings.Record(steptime.Comm)
+	x.doing.Set(steptime.Works)
 	return x.word, err
 }
 
@@ -356,6 +357,6 @@ func (s *Session) report(step Step, loss float64, skipped bool) {
 	}
 	r.Histograms = s.histograms()
 	s.timeLinks(&s.stepper.timings)
-	s.stepper.timings.close(&r)
+	s.stepper.timings.Close(&r)
 	s.hold(r)
 }

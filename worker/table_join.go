@@ -7,6 +7,7 @@ import (
 
 	"github.com/gorun-ml/gorun/collective"
 	"github.com/gorun-ml/gorun/kernels"
+	"github.com/gorun-ml/gorun/worker/internal/steptime"
 )
 
 // join recovers the row-sharded embedding tables at the start of a generation. It brings them to the latest step,
@@ -190,7 +191,7 @@ func (t *tables) handOver(c *collective.Comm, ranks []int) error {
 	}
 	var m allToAllBuffer[byte]
 	for round := range rounds {
-		t.s.p.doing.set(waits) // reset the stall timer, since there was progress
+		t.s.p.doing.Set(steptime.Waits) // reset the stall timer, since there was progress
 		if err := t.move(c, &m, moves, round, next); err != nil {
 			return fmt.Errorf("moving the rows of divided tables: %w", err)
 		}

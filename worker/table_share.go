@@ -66,7 +66,7 @@ func (t *tables) newShare(p portion) (*tableShare, error) {
 		}
 		if t.st.Validation.KeepBest {
 			r.best = make([]float32, len(r.weights))
-			r.tensors = append(r.tensors, Tensor{bestPrefix + table.Name, r.cut.Shape(), kernels.Of(r.best)})
+			r.tensors = append(r.tensors, Tensor{Name: bestPrefix + table.Name, Shape: r.cut.Shape(), Data: kernels.Of(r.best)})
 		}
 		share.ranges = append(share.ranges, r)
 	}

@@ -6,6 +6,7 @@ import (
 	"sync"
 
 	"github.com/gorun-ml/gorun/kernels"
+	"github.com/gorun-ml/gorun/worker/internal/steptime"
 )
 
 // A tableStep fetches and updates the rows of row-sharded embedding tables during a session's steps. If the sampler
@@ -64,16 +65,16 @@ func (y *tableStep) begin(step Step, read Row) (err error) {
 	if err != nil {
 		return err
 	}
-	x.timings.record(&x.timings.input)
-	x.doing.set(waits)
+	x.timings.Record(steptime.Input)
+	x.doing.Set(steptime.Waits)
 	if !asked {
 		err = y.now.ask()
 	}
 	if err == nil {
 		err = y.now.fetch(rowLate, false)
 	}
-	x.doing.set(works)
-	x.timings.record(&x.timings.comm)
+	x.doing.Set(steptime.Works)
+	x.timings.Record(steptime.Comm)
 	if err != nil {
 		return fmt.Errorf("looking up rows of divided tables: %w", err)
 	}

@@ -43,7 +43,7 @@ func (m *thirdInput) Compile(rows int) error {
 }
 
 func (m *thirdInput) Inputs() []Tensor {
-	return append(m.regression.Inputs(), Tensor{"weight", []int{m.rows, 1}, kernels.Of(m.data)})
+	return append(m.regression.Inputs(), Tensor{Name: "weight", Shape: []int{m.rows, 1}, Data: kernels.Of(m.data)})
 }
 
 func TestAmbiguousTargetOfAnyModelIsRefused(t *testing.T) {

@@ -2,11 +2,13 @@ package worker
 
 import (
 	"context"
+	"fmt"
 	"testing"
 	"testing/synctest"
 	"time"
 
 	"github.com/gorun-ml/gorun/internal/control"
+	"github.com/gorun-ml/gorun/worker/internal/steptime"
 )
 
 // sleeper is a regression model whose backward pass takes a fixed time.
@@ -32,7 +34,7 @@ func (o *slowBall) Step(rate float64, params, grads []Tensor) error {
 }
 
 // In a synctest bubble only sleeping takes time, so every timing is predictable.
-func TestBill(t *testing.T) {
+func TestStepTimings(t *testing.T) {
 	const ms = time.Millisecond
 	synctest.Test(t, func(t *testing.T) {
 		data := newWaves(64, 4)
@@ -89,32 +91,33 @@ func TestBill(t *testing.T) {
 				}
 			}
 			if d := all - walls[rank]; d < -0.02*walls[rank] || d > 0.02*walls[rank] {
-				t.Errorf("rank %d: the bills come to %v ms, and the steps took %v", rank, all, walls[rank])
+				t.Errorf("rank %d: the timings add up to %v ms, and the steps took %v", rank, all, walls[rank])
 			}
 		}
 	})
 }
 
-func TestBillOfAStraggler(t *testing.T) {
-	now := time.Now()
-	for _, x := range []struct {
-		name                  string
-		longest, mine         int // seconds
-		waited, wait, counted int
-	}{
-		{"the slowest", 50, 50, 4, 0, 4},
-		{"a fast one", 50, 20, 34, 30, 4},
-		{"one that was told late", 50, 20, 25, 25, 0},
-		{"the first step", 0, 0, 7, 7, 0},
-	} {
-		seconds := func(n int) time.Duration { return time.Duration(n) * time.Second }
-		b := stepTimings{at: now.Add(-seconds(x.waited))}
-		b.splitWait(int64(seconds(x.longest)), int64(seconds(x.mine)))
-		if d := b.wait - seconds(x.wait); d.Abs() > time.Second {
-			t.Errorf("%s: wait %v, want %d s", x.name, b.wait, x.wait)
+func TestRankZeroReportsHistogramsOfItsParameters(t *testing.T) {
+	var steps []int
+	var got, want control.Histogram
+	errs, _ := RunCluster(t, 2, control.Checkpointing{}, func(r *Rank) error {
+		r.P.histograms.Every = 3
+		r.Hear = func(report control.Report) {
+			if report.Histograms != nil {
+				steps, got = append(steps, report.Step), (*report.Histograms)[0]
+			}
 		}
-		if d := b.comm - seconds(x.counted); d.Abs() > time.Second {
-			t.Errorf("%s: comm %v, want %d s", x.name, b.comm, x.counted)
-		}
+		model := newRegression(5, 8, 1)
+		return r.Run(&State{Model: model, Optimizer: &heavyBall{}, Rate: Constant(0.01)}, func(_ context.Context, s *Session) error {
+			err := s.Fit(Sampler{Data: wavesData{newWaves(24, 5)}, Batch: 8, Epochs: 2})
+			if first := model.Params()[0]; s.Rank() == 0 {
+				want = steptime.Histograms([]Tensor{first}, func(Tensor) {})[0]
+				want.Name = first.Name
+			}
+			return err
+		})
+	}, nil)
+	if len(errs) > 0 || fmt.Sprint(steps) != "[1 3 6]" || got != want {
+		t.Errorf("after steps %v, the last %+v; want [1 3 6] and %+v; errors %v", steps, got, want, errs)
 	}
 }

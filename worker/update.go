@@ -6,13 +6,14 @@ import (
 
 	"github.com/gorun-ml/gorun/kernels"
 	"github.com/gorun-ml/gorun/kernels/optim"
+	"github.com/gorun-ml/gorun/worker/internal/steptime"
 )
 
 // apply averages the gradients over the global batch, clips them, and runs the optimizer. weight is the number of
 // samples in that batch. Unless the optimizer is sharded, any failure here occurs on all ranks.
 func (x *stepper) apply(weight int) (loss float64, err error) {
-	x.timings.record(&x.timings.other)
-	defer x.timings.record(&x.timings.optimizer)
+	x.timings.Record(steptime.Other)
+	defer x.timings.Record(steptime.Optimizer)
 	factor := 1 / x.ignored.divisor(weight)
 	loss = float64(*x.buckets.loss) * factor
 	factor *= x.clip(factor)
@@ -98,7 +99,7 @@ func (x *stepper) length() float64 {
 
 // skip counts a step without applying its gradients.
 func (x *stepper) skip(weight int) (loss float64) {
-	x.timings.record(&x.timings.other)
+	x.timings.Record(steptime.Other)
 	x.st.tables.skip()
 	x.st.step++
 	return float64(*x.buckets.loss) / x.ignored.divisor(weight)

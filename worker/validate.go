@@ -27,8 +27,8 @@ func (st *State) prepareValidation() ([]Tensor, error) {
 	tensors := []Tensor{{"validation.by." + r.goal(), []int{recordCounts}, kernels.Of(r.counts)}}
 	for i, name := range names {
 		tensors = append(tensors,
-			Tensor{"validation.last." + name, []int{1}, kernels.Of(r.last[i : i+1])},
-			Tensor{"validation.best." + name, []int{1}, kernels.Of(r.best[i : i+1])})
+			Tensor{Name: "validation.last." + name, Shape: []int{1}, Data: kernels.Of(r.last[i : i+1])},
+			Tensor{Name: "validation.best." + name, Shape: []int{1}, Data: kernels.Of(r.best[i : i+1])})
 	}
 	return tensors, nil
 }

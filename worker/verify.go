@@ -7,6 +7,7 @@ import (
 	"strings"
 
 	"github.com/gorun-ml/gorun/kernels"
+	"github.com/gorun-ml/gorun/worker/internal/steptime"
 )
 
 // maxRepairs is the number of times that a step is attempted if the ranks' states keep differing and must be
@@ -132,8 +133,8 @@ func (s *Session) repair() (mended bool, err error) {
 			err = s.st.placement.moveToDevice()
 		}
 	}()
-	s.p.doing.set(waits)
-	defer s.p.doing.set(works)
+	s.p.doing.Set(steptime.Waits)
+	defer s.p.doing.Set(steptime.Works)
 	splits, err := s.splits()
 	if err == nil {
 		splits, err = s.outvote(splits)

@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/gorun-ml/gorun/kernels"
+	"github.com/gorun-ml/gorun/worker/internal/steptime"
 )
 
 // confirmReads is the number of times that a sample is read again after it was found to differ. Two reads are not
@@ -63,7 +64,7 @@ func (s *Session) checkData(step Step, read Row) error {
 		s.st.data = nil
 		return nil
 	}
-	defer s.stepper.timings.record(&s.stepper.timings.other)
+	defer s.stepper.timings.Record(steptime.Other)
 	if err := s.compareSettings(); err != nil {
 		return err
 	}
@@ -97,7 +98,7 @@ func (s *Session) checkData(step Step, read Row) error {
 func (s *Session) probe(read Row, samples int) *prober {
 	p, began := newProber(samples, s.stepper.feed.widths()), time.Now()
 	p.readAll(read, func() bool {
-		s.p.doing.set(works)
+		s.p.doing.Set(steptime.Works)
 		return time.Since(began) < probeBudget
 	})
 	return p

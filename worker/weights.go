@@ -26,7 +26,7 @@ func (st *State) prepareWeights() (tensors []Tensor, err error) {
 				continue
 			}
 			t.Data.Bytes = aligned(len(t.Data.Bytes))
-			w, tensors = append(w, t), append(tensors, Tensor{prefix + t.Name, t.Shape, t.Data})
+			w, tensors = append(w, t), append(tensors, Tensor{Name: prefix + t.Name, Shape: t.Shape, Data: t.Data})
 		}
 		return w
 	}

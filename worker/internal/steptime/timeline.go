@@ -1,4 +1,4 @@
-package worker
+package steptime
 
 import (
 	"sync"
@@ -10,29 +10,29 @@ import (
 // timelineSpans is the number of spans that a rank keeps, enough for about 200 steps.
 const timelineSpans = 2048
 
-// A timeline records the timing of recent steps for gorun trace. It reuses the clock readings of stepTimings. A nil
+// A timeline records the timing of recent steps for gorun trace. It reuses the clock readings of a Timer. A nil
 // timeline records nothing.
 type timeline struct {
 	mu    sync.Mutex
 	added int
-	spans [timelineSpans]stretch
+	spans [timelineSpans]span
 }
 
-// A stretch is a timed interval within a step, where part names its category, such as "compute". If part is empty,
+// A span is a timed interval within a step, where phase is a name such as "compute". If phase is empty,
 // it is a whole step.
-type stretch struct {
-	part         string
+type span struct {
+	phase        string
 	step         int
 	begun, ended time.Time
 }
 
 // add records a span, merging it with the previous one if they are adjacent and of the same kind.
-func (t *timeline) add(s stretch) {
+func (t *timeline) add(s span) {
 	if t == nil || !s.ended.After(s.begun) {
 		return
 	}
 	t.mu.Lock()
-	if last := &t.spans[(t.added+timelineSpans-1)%timelineSpans]; s.part != "" && last.part == s.part && last.ended.Equal(s.begun) {
+	if last := &t.spans[(t.added+timelineSpans-1)%timelineSpans]; s.phase != "" && last.phase == s.phase && last.ended.Equal(s.begun) {
 		last.ended = s.ended
 	} else {
 		t.spans[t.added%timelineSpans] = s
@@ -42,14 +42,14 @@ func (t *timeline) add(s stretch) {
 }
 
 // since returns the recorded spans in seconds since began, and reports whether older spans were dropped.
-func (t *timeline) since(began time.Time) (spans []control.FlightSpan, forgot bool) {
+func (t *timeline) since(began time.Time) (spans []control.FlightSpan, dropped bool) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	first := max(0, t.added-timelineSpans)
 	spans = make([]control.FlightSpan, 0, t.added-first)
 	for i := first; i < t.added; i++ {
 		s := &t.spans[i%timelineSpans]
-		spans = append(spans, control.FlightSpan{Part: s.part, Step: s.step, Begun: secondsSince(began, s.begun), Ended: secondsSince(began, s.ended)})
+		spans = append(spans, control.FlightSpan{Part: s.phase, Step: s.step, Begun: secondsSince(began, s.begun), Ended: secondsSince(began, s.ended)})
 	}
 	return spans, first > 0
 }

@@ -1,4 +1,4 @@
-package worker
+package steptime
 
 import (
 	"testing"
@@ -6,12 +6,12 @@ import (
 )
 
 func TestProfileTable(t *testing.T) {
-	spent := []Spent{{"Linear 64×784", 2, 30 * time.Millisecond}, {"ReLU", 1, 5 * time.Millisecond}}
+	spent := []OperatorTime{{"Linear 64×784", 2, 30 * time.Millisecond}, {"ReLU", 1, 5 * time.Millisecond}}
 	for range profiled - 2 {
-		spent = append(spent, Spent{"Add", 1, 0})
+		spent = append(spent, OperatorTime{"Add", 1, 0})
 	}
-	spent = append(spent, Spent{"Mul", 3, 4 * time.Millisecond}, Spent{"Copy", 1, time.Millisecond})
-	got := profileTable(spent, 10)
+	spent = append(spent, OperatorTime{"Mul", 3, 4 * time.Millisecond}, OperatorTime{"Copy", 1, time.Millisecond})
+	got := ProfileTable(spent, 10)
 	want := `operator times on rank 0: 4000.0 µs per pass, mean of 10
 share   µs      calls  operator
 75.0 %  3000.0  2      Linear 64×784

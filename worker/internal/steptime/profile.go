@@ -1,4 +1,4 @@
-package worker
+package steptime
 
 import (
 	"fmt"
@@ -10,21 +10,15 @@ import (
 // profiled is the number of operator kinds that the profile lists individually.
 const profiled = 20
 
-// logProfile logs the operator timings of rank 0.
-func (s *Session) logProfile() {
-	m, ok := s.st.Model.(Profiler)
-	if !ok {
-		return
-	}
-	if spent, runs := m.Profiled(); runs > 0 {
-		for line := range strings.Lines(profileTable(spent, runs)) {
-			s.Log("%s", strings.TrimRight(line, "\n"))
-		}
-	}
+// OperatorTime is the total time of all operators with the same kind and shapes.
+type OperatorTime struct {
+	Operator string
+	Calls    int // per pass
+	Time     time.Duration
 }
 
-// profileTable formats one line per operator kind, slowest first.
-func profileTable(spent []Spent, runs int) string {
+// ProfileTable formats one line per operator kind. spent covers the given number of passes and is sorted slowest first.
+func ProfileTable(spent []OperatorTime, runs int) string {
 	var all time.Duration
 	for _, x := range spent {
 		all += x.Time
@@ -37,7 +31,7 @@ func profileTable(spent []Spent, runs int) string {
 	line := func(d time.Duration, calls int, what string) {
 		fmt.Fprintf(table, "%.1f %%\t%.1f\t%d\t%s\n", 100*float64(d)/float64(max(1, all)), each(d), calls, what)
 	}
-	var rest Spent
+	var rest OperatorTime
 	for i, x := range spent {
 		if i < profiled {
 			line(x.Time, x.Calls, x.Operator)

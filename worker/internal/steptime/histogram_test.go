@@ -1,8 +1,6 @@
-package worker
+package steptime
 
 import (
-	"context"
-	"fmt"
 	"math"
 	"slices"
 	"strings"
@@ -11,7 +9,6 @@ import (
 	"unicode/utf8"
 
 	"github.com/gorun-ml/gorun/internal/control"
-	"github.com/gorun-ml/gorun/kernels"
 )
 
 func TestHistogramCountsFiniteValues(t *testing.T) {
@@ -49,9 +46,9 @@ func TestHistogramNamesAreShortText(t *testing.T) {
 }
 
 func TestHistogramsSlowDownToOneASecond(t *testing.T) {
-	pace, taken, warned := histogramPace{every: 1}, 0, 0
+	pace, taken, warned := HistogramPace{Every: 1}, 0, 0
 	for step := 1; step <= freeHistograms+3000; step++ {
-		due, warn := pace.due(step, time.UnixMilli(int64(step)))
+		due, warn := pace.Due(step, time.UnixMilli(int64(step)))
 		if due {
 			taken++
 		}
@@ -61,31 +58,6 @@ func TestHistogramsSlowDownToOneASecond(t *testing.T) {
 	}
 	if taken != freeHistograms+3 || warned != 1 {
 		t.Errorf("%d taken with %d warnings, want %d with one", taken, warned, freeHistograms+3)
-	}
-}
-
-func TestRankZeroReportsHistogramsOfItsParameters(t *testing.T) {
-	var steps []int
-	var got, want control.Histogram
-	errs, _ := RunCluster(t, 2, control.Checkpointing{}, func(r *Rank) error {
-		r.P.histograms.every = 3
-		r.Hear = func(report control.Report) {
-			if report.Histograms != nil {
-				steps, got = append(steps, report.Step), (*report.Histograms)[0]
-			}
-		}
-		model := newRegression(5, 8, 1)
-		return r.Run(&State{Model: model, Optimizer: &heavyBall{}, Rate: Constant(0.01)}, func(_ context.Context, s *Session) error {
-			err := s.Fit(Sampler{Data: wavesData{newWaves(24, 5)}, Batch: 8, Epochs: 2})
-			if first := model.Params()[0]; s.Rank() == 0 {
-				want, _ = histogramOf(kernels.As[float32](first.Data))
-				want.Name = first.Name
-			}
-			return err
-		})
-	}, nil)
-	if len(errs) > 0 || fmt.Sprint(steps) != "[1 3 6]" || got != want {
-		t.Errorf("after steps %v, the last %+v; want [1 3 6] and %+v; errors %v", steps, got, want, errs)
 	}
 }
 

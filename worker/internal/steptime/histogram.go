@@ -1,4 +1,4 @@
-package worker
+package steptime
 
 import (
 	"fmt"
@@ -8,6 +8,7 @@ import (
 
 	"github.com/gorun-ml/gorun/internal/control"
 	"github.com/gorun-ml/gorun/kernels"
+	"github.com/gorun-ml/gorun/worker/internal/tensor"
 )
 
 // Limits on histograms. They ensure that one step reads at most a million values, regardless of the model's size.
@@ -17,17 +18,17 @@ const (
 	freeHistograms = 100  // steps with histograms before the limit of one per second applies
 )
 
-// histogramPace decides which steps record parameter histograms, from the --histograms interval and a rate limit.
-type histogramPace struct {
-	every  int // steps; 0 for never
+// HistogramPace decides which steps record parameter histograms, from the --histograms interval and a rate limit.
+type HistogramPace struct {
+	Every  int // steps; 0 for never
 	taken  int
 	last   time.Time
 	warned bool
 }
 
-// due reports whether a step records histograms. warn is true the first time that the rate limit skips a step.
-func (p *histogramPace) due(step int, now time.Time) (due, warn bool) {
-	if p.every == 0 || step != 1 && step%p.every != 0 {
+// Due reports whether a step records histograms. warn is true the first time that the rate limit skips a step.
+func (p *HistogramPace) Due(step int, now time.Time) (due, warn bool) {
+	if p.Every == 0 || step != 1 && step%p.Every != 0 {
 		return false, false
 	}
 	if p.taken >= freeHistograms && now.Sub(p.last) < time.Second {
@@ -38,47 +39,20 @@ func (p *histogramPace) due(step int, now time.Time) (due, warn bool) {
 	return true, false
 }
 
-// histograms returns histograms of the parameters on rank 0, if they are due after the step just applied.
-func (s *Session) histograms() *control.Histograms {
-	pace := &s.p.histograms
-	if s.rank != 0 || pace.every == 0 {
-		return nil
-	}
-	replicated, ok := s.st.Foreign.(Replicated)
-	if s.st.Foreign != nil && !ok {
-		pace.every = 0
-		s.Log("warning: --histograms has no effect, because this program keeps its parameters in another framework")
-		return nil
-	}
-	if s.st.fsdp != nil {
-		pace.every = 0
-		s.Log("warning: --histograms has no effect, because with ShardParameters no rank has all parameters")
-		return nil
-	}
-	due, warn := pace.due(s.st.step, time.Now())
-	if warn {
-		s.Log("warning: --histograms %d: from step %d on histograms are limited to one per second: use a larger interval", pace.every, s.st.step)
-	}
-	if !due {
-		return nil
-	}
-	var params []Tensor
-	if replicated != nil {
-		params = replicated.Params()
-	} else {
-		params = s.st.Model.Params()
-	}
+// Histograms returns histograms of params, or of an evenly spaced selection if there are too many. It calls fetch on
+// each tensor before it reads the tensor's host memory.
+func Histograms(params []tensor.Tensor, fetch func(tensor.Tensor)) control.Histograms {
 	n := min(len(params), maxHistograms)
 	all := make(control.Histograms, 0, n)
 	for i := range n {
 		t := params[i*len(params)/n]
-		s.st.placement.downloadRange(t, 0, len(t.Data.Bytes))
+		fetch(t)
 		if h, ok := histogramOf(kernels.As[float32](t.Data)); ok {
 			h.Name = histogramName(t.Name)
 			all = append(all, h)
 		}
 	}
-	return &all
+	return all
 }
 
 // histogramName returns a parameter's name as valid UTF-8 of limited length.

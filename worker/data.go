@@ -3,6 +3,8 @@ package worker
 import (
 	"errors"
 	"fmt"
+
+	"github.com/gorun-ml/gorun/worker/internal/input"
 )
 
 // Data is a data set that a Sampler draws from. Samples are prefetched in the background, so its methods must be
@@ -17,16 +19,18 @@ type Data interface {
 	Row(sample int, inputs ...[]float32) error
 }
 
-// A sampleReader reads a sample for a given epoch.
-type sampleReader func(epoch, sample int, inputs ...[]float32) error
+// A Row reads a sample of the data set into one row of each of the model's inputs.
+type Row func(sample int, inputs ...[]float32) error
 
-func drawingFrom(d Data) sampleReader {
-	if v, ok := d.(interface {
-		RowIn(epoch, sample int, inputs ...[]float32) error
-	}); ok {
-		return v.RowIn
+// newFeed returns a feed for m's inputs as currently compiled.
+func newFeed(m Model) (*input.Feed, error) {
+	var indices []input.Index
+	if m, ok := m.(HasIndexInputs); ok {
+		for _, x := range m.Indices() {
+			indices = append(indices, input.Index(x))
+		}
 	}
-	return func(_, sample int, inputs ...[]float32) error { return d.Row(sample, inputs...) }
+	return input.NewFeed(m, indices)
 }
 
 // sized returns p with Samples set to the length of Data if it was 0. It returns an error if Samples exceeds that
@@ -48,10 +52,15 @@ func (p Sampler) sized() (Sampler, error) {
 // share returns the Step for step number t, with this rank's share of the global batch.
 func (s *Session) share(t int) (Step, error) {
 	if a := s.stepper.ahead; a != nil {
-		return a.step(t)
+		share, err := a.Step(t)
+		return stepOf(share), err
 	}
 	replica, replicas := s.Replica()
-	return s.shares.step(t, replica, replicas), nil
+	return stepOf(s.shares.Step(t, replica, replicas)), nil
+}
+
+func stepOf(s input.Share) Step {
+	return Step{Number: s.Number, Epoch: s.Epoch, Samples: s.Samples, Weight: s.Weight}
 }
 
 // row validates the Row functions that were passed to Train, and returns the one that reads samples. It returns nil

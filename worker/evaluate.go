@@ -165,7 +165,7 @@ func (s *Session) sums(w evalPass) ([]float64, error) {
 		for i := at; i < min(at+m.Rows(), hi); i++ {
 			part = append(part, i)
 		}
-		if err := f.fill(part, w.read); err != nil {
+		if err := f.Fill(part, w.read); err != nil {
 			return nil, err
 		}
 		if w.filled != nil {
@@ -193,10 +193,10 @@ func (s *Session) sums(w evalPass) ([]float64, error) {
 		for i, sample := range part {
 			of := scored{sample: sample, output: values[i*width : (i+1)*width]}
 			if w.target != nil {
-				of.target = f.row(*w.target, i)
+				of.target = f.Row(*w.target, i)
 			}
 			if w.losses {
-				of.loss, of.weight = float64(losses[i]), f.lossWeight(i)
+				of.loss, of.weight = float64(losses[i]), f.LossWeight(i)
 			}
 			w.add(sums, of)
 		}

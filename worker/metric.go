@@ -4,6 +4,8 @@ import (
 	"math"
 	"reflect"
 	"slices"
+
+	"github.com/gorun-ml/gorun/worker/internal/input"
 )
 
 // A Metric scores one sample from the model's output and the target, which is the input named by Validation.Target.
@@ -17,7 +19,7 @@ func (m Metric) weight(output, target []float32) float64 {
 	if len(output) == len(target) || reflect.ValueOf(m).Pointer() != reflect.ValueOf(Accuracy).Pointer() {
 		return 1
 	}
-	return countedFraction(target)
+	return input.CountedFraction(target)
 }
 
 // Metrics maps the names under which metrics are reported to their functions.

@@ -10,6 +10,7 @@ import (
 
 	"github.com/gorun-ml/gorun/internal/control"
 	"github.com/gorun-ml/gorun/kernels"
+	"github.com/gorun-ml/gorun/worker/internal/input"
 )
 
 // census is a tally that is also an Observer. It sums the indices of the samples that it sees.
@@ -85,7 +86,7 @@ func TestObserved(t *testing.T) {
 		t.Fatal(errors.Join(errs...))
 	}
 	want := [2]float32{epochs * samples * (samples - 1) / 2, epochs * samples}
-	for _, sample := range newShares(p, position{}, nil).step(skippedAt, 0, 1).Samples {
+	for _, sample := range input.NewShares(p.sampling(), input.Position{}, nil).Step(skippedAt, 0, 1).Samples {
 		want[0] -= float32(sample)
 		want[1]--
 	}

@@ -9,6 +9,7 @@ import (
 
 	"github.com/gorun-ml/gorun/internal/control"
 	"github.com/gorun-ml/gorun/worker/checkpoint"
+	"github.com/gorun-ml/gorun/worker/internal/input"
 	"github.com/gorun-ml/gorun/worker/internal/steptime"
 )
 
@@ -164,7 +165,7 @@ func (p *process) enterPhase(st *State) error {
 // rewind resets the step count and other progress of a State that an earlier call to Run trained. It keeps the
 // tensors.
 func (st *State) rewind() {
-	st.step, st.ready, st.torn, st.position, st.after = 0, false, false, position{}, lastStepInfo{}
+	st.step, st.ready, st.torn, st.position, st.after = 0, false, false, input.Position{}, lastStepInfo{}
 	st.batches, st.shares, st.scores, st.worlds, st.kept, st.bad = nil, nil, nil, nil, nil, badSteps{}
 	for _, t := range st.validated {
 		clear(t.Data.Bytes)

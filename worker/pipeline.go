@@ -160,7 +160,7 @@ func (p *pipeline) forward(a topology.Action, step Step, read Row) (loss float64
 	lo := min(a.Micro*p.rows, len(step.Samples))
 	hi := min(lo+p.rows, len(step.Samples))
 	if !p.chunks[a.Chunk].Reads {
-		x.feed.count(hi - lo)
+		x.feed.SetMask(hi - lo)
 	} else if err := x.fill(step, lo, hi, read); err != nil {
 		return 0, err
 	}

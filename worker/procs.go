@@ -1,9 +1,6 @@
 package worker
 
-import (
-	"runtime"
-	"time"
-)
+import "runtime"
 
 // maxReadFraction is the largest fraction of time that prefetching may take while GOMAXPROCS is 1, because waiting
 // for a file then stalls the whole process.
@@ -19,23 +16,8 @@ func (s *Session) limitProcs(trains bool) {
 		return
 	}
 	n := procsPerRank(s.p.cores, onHost(s.gen.Members, s.p.self.Host))
-	if trains && s.stepper.late && s.st.Stages < 2 && !s.saving.open && s.stepper.ahead.busy() < maxReadFraction {
+	if trains && s.stepper.late && s.st.Stages < 2 && !s.saving.open && s.stepper.ahead.Busy() < maxReadFraction {
 		n = 1
 	}
 	runtime.GOMAXPROCS(n)
-}
-
-// A busyMeter measures the fraction of time spent on an activity.
-type busyMeter struct {
-	spent time.Duration
-	since time.Time
-	share float64 // result for the previous interval
-}
-
-// over returns the busy fraction of roughly the last second.
-func (p *busyMeter) over(now time.Time) float64 {
-	if took := now.Sub(p.since); took >= time.Second {
-		p.share, p.spent, p.since = p.spent.Seconds()/took.Seconds(), 0, now
-	}
-	return p.share
 }

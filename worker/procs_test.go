@@ -7,10 +7,13 @@ import (
 	"time"
 
 	"github.com/gorun-ml/gorun/internal/rendezvous"
+	"github.com/gorun-ml/gorun/worker/internal/input"
 )
 
 // If every core runs a rank, GOMAXPROCS is 1 during training, unless the rank spends much time waiting for files.
-func TestConfine(t *testing.T) {
+func TestLimitProcs(t *testing.T) { synctest.Test(t, testLimitProcs) }
+
+func testLimitProcs(t *testing.T) {
 	defer runtime.GOMAXPROCS(runtime.GOMAXPROCS(0))
 	s := &Session{st: &State{}, p: &process{cores: 4, share: true, self: rendezvous.Member{Host: "h"}}, stepper: &stepper{sums: sums{late: true}}}
 	s.gen.Members = make([]rendezvous.Member, 4)
@@ -32,10 +35,17 @@ func TestConfine(t *testing.T) {
 	s.limitProcs(false)
 	want(2, "afterwards")
 
-	s.stepper.ahead = &prefetch{reading: busyMeter{since: time.Now().Add(-time.Minute), spent: 20 * time.Second}}
+	p := input.Sampling{Samples: 1, Batch: 1, Epochs: 1}
+	slow := read{1, func(int, ...[]float32) error {
+		lapse(20*time.Second, nil)
+		return nil
+	}}
+	s.stepper.ahead = input.NewPrefetch(t.Context(), input.Source{Data: slow}, input.NewShares(p, input.Position{}, nil), 0, 1, 0, &input.Feed{})
+	defer s.stepper.ahead.Close()
+	lapse(time.Minute, nil)
 	s.limitProcs(true)
 	want(2, "waiting for files")
-	s.stepper.ahead.reading.since = time.Now().Add(-time.Minute)
+	lapse(time.Minute, nil)
 	s.limitProcs(true)
 	want(1, "files are there")
 
@@ -46,25 +56,4 @@ func TestConfine(t *testing.T) {
 	s.stepper.late = true
 	s.limitProcs(true)
 	want(4, "GOMAXPROCS is set")
-}
-
-func TestReadingIsTimed(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
-		d := &slow{samples: 400, takes: func(int) time.Duration { return 50 * time.Millisecond }}
-		p := Sampler{Samples: d.samples, Batch: 1, Epochs: 1, Data: d, Readers: 1}
-		a := newPrefetch(t.Context(), newShares(p, position{}, nil), 0, 1, 0, fed(2, 1))
-		defer a.join()
-		for step := range 20 {
-			if _, err := a.rows(step); err != nil {
-				t.Fatal(err)
-			}
-			lapse(200*time.Millisecond, nil) // simulate computing the step
-			if _, err := a.step(step + 1); err != nil {
-				t.Fatal(err)
-			}
-		}
-		if share := a.busy(); share < 0.2 || share > 0.3 {
-			t.Errorf("reading takes %.2f of the time, want a quarter", share)
-		}
-	})
 }

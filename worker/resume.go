@@ -10,6 +10,7 @@ import (
 	"github.com/gorun-ml/gorun/internal/control"
 	"github.com/gorun-ml/gorun/kernels"
 	"github.com/gorun-ml/gorun/worker/checkpoint"
+	"github.com/gorun-ml/gorun/worker/internal/input"
 )
 
 // first initializes the training state when no rank has any. A resumed job loads the latest valid checkpoint. A job
@@ -77,7 +78,7 @@ func (s *Session) firstBy(read latest, restore func([]checkpoint.Tensor) error) 
 		b.ScaleBatch = meta.Extra["scale_batch"] == "true"
 		s.st.batches = &b
 		s.st.world, _ = strconv.Atoi(meta.Extra["world"])
-		if s.st.position, err = positionOf(meta, s.st.world); err != nil {
+		if s.st.position, err = input.StoredPosition(meta, s.st.world); err != nil {
 			return fmt.Errorf("%s: reading the position in the epoch: %w", path, err)
 		}
 		s.st.batchesOf = s.st.position.Series.Number

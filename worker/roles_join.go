@@ -7,6 +7,7 @@ import (
 
 	"github.com/gorun-ml/gorun/collective"
 	"github.com/gorun-ml/gorun/kernels"
+	"github.com/gorun-ml/gorun/worker/internal/input"
 )
 
 // join assigns mesh coordinates (roles) to the ranks at the start of a generation, and gives each rank the state of
@@ -133,7 +134,7 @@ func (r *roles) adopt(c *collective.Comm, st *State, root int, abreast bool) err
 
 // begin initializes the state from a checkpoint, or else from the first replica's initial values. It is collective.
 func (r *roles) begin(c *collective.Comm, st *State, first func() error) error {
-	st.step, st.position, st.after, st.scores, st.kept = 0, position{}, lastStepInfo{}, nil, nil
+	st.step, st.position, st.after, st.scores, st.kept = 0, input.Position{}, lastStepInfo{}, nil, nil
 	for _, t := range st.validated {
 		clear(t.Data.Bytes)
 	}

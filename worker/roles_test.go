@@ -10,6 +10,7 @@ import (
 	"github.com/gorun-ml/gorun/collective"
 	"github.com/gorun-ml/gorun/collective/collectivetest"
 	"github.com/gorun-ml/gorun/internal/control"
+	"github.com/gorun-ml/gorun/worker/internal/input"
 )
 
 // tallyInParts trains a tally with Split: 2, and checks that each rank's parameters reflect all steps except
@@ -19,7 +20,7 @@ func tallyInParts(t *testing.T, ranks int, guards control.Guards, skipped int, b
 	var want account
 	for step := range p.Steps() {
 		if step != skipped {
-			want.consume(newShares(p, position{}, nil).step(step, 0, 1).Samples)
+			want.consume(input.NewShares(p.sampling(), input.Position{}, nil).Step(step, 0, 1).Samples)
 		}
 	}
 	errs, c := RunCluster(t, ranks, control.Checkpointing{}, func(r *Rank) error {

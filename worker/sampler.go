@@ -3,6 +3,8 @@ package worker
 import (
 	"errors"
 	"fmt"
+
+	"github.com/gorun-ml/gorun/worker/internal/input"
 )
 
 // A Sampler defines which samples each step trains on. The global batch size is constant, so step t uses the same
@@ -40,7 +42,12 @@ func (p Sampler) Steps() int {
 	if err != nil || p.check() != nil {
 		return 0 // Session.Steps reports the error
 	}
-	return p.total(position{}, 1)
+	return p.sampling().Total(input.Position{}, 1)
+}
+
+// sampling returns the fields of p that determine each step's samples.
+func (p Sampler) sampling() input.Sampling {
+	return input.Sampling{Samples: p.Samples, Batch: p.Batch, Epochs: p.Epochs, Seed: p.Seed, ScaleBatch: p.ScaleBatch}
 }
 
 // check validates p.
@@ -57,78 +64,51 @@ func (p Sampler) check() error {
 		}
 	}
 	if p.Readers < 0 {
-		return BadInput(fmt.Errorf("sampler: Readers is %d; it must be at least 1, or 0 for %d", p.Readers, usualReaders))
+		return BadInput(fmt.Errorf("sampler: Readers is %d; it must be at least 1, or 0 for %d", p.Readers, input.DefaultReaders))
 	}
 	return nil
 }
 
-// global returns the number of samples that a full step consumes in a job with size ranks.
-func (p Sampler) global(size int) int {
-	if p.ScaleBatch {
-		return p.Batch * size
+// scaleBatch applies --scale-batch: the program's batch size and learning rate become per-rank values. A new run
+// starts with the rate of one rank and reaches that of all ranks after Ramp steps.
+func (st *State) scaleBatch(p Sampler, size int) Sampler {
+	p.ScaleBatch, st.scales = true, true
+	if st.step == 0 && st.position.World == 0 {
+		st.position.World, st.position.Ranks = size, 1
 	}
-	return p.Batch
+	return p
 }
 
-// steps returns the number of steps for the given samples, including a final partial batch.
-func (p Sampler) steps(samples, size int) int {
-	b := p.global(size)
-	return (samples + b - 1) / b
-}
-
-// rows returns the largest per-rank batch size.
-func (p Sampler) rows(size int) int { return (p.global(size) + size - 1) / size }
-
-// shares assigns samples to ranks, and caches the order of the current epoch.
-type shares struct {
-	Sampler
-	from  position
-	order *permutation
-	mine  []int // this rank's samples in the current step
-}
-
-// newShares returns the shares for p. If possible, it reuses the epoch order cached in was, which is from an
-// earlier session and may be nil.
-func newShares(p Sampler, from position, was *shares) *shares {
-	s := &shares{Sampler: p, from: from}
-	if was != nil && was.Samples == p.Samples && was.Seed == p.Seed {
-		s.order = was.order
+// enterSeries determines which series (loops over Steps that share one epoch count) a loop with sampler p belongs
+// to, and starts the series if it is new. It reports false if the state is already past that series.
+func (s *Session) enterSeries(p Sampler) (current bool) {
+	st, before := s.st, s.sampler
+	otherData := before != nil && !sameTrajectory(*before, p)
+	if otherData || before != nil && s.loop >= p.Epochs {
+		s.series++
 	}
-	return s
-}
-
-// step returns a rank's part of the global batch of step t. Parts differ in size by at most one sample. A spare
-// rank, which belongs to no model replica, passes rank == size and gets no samples.
-func (s *shares) step(t, rank, size int) Step {
-	step := s.deal(s.mine[:0], t, rank, size)
-	s.mine = step.Samples
-	return step
-}
-
-// last returns this rank's part of the global batch of step t-1, when that batch is divided among the current
-// ranks. weight is the number of samples in that batch.
-func (s *shares) last(t, weight, rank, size int) []int {
-	epoch, end, _ := s.find(s.from, t, size)
-	if end == 0 {
-		epoch, end = epoch-1, s.Samples
+	s.sampler = &p
+	if s.series < st.position.Series.Number {
+		return false
 	}
-	if epoch < 0 || weight > end {
+	if s.series > st.position.Series.Number {
+		next := input.Series{Number: s.series, Step: st.step}
+		if st.step > 0 {
+			next.Epoch = st.after.epoch + 1
+		}
+		st.position = next.Start()
+	}
+	if otherData && st.record != nil {
+		st.record.since = int64(st.position.Series.Step)
+	}
+	return true
+}
+
+// sampled returns the sampler that the state's current series of loops trains with, or nil if this rank has not
+// seen that sampler.
+func (st *State) sampled() *Sampler {
+	if st.batches == nil || st.batches.Samples == 0 || st.batchesOf != st.position.Series.Number {
 		return nil
 	}
-	if s.order == nil || s.order.epoch != epoch {
-		s.order = shuffle(s.order, s.Samples, s.Seed, epoch)
-	}
-	return s.order.deal(nil, end-weight+weight*rank/size, end-weight+weight*min(rank+1, size)/size)
-}
-
-// deal is like step, but appends the samples to mine.
-func (s *shares) deal(mine []int, t, rank, size int) Step {
-	epoch, lo, _ := s.find(s.from, t, size)
-	if s.order == nil || s.order.epoch != epoch {
-		s.order = shuffle(s.order, s.Samples, s.Seed, epoch)
-	}
-	hi := min(lo+s.global(size), s.Samples)
-	n := hi - lo
-	mine = s.order.deal(mine, lo+n*rank/size, lo+n*min(rank+1, size)/size)
-	return Step{Number: t, Epoch: epoch, Weight: n, Samples: mine}
+	return st.batches
 }

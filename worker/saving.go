@@ -16,6 +16,7 @@ import (
 	"github.com/gorun-ml/gorun/internal/sys/awake"
 	"github.com/gorun-ml/gorun/kernels"
 	"github.com/gorun-ml/gorun/worker/checkpoint"
+	"github.com/gorun-ml/gorun/worker/internal/input"
 	"github.com/gorun-ml/gorun/worker/internal/steptime"
 	"github.com/gorun-ml/gorun/worker/probe"
 )
@@ -397,8 +398,8 @@ func (s *Session) meta(epoch int) checkpoint.Meta {
 	m.Extra["links"] = string(probe.Encode(s.links)) // records the summation order
 	s.p.phases.note(m)
 	s.st.data.store(m.Extra)
-	if s.st.position != (position{}) {
-		s.st.position.store(m)
+	if s.st.position != (input.Position{}) {
+		s.st.position.Store(m)
 	}
 	if b := s.st.sampled(); b != nil {
 		m.Seed = b.Seed

@@ -71,3 +71,13 @@ func anneal(from, to, step, steps float64) float64 {
 	}
 	return to + (from-to)*(1+math.Cos(math.Pi*step/steps))/2
 }
+
+// at interpolates a schedule for a fractional number of ranks.
+func (s Schedule) at(step int, ranks float64) float64 {
+	lower := int(ranks)
+	rate := s(step, lower)
+	if part := ranks - float64(lower); part > 0 {
+		rate += part * (s(step, lower+1) - rate)
+	}
+	return rate
+}

@@ -26,3 +26,15 @@ func TestSchedulesAreTorchs(t *testing.T) {
 		}
 	}
 }
+
+func TestSchedules(t *testing.T) {
+	s := WarmUp(4, Decay(10, 0.5, Scaled(Constant(0.1))))
+	for _, c := range []struct {
+		step int
+		want float64
+	}{{0, 0.04}, {3, 0.16}, {4, 0.2}, {9, 0.2}, {10, 0.1}, {20, 0.05}} {
+		if got := s(c.step, 2); got < c.want-1e-12 || got > c.want+1e-12 {
+			t.Errorf("rate of step %d on 2 ranks = %g, want %g", c.step, got, c.want)
+		}
+	}
+}

@@ -10,6 +10,7 @@ import (
 	"github.com/gorun-ml/gorun/internal/rendezvous"
 	"github.com/gorun-ml/gorun/kernels"
 	"github.com/gorun-ml/gorun/topology"
+	"github.com/gorun-ml/gorun/worker/internal/input"
 	"github.com/gorun-ml/gorun/worker/internal/steptime"
 )
 
@@ -37,7 +38,7 @@ type Session struct {
 	watch      *linkWatch // nil on one host
 	st         *State
 	budget     budget // memory budget for a model with a frozen base
-	shares     *shares
+	shares     *input.Shares
 	repeated   []int // samples of the repeated step
 	stepper    *stepper
 	saving     saving

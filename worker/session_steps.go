@@ -4,6 +4,8 @@ import (
 	"errors"
 	"fmt"
 	"iter"
+
+	"github.com/gorun-ml/gorun/worker/internal/input"
 )
 
 // Steps iterates over the remaining training steps. In a later generation or a resumed job, it starts after the
@@ -44,7 +46,7 @@ func (s *Session) Steps(p Sampler) iter.Seq[Step] {
 			s.fail(err)
 			return
 		}
-		total := s.shares.total(s.st.position, s.replicas())
+		total := s.shares.Total(s.st.position, s.replicas())
 		if step, ok := s.again(total); ok {
 			s.repeats = true
 			more := yield(step)
@@ -58,7 +60,7 @@ func (s *Session) Steps(p Sampler) iter.Seq[Step] {
 		for s.err == nil && s.st.step < total && !s.st.record.stoppedEarly() {
 			s.release()
 			before := s.st.step
-			if epoch, _, _ := s.shares.find(s.st.position, before, s.replicas()); s.beyond(epoch+1) || s.atMaxSteps() {
+			if epoch, _, _ := s.shares.Find(s.st.position, before, s.replicas()); s.beyond(epoch+1) || s.atMaxSteps() {
 				s.fail(s.pause())
 				return
 			}
@@ -133,20 +135,20 @@ func (s *Session) prepareLoop(p Sampler) (err error) {
 	s.past, s.loop = false, 0
 	s.st.batches, s.st.batchesOf, s.st.world = &p, s.series, replicas
 	s.st.worlds = passed(s.st.worlds, stepRange{s.gen.ID, s.size, s.st.step})
-	s.st.position = p.moved(s.st.position, s.st.step, replicas, s.st.Ramp)
-	s.shares = newShares(p, s.st.position, s.st.shares)
+	s.st.position = p.sampling().Resized(s.st.position, s.st.step, replicas, s.st.Ramp)
+	s.shares = input.NewShares(p.sampling(), s.st.position, s.st.shares)
 	s.st.shares = s.shares
-	s.moveOn(s.shares.total(s.st.position, replicas))
-	if _, again := s.again(s.shares.total(s.st.position, replicas)); again {
-		s.repeated = s.shares.last(s.st.step, s.st.after.weight, replica, replicas)
+	s.moveOn(s.shares.Total(s.st.position, replicas))
+	if _, again := s.again(s.shares.Total(s.st.position, replicas)); again {
+		s.repeated = s.shares.Previous(s.st.step, s.st.after.weight, replica, replicas)
 	}
 	if s.st.gone() {
-		return s.restartIncomplete(s.shares.total(s.st.position, replicas))
+		return s.restartIncomplete(s.shares.Total(s.st.position, replicas))
 	}
 	if r := s.st.roles; r != nil {
-		s.st.Accumulate = r.microBatches(p.rows(replicas))
+		s.st.Accumulate = r.microBatches(p.sampling().Rows(replicas))
 	}
-	rows := (p.rows(replicas) + s.st.Accumulate - 1) / s.st.Accumulate
+	rows := (p.sampling().Rows(replicas) + s.st.Accumulate - 1) / s.st.Accumulate
 	if s.st.Model.Rows() != rows {
 		if err := s.checkSteps(p); err != nil {
 			return err
@@ -174,12 +176,12 @@ func (s *Session) prepareLoop(p Sampler) (err error) {
 		return err
 	}
 	if fresh && p.Data != nil {
-		if err := s.stepper.feed.match(p.Data); err != nil {
+		if err := s.stepper.feed.Match(p.Data); err != nil {
 			return err
 		}
 	}
 	if r := s.st.record; s.st.step == 0 && r != nil {
-		if err := s.stepper.feed.match(r.Data); err != nil {
+		if err := s.stepper.feed.Match(r.Data); err != nil {
 			return fmt.Errorf("worker.Validation: %w", err)
 		}
 	}
@@ -190,7 +192,7 @@ func (s *Session) prepareLoop(p Sampler) (err error) {
 	s.stepper.late = s.st.placement == nil && s.size >= s.p.cores && len(sharing(s.mesh, s.rank)) == s.size
 	s.logRoute()
 	if p.Data != nil {
-		s.stepper.ahead = newPrefetch(s.ctx, s.shares, replica, replicas, s.st.step, s.stepper.feed)
+		s.stepper.ahead = input.NewPrefetch(s.ctx, input.Source{Data: p.Data, Readers: p.Readers}, s.shares, replica, replicas, s.st.step, s.stepper.feed)
 	}
 	s.limitProcs(true)
 	return s.p.buckets.clear()

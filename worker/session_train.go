@@ -46,7 +46,7 @@ func (s *Session) train(step Step, read []Row) (loss float64, err error) {
 	}
 	row, err := s.row(read)
 	if row != nil && step.Number == s.st.position.Series.Step {
-		row = s.stepper.feed.guarded(row)
+		row = s.stepper.feed.Guarded(row)
 	}
 	if err == nil {
 		err = s.st.placement.moveToDevice()

@@ -8,6 +8,7 @@ import (
 	"github.com/gorun-ml/gorun/kernels"
 	"github.com/gorun-ml/gorun/topology"
 	"github.com/gorun-ml/gorun/worker/checkpoint"
+	"github.com/gorun-ml/gorun/worker/internal/input"
 )
 
 // State is the training state and its configuration. It persists across generations: surviving ranks keep theirs,
@@ -102,28 +103,28 @@ type State struct {
 	host       *hostState   // same as held, if held has this type
 	tables     *tables      // same as held, if held has this type
 	kept       kept
-	model      []Tensor     // parameters, then an Observer's buffers
-	all        []Tensor     // the model's, then the optimizer's, then Extra
-	batches    *Sampler     // the sampler that step refers to; nil before the first loop
-	batchesOf  int          // the series that batches belongs to
-	world      int          // replicas in the last step
-	worlds     []stepRange  // the generations that trained this state
-	position   position     // used if the batch grows with the job
-	scales     bool         // Rate is for one rank, and is multiplied by the number of ranks
-	lineage    string       // the run ID stored in checkpoints
-	after      lastStepInfo // of the last step
-	scores     []score      // of evaluations between loops over Steps
-	record     *record      // nil without a Validation
-	validated  []Tensor     // the tensors of record
+	model      []Tensor       // parameters, then an Observer's buffers
+	all        []Tensor       // the model's, then the optimizer's, then Extra
+	batches    *Sampler       // the sampler that step refers to; nil before the first loop
+	batchesOf  int            // the series that batches belongs to
+	world      int            // replicas in the last step
+	worlds     []stepRange    // the generations that trained this state
+	position   input.Position // used if the batch grows with the job
+	scales     bool           // Rate is for one rank, and is multiplied by the number of ranks
+	lineage    string         // the run ID stored in checkpoints
+	after      lastStepInfo   // of the last step
+	scores     []score        // of evaluations between loops over Steps
+	record     *record        // nil without a Validation
+	validated  []Tensor       // the tensors of record
 	average    weights
 	best       weights
 	reported   values
 	bad        badSteps
-	scaling    scaling     // used if Wire is float16
-	shares     *shares     // from the last session
-	noticed    bool        // the model's Notice was logged
-	data       *dataRecord // fingerprint of the training data; nil if it was not checked
-	written    []bool      // sumVerifier.written, preserved across generations
+	scaling    scaling       // used if Wire is float16
+	shares     *input.Shares // from the last session
+	noticed    bool          // the model's Notice was logged
+	data       *dataRecord   // fingerprint of the training data; nil if it was not checked
+	written    []bool        // sumVerifier.written, preserved across generations
 	placement  *placement
 	fsdp       *fsdpState
 	copies     *[2]wholeCopy // on rank 0 of a partitioned model: the trained and the chosen weights

@@ -10,6 +10,7 @@ import (
 	"github.com/gorun-ml/gorun/internal/control"
 	"github.com/gorun-ml/gorun/kernels"
 	"github.com/gorun-ml/gorun/kernels/optim"
+	"github.com/gorun-ml/gorun/worker/internal/input"
 	"github.com/gorun-ml/gorun/worker/internal/steptime"
 )
 
@@ -52,8 +53,8 @@ type stepper struct {
 	owned         [][]int // by bucket and rank: elements owned, with ShardOptimizer
 	sparse        *sparseRows
 	tables        *tableStep // nil without row-sharded tables
-	feed          *feed
-	ahead         *prefetch // nil if Train is given a Row
+	feed          *input.Feed
+	ahead         *input.Prefetch // nil if Train is given a Row
 	word          controlVector
 	ignored       ignoredTargets
 	timings       steptime.Timer
@@ -136,7 +137,7 @@ func (x *stepper) free() error {
 	if x == nil {
 		return nil
 	}
-	x.ahead.join()
+	x.ahead.Close()
 	x.release()
 	return errors.Join(x.route.close(), x.buckets.free())
 }
@@ -310,11 +311,11 @@ func (x *stepper) fill(step Step, lo, hi int, read Row) error {
 		return nil
 	}
 	if x.ahead == nil {
-		return x.feed.fill(step.Samples[lo:hi], read)
+		return x.feed.Fill(step.Samples[lo:hi], read)
 	}
-	rows, err := x.ahead.rows(step.Number)
+	rows, err := x.ahead.Batch(step.Number)
 	if err == nil {
-		x.feed.take(rows, lo, hi)
+		x.feed.Take(rows, lo, hi)
 	}
 	return err
 }
@@ -339,13 +340,13 @@ func (x *stepper) nonFinite(w controlVector) *NonFiniteError {
 
 // report prepares the launcher's report for a step that was applied or skipped.
 func (s *Session) report(step Step, loss float64, skipped bool) {
-	from := s.shares.from
-	_, _, done := s.shares.find(from, step.Number, s.replicas())
+	from := s.shares.From
+	_, _, done := s.shares.Find(from, step.Number, s.replicas())
 	r := control.Report{
 		Member: s.p.self.ID, Rank: s.rank, Generation: s.gen.ID, Size: s.size,
-		T: float64(time.Now().UnixMicro()) / 1e6, Step: step.Number + 1, Steps: s.shares.total(from, s.replicas()),
+		T: float64(time.Now().UnixMicro()) / 1e6, Step: step.Number + 1, Steps: s.shares.Total(from, s.replicas()),
 		Epoch: step.Epoch + 1, Epochs: s.shares.Epochs,
-		StepOfEpoch: done + 1, StepsPerEpoch: s.shares.ofEpoch(from, step.Epoch, s.replicas()), Samples: step.Weight,
+		StepOfEpoch: done + 1, StepsPerEpoch: s.shares.StepsInEpoch(from, step.Epoch, s.replicas()), Samples: step.Weight,
 		Skipped: skipped,
 	}
 	r.NoLoss = s.stepper.ignored.all(step.Weight)

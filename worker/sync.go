@@ -10,6 +10,7 @@ import (
 
 	"github.com/gorun-ml/gorun/collective"
 	"github.com/gorun-ml/gorun/kernels"
+	"github.com/gorun-ml/gorun/worker/internal/input"
 )
 
 // syncStatus describes the training state that a rank has at the start of a generation. The ranks exchange it to
@@ -19,7 +20,7 @@ type syncStatus struct {
 	torn   bool
 	step   int
 	digest uint64 // digest of the state's layout
-	at     position
+	at     input.Position
 	after  lastStepInfo
 }
 
@@ -169,9 +170,9 @@ func (st *State) takeCounts(counts []int64) {
 	k := &st.bad
 	k.row, k.skipped, k.returns, k.bad = int(counts[1]), int(counts[2]), int(counts[3]), int(counts[4])
 	st.scaling = scaling{int(counts[5]), int(counts[6])}
-	st.position = positionFrom(counts[7:])
-	st.after = aftermathFrom(counts[7+positionWords:])
-	st.lineage = textOf(counts[11+positionWords:])
+	st.position = input.PositionFromWords(counts[7:])
+	st.after = aftermathFrom(counts[7+input.PositionWords:])
+	st.lineage = textOf(counts[11+input.PositionWords:])
 }
 
 // counts encodes the step count, the position and the other parts of the state that are not tensors, for sending to
@@ -181,7 +182,7 @@ func (st *State) counts() []int64 {
 	return slices.Concat(
 		[]int64{int64(st.step), int64(k.row), int64(k.skipped), int64(k.returns), int64(k.bad)},
 		[]int64{int64(st.scaling.exponent), int64(st.scaling.held)},
-		st.position.words(), st.after.words(), wordsOf(st.lineage), []int64{int64(len(st.kept))})
+		st.position.Words(), st.after.words(), wordsOf(st.lineage), []int64{int64(len(st.kept))})
 }
 
 // nameWords is the number of int64 words that encode the name of a run.
@@ -207,7 +208,7 @@ func textOf(words []int64) string {
 
 // gather all-gathers each rank's syncStatus, which describes the training state that the rank has.
 func gather(c *collective.Comm, s syncStatus) ([]syncStatus, error) {
-	own := append([]int64{0, int64(s.step), int64(s.digest), int64(s.after.stage), 0}, s.at.words()...)
+	own := append([]int64{0, int64(s.step), int64(s.digest), int64(s.after.stage), 0}, s.at.Words()...)
 	if s.after.led {
 		own[4] = 1
 	}
@@ -226,7 +227,7 @@ func gather(c *collective.Comm, s syncStatus) ([]syncStatus, error) {
 		f := flat[r*len(own):]
 		all[r] = syncStatus{
 			ready: f[0] == 1, torn: f[0] == 2, step: int(f[1]), digest: uint64(f[2]),
-			at: positionFrom(f[5:]), after: lastStepInfo{stage: stage(f[3]), led: f[4] == 1},
+			at: input.PositionFromWords(f[5:]), after: lastStepInfo{stage: stage(f[3]), led: f[4] == 1},
 		}
 	}
 	return all, nil

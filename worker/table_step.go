@@ -6,6 +6,7 @@ import (
 	"sync"
 
 	"github.com/gorun-ml/gorun/kernels"
+	"github.com/gorun-ml/gorun/worker/internal/input"
 	"github.com/gorun-ml/gorun/worker/internal/steptime"
 )
 
@@ -27,8 +28,8 @@ type tableStep struct {
 	under     sync.WaitGroup
 	failed    error // error from the background lookup
 
-	inputs  *rowBuffers // of this step
-	read    rowBuffers  // used if the sampler has no Data
+	inputs  *input.Batch // of this step
+	read    input.Batch  // used if the sampler has no Data
 	part    int
 	squares [1]float64 // sum of squares of the table gradients over all ranks
 	ready   func(table int, grad []float32)
@@ -78,7 +79,7 @@ func (y *tableStep) begin(step Step, read Row) (err error) {
 	if err != nil {
 		return fmt.Errorf("looking up rows of divided tables: %w", err)
 	}
-	if x.ahead != nil && step.Number+1 < x.ahead.end && x.comm.Size() > 1 {
+	if x.ahead != nil && step.Number+1 < x.ahead.End() && x.comm.Size() > 1 {
 		y.prepare(step.Number + 1)
 	}
 	return nil
@@ -88,7 +89,7 @@ func (y *tableStep) begin(step Step, read Row) (err error) {
 // up concurrently with the current forward and backward pass. Errors in the upcoming step's samples are reported
 // when that step begins.
 func (y *tableStep) prepare(number int) {
-	inputs, err := y.x.ahead.peek(number)
+	inputs, err := y.x.ahead.Peek(number)
 	if err == nil {
 		err = y.note(y.next, inputs)
 	}
@@ -115,32 +116,18 @@ func (y *tableStep) lookAhead() error {
 }
 
 // load reads all samples of the step, so that its micro-batches can request their rows together.
-func (y *tableStep) load(step Step, read Row) (*rowBuffers, error) {
-	f, p := y.x.feed, &y.read
+func (y *tableStep) load(step Step, read Row) (*input.Batch, error) {
 	if y.x.ahead != nil {
-		return y.x.ahead.rows(step.Number)
+		return y.x.ahead.Batch(step.Number)
 	}
-	p.mine, p.inputs = step.Samples, resized(p.inputs, len(f.inputs))
-	for k, in := range f.inputs {
-		p.inputs[k] = resized(p.inputs[k], len(p.mine)*in.width)
-	}
-	rows := y.model.Rows()
-	for lo := 0; lo < len(p.mine); lo += rows {
-		if err := f.fill(p.mine[lo:min(lo+rows, len(p.mine))], read); err != nil {
-			return nil, err
-		}
-		for k, in := range f.inputs {
-			copy(p.inputs[k][lo*in.width:], in.data)
-		}
-	}
-	return p, nil
+	return &y.read, y.x.feed.Load(&y.read, step.Samples, read)
 }
 
 // note records in l the embedding rows that all micro-batches of a step look up.
-func (y *tableStep) note(l *tableLookUp, inputs *rowBuffers) error {
-	rows, samples := y.model.Rows(), len(inputs.mine)
+func (y *tableStep) note(l *tableLookUp, inputs *input.Batch) error {
+	rows, samples := y.model.Rows(), inputs.Len()
 	for part := range y.st.Accumulate {
-		y.x.feed.take(inputs, min(part*rows, samples), min((part+1)*rows, samples))
+		y.x.feed.Take(inputs, min(part*rows, samples), min((part+1)*rows, samples))
 		if err := l.note(part, y.st.Accumulate); err != nil {
 			return err
 		}
@@ -151,7 +138,7 @@ func (y *tableStep) note(l *tableLookUp, inputs *rowBuffers) error {
 // fill writes the next micro-batch into the model: samples [lo, hi) and their embedding rows.
 func (y *tableStep) fill(lo, hi int) {
 	y.part++
-	y.x.feed.take(y.inputs, lo, hi)
+	y.x.feed.Take(y.inputs, lo, hi)
 	y.now.supply(y.part, y.ready)
 }
 
@@ -235,15 +222,4 @@ func (t *tables) sweep(w evalPass) ([]float64, error) {
 		err = exchange()
 	}
 	return sums, err
-}
-
-// peek waits until the samples of the upcoming step t have been read, and returns them. Unlike prefetch.step, it
-// does not free the current step's buffers.
-func (a *prefetch) peek(t int) (*rowBuffers, error) {
-	a.mu.Lock()
-	for a.dealt <= t && a.ended == nil {
-		a.ready.Wait()
-	}
-	a.mu.Unlock()
-	return a.rows(t)
 }

@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"github.com/gorun-ml/gorun/kernels"
+	"github.com/gorun-ml/gorun/worker/internal/input"
 )
 
 // tally is a Model whose gradients are integers, so that their sums are exact and do not depend on the number of
@@ -159,10 +160,10 @@ func (m *tally) account(st *State) (a account) {
 
 // undisturbed returns the expected account after each step of a run, starting with 0 steps. It uses plain loops.
 func undisturbed(p Sampler) []account {
-	s, a := newShares(p, position{}, nil), account{}
+	s, a := input.NewShares(p.sampling(), input.Position{}, nil), account{}
 	accounts := []account{a}
-	for t := range p.total(position{}, 1) {
-		a.consume(s.step(t, 0, 1).Samples)
+	for t := range p.sampling().Total(input.Position{}, 1) {
+		a.consume(s.Step(t, 0, 1).Samples)
 		accounts = append(accounts, a)
 	}
 	return accounts

@@ -52,11 +52,9 @@ func (s *Session) describeInputs() (inputs []modelInput, output int, err error) 
 		}
 		output = out.Data.Len() / m.Rows()
 	}
-	for i, in := range f.inputs {
-		inputs = append(inputs, modelInput{name: in.name, width: in.width, feature: slices.Contains(features, i)})
-	}
-	for _, n := range f.numbered {
-		inputs[n.input].classes = n.Negative
+	widths := f.Widths()
+	for i, name := range f.Names() {
+		inputs = append(inputs, modelInput{name: name, width: widths[i], feature: slices.Contains(features, i), classes: f.Index(i).Negative})
 	}
 	return inputs, output, nil
 }
@@ -67,10 +65,7 @@ func (s *Session) chooseTarget() error {
 	if r == nil || r.target != nil {
 		return nil
 	}
-	var names []string
-	for _, in := range s.stepper.feed.inputs {
-		names = append(names, in.name)
-	}
+	names := s.stepper.feed.Names()
 	target := len(names) - 1
 	switch {
 	case r.Target != "":

@@ -14,49 +14,6 @@ import (
 // The control vector reports whether any rank ignored a target. Only then are the counts summed, in a separate
 // all-reduce, because an extra element in a bucket would change the order in which its gradients are summed.
 
-// targetIgnorer is a Model whose loss is a mean over the targets in one input, ignoring negative targets. Backward
-// weights each row by the fraction of its targets that are not ignored.
-type targetIgnorer interface {
-	IgnorableTargets() (input int, ok bool)
-}
-
-// ignorableTargets returns the input of m that can have ignored targets. Its width is 0 if there is none.
-func ignorableTargets(m Model, inputs []matrix) matrix {
-	if m, ok := m.(targetIgnorer); ok {
-		if input, ok := m.IgnorableTargets(); ok {
-			return inputs[input]
-		}
-	}
-	return matrix{}
-}
-
-// ignoredIn returns the number of ignored targets in the rows from lo to hi.
-func (f *feed) ignoredIn(lo, hi int) int {
-	return negatives(f.targets.data[lo*f.targets.width : hi*f.targets.width])
-}
-
-// lossWeight returns the weight of a row's loss.
-func (f *feed) lossWeight(row int) float64 {
-	if f.targets.width == 0 {
-		return 1
-	}
-	return countedFraction(f.targets.data[row*f.targets.width:][:f.targets.width])
-}
-
-// countedFraction returns the fraction of the given class indices that are not ignored.
-func countedFraction(classes []float32) float64 {
-	return float64(len(classes)-negatives(classes)) / float64(len(classes))
-}
-
-func negatives(values []float32) (n int) {
-	for _, v := range values {
-		if v < 0 {
-			n++
-		}
-	}
-	return n
-}
-
 // ignoredTargets counts the targets that a step ignores.
 type ignoredTargets struct {
 	count   [1]int64 // this rank's count; after sum, the count over all ranks
@@ -67,14 +24,14 @@ type ignoredTargets struct {
 // only one rank of each replica counts them.
 func (x *stepper) countIgnored(rows int) {
 	if x.groups.scores() {
-		x.ignored.count[0] += int64(x.feed.ignoredIn(0, rows))
+		x.ignored.count[0] += int64(x.feed.IgnoredIn(0, rows))
 	}
 }
 
 // markIgnored notes in this rank's control vector whether it has ignored any target.
 func (x *stepper) markIgnored(w *controlVector) {
 	if x.ignored.count[0] > 0 {
-		w[wordTargets] = int64(x.feed.targets.width)
+		w[wordTargets] = int64(x.feed.TargetsPerSample())
 	}
 }
 

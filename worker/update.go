@@ -22,7 +22,7 @@ func (x *stepper) apply(weight int) (loss float64, err error) {
 		ranks = float64(x.groups.replicas)
 	}
 	if at := x.st.position; at.World > 0 {
-		ranks = at.ranks(x.st.step, x.st.Ramp)
+		ranks = at.RateRanks(x.st.step, x.st.Ramp)
 	}
 	rate := x.st.Rate.at(x.st.step, ranks) * x.st.record.factor()
 	if x.st.scales {

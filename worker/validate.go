@@ -59,8 +59,8 @@ func (s *Session) scheduleValidation() {
 	if r == nil {
 		return
 	}
-	_, used, _ := s.shares.find(s.st.position, done, s.replicas())
-	if r.Every == 0 && used == 0 || r.Every > 0 && done%r.Every == 0 || done == s.shares.total(s.st.position, s.replicas()) {
+	_, used, _ := s.shares.Find(s.st.position, done, s.replicas())
+	if r.Every == 0 && used == 0 || r.Every > 0 && done%r.Every == 0 || done == s.shares.Total(s.st.position, s.replicas()) {
 		r.counts[dueStep] = int64(done)
 	}
 }

@@ -59,7 +59,7 @@ func (s *Session) checkData(step Step, read Row) error {
 		return nil
 	}
 	s.dataChecked = s.loops
-	inputs := len(s.stepper.feed.inputs)
+	inputs := len(s.stepper.feed.Names())
 	if s.st.SkipDataCheck || s.p.guards.VerifyEvery == 0 || inputs == 0 || s.size == 1 && s.p.saves.Dir == "" {
 		s.st.data = nil
 		return nil
@@ -70,7 +70,7 @@ func (s *Session) checkData(step Step, read Row) error {
 	}
 	fixed := read == nil
 	if fixed {
-		read = s.shares.Data.Row
+		read = s.st.batches.Data.Row
 	}
 	train := s.probe(read, s.shares.Samples)
 	if !fixed {
@@ -96,7 +96,7 @@ func (s *Session) checkData(step Step, read Row) error {
 
 // probe computes this rank's fingerprint of a data set.
 func (s *Session) probe(read Row, samples int) *prober {
-	p, began := newProber(samples, s.stepper.feed.widths()), time.Now()
+	p, began := newProber(samples, s.stepper.feed.Widths()), time.Now()
 	p.readAll(read, func() bool {
 		s.p.doing.Set(steptime.Works)
 		return time.Since(began) < probeBudget
@@ -155,7 +155,7 @@ func (s *Session) compareRanks(p *prober, read Row, set string) error {
 		odd = d.reference
 	}
 	return differentData(odd, fmt.Sprintf("input %s of %s sample %d differs between rank %d and %s; %s",
-		s.stepper.feed.inputs[d.input].name, set, p.samples[d.probe], d.reference, listRanks(d.others), dataCauses))
+		s.stepper.feed.Names()[d.input], set, p.samples[d.probe], d.reference, listRanks(d.others), dataCauses))
 }
 
 // confirmedDifference gathers the ranks' data fingerprints and looks for a difference. The function pick receives
@@ -205,7 +205,7 @@ func (s *Session) compareCheckpoint(p *prober, read Row, fixed bool) error {
 		return err
 	}
 	detail := fmt.Sprintf("input %s of training sample %d is not what it was before the checkpoint of step %d; %s",
-		s.stepper.feed.inputs[d.input].name, p.samples[d.probe], s.jobStep(), dataCauses)
+		s.stepper.feed.Names()[d.input], p.samples[d.probe], s.jobStep(), dataCauses)
 	if !fixed || loops[holder] != int64(s.loops) {
 		s.Log("warning: %s (ignore this if the samples are meant to change)", detail)
 		return nil

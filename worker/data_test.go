@@ -2,6 +2,7 @@ package worker
 
 import (
 	"context"
+	"slices"
 	"strings"
 	"testing"
 
@@ -100,5 +101,75 @@ func TestDataThatTheModelCantTake(t *testing.T) {
 				}
 			}
 		})
+	}
+}
+
+// TestTrainReadsData checks that training on Data gives the same losses as reading the same samples with a Row.
+func TestTrainReadsData(t *testing.T) {
+	data := newWaves(50, 5)
+	p := Sampler{Batch: 8, Epochs: 2, Seed: 3}
+	run := func(p Sampler, accumulate int, read ...Row) (losses []float64) {
+		st := &State{Model: newRegression(5, 8, 1), Optimizer: &heavyBall{}, Rate: Constant(0.01), Accumulate: accumulate}
+		if err := Run(t.Context(), st, func(_ context.Context, s *Session) error {
+			for step := range s.Steps(p) {
+				loss, err := s.Train(step, read...)
+				if err != nil {
+					return err
+				}
+				losses = append(losses, loss)
+			}
+			return s.Err()
+		}); err != nil {
+			t.Fatal(err)
+		}
+		return losses
+	}
+	p.Samples = 50
+	for _, parts := range []int{1, 3} {
+		want := run(p, parts, data.row)
+		fed := p
+		fed.Samples, fed.Data = 0, read{50, data.row}
+		if got := run(fed, parts); !slices.Equal(got, want) || len(want) != 14 {
+			t.Errorf("in %d parts: losses %v, want %v", parts, got, want)
+		}
+	}
+}
+
+type read struct {
+	n   int
+	row Row
+}
+
+func (d read) Len() int { return d.n }
+
+func (d read) Row(sample int, inputs ...[]float32) error { return d.row(sample, inputs...) }
+
+func TestTrainIsToldOnceHowToRead(t *testing.T) {
+	data := newWaves(50, 5)
+	for _, c := range []struct {
+		p    Sampler
+		read []Row
+		want string
+	}{
+		{Sampler{Samples: 50}, nil, "pass exactly one, or set the sampler's Data"},
+		{Sampler{Samples: 50}, []Row{nil}, "pass exactly one, or set the sampler's Data"},
+		{Sampler{Data: read{50, data.row}}, []Row{data.row}, "use only one of them"},
+		{Sampler{Data: read{50, data.row}, Samples: 51}, nil, "Samples is 51, but Data has 50"},
+		{Sampler{Data: read{0, data.row}}, nil, "its Data has no samples"},
+		{Sampler{Data: read{50, data.row}, Readers: -1}, nil, "Readers is -1"},
+	} {
+		c.p.Batch, c.p.Epochs = 10, 1
+		st := &State{Model: newRegression(5, 8, 1), Optimizer: &heavyBall{}, Rate: Constant(0.01)}
+		err := Run(t.Context(), st, func(_ context.Context, s *Session) error {
+			for step := range s.Steps(c.p) {
+				if _, err := s.Train(step, c.read...); err != nil {
+					return err
+				}
+			}
+			return s.Err()
+		})
+		if err == nil || !strings.Contains(err.Error(), c.want) {
+			t.Errorf("%+v: %v, want %q", c.p, err, c.want)
+		}
 	}
 }

@@ -1,4 +1,4 @@
-package worker
+package input
 
 import (
 	"math/rand/v2"
@@ -24,18 +24,18 @@ func TestOrderIsThatOfPerm(t *testing.T) {
 
 // A session reuses the previous session's sample order if that order still applies.
 func TestOrderIsKept(t *testing.T) {
-	p := Sampler{Samples: 100, Batch: 10, Epochs: 2, Seed: 3}
-	was := newShares(p, position{}, nil)
-	was.step(3, 0, 2)
-	s := newShares(p, position{}, was)
-	s.step(3, 0, 4)
+	p := Sampling{Samples: 100, Batch: 10, Epochs: 2, Seed: 3}
+	was := NewShares(p, Position{}, nil)
+	was.Step(3, 0, 2)
+	s := NewShares(p, Position{}, was)
+	s.Step(3, 0, 4)
 	if s.order != was.order {
-		t.Error("the order was drawn anew within an epoch")
+		t.Error("the order was shuffled again within an epoch")
 	}
-	for _, other := range []Sampler{{Samples: 100, Batch: 10, Seed: 4}, {Samples: 99, Batch: 10, Seed: 3}} {
-		got, want := newShares(other, position{}, was), newShares(other, position{}, nil)
-		if !slices.Equal(got.step(3, 0, 1).Samples, want.step(3, 0, 1).Samples) {
-			t.Errorf("%v deals from another's order", other)
+	for _, other := range []Sampling{{Samples: 100, Batch: 10, Seed: 4}, {Samples: 99, Batch: 10, Seed: 3}} {
+		got, want := NewShares(other, Position{}, was), NewShares(other, Position{}, nil)
+		if !slices.Equal(got.Step(3, 0, 1).Samples, want.Step(3, 0, 1).Samples) {
+			t.Errorf("%v reuses the order of another sampling", other)
 		}
 	}
 }
@@ -43,7 +43,7 @@ func TestOrderIsKept(t *testing.T) {
 func TestNextEpochsOrderAllocatesNothing(t *testing.T) {
 	o, epoch := shuffle(nil, 1000, 1, 0), 0
 	if n := testing.AllocsPerRun(20, func() { epoch++; shuffle(o, 1000, 1, epoch) }); n > 0 {
-		t.Errorf("it has allocated %v times", n)
+		t.Errorf("shuffle allocated %v times", n)
 	}
 }
 

@@ -1,4 +1,4 @@
-package worker
+package input
 
 import (
 	"math"
@@ -42,14 +42,14 @@ func shuffle(o *permutation, samples int, seed uint64, epoch int) *permutation {
 	for i := range p {
 		p[i] = uint32(i)
 	}
-	var places [ahead]uint32
+	var swaps [ahead]uint32
 	for i := samples - 1; i > 0; {
 		n := min(ahead, i)
 		for k := range n {
-			places[k] = uint32(r.Uint64N(uint64(i-k) + 1))
-			o.touched += p[places[k]]
+			swaps[k] = uint32(r.Uint64N(uint64(i-k) + 1))
+			o.touched += p[swaps[k]]
 		}
-		for _, j := range places[:n] {
+		for _, j := range swaps[:n] {
 			p[i], p[j] = p[j], p[i]
 			i--
 		}

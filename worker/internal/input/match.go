@@ -1,4 +1,4 @@
-package worker
+package input
 
 import (
 	"fmt"
@@ -13,40 +13,55 @@ import (
 // A model and its data are defined separately. If they do not match, the job fails before the first step with a
 // message that describes both, because restarting ranks would not help.
 
-// A numbering holds the valid index range of one model input.
-type numbering struct {
+// An Index describes the valid values of an input: the integers in [0, Below).
+type Index struct {
+	Below    int    // exclusive upper bound; 0 allows any value
+	Negative bool   // negative values are also allowed, and mean "ignore"
+	What     string // what is indexed, for messages, such as "classes"
+}
+
+// An indexedInput holds the valid index range of one model input.
+type indexedInput struct {
 	input int
 	Index
 }
 
-// numberings returns the index constraints of m's inputs, if it has any.
-func numberings(m Model) (all []numbering) {
-	if m, ok := m.(HasIndexInputs); ok {
-		for i, x := range m.Indices() {
-			if x.Below > 0 {
-				all = append(all, numbering{i, x})
-			}
+// indexedInputs returns the inputs whose values are restricted.
+func indexedInputs(indices []Index) (all []indexedInput) {
+	for i, x := range indices {
+		if x.Below > 0 {
+			all = append(all, indexedInput{i, x})
 		}
 	}
 	return all
 }
 
-// takes reports whether v is a valid index value for the model input that n describes.
-func (n numbering) takes(v float32) bool {
+// Index returns the valid range of an input. It is the zero Index if any value is allowed.
+func (f *Feed) Index(input int) Index {
+	for _, n := range f.indexed {
+		if n.input == input {
+			return n.Index
+		}
+	}
+	return Index{}
+}
+
+// allows reports whether v is a valid index value for the model input that n describes.
+func (n indexedInput) allows(v float32) bool {
 	return v == float32(int(v)) && v < float32(n.Below) && (v >= 0 || n.Negative)
 }
 
-func (n numbering) refuse(sample int, v float32, name string) error {
-	return BadInput(fmt.Errorf("sample %d has the value %v for model input %s, but there are %d %s, from 0 to %d: "+
+func (n indexedInput) refuse(sample int, v float32, name string) error {
+	return badinput.Mark(fmt.Errorf("sample %d has the value %v for model input %s, but there are %d %s, from 0 to %d: "+
 		"fix the data, or enlarge the model", sample, v, name, n.Below, n.What, n.Below-1))
 }
 
 // check returns an error if a sample has an out-of-range value in an input that holds indices. cells has the
 // sample's row for each input.
-func (f *feed) check(sample int, cells [][]float32) error {
-	for _, n := range f.numbered {
+func (f *Feed) check(sample int, cells [][]float32) error {
+	for _, n := range f.indexed {
 		for _, v := range cells[n.input] {
-			if !n.takes(v) {
+			if !n.allows(v) {
 				return n.refuse(sample, v, f.inputs[n.input].name)
 			}
 		}
@@ -54,8 +69,8 @@ func (f *feed) check(sample int, cells [][]float32) error {
 	return nil
 }
 
-// takes describes the model's inputs for error messages.
-func (f *feed) takes() string {
+// describe lists the model's inputs for error messages.
+func (f *Feed) describe() string {
 	var each []string
 	for _, in := range f.inputs {
 		each = append(each, fmt.Sprintf("%s of %d", in.name, in.width))
@@ -63,9 +78,9 @@ func (f *feed) takes() string {
 	return fmt.Sprintf("the model takes %d inputs (values per sample: %s)", len(f.inputs), strings.Join(each, ", "))
 }
 
-// match rejects a data set that does not fit the model's inputs. It uses the data set's optional methods, if any,
+// Match rejects a data set that does not fit the model's inputs. It uses the data set's optional methods, if any,
 // to check this.
-func (f *feed) match(d Data) error {
+func (f *Feed) Match(d Data) error {
 	w, ok := d.(interface{ Widths() []int })
 	if !ok {
 		cells := make([][]float32, len(f.inputs))
@@ -79,8 +94,8 @@ func (f *feed) match(d Data) error {
 	}
 	widths := w.Widths()
 	if len(widths) != len(f.inputs) {
-		return BadInput(fmt.Errorf("the data set has %d columns (values per sample: %s), but %s: provide one column per input, in that order",
-			len(widths), strings.Trim(fmt.Sprint(widths), "[]"), f.takes()))
+		return badinput.Mark(fmt.Errorf("the data set has %d columns (values per sample: %s), but %s: provide one column per input, in that order",
+			len(widths), strings.Trim(fmt.Sprint(widths), "[]"), f.describe()))
 	}
 	for i, in := range f.inputs {
 		if widths[i] == in.width {
@@ -90,12 +105,12 @@ func (f *feed) match(d Data) error {
 		if i == len(f.inputs)-1 && i > 0 {
 			remedy = "make the network's output, or its loss, fit the labels"
 		}
-		return BadInput(fmt.Errorf("column %d of the data set has %d values per sample, but model input %s takes %d: %s",
+		return badinput.Mark(fmt.Errorf("column %d of the data set has %d values per sample, but model input %s takes %d: %s",
 			i, widths[i], in.name, in.width, remedy))
 	}
 	if c, ok := d.(interface{ Classes() error }); ok {
 		if err := c.Classes(); err != nil {
-			return BadInput(err)
+			return badinput.Mark(err)
 		}
 	}
 	s, ok := d.(interface {
@@ -104,7 +119,7 @@ func (f *feed) match(d Data) error {
 	if !ok {
 		return nil
 	}
-	for _, n := range f.numbered {
+	for _, n := range f.indexed {
 		if sample, v, found := s.Outside(n.input, n.Below, n.Negative); found {
 			return n.refuse(sample, v, f.inputs[n.input].name)
 		}
@@ -112,10 +127,10 @@ func (f *feed) match(d Data) error {
 	return nil
 }
 
-// guarded wraps the sample reader read for the first step. If read indexes past the model's inputs or past the end
+// Guarded wraps the sample reader read for the first step. If read indexes past the model's inputs or past the end
 // of one, the panic becomes a descriptive error. For any other panic, read is called again so that the panic
 // propagates.
-func (f *feed) guarded(read Row) Row {
+func (f *Feed) Guarded(read ReadFunc) ReadFunc {
 	tried := false
 	return func(sample int, inputs ...[]float32) error {
 		if !tried {
@@ -128,13 +143,13 @@ func (f *feed) guarded(read Row) Row {
 	}
 }
 
-func (f *feed) try(sample int, read Row, inputs [][]float32) (done bool, err error) {
+func (f *Feed) try(sample int, read ReadFunc, inputs [][]float32) (done bool, err error) {
 	defer func() {
 		if done {
 			return
 		}
 		if p, ok := recover().(runtime.Error); ok && f.exceeded(p) {
-			done, err = true, BadInput(fmt.Errorf("%s, and %s: make the two agree", strings.TrimPrefix(p.Error(), "runtime error: "), f.takes()))
+			done, err = true, badinput.Mark(fmt.Errorf("%s, and %s: make the two agree", strings.TrimPrefix(p.Error(), "runtime error: "), f.describe()))
 		}
 	}()
 	err = read(sample, inputs...)
@@ -144,7 +159,7 @@ func (f *feed) try(sample int, read Row, inputs [][]float32) (done bool, err err
 // exceeded reports whether the panic p seems to come from a sample reader that indexed past the model's inputs, or
 // past the end of one of them. It compares the bound in the panic's message with the number of inputs and with
 // their widths.
-func (f *feed) exceeded(p runtime.Error) bool {
+func (f *Feed) exceeded(p runtime.Error) bool {
 	text := p.Error()
 	bound, err := strconv.Atoi(text[strings.LastIndex(text, " ")+1:])
 	return err == nil && strings.Contains(text, "out of range") &&

@@ -1,4 +1,4 @@
-package worker
+package input
 
 import (
 	"slices"
@@ -6,7 +6,7 @@ import (
 )
 
 func TestSamplerIsAPartition(t *testing.T) {
-	for _, p := range []Sampler{
+	for _, p := range []Sampling{
 		{Samples: 100, Batch: 8, Epochs: 3, Seed: 1},
 		{Samples: 7, Batch: 64, Epochs: 2},
 		{Samples: 64, Batch: 3, Epochs: 2, Seed: 9},
@@ -19,9 +19,9 @@ func TestSamplerIsAPartition(t *testing.T) {
 				for i := range per {
 					var ofStep, weight int
 					for rank := range size {
-						step := newShares(p, position{}, nil).step(epoch*per+i, rank, size)
-						if len(step.Samples) > p.rows(size) {
-							t.Fatalf("%+v on %d: a share of %d, compiled for %d rows", p, size, len(step.Samples), p.rows(size))
+						step := NewShares(p, Position{}, nil).Step(epoch*per+i, rank, size)
+						if len(step.Samples) > p.Rows(size) {
+							t.Fatalf("%+v on %d: a share of %d, compiled for %d rows", p, size, len(step.Samples), p.Rows(size))
 						}
 						if step.Epoch != epoch {
 							t.Fatalf("%+v: step %d is of epoch %d, want %d", p, step.Number, step.Epoch, epoch)
@@ -42,14 +42,14 @@ func TestSamplerIsAPartition(t *testing.T) {
 	}
 }
 
-func TestStepConsumesTheSameWhateverTheWorld(t *testing.T) {
-	p := Sampler{Samples: 1000, Batch: 60, Epochs: 2, Seed: 5}
-	for t0 := range p.total(position{}, 1) {
-		want := newShares(p, position{}, nil).step(t0, 0, 1).Samples
+func TestStepSamplesDoNotDependOnWorldSize(t *testing.T) {
+	p := Sampling{Samples: 1000, Batch: 60, Epochs: 2, Seed: 5}
+	for t0 := range p.Total(Position{}, 1) {
+		want := NewShares(p, Position{}, nil).Step(t0, 0, 1).Samples
 		for _, size := range []int{2, 5, 8} {
 			var got []int
 			for rank := range size {
-				got = append(got, newShares(p, position{}, nil).step(t0, rank, size).Samples...)
+				got = append(got, NewShares(p, Position{}, nil).Step(t0, rank, size).Samples...)
 			}
 			if !slices.Equal(got, want) {
 				t.Fatalf("step %d on %d ranks: %v, want %v", t0, size, got, want)
@@ -58,40 +58,28 @@ func TestStepConsumesTheSameWhateverTheWorld(t *testing.T) {
 	}
 }
 
-func TestEpochsAreShuffledAnew(t *testing.T) {
-	s := newShares(Sampler{Samples: 100, Batch: 100, Epochs: 2, Seed: 3}, position{}, nil)
-	a := slices.Clone(s.step(0, 0, 1).Samples)
-	b := s.step(1, 0, 1).Samples
+func TestEachEpochIsShuffled(t *testing.T) {
+	s := NewShares(Sampling{Samples: 100, Batch: 100, Epochs: 2, Seed: 3}, Position{}, nil)
+	a := slices.Clone(s.Step(0, 0, 1).Samples)
+	b := s.Step(1, 0, 1).Samples
 	if slices.Equal(a, b) {
 		t.Fatal("two epochs have the same order")
 	}
 }
 
-func TestSchedules(t *testing.T) {
-	s := WarmUp(4, Decay(10, 0.5, Scaled(Constant(0.1))))
-	for _, c := range []struct {
-		step int
-		want float64
-	}{{0, 0.04}, {3, 0.16}, {4, 0.2}, {9, 0.2}, {10, 0.1}, {20, 0.05}} {
-		if got := s(c.step, 2); got < c.want-1e-12 || got > c.want+1e-12 {
-			t.Errorf("rate of step %d on 2 ranks = %g, want %g", c.step, got, c.want)
-		}
-	}
-}
-
 // A repeated step has the same samples as before, redistributed over the remaining ranks.
-func TestAStepThatComesAgainHasItsSamples(t *testing.T) {
-	for _, p := range []Sampler{{Samples: 23, Batch: 5, Epochs: 3, Seed: 7}, {Samples: 10, Batch: 10, Epochs: 2}, {Samples: 3, Batch: 8, Epochs: 2}} {
-		from := position{}
-		for step := range p.total(from, 4) {
+func TestRepeatedStepHasTheSameSamples(t *testing.T) {
+	for _, p := range []Sampling{{Samples: 23, Batch: 5, Epochs: 3, Seed: 7}, {Samples: 10, Batch: 10, Epochs: 2}, {Samples: 3, Batch: 8, Epochs: 2}} {
+		from := Position{}
+		for step := range p.Total(from, 4) {
 			var want, got []int
 			weight := 0
 			for rank := range 4 {
-				s := newShares(p, from, nil).step(step, rank, 4)
+				s := NewShares(p, from, nil).Step(step, rank, 4)
 				want, weight = append(want, s.Samples...), s.Weight
 			}
 			for rank := range 3 {
-				got = append(got, newShares(p, from, nil).last(step+1, weight, rank, 3)...)
+				got = append(got, NewShares(p, from, nil).Previous(step+1, weight, rank, 3)...)
 			}
 			if !slices.Equal(got, want) {
 				t.Errorf("%+v: step %d again has %v, want %v", p, step, got, want)

@@ -52,7 +52,7 @@ func TestBoundGradients(t *testing.T) {
 					if step.Number == 7 && s.Rank() == 1 {
 						once.Do(func() { r.cluster.Kill(r.Slot) })
 					}
-					grads := s.stepper.buckets.grads
+					grads := s.stepper.reducer.Grads()
 					if bound := &m.g1[0] == &kernels.As[float32](grads[0].Data)[0]; bound != (accumulate == 1) {
 						return fmt.Errorf("with %d parts gradients are bound: %v", accumulate, bound)
 					}

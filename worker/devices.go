@@ -4,11 +4,13 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"slices"
 
 	"github.com/gorun-ml/gorun/internal/control"
 	"github.com/gorun-ml/gorun/kernels/cuda"
 	"github.com/gorun-ml/gorun/kernels/optim"
 	"github.com/gorun-ml/gorun/worker/device"
+	"github.com/gorun-ml/gorun/worker/internal/gradsync"
 	"github.com/gorun-ml/gorun/worker/program"
 )
 
@@ -107,7 +109,7 @@ func (p *process) placeState(st *State, onGPU bool) (err error) {
 		st.placement, err = newPlacement(p.gpu, st)
 	case !onGPU && st.placement != nil:
 		st.Optimizer.(DeviceOptimizer).RunOn(new(optim.Processor))
-		err = st.placement.close()
+		err = st.placement.Close()
 		st.placement = nil
 	}
 	return err
@@ -139,4 +141,19 @@ func (s *Session) placeState() error {
 		s.Log("note: training on %v", p.gpu)
 	}
 	return p.placeState(s.st, onGPU)
+}
+
+// newPlacement allocates the trained state on the GPU. If the optimizer cannot run there, it returns nil: the
+// parameters stay on the host and the model uploads them in each step.
+func newPlacement(gpu *device.GPU, st *State) (*gradsync.Placement, error) {
+	o, ok := st.Optimizer.(DeviceOptimizer)
+	if !ok || st.held != nil {
+		return nil, nil
+	}
+	frozen, _ := st.base()
+	p, err := gradsync.NewPlacement(gpu, slices.Concat(st.Model.Params(), st.optimizer), frozen)
+	if err == nil {
+		o.RunOn(gpu)
+	}
+	return p, err
 }

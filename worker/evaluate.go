@@ -91,7 +91,7 @@ func (s *Session) means(w evalPass) (_ []float64, err error) {
 		}
 	}
 	if w.weights != nil {
-		if err := s.st.placement.moveToHost(); err != nil {
+		if err := s.st.placement.MoveToHost(); err != nil {
 			return nil, err
 		}
 		defer func() {
@@ -148,7 +148,7 @@ func (s *Session) sums(w evalPass) ([]float64, error) {
 	m := s.st.Model
 	f, err := newFeed(m)
 	if err == nil {
-		err = s.st.placement.upload()
+		err = s.st.placement.Upload()
 	}
 	if err != nil {
 		return nil, err

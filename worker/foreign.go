@@ -123,7 +123,7 @@ func (s *Session) prepareSave() (err error) {
 		return s.beginSaving()
 	}
 	if s.st.Foreign == nil {
-		return s.st.placement.download()
+		return s.st.placement.Download()
 	}
 	var tensors []Tensor
 	if s.rank == 0 {

@@ -32,6 +32,7 @@ const (
 type fsdpState struct {
 	*sharded
 	sums     []Tensor      // summed gradients of the local shards
+	squares  [1]float64    // squared norm of the gradients over all ranks
 	due      pendingUpdate // the update that sums belong to
 	resident bool          // the model's own memory still has the initial values
 	runner   *fsdpRunner   // nil between sessions
@@ -203,10 +204,7 @@ func zerosLike(p Tensor, prefix string) Tensor {
 	return Tensor{Name: prefix + p.Name, Shape: p.Shape, Data: kernels.Of(make([]float32, p.Data.Len()))}
 }
 
-func (o *fsdpState) initStepper(x *stepper) error {
-	x.route = &fsdpRoute{route: x.route, fsdpState: o, x: x}
-	return nil
-}
+func (o *fsdpState) initStepper(*stepper) error { return nil }
 
 // apply runs the optimizer on this rank's FSDP shards. It first waits at a barrier, to be sure that all ranks have
 // their summed gradients.

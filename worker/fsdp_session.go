@@ -36,7 +36,7 @@ func (s *Session) activateFSDP() error {
 	}
 	o.keepLocalShards()
 	o.keepBest(s.st)
-	o.runner.groups = groupParams(o.sizes(), o.order, o.owner, s.limits().rest/4)
+	o.runner.groups = groupParams(o.sizes(), o.order, o.owner, s.limits().Rest/4)
 	return nil
 }
 
@@ -108,27 +108,18 @@ func (s *Session) sweep(w evalPass) ([]float64, error) {
 	return sums, err
 }
 
-// An fsdpRoute is the route, or method of reducing gradients, that is used under FSDP. It all-reduces only the loss
-// and the gradient norm, because the fsdpRunner has already summed the gradients.
-type fsdpRoute struct {
-	route
-	*fsdpState
-	x       *stepper
-	squares [1]float64
-}
-
-func (r *fsdpRoute) finish(finite bool) error {
-	if err := r.route.finish(finite); err != nil || !finite || r.x.st.ClipNorm == 0 {
-		return err
+// sumSquares all-reduces the squared norm of the gradients that the fsdpRunner has summed, if they are clipped. It is
+// collective.
+func (o *fsdpState) sumSquares(x *stepper) error {
+	if x.st.ClipNorm == 0 {
+		return nil
 	}
 	var squares optim.Squares
-	for i, owner := range r.owner {
-		if owner == r.x.comm.Rank() {
-			squares.Add(kernels.As[float32](r.sums[i].Data))
+	for i, owner := range o.owner {
+		if owner == x.comm.Rank() {
+			squares.Add(kernels.As[float32](o.sums[i].Data))
 		}
 	}
-	r.squares[0] = squares.Sum()
-	return r.x.comm.AllReduce(kernels.Of(r.squares[:]), kernels.Sum)
+	o.squares[0] = squares.Sum()
+	return x.comm.AllReduce(kernels.Of(o.squares[:]), kernels.Sum)
 }
-
-func (r *fsdpRoute) measure(*optim.Squares) (norm float64) { return math.Sqrt(r.squares[0]) }

@@ -156,7 +156,7 @@ func (s *Session) choice() int64 {
 
 // gatherWhole gathers the trained weights, and the weights with the given prefix, on rank 0. It is collective.
 func (s *Session) gatherWhole(prefix string) (err error) {
-	if err := s.st.placement.download(); err != nil {
+	if err := s.st.placement.Download(); err != nil {
 		return err
 	}
 	if s.st.copies == nil {

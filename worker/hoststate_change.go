@@ -92,9 +92,9 @@ func (h *hostState) apply(x *stepper, rate, factor float64) (err error) {
 		h.before = append(h.before, t.Data.Bytes...)
 	}
 	h.log.Reset()
-	if rows := x.sparse.rows(); rows == nil {
-		err = update(x.st.Optimizer, rate, factor, x.params, x.buckets.grads)
-	} else if err = x.st.Optimizer.(SparseOptimizer).StepRows(rate, factor, x.params, x.buckets.grads, rows); err != nil {
+	if rows := x.reducer.Rows(); rows == nil {
+		err = update(x.st.Optimizer, rate, factor, x.params, x.reducer.Grads())
+	} else if err = x.st.Optimizer.(SparseOptimizer).StepRows(rate, factor, x.params, x.reducer.Grads(), rows); err != nil {
 		err = fmt.Errorf("optimizer: %w", err)
 	}
 	if err == nil {

@@ -141,3 +141,7 @@ func (s *Session) judgeLinks(rates []probe.Rate, hosts []string) linkFinding {
 	replans := s.p.elastic && s.p.cache != "" && !s.p.network.Deterministic
 	return linkFinding{Changed: replans && slowed+mended != "", Known: known}
 }
+
+// Links returns the cost model for communication between the session's ranks. It is the same on all ranks, and
+// determines the choice of algorithms and bucket sizes.
+func (s *Session) Links() topology.Links { return s.links }

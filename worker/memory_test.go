@@ -8,7 +8,6 @@ import (
 
 	"github.com/gorun-ml/gorun/collective/transport"
 	"github.com/gorun-ml/gorun/internal/control"
-	"github.com/gorun-ml/gorun/kernels"
 )
 
 // counted is a fabric that tracks its live allocations.
@@ -82,56 +81,5 @@ func TestBucketsAreFreed(t *testing.T) {
 		if c.bad != nil || len(c.live) > 0 {
 			t.Errorf("process %d: %d buckets of %d are left: %v", i, len(c.live), c.calls, c.bad)
 		}
-	}
-}
-
-type noMemory struct{ left int }
-
-var errNoMemory = errors.New("no memory")
-
-func (n *noMemory) Alloc(bytes int) ([]byte, error) {
-	n.left--
-	if n.left < 0 {
-		return nil, errNoMemory
-	}
-	return transport.Pages(bytes)
-}
-
-func (n *noMemory) Free([]byte) error { n.left++; return nil }
-
-// If an allocation fails, the buckets allocated so far are freed.
-func TestBucketsWithoutMemory(t *testing.T) {
-	params := []Tensor{{Name: "a", Data: kernels.Of(make([]float32, 4))}, {Name: "b", Data: kernels.Of(make([]float32, 4))}}
-	n := &noMemory{left: 1}
-	if _, err := newBuckets(bucketContents{params: params, order: []int{0, 1}}, bucketLimits{16, 16}, n); !errors.Is(err, errNoMemory) {
-		t.Fatal(err)
-	}
-	if n.left != 0 { // the failed allocation made it -1, and freeing the first bucket added 1
-		t.Errorf("%d allocations are left, want all but the refused", n.left)
-	}
-	b, err := newBuckets(bucketContents{params: params, order: []int{0, 1}}, bucketLimits{16, 16}, &noMemory{left: 2})
-	if err != nil || len(b.list) != 2 {
-		t.Fatal(b, err)
-	}
-	if err := errors.Join(b.free(), b.free()); err != nil {
-		t.Error(err)
-	}
-}
-
-func TestBucketLimits(t *testing.T) {
-	var params []Tensor
-	for range 6 {
-		params = append(params, Tensor{Name: "p", Data: kernels.Of(make([]float32, 4))})
-	}
-	b, err := newBuckets(bucketContents{params: params, order: []int{5, 4, 3, 2, 1, 0}}, bucketLimits{first: 16, rest: 48}, &noMemory{left: 9})
-	if err != nil {
-		t.Fatal(err)
-	}
-	var sizes []int
-	for _, k := range b.list {
-		sizes = append(sizes, len(k.data))
-	}
-	if len(sizes) != 3 || sizes[0] != 4 || sizes[1] != 12 || sizes[2] != 8+1 {
-		t.Errorf("buckets of %v numbers, want 4, 12 and 9, the last with the loss", sizes)
 	}
 }

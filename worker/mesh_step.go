@@ -5,6 +5,7 @@ import (
 
 	"github.com/gorun-ml/gorun/kernels"
 	"github.com/gorun-ml/gorun/kernels/optim"
+	"github.com/gorun-ml/gorun/worker/internal/gradsync"
 	"github.com/gorun-ml/gorun/worker/internal/steptime"
 )
 
@@ -15,9 +16,9 @@ type meshStep struct {
 	squares  optim.Squares
 	gathered []float32 // a tied gradient of each stage
 	own      pendingSums
-	passive  pendingSums // for the mesh coordinate that this rank backs up
-	fed      *buckets    // receives those sums
-	ahead    []byte      // updated buffers to send to the passive peer
+	passive  pendingSums       // for the mesh coordinate that this rank backs up
+	fed      *gradsync.Buckets // receives those sums
+	ahead    []byte            // updated buffers to send to the passive peer
 }
 
 // Indices of the values that are appended to the controlVector for each mesh coordinate (pipeline stage and
@@ -58,7 +59,7 @@ func (r *roles) initStepper(x *stepper) (err error) {
 		return err
 	}
 	x.groups = t
-	t.meshStep = meshStep{words: make([]int64, words+roleWords*r.count()), own: pendingSums{st: st, grads: x.buckets.grads, seen: x.buckets.seen}}
+	t.meshStep = meshStep{words: make([]int64, words+roleWords*r.count()), own: pendingSums{st: st, grads: x.reducer.Grads(), seen: x.reducer.Stats()}}
 	if t.feeds {
 		if x.observer != nil { // the buffers of any other model never change
 			t.ahead = make([]byte, bytesIn(st.model[len(x.params):]))
@@ -75,14 +76,14 @@ func (r *roles) initStepper(x *stepper) (err error) {
 		return err
 	}
 	if t.spare() {
-		t.fed, x.observer = x.buckets, nil
+		t.fed, x.observer = x.reducer.Buckets(), nil
 	} else {
 		st = r.copies[t.feed]
-		if t.fed, err = newBuckets(bucketContents{params: st.model[:d.Params], order: d.Order}, x.limits, x.buckets.memory); err != nil {
+		if t.fed, err = gradsync.NewBuckets(gradsync.Layout{Params: st.model[:d.Params], Order: d.Order}, x.limits, x.memory); err != nil {
 			return err
 		}
 	}
-	t.passive = pendingSums{st: st, grads: t.fed.grads, buffers: make([]byte, ahead[0])}
+	t.passive = pendingSums{st: st, grads: t.fed.Grads(), buffers: make([]byte, ahead[0])}
 	return nil
 }
 
@@ -91,7 +92,7 @@ func (t *meshGroups) freeCopy() error {
 	if t.fed == nil || t.spare() {
 		return nil
 	}
-	return t.fed.free()
+	return t.fed.Free()
 }
 
 // reduce is the model-parallel counterpart of stepper.reduce. It runs this rank's forward and backward passes for a
@@ -134,18 +135,18 @@ func (t *meshGroups) reduce(x *stepper, step Step, read Row, w controlVector) (c
 // model and, if it keeps a backup of another rank's state, those of that part too.
 func (t *meshGroups) complete(x *stepper, weight int) error {
 	if !t.spare() {
-		x.start(len(x.buckets.list) - 1)
-		if err := x.route.finish(true); err != nil {
+		x.reducer.Flush()
+		if err := x.reducer.Finish(true); err != nil {
 			return err
 		}
 		// With three or more replicas, the summation order depends on the offset in the bucket. Without this
 		// broadcast, replicated tensors would drift apart within a tensor-parallel group.
 		if t.replicas > 2 {
-			if err := t.fromFirstPart(x.buckets.grads); err != nil {
+			if err := t.fromFirstPart(x.reducer.Grads()); err != nil {
 				return err
 			}
 		}
-		if err := t.sumTies(x.buckets.grads); err != nil {
+		if err := t.sumTies(x.reducer.Grads()); err != nil {
 			return err
 		}
 	}
@@ -200,17 +201,17 @@ func (t *meshGroups) sumTies(grads []Tensor) error {
 func (t *meshGroups) relay(x *stepper, weight int) (err error) {
 	var out, in int
 	if t.feeds {
-		out = len(x.buckets.list)
+		out = x.reducer.Buckets().Len()
 	}
 	if t.feed != nobody {
-		in = len(t.fed.list)
+		in = t.fed.Len()
 	}
 	for k := 0; k < max(out, in) && err == nil; k++ {
 		if k < out {
-			err = t.pipe.Send(kernels.Of(x.buckets.gradients(k)))
+			err = t.pipe.Send(kernels.Of(x.reducer.Buckets().Gradients(k)))
 		}
 		if k < in && err == nil {
-			err = t.pipe.Receive(kernels.Of(t.fed.gradients(k)))
+			err = t.pipe.Receive(kernels.Of(t.fed.Gradients(k)))
 		}
 	}
 	if len(t.ahead) > 0 && err == nil {
@@ -231,7 +232,7 @@ func (t *meshGroups) foresee(x *stepper, weight int) {
 	for _, b := range buffers {
 		at += copy(t.ahead[at:], b.Data.Bytes)
 	}
-	x.observer.Absorb(x.buckets.seen, weight)
+	x.observer.Absorb(x.reducer.Stats(), weight)
 	at = 0
 	for _, b := range buffers {
 		exchangeBytes(b.Data.Bytes, t.ahead[at:])
@@ -252,10 +253,10 @@ func (t *meshGroups) agree(x *stepper, w controlVector) (all controlVector, err 
 		t.squares = optim.Squares{}
 		if x.st.ClipNorm != 0 {
 			for _, i := range t.counted {
-				t.squares.Add(kernels.As[float32](x.buckets.grads[i].Data))
+				t.squares.Add(kernels.As[float32](x.reducer.Grads()[i].Data))
 			}
 		}
-		own[roleLoss], own[roleSquares] = int64(math.Float32bits(*x.buckets.loss)), int64(math.Float64bits(t.squares.Sum()))
+		own[roleLoss], own[roleSquares] = int64(math.Float32bits(x.reducer.Loss())), int64(math.Float64bits(t.squares.Sum()))
 	}
 	if err := t.world.AllReduce(kernels.Of(t.words), kernels.Max); err != nil {
 		return all, err
@@ -273,7 +274,8 @@ func (t *meshGroups) agree(x *stepper, w controlVector) (all controlVector, err 
 			all[wordHash] = 1
 		}
 	}
-	*x.buckets.loss, t.length, t.last = loss, math.Sqrt(squares), lastUpdate{}
+	x.reducer.SetLoss(loss)
+	t.length, t.last = math.Sqrt(squares), lastUpdate{}
 	return all, nil
 }
 

@@ -16,6 +16,7 @@ import (
 	"github.com/gorun-ml/gorun/topology"
 	"github.com/gorun-ml/gorun/worker/checkpoint"
 	"github.com/gorun-ml/gorun/worker/device"
+	"github.com/gorun-ml/gorun/worker/internal/gradsync"
 	"github.com/gorun-ml/gorun/worker/internal/steptime"
 )
 
@@ -39,7 +40,7 @@ type process struct {
 	profile  bool           // time the model's operators
 	scale    bool           // --scale-batch is set
 	flight   string         // directory for flight records; "" for none
-	buckets  *bucketPool    // allocates bucket memory
+	buckets  *gradsync.Pool // allocates bucket memory
 	device   control.Device // the requested device
 	driver   string         // path of the driver library; "" for the default
 	gpu      *device.GPU    // nil on the CPU

@@ -15,7 +15,7 @@ func TestLimitProcs(t *testing.T) { synctest.Test(t, testLimitProcs) }
 
 func testLimitProcs(t *testing.T) {
 	defer runtime.GOMAXPROCS(runtime.GOMAXPROCS(0))
-	s := &Session{st: &State{}, p: &process{cores: 4, share: true, self: rendezvous.Member{Host: "h"}}, stepper: &stepper{sums: sums{late: true}}}
+	s := &Session{st: &State{}, p: &process{cores: 4, share: true, self: rendezvous.Member{Host: "h"}}, stepper: &stepper{late: true}}
 	s.gen.Members = make([]rendezvous.Member, 4)
 	for i := range s.gen.Members {
 		s.gen.Members[i].Host = "h"

@@ -50,7 +50,7 @@ func (s *Session) Trained() []checkpoint.Tensor {
 	if w := s.chosen(); w != nil {
 		return stored(w)
 	}
-	if err := s.st.placement.download(); err != nil {
+	if err := s.st.placement.Download(); err != nil {
 		s.fail(err)
 	}
 	return stored(s.st.model)

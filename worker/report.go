@@ -57,6 +57,6 @@ func (s *Session) histograms() *control.Histograms {
 	} else {
 		params = s.st.Model.Params()
 	}
-	all := steptime.Histograms(params, func(t Tensor) { s.st.placement.downloadRange(t, 0, len(t.Data.Bytes)) })
+	all := steptime.Histograms(params, func(t Tensor) { s.st.placement.DownloadRange(t, 0, len(t.Data.Bytes)) })
 	return &all
 }

@@ -10,6 +10,7 @@ import (
 	"github.com/gorun-ml/gorun/internal/control"
 	"github.com/gorun-ml/gorun/kernels"
 	"github.com/gorun-ml/gorun/worker/checkpoint"
+	"github.com/gorun-ml/gorun/worker/internal/gradsync"
 	"github.com/gorun-ml/gorun/worker/internal/input"
 )
 
@@ -84,7 +85,7 @@ func (s *Session) firstBy(read latest, restore func([]checkpoint.Tensor) error) 
 		s.st.batchesOf = s.st.position.Series.Number
 	}
 	if s.st.Wire == kernels.Float16 {
-		if s.st.scaling, err = scalingOf(meta); err != nil {
+		if s.st.scaling, err = gradsync.StoredScale(meta); err != nil {
 			return fmt.Errorf("%s: reading the gradient scale: %w", path, err)
 		}
 	}

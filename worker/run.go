@@ -12,6 +12,7 @@ import (
 	"github.com/gorun-ml/gorun/internal/control"
 	"github.com/gorun-ml/gorun/internal/control/seat"
 	"github.com/gorun-ml/gorun/internal/rendezvous"
+	"github.com/gorun-ml/gorun/worker/internal/gradsync"
 )
 
 // Timeouts for waiting on other ranks.
@@ -106,9 +107,9 @@ func (p *process) join(ctx context.Context, st *State, train func(context.Contex
 	if err := p.openDevice(st); err != nil {
 		return err
 	}
-	p.buckets = &bucketPool{allocator: p.fabric}
+	p.buckets = gradsync.NewPool(p.fabric)
 	defer func() {
-		e := errors.Join(st.host.close(st), p.closeDevice(st), p.buckets.close())
+		e := errors.Join(st.host.close(st), p.closeDevice(st), p.buckets.Close())
 		if err == nil {
 			err = e
 		}
@@ -176,9 +177,9 @@ func (p *process) prefault(st *State) (end func()) {
 		}
 	}
 	over := make(chan struct{})
-	p.buckets.reserve(bucketBytes(st), over)
+	p.buckets.Reserve(bucketBytes(st), over)
 	var there sync.WaitGroup
-	there.Go(func() { prefault(state, over) })
+	there.Go(func() { gradsync.Prefault(state, over) })
 	return func() {
 		close(over)
 		there.Wait()

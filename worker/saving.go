@@ -408,7 +408,7 @@ func (s *Session) meta(epoch int) checkpoint.Meta {
 		m.Extra["scale_batch"] = strconv.FormatBool(b.ScaleBatch)
 	}
 	if s.st.Wire == kernels.Float16 {
-		s.st.scaling.store(m)
+		s.st.scaling.Store(m)
 	}
 	if s.st.step > 0 {
 		s.st.noteAftermath(m)

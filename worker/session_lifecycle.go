@@ -73,7 +73,7 @@ func (p *process) session(ctx context.Context, gen rendezvous.Generation, rank i
 	}
 	mesh.Close(cause) // tells waiting peers why this rank gave up
 	// The state must be copied back from the device, or this rank cannot continue.
-	closed := errors.Join(s.stepper.leave(), st.roles.closeGroups(), st.host.leave(), comm.Close(), s.stepper.free(), s.endFSDP(), st.placement.moveToHost())
+	closed := errors.Join(s.stepper.leave(), st.roles.closeGroups(), st.host.leave(), comm.Close(), s.stepper.free(), s.endFSDP(), st.placement.MoveToHost())
 	if device.Gone(err) {
 		return err // the other errors are consequences
 	}

@@ -190,18 +190,19 @@ func (s *Session) prepareLoop(p Sampler) (err error) {
 	}
 	// With shared memory the cores do the all-reduce, and they are all busy during the backward pass.
 	s.stepper.late = s.st.placement == nil && s.size >= s.p.cores && len(sharing(s.mesh, s.rank)) == s.size
+	s.stepper.reducer.SetDeferred(s.stepper.late)
 	s.logRoute()
 	if p.Data != nil {
 		s.stepper.ahead = input.NewPrefetch(s.ctx, input.Source{Data: p.Data, Readers: p.Readers}, s.shares, replica, replicas, s.st.step, s.stepper.feed)
 	}
 	s.limitProcs(true)
-	return s.p.buckets.clear()
+	return s.p.buckets.Trim()
 }
 
 // returnToHost copies the trained state back to host memory after a loop over Steps.
 func (s *Session) returnToHost() {
 	s.limitProcs(false)
-	if err := s.st.placement.moveToHost(); err != nil {
+	if err := s.st.placement.MoveToHost(); err != nil {
 		s.fail(err)
 	}
 }

@@ -49,7 +49,7 @@ func (s *Session) train(step Step, read []Row) (loss float64, err error) {
 		row = s.stepper.feed.Guarded(row)
 	}
 	if err == nil {
-		err = s.st.placement.moveToDevice()
+		err = s.st.placement.MoveToDevice()
 	}
 	if err != nil {
 		return 0, s.fail(err)

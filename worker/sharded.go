@@ -9,6 +9,7 @@ import (
 	"github.com/gorun-ml/gorun/internal/cost/sizing"
 	"github.com/gorun-ml/gorun/kernels"
 	"github.com/gorun-ml/gorun/worker/checkpoint"
+	"github.com/gorun-ml/gorun/worker/internal/gradsync"
 	"github.com/gorun-ml/gorun/worker/internal/steptime"
 )
 
@@ -134,7 +135,7 @@ func (p *optimizerShard) recall() {
 func (d *sharded) apply(x *stepper, rate, factor float64) error {
 	d.ahead = d.apart
 	for i := range d.parts {
-		p, params, grads := &d.parts[i], d.params[i:i+1], x.buckets.grads[i:i+1]
+		p, params, grads := &d.parts[i], d.params[i:i+1], x.reducer.Grads()[i:i+1]
 		if p.optimizer == nil {
 			continue
 		}
@@ -161,7 +162,7 @@ func (d *sharded) apply(x *stepper, rate, factor float64) error {
 		return fmt.Errorf("the new parameters: %w", err)
 	}
 	for i, p := range d.params {
-		copy(p.Data.Bytes, x.buckets.grads[i].Data.Bytes)
+		copy(p.Data.Bytes, x.reducer.Grads()[i].Data.Bytes)
 	}
 	d.ahead = false
 	return nil
@@ -189,7 +190,7 @@ func (d *sharded) copied(i int) []Tensor {
 func (d *sharded) gather(x *stepper) error {
 	rank := x.comm.Rank()
 	for k, counts := range x.owned {
-		all := x.buckets.gradients(k)
+		all := x.reducer.Buckets().Gradients(k)
 		if len(all) == 0 {
 			continue
 		}
@@ -206,13 +207,13 @@ func (d *sharded) gather(x *stepper) error {
 
 // owned returns, by bucket and rank, the number of gradient elements whose optimizer shards the rank owns. Each
 // rank's elements are contiguous, and in rank order.
-func (d *sharded) owned(b *buckets, ranks int) [][]int {
-	counts := make([][]int, len(b.list))
+func (d *sharded) owned(b *gradsync.Buckets, ranks int) [][]int {
+	counts := make([][]int, b.Len())
 	for k := range counts {
 		counts[k] = make([]int, ranks)
 	}
-	for i, k := range b.of {
-		counts[k][d.owner[i]] += d.params[i].Data.Len()
+	for i, p := range d.params {
+		counts[b.Of(i)][d.owner[i]] += p.Data.Len()
 	}
 	return counts
 }
@@ -266,7 +267,7 @@ func (d *sharded) layout() string {
 }
 
 func (d *sharded) initStepper(x *stepper) error {
-	x.owned = d.owned(x.buckets, x.comm.Size())
+	x.owned = d.owned(x.reducer.Buckets(), x.comm.Size())
 	return nil
 }
 

@@ -8,6 +8,7 @@ import (
 	"github.com/gorun-ml/gorun/kernels"
 	"github.com/gorun-ml/gorun/topology"
 	"github.com/gorun-ml/gorun/worker/checkpoint"
+	"github.com/gorun-ml/gorun/worker/internal/gradsync"
 	"github.com/gorun-ml/gorun/worker/internal/input"
 )
 
@@ -120,12 +121,12 @@ type State struct {
 	best       weights
 	reported   values
 	bad        badSteps
-	scaling    scaling       // used if Wire is float16
-	shares     *input.Shares // from the last session
-	noticed    bool          // the model's Notice was logged
-	data       *dataRecord   // fingerprint of the training data; nil if it was not checked
-	written    []bool        // sumVerifier.written, preserved across generations
-	placement  *placement
+	scaling    gradsync.Scale // used if Wire is float16
+	shares     *input.Shares  // from the last session
+	noticed    bool           // the model's Notice was logged
+	data       *dataRecord    // fingerprint of the training data; nil if it was not checked
+	written    []bool         // sumVerifier.written, preserved across generations
+	placement  *gradsync.Placement
 	fsdp       *fsdpState
 	copies     *[2]wholeCopy // on rank 0 of a partitioned model: the trained and the chosen weights
 	peerAccess bool          // GPUs may sum gradients by peer access; same on all ranks
@@ -162,7 +163,7 @@ func (st *State) prepare() error {
 		return err
 	}
 	if st.Wire == kernels.Float16 {
-		st.scaling = scaling{exponent: firstExponent}
+		st.scaling = gradsync.InitialScale()
 	}
 	if st.Ramp == 0 {
 		st.Ramp = defaultRamp

@@ -10,6 +10,7 @@ import (
 	"github.com/gorun-ml/gorun/internal/control"
 	"github.com/gorun-ml/gorun/kernels"
 	"github.com/gorun-ml/gorun/kernels/optim"
+	"github.com/gorun-ml/gorun/worker/internal/gradsync"
 	"github.com/gorun-ml/gorun/worker/internal/input"
 	"github.com/gorun-ml/gorun/worker/internal/steptime"
 )
@@ -40,25 +41,24 @@ const oddSum = math.MaxInt64
 // A stepper runs the training steps of a session: the forward and backward passes, the gradient all-reduce and the
 // optimizer update. It owns only per-step state.
 type stepper struct {
-	sums
-	route         route
-	limits        bucketLimits // bucket size limits
-	groups        *meshGroups  // nil without model parallelism
-	hidden        inspector    // the route, if gradients bypass the host
+	comm          *collective.Comm // the data-parallel ranks
+	reducer       *gradsync.Reducer
+	limits        gradsync.Limits
+	memory        gradsync.Allocator
+	late          bool        // communicate only after the backward pass, because no core is free earlier
+	groups        *meshGroups // nil without model parallelism
 	doing         *steptime.Activity
 	st            *State
 	observer      Observer      // the model, if it implements the interface
 	finiteChecker FiniteChecker // the model, if it implements the interface
 	params        []Tensor
-	owned         [][]int // by bucket and rank: elements owned, with ShardOptimizer
-	sparse        *sparseRows
+	owned         [][]int    // by bucket and rank: elements owned, with ShardOptimizer
 	tables        *tableStep // nil without row-sharded tables
 	feed          *input.Feed
 	ahead         *input.Prefetch // nil if Train is given a Row
 	word          controlVector
 	ignored       ignoredTargets
 	timings       steptime.Timer
-	scaling       scaling // of the gradients that are sent in this step
 	norm          float64 // norm of the averaged gradients, if it was computed
 	squares       optim.Squares
 	failed        error // error from a gradient callback
@@ -67,10 +67,10 @@ type stepper struct {
 	last          bool  // in the last micro-batch
 	ready         func(param int, grad []float32)
 	seeder        Seeder // the model, if it implements the interface
-	release       func() // unbinds the buckets from the model
+	release       func() // removes the all-reduce function from the model
 }
 
-func newStepper(c *collective.Comm, st *State, l bucketLimits, m allocator, doing *steptime.Activity) (*stepper, error) {
+func newStepper(c *collective.Comm, st *State, l gradsync.Limits, m gradsync.Allocator, doing *steptime.Activity) (*stepper, error) {
 	f, err := newFeed(st.Model)
 	if err != nil {
 		return nil, err
@@ -80,54 +80,33 @@ func newStepper(c *collective.Comm, st *State, l bucketLimits, m allocator, doin
 	if len(params) == 0 && st.Stages < 2 && st.tables == nil { // a stage may be frozen
 		return nil, errors.New("the model has no parameters")
 	}
-	rows, err := newSparseRows(st.Model, c.Size())
-	if err != nil {
-		return nil, err
+	x := &stepper{comm: c, limits: l, memory: m, doing: doing, st: st, observer: sees, params: params, feed: f}
+	config := gradsync.Config{
+		Comm: c, Layout: gradsync.Layout{Params: params, Order: st.Model.BackwardOrder(), Stats: seen, Wire: st.Wire},
+		Sparse: sparseParams(st.Model), Limits: l, Memory: m, Placement: st.placement, PeerAccess: st.peerAccess,
+		NeedsNorm: st.ClipNorm != 0, Timer: &x.timings, Activity: doing,
 	}
-	carried := bucketContents{params: params, order: st.Model.BackwardOrder(), sparse: sparseParams(st.Model), seen: seen}
-	if st.Wire != kernels.Float32 && c.Size() > 1 {
-		carried.wire = st.Wire
-	}
-	binder, binds := st.Model.(GradientBinder)
-	binds = binds && st.Accumulate == 1
 	if st.fsdp != nil { // the fsdpRunner handles gradients, so the buckets hold only the loss
-		carried.sparse, binds = carried.order, false
+		config.Layout.Unbucketed = config.Layout.Order
+	} else if binder, ok := st.Model.(GradientBinder); ok && st.Accumulate == 1 {
+		config.Binder = binder
 	}
-	if st.peerAccess && binds {
-		if carried.apart, err = unanimous(c, st.placement != nil); err != nil {
-			return nil, err
-		}
-	}
-	b, err := newBuckets(carried, l, m)
-	if err != nil {
+	if x.reducer, err = gradsync.New(config); err != nil {
 		return nil, err
 	}
-	x := &stepper{limits: l, doing: doing, st: st, observer: sees, params: params, sparse: rows, feed: f}
-	x.sums = sums{comm: c, buckets: b, handles: make([]*collective.Handle, len(b.list))}
-	if x.route, err = x.findRoute(binds, carried.apart); err != nil {
-		return nil, errors.Join(err, b.free())
-	}
-	x.hidden, _ = x.route.(inspector)
 	if st.held != nil {
 		if err := st.held.initStepper(x); err != nil {
-			return nil, errors.Join(err, x.route.close(), b.free())
+			return nil, errors.Join(err, x.reducer.Close())
 		}
 	}
 	x.ready = x.gradient
 	x.timings.Open(doing)
 	x.release = func() {}
-	if binds {
-		x.release = b.bind(binder)
-	}
 	x.seeder, _ = st.Model.(Seeder)
 	x.finiteChecker, _ = st.Model.(FiniteChecker)
 	if m, ok := st.Model.(AllReduceUser); ok {
-		release := x.release
 		m.SumBy(x.sum)
-		x.release = func() {
-			m.SumBy(nil)
-			release()
-		}
+		x.release = func() { m.SumBy(nil) }
 	}
 	return x, nil
 }
@@ -139,25 +118,27 @@ func (x *stepper) free() error {
 	}
 	x.ahead.Close()
 	x.release()
-	return errors.Join(x.route.close(), x.buckets.free())
+	return x.reducer.Close()
+}
+
+// leave ends the stepper's communication that does not use the session's communicator directly: background embedding
+// lookups, and the reducer's own communicator. It does nothing on a nil stepper.
+func (x *stepper) leave() error {
+	if x == nil {
+		return nil
+	}
+	x.tables.join()
+	return x.reducer.Disconnect()
 }
 
 // gradient receives a gradient from the backward pass, and starts reducing its bucket once that is complete. The
 // last bucket waits for the loss.
 func (x *stepper) gradient(param int, grad []float32) {
-	sparse := x.sparse.add(param, grad)
-	if here := sparse || x.hidden == nil; x.nonFiniteCode == 0 && here && !(x.finiteChecker != nil && x.finiteChecker.FiniteGradient()) && !kernels.Finite(grad) {
+	if x.nonFiniteCode == 0 && x.reducer.OnHost(param) && !(x.finiteChecker != nil && x.finiteChecker.FiniteGradient()) && !kernels.Finite(grad) {
 		x.nonFiniteCode = int64(param) + 2
 	}
-	if x.buckets.of[param] < 0 {
-		return
-	}
-	x.buckets.add(param, grad, x.first)
-	if !x.last {
-		return
-	}
-	if k := x.buckets.full(param); k >= 0 && k < len(x.buckets.list)-1 && x.failed == nil {
-		x.failed = x.route.ready(k)
+	if x.failed == nil {
+		x.failed = x.reducer.Add(param, grad, x.first, x.last)
 	}
 }
 
@@ -186,19 +167,18 @@ func (x *stepper) observe() {
 	if x.observer == nil {
 		return
 	}
+	stats := x.reducer.Stats()
 	for i, v := range x.observer.Observed() {
-		x.buckets.seen[i] += v
+		stats[i] += v
 	}
 }
 
 // reduce runs the model on this rank's samples, and sums gradients and losses over all ranks into the buckets. It
 // takes this rank's control vector and returns the reduced one.
 func (x *stepper) reduce(step Step, read Row, w controlVector) (controlVector, error) {
-	x.norm, x.nonFiniteCode, x.scaling, x.ignored = 0, 0, x.st.scaling, ignoredTargets{}
+	x.norm, x.nonFiniteCode, x.ignored = 0, 0, ignoredTargets{}
 	x.timings.Record(steptime.Other)
-	x.begin()
-	x.sparse.begin()
-	x.st.placement.scale(x.scaling)
+	x.reducer.Begin(x.st.scaling)
 	if x.groups != nil {
 		return x.groups.reduce(x, step, read, w)
 	}
@@ -254,16 +234,14 @@ func (x *stepper) pass(step Step, read Row) (loss float64, err error) {
 // checkFinite stores this rank's loss in the last gradient bucket, which sums it over the ranks. It sets
 // x.nonFiniteCode if the loss, or a gradient that is on the GPU, is NaN or infinite.
 func (x *stepper) checkFinite(loss float64) error {
-	if x.hidden != nil {
-		param, err := x.hidden.inspect()
-		if err != nil {
-			return err
-		}
-		if param >= 0 {
-			x.nonFiniteCode = int64(param) + 2
-		}
+	param, err := x.reducer.Inspect()
+	if err != nil {
+		return err
 	}
-	*x.buckets.loss = float32(loss)
+	if param >= 0 {
+		x.nonFiniteCode = int64(param) + 2
+	}
+	x.reducer.SetLoss(float32(loss))
 	if x.nonFiniteCode == 0 && (math.IsNaN(loss) || math.IsInf(loss, 0)) {
 		x.nonFiniteCode = 1
 	}
@@ -278,7 +256,7 @@ func (x *stepper) agree(w controlVector) (controlVector, error) {
 	x.doing.Set(steptime.Waits)
 	x.timings.Record(steptime.Compute)
 	w[wordWork] = x.timings.Work()
-	x.start(len(x.buckets.list) - 1)
+	x.reducer.Flush()
 	x.word = w
 	x.markIgnored(&x.word)
 	err := x.tables.finish()
@@ -290,10 +268,14 @@ func (x *stepper) agree(w controlVector) (controlVector, error) {
 		err = x.ignored.sum(x.comm, &x.word)
 	}
 	if err == nil {
-		err = x.sparse.gather(x.comm)
+		err = x.reducer.GatherRows()
 	}
-	late := x.route.finish(err == nil && x.word[wordNonFinite] == 0)
-	if errors.Is(late, errTooLarge) {
+	finite := err == nil && x.word[wordNonFinite] == 0
+	late := x.reducer.Finish(finite)
+	if late == nil && finite && x.st.fsdp != nil {
+		late = x.st.fsdp.sumSquares(x)
+	}
+	if errors.Is(late, gradsync.ErrOverflow) {
 		x.word[wordNonFinite], late = oddSum, nil
 	}
 	if err == nil {
@@ -325,7 +307,7 @@ func (x *stepper) fill(step Step, lo, hi int, read Row) error {
 func (x *stepper) nonFinite(w controlVector) *NonFiniteError {
 	odd := w[wordNonFinite]
 	if odd == oddSum {
-		return &NonFiniteError{Step: x.st.step + 1, What: fmt.Sprintf("the sum of gradients in %v", x.buckets.wire)}
+		return &NonFiniteError{Step: x.st.step + 1, What: fmt.Sprintf("the sum of gradients in %v", x.reducer.Wire())}
 	}
 	e := &NonFiniteError{Step: x.st.step + 1, Rank: int(odd >> 32), What: "the loss"}
 	if param := odd&(1<<32-1) - 2; param >= 0 && x.groups != nil {
@@ -333,7 +315,7 @@ func (x *stepper) nonFinite(w controlVector) *NonFiniteError {
 	} else if k := int(param) - len(x.params); k >= 0 && x.tables != nil {
 		e.What = "the gradient of " + x.tables.list[k].Name
 	} else if param >= 0 {
-		e.What = "the gradient of " + x.buckets.grads[param].Name
+		e.What = "the gradient of " + x.reducer.Grads()[param].Name
 	}
 	return e
 }

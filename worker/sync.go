@@ -10,6 +10,7 @@ import (
 
 	"github.com/gorun-ml/gorun/collective"
 	"github.com/gorun-ml/gorun/kernels"
+	"github.com/gorun-ml/gorun/worker/internal/gradsync"
 	"github.com/gorun-ml/gorun/worker/internal/input"
 )
 
@@ -169,7 +170,7 @@ func (st *State) takeCounts(counts []int64) {
 	st.step = int(counts[0])
 	k := &st.bad
 	k.row, k.skipped, k.returns, k.bad = int(counts[1]), int(counts[2]), int(counts[3]), int(counts[4])
-	st.scaling = scaling{int(counts[5]), int(counts[6])}
+	st.scaling = gradsync.Scale{Exponent: int(counts[5]), Steps: int(counts[6])}
 	st.position = input.PositionFromWords(counts[7:])
 	st.after = aftermathFrom(counts[7+input.PositionWords:])
 	st.lineage = textOf(counts[11+input.PositionWords:])
@@ -181,7 +182,7 @@ func (st *State) counts() []int64 {
 	k := st.bad
 	return slices.Concat(
 		[]int64{int64(st.step), int64(k.row), int64(k.skipped), int64(k.returns), int64(k.bad)},
-		[]int64{int64(st.scaling.exponent), int64(st.scaling.held)},
+		[]int64{int64(st.scaling.Exponent), int64(st.scaling.Steps)},
 		st.position.Words(), st.after.words(), wordsOf(st.lineage), []int64{int64(len(st.kept))})
 }
 

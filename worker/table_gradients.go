@@ -3,6 +3,7 @@ package worker
 import (
 	"github.com/gorun-ml/gorun/kernels/optim"
 	"github.com/gorun-ml/gorun/kernels/vec"
+	"github.com/gorun-ml/gorun/worker/internal/gradsync"
 )
 
 // deliver sends the gradients of embedding rows to the ranks that hold the rows, in request order, and sums them
@@ -54,12 +55,12 @@ func (l *tableLookUp) sum(in []float32) {
 	}
 }
 
-// number labels each summed gradient in r.sum with its row index from rows. Like a rowSum, it drops all-zero rows,
+// number labels each summed gradient in r.sum with its row index from rows. It drops all-zero rows,
 // which come from padding.
 func (r *rowRange) number(rows []int32) {
 	kept := r.sum.Packed[:0]
 	for place, row := range rows {
-		if _, sum := r.sum.At(place); !zeros(sum) {
+		if _, sum := r.sum.At(place); !gradsync.AllZero(sum) {
 			kept = append(append(kept, float32(row)), sum...)
 		}
 	}

@@ -7,6 +7,7 @@ import (
 	"strings"
 
 	"github.com/gorun-ml/gorun/worker/checkpoint"
+	"github.com/gorun-ml/gorun/worker/internal/gradsync"
 )
 
 // HasEmbeddingTables is a Model with embedding tables that are sharded by row across the ranks. The model itself
@@ -93,8 +94,8 @@ func (st *State) prepareTables() error {
 			"use optimizer.SGD, Adam, AdamW, RMSProp or AdaGrad, or an Embedding that is not Divided", t.list[0].Name, st.Optimizer))
 	}
 	for _, table := range t.list {
-		if table.Rows < 1 || table.Rows > mostTableRows || table.Width < 1 {
-			return BadInput(fmt.Errorf("the table %s has %d rows of %d numbers: want 1 to %d rows", table.Name, table.Rows, table.Width, mostTableRows))
+		if table.Rows < 1 || table.Rows > gradsync.MaxTableRows || table.Width < 1 {
+			return BadInput(fmt.Errorf("the table %s has %d rows of %d numbers: want 1 to %d rows", table.Name, table.Rows, table.Width, gradsync.MaxTableRows))
 		}
 	}
 	st.tables = t
@@ -136,7 +137,7 @@ func (t *tables) initStepper(x *stepper) error {
 // apply runs the optimizer step on the replicated parameters. The embedding tables are updated separately, by
 // tables.update.
 func (t *tables) apply(x *stepper, rate, factor float64) error {
-	return update(t.st.Optimizer, rate, factor, x.params, x.buckets.grads)
+	return update(t.st.Optimizer, rate, factor, x.params, x.reducer.Grads())
 }
 
 // update applies the current step to the tables. It does nothing on nil tables.

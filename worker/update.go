@@ -5,7 +5,6 @@ import (
 	"math"
 
 	"github.com/gorun-ml/gorun/kernels"
-	"github.com/gorun-ml/gorun/kernels/optim"
 	"github.com/gorun-ml/gorun/worker/internal/steptime"
 )
 
@@ -15,7 +14,7 @@ func (x *stepper) apply(weight int) (loss float64, err error) {
 	x.timings.Record(steptime.Other)
 	defer x.timings.Record(steptime.Optimizer)
 	factor := 1 / x.ignored.divisor(weight)
-	loss = float64(*x.buckets.loss) * factor
+	loss = float64(x.reducer.Loss()) * factor
 	factor *= x.clip(factor)
 	ranks := float64(x.comm.Size())
 	if x.groups != nil {
@@ -28,14 +27,14 @@ func (x *stepper) apply(weight int) (loss float64, err error) {
 	if x.st.scales {
 		rate *= ranks
 	}
-	if rows := x.sparse.rows(); rows != nil && x.st.host == nil {
-		if err = x.st.Optimizer.(SparseOptimizer).StepRows(rate, factor, x.params, x.buckets.grads, rows); err != nil {
+	if rows := x.reducer.Rows(); rows != nil && x.st.host == nil {
+		if err = x.st.Optimizer.(SparseOptimizer).StepRows(rate, factor, x.params, x.reducer.Grads(), rows); err != nil {
 			err = fmt.Errorf("optimizer: %w", err)
 		}
 	} else if x.st.held != nil {
 		err = x.st.held.apply(x, rate, factor)
 	} else {
-		err = update(x.st.Optimizer, rate, factor, x.params, x.buckets.grads)
+		err = update(x.st.Optimizer, rate, factor, x.params, x.reducer.Grads())
 	}
 	if err == nil {
 		err = x.st.tables.update(rate, factor)
@@ -44,11 +43,11 @@ func (x *stepper) apply(weight int) (loss float64, err error) {
 		return 0, err
 	}
 	if x.observer != nil {
-		x.observer.Absorb(x.buckets.seen, weight)
+		x.observer.Absorb(x.reducer.Stats(), weight)
 	}
 	x.st.step++
-	if x.buckets.wire == kernels.Float16 {
-		x.st.scaling = x.scaling.applied()
+	if x.reducer.Wire() == kernels.Float16 {
+		x.st.scaling = x.reducer.Scale().Next()
 	}
 	return loss, nil
 }
@@ -86,15 +85,11 @@ func (x *stepper) length() float64 {
 	if x.groups != nil {
 		return x.groups.length
 	}
-	x.squares = optim.Squares{}
-	elsewhere := math.Hypot(x.route.measure(&x.squares), x.tables.norm())
-	for _, r := range x.sparse.rows() {
-		for i := 0; r != nil && i < r.Len(); i++ {
-			_, grad := r.At(i)
-			x.squares.Add(grad)
-		}
+	others := x.tables.norm()
+	if x.st.fsdp != nil {
+		others = math.Hypot(math.Sqrt(x.st.fsdp.squares[0]), others)
 	}
-	return math.Hypot(x.squares.Norm(), elsewhere)
+	return x.reducer.Norm(others)
 }
 
 // skip counts a step without applying its gradients.
@@ -102,7 +97,7 @@ func (x *stepper) skip(weight int) (loss float64) {
 	x.timings.Record(steptime.Other)
 	x.st.tables.skip()
 	x.st.step++
-	return float64(*x.buckets.loss) / x.ignored.divisor(weight)
+	return float64(x.reducer.Loss()) / x.ignored.divisor(weight)
 }
 
 // checkRate reports an invalid initial learning rate, which would otherwise show only in later steps.

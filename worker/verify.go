@@ -7,6 +7,7 @@ import (
 	"strings"
 
 	"github.com/gorun-ml/gorun/kernels"
+	"github.com/gorun-ml/gorun/worker/internal/gradsync"
 	"github.com/gorun-ml/gorun/worker/internal/steptime"
 )
 
@@ -26,7 +27,7 @@ const maxRepairs = 3
 // sumVerifier instead.
 type stateVerifier struct {
 	tensors []Tensor // parameters, then the optimizer's
-	at      *placement
+	at      *gradsync.Placement
 	bytes   int
 	every   int
 }
@@ -55,7 +56,7 @@ func (v *stateVerifier) hash(step int) int64 {
 		}
 		n := len(t.Data.Bytes)
 		if lo < n {
-			v.at.downloadRange(t, max(lo, 0), min(hi, n))
+			v.at.DownloadRange(t, max(lo, 0), min(hi, n))
 			sum = kernels.CRC32C(sum, t.Data.Bytes[max(lo, 0):min(hi, n)])
 		}
 		lo, hi = lo-n, hi-n
@@ -125,12 +126,12 @@ func compare(sums []int64, size int) []mismatch {
 // state once. It is collective.
 func (s *Session) repair() (mended bool, err error) {
 	v := s.verifier
-	if err := s.st.placement.moveToHost(); err != nil { // repairs happen in host memory
+	if err := s.st.placement.MoveToHost(); err != nil { // repairs happen in host memory
 		return false, err
 	}
 	defer func() { // the step is then recomputed on the device
 		if err == nil {
-			err = s.st.placement.moveToDevice()
+			err = s.st.placement.MoveToDevice()
 		}
 	}()
 	s.p.doing.Set(steptime.Waits)

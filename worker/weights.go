@@ -54,7 +54,7 @@ func (st *State) updateAverage() error {
 	if st.average == nil {
 		return st.host.broken()
 	}
-	if err := st.placement.download(); err != nil {
+	if err := st.placement.Download(); err != nil {
 		return err
 	}
 	share := st.averageShare(st.step)
@@ -102,7 +102,7 @@ func (st *State) keepBest() error {
 		from = st.model
 	}
 	st.fsdp.keepBest(st)
-	err := st.placement.download()
+	err := st.placement.Download()
 	for i := st.host.shared(); i < len(from); i++ {
 		copy(st.best[i].Data.Bytes, from[i].Data.Bytes)
 	}

@@ -4,7 +4,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"math"
 	"slices"
 	"strings"
 	"sync"
@@ -12,7 +11,7 @@ import (
 
 	"github.com/gorun-ml/gorun/internal/control"
 	"github.com/gorun-ml/gorun/kernels"
-	"github.com/gorun-ml/gorun/worker/checkpoint"
+	"github.com/gorun-ml/gorun/worker/internal/gradsync"
 )
 
 // loud is a regression model whose gradients are multiplied by a factor.
@@ -52,7 +51,7 @@ func send(t *testing.T, size int, p Sampler, saves control.Checkpointing, wire k
 				key := [2]int{step.Number, int(s.Generation())}
 				if !step.Again { // a repeated step already has the exponent from after the step
 					r.mu.Lock()
-					r.exponents[key] = append(r.exponents[key], st.scaling.exponent)
+					r.exponents[key] = append(r.exponents[key], st.scaling.Exponent)
 					r.mu.Unlock()
 				}
 				if _, err := r.train(s, step, data.row); err != nil {
@@ -143,7 +142,7 @@ func TestWireResumes(t *testing.T) {
 	if len(errs) > 0 {
 		t.Fatal(errors.Join(errs...))
 	}
-	if was, is := before.exponent(t, 5), after.exponent(t, 6); is > was || is < was-2 || is >= firstExponent {
+	if was, is := before.exponent(t, 5), after.exponent(t, 6); is > was || is < was-2 || is >= gradsync.InitialScale().Exponent {
 		t.Errorf("the exponent was %d before the last step and is %d after the resume", was, is)
 	}
 }
@@ -166,57 +165,5 @@ func TestWireOfOtherTypes(t *testing.T) {
 	st := &State{Model: newRegression(1, 1, 1), Optimizer: &heavyBall{}, Rate: Constant(1), Wire: kernels.Int8}
 	if err := st.prepare(); err == nil || !strings.Contains(err.Error(), "Wire is int8") {
 		t.Errorf("got %v", err)
-	}
-}
-
-func TestScaling(t *testing.T) {
-	s := scaling{exponent: mostExponent - 1, held: holdsFor - 1}
-	if s = s.applied(); s != (scaling{exponent: mostExponent}) {
-		t.Errorf("after %d steps it is %v", holdsFor, s)
-	}
-	for range 2 * holdsFor {
-		s = s.applied()
-	}
-	if s.exponent != mostExponent {
-		t.Errorf("it has grown to %d", s.exponent)
-	}
-	s.held = 7
-	m := checkpoint.Meta{Extra: map[string]string{}}
-	s.store(m)
-	if got, err := scalingOf(m); got != s || err != nil {
-		t.Errorf("%v came back as %v, %v", s, got, err)
-	}
-	for _, bad := range []string{"", "x", "25 0", "-25 0", "1 -1", "1 2000"} {
-		m.Extra[scalingKey] = bad
-		if got, err := scalingOf(m); err == nil {
-			t.Errorf("%q was taken for %v", bad, got)
-		}
-	}
-	for lowered := range mostExponent - leastExponent {
-		if !s.lower() || s.held != 0 || s.factor() != float32(math.Ldexp(1, mostExponent-1-lowered)) {
-			t.Fatalf("lowered %d times it is %v", lowered+1, s)
-		}
-	}
-	if s.lower() {
-		t.Errorf("it was lowered to %v", s)
-	}
-}
-
-// With a 16-bit wire type, a bucket holds twice as many elements, and the loss gets its own bucket.
-func TestBucketsOf16Bits(t *testing.T) {
-	var params []Tensor
-	for range 6 {
-		params = append(params, Tensor{Name: "p", Data: kernels.Of(make([]float32, 4))})
-	}
-	b, err := newBuckets(bucketContents{params: params, order: []int{5, 4, 3, 2, 1, 0}, seen: 2, wire: kernels.BFloat16}, bucketLimits{first: 8, rest: 24}, &noMemory{left: 9})
-	if err != nil {
-		t.Fatal(err)
-	}
-	var sizes, sent []int
-	for _, k := range b.list {
-		sizes, sent = append(sizes, len(k.data)), append(sent, len(k.wire.Bytes))
-	}
-	if !slices.Equal(sizes, []int{4, 12, 8, 3}) || !slices.Equal(sent, []int{8, 24, 16, 0}) {
-		t.Errorf("buckets have %v numbers and send %v bytes of 16 bits", sizes, sent)
 	}
 }

@@ -33,7 +33,7 @@ var failureTests = []struct{ fault, file, marker string }{
 		"launcher/gorun/testdata/script/train.txtar",
 		"Only one rank calls a collective operation after the last step.",
 	},
-	{"The model and the data differ in inputs, widths or labels", "worker/match_test.go", "func TestDataThatTheModelCantTake"},
+	{"The model and the data differ in inputs, widths or labels", "worker/data_test.go", "func TestDataThatTheModelCantTake"},
 	{"A loss or gradient is NaN or infinite", "launcher/gorun/testdata/script/train.txtar", "A NaN gradient is never applied."},
 	{"A rank is stopped or sends no heartbeats", "launcher/gorun/testdata/script/stall.txtar", "A stopped rank sends no heartbeats."},
 	{"A rank hangs in your code or while writing a file", "launcher/gorun/testdata/script/stall.txtar", "A rank that hangs in its own code dumps its stacks."},

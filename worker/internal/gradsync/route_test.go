@@ -1,4 +1,4 @@
-package worker
+package gradsync
 
 import (
 	"slices"
@@ -7,7 +7,7 @@ import (
 	"github.com/gorun-ml/gorun/topology"
 )
 
-func TestNeighbours(t *testing.T) {
+func TestFitsPeerAccess(t *testing.T) {
 	for _, c := range []struct {
 		hosts []int
 		want  bool
@@ -20,8 +20,8 @@ func TestNeighbours(t *testing.T) {
 		{make([]int, 8), true},
 		{make([]int, 9), false},
 	} {
-		if got := neighbours(topology.World{Hosts: c.hosts}); got != c.want {
-			t.Errorf("GPUs of ranks on hosts %v add up: %v, want %v", c.hosts, got, c.want)
+		if got := FitsPeerAccess(topology.World{Hosts: c.hosts}); got != c.want {
+			t.Errorf("FitsPeerAccess(%v) = %v, want %v", c.hosts, got, c.want)
 		}
 	}
 }
@@ -36,7 +36,7 @@ func TestRails(t *testing.T) {
 		{{0, 4}, {4, 2, 5}},
 		{{3, 5}, {4, 2, 5}},
 	} {
-		if host, rail := around(w, rank); !slices.Equal(host, want[0]) || !slices.Equal(rail, want[1]) {
+		if host, rail := hostAndRail(w, rank); !slices.Equal(host, want[0]) || !slices.Equal(rail, want[1]) {
 			t.Errorf("rank %d: host %v and rail %v, want %v", rank, host, rail, want)
 		}
 	}

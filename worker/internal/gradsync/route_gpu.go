@@ -1,4 +1,4 @@
-package worker
+package gradsync
 
 import (
 	"errors"
@@ -12,7 +12,7 @@ import (
 // mirrored is a set of gradient buckets that have copies on a GPU. A *mirrored may be nil.
 type mirrored struct {
 	gpu     *device.GPU
-	buckets *buckets
+	buckets *Buckets
 	norm    float64 // gradient norm at the last inspect
 }
 
@@ -68,7 +68,7 @@ func (m *mirrored) upload(b *bucket) error {
 func (m *mirrored) inspect() (param int, err error) {
 	gradients := make([][]float32, 0, len(m.buckets.list))
 	for i := range m.buckets.list {
-		if g := m.buckets.gradients(i); len(g) > 0 {
+		if g := m.buckets.Gradients(i); len(g) > 0 {
 			gradients = append(gradients, g)
 		}
 	}
@@ -96,8 +96,8 @@ func (m *mirrored) inspect() (param int, err error) {
 type packedRoute struct {
 	mirrored
 	*sums
-	scaling *scaling // gradient scale of this step
-	clips   bool     // the host needs the sums too, for their norm
+	scale     *Scale // gradient scale of this step
+	needsNorm bool   // the host needs the sums too, for their norm
 }
 
 func (r *packedRoute) ready(k int) error {
@@ -109,13 +109,13 @@ func (r *packedRoute) finish(finite bool) error {
 	if err := r.wait(nil); err != nil || !finite {
 		return err
 	}
-	err := r.fit(r.scaling, func(b *bucket) error { return r.gpu.Pack(b.data, r.scaling.factor()) })
+	err := r.fit(r.scale, func(b *bucket) error { return r.gpu.Pack(b.data, r.scale.factor()) })
 	if err != nil {
 		return err
 	}
 	for k := range r.sums.buckets.packed() {
-		b, factor := &r.sums.buckets.list[k], 1/r.scaling.factor()
-		if r.clips {
+		b, factor := &r.sums.buckets.list[k], 1/r.scale.factor()
+		if r.needsNorm {
 			b.unpack(factor)
 		}
 		if err := r.gpu.Unpack(b.data, factor); err != nil {
@@ -127,14 +127,14 @@ func (r *packedRoute) finish(finite bool) error {
 
 func (r *packedRoute) close() error { return r.release() }
 
-// aloneRoute is the gradient path of a single rank with a GPU. There is nothing to sum, so the gradients stay on
+// singleRoute is the gradient path of a single rank with a GPU. There is nothing to sum, so the gradients stay on
 // the GPU.
-type aloneRoute struct {
+type singleRoute struct {
 	mirrored
 	*sums // all-reduces only the loss
 }
 
-func (r *aloneRoute) ready(int) error                { return nil }
-func (r *aloneRoute) finish(bool) error              { return r.wait(nil) }
-func (r *aloneRoute) measure(*optim.Squares) float64 { return r.norm }
-func (r *aloneRoute) close() error                   { return r.release() }
+func (r *singleRoute) ready(int) error                { return nil }
+func (r *singleRoute) finish(bool) error              { return r.wait(nil) }
+func (r *singleRoute) measure(*optim.Squares) float64 { return r.norm }
+func (r *singleRoute) close() error                   { return r.release() }

@@ -1,11 +1,13 @@
-package worker
+package gradsync
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 	"slices"
 
 	"github.com/gorun-ml/gorun/kernels"
+	"github.com/gorun-ml/gorun/worker/internal/tensor"
 )
 
 // A bucket is a group of gradients that are all-reduced together. They are contiguous in one buffer, in the order
@@ -29,70 +31,67 @@ func (b *bucket) sent() kernels.Vector {
 	return kernels.Of(b.data)
 }
 
-// buckets maps each gradient to a bucket and an offset. The layout is fixed for a session.
+// Buckets maps each gradient to a bucket and an offset. The layout is fixed for a session.
 //
 //	backward order   b3  w3 | b2   w2 | b1   w1  loss
 //	                 bucket0  bucket1   bucket2
 //
-// The last bucket also holds the summed loss and the statistics of an Observer, such as those of batch
-// normalization. If gradients are sent in lower precision or bypass host memory, it holds only those values and no
-// gradients.
-type buckets struct {
+// The last bucket also holds the summed loss and statistics such as those of batch normalization.
+// If gradients are sent in lower precision or bypass host memory, it holds only those values.
+type Buckets struct {
 	list   []bucket
-	of     []int // parameter -> bucket, or -1 for a sparse gradient
-	grads  []Tensor
+	of     []int // parameter -> bucket, or -1 if it is in none
+	grads  []tensor.Tensor
 	loss   *float32
-	seen   []float32
+	stats  []float32
 	wire   kernels.Type // 0 for float32
-	memory allocator
+	memory Allocator
 }
 
-// An allocator provides bucket memory that a transport may access directly.
-type allocator interface {
+// An Allocator provides bucket memory that a transport may access directly.
+type Allocator interface {
 	Alloc(bytes int) ([]byte, error)
 	Free(p []byte) error
 }
 
-// bucketLimits holds the maximum sizes in bytes of the first gradient bucket and of the rest. A single gradient may
-// exceed them.
-type bucketLimits struct {
-	first int // in bytes; small, so that communication starts early
-	rest  int
+// A Layout describes the gradients and statistics that go into buckets.
+type Layout struct {
+	Params     []tensor.Tensor
+	Order      []int        // parameter indices in the order in which their gradients become ready
+	Unbucketed []int        // parameters whose gradients get no place in a bucket
+	Stats      int          // number of statistics that are summed with the loss
+	Wire       kernels.Type // type in which gradients are sent, or 0 for float32
+
+	lossApart bool // the loss gets a bucket of its own
 }
 
-// of returns the size limit of bucket i.
-func (l bucketLimits) of(i int) int {
-	if i == 0 {
-		return l.first
+// MaxBytes returns an upper bound on the total size of the gradients in a Pool, however they are grouped into buckets.
+func (c Layout) MaxBytes() int {
+	bytes, typ := bucketStride, cmp.Or(c.Wire, kernels.Float32)
+	for i, t := range c.Params {
+		if !slices.Contains(c.Unbucketed, i) {
+			bytes += typ.Bytes(t.Data.Len()) + bucketStride
+		}
 	}
-	return l.rest
+	return bytes
 }
 
-// bucketContents describes the gradients and statistics that newBuckets lays out in all-reduce buckets.
-type bucketContents struct {
-	params []Tensor
-	order  []int        // order in which gradients become ready
-	sparse []int        // parameters whose gradients are not bucketed
-	seen   int          // number of Observer statistics
-	wire   kernels.Type // type in which gradients are sent, or 0 for float32
-	apart  bool         // gradients are reduced separately from the loss
-}
-
-func newBuckets(c bucketContents, l bucketLimits, m allocator) (*buckets, error) {
-	params, order, typ := c.params, c.order, kernels.Float32
-	if c.wire != 0 {
-		typ = c.wire
+// NewBuckets groups the gradients of c into buckets within the limits l, and allocates them from m.
+func NewBuckets(c Layout, l Limits, m Allocator) (*Buckets, error) {
+	params, order, typ := c.Params, c.Order, kernels.Float32
+	if c.Wire != 0 {
+		typ = c.Wire
 	}
 	if len(order) != len(params) {
 		return nil, fmt.Errorf("the backward pass produces %d gradients for %d parameters", len(order), len(params))
 	}
-	b := &buckets{of: make([]int, len(params)), grads: make([]Tensor, len(params)), wire: c.wire, memory: m}
+	b := &Buckets{of: make([]int, len(params)), grads: make([]tensor.Tensor, len(params)), wire: c.Wire, memory: m}
 	var sizes []int // in elements
 	dense := make([]int, 0, len(order))
 	for _, p := range order {
-		if slices.Contains(c.sparse, p) {
+		if slices.Contains(c.Unbucketed, p) {
 			b.of[p] = -1
-			b.grads[p] = Tensor{Name: params[p].Name, Shape: params[p].Shape}
+			b.grads[p] = tensor.Tensor{Name: params[p].Name, Shape: params[p].Shape}
 			continue
 		}
 		dense = append(dense, p)
@@ -109,10 +108,10 @@ func newBuckets(c bucketContents, l bucketLimits, m allocator) (*buckets, error)
 		sizes[last] += n
 		b.list[last].left++
 	}
-	if len(dense) == 0 || c.wire != 0 || c.apart { // the loss gets its own bucket
+	if len(dense) == 0 || c.Wire != 0 || c.lossApart { // the loss gets its own bucket
 		sizes, b.list = append(sizes, 0), append(b.list, bucket{name: "loss"})
 	}
-	sizes[len(sizes)-1] += 1 + c.seen
+	sizes[len(sizes)-1] += 1 + c.Stats
 	for i := range b.list {
 		if i == len(b.list)-1 {
 			typ = kernels.Float32
@@ -120,7 +119,7 @@ func newBuckets(c bucketContents, l bucketLimits, m allocator) (*buckets, error)
 		size := typ.Bytes(sizes[i])
 		p, err := m.Alloc(size)
 		if err != nil {
-			return nil, errors.Join(fmt.Errorf("bucket %d of %d bytes: %w", i, size, err), b.free())
+			return nil, errors.Join(fmt.Errorf("bucket %d of %d bytes: %w", i, size, err), b.Free())
 		}
 		k := &b.list[i]
 		k.memory, p = p, p[:size]
@@ -128,31 +127,40 @@ func newBuckets(c bucketContents, l bucketLimits, m allocator) (*buckets, error)
 			k.data = kernels.As[float32](kernels.Vector{Type: kernels.Float32, Bytes: p})
 			continue
 		}
-		k.wire, k.data = kernels.Vector{Type: c.wire, Bytes: p}, make([]float32, sizes[i])
+		k.wire, k.data = kernels.Vector{Type: c.Wire, Bytes: p}, make([]float32, sizes[i])
 	}
 	at := make([]int, len(sizes))
 	for _, p := range dense {
 		k, n := b.of[p], params[p].Data.Len()
-		b.grads[p] = Tensor{Name: params[p].Name, Shape: params[p].Shape, Data: kernels.Of(b.list[k].data[at[k] : at[k]+n])}
+		b.grads[p] = tensor.Tensor{Name: params[p].Name, Shape: params[p].Shape, Data: kernels.Of(b.list[k].data[at[k] : at[k]+n])}
 		at[k] += n
 	}
 	last := b.list[len(b.list)-1].data
-	last = last[len(last)-1-c.seen:]
-	b.loss, b.seen = &last[0], last[1:]
+	last = last[len(last)-1-c.Stats:]
+	b.loss, b.stats = &last[0], last[1:]
 	return b, nil
 }
 
-// gradients returns the part of bucket i that holds gradients.
-func (b *buckets) gradients(i int) []float32 {
+// Len returns the number of buckets.
+func (b *Buckets) Len() int { return len(b.list) }
+
+// Of returns the bucket that holds a parameter's gradient, or -1 if none does.
+func (b *Buckets) Of(param int) int { return b.of[param] }
+
+// Grads returns the gradient of each parameter. The tensors alias the buckets, and have no data if Of returns -1.
+func (b *Buckets) Grads() []tensor.Tensor { return b.grads }
+
+// Gradients returns the part of bucket i that holds gradients.
+func (b *Buckets) Gradients(i int) []float32 {
 	data := b.list[i].data
 	if i == len(b.list)-1 {
-		data = data[:len(data)-1-len(b.seen)]
+		data = data[:len(data)-1-len(b.stats)]
 	}
 	return data
 }
 
-// free releases the buckets' memory. Later calls do nothing.
-func (b *buckets) free() error {
+// Free releases the buckets' memory. Later calls do nothing.
+func (b *Buckets) Free() error {
 	var errs []error
 	for i := range b.list {
 		if k := &b.list[i]; k.memory != nil {
@@ -160,21 +168,21 @@ func (b *buckets) free() error {
 			k.memory, k.data, k.wire = nil, nil, kernels.Vector{}
 		}
 	}
-	b.grads, b.loss, b.seen = nil, nil, nil
+	b.grads, b.loss, b.stats = nil, nil, nil
 	return errors.Join(errs...)
 }
 
 // begin resets the buckets for a new step.
-func (b *buckets) begin() {
+func (b *Buckets) begin() {
 	for i := range b.list {
 		b.list[i].pending, b.list[i].due = b.list[i].left, false
 	}
 	*b.loss = 0
-	clear(b.seen)
+	clear(b.stats)
 }
 
-// bind makes m write its gradients directly into the buckets. The returned function undoes that.
-func (b *buckets) bind(m GradientBinder) (release func()) {
+// bind makes m write its gradients directly into the buckets.
+func (b *Buckets) bind(m Binder) {
 	grads := make([][]float32, len(b.grads))
 	for i, g := range b.grads {
 		if b.of[i] >= 0 {
@@ -182,12 +190,11 @@ func (b *buckets) bind(m GradientBinder) (release func()) {
 		}
 	}
 	m.BindGradients(grads)
-	return func() { m.BindGradients(nil) }
 }
 
 // add copies a parameter's gradient into its bucket if first is set, and otherwise adds it to the gradient
 // accumulated there. It skips the copy if grad is already in the bucket.
-func (b *buckets) add(param int, grad []float32, first bool) {
+func (b *Buckets) add(param int, grad []float32, first bool) {
 	dst := kernels.As[float32](b.grads[param].Data)
 	if first {
 		if len(grad) > 0 && &grad[0] == &dst[0] {
@@ -201,7 +208,7 @@ func (b *buckets) add(param int, grad []float32, first bool) {
 
 // full marks a parameter's gradient as final. It returns the bucket's index if the bucket is complete, and -1
 // otherwise.
-func (b *buckets) full(param int) int {
+func (b *Buckets) full(param int) int {
 	k := b.of[param]
 	b.list[k].pending--
 	if b.list[k].pending > 0 {

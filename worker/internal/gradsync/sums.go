@@ -1,4 +1,4 @@
-package worker
+package gradsync
 
 import (
 	"errors"
@@ -10,10 +10,10 @@ import (
 
 // sums all-reduces gradient buckets in host memory. Several all-reduces run concurrently, on separate lanes.
 type sums struct {
-	comm    *collective.Comm
-	buckets *buckets
-	handles []*collective.Handle // operations in flight, by bucket
-	late    bool                 // start only after the backward pass, because no core is free earlier
+	comm     *collective.Comm
+	buckets  *Buckets
+	handles  []*collective.Handle // operations in flight, by bucket
+	deferred bool                 // start only after the backward pass, because no core is free earlier
 }
 
 // begin resets the buckets for a new step.
@@ -26,7 +26,7 @@ func (s *sums) begin() {
 // until wait is called.
 func (s *sums) start(k int) {
 	b := &s.buckets.list[k]
-	if b.due = s.late || s.comm.Size() == 1; !b.due {
+	if b.due = s.deferred || s.comm.Size() == 1; !b.due {
 		s.handles[k] = s.lane(k).StartNamed(b.name, b.sent(), kernels.Sum)
 	}
 }
@@ -72,16 +72,16 @@ func (s *sums) measure(squares *optim.Squares) (norm float64) {
 	return 0
 }
 
-// errTooLarge means that the float16 sum of the gradients overflows even with the smallest gradient scale.
-var errTooLarge = errors.New("the sum of gradients is too large for the wire type")
+// ErrOverflow means that the float16 sum of the gradients overflows even with the smallest gradient scale.
+var ErrOverflow = errors.New("the sum of gradients is too large for the wire type")
 
 // fit repeats the all-reduce of float16 gradients until no sum overflows. After an overflow, all ranks halve the
 // gradient scale and send the gradients again, so the step is not lost. repack converts a bucket with the new
 // scale.
-func (s *sums) fit(by *scaling, repack func(b *bucket) error) error {
+func (s *sums) fit(by *Scale, repack func(b *bucket) error) error {
 	for !s.buckets.fit() {
 		if !by.lower() {
-			return errTooLarge
+			return ErrOverflow
 		}
 		for k := range s.buckets.packed() {
 			if err := repack(&s.buckets.list[k]); err != nil {
@@ -94,4 +94,41 @@ func (s *sums) fit(by *scaling, repack func(b *bucket) error) error {
 		}
 	}
 	return nil
+}
+
+// pack multiplies a bucket's gradients by factor in place, and converts them to the lower-precision type in which
+// they are sent (State.Wire).
+func (b *bucket) pack(factor float32) {
+	if factor != 1 {
+		kernels.Scale32(b.data, factor)
+	}
+	kernels.Convert(b.wire, kernels.Of(b.data))
+}
+
+// unpack converts a bucket's all-reduced sums from lower precision back to float32, and multiplies them by factor.
+func (b *bucket) unpack(factor float32) {
+	kernels.Convert(kernels.Of(b.data), b.wire)
+	if factor != 1 {
+		kernels.Scale32(b.data, factor)
+	}
+}
+
+// packed returns the gradient buckets that are all-reduced in lower precision. With State.Wire set, these are all
+// but the last, which contains the loss.
+func (b *Buckets) packed() []bucket {
+	if b.wire == 0 {
+		return nil
+	}
+	return b.list[:len(b.list)-1]
+}
+
+// fit reports whether all summed gradients that were sent as float16 are finite, which means that none overflowed.
+// The result is the same on all ranks.
+func (b *Buckets) fit() bool {
+	for i := range b.packed() {
+		if w := b.list[i].wire; w.Type == kernels.Float16 && !kernels.FiniteF16(kernels.As[kernels.F16](w)) {
+			return false
+		}
+	}
+	return true
 }

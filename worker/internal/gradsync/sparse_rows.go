@@ -1,4 +1,4 @@
-package worker
+package gradsync
 
 import (
 	"fmt"
@@ -6,11 +6,12 @@ import (
 
 	"github.com/gorun-ml/gorun/collective"
 	"github.com/gorun-ml/gorun/kernels"
+	"github.com/gorun-ml/gorun/worker/internal/tensor"
 )
 
-// mostTableRows is the maximum number of rows in a sparse or row-sharded embedding table. Row indices are stored as
+// MaxTableRows is the maximum number of rows in a sparse or row-sharded embedding table. Row indices are stored as
 // float32, which represents every integer up to this limit.
-const mostTableRows = 1 << 24
+const MaxTableRows = 1 << 24
 
 // sparseRows all-gathers the sparse gradients of a step:
 //
@@ -20,8 +21,8 @@ const mostTableRows = 1 << 24
 // Its buffers grow to the size of the largest step and are reused.
 type sparseRows struct {
 	list []sparseParam
-	at   []int   // parameter -> index in list, or -1 for a dense gradient
-	of   []*Rows // parameter -> its gradient over all ranks, or nil
+	at   []int          // parameter -> index in list, or -1 for a dense gradient
+	of   []*tensor.Rows // parameter -> its gradient over all ranks, or nil
 
 	own    []int64 // elements that this rank sends, by table
 	counts []int64 // the same for all ranks, concatenated
@@ -36,22 +37,20 @@ type sparseParam struct {
 	all  rowSum // summed over all ranks; unused with a single rank
 }
 
-// newSparseRows returns the buffers for exchanging m's sparse gradients among the given number of ranks, or nil if
-// m has no sparse gradients.
-func newSparseRows(m Model, ranks int) (*sparseRows, error) {
-	of := sparseParams(m)
+// newSparseRows returns the buffers for exchanging the gradients of the parameters with the indices of among the
+// given number of ranks, or nil if there are no such parameters.
+func newSparseRows(params []tensor.Tensor, of []int, ranks int) (*sparseRows, error) {
 	if len(of) == 0 {
 		return nil, nil
 	}
-	params := m.Params()
 	x := &sparseRows{
-		list: make([]sparseParam, len(of)), at: slices.Repeat([]int{-1}, len(params)), of: make([]*Rows, len(params)),
+		list: make([]sparseParam, len(of)), at: slices.Repeat([]int{-1}, len(params)), of: make([]*tensor.Rows, len(params)),
 		own: make([]int64, len(of)), counts: make([]int64, len(of)*ranks), cut: make([]int, ranks),
 	}
 	for i, param := range of {
 		p := params[param]
-		if len(p.Shape) != 2 || p.Shape[0] > mostTableRows {
-			return nil, fmt.Errorf("parameter %s of shape %v can't have a sparse gradient: want rows × width, of at most %d rows", p.Name, p.Shape, mostTableRows)
+		if len(p.Shape) != 2 || p.Shape[0] > MaxTableRows {
+			return nil, fmt.Errorf("parameter %s of shape %v can't have a sparse gradient: want rows × width, of at most %d rows", p.Name, p.Shape, MaxTableRows)
 		}
 		t := &x.list[i]
 		x.at[param] = i
@@ -65,14 +64,6 @@ func newSparseRows(m Model, ranks int) (*sparseRows, error) {
 	return x, nil
 }
 
-// sparseParams returns the indices of the parameters with sparse gradients.
-func sparseParams(m Model) []int {
-	if m, ok := m.(Sparse); ok {
-		return m.SparseParams()
-	}
-	return nil
-}
-
 // begin resets the gradients for a new step.
 func (x *sparseRows) begin() {
 	if x == nil {
@@ -84,21 +75,20 @@ func (x *sparseRows) begin() {
 }
 
 // rows returns the summed sparse gradient of each parameter. Dense parameters have nil.
-func (x *sparseRows) rows() []*Rows {
+func (x *sparseRows) rows() []*tensor.Rows {
 	if x == nil {
 		return nil
 	}
 	return x.of
 }
 
-// add accumulates a micro-batch's gradient if it is sparse, and reports whether it was.
-func (x *sparseRows) add(param int, grad []float32) (mine bool) {
-	if x == nil || x.at[param] < 0 {
-		return false
-	}
+// has reports whether a parameter's gradient is sparse.
+func (x *sparseRows) has(param int) bool { return x != nil && x.at[param] >= 0 }
+
+// add accumulates a micro-batch's gradient of a sparse parameter.
+func (x *sparseRows) add(param int, grad []float32) {
 	own := &x.list[x.at[param]].own
-	own.add(Rows{Width: own.Width, Packed: grad})
-	return true
+	own.add(tensor.Rows{Width: own.Width, Packed: grad})
 }
 
 // gather all-gathers the ranks' sparse gradients of all embedding tables, and sums them on every rank. It is
@@ -136,6 +126,6 @@ func (x *sparseRows) exchange(c *collective.Comm, i int) error {
 	if err := c.AllGatherV(kernels.Of(x.pool), x.cut, kernels.Of(t.own.Packed)); err != nil {
 		return err
 	}
-	t.all.add(Rows{Width: t.own.Width, Packed: x.pool})
+	t.all.add(tensor.Rows{Width: t.own.Width, Packed: x.pool})
 	return nil
 }

@@ -1,18 +1,20 @@
-package worker
+package gradsync
 
 import "github.com/gorun-ml/gorun/topology"
 
-// Links returns the cost model for communication between the session's ranks. It is the same on all ranks, and
-// determines the choice of algorithms and bucket sizes.
-func (s *Session) Links() topology.Links { return s.links }
+// Limits holds the maximum sizes in bytes of the first gradient bucket and of the rest. A single gradient may
+// exceed them.
+type Limits struct {
+	First int // in bytes; small, so that communication starts early
+	Rest  int
+}
 
-// limits returns the maximum sizes of this session's gradient buckets: State.BucketBytes if it is set, and
-// otherwise sizes derived from the cost model.
-func (s *Session) limits() bucketLimits {
-	if n := s.st.BucketBytes; n > 0 {
-		return bucketLimits{n, n}
+// of returns the size limit of bucket i.
+func (l Limits) of(i int) int {
+	if i == 0 {
+		return l.First
 	}
-	return limitsFor(s.comm.World(), s.links, len(sharing(s.mesh, s.rank)) == s.size)
+	return l.Rest
 }
 
 // Bounds on automatically chosen bucket sizes.
@@ -26,12 +28,12 @@ const (
 	firstBucketDivisor = 8
 )
 
-// limitsFor chooses the smallest power-of-two bucket size for which fixed overhead is at most maxLatencyFraction of
+// LimitsFor chooses the smallest power-of-two bucket size for which fixed overhead is at most maxLatencyFraction of
 // the all-reduce time. It fits alpha + beta·bytes to the times of the best algorithms at the smallest and the
 // largest bucket size. If shared is true, all ranks share memory.
-func limitsFor(w topology.World, l topology.Links, shared bool) bucketLimits {
+func LimitsFor(w topology.World, l topology.Links, shared bool) Limits {
 	if w.Size() == 1 {
-		return bucketLimits{maxBucket, maxBucket} // nothing is sent
+		return Limits{maxBucket, maxBucket} // nothing is sent
 	}
 	took := func(bytes int64) float64 {
 		if shared {
@@ -45,5 +47,5 @@ func limitsFor(w topology.World, l topology.Links, shared bool) bucketLimits {
 	for rest < maxBucket && alpha > maxLatencyFraction*(alpha+beta*float64(rest)) {
 		rest *= 2
 	}
-	return bucketLimits{rest / firstBucketDivisor, rest}
+	return Limits{rest / firstBucketDivisor, rest}
 }

@@ -1,4 +1,4 @@
-package worker
+package gradsync
 
 import (
 	"errors"
@@ -26,20 +26,20 @@ import (
 // is the last step in the diagram.
 type railRoute struct {
 	peerRoute
-	rail *collective.Comm
-	step *stepper
+	rail     *collective.Comm
+	timer    *steptime.Timer
+	activity *steptime.Activity
 }
 
 // ready reduce-scatters bucket k over the GPUs of this host. It then starts all-reducing this rank's shard with the
 // ranks that have the same local rank on the other hosts. The device continues the backward pass while ready waits
 // for other ranks.
 func (r *railRoute) ready(k int) error {
-	times, doing := &r.step.timings, r.step.doing
-	times.Record(steptime.Compute)
-	defer times.Record(steptime.Comm)
-	doing.Set(steptime.Waits)
+	r.timer.Record(steptime.Compute)
+	defer r.timer.Record(steptime.Comm)
+	r.activity.Set(steptime.Waits)
 	err := r.comm.Barrier() // all ranks have completed the bucket
-	doing.Set(steptime.Works)
+	r.activity.Set(steptime.Works)
 	if err != nil {
 		return err
 	}
@@ -52,11 +52,11 @@ func (r *railRoute) ready(k int) error {
 
 func (r *railRoute) finish(finite bool) error { return r.sumUp(finite, r.gpu.AllGather) }
 
-func (r *railRoute) close() error { return errors.Join(r.disband(), r.peerRoute.close()) }
+func (r *railRoute) close() error { return errors.Join(r.closeRail(), r.peerRoute.close()) }
 
-// disband closes the communicator of this rank's rail, the ranks with the same local rank on all hosts. Later calls
+// closeRail closes the communicator of this rank's rail, the ranks with the same local rank on all hosts. Later calls
 // do nothing.
-func (r *railRoute) disband() error {
+func (r *railRoute) closeRail() error {
 	if r.rail == nil {
 		return nil
 	}
@@ -65,8 +65,8 @@ func (r *railRoute) disband() error {
 	return rail.Close()
 }
 
-// around returns the ranks on the given rank's host, and its rail: the ranks with the same local rank on all hosts.
-func around(w topology.World, rank int) (host, rail []int) {
+// hostAndRail returns the ranks on the given rank's host, and its rail: the ranks with the same local rank on all hosts.
+func hostAndRail(w topology.World, rank int) (host, rail []int) {
 	hosts := w.ByHost()
 	host = hosts[slices.IndexFunc(hosts, func(ranks []int) bool { return slices.Contains(ranks, rank) })]
 	for _, ranks := range hosts {

@@ -1,4 +1,4 @@
-package worker
+package gradsync
 
 import (
 	"os"
@@ -8,16 +8,16 @@ import (
 )
 
 const (
-	leastPrefault = 4 << 20 // smaller buffers are not worth prefaulting
-	mostPrefault  = 8 << 20 // bytes per madvise call, because the call blocks new mappings
+	minPrefault = 4 << 20 // smaller buffers are not worth prefaulting
+	maxPrefault = 8 << 20 // bytes per madvise call, because the call blocks new mappings
 )
 
-// prefault faults in the pages of the given buffers, which would otherwise happen one by one on first write. For a
+// Prefault faults in the pages of the given buffers, which would otherwise happen one by one on first write. For a
 // replacement rank that is a large part of recovery time, and it can overlap with joining. The contents are
 // preserved, and may be modified concurrently.
-func prefault(pieces [][]byte, over <-chan struct{}) {
+func Prefault(pieces [][]byte, stop <-chan struct{}) {
 	for _, p := range pieces {
-		if len(p) < leastPrefault {
+		if len(p) < minPrefault {
 			continue
 		}
 		page := uintptr(os.Getpagesize())
@@ -26,11 +26,11 @@ func prefault(pieces [][]byte, over <-chan struct{}) {
 		_ = unix.Madvise(p, unix.MADV_HUGEPAGE) // on failure, small pages are used
 		for len(p) > 0 {
 			select {
-			case <-over:
+			case <-stop:
 				return
 			default:
 			}
-			n := min(len(p), mostPrefault)
+			n := min(len(p), maxPrefault)
 			if unix.Madvise(p[:n], unix.MADV_POPULATE_WRITE) != nil {
 				return // requires Linux 5.14
 			}

@@ -1,4 +1,4 @@
-package worker
+package gradsync
 
 import (
 	"testing"
@@ -21,15 +21,15 @@ func TestLimitsFollowFromCost(t *testing.T) {
 		{"10 gigabit", topology.Uniform(4, 4), topology.TenGigabit()},
 		{"10 gigabit far away", topology.Uniform(4, 4), slow},
 	} {
-		got := limitsFor(c.w, c.l, false)
-		t.Logf("%s: first %d KiB, then %d KiB", c.name, got.first>>10, got.rest>>10)
-		if got.rest < last || got.rest < minBucket || got.rest > maxBucket || got.first*firstBucketDivisor != got.rest {
+		got := LimitsFor(c.w, c.l, false)
+		t.Logf("%s: first %d KiB, then %d KiB", c.name, got.First>>10, got.Rest>>10)
+		if got.Rest < last || got.Rest < minBucket || got.Rest > maxBucket || got.First*firstBucketDivisor != got.Rest {
 			t.Errorf("%s: %+v after %d", c.name, got, last)
 		}
-		if again := limitsFor(c.w, c.l, false); again != got {
+		if again := LimitsFor(c.w, c.l, false); again != got {
 			t.Errorf("%s: %+v, then %+v", c.name, got, again)
 		}
-		last = got.rest
+		last = got.Rest
 	}
 	if last != maxBucket {
 		t.Errorf("far away: %d, want the most, %d", last, maxBucket)

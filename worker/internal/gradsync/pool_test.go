@@ -1,4 +1,4 @@
-package worker
+package gradsync
 
 import (
 	"fmt"
@@ -9,31 +9,31 @@ import (
 	"github.com/gorun-ml/gorun/kernels"
 )
 
-// ledgered is an allocator that tracks the memory that has not been freed.
-type ledgered map[*byte]int
+// trackingAllocator is an allocator that tracks the memory that has not been freed.
+type trackingAllocator map[*byte]int
 
-func (l ledgered) Alloc(bytes int) ([]byte, error) {
+func (l trackingAllocator) Alloc(bytes int) ([]byte, error) {
 	p := make([]byte, bytes)
 	l[unsafe.SliceData(p)] = bytes
 	return p, nil
 }
 
-func (l ledgered) Free(p []byte) error {
+func (l trackingAllocator) Free(p []byte) error {
 	if l[unsafe.SliceData(p)] != len(p) {
-		return fmt.Errorf("%d bytes are given back that were not given out so", len(p))
+		return fmt.Errorf("%d bytes are freed, but were not allocated with that size", len(p))
 	}
 	delete(l, unsafe.SliceData(p))
 	return nil
 }
 
-// TestBucketsAreOfReservedMemory repeatedly divides the same gradients into buckets, as successive sessions do,
+// TestBucketsUseReservedMemory repeatedly divides the same gradients into buckets, as successive sessions do,
 // sometimes with a different layout than before.
-func TestBucketsAreOfReservedMemory(t *testing.T) {
-	given := ledgered{}
-	s := &bucketPool{allocator: given}
+func TestBucketsUseReservedMemory(t *testing.T) {
+	given := trackingAllocator{}
+	pool := NewPool(given)
 	sizes := []int{1000, 5000, 70_000, 4096}
-	s.reserve(4*(1000+5000+70_000+4096)+len(sizes)*bucketStride, nil)
-	s.reserving.Wait()
+	pool.Reserve(4*(1000+5000+70_000+4096)+len(sizes)*bucketStride, nil)
+	pool.reserving.Wait()
 	whole := len(given)
 	random := rand.New(rand.NewPCG(1, 2))
 	for range 200 {
@@ -44,7 +44,7 @@ func TestBucketsAreOfReservedMemory(t *testing.T) {
 			for _, n := range sizes[from:to] {
 				bytes += n * kernels.Float32.Size()
 			}
-			p, err := s.Alloc(bytes)
+			p, err := pool.Alloc(bytes)
 			if err != nil || len(p) != bytes {
 				t.Fatalf("%d bytes, want %d: %v", len(p), bytes, err)
 			}
@@ -54,18 +54,18 @@ func TestBucketsAreOfReservedMemory(t *testing.T) {
 			buckets, from = append(buckets, p), to
 		}
 		if n := len(given) - whole; n >= len(sizes) {
-			t.Fatalf("%d further pieces of memory were taken", n)
+			t.Fatalf("%d buffers were allocated beyond the reservation", n)
 		}
 		for i, p := range buckets {
 			if p[0] != byte(i+1) || p[len(p)-1] != byte(i+1) {
-				t.Fatalf("bucket %d lies in another", i)
+				t.Fatalf("bucket %d overlaps another", i)
 			}
-			if err := s.Free(p); err != nil {
+			if err := pool.Free(p); err != nil {
 				t.Fatal(err)
 			}
 		}
 	}
-	if err := s.close(); err != nil || len(given) > 0 {
-		t.Errorf("%d pieces of memory are left: %v", len(given), err)
+	if err := pool.Close(); err != nil || len(given) > 0 {
+		t.Errorf("%d buffers were not freed: %v", len(given), err)
 	}
 }

@@ -12,7 +12,7 @@ scratch=$(mktemp -d)
 trap 'rm -rf "$scratch"' EXIT
 CGO_ENABLED=0 "${GO:-go}" build -buildvcs=false -o "$scratch/generate" ./benchmarks/generate
 model=$("$scratch/generate" -where)
-PYTHONPATH=$(scripts/pip "$python" gguf==0.17.1) "$python" benchmarks/generate/peer.py gguf "$model" "$scratch"
+PYTHONPATH=$(scripts/lib/pip "$python" gguf==0.17.1) "$python" benchmarks/generate/peer.py gguf "$model" "$scratch"
 sync "$scratch"/*.gguf
 
 echo engine,weights,streams,prompt_tokens_per_s,tokens_per_s

@@ -1,4 +1,4 @@
-// Command grace trains one large layer until it is stopped. scripts/grace measures how long it takes to shut down.
+// Command grace trains one large layer until it is stopped. scripts/e2e/grace measures how long it takes to shut down.
 package main
 
 import (

@@ -8,6 +8,6 @@ for file; do models+=("$(realpath "$file")"); done
 cd "$(dirname "$0")/../.."
 scratch=$(mktemp -d)
 trap 'rm -rf "$scratch"' EXIT
-library=$(scripts/onnxlibrary "$scratch")
+library=$(scripts/lib/onnxlibrary "$scratch")
 CGO_ENABLED=0 "${GO:-go}" build -buildvcs=false -tags onnxruntime -o "$scratch/onnx" ./benchmarks/onnx
 taskset -c 1 "$scratch/onnx" -library "$library" -rounds "${ROUNDS:-10}" "${models[@]}"

@@ -11,7 +11,7 @@ python=${PYTHON:-python3}
 # need MODULES ARGUMENTS... runs pip install with the arguments, unless Python already has the modules.
 need() {
 	"$python" -c 'import importlib.util as u, sys; sys.exit(not all(map(u.find_spec, sys.argv[1].split())))' "$1" && return
-	PYTHONPATH=$(scripts/pip "$python" "${@:2}")${PYTHONPATH:+:$PYTHONPATH}
+	PYTHONPATH=$(scripts/lib/pip "$python" "${@:2}")${PYTHONPATH:+:$PYTHONPATH}
 	export PYTHONPATH
 }
 need 'xgboost lightgbm sklearn pandas pyarrow pyspark' xgboost-cpu lightgbm scikit-learn pandas pyarrow pyspark

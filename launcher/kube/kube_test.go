@@ -47,7 +47,7 @@ func written(t testing.TB, d described) []byte {
 	return out.Bytes()
 }
 
-// TestManifests checks the golden manifests, which scripts/kube submits to an API server.
+// TestManifests checks the golden manifests, which scripts/e2e/kube submits to an API server.
 func TestManifests(t *testing.T) {
 	for name, d := range map[string]described{
 		"job": digits(),

@@ -13,14 +13,14 @@ import (
 )
 
 var (
-	perfetto = flag.String("perfetto", "", "`folder` with Perfetto's web application, as scripts/page fetches it")
+	perfetto = flag.String("perfetto", "", "`folder` with Perfetto's web application, as scripts/interop/page fetches it")
 	traced   = flag.String("file", "", "the `trace` that Perfetto is to read")
 )
 
 // Perfetto's own trace processor must find every event in the file, correctly nested and without errors.
 func TestPerfettoReadsIt(t *testing.T) {
 	if *perfetto == "" {
-		t.Skip("scripts/page runs it")
+		t.Skip("scripts/interop/page runs it")
 	}
 	text, err := os.ReadFile(*traced)
 	var file struct{ TraceEvents []event }

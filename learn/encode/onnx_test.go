@@ -16,7 +16,7 @@ import (
 	"github.com/gorun-ml/gorun/serving/onnx"
 )
 
-var cases = flag.String("cases", "", "a folder for models, rows and answers, which scripts/onnxtables checks by ONNX Runtime")
+var cases = flag.String("cases", "", "a folder for models, rows and answers, which scripts/interop/onnx forests checks by ONNX Runtime")
 
 func answers(m *onnx.Model, rows []float32) []float32 {
 	columns := m.Inputs[0].Shape[1].Size

@@ -48,7 +48,7 @@ func confined(t *testing.T, source string) *Template {
 	return template
 }
 
-// scripts/chattemplates.py wrote the prompts. GORUN_TEST_TEMPLATES names another folder that it has filled.
+// scripts/fixtures/chattemplates.py wrote the prompts. GORUN_TEST_TEMPLATES names another folder that it has filled.
 func TestPromptsAreThoseOfTransformers(t *testing.T) {
 	dir := os.Getenv("GORUN_TEST_TEMPLATES")
 	if dir == "" {

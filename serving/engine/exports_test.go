@@ -19,7 +19,7 @@ import (
 	"google.golang.org/protobuf/proto"
 )
 
-var exports = flag.String("exports", "", "a folder of models to answer instead, as scripts/onnxexports.py makes it")
+var exports = flag.String("exports", "", "a folder of models to answer instead, as scripts/fixtures/onnxexports.py makes it")
 
 // TestExports has models of others answered: small ones that torch has exported, with random weights.
 // Their inputs and ONNX Runtime's answers lie beside them.

@@ -11,7 +11,7 @@ import (
 	"github.com/gorun-ml/gorun/serving/onnx"
 )
 
-var learned = flag.String("learned", "testdata/learned.tar.zst", "what scripts/learned.py has written")
+var learned = flag.String("learned", "testdata/learned.tar.zst", "what scripts/fixtures/learned.py has written")
 
 // TestLearnedModels runs models that scikit-learn, XGBoost and LightGBM have trained, and compares with ONNX
 // Runtime.

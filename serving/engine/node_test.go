@@ -33,7 +33,7 @@ var (
 // nodeTest is a folder of ONNX's: files by their names within it.
 type nodeTest map[string][]byte
 
-// TestNodes compares every operator with ONNX Runtime, on the models that scripts/onnxnodes.py wrote.
+// TestNodes compares every operator with ONNX Runtime, on the models that scripts/fixtures/onnxnodes.py wrote.
 func TestNodes(t *testing.T) {
 	// ONNX Runtime has no standard operator of these names. TestLearnedModels covers ai.onnx.ml.
 	tested := map[string]bool{"Expm1": true, "Log1p": true, "GeGLU": true, "SwiGLU": true}
@@ -47,7 +47,7 @@ func TestNodes(t *testing.T) {
 	}
 	for _, operator := range translate.Known() {
 		if !tested[operator] && !strings.HasPrefix(operator, "ai.onnx.ml.") {
-			t.Errorf("%s has no test: add a case to scripts/onnxnodes.py", operator)
+			t.Errorf("%s has no test: add a case to scripts/fixtures/onnxnodes.py", operator)
 		}
 	}
 }

@@ -18,7 +18,7 @@ import (
 	"github.com/gorun-ml/gorun/worker/op"
 )
 
-var keep = flag.String("keep", "", "a `folder` for the exported files with their inputs and outputs, for scripts/onnxtrained.py")
+var keep = flag.String("keep", "", "a `folder` for the exported files with their inputs and outputs, for scripts/interop/onnxtrained.py")
 
 func must[T any](v T, err error) T {
 	if err != nil {

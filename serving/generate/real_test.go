@@ -8,7 +8,7 @@ import (
 	"testing"
 )
 
-// Real models write what they do in transformers. scripts/greedy.py has made the file.
+// Real models write what they do in transformers. scripts/fixtures/greedy.py has made the file.
 func TestRealGreedyText(t *testing.T) {
 	if os.Getenv("GORUN_TEST_HUB") != "1" {
 		t.Skip("needs models from the hub: set GORUN_TEST_HUB=1")

@@ -33,7 +33,7 @@ import (
 
 // The conformance test runs on one goroutine, so it is left out under the race detector, which would only slow it down.
 
-var keep = flag.String("keep", "", "a `folder` for the exported files with their inputs and outputs, for scripts/onnxtrained.py")
+var keep = flag.String("keep", "", "a `folder` for the exported files with their inputs and outputs, for scripts/interop/onnxtrained.py")
 
 const (
 	severalRows  = 3

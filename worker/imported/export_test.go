@@ -22,7 +22,7 @@ import (
 	"github.com/gorun-ml/gorun/worker/translate"
 )
 
-var keep = flag.String("keep", "", "a `folder` for the trained files with their inputs and outputs, for scripts/onnxtrained.py")
+var keep = flag.String("keep", "", "a `folder` for the trained files with their inputs and outputs, for scripts/interop/onnxtrained.py")
 
 // stepped makes a step of gradient descent, and returns the weights.
 func stepped(m *model.Model) (trained []checkpoint.Tensor) {

@@ -127,7 +127,7 @@ func trainable(f folder) (*File, []float32) {
 	return must(o.of(m)), want
 }
 
-// TestOperators trains the models of one node that scripts/onnxnodes.py wrote.
+// TestOperators trains the models of one node that scripts/fixtures/onnxnodes.py wrote.
 func TestOperators(t *testing.T) {
 	trainNodes(t, folders(t, served+"nodes.tar.zst"), "testdata/operators.txt")
 }

@@ -10,7 +10,7 @@ import (
 	"github.com/gorun-ml/gorun/serving/onnx"
 )
 
-// exported is a tiny model of scripts/onnxgradients.py, and what torch has computed of a batch.
+// exported is a tiny model of scripts/fixtures/onnxgradients.py, and what torch has computed of a batch.
 func exported(f folder) (*File, map[string][]float32) {
 	torch := make(map[string][]float32)
 	for _, t := range must(onnx.Parse(f["torch.onnx"])).Tensors {

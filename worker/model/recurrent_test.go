@@ -21,7 +21,7 @@ type goldenTensor struct {
 	Data  []float32
 }
 
-// TestRecurrentLayersMatchTorch compares with the cases of scripts/golden/recurrent.py.
+// TestRecurrentLayersMatchTorch compares with the cases of scripts/fixtures/golden/recurrent.py.
 func TestRecurrentLayersMatchTorch(t *testing.T) {
 	var golden struct {
 		Cases []struct {

@@ -20,8 +20,8 @@ import (
 	"github.com/gorun-ml/gorun/worker/optimizer"
 )
 
-// torchRun is a training with ignored targets, as scripts/ignoredtargets.py records it. Each epoch is one batch of
-// five samples, and the last batch is the validation data. The third batch has no target at all.
+// torchRun is a training with ignored targets, as scripts/fixtures/ignoredtargets.py records it. Each epoch is one
+// batch of five samples, and the last batch is the validation data. The third batch has no target at all.
 type torchRun struct {
 	Inputs, Targets [][]float32 // by batch
 	Initial, Final  [][]float32 // by parameter

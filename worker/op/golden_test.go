@@ -11,7 +11,7 @@ import (
 	"github.com/gorun-ml/gorun/worker/op/optest"
 )
 
-// goldenOps are the operators that scripts/golden has cases of, by its files.
+// goldenOps are the operators that scripts/fixtures/golden has cases of, by its files.
 var goldenOps = map[string]map[string]op.Op{"sequences": sequenceOps, "losses": {
 	"linear":                        op.Linear{},
 	"linear bias":                   op.Linear{Bias: true},

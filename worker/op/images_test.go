@@ -11,7 +11,7 @@ import (
 	"github.com/gorun-ml/gorun/worker/op/optest"
 )
 
-// imageOps are the operators that scripts/golden/images.py has cases of.
+// imageOps are the operators that scripts/fixtures/golden/images.py has cases of.
 var imageOps = map[string]op.Op{
 	"conv":                     op.Conv2D{},
 	"conv padded":              op.Conv2D{Padding: [2]int{1, 2}, Bias: true},

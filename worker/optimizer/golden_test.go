@@ -10,7 +10,7 @@ import (
 	"github.com/gorun-ml/gorun/worker"
 )
 
-// optimizers are those of scripts/golden/optimizers.py, with their rates.
+// optimizers are those of scripts/fixtures/golden/optimizers.py, with their rates.
 var optimizers = map[string]struct {
 	rate float64
 	make func() worker.Fused

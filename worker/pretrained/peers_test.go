@@ -17,7 +17,7 @@ import (
 func TestPeersReadAndWrite(t *testing.T) {
 	python := os.Getenv("GORUN_TEST_PYTHON")
 	if python == "" {
-		t.Skip("GORUN_TEST_PYTHON names no Python with transformers and peft: scripts/pretrained does")
+		t.Skip("GORUN_TEST_PYTHON names no Python with transformers and peft: scripts/interop/pretrained does")
 	}
 	dir, want := t.TempDir(), map[string][]float32{}
 	for name, c := range tunings {
@@ -29,7 +29,7 @@ func TestPeersReadAndWrite(t *testing.T) {
 	fine(t, writeJSON(dir, "input.json", input))
 	base, err := filepath.Abs(tiny(""))
 	fine(t, err)
-	if out, err := exec.CommandContext(t.Context(), python, "../../scripts/adapters.py", dir, base).CombinedOutput(); err != nil {
+	if out, err := exec.CommandContext(t.Context(), python, "../../scripts/interop/adapters.py", dir, base).CombinedOutput(); err != nil {
 		t.Fatalf("%v:\n%s", err, out)
 	}
 	text, err := os.ReadFile(filepath.Join(dir, "answers.json"))

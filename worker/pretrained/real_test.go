@@ -14,7 +14,7 @@ import (
 	"github.com/gorun-ml/gorun/worker/pretrained"
 )
 
-var realLogits = flag.String("logits", "testdata/real.safetensors", "what `scripts/families.py real` has written")
+var realLogits = flag.String("logits", "testdata/real.safetensors", "what `scripts/fixtures/families.py real` has written")
 
 // TestRealLogits compares the hub's models with what transformers and timm compute of them.
 func TestRealLogits(t *testing.T) {

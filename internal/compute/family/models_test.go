@@ -23,7 +23,7 @@ import (
 	"github.com/gorun-ml/gorun/worker/op"
 )
 
-// The batches in testdata, which scripts/families.py has written.
+// The batches in testdata, which scripts/fixtures/families.py has written.
 const (
 	rows      = 3
 	length    = 12

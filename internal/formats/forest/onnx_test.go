@@ -18,7 +18,7 @@ import (
 	"github.com/gorun-ml/gorun/serving/onnx"
 )
 
-var cases = flag.String("cases", "", "a folder for models, rows and answers, which scripts/onnxtables checks by ONNX Runtime")
+var cases = flag.String("cases", "", "a folder for models, rows and answers, which scripts/interop/onnx forests checks by ONNX Runtime")
 
 func must[T any](v T, err error) T {
 	if err != nil {

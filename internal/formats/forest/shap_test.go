@@ -71,7 +71,7 @@ func TestSHAPIsShapleys(t *testing.T) {
 	}
 }
 
-// scripts/contributions.py writes the file.
+// scripts/fixtures/contributions.py writes the file.
 func TestSHAPIsXGBoosts(t *testing.T) {
 	var golden struct {
 		Forest         Forest

@@ -23,7 +23,7 @@ import (
 // hasty pauses little, and has small parts and pages.
 var hasty = policy{tries: 6, pause: time.Millisecond, maxPause: 4 * time.Millisecond, idle: time.Minute, part: 16 << 10, page: 3}
 
-// TestConformance is what every dialect does. scripts/stores runs it against real stores.
+// TestConformance is what every dialect does. scripts/e2e/stores runs it against real stores.
 func TestConformance(t *testing.T) {
 	for _, scheme := range storetest.Schemes() {
 		t.Run(scheme, func(t *testing.T) {

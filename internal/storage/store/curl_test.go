@@ -27,7 +27,7 @@ func BenchmarkBesideCurl(b *testing.B) {
 			server := storetest.Start(scheme)
 			defer server.Close()
 			if !server.Real() {
-				b.Skip("needs -emulators: type scripts/stores speed")
+				b.Skip("needs -emulators: type scripts/e2e/stores speed")
 			}
 			env, curl := server.Bare("run/x")
 			bucket := open(b, server.Address("run"), env.Lookup)

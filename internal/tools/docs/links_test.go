@@ -21,6 +21,7 @@ var (
 	heading     = regexp.MustCompile(`(?m)^#+ (.*)$`)
 	punctuation = regexp.MustCompile(`[^\pL\pN_ -]`)
 	pageInCode  = regexp.MustCompile(`\bdocs/[\w/-]+\.md(#[\w-]+)?`)
+	scriptPath  = regexp.MustCompile(`\bscripts(/[\w-]+(\.\w+)?)+`)
 )
 
 // filesWith returns the text of the files that have one of the extensions, by path.
@@ -124,6 +125,16 @@ func TestPagesThatCodeNames(t *testing.T) {
 		for _, target := range pageInCode.FindAllString(text, -1) {
 			if !resolves(repository, target) {
 				t.Errorf("%s names %s, which doesn't exist", name, target)
+			}
+		}
+	}
+}
+
+func TestScriptsThatAreNamed(t *testing.T) {
+	for name, text := range filesWith(t, repository, ".go", ".py", ".sh", ".md", ".yaml", ".yml", "") {
+		for _, script := range scriptPath.FindAllString(text, -1) {
+			if _, err := fs.Stat(repository, script); err != nil {
+				t.Errorf("%s names %s, which doesn't exist", name, script)
 			}
 		}
 	}

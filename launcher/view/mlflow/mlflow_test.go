@@ -27,7 +27,7 @@ import (
 	"github.com/gorun-ml/gorun/launcher/view"
 )
 
-// tracker is a fake MLflow server with one experiment and MLflow's limits. scripts/views tests against the real
+// tracker is a fake MLflow server with one experiment and MLflow's limits. scripts/interop/views tests against the real
 // server.
 type tracker struct {
 	*httptest.Server

@@ -83,7 +83,7 @@ type entry struct {
 	value []byte
 }
 
-// board holds the entries that a reader finds, by tag. scripts/views checks such files with TensorBoard itself.
+// board holds the entries that a reader finds, by tag. scripts/interop/views checks such files with TensorBoard itself.
 type board map[string][]entry
 
 func (b board) read(t *testing.T, file []byte) {

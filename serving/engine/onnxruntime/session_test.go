@@ -19,13 +19,13 @@ import (
 	"github.com/gorun-ml/gorun/serving/onnx"
 )
 
-// scripts/onnxruntime has it.
+// scripts/interop/onnxruntime has it.
 var library = flag.String("library", "", "test with the ONNX Runtime in `FILE`")
 
 func real(t *testing.T) *Library {
 	t.Helper()
 	if *library == "" {
-		t.Skip("no ONNX Runtime: scripts/onnxruntime fetches one, -library names another")
+		t.Skip("no ONNX Runtime: scripts/interop/onnxruntime fetches one, -library names another")
 	}
 	l, err := Open(*library, 1)
 	if err != nil {

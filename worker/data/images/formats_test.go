@@ -12,7 +12,7 @@ import (
 	"github.com/gorun-ml/gorun/worker/data"
 )
 
-// pillowFile is an image file with its pixels as Pillow shows them, written by scripts/images.py.
+// pillowFile is an image file with its pixels as Pillow shows them, written by scripts/fixtures/images.py.
 type pillowFile struct {
 	Name          string
 	File          []byte

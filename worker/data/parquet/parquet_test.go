@@ -15,7 +15,7 @@ import (
 	"github.com/gorun-ml/gorun/worker/data"
 )
 
-// fixture returns the path of a file that scripts/parquetfiles.py wrote or, if name begins with
+// fixture returns the path of a file that scripts/fixtures/parquetfiles.py wrote or, if name begins with
 // "outside/", of a file of github.com/apache/parquet-testing. It reports false for the latter unless
 // OUTSIDE_TESTDATA names the folder that holds them.
 func fixture(name string) (path string, ok bool) {

@@ -16,7 +16,7 @@ import (
 	"github.com/gorun-ml/gorun/internal/testutil/testsize"
 )
 
-// The digests in testdata are of Hugging Face's answers. scripts/tokens.py wrote them, and makes
+// The digests in testdata are of Hugging Face's answers. scripts/fixtures/tokens.py wrote them, and makes
 // the same texts as this file.
 
 var show = flag.String("show", "", "a `file` for the answers of the first block that differs")
@@ -162,7 +162,7 @@ func compare(t *testing.T, k *Tokenizer, digests []string) {
 					t.Error(err)
 				}
 			}
-			t.Fatalf("block %d: digest %s, want %s: compare -show FILE with scripts/tokens.py show", b, got, digests[b])
+			t.Fatalf("block %d: digest %s, want %s: compare -show FILE with scripts/fixtures/tokens.py show", b, got, digests[b])
 		}
 	}
 }

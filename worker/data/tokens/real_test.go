@@ -77,7 +77,7 @@ func measure(b *testing.B, texts ...string) {
 	}
 }
 
-// scripts/tokens.py speed does the same with Hugging Face's library.
+// scripts/fixtures/tokens.py speed does the same with Hugging Face's library.
 func BenchmarkParagraphs(b *testing.B) { measure(b, strings.Split(opticks(b), "\n\n")...) }
 
 // The text is 10 MB of letters, without a space.

@@ -27,9 +27,9 @@ func Stderr(t *testing.T, do func()) string {
 	return string(text)
 }
 
-// Cases returns the test cases in the named JSON file, which scripts/settings.py wrote. It reads the file from
-// testdata, or from the directory in GORUN_TEST_SETTINGS if that is set. scripts/pretrained fills that directory
-// using the installed Python libraries.
+// Cases returns the test cases in the named JSON file, which scripts/fixtures/settings.py wrote. It reads the file from
+// testdata, or from the directory in GORUN_TEST_SETTINGS if that is set. scripts/interop/pretrained fills that
+// directory using the installed Python libraries.
 func Cases[T any](t *testing.T, name string) []T {
 	t.Helper()
 	text, err := os.ReadFile(filepath.Join(cmp.Or(os.Getenv("GORUN_TEST_SETTINGS"), "testdata"), name))

@@ -16,7 +16,7 @@ import (
 	"time"
 )
 
-// emulators is the directory of the programs that scripts/stores installs.
+// emulators is the directory of the programs that scripts/e2e/stores installs.
 var emulators = flag.String("emulators", "", "use versitygw, fake-gcs-server and azurite-blob from this `directory` as the test object stores")
 
 // An emulator is an object store process that keeps its objects in a directory.

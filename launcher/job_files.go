@@ -14,6 +14,7 @@ import (
 	"golang.org/x/sync/errgroup"
 
 	"github.com/gorun-ml/gorun/internal/control"
+	"github.com/gorun-ml/gorun/internal/sys/atomicfile"
 	"github.com/gorun-ml/gorun/internal/sys/checksum"
 	"github.com/gorun-ml/gorun/launcher/process"
 )
@@ -219,24 +220,28 @@ func (s *stager) put(digest, path string, mode os.FileMode) error {
 	if err := os.MkdirAll(dir, 0o700); err != nil {
 		return roomThere(err)
 	}
-	f, err := os.CreateTemp(dir, ".fetch-*")
+	// Later jobs trust the files in the cache. All others end with this job, which waits for them.
+	o := atomicfile.Options{Perm: 0o600, TempPrefix: ".fetch-", Durability: atomicfile.SyncNone}
+	if s.cache != "" && filepath.Dir(dir) == filepath.Clean(s.cache) {
+		o.Durability = atomicfile.SyncContents
+	}
+	f, err := atomicfile.Create(dir, o)
 	if err != nil {
 		return roomThere(err)
 	}
-	defer func() { _ = os.Remove(f.Name()) }() // gone already after the rename
-	err = s.fetch(digest, f)
+	defer f.Discard()
+	err = s.fetch(digest, f.File)
 	if err == nil {
 		err = f.Chmod(mode)
 	}
-	bad := f.Close()
 	if err == nil {
-		err = bad
+		err = f.Seal()
 	}
 	if err == nil { // backdate it, so that a rank's write changes the mtime even at coarse resolution
 		err = os.Chtimes(f.Name(), time.Time{}, time.Now().Add(-2*time.Second))
 	}
 	if err == nil {
-		err = os.Rename(f.Name(), path)
+		err = f.Commit(path)
 	}
 	return roomThere(err)
 }

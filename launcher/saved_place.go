@@ -14,8 +14,8 @@ import (
 	"time"
 
 	"github.com/gorun-ml/gorun/internal/control"
+	"github.com/gorun-ml/gorun/internal/sys/atomicfile"
 	"github.com/gorun-ml/gorun/internal/sys/checksum"
-	"github.com/gorun-ml/gorun/internal/sys/disk"
 	"github.com/gorun-ml/gorun/launcher/words"
 )
 
@@ -204,7 +204,7 @@ func moveFile(from, to string) error {
 		return err
 	}
 	defer f.Close() // read-only
-	if err := disk.Replace(to, func(w io.Writer) error { _, err := io.Copy(w, f); return err }); err != nil {
+	if err := atomicfile.Write(to, atomicfile.Options{}, func(w io.Writer) error { _, err := io.Copy(w, f); return err }); err != nil {
 		return err
 	}
 	return cmp.Or(os.Chmod(to, info.Mode().Perm()), os.Remove(from))

@@ -16,7 +16,7 @@ import (
 
 	"github.com/gorun-ml/gorun/internal/storage/mirror"
 	"github.com/gorun-ml/gorun/internal/storage/store"
-	"github.com/gorun-ml/gorun/internal/sys/disk"
+	"github.com/gorun-ml/gorun/internal/sys/atomicfile"
 	"github.com/gorun-ml/gorun/launcher/job"
 	"github.com/gorun-ml/gorun/launcher/journal"
 )
@@ -188,16 +188,16 @@ func (u *upload) sendFile(ctx context.Context, name string, bytes int64) error {
 	if err != nil {
 		return err
 	}
-	defer f.Close() // read-only
-	draft, err := disk.Draft(u.dir, func(w io.Writer) error {
-		_, err := io.CopyN(w, f, bytes)
-		return err
-	})
+	defer f.Close()                                                                          // read-only
+	snapshot, err := atomicfile.Create(filepath.Dir(u.dir), atomicfile.Options{Perm: 0o600}) // never committed
 	if err != nil {
 		return err
 	}
-	defer os.Remove(draft)
-	if err = u.bucket.Upload(ctx, name, draft); err == nil {
+	defer snapshot.Discard()
+	if _, err := io.CopyN(snapshot, f, bytes); err != nil {
+		return err
+	}
+	if err = u.bucket.Upload(ctx, name, snapshot.Name()); err == nil {
 		u.sent[name] = sent{bytes, time.Now()}
 	}
 	return err

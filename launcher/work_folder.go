@@ -9,7 +9,7 @@ import (
 	"path/filepath"
 	"slices"
 
-	"github.com/gorun-ml/gorun/internal/sys/disk"
+	"github.com/gorun-ml/gorun/internal/sys/atomicfile"
 	"github.com/gorun-ml/gorun/launcher/private"
 )
 
@@ -29,13 +29,13 @@ func workFolder(job string) (path string, remove func(), err error) {
 	if path, err = os.MkdirTemp("", "gorun-"+job+"-"); err != nil { // 0700
 		return "", nil, err
 	}
-	held, err := os.CreateTemp(path, ".new-*") // 0600
+	held, err := atomicfile.Create(path, atomicfile.Options{Perm: 0o600, Durability: atomicfile.SyncNone, KeepOpen: true})
 	if err != nil {
 		return "", nil, errors.Join(err, os.RemoveAll(path))
 	}
 	// Lock the file before naming it, or another process could take the directory for abandoned.
-	if err = private.Lock(held); err == nil {
-		err = os.Rename(held.Name(), filepath.Join(path, heldFile))
+	if err = private.Lock(held.File); err == nil {
+		err = held.Commit(filepath.Join(path, heldFile))
 	}
 	if err != nil {
 		return "", nil, errors.Join(err, held.Close(), os.RemoveAll(path))
@@ -98,7 +98,7 @@ func (s supplied) matches(info fs.FileInfo) bool {
 // writeSupplied stores the list of input files that gorun copied into folder, keyed by relative path. The list is
 // on disk so that another process can clean up if this one is killed.
 func writeSupplied(folder string, files map[string]supplied) error {
-	return disk.Replace(filepath.Join(folder, suppliedFile), func(w io.Writer) error { return gob.NewEncoder(w).Encode(files) })
+	return atomicfile.Write(filepath.Join(folder, suppliedFile), atomicfile.Options{}, func(w io.Writer) error { return gob.NewEncoder(w).Encode(files) })
 }
 
 // readSupplied returns the list of input files that gorun copied into folder, as stored by writeSupplied. It

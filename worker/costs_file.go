@@ -11,6 +11,7 @@ import (
 	"path/filepath"
 	"time"
 
+	"github.com/gorun-ml/gorun/internal/sys/atomicfile"
 	"github.com/gorun-ml/gorun/topology"
 	"github.com/gorun-ml/gorun/worker/probe"
 )
@@ -66,8 +67,8 @@ func loadCosts(dir, key string, now time.Time) (topology.Links, bool) {
 // created, the costs are not measured either, unless that was explicitly requested.
 type costsFile struct {
 	dir   string
-	file  *os.File // temporary; nil if the costs are for this job only
-	force bool     // overwrite costs cached by other jobs
+	file  *atomicfile.File // temporary; nil if the costs are for this job only
+	force bool             // overwrite costs cached by other jobs
 
 	// earlier holds the previously cached costs, which stay in effect unless a link has changed. New costs could
 	// select another all-reduce algorithm, and two runs with the same seed would then sum in a different order.
@@ -80,7 +81,7 @@ func newCostsFile(dir, key string, force bool) *costsFile {
 	k := &costsFile{dir: dir, force: force}
 	err := os.MkdirAll(dir, 0o700)
 	if err == nil {
-		k.file, err = os.CreateTemp(dir, ".links-*") // 0600
+		k.file, err = atomicfile.Create(dir, atomicfile.Options{Perm: 0o600, Durability: atomicfile.SyncNone}) // all ranks wait for it
 	}
 	if err != nil && !force {
 		return nil
@@ -101,8 +102,7 @@ func linksChanged(before, now topology.Links) bool {
 // drop closes and removes the temporary cache file. It does nothing on a nil costsFile.
 func (k *costsFile) drop() {
 	if k != nil && k.file != nil {
-		_ = os.Remove(k.file.Name()) // it is empty
-		_ = k.file.Close()
+		k.file.Discard()
 	}
 }
 
@@ -126,7 +126,7 @@ func (k *costsFile) keep(key string, links topology.Links, now time.Time) topolo
 	}
 	path := costsPath(k.dir, key)
 	if !k.force {
-		err := os.Link(k.file.Name(), path)
+		err := k.file.CommitNew(path)
 		if err == nil {
 			return links
 		}
@@ -134,6 +134,6 @@ func (k *costsFile) keep(key string, links topology.Links, now time.Time) topolo
 			return earlier
 		}
 	}
-	_ = os.Rename(k.file.Name(), path) // on failure, the next job measures again
+	_ = k.file.Commit(path) // on failure, the next job measures again
 	return links
 }

@@ -13,6 +13,7 @@ import (
 	"time"
 
 	"github.com/gorun-ml/gorun/internal/control"
+	"github.com/gorun-ml/gorun/internal/sys/atomicfile"
 )
 
 // maxFlights is the number of flight records (logs of a rank's last collectives) kept per job and host. Older ones
@@ -108,18 +109,8 @@ func writeLines[T any](path string, head *control.FlightHead, all []T) error {
 			return err
 		}
 	}
-	f, err := os.CreateTemp(filepath.Dir(path), ".new-*") // 0600
-	if err != nil {
-		return err
-	}
-	_, err = f.Write(text.Bytes())
-	if err = errors.Join(err, f.Close()); err == nil {
-		err = os.Rename(f.Name(), path)
-	}
-	if err != nil {
-		return errors.Join(err, os.Remove(f.Name()))
-	}
-	return nil
+	// The rank may be about to exit or to recover, and neither should wait for the disk.
+	return atomicfile.WriteBytes(path, atomicfile.Options{Perm: 0o600, Durability: atomicfile.SyncNone}, text.Bytes())
 }
 
 // maxStackBytes limits the size of a stack dump.

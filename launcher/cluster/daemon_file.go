@@ -9,6 +9,7 @@ import (
 	"path/filepath"
 	"strconv"
 
+	"github.com/gorun-ml/gorun/internal/sys/atomicfile"
 	"github.com/gorun-ml/gorun/launcher/private"
 )
 
@@ -36,21 +37,21 @@ func writeDaemonFile(dir string, t daemonFile) (remove func(), err error) {
 		return nil, err
 	}
 	// Lock the file before renaming it, so that it never looks stale.
-	f, err := os.CreateTemp(dir, ".new-*") // 0600
+	f, err := atomicfile.Create(dir, atomicfile.Options{Perm: 0o600, Durability: atomicfile.SyncNone, KeepOpen: true})
 	if err != nil {
 		return nil, err
 	}
 	path := filepath.Join(dir, strconv.Itoa(t.PID)+daemonFileSuffix)
-	err = private.Lock(f)
+	err = private.Lock(f.File)
 	if err == nil {
 		_, err = f.Write(data)
 	}
 	if err == nil {
-		err = os.Rename(f.Name(), path)
+		err = f.Commit(path)
 	}
 	if err != nil {
-		_ = os.Remove(f.Name())
-		return nil, errors.Join(err, f.Close())
+		f.Discard()
+		return nil, err
 	}
 	return func() {
 		_ = os.Remove(path) // on failure, the next reader removes it

@@ -12,6 +12,8 @@ import (
 	"os"
 	"path/filepath"
 	"syscall"
+
+	"github.com/gorun-ml/gorun/internal/sys/atomicfile"
 )
 
 // A Key is the secret that the hosts of a cluster share.
@@ -136,24 +138,20 @@ func copyCommand(path string) string {
 }
 
 // makeKey creates a key file atomically. It never replaces an existing file.
-func makeKey(path string) (err error) {
+func makeKey(path string) error {
 	dir := filepath.Dir(path)
 	if err := os.MkdirAll(dir, 0o700); err != nil {
 		return err
 	}
-	f, err := os.CreateTemp(dir, ".cluster.key-*") // 0600
+	f, err := atomicfile.Create(dir, atomicfile.Options{Perm: 0o600})
 	if err != nil {
 		return err
 	}
-	defer func() { _ = os.Remove(f.Name()) }() // the file is either linked at path or not needed
+	defer f.Discard()
 	var k Key
 	_, _ = rand.Read(k[:]) // never fails
-	_, err = f.Write(k[:])
-	if err == nil {
-		err = f.Sync()
-	}
-	if err = errors.Join(err, f.Close()); err != nil {
+	if _, err := f.Write(k[:]); err != nil {
 		return err
 	}
-	return os.Link(f.Name(), path)
+	return f.CommitNew(path)
 }

@@ -15,6 +15,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/gorun-ml/gorun/internal/sys/atomicfile"
 	"github.com/gorun-ml/gorun/launcher/private"
 )
 
@@ -66,23 +67,23 @@ func Enter(dir string, e Entry) (*Held, error) {
 		return nil, err
 	}
 	// Lock the file before naming it, so that it never looks stale.
-	f, err := os.CreateTemp(dir, ".new-*") // 0600
+	f, err := atomicfile.Create(dir, atomicfile.Options{Perm: 0o600, Durability: atomicfile.SyncNone, KeepOpen: true})
 	if err != nil {
 		return nil, err
 	}
 	path := filepath.Join(dir, e.file())
-	err = private.Lock(f)
+	err = private.Lock(f.File)
 	if err == nil {
 		_, err = f.Write(data)
 	}
 	if err == nil {
-		err = os.Rename(f.Name(), path)
+		err = f.Commit(path)
 	}
 	if err != nil {
-		_ = os.Remove(f.Name())
-		return nil, errors.Join(err, f.Close())
+		f.Discard()
+		return nil, err
 	}
-	return &Held{path, f}, nil
+	return &Held{path, f.File}, nil
 }
 
 // Leave removes the job from the list. It is idempotent.

@@ -15,6 +15,7 @@ import (
 	"strings"
 	"sync"
 
+	"github.com/gorun-ml/gorun/internal/sys/atomicfile"
 	"github.com/gorun-ml/gorun/internal/sys/disk"
 	"github.com/gorun-ml/gorun/worker"
 	"github.com/gorun-ml/gorun/worker/data/mapped"
@@ -98,7 +99,8 @@ func (c *cache) get(id string, part int, fill func(*tempPart) error) ([][]byte, 
 		if err != nil {
 			return nil, err
 		}
-		if err := os.Rename(d.path, path); err != nil {
+		defer d.file.Discard()
+		if err := d.file.Commit(path); err != nil {
 			return nil, c.failed(err)
 		}
 	}
@@ -148,31 +150,37 @@ func cause(err error) error {
 // tempPart is a cache file (see cache) that is still under its temporary name, and so is not yet visible to other
 // ranks.
 type tempPart struct {
-	path    string
+	file    *atomicfile.File // sealed once the arrays are written
 	lengths []int
 	to      *bufio.Writer // keeps its first error
 }
 
 func padded(n int) int { return (n + 63) &^ 63 }
 
+// cacheFileOptions returns the options for a file in the cache. The cache does not outlast its job, and may be as large
+// as the table, so it is not synced.
+func cacheFileOptions() atomicfile.Options {
+	return atomicfile.Options{Perm: 0o600, TempPrefix: "draft", Durability: atomicfile.SyncNone}
+}
+
 // write creates a temporary file in the cache directory and calls fill to write its arrays. It leaves no file
 // behind on failure.
 func (c *cache) write(fill func(*tempPart) error) (*tempPart, error) {
-	f, err := os.CreateTemp(c.dir, "draft")
+	f, err := atomicfile.Create(c.dir, cacheFileOptions())
 	if err != nil {
 		return nil, c.failed(err)
 	}
-	d := &tempPart{path: f.Name(), to: bufio.NewWriterSize(f, 64<<10)}
+	d := &tempPart{file: f, to: bufio.NewWriterSize(f, 64<<10)}
 	err = fill(d)
 	for _, n := range append(d.lengths, len(d.lengths)) {
 		d.to.Write(binary.LittleEndian.AppendUint64(d.to.AvailableBuffer(), uint64(n)))
 	}
-	if failed := cmp.Or(d.to.Flush(), f.Close()); err == nil && failed != nil {
+	if failed := cmp.Or(d.to.Flush(), f.Seal()); err == nil && failed != nil {
 		err = c.failed(failed)
 	}
 	d.to = nil
 	if err != nil {
-		os.Remove(d.path)
+		f.Discard()
 		return nil, err
 	}
 	return d, nil
@@ -191,7 +199,7 @@ func (d *tempPart) add(arrays [][]byte) {
 // revise calls f to modify each block in the temporary file, and writes the changes back. The first argument
 // selects the fields to load: a slice field is filled in for f only if it is non-empty in that argument.
 func (d *tempPart) revise(which Block, f func(Block)) error {
-	file, err := os.OpenFile(d.path, os.O_RDWR, 0)
+	file, err := os.OpenFile(d.file.Name(), os.O_RDWR, 0)
 	if err != nil {
 		return err
 	}

@@ -50,7 +50,7 @@ func FuzzCacheFile(f *testing.F) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		file, _ := os.ReadFile(d.path)
+		file, _ := os.ReadFile(d.file.Name())
 		if got, ok := unpack(file); !ok || !slices.EqualFunc(got, want, bytes.Equal) {
 			t.Errorf("%q came back as %q", want, got)
 		}

@@ -12,6 +12,7 @@ import (
 	"slices"
 	"unicode/utf8"
 
+	"github.com/gorun-ml/gorun/internal/sys/atomicfile"
 	"github.com/gorun-ml/gorun/internal/sys/disk"
 	"github.com/gorun-ml/gorun/internal/text"
 )
@@ -68,24 +69,23 @@ func (f *file) makePlain(c *cache, sum, encoding string, o *Options) error {
 
 // convert writes a decompressed UTF-8 copy of the file to path. The copy is created atomically.
 func (f *file) convert(path, encoding string, o *Options) error {
-	unpacked, decoded := path+".unpacked", path+".decoded"
-	defer os.Remove(unpacked)
-	defer os.Remove(decoded)
 	r, err := f.open(o)
 	if err != nil {
 		return err
 	}
 	from := f.path
+	var unpacked *atomicfile.File
 	if r.Packed {
 		content, err := r.Content()
 		if err != nil {
 			return err
 		}
 		defer content.Close()
-		if err := save(unpacked, content); err != nil {
+		if unpacked, err = save(filepath.Dir(path), content); err != nil {
 			return err
 		}
-		from = unpacked
+		defer unpacked.Discard()
+		from = unpacked.Name()
 	}
 	in, err := os.Open(from)
 	if err != nil {
@@ -99,23 +99,30 @@ func (f *file) convert(path, encoding string, o *Options) error {
 		}
 	}
 	if r.Packed && form == (text.Form{}) {
-		return os.Rename(unpacked, path)
+		return unpacked.Commit(path)
 	}
 	plain, err := form.Open(in, text.Place{})
-	if err == nil {
-		err = save(decoded, plain)
-	}
 	if err != nil {
 		return err
 	}
-	return os.Rename(decoded, path)
+	decoded, err := save(filepath.Dir(path), plain)
+	if err != nil {
+		return err
+	}
+	defer decoded.Discard()
+	return decoded.Commit(path)
 }
 
-func save(path string, from io.Reader) error {
-	to, err := os.OpenFile(path, os.O_WRONLY|os.O_CREATE|os.O_TRUNC, 0o600)
+// save copies from to a temporary file in dir, and returns that file sealed.
+func save(dir string, from io.Reader) (*atomicfile.File, error) {
+	to, err := atomicfile.Create(dir, cacheFileOptions())
 	if err != nil {
-		return err
+		return nil, err
 	}
 	_, err = io.Copy(struct{ io.Writer }{to}, from) // so that an error of reading doesn't name this file
-	return cmp.Or(err, to.Close())
+	if err = cmp.Or(err, to.Seal()); err != nil {
+		to.Discard()
+		return nil, err
+	}
+	return to, nil
 }

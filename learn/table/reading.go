@@ -3,7 +3,6 @@ package table
 import (
 	"encoding/json"
 	"errors"
-	"os"
 
 	"github.com/gorun-ml/gorun/learn/internal/ranks"
 	"github.com/gorun-ml/gorun/worker"
@@ -74,7 +73,7 @@ func (r *reading) settle(s *worker.Session) error {
 func (r *reading) discard() {
 	for _, d := range r.tempParts {
 		if d != nil {
-			os.Remove(d.path)
+			d.file.Discard()
 		}
 	}
 	r.tempParts = nil

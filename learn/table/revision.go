@@ -1,10 +1,6 @@
 package table
 
-import (
-	"os"
-
-	"github.com/gorun-ml/gorun/worker"
-)
+import "github.com/gorun-ml/gorun/worker"
 
 // revision holds the edits that finalize the blocks that one thread has parsed. The edits drop columns, replace the
 // thread's own category codes with the table-wide ones, and renumber sparse column indices and ranking groups.
@@ -80,7 +76,7 @@ func (r *reading) publish(s *worker.Session, id string, final []field, shift boo
 		d, v, piece := r.tempParts[i], revisions[r.by[i]], r.first+i
 		err := d.revise(v.which, func(b Block) { v.apply(b, r.schema.features(), r.found[piece].Group) })
 		if err == nil {
-			err = os.Rename(d.path, r.cache.path(id, piece))
+			err = d.file.Commit(r.cache.path(id, piece))
 		}
 		if err != nil {
 			return r.cache.failed(err)

@@ -17,6 +17,8 @@ import (
 	"strconv"
 	"strings"
 	"syscall"
+
+	"github.com/gorun-ml/gorun/internal/sys/atomicfile"
 )
 
 // sums is the name of the bundle file that lists the digests of the bundle's other files.
@@ -241,17 +243,5 @@ func FileDigest(path string) (string, error) {
 
 // replace writes a file atomically.
 func replace(path string, data []byte) error {
-	f, err := os.CreateTemp(filepath.Dir(path), unfinished)
-	if err != nil {
-		return err
-	}
-	_, err = f.Write(data)
-	err = errors.Join(err, f.Chmod(0o644), f.Sync(), f.Close())
-	if err == nil {
-		err = os.Rename(f.Name(), path)
-	}
-	if err != nil {
-		os.Remove(f.Name())
-	}
-	return err
+	return atomicfile.WriteBytes(path, atomicfile.Options{Perm: 0o644, TempPrefix: unfinished}, data)
 }

@@ -13,6 +13,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/gorun-ml/gorun/internal/sys/atomicfile"
 	"github.com/gorun-ml/gorun/internal/sys/disk"
 	"github.com/gorun-ml/gorun/serving/canary"
 	"github.com/gorun-ml/gorun/serving/promotion"
@@ -123,7 +124,7 @@ func (f *Follower) write(ctx context.Context) error {
 		m.Seen = theirs.Seen
 	}
 	text, _ := json.MarshalIndent(m, "", "  ") // marshaling strings, numbers and times cannot fail
-	return disk.Replace(filepath.Join(f.folder(), stateFile), disk.Text(string(text)+"\n"))
+	return atomicfile.WriteBytes(filepath.Join(f.folder(), stateFile), atomicfile.Options{}, append(text, '\n'))
 }
 
 // obtain loads a release from its local copy, pulling it first if there is no valid copy.

@@ -3,29 +3,25 @@ package image
 import (
 	"archive/tar"
 	"context"
-	"errors"
 	"io/fs"
 	"os"
 	"path/filepath"
+
+	"github.com/gorun-ml/gorun/internal/sys/atomicfile"
 )
 
 // Archive packs an OCI layout directory into a tar file that container engines can load. The argument to is the
 // path of the tar file, and layout is the directory. The file is written atomically, and the same layout always
 // produces the same bytes.
-func Archive(ctx context.Context, to, layout string) (err error) {
+func Archive(ctx context.Context, to, layout string) error {
 	if err := os.MkdirAll(filepath.Dir(to), 0o755); err != nil {
 		return err
 	}
-	f, err := os.CreateTemp(filepath.Dir(to), ".new-")
+	f, err := atomicfile.Create(filepath.Dir(to), atomicfile.Options{Perm: 0o644, TempPrefix: ".new-"})
 	if err != nil {
 		return err
 	}
-	defer func() {
-		if err != nil {
-			err = errors.Join(err, os.Remove(f.Name()))
-		}
-	}()
-	defer f.Close()
+	defer f.Discard()
 	out := tar.NewWriter(f)
 	err = fs.WalkDir(os.DirFS(layout), ".", func(name string, d fs.DirEntry, err error) error {
 		switch {
@@ -39,8 +35,8 @@ func Archive(ctx context.Context, to, layout string) (err error) {
 	if err != nil {
 		return err
 	}
-	if err := errors.Join(out.Close(), f.Chmod(0o644), f.Sync()); err != nil {
+	if err := out.Close(); err != nil {
 		return err
 	}
-	return os.Rename(f.Name(), to)
+	return f.Commit(to)
 }

@@ -1,7 +1,6 @@
 package kept
 
 import (
-	"cmp"
 	"errors"
 	"fmt"
 	"hash/maphash"
@@ -13,6 +12,8 @@ import (
 	"slices"
 	"strings"
 	"time"
+
+	"github.com/gorun-ml/gorun/internal/sys/atomicfile"
 )
 
 // The subdirectories of each model's directory in the prediction log. The package comment describes their contents.
@@ -90,18 +91,7 @@ func (f *folder) put(of file, content []byte) error {
 	if err := os.MkdirAll(filepath.Dir(path), 0o700); err != nil {
 		return err
 	}
-	draft, err := os.CreateTemp(filepath.Dir(path), tempPrefix)
-	if err != nil {
-		return err
-	}
-	_, err = draft.Write(content)
-	if err = cmp.Or(err, draft.Sync(), draft.Close()); err == nil {
-		err = os.Rename(draft.Name(), path)
-	}
-	if err != nil {
-		os.Remove(draft.Name())
-	}
-	return err
+	return atomicfile.WriteBytes(path, atomicfile.Options{Perm: 0o600, TempPrefix: tempPrefix}, content)
 }
 
 func (f *folder) addRows(model string, oldest time.Time, content []byte, ids []string) error {

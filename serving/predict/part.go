@@ -7,8 +7,8 @@ import (
 	"io"
 	"io/fs"
 	"os"
-	"path/filepath"
 
+	"github.com/gorun-ml/gorun/internal/sys/atomicfile"
 	"github.com/gorun-ml/gorun/serving"
 	"github.com/gorun-ml/gorun/serving/bundle"
 	"github.com/gorun-ml/gorun/serving/engine"
@@ -196,29 +196,44 @@ func (w *Worker) answer(ctx context.Context, part int) (out []byte, err error) {
 // parts must be complete.
 func (w *Worker) Finish() error {
 	p := w.plan
-	err := create(p.Output, p.folder(), link, func(f *os.File) error {
-		if whole, ok := w.encode.(interface {
-			finish(f *os.File, p *Plan) error
-		}); ok {
-			return whole.finish(f, p)
-		}
-		if _, err := f.Write(w.encode.head(p.Rows)); err != nil {
-			return err
-		}
-		for part := range p.Parts() {
-			if err := join(f, p.partFile(part)); err != nil {
-				return err
-			}
-		}
-		return nil
-	})
+	f, err := atomicfile.Create(p.folder(), outputOptions())
+	if err != nil {
+		return err
+	}
+	defer f.Discard()
+	if err := w.joinParts(f.File); err != nil {
+		return err
+	}
+	err = f.CommitNew(p.Output)
 	if errors.Is(err, fs.ErrExist) {
 		return p.errOutputExists()
+	}
+	if err != nil { // a file system without hard links still reports an existing file first
+		err = f.Commit(p.Output)
 	}
 	if err != nil {
 		return err
 	}
 	return p.remove()
+}
+
+// joinParts writes the contents of the output file to f.
+func (w *Worker) joinParts(f *os.File) error {
+	p := w.plan
+	if whole, ok := w.encode.(interface {
+		finish(f *os.File, p *Plan) error
+	}); ok {
+		return whole.finish(f, p)
+	}
+	if _, err := f.Write(w.encode.head(p.Rows)); err != nil {
+		return err
+	}
+	for part := range p.Parts() {
+		if err := join(f, p.partFile(part)); err != nil {
+			return err
+		}
+	}
+	return nil
 }
 
 func join(to io.Writer, path string) error {
@@ -233,42 +248,10 @@ func join(to io.Writer, path string) error {
 
 // write writes a file atomically.
 func write(path string, data []byte) error {
-	return create(path, filepath.Dir(path), os.Rename, func(f *os.File) error {
-		_, err := f.Write(data)
-		return err
-	})
+	return atomicfile.WriteBytes(path, outputOptions(), data)
 }
 
-// link moves a file like os.Rename, but fails if the destination exists.
-func link(from, to string) error {
-	switch err := os.Link(from, to); {
-	case err == nil:
-		return os.Remove(from)
-	case errors.Is(err, fs.ErrExist):
-		return err
-	}
-	return os.Rename(from, to) // a file system without hard links still reports an existing file first
-}
-
-// create writes the file at path atomically. It calls fill to write a temporary file in folder, which must be on
-// the same file system. It then moves that file to path with the function argument name, such as os.Rename.
-func create(path, folder string, name func(from, to string) error, fill func(f *os.File) error) error {
-	f, err := os.CreateTemp(folder, newName)
-	if err != nil {
-		return err
-	}
-	if err = fill(f); err == nil {
-		err = errors.Join(f.Chmod(0o644), f.Sync())
-	}
-	closed := f.Close()
-	if err == nil {
-		err = closed
-	}
-	if err == nil {
-		err = name(f.Name(), path)
-	}
-	if err != nil {
-		_ = os.Remove(f.Name()) // the original error matters more
-	}
-	return err
+// outputOptions returns the options with which the plan, its parts and the output are written.
+func outputOptions() atomicfile.Options {
+	return atomicfile.Options{Perm: 0o644, TempPrefix: newName}
 }

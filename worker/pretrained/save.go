@@ -14,6 +14,7 @@ import (
 	"github.com/gorun-ml/gorun/internal/formats/weights"
 	"github.com/gorun-ml/gorun/internal/storage/mirror"
 	"github.com/gorun-ml/gorun/internal/storage/store"
+	"github.com/gorun-ml/gorun/internal/sys/atomicfile"
 	"github.com/gorun-ml/gorun/internal/sys/disk"
 	"github.com/gorun-ml/gorun/kernels"
 	"github.com/gorun-ml/gorun/worker"
@@ -270,7 +271,7 @@ func (f *File) copy(name, dir string) error {
 	} else if err != nil {
 		return err
 	}
-	return disk.Replace(filepath.Join(dir, name), disk.Text(string(text)))
+	return atomicfile.WriteBytes(filepath.Join(dir, name), atomicfile.Options{}, text)
 }
 
 func writeJSON(dir, name string, v any) error {
@@ -278,5 +279,5 @@ func writeJSON(dir, name string, v any) error {
 	if err != nil {
 		return err
 	}
-	return disk.Replace(filepath.Join(dir, name), disk.Text(string(text)+"\n"))
+	return atomicfile.WriteBytes(filepath.Join(dir, name), atomicfile.Options{}, append(text, '\n'))
 }

@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"github.com/gorun-ml/gorun/internal/formats/weights"
+	"github.com/gorun-ml/gorun/internal/sys/atomicfile"
 	"github.com/gorun-ml/gorun/internal/sys/disk"
 )
 
@@ -102,7 +103,7 @@ func (c cache) put(text string, parts ...string) error {
 	if err := os.MkdirAll(filepath.Dir(path), 0o777); err != nil {
 		return err
 	}
-	return disk.Replace(path, disk.Text(text))
+	return atomicfile.WriteBytes(path, atomicfile.Options{}, []byte(text))
 }
 
 // link adds a blob to a snapshot under the file's name.

@@ -12,6 +12,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/gorun-ml/gorun/internal/sys/atomicfile"
 	"github.com/gorun-ml/gorun/internal/sys/disk"
 	"github.com/gorun-ml/gorun/kernels"
 	"github.com/gorun-ml/gorun/worker/checkpoint"
@@ -124,7 +125,7 @@ func cached(path string, tensors []pending, size int64) (*file, error) {
 	if err := disk.Room(dir, size); err != nil {
 		return nil, err
 	}
-	if err := disk.Replace(path, encode(tensors)); err != nil {
+	if err := atomicfile.Write(path, atomicfile.Options{}, encode(tensors)); err != nil {
 		return nil, err
 	}
 	return openFile(path)
@@ -152,7 +153,7 @@ func openCopy(path string, tensors []pending) *file {
 // evict removes temporary files from the cache directory, and files of converted weights that have gone unused for
 // evictAfter. A process that has mapped a removed file can still read it.
 func evict(dir string) {
-	disk.Sweep(dir, "")
+	atomicfile.Sweep(dir, "")
 	entries, _ := os.ReadDir(dir)
 	for _, e := range entries {
 		digest, _, _ := strings.Cut(e.Name(), ".")

@@ -9,7 +9,7 @@ import (
 	"strings"
 	"time"
 
-	"github.com/gorun-ml/gorun/internal/sys/disk"
+	"github.com/gorun-ml/gorun/internal/sys/atomicfile"
 )
 
 const (
@@ -78,7 +78,7 @@ func (f *file) digest() (string, error) {
 	}
 	sum, err := f.hash()
 	if err == nil && os.MkdirAll(filepath.Dir(note), 0o700) == nil {
-		_ = disk.Replace(note, disk.Text(stamp+sum)) // on failure, the next start hashes the file again
+		_ = atomicfile.WriteBytes(note, atomicfile.Options{}, []byte(stamp+sum)) // on failure, the next start hashes the file again
 	}
 	return sum, err
 }

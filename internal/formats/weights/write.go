@@ -11,6 +11,7 @@ import (
 	"os"
 	"path/filepath"
 
+	"github.com/gorun-ml/gorun/internal/sys/atomicfile"
 	"github.com/gorun-ml/gorun/internal/sys/disk"
 	"github.com/gorun-ml/gorun/kernels"
 	"github.com/gorun-ml/gorun/worker/checkpoint"
@@ -65,13 +66,13 @@ func write(dir, name string, tensors []Source, limit int64) (err error) {
 		return err
 	}
 	defer unlock()
-	disk.Sweep(dir, "model")
-	disk.Sweep(dir, AdapterFile)
+	atomicfile.Sweep(dir, "model")
+	atomicfile.Sweep(dir, AdapterFile)
 	if err := disk.Room(dir, size); err != nil {
 		return err
 	}
 	if name == AdapterFile {
-		return disk.Replace(filepath.Join(dir, name), encode(shards[0]))
+		return atomicfile.Write(filepath.Join(dir, name), atomicfile.Options{}, encode(shards[0]))
 	}
 	old, _ := Shards(dir) // none, if there is no index
 	stale := map[string]bool{ModelFile: true, IndexFile: true}
@@ -158,13 +159,22 @@ func outputFiles(shards [][]pending, size int64) []outputFile {
 }
 
 // publish writes all files under temporary names, and then renames them.
-func publish(dir string, parts []outputFile) (err error) {
-	defer disk.Sweep(dir, "model")
-	drafts := make([]string, len(parts))
+func publish(dir string, parts []outputFile) error {
+	defer atomicfile.Sweep(dir, "model")
+	files := make([]*atomicfile.File, len(parts))
 	for i, p := range parts {
-		if drafts[i], err = disk.Draft(filepath.Join(dir, p.name), p.fill); err != nil {
+		f, err := atomicfile.Create(dir, atomicfile.Options{TempPrefix: atomicfile.TempPrefix(p.name)})
+		if err != nil {
 			return err
 		}
+		defer f.Discard()
+		if err := p.fill(f); err != nil {
+			return err
+		}
+		if err := f.Seal(); err != nil {
+			return err
+		}
+		files[i] = f
 	}
 	if len(parts) > 1 { // an old index would list old and new shards while they are renamed
 		if err := remove(filepath.Join(dir, IndexFile)); err != nil {
@@ -172,7 +182,7 @@ func publish(dir string, parts []outputFile) (err error) {
 		}
 	}
 	for i, p := range parts {
-		if err := os.Rename(drafts[i], filepath.Join(dir, p.name)); err != nil {
+		if err := files[i].Commit(filepath.Join(dir, p.name)); err != nil {
 			return err
 		}
 	}

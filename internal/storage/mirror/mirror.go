@@ -22,6 +22,7 @@ import (
 
 	"github.com/gorun-ml/gorun/internal/storage/location"
 	"github.com/gorun-ml/gorun/internal/storage/store"
+	"github.com/gorun-ml/gorun/internal/sys/atomicfile"
 	"github.com/gorun-ml/gorun/internal/sys/disk"
 )
 
@@ -147,7 +148,7 @@ func (h Host) fill(ctx context.Context, address string, s source, part string) e
 	if err := os.MkdirAll(part, 0o700); err != nil {
 		return err
 	}
-	disk.Sweep(part, "")
+	atomicfile.Sweep(part, "")
 	lacking, bytes := make(chan store.Object, len(s.objects)), int64(0)
 	for _, o := range s.objects {
 		if info, err := os.Stat(place(o)); err != nil || info.Size() != o.Bytes {
@@ -190,15 +191,17 @@ func download(ctx context.Context, b *store.Bucket, name, part, to string, meter
 		return fmt.Errorf("%s: %w", name, err)
 	}
 	defer r.Close() // read-only
-	draft, err := disk.Draft(filepath.Join(part, "object"), func(w io.Writer) error {
-		_, err := io.Copy(io.MultiWriter(w, meter), r)
-		return err
-	})
+	// A data set may have many small objects, and one that a crash undoes is fetched again.
+	f, err := atomicfile.Create(part, atomicfile.Options{Durability: atomicfile.SyncContents})
+	if err == nil {
+		defer f.Discard()
+		_, err = io.Copy(io.MultiWriter(f, meter), r)
+	}
 	if err == nil {
 		err = os.MkdirAll(filepath.Dir(to), 0o700)
 	}
 	if err == nil {
-		err = os.Rename(draft, to)
+		err = f.Commit(to)
 	}
 	if err != nil {
 		return fmt.Errorf("%s: %w", path.Base(name), err)

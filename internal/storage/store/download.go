@@ -13,7 +13,7 @@ import (
 	"slices"
 	"strconv"
 
-	"github.com/gorun-ml/gorun/internal/sys/disk"
+	"github.com/gorun-ml/gorun/internal/sys/atomicfile"
 )
 
 // Get opens an object for reading and decodes its Content-Encoding. The size is -1 if it is not known in advance.
@@ -51,7 +51,7 @@ func (b *Bucket) Download(ctx context.Context, name, file string) error {
 	if err := os.MkdirAll(filepath.Dir(file), 0o777); err != nil {
 		return err
 	}
-	return disk.Replace(file, func(w io.Writer) error {
+	return atomicfile.Write(file, atomicfile.Options{}, func(w io.Writer) error {
 		_, err := io.Copy(w, r)
 		return err
 	})

@@ -11,6 +11,8 @@ import (
 	"time"
 
 	"golang.org/x/sys/unix"
+
+	"github.com/gorun-ml/gorun/internal/sys/atomicfile"
 )
 
 // A program is the cached checksum of an executable.
@@ -109,12 +111,5 @@ func (n cacheFile) write(state, sum string) {
 	if n == "" || os.MkdirAll(filepath.Dir(string(n)), 0o700) != nil {
 		return
 	}
-	f, err := os.CreateTemp(filepath.Dir(string(n)), "*.new")
-	if err != nil {
-		return
-	}
-	_, err = f.WriteString(state + " " + sum)
-	if f.Close() != nil || err != nil || os.Rename(f.Name(), string(n)) != nil {
-		_ = os.Remove(f.Name())
-	}
+	_ = atomicfile.WriteBytes(string(n), atomicfile.Options{Perm: 0o600, Durability: atomicfile.SyncNone}, []byte(state+" "+sum))
 }

@@ -1,16 +1,11 @@
 // Package disk lets several processes write large files to a shared directory. It provides locks that are released
-// when their process exits, atomic file writes, and a check for free space.
+// when their process exits, and checks for free space and write access.
 package disk
 
 import (
 	"context"
-	"errors"
 	"fmt"
-	"io"
-	"math/rand/v2"
 	"os"
-	"path/filepath"
-	"strings"
 	"time"
 )
 
@@ -38,57 +33,6 @@ func Lock(ctx context.Context, path string, waiting func()) (unlock func(), err 
 		}
 	}
 	return func() { f.Close() }, nil
-}
-
-const draftSuffix = ".draft"
-
-// Draft creates a hidden temporary file next to path, calls fill to write its contents, and syncs it. It returns
-// the file's path, for the caller to rename. It leaves nothing behind if it fails.
-func Draft(path string, fill func(io.Writer) error) (draft string, err error) {
-	draft = filepath.Join(filepath.Dir(path), fmt.Sprintf(".%s.%016x%s", filepath.Base(path), rand.Uint64(), draftSuffix))
-	f, err := os.OpenFile(draft, os.O_WRONLY|os.O_CREATE|os.O_EXCL, 0o666)
-	if err != nil {
-		return "", err
-	}
-	if err = fill(f); err == nil {
-		err = f.Sync()
-	}
-	if err = errors.Join(err, f.Close()); err != nil {
-		os.Remove(draft)
-		return "", err
-	}
-	return draft, nil
-}
-
-// Sweep removes temporary files that killed processes created in dir with [Draft] and never renamed. It considers
-// only files whose final name would begin with prefix. The caller must hold the lock under which they are written.
-func Sweep(dir, prefix string) {
-	entries, _ := os.ReadDir(dir)
-	for _, e := range entries {
-		if strings.HasPrefix(e.Name(), "."+prefix) && strings.HasSuffix(e.Name(), draftSuffix) {
-			os.Remove(filepath.Join(dir, e.Name()))
-		}
-	}
-}
-
-// Replace atomically creates or replaces the file at path with the contents that fill writes.
-func Replace(path string, fill func(io.Writer) error) error {
-	draft, err := Draft(path, fill)
-	if err != nil {
-		return err
-	}
-	if err = os.Rename(draft, path); err != nil {
-		os.Remove(draft)
-	}
-	return err
-}
-
-// Text returns a function that writes s, for use as the fill argument of [Replace] or [Draft].
-func Text(s string) func(io.Writer) error {
-	return func(w io.Writer) error {
-		_, err := io.WriteString(w, s)
-		return err
-	}
 }
 
 // Room returns an error if the file system that holds dir is known to have less than the given number of bytes

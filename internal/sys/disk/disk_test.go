@@ -10,6 +10,8 @@ import (
 	"os/exec"
 	"path/filepath"
 	"testing"
+
+	"github.com/gorun-ml/gorun/internal/sys/atomicfile"
 )
 
 // TestKilledWriter starts itself as a process that is killed in the middle of a file.
@@ -18,7 +20,7 @@ func TestKilledWriter(t *testing.T) {
 		if _, err := Lock(t.Context(), dir, nil); err != nil {
 			t.Fatal(err)
 		}
-		t.Fatal(Replace(filepath.Join(dir, "file"), func(w io.Writer) error {
+		t.Fatal(atomicfile.Write(filepath.Join(dir, "file"), atomicfile.Options{}, func(w io.Writer) error {
 			fmt.Fprint(w, "half")
 			fmt.Println("writing")
 			_, err := io.ReadAll(os.Stdin)
@@ -31,7 +33,7 @@ func TestKilledWriter(t *testing.T) {
 	writer.Env = append(os.Environ(), "DISK_TEST_WRITER="+dir, "GOGC=off") // a collected file would lose its lock
 	_, err1 := writer.StdinPipe()
 	out, err2 := writer.StdoutPipe()
-	if err := errors.Join(err1, err2, Replace(path, Text("old")), writer.Start()); err != nil {
+	if err := errors.Join(err1, err2, atomicfile.WriteBytes(path, atomicfile.Options{}, []byte("old")), writer.Start()); err != nil {
 		t.Fatal(err)
 	}
 	if line, err := bufio.NewReader(out).ReadString('\n'); line != "writing\n" {
@@ -50,7 +52,7 @@ func TestKilledWriter(t *testing.T) {
 	}
 	defer unlock()
 	before, _ := os.ReadDir(dir)
-	Sweep(dir, "file")
+	atomicfile.Sweep(dir, "file")
 	after, _ := os.ReadDir(dir)
 	if text, _ := os.ReadFile(path); string(text) != "old" || len(before) != 2 || len(after) != 1 {
 		t.Errorf("the file has %q; the folder has %v, and after a sweep %v", text, before, after)

@@ -34,7 +34,7 @@ func Writable(dir string) error {
 	return err
 }
 
-// Replaceable returns an error unless Replace could write a file at path once its directory exists.
+// Replaceable returns an error unless a file could be written atomically at path once its directory exists.
 func Replaceable(path string) error {
 	if info, err := os.Stat(path); err == nil && info.IsDir() {
 		return errors.New("is a directory")

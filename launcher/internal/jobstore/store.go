@@ -13,7 +13,7 @@ import (
 	"syscall"
 	"time"
 
-	"github.com/gorun-ml/gorun/internal/sys/disk"
+	"github.com/gorun-ml/gorun/internal/sys/atomicfile"
 	"github.com/gorun-ml/gorun/launcher/private"
 )
 
@@ -186,12 +186,12 @@ func (h *Held) Keep(spec []byte, files []string) error {
 			return err
 		}
 	}
-	if err := replace(h.store.path(h.id, specFile), spec); err != nil {
+	if err := atomicfile.WriteBytes(h.store.path(h.id, specFile), atomicfile.Options{}, spec); err != nil {
 		return err
 	}
-	err := flush(h.store.path(h.id, filesFolder))
+	err := atomicfile.SyncDir(h.store.path(h.id, filesFolder))
 	for dir, up := string(h.store), 0; up < 4; dir, up = filepath.Dir(dir), up+1 { // any of these directories may be new
-		err = errors.Join(err, flush(dir))
+		err = errors.Join(err, atomicfile.SyncDir(dir))
 	}
 	return err
 }
@@ -206,7 +206,7 @@ func keepFile(from, to string) error {
 		return err
 	}
 	defer func() { _ = f.Close() }() // opened read-only
-	return disk.Replace(to, func(w io.Writer) error {
+	return atomicfile.Write(to, atomicfile.Options{}, func(w io.Writer) error {
 		_, err := io.Copy(w, f)
 		return err
 	})
@@ -219,12 +219,12 @@ func (h *Held) Write(r Record) error {
 	if err != nil {
 		return err
 	}
-	return replace(h.store.path(h.id, recordFile), data)
+	return atomicfile.WriteBytes(h.store.path(h.id, recordFile), atomicfile.Options{}, data)
 }
 
 // End marks the job as permanently ended, removes its record and files, and releases the lock.
 func (h *Held) End() error {
-	err := replace(h.store.path(h.id+endedSuffix), nil)
+	err := atomicfile.WriteBytes(h.store.path(h.id+endedSuffix), atomicfile.Options{}, nil)
 	h.Remove()
 	h.store.forget()
 	return err
@@ -277,18 +277,7 @@ func (s Store) forget() {
 	}
 }
 
-func replace(path string, data []byte) error {
-	err := disk.Replace(path, func(w io.Writer) error {
-		_, err := w.Write(data)
-		return err
-	})
-	if err != nil {
-		return err
-	}
-	return flush(filepath.Dir(path))
-}
-
-// flush syncs a file's contents, or a directory's entries, to disk.
+// flush syncs a file's contents to disk.
 func flush(path string) error {
 	f, err := os.Open(path)
 	if err != nil {

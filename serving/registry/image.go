@@ -6,6 +6,8 @@ import (
 	ocispec "github.com/opencontainers/image-spec/specs-go/v1"
 	"oras.land/oras-go/v2"
 	"oras.land/oras-go/v2/content/oci"
+
+	"github.com/gorun-ml/gorun/internal/net/transfer"
 )
 
 // PullImage downloads the Linux container image for an architecture into a new OCI layout. It verifies all digests.
@@ -14,8 +16,8 @@ func PullImage(ctx context.Context, from *Repository, architecture, layout strin
 	if err != nil {
 		return err
 	}
-	ctx, watch := newWatchdog(ctx)
-	defer watch.end()
+	ctx, watch := transfer.NewWatchdog(ctx, stallTimeout, errStalled)
+	defer watch.Stop()
 	options := oras.DefaultCopyOptions
 	options.WithTargetPlatform(&ocispec.Platform{OS: "linux", Architecture: architecture})
 	if _, err := oras.Copy(ctx, watchedTarget{from.remote, watch}, from.ref.Reference, store, "base", options); err != nil {

@@ -17,6 +17,7 @@ import (
 	ocispec "github.com/opencontainers/image-spec/specs-go/v1"
 	"oras.land/oras-go/v2/content"
 
+	"github.com/gorun-ml/gorun/internal/net/transfer"
 	"github.com/gorun-ml/gorun/serving/bundle"
 	"github.com/gorun-ml/gorun/serving/signature"
 )
@@ -38,8 +39,8 @@ func Pull(ctx context.Context, from *Repository, dir string, replace bool, trust
 			return "", "", err
 		}
 	}
-	ctx, watch := newWatchdog(ctx)
-	defer watch.end()
+	ctx, watch := transfer.NewWatchdog(ctx, stallTimeout, errStalled)
+	defer watch.Stop()
 	root, manifest, err := from.manifest(ctx, watch)
 	if err != nil {
 		return "", "", err
@@ -93,7 +94,7 @@ func signs(layer ocispec.Descriptor) bool {
 }
 
 // manifest fetches the bundle's manifest and checks that all file names stay inside the bundle.
-func (r *Repository) manifest(ctx context.Context, w *watchdog) (root ocispec.Descriptor, m ocispec.Manifest, err error) {
+func (r *Repository) manifest(ctx context.Context, w *transfer.Watchdog) (root ocispec.Descriptor, m ocispec.Manifest, err error) {
 	root, err = r.remote.Resolve(ctx, r.ref.Reference)
 	if err != nil {
 		return root, m, r.explain(ctx, err)
@@ -127,7 +128,7 @@ func (r *Repository) manifest(ctx context.Context, w *watchdog) (root ocispec.De
 }
 
 // name fetches a bundle's config blob from the registry and returns the model name in it.
-func (r *Repository) name(ctx context.Context, w *watchdog, config ocispec.Descriptor) (string, error) {
+func (r *Repository) name(ctx context.Context, w *transfer.Watchdog, config ocispec.Descriptor) (string, error) {
 	var model modelspec.Model
 	if err := r.document(ctx, w, config, &model); err != nil {
 		return "", err
@@ -139,7 +140,7 @@ func (r *Repository) name(ctx context.Context, w *watchdog, config ocispec.Descr
 }
 
 // document fetches and decodes a JSON blob.
-func (r *Repository) document(ctx context.Context, w *watchdog, d ocispec.Descriptor, to any) error {
+func (r *Repository) document(ctx context.Context, w *transfer.Watchdog, d ocispec.Descriptor, to any) error {
 	if d.Size > maxDocumentBytes {
 		return fmt.Errorf("%v: %s has %d bytes, want %d at most: %w", r, d.MediaType, d.Size, maxDocumentBytes, ErrNoBundle)
 	}
@@ -150,7 +151,7 @@ func (r *Repository) document(ctx context.Context, w *watchdog, d ocispec.Descri
 			return r.explain(ctx, err)
 		}
 		defer blob.Close()
-		if text, err = content.ReadAll(watchedReader{blob, w}, d); err != nil {
+		if text, err = content.ReadAll(w.Watch(blob), d); err != nil {
 			return r.explain(ctx, fmt.Errorf("%s: %w", d.MediaType, err))
 		}
 		r.seen.add(d.Digest, text)
@@ -166,7 +167,7 @@ const tries = 3
 
 // file downloads one layer, which is one file of a bundle, to its path under dir. It retries an interrupted
 // transfer.
-func (r *Repository) file(ctx context.Context, w *watchdog, layer ocispec.Descriptor, dir string) error {
+func (r *Repository) file(ctx context.Context, w *transfer.Watchdog, layer ocispec.Descriptor, dir string) error {
 	name := layer.Annotations[modelspec.AnnotationFilepath]
 	to := filepath.Join(dir, filepath.FromSlash(name))
 	if err := os.MkdirAll(filepath.Dir(to), 0o755); err != nil {
@@ -180,8 +181,8 @@ func (r *Repository) file(ctx context.Context, w *watchdog, layer ocispec.Descri
 	for try := 1; ; try++ {
 		err := r.copy(ctx, w, layer, f)
 		if err == nil {
-			w.pause()
-			defer w.moved()
+			w.Pause()
+			defer w.Reset()
 			return errors.Join(f.Sync(), f.Close())
 		}
 		if try == tries || !errors.Is(err, io.ErrUnexpectedEOF) && !errors.Is(err, syscall.ECONNRESET) {
@@ -197,13 +198,13 @@ func (r *Repository) file(ctx context.Context, w *watchdog, layer ocispec.Descri
 }
 
 // copy makes one attempt to download a blob, and verifies its digest.
-func (r *Repository) copy(ctx context.Context, w *watchdog, layer ocispec.Descriptor, to io.Writer) error {
+func (r *Repository) copy(ctx context.Context, w *transfer.Watchdog, layer ocispec.Descriptor, to io.Writer) error {
 	blob, err := r.remote.Fetch(ctx, layer)
 	if err != nil {
 		return err
 	}
 	defer blob.Close()
-	in := content.NewVerifyReader(watchedReader{blob, w}, layer)
+	in := content.NewVerifyReader(w.Watch(blob), layer)
 	if _, err := io.Copy(to, in); err != nil {
 		return err
 	}

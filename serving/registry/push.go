@@ -13,6 +13,7 @@ import (
 	"oras.land/oras-go/v2/content/oci"
 	"oras.land/oras-go/v2/errdef"
 
+	"github.com/gorun-ml/gorun/internal/net/transfer"
 	"github.com/gorun-ml/gorun/serving/bundle"
 	"github.com/gorun-ml/gorun/serving/signature"
 )
@@ -52,8 +53,8 @@ func PushImage(ctx context.Context, layout, tag string, to *Repository) (digest 
 // upload copies an artifact or image from a local OCI store to the registry, under r's tag, and returns the
 // manifest's digest. name is its reference in the local store.
 func (r *Repository) upload(ctx context.Context, from oras.ReadOnlyTarget, name string) (digest string, err error) {
-	ctx, watch := newWatchdog(ctx)
-	defer watch.end()
+	ctx, watch := transfer.NewWatchdog(ctx, stallTimeout, errStalled)
+	defer watch.Stop()
 	root, err := oras.Copy(ctx, watchedTarget{from, watch}, name, r.remote, r.ref.Reference, oras.DefaultCopyOptions)
 	if err != nil {
 		return "", r.explain(ctx, err)
@@ -86,7 +87,7 @@ func (a *artifact) Fetch(_ context.Context, d ocispec.Descriptor) (io.ReadCloser
 // watchedTarget wraps the source of an OCI copy so that every read resets a watchdog's stall timer.
 type watchedTarget struct {
 	oras.ReadOnlyTarget
-	*watchdog
+	watchdog *transfer.Watchdog
 }
 
 // Fetch opens a blob of the wrapped target. Each read from the blob resets the watchdog's stall timer.
@@ -95,7 +96,7 @@ func (w watchedTarget) Fetch(ctx context.Context, d ocispec.Descriptor) (io.Read
 	if err != nil {
 		return nil, err
 	}
-	return watchedReader{blob, w.watchdog}, nil
+	return w.watchdog.Watch(blob), nil
 }
 
 // errStalled is the cancellation cause of a transfer that has made no progress.

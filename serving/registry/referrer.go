@@ -15,6 +15,8 @@ import (
 	"oras.land/oras-go/v2/content"
 	"oras.land/oras-go/v2/errdef"
 	"oras.land/oras-go/v2/registry/remote/errcode"
+
+	"github.com/gorun-ml/gorun/internal/net/transfer"
 )
 
 // ErrNotFound is wrapped by errors for a tag or digest that the registry does not have.
@@ -50,16 +52,16 @@ func (r *Repository) Digest(ctx context.Context) (string, error) {
 
 // Signed reports whether the bundle has a signature. It does not verify the signature; Pull does.
 func (r *Repository) Signed(ctx context.Context) (bool, error) {
-	ctx, watch := newWatchdog(ctx)
-	defer watch.end()
+	ctx, watch := transfer.NewWatchdog(ctx, stallTimeout, errStalled)
+	defer watch.Stop()
 	_, m, err := r.manifest(ctx, watch)
 	return slices.ContainsFunc(m.Layers, signs), err
 }
 
 // Tag creates or moves a tag so that it points to the same manifest as r.
 func (r *Repository) Tag(ctx context.Context, tag string) error {
-	ctx, watch := newWatchdog(ctx)
-	defer watch.end()
+	ctx, watch := transfer.NewWatchdog(ctx, stallTimeout, errStalled)
+	defer watch.Stop()
 	d, err := r.remote.Resolve(ctx, r.ref.Reference)
 	if err == nil {
 		err = r.remote.Tag(ctx, d, tag)
@@ -72,11 +74,11 @@ func (r *Repository) Tag(ctx context.Context, tag string) error {
 
 // Tags returns the repository's tags that begin with prefix.
 func (r *Repository) Tags(ctx context.Context, prefix string) (tags []string, err error) {
-	ctx, watch := newWatchdog(ctx)
-	defer watch.end()
+	ctx, watch := transfer.NewWatchdog(ctx, stallTimeout, errStalled)
+	defer watch.Stop()
 	listed := 0
 	err = r.remote.Tags(ctx, "", func(page []string) error {
-		watch.moved()
+		watch.Reset()
 		listed += max(len(page), 1)
 		if listed > maxTags {
 			return fmt.Errorf("the repository has more than %d tags", maxTags)
@@ -97,8 +99,8 @@ func (r *Repository) Tags(ctx context.Context, prefix string) (tags []string, er
 // Attach stores a document as a referrer of r's manifest, and tags it. On a registry without the referrers API, the
 // index is stored under the tag sha256-…, as the distribution specification requires.
 func (r *Repository) Attach(ctx context.Context, artifactType, mediaType string, document []byte, tag string) error {
-	ctx, watch := newWatchdog(ctx)
-	defer watch.end()
+	ctx, watch := transfer.NewWatchdog(ctx, stallTimeout, errStalled)
+	defer watch.Stop()
 	subject, err := r.remote.Resolve(ctx, r.ref.Reference)
 	if err != nil {
 		return r.explain(ctx, err)
@@ -130,8 +132,8 @@ func (r *Repository) Attach(ctx context.Context, artifactType, mediaType string,
 
 // Attached decodes the JSON document that Attach stored under r's tag.
 func (r *Repository) Attached(ctx context.Context, artifactType string, document any) error {
-	ctx, watch := newWatchdog(ctx)
-	defer watch.end()
+	ctx, watch := transfer.NewWatchdog(ctx, stallTimeout, errStalled)
+	defer watch.Stop()
 	root, err := r.remote.Resolve(ctx, r.ref.Reference)
 	if err != nil {
 		return r.explain(ctx, err)

@@ -11,6 +11,8 @@ import (
 	"net/http"
 	"os"
 	"strings"
+
+	"github.com/gorun-ml/gorun/internal/net/transfer"
 )
 
 // largestOverHTTP is the size of the largest file that the hub serves without its Xet protocol.
@@ -20,7 +22,7 @@ var errDigest = errors.New("the download doesn't match the hub's checksum, and w
 
 // blob downloads a file's contents into the cache. It resumes a partial download from an earlier process.
 func (d *download) blob(ctx context.Context, f remote) error {
-	unlock, err := d.cache.lock(ctx, f.digest, &d.progress) // huggingface_hub takes the same lock
+	unlock, err := d.cache.lock(ctx, f.digest, d.progress) // huggingface_hub takes the same lock
 	if err != nil {
 		return err
 	}
@@ -44,7 +46,7 @@ func (d *download) receive(ctx context.Context, f remote) error {
 		return err
 	}
 	defer file.Close()
-	p := &partial{remote: f, file: file, progress: &d.progress}
+	p := &partial{remote: f, file: file, progress: d.progress}
 	if err := p.resume(); err != nil {
 		return err
 	}
@@ -75,7 +77,7 @@ type partial struct {
 	file     *os.File
 	hash     hash.Hash
 	has      int64
-	progress *progress
+	progress *transfer.Progress
 }
 
 // newHash returns the hash function that computes the file's digest.
@@ -95,7 +97,7 @@ func (p *partial) resume() (err error) {
 }
 
 func (p *partial) restart() error {
-	p.progress.total += p.has
+	p.progress.Grow(p.has)
 	p.hash, p.has = p.newHash(), 0
 	return p.file.Truncate(0)
 }
@@ -104,7 +106,7 @@ func (p *partial) Write(b []byte) (int, error) {
 	n, err := p.file.Write(b)
 	p.hash.Write(b[:n])
 	p.has += int64(n)
-	p.progress.add(n)
+	p.progress.Add(n)
 	return n, err
 }
 

@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"github.com/gorun-ml/gorun/internal/formats/weights"
+	"github.com/gorun-ml/gorun/internal/net/transfer"
 	"github.com/gorun-ml/gorun/internal/sys/atomicfile"
 	"github.com/gorun-ml/gorun/internal/sys/disk"
 )
@@ -132,7 +133,7 @@ const lockTimeout = 15 * time.Minute
 
 // lock acquires one of the model's lock files in the cache. It keeps waiting as long as the holder's download makes
 // progress.
-func (c cache) lock(ctx context.Context, name string, p *progress) (unlock func(), err error) {
+func (c cache) lock(ctx context.Context, name string, p *transfer.Progress) (unlock func(), err error) {
 	path := filepath.Join(c.root, ".locks", c.folder(), name+".lock")
 	if err := os.MkdirAll(filepath.Dir(path), 0o777); err != nil {
 		return nil, fmt.Errorf("%w: set HF_HOME to a writable directory", err)
@@ -145,9 +146,9 @@ func (c cache) lock(ctx context.Context, name string, p *progress) (unlock func(
 		if has := c.bytes(); has != had {
 			grown, had = time.Now(), has
 		}
-		if !told && time.Since(began) > interval {
+		if !told && time.Since(began) > transfer.ReportEvery {
 			told = true
-			p.logf("waiting for another process to download it")
+			p.Logf("waiting for another process to download it")
 		}
 		if time.Since(grown) > lockTimeout {
 			cancel(fmt.Errorf("another process has held %s for %v without progress: stop that process", path, lockTimeout))

@@ -12,6 +12,8 @@ import (
 	"strconv"
 	"strings"
 	"time"
+
+	"github.com/gorun-ml/gorun/internal/net/transfer"
 )
 
 // client is an HTTP client for the Hugging Face Hub.
@@ -71,7 +73,7 @@ func (c *client) retry(ctx context.Context, attempt func() error) error {
 			return fmt.Errorf("%w at %s: %s", ErrRateLimit, c.endpoint.Host, c.higherLimit())
 		case failures >= c.attempts:
 			return fmt.Errorf("%w (%s: %w): try again, or check the network, HTTPS_PROXY and HF_ENDPOINT", errUnavailable, c.endpoint.Host, t.error)
-		case t.limited && t.wait > interval:
+		case t.limited && t.wait > transfer.ReportEvery:
 			c.logf("%v: waiting %v; %s", ErrRateLimit, t.wait, c.higherLimit())
 		}
 		select {
@@ -85,10 +87,8 @@ func (c *client) retry(ctx context.Context, attempt func() error) error {
 // doRequest makes one request for the bytes from the given offset, and passes the response to use. It cancels the
 // request if the hub sends nothing for c.stall.
 func (c *client) doRequest(ctx context.Context, method, path string, from int64, use func(*http.Response) error) error {
-	ctx, cancel := context.WithCancelCause(ctx)
-	defer cancel(nil)
-	silence := time.AfterFunc(c.stall, func() { cancel(fmt.Errorf("no response for %v", c.stall)) })
-	defer silence.Stop()
+	ctx, watchdog := transfer.NewWatchdog(ctx, c.stall, fmt.Errorf("no response for %v", c.stall))
+	defer watchdog.Stop()
 	request, err := http.NewRequestWithContext(ctx, method, c.endpoint.String()+path, nil)
 	if err != nil {
 		return withoutAddress(err)
@@ -109,7 +109,7 @@ func (c *client) doRequest(ctx context.Context, method, path string, from int64,
 	if answer.StatusCode >= 400 {
 		return c.statusError(answer)
 	}
-	answer.Body = timeoutBody{answer.Body, ctx, silence, c.stall}
+	answer.Body = timeoutBody{answer.Body, ctx, watchdog}
 	return use(answer)
 }
 
@@ -124,15 +124,14 @@ func withoutAddress(err error) error {
 // timeoutBody is a response body whose reads have a timeout, and whose errors are transient.
 type timeoutBody struct {
 	io.ReadCloser
-	ctx     context.Context
-	silence *time.Timer
-	stall   time.Duration
+	ctx      context.Context
+	watchdog *transfer.Watchdog
 }
 
 func (w timeoutBody) Read(p []byte) (int, error) {
-	w.silence.Reset(w.stall)
+	w.watchdog.Reset()
 	n, err := w.ReadCloser.Read(p)
-	w.silence.Stop()
+	w.watchdog.Pause()
 	if err != nil && err != io.EOF {
 		err = &transient{error: cmp.Or(context.Cause(w.ctx), err)}
 	}

@@ -10,6 +10,7 @@ import (
 	"golang.org/x/sync/errgroup"
 
 	"github.com/gorun-ml/gorun/internal/formats/weights"
+	"github.com/gorun-ml/gorun/internal/net/transfer"
 	"github.com/gorun-ml/gorun/internal/sys/disk"
 )
 
@@ -29,7 +30,7 @@ type download struct {
 	cache    cache
 	client   *client
 	check    func(config []byte) error
-	progress progress
+	progress *transfer.Progress
 	commit   string
 	listed   []string // the files of the commit
 }
@@ -37,7 +38,7 @@ type download struct {
 // run downloads the model and returns its commit. It fetches the weights last and then records the revision, so a
 // process that reads the cache without the lock never mistakes a partial download for a complete one.
 func (d *download) run(ctx context.Context) (string, error) {
-	unlock, err := d.cache.lock(ctx, "gorun", &d.progress)
+	unlock, err := d.cache.lock(ctx, "gorun", d.progress)
 	if err != nil {
 		return "", err
 	}
@@ -150,7 +151,7 @@ func (d *download) fetch(ctx context.Context, names []string) error {
 	if err := disk.Room(d.cache.root, missing); err != nil {
 		return fmt.Errorf("%w: free some space, or set HF_HOME to a directory on another disk", err)
 	}
-	d.progress.begin(missing)
+	d.progress.Begin(missing)
 	for _, f := range files {
 		if err := d.blob(ctx, f); err != nil {
 			return fmt.Errorf("%s: %w", f.name, err)
@@ -159,6 +160,6 @@ func (d *download) fetch(ctx context.Context, names []string) error {
 			return err
 		}
 	}
-	d.progress.end()
+	d.progress.End()
 	return nil
 }

@@ -15,6 +15,8 @@ import (
 	"regexp"
 	"slices"
 	"strings"
+
+	"github.com/gorun-ml/gorun/internal/net/transfer"
 )
 
 // Options configures how [Find] reads its settings, reports progress and vets a model before downloading it.
@@ -75,12 +77,12 @@ func find(ctx context.Context, m model, s settings, o Options) (string, error) {
 	if lacks == nil {
 		s.attempts = 1 // the weights can be used as they are
 	}
-	d := &download{cache: c, check: o.Check, progress: progress{w: o.Progress, model: m.id}}
-	d.client = newClient(s, d.progress.logf)
+	d := &download{cache: c, check: o.Check, progress: transfer.NewProgress(o.Progress, m.id, "download")}
+	d.client = newClient(s, d.progress.Logf)
 	defer d.client.http.CloseIdleConnections()
 	commit, err := d.run(ctx)
 	if err != nil && lacks == nil && ctx.Err() == nil {
-		d.progress.logf("using the cached weights without a tokenizer: %v", err)
+		d.progress.Logf("using the cached weights without a tokenizer: %v", err)
 		return c.snapshot(had), nil
 	}
 	return c.snapshot(commit), err

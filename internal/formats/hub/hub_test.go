@@ -18,6 +18,7 @@ import (
 	"golang.org/x/sync/errgroup"
 
 	"github.com/gorun-ml/gorun/internal/formats/weights"
+	"github.com/gorun-ml/gorun/internal/net/transfer"
 )
 
 // whole finds the model, and compares its files with the hub's.
@@ -319,13 +320,13 @@ func TestProgressAndAStuckHolder(t *testing.T) {
 	c := cache{root: t.TempDir(), model: model{id: "me/tiny"}}
 	synctest.Test(t, func(t *testing.T) {
 		var out strings.Builder
-		p := &progress{w: &out, model: "me/tiny"}
-		p.begin(100e6)
+		p := transfer.NewProgress(&out, "me/tiny", "download")
+		p.Begin(100e6)
 		for range 5 {
 			<-time.After(time.Second)
-			p.add(20e6)
+			p.Add(20e6)
 		}
-		p.end()
+		p.End()
 		unlock, err := c.lock(t.Context(), "x", p)
 		must(t, err)
 		defer unlock()

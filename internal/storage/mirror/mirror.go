@@ -20,6 +20,7 @@ import (
 	"strings"
 	"sync"
 
+	"github.com/gorun-ml/gorun/internal/net/transfer"
 	"github.com/gorun-ml/gorun/internal/storage/location"
 	"github.com/gorun-ml/gorun/internal/storage/store"
 	"github.com/gorun-ml/gorun/internal/sys/atomicfile"
@@ -160,7 +161,8 @@ func (h Host) fill(ctx context.Context, address string, s source, part string) e
 	if err := disk.Room(part, bytes); err != nil {
 		return fmt.Errorf("%w: free some space, or choose another directory with XDG_CACHE_HOME", err)
 	}
-	meter := begin(h.Progress, address, bytes)
+	meter := transfer.NewProgress(h.Progress, address, "fetch")
+	meter.Begin(bytes)
 	ctx, cancel := context.WithCancelCause(ctx)
 	defer cancel(nil)
 	var all sync.WaitGroup
@@ -176,7 +178,7 @@ func (h Host) fill(ctx context.Context, address string, s source, part string) e
 	}
 	all.Wait()
 	if ctx.Err() == nil {
-		meter.end()
+		meter.End()
 	}
 	return context.Cause(ctx)
 }

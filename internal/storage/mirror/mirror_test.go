@@ -11,6 +11,7 @@ import (
 	"sync/atomic"
 	"testing"
 
+	"github.com/gorun-ml/gorun/internal/net/transfer"
 	"github.com/gorun-ml/gorun/internal/storage/store"
 	"github.com/gorun-ml/gorun/internal/storage/store/storetest"
 )
@@ -131,7 +132,7 @@ func TestNoObjectLeavesItsFolder(t *testing.T) {
 
 func TestALargeFetchIsTold(t *testing.T) {
 	h, _, put := stocked(t)
-	put("large", strings.Repeat("x", notable))
+	put("large", strings.Repeat("x", transfer.NotableBytes))
 	var said strings.Builder
 	h.Progress = &said
 	if _, err := h.Local(t.Context(), root+"/large"); err != nil || !strings.HasPrefix(said.String(), root+"/large: fetching 10 MB\n") || !strings.Contains(said.String(), "fetched in") {

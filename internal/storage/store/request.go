@@ -10,8 +10,10 @@ import (
 	"net/http"
 	"net/url"
 	"strings"
+	"sync"
 	"time"
 
+	"github.com/gorun-ml/gorun/internal/net/transfer"
 	"github.com/gorun-ml/gorun/internal/storage/store/credentials"
 )
 
@@ -93,11 +95,11 @@ func (b *Bucket) do(ctx context.Context, q request) (*http.Response, error) {
 
 // try sends a request once. Any error other than a responseError may be transient.
 func (b *Bucket) try(ctx context.Context, q request, secret credentials.Secret) (_ *http.Response, err error) {
-	ctx, w := newWatchdog(ctx, b.policy.idle)
+	ctx, w := transfer.NewWatchdog(ctx, b.policy.idle, fmt.Errorf("nothing was sent or received for %v", b.policy.idle))
 	defer func() {
 		if err != nil {
 			err = cmp.Or(context.Cause(ctx), err)
-			w.stop()
+			w.Stop()
 		}
 	}()
 	r, err := http.NewRequestWithContext(ctx, q.method, b.protocol.url(q), nil)
@@ -109,16 +111,16 @@ func (b *Bucket) try(ctx context.Context, q request, secret credentials.Secret) 
 		r.Header.Set(name, value)
 	}
 	r.ContentLength = q.body.bytes
-	w.pause() // signing may hash a large body
+	w.Pause() // signing may hash a large body
 	start, signed := time.Now(), b.now()
 	if err := b.protocol.sign(r, q, secret); err != nil {
 		return nil, err
 	}
-	w.moved()
+	w.Reset()
 	if q.body.bytes > 0 {
-		out := &watchedBody{Reader: q.body.reader(), watch: w, closed: make(chan struct{})}
-		r.Body = out
-		defer func() { <-out.closed }() // the transport may read the body until it closes it, even after the response
+		closed := make(chan struct{})
+		r.Body = hookedBody{w.Watch(io.NopCloser(q.body.reader())), sync.OnceFunc(func() { close(closed) })}
+		defer func() { <-closed }() // the transport may read the body until it closes it, even after the response
 	}
 	if q.body.bytes > 1<<20 { // a store that rejects a request mid-body resets the connection, which loses the reason
 		r.Header.Set("Expect", "100-continue")
@@ -127,10 +129,10 @@ func (b *Bucket) try(ctx context.Context, q request, secret credentials.Secret) 
 	if err != nil {
 		return nil, err
 	}
-	w.moved()
+	w.Reset()
 	resp.Request = r
 	body := resp.Body
-	resp.Body = &watchedBody{Reader: body, Closer: body, watch: w, last: true}
+	resp.Body = hookedBody{w.Watch(body), w.Stop}
 	success := resp.StatusCode/100 == 2
 	// An HTML response does not prove that anything was stored. A stored HTML object is recognized by its version
 	// header.

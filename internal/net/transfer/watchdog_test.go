@@ -1,4 +1,4 @@
-package registry
+package transfer
 
 import (
 	"context"
@@ -8,24 +8,25 @@ import (
 	"time"
 )
 
-// TestATransferInWhichNothingMoves ends, and no other.
-func TestATransferInWhichNothingMoves(t *testing.T) {
+func TestWatchdogCancelsOnlyAStalledTransfer(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		ctx, w := newWatchdog(t.Context())
-		defer w.end()
+		const stallTimeout = time.Minute
+		errStalled := errors.New("stalled")
+		ctx, w := NewWatchdog(t.Context(), stallTimeout, errStalled)
+		defer w.Stop()
 		pass := func(d time.Duration) {
 			<-time.After(d)
 			synctest.Wait()
 		}
 		pass(stallTimeout - time.Second)
-		w.moved()
+		w.Reset()
 		pass(stallTimeout - time.Second)
-		w.pause()
+		w.Pause()
 		pass(time.Hour)
 		if ctx.Err() != nil {
-			t.Errorf("it ended, though it moved or rested: %v", context.Cause(ctx))
+			t.Errorf("canceled while it made progress or was paused: %v", context.Cause(ctx))
 		}
-		w.moved()
+		w.Reset()
 		pass(stallTimeout)
 		if err := context.Cause(ctx); !errors.Is(err, errStalled) {
 			t.Errorf("%v, want %v", err, errStalled)

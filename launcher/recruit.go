@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"github.com/gorun-ml/gorun/internal/control"
+	"github.com/gorun-ml/gorun/internal/net/retry"
 	"github.com/gorun-ml/gorun/launcher/hosts"
 	"github.com/gorun-ml/gorun/launcher/job"
 )
@@ -175,7 +176,7 @@ func (s *recruiter) tried(host string, well bool) {
 		return
 	}
 	s.tries[host]++
-	s.again[host] = time.Now().Add(min(recruitBackoff<<min(s.tries[host]-1, 10), recruitMaxBackoff))
+	s.again[host] = time.Now().Add(retry.Backoff{First: recruitBackoff, Max: recruitMaxBackoff}.Delay(s.tries[host]))
 }
 
 // startAgent starts an agent on one host.

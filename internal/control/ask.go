@@ -8,6 +8,7 @@ import (
 
 	"github.com/nats-io/nats.go"
 
+	"github.com/gorun-ml/gorun/internal/net/retry"
 	"github.com/gorun-ml/gorun/internal/rendezvous"
 	"github.com/gorun-ml/gorun/internal/sys/awake"
 )
@@ -72,7 +73,7 @@ func (c *Client) request(ctx context.Context, subject string, body []byte, withi
 		if r.Code != codeBusy {
 			return r, r.err()
 		}
-		if err := wait(ctx, backoff(try)); err != nil {
+		if err := retry.Sleep(ctx, backoff(try)); err != nil {
 			return reply{}, err
 		}
 	}
@@ -150,17 +151,5 @@ func (c *Client) backoffUntilUp(ctx context.Context, try int) error {
 
 // backoff returns the delay before the next attempt, given the number of attempts so far.
 func backoff(tries int) time.Duration {
-	return min(minBackoff<<min(tries, 10), maxBackoff)
-}
-
-// wait sleeps for d. If ctx is done first, it returns the context's cause.
-func wait(ctx context.Context, d time.Duration) error {
-	t := time.NewTimer(d)
-	defer t.Stop()
-	select {
-	case <-t.C:
-		return nil
-	case <-ctx.Done():
-		return context.Cause(ctx)
-	}
+	return retry.Backoff{First: minBackoff, Max: maxBackoff}.Delay(tries + 1)
 }

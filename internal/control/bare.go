@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"github.com/gorun-ml/gorun/internal/net/address"
+	"github.com/gorun-ml/gorun/internal/net/retry"
 	"github.com/gorun-ml/gorun/internal/rendezvous"
 )
 
@@ -83,7 +84,7 @@ func joinBare(ctx context.Context, server *bareServer, h hello, connect func(con
 			b.joined.Go(b.read)
 			return b, nil
 		}
-		if !errors.Is(err, errRefused) && wait(ctx, backoff(try)) == nil {
+		if !errors.Is(err, errRefused) && retry.Sleep(ctx, backoff(try)) == nil {
 			continue
 		}
 		if b.server != nil {

@@ -14,6 +14,7 @@ import (
 	"time"
 
 	"github.com/gorun-ml/gorun/internal/net/gate"
+	"github.com/gorun-ml/gorun/internal/net/retry"
 	"github.com/gorun-ml/gorun/internal/rendezvous"
 )
 
@@ -130,7 +131,7 @@ func (s *bareServer) accept() {
 				return
 			}
 			// Most likely out of file descriptors. Retry, because some may be released.
-			_ = wait(s.life, backoff(try))
+			_ = retry.Sleep(s.life, backoff(try))
 			continue
 		}
 		try = 0

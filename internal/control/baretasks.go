@@ -13,6 +13,7 @@ import (
 
 	"github.com/gorun-ml/gorun/internal/net/address"
 	"github.com/gorun-ml/gorun/internal/net/pinned"
+	"github.com/gorun-ml/gorun/internal/net/retry"
 )
 
 // tasksProtocol is the protocol version for the tasks of a scheduler's job step.
@@ -110,7 +111,7 @@ func (t StepTask) reach(ctx context.Context, ends pinned.Ends) (net.Conn, error)
 				why = err
 			}
 		}
-		if cause := wait(ctx, backoff(try)); cause != nil {
+		if cause := retry.Sleep(ctx, backoff(try)); cause != nil {
 			if errors.Is(why, pinned.ErrOther) {
 				why = errors.New("it has a different GORUN_KEY_FILE or belongs to another step")
 			}

@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/gorun-ml/gorun/internal/net/ports"
+	"github.com/gorun-ml/gorun/internal/net/retry"
 )
 
 // dialed holds the results of one task's call to DialStep.
@@ -77,7 +78,7 @@ func TestStepsOnOnePortDoNotMix(t *testing.T) {
 		if c, err := net.DialTCP("tcp", nil, &net.TCPAddr{IP: net.IPv4(127, 0, 0, 1), Port: on[0]}); err == nil {
 			_ = c.Close()
 			break
-		} else if try == 300 || wait(t.Context(), backoff(try)) != nil {
+		} else if try == 300 || retry.Sleep(t.Context(), backoff(try)) != nil {
 			t.Fatal(err)
 		}
 	}

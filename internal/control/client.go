@@ -15,6 +15,7 @@ import (
 	"github.com/nats-io/nuid"
 
 	"github.com/gorun-ml/gorun/internal/net/pinned"
+	"github.com/gorun-ml/gorun/internal/net/retry"
 	"github.com/gorun-ml/gorun/internal/rendezvous"
 	"github.com/gorun-ml/gorun/internal/sys/awake"
 )
@@ -124,7 +125,7 @@ func (c *Client) connect(ctx context.Context, secret [SecretBytes]byte) (*nats.C
 		case errors.Is(err, nats.ErrAuthorization), errors.Is(err, pinned.ErrOther):
 			return nil, fmt.Errorf("%w by the broker at %s of job %s: start the program with gorun, "+
 				"without GORUN_ variables left over from another job", ErrAuth, c.env.Broker, c.env.Job)
-		case wait(ctx, backoff(try)) != nil:
+		case retry.Sleep(ctx, backoff(try)) != nil:
 			return nil, fmt.Errorf("control: broker at %s of job %s: %w (%w): is the launcher still running?",
 				c.env.Broker, c.env.Job, err, context.Cause(ctx))
 		}

@@ -8,6 +8,7 @@ import (
 
 	"github.com/nats-io/nats.go"
 
+	"github.com/gorun-ml/gorun/internal/net/retry"
 	"github.com/gorun-ml/gorun/internal/sys/awake"
 )
 
@@ -76,7 +77,7 @@ func (c *Client) AwaitLease(ctx context.Context, generation uint64) {
 		if _, member := g.Rank(c.env.Member); err == nil && (member || g.Planned && g.ID == generation+1) {
 			c.lease.confirm(asked)
 		} else {
-			_ = wait(ctx, backoff(try)) // if the rank was replaced, its generation watch cancels ctx
+			_ = retry.Sleep(ctx, backoff(try)) // if the rank was replaced, its generation watch cancels ctx
 		}
 	}
 }
@@ -112,9 +113,9 @@ func holdLease(life context.Context, term time.Duration, renew func(context.Cont
 			cancel()
 			ctx, cancel = awake.WithTimeoutCause(life, term-min(time.Since(asked), term/2), ErrLost)
 			try = 0
-			_ = wait(ctx, min(leaseEvery, term/10)) // the loop condition checks ctx
+			_ = retry.Sleep(ctx, min(leaseEvery, term/10)) // the loop condition checks ctx
 		} else {
-			_ = wait(ctx, backoff(try))
+			_ = retry.Sleep(ctx, backoff(try))
 		}
 	}
 	cancel()

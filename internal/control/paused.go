@@ -9,6 +9,8 @@ import (
 	"sync"
 	"sync/atomic"
 	"time"
+
+	"github.com/gorun-ml/gorun/internal/net/retry"
 )
 
 // The host of a launcher or coordinator can pause without notice, for example while swapping. Its kernel still
@@ -31,7 +33,7 @@ const invalidHandshake = "\r\n\r\n\r\n"
 // the client shuts down.
 func (c *Client) toleratePauses() {
 	var excused time.Duration
-	for wait(c.link.life, pauseProbeEvery) == nil {
+	for retry.Sleep(c.link.life, pauseProbeEvery) == nil {
 		switch age, _ := c.lease.age(); {
 		case c.nc.IsConnected() && age < pauseProbeEvery:
 			excused = 0

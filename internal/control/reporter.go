@@ -6,6 +6,8 @@ import (
 	"time"
 
 	"github.com/nats-io/nats.go"
+
+	"github.com/gorun-ml/gorun/internal/net/retry"
 )
 
 // A reporter sends step reports from a background goroutine, so that a training step never blocks on a socket.
@@ -179,7 +181,7 @@ func (p *reporter) deliver() bool {
 			continue
 		}
 		try++
-		if wait(p.life, backoff(try)) != nil {
+		if retry.Sleep(p.life, backoff(try)) != nil {
 			return false
 		}
 	}

@@ -14,6 +14,7 @@ import (
 	"github.com/nats-io/nuid"
 
 	"github.com/gorun-ml/gorun/internal/net/pinned"
+	"github.com/gorun-ml/gorun/internal/net/retry"
 )
 
 const (
@@ -185,7 +186,7 @@ func visit[R any](ctx context.Context, v *Visitor, subject string, q any, hold t
 		case s.Code != codeBusy || time.Since(began) > visitAgain:
 			return r, errors.New("control: " + s.Error)
 		}
-		if err := wait(ctx, backoff(try)); err != nil {
+		if err := retry.Sleep(ctx, backoff(try)); err != nil {
 			return r, err
 		}
 	}
@@ -223,7 +224,7 @@ func (v *Visitor) ask(ctx context.Context, subject string, body []byte, hold tim
 		case now.Sub(silent) > visitElsewhere && errors.Is(err, context.DeadlineExceeded) && len(v.nc.Servers()) > 1:
 			_ = v.nc.ForceReconnect() // on failure, the same broker is tried again
 		}
-		if err := wait(ctx, backoff(try)); err != nil {
+		if err := retry.Sleep(ctx, backoff(try)); err != nil {
 			return nil, err
 		}
 	}

@@ -5,6 +5,7 @@ import (
 	"time"
 
 	"github.com/gorun-ml/gorun/internal/control"
+	"github.com/gorun-ml/gorun/internal/net/retry"
 	"github.com/gorun-ml/gorun/internal/rendezvous"
 )
 
@@ -79,7 +80,7 @@ func backOff(failures int) time.Duration {
 	if failures <= 1 {
 		return 0
 	}
-	return min(100*time.Millisecond<<min(failures-2, 7), longestPause)
+	return retry.Backoff{First: 100 * time.Millisecond, Max: longestPause}.Delay(failures - 1)
 }
 
 // state returns the candidate's membership state.

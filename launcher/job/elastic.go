@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/gorun-ml/gorun/internal/control"
+	"github.com/gorun-ml/gorun/internal/net/retry"
 	"github.com/gorun-ml/gorun/launcher/words"
 )
 
@@ -45,7 +46,7 @@ type hostRecord struct {
 
 // cool returns the end of a lost host's cooldown, after which the job may use the host again.
 func (s *hostRecord) cool() time.Time {
-	return s.lost.Add(min(coolFirst<<min(max(s.losses-1, 0), 20), coolMost))
+	return s.lost.Add(retry.Backoff{First: coolFirst, Max: coolMost}.Delay(s.losses))
 }
 
 // elastic reports whether the number of ranks adapts to the available slots.

@@ -6,6 +6,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/gorun-ml/gorun/internal/net/retry"
 	"github.com/gorun-ml/gorun/launcher/hosts"
 )
 
@@ -84,7 +85,7 @@ type backoff struct {
 
 // longer returns the backoff after one more loss. It starts at 1 s and doubles each time, up to about a minute.
 func (r backoff) longer(now time.Time) backoff {
-	return backoff{r.losses + 1, now.Add(time.Second << min(r.losses, 6))}
+	return backoff{r.losses + 1, now.Add(retry.Backoff{First: time.Second, Max: 64 * time.Second}.Delay(r.losses + 1))}
 }
 
 // vacant returns the slots that are currently available to trials, skipping hosts that are in a backoff period.

@@ -7,6 +7,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"github.com/gorun-ml/gorun/internal/net/retry"
 	"github.com/gorun-ml/gorun/launcher/job"
 	"github.com/gorun-ml/gorun/launcher/words"
 )
@@ -146,7 +147,8 @@ func (p *pump) show(ctx context.Context, b Batch) bool {
 // retry runs call, which invokes one of the view's methods, with backoff until it succeeds or ctx is done. It
 // reports whether call succeeded. After the job has ended, it gives up after endTries failures.
 func (p *pump) retry(ctx context.Context, call func(context.Context) error) bool {
-	for failures, pause := 0, firstPause; ctx.Err() == nil; pause = min(2*pause, lastPause) {
+	backoff := retry.Backoff{First: firstPause, Max: lastPause}
+	for failures := 1; ctx.Err() == nil; failures++ {
 		ended := p.queue.ended()
 		within, cancel := p.extension.within(ctx, callTimeout, errHangs)
 		err := call(within)
@@ -158,11 +160,10 @@ func (p *pump) retry(ctx context.Context, call func(context.Context) error) bool
 			return err == nil
 		}
 		p.warnOnce("%v; the job continues", err)
-		failures++
 		if ended && failures >= endTries {
 			return false
 		}
-		p.backoff(ctx, pause, ended)
+		p.backoff(ctx, max(backoff.Delay(failures), retry.Requested(err)), ended)
 	}
 	return false
 }

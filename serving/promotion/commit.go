@@ -6,6 +6,8 @@ import (
 	"errors"
 	"fmt"
 	"time"
+
+	"github.com/gorun-ml/gorun/internal/net/retry"
 )
 
 // lease is how long a claim, the record of a promotion in progress, blocks other promotions of the alias. Its owner
@@ -58,10 +60,10 @@ func (l ledger) commit(ctx context.Context, r *Record, key *ecdsa.PrivateKey) (d
 // contend waits until no concurrent promotion competes for this promotion's record number, and then returns nil.
 // own identifies this promotion's record. It returns ErrLost if a competing promotion wins.
 func (l ledger) contend(ctx context.Context, own slot) error {
-	for pause := firstPause / 8; ; pause = min(2*pause, lastPause) {
+	return retry.Backoff{First: firstPause / 8, Max: lastPause}.Do(ctx, func(int) (again bool, err error) {
 		all, err := l.list(ctx)
 		if err != nil {
-			return err
+			return false, err
 		}
 		waits := false
 		for _, s := range all {
@@ -72,20 +74,15 @@ func (l ledger) contend(ctx context.Context, own slot) error {
 			switch {
 			case s.state == Claimed && (errors.Is(err, ErrRefused) || err == nil && time.Since(rival.When).Abs() > lease):
 			case err != nil:
-				return err
+				return false, err
 			case s.state == Done || s.id < own.id:
-				return fmt.Errorf("%v: lost to the concurrent promotion of %v by %.80q: %w", l.alias, rival.To, rival.Who, ErrLost)
+				return false, fmt.Errorf("%v: lost to the concurrent promotion of %v by %.80q: %w", l.alias, rival.To, rival.Who, ErrLost)
 			default:
 				waits = true
 			}
 		}
-		if !waits {
-			return nil
-		}
-		if err := sleep(ctx, pause); err != nil {
-			return err
-		}
-	}
+		return waits, nil
+	})
 }
 
 // point moves the alias's tag to the version that record r promotes. That could undo a later promotion that has

@@ -5,6 +5,7 @@ import (
 	"errors"
 	"time"
 
+	"github.com/gorun-ml/gorun/internal/net/retry"
 	"github.com/gorun-ml/gorun/serving/registry"
 	"github.com/gorun-ml/gorun/serving/signature"
 )
@@ -42,28 +43,32 @@ func Current(ctx context.Context, alias *registry.Repository, trusted signature.
 		return Standing{Seen: seen}, err
 	}
 	l := ledger{alias, trusted}
-	for pause := firstPause; ; pause *= 2 {
+	standing := Standing{Seen: seen}
+	backoff := retry.Backoff{First: firstPause}
+	err := backoff.Do(ctx, func(try int) (again bool, err error) {
 		digest, err := alias.Digest(ctx)
 		if err != nil {
-			return Standing{Seen: seen}, err
+			return false, err
 		}
 		all, head, err := l.head(ctx, seen)
+		last := backoff.Delay(try) > lastPause
 		switch {
 		case err == nil && head != nil && head.To.Digest == digest:
-			return Standing{digest, head.To.Version, &head.Record, Mark{head.Number, head.Digest}}, nil
+			standing = Standing{digest, head.To.Version, &head.Record, Mark{head.Number, head.Digest}}
+			return false, nil
 		case len(trusted) == 0 && (err == nil || errors.Is(err, ErrRefused)):
-			return Standing{Digest: digest, Seen: seen}, nil
+			standing.Digest = digest
+			return false, nil
 		case err != nil:
-			return Standing{Seen: seen}, err
-		case head == nil || head.Digest == seen.Digest || head.From == nil || head.From.Digest != digest || pause > lastPause:
-			if now, err := alias.Digest(ctx); err != nil || now == digest || pause > lastPause {
-				return Standing{Seen: seen}, l.mismatch(ctx, all, head, digest)
+			return false, err
+		case head == nil || head.Digest == seen.Digest || head.From == nil || head.From.Digest != digest || last:
+			if now, err := alias.Digest(ctx); err != nil || now == digest || last {
+				return false, l.mismatch(ctx, all, head, digest)
 			}
 		}
-		if err := sleep(ctx, pause); err != nil {
-			return Standing{Seen: seen}, err
-		}
-	}
+		return true, nil
+	})
+	return standing, err
 }
 
 // head lists the alias's promotion records and reads the newest, which is nil if there is none. It returns
@@ -120,13 +125,4 @@ func (l ledger) mismatch(ctx context.Context, all []slot, head *Entry, digest st
 		what = "the unsigned bundle"
 	}
 	return l.refuse("the tag was moved to %s %.19s without a record: gorun bundle promote writes one", what, digest)
-}
-
-func sleep(ctx context.Context, d time.Duration) error {
-	select {
-	case <-time.After(d):
-		return nil
-	case <-ctx.Done():
-		return context.Cause(ctx)
-	}
 }

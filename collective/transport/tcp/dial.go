@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/gorun-ml/gorun/collective/transport"
+	"github.com/gorun-ml/gorun/internal/net/retry"
 )
 
 const (
@@ -32,7 +33,8 @@ const (
 func (m *Mesh) dial(ctx context.Context, peer transport.Peer, lane uint16) (*wire, error) {
 	var refused time.Time // start of the current run of refusals
 	silent := 0           // consecutive timeouts
-	for wait := time.Millisecond; ; wait = min(2*wait, 100*time.Millisecond) {
+	backoff := retry.Backoff{First: time.Millisecond, Max: 100 * time.Millisecond}
+	for failures := 1; ; failures++ {
 		c, again, err := m.try(ctx, peer, lane)
 		if err == nil {
 			return c, nil
@@ -62,7 +64,7 @@ func (m *Mesh) dial(ctx context.Context, peer transport.Peer, lane uint16) (*wir
 			return nil, &transport.PeerError{Rank: peer.Rank, Host: peer.Host, Err: fmt.Errorf(
 				"%w: nothing is listening at %s anymore", transport.ErrLost, peer.Addr)}
 		}
-		pause(ctx, wait)
+		_ = retry.Sleep(ctx, backoff.Delay(failures)) // the next calls check ctx
 		if err := m.acquireHandshake(ctx); err != nil {
 			return nil, err
 		}
@@ -143,15 +145,5 @@ func (m *Mesh) try(ctx context.Context, peer transport.Peer, lane uint16) (conn 
 	default:
 		return nil, false, fmt.Errorf("%w: %s is not rank %d of generation %d, or is already connected to rank %d",
 			transport.ErrLost, peer.Addr, peer.Rank, m.gen, m.self)
-	}
-}
-
-// pause sleeps for d or until ctx is done.
-func pause(ctx context.Context, d time.Duration) {
-	timer := time.NewTimer(d)
-	defer timer.Stop()
-	select {
-	case <-ctx.Done():
-	case <-timer.C:
 	}
 }

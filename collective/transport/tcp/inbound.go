@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/gorun-ml/gorun/collective/transport"
+	"github.com/gorun-ml/gorun/internal/net/retry"
 )
 
 const (
@@ -34,7 +35,7 @@ func (f *Fabric) accept() {
 			return
 		}
 		if err != nil { // most likely out of file descriptors
-			pause(f.ctx, 10*time.Millisecond)
+			_ = retry.Sleep(f.ctx, 10*time.Millisecond)
 			continue
 		}
 		if f.admit(c) {

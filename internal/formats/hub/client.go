@@ -13,6 +13,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/gorun-ml/gorun/internal/net/retry"
 	"github.com/gorun-ml/gorun/internal/net/transfer"
 )
 
@@ -56,7 +57,8 @@ var errUnavailable = errors.New("the hub is unavailable")
 
 // retry calls attempt until it succeeds, fails permanently, or fails too many times in a row.
 func (c *client) retry(ctx context.Context, attempt func() error) error {
-	var waited time.Duration // at the hub's request
+	backoff := retry.Backoff{First: c.pause / 2} // the first delay follows an attempt that advanced
+	var waited time.Duration                     // at the hub's request
 	for failures := 1; ; failures++ {
 		err := attempt()
 		var t *transient
@@ -76,10 +78,8 @@ func (c *client) retry(ctx context.Context, attempt func() error) error {
 		case t.limited && t.wait > transfer.ReportEvery:
 			c.logf("%v: waiting %v; %s", ErrRateLimit, t.wait, c.higherLimit())
 		}
-		select {
-		case <-ctx.Done():
-			return context.Cause(ctx)
-		case <-time.After(max(c.pause<<failures/2, t.wait)):
+		if err := retry.Sleep(ctx, max(backoff.Delay(failures+1), t.wait)); err != nil {
+			return err
 		}
 	}
 }
@@ -145,11 +145,12 @@ func (c *client) statusError(answer *http.Response) error {
 	if c.token != "" {
 		remedy = "check that your token has read access and has not expired (hf auth login renews it)"
 	}
+	retryAfter := retry.ParseAfter(answer.Header.Get("Retry-After"), time.Now())
 	switch code, n := answer.Header.Get("X-Error-Code"), answer.StatusCode; {
 	case n == http.StatusTooManyRequests:
-		return &transient{error: errors.New(status), limited: true, wait: max(retryAfter(answer.Header, time.Now()), windowEnd(answer.Header))}
+		return &transient{error: errors.New(status), limited: true, wait: max(retryAfter, windowEnd(answer.Header))}
 	case n == http.StatusRequestTimeout || n >= 500:
-		return &transient{error: errors.New(status), wait: min(retryAfter(answer.Header, time.Now()), time.Minute)}
+		return &transient{error: errors.New(status), wait: min(retryAfter, retry.MaxRequested)}
 	case code == "GatedRepo":
 		return fmt.Errorf("it is gated: accept its terms on its page at %s, and %s", c.endpoint.Host, remedy)
 	case code == "RevisionNotFound":

@@ -24,14 +24,6 @@ func (c *client) higherLimit() string {
 	return "let hosts share one HF_HOME, or download the model beforehand"
 }
 
-// retryAfter returns the delay in the Retry-After header, which holds either seconds or a date.
-func retryAfter(h http.Header, now time.Time) time.Duration {
-	if at, err := http.ParseTime(h.Get("Retry-After")); err == nil {
-		return max(at.Sub(now), 0)
-	}
-	return seconds(h.Get("Retry-After"))
-}
-
 // windowEnd returns the time until all exhausted rate limit quotas are renewed. The response's RateLimit header
 // lists quotas as "api";r=0;t=55, where r is the number of remaining requests and t the seconds until the window
 // ends.
@@ -43,14 +35,9 @@ func windowEnd(h http.Header) (wait time.Duration) {
 			fields[name] = value
 		}
 		if fields["r"] == "0" && fields["t"] != "" {
-			wait = max(wait, seconds(fields["t"])+time.Second) // t is rounded down
+			seconds, _ := strconv.ParseUint(fields["t"], 10, 31)
+			wait = max(wait, time.Duration(seconds+1)*time.Second) // t is rounded down
 		}
 	}
 	return wait
-}
-
-// seconds parses a whole number of seconds. It returns 0 for any other text.
-func seconds(text string) time.Duration {
-	n, _ := strconv.ParseUint(text, 10, 31)
-	return time.Duration(n) * time.Second
 }

@@ -10,6 +10,8 @@ import (
 	"strings"
 	"sync"
 	"time"
+
+	"github.com/gorun-ml/gorun/internal/net/retry"
 )
 
 const (
@@ -49,7 +51,8 @@ func await(ctx context.Context, attempt func(context.Context) (net.Conn, error))
 	results, last := make(chan result), ErrNoAnswer
 	next := time.NewTimer(0)
 	defer next.Stop()
-	for pause := firstPause; ; {
+	backoff := retry.Backoff{First: firstPause, Max: longestPause}
+	for started := 0; ; {
 		select {
 		case <-next.C:
 			attempts.Go(func() {
@@ -64,8 +67,8 @@ func await(ctx context.Context, attempt func(context.Context) (net.Conn, error))
 					}
 				}
 			})
-			next.Reset(pause)
-			pause = min(2*pause, longestPause)
+			started++
+			next.Reset(backoff.Delay(started))
 		case r := <-results:
 			if r.err == nil {
 				return r.conn, nil

@@ -8,6 +8,7 @@ import (
 	"net/url"
 	"time"
 
+	"github.com/gorun-ml/gorun/internal/net/retry"
 	"github.com/gorun-ml/gorun/internal/storage/store/credentials"
 )
 
@@ -97,7 +98,7 @@ func (b *Bucket) errorFor(q request, resp *http.Response, f fault, s credentials
 	var err error
 	switch f.cause {
 	case transient, adapted:
-		err = errors.New(summary)
+		err = retry.After(errors.New(summary), resp.Header.Get("Retry-After"))
 	case missing:
 		err = fmt.Errorf("%s: %w", summary, fs.ErrNotExist)
 	case changed:
@@ -128,7 +129,7 @@ func (b *Bucket) errorFor(q request, resp *http.Response, f fault, s credentials
 func webPageError(resp *http.Response) error {
 	summary := fmt.Sprintf("%s: %s returned a web page, not an object store response", credentials.Line([]string{resp.Status}), resp.Request.URL.Host)
 	if byStatus(resp.StatusCode) == transient {
-		return &responseError{transient, errors.New(summary)}
+		return &responseError{transient, retry.After(errors.New(summary), resp.Header.Get("Retry-After"))}
 	}
 	return &responseError{other, fmt.Errorf("%s: %w: check the endpoint, HTTPS_PROXY and NO_PROXY", summary, ErrRefused)}
 }

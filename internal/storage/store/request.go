@@ -6,13 +6,13 @@ import (
 	"errors"
 	"fmt"
 	"io"
-	"math/rand/v2"
 	"net/http"
 	"net/url"
 	"strings"
 	"sync"
 	"time"
 
+	"github.com/gorun-ml/gorun/internal/net/retry"
 	"github.com/gorun-ml/gorun/internal/net/transfer"
 	"github.com/gorun-ml/gorun/internal/storage/store/credentials"
 )
@@ -53,44 +53,40 @@ func (b *Bucket) call(ctx context.Context, q request) (*http.Response, error) {
 // do sends a request, retrying until it succeeds, fails permanently or runs out of attempts. The caller must close
 // the body of the returned response.
 func (b *Bucket) do(ctx context.Context, q request) (*http.Response, error) {
-	source, pause, renewed := b.source.Cached(ctx, b.root), b.policy.pause, false
-	for try := 1; ; try++ {
-		var resp *http.Response
-		secret, err := source.Get(ctx)
-		if err == nil {
-			resp, err = b.try(ctx, q, secret)
-		}
-		if err == nil {
-			return resp, nil
-		}
-		if ctx.Err() != nil {
-			return nil, context.Cause(ctx)
-		}
-		if errors.Is(err, credentials.ErrDenied) {
-			return nil, fmt.Errorf("%w: %w", err, ErrRefused)
-		}
-		if r, ok := errors.AsType[*responseError](err); ok {
-			if (r.cause == expired || r.cause == unauthenticated || r.cause == unexplained) && !renewed && source.Reject(secret) {
-				renewed = true
-				continue
+	source, tries, renewed := b.source.Cached(ctx, b.root), 0, false
+	var resp *http.Response
+	backoff := retry.Backoff{First: b.policy.pause, Max: b.policy.maxPause, Jitter: true}
+	err := backoff.Do(ctx, func(int) (again bool, err error) {
+		for { // repeats at once after renewing the credentials
+			tries++
+			secret, err := source.Get(ctx)
+			if err == nil {
+				resp, err = b.try(ctx, q, secret)
 			}
-			if r.cause == forbidden {
-				source.Doubt(secret)
+			switch {
+			case err == nil:
+				return false, nil
+			case ctx.Err() != nil:
+				return false, context.Cause(ctx)
+			case errors.Is(err, credentials.ErrDenied):
+				return false, fmt.Errorf("%w: %w", err, ErrRefused)
 			}
-			if r.cause != transient && r.cause != adapted {
-				return nil, err
+			if r, ok := errors.AsType[*responseError](err); ok {
+				if (r.cause == expired || r.cause == unauthenticated || r.cause == unexplained) && !renewed && source.Reject(secret) {
+					renewed = true
+					continue
+				}
+				if r.cause == forbidden {
+					source.Doubt(secret)
+				}
+				if r.cause != transient && r.cause != adapted {
+					return false, err
+				}
 			}
+			return tries < b.policy.tries, fmt.Errorf("%w (tried %d times)", err, tries)
 		}
-		if try >= b.policy.tries {
-			return nil, fmt.Errorf("%w (tried %d times)", err, try)
-		}
-		select {
-		case <-time.After(pause/2 + rand.N(pause)): // add jitter, so that ranks don't all retry at the same time
-		case <-ctx.Done():
-			return nil, context.Cause(ctx)
-		}
-		pause = min(2*pause, b.policy.maxPause)
-	}
+	})
+	return resp, err
 }
 
 // try sends a request once. Any error other than a responseError may be transient.

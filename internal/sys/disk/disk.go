@@ -7,6 +7,8 @@ import (
 	"fmt"
 	"os"
 	"time"
+
+	"github.com/gorun-ml/gorun/internal/net/retry"
 )
 
 // Lock acquires an exclusive lock on path, which is a directory or a file that Lock creates. It calls waiting, if
@@ -21,16 +23,16 @@ func Lock(ctx context.Context, path string, waiting func()) (unlock func(), err 
 	if err != nil {
 		return nil, err
 	}
-	for pause := time.Millisecond; !tryLock(f); pause = min(2*pause, 100*time.Millisecond) {
-		if waiting != nil {
+	err = retry.Backoff{First: time.Millisecond, Max: 100 * time.Millisecond}.Do(ctx, func(int) (again bool, err error) {
+		locked := tryLock(f)
+		if !locked && waiting != nil {
 			waiting()
 		}
-		select {
-		case <-ctx.Done():
-			f.Close()
-			return nil, context.Cause(ctx)
-		case <-time.After(pause):
-		}
+		return !locked, nil
+	})
+	if err != nil {
+		f.Close()
+		return nil, err
 	}
 	return func() { f.Close() }, nil
 }

@@ -16,6 +16,7 @@ import (
 	"strconv"
 	"strings"
 
+	"github.com/gorun-ml/gorun/internal/net/retry"
 	"github.com/gorun-ml/gorun/launcher/view"
 )
 
@@ -152,7 +153,7 @@ func (s *server) do(req *http.Request, answer any) error {
 	if resp.StatusCode/100 != 2 {
 		r := &apiError{status: resp.StatusCode}
 		_ = body.Decode(r) // an error from a proxy may not be JSON
-		return r
+		return retry.After(r, resp.Header.Get("Retry-After"))
 	}
 	if answer == nil {
 		_, _ = io.CopyN(io.Discard, resp.Body, maxResponseBytes) // drain the body so that the connection can be reused

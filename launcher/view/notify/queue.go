@@ -7,6 +7,7 @@ import (
 	"sync"
 	"time"
 
+	"github.com/gorun-ml/gorun/internal/net/retry"
 	"github.com/gorun-ml/gorun/launcher/words"
 )
 
@@ -70,19 +71,15 @@ func (q *Queue) deliver(ctx context.Context, target string, environ []string, n 
 	if !isAddress(target) {
 		return send(ctx, n)
 	}
-	for attempt := 1; ; attempt++ {
+	var last error // says more than the cause of a cancellation would
+	_ = retry.Backoff{First: q.pause}.Do(ctx, func(try int) (again bool, err error) {
 		bounded, cancel := context.WithTimeout(ctx, postTimeout)
-		err := send(bounded, n)
-		cancel()
-		if _, last := errors.AsType[permanentError](err); err == nil || last || attempt == attempts {
-			return err
-		}
-		select {
-		case <-time.After(q.pause << (attempt - 1)):
-		case <-ctx.Done():
-			return err
-		}
-	}
+		defer cancel()
+		last = send(bounded, n)
+		_, permanent := errors.AsType[permanentError](last)
+		return last != nil && !permanent && try < attempts, last
+	})
+	return last
 }
 
 // Tell queues the notice n for delivery to every target, and returns immediately. It is safe for concurrent use.

@@ -8,6 +8,8 @@ import (
 	"net/http"
 	"net/url"
 	"regexp"
+
+	"github.com/gorun-ml/gorun/internal/net/retry"
 )
 
 var scheme = regexp.MustCompile(`^[a-zA-Z][a-zA-Z0-9+.-]*://`)
@@ -52,7 +54,7 @@ func (w webhook) send(ctx context.Context, m payload) error {
 	case code/100 == 2:
 		return nil
 	case code/100 == 5, code == http.StatusTooManyRequests, code == http.StatusRequestTimeout:
-		return err
+		return retry.After(err, answer.Header.Get("Retry-After"))
 	case code == http.StatusBadRequest:
 		return permanentError{fmt.Errorf("%w: it may expect another format: specify a command that converts the JSON", err)}
 	}

@@ -13,6 +13,8 @@ import (
 	"strconv"
 	"strings"
 	"time"
+
+	"github.com/gorun-ml/gorun/internal/net/retry"
 )
 
 const (
@@ -68,6 +70,7 @@ func (h Host) send(r *http.Request, secrets ...string) (*http.Response, []byte, 
 	}
 	code, message := reason(text)
 	err = errors.New(Line([]string{r.URL.Host, resp.Status, code, message}, secrets...))
+	err = retry.After(err, resp.Header.Get("Retry-After"))
 	busy := status >= 500 || status == http.StatusRequestTimeout || status == http.StatusTooManyRequests
 	azure := r.URL.Query().Get("resource") == storageResource // a managed identity
 	switch {

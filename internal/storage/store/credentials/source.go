@@ -9,6 +9,8 @@ import (
 	"fmt"
 	"sync"
 	"time"
+
+	"github.com/gorun-ml/gorun/internal/net/retry"
 )
 
 const (
@@ -86,20 +88,22 @@ func (s *Source) Get(ctx context.Context) (Secret, error) {
 		return s.secret, nil
 	}
 	start := time.Now()
-	for pause := time.Second; ; pause = min(2*pause, minRefreshInterval) {
-		secret, err := s.getOnce(ctx)
-		if !errors.As(err, new(pending)) {
-			return secret, err
+	var secret Secret
+	err := retry.Backoff{First: time.Second, Max: minRefreshInterval}.Do(ctx, func(int) (again bool, err error) {
+		secret, err = s.getOnce(ctx)
+		p, isPending := errors.AsType[pending](err)
+		switch {
+		case !isPending:
+			return false, err
+		case time.Since(start) >= propagationTimeout:
+			return false, denied{fmt.Errorf("%v (tried for %v)", err, propagationTimeout)}
 		}
-		if time.Since(start) >= propagationTimeout {
-			return Secret{}, denied{fmt.Errorf("%v (tried for %v)", err, propagationTimeout)}
-		}
-		select {
-		case <-time.After(pause):
-		case <-ctx.Done():
-			return Secret{}, context.Cause(ctx)
-		}
+		return true, p.error
+	})
+	if err != nil {
+		return Secret{}, err
 	}
+	return secret, nil
 }
 
 func (s *Source) getOnce(ctx context.Context) (Secret, error) {

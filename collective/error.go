@@ -5,6 +5,7 @@ import (
 	"strings"
 
 	"github.com/gorun-ml/gorun/collective/transport"
+	"github.com/gorun-ml/gorun/internal/text/bytesize"
 	"github.com/gorun-ml/gorun/kernels"
 )
 
@@ -45,7 +46,7 @@ func detail(t transport.Tag) string {
 	}
 	words := []string{ty.String()}
 	if kind(t.Kind) != allToAllV {
-		words = []string{size(sizeOf(t)), ty.String()}
+		words = []string{bytesize.Binary(sizeOf(t), bytesize.FourDigits), ty.String()}
 	}
 	if op := kernels.Op(t.Op); op >= kernels.Sum && op <= kernels.Average {
 		words = append(words, op.String())
@@ -54,18 +55,4 @@ func detail(t transport.Tag) string {
 		words = append(words, fmt.Sprintf("root %d", t.Root))
 	}
 	return strings.Join(words, " ")
-}
-
-// size formats a byte count with a binary unit.
-func size(bytes uint64) string {
-	const units = "KMGTPE"
-	if bytes < 1<<10 {
-		return fmt.Sprintf("%d B", bytes)
-	}
-	v, unit := float64(bytes)/(1<<10), 0
-	for v >= 1<<10 {
-		v /= 1 << 10
-		unit++
-	}
-	return fmt.Sprintf("%.4g %ciB", v, units[unit])
 }

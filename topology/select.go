@@ -6,6 +6,8 @@ import (
 	"math"
 	"slices"
 	"time"
+
+	"github.com/gorun-ml/gorun/internal/text/bytesize"
 )
 
 // A Choice is the algorithm that [Select] chose, with the reason.
@@ -116,13 +118,7 @@ func decided(least, times []float64, best float64) bool {
 
 // size formats a byte count, as in "64 KiB" or "1.5 MiB".
 func size(bytes int64) string {
-	units := []string{"B", "KiB", "MiB", "GiB", "TiB"}
-	x, unit := float64(bytes), 0
-	for x >= 1024 && unit < len(units)-1 {
-		x /= 1024
-		unit++
-	}
-	return fmt.Sprintf("%.4g %s", x, units[unit])
+	return bytesize.Binary(bytes, bytesize.FourDigits)
 }
 
 // round rounds d to three significant digits.

@@ -4,6 +4,8 @@ import (
 	"fmt"
 	"math"
 	"strconv"
+
+	"github.com/gorun-ml/gorun/internal/text/bytesize"
 )
 
 // An Axis describes the x or y axis of a chart.
@@ -149,10 +151,5 @@ func short(v float64) string { return strconv.FormatFloat(v, 'g', 4, 64) }
 
 // Size formats a number of bytes in binary units: 4 B, 64 KiB.
 func Size(bytes int64) string {
-	units, unit, x := []string{"B", "KiB", "MiB", "GiB", "TiB"}, 0, float64(bytes)
-	for x >= 1024 && unit < len(units)-1 {
-		x /= 1024
-		unit++
-	}
-	return short(x) + " " + units[unit]
+	return bytesize.Binary(bytes, bytesize.FourDigits)
 }

@@ -10,6 +10,7 @@ import (
 	"text/tabwriter"
 	"time"
 
+	"github.com/gorun-ml/gorun/internal/text/bytesize"
 	"github.com/gorun-ml/gorun/launcher/queue"
 	"github.com/gorun-ml/gorun/launcher/words"
 )
@@ -52,13 +53,10 @@ func WriteHosts(w io.Writer, hosts []HostInfo, asJSON bool) error {
 }
 
 func memory(n uint64) string {
-	switch {
-	case n == 0:
+	if n == 0 {
 		return "-"
-	case n >= 10<<30:
-		return fmt.Sprintf("%d GiB", n>>30)
 	}
-	return fmt.Sprintf("%d MiB", n>>20)
+	return bytesize.Binary(n, bytesize.Coarse)
 }
 
 // showGPUs formats the number of GPUs of each model.

@@ -17,6 +17,7 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"github.com/gorun-ml/gorun/internal/text/bytesize"
 	"github.com/gorun-ml/gorun/launcher"
 	"github.com/gorun-ml/gorun/launcher/words"
 	"github.com/gorun-ml/gorun/serving/baseline"
@@ -247,7 +248,7 @@ func writeIndentedJSON(w io.Writer, v any) error {
 func showBundle(w io.Writer, d bundle.Description) error {
 	t := tabwriter.NewWriter(w, 0, 0, 2, ' ', 0)
 	fmt.Fprintf(t, "model\t%s, version %d\n", d.Model, d.Version)
-	fmt.Fprintf(t, "size\t%s, %s\n", inBytes(d.Bytes), modelSize(d))
+	fmt.Fprintf(t, "size\t%s, %s\n", bytesize.Decimal(d.Bytes, bytesize.ThreeDigits), modelSize(d))
 	for _, p := range d.Inputs {
 		fmt.Fprintf(t, "input\t%v\n", p)
 	}

@@ -12,6 +12,7 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"github.com/gorun-ml/gorun/internal/text/bytesize"
 	"github.com/gorun-ml/gorun/launcher"
 	"github.com/gorun-ml/gorun/serving/bundle"
 	"github.com/gorun-ml/gorun/serving/image"
@@ -68,7 +69,7 @@ build is reproducible: the same bundle and gorun produce the same digest.`,
 				if err != nil {
 					return err
 				}
-				_, err = fmt.Fprintf(cmd.OutOrStdout(), "%s serves %s on %s, %s: %s\n", output, args[0], made.Platform, inBytes(made.Bytes), made.Digest)
+				_, err = fmt.Fprintf(cmd.OutOrStdout(), "%s serves %s on %s, %s: %s\n", output, args[0], made.Platform, bytesize.Decimal(made.Bytes, bytesize.ThreeDigits), made.Digest)
 				return err
 			})
 		},

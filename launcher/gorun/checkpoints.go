@@ -17,6 +17,7 @@ import (
 	"github.com/gorun-ml/gorun/internal/control"
 	"github.com/gorun-ml/gorun/internal/storage/location"
 	"github.com/gorun-ml/gorun/internal/storage/store"
+	"github.com/gorun-ml/gorun/internal/text/bytesize"
 	"github.com/gorun-ml/gorun/launcher"
 	"github.com/gorun-ml/gorun/worker/checkpoint"
 )
@@ -107,18 +108,9 @@ func writeCheckpoints(w io.Writer, all []checkpoint.Entry, now time.Time) error 
 		if state == "" {
 			state = "intact"
 		}
-		fmt.Fprintf(t, "%d\t%s\t%s\t%s\t%s\t%s\t%s\n", e.Step, orDash(e.Epoch), inBytes(e.Bytes), orDash(e.Ranks), cmp.Or(e.Run, "-"), age(now.Sub(e.Created)), state)
+		fmt.Fprintf(t, "%d\t%s\t%s\t%s\t%s\t%s\t%s\n", e.Step, orDash(e.Epoch), bytesize.Decimal(e.Bytes, bytesize.ThreeDigits), orDash(e.Ranks), cmp.Or(e.Run, "-"), age(now.Sub(e.Created)), state)
 	}
 	return t.Flush()
-}
-
-// inBytes formats a size with three significant digits.
-func inBytes(n int64) string {
-	x, units := float64(n), []string{"B", "kB", "MB", "GB", "TB"}
-	for x >= 1000 && len(units) > 1 {
-		x, units = x/1000, units[1:]
-	}
-	return fmt.Sprintf("%.3g %s", x, units[0])
 }
 
 // age formats a duration in a single, coarse unit.

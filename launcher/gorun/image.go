@@ -15,6 +15,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/gorun-ml/gorun/internal/storage/location"
+	"github.com/gorun-ml/gorun/internal/text/bytesize"
 	"github.com/gorun-ml/gorun/launcher"
 	"github.com/gorun-ml/gorun/serving/bundle"
 	"github.com/gorun-ml/gorun/serving/image"
@@ -62,7 +63,7 @@ and gorun produce the same digest.`,
 					errors.As(err, &unbuilt)
 					return err
 				}
-				_, err = fmt.Fprintf(cmd.OutOrStdout(), "%s trains with %s on %s, %s: %s\n", o.output, o.program, made.Platform, inBytes(made.Bytes), made.Digest)
+				_, err = fmt.Fprintf(cmd.OutOrStdout(), "%s trains with %s on %s, %s: %s\n", o.output, o.program, made.Platform, bytesize.Decimal(made.Bytes, bytesize.ThreeDigits), made.Digest)
 				return err
 			})
 			if err != nil && unbuilt != nil {

@@ -17,6 +17,7 @@ import (
 
 	"github.com/gorun-ml/gorun/internal/sys/cgroup"
 	"github.com/gorun-ml/gorun/internal/sys/ram"
+	"github.com/gorun-ml/gorun/internal/text/bytesize"
 )
 
 // Health describes a machine's resources and problems, as reported by gorun doctor.
@@ -273,14 +274,8 @@ func (h Health) groupLimits() string {
 
 // size formats a byte count for display.
 func size(n uint64) string {
-	switch {
-	case n == 0:
+	if n == 0 {
 		return "unknown"
-	case n >= 10<<30:
-		return fmt.Sprintf("%d GiB", n>>30)
-	case n >= 10<<20:
-		return fmt.Sprintf("%d MiB", n>>20)
-	default:
-		return fmt.Sprintf("%d KiB", n>>10)
 	}
+	return bytesize.Binary(n, bytesize.Coarse)
 }

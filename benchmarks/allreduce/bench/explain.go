@@ -10,6 +10,7 @@ import (
 	"text/tabwriter"
 	"time"
 
+	"github.com/gorun-ml/gorun/internal/text/bytesize"
 	"github.com/gorun-ml/gorun/topology"
 )
 
@@ -150,7 +151,7 @@ func (b *benchmark) why(bytes int, chosen string) string {
 
 // write prints the explanation in human-readable form.
 func (e Explanation) write(out io.Writer) error {
-	fmt.Fprintf(out, "%s: %s, because: %s\n", sizeText(e.Bytes), e.Chosen, e.Why)
+	fmt.Fprintf(out, "%s: %s, because: %s\n", bytesize.Binary(e.Bytes, bytesize.FourDigits), e.Chosen, e.Why)
 	predicted := "not predicted"
 	if e.Predicted > 0 {
 		predicted = fmt.Sprintf("predicted %s, error %+.0f %%", timeText(e.Predicted), e.Error)

@@ -25,14 +25,3 @@ func ParseSizes(list string) ([]int, error) {
 	}
 	return sizes, nil
 }
-
-// sizeText formats a size in B, KiB or MiB.
-func sizeText(bytes int) string {
-	switch {
-	case bytes >= 1<<20 && bytes%(1<<20) == 0:
-		return fmt.Sprintf("%d MiB", bytes>>20)
-	case bytes >= 1<<10 && bytes%(1<<10) == 0:
-		return fmt.Sprintf("%d KiB", bytes>>10)
-	}
-	return fmt.Sprintf("%d B", bytes)
-}

@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/gorun-ml/gorun/internal/net/retry"
+	"github.com/gorun-ml/gorun/internal/text/bytesize"
 )
 
 // Lock acquires an exclusive lock on path, which is a directory or a file that Lock creates. It calls waiting, if
@@ -41,7 +42,8 @@ func Lock(ctx context.Context, path string, waiting func()) (unlock func(), err 
 // free.
 func Room(dir string, bytes int64) error {
 	if has, known := free(dir); known && has < bytes {
-		return fmt.Errorf("%s are needed in %s, but its disk has only %s free", Size(bytes), dir, Size(has))
+		return fmt.Errorf("%s are needed in %s, but its disk has only %s free",
+			bytesize.Decimal(bytes, bytesize.Coarse), dir, bytesize.Decimal(has, bytesize.Coarse))
 	}
 	return nil
 }
@@ -57,17 +59,4 @@ func Private(dir string) error {
 		err = fmt.Errorf("%s is not private to this user", dir)
 	}
 	return err
-}
-
-// Size formats a number of bytes in decimal units.
-func Size(bytes int64) string {
-	switch n := float64(bytes); {
-	case n >= 1e9:
-		return fmt.Sprintf("%.1f GB", n/1e9)
-	case n >= 1e6:
-		return fmt.Sprintf("%.0f MB", n/1e6)
-	case n >= 1e3:
-		return fmt.Sprintf("%.0f kB", n/1e3)
-	}
-	return fmt.Sprintf("%d bytes", bytes)
 }

@@ -2,12 +2,12 @@
 package ram
 
 import (
-	"fmt"
 	"os"
 	"strconv"
 	"strings"
 
 	"github.com/gorun-ml/gorun/internal/sys/cgroup"
+	"github.com/gorun-ml/gorun/internal/text/bytesize"
 )
 
 // Total returns the host's memory in bytes, or the cgroup limit if that is lower. It returns 0 if unknown.
@@ -35,11 +35,5 @@ func Info(name string) uint64 {
 type Bytes int64
 
 func (n Bytes) String() string {
-	switch {
-	case n >= 1<<30:
-		return fmt.Sprintf("%.1f GiB", float64(n)/(1<<30))
-	case n >= 1<<20:
-		return fmt.Sprintf("%d MiB", n>>20)
-	}
-	return fmt.Sprintf("%d KiB", (n+1023)>>10)
+	return bytesize.Binary((n+1023)&^1023, bytesize.Coarse) // memory is counted in whole KiB
 }

@@ -7,7 +7,7 @@ import (
 
 	"github.com/gorun-ml/gorun/internal/control"
 	"github.com/gorun-ml/gorun/internal/cost/forecast"
-	"github.com/gorun-ml/gorun/internal/plot"
+	"github.com/gorun-ml/gorun/internal/text/bytesize"
 	"github.com/gorun-ml/gorun/launcher/words"
 	"github.com/gorun-ml/gorun/topology"
 )
@@ -144,16 +144,7 @@ func (m model) assumptions() string {
 	}
 	return fmt.Sprintf("Predictions assume separate hosts with %s each, an all-reduce of %s per step, "+
 		"and a network of %.3g Gbit/s, %s.",
-		words.Plural(m.cluster.Ranks, "rank"), size(m.bytes), 8*m.cluster.GBps, source)
-}
-
-// size formats bytes with about three digits.
-func size(bytes int64) string {
-	unit := int64(1)
-	for bytes >= 1000*unit {
-		unit *= 1024
-	}
-	return fmt.Sprintf("%.3g%s", float64(bytes)/float64(unit), plot.Size(unit)[1:])
+		words.Plural(m.cluster.Ranks, "rank"), bytesize.Binary(m.bytes, bytesize.ThreeDigits), 8*m.cluster.GBps, source)
 }
 
 func milliseconds(d time.Duration) float64 { return d.Seconds() * 1000 }

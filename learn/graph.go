@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"slices"
 
+	"github.com/gorun-ml/gorun/internal/formats/onnxbuild"
 	"github.com/gorun-ml/gorun/serving"
 	"github.com/gorun-ml/gorun/serving/onnx"
 )
@@ -95,10 +96,7 @@ func linked(scores *onnx.Model, link Link, labels []string, targeted bool) (*onn
 	m := *scores
 	m.Nodes, m.Tensors = slices.Clone(m.Nodes), slices.Clone(m.Tensors)
 	x, width := m.Outputs[0].Name, widthOf(m.Outputs)
-	add := func(op, out string, in []string, attributes ...onnx.Attribute) string {
-		m.Nodes = append(m.Nodes, onnx.Node{Op: op, Name: "link/" + op, In: in, Out: []string{out}, Attributes: attributes})
-		return out
-	}
+	add := onnxbuild.Into(&m.Nodes).NamedBy(func(op string, _ int) string { return "link/" + op }).Add
 	across, flat := onnx.Attribute{Name: "axis", Value: int64(1)}, onnx.Attribute{Name: "keepdims", Value: int64(0)}
 	switch {
 	case link == Logistic && width == 1 && len(labels) == 2:

@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"math"
 
+	"github.com/gorun-ml/gorun/internal/formats/onnxbuild"
 	"github.com/gorun-ml/gorun/kernels"
 	"github.com/gorun-ml/gorun/serving/onnx"
 )
@@ -28,8 +29,7 @@ func (e *Encoder) ONNX() (*onnx.Model, error) {
 			parts, run = append(e.addNumbers(g, parts, run), e.addCategories(g, c)), nil
 		}
 	}
-	g.add("Concat", e.addNumbers(g, parts, run), across)
-	g.Nodes[len(g.Nodes)-1].Out[0] = "output"
+	g.nodes().Add("Concat", "output", e.addNumbers(g, parts, run), across)
 	m := (*onnx.Model)(g)
 	return m, m.Check()
 }
@@ -42,7 +42,7 @@ func (e *Encoder) addNumbers(g *graph, parts []string, columns []int64) []string
 	}
 	x := "input"
 	if len(columns) < len(e.from) {
-		x = g.add("Gather", []string{x, g.constant(onnx.Int64, kernels.Of(columns), len(columns))}, across)
+		x = g.nodes().Add("Gather", "", []string{x, g.constant(onnx.Int64, kernels.Of(columns), len(columns))}, across)
 	}
 	var fills, offsets, factors []float32
 	for _, c := range columns {
@@ -50,11 +50,11 @@ func (e *Encoder) addNumbers(g *graph, parts []string, columns []int64) []string
 		fills, offsets, factors = append(fills, r.fill), append(offsets, r.offset), append(factors, r.factor)
 	}
 	if e.options.Impute {
-		x = g.add("ai.onnx.ml.Imputer", []string{x},
+		x = g.nodes().Add("ai.onnx.ml.Imputer", "", []string{x},
 			onnx.Attribute{Name: "imputed_value_floats", Value: fills}, onnx.Attribute{Name: "replaced_value_float", Value: float32(math.NaN())})
 	}
 	if e.options.Scale {
-		x = g.add("ai.onnx.ml.Scaler", []string{x}, onnx.Attribute{Name: "offset", Value: offsets}, onnx.Attribute{Name: "scale", Value: factors})
+		x = g.nodes().Add("ai.onnx.ml.Scaler", "", []string{x}, onnx.Attribute{Name: "offset", Value: offsets}, onnx.Attribute{Name: "scale", Value: factors})
 	}
 	return append(parts, x)
 }
@@ -69,17 +69,18 @@ func (e *Encoder) addCategories(g *graph, c int) string {
 			values[l] = int64(r.slots[l])
 		}
 	}
-	x := g.add("Gather", []string{"input", g.constant(onnx.Int64, kernels.Of([]int64{int64(c)}))}, across)
-	x = g.add("ai.onnx.ml.LabelEncoder", []string{x}, onnx.Attribute{Name: "keys_floats", Value: keys},
+	x := g.nodes().Add("Gather", "", []string{"input", g.constant(onnx.Int64, kernels.Of([]int64{int64(c)}))}, across)
+	x = g.nodes().Add("ai.onnx.ml.LabelEncoder", "", []string{x}, onnx.Attribute{Name: "keys_floats", Value: keys},
 		onnx.Attribute{Name: "values_int64s", Value: values}, onnx.Attribute{Name: "default_int64", Value: values[categories]})
 	if r.slots == nil {
-		return g.add("Gather", []string{g.constant(onnx.Float32, kernels.Of(r.means[e.options.Folds]), categories+1, r.width), x})
+		return g.nodes().Add("Gather", "", []string{g.constant(onnx.Float32, kernels.Of(r.means[e.options.Folds]), categories+1, r.width), x})
 	}
 	slots := make([]int64, r.width)
 	for i := range slots {
 		slots[i] = int64(i)
 	}
-	return g.add("ai.onnx.ml.OneHotEncoder", []string{x}, onnx.Attribute{Name: "cats_int64s", Value: slots}, onnx.Attribute{Name: "zeros", Value: int64(1)})
+	return g.nodes().Add("ai.onnx.ml.OneHotEncoder", "", []string{x},
+		onnx.Attribute{Name: "cats_int64s", Value: slots}, onnx.Attribute{Name: "zeros", Value: int64(1)})
 }
 
 // across is the ONNX attribute axis=1, which makes an operator work along the columns.
@@ -88,10 +89,8 @@ var across = onnx.Attribute{Name: "axis", Value: int64(1)}
 // graph is an ONNX model under construction, whose values get sequentially numbered names.
 type graph onnx.Model
 
-func (g *graph) add(op string, in []string, attributes ...onnx.Attribute) string {
-	name := fmt.Sprint("value", len(g.Nodes))
-	g.Nodes = append(g.Nodes, onnx.Node{Op: op, Name: name, In: in, Out: []string{name}, Attributes: attributes})
-	return name
+func (g *graph) nodes() onnxbuild.Builder {
+	return onnxbuild.Into(&g.Nodes).NamedBy(func(_ string, index int) string { return fmt.Sprint("value", index) })
 }
 
 func (g *graph) constant(t onnx.Type, data kernels.Vector, shape ...int) string {

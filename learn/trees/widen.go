@@ -7,6 +7,7 @@ import (
 	"math"
 	"slices"
 
+	"github.com/gorun-ml/gorun/internal/formats/onnxbuild"
 	"github.com/gorun-ml/gorun/kernels"
 	"github.com/gorun-ml/gorun/learn/table"
 	"github.com/gorun-ml/gorun/serving/onnx"
@@ -144,10 +145,7 @@ func lookUpEffects(forest *onnx.Model, columns int, effects []effect) (*onnx.Mod
 	})
 	m.Inputs = []onnx.Value{{Name: "input", Type: onnx.Float32, Shape: []onnx.Dim{{Name: "N"}, {Size: columns}}}}
 	var nodes []onnx.Node
-	add := func(op, out string, in []string, attributes ...onnx.Attribute) string {
-		nodes = append(nodes, onnx.Node{Op: op, Name: out, In: in, Out: []string{out}, Attributes: attributes})
-		return out
-	}
+	add := onnxbuild.Into(&nodes).Add
 	across, parts := onnx.Attribute{Name: "axis", Value: int64(1)}, []string{"input"}
 	for len(effects) > 0 {
 		column, levels, n := effects[0].column, effects[0].levels(), 1

@@ -6,6 +6,7 @@ import (
 	"slices"
 	"strconv"
 
+	"github.com/gorun-ml/gorun/internal/formats/onnxbuild"
 	"github.com/gorun-ml/gorun/serving/bundle"
 	"github.com/gorun-ml/gorun/serving/onnx"
 	"github.com/gorun-ml/gorun/worker/data"
@@ -102,9 +103,7 @@ func scale(m *onnx.Model, input int, steps []data.Scaling) error {
 		}
 		w.Name = fmt.Sprintf("%s_%d", prepared, len(nodes))
 		m.Tensors = append(m.Tensors, w)
-		out := w.Name + "_" + operator
-		nodes = append(nodes, onnx.Node{Op: operator, Name: out, In: []string{from, w.Name}, Out: []string{out}})
-		from = out
+		from = onnxbuild.Into(&nodes).Add(operator, w.Name+"_"+operator, []string{from, w.Name})
 		return nil
 	}
 	for _, s := range steps {

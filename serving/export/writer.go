@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"slices"
 
+	"github.com/gorun-ml/gorun/internal/formats/onnxbuild"
 	"github.com/gorun-ml/gorun/serving/onnx"
 	"github.com/gorun-ml/gorun/worker/nn"
 	"github.com/gorun-ml/gorun/worker/op"
@@ -136,12 +137,8 @@ func integer(name string, v int) onnx.Attribute { return onnx.Attribute{Name: na
 
 // add appends an ONNX node with one result and returns the result's name, which is generated if out is empty.
 func (w *writer) add(operator string, in []string, out string, attributes ...onnx.Attribute) string {
-	name := fmt.Sprintf("%s_%d", operator, len(w.nodes))
-	if out == "" {
-		out = name
-	}
-	w.nodes = append(w.nodes, onnx.Node{Op: operator, Name: name, In: in, Out: []string{out}, Attributes: attributes})
-	return out
+	name := func(op string, index int) string { return fmt.Sprintf("%s_%d", op, index) }
+	return onnxbuild.Into(&w.nodes).NamedBy(name).Add(operator, out, in, attributes...)
 }
 
 // slice appends an ONNX Slice node for x and returns the name of its result.

@@ -1,6 +1,7 @@
 package quantize
 
 import (
+	"github.com/gorun-ml/gorun/internal/formats/onnxbuild"
 	"github.com/gorun-ml/gorun/serving/onnx"
 )
 
@@ -22,9 +23,7 @@ func (e *editor) dynamic() {
 		if x == "" {
 			x = n.Name + "_quantized"
 			small[n.In[0]] = x
-			e.to.Nodes = append(e.to.Nodes, onnx.Node{
-				Op: "DynamicQuantizeLinear", Name: x, In: []string{n.In[0]}, Out: []string{x, x + "_scale", x + "_zero"},
-			})
+			onnxbuild.Into(&e.to.Nodes).AddOutputs("DynamicQuantizeLinear", []string{x, x + "_scale", x + "_zero"}, []string{n.In[0]})
 		}
 		operator, attributes, shape := "MatMulInteger", []onnx.Attribute(nil), []int{len(scales)}
 		if p.conv {
@@ -41,14 +40,13 @@ func (e *editor) dynamic() {
 // finish appends the nodes that multiply the integer product of the quantized node n by its scale and add n's bias,
 // if any. The result takes the name of n's output.
 func (e *editor) finish(n *onnx.Node, product, scale string, shape []int) {
-	last := &onnx.Node{Op: "Mul", Name: n.Name, In: []string{product, scale}, Out: n.Out}
+	operator, in := "Mul", []string{product, scale}
 	if len(n.In) > 2 && n.In[2] != "" {
 		bias := n.In[2]
 		if t := e.from.Tensor(bias); t != nil && len(shape) > 1 { // one value per channel
 			bias = e.tensor(onnx.Tensor{Name: t.Name + "_channels", Type: t.Type, Shape: shape, Data: t.Data})
 		}
-		scaled := e.node(n, "Mul", last.In)
-		last = &onnx.Node{Op: "Add", Name: n.Name, In: []string{scaled, bias}, Out: n.Out}
+		operator, in = "Add", []string{e.node(n, operator, in), bias}
 	}
-	e.to.Nodes = append(e.to.Nodes, *last)
+	onnxbuild.Into(&e.to.Nodes).Named(n.Name).AddOutputs(operator, n.Out, in)
 }

@@ -8,6 +8,7 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/gorun-ml/gorun/internal/formats/onnxbuild"
 	"github.com/gorun-ml/gorun/serving"
 	"github.com/gorun-ml/gorun/serving/onnx"
 )
@@ -93,9 +94,8 @@ func (e *editor) copyUsedTensors() {
 // node appends an ONNX node to the quantized model and returns the name of its result, which is derived from the
 // name of the original node n.
 func (e *editor) node(n *onnx.Node, operator string, in []string, attributes ...onnx.Attribute) string {
-	name := fmt.Sprintf("%s_%s_%d", n.Name, operator, len(e.to.Nodes))
-	e.to.Nodes = append(e.to.Nodes, onnx.Node{Op: operator, Name: name, In: in, Out: []string{name}, Attributes: attributes})
-	return name
+	name := func(op string, index int) string { return fmt.Sprintf("%s_%s_%d", n.Name, op, index) }
+	return onnxbuild.Into(&e.to.Nodes).NamedBy(name).Add(operator, "", in, attributes...)
 }
 
 // tensor adds the constant t to the quantized model, unless it is already there, and returns its name.

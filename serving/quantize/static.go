@@ -5,7 +5,9 @@ import (
 	"errors"
 	"fmt"
 	"math"
+	"slices"
 
+	"github.com/gorun-ml/gorun/internal/formats/onnxbuild"
 	"github.com/gorun-ml/gorun/serving"
 	"github.com/gorun-ml/gorun/serving/engine"
 	"github.com/gorun-ml/gorun/serving/onnx"
@@ -48,7 +50,8 @@ func calibrate(m *onnx.Model, samples [][]serving.Tensor) (map[string]span, erro
 		seen[x] = span{}
 		// Add an Identity node, because a graph input cannot be an output.
 		out := fmt.Sprintf("seen_%d", len(open.Outputs))
-		open.Nodes = append(open.Nodes[:len(open.Nodes):len(open.Nodes)], onnx.Node{Op: "Identity", Name: out, In: []string{x}, Out: []string{out}})
+		open.Nodes = slices.Clip(open.Nodes)
+		onnxbuild.Into(&open.Nodes).Add("Identity", out, []string{x})
 		open.Outputs = append(open.Outputs, onnx.Value{Name: out, Type: onnx.Float32})
 	}
 	if len(seen) == 0 {

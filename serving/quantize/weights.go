@@ -4,6 +4,7 @@ import (
 	"encoding/binary"
 	"math"
 
+	"github.com/gorun-ml/gorun/internal/formats/onnxbuild"
 	"github.com/gorun-ml/gorun/kernels"
 	"github.com/gorun-ml/gorun/serving/onnx"
 )
@@ -67,10 +68,7 @@ func (e *editor) float16() {
 		half := onnx.Tensor{Name: t.Name + "_float16", Type: onnx.Float16, Shape: t.Shape, Data: make([]byte, len(t.Data)/2)}
 		kernels.Convert(kernels.Vector{Type: kernels.Float16, Bytes: half.Data}, kernels.Of(numbers(t)))
 		e.tensor(half)
-		e.to.Nodes = append(e.to.Nodes, onnx.Node{
-			Op: "Cast", Name: t.Name + "_cast", In: []string{half.Name}, Out: []string{t.Name},
-			Attributes: []onnx.Attribute{{Name: "to", Value: int64(onnx.Float32)}},
-		})
+		onnxbuild.Into(&e.to.Nodes).Named(t.Name+"_cast").Add("Cast", t.Name, []string{half.Name}, onnx.Attribute{Name: "to", Value: int64(onnx.Float32)})
 		e.changed++
 	}
 	e.to.Nodes = append(e.to.Nodes, e.from.Nodes...)

@@ -6,6 +6,7 @@ import (
 	"maps"
 	"slices"
 
+	"github.com/gorun-ml/gorun/internal/formats/onnxbuild"
 	"github.com/gorun-ml/gorun/serving/onnx"
 )
 
@@ -38,7 +39,8 @@ func (f *Forest) ONNX() (*onnx.Model, error) {
 		Outputs: []onnx.Value{{Name: "output", Type: onnx.Float32, Shape: []onnx.Dim{{Name: "N"}, {Size: len(f.Base)}}}},
 		Tensors: []onnx.Tensor{integers("shape", []int{2}, 0, int64(f.Columns))},
 	}
-	features := add(m, "Reshape", "columns", []string{"input", "shape"})
+	b := onnxbuild.Into(&m.Nodes)
+	features := b.Add("Reshape", "columns", []string{"input", "shape"})
 	parts, places := []string{features}, map[string]int{}
 	sets := f.sets()
 	for _, column := range slices.Sorted(maps.Keys(sets)) {
@@ -48,9 +50,9 @@ func (f *Forest) ONNX() (*onnx.Model, error) {
 		parts = append(parts, f.addSides(m, column, sets[column]))
 	}
 	if len(parts) > 1 {
-		features = add(m, "Concat", "features", parts, onnx.Attribute{Name: "axis", Value: int64(1)})
+		features = b.Add("Concat", "features", parts, onnx.Attribute{Name: "axis", Value: int64(1)})
 	}
-	add(m, ensemble, "output", []string{features}, f.attributes(places)...)
+	b.Add(ensemble, "output", []string{features}, f.attributes(places)...)
 	return m, nil
 }
 
@@ -101,11 +103,12 @@ func (f *Forest) addSides(m *onnx.Model, column int32, splits []*Node) string {
 	name := func(what string) string { return fmt.Sprintf("column%d.%s", column, what) }
 	m.Tensors = append(m.Tensors, integers(name("place"), nil, int64(column)),
 		onnx.Tensor{Name: name("bytes"), Type: onnx.Uint8, Shape: []int{len(sides) / len(splits), len(splits)}, Data: sides})
-	cells := add(m, "Gather", name("cells"), []string{"columns", name("place")}, onnx.Attribute{Name: "axis", Value: int64(1)})
-	row := add(m, lookUp, name("row"), []string{cells}, onnx.Attribute{Name: "keys_floats", Value: keys},
+	b := onnxbuild.Into(&m.Nodes)
+	cells := b.Add("Gather", name("cells"), []string{"columns", name("place")}, onnx.Attribute{Name: "axis", Value: int64(1)})
+	row := b.Add(lookUp, name("row"), []string{cells}, onnx.Attribute{Name: "keys_floats", Value: keys},
 		onnx.Attribute{Name: "values_int64s", Value: rows}, onnx.Attribute{Name: "default_int64", Value: int64(0)})
-	table := add(m, "Cast", name("table"), []string{name("bytes")}, onnx.Attribute{Name: "to", Value: int64(onnx.Float32)})
-	return add(m, "Gather", name("sides"), []string{table, row})
+	table := b.Add("Cast", name("table"), []string{name("bytes")}, onnx.Attribute{Name: "to", Value: int64(onnx.Float32)})
+	return b.Add("Gather", name("sides"), []string{table, row})
 }
 
 // attributes returns the attributes of the ONNX TreeEnsembleRegressor node for f. places maps each categorical
@@ -140,11 +143,6 @@ func (f *Forest) attributes(places map[string]int) []onnx.Attribute {
 		}
 	}
 	return append(l.attributes(), onnx.Attribute{Name: "n_targets", Value: int64(len(f.Base))})
-}
-
-func add(m *onnx.Model, op, out string, in []string, attributes ...onnx.Attribute) string {
-	m.Nodes = append(m.Nodes, onnx.Node{Op: op, Name: out, In: in, Out: []string{out}, Attributes: attributes})
-	return out
 }
 
 func integers(name string, shape []int, values ...int64) onnx.Tensor {

@@ -12,6 +12,7 @@ import (
 	"slices"
 	"strconv"
 
+	"github.com/gorun-ml/gorun/internal/formats/onnxbuild"
 	"github.com/gorun-ml/gorun/internal/ml/hnsw"
 	"github.com/gorun-ml/gorun/kernels"
 	"github.com/gorun-ml/gorun/kernels/vec"
@@ -100,12 +101,9 @@ func (x *Index) outline() *onnx.Model {
 // exact returns the ONNX nodes of a brute-force search, which compares a query with all vectors. If named is set,
 // the results are row IDs instead of row numbers.
 func exact(metric hnsw.Metric, named bool) (nodes []onnx.Node) {
-	add := func(op, out string, in ...string) *onnx.Node {
-		nodes = append(nodes, onnx.Node{Op: op, Name: out, In: in, Out: []string{out}})
-		return &nodes[len(nodes)-1]
-	}
+	b := onnxbuild.Into(&nodes)
 	length := func(out, in string, axis, keep int64) {
-		add("ReduceL2", out, in).Attributes = []onnx.Attribute{{Name: "axes", Value: []int64{axis}}, {Name: "keepdims", Value: keep}}
+		b.Add("ReduceL2", out, []string{in}, onnx.Attribute{Name: "axes", Value: []int64{axis}}, onnx.Attribute{Name: "keepdims", Value: keep})
 	}
 	operands, rows := []string{input, vectors}, neighbours
 	if metric == hnsw.L2 { // the nearest v has the largest x·v − |v|²/2
@@ -114,25 +112,25 @@ func exact(metric hnsw.Metric, named bool) (nodes []onnx.Node) {
 	if named {
 		rows = "rows"
 	}
-	add("Gemm", "scores", operands...).Attributes = []onnx.Attribute{{Name: "transB", Value: int64(1)}}
-	add("TopK", "best", "scores", count).Out = []string{"best", rows}
+	b.Add("Gemm", "scores", operands, onnx.Attribute{Name: "transB", Value: int64(1)})
+	b.AddOutputs("TopK", []string{"best", rows}, []string{"scores", count})
 	switch metric {
 	case hnsw.L2: // from the differences, because the scores have lost the digits of small distances
-		add("Gather", "near", vectors, rows)
-		add("Unsqueeze", "query", input, "axis")
-		add("Sub", "differences", "near", "query")
+		b.Add("Gather", "near", []string{vectors, rows})
+		b.Add("Unsqueeze", "query", []string{input, "axis"})
+		b.Add("Sub", "differences", []string{"near", "query"})
 		length(distances, "differences", 2, 0)
 	case hnsw.Cosine:
 		length("length", input, 1, 1)
-		add("Max", "divisor", "length", "tiny")
-		add("Div", "cosines", "best", "divisor")
-		add("Sub", "rest", "one", "cosines")
-		add("Relu", distances, "rest")
+		b.Add("Max", "divisor", []string{"length", "tiny"})
+		b.Add("Div", "cosines", []string{"best", "divisor"})
+		b.Add("Sub", "rest", []string{"one", "cosines"})
+		b.Add("Relu", distances, []string{"rest"})
 	default:
-		add("Neg", distances, "best")
+		b.Add("Neg", distances, []string{"best"})
 	}
 	if named {
-		add("Gather", neighbours, ids, rows)
+		b.Add("Gather", neighbours, []string{ids, rows})
 	}
 	return nodes
 }

@@ -4,6 +4,7 @@ import (
 	"encoding/binary"
 	"math"
 
+	"github.com/gorun-ml/gorun/internal/formats/onnxbuild"
 	"github.com/gorun-ml/gorun/learn/table"
 	"github.com/gorun-ml/gorun/serving/onnx"
 )
@@ -31,14 +32,14 @@ func (a *Affine) ONNX(name string) (*onnx.Model, error) {
 		return []onnx.Value{{Name: name, Type: onnx.Float32, Shape: []onnx.Dim{{Name: "N"}, {Size: width}}}}
 	}
 	m := &onnx.Model{Name: name, Inputs: value("input", d), Outputs: value("output", k)}
+	b := onnxbuild.Into(&m.Nodes)
 	rows := "input"
 	if a.Shift.by != nil {
-		rows = "shifted"
 		m.Tensors = append(m.Tensors, tensor("shift", a.Shift.by, d))
-		m.Nodes = append(m.Nodes, onnx.Node{Op: "Sub", Name: "subtract", In: []string{"input", "shift"}, Out: []string{rows}})
+		rows = b.Named("subtract").Add("Sub", "shifted", []string{"input", "shift"})
 	}
 	m.Tensors = append(m.Tensors, tensor("weights", a.Weights, d, k), tensor("bias", a.Bias, k))
-	m.Nodes = append(m.Nodes, onnx.Node{Op: "Gemm", Name: "multiply", In: []string{rows, "weights", "bias"}, Out: []string{"output"}})
+	b.Named("multiply").Add("Gemm", "output", []string{rows, "weights", "bias"})
 	return m, m.Check()
 }
 

@@ -69,7 +69,8 @@ build is reproducible: the same bundle and gorun produce the same digest.`,
 				if err != nil {
 					return err
 				}
-				_, err = fmt.Fprintf(cmd.OutOrStdout(), "%s serves %s on %s, %s: %s\n", output, args[0], made.Platform, bytesize.Decimal(made.Bytes, bytesize.ThreeDigits), made.Digest)
+				_, err = fmt.Fprintf(cmd.OutOrStdout(), "%s serves %s on %s, %s: %s\n",
+					output, args[0], made.Platform, bytesize.Decimal(made.Bytes, bytesize.ThreeDigits), made.Digest)
 				return err
 			})
 		},

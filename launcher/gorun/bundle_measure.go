@@ -49,7 +49,8 @@ func (t *measureFlags) show(w io.Writer, all []quantize.Measured) error {
 	fmt.Fprintln(table, "kind\tsize\trelative\tgzipped\taccuracy\tµs, 1 row\tµs, 32 rows")
 	for _, x := range all {
 		fmt.Fprintf(table, "%s\t%s\t%.0f %%\t%s\t%.2f %%\t%.1f\t%.1f\n",
-			x.Kind, bytesize.Decimal(int64(x.Bytes), bytesize.ThreeDigits), 100*x.Share, bytesize.Decimal(int64(x.Packed), bytesize.ThreeDigits), 100*x.Accuracy, x.One, x.Many)
+			x.Kind, bytesize.Decimal(int64(x.Bytes), bytesize.ThreeDigits), 100*x.Share,
+			bytesize.Decimal(int64(x.Packed), bytesize.ThreeDigits), 100*x.Accuracy, x.One, x.Many)
 	}
 	return table.Flush()
 }

@@ -108,7 +108,8 @@ func writeCheckpoints(w io.Writer, all []checkpoint.Entry, now time.Time) error 
 		if state == "" {
 			state = "intact"
 		}
-		fmt.Fprintf(t, "%d\t%s\t%s\t%s\t%s\t%s\t%s\n", e.Step, orDash(e.Epoch), bytesize.Decimal(e.Bytes, bytesize.ThreeDigits), orDash(e.Ranks), cmp.Or(e.Run, "-"), age(now.Sub(e.Created)), state)
+		fmt.Fprintf(t, "%d\t%s\t%s\t%s\t%s\t%s\t%s\n",
+			e.Step, orDash(e.Epoch), bytesize.Decimal(e.Bytes, bytesize.ThreeDigits), orDash(e.Ranks), cmp.Or(e.Run, "-"), age(now.Sub(e.Created)), state)
 	}
 	return t.Flush()
 }

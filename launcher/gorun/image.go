@@ -63,7 +63,8 @@ and gorun produce the same digest.`,
 					errors.As(err, &unbuilt)
 					return err
 				}
-				_, err = fmt.Fprintf(cmd.OutOrStdout(), "%s trains with %s on %s, %s: %s\n", o.output, o.program, made.Platform, bytesize.Decimal(made.Bytes, bytesize.ThreeDigits), made.Digest)
+				_, err = fmt.Fprintf(cmd.OutOrStdout(), "%s trains with %s on %s, %s: %s\n",
+					o.output, o.program, made.Platform, bytesize.Decimal(made.Bytes, bytesize.ThreeDigits), made.Digest)
 				return err
 			})
 			if err != nil && unbuilt != nil {

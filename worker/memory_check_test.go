@@ -5,6 +5,8 @@ import (
 	"testing"
 
 	"github.com/gorun-ml/gorun/internal/cost/sizing"
+	"github.com/gorun-ml/gorun/kernels"
+	"github.com/gorun-ml/gorun/worker/internal/segment"
 )
 
 // sketched is a model with 1 GiB of parameters and 64 MiB of activations per row. It implements only Describe.
@@ -19,6 +21,16 @@ func (sketched) Describe(r sizing.Request, d *sizing.Description) error {
 	return nil
 }
 
+// stateless is an optimizer without moments that supports every kind of sharding. It implements only what planning
+// calls.
+type stateless struct {
+	DeviceOptimizer
+	Relocatable
+}
+
+func (stateless) Init([]Tensor) ([]Tensor, error) { return nil, nil }
+func (stateless) Another() Optimizer              { return stateless{} }
+
 func TestShortMemoryIsSaidWithWhatWouldFit(t *testing.T) {
 	for _, c := range []struct {
 		split   int
@@ -32,7 +44,7 @@ func TestShortMemoryIsSaidWithWhatWouldFit(t *testing.T) {
 		{1, &Sampler{Batch: 512}, 20, "Accumulate: 8 would need 4.0 GiB"},
 		{1, nil, 1, "no division of 4 ranks fits, and the smallest (Split: 4) needs"},
 	} {
-		st := &State{Model: sketched{}, Optimizer: struct{ Optimizer }{}, Split: c.split}
+		st := &State{Model: sketched{}, Optimizer: stateless{}, Split: c.split}
 		err := rankCounts{4, 4}.check(st, c.sampler, c.gib<<30)
 		if (err == nil) != (c.want == "") || err != nil && !strings.Contains(err.Error(), c.want) {
 			t.Errorf("Split %d in %d GiB: got %v, want %q", c.split, c.gib, err, c.want)
@@ -48,21 +60,45 @@ func (tabled) Describe(r sizing.Request, d *sizing.Description) error {
 }
 func (tabled) DividedTables() []Table { return []Table{{Rows: 1 << 24, Width: 128}} }
 
-func TestShortMemoryIsSaidOfWhatPlansLeaveOut(t *testing.T) {
-	for want, c := range map[string]struct {
+// shardable is like sketched, and supports ShardParameters and ShareState.
+type shardable struct {
+	sketched
+	Relocatable
+}
+
+func (shardable) Borrow(func(Loan) error) {}
+
+func TestShardedStateIsCheckedAgainstItsLowerBound(t *testing.T) {
+	for name, c := range map[string]struct {
 		st  State
-		gib int64 // minimum memory for a host with 4 of the 16 ranks
+		mib int64 // minimum memory for a host with 4 of the 16 ranks
 	}{
-		"ShardParameters": {State{Model: sketched{}, ShardParameters: true}, 4},
-		"ShareState":      {State{Model: sketched{}, ShareState: true}, 5},
-		dividedTables:     {State{Model: tabled{}}, 12},
+		"ShardParameters":            {State{Model: shardable{}, ShardParameters: true}, 4 << 10}, // the initial values
+		"ShardParameters with Split": {State{Model: shardable{}, ShardParameters: true, Split: 2}, 2 << 10},
+		"ShareState":                 {State{Model: shardable{}, ShareState: true}, 5<<10 + 256},
+		"a row-sharded table":        {State{Model: tabled{}}, 12<<10 + 256},
 	} {
-		c.st.Optimizer = struct{ Optimizer }{}
-		if err := (rankCounts{16, 4}).check(&c.st, nil, c.gib<<30); err != nil {
-			t.Errorf("%s in %d GiB: %v", want, c.gib, err)
+		if c.st.ShareState && !segment.Supported {
+			continue
 		}
-		if err := (rankCounts{16, 4}).check(&c.st, nil, c.gib<<30-1); err == nil || !strings.Contains(err.Error(), "with "+want+" the ranks of this host need at least") {
-			t.Errorf("%s in less than %d GiB: %v", want, c.gib, err)
+		c.st.Optimizer = stateless{}
+		if err := (rankCounts{16, 4}).check(&c.st, nil, c.mib<<20); err != nil {
+			t.Errorf("%s in %d MiB: %v", name, c.mib, err)
 		}
+		if err := (rankCounts{16, 4}).check(&c.st, nil, c.mib<<20-1); err == nil || !strings.Contains(err.Error(), "a rank needs") {
+			t.Errorf("%s in less than %d MiB: %v", name, c.mib, err)
+		}
+	}
+}
+
+func TestDescriptionSaysWhatIsSupported(t *testing.T) {
+	r, batches := sizing.Request{Ranks: 1, OnHost: 1}, Sampler{Batch: 1}
+	d, err := (&State{Model: shardable{}, Optimizer: stateless{}, Wire: kernels.BFloat16}).description(r, batches)
+	if err != nil || !d.Divisible || !d.ShardableModel || d.Shareable != segment.Supported || d.WireBytes != 2 {
+		t.Errorf("%v, %+v; want support for all sharding, and 2 bytes per gradient", err, d)
+	}
+	d, err = (&State{Model: sketched{}, Optimizer: struct{ NormBasedOptimizer }{}}).description(r, batches)
+	if err != nil || d.Divisible || d.ShardableModel || d.Shareable || !d.NormBased {
+		t.Errorf("%v, %+v; want a norm-based optimizer and no support for sharding", err, d)
 	}
 }

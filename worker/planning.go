@@ -13,6 +13,7 @@ import (
 
 	"github.com/gorun-ml/gorun/internal/cost/sizing"
 	"github.com/gorun-ml/gorun/kernels"
+	"github.com/gorun-ml/gorun/worker/internal/segment"
 )
 
 // A describer is a Model that reports its sizes and timings without allocating its parameters.
@@ -76,14 +77,24 @@ func (m *planning) write(p Sampler) error {
 // description returns the sizes, timings and parallelism settings of st, as input for package sizing. The model
 // must be a describer.
 func (st *State) description(r sizing.Request, p Sampler) (*sizing.Description, error) {
-	d := &sizing.Description{Batch: p.Batch, ScaleBatch: p.ScaleBatch, Schedule: st.Pipeline, SecondCopy: st.SecondCopy, Unpriced: st.unpriced()}
+	d := &sizing.Description{Batch: p.Batch, ScaleBatch: p.ScaleBatch, Schedule: st.Pipeline, SecondCopy: st.SecondCopy, BucketBytes: st.BucketBytes}
 	d.Own = sizing.Division{
 		Split: max(st.Split, 1), Stages: max(st.Stages, 1), Accumulate: st.Accumulate,
-		Recompute: st.Recompute, ShardOptimizer: st.ShardOptimizer,
+		Recompute: st.Recompute, ShardOptimizer: st.ShardOptimizer, ShardParameters: st.ShardParameters, ShareState: st.ShareState,
 	}
-	if err := st.checkDivision(); err != nil {
+	if err := cmp.Or(st.checkDivision(), checkWire(st.Wire)); err != nil {
 		return nil, err
 	}
+	if st.Wire != 0 {
+		const elements = 1 << 20 // a whole number of blocks
+		d.WireBytes = float64(st.Wire.Bytes(elements)) / elements
+	}
+	if m, ok := st.Model.(HasEmbeddingTables); ok {
+		for _, t := range m.DividedTables() {
+			d.Tables += float64(t.Rows) * float64(t.Width)
+		}
+	}
+	st.describeSupport(d)
 	for _, copied := range []bool{st.Average > 0, st.Validation.KeepBest} {
 		if copied {
 			d.Copies++
@@ -93,6 +104,19 @@ func (st *State) description(r sizing.Request, p Sampler) (*sizing.Description, 
 		return nil, err
 	}
 	return d, st.Model.(describer).Describe(r, d)
+}
+
+// describeSupport records which kinds of parallelism the model and the optimizer support.
+func (st *State) describeSupport(d *sizing.Description) {
+	_, d.Divisible = st.Optimizer.(ShardableOptimizer)
+	_, d.NormBased = st.Optimizer.(NormBasedOptimizer)
+	_, d.ShardableModel = st.Model.(ShardableModel)
+	_, model := st.Model.(Relocatable)
+	_, optimizer := st.Optimizer.(interface {
+		Relocatable
+		DeviceOptimizer
+	})
+	d.Shareable = segment.Supported && model && optimizer
 }
 
 // Default times of an optimizer update and of a vector addition, in nanoseconds per element. They are used if the
@@ -110,9 +134,7 @@ const (
 func (st *State) describeOptimizer(d *sizing.Description, timed bool) error {
 	d.UpdateNS, d.AddNS = usualUpdate, usualAdd
 	o, side := st.Optimizer, 32
-	settings, divisible := o.(ShardableOptimizer)
-	d.Divisible = divisible
-	if divisible {
+	if settings, ok := o.(ShardableOptimizer); ok {
 		o = settings.Another()
 	} else if !timed {
 		return nil

@@ -17,10 +17,17 @@ func measurePredictions(ctx context.Context, b *bench) ([][]string, error) {
 	t := transformer{Width: 192, Blocks: 4, Places: 64, Batch: 16, Steps: 12}
 	recomputed := t.on(1, 1, 2)
 	recomputed.Recompute = true
+	tabled := t
+	tabled.TableRows = 1 << 16
+	// The jobs of a world have the same model and number of ranks, so one plan covers them.
 	worlds := [][]transformer{
-		{t.on(2, 1, 1), t.on(1, 2, 1), t.on(1, 1, 2), recomputed},
+		{t.on(2, 1, 1), t.on(1, 2, 1), t.on(1, 1, 2), recomputed, t.on(2, 1, 1).with("ShareState")},
 		{t.on(4, 1, 1), t.on(1, 4, 1), t.on(1, 1, 4), t.on(1, 2, 2)},
 		{t.on(8, 1, 1), t.on(2, 2, 2), t.on(1, 2, 4)},
+		{t.on(4, 1, 1).with("ShardOptimizer"), t.on(4, 1, 1).with("ShardParameters"), t.on(4, 1, 1).with("ShareState")},
+		{t.on(4, 2, 1).with("ShardOptimizer"), t.on(4, 2, 1).with("ShardParameters"), t.on(4, 1, 2).with("ShardParameters")},
+		{tabled.on(2, 1, 1), tabled.on(1, 1, 2)},
+		{tabled.on(4, 1, 1), tabled.on(4, 1, 1).with("ShardParameters")},
 	}
 	rounds := 3 // alternate planning and running, because the machine's speed drifts
 	if b.quick {
@@ -53,8 +60,12 @@ func measurePredictions(ctx context.Context, b *bench) ([][]string, error) {
 // asPlanned runs t with the number of micro-batches that gorun plan chose for its parallel layout. It returns the
 // predicted and the measured step time in milliseconds.
 func (t *transformer) asPlanned(ctx context.Context, b *bench, plan sizing.Plan) (predicted, measured float64, err error) {
+	st := t.state()
 	i := slices.IndexFunc(plan.Options, func(o sizing.Option) bool {
-		return o.Split == t.Split && o.Stages == t.Stages && o.Recompute == t.Recompute && !o.ShardOptimizer
+		return o.Division == sizing.Division{
+			Split: t.Split, Stages: t.Stages, Accumulate: o.Accumulate, Recompute: t.Recompute,
+			ShardOptimizer: st.ShardOptimizer, ShardParameters: st.ShardParameters, ShareState: st.ShareState,
+		}
 	})
 	if i < 0 {
 		return 0, 0, fmt.Errorf("gorun plan has no estimate for %s", t.division())

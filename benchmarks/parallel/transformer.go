@@ -23,6 +23,8 @@ type transformer struct {
 	Ranks, Split, Stages, Accumulate int
 	Pipeline                         topology.PipelineKind
 	Recompute                        bool
+	Sharding                         string // ShardOptimizer, ShardParameters, ShareState, or empty for none
+	TableRows                        int    // if not 0, the rows of a row-sharded table that replaces the GPT's input embedding
 	File                             string // a file that a rank reports to
 }
 
@@ -35,6 +37,12 @@ func (t transformer) on(replicas, split, stages int) transformer {
 	return t
 }
 
+// with returns t with the named sharding field of worker.State set.
+func (t transformer) with(sharding string) transformer {
+	t.Sharding = sharding
+	return t
+}
+
 // division describes t's parallel layout.
 func (t transformer) division() string {
 	text := fmt.Sprintf("%d×%d×%d", t.Ranks/t.Split/t.Stages, t.Split, t.Stages)
@@ -43,6 +51,12 @@ func (t transformer) division() string {
 	}
 	if t.Recompute {
 		text += " recomputed"
+	}
+	if t.Sharding != "" {
+		text += " " + t.Sharding
+	}
+	if t.TableRows > 0 {
+		text += " Divided"
 	}
 	return text
 }
@@ -64,18 +78,15 @@ func transformerRank(after func(t transformer, s *worker.Session) error) func(co
 		if len(args) != 1 || json.Unmarshal([]byte(args[0]), &t) != nil {
 			return worker.BadInput(errors.New("want a transformer, as JSON"))
 		}
-		gpt := nn.GPT{Vocabulary: transformerWords, Width: t.Width, Heads: 8, Blocks: t.Blocks}
-		m, err := model.Of(nn.Net{Input: nn.Shape{t.Places}, Layer: gpt, Loss: nn.CrossEntropy{}, Seed: 1})
+		m, err := model.Of(nn.Net{Input: nn.Shape{t.Places}, Layer: t.layer(), Loss: nn.CrossEntropy{}, Seed: 1})
 		if err != nil {
 			return worker.BadInput(err)
 		}
-		state := &worker.State{
-			Model: m, Optimizer: &optimizer.AdamW{}, Rate: worker.Constant(3e-4),
-			Split: t.Split, Stages: t.Stages, Accumulate: t.Accumulate, Pipeline: t.Pipeline, Recompute: t.Recompute,
-		}
+		state := t.state()
+		state.Model = m
 		return worker.Run(ctx, state, func(_ context.Context, s *worker.Session) error {
 			for step := range s.Steps(worker.Sampler{Samples: t.Batch * t.Steps, Batch: t.Batch, Epochs: 1, Seed: 1}) {
-				_, err := s.Train(step, counted)
+				_, err := s.Train(step, t.sample)
 				if err == nil && after != nil {
 					err = after(t, s)
 				}
@@ -86,6 +97,39 @@ func transformerRank(after func(t transformer, s *worker.Session) error) func(co
 			return nil
 		})
 	}
+}
+
+// state returns the training state of t, without its model.
+func (t transformer) state() *worker.State {
+	return &worker.State{
+		Optimizer: &optimizer.AdamW{}, Rate: worker.Constant(3e-4),
+		Split: t.Split, Stages: t.Stages, Accumulate: t.Accumulate, Pipeline: t.Pipeline, Recompute: t.Recompute,
+		ShardOptimizer: t.Sharding == "ShardOptimizer", ShardParameters: t.Sharding == "ShardParameters", ShareState: t.Sharding == "ShareState",
+	}
+}
+
+// layer returns the GPT, with a row-sharded input embedding if t has one.
+func (t transformer) layer() nn.Layer {
+	if t.TableRows == 0 {
+		return nn.GPT{Vocabulary: transformerWords, Width: t.Width, Heads: 8, Blocks: t.Blocks}
+	}
+	layers := nn.Sequential{nn.Embedding{Vocabulary: t.TableRows, Width: t.Width, Init: nn.Normal(0.02), Divided: true}, nn.Position{}}
+	for range t.Blocks {
+		layers = append(layers, nn.TransformerBlock{Heads: 8, Causal: true, Depth: t.Blocks})
+	}
+	return append(layers, nn.LayerNorm{}, nn.Linear{Out: transformerWords, Init: nn.Normal(0.02)})
+}
+
+// sample generates a sample with counted. With a row-sharded table, it spreads the input IDs over all of the table.
+func (t transformer) sample(sample int, inputs ...[]float32) error {
+	err := counted(sample, inputs...)
+	if t.TableRows > 0 {
+		random := rand.NewPCG(uint64(sample), 1)
+		for i := range inputs[0] {
+			inputs[0][i] += float32(random.Uint64() % uint64(t.TableRows/transformerWords) * transformerWords)
+		}
+	}
+	return err
 }
 
 // counted generates a sequence with a random start and an increment of 1, 2 or 3. The target is the same sequence

@@ -32,10 +32,10 @@ func (c *command) planCommand() *cobra.Command {
 	var p planFlags
 	cmd := &cobra.Command{
 		Use: "plan PROGRAM [flags] [-- ARGS...]", Short: "Recommend a parallelism layout and predict the step time", DisableFlagsInUseLine: true,
-		Long: `Recommend the tensor-parallel degree (Split) and number of pipeline stages
-(Stages) that fit PROGRAM's model into the hosts' memory, and predict and explain
-the step time. PROGRAM runs once on this machine to describe its model, and
-does not train.`,
+		Long: `Recommend the tensor-parallel degree (Split), number of pipeline stages (Stages)
+and sharding that fit PROGRAM's model into the hosts' memory, and predict and
+explain the step time. PROGRAM runs once on this machine to describe its model,
+and does not train.`,
 		Example: "  gorun plan train.go -np 64 --hosts 8 --memory 64GiB -- --width 4096",
 		RunE:    func(cmd *cobra.Command, args []string) error { return c.plan(cmd, &p, args) },
 	}

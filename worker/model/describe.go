@@ -80,6 +80,7 @@ func (n network) variant(parts int, r sizing.Request, d *sizing.Description, w *
 			s.cut(v.Starts, r.Stages(parts, d.Own.Stages), d.Chunks())
 		}
 		layers, kept := s.layers(w), 0.0
+		v.Ties = s.addWeights(layers)
 		v.Samples = append(v.Samples, sizing.Sample{Rows: rows, Layers: layers})
 		for _, l := range layers {
 			kept += l.Kept
@@ -100,7 +101,8 @@ type sketch struct {
 	origins []*node        // forward operator of each backward node, indexed by id - forward - 1
 	heavy   map[*node]bool // gradients that cost as much as their forward operators
 	entries []autodiff.Entry[*node]
-	sparse  map[*node]bool // parameters with sparse gradients
+	sparse  map[*node]bool        // parameters with sparse gradients
+	cuts    map[string]worker.Cut // the tensors that tensor parallelism shards
 }
 
 func (n network) sketch(parts, rows int) (*sketch, error) {
@@ -114,12 +116,12 @@ func (n network) sketch(parts, rows int) (*sketch, error) {
 	}
 	losses := built.Loss.Of.(*node)
 	seed := t.seed(losses)
-	s := &sketch{tape: t, network: t.outline(built), forward: t.nodes, heavy: map[*node]bool{}}
+	s := &sketch{tape: t, network: t.outline(built), forward: t.nodes, heavy: map[*node]bool{}, cuts: built.Cuts}
 	train := autodiff.New[*node](s)
 	if _, err := train.Want(losses); err != nil {
 		return nil, err
 	}
-	if _, err := train.Backward(losses, seed, t.params.nodes); err != nil {
+	if _, err := train.Backward(losses, seed, t.trained()); err != nil {
 		return nil, err
 	}
 	s.entries, s.sparse = train.Entries, map[*node]bool{}
@@ -159,7 +161,7 @@ func (s *sketch) cut(starts map[int][]int, stages []int, chunks int) {
 	}
 }
 
-// layers estimates the run time and memory of each of the network's segments, timing operators with w.
+// layers estimates the run time and the activations of each of the network's segments, timing operators with w.
 func (s *sketch) layers(w *stopwatch) []sizing.Layer {
 	layers := make([]sizing.Layer, len(s.network.segments))
 	of, took, counted := map[*node]*sizing.Layer{}, map[*node]float64{}, map[*node]bool{}
@@ -179,18 +181,6 @@ func (s *sketch) layers(w *stopwatch) []sizing.Layer {
 			l.Forward, l.SumsForward, l.Recomputes = l.Forward+took[n], summed(l.SumsForward, n), l.Recomputes || n.block > 0
 			if saver, ok := n.op.(op.Saver); ok {
 				l.Kept += float64(saver.Saved(shapesOf(n.in)))
-			}
-			for _, x := range n.in {
-				trained, weight := s.network.weights[x]
-				if first := !counted[x]; first && trained {
-					l.Params += numbers(x)
-					if s.sparse[x] {
-						l.Sparse += numbers(x)
-					}
-				} else if first && weight {
-					l.Frozen += numbers(x)
-				}
-				counted[x] = counted[x] || weight
 			}
 		}
 	}

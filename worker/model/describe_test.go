@@ -1,6 +1,7 @@
 package model
 
 import (
+	"slices"
 	"testing"
 
 	"github.com/gorun-ml/gorun/internal/cost/sizing"
@@ -74,5 +75,36 @@ func TestASparseTableIsDescribedWithoutItsGradient(t *testing.T) {
 	}
 	if got := needs(true); got.Parameters != table+head || got.Gradients != head || got.Activations > 1<<20 {
 		t.Errorf("a sparse table needs %+v, want gradients of %d bytes, and few activations", got, head)
+	}
+}
+
+func TestDescriptionOfSharedWeightsAndLookups(t *testing.T) {
+	describe := func(layers ...nn.Layer) []sizing.Variant {
+		m, err := Of(nn.Net{Input: nn.Shape{3}, Loss: nn.CrossEntropy{}, Layer: nn.Sequential(layers)})
+		if err != nil {
+			t.Fatal(err)
+		}
+		d := sizing.Description{Batch: 2, Own: sizing.Division{Split: 1, Stages: 1}}
+		if err := m.Describe(sizing.Request{Ranks: 2, OnHost: 2}, &d); err != nil {
+			t.Fatal(err)
+		}
+		return d.Variants
+	}
+	first := describe(nn.Embedding{Vocabulary: 50, Width: 8, Divided: true}, nn.Linear{Out: 4})[0].Samples[0].Layers[0]
+	if first.Lookups != 2*3*8 || first.Params != 8*4+4 || first.Largest != 8*4 || first.Input == 0 {
+		t.Errorf("a row-sharded table: %+v, want 48 elements looked up, their gradient, and only the parameters of Linear", first)
+	}
+	for _, v := range describe(nn.Name("token", nn.Embedding{Vocabulary: 50, Width: 8}), nn.LayerNorm{}, nn.Linear{Out: 50, NoBias: true, Tied: "token.weight"}) {
+		layers := v.Samples[0].Layers
+		if len(v.Ties) != 1 || v.Ties[0].Params != float64(50*8/v.Parts) || !slices.Equal(v.Ties[0].Layers, []int{0, len(layers) - 1}) {
+			t.Errorf("%d parts: ties %+v, want the embedding in the first and the last of %d layers", v.Parts, v.Ties, len(layers))
+		}
+		replicated := 0.0
+		for _, l := range layers {
+			replicated += l.Replicated
+		}
+		if want := float64(2 * 8 * (v.Parts - 1)); replicated != want {
+			t.Errorf("%d parts: %v replicated parameters, want %v", v.Parts, replicated, want)
+		}
 	}
 }

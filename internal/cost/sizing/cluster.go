@@ -34,7 +34,8 @@ func (c Cluster) Request() (r Request) {
 type site struct {
 	Request
 	links   topology.Links
-	hosts   int
+	hosts   []Host
+	fewest  int     // ranks on the host with the fewest
 	room    int64   // bytes per rank
 	crowd   float64 // ranks per core
 	addNS   float64
@@ -42,9 +43,10 @@ type site struct {
 }
 
 func newSite(c Cluster, d *Description) *site {
-	s := &site{Request: c.Request(), links: c.Links, hosts: len(c.Hosts), room: math.MaxInt64, addNS: d.AddNS, between: map[[4]int64]time.Duration{}}
+	s := &site{Request: c.Request(), links: c.Links, hosts: c.Hosts, fewest: math.MaxInt, room: math.MaxInt64, addNS: d.AddNS, between: map[[4]int64]time.Duration{}}
 	for _, h := range c.Hosts {
 		s.room = min(s.room, h.Memory/int64(h.Ranks))
+		s.fewest = min(s.fewest, h.Ranks)
 		s.crowd = max(s.crowd, float64(h.Ranks)/float64(h.Cores))
 	}
 	return s
@@ -67,7 +69,7 @@ const bucket = 16 << 20
 // where the CPUs do the work.
 func (s *site) allReduce(ranks, stride int, numbers float64, copies bool) (ns float64, local bool) {
 	together := max(1, s.OnHost/stride)
-	if s.hosts == 1 || ranks <= together {
+	if len(s.hosts) == 1 || ranks <= together {
 		return s.shared(ranks, numbers, copies), true
 	}
 	bytes := min(int64(1)<<int(math.Ceil(math.Log2(max(4*numbers, 4)))), bucket)
@@ -80,6 +82,27 @@ func (s *site) allReduce(ranks, stride int, numbers float64, copies bool) (ns fl
 		s.between[key] = topology.Select(w, topology.Collective{Kind: topology.AllReduce}, bytes, l).Time
 	}
 	return float64(s.between[key]) * 4 * numbers / float64(bytes), false
+}
+
+// allGather returns the predicted nanoseconds in which the ranks of a group send their shares of the given number of
+// elements to each other. That moves half as much data as an all-reduce. The arguments are those of allReduce.
+func (s *site) allGather(ranks, stride int, numbers float64, copies bool) (ns float64, local bool) {
+	ns, local = s.allReduce(ranks, stride, numbers, copies)
+	return ns / 2, local
+}
+
+// allToAll returns the predicted nanoseconds for an exchange in which a rank sends the given number of elements,
+// spread evenly over all ranks of the job. senders is the number of ranks per host that do so concurrently.
+func (s *site) allToAll(senders int, numbers float64) float64 {
+	ns := 2 * numbers * s.addNS * max(1, s.crowd) // the sender and the receiver each copy the data
+	switch {
+	case s.Ranks == 1:
+		return ns
+	case len(s.hosts) == 1:
+		return ns + float64(s.links.Memory.Tick)
+	}
+	remote := 1 - float64(s.OnHost)/float64(s.Ranks)
+	return ns + float64(s.links.Message(0, 1, int64(4*numbers*remote*float64(senders))))
 }
 
 // message returns the time to send the given number of elements to the next pipeline stage.

@@ -4,6 +4,7 @@
 package sizing
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 	"slices"
@@ -31,19 +32,27 @@ type Request struct {
 // A Description is a training program's report on its model, optimizer and batch size, from which gorun plan
 // estimates memory and step time.
 type Description struct {
-	Batch      int
-	ScaleBatch bool     // Batch is for each replica
-	Own        Division // as set in the program's State
-	Schedule   topology.PipelineKind
-	SecondCopy bool
-	Divisible  bool    // the optimizer can be sharded
-	Moments    float64 // optimizer state elements per parameter
-	Copies     int     // extra copies of the parameters: the average and the best
-	UpdateNS   float64 // for each parameter
-	AddNS      float64 // per in-memory addition
-	Variants   []Variant
-	Unpriced   string // a feature in use that the estimates do not model
-	Limit      string // why the model rejects a larger Split, if it does
+	Batch       int
+	ScaleBatch  bool     // Batch is for each replica
+	Own         Division // as set in the program's State
+	Schedule    topology.PipelineKind
+	SecondCopy  bool
+	BucketBytes int     // 0 if the job chooses the size of its buckets
+	WireBytes   float64 // per gradient element in transit; 0 for float32
+
+	Divisible      bool // the optimizer can be sharded, which ShardOptimizer, ShardParameters, Split and Stages require
+	NormBased      bool // the optimizer needs the norms of whole tensors, which rules out Split
+	ShardableModel bool // the model supports ShardParameters
+	Shareable      bool // the model, the optimizer and the operating system support ShareState
+
+	Moments  float64 // optimizer state elements per parameter
+	Copies   int     // extra copies of the parameters: the average and the best
+	UpdateNS float64 // for each parameter
+	AddNS    float64 // per in-memory addition
+
+	Tables   float64 // elements of the row-sharded embedding tables, which no Layer includes
+	Variants []Variant
+	Limit    string // why the model rejects a larger Split, if it does
 }
 
 // A Variant describes a model's layers at one tensor-parallel degree, Parts, as seen by the first tensor-parallel
@@ -52,6 +61,14 @@ type Variant struct {
 	Parts   int
 	Starts  map[int][]int // by number of chunks: the first layer of each
 	Samples []Sample      // in order of increasing Rows
+	Ties    []Tie
+}
+
+// A Tie is a parameter that several layers use. Only the first of them includes it in Layer.Params.
+type Tie struct {
+	Params     float64
+	Replicated bool  // every tensor-parallel rank holds all of it
+	Layers     []int // in increasing order
 }
 
 // A Sample holds the memory and compute costs of a model's layers at one micro-batch size, Rows.
@@ -65,6 +82,9 @@ type Sample struct {
 type Layer struct {
 	Params, Frozen float64
 	Sparse         float64 // the part of Params with sparse gradients
+	Replicated     float64 // the dense part of Params that other ranks of the same replica hold too
+	Largest        float64 // the largest dense tensor in Params
+	Lookups        float64 // rows fetched from row-sharded tables, including duplicates
 	In             float64 // input activations
 	Kept           float64 // activations kept for the backward pass
 	Scratch        float64 // temporary memory
@@ -103,6 +123,11 @@ func (d *Description) check() error {
 				return fmt.Errorf("%v are not valid starts for %d chunks of %d layers", starts, runs, layers)
 			}
 		}
+		for _, t := range v.Ties {
+			if len(t.Layers) == 0 || !slices.IsSorted(t.Layers) || t.Layers[0] < 0 || slices.Max(t.Layers) >= layers {
+				return fmt.Errorf("a parameter is tied between layers %v, and the model has %d", t.Layers, layers)
+			}
+		}
 	}
 	return nil
 }
@@ -129,6 +154,7 @@ func (v Variant) at(rows int) []Layer {
 	for i := range layers {
 		l, a := &layers[i], low.Layers[i]
 		l.In, l.Kept, l.Scratch = between(a.In, l.In), between(a.Kept, l.Kept), between(a.Scratch, l.Scratch)
+		l.Lookups = between(a.Lookups, l.Lookups)
 		l.Forward, l.Again = between(a.Forward, l.Forward), between(a.Again, l.Again)
 		l.Input, l.Weights = between(a.Input, l.Input), between(a.Weights, l.Weights)
 		l.SumsForward, l.SumsBackward = scaled(l.SumsForward), scaled(l.SumsBackward)
@@ -143,10 +169,26 @@ func (d *Description) Chunks() int {
 	return max(s.Chunks, 1)
 }
 
-// parameters returns the number of trainable parameters.
-func (d *Description) parameters() (n int64) {
-	for _, l := range d.Variants[0].Samples[0].Layers {
-		n += int64(l.Params)
+// parameters returns the number of trainable parameters, and how many of them are replicated.
+func (v Variant) parameters() (all, replicated float64) {
+	for _, l := range v.Samples[0].Layers {
+		all += l.Params
+		replicated += l.Replicated
 	}
-	return n
+	return all, replicated
 }
+
+// supports reports whether the program's model and optimizer can train with a parallelism layout.
+func (d *Description) supports(v Division) bool {
+	sharded := v.ShardOptimizer || v.ShardParameters || v.ranks() > 1
+	switch {
+	case v.ShareState:
+		return d.Shareable && !sharded && d.Tables == 0
+	case v.Split > 1 && d.NormBased, v.ShardParameters && !d.ShardableModel:
+		return false
+	}
+	return d.Divisible || !sharded
+}
+
+// wire returns the size of a gradient in transit, relative to float32.
+func (d *Description) wire() float64 { return cmp.Or(d.WireBytes, 4) / 4 }

@@ -16,11 +16,13 @@ const (
 // A Division is a parallelism layout. It holds the worker.State fields that determine how a model is parallelized,
 // such as the tensor-parallel degree (Split) and the number of pipeline stages.
 type Division struct {
-	Split          int  `json:"split"`
-	Stages         int  `json:"stages"`
-	Accumulate     int  `json:"accumulate"`
-	Recompute      bool `json:"recompute"`
-	ShardOptimizer bool `json:"shard_optimizer"`
+	Split           int  `json:"split"`
+	Stages          int  `json:"stages"`
+	Accumulate      int  `json:"accumulate"`
+	Recompute       bool `json:"recompute"`
+	ShardOptimizer  bool `json:"shard_optimizer"`
+	ShardParameters bool `json:"shard_parameters"`
+	ShareState      bool `json:"share_state"`
 }
 
 // Fields formats the division as worker.State fields. It is empty for plain data parallelism.
@@ -35,9 +37,46 @@ func (d Division) Fields() string {
 	add(d.Stages > 1, "Stages", d.Stages)
 	add(d.Accumulate > 1 || d.Accumulate == 1 && d.Stages > 1, "Accumulate", d.Accumulate)
 	add(d.Recompute, "Recompute", true)
-	add(d.ShardOptimizer, "ShardOptimizer", true)
+	add(d.sharding() != unsharded, d.sharding().String(), true)
 	return strings.Join(fields, ", ")
 }
+
+// A sharding is a way to keep data-parallel replicas from each holding the whole training state. The constants are
+// ordered from the simplest to the most intricate.
+type sharding int
+
+const (
+	unsharded sharding = iota
+	shardOptimizer
+	shareState
+	shardParameters
+)
+
+// String returns the name of the worker.State field, or "" for unsharded.
+func (s sharding) String() string {
+	return [...]string{"", "ShardOptimizer", "ShareState", "ShardParameters"}[s]
+}
+
+func (d Division) sharding() sharding {
+	switch {
+	case d.ShardParameters:
+		return shardParameters
+	case d.ShareState:
+		return shareState
+	case d.ShardOptimizer:
+		return shardOptimizer
+	}
+	return unsharded
+}
+
+// withSharding returns d with the field for s set, and the other sharding fields cleared.
+func (d Division) withSharding(s sharding) Division {
+	d.ShardOptimizer, d.ShareState, d.ShardParameters = s == shardOptimizer, s == shareState, s == shardParameters
+	return d
+}
+
+// plain reports whether every rank holds the whole training state.
+func (d Division) plain() bool { return d.ranks() == 1 && d.sharding() == unsharded }
 
 // MicroBatches returns the number of micro-batches per step (the effective State.Accumulate) for a replica whose
 // batch has the given number of rows. asked is the program's value, or 0 for the default. With m micro-batches, a

@@ -1,6 +1,7 @@
 package sizing
 
 import (
+	"cmp"
 	"slices"
 
 	"github.com/gorun-ml/gorun/topology"
@@ -10,109 +11,174 @@ import (
 // multiplication.
 const runtimeBytes = 24 << 20
 
-// LeastSharded is the minimum number of ranks for which optimizer sharding (State.ShardOptimizer) takes effect. To
-// survive a failure, each shard is kept on two ranks, and both keep its state from before and after the step. With
-// these four copies, fewer ranks would save no memory.
+// usualBucketBytes stands in for the bucket size that a job derives from its network.
+const usualBucketBytes = 2 << 20
+
+// LeastSharded is the minimum number of ranks on which package worker shards the optimizer state. The estimates do
+// not use it.
 const LeastSharded = 5
 
-// Memory is the memory that one rank needs, in bytes.
+// Memory is the peak memory of one rank, in bytes. Total is the sum of the other fields and the runtime overhead.
+// Memory that the ranks of a host share is divided evenly among them.
 type Memory struct {
-	Total       int64 `json:"total"` // includes runtime overhead
-	Parameters  int64 `json:"parameters"`
+	Total       int64 `json:"total"`
+	Parameters  int64 `json:"parameters"` // with the averaged and the best weights
 	Gradients   int64 `json:"gradients"`
 	Optimizer   int64 `json:"optimizer"`
 	Activations int64 `json:"activations"`
+	Buffers     int64 `json:"buffers"` // for gathered parameters, table rows and low-precision gradients
+	Startup     int64 `json:"startup"` // how much more a rank needs while it holds the initial values than in a step
 }
 
-// A job is a model laid out on a cluster with one parallelism layout. Its methods estimate the memory and the step
-// time.
-type job struct {
-	Division
-	*site
-	model    *Description
-	replicas int
-	rows     int       // of a micro-batch
-	runs     [][]Layer // the chunks, in schedule order
-	schedule topology.Schedule
-}
-
-// chunks returns the layers of each model chunk (virtual stage) that the given pipeline stage runs.
-func (j *job) chunks(stage int) (runs [][]Layer) {
-	for chunk := range j.schedule.Chunks {
-		runs = append(runs, j.runs[j.schedule.Run(stage, chunk)])
+// Needs returns the memory that the program needs with its own settings: the estimate for its largest rank, and a
+// lower bound on the bytes that all ranks of the first host need together. known is false if the settings are
+// impossible for the model or the ranks.
+func Needs(d *Description, c Cluster) (rank Memory, host int64, known bool) {
+	s, err := settle(d, c)
+	if err != nil {
+		return rank, 0, false
 	}
-	return runs
-}
-
-// recomputes reports whether the activations of layer i in a model chunk are recomputed in the backward pass
-// (activation checkpointing). State.Recompute does not apply to the chunk's last layer, because the backward pass
-// needs that layer's activations first.
-func (j *job) recomputes(run []Layer, i int) bool {
-	return run[i].Recomputes || j.Recompute && i < len(run)-1
-}
-
-// weights holds a stage's parameter counts.
-type weights struct {
-	params, frozen float64
-	dense          float64 // the part of params with dense gradients
-	largest        float64 // the largest dense count of one layer
-}
-
-func (j *job) weights(stage int) (w weights) {
-	for _, l := range slices.Concat(j.chunks(stage)...) {
-		w = weights{w.params + l.Params, w.frozen + l.Frozen, w.dense + l.dense(), max(w.largest, l.dense())}
+	j := s.job(d, s.own(d))
+	if j == nil {
+		return rank, 0, false
 	}
-	return w
+	rank, _ = j.memory()
+	return rank, j.hostMinimum(c.Hosts[0].Ranks), true
 }
 
-// memory returns the memory of the rank that needs the most.
-func (j *job) memory() (most Memory) {
-	for stage := range j.Stages {
-		w := j.weights(stage)
-		gradients, moments := w.dense, w.params*j.model.Moments
-		if j.Stages > 1 {
-			gradients += w.largest // a micro-batch's gradients are accumulated one layer at a time
-		} else if j.Accumulate > 1 {
-			gradients *= 2 // those of a micro-batch, and their sum
-		}
-		if j.ShardOptimizer && j.replicas >= LeastSharded {
-			moments *= 4 / float64(j.replicas) // two copies in two versions
-		}
-		held := w.params*float64(1+j.model.Copies) + w.frozen
-		if j.Split == 1 {
-			held -= w.frozen * (1 - 1/float64(j.OnHost)) // the ranks of a host map one file
-		}
-		if j.model.SecondCopy && j.replicas == 1 && j.ranks() > 1 {
-			held, gradients, moments = held+w.params, gradients+w.dense, 2*moments
-		}
-		m := Memory{Parameters: int64(4 * held), Gradients: int64(4 * gradients), Optimizer: int64(4 * moments), Activations: int64(4 * j.activations(stage))}
-		if m.Total = runtimeBytes + m.Parameters + m.Gradients + m.Optimizer + m.Activations; m.Total > most.Total {
-			most = m
-		}
-	}
-	return most
-}
-
-// activations returns the number of 4-byte elements that a pipeline stage needs for the activations of its
-// in-flight micro-batches, including temporary memory.
-func (j *job) activations(stage int) (numbers float64) {
-	for chunk, run := range j.chunks(stage) {
-		kept, scratch := 0.0, 0.0
-		for i, l := range run {
-			if j.recomputes(run, i) {
-				kept, scratch = kept+l.In, max(scratch, l.Kept+l.Scratch)
-			} else {
-				kept, scratch = kept+l.Kept, max(scratch, l.Scratch)
+// memory returns the memory of the rank that needs the largest fraction of what its host has per rank, and whether
+// all ranks fit. Any rank may get any stage.
+func (j *job) memory() (most Memory, fits bool) {
+	fullest := -1.0
+	for _, h := range slices.Compact(slices.Clone(j.hosts)) {
+		room := h.Memory / int64(h.Ranks)
+		for stage := range j.Stages {
+			m := j.peak(stage, h.Ranks)
+			if used := float64(m.Total) / float64(max(room, 1)); used > fullest {
+				most, fits, fullest = m, m.Total <= room, used
 			}
 		}
-		if j.schedule.Kind == topology.ZeroBubble && j.Stages > 1 {
-			kept *= 2 // output gradients are also kept until the weight pass
+	}
+	return most, fits
+}
+
+// A state holds the sizes of what a rank keeps between steps, in elements.
+type state struct{ weights, gradients, moments float64 }
+
+// state returns the training state of a rank with load w, on a host with onHost ranks. shard returns how many of the
+// given sharded elements the rank holds.
+func (j *job) state(w load, onHost int, shard func(numbers float64) float64) state {
+	versions := float64(1 + j.model.Copies)
+	tables := j.model.Tables * j.rowCopies() / float64(j.Ranks)
+	dense := w.dense - w.gathered + shard(w.gathered)
+	undivided := w.params - w.dense + tables // sparse tables are whole, and row-sharded tables have their own rule
+	s := state{weights: (dense + undivided) * versions, gradients: dense, moments: (shard(w.dense) + undivided) * j.model.Moments}
+	if j.ShareState {
+		s.weights /= float64(onHost)
+		s.moments /= float64(onHost)
+	}
+	if j.model.SecondCopy && j.replicas == 1 && j.ranks() > 1 {
+		s = state{s.weights + w.params, s.gradients + w.dense, s.moments + w.params*j.model.Moments}
+	}
+	if j.Split == 1 {
+		s.weights += w.frozen / float64(j.OnHost) // the ranks of a host map one file
+	} else {
+		s.weights += w.frozen
+	}
+	return s
+}
+
+// initial returns the number of initial values that a starting rank holds in addition to its state.
+func (j *job) initial(w load) float64 {
+	if j.ShareState {
+		return w.params
+	}
+	return w.gathered
+}
+
+// peak returns the memory of the largest rank of a stage, on a host with onHost ranks.
+func (j *job) peak(stage, onHost int) Memory {
+	w := j.stageLoad(stage)
+	s := j.state(w, onHost, func(numbers float64) float64 { return j.largestShard(w, numbers) })
+	if whole := w.dense - w.gathered; j.Stages > 1 {
+		s.gradients += min(whole, w.largestLayer) // a micro-batch's gradients are accumulated one layer at a time
+	} else if j.Accumulate > 1 {
+		s.gradients += whole // those of a micro-batch, besides their sum
+	}
+	kept, temporary := j.activations(stage)
+	m := Memory{
+		Parameters: int64(4 * s.weights), Gradients: int64(4 * s.gradients), Optimizer: int64(4 * s.moments),
+		Activations: int64(4 * (kept + temporary)), Buffers: int64(4 * j.buffers(w)),
+	}
+	inStep := m.Gradients + m.Activations + m.Buffers // allocated after the initial values are released
+	m.Startup = max(0, int64(4*j.initial(w))-inStep)
+	m.Total = runtimeBytes + m.Parameters + m.Optimizer + inStep + m.Startup
+	return m
+}
+
+// hostMinimum returns a lower bound on the bytes that a host with onHost ranks needs. It assumes that the host gets
+// the smallest stages and shards of average size, and it leaves out every term that is only approximate: the runtime
+// overhead, buffers, temporary memory and spares.
+func (j *job) hostMinimum(onHost int) int64 {
+	var ranks []float64
+	for stage := range j.Stages {
+		w := j.stageLoad(stage)
+		s := j.state(w, onHost, func(numbers float64) float64 { return j.kept() * numbers })
+		kept, _ := j.activations(stage)
+		numbers := max(s.weights+s.gradients+s.moments+kept, j.initial(w))
+		ranks = append(ranks, slices.Repeat([]float64{numbers}, j.replicas*j.Split)...)
+	}
+	slices.Sort(ranks)
+	sum := 0.0
+	for _, numbers := range ranks[:max(0, onHost-j.Ranks%j.ranks())] {
+		sum += numbers
+	}
+	return int64(4 * sum * j.evenness())
+}
+
+// evenness returns the size of the average tensor-parallel shard relative to the first, which is the largest.
+func (j *job) evenness() float64 {
+	whole, _ := j.model.Variants[0].parameters()
+	first, replicated := j.variant.parameters()
+	if first <= replicated {
+		return 1
+	}
+	return min(1, ((whole-replicated)/float64(j.Split)+replicated)/first)
+}
+
+// buffers returns the number of elements in the communication buffers of a rank with load w.
+func (j *job) buffers(w load) float64 {
+	// The window of ShardParameters holds about five buckets: weights and gradients in use, and three in transit. A
+	// tensor that exceeds the bucket size gets a bucket of its own.
+	bucket := float64(cmp.Or(j.model.BucketBytes, usualBucketBytes) / 4)
+	numbers := min(2*w.gathered, 2*max(bucket, w.largestTensors[0])+3*max(bucket, w.largestTensors[1]))
+	if j.model.wire() < 1 {
+		numbers += (w.dense - w.gathered) * j.model.wire()
+	}
+	return numbers + j.lookups(w)*(1+j.rowCopies())
+}
+
+// activations returns the number of elements that a pipeline stage keeps for the backward passes of its in-flight
+// micro-batches, and an estimate of the temporary memory that it needs besides.
+func (j *job) activations(stage int) (kept, temporary float64) {
+	for chunk, run := range j.chunks(stage) {
+		each, scratch := 0.0, 0.0
+		for i, l := range run {
+			if j.recomputes(run, i) {
+				each, scratch = each+l.In, max(scratch, l.Kept+l.Scratch)
+			} else {
+				each, scratch = each+l.Kept, max(scratch, l.Scratch)
+			}
 		}
 		slots := j.schedule.SlotsOf(stage, chunk)
 		if j.schedule.Kind == topology.GPipe && j.Stages > 1 {
 			slots = j.Accumulate
 		}
-		numbers += float64(slots)*kept + scratch
+		if j.schedule.Kind == topology.ZeroBubble && j.Stages > 1 {
+			scratch += float64(slots) * each // output gradients are kept until the weight pass
+		}
+		kept += float64(slots) * each
+		temporary += scratch
 	}
-	return numbers
+	return kept, temporary
 }

@@ -27,11 +27,11 @@ type Plan struct {
 	Crowd      float64               `json:"ranks_per_core"`
 	Room       int64                 `json:"room_bytes"` // per rank
 	Parameters int64                 `json:"parameters"`
+	Tables     int64                 `json:"table_parameters"` // in row-sharded tables, and not included in Parameters
 	Layers     int                   `json:"layers"`
 	Batch      int                   `json:"batch"`
 	Schedule   topology.PipelineKind `json:"schedule"`
-	Limit      string                `json:"limit,omitempty"`    // why a larger Split is not possible
-	Unpriced   string                `json:"unpriced,omitempty"` // a feature in use that the options do not model
+	Limit      string                `json:"limit,omitempty"` // why a larger Split is not possible
 
 	Recommended *Option  `json:"recommended"` // nil where nothing fits
 	Program     *Option  `json:"program"`     // the program's own settings; nil if impossible on these ranks
@@ -50,17 +50,15 @@ func Decide(d *Description, c Cluster) (Plan, error) {
 	if err != nil {
 		return Plan{}, err
 	}
+	parameters, _ := d.Variants[0].parameters()
 	p := Plan{
-		Ranks: s.Ranks, Hosts: s.hosts, Crowd: s.crowd, Room: s.room, Limit: d.Limit,
-		Parameters: d.parameters(), Layers: len(d.Variants[0].Samples[0].Layers), Batch: d.Batch, Schedule: d.Schedule,
-	}
-	if p.Unpriced = d.Unpriced; p.Unpriced == "" {
-		p.Program = s.price(d, s.own(d))
+		Ranks: s.Ranks, Hosts: len(s.hosts), Crowd: s.crowd, Room: s.room, Limit: d.Limit,
+		Parameters: int64(parameters), Tables: int64(d.Tables), Layers: len(d.Variants[0].Samples[0].Layers), Batch: d.Batch, Schedule: d.Schedule,
+		Program: s.price(d, s.own(d)),
 	}
 	for _, parts := range s.Splits(d.Own.Split) {
 		for _, stages := range s.Stages(parts, d.Own.Stages) {
-			for _, both := range [][2]bool{{false, false}, {true, false}, {false, true}, {true, true}} {
-				division := Division{Split: parts, Stages: stages, Recompute: both[0], ShardOptimizer: both[1]}
+			for _, division := range s.candidates(parts, stages) {
 				if o := s.best(d, division); o != nil {
 					p.Options = append(p.Options, *o)
 				}
@@ -77,6 +75,24 @@ func Decide(d *Description, c Cluster) (Plan, error) {
 	return p, nil
 }
 
+// candidates returns the layouts to consider for a tensor-parallel degree (parts) and a number of pipeline stages:
+// with and without Recompute, and with each sharding that has enough ranks to save memory.
+func (s *site) candidates(parts, stages int) (all []Division) {
+	shardings := []sharding{unsharded}
+	if s.OnHost > 1 {
+		shardings = append(shardings, shareState)
+	}
+	if s.Ranks/(parts*stages) > shardCopies {
+		shardings = append(shardings, shardOptimizer, shardParameters)
+	}
+	for _, mode := range shardings {
+		for _, recompute := range []bool{false, true} {
+			all = append(all, Division{Split: parts, Stages: stages, Recompute: recompute}.withSharding(mode))
+		}
+	}
+	return all
+}
+
 // settle validates a model description and a cluster, and returns the cluster's properties for the estimates.
 func settle(d *Description, c Cluster) (*site, error) {
 	if len(c.Hosts) == 0 || slices.ContainsFunc(c.Hosts, func(h Host) bool { return h.Ranks < 1 || h.Cores < 1 || h.Memory < 1 }) {
@@ -89,6 +105,7 @@ func settle(d *Description, c Cluster) (*site, error) {
 // micro-batches.
 func (s *site) own(d *Description) Division {
 	own := d.Own
+	own.ShardOptimizer = own.ShardOptimizer && !own.ShardParameters // which shards the optimizer state too
 	own.Accumulate = MicroBatches(own.Accumulate, own.Stages, d.share(s.Ranks/own.ranks()))
 	return own
 }
@@ -107,14 +124,12 @@ func better(a, b Option) int {
 	return cmp.Compare(a.Memory.Total, b.Memory.Total)
 }
 
-// intricacy scores how complex a layout is, so that simpler layouts can be preferred. It grows with the ranks per
-// replica, and with the use of Recompute and ShardOptimizer.
+// intricacy scores how complex a layout is, so that simpler layouts can be preferred. The ranks per replica count
+// most, then the sharding and Recompute.
 func (o Option) intricacy() int {
-	n := 4 * o.ranks()
-	for _, set := range []bool{o.Recompute, o.ShardOptimizer} {
-		if set {
-			n++
-		}
+	n := 8*o.ranks() + int(o.sharding())
+	if o.Recompute {
+		n++
 	}
 	return n
 }
@@ -122,9 +137,6 @@ func (o Option) intricacy() int {
 // best tries a parallelism layout with different numbers of micro-batches, and returns the best estimate. It
 // returns nil if the layout is impossible for the model or the ranks.
 func (s *site) best(d *Description, division Division) (best *Option) {
-	if division.ShardOptimizer && (!d.Divisible || division.ranks() > 1 || s.Ranks < LeastSharded) {
-		return nil
-	}
 	share := d.share(s.Ranks / division.ranks())
 	for n := 1; n < 2*share; n *= 2 {
 		division.Accumulate = min(n, share)
@@ -158,53 +170,7 @@ func (s *site) price(d *Description, division Division) *Option {
 	if err != nil {
 		return nil
 	}
-	o := &Option{Replicas: j.replicas, Division: division, Spares: s.Ranks % division.ranks(), Rows: j.rows, Memory: j.memory(), Step: step}
-	o.Fits = o.Memory.Total <= s.room
+	o := &Option{Replicas: j.replicas, Division: division, Spares: s.Ranks % division.ranks(), Rows: j.rows, Step: step}
+	o.Memory, o.Fits = j.memory()
 	return o
-}
-
-// job assigns the model's layers to pipeline stages according to a parallelism layout. It returns nil if the layout
-// is impossible for the model or the ranks.
-func (s *site) job(d *Description, division Division) *job {
-	i := slices.IndexFunc(d.Variants, func(v Variant) bool { return v.Parts == division.Split })
-	if i < 0 || division.Stages < 1 || division.Accumulate < 1 || division.Stages > s.Ranks/division.Split {
-		return nil
-	}
-	// Three micro-batches per stage fill any pipeline. More would only repeat the steady state.
-	schedule, err := topology.Pipeline(d.Schedule, division.Stages, 0, min(division.Accumulate, 3*division.Stages))
-	if division.Stages == 1 {
-		schedule, err = topology.Pipeline(topology.OneForwardOneBackward, 1, 1, 1)
-	}
-	starts := d.Variants[i].Starts[schedule.Stages*schedule.Chunks]
-	if err != nil || starts == nil {
-		return nil
-	}
-	j := &job{Division: division, site: s, model: d, replicas: s.Ranks / division.ranks(), schedule: schedule}
-	j.rows = (d.share(j.replicas) + division.Accumulate - 1) / division.Accumulate
-	layers := d.Variants[i].at(j.rows)
-	for run, from := range starts {
-		to := len(layers)
-		if run+1 < len(starts) {
-			to = starts[run+1]
-		}
-		if from == to {
-			return nil
-		}
-		j.runs = append(j.runs, layers[from:to])
-	}
-	return j
-}
-
-// Needs returns the per-rank memory that the program needs with its own settings, and the memory available per
-// rank. known is false if that cannot be determined.
-func Needs(d *Description, c Cluster) (m Memory, room int64, known bool) {
-	s, err := settle(d, c)
-	if err != nil {
-		return m, 0, false
-	}
-	j := s.job(d, s.own(d))
-	if j == nil {
-		return m, 0, false
-	}
-	return j.memory(), s.room, true
 }

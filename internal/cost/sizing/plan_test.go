@@ -16,6 +16,9 @@ const (
 	testParams = 1 << 24 // of a layer: with gradients and two moments, the model is 4 GiB
 )
 
+// replicas is plain data parallelism.
+var replicas = Division{Split: 1, Stages: 1, Accumulate: 1}
+
 // even is a model of equal layers. A row takes 1 ms in each of a layer's three passes, and nothing else takes time.
 func even(batch int, own Division) *Description {
 	d := &Description{Batch: batch, Own: own, Moments: 2, Divisible: true}
@@ -49,13 +52,13 @@ func TestStepsTakeWhatCanBeCountedByHand(t *testing.T) {
 		cores           int
 		compute, bubble float64
 	}{
-		{Division{1, 1, 1, false, false}, 4, 64 * row / 4, 0},
-		{Division{1, 1, 1, false, false}, 2, 64 * row / 2, 0},
-		{Division{1, 1, 1, true, false}, 4, 64 * (row + testLayers - 1) / 4.0, 0},
-		{Division{4, 1, 1, false, false}, 4, 64 * row / 4, 0},
-		{Division{1, 4, 8, false, false}, 4, 64 * row / 4, 3 * 8 * row / 4},
-		{Division{1, 4, 64, false, false}, 4, 64 * row / 4, 3 * row / 4},
-		{Division{1, 4, 8, false, false}, 1, 64 * row, 0}, // some stage can always use the core
+		{Division{Split: 1, Stages: 1, Accumulate: 1}, 4, 64 * row / 4, 0},
+		{Division{Split: 1, Stages: 1, Accumulate: 1}, 2, 64 * row / 2, 0},
+		{Division{Split: 1, Stages: 1, Accumulate: 1, Recompute: true}, 4, 64 * (row + testLayers - 1) / 4.0, 0},
+		{Division{Split: 4, Stages: 1, Accumulate: 1}, 4, 64 * row / 4, 0},
+		{Division{Split: 1, Stages: 4, Accumulate: 8}, 4, 64 * row / 4, 3 * 8 * row / 4},
+		{Division{Split: 1, Stages: 4, Accumulate: 64}, 4, 64 * row / 4, 3 * row / 4},
+		{Division{Split: 1, Stages: 4, Accumulate: 8}, 1, 64 * row, 0}, // some stage can always use the core
 	} {
 		s := decide(t, even(64, c.own), 1, Host{4, c.cores, 1 << 40}, topology.Links{}).Program.Step
 		if !approx.Equal(s.Compute, c.compute, 0.01) || !approx.Equal(s.Bubble, c.bubble, 0.01) || !approx.Equal(s.Total-c.compute, c.bubble, 0.01) {
@@ -67,11 +70,11 @@ func TestStepsTakeWhatCanBeCountedByHand(t *testing.T) {
 func TestMemoryIsWhatCanBeCountedByHand(t *testing.T) {
 	const gib, row = 1 << 30, 4 << 20
 	for own, want := range map[Division]Memory{
-		{1, 1, 1, false, false}: {0, gib, gib, 2 * gib, 8 * testLayers * row},
-		{1, 1, 1, false, true}:  {0, gib, gib, gib, 8 * testLayers * row},
-		{1, 1, 1, true, false}:  {0, gib, gib, 2 * gib, 8 * (2*row + 15*4<<10)},
-		{4, 1, 1, false, false}: {0, gib / 4, gib / 4, gib / 2, 32 * testLayers * row / 4},
-		{1, 4, 8, false, false}: {0, gib / 4, gib/4 + gib/testLayers, gib / 2, 4 * 4 * 4 * row}, // slots, layers and rows
+		{Split: 1, Stages: 1, Accumulate: 1}:                       {Parameters: gib, Gradients: gib, Optimizer: 2 * gib, Activations: 8 * testLayers * row},
+		{Split: 1, Stages: 1, Accumulate: 1, ShardOptimizer: true}: {Parameters: gib, Gradients: gib, Optimizer: gib / 2, Activations: 8 * testLayers * row},
+		{Split: 1, Stages: 1, Accumulate: 1, Recompute: true}:      {Parameters: gib, Gradients: gib, Optimizer: 2 * gib, Activations: 8 * (2*row + 15*4<<10)},
+		{Split: 4, Stages: 1, Accumulate: 1}:                       {Parameters: gib / 4, Gradients: gib / 4, Optimizer: gib / 2, Activations: 32 * testLayers * row / 4},
+		{Split: 1, Stages: 4, Accumulate: 8}:                       {Parameters: gib / 4, Gradients: gib/4 + gib/testLayers, Optimizer: gib / 2, Activations: 4 * 4 * 4 * row}, // slots, layers and rows
 	} {
 		want.Total = runtimeBytes + want.Parameters + want.Gradients + want.Optimizer + want.Activations
 		if got, _, _ := Needs(even(64, own), Cluster{Hosts: []Host{{8, 8, 1 << 40}}}); got != want {
@@ -83,12 +86,12 @@ func TestMemoryIsWhatCanBeCountedByHand(t *testing.T) {
 func TestThePlainestThatFitsIsRecommended(t *testing.T) {
 	for memory, want := range map[int64]string{
 		64 << 30: "plain replicas, for which",
-		17 << 30: "worker.State{Split: 2}\nThe whole model also fits on one rank",
+		17 << 30: "worker.State{ShardOptimizer: true}\nThe whole model also fits on one rank",
 		13 << 30: "worker.State{Split: 2}\nThe whole model doesn't fit",
 		7 << 30:  "worker.State{Split: 4, Accumulate: 4}",
 		1 << 30:  "no division of 4 ranks fits, and the smallest (Split: 2, Stages: 2, Accumulate: 64, Recompute: true) needs 1.1 GiB",
 	} {
-		p := decide(t, even(64, Division{1, 1, 1, false, false}), 1, Host{4, 4, memory}, topology.Links{})
+		p := decide(t, even(64, replicas), 1, Host{4, 4, memory}, topology.Links{})
 		var text strings.Builder
 		if err := p.Write(&text); err != nil || !strings.Contains(text.String()+p.Advice(), want) {
 			t.Errorf("with %d GiB: %v, want %q in:\n%s%s", memory>>30, err, want, &text, p.Advice())
@@ -98,7 +101,7 @@ func TestThePlainestThatFitsIsRecommended(t *testing.T) {
 
 // Gradients of 1 GiB take long on a slow network, so stages pay, whose messages are short.
 func TestASlowNetworkIsSparedTheGradients(t *testing.T) {
-	d := even(256, Division{1, 1, 1, false, false})
+	d := even(256, replicas)
 	p := decide(t, d, 4, Host{1, 1, 1 << 40}, topology.Gigabit())
 	ring := 2 * 3 / 4.0 * (1 << 30) / 0.112e6 // ms
 	if got := p.Program.Step.Gradients + 64*2*testLayers; !approx.Equal(got/ring, 1, 0.1) {
@@ -110,7 +113,7 @@ func TestASlowNetworkIsSparedTheGradients(t *testing.T) {
 }
 
 func FuzzDescription(f *testing.F) {
-	f.Add([]byte(`{"Batch":4,"Own":{"split":1,"stages":2},"Variants":[{"Parts":1,"Starts":{"1":[0],"2":[0,1]},"Samples":[{"Rows":2,"Layers":[{"Params":9},{"Forward":5}]}]}]}`))
+	f.Add([]byte(`{"Batch":4,"Own":{"split":1,"stages":2},"Divisible":true,"Variants":[{"Parts":1,"Ties":[{"Params":4,"Layers":[0,1]}],"Starts":{"1":[0],"2":[0,1]},"Samples":[{"Rows":2,"Layers":[{"Params":9},{"Forward":5}]}]}]}`))
 	f.Fuzz(func(t *testing.T, text []byte) {
 		var d Description
 		if json.Unmarshal(text, &d) != nil {

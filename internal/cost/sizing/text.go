@@ -6,100 +6,29 @@ import (
 	"fmt"
 	"io"
 	"slices"
-	"strings"
-	"text/tabwriter"
 
 	"github.com/gorun-ml/gorun/internal/sys/ram"
 )
 
-// shapesShown is the number of distinct shapes (replicas × tensor-parallel degree × pipeline stages) that the table
-// of gorun plan shows, in addition to plain data parallelism.
-const shapesShown = 4
-
 // Write prints the plan as a short table, followed by the recommendation and its reasons.
 func (p Plan) Write(out io.Writer) error {
 	b := bufio.NewWriter(out)
-	fmt.Fprintf(b, "%s parameters in %s, batch %d\n", millions(p.Parameters), count(p.Layers, "layer"), p.Batch)
+	fmt.Fprintf(b, "%s parameters in %s", millions(p.Parameters), count(p.Layers, "layer"))
+	if p.Tables > 0 {
+		fmt.Fprintf(b, " and %s in row-sharded tables", millions(p.Tables))
+	}
+	fmt.Fprintf(b, ", batch %d\n", p.Batch)
 	fmt.Fprintf(b, "%s on %s, %v per rank", count(p.Ranks, "rank"), count(p.Hosts, "host"), ram.Bytes(p.Room))
 	if p.Crowd > 1 {
 		fmt.Fprintf(b, ", %.3g ranks per core", p.Crowd)
 	}
 	fmt.Fprint(b, "\n\n")
-	table := tabwriter.NewWriter(b, 0, 0, 2, ' ', 0)
-	fmt.Fprint(table, "replicas × split × stages\twith\tmemory\tstep\tcompute\tsums\tbubble\tgradients\tupdate\n")
-	for _, o := range p.shown() {
-		s := o.Step
-		fmt.Fprintf(table, "%s\t%s\t%v\t%s\t%s\t%s\t%s\t%s\t%s%s\n", o.shape(), o.with(), ram.Bytes(o.Memory.Total),
-			lasting(s.Total), lasting(s.Compute), lasting(s.Sums), lasting(s.Bubble), lasting(s.Gradients), lasting(s.Update), p.remark(o))
-	}
-	table.Flush()
+	p.writeTable(b)
 	fmt.Fprintln(b)
 	for _, line := range p.why() {
 		fmt.Fprintln(b, line)
 	}
 	return b.Flush()
-}
-
-// shown selects the layouts that the table of gorun plan lists. A layout's shape is its replicas × tensor-parallel
-// degree × pipeline stages. The table has:
-//   - the best layout of each of the top few shapes
-//   - all layouts of the recommended shape
-//   - all layouts of plain data parallelism
-//   - the layout that the training program configures
-func (p Plan) shown() (rows []Option) {
-	var shapes []string
-	for _, o := range p.Options {
-		first := !slices.Contains(shapes, o.shape()) && len(shapes) < shapesShown
-		if first {
-			shapes = append(shapes, o.shape())
-		}
-		if first || o.ranks() == 1 || p.Recommended != nil && o.shape() == p.Recommended.shape() {
-			rows = append(rows, o)
-		}
-	}
-	if p.Program != nil && !slices.Contains(rows, *p.Program) {
-		rows = append(rows, *p.Program)
-	}
-	slices.SortStableFunc(rows, better)
-	return rows
-}
-
-func (o Option) shape() string { return fmt.Sprintf("%d × %d × %d", o.Replicas, o.Split, o.Stages) }
-
-// with formats the table's "with" column: the layout's Accumulate, Recompute and ShardOptimizer settings.
-func (o Option) with() string {
-	var all []string
-	if o.Accumulate > 1 {
-		all = append(all, fmt.Sprint("Accumulate ", o.Accumulate))
-	}
-	if o.Recompute {
-		all = append(all, "Recompute")
-	}
-	if o.ShardOptimizer {
-		all = append(all, "ShardOptimizer")
-	}
-	return cmp.Or(strings.Join(all, ", "), "-")
-}
-
-// remark returns the notes at the end of a layout's table row, such as "recommended" or "too large".
-func (p Plan) remark(o Option) string {
-	var all []string
-	if p.Recommended != nil && o == *p.Recommended {
-		all = append(all, "recommended")
-	}
-	if p.Program != nil && o == *p.Program {
-		all = append(all, "as written")
-	}
-	if !o.Fits {
-		all = append(all, "too large")
-	}
-	if o.Spares > 0 {
-		all = append(all, count(o.Spares, "spare"))
-	}
-	if len(all) == 0 {
-		return ""
-	}
-	return "\t" + strings.Join(all, ", ")
 }
 
 // why returns the recommendation and its reasons, one sentence per line.
@@ -111,7 +40,7 @@ func (p Plan) why() (lines []string) {
 		} else {
 			say("Recommended: worker.State{%s}", r.Fields())
 		}
-		if plain := slices.IndexFunc(p.Options, func(o Option) bool { return o.ranks() == 1 }); plain >= 0 && r.ranks() > 1 {
+		if plain := slices.IndexFunc(p.Options, Option.plain); plain >= 0 && !r.plain() {
 			if o := p.Options[plain]; o.Fits {
 				say("The whole model also fits on one rank, and a step then takes %s.", lasting(o.Step.Total))
 			} else {
@@ -121,9 +50,9 @@ func (p Plan) why() (lines []string) {
 		say("It is the simplest layout that fits and is within %.0f %% of the fastest: %s per step, of which %.0f %% is compute.",
 			100*(margin-1), lasting(r.Step.Total), 100*r.Step.Compute/r.Step.Total)
 		say("A rank needs %v.", r.Memory)
-	}
-	if p.Unpriced != "" {
-		say("The program uses %s, which is not modeled: all estimates are without it.", p.Unpriced)
+		if r.ShareState {
+			say("ShareState needs Linux, and the program must not write to the parameters during Run.")
+		}
 	}
 	if p.Limit != "" {
 		say("A larger Split is not possible: %s.", p.Limit)
@@ -147,8 +76,15 @@ func (p Plan) Advice() string {
 
 // String formats the total and its breakdown.
 func (m Memory) String() string {
-	return fmt.Sprintf("%v (parameters %v, gradients %v, optimizer %v, activations %v)",
+	text := fmt.Sprintf("%v (parameters %v, gradients %v, optimizer %v, activations %v",
 		ram.Bytes(m.Total), ram.Bytes(m.Parameters), ram.Bytes(m.Gradients), ram.Bytes(m.Optimizer), ram.Bytes(m.Activations))
+	if m.Buffers > 0 {
+		text += fmt.Sprintf(", buffers %v", ram.Bytes(m.Buffers))
+	}
+	if m.Startup > 0 {
+		text += fmt.Sprintf(", %v more at startup", ram.Bytes(m.Startup))
+	}
+	return text + ")"
 }
 
 // lasting formats a duration in milliseconds with about three digits.

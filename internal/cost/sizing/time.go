@@ -15,23 +15,37 @@ type Step struct {
 	Sums      float64 `json:"sums"`      // tensor-parallel all-reduces
 	Bubble    float64 `json:"bubble"`    // time that the busiest stage waits for others
 	Gradients float64 `json:"gradients"` // data-parallel all-reduce not hidden by the backward pass
-	Update    float64 `json:"update"`    // the optimizer
+	Update    float64 `json:"update"`    // the optimizer, and the all-gather of the weights that other ranks update
+	Gather    float64 `json:"gather"`    // broadcasts of sharded parameters not hidden by computation
+	Tables    float64 `json:"tables"`    // exchanges of the rows of row-sharded tables, and of their gradients
 }
 
-// unhidden is the fraction of the gradient all-reduce that can never overlap with the backward pass: the last
-// bucket.
+// unhidden is the fraction of a pass's communication that can never overlap with its computation: the first or the
+// last bucket.
 const unhidden = 0.1
 
-// work estimates the time of the forward and backward passes of one model chunk for one micro-batch. sums is the
-// part of that time, in nanoseconds, that tensor-parallel all-reduces take.
-func (j *job) work(index int) (w topology.Work, sums float64) {
+// exposed returns how much of a transfer that takes ns delays a concurrent computation. A local transfer is not
+// hidden at all, because the same cores do both.
+func exposed(ns, computation float64, local bool) float64 {
+	if local {
+		return ns
+	}
+	return max(ns-computation, unhidden*ns)
+}
+
+// waits holds the nanoseconds of a model chunk's passes that go to communication. The fields are those of Step.
+type waits struct{ sums, gather, gradients float64 }
+
+// work estimates the time of the forward and backward passes of one model chunk for one micro-batch, and the part of
+// that time that goes to communication.
+func (j *job) work(index int) (w topology.Work, comm waits) {
 	run := j.runs[index]
 	sum := func(all []float64) (ns float64) {
 		for _, numbers := range all {
 			took, _ := j.allReduce(j.Split, 1, numbers, true)
 			ns += took
 		}
-		sums += ns
+		comm.sums += ns
 		return ns
 	}
 	var forward, input, weights float64
@@ -40,9 +54,19 @@ func (j *job) work(index int) (w topology.Work, sums float64) {
 		if j.recomputes(run, i) {
 			input += l.Again
 		}
-		if j.Accumulate > 1 || j.Stages > 1 {
-			weights += l.dense() * j.addNS
-		}
+	}
+	load := j.load(run)
+	if j.Accumulate > 1 || j.Stages > 1 {
+		weights += (load.dense - (1-j.kept())*load.gathered) * j.addNS
+	}
+	if load.gathered > 0 && j.replicas > 1 { // each pass gathers the weights, and the backward pass reduces gradients
+		gather, local := j.allGather(j.replicas, j.ranks(), load.gathered, true)
+		reduce, _ := j.reduce(load.gathered, true)
+		first := exposed(gather, forward, local)
+		second := exposed(gather, input+weights, local)
+		comm.gather = first + second
+		comm.gradients = exposed(gather+reduce, input+weights, local) - second + j.convert(load.gathered)
+		forward, input, weights = forward+first, input+second, weights+comm.gradients
 	}
 	borders := run[0].In
 	if index+1 < len(j.runs) {
@@ -51,17 +75,33 @@ func (j *job) work(index int) (w topology.Work, sums float64) {
 	}
 	copies := 2 * borders * j.addNS // a message is copied twice at each end
 	w.Forward, w.BackwardInput, w.BackwardWeights = time.Duration(forward+copies), time.Duration(input+copies), time.Duration(weights)
-	return w, sums
+	return w, comm
+}
+
+// reduce returns the nanoseconds for an all-reduce of the given number of gradient elements among data-parallel peers.
+func (j *job) reduce(numbers float64, copies bool) (ns float64, local bool) {
+	return j.allReduce(j.replicas, j.ranks(), numbers*j.model.wire(), copies)
+}
+
+// convert returns the nanoseconds for converting gradient elements to their type in transit, and back.
+func (j *job) convert(numbers float64) float64 {
+	if j.model.wire() == 1 {
+		return 0
+	}
+	return 2 * numbers * j.addNS
 }
 
 // step predicts the duration of a training step: the pipeline's forward and backward passes, then the gradient
 // all-reduce, then the optimizer update.
 func (j *job) step() (Step, error) {
-	works, sums := make([]topology.Work, len(j.runs)), make([]float64, j.Stages)
+	works := make([]topology.Work, len(j.runs))
+	sums, gather, gradients := make([]float64, j.Stages), make([]float64, j.Stages), make([]float64, j.Stages)
 	for i := range works {
-		var ns float64
-		works[i], ns = j.work(i)
-		sums[i%j.Stages] += ns * float64(j.Accumulate)
+		var comm waits
+		works[i], comm = j.work(i)
+		sums[i%j.Stages] += comm.sums * float64(j.Accumulate)
+		gather[i%j.Stages] += comm.gather * float64(j.Accumulate)
+		gradients[i%j.Stages] += comm.gradients * float64(j.Accumulate)
 	}
 	priced, err := j.schedule.Price(works)
 	if err != nil {
@@ -69,36 +109,73 @@ func (j *job) step() (Step, error) {
 	}
 	crowd := j.crowd * float64(j.replicas*j.ranks()) / float64(j.Ranks) // spares are idle
 	times := float64(j.Accumulate) / float64(j.schedule.MicroBatches)
-	busy, params := make([]float64, j.Stages), make([]float64, j.Stages)
+	busy := make([]float64, j.Stages)
 	for stage := range busy {
 		busy[stage] = float64(priced.Busy(stage)) * times
-		params[stage] = j.weights(stage).dense
 	}
 	// Micro-batches beyond those of the schedule find the pipeline full, and add no bubble.
 	working := j.together(busy, crowd)
-	bubble := max(0, j.stretched(priced, crowd)-working/times)
-	s := Step{Sums: min(j.together(sums, crowd), working), Bubble: bubble}
-	s.Compute = working - s.Sums
-
-	most := slices.Max(params)
-	onCores := j.together(params, crowd) / max(most, 1) // slowdown of the largest stage from sharing cores
-	s.Update = most * j.model.UpdateNS * onCores
-	if j.replicas > 1 {
-		took, local := j.allReduce(j.replicas, j.ranks(), most, false)
-		s.Gradients = took * onCores
-		if !local {
-			first := works[0]
-			s.Gradients = max(took-float64(first.BackwardInput+first.BackwardWeights), unhidden*took)
-		}
-		if j.ShardOptimizer && j.replicas >= LeastSharded { // two ranks update each parameter, and all gather and copy it
-			s.Update = s.Update*2/float64(j.replicas) + took/2 + most*j.addNS*onCores
-		}
+	s := Step{Compute: working, Bubble: max(0, j.stretched(priced, crowd)-working/times)}
+	deduct := func(byStage []float64) float64 {
+		ns := min(j.together(byStage, crowd), s.Compute)
+		s.Compute -= ns
+		return ns
 	}
-	for _, ns := range []*float64{&s.Compute, &s.Sums, &s.Bubble, &s.Gradients, &s.Update} {
+	s.Sums = deduct(sums)
+	s.Gather = deduct(gather)
+	s.Gradients = deduct(gradients)
+
+	j.addUpdate(&s, crowd, float64(works[0].BackwardInput+works[0].BackwardWeights))
+	j.addTables(&s, crowd)
+	for _, ns := range []*float64{&s.Compute, &s.Sums, &s.Bubble, &s.Gradients, &s.Update, &s.Gather, &s.Tables} {
 		*ns /= 1e6
 		s.Total += *ns
 	}
 	return s, nil
+}
+
+// addUpdate adds the nanoseconds that follow the passes to s: the all-reduce of the gradients that every rank holds,
+// and the optimizer update. backward is the duration of the last backward pass, which overlaps with the all-reduce.
+func (j *job) addUpdate(s *Step, crowd, backward float64) {
+	whole, updated := make([]float64, j.Stages), make([]float64, j.Stages)
+	for stage := range whole {
+		w := j.stageLoad(stage)
+		whole[stage], updated[stage] = w.dense-w.gathered, j.largestShard(w, w.dense)
+		if j.ShareState {
+			updated[stage] /= float64(j.fewest)
+		}
+	}
+	s.Update += j.together(updated, crowd) * j.model.UpdateNS
+	most := slices.Max(whole)
+	if j.replicas == 1 || most <= 0 {
+		return
+	}
+	onCores := j.together(whole, crowd) / most // slowdown of the largest stage from sharing cores
+	took, local := j.reduce(most, false)
+	if local {
+		took *= onCores
+	}
+	s.Gradients += exposed(took, backward, local) + j.convert(most)*onCores
+	if j.kept() < 1 { // all ranks gather and copy the updated weights
+		took, _ := j.allGather(j.replicas, j.ranks(), most, false)
+		s.Update += took + most*j.addNS*onCores
+	}
+}
+
+// addTables adds the nanoseconds that row-sharded tables take to s. A step fetches each row once, and sends its
+// gradient to every rank that holds the row. Those ranks update it.
+func (j *job) addTables(s *Step, crowd float64) {
+	var most, all float64
+	for stage := range j.Stages {
+		numbers := j.lookups(j.stageLoad(stage))
+		most, all = max(most, numbers), all+numbers*float64(j.replicas)
+	}
+	if most == 0 {
+		return
+	}
+	senders := max(min(j.Split, j.OnHost), j.OnHost/j.Stages)
+	s.Tables = j.allToAll(senders, most) + j.rowCopies()*j.allToAll(senders, most*j.model.wire())
+	s.Update += min(all, j.model.Tables) * j.rowCopies() / float64(j.Ranks) * j.model.UpdateNS * max(1, crowd)
 }
 
 // mixed reports whether all pipeline stages of a replica are on one host, so that an idle stage frees its core for

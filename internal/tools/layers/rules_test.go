@@ -14,7 +14,7 @@ var architecture = rules{
 			"launcher/...", "serving/...", "learn/...", "python/...",
 		}},
 		{"training", "The training loop, parallelism, recovery, optimizers and trainable models", patterns{
-			"worker/...",
+			"worker/...", "internal/allreducebench",
 		}},
 		{"compute", "Operators, neural network layers and compiled programs, for training and inference", patterns{
 			"worker/{nn,op,program,device,translate}/...", "serving/engine/...", "internal/compute/...",

@@ -1,0 +1,50 @@
+// Package bench times in-place float32 all-reduce, with the same method that is used for the libraries it is
+// compared with. It checks the result, warms up, and then times back-to-back calls on every rank, without barriers.
+// The time of an iteration is the time of its slowest rank.
+package bench
+
+import (
+	"context"
+	"flag"
+
+	"github.com/gorun-ml/gorun/internal/allreducebench"
+)
+
+// InProcess is an additional transport that runs all ranks as goroutines in rank 0's process.
+const InProcess = allreducebench.InProcess
+
+// Options are the benchmark's flags.
+type Options struct {
+	Sizes     string
+	Seconds   float64 // measurement time per size
+	Name      string  // printed in the first column
+	Transport string
+	Alloc     string
+	Algorithm string
+	Encrypt   bool
+	Ranks     int // number of ranks for transport inproc, if only one process was started
+	Header    bool
+	JSON      bool
+	Explain   bool
+}
+
+// Flags declares the flags.
+func (o *Options) Flags(fs *flag.FlagSet) { (*allreducebench.Options)(o).Flags(fs) }
+
+// Check validates the options.
+func (o *Options) Check() error { return (*allreducebench.Options)(o).Check() }
+
+// Run runs one rank of the benchmark.
+func (o *Options) Run(ctx context.Context) error { return (*allreducebench.Options)(o).Run(ctx) }
+
+// ParseSizes parses a list of byte sizes such as 4,64K,16M. Each must be a multiple of 4, the size of a float32.
+func ParseSizes(list string) ([]int, error) { return allreducebench.ParseSizes(list) }
+
+// A Result is the measurement for one size, as printed by -json.
+type Result = allreducebench.Result
+
+// An Explanation records why an algorithm was chosen for a size, and whether it was the fastest.
+type Explanation = allreducebench.Explanation
+
+// A Trial is the result for one algorithm.
+type Trial = allreducebench.Trial

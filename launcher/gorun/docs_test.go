@@ -9,6 +9,8 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"github.com/gorun-ml/gorun/launcher/internal/cli"
+	"github.com/gorun-ml/gorun/launcher/internal/cli/cmdline"
 	"github.com/gorun-ml/gorun/launcher/machine"
 )
 
@@ -46,12 +48,12 @@ func TestExportIsDocumented(t *testing.T) {
 
 // TestForeignersAreForeign finds a row that gorun's own flags hide, or that is there twice.
 func TestForeignersAreForeign(t *testing.T) {
-	root, seen := (&command{}).root(), map[string]bool{}
-	for _, f := range foreignFlags {
-		if f.as != "" && root.Flags().Lookup(f.as) == nil {
-			t.Errorf("%s: gorun has no --%s", f.names[0], f.as)
+	root, seen := newRoot(cli.NewEnv()), map[string]bool{}
+	for _, f := range cmdline.ForeignFlags {
+		if f.As != "" && root.Flags().Lookup(f.As) == nil {
+			t.Errorf("%s: gorun has no --%s", f.Names[0], f.As)
 		}
-		for _, name := range f.names {
+		for _, name := range f.Names {
 			if seen[name] || root.Flags().Lookup(name) != nil && name != "n" {
 				t.Errorf("%s: is there already", name)
 			}
@@ -72,8 +74,8 @@ func TestExamples(t *testing.T) {
 		}
 		for line := range strings.Lines(c.Example) {
 			words := strings.Fields(line)[1:]
-			root := (&command{}).root()
-			sub, rest, err := root.Find(normalise(root, words))
+			root := newRoot(cli.NewEnv())
+			sub, rest, err := root.Find(cmdline.Normalize(root, words))
 			if err == nil {
 				err = sub.ParseFlags(rest)
 			}
@@ -88,8 +90,8 @@ func TestExamples(t *testing.T) {
 			check(sub)
 		}
 	}
-	root := (&command{}).root()
-	if !slices.Contains(commandNames(root), "stop") {
+	root := newRoot(cli.NewEnv())
+	if !slices.Contains(cmdline.CommandNames(root), "stop") {
 		t.Fatal("there are no commands")
 	}
 	for _, sub := range root.Commands() {

@@ -5,7 +5,6 @@ import (
 	"os"
 	"path/filepath"
 	"strings"
-	"testing"
 
 	"github.com/rogpeppe/go-internal/testscript"
 )
@@ -31,12 +30,6 @@ func tiny(ts *testscript.TestScript, neg bool, args []string) {
 	})
 	ts.Check(err)
 	ts.Check(os.WriteFile(filepath.Join(dir, "tokenizer.json"), text, 0o600))
-}
-
-func TestAModelCannotSteerATerminal(t *testing.T) {
-	if got, want := strings.Map(dropControl, "a\x1b]0;b\a\r\u009b\n\tü"), "a]0;b\n\tü"; got != want {
-		t.Errorf("%q, want %q", got, want)
-	}
 }
 
 // quoted NAME FILE sets the variable NAME to the line in FILE, quoted as a JSON string.

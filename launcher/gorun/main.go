@@ -1,38 +1,28 @@
-// Command gorun launches fault-tolerant distributed training jobs. It starts a program on several ranks, on one or
-// many hosts, connects the ranks, and restarts those that fail. Its subcommands inspect and control jobs, run
-// cluster agents, and export and serve trained models.
-//
-// Run "gorun --help-all" for a list of commands and flags.
 package main
 
 import (
-	"errors"
 	"os"
 
+	"github.com/spf13/cobra"
+
 	"github.com/gorun-ml/gorun/internal/sys/startup"
-	"github.com/gorun-ml/gorun/launcher"
+	"github.com/gorun-ml/gorun/launcher/internal/cli"
+	"github.com/gorun-ml/gorun/launcher/internal/cli/benchcmd"
+	"github.com/gorun-ml/gorun/launcher/internal/cli/clustercmd"
+	"github.com/gorun-ml/gorun/launcher/internal/cli/jobcmd"
+	"github.com/gorun-ml/gorun/launcher/internal/cli/plancmd"
+	"github.com/gorun-ml/gorun/launcher/internal/cli/runcmd"
+	"github.com/gorun-ml/gorun/launcher/internal/cli/sweepcmd"
 )
 
 func main() {
 	startup.Light(os.Getenv("GOGC"))
-	os.Exit(run(os.Args[1:]))
+	env := cli.NewEnv()
+	env.AddVersion = addVersion
+	os.Exit(runcmd.Execute(env, newRoot(env), os.Args[1:]))
 }
 
-// run executes the command line and returns the exit status.
-func run(args []string) int {
-	signals := make(chan os.Signal, 2)
-	cmd := &command{signals: signals, listen: func(more ...os.Signal) { listen(signals, more...) }}
-	root := cmd.root()
-	root.SetArgs(normalise(root, args))
-	ran, err := root.ExecuteC()
-	if err == nil {
-		return cmd.status
-	}
-	r := (*launcher.Refusal)(nil)
-	if !errors.As(err, &r) {
-		r = usage(err)
-	}
-	cmd.options.Stderr, cmd.options.Environ = os.Stderr, os.Environ()
-	cmd.options.Failure = failureFile(ran)
-	return cmd.options.Refuse(r)
+// newRoot returns the root command with all subcommands of this build.
+func newRoot(env *cli.Env) *cobra.Command {
+	return runcmd.Root(env, jobcmd.Commands, clustercmd.Commands, benchcmd.Commands, plancmd.Commands, sweepcmd.Commands, servingCommands)
 }

@@ -10,6 +10,9 @@ import (
 
 	"github.com/spf13/cobra"
 	"github.com/spf13/pflag"
+
+	"github.com/gorun-ml/gorun/launcher/internal/cli"
+	"github.com/gorun-ml/gorun/launcher/internal/cli/cmdline"
 )
 
 var update = flag.Bool("update", false, "rewrite docs/reference/cli.md")
@@ -27,7 +30,7 @@ See also the [exit statuses](exit-status.md), the [environment variables](enviro
 // TestCommandReference compares docs/reference/cli.md with the command's help, or rewrites it with -update.
 func TestCommandReference(t *testing.T) {
 	const path = "../../docs/reference/cli.md"
-	want := commandReference((&command{}).root())
+	want := commandReference(newRoot(cli.NewEnv()))
 	if *update {
 		if err := os.WriteFile(path, []byte(want), 0o644); err != nil {
 			t.Fatal(err)
@@ -100,9 +103,9 @@ func flagTable(flags *pflag.FlagSet) string {
 func foreignFlagTable() string {
 	var table strings.Builder
 	table.WriteString("| Flag | Launcher | In gorun |\n|---|---|---|\n")
-	for _, f := range foreignFlags {
+	for _, f := range cmdline.ForeignFlags {
 		var names []string
-		for _, name := range f.names {
+		for _, name := range f.Names {
 			dash := "--"
 			if len(name) == 1 || name[0] == '-' {
 				dash = "-"
@@ -111,15 +114,15 @@ func foreignFlagTable() string {
 		}
 		effect := "accepted and has no effect"
 		switch {
-		case f.as != "":
-			effect = "same as `--" + f.as + "`"
-		case f.instead != "":
-			effect = tableCell(f.instead)
+		case f.As != "":
+			effect = "same as `--" + f.As + "`"
+		case f.Advice != "":
+			effect = tableCell(f.Advice)
 		}
-		if len(f.same) > 0 {
-			effect = "accepted with the value `" + strings.Join(f.same, "`, `") + "`; otherwise: " + effect
+		if len(f.Same) > 0 {
+			effect = "accepted with the value `" + strings.Join(f.Same, "`, `") + "`; otherwise: " + effect
 		}
-		fmt.Fprintf(&table, "| %s | %s | %s |\n", strings.Join(names, ", "), f.tools, effect)
+		fmt.Fprintf(&table, "| %s | %s | %s |\n", strings.Join(names, ", "), f.Tools, effect)
 	}
 	return table.String()
 }

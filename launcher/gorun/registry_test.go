@@ -19,6 +19,8 @@ import (
 	"github.com/google/go-containerregistry/pkg/v1/remote"
 	"github.com/google/go-containerregistry/pkg/v1/validate"
 	"github.com/rogpeppe/go-internal/testscript"
+
+	"github.com/gorun-ml/gorun/launcher/internal/cli/modelarg"
 )
 
 // ociRegistry starts a registry and sets $REGISTRY to its address. Blob downloads from repositories below stuck/
@@ -47,7 +49,7 @@ func unpacked(ts *testscript.TestScript, neg bool, args []string) {
 		ts.Fatalf("usage: unpacked DIR LAYOUT|HOST/NAME:TAG")
 	}
 	var image v1.Image
-	if inRegistry(args[1]) {
+	if modelarg.InRegistry(args[1]) {
 		ref, err := name.ParseReference(args[1])
 		ts.Check(err)
 		image, err = remote.Image(ref)

@@ -9,6 +9,8 @@ import (
 
 	"github.com/spf13/cobra"
 	"github.com/spf13/pflag"
+
+	"github.com/gorun-ml/gorun/launcher/internal/cli"
 )
 
 // Every command and flag of a release must still exist, and take a value if it took one then. testdata/released has
@@ -32,7 +34,7 @@ func TestReleasedFlags(t *testing.T) {
 			visit(sub)
 		}
 	}
-	visit((&command{}).root())
+	visit(newRoot(cli.NewEnv()))
 	slices.Sort(now)
 	if path := os.Getenv("GORUN_FLAGS"); path != "" { // for a new release: docs/design/development.md
 		if err := os.WriteFile(path, []byte(strings.Join(now, "\n")+"\n"), 0o644); err != nil {

@@ -3,9 +3,15 @@
 package main
 
 import (
-	"github.com/spf13/cobra"
-	"github.com/spf13/pflag"
+	"slices"
 
+	"github.com/spf13/cobra"
+
+	"github.com/gorun-ml/gorun/launcher/internal/cli"
+	"github.com/gorun-ml/gorun/launcher/internal/cli/bundlecmd"
+	"github.com/gorun-ml/gorun/launcher/internal/cli/deploycmd"
+	"github.com/gorun-ml/gorun/launcher/internal/cli/infercmd"
+	"github.com/gorun-ml/gorun/launcher/internal/cli/learncmd"
 	"github.com/gorun-ml/gorun/serving/bundle"
 )
 
@@ -14,9 +20,6 @@ var addVersion = bundle.CopyVersion
 
 // servingCommands returns the subcommands for inference, bundles, classical models and container images. They
 // account for a third of gorun's compile time, so the train build tag omits them.
-func (c *command) servingCommands(jobFlags *pflag.FlagSet) []*cobra.Command {
-	return []*cobra.Command{
-		c.bundleCommand(), exportCommand(), c.serveCommand(), c.predictCommand(), predictRankCommand(), c.generateCommand(), templateCommand(),
-		c.trainingImageCommand(), c.kubeCommand(jobFlags), c.learnCommand(jobFlags), learnRankCommand(),
-	}
+func servingCommands(env *cli.Env) []*cobra.Command {
+	return slices.Concat(bundlecmd.Commands(env), infercmd.Commands(env), deploycmd.Commands(env), learncmd.Commands(env))
 }

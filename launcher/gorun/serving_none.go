@@ -4,9 +4,9 @@ package main
 
 import (
 	"github.com/spf13/cobra"
-	"github.com/spf13/pflag"
 
 	"github.com/gorun-ml/gorun/launcher"
+	"github.com/gorun-ml/gorun/launcher/internal/cli"
 )
 
 // addVersion, the function that copies a model version between bundles, is nil because builds with the train tag do
@@ -15,7 +15,7 @@ var addVersion func(dir, from string, version int) (int, error)
 
 // servingCommands returns stubs for the subcommands that the train build tag omits, such as serve. Each stub refers
 // the user to the full binary.
-func (c *command) servingCommands(*pflag.FlagSet) (all []*cobra.Command) {
+func servingCommands(*cli.Env) (all []*cobra.Command) {
 	for _, name := range []string{"bundle", "export", "serve", "predict", "generate", "image", "kube", "learn"} {
 		all = append(all, &cobra.Command{
 			Use: name, Short: "Not included in this build", DisableFlagParsing: true,

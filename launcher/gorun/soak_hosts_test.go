@@ -13,6 +13,7 @@ import (
 	"time"
 
 	"github.com/gorun-ml/gorun/launcher/cluster"
+	"github.com/gorun-ml/gorun/launcher/internal/cli"
 )
 
 // soakedHost is a simulated host: a loopback address with its own agent.
@@ -139,7 +140,7 @@ func (c *soakedCluster) there() []*soakedHost {
 
 // look returns h's view of the running hosts.
 func (c *soakedCluster) look(h *soakedHost) (all []cluster.HostInfo) {
-	found, err := findCluster(c.Context(), []string{h.addr()}, filepath.Join(c.dir, "gorun", "cluster.key"), "")
+	found, err := cli.FindCluster(c.Context(), []string{h.addr()}, filepath.Join(c.dir, "gorun", "cluster.key"), "")
 	if err != nil {
 		return nil
 	}

@@ -1,0 +1,9 @@
+package cmdline
+
+import "github.com/spf13/pflag"
+
+// ConventionFlags defines the flags of gorun learn and gorun predict that disambiguate numbers and dates.
+func ConventionFlags(f *pflag.FlagSet, decimal, order *string) {
+	f.StringVar(decimal, "decimal", "", "decimal `MARK` in numbers: point or comma")
+	f.StringVar(order, "date-order", "", "`ORDER` of dates like 01/02/24: dmy, mdy or ymd")
+}

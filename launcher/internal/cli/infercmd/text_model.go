@@ -1,0 +1,70 @@
+package infercmd
+
+import (
+	"context"
+	"os"
+
+	"github.com/spf13/cobra"
+	"github.com/spf13/pflag"
+
+	"github.com/gorun-ml/gorun/launcher/internal/cli"
+	"github.com/gorun-ml/gorun/launcher/internal/cli/cmdline"
+	"github.com/gorun-ml/gorun/serving/chat"
+	"github.com/gorun-ml/gorun/serving/generate"
+	"github.com/gorun-ml/gorun/worker/pretrained"
+)
+
+// textEngine holds the flags that control how a language model is run.
+type textEngine struct {
+	generate.Options
+	half bool
+}
+
+func (e *textEngine) flags(f *pflag.FlagSet) {
+	f.BoolVar(&e.half, "bfloat16", false, "store a language model's matrices in bfloat16, which halves their memory")
+	f.IntVar(&e.Threads, "threads", 0, "run a language model on `N` threads (default: one per core)")
+}
+
+// load prepares an open model for text generation.
+func (e *textEngine) load(file *pretrained.File) (*generate.Model, error) {
+	file.BFloat16 = e.half
+	return generate.Load(file, e.Options)
+}
+
+// A chatEncoder converts a conversation to prompt tokens.
+type chatEncoder func(context.Context, []chat.Message) ([]int, error)
+
+// chatWith reads a language model's chat template and returns a function that converts a conversation to prompt
+// tokens. The function renders the template in a separate process.
+func chatWith(file *pretrained.File) (chatEncoder, error) {
+	template, err := chat.ReadFiles(file.Path)
+	if err != nil {
+		return nil, err
+	}
+	tokenizer, err := file.Tokenizer()
+	if err != nil {
+		return nil, err
+	}
+	self, err := cli.Executable()
+	if err != nil {
+		return nil, err
+	}
+	template.Command = []string{self, templateName}
+	return func(ctx context.Context, messages []chat.Message) ([]int, error) {
+		prompt, err := template.Apply(ctx, messages)
+		if err != nil {
+			return nil, err
+		}
+		return tokenizer.Plain(prompt), nil
+	}, nil
+}
+
+// templateName is the hidden subcommand that renders a chat template.
+const templateName = "chat-template"
+
+func templateCommand() *cobra.Command {
+	return &cobra.Command{
+		Use: templateName, Hidden: true, Args: cmdline.Args(0, 0),
+		RunE: func(*cobra.Command, []string) error { return chat.Confined(os.Stdin, os.Stdout) },
+	}
+}

@@ -3,6 +3,7 @@ package worker
 import (
 	"errors"
 	"fmt"
+	"os"
 
 	"github.com/gorun-ml/gorun/collective/transport"
 	"github.com/gorun-ml/gorun/internal/control"
@@ -10,6 +11,7 @@ import (
 	"github.com/gorun-ml/gorun/worker/checkpoint"
 	"github.com/gorun-ml/gorun/worker/device"
 	"github.com/gorun-ml/gorun/worker/internal/badinput"
+	"github.com/gorun-ml/gorun/worker/internal/flight"
 )
 
 // ErrStopped is returned by a Session's methods after the job was asked to stop. The training function should
@@ -168,4 +170,43 @@ func classify(err error) (control.Kind, int) {
 		return control.KindLost, control.StatusTemporary
 	}
 	return control.KindError, 1
+}
+
+// errPanicked is the error recorded for a training function that panicked instead of returning.
+var errPanicked = errors.New("panicked")
+
+// recordFailure writes a flight record with the last operations of a session that failed with err.
+func (s *Session) recordFailure(err error) {
+	if errors.Is(err, errPanicked) {
+		s.writeFlightNow(err.Error()) // synchronously, because the process is about to exit
+		return
+	}
+	if err == nil || s.p.flight == "" || errors.Is(err, ErrStopped) || errors.Is(err, errInterrupted) ||
+		errors.Is(err, errPlanned) || errors.As(err, new(preflightError)) || s.gen.Emergency {
+		return
+	}
+	// Write in the background, so that the next generation does not wait for the disk.
+	if s.p.flying.CompareAndSwap(false, true) {
+		f := s.p.recorder.Session(s.comm, s.st.step, err.Error())
+		s.p.joined.Go(func() {
+			defer s.p.flying.Store(false)
+			s.p.warnFlight(flight.Write(s.p.flight, f))
+		})
+	}
+}
+
+// writeFlightNow synchronously writes the session's flight record, a log of its last collectives. The argument is
+// the reason for writing it, which is included in the record.
+func (s *Session) writeFlightNow(why string) {
+	if s.p.flight == "" {
+		return
+	}
+	s.p.warnFlight(flight.Write(s.p.flight, s.p.recorder.Session(s.comm, s.st.step, why)))
+}
+
+// warnFlight prints a warning if a flight record could not be written. Training does not depend on it.
+func (p *process) warnFlight(err error) {
+	if err != nil {
+		fmt.Fprintf(os.Stderr, "warning: flight record: %v\n", err)
+	}
 }

@@ -31,6 +31,7 @@ import (
 	"github.com/gorun-ml/gorun/internal/sys/awake"
 	"github.com/gorun-ml/gorun/internal/sys/startup"
 	"github.com/gorun-ml/gorun/kernels"
+	"github.com/gorun-ml/gorun/worker/internal/standalone"
 	"github.com/gorun-ml/gorun/worker/internal/steptime"
 )
 
@@ -329,7 +330,18 @@ func fromStep(ctx context.Context) (*process, error) {
 	case step.Tasks == 0:
 		return alone()
 	}
-	return joinStep(ctx, step, os.Args, os.Stdout, os.Stderr)
+	bare, rank, err := standalone.JoinStep(ctx, step, os.Args, os.Stderr)
+	switch {
+	case err != nil:
+		return nil, err
+	case bare == nil:
+		return alone()
+	}
+	p, err := bareRank(bare, rank)
+	if err == nil && rank == 0 {
+		p.job = standalone.Printing{Bare: bare, Out: os.Stdout}
+	}
+	return p, err
 }
 
 // bareRank returns the process state for a rank that runs without the launcher. The first argument is the
@@ -363,7 +375,7 @@ func alone() (*process, error) {
 	name := rand.Text()[:8]
 	return &process{
 		name: name, mark: strings.ToLower(name), fabric: inproc.NewNetwork().Fabric(name),
-		job:  newSolo(1, func(line string) { fmt.Println(line) }),
+		job:  standalone.NewSolo(1, func(line string) { fmt.Println(line) }),
 		self: rendezvous.Member{ID: name, Host: "localhost", Addr: name, PID: os.Getpid()},
 	}, nil
 }

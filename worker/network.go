@@ -7,12 +7,15 @@ import (
 	"slices"
 	"strconv"
 	"strings"
+	"time"
 
 	"github.com/gorun-ml/gorun/collective/transport"
 	"github.com/gorun-ml/gorun/collective/transport/shm"
 	"github.com/gorun-ml/gorun/collective/transport/tcp"
 	"github.com/gorun-ml/gorun/internal/rendezvous"
 	"github.com/gorun-ml/gorun/topology"
+	"github.com/gorun-ml/gorun/worker/internal/linkmon"
+	"github.com/gorun-ml/gorun/worker/internal/steptime"
 )
 
 // Network configures how ranks communicate. It must be the same on all ranks. The zero value follows gorun's flags
@@ -199,4 +202,78 @@ func transportName(mesh transport.Mesh, rank, size int) string {
 		return TransportShm + "+" + TransportTCP
 	}
 	return TransportTCP
+}
+
+// Links returns the cost model for communication between the session's ranks. It is the same on all ranks, and
+// determines the choice of algorithms and bucket sizes.
+func (s *Session) Links() topology.Links { return s.links }
+
+// linksOf describes this rank's connections in a generation to the link monitor.
+func (p *process) linksOf(mesh transport.Mesh, gen rendezvous.Generation, rank int) linkmon.Generation {
+	return linkmon.Generation{Mesh: mesh, World: world(gen), Members: gen.Members, Rank: rank, First: gen.ID == 1}
+}
+
+// costs returns the communication cost model for a generation. It is collective.
+func (p *process) costs(mesh transport.Mesh, gen rendezvous.Generation, rank int) (topology.Links, error) {
+	over := transportName(mesh, rank, len(gen.Members))
+	if p.network.Encrypt {
+		over += ", encrypted"
+	}
+	return p.links.Costs(p.linksOf(mesh, gen, rank), linkmon.Options{
+		Transport: over, Cache: p.cache, Cores: p.cores, Deterministic: p.network.Deterministic, Measure: p.network.Measure,
+	})
+}
+
+// watchLinks starts monitoring the links between hosts, and reports slow links at job start. It is collective.
+func (s *Session) watchLinks() error {
+	s.watch = s.p.links.Watch(s.p.linksOf(s.mesh, s.gen, s.rank), linkmon.WatchOptions{
+		Predict: s.predictSums, Log: s.Log, Replan: s.p.elastic && s.p.cache != "" && !s.p.network.Deterministic,
+	})
+	if s.watch == nil || s.gen.ID > 1 || len(s.links.Pairs) == 0 {
+		return nil
+	}
+	_, err := s.watch.Measure() // the costs were just measured, so ignore changes
+	return err
+}
+
+// predictSums returns the expected time to all-reduce all gradients.
+func (s *Session) predictSums() time.Duration {
+	return topology.Select(s.comm.World(), topology.Collective{Kind: topology.AllReduce}, int64(bucketBytes(s.st)), s.links).Time
+}
+
+// markLinks sets the flag in this rank's control vector that makes all ranks measure the links between hosts after
+// the step, if a measurement is due.
+func (s *Session) markLinks(w *controlVector) {
+	if s.watch.Due() {
+		w[wordLinks] = 1
+	}
+}
+
+// checkLinks measures the bandwidth between hosts. It runs between two steps. If a link has changed speed and the
+// collective algorithms were chosen from measured costs, checkLinks marks those costs as outdated. Session.replan
+// then ends the session after the loop body. It is collective.
+func (s *Session) checkLinks() {
+	s.p.doing.Set(steptime.Waits)
+	defer s.p.doing.Set(steptime.Works)
+	changed, err := s.watch.Measure()
+	if err != nil {
+		s.fail(err)
+	}
+	if changed {
+		s.p.links.Invalidate()
+	}
+}
+
+// replan ends the session if checkLinks has found that a link between hosts changed speed. The next session then
+// measures the communication costs and selects its collective algorithms again. It is collective.
+func (s *Session) replan() {
+	if !s.p.links.Outdated() || s.err != nil {
+		return
+	}
+	s.p.doing.Set(steptime.Waits)
+	err := s.comm.Barrier() // the next generation would interrupt a rank that is still in the loop's body
+	if err == nil {
+		err = restartError{"a link has changed: the ranks select their algorithms again"}
+	}
+	s.fail(err)
 }

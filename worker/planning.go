@@ -143,7 +143,7 @@ func (st *State) describeOptimizer(d *sizing.Description, timed bool) error {
 		side = 1024
 	}
 	matrix := func() []Tensor {
-		return []Tensor{{"weight", []int{side, side}, kernels.Of(slices.Repeat([]float32{0.01}, side*side))}}
+		return []Tensor{{Name: "weight", Shape: []int{side, side}, Data: kernels.Of(slices.Repeat([]float32{0.01}, side*side))}}
 	}
 	params, grads := matrix(), matrix()
 	kept, err := o.Init(params)

@@ -13,10 +13,11 @@ import (
 	"github.com/gorun-ml/gorun/internal/control"
 	"github.com/gorun-ml/gorun/internal/control/seat"
 	"github.com/gorun-ml/gorun/internal/rendezvous"
-	"github.com/gorun-ml/gorun/topology"
 	"github.com/gorun-ml/gorun/worker/checkpoint"
 	"github.com/gorun-ml/gorun/worker/device"
+	"github.com/gorun-ml/gorun/worker/internal/flight"
 	"github.com/gorun-ml/gorun/worker/internal/gradsync"
+	"github.com/gorun-ml/gorun/worker/internal/linkmon"
 	"github.com/gorun-ml/gorun/worker/internal/steptime"
 )
 
@@ -54,14 +55,10 @@ type process struct {
 	planning *planning  // nil unless started by gorun plan
 	counts   rankCounts // at job start
 
-	fits   map[string]topology.Links // communication costs, by hosts and transport
-	before *generationCosts          // the costs of the last generation
+	links linkmon.Monitor
 
 	histograms steptime.HistogramPace
 	holds      map[string]io.Closer // resources opened by Session.Hold
-
-	rates    linkRecords // measured rates of the links between hosts
-	outdated bool        // a link has changed since costs were measured
 
 	stopOnce sync.Once
 	stopped  chan struct{} // closed once the job was asked to stop
@@ -78,7 +75,7 @@ type process struct {
 	member    uint64                          // the newest generation that this process was a member of; 0 for none
 	shards    atomic.Pointer[[]control.Shard] // for heartbeats
 
-	recorder recorder
+	recorder flight.Recorder
 	flying   atomic.Bool         // a flight record is being written
 	archive  *checkpoint.Archive // archive and saver are nil until first needed
 	saver    *checkpoint.Saver
@@ -110,7 +107,7 @@ func (p *process) start() *process {
 					p.save.Store(true)
 				}
 				if c.Stacks {
-					p.warnFlight(p.writeStacks())
+					p.warnFlight(flight.WriteStacks(p.flight, int(p.rank.Load())))
 				}
 			case <-p.ended:
 				return
@@ -121,7 +118,7 @@ func (p *process) start() *process {
 		p.joined.Go(func() { p.heartbeat(control.PulseEvery(p.stall), j.Pulse) })
 	}
 	if c, ok := p.job.(*control.Client); ok {
-		p.warnFlight(c.ServeFlight(p.flightNow))
+		p.warnFlight(c.ServeFlight(func() *control.Flight { return p.recorder.Recent(int(p.at.Load())) }))
 	}
 	return p
 }

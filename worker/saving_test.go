@@ -13,6 +13,8 @@ import (
 	"time"
 
 	"github.com/gorun-ml/gorun/internal/control"
+	"github.com/gorun-ml/gorun/internal/control/seat"
+	"github.com/gorun-ml/gorun/internal/rendezvous"
 	"github.com/gorun-ml/gorun/kernels"
 	"github.com/gorun-ml/gorun/worker/checkpoint"
 )
@@ -224,11 +226,21 @@ func TestTheLastCheckpointMustNotFail(t *testing.T) {
 	}
 }
 
+// A watchedJob reports the generations in a store, and supports nothing else.
+type watchedJob struct {
+	seat.Job
+	store *rendezvous.Memory
+}
+
+func (j watchedJob) Watch(ctx context.Context, after uint64) (rendezvous.Generation, error) {
+	return j.store.Watch(ctx, after)
+}
+
 // Ranks of a superseded generation publish nothing, no matter how much of a checkpoint they have written.
 func TestOldGenerationsPublishNothing(t *testing.T) {
-	store := newSolo(1, func(string) {})
-	p := &process{job: store}
-	if err := store.Register(t.Context(), p.self); err != nil {
+	store := rendezvous.NewMemory()
+	p := &process{job: watchedJob{store: store}}
+	if err := store.Commit(t.Context(), 0, rendezvous.Generation{ID: 1, Members: []rendezvous.Member{p.self}}); err != nil {
 		t.Fatal(err)
 	}
 	if err := p.current(1)(t.Context()); err != nil {
@@ -239,14 +251,14 @@ func TestOldGenerationsPublishNothing(t *testing.T) {
 		t.Fatal(err)
 	}
 	next.ID, next.Planned = 2, true
-	if err := store.store.Commit(t.Context(), 1, next); err != nil {
+	if err := store.Commit(t.Context(), 1, next); err != nil {
 		t.Fatal(err)
 	}
 	if err := p.current(1)(t.Context()); err != nil {
 		t.Errorf("while the planned one has yet to begin: %v", err)
 	}
 	next.ID, next.Planned = 3, false
-	if err := store.store.Commit(t.Context(), 2, next); err != nil {
+	if err := store.Commit(t.Context(), 2, next); err != nil {
 		t.Fatal(err)
 	}
 	for gen, want := range map[uint64]error{1: checkpoint.ErrFenced, 2: checkpoint.ErrFenced, 3: nil} {

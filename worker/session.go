@@ -11,6 +11,7 @@ import (
 	"github.com/gorun-ml/gorun/kernels"
 	"github.com/gorun-ml/gorun/topology"
 	"github.com/gorun-ml/gorun/worker/internal/input"
+	"github.com/gorun-ml/gorun/worker/internal/linkmon"
 	"github.com/gorun-ml/gorun/worker/internal/steptime"
 )
 
@@ -35,7 +36,7 @@ type Session struct {
 	comm       *collective.Comm
 	groups     *meshGroups // nil without model parallelism
 	links      topology.Links
-	watch      *linkWatch // nil on one host
+	watch      *linkmon.Watch // nil on one host
 	st         *State
 	budget     budget // memory budget for a model with a frozen base
 	shares     *input.Shares

@@ -43,7 +43,7 @@ func (p *process) session(ctx context.Context, gen rendezvous.Generation, rank i
 		return err
 	}
 	w := world(gen)
-	links, err := p.costs(mesh, w, gen, rank)
+	links, err := p.costs(mesh, gen, rank)
 	if err != nil {
 		mesh.Close(err)
 		return err
@@ -57,9 +57,9 @@ func (p *process) session(ctx context.Context, gen rendezvous.Generation, rank i
 		m.EndBy(s.superseded)
 		defer m.EndBy(nil)
 	}
-	p.recorder.begin(comm)
+	p.recorder.Begin(comm)
 	err = s.live(train)
-	p.recorder.end()
+	p.recorder.End()
 	cause := err
 	if agreed(err) {
 		cause = nil

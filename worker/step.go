@@ -339,7 +339,7 @@ func (s *Session) report(step Step, loss float64, skipped bool) {
 		r.GradNorm = s.stepper.norm
 	}
 	r.Histograms = s.histograms()
-	s.timeLinks(&s.stepper.timings)
+	s.watch.Step(s.stepper.timings.Blocked())
 	s.stepper.timings.Close(&r)
 	s.hold(r)
 }

@@ -50,7 +50,7 @@ func (t *tables) newShare(p portion) (*tableShare, error) {
 		from, to := p.of(table)
 		r := &rowRange{cut: Cut{Whole: []int{table.Rows, table.Width}, From: from, To: to}, sum: Rows{Width: table.Width}}
 		r.weights, r.rows[0] = make([]float32, (to-from)*table.Width), &r.sum
-		r.tensors = []Tensor{{table.Name, r.cut.Shape(), kernels.Of(r.weights)}}
+		r.tensors = []Tensor{{Name: table.Name, Shape: r.cut.Shape(), Data: kernels.Of(r.weights)}}
 		r.optimizer = t.st.Optimizer.(ShardableOptimizer).Another().(SparseOptimizer)
 		kept, err := r.optimizer.Init(r.tensors[:1:1])
 		if err != nil {

@@ -24,7 +24,7 @@ func (st *State) prepareValidation() ([]Tensor, error) {
 	}
 	st.record = r
 	// The tensor names encode the metrics and the goal, so that a checkpoint cannot be resumed with different ones.
-	tensors := []Tensor{{"validation.by." + r.goal(), []int{recordCounts}, kernels.Of(r.counts)}}
+	tensors := []Tensor{{Name: "validation.by." + r.goal(), Shape: []int{recordCounts}, Data: kernels.Of(r.counts)}}
 	for i, name := range names {
 		tensors = append(tensors,
 			Tensor{Name: "validation.last." + name, Shape: []int{1}, Data: kernels.Of(r.last[i : i+1])},

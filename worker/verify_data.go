@@ -6,15 +6,11 @@ import (
 	"slices"
 	"strconv"
 	"strings"
-	"time"
 
 	"github.com/gorun-ml/gorun/kernels"
+	"github.com/gorun-ml/gorun/worker/internal/fingerprint"
 	"github.com/gorun-ml/gorun/worker/internal/steptime"
 )
-
-// confirmReads is the number of times that a sample is read again after it was found to differ. Two reads are not
-// enough to detect an augmentation that is applied only occasionally.
-const confirmReads = 16
 
 const dataCauses = "the usual causes are iteration over a Go map, an unseeded shuffle, and different files"
 
@@ -74,7 +70,7 @@ func (s *Session) checkData(step Step, read Row) error {
 	}
 	train := s.probe(read, s.shares.Samples)
 	if !fixed {
-		train.forgetDefaults(step.Samples)
+		train.ForgetDefaults(step.Samples)
 	}
 	if err := s.compareRanks(train, read, "training"); err != nil {
 		return err
@@ -90,17 +86,14 @@ func (s *Session) checkData(step Step, read Row) error {
 	if err := s.compareCheckpoint(train, read, fixed); err != nil {
 		return err
 	}
-	s.st.data = &dataRecord{Series: s.series, Loop: s.loops, Digests: kernels.Of([]float32(train.digests)).Bytes}
+	s.st.data = &dataRecord{Series: s.series, Loop: s.loops, Digests: kernels.Of([]float32(train.Fingerprint())).Bytes}
 	return nil
 }
 
 // probe computes this rank's fingerprint of a data set.
-func (s *Session) probe(read Row, samples int) *prober {
-	p, began := newProber(samples, s.stepper.feed.Widths()), time.Now()
-	p.readAll(read, func() bool {
-		s.p.doing.Set(steptime.Works)
-		return time.Since(began) < probeBudget
-	})
+func (s *Session) probe(read Row, samples int) *fingerprint.Prober {
+	p := fingerprint.NewProber(samples, s.stepper.feed.Widths())
+	p.ReadAll(read, func() { s.p.doing.Set(steptime.Works) })
 	return p
 }
 
@@ -145,37 +138,37 @@ func differentData(rank int, detail string) error {
 }
 
 // compareRanks returns an error if the ranks' fingerprints differ. It is collective.
-func (s *Session) compareRanks(p *prober, read Row, set string) error {
-	d, err := s.confirmedDifference(p, read, func(all []fingerprint) []fingerprint { return all })
+func (s *Session) compareRanks(p *fingerprint.Prober, read Row, set string) error {
+	d, err := s.confirmedDifference(p, read, func(all []fingerprint.Fingerprint) []fingerprint.Fingerprint { return all })
 	if d == nil {
 		return err
 	}
-	odd := d.others[0]
-	if len(d.others) > s.size/2 {
-		odd = d.reference
+	odd := d.Others[0]
+	if len(d.Others) > s.size/2 {
+		odd = d.Reference
 	}
 	return differentData(odd, fmt.Sprintf("input %s of %s sample %d differs between rank %d and %s; %s",
-		s.stepper.feed.Names()[d.input], set, p.samples[d.probe], d.reference, listRanks(d.others), dataCauses))
+		s.stepper.feed.Names()[d.Input], set, p.Sample(d.Probe), d.Reference, listRanks(d.Others), dataCauses))
 }
 
 // confirmedDifference gathers the ranks' data fingerprints and looks for a difference. The function pick receives
 // the gathered fingerprints, and returns the list to compare. A difference is returned only if it persists after
 // the sample has been read again. It is collective.
-func (s *Session) confirmedDifference(p *prober, read Row, pick func(ranks []fingerprint) []fingerprint) (*dataDifference, error) {
-	var suspected *dataDifference
+func (s *Session) confirmedDifference(p *fingerprint.Prober, read Row,
+	pick func(ranks []fingerprint.Fingerprint) []fingerprint.Fingerprint,
+) (*fingerprint.Difference, error) {
+	var suspected *fingerprint.Difference
 	for { // each round either confirms a difference or removes it
-		flat, err := gatherAll(s, []float32(p.digests))
+		flat, err := gatherAll(s, []float32(p.Fingerprint()))
 		if err != nil {
 			return nil, err
 		}
-		d := compareFingerprints(pick(slices.Collect(slices.Chunk(fingerprint(flat), len(p.digests)))), len(p.rows))
-		if d == nil || suspected != nil && d.probe == suspected.probe && d.input == suspected.input {
+		d := fingerprint.Compare(pick(slices.Collect(slices.Chunk(fingerprint.Fingerprint(flat), len(p.Fingerprint())))), p.Inputs())
+		if d == nil || suspected != nil && d.Probe == suspected.Probe && d.Input == suspected.Input {
 			return d, nil
 		}
 		suspected = d
-		if !isUnread(p.digestsOf(d.probe)[d.input]) {
-			p.readProbe(read, d.probe, confirmReads)
-		}
+		p.Confirm(read, d)
 	}
 }
 
@@ -185,8 +178,8 @@ func (s *Session) confirmedDifference(p *prober, read Row, pick func(ranks []fin
 // The argument fixed is true if the samples come from Sampler.Data. A difference is an error only in that case, and
 // only in the loop over Steps that saved the checkpoint. Otherwise it is a warning, because a reader that is passed
 // to Train may depend on the step, and a different loop may use different data.
-func (s *Session) compareCheckpoint(p *prober, read Row, fixed bool) error {
-	saved := make(fingerprint, len(p.digests))
+func (s *Session) compareCheckpoint(p *fingerprint.Prober, read Row, fixed bool) error {
+	saved := make(fingerprint.Fingerprint, len(p.Fingerprint()))
 	loop := int64(0)
 	if r := s.st.data; r != nil && r.resumed && r.Series == s.series && len(r.Digests) == 4*len(saved) {
 		copy(kernels.Of([]float32(saved)).Bytes, r.Digests)
@@ -200,12 +193,12 @@ func (s *Session) compareCheckpoint(p *prober, read Row, fixed bool) error {
 	if err := s.comm.Broadcast(kernels.Of([]float32(saved)), holder); err != nil {
 		return err
 	}
-	d, err := s.confirmedDifference(p, read, func(ranks []fingerprint) []fingerprint { return append(ranks, saved) })
+	d, err := s.confirmedDifference(p, read, func(ranks []fingerprint.Fingerprint) []fingerprint.Fingerprint { return append(ranks, saved) })
 	if d == nil {
 		return err
 	}
 	detail := fmt.Sprintf("input %s of training sample %d is not what it was before the checkpoint of step %d; %s",
-		s.stepper.feed.Names()[d.input], p.samples[d.probe], s.jobStep(), dataCauses)
+		s.stepper.feed.Names()[d.Input], p.Sample(d.Probe), s.jobStep(), dataCauses)
 	if !fixed || loops[holder] != int64(s.loops) {
 		s.Log("warning: %s (ignore this if the samples are meant to change)", detail)
 		return nil

@@ -12,7 +12,7 @@ import (
 
 	"github.com/gorun-ml/gorun/internal/control"
 	"github.com/gorun-ml/gorun/internal/control/seat/seattest"
-	"github.com/gorun-ml/gorun/internal/testutil/approx"
+	"github.com/gorun-ml/gorun/worker/internal/fingerprint"
 )
 
 var verifying = control.Guards{VerifyEvery: control.DefaultVerifyEvery}
@@ -189,7 +189,7 @@ func TestUnusualReadersAreAccepted(t *testing.T) {
 func TestDataIsCheckedInOneStepOnly(t *testing.T) {
 	var reads atomic.Int64
 	err := dataJob(2, func(_ int, p *dataProgram) { p.reader = altering(func(_, _ []float32) { reads.Add(1) }) }).Run()
-	if most := int64(96 + 2*2*probeCount); err != nil || reads.Load() > most {
+	if most := int64(96 + 2*2*fingerprint.MaxProbes); err != nil || reads.Load() > most {
 		t.Errorf("%d reads, want at most %d: %v", reads.Load(), most, err)
 	}
 }
@@ -253,24 +253,5 @@ func TestDataIsComparedWithTheCheckpoint(t *testing.T) {
 	accepted("a checkpoint without digests", 1, 1, verifying)
 	if said, err := resume(2, 0, verifying, true); err != nil || !strings.Contains(said, "warning: "+difference) {
 		t.Errorf("another reader: %v, and the job said %q", err, said)
-	}
-}
-
-func TestProbeSamples(t *testing.T) {
-	for _, n := range []int{1, 2, 31, 32, 33, 1000, 1 << 40} {
-		samples := probeSamples(n)
-		slices.Sort(samples)
-		if len(slices.Compact(samples)) != min(n, probeCount) || samples[0] < 0 || samples[len(samples)-1] >= n {
-			t.Errorf("of %d samples: %v", n, samples)
-		}
-	}
-}
-
-// The digest must not change, so that a checkpoint from any version resumes with the same data.
-func TestRowDigestIsStable(t *testing.T) {
-	nan, inf := float32(math.NaN()), float32(math.Inf(-1))
-	got, want := rowDigest([]float32{1, -2, 300, 0, nan, inf}), 40.70988
-	if !approx.Equal(float64(got), want, 1e-4) {
-		t.Errorf("got %v, want %v", got, want)
 	}
 }

@@ -25,7 +25,7 @@ type sumRank struct {
 func sumJob(ranks, every int, between, inApply func(r *sumRank)) *seattest.Job {
 	return &seattest.Job{Ranks: ranks, Guards: control.Guards{VerifyEvery: every}, Main: func(ctx context.Context) error {
 		r := &sumRank{weights: make([]float64, 8), own: make([]float64, 1)}
-		st := &State{Extra: []Tensor{{"w", []int{8}, kernels.Of(r.weights)}, {"own", []int{1}, kernels.Of(r.own)}}}
+		st := &State{Extra: []Tensor{{Name: "w", Shape: []int{8}, Data: kernels.Of(r.weights)}, {Name: "own", Shape: []int{1}, Data: kernels.Of(r.own)}}}
 		return Run(ctx, st, func(_ context.Context, s *Session) error {
 			r.Session = s
 			for s.StepsDone() < 30 {

@@ -1,4 +1,4 @@
-package worker
+package standalone
 
 import (
 	"context"
@@ -16,12 +16,12 @@ import (
 	"github.com/gorun-ml/gorun/internal/sys/checksum"
 )
 
-// joinStep joins this Slurm task to a job as a rank. The job consists of all tasks in the step that have the same
-// program and arguments.
-func joinStep(ctx context.Context, step platform.Step, args []string, stdout, stderr io.Writer) (*process, error) {
+// JoinStep joins this Slurm task to a job as a rank. The job consists of all tasks in the step that have the same
+// program and arguments. If there are no others, the result is nil. Notes on how the tasks were grouped go to stderr.
+func JoinStep(ctx context.Context, step platform.Step, args []string, stderr io.Writer) (_ *control.Bare, rank int, err error) {
 	key, err := platform.ReadKey(step.KeyFile)
 	if err != nil {
-		return nil, fmt.Errorf("%w: %w", control.ErrAuth, err)
+		return nil, 0, fmt.Errorf("%w: %w", control.ErrAuth, err)
 	}
 	ctx, cancel := awake.WithTimeoutCause(ctx, step.Within, fmt.Errorf("no answer within %v", step.Within))
 	defer cancel()
@@ -30,7 +30,7 @@ func joinStep(ctx context.Context, step platform.Step, args []string, stdout, st
 		Host: step.Host, Ports: step.Ports, Listens: step.Listens, Key: key,
 	})
 	if err != nil {
-		return nil, fmt.Errorf("task %d of %d in Slurm step %s: %w: every task must start a training program: "+
+		return nil, 0, fmt.Errorf("task %d of %d in Slurm step %s: %w: every task must start a training program: "+
 			"GORUN_START_TIMEOUT allows more time, and with GORUN_NODES=1 each trains alone",
 			step.Task, step.Tasks, step.Name, err)
 	}
@@ -39,17 +39,7 @@ func joinStep(ctx context.Context, step platform.Step, args []string, stdout, st
 			_, _ = fmt.Fprintf(stderr, "%s: %s\n", filepath.Base(args[0]), line) // nowhere to report an error
 		}
 	}
-	if bare == nil {
-		return alone()
-	}
-	p, err := bareRank(bare, seat.Rank)
-	if err != nil {
-		return nil, err
-	}
-	if seat.Rank == 0 {
-		p.job = printing{bare, stdout}
-	}
-	return p, nil
+	return bare, seat.Rank, nil
 }
 
 // commandDigest identifies this program and its arguments. It ignores the program's directory, because each node
@@ -76,19 +66,21 @@ func stepNotes(step platform.Step, seat control.Seat) (lines []string) {
 	return lines
 }
 
-// printing wraps rank 0's connection to the job when Slurm starts the ranks without a launcher. It makes the rank
+// Printing wraps rank 0's connection to the job when Slurm starts the ranks without a launcher. It makes the rank
 // print the job's log and summary itself, as a process that trains alone does.
-type printing struct {
+type Printing struct {
 	*control.Bare
-	out io.Writer
+	Out io.Writer
 }
 
-func (j printing) Say(_ context.Context, line string) error {
-	_, err := fmt.Fprintln(j.out, line)
+// Say prints a line of the log.
+func (j Printing) Say(_ context.Context, line string) error {
+	_, err := fmt.Fprintln(j.Out, line)
 	return err
 }
 
-func (j printing) Finish(ctx context.Context, f control.Finish) error {
+// Finish prints the summary and ends the job.
+func (j Printing) Finish(ctx context.Context, f control.Finish) error {
 	if len(f.Summary) > 0 {
 		_ = j.Say(ctx, strings.Join(f.Summary, " · ")) // a closed output must not keep the job from ending
 	}

@@ -1,4 +1,4 @@
-package worker
+package linkmon
 
 import (
 	"encoding/json"
@@ -16,24 +16,24 @@ import (
 func TestReleasedCosts(t *testing.T) {
 	files, err := filepath.Glob("testdata/released/*/links-*.json")
 	if err != nil || len(files) == 0 {
-		t.Fatalf("no kept link costs: %v", err)
+		t.Fatalf("no cached link costs: %v", err)
 	}
 	for _, file := range files {
 		text, err := os.ReadFile(file)
 		if err != nil {
 			t.Fatal(err)
 		}
-		var kept cachedCosts
-		if err := json.Unmarshal(text, &kept); err != nil {
+		var cached cachedCosts
+		if err := json.Unmarshal(text, &cached); err != nil {
 			t.Fatal(err)
 		}
-		links, ok := loadCosts(filepath.Dir(file), kept.Hosts, kept.Measured.Add(time.Hour))
+		links, ok := loadCosts(filepath.Dir(file), cached.Hosts, cached.Measured.Add(time.Hour))
 		if !ok {
 			t.Errorf("%s is not used any more", file)
 			continue
 		}
 		var was, is map[string]any
-		if err := errors.Join(json.Unmarshal(kept.Links, &was), json.Unmarshal(probe.Encode(links), &is)); err != nil {
+		if err := errors.Join(json.Unmarshal(cached.Links, &was), json.Unmarshal(probe.Encode(links), &is)); err != nil {
 			t.Fatal(err)
 		}
 		for name, value := range was { // later releases may add fields

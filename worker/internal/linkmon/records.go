@@ -1,4 +1,4 @@
-package worker
+package linkmon
 
 import (
 	"cmp"
@@ -10,9 +10,9 @@ import (
 	"github.com/gorun-ml/gorun/worker/probe"
 )
 
-// slowTimes is the threshold for a slow link between hosts: another link, or its own best measurement, must be this
+// slowFactor is the threshold for a slow link between hosts: another link, or its own best measurement, must be this
 // many times faster.
-const slowTimes = 5
+const slowFactor = 5
 
 // A linkRecord holds the measured bandwidth of a link between two hosts, in GB/s.
 type linkRecord struct {
@@ -30,16 +30,16 @@ func linkName(r probe.Rate, hosts []string) string {
 
 func byRate(a, b probe.Rate) int { return cmp.Compare(a.Least, b.Least) }
 
-// doubts reports whether any of the measured links may be slow, so that a longer measurement is needed. A short
+// mayBeSlow reports whether any of the measured links may be slow, so that a longer measurement is needed. A short
 // measurement is enough to show that a link is fast.
-func (known linkRecords) doubts(rates []probe.Rate, hosts []string) bool {
+func (known linkRecords) mayBeSlow(rates []probe.Rate, hosts []string) bool {
 	return slices.ContainsFunc(rates, func(r probe.Rate) bool {
-		return slowTimes*r.Least <= max(known[linkName(r, hosts)].Best, slices.MaxFunc(rates, byRate).Least)
+		return slowFactor*r.Least <= max(known[linkName(r, hosts)].Best, slices.MaxFunc(rates, byRate).Least)
 	})
 }
 
-// accuses reports whether the measured rates show a link that has become slow. Unlike judge, it records nothing.
-func (known linkRecords) accuses(rates []probe.Rate, hosts []string) bool {
+// showsSlowLink reports whether the measured rates show a link that has become slow. Unlike judge, it records nothing.
+func (known linkRecords) showsSlowLink(rates []probe.Rate, hosts []string) bool {
 	slowed, _ := known.clone().judge(rates, hosts)
 	return slowed != ""
 }
@@ -54,28 +54,28 @@ func (known linkRecords) clone() linkRecords {
 // judge records the measured bandwidths, rates. It returns a message about the slowest link that has become slow,
 // and another about the slowest link that has recovered. A link counts as slow only if the upper bound of its
 // bandwidth is far below the lower bound of another measurement. A busy host alone cannot cause that.
-func (known linkRecords) judge(rates []probe.Rate, hosts []string) (slowed, mended string) {
+func (known linkRecords) judge(rates []probe.Rate, hosts []string) (slowed, recovered string) {
 	rates = slices.SortedStableFunc(slices.Values(rates), byRate)
 	for _, r := range rates {
 		name, fastest := linkName(r, hosts), rates[len(rates)-1]
 		link := known[name]
 		usual, than := fastest.Least, "that between "+linkName(fastest, hosts)
-		if slowTimes*r.Most > usual {
+		if slowFactor*r.Most > usual {
 			usual, than = link.Best, "it was"
 		}
-		switch slow := slowTimes*r.Most <= usual; {
-		case slow && (link.Slow == 0 || slowTimes*r.Most <= link.Slow):
+		switch slow := slowFactor*r.Most <= usual; {
+		case slow && (link.Slow == 0 || slowFactor*r.Most <= link.Slow):
 			link.Slow = r.Most
 			slowed = cmp.Or(slowed, fmt.Sprintf("the link between %s is %.0f x slower than %s (%s instead of %s): it limits the speed of all ranks",
-				name, usual/r.Least, than, rateOf(r.Least), rateOf(usual)))
+				name, usual/r.Least, than, formatRate(r.Least), formatRate(usual)))
 		case !slow && link.Slow > 0 && r.Least > 2*link.Slow: // hysteresis, so that a link at the threshold does not flap
 			link.Slow = 0
-			mended = cmp.Or(mended, fmt.Sprintf("the link between %s is fast again (%s)", name, rateOf(r.Least)))
+			recovered = cmp.Or(recovered, fmt.Sprintf("the link between %s is fast again (%s)", name, formatRate(r.Least)))
 		}
 		link.Best = max(link.Best, r.Least)
 		known[name] = link
 	}
-	return slowed, mended
+	return slowed, recovered
 }
 
 // among reports whether each host has a measured link to another of the hosts, and whether any such link is slow.
@@ -89,7 +89,7 @@ func (known linkRecords) among(hosts []string) (measured, slow bool) {
 	return len(met) == len(hosts), slow
 }
 
-func rateOf(gbps float64) string {
+func formatRate(gbps float64) string {
 	switch {
 	case gbps < 0.01:
 		return fmt.Sprintf("%.1f MB/s", 1000*gbps)

@@ -1,4 +1,6 @@
-package worker
+// Package fingerprint summarizes a data set by a few of its samples, so that ranks can check cheaply that they read
+// the same data as each other and as the job that wrote a checkpoint.
+package fingerprint
 
 import (
 	"math"
@@ -7,19 +9,24 @@ import (
 	"time"
 )
 
+// MaxProbes is the largest number of samples in a fingerprint.
+const MaxProbes = 32
+
 const (
-	probeCount  = 32                     // samples in a fingerprint
-	leastProbes = 4                      // samples that are read regardless of probeBudget
-	probeBudget = 500 * time.Millisecond // no further samples are read after this time
+	minProbes  = 4                      // samples that are read regardless of readBudget
+	readBudget = 500 * time.Millisecond // no further samples are read after this time
 	// digestTolerance is the largest allowed difference between two digests of the same row. It is well above the
 	// rounding differences between CPUs, and well below the effect of a different class or token.
 	digestTolerance = 1e-3
 )
 
-// A fingerprint summarizes a data set by a few of its samples, called probes. It holds one digest (see rowDigest)
+// A ReadFunc reads a sample of the data set into one row of each of the model's inputs.
+type ReadFunc = func(sample int, inputs ...[]float32) error
+
+// A Fingerprint summarizes a data set by a few of its samples, called probes. It holds one digest (see rowDigest)
 // for each probe and model input, at index probe*inputs + input. NaN marks a sample that was not read. +Inf marks
 // an input that differed between two reads of the same sample, as happens with random augmentation.
-type fingerprint []float32
+type Fingerprint []float32
 
 var (
 	unreadDigest = float32(math.NaN())
@@ -32,7 +39,7 @@ func isUnread(digest float32) bool { return math.IsNaN(float64(digest)) }
 // the whole set, and does not line up with any period in the data, such as alternating classes.
 func probeSamples(n int) []int {
 	var samples []int
-	for i := 0; len(samples) < min(n, probeCount); i++ {
+	for i := 0; len(samples) < min(n, MaxProbes); i++ {
 		_, fraction := math.Modf(float64(float64(i) * math.Phi))
 		sample := int(fraction * float64(n))
 		if !slices.Contains(samples, sample) {
@@ -70,33 +77,45 @@ func digestsDiffer(a, b float32) bool {
 	return !isUnread(a) && !isUnread(b) && max(a-b, b-a) > digestTolerance
 }
 
-// A prober computes the fingerprint of a data set on one rank. Its methods take the reader as an argument, because
+// A Prober computes the fingerprint of a data set on one rank. Its methods take the reader as an argument, because
 // storing it in a field would make the closure that a program passes to Train escape to the heap in every step.
-type prober struct {
+type Prober struct {
 	samples []int
 	rows    [][]float32 // one per input
-	digests fingerprint
+	digests Fingerprint
 }
 
-func newProber(samples int, widths []int) *prober {
-	p := &prober{samples: probeSamples(samples)}
+// NewProber returns a Prober for a data set with the given number of samples, and model inputs of the given widths.
+func NewProber(samples int, widths []int) *Prober {
+	p := &Prober{samples: probeSamples(samples)}
 	for _, width := range widths {
 		p.rows = append(p.rows, make([]float32, width))
 	}
-	p.digests = slices.Repeat(fingerprint{unreadDigest}, len(p.samples)*len(widths))
+	p.digests = slices.Repeat(Fingerprint{unreadDigest}, len(p.samples)*len(widths))
 	return p
 }
 
-// digestsOf returns the digests of sample p.samples[probe], one per model input.
-func (p *prober) digestsOf(probe int) []float32 { return p.digests[probe*len(p.rows):][:len(p.rows)] }
+// Fingerprint returns the digests computed so far. They alias p's memory.
+func (p *Prober) Fingerprint() Fingerprint { return p.digests }
 
-// readAll computes the fingerprint by reading each of the chosen samples twice. It stops at the first failure, when
-// all inputs have turned out to be random, or when more returns false, so that it disturbs an unusual reader as
-// little as possible.
-func (p *prober) readAll(read Row, more func() bool) {
+// Sample returns the index in the data set of a probe.
+func (p *Prober) Sample(probe int) int { return p.samples[probe] }
+
+// Inputs returns the number of model inputs.
+func (p *Prober) Inputs() int { return len(p.rows) }
+
+// digestsOf returns the digests of sample p.samples[probe], one per model input.
+func (p *Prober) digestsOf(probe int) []float32 { return p.digests[probe*len(p.rows):][:len(p.rows)] }
+
+// ReadAll computes the fingerprint by reading each of the chosen samples twice. It stops at the first failure, when
+// all inputs have turned out to be random, or after half a second, so that it disturbs an unusual reader as little as
+// possible. It calls progress before each sample.
+func (p *Prober) ReadAll(read ReadFunc, progress func()) {
+	began := time.Now()
 	random := make([]bool, len(p.rows))
 	for probe := range p.samples {
-		if !more() && probe >= leastProbes || !p.readProbe(read, probe, 2) {
+		progress()
+		if time.Since(began) >= readBudget && probe >= minProbes || !p.readProbe(read, probe, 2) {
 			return
 		}
 		for input, digest := range p.digestsOf(probe) {
@@ -110,7 +129,7 @@ func (p *prober) readAll(read Row, more func() bool) {
 
 // readProbe reads sample p.samples[probe] the given number of times and records its digests. An input that differs
 // between reads is marked as random. It reports whether all reads succeeded.
-func (p *prober) readProbe(read Row, probe, times int) bool {
+func (p *Prober) readProbe(read ReadFunc, probe, times int) bool {
 	digests := p.digestsOf(probe)
 	for range times {
 		if !p.tryRead(read, p.samples[probe]) {
@@ -131,7 +150,7 @@ func (p *prober) readProbe(read Row, probe, times int) bool {
 
 // tryRead reports whether the reader returned without an error or a panic. A reader need not be able
 // to read other ranks' samples, and a broken one fails again in the step that needs the sample.
-func (p *prober) tryRead(read Row, sample int) (ok bool) {
+func (p *Prober) tryRead(read ReadFunc, sample int) (ok bool) {
 	defer func() { _ = recover() }()
 	for _, row := range p.rows {
 		clear(row)
@@ -139,16 +158,16 @@ func (p *prober) tryRead(read Row, sample int) (ok bool) {
 	return read(sample, slices.Clone(p.rows)...) == nil
 }
 
-func (p *prober) forget(probe int) {
+func (p *Prober) forget(probe int) {
 	for input := range p.rows {
 		p.digestsOf(probe)[input] = unreadDigest
 	}
 }
 
-// forgetDefaults discards digests that seem to come from placeholder data. A reader that has loaded only this
+// ForgetDefaults discards digests that seem to come from placeholder data. A reader that has loaded only this
 // rank's samples (share) may return zeros or another default for all others. So if the digests of the other samples
 // are all identical, they are discarded.
-func (p *prober) forgetDefaults(share []int) {
+func (p *Prober) ForgetDefaults(share []int) {
 	var outside []int
 	for probe, sample := range p.samples {
 		if slices.Contains(share, sample) || slices.ContainsFunc(p.digestsOf(probe), isUnread) {
@@ -164,16 +183,16 @@ func (p *prober) forgetDefaults(share []int) {
 	}
 }
 
-// A dataDifference identifies a probed sample and a model input for which the fingerprints disagree.
-type dataDifference struct {
-	probe, input int
-	reference    int   // the first fingerprint that has the probe
-	others       []int // the fingerprints that differ from it
+// A Difference identifies a probed sample and a model input for which the fingerprints disagree.
+type Difference struct {
+	Probe, Input int
+	Reference    int   // the first fingerprint that has the probe
+	Others       []int // the fingerprints that differ from it
 }
 
-// compareFingerprints returns the first difference between fingerprints of equal length, or nil. It ignores an
+// Compare returns the first difference between fingerprints of equal length, or nil. It ignores an
 // input that is marked as random in any fingerprint.
-func compareFingerprints(all []fingerprint, inputs int) *dataDifference {
+func Compare(all []Fingerprint, inputs int) *Difference {
 	random := make([]bool, inputs)
 	for _, f := range all {
 		for at, digest := range f {
@@ -181,7 +200,7 @@ func compareFingerprints(all []fingerprint, inputs int) *dataDifference {
 		}
 	}
 	for at := range all[0] {
-		reference := slices.IndexFunc(all, func(f fingerprint) bool { return !isUnread(f[at]) })
+		reference := slices.IndexFunc(all, func(f Fingerprint) bool { return !isUnread(f[at]) })
 		if reference < 0 || random[at%inputs] {
 			continue
 		}
@@ -192,8 +211,20 @@ func compareFingerprints(all []fingerprint, inputs int) *dataDifference {
 			}
 		}
 		if others != nil {
-			return &dataDifference{at / inputs, at % inputs, reference, others}
+			return &Difference{at / inputs, at % inputs, reference, others}
 		}
 	}
 	return nil
+}
+
+// confirmReads is the number of times that a sample is read again after it was found to differ. Two reads are not
+// enough to detect an augmentation that is applied only occasionally.
+const confirmReads = 16
+
+// Confirm reads the sample of d repeatedly, to find out whether the input is merely random. It does nothing if this
+// rank has not read that sample.
+func (p *Prober) Confirm(read ReadFunc, d *Difference) {
+	if !isUnread(p.digestsOf(d.Probe)[d.Input]) {
+		p.readProbe(read, d.Probe, confirmReads)
+	}
 }

@@ -1,4 +1,4 @@
-package worker
+package linkmon
 
 import (
 	"crypto/sha256"
@@ -92,31 +92,31 @@ func newCostsFile(dir, key string, force bool) *costsFile {
 // linksChanged reports whether a link between two hosts has slowed down or recovered.
 func linksChanged(before, now topology.Links) bool {
 	for pair, link := range now.Pairs {
-		if old := before.Pairs[pair]; old.GBps > slowTimes*link.GBps || link.GBps > slowTimes*old.GBps {
+		if old := before.Pairs[pair]; old.GBps > slowFactor*link.GBps || link.GBps > slowFactor*old.GBps {
 			return true
 		}
 	}
 	return false
 }
 
-// drop closes and removes the temporary cache file. It does nothing on a nil costsFile.
-func (k *costsFile) drop() {
+// discard closes and removes the temporary cache file. It does nothing on a nil costsFile.
+func (k *costsFile) discard() {
 	if k != nil && k.file != nil {
 		k.file.Discard()
 	}
 }
 
-// keep writes the measured communication costs, links, to the cache and returns the costs that the job should use.
+// store writes the measured communication costs, links, to the cache and returns the costs that the job should use.
 // If another job on the same hosts has cached costs in the meantime, those take precedence.
-func (k *costsFile) keep(key string, links topology.Links, now time.Time) topology.Links {
+func (k *costsFile) store(key string, links topology.Links, now time.Time) topology.Links {
 	if k.earlier != nil && !linksChanged(*k.earlier, links) {
-		k.drop()
+		k.discard()
 		return *k.earlier
 	}
 	if k.file == nil {
 		return links
 	}
-	defer k.drop()
+	defer k.discard()
 	text, err := json.MarshalIndent(cachedCosts{costsFormat, key, now, probe.Encode(links)}, "", "  ")
 	if err != nil {
 		panic("worker: " + err.Error()) // marshaling strings and numbers cannot fail

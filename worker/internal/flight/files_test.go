@@ -1,4 +1,4 @@
-package worker
+package flight
 
 import (
 	"bufio"
@@ -24,15 +24,15 @@ func TestFlightRecords(t *testing.T) {
 		},
 		Spans: []control.FlightSpan{{Step: 6, Begun: 0.5, Ended: 1}},
 	}
-	if err := writeFlight(dir, control.Flight{}); err != nil {
+	if err := Write(dir, control.Flight{}); err != nil {
 		t.Fatal(err)
 	}
 	if _, err := os.Stat(dir); err == nil {
-		t.Error("a rank that has done nothing leaves a record")
+		t.Error("a record without operations was written")
 	}
 	for g := range maxFlights + 10 {
 		record.Head.Generation = uint64(g)
-		if err := writeFlight(dir, record); err != nil {
+		if err := Write(dir, record); err != nil {
 			t.Fatal(err)
 		}
 		old := time.Unix(int64(g), 0) // files with equal timestamps would have no defined order
@@ -76,7 +76,7 @@ func TestFlightRecordThatCantBeWritten(t *testing.T) {
 	if err := os.WriteFile(file, nil, 0o600); err != nil {
 		t.Fatal(err)
 	}
-	if err := writeFlight(filepath.Join(file, "job"), control.Flight{Operations: make([]control.FlightOperation, 1)}); err == nil {
+	if err := Write(filepath.Join(file, "job"), control.Flight{Operations: make([]control.FlightOperation, 1)}); err == nil {
 		t.Error("a record was written below a file")
 	}
 }

@@ -1,4 +1,6 @@
-package worker
+// Package linkmon finds out what communication between a job's ranks costs. It measures and caches the cost model from
+// which collective algorithms are chosen, and watches for links between hosts that slow down or recover.
+package linkmon
 
 import (
 	"fmt"
@@ -12,12 +14,45 @@ import (
 	"github.com/gorun-ml/gorun/worker/probe"
 )
 
+// A Monitor holds what a process has learned about the links in all of its generations. The zero value is ready to
+// use. Only one goroutine may use it and its Watches.
+type Monitor struct {
+	known    map[string]topology.Links // by hosts and transport
+	previous *generationCosts          // the costs of the last generation
+	rates    linkRecords
+	outdated bool // a link has changed since the costs were measured
+}
+
+// A Generation is one rank's view of the connections between a fixed set of ranks.
+type Generation struct {
+	Mesh    transport.Mesh
+	World   topology.World
+	Members []rendezvous.Member // by rank
+	Rank    int
+	First   bool // it is the job's first generation
+}
+
+// Options says where costs may come from.
+type Options struct {
+	Transport     string // describes the transport; costs are cached separately for each description
+	Cache         string // directory shared between jobs; "" for none
+	Cores         int    // cores shared by this host's ranks
+	Deterministic bool   // use the default costs
+	Measure       bool   // measure in the first generation even if costs are cached
+}
+
+// Invalidate discards the known costs, so that the next call to Costs measures them again.
+func (m *Monitor) Invalidate() { m.outdated, m.known, m.previous = true, nil, nil }
+
+// Outdated reports whether Invalidate was called since the last call to Costs.
+func (m *Monitor) Outdated() bool { return m.outdated }
+
 // measure is the message that rank 0 broadcasts, in place of the communication costs, to make all ranks measure
 // those costs.
 const measure = "measure"
 
-// costs returns the communication cost model for a generation. Rank 0 decides where it comes from, so that all
-// ranks choose the same collective algorithms:
+// Costs returns the communication cost model for g. It is collective. Rank 0 decides where the model comes from, so
+// that all ranks choose the same collective algorithms:
 //
 //	Situation                       Action
 //	--deterministic                 use the default costs
@@ -28,63 +63,61 @@ const measure = "measure"
 //	                                because the next job would sum in a different order
 //	later generation, fewer hosts   reuse the previous costs for the remaining hosts
 //	any other later generation      use the defaults, because measuring would delay recovery
-func (p *process) costs(mesh transport.Mesh, w topology.World, gen rendezvous.Generation, rank int) (topology.Links, error) {
-	outdated := p.outdated
-	p.outdated = false
+func (m *Monitor) Costs(g Generation, o Options) (topology.Links, error) {
+	mesh, w, rank := g.Mesh, g.World, g.Rank
+	outdated := m.outdated
+	m.outdated = false
 	if w.Size() == 1 {
 		return probe.Usual(w), nil
 	}
-	names, order := hostsOf(w, gen.Members)
-	key := names + " over " + transportName(mesh, rank, w.Size())
-	if p.network.Encrypt {
-		key += ", encrypted"
-	}
+	names, order := hostsOf(w, g.Members)
+	key := names + " over " + o.Transport
 	var links topology.Links
 	var found bool
-	var kept *costsFile
-	said := []byte(nil)
+	var pending *costsFile
+	message := []byte(nil)
 	if rank == 0 {
 		if outdated {
-			kept = newCostsFile(p.cache, key, true)
+			pending = newCostsFile(o.Cache, key, true)
 		} else {
-			links, found, kept = p.knownCosts(key, gen.ID == 1, order)
+			links, found, pending = m.knownCosts(o, key, g.First, order)
 		}
-		if !found && kept == nil {
-			links, found = p.before.among(hostNames(w, gen.Members))
+		if !found && pending == nil {
+			links, found = m.previous.among(hostNames(w, g.Members))
 		}
 		if !found {
 			links = probe.Usual(w)
 		}
-		said = probe.Encode(links)
-		if kept != nil {
-			said = []byte(measure)
+		message = probe.Encode(links)
+		if pending != nil {
+			message = []byte(measure)
 		}
 	}
-	said, err := probe.Tell(mesh, rank, w.Size(), said)
-	if err == nil && string(said) == measure {
-		if links, err = probe.Measure(mesh, w, rank, p.cores); err != nil {
-			kept.drop()
+	message, err := probe.Tell(mesh, rank, w.Size(), message)
+	if err == nil && string(message) == measure {
+		if links, err = probe.Measure(mesh, w, rank, o.Cores); err != nil {
+			pending.discard()
 			return links, err
 		}
 		if rank == 0 {
-			links = kept.keep(key, links.Renumbered(order), time.Now()).Renumbered(inverse(order))
-			said = probe.Encode(links)
+			links = pending.store(key, links.Renumbered(order), time.Now()).Renumbered(inverse(order))
+			message = probe.Encode(links)
 		}
-		said, err = probe.Tell(mesh, rank, w.Size(), said)
+		message, err = probe.Tell(mesh, rank, w.Size(), message)
 	}
 	if err != nil {
-		kept.drop()
+		pending.discard()
 		return links, fmt.Errorf("agreeing on communication costs: %w", err)
 	}
-	if links, err = probe.Decode(said); err != nil {
+	if links, err = probe.Decode(message); err != nil {
 		return links, err
 	}
-	if !p.network.Deterministic {
-		if p.fits == nil {
-			p.fits = map[string]topology.Links{}
+	if !o.Deterministic {
+		if m.known == nil {
+			m.known = map[string]topology.Links{}
 		}
-		p.fits[key] = links.Renumbered(order)
-		p.before = &generationCosts{hosts: hostNames(w, gen.Members), links: links}
+		m.known[key] = links.Renumbered(order)
+		m.previous = &generationCosts{hosts: hostNames(w, g.Members), links: links}
 	}
 	return links, nil
 }
@@ -124,28 +157,28 @@ func hostNames(w topology.World, members []rendezvous.Member) (names []string) {
 // knownCosts looks up previously measured communication costs, first in this process's memory and then in the cache
 // directory. The key identifies the hosts and the transport. If the returned costsFile is not nil, the caller must
 // measure the costs and store them in that file.
-func (p *process) knownCosts(key string, first bool, order []int) (links topology.Links, found bool, kept *costsFile) {
-	if p.network.Deterministic {
+func (m *Monitor) knownCosts(o Options, key string, first bool, order []int) (links topology.Links, found bool, pending *costsFile) {
+	if o.Deterministic {
 		return links, false, nil
 	}
-	if links, found = p.fits[key]; found {
+	if links, found = m.known[key]; found {
 		return links.Renumbered(inverse(order)), true, nil
 	}
-	if p.cache == "" {
+	if o.Cache == "" {
 		return links, false, nil
 	}
-	links, found = loadCosts(p.cache, key, time.Now())
-	if found && (!first || len(order) == 1 && !p.network.Measure) {
+	links, found = loadCosts(o.Cache, key, time.Now())
+	if found && (!first || len(order) == 1 && !o.Measure) {
 		return links.Renumbered(inverse(order)), true, nil
 	}
 	if !first {
 		return links, false, nil
 	}
-	kept = newCostsFile(p.cache, key, p.network.Measure || found)
-	if found && !p.network.Measure { // links between hosts can slow down and recover
-		kept.earlier = &links
+	pending = newCostsFile(o.Cache, key, o.Measure || found)
+	if found && !o.Measure { // links between hosts can slow down and recover
+		pending.earlier = &links
 	}
-	return links, false, kept
+	return links, false, pending
 }
 
 // hostsOf returns a sorted, space-separated list of the hosts of w, each as name:ranks. The numbering of the hosts

@@ -43,7 +43,10 @@ type site struct {
 }
 
 func newSite(c Cluster, d *Description) *site {
-	s := &site{Request: c.Request(), links: c.Links, hosts: c.Hosts, fewest: math.MaxInt, room: math.MaxInt64, addNS: d.AddNS, between: map[[4]int64]time.Duration{}}
+	s := &site{
+		Request: c.Request(), links: c.Links, hosts: c.Hosts, fewest: math.MaxInt, room: math.MaxInt64,
+		addNS: d.AddNS, between: map[[4]int64]time.Duration{},
+	}
 	for _, h := range c.Hosts {
 		s.room = min(s.room, h.Memory/int64(h.Ranks))
 		s.fewest = min(s.fewest, h.Ranks)

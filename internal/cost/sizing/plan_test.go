@@ -73,8 +73,12 @@ func TestMemoryIsWhatCanBeCountedByHand(t *testing.T) {
 		{Split: 1, Stages: 1, Accumulate: 1}:                       {Parameters: gib, Gradients: gib, Optimizer: 2 * gib, Activations: 8 * testLayers * row},
 		{Split: 1, Stages: 1, Accumulate: 1, ShardOptimizer: true}: {Parameters: gib, Gradients: gib, Optimizer: gib / 2, Activations: 8 * testLayers * row},
 		{Split: 1, Stages: 1, Accumulate: 1, Recompute: true}:      {Parameters: gib, Gradients: gib, Optimizer: 2 * gib, Activations: 8 * (2*row + 15*4<<10)},
-		{Split: 4, Stages: 1, Accumulate: 1}:                       {Parameters: gib / 4, Gradients: gib / 4, Optimizer: gib / 2, Activations: 32 * testLayers * row / 4},
-		{Split: 1, Stages: 4, Accumulate: 8}:                       {Parameters: gib / 4, Gradients: gib/4 + gib/testLayers, Optimizer: gib / 2, Activations: 4 * 4 * 4 * row}, // slots, layers and rows
+		{Split: 4, Stages: 1, Accumulate: 1}: {
+			Parameters: gib / 4, Gradients: gib / 4, Optimizer: gib / 2, Activations: 32 * testLayers * row / 4,
+		},
+		{Split: 1, Stages: 4, Accumulate: 8}: {
+			Parameters: gib / 4, Gradients: gib/4 + gib/testLayers, Optimizer: gib / 2, Activations: 4 * 4 * 4 * row, // slots, layers and rows
+		},
 	} {
 		want.Total = runtimeBytes + want.Parameters + want.Gradients + want.Optimizer + want.Activations
 		if got, _, _ := Needs(even(64, own), Cluster{Hosts: []Host{{8, 8, 1 << 40}}}); got != want {
@@ -113,7 +117,8 @@ func TestASlowNetworkIsSparedTheGradients(t *testing.T) {
 }
 
 func FuzzDescription(f *testing.F) {
-	f.Add([]byte(`{"Batch":4,"Own":{"split":1,"stages":2},"Divisible":true,"Variants":[{"Parts":1,"Ties":[{"Params":4,"Layers":[0,1]}],"Starts":{"1":[0],"2":[0,1]},"Samples":[{"Rows":2,"Layers":[{"Params":9},{"Forward":5}]}]}]}`))
+	f.Add([]byte(`{"Batch":4,"Own":{"split":1,"stages":2},"Divisible":true,"Variants":[{"Parts":1,
+		"Ties":[{"Params":4,"Layers":[0,1]}],"Starts":{"1":[0],"2":[0,1]},"Samples":[{"Rows":2,"Layers":[{"Params":9},{"Forward":5}]}]}]}`))
 	f.Fuzz(func(t *testing.T, text []byte) {
 		var d Description
 		if json.Unmarshal(text, &d) != nil {

@@ -13,6 +13,7 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/gorun-ml/gorun/internal/formats/onnxbuild"
 	"github.com/gorun-ml/gorun/serving"
 	"github.com/gorun-ml/gorun/serving/engine"
 	"github.com/gorun-ml/gorun/serving/onnx"
@@ -78,7 +79,7 @@ func TestFromONNXInAChain(t *testing.T) {
 		m := must(f.ONNX()).Renamed(func(name string) string { return "1/" + name })
 		m.Inputs[0].Name, m.Outputs[0].Name = "x", "y"
 		m.Nodes = slices.Insert(m.Nodes, 0, onnx.Node{Op: "Neg", In: []string{"x"}, Out: []string{"1/input"}})
-		add(m, "Sigmoid", "y", []string{"1/output"})
+		onnxbuild.Into(&m.Nodes).Add("Sigmoid", "y", []string{"1/output"})
 		m = must(onnx.Parse(must(m.Marshal())))
 		got, input, err := FromONNX(m)
 		if err != nil || !reflect.DeepEqual(got, f) {

@@ -4,9 +4,11 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"runtime"
 	"slices"
 
 	"github.com/gorun-ml/gorun/internal/control"
+	"github.com/gorun-ml/gorun/internal/rendezvous"
 	"github.com/gorun-ml/gorun/kernels/cuda"
 	"github.com/gorun-ml/gorun/kernels/optim"
 	"github.com/gorun-ml/gorun/worker/device"
@@ -156,4 +158,47 @@ func newPlacement(gpu *device.GPU, st *State) (*gradsync.Placement, error) {
 		o.RunOn(gpu)
 	}
 	return p, err
+}
+
+// usableCPUs returns the number of CPUs available to this process, ignoring GOMAXPROCS. It respects container
+// limits.
+func usableCPUs() int {
+	defer runtime.GOMAXPROCS(runtime.GOMAXPROCS(0))
+	runtime.SetDefaultGOMAXPROCS()
+	return runtime.GOMAXPROCS(0)
+}
+
+// procsPerRank returns GOMAXPROCS for ranks that share a host's cores. The minimum is 2, because with one thread
+// incoming frames would not be read while the model computes.
+func procsPerRank(cores, ranks int) int { return max(2, cores/max(1, ranks)) }
+
+// onHost counts the members on a host.
+func onHost(members []rendezvous.Member, host string) int {
+	n := 0
+	for _, m := range members {
+		if m.Host == host {
+			n++
+		}
+	}
+	return n
+}
+
+// maxReadFraction is the largest fraction of time that prefetching may take while GOMAXPROCS is 1, because waiting
+// for a file then stalls the whole process.
+const maxReadFraction = 0.1
+
+// limitProcs sets GOMAXPROCS to 1 during training if every core of the host runs a rank. Otherwise goroutines that
+// wake up in each step, such as data readers, would run on another rank's core and delay all ranks.
+//
+// The limit does not apply while the rank writes a checkpoint, or to a pipeline stage, which sends while it
+// computes.
+func (s *Session) limitProcs(trains bool) {
+	if !s.p.share {
+		return
+	}
+	n := procsPerRank(s.p.cores, onHost(s.gen.Members, s.p.self.Host))
+	if trains && s.stepper.late && s.st.Stages < 2 && !s.saving.open && s.stepper.ahead.Busy() < maxReadFraction {
+		n = 1
+	}
+	runtime.GOMAXPROCS(n)
 }

@@ -1,9 +1,11 @@
 package worker
 
 import (
+	"fmt"
 	"math"
 	"reflect"
 	"slices"
+	"strings"
 
 	"github.com/gorun-ml/gorun/worker/internal/input"
 )
@@ -61,4 +63,120 @@ func AbsoluteError(output, target []float32) float64 {
 		sum += math.Abs(float64(output[i] - y))
 	}
 	return sum / float64(len(target))
+}
+
+// modelInput describes an input, for choosing the target of a validation.
+type modelInput struct {
+	name    string
+	width   int
+	feature bool // the model's output is computed from this input
+	classes bool // the loss treats this input as class indices
+}
+
+// targetCandidates returns the inputs that can be the target for an output of the given width.
+func targetCandidates(inputs []modelInput, output int) []int {
+	last := len(inputs) - 1
+	if inputs[last].classes {
+		return []int{last}
+	}
+	var exact, dividing []int
+	for i, in := range inputs {
+		switch {
+		case in.feature || in.width == 0:
+		case in.classes || in.width == output:
+			exact = append(exact, i)
+		case output%in.width == 0: // the input may hold class indices
+			dividing = append(dividing, i)
+		}
+	}
+	if exact != nil {
+		return exact
+	}
+	return dividing
+}
+
+// describeInputs returns the model's inputs and the width of its output.
+func (s *Session) describeInputs() (inputs []modelInput, output int, err error) {
+	m, f := s.st.Model, s.stepper.feed
+	features := []int{0}
+	if d, ok := m.(interface {
+		DescribeOutput() (width int, inputs []int)
+	}); ok {
+		output, features = d.DescribeOutput()
+	} else {
+		out, err := m.Forward()
+		if err != nil {
+			return nil, 0, err
+		}
+		output = out.Data.Len() / m.Rows()
+	}
+	widths := f.Widths()
+	for i, name := range f.Names() {
+		inputs = append(inputs, modelInput{name: name, width: widths[i], feature: slices.Contains(features, i), classes: f.Index(i).Negative})
+	}
+	return inputs, output, nil
+}
+
+// chooseTarget decides which input the validation's metrics get as their target, once per process.
+func (s *Session) chooseTarget() error {
+	r := s.st.record
+	if r == nil || r.target != nil {
+		return nil
+	}
+	names := s.stepper.feed.Names()
+	target := len(names) - 1
+	switch {
+	case r.Target != "":
+		target = slices.Index(names, r.Target)
+		if target < 0 {
+			return BadInput(fmt.Errorf("worker.Validation: Target is %q, but the model's inputs are %s",
+				r.Target, strings.Join(names, ", ")))
+		}
+	case len(names) > 2 && len(r.Metrics) > 0 && s.groups.scores():
+		var err error
+		if target, err = s.inferTarget(); err != nil {
+			return err
+		}
+	}
+	r.target = &target
+	return nil
+}
+
+// inferTarget returns the index of the input that validation metrics should get as their target, for a model with
+// more than two inputs.
+func (s *Session) inferTarget() (int, error) {
+	inputs, output, err := s.describeInputs()
+	if err != nil {
+		return 0, err
+	}
+	last, candidates := len(inputs)-1, targetCandidates(inputs, output)
+	switch {
+	case len(candidates) == 0 || slices.Equal(candidates, []int{last}):
+		return last, nil
+	case len(candidates) == 1:
+		s.Log("note: validation metrics use input %s as their target; set Validation.Target to choose another",
+			inputs[candidates[0]].name)
+		return candidates[0], nil
+	}
+	var names []string
+	for _, i := range candidates {
+		names = append(names, inputs[i].name)
+	}
+	choice := "set Validation.Target to one of " + strings.Join(names, ", ")
+	for _, name := range s.st.record.names {
+		if needsTarget(s.st.record.Metrics[name]) {
+			return 0, BadInput(fmt.Errorf("worker.Validation: metric %q needs a target, and several inputs fit: %s",
+				name, choice))
+		}
+	}
+	// A custom metric may ignore its target, or rely on getting the last input.
+	s.Log("warning: validation metrics get the last input, %s, as their target, but several inputs fit: %s",
+		inputs[last].name, choice)
+	return last, nil
+}
+
+// needsTarget reports whether m is Accuracy or AbsoluteError, which are known to read their target.
+func needsTarget(m Metric) bool {
+	code := reflect.ValueOf(m).Pointer()
+	return code == reflect.ValueOf(Accuracy).Pointer() || code == reflect.ValueOf(AbsoluteError).Pointer()
 }

@@ -1,9 +1,13 @@
 package worker
 
 import (
+	"cmp"
+	"fmt"
+	"slices"
 	"time"
 
 	"github.com/gorun-ml/gorun/kernels/optim"
+	"github.com/gorun-ml/gorun/worker/checkpoint"
 	"github.com/gorun-ml/gorun/worker/internal/tensor"
 	"github.com/gorun-ml/gorun/worker/program"
 )
@@ -251,4 +255,78 @@ type Lazy interface {
 	// StepRows is like StepScaled, but if rows[i] is not nil it is the gradient of parameter i, instead of
 	// grads[i].
 	StepRows(rate, factor float64, params, grads []Tensor, rows []*Rows) error
+}
+
+// HasFrozenBase is a Model that builds on a pretrained model with frozen weights. The frozen weights are not part
+// of the State. Each rank loads them from a file, so only the trainable weights are sent to new ranks and saved in
+// checkpoints.
+type HasFrozenBase = Based
+
+// Based is the original name of [HasFrozenBase], which documents it.
+type Based interface {
+	Model
+	// Base returns the frozen weights, which are never modified, and a digest that identifies their file. The
+	// digest is empty if there are no frozen weights.
+	Base() (frozen []Tensor, digest string)
+	// Within limits the memory of a training step, so that Compile returns a *RoomError if a step would need more
+	// than bytes. 0 means no limit. The result reports whether the model has frozen pretrained weights. A model
+	// without them ignores the limit.
+	Within(bytes int64) bool
+}
+
+// batchSized is a Model whose loss depends on the size of the global batch, for example because the loss is a sum
+// over the samples.
+type batchSized interface {
+	// SetBatchSize is called before each step with the number of samples on all ranks.
+	SetBatchSize(samples int)
+}
+
+// nodeBinder is a model (see Observer) in which the user's program sets some of the buffers itself, such as the
+// frozen nodes of a gorgonia graph. Like other buffers, they are sent to new ranks, compared across ranks and saved
+// in checkpoints. They are left out of the averaged weights and the best weights.
+type nodeBinder interface {
+	// BoundNodes refreshes the buffers that the program sets, and returns their names.
+	BoundNodes() []string
+}
+
+func (st *State) boundNodes() []string {
+	if m, ok := st.Model.(nodeBinder); ok {
+		return m.BoundNodes()
+	}
+	return nil
+}
+
+// withBoundNodes returns a checkpoint's tensors, got, plus the current values of any program-set buffers (see
+// nodeBinder) that it lacks. Checkpoints written by earlier versions of gorun do not contain these buffers.
+func (st *State) withBoundNodes(got []checkpoint.Tensor) []checkpoint.Tensor {
+	bound := st.boundNodes()
+	for _, t := range st.model {
+		saved := func(s checkpoint.Tensor) bool { return s.Name == t.Name }
+		if slices.Contains(bound, t.Name) && !slices.ContainsFunc(got, saved) {
+			got = append(slices.Clip(got), checkpoint.Tensor(t))
+		}
+	}
+	return got
+}
+
+// baseNote is the checkpoint key for the digest of the frozen weights.
+const baseNote = "base"
+
+func (st *State) base() (frozen []Tensor, digest string) {
+	if m, ok := st.Model.(HasFrozenBase); ok {
+		return m.Base()
+	}
+	return nil, ""
+}
+
+// checkBase rejects a checkpoint that was trained with different frozen weights. Without this check, its tensors
+// would load without an error.
+func (st *State) checkBase(m checkpoint.Meta) error {
+	_, own := st.base()
+	if saved := m.Extra[baseNote]; saved != own && own != "" {
+		return BadInput(fmt.Errorf("the checkpoint was trained with frozen weights %.19s, but the model has %.19s: "+
+			"use the same model, revision and data type, or start without --resume",
+			cmp.Or(saved, "(none)"), own))
+	}
+	return nil
 }

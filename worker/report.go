@@ -1,10 +1,20 @@
 package worker
 
 import (
+	"cmp"
+	"crypto/sha256"
+	"encoding/hex"
+	"fmt"
+	"math"
+	"os"
+	"runtime"
 	"strings"
 	"time"
+	"unicode"
+	"unicode/utf8"
 
 	"github.com/gorun-ml/gorun/internal/control"
+	"github.com/gorun-ml/gorun/topology"
 	"github.com/gorun-ml/gorun/worker/internal/steptime"
 )
 
@@ -59,4 +69,173 @@ func (s *Session) histograms() *control.Histograms {
 	}
 	all := steptime.Histograms(params, func(t Tensor) { s.st.placement.DownloadRange(t, 0, len(t.Data.Bytes)) })
 	return &all
+}
+
+// Benchmark reports whether the job was started by gorun bench scaling. In such a job, Save and the packages export
+// and pretrained write nothing. A program that writes results in another way should skip that too.
+func (s *Session) Benchmark() bool { return s.p.guards.Benchmark }
+
+// setup describes this rank's host, CPUs and network for a benchmark report. It is called after the last step.
+func (s *Session) setup() *control.Setup {
+	setup := &control.Setup{
+		Host: s.p.self.Host, Cores: s.p.cores, Machine: machineID(), MachineCores: runtime.NumCPU(),
+		Algorithm: cmp.Or(s.p.network.Algorithm, control.AlgorithmAuto), Bytes: s.reducedBytes(),
+	}
+	if len(s.comm.World().ByHost()) > 1 {
+		setup.LatencySeconds, setup.GBps = s.links.Remote.Latency.Seconds(), cmp.Or(s.links.NICGBps, s.links.Remote.GBps)
+	}
+	return setup
+}
+
+// reducedBytes returns the number of bytes that a step all-reduces. With a model, this is the size of its
+// gradients. Without one, it is the total of the last step's all-reduces that are still in the communicator's log
+// of recent operations (Comm.Flight), plus Outcome.ReducedBytes.
+func (s *Session) reducedBytes() (bytes int64) {
+	if s.st.Model != nil {
+		return int64(bucketBytes(s.st))
+	}
+	for _, op := range s.comm.Flight() {
+		if op.Step == s.st.step && op.Operation == topology.AllReduce.String() {
+			bytes += op.Bytes
+		}
+	}
+	return bytes + s.reducedElsewhere
+}
+
+// machineID returns a digest of the kernel's boot ID and this process's CPU affinity, or "" if the system does not
+// provide them.
+func machineID() string {
+	boot, err := os.ReadFile("/proc/sys/kernel/random/boot_id")
+	if err != nil {
+		return ""
+	}
+	status, _ := os.ReadFile("/proc/self/status") // on error, use the boot ID alone
+	_, cpus, _ := strings.Cut(string(status), "Cpus_allowed_list:")
+	cpus, _, _ = strings.Cut(cpus, "\n")
+	sum := sha256.Sum256(append(boot, cpus...))
+	return hex.EncodeToString(sum[:6])
+}
+
+// Limits on custom metrics.
+const (
+	mostValues    = 64 // number of distinct names
+	mostNameBytes = 64
+)
+
+// values holds the custom metrics that the program has passed to Session.Report in this process.
+type values struct {
+	latest map[string]float64
+	step   control.Values  // for the next report
+	odd    control.Values  // names with non-finite values, for the next report
+	fresh  map[string]bool // names reported in the current step; step may have older ones from a repeated loop body
+	warned map[string]bool // by kind of mistake
+}
+
+// Report attaches a custom metric to the current step or, after the loop, to the last step. It appears in the
+// metrics, at the end of an epoch, and in the verdict (the JSON record of how the job ended). Only rank 0's calls
+// take effect, so use Mean to average a value over the ranks first. An invalid name or value is dropped with a
+// warning.
+func (s *Session) Report(name string, value float64) {
+	if s.rank == 0 && !s.past {
+		s.note(name, value)
+	}
+}
+
+func checkValueName(name string) error {
+	if name == "" || len(name) > mostNameBytes || !utf8.ValidString(name) || strings.ContainsFunc(name, unicode.IsControl) {
+		return fmt.Errorf("%.80q is not a valid metric name: want 1 to %d bytes of text in one line", name, mostNameBytes)
+	}
+	if name == "loss" {
+		return fmt.Errorf("%q is the training loss: give the metric another name", name)
+	}
+	return nil
+}
+
+// note stores the value of a custom metric for the next report to the launcher. An invalid name or value is left
+// out, with a warning.
+func (s *Session) note(name string, value float64) {
+	v := &s.st.reported
+	if v.latest == nil {
+		v.latest, v.fresh, v.warned = map[string]float64{}, map[string]bool{}, map[string]bool{}
+	}
+	first := func(mistake string) bool {
+		was := v.warned[mistake]
+		v.warned[mistake] = true
+		return !was
+	}
+	_, known := v.latest[name]
+	switch {
+	case !known && len(v.latest) == mostValues:
+		if first("number") {
+			s.Log("warning: %.80q and further metrics are left out: a job reports %d names at most", name, mostValues)
+		}
+		return
+	case !known && checkValueName(name) != nil:
+		if first("name") {
+			s.Log("warning: %v", checkValueName(name))
+		}
+		return
+	case math.IsNaN(value) || math.IsInf(value, 0):
+		if first("value") {
+			s.Log("warning: %.80q is %v after step %d: values that are not finite are left out", name, value, s.st.step)
+		}
+		if v.odd == nil {
+			v.odd = control.Values{}
+		}
+		v.latest[name], v.odd[name] = value, 0
+		return
+	}
+	if v.fresh[name] && first("twice") {
+		s.Log("warning: %q is reported twice after step %d: the last value counts; give each metric a name of its own", name, s.st.step)
+	}
+	if v.step == nil {
+		v.step = control.Values{}
+	}
+	v.latest[name], v.step[name], v.fresh[name] = value, value, true
+}
+
+// hold queues a step's report to the launcher. Rank 0 delays it until the next step begins, because the program may
+// add metrics to it. Other ranks send it immediately.
+func (s *Session) hold(r control.Report) {
+	s.p.phases.renumber(&r)
+	s.held = r
+	if s.rank != 0 {
+		s.release()
+	}
+}
+
+// release sends the step report that Session.hold has delayed, if any, to the launcher. It first adds the custom
+// metrics that the program has reported in the meantime.
+func (s *Session) release() {
+	clear(s.st.reported.fresh)
+	if s.held.Size == 0 {
+		return
+	}
+	if len(s.st.reported.step) > 0 {
+		s.held.Values, s.st.reported.step = new(s.st.reported.step), nil
+	}
+	if len(s.st.reported.odd) > 0 {
+		s.held.LeftOut, s.st.reported.odd = new(s.st.reported.odd), nil
+	}
+	s.p.job.Report(s.held) // best effort
+	s.held = control.Report{}
+	if c, ok := s.p.job.(*control.Client); ok {
+		c.AwaitLease(s.ctx, s.gen.ID)
+	}
+}
+
+// finalValues returns the last value of each custom metric, and the validation metrics of the final model.
+func (s *Session) finalValues() *control.Values {
+	final := control.Values{}
+	for _, from := range []map[string]float64{s.st.reported.latest, s.Validated()} {
+		for name, value := range from {
+			if !math.IsNaN(value) && !math.IsInf(value, 0) {
+				final[name] = value
+			}
+		}
+	}
+	if len(final) == 0 {
+		return nil
+	}
+	return &final
 }

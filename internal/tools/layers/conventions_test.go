@@ -10,14 +10,14 @@ import (
 	"strings"
 )
 
-// processWide lists the functions that access the environment or exit the process.
-var processWide = map[string][]string{
-	"os":  {"Exit", "Getenv", "LookupEnv", "Environ", "ExpandEnv", "Setenv", "Unsetenv", "Clearenv"},
-	"log": {"Fatal", "Fatalf", "Fatalln"},
-}
+// exiting lists the functions that exit the process, by package.
+var exiting = map[string][]string{"os": {"Exit"}, "log": {"Fatal", "Fatalf", "Fatalln"}}
+
+// environment lists the functions of package os that access the environment.
+var environment = []string{"Getenv", "LookupEnv", "Environ", "ExpandEnv", "Setenv", "Unsetenv", "Clearenv"}
 
 // checkConventions returns the violations of the coding conventions in files, sorted. Only main packages, tests and the
-// files named in entries may access the environment or exit the process.
+// files named in entries may exit the process. They and the subcommands may access the environment.
 func checkConventions(files []file, entries []string) []string {
 	var violations []string
 	documented := map[string]bool{} // by directory
@@ -77,8 +77,11 @@ func checkFile(f file, entries []string) (violations []string) {
 			if target == "time" && n.Sel.Name == "Sleep" {
 				report(n, "time.Sleep: wait on a channel, or on a timer that a context can cancel")
 			}
-			if slices.Contains(processWide[target], n.Sel.Name) && !ownsProcess {
-				report(n, "%s.%s: only main packages and %s may; take the value as an argument or return an error", target, n.Sel.Name, strings.Join(entries, ", "))
+			if slices.Contains(exiting[target], n.Sel.Name) && !ownsProcess {
+				report(n, "%s.%s outside a main package: return an error", target, n.Sel.Name)
+			}
+			if target == "os" && slices.Contains(environment, n.Sel.Name) && !ownsProcess && !subcommands.match(f.dir()) {
+				report(n, "os.%s outside a command: take the value as an argument, or add the file to entries in rules_test.go", n.Sel.Name)
 			}
 		case *ast.BasicLit:
 			if text, err := strconv.Unquote(n.Value); n.Kind == token.STRING && err == nil && personal(text) {

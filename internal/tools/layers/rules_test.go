@@ -68,6 +68,10 @@ var architecture = rules{
 	},
 }
 
+// subcommands are the parts of the gorun command. They turn flags and environment variables into options, so they may
+// access the environment, but they leave exiting to main.
+var subcommands = patterns{"launcher/internal/cli/..."}
+
 // entries lists the files outside main packages that may read the environment and exit the process.
 var entries = []string{
 	"internal/ml/settings/environment.go",

@@ -92,13 +92,15 @@ func TestConventionViolations(t *testing.T) {
 		"top/sleep.go":    "package top\n\nimport \"time\"\n\nvar f = time.Sleep\n",
 		"top/fine.go":     "package top\n\nvar time, os s\n\nfunc g() { time.Sleep(); os.Exit() }\n",
 		"top/place.go":    "package top\n\nimport (\n\t. \"strings\"\n\t\"../x\"\n)\n\nvar a, b = \"/home/ann/x\", \"/homely\"\n",
+
+		"launcher/internal/cli/a.go": "// Package cli is a subcommand.\npackage cli\n\nimport \"os\"\n\nfunc f() { os.Exit(len(os.Getenv(\"X\"))) }\n",
 	})
-	const remedy = ": only main packages and mid/entry.go may; take the value as an argument or return an error"
 	expectViolations(t, checkConventions(files, []string{"mid/entry.go"}), []string{
+		"launcher/internal/cli/a.go:6: os.Exit outside a main package: return an error",
 		"mid: the package has no doc comment",
-		"top/exit.go:10: log.Fatal" + remedy,
-		"top/exit.go:11: os.Getenv" + remedy,
-		"top/exit.go:9: os.Exit" + remedy,
+		"top/exit.go:10: log.Fatal outside a main package: return an error",
+		"top/exit.go:11: os.Getenv outside a command: take the value as an argument, or add the file to entries in rules_test.go",
+		"top/exit.go:9: os.Exit outside a main package: return an error",
 		"top/init.go:6: init function: initialize the value where it is needed, or in main",
 		"top/place.go:4: strings is imported as \".\": give it a name",
 		"top/place.go:5: import of the directory ../x: use its path in a module",

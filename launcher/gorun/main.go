@@ -1,3 +1,9 @@
+// Command gorun launches fault-tolerant distributed training jobs. It starts a program on several ranks, on one or
+// many hosts, connects the ranks, and restarts those that fail. Its subcommands inspect and control jobs, run
+// cluster agents, and export and serve trained models.
+//
+// Run "gorun --help-all" for a list of commands and flags. They are implemented in the packages under
+// launcher/internal/cli.
 package main
 
 import (

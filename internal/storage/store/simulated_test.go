@@ -353,3 +353,18 @@ func TestABucketInAnotherRegion(t *testing.T) {
 		t.Errorf("%v, want the answer of the bucket's region", err)
 	}
 }
+
+func TestRetryAfterIsHonored(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		busy := wireTo(func(w http.ResponseWriter, _ *http.Request) {
+			w.Header().Set("Retry-After", "30")
+			w.WriteHeader(http.StatusServiceUnavailable)
+		})
+		b := openOver(t, busy, "s3://bucket", storetest.Environment{"AWS_ACCESS_KEY_ID": "id", "AWS_SECRET_ACCESS_KEY": "key", "AWS_REGION": "us-east-1"})
+		start := time.Now()
+		_, _, err := b.Get(t.Context(), "object")
+		if took, want := time.Since(start), time.Duration(b.policy.tries-1)*30*time.Second; err == nil || took != want {
+			t.Errorf("Get returned %v after %v, want an error after %v", err, took, want)
+		}
+	})
+}

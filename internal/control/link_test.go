@@ -6,6 +6,8 @@ import (
 	"testing"
 	"testing/synctest"
 	"time"
+
+	"github.com/gorun-ml/gorun/internal/net/retry"
 )
 
 func TestLinkGivesUpAfterAWhile(t *testing.T) {
@@ -63,7 +65,7 @@ func TestPause(t *testing.T) {
 		}
 		last = p
 	}
-	if err := wait(context.Background(), time.Nanosecond); err != nil {
+	if err := retry.Sleep(context.Background(), time.Nanosecond); err != nil {
 		t.Error(err)
 	}
 }

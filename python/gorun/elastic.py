@@ -13,9 +13,9 @@ from typing import Any, TypeVar
 
 from gorun._rank import binding
 from gorun._rank.binding import HorovodInternalError, HostsUpdatedInterrupt, UsageError
+from gorun._rank.codes import Kind
 from gorun._rank.job import Reason, job
 from gorun._rank.state import ObjectState, State
-from gorun._rank.team import Kind
 
 __all__ = ["ObjectState", "State", "run"]
 

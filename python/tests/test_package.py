@@ -1,7 +1,9 @@
-"""What importing the package does, and what it says without its library."""
+"""Tests of the package's imports, and of its messages when the library is missing."""
 
 from __future__ import annotations
 
+import ast
+import graphlib
 import pathlib
 import shutil
 import subprocess
@@ -30,3 +32,19 @@ def test_a_missing_library_has_a_remedy(tmp_path: pathlib.Path, system: str, lib
     assert remedy in run(
         f"import _native, platform; platform.system = lambda: {system!r}; platform.libc_ver = lambda: ({libc!r}, ''); _native.load()", tmp_path
     )
+
+
+def test_modules_have_no_import_cycle() -> None:
+    """Imports in functions and under TYPE_CHECKING count too."""
+    files = {".".join(path.relative_to(SOURCE).with_suffix("").parts).removesuffix(".__init__"): path for path in SOURCE.glob("gorun/**/*.py")}
+    imports: dict[str, set[str]] = {module: set() for module in files}
+    for module, path in files.items():
+        for node in ast.walk(ast.parse(path.read_text())):
+            if isinstance(node, ast.Import):
+                imports[module].update(alias.name for alias in node.names)
+            elif isinstance(node, ast.ImportFrom):
+                assert node.module and not node.level, f"{path}:{node.lineno}: relative import, want an absolute one"
+                names = (f"{node.module}.{alias.name}" for alias in node.names)
+                imports[module].update(name if name in files else node.module for name in names)
+    assert "gorun._rank.devices" in imports["gorun._rank.team"], "an import in a function was missed"
+    graphlib.TopologicalSorter(imports).prepare()  # raises a CycleError that lists the modules

@@ -17,7 +17,7 @@ import threading
 from collections.abc import Callable, Iterator, Sequence
 from concurrent.futures import Future, wait
 from datetime import timedelta
-from typing import Any
+from typing import Any, Protocol
 
 import torch
 import torch.distributed as dist
@@ -25,8 +25,7 @@ from torch import Tensor
 
 from gorun import _nccl
 from gorun._rank import arrays, binding
-from gorun._rank.operations import ReduceOp
-from gorun._rank.team import Kind, Team
+from gorun._rank.codes import Kind, ReduceOp
 
 _TIMEOUT = timedelta(minutes=10)  # torch's default for NCCL; starts only after all ranks have arrived
 _LOOK_SECONDS = 0.01
@@ -56,10 +55,21 @@ def _without_teardown() -> Iterator[None]:
         os.environ.update(before)
 
 
+class Ranks(Protocol):
+    """The ranks whose GPUs form a group, and the collectives in host memory with which they set it up."""
+
+    rank: int
+    size: int
+
+    def on_host(self, about: str, kind: Kind, dst: Tensor | None = None) -> None: ...
+
+    def gather_counts(self, about: str, own: int) -> list[int]: ...
+
+
 class Devices:
     """The GPUs of a team. All ranks of the team must create this object in the same operation."""
 
-    def __init__(self, team: Team, like: Tensor) -> None:
+    def __init__(self, team: Ranks, like: Tensor) -> None:
         self.device = like.device
         self._team = team
         self._group: Any = None

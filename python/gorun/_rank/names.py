@@ -25,8 +25,8 @@ from gorun._rank.basics import (
 )
 from gorun._rank.binding import HorovodInternalError, HostsUpdatedInterrupt, MismatchError
 from gorun._rank.blocking import allreduce_, barrier, broadcast_, grouped_allreduce_, join
+from gorun._rank.codes import ReduceOp
 from gorun._rank.objects import allgather_object, broadcast_object, broadcast_parameters
-from gorun._rank.operations import ReduceOp
 from gorun._rank.sets import ProcessSet, add_process_set, global_process_set, remove_process_set
 from gorun._rank.started import (
     allgather_async,

@@ -10,8 +10,9 @@ from typing import Any
 
 from gorun._rank import blocking, operations
 from gorun._rank.arrays import Array
+from gorun._rank.codes import Kind
 from gorun._rank.sets import ProcessSet, global_process_set, team_of
-from gorun._rank.team import Kind, Team
+from gorun._rank.team import Team
 
 
 def _pickled(obj: Any) -> ctypes.Array[ctypes.c_char]:

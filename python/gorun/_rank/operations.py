@@ -5,27 +5,16 @@ Each function validates its arguments immediately, and returns an operation for 
 
 from __future__ import annotations
 
-import enum
 from collections.abc import Callable, Sequence
 from typing import Any
 
 from gorun import _nccl
 from gorun._rank import arrays, binding
 from gorun._rank.arrays import Array
-from gorun._rank.team import Kind, Team
+from gorun._rank.codes import Kind, ReduceOp
+from gorun._rank.team import Team
 
 Operation = Callable[[Team], Any]
-
-
-class ReduceOp(enum.IntEnum):
-    """A reduction operator. The values match those of the Go library."""
-
-    Sum = 1
-    Product = 2
-    Min = 3
-    Max = 4
-    Average = 5
-    Adasum = 6  # unsupported, but many scripts refer to it behind a flag
 
 
 _HALVES = {"complex64": "float32", "complex128": "float64"}

@@ -8,8 +8,9 @@ from typing import Any
 
 from gorun._rank import operations
 from gorun._rank.arrays import Array
+from gorun._rank.codes import ReduceOp
 from gorun._rank.job import job
-from gorun._rank.operations import ReduceOp, first, grouped, reduction
+from gorun._rank.operations import first, grouped, reduction
 from gorun._rank.sets import ProcessSet, global_process_set, team_of
 
 Handle = Future[Any]

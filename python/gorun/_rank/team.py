@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import enum
 import queue
 import threading
 from collections.abc import Callable, Sequence
@@ -13,24 +12,12 @@ from typing import TYPE_CHECKING, Any, TypeVar
 from gorun import _nccl
 from gorun._rank import arrays, binding
 from gorun._rank.arrays import Array
+from gorun._rank.codes import Kind, ReduceOp
 
 if TYPE_CHECKING:
     from gorun._rank.devices import Devices
 
 T = TypeVar("T")
-
-_SUM = 1
-
-
-class Kind(enum.IntEnum):
-    """A collective operation. The values match those of the Go library."""
-
-    ALL_REDUCE = 0
-    BROADCAST = 2
-    ALL_GATHER = 3
-    REDUCE_SCATTER = 6
-    ALL_TO_ALL = 7
-    BARRIER = 8
 
 
 class Team:
@@ -122,11 +109,11 @@ class Team:
         """
         if about:
             count = binding.integers([1])
-            self.on_host(about, Kind.ALL_REDUCE, count, element=arrays.TYPES["int64"], op=_SUM)
+            self.on_host(about, Kind.ALL_REDUCE, count, element=arrays.TYPES["int64"], op=ReduceOp.Sum)
             if count[0] < self.size:
                 return None
         if not self._devices:
-            from gorun._rank.devices import Devices  # imported late, because it imports torch
+            from gorun._rank.devices import Devices  # imports torch, which is optional
 
             self._devices = Devices(self, like)
         return self._devices if self._devices.distinct else None

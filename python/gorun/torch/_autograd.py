@@ -9,8 +9,8 @@ import torch
 from torch import Tensor
 
 from gorun._rank import blocking, operations
+from gorun._rank.codes import ReduceOp
 from gorun._rank.job import job
-from gorun._rank.operations import ReduceOp
 from gorun._rank.sets import ProcessSet, global_process_set, team_of
 from gorun.torch._compression import Compression, Compressor
 

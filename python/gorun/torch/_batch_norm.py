@@ -6,8 +6,8 @@ import torch
 from torch import Tensor
 from torch.nn.modules.batchnorm import _BatchNorm
 
+from gorun._rank.codes import ReduceOp
 from gorun._rank.job import job
-from gorun._rank.operations import ReduceOp
 from gorun.torch._autograd import allreduce
 
 

@@ -14,8 +14,8 @@ from torch import Tensor
 from torch.optim import Optimizer
 
 from gorun._rank import blocking, operations
+from gorun._rank.codes import ReduceOp
 from gorun._rank.job import job
-from gorun._rank.operations import ReduceOp
 from gorun._rank.sets import ProcessSet, global_process_set
 from gorun._rank.snapshot import Snapshot
 from gorun.torch._compression import Compression, Compressor

@@ -16,8 +16,9 @@ from torch import Tensor
 
 from gorun._rank import arrays, blocking, objects, operations
 from gorun._rank.binding import MismatchError, UsageError
+from gorun._rank.codes import ReduceOp
 from gorun._rank.job import job
-from gorun._rank.operations import Operation, ReduceOp
+from gorun._rank.operations import Operation
 from gorun._rank.sets import ProcessSet, global_process_set, team_of
 from gorun._rank.team import Team
 from gorun.torch import _bucket

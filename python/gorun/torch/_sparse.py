@@ -8,7 +8,7 @@ import torch
 from torch import Tensor
 
 from gorun._rank import operations
-from gorun._rank.operations import ReduceOp
+from gorun._rank.codes import ReduceOp
 from gorun._rank.sets import ProcessSet, global_process_set, team_of
 from gorun._rank.team import Team
 

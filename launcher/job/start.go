@@ -1,0 +1,122 @@
+package job
+
+import (
+	"cmp"
+	"slices"
+	"time"
+
+	"github.com/gorun-ml/gorun/internal/control"
+	"github.com/gorun-ml/gorun/internal/rendezvous"
+)
+
+// start starts a new worker process in slot i. It moves the slot to another host if its own is lost or draining.
+func (j *Job) start(i int, now time.Time) {
+	s := &j.slots[i]
+	s.started++
+	s.startAt = time.Time{}
+	if !j.usable(s.site) {
+		from := j.Sites[s.site]
+		s.site = j.pickHost()
+		if j.mayBeGang() && !j.hasJoined() && s.current != nil {
+			j.at(from).warn("restarting rank %d on host %s instead of %s, so that host has one more local rank", i, j.Sites[s.site], from)
+		}
+	}
+	c := &candidate{member: memberID(i, s.started), slot: i, rank: i, host: j.Sites[s.site], started: now, since: now, restarts: j.restarts + j.forgiven}
+	if j.hasJoined() {
+		c.settles = now.Add(settleIn)
+	}
+	if old := s.current; old != nil {
+		c.rank = old.rank
+		if !slices.ContainsFunc(j.gen.Members, func(m rendezvous.Member) bool { return m.ID == old.member }) && old.drained {
+			delete(j.members, old.member)
+		}
+	}
+	s.current = c
+	j.members[c.member] = c
+	j.do(Start{Member: c.member, Slot: i, Attempt: j.attempt, Place: j.placeOf(i), Restarts: c.restarts, MaxRestarts: j.maxRestarts()})
+	if c.rank != i {
+		j.do(Label{c.member, c.rank})
+	}
+}
+
+func (j *Job) startAll(now time.Time) {
+	for i := range j.slots {
+		j.start(i, now)
+	}
+}
+
+// addSpares adds the slots for spares, which are standby processes that replace failed ranks. It is only called
+// once the program is known to use the worker API. In any other program, a spare would not wait, but run as an
+// extra rank.
+func (j *Job) addSpares() {
+	for range j.Spares {
+		j.slots = append(j.slots, slot{site: j.pickHost()})
+	}
+}
+
+func (j *Job) register(m rendezvous.Member, now time.Time) {
+	c := j.members[m.ID]
+	if c == nil || c.exited || j.phase >= restarting {
+		return
+	}
+	if c.registered {
+		m.Slot, m.PID = c.slot, c.record.PID
+		c.fixed, c.record = m.Fixed, m
+		c.record.Fixed = false
+		j.needs(m.Least)
+		return
+	}
+	if j.Gang {
+		j.fail(Cause{
+			Rank: c.rank, Host: c.host, PID: c.pid, Kind: control.KindLaunch, member: c.member,
+			Detail: "called worker.Run although --gang says that no rank does: remove --gang",
+		}, control.StatusUsage, now)
+		return
+	}
+	m.Slot = c.slot // the launcher's slot is authoritative
+	if m.PID == 0 {
+		m.PID = c.pid
+	}
+	c.registered, c.record, c.since = true, m, now
+	j.needs(m.Least)
+	switch {
+	case j.hasJoined() || j.counts():
+		return
+	case m.Gang:
+		j.counted = now
+	default:
+		j.joined = now
+	}
+	for _, other := range j.candidates() { // find ranks that exited before the program was known to use the worker API
+		if other.exited && other.end.Status == 0 {
+			j.blame(other, now)
+			return
+		}
+	}
+	first := len(j.slots)
+	if j.hasJoined() && j.mayBeGang() {
+		j.addSpares()
+		for i := first; i < len(j.slots); i++ {
+			j.start(i, now)
+		}
+	}
+}
+
+// mustRegister returns the deadline by which worker process c must call worker.Run, or the zero time if it has
+// none.
+func (j *Job) mustRegister(c *candidate) time.Time {
+	if c.registered || c.exited || c.released || j.phase != training {
+		return time.Time{}
+	}
+	from := c.started
+	if j.mayBeGang() && c.pid != 0 { // a PID of 0 means that its agent has not confirmed the start
+		first := cmp.Or(j.joined, j.counted)
+		if first.IsZero() {
+			return time.Time{}
+		}
+		if first.After(from) {
+			from = first
+		}
+	}
+	return from.Add(j.StartTimeout)
+}

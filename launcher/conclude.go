@@ -36,13 +36,30 @@ func (l *launch) refused(err error) job.Verdict {
 	return v
 }
 
+// bringBack copies the files that ranks saved in temporary directories into the working directory, and returns the
+// verdict with their new paths. firstHost is the host of rank 0. A signal cancels the copy and leaves the files on
+// their hosts.
+func (l *launch) bringBack(c *remoteAgents, firstHost string, v job.Verdict, signals <-chan os.Signal) job.Verdict {
+	for _, agent := range c.folders.Pending() {
+		c.agents.Order(agent, control.AgentOrder{End: true})
+	}
+	ctx, done := untilSignal(signals)
+	c.folders.Await(ctx)
+	_ = done() // the exit status is already decided
+	c.folders.Place(firstHost)
+	for _, line := range c.folders.Warnings() {
+		l.out.Warn(line)
+	}
+	return c.folders.CorrectVerdict(v, firstHost, l.host, l.dir)
+}
+
 // conclude prints the job's outcome, writes it to the --verdict file, and returns gorun's exit status. refused is
 // the error that kept the job from starting, if any.
 func (l *launch) conclude(v job.Verdict, refused error) int {
 	v.Resume = l.resumeAfter(v)
 	var last logs.Lines
 	log := l.manner().Logger(&last)
-	for _, err := range l.uploads.end() { // finish before writing the verdict, which other programs wait for
+	for _, err := range l.uploads.End() { // finish before writing the verdict, which other programs wait for
 		log.Warn().Msg(err.Error())
 	}
 	switch {

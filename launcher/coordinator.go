@@ -17,9 +17,14 @@ import (
 
 	"github.com/gorun-ml/gorun/internal/control"
 	"github.com/gorun-ml/gorun/internal/net/ports"
+	"github.com/gorun-ml/gorun/launcher/internal/broker"
+	"github.com/gorun-ml/gorun/launcher/internal/build"
+	"github.com/gorun-ml/gorun/launcher/internal/envlist"
+	"github.com/gorun-ml/gorun/launcher/internal/jobfiles"
 	"github.com/gorun-ml/gorun/launcher/internal/jobstore"
 	"github.com/gorun-ml/gorun/launcher/internal/logs"
 	"github.com/gorun-ml/gorun/launcher/internal/replica"
+	"github.com/gorun-ml/gorun/launcher/internal/views"
 	"github.com/gorun-ml/gorun/launcher/job"
 	"github.com/gorun-ml/gorun/launcher/joblist"
 	"github.com/gorun-ml/gorun/launcher/journal"
@@ -57,7 +62,7 @@ type coordinator struct {
 
 	// The engine's mu also guards the following fields.
 	hello     map[string]control.AgentHello
-	folders   remoteFolders
+	folders   jobfiles.Receiver
 	history   job.History
 	finalized bool                // the metrics and verdict are final and must not be written again
 	ended     time.Time           // when the job ended, in job time
@@ -147,9 +152,9 @@ func (a JobAgent) coordinate(l agentConfig) error {
 	}
 	var secret [control.SecretBytes]byte
 	copy(secret[:], l.Secret)
-	folder, remove, err := workFolder(l.Job)
+	folder, remove, err := jobfiles.NewDir(l.Job)
 	if err != nil {
-		return fmt.Errorf("cannot create the job's directory on %s: %w%s", l.Host, err, room(err))
+		return fmt.Errorf("cannot create the job's directory on %s: %w%s", l.Host, err, jobfiles.DirAdvice(err))
 	}
 	defer remove()
 	hosts, err := membership.Start(membership.Config{
@@ -204,7 +209,7 @@ func (a JobAgent) spec(
 	if err != nil {
 		return spec, err
 	}
-	hello := control.AgentHello{Keeper: true, PID: os.Getpid(), Addr: string(own), Now: float64(time.Now().UnixMicro()) / 1e6, Access: l.Probe.answer()}
+	hello := control.AgentHello{Keeper: true, PID: os.Getpid(), Addr: string(own), Now: float64(time.Now().UnixMicro()) / 1e6, Access: l.Probe.Answer()}
 	if err := c.News(ctx, control.AgentNews{Host: l.agentName(), Hello: &hello}); err != nil {
 		return spec, err
 	}
@@ -222,7 +227,7 @@ func (a JobAgent) spec(
 		return spec, fmt.Errorf("invalid job description: %w", err)
 	}
 	if l.Agent == "" { // an initial replica, so the user is still there to see errors
-		if err := pagePort(spec.Options.Views); err != nil {
+		if err := views.CheckPagePort(spec.Options.Views.Listen); err != nil {
 			return spec, err
 		}
 		if err := spec.tryResults(l.Host); err != nil {
@@ -230,8 +235,8 @@ func (a JobAgent) spec(
 		}
 	}
 	// Fetching has no timeout, because files may be large. It fails if the launcher disconnects.
-	stock := newStager(folder, "", func(digest string, w io.Writer) error { return c.Fetch(context.Background(), digest, w) })
-	if spec.offers, err = stock.all(spec.Task); err != nil {
+	stager := jobfiles.NewStager(folder, "", func(digest string, w io.Writer) error { return c.Fetch(context.Background(), digest, w) })
+	if spec.offers, err = stager.FetchAll(spec.Task); err != nil {
 		return spec, err
 	}
 	if l.Agent == "" {
@@ -279,20 +284,23 @@ func (k *coordinator) run(
 	} else {
 		members = nil // a standby is added when a voter is lost
 	}
-	b, err := startBrokerAmong(ctx, at.Addr, at.Broker, secret, brokerCluster{k.self, at.Brokers, routes})
+	b, err := broker.Start(ctx, broker.Config{
+		Bind: at.Addr, Port: at.Broker, Secret: secret,
+		Cluster: broker.Cluster{Self: k.self, Port: at.Brokers, Others: routes},
+	})
 	if err != nil {
 		return err
 	}
-	defer b.close()
-	k.clients, k.routes = b.server.NumClients, b.server.NumRoutes
+	defer b.Close()
+	k.clients, k.routes = b.Clients, b.Routes
 	k.present.Store(&k.spec.Keepers)
 	k.l = &launch{
 		Options: k.spec.Options, job: l.Job, host: coordinatorsName, began: k.spec.Began, out: out,
 		brokers: k.brokers,
-		bin:     binary{source: k.spec.Source}, task: k.spec.Task,
+		bin:     build.Binary{Source: k.spec.Source}, task: k.spec.Task,
 		sites: &sites{names: k.spec.Names, capacity: k.spec.Capacity, placed: k.spec.Placed, hello: k.hello},
 	}
-	k.l.State = journal.StateFolder(lookIn(a.Environ)) // this host's directory, not the launcher's
+	k.l.State = journal.StateFolder(envlist.Lookup(a.Environ)) // this host's directory, not the launcher's
 	k.l.own, k.l.setenv, k.share = a.Environ, a.Setenv, k.propose
 	if k.endpoints, err = k.l.open(k.engine, b, folder, k.role, k.receive, k.commit); err != nil {
 		return err

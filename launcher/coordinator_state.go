@@ -46,7 +46,7 @@ func (k *coordinator) conclude() {
 	if ignored := k.l.ignored(v, idle); ignored != "" {
 		k.l.out.Note(ignored)
 	}
-	for _, line := range k.folders.warnings() {
+	for _, line := range k.folders.Warnings() {
 		k.l.out.Warn(line)
 	}
 	v.Resume = k.l.resumeAfter(v)
@@ -90,7 +90,7 @@ func (k *coordinator) verdict() job.Verdict {
 			Cause: &job.Cause{Rank: -1, Host: coordinatorsName, Kind: control.KindStopped, Detail: "was stopped before it began"},
 		}
 	}
-	return k.folders.correct(k.job.Verdict(k.ended), k.job.FirstHost(), "", "")
+	return k.folders.CorrectVerdict(k.job.Verdict(k.ended), k.job.FirstHost(), "", "")
 }
 
 // write turns this replica's output on or off: writing the metrics file, and updating dashboards and notifiers.
@@ -217,7 +217,7 @@ func (k *coordinator) apply(r job.Record) {
 		return
 	}
 	if r.Agent != nil && r.Agent.Folder != nil {
-		k.folders.note(r.Agent.Host, *r.Agent.Folder)
+		k.folders.Update(r.Agent.Host, *r.Agent.Folder)
 		k.history.Add(r, false)
 		return
 	}

@@ -15,6 +15,9 @@ import (
 	"github.com/gorun-ml/gorun/internal/control"
 	"github.com/gorun-ml/gorun/internal/testutil/testsize"
 	"github.com/gorun-ml/gorun/launcher/hosts"
+	"github.com/gorun-ml/gorun/launcher/internal/broker/brokertest"
+	"github.com/gorun-ml/gorun/launcher/internal/build"
+	"github.com/gorun-ml/gorun/launcher/internal/jobfiles"
 	"github.com/gorun-ml/gorun/launcher/job"
 )
 
@@ -127,7 +130,7 @@ func TestAJobEndsWellWithItsLastKeeper(t *testing.T) {
 func TestAKeeperHasTheProgramToItself(t *testing.T) {
 	t.Setenv("XDG_CACHE_HOME", t.TempDir())
 	secret := [control.SecretBytes]byte{1, 2, 3}
-	b, hub := plane(t, secret)
+	b, hub := brokertest.Start(t, secret)
 	agents, err := hub.ServeAgents(func(control.AgentNews) error { return nil })
 	if err != nil {
 		t.Fatal(err)
@@ -136,7 +139,7 @@ func TestAKeeperHasTheProgramToItself(t *testing.T) {
 	if err := os.WriteFile(program, []byte("a program"), 0o700); err != nil {
 		t.Fatal(err)
 	}
-	l := &launch{Options: Options{Program: program}, bin: binary{path: program}}
+	l := &launch{Options: Options{Program: program}, bin: build.Binary{Path: program}}
 	if err := l.offer(agents); err != nil {
 		t.Fatal(err)
 	}
@@ -145,11 +148,13 @@ func TestAKeeperHasTheProgramToItself(t *testing.T) {
 		t.Fatal(err)
 	}
 	agents.Order("h1", control.AgentOrder{Keep: order})
-	spec, err := JobAgent{Out: io.Discard}.spec(agentConfig{Job: "j1", Host: "h1", Broker: b.addr()}, secret, coordinatorAddr{}, t.TempDir(), new(storedJob))
+	spec, err := JobAgent{Out: io.Discard}.spec(agentConfig{Job: "j1", Host: "h1", Broker: b.Addr()}, secret, coordinatorAddr{}, t.TempDir(), new(storedJob))
 	if err != nil {
 		t.Fatal(err)
 	}
-	tidy(programCache(), time.Now().Add(time.Hour))
+	if err := os.RemoveAll(jobfiles.ProgramCache()); err != nil {
+		t.Fatal(err)
+	}
 	if len(spec.offers) != 2 {
 		t.Fatalf("it has %q, want the task and the program", spec.offers)
 	}

@@ -1,24 +1,12 @@
 package launcher
 
 import (
-	"context"
-	"debug/buildinfo"
-	"os"
-	"os/exec"
-	"path/filepath"
 	"slices"
 	"strconv"
-	"strings"
 	"time"
 
 	"github.com/gorun-ml/gorun/internal/control"
-	"github.com/gorun-ml/gorun/internal/sys/checksum"
 	"github.com/gorun-ml/gorun/launcher/view"
-)
-
-const (
-	codeDigits = 12              // digits shown of a commit or a digest
-	gitWithin  = 2 * time.Second // timeout for asking git for a script's commit
 )
 
 // typed returns the program and its arguments as the user typed them, without a script's interpreter.
@@ -70,73 +58,4 @@ func (l *launch) described(started time.Time) view.Run {
 		}
 	}
 	return run
-}
-
-// codeVersion returns the program's commit, or its digest if it has no commit. For uncommitted changes it returns
-// both, so that two modified runs can be told apart.
-func (l *launch) codeVersion() string {
-	if l.Own {
-		return ""
-	}
-	file, _ := l.typed()
-	if info, err := os.Stat(file); err != nil || !info.Mode().IsRegular() {
-		file = l.bin.path
-	}
-	commit, modified, built := builtFrom(l.bin.path)
-	if !built || commit == "" && strings.HasSuffix(file, ".go") { // go build records no commit for a single file
-		commit, modified = checkedOut(file)
-	}
-	if commit = commit[:min(len(commit), codeDigits)]; commit != "" && !modified {
-		return commit
-	}
-	digestOf := checksum.Program // caches its results
-	if l.bin.source || !built {
-		digestOf = checksum.File
-	}
-	digest, err := digestOf(file)
-	switch {
-	case err != nil:
-		return ""
-	case commit != "":
-		return commit + "-modified-" + digest[:codeDigits/2]
-	}
-	return "sha256:" + digest[:codeDigits]
-}
-
-// builtFrom returns the commit that go build recorded in a program. built reports whether it is a Go program.
-func builtFrom(path string) (commit string, modified, built bool) {
-	info, err := buildinfo.ReadFile(path)
-	if err != nil {
-		return "", false, false
-	}
-	for _, s := range info.Settings {
-		switch s.Key {
-		case "vcs.revision":
-			commit = s.Value
-		case "vcs.modified":
-			modified = s.Value == "true"
-		}
-	}
-	return commit, modified, true
-}
-
-// checkedOut returns the HEAD commit of the git repository that tracks file, or "" if none does.
-func checkedOut(file string) (commit string, modified bool) {
-	ctx, cancel := context.WithTimeout(context.Background(), gitWithin)
-	defer cancel()
-	git := func(args ...string) (string, error) {
-		cmd := exec.CommandContext(ctx, "git", append([]string{"--no-optional-locks", "--literal-pathspecs", "-C", filepath.Dir(file)}, args...)...)
-		cmd.WaitDelay = gitWithin
-		out, err := cmd.Output()
-		return strings.TrimSpace(string(out)), err
-	}
-	if _, err := git("ls-files", "--error-unmatch", "--", filepath.Base(file)); err != nil {
-		return "", false
-	}
-	commit, err := git("rev-parse", "HEAD")
-	if err != nil {
-		return "", false
-	}
-	changes, err := git("status", "--porcelain", "--untracked-files=no")
-	return commit, changes != "" || err != nil
 }

@@ -14,6 +14,7 @@ import (
 
 	"github.com/gorun-ml/gorun/internal/control"
 	"github.com/gorun-ml/gorun/internal/rendezvous"
+	"github.com/gorun-ml/gorun/launcher/internal/broker"
 	"github.com/gorun-ml/gorun/launcher/internal/jobstore"
 	"github.com/gorun-ml/gorun/launcher/job"
 	"github.com/gorun-ml/gorun/launcher/words"
@@ -52,12 +53,12 @@ func (l *launch) detach(signals <-chan os.Signal) (job.Verdict, error) {
 	}()
 	var secret [control.SecretBytes]byte
 	_, _ = rand.Read(secret[:]) // never fails
-	b, err := startBroker(ctx, l.Bind, secret)
+	b, err := broker.Start(ctx, broker.Config{Bind: l.Bind, Secret: secret})
 	if err != nil {
 		return job.Verdict{}, &Refusal{Status: control.StatusNoHost, Text: err.Error()}
 	}
-	defer b.close()
-	nc, err := b.connect()
+	defer b.Close()
+	nc, err := b.Connect()
 	if err != nil {
 		return job.Verdict{}, err
 	}
@@ -67,7 +68,7 @@ func (l *launch) detach(signals <-chan os.Signal) (job.Verdict, error) {
 		return job.Verdict{}, err
 	}
 	defer func() { _ = hub.Close() }() // nothing is left to send
-	l.broker = b.addr()
+	l.broker = b.Addr()
 	ended := func(e job.Event) { // called if an agent or coordinator exits during startup
 		if lost, ok := e.(job.HostLost); ok {
 			cancel(&Refusal{Status: control.StatusNoHost, Text: fmt.Sprintf("host %s: %s", lost.Host, lost.Why)})
@@ -97,7 +98,7 @@ func (l *launch) detach(signals <-chan os.Signal) (job.Verdict, error) {
 	for _, c := range []*remoteAgents{replicas, agents} {
 		c.leave()
 	}
-	l.out.Note(l.bin.describe() + words.Plural(l.NP, "rank") + " on " + words.Plural(len(l.sites.names), "host") + l.means() +
+	l.out.Note(l.bin.Describe() + words.Plural(l.NP, "rank") + " on " + words.Plural(len(l.sites.names), "host") + l.means() +
 		" · job " + l.job + ": see gorun logs -f " + l.job)
 	l.printPageURLs()
 	return job.Verdict{Job: l.job, OK: true}, nil
@@ -193,7 +194,7 @@ func (l *launch) coordinatorHosts() []string {
 // coordinatorSpec returns the job description that is sent to the coordinator replicas.
 func (l *launch) coordinatorSpec(c *remoteAgents, names []string, offered *launch) (coordinatorSpec, error) {
 	s := coordinatorSpec{
-		Options: l.Options, First: min(len(names), maxVoters), Wanted: len(names), Source: l.bin.source, Task: offered.task,
+		Options: l.Options, First: min(len(names), maxVoters), Wanted: len(names), Source: l.bin.Source, Task: offered.task,
 		Names: l.sites.names, Capacity: l.sites.capacity, Placed: l.sites.placed, UID: os.Geteuid(), Began: l.began,
 		Shown: words.Plural(l.NP, "rank") + " on " + words.Plural(len(l.sites.names), "host") + l.means() + " · job " + l.job,
 	}

@@ -4,9 +4,9 @@ import (
 	"os"
 	"path/filepath"
 	"slices"
-	"strings"
 	"time"
 
+	"github.com/gorun-ml/gorun/launcher/internal/envlist"
 	"github.com/gorun-ml/gorun/launcher/journal"
 )
 
@@ -39,26 +39,14 @@ func (l *launch) recordedFlights() string {
 // withFlights returns env with GORUN_FLIGHT set to the flight record directory that this user's gorun explain
 // reads, unless the variable is already set.
 func withFlights(env []string) []string {
-	look := lookIn(env)
+	look := envlist.Lookup(env)
 	asked, _ := look("GORUN_FLIGHT")
 	state := journal.StateFolder(look)
 	if asked != "" || state == "" {
 		return env
 	}
 	job, _ := look("GORUN_JOB")
-	return merge(env, []string{"GORUN_FLIGHT=" + filepath.Join(state, "flight", job)})
-}
-
-// lookIn returns a function like os.LookupEnv that searches env.
-func lookIn(env []string) func(name string) (string, bool) {
-	return func(name string) (value string, ok bool) {
-		for _, kv := range env { // the last one counts
-			if v, found := strings.CutPrefix(kv, name+"="); found {
-				value, ok = v, true
-			}
-		}
-		return value, ok
-	}
+	return envlist.Merge(env, []string{"GORUN_FLIGHT=" + filepath.Join(state, "flight", job)})
 }
 
 // forgetFlights removes the flight records of all but the newest pastFlights jobs from the given state directory.

@@ -7,6 +7,8 @@ import (
 	"slices"
 	"testing"
 	"time"
+
+	"github.com/gorun-ml/gorun/launcher/internal/envlist"
 )
 
 func TestFlightsAreForgotten(t *testing.T) {
@@ -43,7 +45,7 @@ func TestWhereFlightsGo(t *testing.T) {
 		{[]string{"HOME=" + home, "GORUN_JOB=7f3a", "GORUN_FLIGHT=/asked/7f3a"}, "/asked/7f3a"},
 		{[]string{"GORUN_JOB=7f3a", "GORUN_FLIGHT="}, ""},
 	} {
-		if got, _ := lookIn(withFlights(slices.Clone(c.env)))("GORUN_FLIGHT"); got != c.want {
+		if got, _ := envlist.Lookup(withFlights(slices.Clone(c.env)))("GORUN_FLIGHT"); got != c.want {
 			t.Errorf("%q: %q, want %q", c.env, got, c.want)
 		}
 	}

@@ -2,23 +2,27 @@ package launcher
 
 import (
 	"cmp"
+	"io"
 	"os"
 	"path/filepath"
 	"testing"
 
 	"github.com/gorun-ml/gorun/internal/control"
+	"github.com/gorun-ml/gorun/launcher/internal/broker/brokertest"
+	"github.com/gorun-ml/gorun/launcher/internal/build"
+	"github.com/gorun-ml/gorun/launcher/internal/jobfiles"
 	"github.com/gorun-ml/gorun/launcher/job"
 )
 
 // If the program is rebuilt while a job runs, ranks that start later on any host still run the original binary.
 func TestAJobKeepsItsProgram(t *testing.T) {
 	secret := [control.SecretBytes]byte{1, 2, 3}
-	b, hub := plane(t, secret)
+	b, hub := brokertest.Start(t, secret)
 	agents, err := hub.ServeAgents(func(control.AgentNews) error { return nil })
 	if err != nil {
 		t.Fatal(err)
 	}
-	far, err := control.Dial(t.Context(), control.Env{Job: "j1", Broker: b.addr(), Member: "agent far"}, secret)
+	far, err := control.Dial(t.Context(), control.Env{Job: "j1", Broker: b.Addr(), Member: "agent far"}, secret)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -36,7 +40,7 @@ func TestAJobKeepsItsProgram(t *testing.T) {
 	}
 	put("the first")
 	l := &launch{Options: Options{Program: path, Bind: DefaultBind}, host: "h", sites: &sites{}}
-	if l.bin, err = build(t.Context(), path, t.TempDir(), false, nil); err != nil {
+	if l.bin, err = build.Program(t.Context(), path, t.TempDir(), false, nil); err != nil {
 		t.Fatal(err)
 	}
 	if err := l.offer(agents); err != nil {
@@ -50,7 +54,8 @@ func TestAJobKeepsItsProgram(t *testing.T) {
 	if here, err := os.ReadFile(cmp.Or(o.Held, o.Path)); err != nil || string(here) != "the first" {
 		t.Errorf("this host starts %q (%v)", here, err)
 	}
-	if o, err = suppliesOf(t, far).ready(l.task); err != nil {
+	stager := jobfiles.NewStager(t.TempDir(), "", func(digest string, w io.Writer) error { return far.Fetch(t.Context(), digest, w) })
+	if o, err = stager.Stage(l.task); err != nil {
 		t.Fatal(err)
 	}
 	if there, err := os.ReadFile(o.Path); err != nil || string(there) != "the first" {

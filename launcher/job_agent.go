@@ -17,6 +17,9 @@ import (
 	"github.com/gorun-ml/gorun/internal/control"
 	"github.com/gorun-ml/gorun/internal/net/ports"
 	"github.com/gorun-ml/gorun/internal/sys/cgroup"
+	"github.com/gorun-ml/gorun/launcher/internal/envlist"
+	"github.com/gorun-ml/gorun/launcher/internal/jobfiles"
+	"github.com/gorun-ml/gorun/launcher/internal/sharing"
 	"github.com/gorun-ml/gorun/launcher/job"
 	"github.com/gorun-ml/gorun/launcher/joblist"
 	"github.com/gorun-ml/gorun/launcher/journal"
@@ -52,7 +55,7 @@ type agentConfig struct {
 	// agent.
 	Listing *joblist.Entry `json:"listing,omitempty"`
 	// Probe asks the agent to test its access to the checkpoint directory.
-	Probe *folderProbe `json:"probe,omitempty"`
+	Probe *sharing.Probe `json:"probe,omitempty"`
 }
 
 // leaveSignal notifies a job agent that its host is about to shut down and must be drained.
@@ -175,8 +178,8 @@ type hostAgent struct {
 	client  *control.Client
 	agent   *process.Agent
 	ctx     context.Context
-	stager  *stager
-	files   *fileSender
+	stager  *jobfiles.Stager
+	files   *jobfiles.Sender
 	done    uint64 // sequence number of the last executed order
 }
 
@@ -195,9 +198,9 @@ func (a JobAgent) serve(l agentConfig, rest io.Reader) error {
 		return err
 	}
 	defer func() { _ = client.Close() }() // nothing is left to send
-	folder, remove, err := workFolder(l.Job)
+	folder, remove, err := jobfiles.NewDir(l.Job)
 	if err != nil {
-		return fmt.Errorf("cannot create the job's directory on %s: %w%s", l.Host, err, room(err))
+		return fmt.Errorf("cannot create the job's directory on %s: %w%s", l.Host, err, jobfiles.DirAdvice(err))
 	}
 	defer remove()
 	if resolved, err := filepath.EvalSymlinks(folder); err == nil { // the path that ranks will see
@@ -218,18 +221,18 @@ func (a JobAgent) serve(l agentConfig, rest io.Reader) error {
 	serving, endServing := context.WithCancel(ctx)
 	defer endServing()
 	h := &hostAgent{host: l.Host, name: l.agentName(), environ: a.Environ, client: client, ctx: serving}
-	h.files = &fileSender{host: l.Host, folder: folder, news: h.newsWithin}
-	h.stager = newStager(folder, programCache(), func(digest string, w io.Writer) error { return client.Fetch(ctx, digest, w) })
+	h.files = jobfiles.NewSender(l.Host, folder, h.newsWithin)
+	h.stager = jobfiles.NewStager(folder, jobfiles.ProgramCache(), func(digest string, w io.Writer) error { return client.Fetch(ctx, digest, w) })
 	h.agent = process.NewAgent(secret[:], h.lines, h.post)
 	h.agent.Adopt()
-	forgetFlights(journal.StateFolder(lookIn(a.Environ)))
+	forgetFlights(journal.StateFolder(envlist.Lookup(a.Environ)))
 	free, err := ports.Free(addr, freePorts)
 	if err != nil {
 		return fmt.Errorf("no free port for MASTER_PORT: %w", err)
 	}
 	if err := h.news(control.AgentNews{Hello: &control.AgentHello{
 		PID: os.Getpid(), Addr: addr, Ports: free, Cores: cgroup.Processors(), Now: float64(now().UnixMicro()) / 1e6,
-		Host: l.Host, Slots: l.Slots, Machine: reachedAs(lookIn(a.Environ)), Access: l.Probe.answer(),
+		Host: l.Host, Slots: l.Slots, Machine: reachedAs(envlist.Lookup(a.Environ)), Access: l.Probe.Answer(),
 	}}); err != nil {
 		return err
 	}
@@ -270,8 +273,8 @@ func (a JobAgent) serve(l agentConfig, rest io.Reader) error {
 	}
 	endServing() // abandon messages that are still unsent
 	h.agent.Close(job.DrainWithin)
-	if errors.Is(err, errDismissed) && h.files.finish(ctx, !l.Lasting) && h.awaitReceipt() {
-		_ = os.RemoveAll(h.stager.work) // a leftover only costs space
+	if errors.Is(err, errDismissed) && h.files.Finish(ctx, !l.Lasting) && h.awaitReceipt() {
+		_ = os.RemoveAll(h.stager.WorkDir()) // a leftover only costs space
 	}
 	cancel(err)
 	if errors.Is(context.Cause(ctx), errEnded) {
@@ -314,7 +317,7 @@ func (h *hostAgent) executeOrders() error {
 				h.agent.Resume()
 				h.client.LauncherPauses(false)
 			case o.End:
-				if dir := journal.StateFolder(lookIn(h.environ)); !journal.HasPast(dir, o.Past) {
+				if dir := journal.StateFolder(envlist.Lookup(h.environ)); !journal.HasPast(dir, o.Past) {
 					_ = journal.KeepPast(dir, o.Past) // other hosts have a copy
 				}
 				return errDismissed
@@ -346,12 +349,12 @@ func (h *hostAgent) awaitReceipt() bool {
 // the launcher.
 func (h *hostAgent) start(o control.StartOrder) {
 	pid := 0
-	spec, err := h.stager.ready(o.Task)
+	spec, err := h.stager.Stage(o.Task)
 	if err == nil {
 		spec.Member, spec.Rank = o.Member, o.Rank
-		spec.Env = withFlights(merge(merge(h.environ, spec.Env), strings.Split(string(o.Env), "\x00")))
-		if spec.Dir == h.stager.work {
-			h.files.starting(h.ctx, o.Member)
+		spec.Env = withFlights(envlist.Merge(envlist.Merge(h.environ, spec.Env), strings.Split(string(o.Env), "\x00")))
+		if spec.Dir == h.stager.WorkDir() {
+			h.files.Starting(h.ctx, o.Member)
 		}
 		pid, err = h.agent.Start(spec)
 	}
@@ -372,9 +375,9 @@ func (h *hostAgent) lines(stderr bool, rank int, raw, prefixed []byte) {
 func (h *hostAgent) post(e job.Event) {
 	switch e := e.(type) {
 	case job.Exited:
-		h.files.exited(h.ctx, e.Member)
+		h.files.Exited(h.ctx, e.Member)
 	case job.NotStarted:
-		h.files.exited(h.ctx, e.Member)
+		h.files.Exited(h.ctx, e.Member)
 	}
 	if n := job.NewsOf(e); n != nil {
 		_ = h.news(*n) // executeOrders detects a broken connection

@@ -14,6 +14,7 @@ import (
 	"time"
 
 	"github.com/gorun-ml/gorun/internal/control"
+	"github.com/gorun-ml/gorun/launcher/internal/broker/brokertest"
 	"github.com/gorun-ml/gorun/launcher/job"
 	"github.com/gorun-ml/gorun/launcher/joblist"
 	"github.com/gorun-ml/gorun/launcher/journal"
@@ -34,7 +35,7 @@ type served struct {
 func serve(t *testing.T) *served {
 	t.Helper()
 	secret := [control.SecretBytes]byte{1, 2, 3}
-	b, hub := plane(t, secret)
+	b, hub := brokertest.Start(t, secret)
 	s := &served{hub: hub, told: make(chan job.Event, 16), ending: job.Verdict{Job: "j1", Status: 3, Cause: &job.Cause{Rank: 1, Host: "h1", Kind: control.KindExit, Detail: "exited with status 3"}}}
 	var err error
 	if s.out, err = journal.NewOutput(&journal.Sink{W: &s.shown}, &journal.Sink{W: &s.shown}, journal.Manner{}); err != nil {
@@ -50,7 +51,7 @@ func serve(t *testing.T) *served {
 		t.Fatal(err)
 	}
 	nobody := "127.0.0.1:9" // some of a job's brokers may be down
-	s.job = steer.Found{Entry: joblist.Entry{Job: "j1", PID: os.Getpid(), Broker: nobody + "," + b.addr(), Seed: control.BrokerSeed(secret)}, Host: "h1", Here: true}
+	s.job = steer.Found{Entry: joblist.Entry{Job: "j1", PID: os.Getpid(), Broker: nobody + "," + b.Addr(), Seed: control.BrokerSeed(secret)}, Host: "h1", Here: true}
 	return s
 }
 

@@ -5,6 +5,7 @@ import (
 	"os"
 	"sync"
 
+	"github.com/gorun-ml/gorun/launcher/internal/envlist"
 	"github.com/gorun-ml/gorun/launcher/internal/spot"
 )
 
@@ -15,7 +16,7 @@ func watchPreemption(asked bool, environ []string, warn, goes func(line string))
 	if !asked {
 		return func() {}
 	}
-	cloud, found := spot.Find(lookIn(environ), os.ReadFile)
+	cloud, found := spot.Find(envlist.Lookup(environ), os.ReadFile)
 	if !found {
 		warn("--spot: this host is not an AWS, Google Cloud or Azure instance, so it gets no preemption notices")
 		return func() {}

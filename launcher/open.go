@@ -8,6 +8,7 @@ import (
 
 	"github.com/gorun-ml/gorun/internal/control"
 	"github.com/gorun-ml/gorun/internal/rendezvous"
+	"github.com/gorun-ml/gorun/launcher/internal/broker"
 	"github.com/gorun-ml/gorun/launcher/job"
 	"github.com/gorun-ml/gorun/launcher/journal"
 )
@@ -28,14 +29,14 @@ type eventSink func(job.Event) error
 //
 // The function role tells whether this process is the leader, which answers requests. Events from the job's ranks
 // go to the sink ranks. Events from commands such as gorun stop go to the sink users.
-func (l *launch) open(e *engine, b *broker, folder string, role func() control.Role, ranks, users eventSink) (_ *endpoints, err error) {
+func (l *launch) open(e *engine, b *broker.Broker, folder string, role func() control.Role, ranks, users eventSink) (_ *endpoints, err error) {
 	d := new(endpoints)
 	defer func() {
 		if err != nil {
 			d.close()
 		}
 	}()
-	if d.nc, err = b.connect(); err != nil {
+	if d.nc, err = b.Connect(); err != nil {
 		return nil, err
 	}
 	store := rendezvous.NewMemory()

@@ -177,6 +177,12 @@ func isProgram(name string) bool {
 // style returns the log format and level.
 func (o *Options) style() logs.Style { return logs.Style{Format: o.LogFormat, Level: o.LogLevel} }
 
+// CheckFlags validates the options of a job that another machine will launch.
+func (o Options) CheckFlags() error {
+	o.Hosts = make([]hosts.Host, 1) // skip the check against this machine's limits
+	return o.check()
+}
+
 // check validates the options before anything is started.
 func (o *Options) check() error {
 	if err := o.style().Check(); err != nil {
@@ -279,7 +285,7 @@ func (o *Options) check() error {
 	if err := location.CheckStore(o.Checkpoint.Dir); err != nil {
 		return refuse("--checkpoint %v", err)
 	}
-	if err := o.resolve(); err != nil {
+	if err := o.resolveOutputs(); err != nil {
 		return err
 	}
 	if err := location.CheckFile(o.Flight); err != nil {

@@ -35,10 +35,3 @@ func TestResumeCommand(t *testing.T) {
 		}
 	}
 }
-
-func TestMergeReplacesVariables(t *testing.T) {
-	got := merge([]string{"PATH=/bin", "RANK=9", "HOME=/root", "RANK=8"}, []string{"RANK=0", "WORLD_SIZE=4"})
-	if want := []string{"PATH=/bin", "HOME=/root", "RANK=0", "WORLD_SIZE=4"}; !slices.Equal(got, want) {
-		t.Errorf("environment %q, want %q", got, want)
-	}
-}

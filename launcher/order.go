@@ -7,10 +7,10 @@ import (
 	"path/filepath"
 	"slices"
 	"strconv"
-	"strings"
 
 	"github.com/gorun-ml/gorun/internal/control"
 	"github.com/gorun-ml/gorun/internal/net/ports"
+	"github.com/gorun-ml/gorun/launcher/internal/envlist"
 	"github.com/gorun-ml/gorun/launcher/job"
 	"github.com/gorun-ml/gorun/launcher/process"
 )
@@ -44,11 +44,11 @@ func (l *launch) order(a job.Start) (process.Spec, error) {
 		o.Env, o.Task = own, l.task
 		return o, nil
 	}
-	o.Path, o.Args = l.bin.path, l.Args
+	o.Path, o.Args = l.bin.Path, l.Args
 	if a.Slot == 0 {
 		o.Stdin = l.Stdin
 	}
-	o.Env, o.Held = merge(merge(l.Environ, l.forwarded()), own), l.bin.held.Instead(l.bin.path)
+	o.Env, o.Held = envlist.Merge(envlist.Merge(l.Environ, l.forwarded()), own), l.bin.Held.Instead(l.bin.Path)
 	return o, nil
 }
 
@@ -126,19 +126,4 @@ func (l *launch) masterPort(host string, attempt int) (int, error) {
 	}
 	l.ports[attempt] = free[0]
 	return free[0], nil
-}
-
-// merge returns the environment variables in base followed by those in own. A variable in own replaces one of the
-// same name in base.
-func merge(base, own []string) []string {
-	names := map[string]bool{}
-	for _, kv := range own {
-		name, _, _ := strings.Cut(kv, "=")
-		names[name] = true
-	}
-	kept := slices.DeleteFunc(slices.Clone(base), func(kv string) bool {
-		name, _, _ := strings.Cut(kv, "=")
-		return names[name]
-	})
-	return append(kept, own...)
 }

@@ -2,6 +2,7 @@ package launcher
 
 import (
 	"context"
+	"encoding/json"
 	"errors"
 	"fmt"
 	"syscall"
@@ -10,7 +11,30 @@ import (
 	"github.com/gorun-ml/gorun/internal/storage/mirror"
 	"github.com/gorun-ml/gorun/internal/storage/store"
 	"github.com/gorun-ml/gorun/internal/sys/disk"
+	"github.com/gorun-ml/gorun/launcher/internal/envlist"
+	"github.com/gorun-ml/gorun/launcher/internal/uploads"
+	"github.com/gorun-ml/gorun/launcher/job"
+	"github.com/gorun-ml/gorun/launcher/journal"
 )
+
+// resolveOutputs converts file:// URLs to paths, and rejects URLs that gorun can't write to.
+func (o *Options) resolveOutputs() error {
+	for _, f := range []struct {
+		flag string
+		path *string
+	}{{"--verdict", &o.Verdict}, {"--output", &o.Output}, {"--metrics", &o.Metrics}} {
+		place, err := mirror.Resolve(*f.path)
+		if err == nil && store.IsAddress(place) {
+			err = uploads.Check(place, f.path != &o.Output, envlist.Lookup(o.Environ))
+		}
+		if err != nil {
+			*f.path = "" // don't try to write there
+			return refuse("%s %v", f.flag, err)
+		}
+		*f.path = place
+	}
+	return nil
+}
 
 // checkOutputs returns an error if the path of --verdict or --output is not writable. Without this check the
 // problem would show late, because the verdict is written at the end of the job, and a rank's log file when the
@@ -39,11 +63,40 @@ func (l *launch) checkVerdict() error {
 	if !store.IsAddress(l.Verdict) {
 		return disk.Replaceable(l.Verdict)
 	}
-	prefix, name := mirror.Split(l.Verdict)
-	b, err := store.Open(prefix, lookIn(l.Environ))
-	if err != nil {
-		return err
+	return uploads.Probe(context.Background(), l.Verdict, envlist.Lookup(l.Environ))
+}
+
+// stageOutputs redirects --metrics and --output to local files if they are object store URLs. The files are uploaded
+// later.
+func (l *launch) stageOutputs(ctx context.Context) (err error) {
+	lookup := envlist.Lookup(l.Environ)
+	if store.IsAddress(l.Metrics) {
+		l.Metrics, err = l.uploads.AddFile(ctx, "--metrics", l.Metrics, l.Checkpoint.Resume, lookup)
 	}
-	defer b.Close()
-	return b.Probe(context.Background(), "."+name+".probe") // use another name, because programs may be waiting for the verdict to appear
+	if err == nil && store.IsAddress(l.Output) {
+		l.Output, err = l.uploads.AddLogs(ctx, "--output", l.Output, l.Checkpoint.Resume, lookup)
+	}
+	if err != nil {
+		return refuse("%v", err)
+	}
+	return nil
+}
+
+// writeVerdict atomically writes the verdict to a file or an object.
+func (l *launch) writeVerdict(v job.Verdict) error {
+	place, err := mirror.Resolve(l.Verdict)
+	if err != nil {
+		return fmt.Errorf("verdict: %w", err)
+	}
+	if !store.IsAddress(place) {
+		return journal.WriteVerdict(v, place)
+	}
+	text, err := json.Marshal(v)
+	if err == nil {
+		err = uploads.Put(context.Background(), place, append(text, '\n'), envlist.Lookup(l.Environ))
+	}
+	if err != nil {
+		return fmt.Errorf("verdict: %s: %w", place, err)
+	}
+	return nil
 }

@@ -9,6 +9,7 @@ import (
 	"strings"
 
 	"github.com/gorun-ml/gorun/internal/platform"
+	"github.com/gorun-ml/gorun/launcher/internal/build"
 	"github.com/gorun-ml/gorun/launcher/job"
 	"github.com/gorun-ml/gorun/launcher/words"
 )
@@ -82,7 +83,7 @@ func (o *Options) adoptSettings(settings map[string]string) (names []string) {
 		}
 	}
 	at := 0 // Go's flag package stops at the first non-flag argument
-	if _, interprets := interpreters[strings.TrimRight(filepath.Base(o.Program), "0123456789.")]; interprets {
+	if build.IsInterpreter(o.Program) {
 		at = len(own)
 	}
 	o.Args = slices.Concat(o.Args[:at], flags, o.Args[at:])

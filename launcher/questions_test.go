@@ -9,6 +9,7 @@ import (
 
 	"github.com/gorun-ml/gorun/internal/control"
 	"github.com/gorun-ml/gorun/launcher/hosts"
+	"github.com/gorun-ml/gorun/launcher/internal/broker"
 	"github.com/gorun-ml/gorun/launcher/job"
 	"github.com/gorun-ml/gorun/launcher/journal"
 )
@@ -22,9 +23,9 @@ func TestAResizeOutlastsASlowAgent(t *testing.T) {
 		}
 	}
 	var secret [control.SecretBytes]byte
-	b, err := startBroker(t.Context(), DefaultBind, secret)
+	b, err := broker.Start(t.Context(), broker.Config{Bind: DefaultBind, Secret: secret})
 	must(err)
-	defer b.close()
+	defer b.Close()
 	out, err := journal.NewOutput(&journal.Sink{W: io.Discard}, &journal.Sink{W: io.Discard}, journal.Manner{})
 	must(err)
 	defer out.Close()
@@ -43,7 +44,7 @@ func TestAResizeOutlastsASlowAgent(t *testing.T) {
 	d, err := l.open(e, b, t.TempDir(), func() control.Role { return control.Leads }, take, take)
 	must(err)
 	defer d.close()
-	v, err := control.Visit(t.Context(), l.job, b.addr(), control.BrokerSeed(secret))
+	v, err := control.Visit(t.Context(), l.job, b.Addr(), control.BrokerSeed(secret))
 	must(err)
 	defer v.Close()
 	if r, err := v.Resize(t.Context(), control.ResizeRequest{Ranks: 2}); err != nil || r.Refused != "" || looks.Load() < 2 {

@@ -16,6 +16,7 @@ import (
 	"github.com/gorun-ml/gorun/internal/control"
 	"github.com/gorun-ml/gorun/internal/sys/awake"
 	"github.com/gorun-ml/gorun/launcher/hosts"
+	"github.com/gorun-ml/gorun/launcher/internal/jobfiles"
 	"github.com/gorun-ml/gorun/launcher/job"
 	"github.com/gorun-ml/gorun/launcher/joblist"
 	"github.com/gorun-ml/gorun/launcher/machine"
@@ -158,7 +159,7 @@ type remoteAgents struct {
 	post   func(job.Event)
 	agents *control.Agents
 
-	folders *remoteFolders
+	folders *jobfiles.Receiver
 
 	mu     sync.Mutex
 	hello  map[string]control.AgentHello
@@ -177,7 +178,9 @@ type remoteAgents struct {
 func newRemoteAgents(l *launch, tell func(job.Event), hello map[string]control.AgentHello, wanted int) *remoteAgents {
 	return &remoteAgents{
 		launch: l, post: tell, hello: hello, skew: map[string]time.Duration{}, all: make(chan struct{}), wanted: wanted, paused: make(chan string, pauseAckBuffer),
-		folders: &remoteFolders{progress: make(chan struct{}, 1)},
+		folders: jobfiles.NewReceiver(jobfiles.Destination{
+			Dir: l.dir, Job: l.job, Began: l.began, AddVersion: l.AddVersion, Note: l.out.Note, Warn: l.out.Warn,
+		}),
 	}
 }
 
@@ -387,11 +390,11 @@ func (c *remoteAgents) news(n control.AgentNews) error {
 		default: // more acknowledgments than any caller waits for
 		}
 	case n.Folder != nil:
-		if c.folders.note(n.Host, *n.Folder) {
+		if c.folders.Update(n.Host, *n.Folder) {
 			c.agents.Order(n.Host, control.AgentOrder{Received: true})
 		}
 	case n.File != nil:
-		return c.folders.receive(n.Host, c.launch.stagingFolder(), *n.File)
+		return c.folders.Receive(n.Host, *n.File)
 	case n.Output != nil:
 		c.launch.out.Lines(n.Output.Error, n.Output.Rank, n.Output.Raw, n.Output.Shown)
 	default:

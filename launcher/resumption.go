@@ -13,6 +13,7 @@ import (
 
 	"github.com/gorun-ml/gorun/internal/control"
 	"github.com/gorun-ml/gorun/launcher/hosts"
+	"github.com/gorun-ml/gorun/launcher/internal/build"
 	"github.com/gorun-ml/gorun/launcher/internal/jobstore"
 	"github.com/gorun-ml/gorun/launcher/journal"
 )
@@ -46,7 +47,7 @@ func (r *Resumer) resume(ctx context.Context, a jobstore.Assessment, since time.
 	}
 	spec := stored.Spec
 	l := &launch{
-		Options: spec.Options, job: a.Job, host: spec.Options.Host, began: a.Started, bin: binary{source: spec.Source},
+		Options: spec.Options, job: a.Job, host: spec.Options.Host, began: a.Started, bin: build.Binary{Source: spec.Source},
 		resumed: &resumption{a, spec, stored.Task, files},
 	}
 	l.Version, l.Bind, l.BindSet, l.Reach = r.Version, r.Bind, true, r.Reach().On(l.On)

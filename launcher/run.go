@@ -14,19 +14,21 @@ import (
 	"cmp"
 	"context"
 	"crypto/rand"
-	"errors"
 	"fmt"
-	"io/fs"
 	"os"
 	"path/filepath"
-	"runtime"
 	"syscall"
 	"time"
 
 	"github.com/gorun-ml/gorun/internal/control"
 	"github.com/gorun-ml/gorun/internal/rendezvous"
 	"github.com/gorun-ml/gorun/internal/storage/store"
+	"github.com/gorun-ml/gorun/launcher/internal/broker"
+	"github.com/gorun-ml/gorun/launcher/internal/build"
+	"github.com/gorun-ml/gorun/launcher/internal/jobfiles"
 	"github.com/gorun-ml/gorun/launcher/internal/logs"
+	"github.com/gorun-ml/gorun/launcher/internal/sharing"
+	"github.com/gorun-ml/gorun/launcher/internal/uploads"
 	"github.com/gorun-ml/gorun/launcher/job"
 	"github.com/gorun-ml/gorun/launcher/joblist"
 	"github.com/gorun-ml/gorun/launcher/journal"
@@ -69,12 +71,12 @@ type launch struct {
 	job     string
 	host    string
 	began   time.Time
-	bin     binary
+	bin     build.Binary
 	broker  string
 	brokers func(host string) string // returns a host's broker addresses; nil if there is only one broker
 	ports   map[int]int              // MASTER_PORT by gang attempt
 	out     *journal.Output
-	uploads uploads
+	uploads uploads.Set
 	sites   *sites
 	code    string                         // the program's commit or digest
 	own     []string                       // a coordinator replica's own environment
@@ -82,7 +84,7 @@ type launch struct {
 	task    string                         // digest of the task that other hosts run
 	dir     string                         // the ranks' working directory
 	resumed *resumption                    // set when an interrupted detached job resumes
-	probe   *folderProbe                   // for the agents that are being started; nil for none
+	probe   *sharing.Probe                 // for the agents that are being started; nil for none
 }
 
 // run validates the options, builds the program and runs the job. It returns the job's verdict, or an error if the
@@ -107,18 +109,21 @@ func (l *launch) run(signals <-chan os.Signal) (job.Verdict, error) {
 			return job.Verdict{}, err
 		}
 	}
-	folder, remove, err := workFolder(l.job)
+	folder, remove, err := jobfiles.NewDir(l.job)
 	if err != nil {
-		return job.Verdict{}, refuse("cannot create the job's directory: %v%s", err, room(err))
+		return job.Verdict{}, refuse("cannot create the job's directory: %v%s", err, jobfiles.DirAdvice(err))
 	}
 	defer remove()
 	l.bin, err = l.build(folder, signals)
 	if err != nil {
 		return job.Verdict{}, err
 	}
-	l.code = l.codeVersion()
+	if !l.Own {
+		program, _ := l.typed()
+		l.code = l.bin.Version(program)
+	}
 	staging, staged := untilSignal(signals)
-	err = l.stage(staging)
+	err = l.stageOutputs(staging)
 	if err = cmp.Or(staged(), err); err != nil {
 		return job.Verdict{}, err
 	}
@@ -129,7 +134,7 @@ func (l *launch) run(signals <-chan os.Signal) (job.Verdict, error) {
 	if l.Guards.StopAfter > 0 && l.Checkpoint.Dir == "" {
 		l.out.Warn("--stop-after without --checkpoint: the job can't be resumed, and its training is lost")
 	}
-	l.uploads.follow(uploadEvery, l.out.Warn)
+	l.uploads.Follow(uploads.Interval, l.out.Warn)
 	if l.Reach.Queue != nil {
 		return l.inTurn(folder, signals)
 	}
@@ -160,24 +165,13 @@ func (l *launch) manner() journal.Manner {
 	return journal.Manner{Files: l.Output, Append: l.Checkpoint.Resume, Quiet: l.Quiet, Bare: l.Own, Result: l.Learns, Style: l.style(), Job: l.job}
 }
 
-// room returns advice for an error in creating the job's temporary files, or "".
-func room(err error) string {
-	switch {
-	case errors.Is(err, syscall.ENOSPC), errors.Is(err, syscall.EDQUOT):
-		return ": free some space, or set TMPDIR to another directory"
-	case errors.Is(err, fs.ErrNotExist), errors.Is(err, fs.ErrPermission), errors.Is(err, syscall.EROFS):
-		return ": set TMPDIR to a writable directory"
-	}
-	return ""
-}
-
 // means describes how the ranks communicate, for the first line of the job's output, as in " · over tcp ·
 // encrypted". It names the transport only if the ranks are expected to use the worker API. If shared memory later
 // turns out to be unavailable, the ranks report that themselves.
 func (l *launch) means() string {
 	means := ""
 	switch {
-	case !l.bin.source && !l.Own || l.Gang || l.NP < 2:
+	case !l.bin.Source && !l.Own || l.Gang || l.NP < 2:
 	case l.Transport == "tcp" || len(l.sites.names) == l.NP:
 		means = " · over tcp"
 	case len(l.sites.names) > 1:
@@ -234,25 +228,6 @@ func (l *launch) absolute() error {
 	return nil
 }
 
-// build resolves and compiles the program. A signal cancels it.
-func (l *launch) build(folder string, signals <-chan os.Signal) (binary, error) {
-	if path, err := l.interpret(); path != "" || err != nil {
-		return binary{path: path, name: l.Program}, err
-	}
-	ctx, done := untilSignal(signals)
-	ctx = l.manner().Logger(l.Stderr).WithContext(ctx)
-	var to *journal.Sink
-	if !l.Quiet {
-		to = journal.NewSink(l.Stderr)
-		to.Terminal = to.Terminal && !l.style().ForMachines()
-	}
-	b, err := build(ctx, l.Program, folder, l.forGPU(runtime.GOOS, runtime.GOARCH, machine.HasDriver(l.Environ)), to)
-	if stopped := done(); stopped != nil {
-		err = stopped
-	}
-	return b, err
-}
-
 // untilSignal returns a context that the next signal cancels, with an errSignalled as its cause. It consumes
 // signals until done is called. done returns the errSignalled, if any.
 func untilSignal(signals <-chan os.Signal) (ctx context.Context, done func() error) {
@@ -286,12 +261,12 @@ func (l *launch) launch(folder string, signals <-chan os.Signal) (job.Verdict, e
 	}
 	var secret [control.SecretBytes]byte
 	_, _ = rand.Read(secret[:]) // never fails
-	b, err := startBroker(ctx, l.Bind, secret)
+	b, err := broker.Start(ctx, broker.Config{Bind: l.Bind, Secret: secret})
 	if err != nil {
 		return job.Verdict{}, &Refusal{Status: control.StatusNoHost, Text: err.Error()}
 	}
-	defer b.close()
-	l.broker = b.addr()
+	defer b.Close()
+	l.broker = b.Addr()
 	hosts, err := membership.Start(membership.Config{
 		Group: "gorun " + l.job, Host: l.host, Bind: l.Bind, Key: control.GossipKey(secret),
 		Log: logs.Library(l.out.Log, "memberlist"), Decides: true, Pauses: true,
@@ -396,7 +371,7 @@ func (l *launch) launch(folder string, signals <-chan os.Signal) (job.Verdict, e
 			}
 		}
 	}()
-	l.out.Note(l.bin.describe() + words.Plural(l.NP, "rank") + " on " + words.Plural(len(l.sites.names), "host") + l.means() + " · job " + l.job)
+	l.out.Note(l.bin.Describe() + words.Plural(l.NP, "rank") + " on " + words.Plural(len(l.sites.names), "host") + l.means() + " · job " + l.job)
 	endUserSignals := sendOnUserSignals(e)
 	stopWatching := watchPreemption(l.Spot, l.Environ, l.out.Warn, func(notice string) {
 		e.post(job.DrainAsked{Host: l.host, By: notice, Leaves: true, Last: true})
@@ -466,7 +441,7 @@ func (l *launch) rules() job.Rules {
 	return job.Rules{
 		Stall: l.Stall, HostStall: hostStall,
 		Stacks: stacks, Job: l.job, Host: l.host, NP: l.NP, Spares: l.Spares, Oversubscribe: l.Oversubscribe, Restarts: l.Restarts, GangRestarts: l.RestartsSet,
-		MemoryAdvice: l.MemoryAdvice, Gang: l.Gang, Source: l.bin.source, StartTimeout: l.StartTimeout, Grace: l.Grace,
+		MemoryAdvice: l.MemoryAdvice, Gang: l.Gang, Source: l.bin.Source, StartTimeout: l.StartTimeout, Grace: l.Grace,
 		Checkpoint: l.Checkpoint.Dir != "", MinNP: least, MaxNP: most, ElasticTimeout: l.ElasticTimeout, EvictSlow: l.EvictSlow,
 		Joins: l.host == coordinatorsName || l.Reach.Look != nil,
 		Sites: l.sites.names, Capacity: capacity, Placed: l.sites.placed,

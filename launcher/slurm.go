@@ -7,6 +7,8 @@ import (
 	"strconv"
 	"strings"
 	"time"
+
+	"github.com/gorun-ml/gorun/launcher/internal/envlist"
 )
 
 // scontrolWithin bounds each query to Slurm's controller, which may be busy or down.
@@ -31,7 +33,7 @@ func newSlurmJob(id string, environ []string) *slurmJob {
 		out, _ := cmd.Output() // a failed command prints nothing useful
 		return string(out)
 	}}
-	end, _ := lookIn(environ)("SLURM_JOB_END_TIME")
+	end, _ := envlist.Lookup(environ)("SLURM_JOB_END_TIME")
 	s.end = slurmTime(end)
 	s.configure(s.scontrol(context.Background(), "show", "config"))
 	return s

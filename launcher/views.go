@@ -1,16 +1,13 @@
 package launcher
 
 import (
-	"context"
-	"errors"
-	"fmt"
-	"slices"
 	"strings"
 	"time"
 
+	"github.com/gorun-ml/gorun/launcher/internal/views"
 	"github.com/gorun-ml/gorun/launcher/job"
 	"github.com/gorun-ml/gorun/launcher/view"
-	"github.com/gorun-ml/gorun/launcher/words"
+	"github.com/gorun-ml/gorun/launcher/view/page"
 )
 
 // Views configures a run's dashboards and notifications. Coordinator replicas receive it as JSON.
@@ -28,77 +25,13 @@ type Views struct {
 	Token     string // Run reads it from TokenFile
 }
 
-// A viewKind describes how to enable, validate and open one kind of view. A view is a consumer of a job's steps and
-// events, such as TensorBoard, MLflow or a notification webhook.
-type viewKind struct {
-	name       string        // the flag or variable that enables it; prefixes its messages
-	variables  []string      // variables that it reads with l.viewVariable, also on coordinators; NAME* matches a prefix
-	everywhere bool          // every coordinator replica runs it, not only the leader
-	holds      time.Duration // how long it may buffer steps before writing them
-	// count returns how many views of this kind the job has. For most kinds that is 0 or 1.
-	count func(l *launch) int
-	// check validates the settings on the launcher's host, before the program is built. It may complete l.Views.
-	check func(l *launch) error
-	// open runs on the view's own goroutine, in the launcher or a coordinator replica. It is nil if the build omits
-	// the view.
-	open func(ctx context.Context, at viewContext, run view.Run) (view.View, error)
-}
-
-// viewKinds returns all kinds of views. Each is defined in a file view_NAME.go.
-func viewKinds() []viewKind {
-	return []viewKind{
-		runsView(),
-		notifyView(),
-		tensorboardView(false), tensorboardView(true),
-		mlflowView(),
-		otelView(),
-		pageView(),
+// viewConfig returns the configuration of the job's views. It refers to l.Views.
+func (l *launch) viewConfig() *views.Config {
+	return &views.Config{
+		Settings: (*views.Settings)(&l.Views), Detach: l.Detach, State: l.State,
+		UserEnviron: l.Environ, HostEnviron: l.own, Setenv: l.setenv,
 	}
 }
-
-// viewContext gives a view (a dashboard or notifier) access to the job's options, engine and control plane. The
-// view uses it without holding the engine's mutex.
-type viewContext struct {
-	*launch
-	engine    *engine
-	endpoints *endpoints
-	nth       int // index among the views of its kind
-}
-
-func one(asked bool) int {
-	if asked {
-		return 1
-	}
-	return 0
-}
-
-// viewVariable looks up an environment variable for a view (a dashboard or notifier), like os.LookupEnv. It first
-// searches the variables copied from the user's environment. In a coordinator replica, it then falls back to
-// the environment on that replica's host.
-func (l *launch) viewVariable(name string) (string, bool) {
-	if value, ok := lookIn(l.Views.Environ)(name); ok {
-		return value, true
-	}
-	return lookIn(l.own)(name)
-}
-
-// viewSetting returns the value of a view's environment variable with surrounding space trimmed, or "" if it is not
-// set.
-func (l *launch) viewSetting(name string) string {
-	value, _ := l.viewVariable(name)
-	return strings.TrimSpace(value)
-}
-
-// warner returns a function that prints warnings prefixed with a view's name.
-func (l *launch) warner(name string) func(line string) {
-	return func(line string) { l.out.Warn(name + ": " + words.Line(line)) }
-}
-
-// noopView replaces a view that failed to open, after the user has been warned.
-type noopView struct{}
-
-func (noopView) Show(context.Context, view.Batch) error { return nil }
-func (noopView) Close(context.Context) error            { return nil }
 
 // isRun reports whether the job is a training run that views (dashboards, notifiers and the run history) should
 // show. Benchmarks and built-in programs that don't train are not.
@@ -110,57 +43,42 @@ func (l *launch) checkViews() error {
 	if !l.isRun() {
 		return nil
 	}
-	for _, kind := range viewKinds() {
-		before := l.Views.Environ
-		l.Views.Environ = slices.Concat(before, variablesIn(l.Environ, kind.variables))
-		var err error
-		switch {
-		case kind.count(l) == 0:
-			l.Views.Environ = before // don't send coordinators secrets that they don't need
-		case kind.open == nil:
-			err = errors.New("this binary only trains; for this feature, use bin/gorun from make build")
-		case kind.check != nil:
-			err = kind.check(l)
-		}
-		if _, whole := errors.AsType[*Refusal](err); whole {
-			return err
-		} else if err != nil {
-			return refuse("%s: %v", kind.name, err)
-		}
-	}
-	return nil
+	return l.viewConfig().Check()
 }
 
-// variablesIn returns the variables in environ that match one of names. A trailing * matches a prefix.
-func variablesIn(environ, names []string) []string {
-	return slices.DeleteFunc(slices.Clone(environ), func(variable string) bool {
-		return !slices.ContainsFunc(names, func(name string) bool {
-			begins, many := strings.CutSuffix(name, "*")
-			return many && strings.HasPrefix(variable, begins) || strings.HasPrefix(variable, name+"=")
-		})
-	})
+// checkHistograms validates --histograms, which needs --tensorboard and the worker API.
+func (o *Options) checkHistograms() error {
+	switch n := o.Views.Histograms; {
+	case n < 0:
+		return refuse("--histograms %d: want a number of steps, such as 100", n)
+	case n > 0 && o.Views.TensorBoard == "":
+		return refuse("--histograms %d: needs a TensorBoard directory: add --tensorboard DIR", n)
+	case n > 0 && o.Gang:
+		return refuse("--histograms and --gang: choose one: gorun can't read the parameters of a program that does not call worker.Run")
+	}
+	return nil
 }
 
 // newViews returns the views that are enabled for the job.
 func (l *launch) newViews(e *engine, d *endpoints) *view.Set {
 	var sources []view.Source
-	for _, kind := range viewKinds() {
-		if !l.isRun() || kind.open == nil {
-			continue
-		}
-		n := kind.count(l)
-		for i := range n {
-			s := view.Source{Name: kind.name, Everywhere: kind.everywhere, Holds: kind.holds}
-			if n > 1 {
-				s.Name = fmt.Sprintf("%s (%d of %d)", kind.name, i+1, n)
-			}
-			s.Open = func(ctx context.Context, run view.Run) (view.View, error) {
-				return kind.open(ctx, viewContext{l, e, d, i}, run)
-			}
-			sources = append(sources, s)
-		}
+	if l.isRun() {
+		sources = l.viewConfig().Sources(views.Job{
+			Note: l.out.Note, Warn: l.out.Warn, Log: d.server.Steering().Log,
+			Ranks: func() []job.RankState { return e.ps().([]job.RankState) },
+		})
 	}
 	return view.NewSet(sources, l.out.Warn)
+}
+
+// printPageURLs prints where a detached job's coordinator replicas serve its live page.
+func (l *launch) printPageURLs() {
+	if l.Views.Listen == "" {
+		return
+	}
+	hosts := l.coordinatorHosts()
+	hosts = hosts[:min(len(hosts), maxVoters)]
+	l.out.Note("live page at " + page.URL(l.Views.Listen, hosts[0]) + ", on each coordinator host: " + strings.Join(hosts, ", "))
 }
 
 // endViews sends the job's final result to its views (dashboards and notifiers), and waits at most a few seconds

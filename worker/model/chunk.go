@@ -43,10 +43,14 @@ func (t *tape) schedule(c *chunk, b *Batch, built nn.Built, o outline, ops []*no
 	c.tape, c.outputs, c.losses = t, built.Output.Of.(*node), built.Loss.Of.(*node)
 	c.batch = append(slices.Clone(t.inputs), t.mask)
 	var wanted []*node // the leaves that need gradients
-	var numbers []int  // parameter indices of the parameters in wanted
-	for i, p := range t.params.nodes {
-		if slices.ContainsFunc(ops, func(n *node) bool { return slices.Contains(n.in, p) }) {
-			wanted, numbers = append(wanted, p), append(numbers, i)
+	var numbers []int  // their indices in t.trained
+	for i, p := range t.trained() {
+		if !slices.ContainsFunc(ops, func(n *node) bool { return slices.Contains(n.in, p) }) {
+			continue
+		}
+		wanted, numbers = append(wanted, p), append(numbers, i)
+		if i >= len(t.params.nodes) { // rows of an embedding table, which are looked up for each micro-batch
+			c.batch, c.Reads = append(c.batch, p), true
 		}
 	}
 	if x := c.in; x != nil { // computed by another stage
@@ -72,7 +76,7 @@ func (t *tape) schedule(c *chunk, b *Batch, built nn.Built, o outline, ops []*no
 	}
 	forward := len(s.Entries)
 	c.forward = slices.Clip(s.Entries)
-	c.Reads = slices.ContainsFunc(c.forward, func(e entry) bool { return slices.Contains(t.inputs, e.Node) })
+	c.Reads = c.Reads || slices.ContainsFunc(c.forward, func(e entry) bool { return slices.Contains(t.inputs, e.Node) })
 	if len(wanted) == 0 {
 		return nil
 	}
@@ -86,6 +90,8 @@ func (t *tape) schedule(c *chunk, b *Batch, built nn.Built, o outline, ops []*no
 		}
 		if e.Announce {
 			e.Param = numbers[e.Param]
+		}
+		if e.Announce && e.Param < len(t.params.nodes) {
 			c.Params = append(c.Params, e.Param)
 			if t.Sparse(e.Node) {
 				b.Sparse = append(b.Sparse, e.Param)

@@ -38,12 +38,17 @@ func (b *batch) before(training bool) error {
 	return b.Before(training)
 }
 
-// execute runs a pass, through the FSDP runner if Borrow has set one.
+// execute runs a pass on the embedding rows that were supplied for it.
 func (m *Model) execute(p Pass, d op.Draw, ready func(param int, grad []float32)) error {
 	ready, err := m.batch.lookUps.use(ready)
 	if err != nil {
 		return err
 	}
+	return m.fetchAndRun(p, d, ready)
+}
+
+// fetchAndRun runs a pass, and fetches its sharded parameters meanwhile.
+func (m *Model) fetchAndRun(p Pass, d op.Draw, ready func(param int, grad []float32)) error {
 	if m.runSharded == nil {
 		return p.Run(d, ready)
 	}
@@ -56,60 +61,103 @@ func (m *Model) execute(p Pass, d op.Draw, ready func(param int, grad []float32)
 			"compiled program on the CPU: unset ShardParameters"))
 	}
 	if x.sharded == nil {
-		x.sharded = newShardedPass(x, m.params)
+		x.sharded = newShardedPass(x.Program, x.step, x.memory, m.params)
+		x.sharded.cover(0, len(x.Program.Code), x.Program.Wanted)
+		x.sharded.run = x.Run
 	}
 	x.sharded.draw, x.sharded.ready = d, ready
 	return m.runSharded(x.sharded)
 }
 
-// shardedPass adapts a program to worker.Loan, for parameter sharding (FSDP). It appends one virtual instruction
-// that reads the program's outputs.
+// shardedPass adapts a program, or one phase of a pipeline chunk's program, to worker.Loan for parameter sharding
+// (FSDP). It appends one virtual instruction that reads the program's outputs.
 type shardedPass struct {
-	pass              *Planned
+	program           *program.Program
+	step              program.Step
 	params, gradients [][]program.Value // indexed by parameter
+	first             int               // the first instruction of the pass
 	uses              []worker.Use
-	draw              op.Draw // for the current run
-	ready             func(param int, grad []float32)
+	run               func(d op.Draw, ready func(param int, grad []float32)) error
+	// copies is non-nil if the program keeps gradients in its own memory, as a pipeline chunk does. It holds the
+	// memory to which each gradient is copied.
+	copies [][]float32
+
+	// The current run.
+	draw   op.Draw
+	ready  func(param int, grad []float32)
+	before func(instruction int) error
+
+	watch    func(instruction int) error
+	announce func(param int, grad []float32)
 }
 
-func newShardedPass(x *Planned, params []worker.Tensor) *shardedPass {
-	p := x.Program
-	l := &shardedPass{pass: x, params: make([][]program.Value, len(params)), gradients: make([][]program.Value, len(params))}
+// newShardedPass finds the values of a loaded program that are parameters or their gradients. The map memory holds
+// the buffers of the program's leaves.
+func newShardedPass(p *program.Program, step program.Step, memory map[program.Value][]float32, params []worker.Tensor) *shardedPass {
+	l := &shardedPass{program: p, step: step, params: make([][]program.Value, len(params)), gradients: make([][]program.Value, len(params))}
 	at := map[unsafe.Pointer]int{}
 	for i, t := range params {
 		if len(t.Data.Bytes) > 0 {
 			at[unsafe.Pointer(&t.Data.Bytes[0])] = i
 		}
 	}
-	param, gradient := map[program.Value]int{}, map[program.Value]int{} // parameter indices by root value
-	for v, data := range x.memory {
+	for v, data := range memory {
 		if i, ok := at[unsafe.Pointer(unsafe.SliceData(data))]; ok {
-			param[p.Tensors[v].Root], l.params[i] = i, append(l.params[i], v)
+			l.params[i] = append(l.params[i], v)
 		}
 	}
 	for _, h := range p.Hooks {
-		gradient[p.Tensors[h.Value].Root], l.gradients[h.ID] = h.ID, append(l.gradients[h.ID], h.Value)
+		if h.ID < len(params) { // the others are rows of embedding tables
+			l.gradients[h.ID] = append(l.gradients[h.ID], h.Value)
+		}
 	}
+	l.watch = func(instruction int) error { return l.before(instruction - l.first) }
+	l.announce = func(param int, grad []float32) {
+		if param < len(l.copies) {
+			copy(l.copies[param], grad)
+		}
+		l.ready(param, grad)
+	}
+	return l
+}
+
+// cover makes the pass consist of the instructions [from, to), after which the given values are read.
+func (l *shardedPass) cover(from, to int, outputs []program.Value) {
+	p := l.program
+	byRoot := func(values [][]program.Value) map[program.Value]int {
+		params := map[program.Value]int{}
+		for i := range values {
+			for _, v := range values[i] {
+				params[p.Tensors[v].Root] = i
+			}
+		}
+		return params
+	}
+	param, gradient := byRoot(l.params), byRoot(l.gradients)
 	use := func(values []program.Value) (u worker.Use) {
 		for _, v := range values {
 			if i, ok := param[p.Tensors[v].Root]; ok {
 				u.Params = append(u.Params, i)
 			}
-			if i, ok := gradient[p.Tensors[v].Root]; ok {
+			if i, ok := gradient[p.Tensors[v].Root]; ok && l.copies == nil {
 				u.Gradients = append(u.Gradients, i)
 			}
 		}
 		return u
 	}
-	for _, c := range p.Code {
-		touched := c.In
+	l.first = from
+	for _, c := range p.Code[from:to] {
 		if c.Op != nil {
-			touched = append([]program.Value{c.Out}, c.In...)
+			l.uses = append(l.uses, use(append([]program.Value{c.Out}, c.In...)))
+			continue
 		}
-		l.uses = append(l.uses, use(touched))
+		u := use(c.In)
+		if i := p.Hooks[c.Hook].ID; i < len(l.copies) {
+			u.Gradients = []int{i}
+		}
+		l.uses = append(l.uses, u)
 	}
-	l.uses = append(l.uses, use(p.Wanted))
-	return l
+	l.uses = append(l.uses, use(outputs))
 }
 
 // Uses returns the parameters and gradients that each instruction accesses.
@@ -118,19 +166,26 @@ func (l *shardedPass) Uses() []worker.Use { return l.uses }
 // PlaceParam binds a parameter to data.
 func (l *shardedPass) PlaceParam(param int, data []float32) { l.bind(l.params[param], data) }
 
-// PlaceGradient binds a parameter's gradient to data.
-func (l *shardedPass) PlaceGradient(param int, data []float32) { l.bind(l.gradients[param], data) }
+// PlaceGradient makes the pass write a parameter's gradient to data.
+func (l *shardedPass) PlaceGradient(param int, data []float32) {
+	if l.copies != nil {
+		l.copies[param] = data
+		return
+	}
+	l.bind(l.gradients[param], data)
+}
 
 func (l *shardedPass) bind(values []program.Value, data []float32) {
 	for _, v := range values {
-		l.pass.step.Bind(v, data)
+		l.step.Bind(v, data)
 	}
 }
 
-// Run runs the program. It calls the callback with the index of each instruction before executing that instruction.
+// Run runs the pass. It calls the callback with the index of each instruction before executing that instruction.
 func (l *shardedPass) Run(before func(instruction int) error) error {
-	l.pass.step.(program.Watched).Watch(before)
-	if err := l.pass.Run(l.draw, l.ready); err != nil {
+	l.before = before
+	l.step.(program.Watched).Watch(l.watch)
+	if err := l.run(l.draw, l.announce); err != nil {
 		return err
 	}
 	return before(len(l.uses) - 1)

@@ -18,7 +18,7 @@ import (
 // it.
 type outline struct {
 	segments []segment
-	weights  map[*node]bool // parameters, states and stored tensors; true for the trainable ones
+	weights  map[*node]bool // parameters, embedding rows, states and stored tensors; true for the trainable ones
 	trained  map[*node]bool // values that depend on weights; true if they need a gradient
 }
 
@@ -49,7 +49,7 @@ func (t *tape) emptyOutline() outline {
 	for _, n := range slices.Concat(t.states.nodes, t.stored.nodes) {
 		o.weights[n], o.trained[n] = false, false
 	}
-	for _, n := range t.params.nodes {
+	for _, n := range t.trained() {
 		o.weights[n], o.trained[n] = true, true
 	}
 	return o

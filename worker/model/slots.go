@@ -18,6 +18,35 @@ type slot struct {
 	draw   op.Draw
 	ready  func(param int, grad []float32) // callback of the current phase
 	onHook func(hook int)
+
+	sharded []*shardedPass // by phase; nil unless parameters are sharded (FSDP)
+}
+
+// runPhase runs one phase of a slot's program, and calls ready with the gradients that it computes.
+func (m *Model) runPhase(s *slot, phase int, ready func(param int, grad []float32)) error {
+	ready = m.batch.lookUps.routed(ready)
+	if s.sharded == nil {
+		s.ready = ready
+		return s.step.RunPhase(phase, s.draw, s.onHook)
+	}
+	l := s.sharded[phase]
+	l.draw, l.ready = s.draw, ready
+	return m.runSharded(l)
+}
+
+// shard prepares each phase of the slot's program p to run with sharded parameters.
+func (s *slot) shard(p *program.Program, memory map[program.Value][]float32, params []worker.Tensor) {
+	from := 0
+	for phase, to := range p.Pauses {
+		l := newShardedPass(p, s.step, memory, params)
+		l.copies = make([][]float32, len(params))
+		l.cover(from, to, nil)
+		l.run = func(d op.Draw, ready func(param int, grad []float32)) error {
+			s.ready = ready
+			return s.step.RunPhase(phase, d, s.onHook)
+		}
+		s.sharded, from = append(s.sharded, l), to
+	}
 }
 
 // Chunk describes one of this pipeline stage's chunks. A chunk is a contiguous sequence of layers.
@@ -54,6 +83,9 @@ func (m *Model) Reserve(slots []int, apart bool) error {
 			}
 			s := &c.slots[j]
 			s.step, s.onHook = step, func(hook int) { s.ready(hooks[hook].ID, step.Read(hooks[hook].Value)) }
+			if m.runSharded != nil {
+				s.shard(all.Programs[i], writers[i].memory, m.params)
+			}
 		}
 	}
 	return nil
@@ -73,7 +105,7 @@ func (m *Model) ForwardChunk(chunk, slot int, in []float32) (out []float32, loss
 	}
 	s.draw = m.batch.draw
 	s.draw.Sum, s.draw.SumParts, s.draw.Ended = m.sum, m.sumParts, m.ended
-	if err := s.step.RunPhase(forwardPhase, s.draw, nil); err != nil {
+	if err := m.runPhase(s, forwardPhase, nil); err != nil {
 		return nil, 0, err
 	}
 	clear(m.seen)
@@ -95,8 +127,7 @@ func (m *Model) BackwardChunk(chunk, slot int, gradOut []float32, ready func(par
 	if c.gradOut != nil {
 		copy(c.gradOut.data, gradOut)
 	}
-	s.ready = ready
-	if err := s.step.RunPhase(backwardPhase, s.draw, s.onHook); err != nil || c.gradIn == nil {
+	if err := m.runPhase(s, backwardPhase, ready); err != nil || c.gradIn == nil {
 		return nil, err
 	}
 	return s.step.Read(c.values[c.gradIn]), nil
@@ -104,9 +135,7 @@ func (m *Model) BackwardChunk(chunk, slot int, gradOut []float32, ready func(par
 
 // BackwardWeights computes the weight gradients that BackwardChunk deferred.
 func (m *Model) BackwardWeights(chunk, slot int, ready func(param int, grad []float32)) error {
-	s := &m.batch.chunks[chunk].slots[slot]
-	s.ready = ready
-	return s.step.RunPhase(weightsPhase, s.draw, s.onHook)
+	return m.runPhase(&m.batch.chunks[chunk].slots[slot], weightsPhase, ready)
 }
 
 // PredictChunk is like ForwardChunk, for inference. The network's last chunk returns the outputs and, if scored is
@@ -135,7 +164,7 @@ func (m *Model) PredictChunk(chunk int, in []float32, scored bool) (out, losses 
 	if c.in != nil {
 		copy(c.in.data, in)
 	}
-	if err := (*pass).Run(op.Draw{SumParts: m.sumParts}, nil); err != nil {
+	if err := m.fetchAndRun(*pass, op.Draw{SumParts: m.sumParts}, nil); err != nil {
 		return nil, nil, err
 	}
 	if out, err = (*pass).Read(0); err == nil && len(wanted) > 1 {

@@ -106,7 +106,12 @@ func (t *tape) stage(built nn.Built, first []segment, params, states []worker.Te
 		b.Order = slices.DeleteFunc(b.Order, func(p int) bool { return slices.Contains(c.Params, p) })
 		b.Order = append(b.Order, c.Params...)
 	}
-	return b, held, nil
+	for k, rows := range t.lookUps.rows {
+		if !held(rows) {
+			t.lookUps.memory[k] = nil
+		}
+	}
+	return b, held, t.lookUp(b, built.Input, built.Target)
 }
 
 // held returns a function that reports whether this pipeline stage holds a weight. Its argument lists the pipeline

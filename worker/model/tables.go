@@ -26,7 +26,7 @@ type lookUps struct {
 	numbering *autodiff.Schedule[*node] // computes the IDs
 	pass      Pass                      // the compiled schedule; nil until first use
 	numbers   [][]float32
-	memory    [][]float32 // the buffers of the rows leaves
+	memory    [][]float32 // the buffers of the rows leaves; nil for a table that this pipeline stage does not use
 	supplied  bool        // Supply was called for the next pass
 
 	ofTable, ofParam, route func(i int, grad []float32)
@@ -88,8 +88,17 @@ func (l *lookUps) use(ready func(param int, grad []float32)) (func(int, []float3
 		return nil, worker.BadInput(fmt.Errorf("the rows of %s are sharded across the ranks, so the model "+
 			"cannot run on its own: call Session.Evaluate, or export it", l.tables[0].Name))
 	}
-	l.supplied, l.ofParam = false, ready
-	return l.route, nil
+	l.supplied = false
+	return l.routed(ready), nil
+}
+
+// routed returns a callback that passes each gradient to ready or to its table. If l is nil, it returns ready.
+func (l *lookUps) routed(ready func(param int, grad []float32)) func(int, []float32) {
+	if l == nil {
+		return ready
+	}
+	l.ofParam = ready
+	return l.route
 }
 
 // DividedTables returns the network's row-sharded embedding tables (nn.Embedding.Divided). They are not included in
@@ -102,7 +111,7 @@ func (m *Model) DividedTables() []worker.Table {
 }
 
 // Numbers returns, for each row-sharded table, the IDs that the current inputs look up. They are valid until the
-// next call on the model.
+// next call on the model. A pipeline stage returns no IDs for the tables that it does not use.
 func (m *Model) Numbers() ([][]float32, error) {
 	l := m.batch.lookUps
 	if l == nil {
@@ -117,7 +126,9 @@ func (m *Model) Numbers() ([][]float32, error) {
 	}
 	err := l.pass.Run(op.Draw{}, nil)
 	for k := 0; k < len(l.numbers) && err == nil; k++ {
-		l.numbers[k], err = l.pass.Read(k)
+		if l.memory[k] != nil {
+			l.numbers[k], err = l.pass.Read(k)
+		}
 	}
 	return l.numbers, err
 }

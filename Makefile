@@ -81,7 +81,7 @@ simulate: ## run SCHEDULES random fault schedules in simulated time, starting fr
 	@n=$(or $(SCHEDULES),100000); seed=$(or $(SEED),$$(date +%s)); \
 	echo "schedules $$seed to $$((seed + n - 1)); to repeat: make simulate SCHEDULES=$$n SEED=$$seed"; \
 	$(GO) test ./launcher/job -run '^(TestSchedules|TestIslands|TestMaintenance|TestEndings|TestPauses)$$' -count 1 -timeout 8h -args -schedules $$n -islands $$n -maintenance $$n -endings $$n -seed $$seed && \
-	$(GO) test ./worker -run '^(TestSimulatedJobs|TestASharded.*)$$' -count 1 -timeout 8h -args -seeds $$n -seed $$seed
+	$(GO) test ./worker -run '^(TestSimulatedJobs|TestASharded.*|TestSharded.*Outlives?Any.*|TestShardedParametersAreWholeOrLost)$$' -count 1 -timeout 8h -args -seeds $$n -seed $$seed
 
 lint: ## run gofumpt, vet and staticcheck, and check import rules and generated files
 	@unformatted=$$($(GOFUMPT) -l .) || exit 1; \

@@ -25,7 +25,7 @@ func allocatesNothing(t *testing.T, ranks int, wire kernels.Type, sharded bool) 
 	var together sync.WaitGroup
 	together.Add(ranks)
 	errs, _ := RunCluster(t, ranks, control.Checkpointing{}, func(r *Rank) error {
-		state := &State{Model: newRegression(20, 16, 1), Optimizer: &fusedBall{factors: make([]float64, 0, 960)}, Rate: Constant(0.01), ClipNorm: 1, Wire: wire, ShardOptimizer: sharded, least: 3}
+		state := &State{Model: newRegression(20, 16, 1), Optimizer: &fusedBall{factors: make([]float64, 0, 960)}, Rate: Constant(0.01), ClipNorm: 1, Wire: wire, ShardOptimizer: sharded}
 		data := newWaves(960, 20)
 		return r.Run(state, func(_ context.Context, s *Session) error {
 			for step := range s.Steps(Sampler{Samples: 960, Batch: 16, Epochs: 1, Seed: 1}) {

@@ -4,8 +4,6 @@ import (
 	"maps"
 	"slices"
 	"time"
-
-	"github.com/gorun-ml/gorun/internal/testutil/approx"
 )
 
 // book records the history of a simulated job so far, against which later events are checked.
@@ -23,32 +21,12 @@ func newBook() book {
 
 // whole checks that a rank's state equals that of an undisturbed run after the given number of steps.
 func (d *simulatedLauncher) whole(s *simulatedRank, steps int) {
-	got, want := s.model.account(s.state), s.spot.account
+	want := s.spot.account
 	if !d.plan.sampler.ScaleBatch {
 		want = d.want[steps]
 	}
-	if s.state.fsdp != nil {
-		got = s.state.fsdp.account(want)
-	}
+	got := accountOf(s.state, want)
 	want.origin = got.origin
-	if h := s.state.sharded; h != nil {
-		for i, p := range h.parts {
-			if p.optimizer == nil {
-				want.digest[i] = entry{}
-			}
-		}
-	}
-	for i, at := 0, 0; i < len(tallySizes); i, at = i+1, at+tallySizes[i] {
-		if !s.model.has(i) {
-			clear(want.added[at:][:tallySizes[i]])
-			want.digest[i][0] = 0
-		}
-	}
-	for i, sum := range got.added { // exact only if the batch size is a power of two
-		if approx.Equal(sum, want.added[i], 0.01) {
-			want.added[i] = sum
-		}
-	}
 	if got != want {
 		d.broken("rank %s after %d steps has %+v, want %+v", s.id, steps, got, want)
 	}
@@ -67,11 +45,14 @@ func (d *simulatedLauncher) enters(s *simulatedRank, session *Session) {
 	if s.applied > 0 && session.StepsDone() > s.applied {
 		d.seen.caught++
 	}
-	if !d.plan.loses && session.st.gone() { // the last rank with the state died while sending it
+	if !d.plan.loses && session.st.incomplete != "" { // the last rank with the state died while sending it
 		if s.applied > 0 {
 			d.broken("rank %s had applied %d steps, and lacks a part of the state in generation %d", s.id, s.applied, session.Generation())
 		}
 		return
+	}
+	if !session.st.cached && session.st.sharded() && !session.parallel.spare() {
+		d.broken("rank %s begins generation %d with outdated weights", s.id, session.Generation())
 	}
 	s.applied = session.StepsDone()
 	s.spot = d.spots.enter(s.applied, int(session.Generation()))
@@ -155,6 +136,17 @@ func (d *simulatedLauncher) applies(s *simulatedRank, session *Session, step Ste
 	}
 }
 
+// commits records that a rank with a sharded optimizer is about to apply a step. An ambush must strike here, because
+// Train returns only after all ranks have published their weights.
+func (d *simulatedLauncher) commits(s *simulatedRank, step int) {
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	if !s.dead && step+1 == d.plan.ambush && d.strikes == 0 {
+		d.book.steps.applied[step] = int(s.p.gen.Load())
+		d.strike(s)
+	}
+}
+
 // strike kills s or another rank. It also kills the other ranks on the victim's host, unless that host has more
 // than half of all ranks.
 func (d *simulatedLauncher) strike(s *simulatedRank) {
@@ -183,12 +175,9 @@ func (d *simulatedLauncher) finishes(s *simulatedRank) {
 	if p := d.plan.sampler; p.ScaleBatch && s.spot.epoch != p.Epochs || !p.ScaleBatch && s.applied != len(d.want)-1 {
 		d.broken("rank %s has finished after %d steps", s.id, s.applied)
 	}
-	origin := s.model.account(s.state).origin
-	if s.state.fsdp != nil {
-		origin = s.state.fsdp.account(account{}).origin
-		if !s.updates() {
-			return
-		}
+	origin := accountOf(s.state, account{}).origin
+	if origin == 0 {
+		return
 	}
 	if d.book.origin == nil {
 		d.book.origin = &origin

@@ -29,19 +29,11 @@ func (p *process) openDevice(st *State) error {
 	}
 	required := p.device.Kind == control.DeviceCUDA
 	switch {
-	case st.ShareState && required:
-		return incompatible("ShareState", "--device cuda")
-	case st.ShareState:
+	case (st.ShareState || st.partitioned()) && required:
+		return incompatible(st.distribution(), "--device cuda")
+	case st.ShareState || st.partitioned():
 		return nil
 	case st.Model == nil || p.device.Kind == control.DeviceCPU || p.device.Kind == "":
-		return nil
-	case st.roles != nil && required:
-		return incompatible(st.roles.String(), "--device cuda")
-	case st.tables != nil && required:
-		return incompatible(dividedTables, "--device cuda")
-	case st.ShardParameters && required:
-		return incompatible("ShardParameters", "--device cuda")
-	case st.roles != nil || st.tables != nil || st.ShardParameters:
 		return nil
 	case !portable && required:
 		return BadInput(fmt.Errorf("--device cuda: %T cannot run on a GPU: remove --device (or GORUN_DEVICE)", st.Model))
@@ -149,7 +141,7 @@ func (s *Session) placeState() error {
 // parameters stay on the host and the model uploads them in each step.
 func newPlacement(gpu *device.GPU, st *State) (*gradsync.Placement, error) {
 	o, ok := st.Optimizer.(DeviceOptimizer)
-	if !ok || st.held != nil {
+	if !ok || st.sharded() {
 		return nil, nil
 	}
 	frozen, _ := st.base()

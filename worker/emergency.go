@@ -73,7 +73,7 @@ func (p *process) postpone(st *State, err error) bool {
 	e := &p.emergency
 	st.rollBack()
 	switch {
-	case !e.possible || p.fixed || !st.ready || st.torn || st.gone() || st.step == 0 || int64(p.phases.steps()+st.step) == e.covered.Load():
+	case !e.possible || p.fixed || !st.ready || st.torn || st.incomplete != "" || st.step == 0 || int64(p.phases.steps()+st.step) == e.covered.Load():
 		return false
 	case device.Gone(err), errors.As(err, new(diverged)):
 		return false
@@ -117,7 +117,11 @@ func repanic(err error) {
 
 // finite reports whether the tensors that this rank has in memory are free of NaN and infinity.
 func (st *State) finite() bool {
-	return !slices.ContainsFunc(slices.Concat(st.model, st.optimizer), func(t Tensor) bool {
+	tensors := slices.Concat(st.model, st.optimizer)
+	if st.sharded() {
+		tensors = append(tensors, st.store.Held()...)
+	}
+	return !slices.ContainsFunc(tensors, func(t Tensor) bool {
 		return t.Data.Type == kernels.Float32 && slices.ContainsFunc(kernels.As[float32](t.Data), func(x float32) bool {
 			return math.IsNaN(float64(x)) || math.IsInf(float64(x), 0)
 		})
@@ -165,20 +169,18 @@ func (p *process) announceSave(ctx context.Context, step int) {
 // an emergency generation, which a rank requests when it is about to exit. It returns errEmergencyOver unless
 // another error ends the session. It is collective.
 func (s *Session) saveEmergency() error {
-	if r := s.st.roles; r != nil && s.size < r.count() {
+	if s.size < s.st.coordinates() {
 		return errEmergencyOver // part of the model is lost
 	}
-	s.beginFSDP()
-	if err := s.synchronise(); err != nil {
+	if err := s.recoverState(); errors.Is(err, errEmergencyOver) {
+		return err
+	} else if err != nil {
 		return s.fail(err)
 	}
-	if !s.st.inherited || s.st.gone() || s.st.step == 0 {
+	if s.st.incomplete != "" || s.st.step == 0 {
 		return errEmergencyOver
 	}
-	err := s.activateFSDP()
-	if err == nil {
-		err = s.beginSaving()
-	}
+	err := s.beginSaving()
 	switch {
 	case err != nil:
 	case s.st.Foreign != nil:

@@ -1,9 +1,11 @@
 package worker
 
 import (
+	"cmp"
 	"errors"
 
 	"github.com/gorun-ml/gorun/kernels"
+	"github.com/gorun-ml/gorun/worker/internal/shardstore"
 	"github.com/gorun-ml/gorun/worker/internal/steptime"
 )
 
@@ -53,11 +55,10 @@ func (s *Session) evaluate(samples int, read Row, score func(sample int, output 
 type evalPass struct {
 	samples int
 	read    Row
-	weights weights      // used instead of the model's weights; may be nil
-	losses  bool         // compute losses; requires a Scorer
-	values  int          // number of values that add accumulates
-	target  *int         // index of the input that add gets as the target; may be nil
-	filled  func() error // called before each batch; may be nil
+	weights shardstore.Version
+	losses  bool // compute losses; requires a Scorer
+	values  int  // number of values that add accumulates
+	target  *int // index of the input that add gets as the target; may be nil
 	add     func(sums weightedSums, of scored)
 }
 
@@ -84,26 +85,17 @@ func (s *Session) means(w evalPass) (_ []float64, err error) {
 	if err := s.publishSoon(); err != nil {
 		return nil, err
 	}
-	if m := s.st.Model; m.Rows() == 0 {
-		const evaluationRows = 64
-		if err := s.compile(evaluationRows); err != nil {
-			return nil, err
+	if err := s.compileForEvaluation(); err != nil {
+		return nil, err
+	}
+	if w.weights != shardstore.Trained {
+		undo, failed := s.substitute(w.weights)
+		defer func() { err = cmp.Or(undo(), err) }()
+		if failed != nil {
+			return nil, failed
 		}
 	}
-	if w.weights != nil {
-		if err := s.st.placement.MoveToHost(); err != nil {
-			return nil, err
-		}
-		defer func() {
-			if failed := s.st.substitute(w.weights, true); failed != nil {
-				err = failed
-			}
-		}()
-		if err := s.st.substitute(w.weights, false); err != nil {
-			return nil, err
-		}
-	}
-	sums, err := s.sweep(w)
+	sums, err := s.sums(w)
 	if err != nil {
 		return nil, err
 	}
@@ -130,22 +122,35 @@ func (s *Session) interrupted() error {
 	return s.superseded()
 }
 
-// batches returns the number of evaluation batches on this rank, and the maximum over all ranks. The maximum needs
-// an all-reduce, because a rank that has just joined may have compiled its model for a different batch size. It is
-// collective.
-func (s *Session) batches(samples, rows int) (own, most int, err error) {
-	own = (samples*(s.rank+1)/s.size - samples*s.rank/s.size + rows - 1) / rows
-	all := []int64{int64(own)}
-	s.Waiting(true)
-	defer s.Waiting(false)
-	err = s.comm.AllReduce(kernels.Of(all), kernels.Max)
-	return own, int(all[0]), err
+// compileForEvaluation compiles a model that has not been compiled yet. The passes of a partitioned model are
+// collective, so there all ranks take the same batch size. A rank that has just joined would otherwise have another.
+func (s *Session) compileForEvaluation() error {
+	const evaluationRows = 64
+	rows := []int64{int64(s.st.Model.Rows())}
+	if s.st.partitioned() {
+		s.Waiting(true)
+		err := s.comm.AllReduce(kernels.Of(rows), kernels.Max)
+		s.Waiting(false)
+		if err != nil {
+			return err
+		}
+	}
+	if n := cmp.Or(int(rows[0]), evaluationRows); n != s.st.Model.Rows() {
+		if err := s.compile(n); err != nil {
+			return err
+		}
+	}
+	s.describeChunks()
+	return nil
 }
 
 // sums runs the model on this rank's share of the evaluation's samples, and returns the accumulated values in the
 // layout of weightedSums.
+//
+// Sharded parameters and table rows are fetched by collectives, so with those all ranks take part in as many batches
+// as the replica with the most samples has.
 func (s *Session) sums(w evalPass) ([]float64, error) {
-	m := s.st.Model
+	m, p := s.st.Model, &s.parallel
 	f, err := newFeed(m)
 	if err == nil {
 		err = s.st.placement.Upload()
@@ -155,43 +160,30 @@ func (s *Session) sums(w evalPass) ([]float64, error) {
 	}
 	replica, replicas := s.Replica()
 	lo, hi := w.samples*replica/replicas, w.samples*min(replica+1, replicas)/replicas
-	sums, part := make([]float64, 2*w.values), make([]int, 0, m.Rows())
-	for at := lo; at < hi; at += len(part) {
+	end := hi
+	if p.fsdp != nil || p.tables != nil {
+		end = lo + (w.samples+replicas-1)/replicas
+	}
+	sums, batch := make([]float64, 2*w.values), make([]int, 0, m.Rows())
+	for at := lo; at < end; at += m.Rows() {
 		if err := s.interrupted(); err != nil {
 			return nil, err
 		}
 		s.p.doing.Set(steptime.Works)
-		part = part[:0]
+		batch = batch[:0]
 		for i := at; i < min(at+m.Rows(), hi); i++ {
-			part = append(part, i)
+			batch = append(batch, i)
 		}
-		if err := f.Fill(part, w.read); err != nil {
+		if err := f.Fill(batch, w.read); err != nil {
 			return nil, err
 		}
-		if w.filled != nil {
-			if err := w.filled(); err != nil {
-				return nil, err
-			}
-		}
-		var out Tensor
-		var losses []float32
-		switch {
-		case s.groups != nil && s.groups.pipeline != nil:
-			out, losses, err = s.groups.pipeline.predict(w.losses)
-		case w.losses:
-			out, losses, err = m.(Scorer).Score()
-		default:
-			out, err = m.Forward()
-		}
+		outputs, losses, err := s.predict(w, len(batch) > 0 || p.fsdp != nil)
 		if err != nil {
 			return nil, err
 		}
-		if !s.groups.scores() {
-			continue
-		}
-		values, width := kernels.As[float32](out.Data), out.Data.Len()/m.Rows()
-		for i, sample := range part {
-			of := scored{sample: sample, output: values[i*width : (i+1)*width]}
+		width := len(outputs) / m.Rows()
+		for i := 0; i < len(batch) && p.scores(); i++ {
+			of := scored{sample: batch[i], output: outputs[i*width : (i+1)*width]}
 			if w.target != nil {
 				of.target = f.Row(*w.target, i)
 			}
@@ -202,4 +194,27 @@ func (s *Session) sums(w evalPass) ([]float64, error) {
 		}
 	}
 	return sums, nil
+}
+
+// predict runs the forward pass on the model's current inputs. If needed is false, this rank only serves table rows
+// to other ranks.
+func (s *Session) predict(w evalPass, needed bool) (outputs, losses []float32, err error) {
+	if t := s.parallel.tables; t != nil {
+		err = t.Fetch(w.weights, needed)
+	}
+	var out Tensor
+	switch {
+	case err != nil || !needed:
+		return nil, nil, err
+	case s.parallel.stage != nil:
+		return s.parallel.stage.Predict(w.losses)
+	case w.losses:
+		out, losses, err = s.st.Model.(Scorer).Score()
+	default:
+		out, err = s.st.Model.Forward()
+	}
+	if err != nil {
+		return nil, nil, err
+	}
+	return kernels.As[float32](out.Data), losses, nil
 }

@@ -4,25 +4,14 @@ import (
 	"cmp"
 	"errors"
 	"fmt"
+	"os"
 	"slices"
 
 	"github.com/gorun-ml/gorun/kernels"
 	"github.com/gorun-ml/gorun/worker/checkpoint"
+	"github.com/gorun-ml/gorun/worker/internal/shardstore"
 	"github.com/gorun-ml/gorun/worker/internal/steptime"
 )
-
-// Gatherable is a partitioned Model that the program can use as a full model between loops over Steps.
-type Gatherable interface {
-	Model
-	// Outline returns the names and shapes of the unpartitioned model's Params, followed by its Buffers.
-	Outline() ([]Tensor, error)
-	// WholeBy sets a callback that provides the full model's weights, or removes it if the argument is nil.
-	// Compile, Forward and related methods call it first, and act on its result:
-	//   - If it returns tensors, in the order of Outline, they operate on a full model backed by that memory.
-	//   - If it returns an error, they fail.
-	//   - If it returns neither, they operate on this rank's shard.
-	WholeBy(whole func() ([]Tensor, error))
-}
 
 // wholeWeights tracks the gathering of a partitioned model's full weights on rank 0.
 //
@@ -49,7 +38,7 @@ type wholeWeights struct {
 // setWholeHook installs or removes the callback through which a partitioned model requests the full weights.
 func (s *Session) setWholeHook(on bool) {
 	m, ok := s.st.Model.(Gatherable)
-	if !ok || !s.st.inParts() || s.st.tables != nil {
+	if !ok || !s.st.partitioned() || len(s.st.tables) > 0 {
 		return
 	}
 	if !on {
@@ -70,7 +59,7 @@ func (s *Session) setWholeHook(on bool) {
 // beginWhole lets the program request the full weights of a partitioned model, which rank 0 has not gathered yet.
 // It is called before the training function.
 func (s *Session) beginWhole() {
-	s.whole.owed = s.st.inParts()
+	s.whole.owed = s.st.partitioned()
 	s.setWholeHook(true)
 }
 
@@ -84,7 +73,7 @@ func (s *Session) working(now bool) (was bool) {
 // while the loop's body runs. That flag distinguishes the session's own calls to the model from those of the user's
 // program. It is collective.
 func (s *Session) enterLoop(yield func(Step) bool) func(Step) bool {
-	if !s.st.inParts() {
+	if !s.st.partitioned() {
 		return yield
 	}
 	s.offerWhole(false)
@@ -126,50 +115,38 @@ func (s *Session) offerWhole(wanted bool) {
 	}
 	defer s.working(s.working(true))
 	defer s.p.doing.Set(steptime.Works)
-	said := []int64{-1} // or an index into choices
+	said := []int64{-1} // or the version to gather
 	if wanted {
-		said[0] = s.choice()
+		said[0] = int64(s.chosen())
 	}
 	s.p.doing.Set(steptime.Waits)
 	err := s.comm.Broadcast(kernels.Of(said), 0)
 	if err == nil && said[0] >= 0 {
-		err = s.gatherWhole(choices[said[0]])
+		err = s.gatherWhole(shardstore.Version(said[0]))
 	}
 	if err != nil {
 		s.fail(fmt.Errorf("gathering the whole model: %w", err))
 	}
 }
 
-// choices lists the tensor name prefixes of the weights that Session.chosen can select: the current, the averaged
-// and the best weights.
-var choices = [...]string{"", averagePrefix, bestPrefix}
-
-func (s *Session) choice() int64 {
-	switch {
-	case s.usesBest():
-		return 2
-	case s.st.averaged() != nil:
-		return 1
-	}
-	return 0
-}
-
-// gatherWhole gathers the trained weights, and the weights with the given prefix, on rank 0. It is collective.
-func (s *Session) gatherWhole(prefix string) (err error) {
-	if err := s.st.placement.Download(); err != nil {
-		return err
+// gatherWhole gathers the trained weights, and the chosen version of them, on rank 0. It is collective.
+func (s *Session) gatherWhole(chosen shardstore.Version) (err error) {
+	if s.catalog == nil {
+		if s.catalog, err = s.newCatalog(); err != nil {
+			return err
+		}
 	}
 	if s.st.copies == nil {
-		s.st.copies = new([2]wholeCopy)
+		s.st.copies = &[2]shardstore.Gathered{{Dirs: s.p.scratchDirs()}, {Dirs: s.p.scratchDirs()}}
 	}
 	w, copies := &s.whole, s.st.copies
 	w.owed = false
-	w.trained, err = s.collect("", &copies[0])
+	w.trained, err = s.catalog.Gather(shardstore.Trained, &copies[0])
 	w.chosen = w.trained
-	if err == nil && prefix != "" {
-		w.chosen, err = s.collect(prefix, &copies[1])
+	if err == nil && chosen != shardstore.Trained {
+		w.chosen, err = s.catalog.Gather(chosen, &copies[1])
 	}
-	if w.err = cmp.Or(copies[0].err, copies[1].err); err != nil || w.err != nil || s.rank != 0 {
+	if w.err = cmp.Or(copies[0].Err(), copies[1].Err()); err != nil || w.err != nil || s.rank != 0 {
 		return err
 	}
 	if m, ok := s.st.Model.(Gatherable); ok {
@@ -177,12 +154,25 @@ func (s *Session) gatherWhole(prefix string) (err error) {
 		if err != nil {
 			return err
 		}
-		place := ownersOf(outline).index
+		place := map[string]int{}
+		for i, t := range outline {
+			place[t.Name] = i
+		}
 		for _, tensors := range [][]checkpoint.Tensor{w.trained, w.chosen} {
 			slices.SortStableFunc(tensors, func(a, b checkpoint.Tensor) int { return cmp.Compare(place[a.Name], place[b.Name]) })
 		}
 	}
 	return nil
+}
+
+// scratchDirs returns directories for a large temporary file, in order of preference. /tmp is often backed by RAM.
+func (p *process) scratchDirs() []string {
+	if p.lookup != nil {
+		if dir, _ := p.lookup("TMPDIR"); dir != "" {
+			return []string{dir}
+		}
+	}
+	return []string{"/var/tmp", os.TempDir()}
 }
 
 // askWhole makes the full weights of a partitioned model available on rank 0, or returns an error that explains why

@@ -85,15 +85,16 @@ func (e *RoomError) Error() string {
 // this point; checkState and checkSteps cover that case.
 func (s *Session) checkMemoryBudget() error {
 	m, ok := s.st.Model.(HasFrozenBase)
-	if !ok || s.st.roles != nil || !m.Within(0) {
+	if !ok || s.st.coordinates() > 1 || !m.Within(0) {
 		return nil
 	}
 	frozen, _ := m.Base()
 	own := bytesIn(s.st.all) + bytesIn(m.Params()) // parameters count twice, for their gradients
 	b := budget{host: int64(ram.Total()), ranks: s.localRanks(), shared: bytesIn(frozen), own: own}
-	if h := s.st.host; h != nil {
-		once := bytesIn(s.st.all) - bytesIn(h.own)
-		b.shared, b.own = b.shared+once, b.own-once
+	for _, t := range s.st.all {
+		if n := int64(len(t.Data.Bytes)); s.st.host.Shares(t) {
+			b.shared, b.own = b.shared+n, b.own-n
+		}
 	}
 	if b.host == 0 {
 		return nil

@@ -132,7 +132,7 @@ func (s *Session) chooseTarget() error {
 			return BadInput(fmt.Errorf("worker.Validation: Target is %q, but the model's inputs are %s",
 				r.Target, strings.Join(names, ", ")))
 		}
-	case len(names) > 2 && len(r.Metrics) > 0 && s.groups.scores():
+	case len(names) > 2 && len(r.Metrics) > 0 && s.parallel.scores():
 		var err error
 		if target, err = s.inferTarget(); err != nil {
 			return err

@@ -330,3 +330,11 @@ func (st *State) checkBase(m checkpoint.Meta) error {
 	}
 	return nil
 }
+
+// withoutAbsentNodes returns want without the program-set buffers that a checkpoint's tensors, got, lack.
+func (st *State) withoutAbsentNodes(want, got []checkpoint.Tensor) []checkpoint.Tensor {
+	bound := st.boundNodes()
+	return slices.DeleteFunc(slices.Clone(want), func(t checkpoint.Tensor) bool {
+		return slices.Contains(bound, t.Name) && !slices.ContainsFunc(got, func(s checkpoint.Tensor) bool { return s.Name == t.Name })
+	})
+}

@@ -183,7 +183,7 @@ func (s *Session) reportAlgorithm() {
 	if asked != "" && asked != used {
 		s.Log("warning: algorithm %s is not used, because the program sets Network.Algorithm to %s", asked, used)
 	}
-	if s.st.Model != nil && (s.st.tables != nil || len(sparseParams(s.st.Model)) > 0) {
+	if s.st.Model != nil && (len(s.st.tables) > 0 || len(sparseParams(s.st.Model)) > 0) {
 		s.Log("note: algorithm %s sums the dense gradients only; sparse gradients are exchanged as rows", used)
 	}
 }

@@ -50,7 +50,7 @@ func TestNamedAlgorithm(t *testing.T) {
 			st := &State{Model: newRegression(5, 8, 1), Optimizer: &heavyBall{}, Rate: Constant(0.01)}
 			st.Network.Algorithm = named
 			return r.Run(st, func(_ context.Context, s *Session) error {
-				if got := s.dataParallel().Algorithm(1 << 20); got != want {
+				if got := s.parallel.groups.Data.Algorithm(1 << 20); got != want {
 					t.Errorf("Network.Algorithm %q: gradients are summed by %s, want %s", named, got, want)
 				}
 				return nil

@@ -13,18 +13,18 @@ import (
 	"github.com/gorun-ml/gorun/worker/internal/input"
 )
 
-// census is a tally that is also an Observer. It sums the indices of the samples that it sees.
-type census struct {
+// sampleCounter is a tally that is also an Observer. It sums the indices of the samples that it sees.
+type sampleCounter struct {
 	*tally
 	seen  [1]float32
 	total [2]float32 // sum of the sample indices, and number of samples
 }
 
-func (m *census) Buffers() []Tensor {
+func (m *sampleCounter) Buffers() []Tensor {
 	return []Tensor{{Name: "total", Shape: []int{2}, Data: kernels.Of(m.total[:])}}
 }
 
-func (m *census) Observed() []float32 {
+func (m *sampleCounter) Observed() []float32 {
 	m.seen[0] = 0
 	for i, x := range m.x {
 		m.seen[0] += m.mask[i] * x
@@ -33,7 +33,7 @@ func (m *census) Observed() []float32 {
 }
 
 // Backward returns a NaN loss if any input is at least strange, which no real sample index is.
-func (m *census) Backward(ready func(int, []float32)) (float64, error) {
+func (m *sampleCounter) Backward(ready func(int, []float32)) (float64, error) {
 	loss, err := m.tally.Backward(ready)
 	if slices.Max(m.x) >= strange {
 		loss = math.NaN()
@@ -43,7 +43,7 @@ func (m *census) Backward(ready func(int, []float32)) (float64, error) {
 
 const strange = 1000
 
-func (m *census) Absorb(sum []float32, samples int) {
+func (m *sampleCounter) Absorb(sum []float32, samples int) {
 	m.total[0] += sum[0]
 	m.total[1] += float32(samples)
 }
@@ -58,7 +58,7 @@ func TestObserved(t *testing.T) {
 	totals := map[int][2]float32{}
 	errs, _ := RunCluster(t, size, control.Checkpointing{}, func(r *Rank) error {
 		r.P.guards = control.Guards{OnNaN: control.OnNaNSkip}
-		m := &census{tally: newTally(r.Slot, func() {})}
+		m := &sampleCounter{tally: newTally(r.Slot, func() {})}
 		m.total[0] = float32(1e6 * r.Slot) // only rank 0's initial values are used
 		st := &State{Model: m, Optimizer: &chronicle{}, Rate: Constant(1), Accumulate: 2, BucketBytes: 8}
 		return r.Run(st, func(_ context.Context, s *Session) error {

@@ -237,7 +237,7 @@ func (s *Session) repairReplicated(all controlVector) error {
 	s.repairs++
 	if _, majority := splits[0].from(); !majority || s.repairs > maxRepairs {
 		return diverged{disagreement{splits[0].odd()[0], fmt.Errorf("after step %d, %s is not the same on all ranks: "+
-			"change weights in the same way on every rank, and pass a custom solver's state to job.Keep", s.st.step, s.nameOf(splits[0]))}}
+			"change weights in the same way on every rank, and pass a custom solver's state to job.Keep", s.st.step, splits[0].name)}}
 	}
 	if _, err := s.repair(); err != nil {
 		return err

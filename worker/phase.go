@@ -13,6 +13,7 @@ import (
 	"github.com/gorun-ml/gorun/internal/control"
 	"github.com/gorun-ml/gorun/worker/checkpoint"
 	"github.com/gorun-ml/gorun/worker/internal/input"
+	"github.com/gorun-ml/gorun/worker/internal/shardstore"
 	"github.com/gorun-ml/gorun/worker/internal/steptime"
 )
 
@@ -116,18 +117,18 @@ func (s *Session) outline() *phase {
 		f.Validated[name] = math.Float64bits(x)
 	}
 	f.tensors = slices.Concat(prefixed(extraPrefix, st.Extra), st.kept.tensors())
-	if !st.inParts() {
-		f.tensors = slices.Concat(f.tensors, prefixed(trainedPrefix, st.model), prefixed(chosenPrefix, s.chosen()))
+	if st.partitioned() {
+		return f
+	}
+	f.tensors = append(f.tensors, prefixed(trainedPrefix, st.model)...)
+	if v := s.chosen(); v != shardstore.Trained {
+		f.tensors = append(f.tensors, prefixed(chosenPrefix, st.weights(v))...)
 	}
 	return f
 }
 
 func prefixed(prefix string, ts []Tensor) []checkpoint.Tensor {
-	out := stored(ts)
-	for i := range out {
-		out[i].Name = prefix + out[i].Name
-	}
-	return out
+	return stored(renamed(prefix, ts))
 }
 
 // leave records that Run is returning err.
@@ -145,14 +146,14 @@ func (p *process) enterPhase(st *State) error {
 	if h.failure != nil {
 		return h.failure
 	}
-	if was := h.state; was.held != nil && (was == st || was.Model != nil && was.inParts() && was.Model == st.Model) {
+	if was := h.state; was.store != nil && was.distribution() != "" && (was == st || was.partitioned() && was.Model == st.Model) {
 		return BadInput(fmt.Errorf("worker.Run: a model that was trained with %s cannot be trained by another Run: "+
-			"add a loop over Steps to the first, or build a new model", was.heldBy))
+			"add a loop over Steps to the first, or build a new model", was.distribution()))
 	}
 	if f := h.last; f != nil {
 		for i := range f.tensors {
 			t := &f.tensors[i].Data
-			t.Bytes = append(aligned(len(t.Bytes))[:0], t.Bytes...)
+			t.Bytes = append(shardstore.Aligned(len(t.Bytes))[:0], t.Bytes...)
 		}
 		if len(f.tensors) > 0 {
 			f.Folder = fmt.Sprintf("phase-%d-%s", h.at, p.mark)

@@ -7,7 +7,6 @@ import (
 	"errors"
 	"fmt"
 	"math"
-	"slices"
 	"strings"
 
 	"github.com/gorun-ml/gorun/collective"
@@ -16,6 +15,7 @@ import (
 	"github.com/gorun-ml/gorun/kernels"
 	"github.com/gorun-ml/gorun/topology"
 	"github.com/gorun-ml/gorun/worker/checkpoint"
+	"github.com/gorun-ml/gorun/worker/internal/shardstore"
 	"github.com/gorun-ml/gorun/worker/internal/steptime"
 )
 
@@ -126,7 +126,7 @@ func (h history) broadcast(c *collective.Comm, root int, keep bool) (history, er
 			err = c.Broadcast(sent[i], root)
 			continue
 		}
-		data := kernels.Vector{Type: t.Type, Bytes: aligned(t.Bytes)}
+		data := kernels.Vector{Type: t.Type, Bytes: shardstore.Aligned(t.Bytes)}
 		err = c.Broadcast(data, root)
 		if keep {
 			f := head.History.Finished[t.Phase]
@@ -179,10 +179,7 @@ func (f *phase) restore(st *State) (*State, error) {
 		shadow.kept = append(shadow.kept, keptEntry{t.Name, t.Data.Bytes})
 	}
 	if trained := with(trainedPrefix); st.Model != nil && len(trained) > 0 {
-		shadow.model = st.Model.Params()
-		if o, ok := st.Model.(Observer); ok {
-			shadow.model = slices.Concat(shadow.model, o.Buffers())
-		}
+		shadow.model = modelTensors(st.Model)
 		if err := checkpoint.Restore(stored(shadow.model), shadow.withBoundNodes(trained)); err != nil {
 			return nil, err
 		}

@@ -48,16 +48,13 @@ func (s *Session) Trained() []checkpoint.Tensor {
 		s.fail(errors.New("it saves the model before it trains"))
 		return nil
 	}
-	if s.st.inParts() {
+	if s.st.partitioned() {
 		return s.trainedWhole()
-	}
-	if w := s.chosen(); w != nil {
-		return stored(w)
 	}
 	if err := s.st.placement.Download(); err != nil {
 		s.fail(err)
 	}
-	return stored(s.st.model)
+	return stored(s.st.weights(s.chosen()))
 }
 
 // Provenance describes how the state was trained, as far as this rank has seen: the job, its generations and their

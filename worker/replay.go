@@ -39,26 +39,6 @@ type lastStepInfo struct {
 	loss   float64
 }
 
-func (a lastStepInfo) words() []int64 {
-	return []int64{int64(a.stage), int64(a.epoch), int64(a.weight), int64(math.Float64bits(a.loss))}
-}
-
-func aftermathFrom(w []int64) lastStepInfo {
-	return lastStepInfo{stage: stage(w[0]), epoch: int(w[1]), weight: int(w[2]), loss: math.Float64frombits(uint64(w[3]))}
-}
-
-// agreedStage returns the point in the training loop from which all ranks resume after the given step. It is the
-// point that the previous generation's rank 0 had reached, because only that rank logs and saves. If that rank was
-// lost, the rest of the loop body runs again.
-func agreedStage(all []syncStatus, step int) stage {
-	for _, s := range all {
-		if s.ready && s.step == step && s.after.led {
-			return s.after.stage
-		}
-	}
-	return inBody
-}
-
 // applied records that step was applied with the given loss, and that the rest of its loop body has not run yet.
 func (s *Session) applied(step Step, loss float64) {
 	s.st.after = lastStepInfo{led: s.rank == 0, epoch: step.Epoch, weight: step.Weight, loss: loss}

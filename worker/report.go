@@ -49,7 +49,7 @@ func (s *Session) histograms() *control.Histograms {
 		s.Log("warning: --histograms has no effect, because this program keeps its parameters in another framework")
 		return nil
 	}
-	if s.st.fsdp != nil {
+	if s.st.ShardParameters {
 		pace.Every = 0
 		s.Log("warning: --histograms has no effect, because with ShardParameters no rank has all parameters")
 		return nil
@@ -238,4 +238,28 @@ func (s *Session) finalValues() *control.Values {
 		return nil
 	}
 	return &final
+}
+
+// report prepares the launcher's report for a step that was applied or skipped.
+func (s *Session) report(step Step, loss float64, skipped bool) {
+	from := s.shares.From
+	_, _, done := s.shares.Find(from, step.Number, s.replicas())
+	r := control.Report{
+		Member: s.p.self.ID, Rank: s.rank, Generation: s.gen.ID, Size: s.size,
+		T: float64(time.Now().UnixMicro()) / 1e6, Step: step.Number + 1, Steps: s.shares.Total(from, s.replicas()),
+		Epoch: step.Epoch + 1, Epochs: s.shares.Epochs,
+		StepOfEpoch: done + 1, StepsPerEpoch: s.shares.StepsInEpoch(from, step.Epoch, s.replicas()), Samples: step.Weight,
+		Skipped: skipped,
+	}
+	r.NoLoss = s.stepper.ignored.all(step.Weight)
+	if r.NotFinite = r.NoLoss || math.IsNaN(loss) || math.IsInf(loss, 0); !r.NotFinite {
+		r.Loss = loss
+	}
+	if !math.IsInf(s.stepper.norm, 0) && !math.IsNaN(s.stepper.norm) {
+		r.GradNorm = s.stepper.norm
+	}
+	r.Histograms = s.histograms()
+	s.watch.Step(s.stepper.timings.Blocked())
+	s.stepper.timings.Close(&r)
+	s.hold(r)
 }

@@ -20,6 +20,51 @@ func (s *Session) first() error {
 	return s.firstBy(func(ctx context.Context, run string) (checkpoint.Found, error) { return s.p.archive.Latest(ctx, run) }, s.st.restore)
 }
 
+// restore loads the tensors of a checkpoint into a state that is not sharded.
+func (st *State) restore(got []checkpoint.Tensor) error {
+	if st.Foreign != nil {
+		return st.Foreign.Restore(loaded(got))
+	}
+	return checkpoint.Restore(stored(st.all), st.withBoundNodes(got))
+}
+
+// resumeSharded is like first for a sharded state, whose ranks each keep their parts of the checkpoint. Rank 0 also
+// loads the counters. It reports whether there was a checkpoint, and is collective.
+func (s *Session) resumeSharded() (resumed bool, err error) {
+	st := s.st
+	if s.p.saves.Dir == "" {
+		if s.rank == 0 {
+			err = s.first() // reads nothing, but begins a later phase
+		}
+		return false, err
+	}
+	catalog, err := s.newCatalog()
+	if err != nil {
+		return false, err
+	}
+	overwritten := false
+	resumed, err = catalog.Load(func(want []checkpoint.Tensor, send func(checkpoint.Piece) error) (found bool, err error) {
+		read := func(ctx context.Context, run string) (checkpoint.Found, error) {
+			return s.p.archive.Stream(ctx, run, send)
+		}
+		err = s.firstBy(read, func(got []checkpoint.Tensor) error {
+			found = true
+			return checkpoint.Check(st.withoutAbsentNodes(want, got), got)
+		})
+		if err == nil && overwritten && !found { // the checkpoint was removed while it was read
+			err = errTorn
+		}
+		return found, err
+	}, func() { overwritten = true })
+	st.torn = st.torn || overwritten
+	if err != nil || resumed {
+		st.store.CopyCounters()
+		return resumed, err
+	}
+	st.lineage, err = broadcastText(s.comm, st.lineage, 0)
+	return false, err
+}
+
 // firstBy initializes the training state like Session.first, but with custom functions to read a checkpoint and to
 // load its tensors.
 func (s *Session) firstBy(read latest, restore func([]checkpoint.Tensor) error) error {

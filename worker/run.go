@@ -109,15 +109,15 @@ func (p *process) join(ctx context.Context, st *State, train func(context.Contex
 	}
 	p.buckets = gradsync.NewPool(p.fabric)
 	defer func() {
-		e := errors.Join(st.host.close(st), p.closeDevice(st), p.buckets.Close())
+		e := errors.Join(st.unshare(), p.closeDevice(st), p.buckets.Close())
 		if err == nil {
 			err = e
 		}
 	}()
 	defer p.prefault(st)()
 	p.self.Least = 0
-	if st.roles != nil {
-		p.self.Least = st.roles.count()
+	if st.coordinates() > 1 {
+		p.self.Least = st.coordinates()
 	}
 	gen := p.next
 	p.self.Phase = p.phases.at
@@ -167,12 +167,12 @@ func (p *process) join(ctx context.Context, st *State, train func(context.Contex
 // prefault faults in the pages of the state and gradients while a joining process waits for other ranks. The
 // returned function stops it.
 func (p *process) prefault(st *State) (end func()) {
-	if st.Model == nil || st.placement != nil || st.roles != nil || st.fsdp != nil {
+	if st.Model == nil || st.placement != nil || st.coordinates() > 1 || st.ShardParameters {
 		return func() {}
 	}
 	var state [][]byte
-	for i, t := range st.all {
-		if st.host == nil || st.host.at[i] < 0 {
+	for _, t := range st.all {
+		if !st.host.Shares(t) {
 			state = append(state, t.Data.Bytes)
 		}
 	}

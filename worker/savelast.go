@@ -18,7 +18,7 @@ import (
 // checkpoint cannot be written, the program continues, because it may save its model elsewhere. saveEnd then tries
 // again. It is collective.
 func (s *Session) saveLoop() {
-	if s.err != nil || s.p.saves.Dir == "" || s.past || s.st.step == 0 || s.st.gone() {
+	if s.err != nil || s.p.saves.Dir == "" || s.past || s.st.step == 0 || s.st.incomplete != "" {
 		return
 	}
 	if err := s.saveLast(s.st.after.epoch); err != nil && !errors.As(err, new(unsaved)) {
@@ -30,7 +30,7 @@ func (s *Session) saveLoop() {
 func (s *Session) saveEnd() error {
 	switch {
 	case s.p.saves.Dir == "" || s.st.step == 0 && s.p.phases.at > 0:
-	case s.shares != nil && !s.st.gone():
+	case s.shares != nil && s.st.incomplete == "":
 		if len(s.st.Extra) > 0 {
 			s.p.saved.Store(nil) // the program may have changed Extra since its last loop
 		}
@@ -233,27 +233,19 @@ func (s *Session) broadcastBool(rank int, yes bool) (bool, error) {
 // unsaved broadcasts the error message of the given rank, whose write failed, and returns it as an unsaved error on
 // all ranks. own is this rank's error. It is collective.
 func (s *Session) unsaved(rank int, own error) error {
-	var text []byte
+	var text string
 	if rank == s.rank {
-		text = []byte(own.Error())
+		text = own.Error()
 	}
 	s.p.doing.Set(steptime.Waits)
-	length := []int64{int64(len(text))}
-	if err := s.comm.Broadcast(kernels.Of(length), rank); err != nil {
+	text, err := broadcastText(s.comm, text, rank)
+	if err != nil {
 		return err
-	}
-	if rank != s.rank {
-		text = make([]byte, length[0])
-	}
-	if len(text) > 0 {
-		if err := s.comm.Broadcast(kernels.Of(text), rank); err != nil {
-			return err
-		}
 	}
 	if rank == s.rank {
 		return unsaved{rank, own}
 	}
-	return unsaved{rank, fmt.Errorf("%s", text)}
+	return unsaved{rank, errors.New(text)}
 }
 
 // paused is the error that ends a job at the limit of --stop-after or --max-steps. It wraps ErrStopped, so the

@@ -17,6 +17,7 @@ import (
 	"github.com/gorun-ml/gorun/kernels"
 	"github.com/gorun-ml/gorun/worker/checkpoint"
 	"github.com/gorun-ml/gorun/worker/internal/input"
+	"github.com/gorun-ml/gorun/worker/internal/shardstore"
 	"github.com/gorun-ml/gorun/worker/internal/steptime"
 	"github.com/gorun-ml/gorun/worker/probe"
 )
@@ -153,12 +154,29 @@ func (s *Session) beginSaving() (err error) {
 	if s.p.saver == nil {
 		s.p.saver = checkpoint.NewSaver(s.p.archive, checkpoint.Retention{Keep: max(c.Keep, 1), For: c.KeepFor, Run: s.st.lineage})
 	}
-	if s.st.inParts() {
-		s.saving.shard, err = s.shardOfParts()
+	if !s.st.sharded() {
+		s.saving.shard, err = checkpoint.Cut(s.st.tensors(), checkpoint.Own{}, s.rank, s.size)
 		return err
 	}
-	s.saving.shard, err = s.st.shard(s.rank, s.size)
+	if s.catalog == nil {
+		if s.catalog, err = s.newCatalog(); err != nil {
+			return err
+		}
+	}
+	s.saving.shard, err = s.catalog.Checkpoint()
 	return err
+}
+
+// newCatalog finds out which ranks hold which parts of a sharded state's tensors. It is collective.
+func (s *Session) newCatalog() (*shardstore.Catalog, error) {
+	parts, err := s.st.store.Parts()
+	if err != nil && s.p.saves.Dir != "" {
+		return nil, err
+	}
+	for _, t := range stored(s.st.common()) {
+		parts = append(parts, checkpoint.Part{Tensor: t})
+	}
+	return shardstore.NewCatalog(s.comm, parts, s.st.store.IsWeight, &s.p.doing)
 }
 
 // endSaving abandons a checkpoint that can no longer be completed. A replacement is taken after the first step of
@@ -380,7 +398,7 @@ func (p *process) durable(path string, m checkpoint.Meta, began time.Time, backg
 func (s *Session) meta(epoch int) checkpoint.Meta {
 	m := checkpoint.Meta{
 		Job: s.p.name, Run: s.p.mark, Lineage: s.st.lineage, Generation: s.gen.ID, Ranks: s.size,
-		Step: s.jobStep(), Epoch: s.p.phases.epochs() + epoch, Extra: map[string]string{}, Divided: s.st.inParts(),
+		Step: s.jobStep(), Epoch: s.p.phases.epochs() + epoch, Extra: map[string]string{}, Divided: s.st.sharded(),
 	}
 	if s.st.Notes != nil {
 		maps.Copy(m.Extra, s.st.Notes())

@@ -12,6 +12,7 @@ import (
 	"github.com/gorun-ml/gorun/topology"
 	"github.com/gorun-ml/gorun/worker/internal/input"
 	"github.com/gorun-ml/gorun/worker/internal/linkmon"
+	"github.com/gorun-ml/gorun/worker/internal/shardstore"
 	"github.com/gorun-ml/gorun/worker/internal/steptime"
 )
 
@@ -34,7 +35,7 @@ type Session struct {
 	rank, size int
 	mesh       transport.Mesh
 	comm       *collective.Comm
-	groups     *meshGroups // nil without model parallelism
+	parallel   parallelism
 	links      topology.Links
 	watch      *linkmon.Watch // nil on one host
 	st         *State
@@ -43,7 +44,7 @@ type Session struct {
 	repeated   []int // samples of the repeated step
 	stepper    *stepper
 	saving     saving
-	catalog    *catalog // of a partitioned state; built on first use
+	catalog    *shardstore.Catalog // of a sharded state; built on first use
 	whole      wholeWeights
 	verifier   *stateVerifier // nil if the state is not verified
 	repairs    int            // number of repairs of a Replicated state

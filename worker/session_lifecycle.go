@@ -67,13 +67,13 @@ func (p *process) session(ctx context.Context, gen rendezvous.Generation, rank i
 	s.endSaving(err)
 	if s.abreast {
 		p.doing.Set(steptime.Waits)
-		if s.handOver() == nil && comm.Barrier() == nil {
+		if s.prepareResize() == nil && comm.Barrier() == nil {
 			cause = err // safe after the barrier: the abort cannot overtake any data
 		}
 	}
 	mesh.Close(cause) // tells waiting peers why this rank gave up
 	// The state must be copied back from the device, or this rank cannot continue.
-	closed := errors.Join(s.stepper.leave(), st.roles.closeGroups(), st.host.leave(), comm.Close(), s.stepper.free(), s.endFSDP(), st.placement.MoveToHost())
+	closed := errors.Join(s.stepper.leave(), s.disconnectModel(), st.host.Leave(), comm.Close(), s.stepper.free(), st.placement.MoveToHost())
 	if device.Gone(err) {
 		return err // the other errors are consequences
 	}
@@ -105,7 +105,6 @@ func (s *Session) live(train func(context.Context, *Session) error) (err error) 
 	}
 	s.setWholeHook(false)
 	s.st.rollBack()
-	s.st.host.enter(s)
 	if s.gen.Emergency {
 		return s.saveEmergency()
 	}
@@ -121,14 +120,10 @@ func (s *Session) live(train func(context.Context, *Session) error) (err error) 
 	if err := s.watchLinks(); err != nil {
 		return s.fail(err)
 	}
-	s.beginFSDP()
-	if err := s.synchronise(); err != nil {
+	if err := s.recoverState(); err != nil {
 		return s.fail(err)
 	}
-	s.p.shards.Store(new(s.st.shards()))
-	if err := s.activateFSDP(); err != nil {
-		return s.fail(err)
-	}
+	s.p.shards.Store(new(s.st.heldShards()))
 	s.p.at.Store(int64(s.jobStep()))
 	if !s.st.inherited { // the state is from a checkpoint or has its initial values
 		s.p.emergency.covered.Store(int64(s.jobStep()))

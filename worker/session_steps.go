@@ -142,12 +142,10 @@ func (s *Session) prepareLoop(p Sampler) (err error) {
 	if _, again := s.again(s.shares.Total(s.st.position, replicas)); again {
 		s.repeated = s.shares.Previous(s.st.step, s.st.after.weight, replica, replicas)
 	}
-	if s.st.gone() {
-		return s.restartIncomplete(s.shares.Total(s.st.position, replicas))
+	if s.st.incomplete != "" {
+		return s.rollBackIncomplete(s.shares.Total(s.st.position, replicas))
 	}
-	if r := s.st.roles; r != nil {
-		s.st.Accumulate = r.microBatches(p.sampling().Rows(replicas))
-	}
+	s.st.Accumulate = s.st.microBatches(p.sampling().Rows(replicas))
 	rows := (p.sampling().Rows(replicas) + s.st.Accumulate - 1) / s.st.Accumulate
 	if s.st.Model.Rows() != rows {
 		if err := s.checkSteps(p); err != nil {
@@ -157,6 +155,7 @@ func (s *Session) prepareLoop(p Sampler) (err error) {
 			return err
 		}
 	}
+	s.describeChunks()
 	if m, ok := s.st.Model.(Profiler); ok && s.p.profile {
 		m.Profile()
 	}
@@ -172,7 +171,7 @@ func (s *Session) prepareLoop(p Sampler) (err error) {
 	}
 	s.verifier = newStateVerifier(s.st, s.p.guards.VerifyEvery, s.size)
 	s.st.peerAccess = s.mayUsePeerAccess()
-	if s.stepper, err = newStepper(s.dataParallel(), s.st, s.limits(), s.p.buckets, &s.p.doing); err != nil {
+	if s.stepper, err = s.newStepper(); err != nil {
 		return err
 	}
 	if fresh && p.Data != nil {
@@ -188,13 +187,13 @@ func (s *Session) prepareLoop(p Sampler) (err error) {
 	if err := s.chooseTarget(); err != nil {
 		return err
 	}
-	// With shared memory the cores do the all-reduce, and they are all busy during the backward pass.
-	s.stepper.late = s.st.placement == nil && s.size >= s.p.cores && len(sharing(s.mesh, s.rank)) == s.size
-	s.stepper.reducer.SetDeferred(s.stepper.late)
-	s.logRoute()
+	var ahead *input.Prefetch
 	if p.Data != nil {
-		s.stepper.ahead = input.NewPrefetch(s.ctx, input.Source{Data: p.Data, Readers: p.Readers}, s.shares, replica, replicas, s.st.step, s.stepper.feed)
+		ahead = input.NewPrefetch(s.ctx, input.Source{Data: p.Data, Readers: p.Readers}, s.shares, replica, replicas, s.st.step, s.stepper.feed)
 	}
+	// With shared memory the cores do the all-reduce, and they are all busy during the backward pass.
+	s.stepper.overlap(s.st.placement != nil || s.size < s.p.cores || len(sharing(s.mesh, s.rank)) < s.size, ahead)
+	s.logRoute()
 	s.limitProcs(true)
 	return s.p.buckets.Trim()
 }

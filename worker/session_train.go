@@ -1,6 +1,7 @@
 package worker
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -30,11 +31,11 @@ func (s *Session) train(step Step, read []Row) (loss float64, err error) {
 		return 0, s.err
 	}
 	defer s.working(s.working(true))
-	if s.stepper == nil {
-		return 0, s.fail(errors.New("Train needs a step from Steps"))
-	}
 	if s.repeats {
 		return s.st.after.loss, nil
+	}
+	if s.stepper == nil {
+		return 0, s.fail(errors.New("Train needs a step from Steps"))
 	}
 	if step.Number != s.st.step {
 		return 0, s.fail(fmt.Errorf("step %d was passed to Train after %d were applied: pass the one that Steps gave", step.Number, s.st.step))
@@ -61,33 +62,29 @@ func (s *Session) train(step Step, read []Row) (loss float64, err error) {
 	if err != nil {
 		return 0, s.fail(err)
 	}
-	skipped := all[wordNonFinite] != 0
-	if skipped {
-		if err := s.handleNonFinite(s.stepper.nonFinite(all)); err != nil {
-			return 0, s.fail(err)
-		}
-		if err := s.st.host.skip(s.st); err != nil {
-			return 0, s.fail(err)
-		}
-		loss = s.stepper.skip(step.Weight)
-	} else {
-		if loss, err = s.stepper.apply(step.Weight); err != nil {
-			return 0, s.fail(err)
-		}
+	skipped, bad := !all.finite(), s.st.bad
+	if !skipped {
 		s.st.bad.row = 0
+	} else if err := s.handleNonFinite(s.stepper.nonFinite(all)); err != nil {
+		return 0, s.fail(err)
+	}
+	if loss, err = s.stepper.apply(skipped); err != nil {
+		s.st.bad = bad // the step is repeated
+		return 0, s.fail(err)
 	}
 	s.applied(step, loss)
 	s.p.at.Store(int64(s.jobStep()))
 	stop := all[wordStop] != 0
 	s.scheduleValidation()
-	if err = s.st.updateAverage(); err == nil && !stop && s.st.record.pending() {
+	// The step is applied. If a rank is lost from here on, the next generation completes what follows.
+	err = cmp.Or(s.stepper.publish(), s.st.updateAverage(), s.st.host.Interrupted())
+	if err == nil && !stop && s.st.record.pending() {
 		err = s.validate()
+	} else if err != nil && !s.st.record.pending() { // otherwise the generation that validates reports the step
+		s.report(step, loss, skipped)
 	}
 	if err != nil {
-		if s.st.host.broken() != nil && !s.st.record.pending() {
-			s.report(step, loss, skipped)
-		}
-		return 0, s.fail(err) // the generation that completes the validation reports the step
+		return 0, s.fail(err)
 	}
 	s.stepper.timings.Record(steptime.Other)
 	err = s.checkpoint(step, all)
@@ -113,13 +110,13 @@ func (s *Session) train(step Step, read []Row) (loss float64, err error) {
 func (s *Session) step(step Step, read Row) (controlVector, error) {
 	for range maxRepairs {
 		s.comm.At(step.Number + 1)
-		all, err := s.stepper.reduce(step, read, s.controlVector())
+		all, err := s.stepper.compute(step, read, s.controlVector())
 		if err != nil {
 			return all, err
 		}
 		differ := s.verifier.differs(all)
 		// A flipped bit may be the cause of a non-finite value.
-		if s.verifier == nil || !differ && all[wordNonFinite] == 0 {
+		if s.verifier == nil || !differ && all.finite() {
 			return all, nil
 		}
 		mended, err := s.repair()

@@ -7,16 +7,14 @@ import (
 	"math/rand/v2"
 	"slices"
 	"strings"
+	"sync"
 	"testing"
 
-	"github.com/gorun-ml/gorun/collective"
-	"github.com/gorun-ml/gorun/collective/collectivetest"
 	"github.com/gorun-ml/gorun/internal/control"
 	"github.com/gorun-ml/gorun/internal/testutil/testsize"
 )
 
-// shardedOf3 enables optimizer sharding for jobs with 3 or more ranks.
-func shardedOf3(st *State) { st.ShardOptimizer, st.least = true, 3 }
+func shardOptimizer(st *State) { st.ShardOptimizer = true }
 
 // stops holds the steps before which all ranks wait for each other, and for the test to inject a fault.
 type stops map[int]stop
@@ -64,7 +62,7 @@ func TestShardedFollowsWhole(t *testing.T) {
 			t.Run(fmt.Sprintf("%d ranks, %d lost", size, kills), func(t *testing.T) {
 				r := rand.New(rand.NewPCG(uint64(size), uint64(kills)))
 				stops := newStops(size, lostAt[:kills]...)
-				got, weights := fitAs(t, size, p, control.Checkpointing{}, shardedOf3, stops.before, func(c *Cluster, _ *ledger) {
+				got, weights := fitAs(t, size, p, control.Checkpointing{}, shardOptimizer, stops.before, func(c *Cluster, _ *ledger) {
 					for _, step := range lostAt[:kills] {
 						stops.at(step, func() { c.Kill(r.IntN(size)) })
 					}
@@ -89,7 +87,7 @@ func TestBothWithAPartAreLost(t *testing.T) {
 	whole, _ := fit(t, 4, p, 1, nil)
 	var c *Cluster
 	stops := newStops(4, lostAt)
-	got, weights := fitAs(t, 4, p, control.Checkpointing{Dir: t.TempDir(), Every: 10, Keep: 3}, shardedOf3, func(r *Rank, step Step) {
+	got, weights := fitAs(t, 4, p, control.Checkpointing{Dir: t.TempDir(), Every: 10, Keep: 3}, shardOptimizer, func(r *Rank, step Step) {
 		idle(r) // ensures that a checkpoint exists by then
 		stops.before(r, step)
 	}, func(cluster *Cluster, _ *ledger) {
@@ -98,7 +96,7 @@ func TestBothWithAPartAreLost(t *testing.T) {
 			c.mu.Lock()
 			defer c.mu.Unlock()
 			c.lose(0)
-			c.lose(backupRanks(make([]int, 4))[0])
+			c.lose(2) // the second holder of rank 0's shards
 			c.decide()
 		})
 	})
@@ -124,7 +122,7 @@ func TestCheckpointsAreTheSame(t *testing.T) {
 	}{{2, 20, false}, {5, 40, true}, {3, -1, false}} {
 		errs, _ := RunCluster(t, run.size, control.Checkpointing{Dir: dir, Every: 7, Keep: 3, Resume: k > 0}, func(r *Rank) error {
 			r.P.elastic = false
-			st := &State{Model: newRegression(5, 8, uint64(r.Slot)+1), Optimizer: &heavyBall{}, Rate: Constant(0.01), ShardOptimizer: run.sharded, least: 3}
+			st := &State{Model: newRegression(5, 8, uint64(r.Slot)+1), Optimizer: &heavyBall{}, Rate: Constant(0.01), ShardOptimizer: run.sharded}
 			return r.Run(st, func(_ context.Context, s *Session) error {
 				for step := range s.Steps(p) {
 					if step.Number == run.until {
@@ -144,101 +142,44 @@ func TestCheckpointsAreTheSame(t *testing.T) {
 	near(t, got, want, 1e-4)
 }
 
-// TestWhoIsBehindKeepsWhatItHas has three ranks that each hold all optimizer shards. One rank applies a step that
-// the other two have not, and is lost before they receive it.
-func TestWhoIsBehindKeepsWhatItHas(t *testing.T) {
-	collectivetest.Run(t, 3, func(t testing.TB, rank int, c *collective.Comm) {
-		st := &State{Model: newRegression(5, 8, 1), Optimizer: &heavyBall{}, Rate: Constant(1), ShardOptimizer: true}
-		if err := st.prepare(); err != nil {
-			t.Error(err)
-		}
-		for _, x := range []struct {
-			behind bool
-			want   []byte // two shards per rank
-		}{{rank > 0, []byte{1, 1, 0, 0, 0, 0}}, {false, []byte{1, 1, 1, 1, 1, 1}}} {
-			if has, err := st.sharded.settle(c, true, x.behind); err != nil || !slices.Equal(has.has, x.want) {
-				t.Errorf("rank %d, behind %v: the ranks have %v, want %v: %v", rank, x.behind, has.has, x.want, err)
+// A job that has no steps left needs no optimizer state, so it must finish with its trained weights.
+func TestFinishedJobOutlivesItsOptimizerState(t *testing.T) {
+	p := Sampler{Samples: 200, Batch: 20, Epochs: 1, Seed: 4}
+	_, want := fit(t, 4, p, 1, nil)
+	data, finished := newWaves(p.Samples, 5), newStops(4, 0)
+	var mu sync.Mutex
+	weights := map[int][]float32{4: want[0]}
+	errs, _ := RunCluster(t, 4, control.Checkpointing{}, func(r *Rank) error {
+		m := newRegression(5, 8, uint64(r.Slot)+1)
+		return r.Run(&State{Model: m, Optimizer: &heavyBall{}, Rate: Constant(0.01), ShardOptimizer: true}, func(_ context.Context, s *Session) error {
+			for step := range s.Steps(p) {
+				if s.Generation() > 1 && !step.Again {
+					return fmt.Errorf("step %d is trained again", step.Number)
+				}
+				if _, err := s.Train(step, data.row); err != nil {
+					return err
+				}
 			}
-		}
+			finished.before(r, Step{})
+			if _, err := s.Mean(0, 1); err != nil {
+				return err
+			}
+			mu.Lock()
+			defer mu.Unlock()
+			weights[s.Rank()] = slices.Concat(m.w1, m.w2)
+			return nil
+		})
+	}, func(c *Cluster) {
+		finished.at(0, func() {
+			c.mu.Lock()
+			defer c.mu.Unlock()
+			c.lose(0)
+			c.lose(2)
+			c.decide()
+		})
 	})
-}
-
-// TestNewerParametersHaveNoOlderMemory covers a rank that receives the parameters of a step that it missed. Another
-// rank is lost before the matching optimizer state arrives, so the rank must drop its outdated optimizer state.
-func TestNewerParametersHaveNoOlderMemory(t *testing.T) {
-	collectivetest.Run(t, 3, func(t testing.TB, rank int, c *collective.Comm) {
-		st := &State{Model: newRegression(5, 8, 1), Optimizer: &heavyBall{}, Rate: Constant(1), ShardOptimizer: true}
-		if err := st.prepare(); err != nil {
-			t.Fatal(err)
-		}
-		missed := rank == 2
-		has, err := st.sharded.settle(c, true, missed)
-		if err != nil {
-			t.Fatal(err)
-		}
-		if rank == 0 { // a mismatched collective makes the exchange fail on all ranks
-			if c.Barrier() == nil {
-				t.Error("the others took part in a barrier")
-			}
-			return
-		}
-		if err := st.sharded.spread(c, has, 1); err == nil {
-			t.Error("the exchange ended well")
-		}
-		for i, p := range st.sharded.parts {
-			if kept := p.optimizer != nil; kept == missed {
-				t.Errorf("it has the memory for parameter %d: %v", i, kept)
-			}
-		}
-	})
-}
-
-func TestDivision(t *testing.T) {
-	for _, x := range []struct{ hosts, beside []int }{
-		{[]int{0}, []int{0}},
-		{[]int{0, 0}, []int{1, 0}},
-		{[]int{0, 1}, []int{1, 0}},
-		{[]int{0, 0, 0}, []int{1, 2, 0}},
-		{[]int{0, 0, 1, 1, 2}, []int{2, 3, 4, 0, 1}},
-		{[]int{0, 1, 0, 1}, []int{1, 0, 3, 2}},
-	} {
-		if got := backupRanks(x.hosts); !slices.Equal(got, x.beside) {
-			t.Errorf("ranks on hosts %v are paired with %v, want %v", x.hosts, got, x.beside)
-		}
+	if len(errs) > 0 {
+		t.Fatal(errs)
 	}
-	r := rand.New(rand.NewPCG(1, 1))
-	for range 1000 {
-		hosts, sizes := make([]int, 1+r.IntN(12)), make([]int, 1+r.IntN(20))
-		count := map[int]int{}
-		for i := range hosts {
-			hosts[i] = r.IntN(4)
-			count[hosts[i]]++
-		}
-		total, most := 0, 0
-		for i := range sizes {
-			sizes[i] = 1 + r.IntN(1000)
-			total += sizes[i]
-			most = max(most, sizes[i])
-		}
-		order := r.Perm(len(sizes))
-		owner, second := divide(sizes, order, hosts)
-		has := make([]int, len(hosts))
-		last := 0
-		for _, i := range order {
-			if owner[i] < last {
-				t.Fatalf("owners %v in the order %v go back", owner, order)
-			}
-			last = owner[i]
-			has[owner[i]] += sizes[i]
-			if len(hosts) > 1 && second[i] == owner[i] {
-				t.Fatalf("both copies of part %d are on rank %d of %d", i, owner[i], len(hosts))
-			}
-			if 2*count[hosts[owner[i]]] <= len(hosts) && hosts[owner[i]] == hosts[second[i]] {
-				t.Fatalf("both copies of part %d are on host %d of %v", i, hosts[owner[i]], hosts)
-			}
-		}
-		if got := slices.Max(has); got > total/len(hosts)+most+1 {
-			t.Fatalf("a rank of %d has %d of %d, where the largest part is %d", len(hosts), got, total, most)
-		}
-	}
+	sameBits(t, weights, 5)
 }

@@ -53,30 +53,13 @@ func TestHeartbeatsNameEveryCopy(t *testing.T) {
 		"roles":                            {roles(2), 1, 1},
 		"roles and a spare":                {roles(3), 1, 2},
 		"roles with data-parallel peers":   {roles(4), 2, 2},
-		"a sharded optimizer":              {fitted(5, shardedOf3), 2, 2},
-		"too few ranks to shard optimizer": {fitted(2, shardedOf3), 2, 2},
+		"a sharded optimizer":              {fitted(5, shardOptimizer), 2, 2},
+		"too few ranks to shard optimizer": {fitted(2, shardOptimizer), 2, 2},
 	} {
 		census := &shardCensus{held: map[*process][]control.Shard{}}
 		c.train(census)
 		if n := census.copies(); slices.Min(n) != c.least || slices.Max(n) != c.most {
 			t.Errorf("%s: %d to %d copies, want %d to %d: %v", name, slices.Min(n), slices.Max(n), c.least, c.most, census.held)
-		}
-	}
-}
-
-func TestShardsOfOtherHoldings(t *testing.T) {
-	parameters := &sharded{order: []int{3, 2, 1, 0}, parts: []optimizerShard{{}, {optimizer: &chronicle{}}, {optimizer: &chronicle{}}, {}}}
-	for name, c := range map[string]struct {
-		held partitioning
-		want []control.Shard
-	}{
-		"sharded parameters": {&fsdpState{sharded: parameters}, []control.Shard{{}, {From: 0.25, To: 0.75}}},
-		"a table":            {&tables{shares: []*tableShare{{portion: portion{3, 4}}}}, []control.Shard{{}, {From: 0.75, To: 1}}},
-		"a second copy":      {&roles{parts: 1, stages: 4, role: 0, copies: []*State{2: {}, 3: nil}}, []control.Shard{{To: 0.25}, {From: 0.5, To: 0.75}}},
-		"a host's state":     {&hostState{}, nil},
-	} {
-		if got := (&State{held: c.held}).shards(); !slices.Equal(got, c.want) {
-			t.Errorf("%s: %v, want %v", name, got, c.want)
 		}
 	}
 }

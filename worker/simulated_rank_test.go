@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"slices"
+	"strings"
 	"sync"
 	"time"
 
@@ -13,6 +14,7 @@ import (
 	"github.com/gorun-ml/gorun/collective/transport/inproc"
 	"github.com/gorun-ml/gorun/internal/control"
 	"github.com/gorun-ml/gorun/internal/rendezvous"
+	"github.com/gorun-ml/gorun/worker/internal/mesh"
 )
 
 // simulatedRank is one incarnation of a rank in a simulated job. It holds the process, its connection to the
@@ -83,10 +85,9 @@ func (d *simulatedLauncher) start(slot int) {
 // live runs the rank's training program.
 func (s *simulatedRank) live() error {
 	s.state = &State{
-		Model: s.model, Optimizer: s.notes, Rate: Scaled(Constant(1)), Ramp: 3, BucketBytes: 8,
-		Network: Network{Algorithm: s.launcher.plan.algorithm}, ShardOptimizer: s.launcher.plan.sharded, least: s.launcher.plan.least,
-		ShardParameters: s.launcher.plan.scattered,
-		Split:           s.launcher.plan.parts, SecondCopy: true,
+		Model: s.model, Optimizer: s.notes, Rate: Scaled(s.rate), Ramp: 3, BucketBytes: 8,
+		Network: Network{Algorithm: s.launcher.plan.algorithm}, Split: s.launcher.plan.parts, SecondCopy: true,
+		ShardOptimizer: s.launcher.plan.rule == mesh.ShardOptimizer, ShardParameters: s.launcher.plan.rule == mesh.ShardParameters,
 	}
 	return s.p.run(s.ctx, s.state, func(_ context.Context, session *Session) error {
 		s.launcher.enters(s, session)
@@ -113,13 +114,17 @@ func (s *simulatedRank) live() error {
 	})
 }
 
+// rate is the learning rate schedule. A rank calls it as it begins to apply a step.
+func (s *simulatedRank) rate(step, _ int) float64 {
+	if s.state.pending.summed && s.state.ShardOptimizer {
+		s.launcher.commits(s, step)
+	}
+	return 1
+}
+
 // updates reports whether this rank updates any parameter.
 func (s *simulatedRank) updates() bool {
-	d := s.state.sharded
-	if s.state.fsdp != nil {
-		d = s.state.fsdp.sharded
-	}
-	return d == nil || slices.ContainsFunc(d.parts, func(p optimizerShard) bool { return p.optimizer != nil })
+	return slices.ContainsFunc(s.state.store.Held(), func(t Tensor) bool { return strings.HasPrefix(t.Name, "optimizer.") })
 }
 
 // numbered is Data in which each sample's value is its index. If rank is set, reading a sample takes time.

@@ -13,6 +13,7 @@ import (
 	"time"
 
 	"github.com/gorun-ml/gorun/internal/testutil/testsize"
+	"github.com/gorun-ml/gorun/worker/internal/mesh"
 )
 
 var (
@@ -45,9 +46,7 @@ type schedule struct {
 	patience      time.Duration // time until an unreachable rank is presumed dead
 	settle        time.Duration
 	reading       time.Duration // maximum time to read a sample, if samples are prefetched
-	sharded       bool          // State.ShardOptimizer
-	scattered     bool          // State.ShardParameters
-	least         int           // minimum number of ranks for optimizer sharding
+	rule          mesh.Rule     // State.ShardOptimizer or ShardParameters
 	loses         bool          // the job may lose both copies of a shard, and then restarts from the beginning
 	parts         int           // State.Split, with State.SecondCopy
 	ambush        int           // when the first rank has applied this many steps, it or another rank is killed
@@ -79,7 +78,6 @@ func newSchedule(seed uint64) schedule {
 		sampler: Sampler{Samples: 8*(1+r.IntN(4)) + []int{0, 1, 2, 4}[r.IntN(4)], Batch: 8, Epochs: 1 + r.IntN(4), Seed: seed},
 		compute: upTo(5 * time.Millisecond), frame: upTo(3 * time.Millisecond), letter: upTo(30 * time.Millisecond),
 		startup: upTo(100 * time.Millisecond), patience: upTo(200 * time.Millisecond), settle: upTo(30 * time.Millisecond),
-		sharded: seed%4 == 3, least: 99, // never enough ranks to shard, so the setting must have no effect
 	}
 	if seed%4 == 2 {
 		s.sampler.ScaleBatch, s.sampler.Batch = true, 2
@@ -250,7 +248,7 @@ func TestAShardedStateOutlivesAnyRank(t *testing.T) {
 	var all tallies
 	for k := range seedCount() {
 		s := newSchedule(*seedFrom + 2e6 + uint64(k))
-		s.sharded, s.least, s.ranks = true, 3+k/3%2, 2+k%5
+		s.rule, s.ranks = mesh.ShardOptimizer, 2+k%5
 		for i := range s.disturbances {
 			s.disturbances[i].calm = true
 		}
@@ -276,7 +274,7 @@ func TestAShardedStateIsWholeOrLost(t *testing.T) {
 	var all tallies
 	for k := range (seedCount() + 1) / 2 {
 		s := newSchedule(*seedFrom + 3e6 + uint64(k))
-		s.sharded, s.least, s.loses = true, 3, true
+		s.rule, s.loses = mesh.ShardOptimizer, true
 		synctest.Test(t, func(t *testing.T) { all.add(s.play(t)) })
 	}
 	t.Logf("%d schedules: %+v", seedCount(), all)

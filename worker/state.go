@@ -1,15 +1,18 @@
 package worker
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 	"slices"
 
 	"github.com/gorun-ml/gorun/kernels"
 	"github.com/gorun-ml/gorun/topology"
-	"github.com/gorun-ml/gorun/worker/checkpoint"
 	"github.com/gorun-ml/gorun/worker/internal/gradsync"
+	"github.com/gorun-ml/gorun/worker/internal/hostshare"
 	"github.com/gorun-ml/gorun/worker/internal/input"
+	"github.com/gorun-ml/gorun/worker/internal/mesh"
+	"github.com/gorun-ml/gorun/worker/internal/shardstore"
 )
 
 // State is the training state and its configuration. It persists across generations: surviving ranks keep theirs,
@@ -33,15 +36,14 @@ type State struct {
 	// ClipNorm clips the averaged gradients to this global norm. 0 disables clipping, and the norm is not computed.
 	// Use math.Inf(1) to report the norm without clipping.
 	ClipNorm float64
-	// ShardOptimizer shards the optimizer state (ZeRO-1) if there are at least 5 ranks. For fault tolerance, each
-	// shard is stored on two ranks, on different hosts if possible, and both ranks also keep its previous version.
-	// With 16 ranks, each rank thus needs a quarter of the unsharded optimizer memory. It requires a
-	// ShardableOptimizer.
+	// ShardOptimizer shards the optimizer state across the data-parallel ranks (ZeRO-1). For fault tolerance, each
+	// shard is stored on two ranks, on different hosts if possible. Each of n ranks thus needs 2/n of the unsharded
+	// optimizer memory. It requires a ShardableOptimizer.
 	ShardOptimizer bool
 	// ShardParameters shards parameters and gradients as well as the optimizer state (FSDP, ZeRO-3). Each shard is
 	// stored on two ranks, and other ranks hold it only while they use it. With Adam, each of n ranks needs 2/n of
 	// the memory. It requires a ShardableModel and a ShardableOptimizer. Once the parameters are sharded,
-	// Model.Params holds no values.
+	// Model.Params holds no values. It includes ShardOptimizer, so setting both is the same as setting this one.
 	ShardParameters bool
 	// Split is the tensor-parallel degree, and Stages is the number of pipeline stages. 0 means 1. Each replica of
 	// the model takes Split × Stages ranks. They require a Splittable model and a ShardableOptimizer.
@@ -90,22 +92,30 @@ type State struct {
 	// Foreign replaces Model, Optimizer and Extra if another framework does the training.
 	Foreign Foreign
 
-	step       int          // steps applied
-	ready      bool         // holds valid training state: from another rank, a checkpoint, or its own steps
-	source     int          // the rank with the newest state when the generation began
-	inherited  bool         // the source rank was ready
-	torn       bool         // partly overwritten, so unusable even as initial values
-	optimizer  []Tensor     // optimizer state, unless it is sharded
-	held       partitioning // nil if all state is replicated
-	heldBy     string       // the State field that requested held
-	sharded    *sharded     // same as held, if held has this type
-	roles      *roles       // same as held, if held has this type
-	least      int          // overrides sizing.LeastSharded in tests
-	host       *hostState   // same as held, if held has this type
-	tables     *tables      // same as held, if held has this type
+	step      int  // steps applied
+	ready     bool // holds valid training state: from another rank, a checkpoint, or its own steps
+	source    int  // the rank with the newest state when the generation began
+	inherited bool // the source rank was ready
+	torn      bool // partly overwritten, so unusable even as initial values
+
+	// The tensors. The store owns them, and the lists are views of this rank's part of the model.
+	store        *shardstore.Store // nil without a Model
+	host         *hostshare.State  // nil without ShareState
+	tables       []Table
+	model        []Tensor // parameters, then an Observer's buffers
+	average      []Tensor // in the order of model; nil if not kept
+	best         []Tensor // likewise
+	optimizer    []Tensor // the optimizer state that is not sharded
+	all          []Tensor // all tensors that data-parallel peers have in common, with their names in checkpoints
+	initialExtra [][]byte // with Split or Stages: Extra before the first step
+	cached       bool     // model has the current values of the parameters whose optimizer is sharded
+	incomplete   string   // names lost optimizer state, without which the job can finish but not train
+	pending      pendingUpdate
+	last         update           // of the last step
+	accumulate   int              // Accumulate, as the program has set it
+	runSharded   func(Loan) error // of the current session
+
 	kept       kept
-	model      []Tensor       // parameters, then an Observer's buffers
-	all        []Tensor       // the model's, then the optimizer's, then Extra
 	batches    *Sampler       // the sampler that step refers to; nil before the first loop
 	batchesOf  int            // the series that batches belongs to
 	world      int            // replicas in the last step
@@ -117,8 +127,6 @@ type State struct {
 	scores     []score        // of evaluations between loops over Steps
 	record     *record        // nil without a Validation
 	validated  []Tensor       // the tensors of record
-	average    weights
-	best       weights
 	reported   values
 	bad        badSteps
 	scaling    gradsync.Scale // used if Wire is float16
@@ -127,146 +135,68 @@ type State struct {
 	data       *dataRecord    // fingerprint of the training data; nil if it was not checked
 	written    []bool         // sumVerifier.written, preserved across generations
 	placement  *gradsync.Placement
-	fsdp       *fsdpState
-	copies     *[2]wholeCopy // on rank 0 of a partitioned model: the trained and the chosen weights
-	peerAccess bool          // GPUs may sum gradients by peer access; same on all ranks
+	copies     *[2]shardstore.Gathered // on rank 0 of a partitioned model: the trained and the chosen weights
+	peerAccess bool                    // GPUs may sum gradients by peer access; same on all ranks
 }
 
 // defaultRamp is the default for State.Ramp.
 const defaultRamp = 100
 
-// prepare validates the state and initializes the optimizer.
-func (st *State) prepare() error {
+// prepare validates the state and allocates its tensors. With Split or Stages, those are allocated once the rank has
+// a place on the mesh.
+func (st *State) prepare() (err error) {
 	if st.all != nil {
 		return nil
 	}
-	if err := st.checkShared(); err != nil {
-		return err
-	}
-	if err := st.checkDivision(); err != nil {
+	st.tables = st.dividedTables()
+	if err := cmp.Or(st.checkShared(), st.checkDivision()); err != nil {
 		return err
 	}
 	if st.Model == nil && st.Optimizer == nil {
-		st.all = extra(st.Extra)
+		st.all = st.common()
 		return nil
 	}
-	if st.Model == nil || st.Optimizer == nil || st.Rate == nil {
+	switch {
+	case st.Model == nil || st.Optimizer == nil || st.Rate == nil:
 		return errors.New("a worker.State that trains needs a Model, an Optimizer and a Rate")
-	}
-	if !(st.ClipNorm >= 0) {
+	case !(st.ClipNorm >= 0):
 		return BadInput(fmt.Errorf("worker.State: ClipNorm is %v: want a number that is not negative", st.ClipNorm))
+	case !(st.Average >= 0 && st.Average < 1):
+		return BadInput(fmt.Errorf("worker.State: Average is %v: want a decay below 1, such as 0.999", st.Average))
 	}
-	if err := checkWire(st.Wire); err != nil {
+	if err := cmp.Or(checkWire(st.Wire), st.checkInterfaces()); err != nil {
 		return err
 	}
-	if err := st.checkFSDP(); err != nil {
+	if st.validated, err = st.prepareValidation(); err != nil {
 		return err
+	}
+	if st.Recompute {
+		if err := st.Model.(Recomputer).Recompute(); err != nil {
+			return BadInput(fmt.Errorf("worker.State: Recompute: %w", err))
+		}
 	}
 	if st.Wire == kernels.Float16 {
 		st.scaling = gradsync.InitialScale()
 	}
-	if st.Ramp == 0 {
-		st.Ramp = defaultRamp
-	}
-	var err error
-	if st.validated, err = st.prepareValidation(); err != nil {
-		return err
-	}
-	if err := st.prepareRecompute(); err != nil {
-		return err
-	}
-	if err := st.prepareTables(); err != nil {
-		return err
-	}
-	if st.divided() {
-		return st.prepareRoles()
-	}
-	st.Accumulate = max(st.Accumulate, 1)
-	return st.initTensors()
-}
-
-// initTensors lists the model's tensors, and allocates the optimizer state and weight copies.
-func (st *State) initTensors() error {
-	params := st.Model.Params()
-	for _, p := range params {
-		if p.Data.Type != kernels.Float32 {
-			return fmt.Errorf("parameter %s is %v; only float32 can be trained", p.Name, p.Data.Type)
-		}
-	}
-	if sparse := sparseParams(st.Model); len(sparse) > 0 {
-		if _, ok := st.Optimizer.(SparseOptimizer); !ok {
-			return BadInput(fmt.Errorf("the gradient of %s is sparse, which %T does not support: "+
-				"use optimizer.SGD, Adam, AdamW, RMSProp or AdaGrad, or an Embedding that is not Sparse", params[sparse[0]].Name, st.Optimizer))
-		}
-	}
-	var err error
 	if st.ShardParameters {
-		err = st.shardParams(params)
-	} else if st.ShardOptimizer {
-		if st.sharded, err = newSharded(st, params); err == nil {
-			err = st.setPartitioning(st.sharded, "ShardOptimizer")
-		}
-	} else if st.optimizer, err = st.Optimizer.Init(params); err != nil {
-		err = fmt.Errorf("optimizer: %w", err)
+		st.Model.(ShardableModel).Borrow(st.borrow)
 	}
+	st.Ramp, st.accumulate, st.Accumulate = cmp.Or(st.Ramp, defaultRamp), st.Accumulate, max(st.Accumulate, 1)
+	st.store = shardstore.New(shardstore.Config{Average: st.Average > 0, Best: st.Validation.KeepBest, NewOptimizer: st.newOptimizer})
+	if st.coordinates() > 1 {
+		for _, t := range st.Extra {
+			st.initialExtra = append(st.initialExtra, slices.Clone(t.Data.Bytes))
+		}
+		st.all = st.common()
+		return nil
+	}
+	module, err := st.describeModel()
 	if err != nil {
 		return err
 	}
-	st.model = params
-	if o, ok := st.Model.(Observer); ok {
-		st.model = append(st.model[:len(params):len(params)], o.Buffers()...)
-	}
-	st.all = append(st.all, st.model...)
-	for _, t := range st.optimizer {
-		t.Name = optimizerPrefix + t.Name
-		st.all = append(st.all, t)
-	}
-	copies, err := st.prepareWeights()
+	layout, err := st.place([]mesh.Module{module})
 	if err != nil {
 		return err
 	}
-	st.all = append(st.all, extra(slices.Concat(st.Extra, st.validated, copies))...)
-	seen := map[string]bool{}
-	for _, t := range st.all {
-		if seen[t.Name] {
-			return fmt.Errorf("two tensors are named %s: give each a unique name", t.Name)
-		}
-		seen[t.Name] = true
-	}
-	st.fsdp.exclude(st)
-	return st.shareAmongHost()
-}
-
-// extra returns the tensors with "extra." prefixed to their names. The state uses this prefix for tensors that
-// belong to neither the model nor the optimizer.
-func extra(ts []Tensor) []Tensor {
-	out := make([]Tensor, 0, len(ts))
-	for _, t := range ts {
-		t.Name = "extra." + t.Name
-		out = append(out, t)
-	}
-	return out
-}
-
-// tensors returns the part of the state that every rank holds in full, in the form that checkpoints take. The
-// tensors share memory with the state.
-func (st *State) tensors() []checkpoint.Tensor { return append(stored(st.all), st.kept.tensors()...) }
-
-// restore loads the tensors of a checkpoint.
-func (st *State) restore(got []checkpoint.Tensor) error {
-	if st.Foreign != nil {
-		return st.Foreign.Restore(loaded(got))
-	}
-	if h, ok := st.held.(customSaver); ok {
-		return h.restore(st, got)
-	}
-	return checkpoint.Restore(stored(st.all), st.withBoundNodes(got))
-}
-
-func stored(ts []Tensor) []checkpoint.Tensor {
-	out := make([]checkpoint.Tensor, len(ts))
-	for i, t := range ts {
-		out[i] = checkpoint.Tensor(t)
-	}
-	return out
+	return st.setModel(layout, 0)
 }

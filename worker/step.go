@@ -2,123 +2,157 @@ package worker
 
 import (
 	"errors"
-	"fmt"
-	"math"
-	"time"
+	"slices"
 
-	"github.com/gorun-ml/gorun/collective"
-	"github.com/gorun-ml/gorun/internal/control"
-	"github.com/gorun-ml/gorun/kernels"
 	"github.com/gorun-ml/gorun/kernels/optim"
+	"github.com/gorun-ml/gorun/topology"
+	"github.com/gorun-ml/gorun/worker/internal/embedding"
+	"github.com/gorun-ml/gorun/worker/internal/fsdp"
 	"github.com/gorun-ml/gorun/worker/internal/gradsync"
 	"github.com/gorun-ml/gorun/worker/internal/input"
+	"github.com/gorun-ml/gorun/worker/internal/mesh"
+	"github.com/gorun-ml/gorun/worker/internal/shardstore"
 	"github.com/gorun-ml/gorun/worker/internal/steptime"
 )
 
-// A controlVector holds what ranks must know about each other before a step is applied. It is max-reduced over all
-// ranks alongside the last bucket, so that all ranks take the same action after the same step.
-type controlVector [words]int64
-
-const (
-	wordGeneration = iota // newest generation that a rank has seen
-	wordStop              // 1: stop after this step
-	wordCheckpoint        // 1: save after this step
-	wordSaving            // 1 + a rank that is still writing the previous checkpoint
-	wordNonFinite         // the non-finite value, as rank << 32 | stepper.nonFiniteCode
-	wordHash              // hash of a slice of the state
-	wordInverse           // bitwise complement of that hash
-	wordWork              // longest work time of any rank in this step, in nanoseconds
-	wordLinks             // 1: measure the links between hosts after this step
-	wordTargets           // targets per sample, if any rank ignored targets in this step
-	words
-)
-
-// oddSum is the value of a controlVector's wordNonFinite entry if every rank's gradients are finite but their
-// float16 sum overflows. Each rank detects that case on its own. oddSum is larger than any other value of the
-// entry.
-const oddSum = math.MaxInt64
-
-// A stepper runs the training steps of a session: the forward and backward passes, the gradient all-reduce and the
-// optimizer update. It owns only per-step state.
+// A stepper runs the training steps of a loop. There is one kind of step, however the state is distributed:
+//
+//	fetch    rows of embedding tables; sharded parameters are fetched during the pass
+//	pass     forward and backward, over all micro-batches (pass.go)
+//	reduce   each holder of a shard gets its summed gradients
+//	commit   the control vector is all-reduced (commit.go)
+//	update   each holder runs the optimizer, which needs no other rank (update.go)
+//	publish  ranks that cache a shard's weights receive them
+//
+// If ranks hold different shards, no rank can give another the result of a step that it has missed. The reduction
+// therefore completes before the commit, and so the control vector proves that every rank can apply the step, if need
+// be in the next generation. If all ranks hold the same state, the reduction overlaps with the commit instead.
 type stepper struct {
-	comm          *collective.Comm // the data-parallel ranks
-	reducer       *gradsync.Reducer
-	limits        gradsync.Limits
-	memory        gradsync.Allocator
-	late          bool        // communicate only after the backward pass, because no core is free earlier
-	groups        *meshGroups // nil without model parallelism
-	doing         *steptime.Activity
-	st            *State
-	observer      Observer      // the model, if it implements the interface
-	finiteChecker FiniteChecker // the model, if it implements the interface
-	params        []Tensor
-	owned         [][]int    // by bucket and rank: elements owned, with ShardOptimizer
-	tables        *tableStep // nil without row-sharded tables
-	feed          *input.Feed
-	ahead         *input.Prefetch // nil if Train is given a Row
-	word          controlVector
+	*parallelism
+	st      *State
+	reducer *gradsync.Reducer
+	feed    *input.Feed
+	ahead   *input.Prefetch   // nil if Train is given a Row
+	lookups *embedding.Steps  // nil without row-sharded tables
+	relay   *shardstore.Relay // nil if no coordinate has a backup
+	late    bool              // communicate only after the backward pass, because no core is free earlier
+	doing   *steptime.Activity
+	timings steptime.Timer
+
+	// The model, if it implements these interfaces and this rank is not a spare.
+	observer      Observer
+	finiteChecker FiniteChecker
+	seeder        Seeder
+
+	schedule *topology.Schedule // of the pipeline; nil before its first pass
+	counted  []int              // parameters in buckets or rows that this rank adds to the gradient norm
+	owned    [][]int            // by bucket and peer: the elements that the peer publishes; nil if none are published
+	words    []int64            // the control vector, followed by a hash and its complement for each coordinate
+
+	// The current step.
+	step          Step
+	batch         *input.Batch // its samples; nil if each micro-batch is read straight into the model
+	loaded        input.Batch  // the memory of batch if samples are not prefetched
+	inPass        bool
+	first, last   bool  // in the first, and in the last micro-batch
+	failed        error // from a gradient callback
+	nonFiniteCode int64 // 0 for none, 1 for the loss, or 2 + the index of a parameter or, after those, of a table
 	ignored       ignoredTargets
-	timings       steptime.Timer
-	norm          float64 // norm of the averaged gradients, if it was computed
-	squares       optim.Squares
-	failed        error // error from a gradient callback
-	nonFiniteCode int64 // this rank's non-finite value: 0 none, 1 the loss, 2 + a parameter index
-	first         bool  // in the first micro-batch
-	last          bool  // in the last micro-batch
-	ready         func(param int, grad []float32)
-	seeder        Seeder // the model, if it implements the interface
-	release       func() // removes the all-reduce function from the model
+	partial       optim.Squares  // of the gradients that this rank counts
+	squares       [1]float64     // of all gradients, if the state is sharded
+	norm          float64        // of the averaged gradients, if it was computed
+	scale         gradsync.Scale // with which float16 gradients were sent
+
+	// Method values, which would otherwise be allocated in each step.
+	ready  func(param int, grad []float32)
+	sum    fsdp.Sum
+	absorb func() // nil without an observer
 }
 
-func newStepper(c *collective.Comm, st *State, l gradsync.Limits, m gradsync.Allocator, doing *steptime.Activity) (*stepper, error) {
-	f, err := newFeed(st.Model)
-	if err != nil {
+// newStepper lays out the gradients of the compiled model, and connects them to the shards. It is collective.
+func (s *Session) newStepper() (x *stepper, err error) {
+	st := s.st
+	x = &stepper{parallelism: &s.parallel, st: st, doing: &s.p.doing, words: make([]int64, words+2*st.coordinates())}
+	if x.feed, err = newFeed(st.Model); err != nil {
 		return nil, err
 	}
-	sees, seen := observer(st.Model)
-	params := st.Model.Params()
-	if len(params) == 0 && st.Stages < 2 && st.tables == nil { // a stage may be frozen
+	module := st.store.Module()
+	if module.Params == 0 && st.Stages < 2 && x.tables == nil { // a stage may be frozen
 		return nil, errors.New("the model has no parameters")
 	}
-	x := &stepper{comm: c, limits: l, memory: m, doing: doing, st: st, observer: sees, params: params, feed: f}
-	config := gradsync.Config{
-		Comm: c, Layout: gradsync.Layout{Params: params, Order: st.Model.BackwardOrder(), Stats: seen, Wire: st.Wire},
-		Sparse: sparseParams(st.Model), Limits: l, Memory: m, Placement: st.placement, PeerAccess: st.peerAccess,
-		NeedsNorm: st.ClipNorm != 0, Timer: &x.timings, Activity: doing,
+	layout := gradsync.Layout{Params: st.Model.Params(), Order: module.Order, Unbucketed: module.With(mesh.ShardParameters), Wire: st.Wire}
+	if o, ok := st.Model.(Observer); ok && len(o.Observed()) > 0 && !x.spare() {
+		x.observer, layout.Stats = o, len(o.Observed())
+		x.absorb = func() { o.Absorb(x.reducer.Stats(), x.step.Weight) }
 	}
-	if st.fsdp != nil { // the fsdpRunner handles gradients, so the buckets hold only the loss
-		config.Layout.Unbucketed = config.Layout.Order
-	} else if binder, ok := st.Model.(GradientBinder); ok && st.Accumulate == 1 {
+	config := gradsync.Config{
+		Comm: x.groups.Data, Layout: layout, Sparse: sparseParams(st.Model), Limits: s.limits(), Memory: s.p.buckets,
+		Placement: st.placement, PeerAccess: st.peerAccess, NeedsNorm: st.ClipNorm != 0, Timer: &x.timings, Activity: x.doing,
+	}
+	if binder, ok := st.Model.(GradientBinder); ok && st.Accumulate == 1 && !st.ShardParameters {
 		config.Binder = binder
 	}
 	if x.reducer, err = gradsync.New(config); err != nil {
 		return nil, err
 	}
-	if st.held != nil {
-		if err := st.held.initStepper(x); err != nil {
-			return nil, errors.Join(err, x.reducer.Close())
-		}
-	}
-	x.ready = x.gradient
-	x.timings.Open(doing)
-	x.release = func() {}
+	st.store.BindGradients(x.reducer.Grads(), x.reducer.Rows())
+	x.ready, x.sum = x.gradient, x.reducer.Sum
 	x.seeder, _ = st.Model.(Seeder)
 	x.finiteChecker, _ = st.Model.(FiniteChecker)
 	if m, ok := st.Model.(AllReduceUser); ok {
-		m.SumBy(x.sum)
-		x.release = func() { m.SumBy(nil) }
+		m.SumBy(func(values []float32) error { return s.sumInPass(x.groups.Data, values) })
 	}
+	if x.tables != nil {
+		x.lookups = x.tables.NewSteps(x.feed, st.Accumulate)
+	}
+	x.planShards(s.rank)
+	x.timings.Open(x.doing)
 	return x, nil
 }
 
-// free releases the buckets and stops prefetching. No operation may be in flight. It does nothing on a nil stepper.
-func (x *stepper) free() error {
-	if x == nil {
-		return nil
+// planShards works out this rank's part in the gradient norm, in publishing weights, and in feeding backups.
+func (x *stepper) planShards(rank int) {
+	module, buckets := x.st.store.Module(), x.reducer.Buckets()
+	role := x.st.role(x.Coordinate)
+	for i, t := range module.Tensors[:module.Params] {
+		if x.Replica == 0 && t.Rule != mesh.ShardParameters && (t.Split || role.Part == 0) && t.Stages[0] == role.Stage {
+			x.counted = append(x.counted, i)
+		}
 	}
-	x.ahead.Close()
-	x.release()
-	return x.reducer.Close()
+	if published := module.With(mesh.ShardOptimizer); len(published) > 0 && x.groups.Data.Size() > 2 { // two peers both hold all shards
+		for range buckets.Len() {
+			x.owned = append(x.owned, make([]int, x.groups.Data.Size()))
+		}
+		for _, i := range published {
+			x.owned[buckets.Of(i)][x.assignment.Owners[x.Coordinate][i]] += module.Tensors[i].Len
+		}
+	}
+	if x.groups.Backup == nil {
+		return
+	}
+	var out, in []mesh.Key
+	for _, shard := range x.assignment.Shards {
+		switch c := shard.Coordinate; {
+		case shard.IsRows() || !slices.Contains(shard.Holders, x.mesh.Backups[c]):
+		case x.mesh.Backups[c] == rank:
+			in = append(in, shard.Key)
+		case x.mesh.Replicas[0][c] == rank:
+			out = append(out, shard.Key)
+		}
+	}
+	x.relay = x.st.store.NewRelay(x.groups.Backup, out, in)
+}
+
+// overlap sets whether communication runs concurrently with the passes, and where samples come from.
+func (x *stepper) overlap(concurrent bool, ahead *input.Prefetch) {
+	x.late, x.ahead = !concurrent, ahead
+	x.reducer.SetDeferred(x.late || x.fsdp != nil) // sharded parameters need the buckets' lane during the pass
+	if x.fsdp != nil {
+		x.fsdp.Inline = x.late
+	}
+	if x.lookups != nil {
+		x.lookups.Inline, x.lookups.Ahead = x.late, ahead
+	}
 }
 
 // leave ends the stepper's communication that does not use the session's communicator directly: background embedding
@@ -127,219 +161,95 @@ func (x *stepper) leave() error {
 	if x == nil {
 		return nil
 	}
-	x.tables.join()
+	if x.lookups != nil {
+		x.lookups.Join()
+	}
 	return x.reducer.Disconnect()
 }
 
-// gradient receives a gradient from the backward pass, and starts reducing its bucket once that is complete. The
-// last bucket waits for the loss.
-func (x *stepper) gradient(param int, grad []float32) {
-	if x.nonFiniteCode == 0 && x.reducer.OnHost(param) && !(x.finiteChecker != nil && x.finiteChecker.FiniteGradient()) && !kernels.Finite(grad) {
-		x.nonFiniteCode = int64(param) + 2
-	}
-	if x.failed == nil {
-		x.failed = x.reducer.Add(param, grad, x.first, x.last)
-	}
-}
-
-// sum all-reduces numbers in place during a forward or backward pass, as synchronized batch normalization needs.
-// Buckets in flight use other lanes.
-func (x *stepper) sum(numbers []float32) error {
-	x.timings.Record(steptime.Compute)
-	x.doing.Set(steptime.Waits)
-	err := x.comm.AllReduce(kernels.Of(numbers), kernels.Sum)
-	x.doing.Set(steptime.Works)
-	x.timings.Record(steptime.Comm)
-	return err
-}
-
-// observer returns m as an Observer and the number of its statistics, or nil if it has none.
-func observer(m Model) (Observer, int) {
-	o, ok := m.(Observer)
-	if !ok || len(o.Observed()) == 0 {
-		return nil, 0
-	}
-	return o, len(o.Observed())
-}
-
-// observe accumulates the Observer statistics of a micro-batch.
-func (x *stepper) observe() {
-	if x.observer == nil {
-		return
-	}
-	stats := x.reducer.Stats()
-	for i, v := range x.observer.Observed() {
-		stats[i] += v
-	}
-}
-
-// reduce runs the model on this rank's samples, and sums gradients and losses over all ranks into the buckets. It
-// takes this rank's control vector and returns the reduced one.
-func (x *stepper) reduce(step Step, read Row, w controlVector) (controlVector, error) {
-	x.norm, x.nonFiniteCode, x.ignored = 0, 0, ignoredTargets{}
-	x.timings.Record(steptime.Other)
-	x.reducer.Begin(x.st.scaling)
-	if x.groups != nil {
-		return x.groups.reduce(x, step, read, w)
-	}
-	if err := x.tables.begin(step, read); err != nil {
-		return controlVector{}, err
-	}
-	loss, err := x.pass(step, read)
-	if err == nil {
-		err = x.checkFinite(loss)
-	}
-	if err != nil {
-		return controlVector{}, err // closing the session's mesh cancels the buckets in flight
-	}
-	return x.agree(w)
-}
-
-// pass runs the model on this rank's micro-batches. Buckets are reduced during the last one.
-func (x *stepper) pass(step Step, read Row) (loss float64, err error) {
-	if m, ok := x.st.Model.(batchSized); ok {
-		m.SetBatchSize(step.Weight)
-	}
-	if x.groups != nil && x.groups.pipeline != nil {
-		return x.groups.pipeline.pass(x, step, read)
-	}
-	m, parts := x.st.Model, x.st.Accumulate
-	for part := range parts {
-		x.doing.Set(steptime.Works)
-		lo := min(part*m.Rows(), len(step.Samples))
-		hi := min(lo+m.Rows(), len(step.Samples))
-		x.first, x.last = part == 0, part == parts-1
-		if err := x.fill(step, lo, hi, read); err != nil {
-			return 0, err
-		}
-		x.timings.Record(steptime.Input)
-		if x.seeder != nil {
-			x.seeder.Draw(x.st.batches.Seed, step.Epoch, step.Samples[lo:hi])
-		}
-		l, err := m.Backward(x.ready)
-		x.timings.Record(steptime.Compute)
-		if err == nil {
-			err = x.failed
-		}
-		if err != nil {
-			return 0, err
-		}
-		loss += l
-		x.observe()
-		x.countIgnored(hi - lo)
-	}
-	return loss, nil
-}
-
-// checkFinite stores this rank's loss in the last gradient bucket, which sums it over the ranks. It sets
-// x.nonFiniteCode if the loss, or a gradient that is on the GPU, is NaN or infinite.
-func (x *stepper) checkFinite(loss float64) error {
-	param, err := x.reducer.Inspect()
-	if err != nil {
-		return err
-	}
-	if param >= 0 {
-		x.nonFiniteCode = int64(param) + 2
-	}
-	x.reducer.SetLoss(float32(loss))
-	if x.nonFiniteCode == 0 && (math.IsNaN(loss) || math.IsInf(loss, 0)) {
-		x.nonFiniteCode = 1
-	}
-	return nil
-}
-
-// agree reduces the control vector. If all ranks' gradients are finite, it delivers their sums to the optimizer.
-func (x *stepper) agree(w controlVector) (controlVector, error) {
-	if x.nonFiniteCode != 0 {
-		w[wordNonFinite] = int64(x.comm.Rank())<<32 | x.nonFiniteCode
-	}
-	x.doing.Set(steptime.Waits)
-	x.timings.Record(steptime.Compute)
-	w[wordWork] = x.timings.Work()
-	x.reducer.Flush()
-	x.word = w
-	x.markIgnored(&x.word)
-	err := x.tables.finish()
-	if err == nil {
-		err = x.comm.AllReduce(kernels.Of(x.word[:]), kernels.Max)
-	}
-	x.timings.SplitWait(x.word[wordWork], w[wordWork])
-	if err == nil {
-		err = x.ignored.sum(x.comm, &x.word)
-	}
-	if err == nil {
-		err = x.reducer.GatherRows()
-	}
-	finite := err == nil && x.word[wordNonFinite] == 0
-	late := x.reducer.Finish(finite)
-	if late == nil && finite && x.st.fsdp != nil {
-		late = x.st.fsdp.sumSquares(x)
-	}
-	if errors.Is(late, gradsync.ErrOverflow) {
-		x.word[wordNonFinite], late = oddSum, nil
-	}
-	if err == nil {
-		err = late
-	}
-	x.timings.Record(steptime.Comm)
-	x.doing.Set(steptime.Works)
-	return x.word, err
-}
-
-// fill writes samples [lo, hi) of a step into the model's inputs.
-func (x *stepper) fill(step Step, lo, hi int, read Row) error {
-	if x.tables != nil {
-		x.tables.fill(lo, hi)
+// free releases the buckets and stops prefetching. No operation may be in flight. It does nothing on a nil stepper.
+func (x *stepper) free() error {
+	if x == nil {
 		return nil
 	}
-	if x.ahead == nil {
-		return x.feed.Fill(step.Samples[lo:hi], read)
+	x.ahead.Close()
+	if m, ok := x.st.Model.(AllReduceUser); ok {
+		m.SumBy(nil)
 	}
-	rows, err := x.ahead.Batch(step.Number)
+	return x.reducer.Close()
+}
+
+// compute runs a step up to its commit, without changing the state. It takes this rank's control vector, and returns
+// that of all ranks. After an error, closing the session's transport cancels the buckets in flight.
+func (x *stepper) compute(step Step, read Row, w controlVector) (controlVector, error) {
+	x.step, x.norm, x.nonFiniteCode, x.ignored, x.st.pending = step, 0, 0, ignoredTargets{}, pendingUpdate{}
+	x.timings.Record(steptime.Other)
+	x.reducer.Begin(x.st.scaling)
+	if err := x.fetch(read); err != nil {
+		return w, err
+	}
+	if !x.spare() {
+		if err := x.pass(read); err != nil {
+			return w, err
+		}
+	}
+	x.doing.Set(steptime.Waits)
+	defer x.doing.Set(steptime.Works)
+	x.timings.Record(steptime.Compute)
+	work := x.timings.Work()
+	w[wordWork] = work
+	x.reducer.Flush()
+
+	sharded := x.st.sharded()
+	var err error
+	if sharded {
+		err = x.reduce(&w, true)
+	}
 	if err == nil {
-		x.feed.Take(rows, lo, hi)
+		err = x.commit(&w)
 	}
+	x.timings.SplitWait(w[wordWork], work)
+	if err == nil {
+		err = x.ignored.sum(x.groups.World, &w)
+	}
+	if err == nil && !sharded {
+		err = x.reduce(&w, w[wordNonFinite] == 0)
+	}
+	if err != nil {
+		_ = x.reducer.Finish(false) // waits for the buckets in flight, which fail for the same reason
+	}
+	x.scale = x.st.scaling.Halved(int(w[wordHalvings]))
+	x.timings.Record(steptime.Comm)
+	return w, err
+}
+
+// reduce completes the summing of the gradients, and notes in w what became of their float16 scale. Afterwards each
+// shard that this rank holds has its sums, unless finite is false.
+func (x *stepper) reduce(w *controlVector, finite bool) error {
+	if x.lookups != nil {
+		if err := x.lookups.Finish(); err != nil {
+			return err
+		}
+	}
+	err := x.reducer.GatherRows()
+	if err == nil {
+		err = x.reducer.Finish(finite)
+	}
+	if errors.Is(err, gradsync.ErrOverflow) {
+		w[wordOverflow], err = 1, nil
+	}
+	w[wordHalvings] = int64(x.st.scaling.Exponent - x.reducer.Scale().Exponent)
+	// The result of an all-reduce can depend on an element's offset in its bucket, which differs between tensor-parallel
+	// shards. Without this copy, their replicated parameters would drift apart.
+	if err == nil && (x.groups.Data.Size() > 2 || x.reducer.Wire() != 0) {
+		err = x.groups.CopyReplicated(x.reducer.Grads())
+	}
+	if err == nil {
+		err = x.groups.SumTied(x.reducer.Grads())
+	}
+	if err == nil && x.relay != nil {
+		err = x.relay.Run(x.absorb)
+	}
+	x.st.pending = pendingUpdate{summed: err == nil && x.st.sharded(), grads: x.reducer.Grads(), rows: x.reducer.Rows(), stats: x.reducer.Stats()}
 	return err
-}
-
-// nonFinite returns the error for the NaN or infinity that the reduced control vector w reports, with the rank and
-// the gradient or loss at fault.
-func (x *stepper) nonFinite(w controlVector) *NonFiniteError {
-	odd := w[wordNonFinite]
-	if odd == oddSum {
-		return &NonFiniteError{Step: x.st.step + 1, What: fmt.Sprintf("the sum of gradients in %v", x.reducer.Wire())}
-	}
-	e := &NonFiniteError{Step: x.st.step + 1, Rank: int(odd >> 32), What: "the loss"}
-	if param := odd&(1<<32-1) - 2; param >= 0 && x.groups != nil {
-		e.What = "the gradient of " + x.groups.catalogue[x.groups.assignment.byRank[e.Rank].role].Tensors[param].Name
-	} else if k := int(param) - len(x.params); k >= 0 && x.tables != nil {
-		e.What = "the gradient of " + x.tables.list[k].Name
-	} else if param >= 0 {
-		e.What = "the gradient of " + x.reducer.Grads()[param].Name
-	}
-	return e
-}
-
-// report prepares the launcher's report for a step that was applied or skipped.
-func (s *Session) report(step Step, loss float64, skipped bool) {
-	from := s.shares.From
-	_, _, done := s.shares.Find(from, step.Number, s.replicas())
-	r := control.Report{
-		Member: s.p.self.ID, Rank: s.rank, Generation: s.gen.ID, Size: s.size,
-		T: float64(time.Now().UnixMicro()) / 1e6, Step: step.Number + 1, Steps: s.shares.Total(from, s.replicas()),
-		Epoch: step.Epoch + 1, Epochs: s.shares.Epochs,
-		StepOfEpoch: done + 1, StepsPerEpoch: s.shares.StepsInEpoch(from, step.Epoch, s.replicas()), Samples: step.Weight,
-		Skipped: skipped,
-	}
-	r.NoLoss = s.stepper.ignored.all(step.Weight)
-	if r.NotFinite = r.NoLoss || math.IsNaN(loss) || math.IsInf(loss, 0); !r.NotFinite {
-		r.Loss = loss
-	}
-	if !math.IsInf(s.stepper.norm, 0) && !math.IsNaN(s.stepper.norm) {
-		r.GradNorm = s.stepper.norm
-	}
-	r.Histograms = s.histograms()
-	s.watch.Step(s.stepper.timings.Blocked())
-	s.stepper.timings.Close(&r)
-	s.hold(r)
 }

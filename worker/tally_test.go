@@ -3,8 +3,10 @@ package worker
 import (
 	"fmt"
 	"math"
+	"strings"
 	"time"
 
+	"github.com/gorun-ml/gorun/internal/testutil/approx"
 	"github.com/gorun-ml/gorun/kernels"
 	"github.com/gorun-ml/gorun/worker/internal/input"
 )
@@ -128,34 +130,48 @@ func note(digest int64, g float32) int64 {
 }
 
 // An account summarizes a state. It holds the initial value, which identifies the incarnation that supplied it, the
-// amounts added to that value, and the digests of the parameters for which this rank has an optimizer.
+// amounts added to that value, and the digests of the parameters' gradients.
 type account struct {
 	origin float32
 	added  [6]float32
 	digest [3]entry
 }
 
-func (m *tally) account(st *State) (a account) {
-	n := 0
-	for i, p := range m.params {
-		copy(a.added[n:], p)
-		for k := len(p); k < tallySizes[i]; k++ { // elements of another tensor-parallel shard
-			a.added[n+k] = originStep
+// accountOf returns want, with the entries for all tensors that a rank holds replaced by their actual values. That
+// includes its backups and its cached weights, if those are valid. The origin is 0 if the rank has no weights.
+func accountOf(st *State, want account) account {
+	got := want
+	got.origin = 0
+	tensors := st.store.Held()
+	if st.cached {
+		tensors = append(tensors, st.all...)
+	}
+	for _, t := range tensors {
+		name, isDigest := strings.CutPrefix(t.Name, "optimizer.digest.")
+		i, at := int(name[1]-'0'), 0
+		for _, n := range tallySizes[:i] {
+			at += n
 		}
-		n += tallySizes[i]
-		switch {
-		case st.fsdp != nil: // see fsdpState.account
-		case st.sharded == nil:
-			a.digest[i] = st.Optimizer.(*chronicle).entries[i]
-		case st.sharded.parts[i].optimizer != nil:
-			a.digest[i] = st.sharded.parts[i].optimizer.(*chronicle).entries[0]
+		if isDigest {
+			e := entry(kernels.As[int64](t.Data))
+			if e[0] == 0 && st.Split > 1 { // the parameter is empty at this coordinate
+				e[0] = want.digest[i][0]
+			}
+			if e != want.digest[i] {
+				got.digest[i] = e
+			}
+			continue
+		}
+		for k, v := range kernels.As[float32](t.Data) {
+			if got.origin == 0 {
+				got.origin = float32(math.Round(float64(v)/originStep)) * originStep
+			}
+			if !approx.Equal(v-got.origin, want.added[at+k], 0.01) { // exact only if the batch size is a power of two
+				got.added[at+k] = v - got.origin
+			}
 		}
 	}
-	a.origin = float32(math.Round(float64(a.added[0])/originStep)) * originStep
-	for i := range a.added {
-		a.added[i] -= a.origin
-	}
-	return a
+	return got
 }
 
 // undisturbed returns the expected account after each step of a run, starting with 0 steps. It uses plain loops.
@@ -196,3 +212,70 @@ func lapse(d time.Duration, ended <-chan struct{}) {
 	case <-ended:
 	}
 }
+
+func (m *tally) Borrow(run func(Loan) error) { m.lender, m.loan = run, &tallyLoan{tally: m} }
+
+// tallyLoan is a tally's backward pass as a Loan, with one instruction per parameter.
+type tallyLoan struct {
+	*tally
+	placed [3][]float32
+	ready  func(int, []float32)
+}
+
+func (l *tallyLoan) PlaceParam(int, []float32)           {}
+func (l *tallyLoan) PlaceGradient(i int, data []float32) { l.placed[i] = data }
+
+func (l *tallyLoan) Uses() (uses []Use) {
+	for _, i := range l.BackwardOrder() {
+		uses = append(uses, Use{Params: []int{i}, Gradients: []int{i}})
+	}
+	return uses
+}
+
+func (l *tallyLoan) Run(before func(int) error) error {
+	for at, i := range l.BackwardOrder() {
+		if err := before(at); err != nil {
+			return err
+		}
+		l.pause()
+		if l.placed[i] == nil { // its gradient is not sharded
+			l.placed[i] = l.grads[i]
+		}
+		clear(l.placed[i])
+		for r, on := range l.mask {
+			for k := range l.placed[i] {
+				l.placed[i][k] += on * pull(int(l.x[r]), i, k)
+			}
+		}
+		l.ready(i, l.placed[i])
+	}
+	return nil
+}
+
+// Take keeps only the parameters of one tensor-parallel shard, and leaves the other parameters empty. All ranks
+// start with the same values.
+func (m *tally) Take(r Role) error {
+	lender := m.lender
+	*m = *newTally(1, m.pause)
+	if lender != nil {
+		m.Borrow(lender)
+	}
+	for i := range m.params {
+		m.role = r
+		if !m.has(i) {
+			m.params[i], m.grads[i] = nil, nil
+		}
+	}
+	return nil
+}
+
+func (m *tally) has(param int) bool { return m.role.Parts == 0 || param%m.role.Parts == m.role.Part }
+
+func (m *tally) Cuts() (cuts []Cut) {
+	for i, n := range tallySizes {
+		cuts = append(cuts, Cut{Whole: []int{n}, To: len(m.params[i])})
+	}
+	return cuts
+}
+
+func (m *tally) SumParts(func([]float32) error) {}

@@ -4,59 +4,116 @@ import (
 	"fmt"
 	"math"
 
+	"github.com/gorun-ml/gorun/worker/internal/shardstore"
+
 	"github.com/gorun-ml/gorun/kernels"
 	"github.com/gorun-ml/gorun/worker/internal/steptime"
 )
 
-// apply averages the gradients over the global batch, clips them, and runs the optimizer. weight is the number of
-// samples in that batch. Unless the optimizer is sharded, any failure here occurs on all ranks.
-func (x *stepper) apply(weight int) (loss float64, err error) {
+// An update says how to apply a step's summed gradients. The ranks keep the last one, for ranks that roll forward.
+type update struct {
+	Rate, Factor float64 // the gradients are multiplied by Factor
+	Samples      int64   // in the global batch
+	Skipped      bool
+}
+
+// A pendingUpdate holds a rank's results of a step that is not applied yet. Their memory stays valid after a failure,
+// because the pool keeps the buckets until the next generation allocates its own.
+type pendingUpdate struct {
+	summed bool // all shards of a sharded state have their summed gradients
+	grads  []Tensor
+	rows   []*Rows
+	stats  []float32 // for Observer.Absorb
+}
+
+// apply averages and clips the gradients of a committed step and runs the optimizer, or only counts the step if it is
+// skipped. It returns the mean loss. It fails only if the optimizer does, or if the step was applied nowhere on a host
+// that shares its state.
+func (x *stepper) apply(skipped bool) (loss float64, err error) {
 	x.timings.Record(steptime.Other)
 	defer x.timings.Record(steptime.Optimizer)
-	factor := 1 / x.ignored.divisor(weight)
-	loss = float64(x.reducer.Loss()) * factor
-	factor *= x.clip(factor)
-	ranks := float64(x.comm.Size())
-	if x.groups != nil {
-		ranks = float64(x.groups.replicas)
+	st, u := x.st, update{Factor: 1 / x.ignored.divisor(x.step.Weight), Samples: int64(x.step.Weight), Skipped: skipped}
+	loss = float64(x.reducer.Loss()) * u.Factor
+	if !skipped {
+		u.Factor *= x.clip(u.Factor)
+		u.Rate = st.rate(len(x.mesh.Replicas))
 	}
-	if at := x.st.position; at.World > 0 {
-		ranks = at.RateRanks(x.st.step, x.st.Ramp)
-	}
-	rate := x.st.Rate.at(x.st.step, ranks) * x.st.record.factor()
-	if x.st.scales {
-		rate *= ranks
-	}
-	if rows := x.reducer.Rows(); rows != nil && x.st.host == nil {
-		if err = x.st.Optimizer.(SparseOptimizer).StepRows(rate, factor, x.params, x.reducer.Grads(), rows); err != nil {
-			err = fmt.Errorf("optimizer: %w", err)
-		}
-	} else if x.st.held != nil {
-		err = x.st.held.apply(x, rate, factor)
-	} else {
-		err = update(x.st.Optimizer, rate, factor, x.params, x.reducer.Grads())
+	if st.host != nil {
+		err = st.host.Update(func() error { return st.updateShared(u) }, st.averageShare(st.step+1))
 	}
 	if err == nil {
-		err = x.st.tables.update(rate, factor)
+		err = st.updateShards(u)
 	}
 	if err != nil {
 		return 0, err
 	}
-	if x.observer != nil {
-		x.observer.Absorb(x.reducer.Stats(), weight)
-	}
-	x.st.step++
-	if x.reducer.Wire() == kernels.Float16 {
-		x.st.scaling = x.reducer.Scale().Next()
+	st.step, st.last, st.pending = st.step+1, u, pendingUpdate{}
+	if !skipped && st.Wire == kernels.Float16 && len(x.mesh.Replicas) > 1 {
+		st.scaling = x.scale.Next()
 	}
 	return loss, nil
 }
 
-// update runs an optimizer step on gradients that must first be multiplied by factor.
-func update(o Optimizer, rate, factor float64, params, grads []Tensor) (err error) {
-	if f, ok := o.(Fused); ok {
-		err = f.StepScaled(rate, factor, params, grads)
-	} else {
+// rate returns the learning rate of the next step.
+func (st *State) rate(replicas int) float64 {
+	ranks := float64(replicas)
+	if st.position.World > 0 {
+		ranks = st.position.RateRanks(st.step, st.Ramp)
+	}
+	rate := st.Rate.at(st.step, ranks) * st.record.factor()
+	if st.scales {
+		rate *= ranks
+	}
+	return rate
+}
+
+// clip returns the factor that clips the gradients to State.ClipNorm. The argument factor converts the summed
+// gradients to their average, whose global norm is what is clipped. The norm is bit-identical on all ranks.
+func (x *stepper) clip(factor float64) float64 {
+	switch {
+	case x.st.ClipNorm == 0:
+		return 1
+	case x.st.sharded():
+		x.norm = math.Sqrt(x.squares[0]) * factor
+	default:
+		x.norm = x.reducer.Norm() * factor
+	}
+	const epsilon = 1e-6 // as in torch.nn.utils.clip_grad_norm_
+	return min(1, x.st.ClipNorm/(x.norm+epsilon))
+}
+
+// updateShards applies the pending step to the shards that this rank holds, and to the model's buffers.
+func (st *State) updateShards(u update) error {
+	if u.Skipped {
+		return nil
+	}
+	st.cached = false
+	if err := st.store.Update(u.Rate, u.Factor); err != nil {
+		return err
+	}
+	if len(st.pending.stats) > 0 {
+		st.Model.(Observer).Absorb(st.pending.stats, int(u.Samples))
+	}
+	return nil
+}
+
+// updateShared runs the optimizer on the parameters that the ranks of a host share.
+func (st *State) updateShared(u update) error {
+	if u.Skipped {
+		return nil
+	}
+	return optimize(st.Optimizer, u.Rate, u.Factor, st.model[:len(st.pending.grads)], st.pending.grads, st.pending.rows)
+}
+
+// optimize runs an optimizer step on gradients that must first be multiplied by factor. rows is nil unless some
+// gradients are sparse.
+func optimize(o Optimizer, rate, factor float64, params, grads []Tensor, rows []*Rows) (err error) {
+	switch fused, ok := o.(Fused); {
+	case rows != nil:
+		err = o.(SparseOptimizer).StepRows(rate, factor, params, grads, rows)
+	case ok:
+		err = fused.StepScaled(rate, factor, params, grads)
+	default:
 		for _, g := range grads {
 			kernels.Scale32(kernels.As[float32](g.Data), float32(factor))
 		}
@@ -68,36 +125,42 @@ func update(o Optimizer, rate, factor float64, params, grads []Tensor) (err erro
 	return err
 }
 
-// clip returns the factor that clips the gradients to State.ClipNorm. The argument factor converts the summed
-// gradients to their average, whose global norm is what is clipped. All ranks have the same gradients, so the norm
-// is bit-identical everywhere.
-func (x *stepper) clip(factor float64) float64 {
-	if x.st.ClipNorm == 0 {
-		return 1
+// publish all-gathers the updated weights whose optimizer is sharded. It uses the gradient buckets as its buffers. If
+// it fails, the step stays applied, and recovery refreshes the weights from their holders.
+func (x *stepper) publish() error {
+	st := x.st
+	if x.owned == nil || st.cached { // the step was skipped, or no rank caches any weights
+		st.cached = !x.spare()
+		return nil
 	}
-	x.norm = x.length() * factor
-	const epsilon = 1e-6 // as in torch.nn.utils.clip_grad_norm_
-	return min(1, x.st.ClipNorm/(x.norm+epsilon))
-}
-
-// length returns the norm of all gradients, wherever they are stored.
-func (x *stepper) length() float64 {
-	if x.groups != nil {
-		return x.groups.length
+	peers, grads, owners := x.groups.Data, x.reducer.Grads(), x.assignment.Owners[x.Coordinate]
+	for i, g := range grads {
+		if owners[i] == peers.Rank() {
+			copy(g.Data.Bytes, st.model[i].Data.Bytes)
+		}
 	}
-	others := x.tables.norm()
-	if x.st.fsdp != nil {
-		others = math.Hypot(math.Sqrt(x.st.fsdp.squares[0]), others)
+	x.doing.Set(steptime.Waits)
+	defer x.doing.Set(steptime.Works)
+	defer x.timings.Record(steptime.Comm)
+	for k, counts := range x.owned {
+		all, at := x.reducer.Buckets().Gradients(k), 0
+		for _, n := range counts[:peers.Rank()] {
+			at += n
+		}
+		if len(all) == 0 {
+			continue
+		}
+		if err := peers.AllGatherV(kernels.Of(all), counts, kernels.Of(all[at:][:counts[peers.Rank()]])); err != nil {
+			return fmt.Errorf("the new parameters: %w", err)
+		}
 	}
-	return x.reducer.Norm(others)
-}
-
-// skip counts a step without applying its gradients.
-func (x *stepper) skip(weight int) (loss float64) {
-	x.timings.Record(steptime.Other)
-	x.st.tables.skip()
-	x.st.step++
-	return float64(x.reducer.Loss()) / x.ignored.divisor(weight)
+	for i, g := range grads {
+		if owners[i] != peers.Rank() {
+			copy(st.model[i].Data.Bytes, g.Data.Bytes)
+		}
+	}
+	st.cached = true
+	return nil
 }
 
 // checkRate reports an invalid initial learning rate, which would otherwise show only in later steps.
@@ -112,4 +175,83 @@ func (s *Session) checkRate() error {
 		s.Log("warning: the learning rate is %v: a negative rate increases the loss", rate)
 	}
 	return nil
+}
+
+// updateAverage updates the moving average of the weights that are private to this rank, after a step.
+func (st *State) updateAverage() error {
+	if st.average == nil {
+		return nil
+	}
+	err := st.placement.Download()
+	st.store.UpdateAverage(st.averageShare(st.step))
+	return err
+}
+
+// averageShare returns the coefficient of the given step's weights in the average. It applies Adam-style bias
+// correction, so that the initial weights do not contribute.
+func (st *State) averageShare(step int) float32 {
+	return float32((1 - st.Average) / (1 - math.Pow(st.Average, float64(step))))
+}
+
+// evaluated returns the version of the weights that validation uses: the moving average, if there is one.
+func (st *State) evaluated() shardstore.Version {
+	if st.average != nil && st.step > 0 {
+		return shardstore.Average
+	}
+	return shardstore.Trained
+}
+
+// bestIsCurrent reports whether the best weights are to be kept, and are those after the last step.
+func (st *State) bestIsCurrent() bool {
+	return st.best != nil && st.step > 0 && st.record.counts[bestStep] == int64(st.step)
+}
+
+// keepIfBest saves this rank's private weights as the best ones, if the last step has the best validation so far.
+func (st *State) keepIfBest() error {
+	if !st.bestIsCurrent() {
+		return nil
+	}
+	err := st.placement.Download()
+	st.store.KeepBest(st.evaluated())
+	return err
+}
+
+func (s *Session) usesBest() bool {
+	return s.loop > 0 && s.st.best != nil && s.st.record.counts[bestStep] > 0
+}
+
+// chosen returns the version of the weights that Evaluate, Save and Trained use.
+func (s *Session) chosen() shardstore.Version {
+	if s.usesBest() {
+		return shardstore.Best
+	}
+	return s.st.evaluated()
+}
+
+// weights returns a version of the model's tensors.
+func (st *State) weights(v shardstore.Version) []Tensor {
+	return [...][]Tensor{shardstore.Trained: st.model, shardstore.Average: st.average, shardstore.Best: st.best}[v]
+}
+
+// substitute makes the model compute with the averaged or the best weights, and returns a function that undoes this.
+func (s *Session) substitute(v shardstore.Version) (undo func() error, err error) {
+	st := s.st
+	show := func(shown shardstore.Version) error {
+		for i, t := range st.weights(v) {
+			if st.host == nil || i >= st.store.Module().Params {
+				shardstore.Swap(t.Data.Bytes, st.model[i].Data.Bytes)
+			}
+		}
+		if s.parallel.fsdp != nil {
+			s.parallel.fsdp.Version = shown
+		}
+		if st.host != nil {
+			return st.host.Show(shown)
+		}
+		return nil
+	}
+	if err := st.placement.MoveToHost(); err != nil {
+		return func() error { return nil }, err
+	}
+	return func() error { return show(shardstore.Trained) }, show(v)
 }

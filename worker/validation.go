@@ -8,6 +8,8 @@ import (
 	"math"
 	"slices"
 	"strings"
+
+	"github.com/gorun-ml/gorun/kernels"
 )
 
 // ValidationLoss is the name of the metric for the mean loss over the validation data. If the loss ignores some
@@ -109,15 +111,8 @@ const (
 	recordCounts
 )
 
-// absorb records the results of the pending validation, and reports whether they are the best so far. A NaN result
-// never counts as the best.
-func (r *record) absorb(values []float64) (better bool) {
-	c := r.counts
-	if c[doneStep] <= r.since {
-		c[sinceBest] = 0
-	}
-	c[doneStep] = c[dueStep]
-	copy(r.last, values)
+// improves reports whether the results of a validation are the best so far. A NaN result never is.
+func (r *record) improves(values []float64) bool {
 	at := slices.Index(r.names, r.goal())
 	if at < 0 {
 		return false
@@ -126,7 +121,21 @@ func (r *record) absorb(values []float64) (better bool) {
 	if r.Maximize != "" {
 		gain = -gain
 	}
-	if gain > 0 || c[bestStep] == 0 && !math.IsNaN(gain) {
+	return gain > 0 || r.counts[bestStep] == 0 && !math.IsNaN(gain)
+}
+
+// absorb records the results of the pending validation, and reports whether they are the best so far.
+func (r *record) absorb(values []float64) (better bool) {
+	c := r.counts
+	if c[doneStep] <= r.since {
+		c[sinceBest] = 0
+	}
+	c[doneStep] = c[dueStep]
+	copy(r.last, values)
+	if !slices.Contains(r.names, r.goal()) {
+		return false
+	}
+	if r.improves(values) {
 		c[bestStep], c[sinceBest] = c[doneStep], 0
 		copy(r.best, values)
 		return true
@@ -160,4 +169,129 @@ func (r *record) factor() float64 {
 		return 1
 	}
 	return math.Pow(cmp.Or(r.Plateau.Factor, 0.1), float64(r.counts[reductions]))
+}
+
+// prepareValidation creates the validation record and returns its tensors.
+func (st *State) prepareValidation() ([]Tensor, error) {
+	if !st.Validation.used() {
+		return nil, nil
+	}
+	_, hasLoss := st.Model.(Scorer)
+	names, err := st.Validation.names(hasLoss)
+	if err != nil {
+		return nil, BadInput(fmt.Errorf("worker.Validation: %w", err))
+	}
+	r := &record{
+		Validation: &st.Validation, names: names, counts: make([]int64, recordCounts),
+		last: make([]float64, len(names)), best: make([]float64, len(names)),
+	}
+	st.record = r
+	// The tensor names encode the metrics and the goal, so that a checkpoint cannot be resumed with different ones.
+	tensors := []Tensor{{Name: "validation.by." + r.goal(), Shape: []int{recordCounts}, Data: kernels.Of(r.counts)}}
+	for i, name := range names {
+		tensors = append(tensors,
+			Tensor{Name: "validation.last." + name, Shape: []int{1}, Data: kernels.Of(r.last[i : i+1])},
+			Tensor{Name: "validation.best." + name, Shape: []int{1}, Data: kernels.Of(r.best[i : i+1])})
+	}
+	return tensors, nil
+}
+
+// Validated returns the metrics of the last validation. If Evaluate uses the best weights, it returns the metrics
+// of those weights instead. The map is empty before the first validation.
+func (s *Session) Validated() map[string]float64 {
+	if s.replay != nil {
+		return s.replay.validated()
+	}
+	r, named := s.st.record, map[string]float64{}
+	if r == nil || r.counts[doneStep] == 0 {
+		return named
+	}
+	values := r.last
+	if s.usesBest() {
+		values = r.best
+	}
+	for i, name := range r.names {
+		named[name] = values[i]
+	}
+	return named
+}
+
+// scheduleValidation records whether a validation is due after the step just applied.
+func (s *Session) scheduleValidation() {
+	r, done := s.st.record, s.st.step
+	if r == nil {
+		return
+	}
+	_, used, _ := s.shares.Find(s.st.position, done, s.replicas())
+	if r.Every == 0 && used == 0 || r.Every > 0 && done%r.Every == 0 || done == s.shares.Total(s.st.position, s.replicas()) {
+		r.counts[dueStep] = int64(done)
+	}
+}
+
+// validate runs the pending validation. It is collective.
+func (s *Session) validate() error {
+	r := s.st.record
+	_, hasLoss := s.st.Model.(Scorer)
+	values, err := s.means(evalPass{
+		samples: r.Data.Len(), read: r.Data.Row, weights: s.st.evaluated(), losses: hasLoss, values: len(r.names), target: r.target,
+		add: func(sums weightedSums, of scored) {
+			for i, name := range r.names {
+				if hasLoss && i == 0 {
+					sums.add(i, of.loss, of.weight)
+				} else {
+					metric := r.Metrics[name]
+					sums.add(i, metric(of.output, of.target), metric.weight(of.output, of.target))
+				}
+			}
+		},
+	})
+	if err != nil {
+		return fmt.Errorf("validating: %w", err)
+	}
+	for i, name := range r.names {
+		s.note(name, values[i])
+	}
+	return s.conclude(values)
+}
+
+// conclude records the metric values of a validation. It keeps the weights if they are the best so far, and logs an
+// early stop or a reduced learning rate.
+func (s *Session) conclude(values []float64) error {
+	st, r := s.st, s.st.record
+	factor := r.factor()
+	// Shared weights are kept first, so that a new best result is never recorded without them.
+	if st.host != nil && r.KeepBest && r.improves(values) {
+		if err := st.host.KeepBest(st.evaluated()); err != nil {
+			return err
+		}
+	}
+	r.absorb(values)
+	s.logValidation(factor)
+	return cmp.Or(st.keepIfBest(), st.host.Interrupted())
+}
+
+// logValidation logs what the last validation has led to. before is the learning rate's factor before it.
+func (s *Session) logValidation(before float64) {
+	r := s.st.record
+	switch {
+	case r.stoppedEarly():
+		s.Log("stopping early after step %d: %s", s.st.step, r.peak())
+	case r.factor() != before:
+		s.Log("%s: the learning rate falls to %.3g of the schedule's", r.peak(), r.factor())
+	}
+}
+
+// resumeValidation runs a validation that a failure or a stop interrupted before any rank had its results. It is
+// collective.
+func (s *Session) resumeValidation() error {
+	if !s.st.record.pending() {
+		return nil
+	}
+	if err := s.validate(); err != nil {
+		return err
+	}
+	if s.stepper != nil {
+		s.report(Step{Number: s.st.step - 1, Epoch: s.st.after.epoch, Weight: s.st.after.weight}, s.st.after.loss, false)
+	}
+	return nil
 }

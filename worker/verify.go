@@ -8,6 +8,8 @@ import (
 
 	"github.com/gorun-ml/gorun/kernels"
 	"github.com/gorun-ml/gorun/worker/internal/gradsync"
+	"github.com/gorun-ml/gorun/worker/internal/mesh"
+	"github.com/gorun-ml/gorun/worker/internal/shardstore"
 	"github.com/gorun-ml/gorun/worker/internal/steptime"
 )
 
@@ -35,10 +37,13 @@ type stateVerifier struct {
 // newStateVerifier returns a verifier that compares st between ranks at the given interval in steps. It returns
 // nil if verification is off or no two ranks hold the same state.
 func newStateVerifier(st *State, every, size int) *stateVerifier {
-	if every == 0 || size == 1 || st.roles != nil && size == st.roles.count() {
+	if every == 0 || size == 1 || size == st.coordinates() {
 		return nil
 	}
-	v := &stateVerifier{tensors: st.without(extra(st.Extra)), at: st.placement, every: every}
+	own := renamed(extraPrefix, st.Extra)
+	v := &stateVerifier{at: st.placement, every: every, tensors: slices.DeleteFunc(slices.Clone(st.all), func(t Tensor) bool {
+		return slices.ContainsFunc(own, func(o Tensor) bool { return o.Name == t.Name })
+	})}
 	for _, t := range v.tensors {
 		v.bytes += len(t.Data.Bytes)
 	}
@@ -81,6 +86,7 @@ func (v *stateVerifier) differs(w controlVector) bool {
 // A mismatch is a tensor that differs between ranks.
 type mismatch struct {
 	tensor int
+	name   string  // set by Session.splits
 	groups [][]int // ranks with equal values, largest group first
 }
 
@@ -116,7 +122,7 @@ func compare(sums []int64, size int) []mismatch {
 		}
 		if len(groups) > 1 {
 			slices.SortStableFunc(groups, func(a, b []int) int { return len(b) - len(a) })
-			splits = append(splits, mismatch{t, groups})
+			splits = append(splits, mismatch{tensor: t, groups: groups})
 		}
 	}
 	return splits
@@ -167,8 +173,8 @@ func (s *Session) replaceMinority(splits []mismatch, tensors []Tensor) error {
 	}
 	for _, x := range splits {
 		from, _ := x.from()
-		if ranks := append([]int{from}, x.odd()...); slices.Contains(ranks, s.rank) {
-			if err := broadcastAmong(s.comm, ranks, tensors[x.tensor:][:1]); err != nil {
+		if s.rank == from || slices.Contains(x.odd(), s.rank) {
+			if err := shardstore.BroadcastAmong(s.comm, from, x.odd(), tensors[x.tensor:][:1], s.progressed); err != nil {
 				return fmt.Errorf("state %w", err)
 			}
 		}
@@ -177,31 +183,35 @@ func (s *Session) replaceMinority(splits []mismatch, tensors []Tensor) error {
 	return nil
 }
 
-// alike returns the groups of ranks that must have identical state: all ranks, or the data-parallel peers of each
-// role.
-func (s *Session) alike() (groups [][]int) {
-	if s.groups == nil {
-		all := make([]int, s.size)
-		for r := range all {
-			all[r] = r
-		}
-		return [][]int{all}
+// alike returns the groups of ranks that must have identical state: the data-parallel peers of each coordinate.
+func (s *Session) alike() [][]int {
+	m := s.parallel.mesh
+	if m == nil {
+		return [][]int{allRanks(s.size)}
 	}
-	for role := range s.groups.count() {
-		groups = append(groups, s.groups.assignment.peers(role))
+	groups := make([][]int, m.Size())
+	for rank, at := range m.Positions {
+		if s.st.compared(m, rank) {
+			groups[at.Coordinate] = append(groups[at.Coordinate], rank)
+		}
 	}
 	return groups
+}
+
+// compared reports whether a rank's copy of the state must equal that of its data-parallel peers. A spare lacks the
+// current values of sharded parameters.
+func (st *State) compared(m *mesh.Mesh, rank int) bool {
+	return !m.Spare(rank) || !st.store.Layout.Rule.Sharded()
 }
 
 // splits compares checksums of all tensors between the ranks that must have identical state, and returns the
 // tensors that differ, on all ranks. It is collective.
 func (s *Session) splits() (splits []mismatch, err error) {
-	most := len(s.verifier.tensors)
-	if s.groups != nil {
-		for _, d := range s.groups.catalogue {
-			most = max(most, len(d.Tensors))
-		}
+	lengths := []int64{int64(len(s.verifier.tensors))} // they differ between coordinates
+	if err := s.comm.AllReduce(kernels.Of(lengths), kernels.Max); err != nil {
+		return nil, err
 	}
+	most := int(lengths[0])
 	own, all := make([]int64, most), make([]int64, most*s.size)
 	for i, t := range s.verifier.tensors {
 		own[i] = int64(kernels.CRC32C(0, t.Data.Bytes))
@@ -220,18 +230,57 @@ func (s *Session) splits() (splits []mismatch, err error) {
 					g[i] = ranks[g[i]]
 				}
 			}
+			if x.groups[0][0] == s.rank {
+				x.name = s.verifier.tensors[x.tensor].Name
+			}
+			if x.name, err = broadcastText(s.comm, x.name, x.groups[0][0]); err != nil {
+				return nil, err
+			}
 			splits = append(splits, x)
 		}
 	}
 	return splits, nil
 }
 
-// nameOf returns the name of the tensor that differs.
-func (s *Session) nameOf(x mismatch) string {
-	if t := s.groups; t != nil {
-		return t.catalogue[t.assignment.byRank[x.groups[0][0]].role].Tensors[x.tensor].Name
+// outvote resolves mismatches in tensors that the ranks of a host share, by a majority vote with one vote per host.
+// It returns the mismatches in all other tensors to the caller.
+//
+// Hosts in the minority discard their state and receive a new copy in the next generation. They do not repair it in
+// place, because such a repair could be left half done.
+func (s *Session) outvote(splits []mismatch) (others []mismatch, err error) {
+	if s.st.host == nil {
+		return splits, nil
 	}
-	return s.verifier.tensors[x.tensor].Name
+	var lost []mismatch
+	world := s.comm.World()
+	hosts := world.ByHost()
+	for _, x := range splits {
+		if !s.st.host.Shares(s.verifier.tensors[x.tensor]) {
+			others = append(others, x)
+			continue
+		}
+		for i, g := range x.groups {
+			x.groups[i] = slices.DeleteFunc(g, func(r int) bool { return hosts[world.Hosts[r]][0] != r })
+		}
+		x.groups = slices.DeleteFunc(x.groups, func(g []int) bool { return len(g) == 0 })
+		slices.SortStableFunc(x.groups, func(a, b []int) int { return len(b) - len(a) })
+		if _, ok := x.from(); !ok {
+			return nil, s.undecided(x)
+		}
+		if len(x.groups) > 1 {
+			lost = append(lost, x)
+		}
+	}
+	if lost == nil {
+		return others, nil
+	}
+	for _, x := range lost {
+		if slices.Contains(x.odd(), hosts[world.Hosts[s.rank]][0]) {
+			s.st.ready, s.st.torn = false, true
+		}
+	}
+	return nil, restartError{fmt.Sprintf("before step %d, %s: that host copies the state from the other hosts; if this recurs, test its memory",
+		s.st.step+1, s.difference(lost))}
 }
 
 // difference describes which ranks and tensors differed.
@@ -246,7 +295,7 @@ func (s *Session) difference(splits []mismatch) string {
 	for _, r := range who {
 		names = append(names, fmt.Sprintf("rank %d (host %s)", r, s.gen.Members[r].Host))
 	}
-	what := s.nameOf(splits[0])
+	what := splits[0].name
 	if more := len(splits) - 1; more > 0 {
 		what += fmt.Sprintf(" and %d more tensors", more)
 	}
@@ -265,5 +314,5 @@ func (s *Session) undecided(x mismatch) error {
 	}
 	return diverged{disagreement{x.odd()[0], fmt.Errorf("before step %d, %s differs between ranks %s, and there is no majority: "+
 		"test the memory of their hosts, and resume from a checkpoint",
-		s.st.step+1, s.nameOf(x), strings.Join(groups, " and "))}}
+		s.st.step+1, x.name, strings.Join(groups, " and "))}}
 }

@@ -9,6 +9,8 @@ import (
 	"strings"
 	"sync/atomic"
 	"testing"
+	"testing/synctest"
+	"time"
 
 	"github.com/gorun-ml/gorun/internal/control"
 	"github.com/gorun-ml/gorun/internal/control/seat/seattest"
@@ -215,9 +217,12 @@ func TestDataOfNewRanksIsChecked(t *testing.T) {
 				}
 				if r.Step == 2 && !once.Swap(true) {
 					disturb(j)
+					<-time.After(time.Millisecond) // simulated time passes once all ranks know, so the job cannot finish first
 				}
 			}
-			wantRefusal(t, j.Run(), control.StatusUsage, "input y of training sample 0 differs between rank 0 and rank ")
+			synctest.Test(t, func(t *testing.T) {
+				wantRefusal(t, j.Run(), control.StatusUsage, "input y of training sample 0 differs between rank 0 and rank ")
+			})
 		})
 	}
 }

@@ -60,12 +60,12 @@ func TestCompare(t *testing.T) {
 		right int // the rank to repair from; -1 if there is no majority
 	}{
 		{"alike", 3, []int64{5, 6, 5, 6, 5, 6}, nil, 0},
-		{"one of three", 3, []int64{5, 6, 5, 7, 5, 6}, []mismatch{{1, [][]int{{0, 2}, {1}}}}, 0},
-		{"rank 0", 3, []int64{4, 6, 5, 6, 5, 6}, []mismatch{{0, [][]int{{1, 2}, {0}}}}, 1},
-		{"two of two", 2, []int64{5, 6, 5, 7}, []mismatch{{1, [][]int{{0}, {1}}}}, -1},
-		{"two and two", 4, []int64{1, 0, 2, 0, 2, 0, 1, 0}, []mismatch{{0, [][]int{{0, 3}, {1, 2}}}}, -1},
-		{"most, but not more than half", 4, []int64{1, 0, 2, 0, 2, 0, 3, 0}, []mismatch{{0, [][]int{{1, 2}, {0}, {3}}}}, -1},
-		{"all", 3, []int64{1, 0, 2, 0, 3, 0}, []mismatch{{0, [][]int{{0}, {1}, {2}}}}, -1},
+		{"one of three", 3, []int64{5, 6, 5, 7, 5, 6}, []mismatch{{tensor: 1, groups: [][]int{{0, 2}, {1}}}}, 0},
+		{"rank 0", 3, []int64{4, 6, 5, 6, 5, 6}, []mismatch{{tensor: 0, groups: [][]int{{1, 2}, {0}}}}, 1},
+		{"two of two", 2, []int64{5, 6, 5, 7}, []mismatch{{tensor: 1, groups: [][]int{{0}, {1}}}}, -1},
+		{"two and two", 4, []int64{1, 0, 2, 0, 2, 0, 1, 0}, []mismatch{{tensor: 0, groups: [][]int{{0, 3}, {1, 2}}}}, -1},
+		{"most, but not more than half", 4, []int64{1, 0, 2, 0, 2, 0, 3, 0}, []mismatch{{tensor: 0, groups: [][]int{{1, 2}, {0}, {3}}}}, -1},
+		{"all", 3, []int64{1, 0, 2, 0, 3, 0}, []mismatch{{tensor: 0, groups: [][]int{{0}, {1}, {2}}}}, -1},
 	} {
 		got := compare(x.sums, x.size)
 		if !reflect.DeepEqual(got, x.want) {

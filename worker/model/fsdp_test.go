@@ -199,10 +199,6 @@ func TestCheckpointsOfShardedParameters(t *testing.T) {
 func TestWhatShardParametersRefuses(t *testing.T) {
 	type plain struct{ worker.Model }
 	for want, change := range map[string]func(st *worker.State){
-		"Average":              func(st *worker.State) { st.Average = 0.9 },
-		"Wire":                 func(st *worker.State) { st.Wire = kernels.BFloat16 },
-		"Split":                func(st *worker.State) { st.Split = 2 },
-		"Stages":               func(st *worker.State) { st.Stages = 2 },
 		"not a ShardableModel": func(st *worker.State) { st.Model = plain{st.Model} },
 		"inside a loop":        func(*worker.State) {},
 	} {

@@ -204,7 +204,7 @@ func TestARoleWithoutATwinIsLost(t *testing.T) {
 	}
 	p := job(control.Checkpointing{Dir: t.TempDir(), Every: 3, Keep: 2})
 	p.follows(t, onOneRank(t, poet(), 20))
-	if !strings.Contains(p.said, "part 2 of 2 was lost with all ranks that held it: all ranks go back") {
+	if !strings.Contains(p.said, "part 2 of 2 was lost with all ranks that held it: all ranks roll back") {
 		t.Errorf("with checkpoints the job said:\n%s", p.said)
 	}
 }
@@ -228,8 +228,6 @@ func TestDivisionsThatAreRefused(t *testing.T) {
 		"is not Splittable": func(st *worker.State) { st.Model, st.Validation = whole{st.Model}, worker.Validation{} },
 		"*optimizer.Pruned is not a ShardableOptimizer": func(st *worker.State) { st.Optimizer = &optimizer.Pruned{} },
 		"combined with *optimizer.LAMB":                 func(st *worker.State) { st.Optimizer = &optimizer.LAMB{} },
-		"Split 2 cannot be combined with Shard":         func(st *worker.State) { st.ShardOptimizer = true },
-		"Split 2 cannot be combined with Wire":          func(st *worker.State) { st.Wire = kernels.BFloat16 },
 	} {
 		p := &troupe{ranks: 2, steps: 1, net: poet(), state: func(st *worker.State) { st.Split = 2; change(st) }}
 		if err := p.run(); err == nil || !strings.Contains(err.Error(), want) || len(p.numbers) > 0 {
@@ -276,7 +274,7 @@ func TestExtraGoesBackWithALostRole(t *testing.T) {
 			return s.Err()
 		})
 	}
-	if err := j.Run(); err != nil || !strings.Contains(strings.Join(j.Said(), "\n"), "all ranks go back") {
+	if err := j.Run(); err != nil || !strings.Contains(strings.Join(j.Said(), "\n"), "all ranks roll back") {
 		t.Errorf("%v, and the job said %q", err, j.Said())
 	}
 }

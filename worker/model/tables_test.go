@@ -235,9 +235,7 @@ func TestDividedTablesResumeOnAnyRanks(t *testing.T) {
 
 func TestDividedTablesRefuse(t *testing.T) {
 	for want, set := range map[string]func(*worker.State){
-		"Average":        func(st *worker.State) { st.Average = 0.9 },
-		"ShardOptimizer": func(st *worker.State) { st.ShardOptimizer = true },
-		"LAMB":           func(st *worker.State) { st.Optimizer = &optimizer.LAMB{} },
+		"LAMB": func(st *worker.State) { st.Optimizer = &optimizer.LAMB{} },
 	} {
 		err := (&clickJob{Job: seattest.Job{Ranks: 1}, set: set}).run()
 		if text := fmt.Sprint(err); !strings.Contains(text, want) || !strings.Contains(text, "Divided") {

@@ -62,6 +62,7 @@ type Reducer struct {
 	inspector inspector // the route, if dense gradients bypass host memory
 	sparse    *sparseRows
 	scale     Scale // of the gradients that are sent in this step
+	loose     looseSums
 	squares   optim.Squares
 	binder    Binder
 	placement *Placement
@@ -107,7 +108,7 @@ func (r *Reducer) SetDeferred(deferred bool) { r.deferred = deferred }
 
 // Begin starts a step. scale must be the zero Scale unless Layout.Wire is float16.
 func (r *Reducer) Begin(scale Scale) {
-	r.scale = scale
+	r.scale, r.loose = scale, looseSums{scale: scale, buffer: r.loose.buffer}
 	r.sums.begin()
 	r.sparse.begin()
 	r.placement.scale(scale)
@@ -156,7 +157,13 @@ func (r *Reducer) GatherRows() error { return r.sparse.gather(r.comm) }
 // Finish waits for all all-reduces. finite says whether the gradients of all ranks are finite, and must be the same on
 // all ranks. Only then are the summed gradients delivered to where the optimizer reads them. If their float16 sum
 // overflows, Finish lowers the scale and sends them again, and returns ErrOverflow if that does not help.
-func (r *Reducer) Finish(finite bool) error { return r.route.finish(finite) }
+func (r *Reducer) Finish(finite bool) error {
+	err := r.route.finish(finite)
+	if err == nil && r.loose.overflowed {
+		return ErrOverflow
+	}
+	return err
+}
 
 // Grads returns the dense gradient of each parameter. The tensors are the same in every step.
 func (r *Reducer) Grads() []tensor.Tensor { return r.buckets.grads }
@@ -171,18 +178,17 @@ func (r *Reducer) Loss() float32 { return *r.buckets.loss }
 // Flush. The slice is the same in every step.
 func (r *Reducer) Stats() []float32 { return r.buckets.stats }
 
-// Norm returns the global norm of the summed gradients, dense and sparse, together with other gradients whose norm is
-// others. It is bit-identical on all ranks.
-func (r *Reducer) Norm(others float64) float64 {
+// Norm returns the global norm of the summed gradients, dense and sparse. It is bit-identical on all ranks.
+func (r *Reducer) Norm() float64 {
 	r.squares = optim.Squares{}
-	others = math.Hypot(r.route.measure(&r.squares), others)
+	onGPU := r.route.measure(&r.squares)
 	for _, rows := range r.sparse.rows() {
 		for i := 0; rows != nil && i < rows.Len(); i++ {
 			_, grad := rows.At(i)
 			r.squares.Add(grad)
 		}
 	}
-	return math.Hypot(r.squares.Norm(), others)
+	return math.Hypot(r.squares.Norm(), onGPU)
 }
 
 // Buckets returns the buckets. After Finish, the caller may overwrite their gradients.
@@ -191,8 +197,13 @@ func (r *Reducer) Buckets() *Buckets { return r.buckets }
 // Wire returns the type in which gradients are sent, or 0 for float32.
 func (r *Reducer) Wire() kernels.Type { return r.buckets.wire }
 
-// Scale returns the scale with which this step's gradients were last sent.
-func (r *Reducer) Scale() Scale { return r.scale }
+// Scale returns the lowest scale with which this step's gradients were sent.
+func (r *Reducer) Scale() Scale {
+	if r.loose.scale.Exponent < r.scale.Exponent {
+		return r.loose.scale
+	}
+	return r.scale
+}
 
 // RouteNote tells the user whether gradients are reduced on the GPUs, or why they are not. It returns "" if peer access
 // was not tried.

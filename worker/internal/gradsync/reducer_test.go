@@ -7,6 +7,7 @@ import (
 
 	"github.com/gorun-ml/gorun/collective"
 	"github.com/gorun-ml/gorun/collective/collectivetest"
+	"github.com/gorun-ml/gorun/internal/testutil/approx"
 	"github.com/gorun-ml/gorun/kernels"
 	"github.com/gorun-ml/gorun/worker/internal/tensor"
 )
@@ -61,7 +62,7 @@ func reduceTwoSteps(t testing.TB, c *collective.Comm, wire kernels.Type) {
 		if want := []float32{12, 24, -12, 0, 8, 1, 4, 6, 6}; !slices.Equal(got, want) {
 			t.Errorf("a, b, table rows, statistics and loss are %v, want %v", got, want)
 		}
-		if got, want := r.Norm(3), math.Sqrt(12*12+24*24+12*12+8*8+4*4+3*3); !(math.Abs(got-want) < 1e-9) {
+		if got, want := r.Norm(), math.Sqrt(12*12+24*24+12*12+8*8+4*4); !approx.Equal(got, want, 1e-9) {
 			t.Errorf("norm %v, want %v", got, want)
 		}
 		if wire == kernels.Float16 && r.Scale().Exponent != 11 {

@@ -40,6 +40,14 @@ func (s *Scale) lower() bool {
 	return true
 }
 
+// Halved returns the scale after n overflows.
+func (s Scale) Halved(n int) Scale {
+	for range n {
+		s.lower()
+	}
+	return s
+}
+
 // Next returns the gradient scale after a step without overflow. The scale doubles after growthInterval such steps in
 // a row.
 func (s Scale) Next() Scale {

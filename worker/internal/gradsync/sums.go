@@ -132,3 +132,39 @@ func (b *Buckets) fit() bool {
 	}
 	return true
 }
+
+// looseSums holds what Reducer.Sum needs. It is separate from the buckets, because Sum may run on another goroutine.
+type looseSums struct {
+	scale      Scale
+	overflowed bool
+	buffer     []float32 // for the gradients in lower precision
+}
+
+// Sum all-reduces gradients that have no place in a bucket, in place and in the same precision as the buckets. It may
+// be called between Begin and Finish, concurrently with Add. If the float16 sum overflows even with the smallest
+// scale, Finish reports that.
+func (r *Reducer) Sum(l *collective.Lane, name string, grads []float32) error {
+	wire, s := r.buckets.wire, &r.loose
+	if wire == 0 {
+		return l.AllReduceNamed(name, kernels.Of(grads), kernels.Sum)
+	}
+	bytes := wire.Bytes(len(grads))
+	if 4*len(s.buffer) < bytes {
+		s.buffer = make([]float32, (bytes+3)/4)
+	}
+	b := bucket{data: grads, wire: kernels.Vector{Type: wire, Bytes: kernels.Of(s.buffer).Bytes[:bytes]}}
+	for factor := s.scale.factor(); ; factor = 0.5 {
+		b.pack(factor)
+		if err := l.AllReduceNamed(name, b.wire, kernels.Sum); err != nil {
+			return err
+		}
+		if wire != kernels.Float16 || kernels.FiniteF16(kernels.As[kernels.F16](b.wire)) {
+			b.unpack(1 / s.scale.factor())
+			return nil
+		}
+		if !s.scale.lower() {
+			s.overflowed = true
+			return nil
+		}
+	}
+}

@@ -1,0 +1,187 @@
+package worker
+
+import (
+	"crypto/sha256"
+	"encoding/binary"
+	"fmt"
+	"slices"
+	"strings"
+
+	"github.com/gorun-ml/gorun/collective"
+	"github.com/gorun-ml/gorun/kernels"
+	"github.com/gorun-ml/gorun/worker/internal/input"
+	"github.com/gorun-ml/gorun/worker/internal/mesh"
+	"github.com/gorun-ml/gorun/worker/internal/shardstore"
+)
+
+// A rankStatus describes the training state that a rank has.
+type rankStatus struct {
+	Ready      bool // it has the state after Step steps, or its shards of that state
+	Pending    bool // it also has the summed gradients of the next step, and so can roll forward
+	Spent      bool // its model no longer has initial values
+	Cached     bool // it has all weights, although the optimizer is sharded
+	Validating bool // the validation after Step is due and not done
+	Led        bool // see lastStepInfo
+	Step       int64
+	Stage      stage
+	Coordinate int64  // of its model, or mesh.None
+	Layout     uint64 // digest of State.layout
+	Position   [input.PositionWords]int64
+}
+
+// A census holds the status of all ranks. Recovery decides from it alone, so all ranks decide alike.
+type census struct {
+	status []rankStatus
+	shards mesh.Inventory // what each rank holds, at whatever step
+	leader int            // the rank whose progress the others adopt
+}
+
+// status returns this rank's entry of a census.
+func (st *State) status(layout string) rankStatus {
+	s := rankStatus{
+		Ready: st.ready, Pending: st.ready && st.pending.summed, Cached: st.cached, Validating: st.record.pending(), Led: st.after.led,
+		Step: int64(st.step), Stage: st.after.stage, Coordinate: mesh.None, Layout: digest(layout), Position: [input.PositionWords]int64(st.position.Words()),
+	}
+	s.Spent = st.torn || st.ready && st.step > 0 || s.Pending || st.store != nil && st.store.Released()
+	if st.ready && st.store != nil {
+		s.Coordinate = int64(st.store.Coordinate)
+	}
+	return s
+}
+
+// takeCensus exchanges the ranks' status, and fails if their tensors or settings differ. It is collective.
+func (s *Session) takeCensus() (*census, error) {
+	st := s.st
+	st.boundNodes() // updates the bound nodes, since they may be sent to other ranks
+	layout := st.layout() + s.p.guardLayout()
+	if st.SkipDataCheck {
+		layout += "SkipDataCheck set\n"
+	}
+	status, err := allGather(s.comm, st.status(layout))
+	if err != nil {
+		return nil, err
+	}
+	if slices.ContainsFunc(status, func(o rankStatus) bool { return o.Layout != status[0].Layout }) {
+		return nil, explainLayouts(s.comm, layout)
+	}
+	c := newCensus(status)
+	if !st.sharded() {
+		return c, nil
+	}
+	kinds, kindOf, err := shardstore.Exchange(s.comm, st.store.Keys())
+	for r, kind := range kindOf {
+		c.shards[r] = kinds[kind]
+	}
+	return c, err
+}
+
+// newCensus returns the census of ranks that each hold the whole state, if they have any. The leader is the lowest
+// rank with the most steps, and preferably one that has finished validating.
+func newCensus(status []rankStatus) *census {
+	c := &census{status: status, shards: slices.Repeat(mesh.Inventory{{mesh.ReplicaKey(0)}}, len(status))}
+	for r, s := range status {
+		best := status[c.leader]
+		if s.Ready && (!best.Ready || s.Step > best.Step || s.Step == best.Step && best.Validating && !s.Validating) {
+			c.leader = r
+		}
+	}
+	return c
+}
+
+// ready reports whether any rank has training state.
+func (c *census) ready() bool { return c.status[c.leader].Ready }
+
+// step returns the number of steps after which the job resumes.
+func (c *census) step() int { return int(c.status[c.leader].Step) }
+
+// current reports whether a rank has applied all of those steps.
+func (c *census) current(rank int) bool {
+	return c.status[rank].Ready && int(c.status[rank].Step) == c.step()
+}
+
+// rollsForward reports whether a rank lacks only the last step, and can apply it without help.
+func (c *census) rollsForward(rank int) bool {
+	return c.status[rank].Pending && int(c.status[rank].Step)+1 == c.step()
+}
+
+// inventory returns the shards that count: those of the ranks that are current or can roll forward.
+func (c *census) inventory() mesh.Inventory {
+	has := make(mesh.Inventory, len(c.status))
+	for r := range has {
+		if c.current(r) || c.rollsForward(r) {
+			has[r] = c.shards[r]
+		}
+	}
+	return has
+}
+
+// followers returns the ranks that need the leader's progress.
+func (c *census) followers() []int {
+	return slices.DeleteFunc(allRanks(len(c.status)), func(r int) bool {
+		return c.current(r) && (!c.status[r].Validating || c.status[c.leader].Validating)
+	})
+}
+
+// find returns the lowest rank for which f is true, or -1.
+func (c *census) find(f func(rank int) bool) int { return slices.IndexFunc(allRanks(len(c.status)), f) }
+
+// stage returns the point in the training loop from which all ranks resume. It is the point that the previous
+// generation's rank 0 had reached, because only that rank logs and saves. If that rank was lost, the rest of the loop
+// body runs again.
+func (c *census) stage() stage {
+	if r := c.find(func(r int) bool { return c.current(r) && c.status[r].Led }); r >= 0 {
+		return c.status[r].Stage
+	}
+	return inBody
+}
+
+// allGather all-gathers a struct of fixed size.
+func allGather[T any](c *collective.Comm, own T) ([]T, error) {
+	sent, err := binary.Append(nil, binary.LittleEndian, own)
+	if err != nil {
+		return nil, err
+	}
+	received, all := make([]byte, len(sent)*c.Size()), make([]T, c.Size())
+	if err := c.AllGather(kernels.Of(received), kernels.Of(sent)); err != nil {
+		return nil, err
+	}
+	_, err = binary.Decode(received, binary.LittleEndian, all)
+	return all, err
+}
+
+// explainLayouts returns the error for ranks whose layouts differ. The ranks exchange them, so that the error can
+// name the tensor. It is collective.
+func explainLayouts(c *collective.Comm, own string) error {
+	layouts, of, err := shardstore.Exchange(c, []byte(own))
+	if err != nil {
+		return err
+	}
+	odd, reference := slices.IndexFunc(of, func(kind int) bool { return kind != of[0] }), 0
+	if last := of[len(of)-1]; len(of) > 2 && last != of[0] && of[1] == last { // only rank 0 seems to differ
+		odd, reference = 0, 1
+	}
+	a, b := firstDifference(string(layouts[of[odd]]), string(layouts[of[reference]]))
+	return disagreement{odd, fmt.Errorf("rank %d has %s, rank %d has %s: start all ranks with the same program and flags", odd, a, reference, b)}
+}
+
+// firstDifference returns the first line in which two layouts differ.
+func firstDifference(a, b string) (string, string) {
+	x, y := strings.Split(a, "\n"), strings.Split(b, "\n")
+	line := func(lines []string, i int) string {
+		if i >= len(lines) || lines[i] == "" {
+			return "nothing there"
+		}
+		return lines[i]
+	}
+	for i := range max(len(x), len(y)) {
+		if line(x, i) != line(y, i) {
+			return line(x, i), line(y, i)
+		}
+	}
+	return "the same", "the same"
+}
+
+func digest(text string) uint64 {
+	sum := sha256.Sum256([]byte(text))
+	return binary.LittleEndian.Uint64(sum[:])
+}

@@ -1,6 +1,0 @@
-//go:build !linux
-
-package worker
-
-// discard zeroes p. An OS that compresses memory needs no pages for zeros.
-func discard(p []byte) { clear(p) }

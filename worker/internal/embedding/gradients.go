@@ -1,0 +1,93 @@
+package embedding
+
+import (
+	"slices"
+
+	"github.com/gorun-ml/gorun/kernels/optim"
+	"github.com/gorun-ml/gorun/kernels/vec"
+	"github.com/gorun-ml/gorun/worker/internal/tensor"
+)
+
+// clearGradients sets the gradients of the requested rows to zero.
+func (l *lookup) clearGradients() {
+	for k := range l.asked {
+		a := &l.asked[k]
+		a.grads = resized(a.grads, len(a.values))
+		clear(a.grads)
+	}
+}
+
+// deliver sends the gradients of the requested rows to the ranks that hold the rows, and sums them there. It is
+// collective.
+func (l *lookup) deliver() error {
+	l.rows.begin()
+	for peer, slots := range l.Slots {
+		coming := 0
+		for c, slot := range slots {
+			for k, table := range l.tables {
+				for _, place := range l.asked[k].of[slot] {
+					l.rows.out = append(l.rows.out, rowAt(l.asked[k].grads, place, table.Width)...)
+				}
+				coming += len(l.served[c][k].to[peer]) * table.Width
+			}
+		}
+		l.rows.seal(coming)
+	}
+	in, err := l.rows.swap(l.Lane)
+	if err == nil {
+		l.sum(in)
+	}
+	return err
+}
+
+// eachShard calls f with the gradient of each shard that this rank holds, and the requests for its rows.
+func (l *lookup) eachShard(f func(sum *tensor.Rows, served *servedRows)) {
+	for c, shards := range l.shards {
+		for k, shard := range shards {
+			if shard != nil {
+				f(shard.Rows[0], &l.served[c][k])
+			}
+		}
+	}
+}
+
+// sum adds up the gradients that this rank received for its shards. It adds them in rank order, so that both holders
+// of a row get the same bits.
+func (l *lookup) sum(in []float32) {
+	l.eachShard(func(sum *tensor.Rows, served *servedRows) {
+		sum.Packed = resized(sum.Packed, len(served.set.list)*(1+sum.Width))
+		clear(sum.Packed)
+	})
+	for peer := range l.Slots {
+		l.eachShard(func(sum *tensor.Rows, served *servedRows) {
+			for _, place := range served.to[peer] {
+				_, grad := sum.At(int(place))
+				vec.Add(grad, grad, in[:len(grad)])
+				in = in[len(grad):]
+			}
+		})
+	}
+	l.eachShard(label)
+}
+
+// label gives each summed gradient its row index. As with a Sparse table, it drops the rows that are all zeros, which
+// come from padding.
+func label(sum *tensor.Rows, served *servedRows) {
+	kept := sum.Packed[:0]
+	for place, row := range served.set.list {
+		if _, grad := sum.At(place); slices.ContainsFunc(grad, func(v float32) bool { return v != 0 }) {
+			kept = append(append(kept, float32(row)), grad...)
+		}
+	}
+	sum.Packed = kept
+}
+
+// AddSquares adds the squares of the summed gradients of the rows that this rank owns.
+func (t *Tables) AddSquares(squares *optim.Squares) {
+	for _, shard := range t.shards[0] {
+		for i := 0; shard != nil && i < shard.Rows[0].Len(); i++ {
+			_, grad := shard.Rows[0].At(i)
+			squares.Add(grad)
+		}
+	}
+}

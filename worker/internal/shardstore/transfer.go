@@ -1,0 +1,167 @@
+package shardstore
+
+import (
+	"errors"
+	"fmt"
+	"iter"
+	"slices"
+
+	"github.com/gorun-ml/gorun/collective"
+	"github.com/gorun-ml/gorun/kernels"
+	"github.com/gorun-ml/gorun/worker/internal/mesh"
+	"github.com/gorun-ml/gorun/worker/internal/tensor"
+)
+
+// A Delivery holds the shards that a rank has received and not yet added to its store.
+type Delivery struct {
+	store  *Store
+	shards map[mesh.Key]*Shard
+	staged [][2][]byte // pairs of a shard's memory, and the values that are to replace it
+}
+
+// Transfer runs this rank's moves. Other ranks may hold the only copy of a shard until all moves are complete, so
+// nothing is dropped. The received shards take effect when the caller installs them.
+//
+// Shards that live in the model's memory are received in place, unless staged is set. In that case the model keeps
+// its values until the delivery is installed. Transfer calls progress after each tensor. It is collective among the
+// ranks that the moves name.
+func (s *Store) Transfer(c *collective.Comm, moves []mesh.Move, staged bool, progress func()) (*Delivery, error) {
+	d := &Delivery{store: s, shards: map[mesh.Key]*Shard{}}
+	for _, m := range moves {
+		sends, receives := m.From == c.Rank(), slices.Contains(m.To, c.Rank())
+		var from, to []tensor.Tensor
+		for _, span := range m.Spans {
+			if sends {
+				from = append(from, s.Find(span.Source).span(span.From, span.To)...)
+			}
+			if !receives {
+				continue
+			}
+			memory, err := d.memory(span, staged)
+			if err != nil {
+				return nil, err
+			}
+			to = append(to, memory...)
+		}
+		switch {
+		case sends && receives:
+			for i, t := range to {
+				copy(t.Data.Bytes, from[i].Data.Bytes)
+			}
+		case sends || receives:
+			if err := BroadcastAmong(c, m.From, m.To, append(from, to...), progress); err != nil {
+				return nil, fmt.Errorf("state %w", err)
+			}
+		}
+	}
+	return d, nil
+}
+
+// memory returns the tensors in which to receive a span.
+func (d *Delivery) memory(span mesh.Span, staged bool) ([]tensor.Tensor, error) {
+	shard := d.shards[span.Target]
+	if shard == nil {
+		var err error
+		if shard, err = d.store.blank(span.Target); err != nil {
+			return nil, err
+		}
+		d.shards[span.Target] = shard
+	}
+	tensors := shard.span(span.From, span.To)
+	for i := 0; staged && shard.inModel && i < len(tensors); i++ {
+		data := &tensors[i].Data
+		d.staged = append(d.staged, [2][]byte{data.Bytes, Aligned(len(data.Bytes))})
+		data.Bytes = d.staged[len(d.staged)-1][1]
+	}
+	return tensors, nil
+}
+
+// Install adds the received shards to the store, in place of any that have the same keys.
+func (d *Delivery) Install() {
+	for _, pair := range d.staged {
+		copy(pair[0], pair[1])
+	}
+	s := d.store
+	s.held = slices.DeleteFunc(s.held, func(shard *Shard) bool { return d.shards[shard.Key] != nil })
+	for _, shard := range d.shards {
+		s.held = append(s.held, shard)
+	}
+}
+
+// Among calls run with a communicator for the rank from and the ranks in to, and with the index of from in it. All
+// of those ranks must call it.
+func Among(c *collective.Comm, from int, to []int, run func(c *collective.Comm, root int) error) error {
+	if 1+len(to) == c.Size() {
+		return run(c, from)
+	}
+	group, err := c.Sub(append([]int{from}, to...))
+	if err != nil {
+		return err
+	}
+	return errors.Join(run(group, 0), group.Close())
+}
+
+// BroadcastAmong broadcasts tensors from one rank to the ranks in to, and calls progress after each one.
+func BroadcastAmong(c *collective.Comm, from int, to []int, tensors []tensor.Tensor, progress func()) error {
+	return Among(c, from, to, func(c *collective.Comm, root int) error {
+		for _, t := range tensors {
+			if err := c.Broadcast(t.Data, root); err != nil {
+				return fmt.Errorf("%s: %w", t.Name, err)
+			}
+			progress()
+		}
+		return nil
+	})
+}
+
+// Broadcast copies the given sharded parameters from the model of one data-parallel peer to the others, which store
+// them in their model or in their shard. root returns the sender of each parameter. If all is false, only the
+// trained weights are sent. It is collective among the peers.
+func (s *Store) Broadcast(peers *collective.Comm, params []int, root func(param int) int, all bool, progress func()) error {
+	var scratch []byte // a failed broadcast must not damage the copy of a second holder
+	for _, i := range params {
+		from, to := s.Model[i], s.Model[i]
+		if k := mesh.ParamKey(s.Coordinate, i); !s.inModel(k) {
+			to = &Weight{}
+			if shard := s.Find(k); shard != nil {
+				to = shard.Weights[0]
+			}
+		}
+		for v, values := range from.Versions {
+			if values.Type == 0 || Version(v) != Trained && !all {
+				continue
+			}
+			if peers.Rank() != root(i) {
+				if len(scratch) < len(values.Bytes) {
+					scratch = Aligned(len(values.Bytes))
+				}
+				values.Bytes = scratch[:len(values.Bytes)]
+			}
+			if err := peers.Broadcast(values, root(i)); err != nil {
+				return fmt.Errorf("state %s: %w", from.Name, err)
+			}
+			copy(to.Versions[v].Bytes, values.Bytes)
+			progress()
+		}
+	}
+	return nil
+}
+
+// InitializeRows sets the held rows of a table to their initial values. The iterator yields the values of the whole
+// table, in order.
+func (s *Store) InitializeRows(table int, initial iter.Seq[[]float32]) {
+	for _, shard := range s.held {
+		if !shard.IsRows() || shard.Index != table {
+			continue
+		}
+		before, to := shard.From*s.Layout.Tables[table].Width, kernels.As[float32](shard.Weights[0].Versions[Trained])
+		for run := range initial {
+			skipped := min(before, len(run))
+			before -= skipped
+			to = to[copy(to, run[skipped:]):]
+			if len(to) == 0 {
+				break
+			}
+		}
+	}
+}

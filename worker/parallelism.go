@@ -1,0 +1,324 @@
+package worker
+
+import (
+	"errors"
+	"fmt"
+	"math"
+	"slices"
+
+	"github.com/gorun-ml/gorun/collective"
+	"github.com/gorun-ml/gorun/internal/control"
+	"github.com/gorun-ml/gorun/internal/cost/sizing"
+	"github.com/gorun-ml/gorun/kernels"
+	"github.com/gorun-ml/gorun/kernels/optim"
+	"github.com/gorun-ml/gorun/topology"
+	"github.com/gorun-ml/gorun/worker/internal/embedding"
+	"github.com/gorun-ml/gorun/worker/internal/fsdp"
+	"github.com/gorun-ml/gorun/worker/internal/groups"
+	"github.com/gorun-ml/gorun/worker/internal/mesh"
+	"github.com/gorun-ml/gorun/worker/internal/pipeline"
+	"github.com/gorun-ml/gorun/worker/internal/shardstore"
+	"github.com/gorun-ml/gorun/worker/internal/steptime"
+)
+
+// parallelism is a rank's place on the device mesh in one generation, and the means by which its passes reach the
+// parts of the model that other ranks hold. It is zero if the State has no Model.
+type parallelism struct {
+	mesh.Position
+	mesh       *mesh.Mesh
+	assignment *mesh.Assignment
+	groups     *groups.Groups
+	stage      *pipeline.Stage   // nil without Stages, and on a spare
+	fsdp       *fsdp.Runner      // nil without ShardParameters, and on a spare
+	tables     *embedding.Tables // nil without row-sharded tables
+}
+
+// spare reports whether this rank is left over after forming complete replicas, and so computes nothing.
+func (p *parallelism) spare() bool { return p.mesh != nil && p.Replica == len(p.mesh.Replicas) }
+
+// scores reports whether this rank counts the loss and the metrics of its replica.
+func (p *parallelism) scores() bool {
+	return p.mesh == nil || !p.spare() && p.Coordinate == p.mesh.Size()-p.mesh.Parts
+}
+
+// Role returns the part of the model that this rank holds in this generation. Without Split and Stages it is the
+// zero Role.
+func (s *Session) Role() Role {
+	if s.parallel.mesh == nil || s.st.coordinates() == 1 {
+		return Role{}
+	}
+	return s.st.role(s.parallel.Coordinate)
+}
+
+// role returns the Role of a coordinate.
+func (st *State) role(coordinate int) Role {
+	s := st.settings()
+	r := Role{Part: coordinate % s.Parts, Parts: s.Parts, Stage: coordinate / s.Parts, Stages: s.Stages, Chunks: 1}
+	if s.Stages > 1 && st.Pipeline == topology.Interleaved {
+		r.Chunks = 2
+	}
+	return r
+}
+
+// Replica returns this rank's data-parallel index and the number of replicas. Without Split and Stages they equal
+// Rank and Size. A spare rank computes no samples, and its number equals replicas.
+func (s *Session) Replica() (number, replicas int) {
+	if s.parallel.mesh == nil {
+		return s.rank, s.size
+	}
+	return s.parallel.Replica, len(s.parallel.mesh.Replicas)
+}
+
+// replicas returns the data-parallel degree.
+func (s *Session) replicas() int {
+	_, n := s.Replica()
+	return n
+}
+
+// microBatches returns the number of micro-batches per step, if a replica has the given number of samples.
+func (st *State) microBatches(rows int) int {
+	if st.coordinates() == 1 {
+		return st.Accumulate
+	}
+	return sizing.MicroBatches(st.accumulate, max(st.Stages, 1), rows)
+}
+
+// lanes returns the number of communicator lanes that a session needs. Embedding lookups get their own lane, because
+// they run concurrently with the forward and backward pass.
+func (st *State) lanes() int {
+	if len(st.tables) > 0 {
+		return lanes + 1
+	}
+	return lanes
+}
+
+// arrange returns a mesh of the given ranks, on which they keep their coordinates if possible.
+func (s *Session) arrange(members []int, ranks *census) *mesh.Mesh {
+	current := make([]int, s.size)
+	for r, status := range ranks.status {
+		current[r] = int(status.Coordinate)
+	}
+	return mesh.Arrange(s.st.settings().Shape, members, current, s.comm.World().Hosts, s.st.SecondCopy)
+}
+
+// joinMesh puts all ranks on a mesh, reduces this rank's model to its coordinate, and opens its process groups. It is
+// collective.
+func (s *Session) joinMesh(ranks *census) (err error) {
+	st, p := s.st, &s.parallel
+	p.mesh = s.arrange(allRanks(s.size), ranks)
+	p.Position = p.mesh.Positions[s.rank]
+	if st.coordinates() > 1 {
+		moves := !st.ready || st.store.Coordinate != p.Coordinate
+		if moves {
+			if err := st.take(p.Coordinate); err != nil {
+				return err
+			}
+		}
+		layout, err := s.exchangeModules()
+		if err == nil && moves {
+			err = st.setModel(layout, p.Coordinate)
+		}
+		if err != nil {
+			return err
+		}
+	}
+	p.groups, err = groups.Open(s.comm, p.mesh, st.store.Layout)
+	return err
+}
+
+func allRanks(n int) []int {
+	ranks := make([]int, n)
+	for r := range ranks {
+		ranks[r] = r
+	}
+	return ranks
+}
+
+// take reduces the model to its part at a coordinate, with initial values. The store keeps its shards. setModel must
+// be called next.
+func (st *State) take(coordinate int) error {
+	st.store.DetachModel()
+	st.all, st.model, st.optimizer, st.average, st.best = st.common(), nil, nil, nil, nil
+	if err := st.Model.(Splittable).Take(st.role(coordinate)); err != nil {
+		return BadInput(fmt.Errorf("worker.State: %s: %w", st.shape(), err))
+	}
+	return nil
+}
+
+// exchangeModules all-gathers the descriptions of the model's parts, and fails if data-parallel peers disagree on
+// them. It is collective.
+func (s *Session) exchangeModules() (*mesh.Layout, error) {
+	own, err := s.st.describeModel()
+	if err != nil {
+		return nil, err
+	}
+	kinds, kindOf, err := shardstore.Exchange(s.comm, own)
+	if err != nil {
+		return nil, err
+	}
+	m := s.parallel.mesh
+	for rank, at := range m.Positions {
+		if first := m.Replicas[0][at.Coordinate]; kindOf[rank] != kindOf[first] {
+			return nil, disagreement{rank, fmt.Errorf("ranks %d and %d have different tensors for %v: start all ranks with the same program and flags",
+				rank, first, s.st.role(at.Coordinate))}
+		}
+	}
+	var modules []mesh.Module
+	for _, rank := range m.Replicas[0] {
+		module := kinds[kindOf[rank]]
+		module.Tensors = slices.Clone(module.Tensors) // coordinates may look alike, but each has its own placement
+		modules = append(modules, module)
+		if module.Base != modules[0].Base {
+			return nil, disagreement{rank, fmt.Errorf("ranks %d and %d have different frozen weights: start all ranks with the same model and revision",
+				rank, m.Replicas[0][0])}
+		}
+	}
+	return s.st.place(modules)
+}
+
+// connectModel lets the model's passes reach the other ranks, once this rank holds its shards. It is collective.
+func (s *Session) connectModel() (err error) {
+	st, p := s.st, &s.parallel
+	if spares := s.size % st.coordinates(); spares > 0 {
+		s.Log("note: %s takes ranks in groups of %d, so %d of %d are spares: they take no samples, and keep a copy of a role",
+			st.shape(), st.coordinates(), spares, s.size)
+	}
+	if len(st.tables) > 0 {
+		c := embedding.Config{Store: st.store, Rank: s.rank, Slots: p.assignment.Slots, Lane: s.comm.Lane(lanes), Silent: s.Role().Part > 0, Activity: &s.p.doing}
+		if !p.spare() {
+			c.Model = st.Model.(HasEmbeddingTables)
+		}
+		p.tables = embedding.New(c)
+	}
+	if st.ShardParameters && !p.spare() {
+		p.fsdp = fsdp.New(fsdp.Config{
+			Store: st.store, Peers: p.groups.Data, Owners: p.assignment.Owners[p.Coordinate], GroupBytes: s.limits().Rest,
+			Memory: s.p.buckets, Activity: &s.p.doing,
+		})
+	}
+	if st.ShardParameters {
+		st.runSharded = s.runSharded
+	}
+	if p.groups.Tensor != nil {
+		st.Model.(Splittable).SumParts(func(x []float32) error { return s.sumInPass(p.groups.Tensor, x) })
+	}
+	if p.groups.Pipeline != nil {
+		p.stage, err = pipeline.Open(p.groups.Pipeline, st.Model.(PipelineModel), s.Role().Chunks, st.microBatches(math.MaxInt), &s.p.doing)
+	}
+	return err
+}
+
+// disconnectModel undoes joinMesh and connectModel. The session's transport must be closed.
+func (s *Session) disconnectModel() (err error) {
+	p := &s.parallel
+	s.st.runSharded = nil
+	if p.groups == nil {
+		return nil
+	}
+	if p.groups.Tensor != nil {
+		s.st.Model.(Splittable).SumParts(nil)
+	}
+	if p.stage != nil {
+		err = p.stage.Close()
+	}
+	if p.fsdp != nil {
+		err = errors.Join(err, p.fsdp.Close())
+	}
+	return errors.Join(err, p.groups.Close())
+}
+
+var errNoParameters = BadInput(errors.New("with ShardParameters no rank has all parameters: " +
+	"use Session.Evaluate, or call the model on rank 0 after the loop over Steps"))
+
+// borrow is the callback for ShardableModel.Borrow.
+func (st *State) borrow(pass Loan) error {
+	if st.runSharded == nil {
+		return errNoParameters
+	}
+	return st.runSharded(pass)
+}
+
+// runSharded runs a pass with sharded parameters. It fails if the program has called the model directly.
+func (s *Session) runSharded(pass Loan) error {
+	if !s.whole.working || s.parallel.fsdp == nil {
+		return errNoParameters
+	}
+	return s.parallel.fsdp.Run(pass, func() (uses []fsdp.Use) {
+		for _, u := range pass.Uses() {
+			uses = append(uses, fsdp.Use(u))
+		}
+		return uses
+	})
+}
+
+// sumInPass all-reduces values during a forward or backward pass, for tensor parallelism or synchronized batch
+// normalization. Buckets in flight use other lanes.
+func (s *Session) sumInPass(c *collective.Comm, x []float32) error {
+	if s.stepper != nil && s.stepper.inPass {
+		s.stepper.timings.Record(steptime.Compute)
+		defer s.stepper.timings.Record(steptime.Comm)
+	}
+	s.p.doing.Set(steptime.Waits)
+	defer s.p.doing.Set(steptime.Works)
+	return c.AllReduce(kernels.Of(x), kernels.Sum)
+}
+
+// heldShards returns the shards that this rank holds, so that the launcher knows which ranks hold the only copy of
+// one. It returns nil if the rank has the whole state.
+func (st *State) heldShards() []control.Shard {
+	if !st.sharded() {
+		return nil
+	}
+	held := []control.Shard{{}} // never empty, which would mean the whole state
+	for _, v := range st.store.Layout.Intervals(st.store.Keys()) {
+		held = append(held, control.Shard(v))
+	}
+	return held
+}
+
+// joinHost connects the ranks that share their state with this one. It is collective.
+func (s *Session) joinHost() error {
+	s.st.Optimizer.(DeviceOptimizer).RunOn(s.st.host.Log)
+	return s.st.host.Join(s.ctx, s.gen.ID, s.comm, &s.p.doing)
+}
+
+// unshare makes the state private to this process when Run returns.
+func (st *State) unshare() error {
+	if st.host == nil {
+		return nil
+	}
+	st.Optimizer.(DeviceOptimizer).RunOn(new(optim.Processor))
+	intact, err := st.host.Close()
+	if !intact {
+		st.ready, st.torn = false, true
+	}
+	return err
+}
+
+// describeChunks tells the pipeline stage, if there is one, about the model's chunks as they are compiled now.
+func (s *Session) describeChunks() {
+	if s.parallel.stage == nil {
+		return
+	}
+	chunks := make([]pipeline.Chunk, s.Role().Chunks)
+	for i := range chunks {
+		chunks[i] = pipeline.Chunk(s.st.Model.(PipelineModel).Chunk(i))
+	}
+	s.parallel.stage.SetChunks(chunks)
+}
+
+// describeShard names a shard in messages.
+func (st *State) describeShard(k mesh.Key) string {
+	l := st.store.Layout
+	switch {
+	case k.IsRows():
+		return "a range of the rows of " + l.Tables[k.Index].Name
+	case k.IsReplica():
+		return st.role(k.Coordinate).String()
+	}
+	t := l.Modules[k.Coordinate].Tensors[k.Index]
+	if t.Rule == mesh.ShardOptimizer {
+		return "the optimizer state of " + t.Name
+	}
+	return "the parameter " + t.Name
+}

@@ -1,0 +1,128 @@
+package worker
+
+import (
+	"encoding/binary"
+	"fmt"
+	"slices"
+	"strings"
+
+	"github.com/gorun-ml/gorun/collective"
+	"github.com/gorun-ml/gorun/kernels"
+	"github.com/gorun-ml/gorun/worker/internal/gradsync"
+	"github.com/gorun-ml/gorun/worker/internal/input"
+	"github.com/gorun-ml/gorun/worker/internal/shardstore"
+)
+
+// progress is the part of the state that all ranks have, whatever shards they hold: the counters, State.Extra, the
+// validation record and the data of Session.Keep. A rank that is behind receives it as a copy, and installs it only
+// together with the matching shards.
+type progress struct {
+	counters
+	tensors [][]byte // the values of State.common
+	kept    kept
+}
+
+// counters holds the State's fields that are not tensors, in a form of fixed size.
+type counters struct {
+	Step                                  int64
+	BadInRow, Skipped, Rollbacks, BadStep int64
+	ScaleExponent, ScaleSteps             int64
+	Position                              [input.PositionWords]int64
+	Stage                                 stage
+	Epoch, Weight                         int64
+	Loss                                  float64
+	Update                                update
+	Lineage                               [64]byte
+	Kept                                  int64 // number of entries
+}
+
+func (st *State) counters() counters {
+	c := counters{
+		Step:     int64(st.step),
+		BadInRow: int64(st.bad.row), Skipped: int64(st.bad.skipped), Rollbacks: int64(st.bad.returns), BadStep: int64(st.bad.bad),
+		ScaleExponent: int64(st.scaling.Exponent), ScaleSteps: int64(st.scaling.Steps),
+		Position: [input.PositionWords]int64(st.position.Words()),
+		Stage:    st.after.stage, Epoch: int64(st.after.epoch), Weight: int64(st.after.weight), Loss: st.after.loss,
+		Update: st.last, Kept: int64(len(st.kept)),
+	}
+	copy(c.Lineage[:], st.lineage)
+	return c
+}
+
+// shareProgress sends the progress of the rank from to the ranks in to, which get it as the result. It is collective
+// among those ranks, and does nothing on others.
+func (s *Session) shareProgress(from int, to []int) (p *progress, err error) {
+	if len(to) == 0 || s.rank != from && !slices.Contains(to, s.rank) {
+		return nil, nil
+	}
+	err = shardstore.Among(s.comm, from, to, func(c *collective.Comm, root int) (err error) {
+		p, err = s.st.broadcastProgress(c, root)
+		return err
+	})
+	if err != nil || s.rank == from {
+		return nil, err
+	}
+	return p, nil
+}
+
+func (st *State) broadcastProgress(c *collective.Comm, root int) (*progress, error) {
+	p := &progress{}
+	encoded, err := binary.Append(nil, binary.LittleEndian, st.counters())
+	if err == nil {
+		err = c.Broadcast(kernels.Of(encoded), root)
+	}
+	if err == nil {
+		_, err = binary.Decode(encoded, binary.LittleEndian, &p.counters)
+	}
+	if err != nil {
+		return nil, err
+	}
+	for _, t := range st.common() {
+		if c.Rank() != root {
+			t.Data.Bytes = shardstore.Aligned(len(t.Data.Bytes))
+		}
+		if err := c.Broadcast(t.Data, root); err != nil {
+			return nil, fmt.Errorf("state %s: %w", t.Name, err)
+		}
+		p.tensors = append(p.tensors, t.Data.Bytes)
+	}
+	if p.kept, err = st.kept.broadcast(c, root, int(p.Kept)); err != nil {
+		return nil, fmt.Errorf("Session.Keep data: %w", err)
+	}
+	return p, nil
+}
+
+// install replaces the state's progress with p, and marks the state as valid. It does nothing if p is nil.
+func (st *State) install(p *progress) {
+	if p == nil {
+		return
+	}
+	for i, t := range st.common() {
+		copy(t.Data.Bytes, p.tensors[i])
+	}
+	st.ready, st.step, st.kept, st.last = true, int(p.Step), p.kept, p.Update
+	st.bad = badSteps{row: int(p.BadInRow), skipped: int(p.Skipped), returns: int(p.Rollbacks), bad: int(p.BadStep)}
+	st.scaling = gradsync.Scale{Exponent: int(p.ScaleExponent), Steps: int(p.ScaleSteps)}
+	st.position = input.PositionFromWords(p.Position[:])
+	st.after = lastStepInfo{stage: p.Stage, epoch: int(p.Epoch), weight: int(p.Weight), loss: p.Loss}
+	st.lineage = strings.TrimRight(string(p.Lineage[:]), "\x00")
+}
+
+// installValidation takes only the validation record from p.
+func (st *State) installValidation(p *progress) {
+	for i, t := range st.validated {
+		copy(t.Data.Bytes, p.tensors[len(st.Extra)+i])
+	}
+}
+
+// broadcastText returns root's text on all ranks. It is collective.
+func broadcastText(c *collective.Comm, text string, root int) (string, error) {
+	length := []int64{int64(len(text))}
+	if err := c.Broadcast(kernels.Of(length), root); err != nil || length[0] == 0 {
+		return "", err
+	}
+	data := make([]byte, length[0])
+	copy(data, text)
+	err := c.Broadcast(kernels.Of(data), root)
+	return string(data), err
+}

@@ -1,0 +1,207 @@
+package worker
+
+import (
+	"cmp"
+	"errors"
+
+	"github.com/gorun-ml/gorun/worker/internal/input"
+	"github.com/gorun-ml/gorun/worker/internal/mesh"
+	"github.com/gorun-ml/gorun/worker/internal/segment"
+	"github.com/gorun-ml/gorun/worker/internal/steptime"
+)
+
+// recoverState gives each rank its part of the newest training state. It begins every generation, whether the job
+// has just started, has lost a rank or was resized, and however the state is distributed:
+//
+//	census     the ranks exchange their steps and the shards that they hold
+//	catch up   ranks that are behind get the leader's counters, and roll forward if they can
+//	arrange    the ranks take their places on the mesh
+//	plan       mesh.Assign and mesh.Moves say which shards go where
+//	restart    only if a shard is on no rank: all ranks load a checkpoint or the initial values
+//	transfer   the shards move, and then a barrier lets ranks drop those that they no longer need
+//
+// A step is applied only after all ranks have contributed to it, so the survivors of a failure differ by at most one
+// step. Recovery may itself be interrupted at any point. A rank's counters and shards change together, so each rank
+// is always at exactly one step. It is collective.
+func (s *Session) recoverState() error {
+	st := s.st
+	if !st.ready && st.store != nil {
+		st.store.Keep(nil)
+	}
+	ranks, err := s.takeCensus()
+	if err != nil {
+		return err
+	}
+	st.source, st.inherited, st.incomplete = ranks.leader, ranks.ready(), ""
+	if st.host != nil {
+		if err := s.joinHost(); err != nil {
+			return err
+		}
+	}
+	received, err := s.catchUp(ranks)
+	if err == nil && st.store != nil {
+		err = s.joinMesh(ranks)
+	}
+	if err != nil {
+		return err
+	}
+	moves, lost := s.planMoves(ranks)
+	if !ranks.ready() || len(lost) > 0 && !s.keepsWeights(ranks, lost) {
+		if err := s.restart(ranks, lost); err != nil {
+			return err
+		}
+		if ranks, err = s.takeCensus(); err != nil {
+			return err
+		}
+		if received, err = s.catchUp(ranks); err != nil {
+			return err
+		}
+		moves, _ = s.planMoves(ranks)
+	}
+	if st.store == nil { // the progress is the whole state
+		st.install(received)
+		st.torn = false
+		return nil
+	}
+	if err := s.transfer(ranks, moves, received); err != nil {
+		return err
+	}
+	return s.connectModel()
+}
+
+// catchUp brings the ranks' progress to the newest step. A rank that has that step's summed gradients applies them.
+// Any other rank that is behind gets the progress as the result, to install when it has received its shards. It is
+// collective.
+func (s *Session) catchUp(ranks *census) (*progress, error) {
+	st := s.st
+	if !ranks.ready() {
+		return nil, nil
+	}
+	current, factor := ranks.current(s.rank), st.record.factor()
+	if current { // ranks may have seen different generations without steps, so their positions can differ
+		st.position, st.after.stage = input.PositionFromWords(ranks.status[ranks.leader].Position[:]), ranks.stage()
+	}
+	p, err := s.shareProgress(ranks.leader, ranks.followers())
+	if err != nil {
+		return nil, err
+	}
+	switch {
+	case p == nil:
+	case current: // this rank has missed the results of the last validation
+		st.installValidation(p)
+		s.logValidation(factor)
+		err = st.keepIfBest()
+	case ranks.rollsForward(s.rank):
+		st.install(p)
+		err = errors.Join(st.updateShards(st.last), st.updateAverage(), st.keepIfBest())
+	case st.sharded() && st.ready: // its shards are outdated, and may not all be replaced
+		st.ready, st.torn = false, true
+		st.store.Keep(nil)
+		return p, nil
+	default:
+		return p, nil
+	}
+	st.pending = pendingUpdate{}
+	return nil, err
+}
+
+// planMoves assigns the shards to the ranks of the mesh. It returns the transfers that they need, and the shards that no
+// rank has.
+func (s *Session) planMoves(ranks *census) (moves []mesh.Move, lost []mesh.Key) {
+	if s.st.store == nil {
+		return nil, nil
+	}
+	has := ranks.inventory()
+	s.parallel.assignment = mesh.Assign(s.parallel.mesh, s.st.store.Layout, has)
+	return mesh.Moves(has, s.parallel.assignment.Shards)
+}
+
+// keepsWeights reports whether only optimizer state was lost, while some rank has all weights. The job then cannot
+// train, but a job that has no steps left can still save its model. It is rolled back when it needs another step.
+func (s *Session) keepsWeights(ranks *census, lost []mesh.Key) bool {
+	if !s.st.sharded() || s.st.partitioned() || ranks.step() == 0 || lost[0].IsReplica() || ranks.cache() < 0 {
+		return false
+	}
+	s.st.incomplete = s.st.describeShard(lost[0])
+	return true
+}
+
+// cache returns a rank that has all weights of the newest step, or -1.
+func (c *census) cache() int {
+	return c.find(func(r int) bool { return c.current(r) && c.status[r].Cached })
+}
+
+// rollBackIncomplete makes all ranks restart from a checkpoint in the next generation, if optimizer state was lost
+// and the job has fewer than the given number of steps. It is collective.
+func (s *Session) rollBackIncomplete(steps int) error {
+	if s.st.step >= steps {
+		return nil
+	}
+	s.st.ready, s.st.torn = false, true // set before the barrier, so that it holds even if another rank fails
+	if err := s.comm.Barrier(); err != nil {
+		return err
+	}
+	return restartError{s.st.incomplete + " was lost with the ranks that held it: all ranks roll back to the latest checkpoint"}
+}
+
+// transfer runs the moves, and installs the shards and the progress that this rank has received. It is collective.
+func (s *Session) transfer(ranks *census, moves []mesh.Move, received *progress) (err error) {
+	st := s.st
+	var shared *segment.Segment
+	if st.host != nil {
+		if shared, err = st.host.Transfer(ranks.leader, ranks.current); err != nil {
+			return err
+		}
+	}
+	// The sender may be lost in the middle. A rank with an older copy of the whole state keeps it until then. So does
+	// a rank with initial values, unless a second rank has the state: a second copy would dominate the recovery time.
+	backedUp := ranks.find(func(r int) bool { return r != ranks.leader && ranks.current(r) }) >= 0
+	staged := !st.sharded() && (st.ready || !backedUp && !st.torn)
+	st.torn = st.torn || received != nil && !staged
+	delivery, err := st.store.Transfer(s.comm, moves, staged, s.progressed)
+	if err != nil {
+		return errors.Join(err, shared.Close())
+	}
+	if st.host != nil {
+		if err := st.host.Adopt(shared); err != nil {
+			return err
+		}
+	}
+	delivery.Install()
+	st.install(received)
+	if st.sharded() {
+		if err := s.settle(ranks); err != nil {
+			return err
+		}
+	}
+	st.torn = false
+	if st.host != nil && st.bestIsCurrent() { // the host may have missed the results of the last validation
+		return cmp.Or(st.host.KeepBest(st.evaluated()), st.host.Interrupted())
+	}
+	return nil
+}
+
+// settle ends the transfer of a sharded state. It waits until all ranks have their shards, drops this rank's other
+// shards, and refreshes its cache of the weights whose optimizer is sharded. It is collective.
+func (s *Session) settle(ranks *census) error {
+	st, p := s.st, &s.parallel
+	if err := s.comm.Barrier(); err != nil {
+		return err
+	}
+	st.store.Keep(p.assignment.Of(s.rank))
+	st.store.Release()
+	from := func(param int) int { return p.assignment.Owners[p.Coordinate][param] }
+	if cache := ranks.cache(); st.incomplete != "" {
+		from = func(int) int { return cache }
+	}
+	if p.groups.Data.Size() > 2 || st.incomplete != "" { // two peers both hold all shards
+		if err := st.store.Broadcast(p.groups.Data, st.store.Module().With(mesh.ShardOptimizer), from, true, s.progressed); err != nil {
+			return err
+		}
+	}
+	st.cached = !p.spare()
+	return nil
+}
+
+// progressed restarts the stall timer of a rank that waits for a long transfer.
+func (s *Session) progressed() { s.p.doing.Set(steptime.Waits) }

@@ -1,0 +1,153 @@
+package worker
+
+import (
+	"errors"
+	"fmt"
+	"slices"
+
+	"github.com/gorun-ml/gorun/worker/checkpoint"
+	"github.com/gorun-ml/gorun/worker/internal/mesh"
+)
+
+// errTorn ends a process that is chosen to send its initial values to all other ranks, but no longer has them. The
+// process that replaces it becomes the source instead.
+var errTorn = errors.New("the job's state was lost with the ranks that had it, and there is no checkpoint")
+
+// lostRole is the error for a model-parallel job without checkpoints that has lost every copy of a part of the model.
+type lostRole struct {
+	what string
+	step int
+}
+
+func (e lostRole) Error() string {
+	return fmt.Sprintf("%s was lost after step %d with all ranks that held it, and there is no checkpoint: "+
+		"start with --checkpoint DIR, with ranks for a second replica, or with State.SecondCopy", e.what, e.step)
+}
+
+func (e lostRole) Unwrap() error { return checkpoint.ErrNone }
+
+// restart initializes the state from a checkpoint, or else from the initial values of one rank. It is called if no
+// rank has any state, or if the given shards were lost. Afterwards each shard is on at least one rank. It is
+// collective.
+func (s *Session) restart(ranks *census, lost []mesh.Key) error {
+	st := s.st
+	st.inherited = false
+	if s.gen.Emergency {
+		return errEmergencyOver // there is nothing to save
+	}
+	if ranks.ready() && ranks.step() > 0 {
+		if st.coordinates() > 1 && s.p.saves.Dir == "" {
+			return lostRole{st.describeShard(lost[0]), ranks.step()}
+		}
+		s.Log("warning: %s was lost with all ranks that held it: all ranks roll back from step %d to the latest checkpoint, "+
+			"or to the beginning if there is none", st.describeShard(lost[0]), ranks.step())
+	}
+	st.source = max(ranks.find(func(r int) bool { return !ranks.status[r].Spent }), 0)
+	if st.sharded() {
+		return s.restartSharded(ranks)
+	}
+	if s.rank != st.source {
+		return nil
+	}
+	if st.host != nil {
+		if err := st.host.Create(); err != nil {
+			return err
+		}
+	}
+	if err := s.first(); err != nil {
+		return err
+	}
+	if st.torn {
+		return errTorn
+	}
+	st.ready, st.after.led = true, true // the others adopt its place in the training loop
+	if st.store == nil {
+		return nil
+	}
+	return st.store.Create(mesh.ReplicaKey(0))
+}
+
+// restartSharded implements restart for a state that is too large for one rank to initialize. Each rank creates the
+// shards of its own coordinate, and the table rows that it owns.
+func (s *Session) restartSharded(ranks *census) error {
+	st, p := s.st, &s.parallel
+	trained := st.ready
+	st.ready, st.torn, st.cached = false, ranks.status[s.rank].Spent, false
+	st.store.Keep(nil)
+	if err := s.comm.Barrier(); err != nil { // no rank goes back to an older state while another has the current one
+		return err
+	}
+	if st.coordinates() > 1 { // Take restores the initial values, so any rank can be the source
+		st.source = 0
+		if err := st.reset(trained); err != nil {
+			return err
+		}
+	}
+	for _, shard := range p.assignment.Shards {
+		if shard.IsRows() && shard.Holders[0] == s.rank || shard.Coordinate == p.Coordinate && slices.Contains(shard.Holders, s.rank) {
+			if err := st.store.Create(shard.Key); err != nil {
+				return err
+			}
+		}
+	}
+	resumed, err := s.resumeSharded()
+	from := 0
+	if err == nil && !resumed {
+		from, err = st.source, s.initializeShards()
+	}
+	if err != nil {
+		return err
+	}
+	received, err := s.shareProgress(from, slices.Delete(allRanks(s.size), from, from+1))
+	st.install(received)
+	st.ready, st.after.led = err == nil, s.rank == from
+	return err
+}
+
+// reset returns a model-parallel state to its initial values. The model has them already, unless it was trained.
+func (st *State) reset(trained bool) error {
+	bad := st.bad // the limit on rollbacks must survive them
+	st.rewind()
+	st.bad = bad
+	for i, t := range st.Extra {
+		copy(t.Data.Bytes, st.initialExtra[i])
+	}
+	if !trained {
+		return nil
+	}
+	layout, coordinate := st.store.Layout, st.store.Coordinate
+	if err := st.take(coordinate); err != nil {
+		return err
+	}
+	return st.setModel(layout, coordinate)
+}
+
+// initializeShards fills this rank's new shards with the initial values of the source rank's replica. It is
+// collective.
+func (s *Session) initializeShards() error {
+	st, p := s.st, &s.parallel
+	source := p.mesh.Positions[st.source].Replica
+	if st.coordinates() > 1 {
+		source = 0
+	}
+	if st.torn && s.rank == st.source {
+		return errTorn
+	}
+	st.torn = st.torn || p.Replica != source
+	for i, t := range st.tables {
+		st.store.InitializeRows(i, t.Initial)
+	}
+	// The source's replicated tensors and the backups are sent later, like any shard that a rank lacks.
+	st.store.Keep(slices.DeleteFunc(st.store.Keys(), func(k mesh.Key) bool { return !k.IsRows() && (p.spare() || k.IsReplica() && p.Replica != source) }))
+	if p.spare() {
+		return nil
+	}
+	if p.Replica == source {
+		if err := p.groups.Align(st.model); err != nil {
+			return err
+		}
+	}
+	module := st.store.Module()
+	params := slices.Concat(module.With(mesh.ShardOptimizer), module.With(mesh.ShardParameters))
+	return st.store.Broadcast(p.groups.Data, params, func(int) int { return source }, false, s.progressed)
+}

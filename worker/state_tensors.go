@@ -1,0 +1,209 @@
+package worker
+
+import (
+	"errors"
+	"fmt"
+	"slices"
+	"strings"
+
+	"github.com/gorun-ml/gorun/kernels"
+	"github.com/gorun-ml/gorun/worker/checkpoint"
+	"github.com/gorun-ml/gorun/worker/internal/hostshare"
+	"github.com/gorun-ml/gorun/worker/internal/mesh"
+	"github.com/gorun-ml/gorun/worker/internal/shardstore"
+)
+
+// modelTensors returns the model's parameters, followed by its buffers.
+func modelTensors(m Model) []Tensor {
+	if o, ok := m.(Observer); ok {
+		return slices.Concat(m.Params(), o.Buffers())
+	}
+	return m.Params()
+}
+
+// cuts returns the positions of the model's tensors in the full tensors. The list may be short (see Splittable).
+func (st *State) cuts() []Cut {
+	if st.coordinates() == 1 {
+		return nil
+	}
+	return st.Model.(Splittable).Cuts()
+}
+
+// describeModel validates the part of the model that this rank has, and describes it.
+func (st *State) describeModel() (mesh.Module, error) {
+	m := mesh.Module{Params: len(st.Model.Params()), Order: st.Model.BackwardOrder()}
+	_, m.Base = st.base()
+	if len(m.Order) != m.Params {
+		return m, fmt.Errorf("the backward pass produces %d gradients for %d parameters", len(m.Order), m.Params)
+	}
+	cuts, sparse, bound := st.cuts(), sparseParams(st.Model), st.boundNodes()
+	for i, t := range modelTensors(st.Model) {
+		d := mesh.Tensor{
+			Name: t.Name, Shape: t.Shape, Type: t.Data.Type, Len: t.Data.Len(),
+			Split: i < len(cuts) && !cuts[i].IsZero(), Sparse: slices.Contains(sparse, i), Bound: slices.Contains(bound, t.Name),
+		}
+		switch {
+		case i < m.Params && d.Type != kernels.Float32:
+			return m, fmt.Errorf("parameter %s is %v; only float32 can be trained", t.Name, d.Type)
+		case d.Sparse && !implements[SparseOptimizer](st.Optimizer):
+			return m, BadInput(fmt.Errorf("the gradient of %s is sparse, which %T does not support: "+
+				"use optimizer.SGD, Adam, AdamW, RMSProp or AdaGrad, or an Embedding that is not Sparse", t.Name, st.Optimizer))
+		}
+		m.Tensors = append(m.Tensors, d)
+	}
+	return m, nil
+}
+
+// place chooses the placement of all tensors, given the part of the model at each coordinate.
+func (st *State) place(modules []mesh.Module) (*mesh.Layout, error) {
+	var tables []mesh.Table
+	for _, t := range st.tables {
+		tables = append(tables, mesh.Table{Name: t.Name, Rows: t.Rows, Width: t.Width})
+	}
+	l, err := mesh.Place(st.settings(), modules, tables)
+	return l, BadInput(err)
+}
+
+// setModel gives the store the model's tensors, as those of a coordinate. It allocates their optimizer state and
+// their averaged and best weights, unless those are sharded.
+func (st *State) setModel(l *mesh.Layout, coordinate int) error {
+	if err := st.store.SetModel(l, coordinate, modelTensors(st.Model), st.cuts()); err != nil {
+		return err
+	}
+	st.optimizer = st.store.Replica.Moments
+	if st.ShareState {
+		if err := st.shareWithHost(); err != nil {
+			return err
+		}
+	}
+	st.listTensors()
+	seen := map[string]bool{}
+	for _, t := range slices.Concat(st.model, st.all[len(st.store.Replicated(shardstore.Trained)):]) {
+		if seen[t.Name] {
+			return fmt.Errorf("two tensors are named %s: give each a unique name", t.Name)
+		}
+		seen[t.Name] = true
+	}
+	return nil
+}
+
+// listTensors updates the State's lists of tensors after the store has changed their memory.
+func (st *State) listTensors() {
+	st.model, st.average, st.best = st.store.Tensors(shardstore.Trained), nil, nil
+	if st.store.Average {
+		st.average = st.store.Tensors(shardstore.Average)
+	}
+	if st.store.Best {
+		st.best = st.store.Tensors(shardstore.Best)
+	}
+	st.all = slices.Concat(st.store.Replicated(shardstore.Trained), renamed(shardstore.OptimizerPrefix, st.optimizer), st.common(),
+		st.store.Replicated(shardstore.Average), st.store.Replicated(shardstore.Best))
+}
+
+// newOptimizer initializes the optimizer of a shard. The program's own instance serves the parameters that all
+// ranks hold, and each other shard gets a new one.
+func (st *State) newOptimizer(k mesh.Key, params []Tensor) (shardstore.Optimizer, []Tensor, error) {
+	o := st.Optimizer
+	if !k.IsReplica() || st.coordinates() > 1 {
+		o = o.(ShardableOptimizer).Another()
+	}
+	moments, err := o.Init(params)
+	if err != nil {
+		return nil, nil, fmt.Errorf("optimizer: %w", err)
+	}
+	return func(rate, factor float64, params, grads []Tensor, rows []*Rows) error {
+		return optimize(o, rate, factor, params, grads, rows)
+	}, moments, nil
+}
+
+// shareWithHost initializes the optimizer, and lays out the memory that the ranks of a host share.
+func (st *State) shareWithHost() (err error) {
+	st.listTensors()
+	n := st.store.Module().Params
+	if _, st.optimizer, err = st.newOptimizer(st.store.Replica.Key, st.model[:n]); err != nil {
+		return err
+	}
+	st.host = hostshare.New(hostshare.Config{
+		Params: st.model[:n], Average: st.average[:min(n, len(st.average))], Best: st.best[:min(n, len(st.best))],
+		Optimizer: st.optimizer, Relocate: st.relocate, Fenced: errSuperseded,
+	})
+	st.store.Replica.Moments = st.host.Counters()
+	return nil
+}
+
+// relocate switches the tensors of the model and the optimizer to the memory that move returns for them.
+func (st *State) relocate(move func([]float32) []float32) error {
+	err := errors.Join(st.Model.(Relocatable).Relocate(move), st.Optimizer.(Relocatable).Relocate(move))
+	st.store.Relocate(move)
+	for i, t := range st.optimizer {
+		if t.Data.Type == kernels.Float32 {
+			st.optimizer[i].Data = kernels.Of(move(kernels.As[float32](t.Data)))
+		}
+	}
+	st.listTensors()
+	return err
+}
+
+// common returns the tensors that all ranks have, whatever their place on the mesh: State.Extra and the validation
+// record.
+func (st *State) common() []Tensor {
+	return renamed(extraPrefix, slices.Concat(st.Extra, st.validated))
+}
+
+// renamed returns the tensors with a prefix added to their names.
+func renamed(prefix string, tensors []Tensor) []Tensor {
+	out := make([]Tensor, 0, len(tensors))
+	for _, t := range tensors {
+		t.Name = prefix + t.Name
+		out = append(out, t)
+	}
+	return out
+}
+
+// layout describes everything that must match between ranks, with one tensor or group of settings per line. Ranks at
+// different coordinates have different tensors, which they compare later (see Session.exchangeModules).
+func (st *State) layout() string {
+	var b strings.Builder
+	tensors := st.all
+	if st.coordinates() > 1 {
+		tensors = st.common()
+		fmt.Fprintf(&b, "%s, pipeline %v, Accumulate %d, buckets of %d bytes\n", st.shape(), st.Pipeline, st.accumulate, st.BucketBytes)
+	} else if st.ShardParameters {
+		tensors = slices.Concat(st.model[:st.store.Module().Params], tensors)
+	}
+	for _, t := range tensors {
+		fmt.Fprintf(&b, "%s %v%v\n", t.Name, t.Data.Type, t.Shape)
+	}
+	if st.Model != nil && st.coordinates() == 1 {
+		fmt.Fprintf(&b, "backward order %v in buckets of %d bytes, %d parts a step\n", st.Model.BackwardOrder(), st.BucketBytes, st.Accumulate)
+		if _, base := st.base(); base != "" {
+			fmt.Fprintf(&b, "the frozen weights %s\n", base)
+		}
+		if sparse := sparseParams(st.Model); len(sparse) > 0 {
+			fmt.Fprintf(&b, "sparse gradients of %v\n", sparse)
+		}
+	}
+	for _, t := range st.tables {
+		fmt.Fprintf(&b, "%s [%d %d], divided\n", t.Name, t.Rows, t.Width)
+	}
+	if st.Model != nil && st.distribution() != "" {
+		fmt.Fprintf(&b, "ShardOptimizer %v, ShardParameters %v, ShareState %v, SecondCopy %v, Average %v, KeepBest %v, %T\n",
+			st.ShardOptimizer, st.ShardParameters, st.ShareState, st.SecondCopy, st.Average, st.Validation.KeepBest, st.Optimizer)
+	}
+	if st.Model != nil && st.Wire != 0 && st.Wire != kernels.Float32 {
+		fmt.Fprintf(&b, "gradients sent as %v\n", st.Wire)
+	}
+	return b.String()
+}
+
+// tensors returns a state that is not sharded, in the form that checkpoints take. The tensors alias its memory.
+func (st *State) tensors() []checkpoint.Tensor { return append(stored(st.all), st.kept.tensors()...) }
+
+// stored converts tensors to checkpoint tensors that share their memory.
+func stored(ts []Tensor) []checkpoint.Tensor {
+	out := make([]checkpoint.Tensor, len(ts))
+	for i, t := range ts {
+		out[i] = checkpoint.Tensor(t)
+	}
+	return out
+}

@@ -42,7 +42,7 @@
 //
 // Fields of [State] enable gradient accumulation (Accumulate), activation checkpointing (Recompute), optimizer
 // sharding (ShardOptimizer), FSDP (ShardParameters), tensor parallelism (Split), pipeline parallelism (Stages) and
-// mixed precision (TF32, BFloat16, Wire).
+// mixed precision (TF32, BFloat16, Wire). They can be combined.
 //
 // # Custom models and optimizers
 //

@@ -29,7 +29,7 @@ func measureKill(ctx context.Context, b *bench) ([][]string, error) {
 		times = 1
 	}
 	rows := [][]string{{"replicas×split×stages", "kills", "median_pause_s", "longest_pause_s", "steps_lost"}}
-	for _, t := range []transformer{t.on(2, 2, 1), t.on(2, 1, 2), t.on(2, 2, 2)} {
+	for _, t := range []transformer{t.on(2, 2, 1), t.on(2, 1, 2), t.on(2, 2, 2), t.on(3, 2, 2).with("ShardOptimizer"), t.on(3, 2, 2).with("ShardParameters")} {
 		var pauses []float64
 		lost := 0
 		for range times {

@@ -15,6 +15,7 @@ func measureLoss(ctx context.Context, b *bench) ([][]string, error) {
 		t.Steps = 5
 	}
 	all := []transformer{t.on(1, 1, 1), t.on(1, 2, 1), t.on(1, 3, 1), t.on(1, 4, 1), t.on(1, 1, 2), t.on(1, 2, 2), t.on(2, 2, 2)}
+	all = append(all, t.on(3, 2, 2).with("ShardOptimizer"), t.on(3, 2, 2).with("ShardParameters"))
 	for t.Pipeline = range topology.ZeroBubble + 1 {
 		t.Recompute = t.Pipeline == topology.GPipe
 		all = append(all, t.on(1, 1, 4))

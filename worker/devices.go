@@ -145,7 +145,7 @@ func newPlacement(gpu *device.GPU, st *State) (*gradsync.Placement, error) {
 		return nil, nil
 	}
 	frozen, _ := st.base()
-	p, err := gradsync.NewPlacement(gpu, slices.Concat(st.Model.Params(), st.optimizer), frozen)
+	p, err := gradsync.NewPlacement(gpu, internalTensors(slices.Concat(st.Model.Params(), st.optimizer)), internalTensors(frozen))
 	if err == nil {
 		o.RunOn(gpu)
 	}

@@ -119,7 +119,7 @@ func repanic(err error) {
 func (st *State) finite() bool {
 	tensors := slices.Concat(st.model, st.optimizer)
 	if st.sharded() {
-		tensors = append(tensors, st.store.Held()...)
+		tensors = append(tensors, publicTensors(st.store.Held())...)
 	}
 	return !slices.ContainsFunc(tensors, func(t Tensor) bool {
 		return t.Data.Type == kernels.Float32 && slices.ContainsFunc(kernels.As[float32](t.Data), func(x float32) bool {

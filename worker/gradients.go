@@ -52,5 +52,5 @@ func (s *Session) logRoute() {
 
 // bucketBytes returns an upper bound on the total size of the gradient buckets for st's model.
 func bucketBytes(st *State) int {
-	return gradsync.Layout{Params: st.Model.Params(), Unbucketed: sparseParams(st.Model), Wire: st.Wire}.MaxBytes()
+	return gradsync.Layout{Params: internalTensors(st.Model.Params()), Unbucketed: sparseParams(st.Model), Wire: st.Wire}.MaxBytes()
 }

@@ -9,6 +9,7 @@ import (
 	"github.com/gorun-ml/gorun/internal/cost/sizing"
 	"github.com/gorun-ml/gorun/internal/sys/ram"
 	"github.com/gorun-ml/gorun/topology"
+	"github.com/gorun-ml/gorun/worker/internal/tensor"
 )
 
 // rankCounts holds the number of ranks in the job and on this host.
@@ -92,7 +93,7 @@ func (s *Session) checkMemoryBudget() error {
 	own := bytesIn(s.st.all) + bytesIn(m.Params()) // parameters count twice, for their gradients
 	b := budget{host: int64(ram.Total()), ranks: s.localRanks(), shared: bytesIn(frozen), own: own}
 	for _, t := range s.st.all {
-		if n := int64(len(t.Data.Bytes)); s.st.host.Shares(t) {
+		if n := int64(len(t.Data.Bytes)); s.st.host.Shares(tensor.Tensor(t)) {
 			b.shared, b.own = b.shared+n, b.own-n
 		}
 	}

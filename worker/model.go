@@ -6,27 +6,32 @@ import (
 	"slices"
 	"time"
 
+	"github.com/gorun-ml/gorun/kernels"
 	"github.com/gorun-ml/gorun/kernels/optim"
 	"github.com/gorun-ml/gorun/worker/checkpoint"
 	"github.com/gorun-ml/gorun/worker/internal/tensor"
 	"github.com/gorun-ml/gorun/worker/program"
 )
 
-// A Tensor is a named array that is kept in sync across ranks. It has these fields:
-//
-//	Name  string
-//	Shape []int
-//	Data  kernels.Vector // aliases the owner's memory
-type Tensor = tensor.Tensor
+// A Tensor is a named array that is kept in sync across ranks. Data aliases the owner's memory.
+type Tensor struct {
+	Name  string
+	Shape []int
+	Data  kernels.Vector
+}
 
-// Rows is the sparse gradient of an embedding table. It stores only the rows that may be nonzero, in these fields:
-//
-//	Width  int       // elements per row
-//	Packed []float32 // the rows back to back, each as its index in the table followed by Width values
-//
-// The method Len() int returns the number of rows, and At(i int) (number int, grad []float32) returns the table index
-// and the gradient of the i-th row.
-type Rows = tensor.Rows
+// Rows is the sparse gradient of an embedding table. It stores only the rows that may be nonzero.
+type Rows struct {
+	Width int // elements per row
+	// Packed holds the rows back to back. Each row is stored as its index in the table, followed by Width values.
+	Packed []float32
+}
+
+// Len returns the number of rows.
+func (r Rows) Len() int { return tensor.Rows(r).Len() }
+
+// At returns the table index and the gradient of the i-th row.
+func (r Rows) At(i int) (number int, grad []float32) { return tensor.Rows(r).At(i) }
 
 // A Model is a trainable network. Package graph turns a gorgonia graph into a Model, and any other network can
 // implement these methods directly. A Model is used by one goroutine at a time.

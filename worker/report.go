@@ -16,6 +16,7 @@ import (
 	"github.com/gorun-ml/gorun/internal/control"
 	"github.com/gorun-ml/gorun/topology"
 	"github.com/gorun-ml/gorun/worker/internal/steptime"
+	"github.com/gorun-ml/gorun/worker/internal/tensor"
 )
 
 // logProfile logs the operator timings of rank 0.
@@ -67,7 +68,7 @@ func (s *Session) histograms() *control.Histograms {
 	} else {
 		params = s.st.Model.Params()
 	}
-	all := steptime.Histograms(params, func(t Tensor) { s.st.placement.DownloadRange(t, 0, len(t.Data.Bytes)) })
+	all := steptime.Histograms(internalTensors(params), func(t tensor.Tensor) { s.st.placement.DownloadRange(t, 0, len(t.Data.Bytes)) })
 	return &all
 }
 

@@ -143,7 +143,7 @@ func (s *Session) initializeShards() error {
 		return nil
 	}
 	if p.Replica == source {
-		if err := p.groups.Align(st.model); err != nil {
+		if err := p.groups.Align(internalTensors(st.model)); err != nil {
 			return err
 		}
 	}

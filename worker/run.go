@@ -13,6 +13,7 @@ import (
 	"github.com/gorun-ml/gorun/internal/control/seat"
 	"github.com/gorun-ml/gorun/internal/rendezvous"
 	"github.com/gorun-ml/gorun/worker/internal/gradsync"
+	"github.com/gorun-ml/gorun/worker/internal/tensor"
 )
 
 // Timeouts for waiting on other ranks.
@@ -172,7 +173,7 @@ func (p *process) prefault(st *State) (end func()) {
 	}
 	var state [][]byte
 	for _, t := range st.all {
-		if !st.host.Shares(t) {
+		if !st.host.Shares(tensor.Tensor(t)) {
 			state = append(state, t.Data.Bytes)
 		}
 	}

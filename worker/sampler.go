@@ -5,6 +5,7 @@ import (
 	"fmt"
 
 	"github.com/gorun-ml/gorun/worker/internal/input"
+	"github.com/gorun-ml/gorun/worker/internal/tensor"
 )
 
 // A Sampler defines which samples each step trains on. The global batch size is constant, so step t uses the same
@@ -136,7 +137,19 @@ func newFeed(m Model) (*input.Feed, error) {
 			indices = append(indices, input.Index(x))
 		}
 	}
-	return input.NewFeed(m, indices)
+	return input.NewFeed(feedModel{m}, indices)
+}
+
+// feedModel adapts a Model to package input. It must forward each optional method that package input looks for.
+type feedModel struct{ Model }
+
+func (m feedModel) Inputs() []tensor.Tensor { return internalTensors(m.Model.Inputs()) }
+
+func (m feedModel) IgnorableTargets() (index int, ok bool) {
+	if m, ok := m.Model.(interface{ IgnorableTargets() (int, bool) }); ok {
+		return m.IgnorableTargets()
+	}
+	return 0, false
 }
 
 // sized returns p with Samples set to the length of Data if it was 0. It returns an error if Samples exceeds that

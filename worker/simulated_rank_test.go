@@ -124,7 +124,7 @@ func (s *simulatedRank) rate(step, _ int) float64 {
 
 // updates reports whether this rank updates any parameter.
 func (s *simulatedRank) updates() bool {
-	return slices.ContainsFunc(s.state.store.Held(), func(t Tensor) bool { return strings.HasPrefix(t.Name, "optimizer.") })
+	return slices.ContainsFunc(publicTensors(s.state.store.Held()), func(t Tensor) bool { return strings.HasPrefix(t.Name, "optimizer.") })
 }
 
 // numbered is Data in which each sample's value is its index. If rank is set, reading a sample takes time.

@@ -5,12 +5,14 @@ import (
 	"fmt"
 	"slices"
 	"strings"
+	"unsafe"
 
 	"github.com/gorun-ml/gorun/kernels"
 	"github.com/gorun-ml/gorun/worker/checkpoint"
 	"github.com/gorun-ml/gorun/worker/internal/hostshare"
 	"github.com/gorun-ml/gorun/worker/internal/mesh"
 	"github.com/gorun-ml/gorun/worker/internal/shardstore"
+	"github.com/gorun-ml/gorun/worker/internal/tensor"
 )
 
 // modelTensors returns the model's parameters, followed by its buffers.
@@ -67,10 +69,10 @@ func (st *State) place(modules []mesh.Module) (*mesh.Layout, error) {
 // setModel gives the store the model's tensors, as those of a coordinate. It allocates their optimizer state and
 // their averaged and best weights, unless those are sharded.
 func (st *State) setModel(l *mesh.Layout, coordinate int) error {
-	if err := st.store.SetModel(l, coordinate, modelTensors(st.Model), st.cuts()); err != nil {
+	if err := st.store.SetModel(l, coordinate, internalTensors(modelTensors(st.Model)), st.cuts()); err != nil {
 		return err
 	}
-	st.optimizer = st.store.Replica.Moments
+	st.optimizer = publicTensors(st.store.Replica.Moments)
 	if st.ShareState {
 		if err := st.shareWithHost(); err != nil {
 			return err
@@ -89,43 +91,46 @@ func (st *State) setModel(l *mesh.Layout, coordinate int) error {
 
 // listTensors updates the State's lists of tensors after the store has changed their memory.
 func (st *State) listTensors() {
-	st.model, st.average, st.best = st.store.Tensors(shardstore.Trained), nil, nil
+	st.model, st.average, st.best = publicTensors(st.store.Tensors(shardstore.Trained)), nil, nil
 	if st.store.Average {
-		st.average = st.store.Tensors(shardstore.Average)
+		st.average = publicTensors(st.store.Tensors(shardstore.Average))
 	}
 	if st.store.Best {
-		st.best = st.store.Tensors(shardstore.Best)
+		st.best = publicTensors(st.store.Tensors(shardstore.Best))
 	}
-	st.all = slices.Concat(st.store.Replicated(shardstore.Trained), renamed(shardstore.OptimizerPrefix, st.optimizer), st.common(),
-		st.store.Replicated(shardstore.Average), st.store.Replicated(shardstore.Best))
+	st.all = slices.Concat(publicTensors(st.store.Replicated(shardstore.Trained)), renamed(shardstore.OptimizerPrefix, st.optimizer), st.common(),
+		publicTensors(st.store.Replicated(shardstore.Average)), publicTensors(st.store.Replicated(shardstore.Best)))
 }
 
 // newOptimizer initializes the optimizer of a shard. The program's own instance serves the parameters that all
 // ranks hold, and each other shard gets a new one.
-func (st *State) newOptimizer(k mesh.Key, params []Tensor) (shardstore.Optimizer, []Tensor, error) {
+func (st *State) newOptimizer(k mesh.Key, params []tensor.Tensor) (shardstore.Optimizer, []tensor.Tensor, error) {
 	o := st.Optimizer
 	if !k.IsReplica() || st.coordinates() > 1 {
 		o = o.(ShardableOptimizer).Another()
 	}
-	moments, err := o.Init(params)
+	moments, err := o.Init(publicTensors(params))
 	if err != nil {
 		return nil, nil, fmt.Errorf("optimizer: %w", err)
 	}
-	return func(rate, factor float64, params, grads []Tensor, rows []*Rows) error {
-		return optimize(o, rate, factor, params, grads, rows)
-	}, moments, nil
+	return func(rate, factor float64, params, grads []tensor.Tensor, rows []*tensor.Rows) error {
+		return optimize(o, rate, factor, publicTensors(params), publicTensors(grads), publicRows(rows))
+	}, internalTensors(moments), nil
 }
 
 // shareWithHost initializes the optimizer, and lays out the memory that the ranks of a host share.
-func (st *State) shareWithHost() (err error) {
+func (st *State) shareWithHost() error {
 	st.listTensors()
 	n := st.store.Module().Params
-	if _, st.optimizer, err = st.newOptimizer(st.store.Replica.Key, st.model[:n]); err != nil {
+	params, average, best := internalTensors(st.model[:n]), internalTensors(st.average), internalTensors(st.best)
+	_, moments, err := st.newOptimizer(st.store.Replica.Key, params)
+	if err != nil {
 		return err
 	}
+	st.optimizer = publicTensors(moments)
 	st.host = hostshare.New(hostshare.Config{
-		Params: st.model[:n], Average: st.average[:min(n, len(st.average))], Best: st.best[:min(n, len(st.best))],
-		Optimizer: st.optimizer, Relocate: st.relocate, Fenced: errSuperseded,
+		Params: params, Average: average[:min(n, len(average))], Best: best[:min(n, len(best))],
+		Optimizer: moments, Relocate: st.relocate, Fenced: errSuperseded,
 	})
 	st.store.Replica.Moments = st.host.Counters()
 	return nil
@@ -206,4 +211,21 @@ func stored(ts []Tensor) []checkpoint.Tensor {
 		out[i] = checkpoint.Tensor(t)
 	}
 	return out
+}
+
+// internalTensors returns ts as the type that the internal packages use. It does not copy: the result aliases ts.
+// The pointer conversion compiles only while the two struct types have identical fields.
+func internalTensors(ts []Tensor) []tensor.Tensor {
+	return unsafe.Slice((*tensor.Tensor)(unsafe.SliceData(ts)), len(ts))
+}
+
+// publicTensors is the inverse of internalTensors.
+func publicTensors(ts []tensor.Tensor) []Tensor {
+	return unsafe.Slice((*Tensor)(unsafe.SliceData(ts)), len(ts))
+}
+
+// publicRows is like publicTensors, for sparse gradients.
+func publicRows(rows []*tensor.Rows) []*Rows {
+	_ = (*Rows)((*tensor.Rows)(nil)) // compiles only while the two struct types have identical fields
+	return unsafe.Slice((**Rows)(unsafe.Pointer(unsafe.SliceData(rows))), len(rows))
 }

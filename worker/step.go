@@ -80,7 +80,7 @@ func (s *Session) newStepper() (x *stepper, err error) {
 	if module.Params == 0 && st.Stages < 2 && x.tables == nil { // a stage may be frozen
 		return nil, errors.New("the model has no parameters")
 	}
-	layout := gradsync.Layout{Params: st.Model.Params(), Order: module.Order, Unbucketed: module.With(mesh.ShardParameters), Wire: st.Wire}
+	layout := gradsync.Layout{Params: internalTensors(st.Model.Params()), Order: module.Order, Unbucketed: module.With(mesh.ShardParameters), Wire: st.Wire}
 	if o, ok := st.Model.(Observer); ok && len(o.Observed()) > 0 && !x.spare() {
 		x.observer, layout.Stats = o, len(o.Observed())
 		x.absorb = func() { o.Absorb(x.reducer.Stats(), x.step.Weight) }
@@ -250,6 +250,8 @@ func (x *stepper) reduce(w *controlVector, finite bool) error {
 	if err == nil && x.relay != nil {
 		err = x.relay.Run(x.absorb)
 	}
-	x.st.pending = pendingUpdate{summed: err == nil && x.st.sharded(), grads: x.reducer.Grads(), rows: x.reducer.Rows(), stats: x.reducer.Stats()}
+	x.st.pending = pendingUpdate{
+		summed: err == nil && x.st.sharded(), grads: publicTensors(x.reducer.Grads()), rows: publicRows(x.reducer.Rows()), stats: x.reducer.Stats(),
+	}
 	return err
 }

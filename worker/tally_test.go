@@ -142,7 +142,7 @@ type account struct {
 func accountOf(st *State, want account) account {
 	got := want
 	got.origin = 0
-	tensors := st.store.Held()
+	tensors := publicTensors(st.store.Held())
 	if st.cached {
 		tensors = append(tensors, st.all...)
 	}

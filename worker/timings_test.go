@@ -9,6 +9,7 @@ import (
 
 	"github.com/gorun-ml/gorun/internal/control"
 	"github.com/gorun-ml/gorun/worker/internal/steptime"
+	"github.com/gorun-ml/gorun/worker/internal/tensor"
 )
 
 // sleeper is a regression model whose backward pass takes a fixed time.
@@ -111,7 +112,7 @@ func TestRankZeroReportsHistogramsOfItsParameters(t *testing.T) {
 		return r.Run(&State{Model: model, Optimizer: &heavyBall{}, Rate: Constant(0.01)}, func(_ context.Context, s *Session) error {
 			err := s.Fit(Sampler{Data: wavesData{newWaves(24, 5)}, Batch: 8, Epochs: 2})
 			if first := model.Params()[0]; s.Rank() == 0 {
-				want = steptime.Histograms([]Tensor{first}, func(Tensor) {})[0]
+				want = steptime.Histograms([]tensor.Tensor{tensor.Tensor(first)}, func(tensor.Tensor) {})[0]
 				want.Name = first.Name
 			}
 			return err

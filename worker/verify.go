@@ -11,6 +11,7 @@ import (
 	"github.com/gorun-ml/gorun/worker/internal/mesh"
 	"github.com/gorun-ml/gorun/worker/internal/shardstore"
 	"github.com/gorun-ml/gorun/worker/internal/steptime"
+	"github.com/gorun-ml/gorun/worker/internal/tensor"
 )
 
 // maxRepairs is the number of times that a step is attempted if the ranks' states keep differing and must be
@@ -61,7 +62,7 @@ func (v *stateVerifier) hash(step int) int64 {
 		}
 		n := len(t.Data.Bytes)
 		if lo < n {
-			v.at.DownloadRange(t, max(lo, 0), min(hi, n))
+			v.at.DownloadRange(tensor.Tensor(t), max(lo, 0), min(hi, n))
 			sum = kernels.CRC32C(sum, t.Data.Bytes[max(lo, 0):min(hi, n)])
 		}
 		lo, hi = lo-n, hi-n
@@ -174,7 +175,7 @@ func (s *Session) replaceMinority(splits []mismatch, tensors []Tensor) error {
 	for _, x := range splits {
 		from, _ := x.from()
 		if s.rank == from || slices.Contains(x.odd(), s.rank) {
-			if err := shardstore.BroadcastAmong(s.comm, from, x.odd(), tensors[x.tensor:][:1], s.progressed); err != nil {
+			if err := shardstore.BroadcastAmong(s.comm, from, x.odd(), internalTensors(tensors[x.tensor:][:1]), s.progressed); err != nil {
 				return fmt.Errorf("state %w", err)
 			}
 		}
@@ -255,7 +256,7 @@ func (s *Session) outvote(splits []mismatch) (others []mismatch, err error) {
 	world := s.comm.World()
 	hosts := world.ByHost()
 	for _, x := range splits {
-		if !s.st.host.Shares(s.verifier.tensors[x.tensor]) {
+		if !s.st.host.Shares(tensor.Tensor(s.verifier.tensors[x.tensor])) {
 			others = append(others, x)
 			continue
 		}

@@ -1,4 +1,5 @@
 // Package tensor defines the named arrays and sparse gradients that package worker shares with its internal packages.
+// Package worker declares public types with identical fields, and converts between the two without copying.
 package tensor
 
 import "github.com/gorun-ml/gorun/kernels"

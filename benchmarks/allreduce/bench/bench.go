@@ -41,10 +41,38 @@ func (o *Options) Run(ctx context.Context) error { return (*allreducebench.Optio
 func ParseSizes(list string) ([]int, error) { return allreducebench.ParseSizes(list) }
 
 // A Result is the measurement for one size, as printed by -json.
-type Result = allreducebench.Result
+type Result struct {
+	Name      string  `json:"name"`
+	Ranks     int     `json:"np"`
+	Hosts     int     `json:"hosts"`
+	Bytes     int     `json:"bytes"`
+	Transport string  `json:"transport"`
+	Alloc     string  `json:"alloc"`
+	Algorithm string  `json:"algorithm"`
+	Iters     int     `json:"iters"`
+	Min       float64 `json:"min_us"`
+	Median    float64 `json:"median_us"`
+	P99       float64 `json:"p99_us"`
+	AlgBW     float64 `json:"algbw_GBs"`
+	BusBW     float64 `json:"busbw_GBs"`
+}
 
 // An Explanation records why an algorithm was chosen for a size, and whether it was the fastest.
-type Explanation = allreducebench.Explanation
+type Explanation struct {
+	Bytes     int     `json:"bytes"`
+	Chosen    string  `json:"chosen"`
+	Why       string  `json:"why"`
+	Predicted float64 `json:"predicted_us"`
+	Measured  float64 `json:"measured_us"`
+	Error     float64 `json:"error_percent"` // of the prediction
+	Best      string  `json:"best"`
+	Regret    float64 `json:"regret_percent"` // how much slower the chosen algorithm was than the best
+	Tried     []Trial `json:"tried"`
+}
 
 // A Trial is the result for one algorithm.
-type Trial = allreducebench.Trial
+type Trial struct {
+	Algorithm string  `json:"algorithm"`
+	Predicted float64 `json:"predicted_us"`
+	Measured  float64 `json:"measured_us"` // 0 if it was skipped
+}

@@ -81,6 +81,7 @@ var entries = []string{
 	"learn/table/environment.go",
 	"worker/data/images/environment.go",
 	"worker/dist/job.go",
+	"worker/environment.go",
 	"worker/main.go",
 	"worker/pretrained/environment.go",
 }

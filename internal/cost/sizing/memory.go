@@ -14,7 +14,6 @@ const runtimeBytes = 24 << 20
 // usualBucketBytes stands in for the bucket size that a job derives from its network.
 const usualBucketBytes = 2 << 20
 
-
 // Memory is the peak memory of one rank, in bytes. Total is the sum of the other fields and the runtime overhead.
 // Memory that the ranks of a host share is divided evenly among them.
 type Memory struct {

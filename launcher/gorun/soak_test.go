@@ -52,8 +52,8 @@ type soaked struct {
 }
 
 // TestSoak injects random faults into a job. Ranks are killed, paused or stopped permanently, and the job is
-// resized. With five ranks, no rank holds the whole optimizer state. Every step must run with all its samples, and
-// the resource usage of the launcher and the ranks must not grow.
+// resized. With three or more ranks, no rank holds the whole optimizer state. Every step must run with all its
+// samples, and the resource usage of the launcher and the ranks must not grow.
 func TestSoak(t *testing.T) {
 	s := newSoaked(t)
 	defer s.tell()

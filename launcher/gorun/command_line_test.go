@@ -29,6 +29,14 @@ func TestNormalize(t *testing.T) {
 		"":                                 "",
 		"--checkpoint-every 5 -np 2 p -np": "--checkpoint-every 5 --np 2 p -np",
 
+		// Normalize and the parser agree on where PROGRAM is.
+		"- -m x":            "- -m x",
+		"-np 2 - -np 3":     "--np 2 - -np 3",
+		"-Hmain x -m y":     "-Hmain x -m y",
+		"-qn 2 -gang x":     "-qn 2 --gang x",
+		"sweep - -np 2":     "sweep - -np 2",
+		"predict b - -np 2": "predict b - --np 2",
+
 		// A flag is not taken as the previous flag's value, unless "=" is used.
 		"--checkpoint --resume train.go":             "--checkpoint",
 		"-np 2 --checkpoint --checkpoint-every=5 x":  "--np 2 --checkpoint",
@@ -79,7 +87,7 @@ func FuzzNormalize(f *testing.F) {
 	f.Fuzz(func(t *testing.T, line string) {
 		root := newRoot(cli.NewEnv())
 		cmdline.Normalize(root, strings.Fields(line)) // must not hang or panic
-		for _, before := range []string{"--", "./program"} {
+		for _, before := range []string{"--", "-", "./program"} {
 			args := append([]string{before}, strings.Fields(line)...)
 			if got := cmdline.Normalize(root, slices.Concat([]string{"-np", "2"}, args)); !slices.Equal(got[2:], args) {
 				t.Errorf("%q became %q", args, got[2:])

@@ -25,14 +25,15 @@ func Normalize(cmd *cobra.Command, args []string) []string {
 	var known []string
 	for len(args) > 0 && args[0] != "--" {
 		a := args[0]
+		positional := a == "-" || !strings.HasPrefix(a, "-") // as for the parser
 		switch name, _, _ := strings.Cut(a, "="); {
 		// A subcommand's flags may follow its arguments.
-		case !strings.HasPrefix(a, "-") && cmd.HasParent() && cmd.Annotations[TakesProgram] == "":
+		case positional && cmd.HasParent() && cmd.Annotations[TakesProgram] == "":
 			known, args = append(known, a), args[1:]
 			continue
-		case !strings.HasPrefix(a, "-") && !cmd.HasParent() && (slices.Contains(known, "-m") || slices.Contains(known, "--module")):
+		case positional && !cmd.HasParent() && (slices.Contains(known, "-m") || slices.Contains(known, "--module")):
 			return slices.Concat(known, []string{"--"}, args) // a module may have the same name as a subcommand
-		case !strings.HasPrefix(a, "-"):
+		case positional:
 			return append(known, args...)
 		case strings.HasPrefix(name, "-np") && isNumber(name[3:]):
 			a = "--np=" + name[3:]
@@ -91,9 +92,13 @@ func takesNext(cmd *cobra.Command, arg string) bool {
 		f := cmd.Flags().Lookup(name)
 		return f != nil && f.NoOptDefVal == ""
 	}
-	last := arg[len(arg)-1:] // the last of several combined shorthands
-	f := cmd.Flags().ShorthandLookup(last)
-	return f != nil && f.NoOptDefVal == ""
+	// Shorthands can be combined. The first one that needs a value takes the rest of arg, if there is any.
+	for i := 1; i < len(arg); i++ {
+		if f := cmd.Flags().ShorthandLookup(arg[i : i+1]); f != nil && f.NoOptDefVal == "" {
+			return i == len(arg)-1
+		}
+	}
+	return false
 }
 
 // isFlag reports whether word is "--" or a long flag of cmd, and thus unlikely to be another flag's value.

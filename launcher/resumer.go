@@ -98,6 +98,8 @@ func (r *Resumer) Run(ctx context.Context) {
 			jobs[c.ID] = f
 			if ctx.Err() == nil && !time.Now().Before(f.next) {
 				most := r.look(ctx, c, f)
+				// This is a polling interval, not a retry.Backoff: it counts no failures, and grows again from its
+				// current value when the limit rises. The half tick puts f.next between two ticks.
 				f.pause = min(2*f.pause+resumeLook/2, most)
 				f.next = time.Now().Add(f.pause)
 			}

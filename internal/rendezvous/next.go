@@ -5,6 +5,8 @@ import (
 	"fmt"
 	"slices"
 	"time"
+
+	"github.com/gorun-ml/gorun/internal/net/retry"
 )
 
 // Next computes the membership of the generation after prev. It is a pure function: it reads no clock, does no I/O,
@@ -120,7 +122,13 @@ type memberStatus struct {
 
 // settled reports whether a newcomer has been registered long enough to justify interrupting the job.
 func (s memberStatus) settled(now time.Time, p Policy) bool {
-	return now.Sub(s.since) >= p.Settle<<min(s.failures, 6)
+	return now.Sub(s.since) >= SettleDelay(p.Settle, s.failures)
+}
+
+// SettleDelay returns how long a newcomer waits to join a healthy job, given the number of failures of its slot. The
+// delay starts at settle and doubles with each failure, up to 64 times settle.
+func SettleDelay(settle time.Duration, failures int) time.Duration {
+	return retry.Backoff{First: settle, Max: 64 * settle}.Delay(failures + 1)
 }
 
 // newcomers returns the members that could join, in the order of admission.

@@ -224,7 +224,7 @@ func (j *Job) settledAt(c *candidate) time.Time {
 	if j.phase != training || !j.grows() || !c.registered || c.exited || c.released || j.ranked(c) {
 		return time.Time{}
 	}
-	return c.since.Add(growSettle << min(j.slots[c.slot].failures, 6))
+	return c.since.Add(rendezvous.SettleDelay(growSettle, j.slots[c.slot].failures))
 }
 
 // release marks the ranks that a planned change, such as a resize or drain, has removed as no longer needed. They

@@ -3,6 +3,7 @@ package learn
 import (
 	"slices"
 
+	"github.com/gorun-ml/gorun/internal/formats/onnxbuild"
 	"github.com/gorun-ml/gorun/kernels"
 	"github.com/gorun-ml/gorun/learn/table"
 	"github.com/gorun-ml/gorun/serving/bundle"
@@ -55,11 +56,12 @@ func (order) Link() Link { return None }
 func (order) Metrics() map[string]float64 { return nil }
 
 func (o order) ONNX() (*onnx.Model, error) {
-	return &onnx.Model{
+	m := &onnx.Model{
 		Inputs: []onnx.Value{matrix("input", len(o))}, Outputs: []onnx.Value{matrix("output", len(o))},
 		Tensors: []onnx.Tensor{{Name: "order", Type: onnx.Int64, Shape: []int{len(o)}, Data: kernels.Of([]int64(o)).Bytes}},
-		Nodes:   []onnx.Node{{Op: "Gather", In: []string{"input", "order"}, Out: []string{"output"}, Attributes: []onnx.Attribute{{Name: "axis", Value: int64(1)}}}},
-	}, nil
+	}
+	onnxbuild.Into(&m.Nodes).Named("").Add("Gather", "output", []string{"input", "order"}, onnx.Attribute{Name: "axis", Value: int64(1)})
+	return m, nil
 }
 
 // reordered returns a copy of rows, permuted from the table's column order to the previous version's.

@@ -8,6 +8,7 @@ import (
 	"strconv"
 	"strings"
 
+	"github.com/gorun-ml/gorun/internal/formats/onnxbuild"
 	"github.com/gorun-ml/gorun/serving/onnx"
 	"github.com/gorun-ml/gorun/worker/nn"
 )
@@ -149,13 +150,14 @@ func numbered(name string, i int) string {
 
 // pruned returns m without the nodes and tensors that no output needs.
 func pruned(m *onnx.Model) *onnx.Model {
-	sink := onnx.Node{Out: []string{inputPrefix}}
+	var outputs []string
 	for _, v := range m.Outputs {
-		sink.In = append(sink.In, v.Name)
+		outputs = append(outputs, v.Name)
 	}
 	whole := *m
-	whole.Nodes = append(slices.Clip(m.Nodes), sink)
-	part := whole.Until(onnx.Value{Name: sink.Out[0]})
+	whole.Nodes = slices.Clip(m.Nodes)
+	sink := onnxbuild.Into(&whole.Nodes).Add("", inputPrefix, outputs) // a temporary node that reads all outputs
+	part := whole.Until(onnx.Value{Name: sink})
 	part.Nodes, part.Outputs = part.Nodes[:len(part.Nodes)-1], m.Outputs
 	return part
 }

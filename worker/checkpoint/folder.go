@@ -37,6 +37,10 @@ func (f *folder) put(ctx context.Context, name string, b blob) error {
 
 // place writes an object atomically, through a temporary file. It calls the precondition check may after the
 // contents are durable and before the rename, and aborts if that returns an error.
+//
+// It does not use package atomicfile, for two reasons. Every operation goes through f.disk, so that tests can inject a
+// failure or a power cut at each one. And the temporary name is part of the directory's format: list and sweep parse
+// it, also in other versions of gorun that share the directory.
 func (f *folder) place(ctx context.Context, name string, b blob, may func(context.Context) error) (err error) {
 	if err := f.enter(); err != nil {
 		return err

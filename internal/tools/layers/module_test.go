@@ -21,7 +21,7 @@ const (
 // TestModule applies all rules to every Go file in the module, regardless of build constraints.
 func TestModule(t *testing.T) {
 	files := parseAll(t, os.DirFS(moduleRoot))
-	for _, violation := range slices.Concat(architecture.check(files), checkConventions(files, entries)) {
+	for _, violation := range slices.Concat(architecture.check(files), checkConventions(files, entries), checkMechanisms(files, renamers)) {
 		t.Error(violation)
 	}
 	for _, pattern := range architecture.unused(files) {

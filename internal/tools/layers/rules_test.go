@@ -85,3 +85,24 @@ var entries = []string{
 	"worker/main.go",
 	"worker/pretrained/environment.go",
 }
+
+// renamers lists the files that may call os.Rename, with what they rename. All other code replaces files through
+// internal/sys/atomicfile.
+var renamers = map[string]string{
+	"internal/sys/atomicfile/atomicfile.go": "temporary files, for everyone else",
+
+	"internal/storage/mirror/mirror.go": "a downloaded directory",
+	"launcher/cluster/program.go":       "a received directory",
+	"serving/bundle/fetch.go":           "the files of a staging directory, once all have been verified",
+	"serving/bundle/update.go":          "a staging directory and its entries",
+	"serving/image/layout.go":           "a staging directory, and blobs within it",
+	"serving/registry/place.go":         "a pulled directory, and the one that it replaces",
+	"worker/pretrained/upload.go":       "a directory whose upload failed",
+
+	"examples/internal/cache/cache.go":    "a download; examples use only public packages, so that users can copy them",
+	"internal/formats/hub/blob.go":        "a partial download, which outlives its process so that it can be resumed",
+	"internal/formats/hub/cache.go":       "a complete blob, on file systems without links",
+	"kernels/cuda/cudatest/compile.go":    "the C compiler's output",
+	"launcher/internal/jobfiles/place.go": "existing files: a job's outputs, and the files that they displace",
+	"worker/checkpoint/disk.go":           "checkpoint files; see folder.place",
+}

@@ -131,7 +131,8 @@ func TestShardedStepTime(t *testing.T) {
 		"ShardParameters with Accumulate": {
 			own: Division{ShardParameters: true, Accumulate: 4}, want: Step{Gradients: 4 * ring, Gather: 4 * ring, Update: update / 2},
 		},
-		"a table": {tables: gib, want: Step{Gradients: ring, Update: 1.5 * update, Tables: 3 * rows}},
+		"a table with Wire": {tables: gib, wire: 2, want: Step{Gradients: ring / 2, Update: 1.5 * update, Tables: 3 * rows}},
+		"a table":           {tables: gib, want: Step{Gradients: ring, Update: 1.5 * update, Tables: 3 * rows}},
 	} {
 		d := shardable(c.own, func(l *Layer) { *l = Layer{Params: l.Params, Lookups: mib / 4} })
 		d.UpdateNS, d.WireBytes, d.Tables = 1, c.wire, c.tables

@@ -163,7 +163,7 @@ func (j *job) addUpdate(s *Step, crowd, backward float64) {
 }
 
 // addTables adds the nanoseconds that row-sharded tables take to s. A step fetches each row once, and sends its
-// gradient to every rank that holds the row. Those ranks update it.
+// gradient to every rank that holds the row. Those ranks update it. Both travel as float32, regardless of Wire.
 func (j *job) addTables(s *Step, crowd float64) {
 	var most, all float64
 	for stage := range j.Stages {
@@ -174,7 +174,7 @@ func (j *job) addTables(s *Step, crowd float64) {
 		return
 	}
 	senders := max(min(j.Split, j.OnHost), j.OnHost/j.Stages)
-	s.Tables = j.allToAll(senders, most) + j.rowCopies()*j.allToAll(senders, most*j.model.wire())
+	s.Tables = (1 + j.rowCopies()) * j.allToAll(senders, most)
 	s.Update += min(all, j.model.Tables) * j.rowCopies() / float64(j.Ranks) * j.model.UpdateNS * max(1, crowd)
 }
 

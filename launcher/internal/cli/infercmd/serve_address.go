@@ -5,8 +5,12 @@ import (
 	"errors"
 	"fmt"
 	"net"
+	"os"
 	"strconv"
 	"syscall"
+	"time"
+
+	"golang.org/x/sync/errgroup"
 
 	"github.com/gorun-ml/gorun/internal/control"
 	"github.com/gorun-ml/gorun/launcher"
@@ -14,6 +18,58 @@ import (
 )
 
 const maxPort = 1<<16 - 1
+
+// endpoints are the sources of a server's requests.
+type endpoints struct {
+	lambda string       // address of the AWS Lambda runtime API, which the server polls instead of listening for HTTP
+	http   net.Listener // nil on Lambda
+	rpc    net.Listener // nil without --grpc-port
+}
+
+// openEndpoints listens on the server's ports, and logs their addresses.
+func (o *serveFlags) openEndpoints(ctx context.Context, useTLS bool) (e endpoints, err error) {
+	e.lambda = os.Getenv("AWS_LAMBDA_RUNTIME_API")
+	if e.lambda == "" {
+		if e.http, err = o.listen(ctx, o.port); err != nil {
+			return endpoints{}, err
+		}
+		scheme := "http"
+		if useTLS {
+			scheme = "https"
+		}
+		o.say(fmt.Sprintf("listening on %s://%s", scheme, e.http.Addr()))
+	}
+	if o.rpc != 0 {
+		if e.rpc, err = o.listen(ctx, o.rpc); err != nil {
+			if e.http != nil {
+				err = errors.Join(err, e.http.Close())
+			}
+			return endpoints{}, err
+		}
+		o.say(fmt.Sprintf("listening on grpc://%s", e.rpc.Addr()))
+	}
+	return e, nil
+}
+
+// serve serves requests on all endpoints until ctx is done. When one endpoint ends, serve calls stop, which must
+// cancel ctx.
+func (e endpoints) serve(ctx context.Context, s *server.Server, grace time.Duration, stop func()) error {
+	var group errgroup.Group
+	group.Go(func() error {
+		defer stop()
+		if e.lambda != "" {
+			return s.ServeLambda(ctx, e.lambda)
+		}
+		return s.Serve(ctx, e.http, grace)
+	})
+	if e.rpc != nil {
+		group.Go(func() error {
+			defer stop()
+			return s.ServeRPC(ctx, e.rpc, grace)
+		})
+	}
+	return group.Wait()
+}
 
 // listen listens on the given port of the --bind address.
 func (o *serveFlags) listen(ctx context.Context, port int) (net.Listener, error) {

@@ -14,7 +14,7 @@ import (
 // the command or flag that failed.
 func Refuse(name string, err error) error {
 	text := name + ": " + err.Error()
-	if is(err, syscall.ENOSPC, syscall.EDQUOT) {
+	if isErrno(err, syscall.ENOSPC, syscall.EDQUOT) {
 		text += "; free some space or choose another directory"
 	}
 	return &launcher.Refusal{Status: StatusOf(err), Text: text}
@@ -22,7 +22,7 @@ func Refuse(name string, err error) error {
 
 // StatusOf returns the exit status for err. It distinguishes I/O failures and rate limits from usage errors.
 func StatusOf(err error) int {
-	if is(err, syscall.EIO, syscall.ENOSPC, syscall.EDQUOT, syscall.EMFILE, syscall.ENFILE, syscall.ENOMEM) {
+	if isErrno(err, syscall.EIO, syscall.ENOSPC, syscall.EDQUOT, syscall.EMFILE, syscall.ENFILE, syscall.ENOMEM) {
 		return control.StatusCheckpoint
 	}
 	if errors.Is(err, hub.ErrRateLimit) {
@@ -31,6 +31,6 @@ func StatusOf(err error) int {
 	return control.StatusUsage
 }
 
-func is(err error, numbers ...syscall.Errno) bool {
+func isErrno(err error, numbers ...syscall.Errno) bool {
 	return slices.ContainsFunc(numbers, func(n syscall.Errno) bool { return errors.Is(err, n) })
 }

@@ -41,7 +41,7 @@ also detect a log that was truncated or rewritten.`,
 			if asJSON {
 				return json.NewEncoder(cmd.OutOrStdout()).Encode(r)
 			}
-			_, err = fmt.Fprintf(cmd.OutOrStdout(), "%s %s\n", args[0], soundLog(r))
+			_, err = fmt.Fprintf(cmd.OutOrStdout(), "%s %s\n", args[0], intactLogSummary(r))
 			return err
 		},
 	}
@@ -50,8 +50,8 @@ also detect a log that was truncated or rewritten.`,
 	return cmd
 }
 
-// soundLog returns the summary that gorun bundle audit prints for an audit log whose hash chain is intact.
-func soundLog(r audit.Report) string {
+// intactLogSummary returns the summary that gorun bundle audit prints for an audit log whose hash chain is intact.
+func intactLogSummary(r audit.Report) string {
 	text := "has no complete line"
 	if r.Lines > 0 {
 		text = fmt.Sprintf("is unbroken up to line %d, head %s", r.Lines, r.Sum)

@@ -23,11 +23,11 @@ func Commands(env *cli.Env) []*cobra.Command {
 	return []*cobra.Command{bundleCommand(env), exportCommand()}
 }
 
-const bundleWords = "add|verify|show|diff|drop|measure|quantize|keygen|sign|push|pull|promote|history|image|audit"
+const bundleSubcommands = "add|verify|show|diff|drop|measure|quantize|keygen|sign|push|pull|promote|history|image|audit"
 
 func bundleCommand(env *cli.Env) *cobra.Command {
 	cmd := &cobra.Command{
-		Use: "bundle {" + bundleWords + "} …", Short: "Inspect, sign and publish model bundles for serving", DisableFlagsInUseLine: true,
+		Use: "bundle {" + bundleSubcommands + "} …", Short: "Inspect, sign and publish model bundles for serving", DisableFlagsInUseLine: true,
 		Long: `Manage bundles: directories of versioned ONNX models that gorun serve loads.
 A training program's --save flag and gorun export create them.
   add        import an ONNX model from another framework
@@ -48,9 +48,9 @@ A training program's --save flag and gorun export create them.
 		Example: "  gorun bundle show out/mnist:2",
 		Args: func(_ *cobra.Command, args []string) error {
 			if len(args) == 0 {
-				return launcher.Usage("bundle: missing subcommand; usage: gorun bundle {" + bundleWords + "}")
+				return launcher.Usage("bundle: missing subcommand; usage: gorun bundle {" + bundleSubcommands + "}")
 			}
-			return launcher.Usage(fmt.Sprintf("bundle: %s: want one of %s", args[0], bundleWords))
+			return launcher.Usage(fmt.Sprintf("bundle: %s: want one of %s", args[0], bundleSubcommands))
 		},
 		PersistentPreRun: func(cmd *cobra.Command, _ []string) { // escape column and class names, which come from the bundle
 			cmd.SetOut(words.Escaped(cmd.OutOrStdout()))

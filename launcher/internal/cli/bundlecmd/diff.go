@@ -89,7 +89,7 @@ func showDifference(w io.Writer, d bundle.Difference) error {
 	}
 	for _, b := range d.To.Baseline {
 		if was, ok := before[b.Name]; ok && math.Abs(b.Shift(was)) >= minShift {
-			fmt.Fprintf(t, "%s\t%s\t%s\n", b.Name, spread(was), spread(b))
+			fmt.Fprintf(t, "%s\t%s\t%s\n", b.Name, formatDistribution(was), formatDistribution(b))
 		}
 	}
 	fact := func(f bundle.Fact) { fmt.Fprintf(t, "%s\t%s\t%s\n", f.Name, cmp.Or(f.From, "-"), cmp.Or(f.To, "-")) }

@@ -85,8 +85,8 @@ func showHistory(w io.Writer, name string, chains []promotion.Chain, checked boo
 			if e.From != nil {
 				from = e.From.String()
 			}
-			fmt.Fprintf(t, "%s\t%s\t%s\t%s\t%v\t%s\t%s\t%s\n", number, e.When.Format(time.RFC3339), inCell(e.Who), inCell(from), e.To,
-				inCell(measuredOf(e)), signerOf(e, checked), inCell(cmp.Or(e.Reason, "-")))
+			fmt.Fprintf(t, "%s\t%s\t%s\t%s\t%v\t%s\t%s\t%s\n", number, e.When.Format(time.RFC3339), escapeCell(e.Who), escapeCell(from), e.To,
+				escapeCell(formatTestResult(e)), signerOf(e, checked), escapeCell(cmp.Or(e.Reason, "-")))
 		}
 		for _, fault := range c.Faults {
 			fmt.Fprintf(t, "fault: %s\n", fault)
@@ -95,9 +95,9 @@ func showHistory(w io.Writer, name string, chains []promotion.Chain, checked boo
 	return t.Flush()
 }
 
-// measuredOf formats a promotion's result on the whole test set, for the table of gorun bundle history. It returns
-// "rollback" if the promotion had no test.
-func measuredOf(e *promotion.Entry) string {
+// formatTestResult formats a promotion's result on the whole test set, for the table of gorun bundle history. It
+// returns "rollback" if the promotion had no test.
+func formatTestResult(e *promotion.Entry) string {
 	if e.Measured == nil || len(e.Measured.Figures) == 0 {
 		return "rollback"
 	}
@@ -125,8 +125,8 @@ func signerOf(e *promotion.Entry, checked bool) string {
 	return "not checked"
 }
 
-// inCell quotes untrusted text if it contains characters that could break a table or control a terminal.
-func inCell(text string) string {
+// escapeCell quotes untrusted text if it contains characters that could break a table or control a terminal.
+func escapeCell(text string) string {
 	if strings.ContainsFunc(text, func(r rune) bool { return !strconv.IsPrint(r) }) {
 		return strconv.Quote(text)
 	}

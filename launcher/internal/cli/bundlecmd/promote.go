@@ -109,7 +109,7 @@ to a version that ALIAS pointed to before requires --reason and no test.`,
 // request converts the flags to a promotion request.
 func (p *promoteFlags) request(cmd *cobra.Command, version, alias string) (q promotion.Request, err error) {
 	given := cmd.Flags().Changed
-	q = promotion.Request{Alias: alias, Who: cmp.Or(p.by, promoter()), Reason: p.reason, Gate: p.gate}
+	q = promotion.Request{Alias: alias, Who: cmp.Or(p.by, defaultAuthor()), Reason: p.reason, Gate: p.gate}
 	if q.Version, err = registry.Open(version, modelarg.PlainHTTP(cmd, p.plain)); err != nil {
 		return q, err
 	}
@@ -155,9 +155,9 @@ func (p *promoteFlags) request(cmd *cobra.Command, version, alias string) (q pro
 	return q, err
 }
 
-// promoter returns user@host, the default author of a promotion record. It falls back to the numeric user ID, and
+// defaultAuthor returns user@host, the default author of a promotion record. It falls back to the numeric user ID, and
 // omits an unknown host name.
-func promoter() string {
+func defaultAuthor() string {
 	name := strconv.Itoa(os.Getuid())
 	if u, err := user.Current(); err == nil {
 		name = u.Username
@@ -174,7 +174,7 @@ func (p *promoteFlags) show(w io.Writer, q promotion.Request, o *promotion.Outco
 	}
 	t := tabwriter.NewWriter(w, 0, 0, 2, ' ', 0)
 	if o.Measured != nil && !o.Already {
-		showFigures(t, &o.Record)
+		showMetrics(t, &o.Record)
 	}
 	switch alias := q.Version.At(q.Alias); {
 	case o.PutBack:
@@ -189,7 +189,7 @@ func (p *promoteFlags) show(w io.Writer, q promotion.Request, o *promotion.Outco
 	return t.Flush()
 }
 
-func showFigures(t io.Writer, r *promotion.Record) {
+func showMetrics(t io.Writer, r *promotion.Record) {
 	for _, f := range slices.Concat(r.Measured.Figures, r.Measured.Others) {
 		if f.Group == "" { // each metric starts with its result over all rows
 			fmt.Fprintf(t, "%s\trows\tversion %d\t%s\n", cmp.Or(f.Metric, r.Measured.Metric), r.To.Version, r.Alias)
@@ -202,6 +202,6 @@ func showFigures(t io.Writer, r *promotion.Record) {
 		if f.Small {
 			verdict = fmt.Sprintf("too small to decide: under %d rows", r.Measured.Gate.MinGroup)
 		}
-		fmt.Fprintf(t, "%s\t%d\t%s\t%s\t%s\n", inCell(cmp.Or(f.Group, "all")), f.Rows, promotion.Number(f.New), old, verdict)
+		fmt.Fprintf(t, "%s\t%d\t%s\t%s\t%s\n", escapeCell(cmp.Or(f.Group, "all")), f.Rows, promotion.Number(f.New), old, verdict)
 	}
 }

@@ -66,7 +66,7 @@ func showBundle(w io.Writer, d bundle.Description) error {
 	}
 	for _, b := range d.Baseline {
 		fmt.Fprintf(t, "%s\t%s, quartiles %.3g to %.3g, range %.3g to %.3g\n",
-			b.Name, spread(b), b.Quantiles.P25, b.Quantiles.P75, b.Quantiles.Least, b.Quantiles.Most)
+			b.Name, formatDistribution(b), b.Quantiles.P25, b.Quantiles.P75, b.Quantiles.Least, b.Quantiles.Most)
 	}
 	for _, name := range slices.Sorted(maps.Keys(d.Provenance)) {
 		fmt.Fprintf(t, "%s\t%s\n", name, d.Provenance[name])
@@ -83,8 +83,10 @@ func showBundle(w io.Writer, d bundle.Description) error {
 	return t.Flush()
 }
 
-// spread formats a distribution as its mean and standard deviation.
-func spread(b baseline.Distribution) string { return fmt.Sprintf("%.3g ± %.2g", b.Mean, b.Deviation) }
+// formatDistribution formats a distribution as its mean and standard deviation.
+func formatDistribution(b baseline.Distribution) string {
+	return fmt.Sprintf("%.3g ± %.2g", b.Mean, b.Deviation)
+}
 
 // modelSize describes a model's size as its number of trees or, if it has none, of parameters.
 func modelSize(d bundle.Description) string {

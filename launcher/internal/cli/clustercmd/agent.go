@@ -118,8 +118,9 @@ func runJobAgent(env *cli.Env, keyFile string) error {
 	return nil
 }
 
-// jobAgentWith returns the command line that starts a job agent with access to the cluster that keyFile belongs to.
-func jobAgentWith(env *cli.Env, keyFile string) ([]string, error) {
+// jobAgentCommandLine returns the command line that starts a job agent with access to the cluster that keyFile belongs
+// to.
+func jobAgentCommandLine(env *cli.Env, keyFile string) ([]string, error) {
 	self, err := os.Executable()
 	if err != nil {
 		return nil, launcher.Usage(err.Error())
@@ -156,7 +157,7 @@ func runAgent(env *cli.Env, cmd *cobra.Command, o cluster.Options, keyFile strin
 	}
 	health := machine.Examine(cmd.Context(), os.Environ())
 	o.Cores, o.MemoryBytes, o.GPUs = health.UsableCores, health.MemoryBytes, health.GPUs
-	if o.Child, err = jobAgentWith(env, keyFile); err != nil {
+	if o.Child, err = jobAgentCommandLine(env, keyFile); err != nil {
 		return err
 	}
 	o.Key, o.Version, o.Runtime, o.Log = key, cli.Version(), steer.RuntimeFolder(os.LookupEnv), say

@@ -24,9 +24,9 @@ func installError(err error, root bool) error {
 	return launcher.Usage(fmt.Sprintf("--install: %v: %s", err, remedy))
 }
 
-// unitFolder returns the directory for systemd units, and the matching systemctl command. Root gets the system's
+// unitDir returns the directory for systemd units, and the matching systemctl command. Root gets the system's
 // directory, and other users get their own.
-func unitFolder() (folder, control string, err error) {
+func unitDir() (folder, control string, err error) {
 	if os.Geteuid() == 0 {
 		return "/etc/systemd/system", "systemctl", nil
 	}
@@ -73,7 +73,7 @@ func install(args []string, grace time.Duration, say func(string)) error {
 	if self, err = filepath.Abs(self); err != nil {
 		return launcher.Usage(err.Error())
 	}
-	folder, control, err := unitFolder()
+	folder, control, err := unitDir()
 	if err != nil {
 		return installError(err, os.Geteuid() == 0)
 	}

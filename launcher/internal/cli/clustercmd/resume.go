@@ -17,8 +17,8 @@ import (
 	"github.com/gorun-ml/gorun/worker/checkpoint"
 )
 
-// findRunWithin is the timeout for listing a job's checkpoints in an object store.
-const findRunWithin = 30 * time.Second
+// findRunTimeout is the timeout for listing a job's checkpoints in an object store.
+const findRunTimeout = 30 * time.Second
 
 // jobStoreDir returns the directory in which hosts persist the state of detached jobs, for the cluster that has the
 // given key.
@@ -58,7 +58,7 @@ func findRun(ctx context.Context, dir, job string, environ []string) (string, er
 		return "", err
 	}
 	defer a.Close()
-	ctx, cancel := context.WithTimeout(ctx, findRunWithin)
+	ctx, cancel := context.WithTimeout(ctx, findRunTimeout)
 	defer cancel()
 	run, err := a.Find(ctx, job)
 	if errors.Is(err, checkpoint.ErrNoRun) {

@@ -33,7 +33,7 @@ func FindMisplacedFlag(cmd *cobra.Command, before []string, program string, args
 			continue
 		}
 		known := Normalize(cmd, args[i:min(i+2, len(args))]) // only the flag and its value, since ARGS can be very long
-		if len(known) == 0 || !owned(cmd, known[0]) {
+		if len(known) == 0 || !definesFlag(cmd, known[0]) {
 			continue
 		}
 		name, _, _ := strings.Cut(strings.TrimPrefix(known[0], "--"), "=")

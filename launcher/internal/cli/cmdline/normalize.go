@@ -40,7 +40,7 @@ func Normalize(cmd *cobra.Command, args []string) []string {
 		case len(name) > 2 && isLong(cmd, name):
 			a = "-" + a
 		}
-		if f, ok := foreignNamed(a); ok && !cmd.HasParent() && !owned(cmd, a) {
+		if f, ok := foreignNamed(a); ok && !cmd.HasParent() && !definesFlag(cmd, a) {
 			words, taken := f.translate(a, args[1:])
 			if taken == 0 { // the parser rejects it, and FlagError suggests an alternative
 				return append(append(known, a), args[1:]...)
@@ -71,11 +71,11 @@ func isLong(cmd *cobra.Command, typed string) bool {
 		return false
 	}
 	f, ok := foreignNamed(typed)
-	return cmd.Flags().Lookup(typed[1:]) != nil && !slices.Contains(f.Names, typed) || ok && !cmd.HasParent() && !owned(cmd, "-"+typed)
+	return cmd.Flags().Lookup(typed[1:]) != nil && !slices.Contains(f.Names, typed) || ok && !cmd.HasParent() && !definesFlag(cmd, "-"+typed)
 }
 
-// owned reports whether a command-line argument, such as --np=4 or -H, is a flag that cmd defines.
-func owned(cmd *cobra.Command, typed string) bool {
+// definesFlag reports whether a command-line argument, such as --np=4 or -H, is a flag that cmd defines.
+func definesFlag(cmd *cobra.Command, typed string) bool {
 	typed, _, _ = strings.Cut(typed, "=")
 	if name, long := strings.CutPrefix(typed, "--"); long {
 		return cmd.Flags().Lookup(name) != nil
@@ -104,7 +104,7 @@ func takesNext(cmd *cobra.Command, arg string) bool {
 // isFlag reports whether word is "--" or a long flag of cmd, and thus unlikely to be another flag's value.
 func isFlag(cmd *cobra.Command, word string) bool {
 	name, long := strings.CutPrefix(word, "--")
-	return long && (name == "" || owned(cmd, word))
+	return long && (name == "" || definesFlag(cmd, word))
 }
 
 // TakesProgram is the key of a cobra annotation. It marks the subcommands whose own flags end at the PROGRAM

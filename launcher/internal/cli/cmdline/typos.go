@@ -24,7 +24,7 @@ func checkSingleProgram(cmd *cobra.Command, before, args []string) error {
 			continue
 		}
 		next := args[i+1]
-		if _, foreign := foreignNamed(next); !strings.HasPrefix(next, "-") || !foreign && !owned(cmd, Normalize(cmd, args[i+1:])[0]) {
+		if _, foreign := foreignNamed(next); !strings.HasPrefix(next, "-") || !foreign && !definesFlag(cmd, Normalize(cmd, args[i+1:])[0]) {
 			continue
 		}
 		return words.Refuse("%q before %s is mpirun's syntax for a second program, but gorun runs only one; "+
@@ -77,7 +77,7 @@ func guessCommand(before, args []string, sized bool) (why, instead string) {
 	case strings.ContainsRune(word, os.PathSeparator) || strings.Contains(word, "."):
 		return "", ""
 	}
-	if name := programLike(word, os.Getenv("PATH")); name != "" {
+	if name := similarProgram(word, os.Getenv("PATH")); name != "" {
 		return "not in PATH, but " + name + " is", typed(slices.Concat([]string{name}, rest)...)
 	}
 	return "", ""
@@ -100,9 +100,9 @@ func shortDashes(args []string) []string {
 	return args
 }
 
-// programLike returns the program in PATH that word is probably a typo of, or "". It assumes that the first letter
+// similarProgram returns the program in PATH that word is probably a typo of, or "". It assumes that the first letter
 // is correct.
-func programLike(word, path string) string {
+func similarProgram(word, path string) string {
 	var names []string
 	if len(word) < 4 { // too many names resemble a short word
 		return ""

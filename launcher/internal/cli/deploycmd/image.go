@@ -65,7 +65,7 @@ and gorun produce the same digest.`,
 			}
 			var unbuilt *launcher.Refusal // a build failure, with the compiler's output
 			err = modelarg.Transfer(env, cmd, "image", func(ctx context.Context) error {
-				made, err := o.make(log.WithContext(ctx))
+				made, err := o.build(log.WithContext(ctx))
 				if err != nil {
 					errors.As(err, &unbuilt)
 					return err
@@ -132,9 +132,9 @@ func (o *imageFlags) check(plain registry.Plain) (err error) {
 	return nil
 }
 
-// make builds the training container image and writes it to the registry, tar file or directory that -o names.
-func (o *imageFlags) make(ctx context.Context) (made image.Image, err error) {
-	t := image.Training{Title: titleOf(o.program), GPU: o.gpu}
+// build builds the training container image and writes it to the registry, tar file or directory that -o names.
+func (o *imageFlags) build(ctx context.Context) (made image.Image, err error) {
+	t := image.Training{Title: programName(o.program), GPU: o.gpu}
 	if t.Files, err = image.Collect(o.files); err != nil {
 		return made, fmt.Errorf("--file %w", err)
 	}
@@ -194,8 +194,8 @@ func (o *imageFlags) programs(ctx context.Context, t *image.Training, folder str
 	return arch, err
 }
 
-// titleOf returns a program's short name: train for train.go, and mnist for ./mnist or mnist/main.go.
-func titleOf(program string) string {
+// programName returns a program's short name: train for train.go, and mnist for ./mnist or mnist/main.go.
+func programName(program string) string {
 	if whole, err := filepath.Abs(program); err == nil {
 		program = whole
 	}

@@ -21,13 +21,13 @@ import (
 	"github.com/gorun-ml/gorun/serving/image"
 )
 
-const podsAreHosts = "the job's pods are its hosts; place them with --per-node and --node-selector"
+const hostFlagAdvice = "the job's pods are its hosts; place them with --per-node and --node-selector"
 
-// notInPods maps the job flags that gorun kube rejects, because they make no sense in a pod, to advice on what to
-// do instead.
-var notInPods = map[string]string{
-	"host": podsAreHosts, "hostfile": podsAreHosts, "discovery-script": podsAreHosts, "join": podsAreHosts,
-	"only": podsAreHosts, "on": podsAreHosts, "ssh": podsAreHosts, "bind": podsAreHosts,
+// rejectedJobFlags maps the job flags that gorun kube rejects, because they make no sense in a pod, to advice on what
+// to do instead.
+var rejectedJobFlags = map[string]string{
+	"host": hostFlagAdvice, "hostfile": hostFlagAdvice, "discovery-script": hostFlagAdvice, "join": hostFlagAdvice,
+	"only": hostFlagAdvice, "on": hostFlagAdvice, "ssh": hostFlagAdvice, "bind": hostFlagAdvice,
 	"key":        "put the key in a Secret and use --key-secret",
 	"wait":       "select a Kueue queue with --queue",
 	"detach":     "omit it: the job runs without a terminal",
@@ -46,7 +46,7 @@ type forwardedFlag struct {
 
 // Set validates the flag's value as the root command would, and appends the flag to the pods' command line.
 func (p forwardedFlag) Set(text string) error {
-	if instead, ok := notInPods[p.name]; ok {
+	if instead, ok := rejectedJobFlags[p.name]; ok {
 		return errors.New(instead)
 	}
 	*p.typed = append(*p.typed, "--"+p.name+"="+text)
@@ -70,7 +70,7 @@ a trained model, see gorun kube serve.`,
 			if err != nil {
 				return err
 			}
-			t.Title, t.Program = titleOf(program), image.TrainingProgram
+			t.Title, t.Program = programName(program), image.TrainingProgram
 			if own || launcher.IsPython(program) {
 				t.Program = program
 			}

@@ -14,7 +14,7 @@ import (
 // addresses are asked for the hosts.
 func DetachedReach(keyFile string, agents ...string) launcher.Reach {
 	t := newHostTracker(nil, keyFile)
-	t.ask = slices.Clone(agents)
+	t.agentAddrs = slices.Clone(agents)
 	return t.detachedReach()
 }
 
@@ -22,11 +22,11 @@ func DetachedReach(keyFile string, agents ...string) launcher.Reach {
 // address. It returns the responses by host name, or nil if no agent is reachable.
 func QueryStored(ctx context.Context, keyFile, agent string, query []byte) map[string][]byte {
 	t := newHostTracker(nil, keyFile)
-	t.ask = []string{agent}
-	if _, err := t.all(ctx); err != nil {
+	t.agentAddrs = []string{agent}
+	if _, err := t.refresh(ctx); err != nil {
 		return nil
 	}
-	return t.known().Stored(ctx, query)
+	return t.currentClient().Stored(ctx, query)
 }
 
 // A Capacity is the number of slots on a cluster host.
@@ -52,10 +52,10 @@ func (s *Selector) WatchCluster(ctx context.Context) (func(context.Context) ([]C
 		return nil, err
 	}
 	t := newHostTracker(client, flags.Key)
-	t.on = s.env.Options.On
+	t.labels = s.env.Options.On
 	return func(ctx context.Context) (all []Capacity, err error) {
-		free, err := t.spare(ctx)
-		for _, h := range t.known().Hosts() {
+		free, err := t.unreservedHosts(ctx)
+		for _, h := range t.currentClient().Hosts() {
 			if at := slices.IndexFunc(free, func(f hosts.Host) bool { return f.Name == h.Name }); at >= 0 {
 				all = append(all, Capacity{Host: h.Name, Slots: h.Slots, Free: free[at].Slots})
 			}

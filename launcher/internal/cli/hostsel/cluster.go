@@ -14,8 +14,8 @@ import (
 	"github.com/gorun-ml/gorun/launcher/internal/cli"
 )
 
-// byAgents configures the job to start through a cluster's agents, on the hosts that have free slots.
-func (s *Selector) byAgents(ctx context.Context) error {
+// useAgents configures the job to start through a cluster's agents, on the hosts that have free slots.
+func (s *Selector) useAgents(ctx context.Context) error {
 	if err := launcher.Alone(); err != nil {
 		return err
 	}
@@ -53,7 +53,7 @@ func (s *Selector) byAgents(ctx context.Context) error {
 		case !h.Has(o.On):
 			continue
 		case len(waiting) > 0:
-			free = openOn(open, h.Name)
+			free = openSlots(open, h.Name)
 		}
 		s.reserved += h.Free - free
 		if free > 0 {
@@ -76,19 +76,19 @@ func (s *Selector) byAgents(ctx context.Context) error {
 	own, _ := os.Hostname()
 	o.Host = "launcher@" + own // the launcher is not a host: this host's ranks are started and counted by its agent
 	tracker := newHostTracker(client, s.env.Hosts.Key)
-	tracker.on = o.On
+	tracker.labels = o.On
 	if s.env.Hosts.Wait > 0 {
-		w := &waiter{tracker: tracker, bound: s.env.Hosts.Wait, spread: o.Spread}
-		o.Reach.Queue, tracker.refused = w, w.refused
+		w := &waiter{tracker: tracker, timeout: s.env.Hosts.Wait, spread: o.Spread}
+		o.Reach.Queue, tracker.onStartFailure = w, w.recordStartFailure
 	}
-	o.Reach.Look, o.Reach.Spare, o.Reach.Shrink = tracker.look, tracker.spare, tracker.shrink
-	o.Reach.Each, o.Reach.Keep = tracker.each(o.Detach), tracker.keep
-	o.Reach.Addr, o.Reach.Agents = tracker.addr, someAgents(q.Hosts)
+	o.Reach.Look, o.Reach.Spare, o.Reach.Shrink = tracker.freeHosts, tracker.unreservedHosts, tracker.shrink
+	o.Reach.Each, o.Reach.Keep = tracker.agentStarter(o.Detach), tracker.startCoordinator
+	o.Reach.Addr, o.Reach.Agents = tracker.addr, sampleAgentAddrs(q.Hosts)
 	return s.requireSameVersion()
 }
 
-// someAgents returns the addresses of a few of a cluster's agents, separated by commas.
-func someAgents(all []cluster.HostInfo) string {
+// sampleAgentAddrs returns the addresses of a few of a cluster's agents, separated by commas.
+func sampleAgentAddrs(all []cluster.HostInfo) string {
 	const enough = 8
 	var addrs []string
 	for _, h := range all[:min(len(all), enough)] {

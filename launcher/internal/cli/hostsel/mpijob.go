@@ -15,9 +15,9 @@ import (
 	"github.com/gorun-ml/gorun/launcher/internal/cli"
 )
 
-// byHostFile reads the job's hosts from the host file of a Kubeflow MPIJob, which lists its workers. It waits until
-// each worker accepts ssh connections.
-func (s *Selector) byHostFile(cmd *cobra.Command, file string) (err error) {
+// useMPIJobHostFile reads the job's hosts from the host file of a Kubeflow MPIJob, which lists its workers. It waits
+// until each worker accepts ssh connections.
+func (s *Selector) useMPIJobHostFile(cmd *cobra.Command, file string) (err error) {
 	o := &s.env.Options
 	if o.Hosts, err = (&cli.HostFlags{File: file}).Listed(); err != nil {
 		return err
@@ -26,13 +26,13 @@ func (s *Selector) byHostFile(cmd *cobra.Command, file string) (err error) {
 	if err != nil {
 		return err
 	}
-	if err := s.bySSH(); err != nil {
+	if err := s.useSSH(); err != nil {
 		return err
 	}
 	s.env.Listen()
 	ctx, done := s.untilSignal(cmd.Context())
 	defer done()
-	within := s.startWithin(cmd)
+	within := s.startTimeout(cmd)
 	late, cancel := context.WithTimeout(ctx, within)
 	defer cancel()
 	for _, h := range o.Hosts {

@@ -24,9 +24,9 @@ import (
 	"github.com/gorun-ml/gorun/launcher/words"
 )
 
-// onPlatform takes the job's hosts from the platform, such as Kubernetes, that started this process, if any. On
+// usePlatform takes the job's hosts from the platform, such as Kubernetes, that started this process, if any. On
 // every node but node 0, it returns only after the job has ended.
-func (s *Selector) onPlatform(cmd *cobra.Command) error {
+func (s *Selector) usePlatform(cmd *cobra.Command) error {
 	o := &s.env.Options
 	nodes, err := s.findNodes(cmd)
 	if err != nil {
@@ -40,9 +40,9 @@ func (s *Selector) onPlatform(cmd *cobra.Command) error {
 	case o.Program == "": // the caller rejects this, so don't wait for other nodes
 		return nil
 	case nodes.Count > 1:
-		return s.meetNodes(cmd, nodes)
+		return s.joinNodes(cmd, nodes)
 	case nodes.Count == 0 && file != "":
-		return s.byHostFile(cmd, file)
+		return s.useMPIJobHostFile(cmd, file)
 	case !cmd.Flags().Changed("np"):
 		o.NP = nodes.Slots
 	}
@@ -52,17 +52,17 @@ func (s *Selector) onPlatform(cmd *cobra.Command) error {
 	return checkSingleNode("set GORUN_NODES, GORUN_NODE and GORUN_FIRST_NODE on each node")
 }
 
-// startWithin returns how long nodes wait for each other at startup.
-func (s *Selector) startWithin(cmd *cobra.Command) time.Duration {
+// startTimeout returns how long nodes wait for each other at startup.
+func (s *Selector) startTimeout(cmd *cobra.Command) time.Duration {
 	if cmd.Flags().Changed("start-timeout") {
 		return s.env.Options.StartTimeout
 	}
 	return platform.ArriveWithin
 }
 
-// meetNodes connects this node to the other nodes that a platform such as Kubernetes started for the job. Node 0 waits
-// for the others (see lead), and they run ranks on its behalf (see follow).
-func (s *Selector) meetNodes(cmd *cobra.Command, nodes platform.Nodes) (err error) {
+// joinNodes connects this node to the other nodes that a platform such as Kubernetes started for the job. Node 0 waits
+// for the others (see runLeader), and they run ranks on its behalf (see runFollower).
+func (s *Selector) joinNodes(cmd *cobra.Command, nodes platform.Nodes) (err error) {
 	o := &s.env.Options
 	if err := cmp.Or(launcher.Alone(), s.requireSameVersion()); err != nil {
 		return err
@@ -91,29 +91,29 @@ func (s *Selector) meetNodes(cmd *cobra.Command, nodes platform.Nodes) (err erro
 	s.env.Listen()
 	if nodes.Index > 0 {
 		s.idle = true
-		return s.follow(cmd, a)
+		return s.runFollower(cmd, a)
 	}
-	return s.lead(cmd, a, sizer)
+	return s.runLeader(cmd, a, sizer)
 }
 
-// leaveWithin is how long a node's ranks may take to leave or checkpoint if the platform sets no deadline.
-const leaveWithin = 10 * time.Minute
+// leaveTimeout is how long a node's ranks may take to leave or checkpoint if the platform sets no deadline.
+const leaveTimeout = 10 * time.Minute
 
-// replacedWithin is how long a node waits for node 0 to return on platforms where giving up would fail the whole
+// replacementTimeout is how long a node waits for node 0 to return on platforms where giving up would fail the whole
 // job. Such a platform either moves node 0 to another machine or ends the job itself.
-const replacedWithin = time.Hour
+const replacementTimeout = time.Hour
 
-// follow connects to node 0 and runs the ranks that node 0 assigns to this node, until the job ends. If this
+// runFollower connects to node 0 and runs the ranks that node 0 assigns to this node, until the job ends. If this
 // process receives a termination signal, its ranks leave the job within the platform's grace period. A second
 // signal kills them.
-func (s *Selector) follow(cmd *cobra.Command, a reach.Arrival) error {
+func (s *Selector) runFollower(cmd *cobra.Command, a reach.Arrival) error {
 	self, err := os.Executable()
 	if err != nil {
 		return launcher.Usage(err.Error())
 	}
 	p, _ := cli.Places() // node 0 reports any error and rejects the job
 	s.env.Options.Adopt(platform.Places{Grace: p.Grace}, cmd.Flags().Changed)
-	within := cmp.Or(s.env.Options.Deadline, max(s.env.Options.Grace, leaveWithin))
+	within := cmp.Or(s.env.Options.Deadline, max(s.env.Options.Grace, leaveTimeout))
 	var watching sync.WaitGroup
 	defer watching.Wait()
 	ctx, kill := context.WithCancel(cmd.Context())
@@ -129,9 +129,9 @@ func (s *Selector) follow(cmd *cobra.Command, a reach.Arrival) error {
 		}
 		kill()
 	})
-	n := reach.Node{Arrival: a, Agent: append([]string{self}, JobAgentArgs()...), Start: s.startWithin(cmd), Return: s.env.Options.ElasticTimeout}
+	n := reach.Node{Arrival: a, Agent: append([]string{self}, JobAgentArgs()...), Start: s.startTimeout(cmd), Return: s.env.Options.ElasticTimeout}
 	if a.Nodes.NoRestarts && !cmd.Flags().Changed("elastic-timeout") {
-		n.Return = replacedWithin
+		n.Return = replacementTimeout
 	}
 	s.env.Options.Verdict = "" // node 0 writes the verdict, possibly to the same file
 	return n.Serve(ctx, leave)
@@ -156,8 +156,9 @@ func (s *Selector) untilSignal(parent context.Context) (ctx context.Context, don
 	}
 }
 
-// lead runs on node 0 of a multi-node job. It waits for the other nodes to connect, and makes them the job's hosts.
-func (s *Selector) lead(cmd *cobra.Command, a reach.Arrival, sizer nodeSizer) error {
+// runLeader runs on node 0 of a multi-node job. It waits for the other nodes to connect, and makes them the job's
+// hosts.
+func (s *Selector) runLeader(cmd *cobra.Command, a reach.Arrival, sizer nodeSizer) error {
 	o := &s.env.Options
 	bind := address.ToListen(a.Nodes.First)
 	if o.BindSet {
@@ -173,7 +174,7 @@ func (s *Selector) lead(cmd *cobra.Command, a reach.Arrival, sizer nodeSizer) er
 	self := hosts.Host{Name: reach.NodeName(0), Slots: a.Cores}
 	all := func(others []hosts.Host) []hosts.Host { return sizer.slots(append([]hosts.Host{self}, others...)) }
 	ctx, done := s.untilSignal(cmd.Context())
-	others, err := lobby.Gather(ctx, s.startWithin(cmd), func(others []hosts.Host) bool { return sizer.enough(all(others)) })
+	others, err := lobby.Gather(ctx, s.startTimeout(cmd), func(others []hosts.Host) bool { return sizer.enough(all(others)) })
 	done()
 	if stopped := context.Cause(ctx); !errors.Is(stopped, context.Canceled) {
 		lobby.Close() // the other nodes wait for this node's replacement

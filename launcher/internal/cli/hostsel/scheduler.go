@@ -23,8 +23,8 @@ func (s *Selector) allocation(cmd *cobra.Command) error {
 	switch {
 	case err != nil:
 		return launcher.Usage(err.Error() + ", or this one alone with -H localhost:N")
-	case !found && !rank && s.meetsNodes:
-		return s.onPlatform(cmd)
+	case !found && !rank && s.joinsNodes:
+		return s.usePlatform(cmd)
 	case !found && !rank:
 		return checkSingleNode("run gorun agent on each host and gorun --join HOST on one")
 	case !found || len(a.Hosts) == 0:
@@ -48,7 +48,7 @@ func (s *Selector) allocation(cmd *cobra.Command) error {
 		o.Host = a.Self
 	}
 	if a.Scheduler != "Slurm" {
-		return s.bySSH()
+		return s.useSSH()
 	}
 	self, err := cli.Executable()
 	if err != nil {

@@ -25,7 +25,7 @@ type Selector struct {
 	perNode  string // --nproc-per-node as typed
 	torchrun torchrunNodes
 
-	meetsNodes bool         // whether to rendezvous with the other nodes of a platform; see SelectAndSize
+	joinsNodes bool         // whether to rendezvous with the other nodes of a platform; see SelectAndSize
 	idle       bool         // see Idle
 	reserved   int          // number of free cluster slots that are reserved for queued jobs
 	rendezvous *reach.Lobby // on node 0, the rendezvous listener for the other nodes
@@ -43,7 +43,7 @@ func (s *Selector) Idle() bool { return s.idle }
 // afterward, even on error.
 func (s *Selector) SelectAndSize(cmd *cobra.Command) (err error) {
 	o := &s.env.Options
-	s.meetsNodes = true
+	s.joinsNodes = true
 	if err := s.Select(cmd); err != nil || s.idle {
 		return err
 	}
@@ -79,7 +79,7 @@ func (s *Selector) Select(cmd *cobra.Command) (err error) {
 	case s.env.Options.Detach && len(s.env.Options.Hosts) > 0:
 		return launcher.Usage("--detach cannot be combined with -H or --hostfile: a detached job needs hosts that run gorun agent")
 	case len(w.Join) > 0, s.env.Options.Detach:
-		return s.byAgents(cmd.Context())
+		return s.useAgents(cmd.Context())
 	case len(s.env.Options.On) > 0:
 		return launcher.Usage("--on " + s.env.Options.On[0] + ": requires a cluster; name one of its agents with --join")
 	case w.Wait > 0:
@@ -87,7 +87,7 @@ func (s *Selector) Select(cmd *cobra.Command) (err error) {
 	case len(s.env.Options.Hosts) == 0:
 		return s.allocation(cmd)
 	}
-	return s.bySSH()
+	return s.useSSH()
 }
 
 // requireSameVersion makes the job verify that all hosts run this exact gorun executable.

@@ -15,8 +15,8 @@ import (
 	"github.com/gorun-ml/gorun/launcher/reach"
 )
 
-// remote returns the configuration for running this executable with args on other hosts over ssh.
-func (s *Selector) remote(args []string) (reach.SSH, error) {
+// sshConfig returns the configuration for running this executable with args on other hosts over ssh.
+func (s *Selector) sshConfig(args []string) (reach.SSH, error) {
 	self, err := cli.Executable()
 	if err != nil {
 		return reach.SSH{}, launcher.Usage(err.Error())
@@ -28,9 +28,9 @@ func (s *Selector) remote(args []string) (reach.SSH, error) {
 	return reach.SSH{Command: strings.Fields(words), Program: self, Args: args}, nil
 }
 
-// bySSH configures the job to start its agents over ssh.
-func (s *Selector) bySSH() error {
-	ssh, err := s.remote(JobAgentArgs())
+// useSSH configures the job to start its agents over ssh.
+func (s *Selector) useSSH() error {
+	ssh, err := s.sshConfig(JobAgentArgs())
 	if err != nil {
 		return err
 	}
@@ -59,7 +59,7 @@ func routeOf(ssh reach.SSH) func(host string) launcher.Route {
 // Examine runs gorun doctor on each host in all, over ssh. It returns the hosts without duplicates, and their
 // reports in the same order.
 func (s *Selector) Examine(cmd *cobra.Command, all []hosts.Host) ([]hosts.Host, machine.Survey, error) {
-	ssh, err := s.remote(nil)
+	ssh, err := s.sshConfig(nil)
 	if err != nil {
 		return nil, nil, err
 	}

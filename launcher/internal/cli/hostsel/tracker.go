@@ -17,21 +17,21 @@ import (
 
 // A hostTracker tracks the changing set of cluster hosts for a running job.
 type hostTracker struct {
-	key  string   // path of the cluster key
-	self string   // path of this executable
-	on   []string // labels that a host needs in order to run ranks
+	key    string   // path of the cluster key
+	self   string   // path of this executable
+	labels []string // labels that a host needs in order to run ranks
 
-	refused func(error) // called when a job agent fails to start; may be nil
+	onStartFailure func(error) // called when a job agent fails to start; may be nil
 
-	mu     sync.Mutex
-	client *cluster.Client // the most recent view of the cluster; nil at first
-	ask    []string        // agent addresses, with the most recent responder first
-	kept   time.Time       // when all free slots were last found to be reserved for queued jobs
+	mu         sync.Mutex
+	client     *cluster.Client // the most recent view of the cluster; nil at first
+	agentAddrs []string        // agent addresses, with the most recent responder first
+	reservedAt time.Time       // when all free slots were last found to be reserved for queued jobs
 }
 
-// keptFor is how long a hostTracker assumes that all free slots are still reserved for queued jobs before it checks
+// reservedTTL is how long a hostTracker assumes that all free slots are still reserved for queued jobs before it checks
 // again. Each check queries every host.
-const keptFor = 5 * time.Second
+const reservedTTL = 5 * time.Second
 
 // newHostTracker returns a tracker that starts from client's view of the cluster or, if client is nil, from this
 // host's agent.
@@ -49,42 +49,42 @@ func runningExecutable() (string, error) {
 	return cli.Executable()
 }
 
-// look returns the cluster's hosts that have free slots, a compatible gorun version and the labels that the job
+// freeHosts returns the cluster's hosts that have free slots, a compatible gorun version and the labels that the job
 // requires.
-func (t *hostTracker) look(ctx context.Context) (free []hosts.Host, err error) {
-	all, err := t.all(ctx)
+func (t *hostTracker) freeHosts(ctx context.Context) (free []hosts.Host, err error) {
+	all, err := t.refresh(ctx)
 	for _, h := range all {
-		if h.Free > 0 && t.known().Suits(h) && h.Has(t.on) {
+		if h.Free > 0 && t.currentClient().Suits(h) && h.Has(t.labels) {
 			free = append(free, hosts.Host{Name: h.Name, Slots: h.Free})
 		}
 	}
 	return free, err
 }
 
-// spare returns the free slots that the job may grow into: those that look returns, minus any that are reserved for
-// queued jobs.
-func (t *hostTracker) spare(ctx context.Context) (free []hosts.Host, err error) {
-	if free, err = t.look(ctx); err != nil || len(free) == 0 {
+// unreservedHosts returns the free slots that the job may grow into: those that freeHosts returns, minus any that are
+// reserved for queued jobs.
+func (t *hostTracker) unreservedHosts(ctx context.Context) (free []hosts.Host, err error) {
+	if free, err = t.freeHosts(ctx); err != nil || len(free) == 0 {
 		return free, err
 	}
 	t.mu.Lock()
-	kept := time.Since(t.kept) < keptFor
+	kept := time.Since(t.reservedAt) < reservedTTL
 	t.mu.Unlock()
 	if kept {
 		return nil, nil
 	}
-	waiting, open := t.known().Queue(ctx).Line()
+	waiting, open := t.currentClient().Queue(ctx).Line()
 	if len(waiting) == 0 {
 		return free, nil
 	}
 	for i := range free {
-		free[i].Slots = min(free[i].Slots, openOn(open, free[i].Name))
+		free[i].Slots = min(free[i].Slots, openSlots(open, free[i].Name))
 	}
 	free = slices.DeleteFunc(free, func(h hosts.Host) bool { return h.Slots == 0 })
 	if len(free) == 0 {
 		t.mu.Lock()
 		defer t.mu.Unlock()
-		t.kept = time.Now()
+		t.reservedAt = time.Now()
 	}
 	return free, nil
 }
@@ -92,9 +92,9 @@ func (t *hostTracker) spare(ctx context.Context) (free []hosts.Host, err error) 
 // undrained returns the names of the hosts that are not drained and have a compatible gorun version. Any of them
 // can run a detached job's coordinator.
 func (t *hostTracker) undrained(ctx context.Context) (names []string, err error) {
-	all, err := t.all(ctx)
+	all, err := t.refresh(ctx)
 	for _, h := range all {
-		if !h.Drained && t.known().Suits(h) {
+		if !h.Drained && t.currentClient().Suits(h) {
 			names = append(names, h.Name)
 		}
 	}
@@ -104,18 +104,18 @@ func (t *hostTracker) undrained(ctx context.Context) (names []string, err error)
 // shrink reduces the slots that a job agent holds on a host to the given number, so that other jobs can use the
 // rest. It sends the request to the host's cluster agent.
 func (t *hostTracker) shrink(ctx context.Context, host, job, agent string, slots int) error {
-	if _, err := t.all(ctx); err != nil {
+	if _, err := t.refresh(ctx); err != nil {
 		return err
 	}
-	return t.known().Shrink(ctx, host, job, agent, slots)
+	return t.currentClient().Shrink(ctx, host, job, agent, slots)
 }
 
-// census asks every host which processes of a job it is running.
-func (t *hostTracker) census(ctx context.Context, job string) (map[string]launcher.Presence, error) {
-	if _, err := t.all(ctx); err != nil {
+// jobProcesses asks every host which processes of a job it is running.
+func (t *hostTracker) jobProcesses(ctx context.Context, job string) (map[string]launcher.Presence, error) {
+	if _, err := t.refresh(ctx); err != nil {
 		return nil, err
 	}
-	told, err := t.known().Census(ctx, job)
+	told, err := t.currentClient().Census(ctx, job)
 	all := map[string]launcher.Presence{}
 	for host, p := range told {
 		all[host] = launcher.Presence(p)
@@ -123,33 +123,33 @@ func (t *hostTracker) census(ctx context.Context, job string) (map[string]launch
 	return all, err
 }
 
-// vacated waits until a job holds no slots on the given hosts.
-func (t *hostTracker) vacated(ctx context.Context, job string, hosts []string) {
-	if _, err := t.all(ctx); err == nil { // if no agent responds, there is nothing to wait for
-		t.known().Vacated(ctx, job, hosts)
+// waitVacated waits until a job holds no slots on the given hosts.
+func (t *hostTracker) waitVacated(ctx context.Context, job string, hosts []string) {
+	if _, err := t.refresh(ctx); err == nil { // if no agent responds, there is nothing to wait for
+		t.currentClient().Vacated(ctx, job, hosts)
 	}
 }
 
-// all returns the cluster's hosts, according to the first agent that responds.
-func (t *hostTracker) all(ctx context.Context) ([]cluster.HostInfo, error) {
+// refresh returns the cluster's hosts, according to the first agent that responds.
+func (t *hostTracker) refresh(ctx context.Context) ([]cluster.HostInfo, error) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	if t.client != nil {
 		for _, h := range t.client.Hosts() {
-			if !slices.Contains(t.ask, h.Addr) {
-				t.ask = append(t.ask, h.Addr)
+			if !slices.Contains(t.agentAddrs, h.Addr) {
+				t.agentAddrs = append(t.agentAddrs, h.Addr)
 			}
 		}
 	}
 	var found *cluster.Client
 	var err error
-	if len(t.ask) == 0 || cluster.Here(steer.RuntimeFolder(os.LookupEnv)) {
+	if len(t.agentAddrs) == 0 || cluster.Here(steer.RuntimeFolder(os.LookupEnv)) {
 		found, err = cli.FindCluster(ctx, nil, t.key, t.self)
 	}
-	for i := 0; i < len(t.ask) && found == nil; i++ {
-		addr := t.ask[i]
+	for i := 0; i < len(t.agentAddrs) && found == nil; i++ {
+		addr := t.agentAddrs[i]
 		if found, err = cli.FindCluster(ctx, []string{addr}, t.key, t.self); err == nil {
-			t.ask = slices.Insert(slices.Delete(t.ask, i, i+1), 0, addr)
+			t.agentAddrs = slices.Insert(slices.Delete(t.agentAddrs, i, i+1), 0, addr)
 		}
 	}
 	if err != nil {
@@ -159,24 +159,24 @@ func (t *hostTracker) all(ctx context.Context) ([]cluster.HostInfo, error) {
 	return found.Hosts(), nil
 }
 
-func (t *hostTracker) known() *cluster.Client {
+func (t *hostTracker) currentClient() *cluster.Client {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	return t.client
 }
 
-// each returns a function that starts a job agent (the process that runs a job's ranks) on a cluster host. If
+// agentStarter returns a function that starts a job agent (the process that runs a job's ranks) on a cluster host. If
 // lasting is set, the job agent outlives this process, as a detached job requires.
-func (t *hostTracker) each(lasting bool) launcher.Boot {
+func (t *hostTracker) agentStarter(lasting bool) launcher.Boot {
 	return func(ctx context.Context, names []string, ranks []int, config []byte) (launcher.Booted, error) {
-		boot := t.known().Start
+		boot := t.currentClient().Start
 		if lasting {
-			boot = t.known().StartLasting
+			boot = t.currentClient().StartLasting
 		}
 		a, err := boot(ctx, names[0], ranks[0], config)
 		if err != nil {
-			if t.refused != nil {
-				t.refused(err)
+			if t.onStartFailure != nil {
+				t.onStartFailure(err)
 			}
 			return nil, cli.ClusterRefusal(err)
 		}
@@ -184,15 +184,15 @@ func (t *hostTracker) each(lasting bool) launcher.Boot {
 	}
 }
 
-// keep starts a detached job's coordinator on the host names[0]. The coordinator takes no slots, even if the job
-// has ranks there.
-func (t *hostTracker) keep(ctx context.Context, names []string, _ []int, config []byte) (launcher.Booted, error) {
-	return t.each(true)(ctx, names, []int{0}, config)
+// startCoordinator starts a detached job's coordinator on the host names[0]. The coordinator takes no slots, even if
+// the job has ranks there.
+func (t *hostTracker) startCoordinator(ctx context.Context, names []string, _ []int, config []byte) (launcher.Booted, error) {
+	return t.agentStarter(true)(ctx, names, []int{0}, config)
 }
 
 // addr returns the IP address that a host's agent advertises.
 func (t *hostTracker) addr(host string) (string, error) {
-	for _, h := range t.known().Hosts() {
+	for _, h := range t.currentClient().Hosts() {
 		if h.Name == host {
 			addr, _, err := net.SplitHostPort(h.Addr)
 			return addr, err
@@ -205,11 +205,11 @@ func (t *hostTracker) addr(host string) (string, error) {
 // on them.
 func (t *hostTracker) detachedReach() launcher.Reach {
 	on := func(labels []string) launcher.Reach {
-		t.on = labels
+		t.labels = labels
 		return t.detachedReach()
 	}
 	return launcher.Reach{
-		Look: t.look, Spare: t.spare, Shrink: t.shrink, Each: t.each(true),
-		Keep: t.keep, Roster: t.undrained, Census: t.census, Vacated: t.vacated, On: on,
+		Look: t.freeHosts, Spare: t.unreservedHosts, Shrink: t.shrink, Each: t.agentStarter(true),
+		Keep: t.startCoordinator, Roster: t.undrained, Census: t.jobProcesses, Vacated: t.waitVacated, On: on,
 	}
 }

@@ -19,25 +19,25 @@ import (
 )
 
 const (
-	sayEvery    = 10 * time.Second // minimum interval between queue status messages
-	silentFor   = 30 * time.Second // how long agents may be unreachable before a queued job gives up
-	minPoll     = time.Second      // minimum interval between queue polls
-	pollPerHost = 20 * time.Millisecond
-	maxPoll     = 20 * time.Second // a queue entry expires unless it is renewed within a minute
-	pollJitter  = 250 * time.Millisecond
+	statusInterval     = 10 * time.Second // minimum interval between queue status messages
+	unreachableTimeout = 30 * time.Second // how long agents may be unreachable before a queued job gives up
+	minPoll            = time.Second      // minimum interval between queue polls
+	pollPerHost        = 20 * time.Millisecond
+	maxPoll            = 20 * time.Second // a queue entry expires unless it is renewed within a minute
+	pollJitter         = 250 * time.Millisecond
 )
 
-var errWaited = errors.New("the --wait timeout has expired")
+var errWaitTimeout = errors.New("the --wait timeout has expired")
 
 // A waiter implements --wait. It keeps a job in a cluster's queue until enough slots are free.
 type waiter struct {
 	tracker *hostTracker
-	bound   time.Duration
+	timeout time.Duration
 	spread  bool
 
 	since  time.Time
 	id     string
-	place  *cluster.Place // nil if not enqueued
+	entry  *cluster.Place // nil if not enqueued
 	outrun atomic.Bool
 }
 
@@ -48,12 +48,12 @@ func (w *waiter) Wait(ctx context.Context, want launcher.Wanted, say func(string
 	if w.since.IsZero() {
 		w.since, w.id = time.Now(), rand.Text()
 	}
-	ctx, cancel := context.WithDeadlineCause(ctx, w.since.Add(w.bound), errWaited)
+	ctx, cancel := context.WithDeadlineCause(ctx, w.since.Add(w.timeout), errWaitTimeout)
 	defer cancel()
 	throttle, heard, status := statusThrottle{}, time.Now(), "waits for its turn"
 	for again := w.outrun.Swap(false); ; again = true {
 		if again {
-			pause := time.NewTimer(pollInterval(len(w.tracker.known().Hosts())) + mathrand.N(pollJitter))
+			pause := time.NewTimer(pollInterval(len(w.tracker.currentClient().Hosts())) + mathrand.N(pollJitter))
 			select {
 			case <-pause.C:
 			case <-ctx.Done():
@@ -62,16 +62,16 @@ func (w *waiter) Wait(ctx context.Context, want launcher.Wanted, say func(string
 		}
 		var turn queue.Turn
 		if ctx.Err() == nil {
-			turn, free, keep, err = w.look(ctx, want)
+			turn, free, keep, err = w.poll(ctx, want)
 		}
 		switch {
-		case errors.Is(context.Cause(ctx), errWaited):
-			return nil, nil, &launcher.Refusal{Status: control.StatusTemporary, Text: queue.Late(w.bound, status)}
+		case errors.Is(context.Cause(ctx), errWaitTimeout):
+			return nil, nil, &launcher.Refusal{Status: control.StatusTemporary, Text: queue.Late(w.timeout, status)}
 		case ctx.Err() != nil:
 			return nil, nil, context.Cause(ctx)
 		case errors.Is(err, cluster.ErrStopped):
 			return nil, nil, &launcher.Refusal{Status: 128 + int(syscall.SIGTERM), Text: err.Error()}
-		case err != nil && time.Since(heard) > silentFor:
+		case err != nil && time.Since(heard) > unreachableTimeout:
 			return nil, nil, err
 		case err != nil:
 			continue
@@ -85,22 +85,22 @@ func (w *waiter) Wait(ctx context.Context, want launcher.Wanted, say func(string
 	}
 }
 
-// look renews the job's queue entry and then reads the queue from all hosts. It returns the job's position, the
+// poll renews the job's queue entry and then reads the queue from all hosts. It returns the job's position, the
 // slots that the job may use, and the names of the hosts that could run its coordinator.
-func (w *waiter) look(ctx context.Context, want launcher.Wanted) (turn queue.Turn, free []hosts.Host, keep []string, err error) {
-	if _, err = w.tracker.all(ctx); err != nil {
+func (w *waiter) poll(ctx context.Context, want launcher.Wanted) (turn queue.Turn, free []hosts.Host, keep []string, err error) {
+	if _, err = w.tracker.refresh(ctx); err != nil {
 		return turn, nil, nil, err
 	}
-	client := w.tracker.known()
-	own := queue.Ticket{ID: w.id, User: cli.JobOwner(), Job: want.Job, Slots: want.Slots, On: w.tracker.on, Spread: w.spread, Waited: time.Since(w.since)}
-	if w.place != nil {
-		if err = w.place.Renew(own); errors.Is(err, cluster.ErrStopped) {
+	client := w.tracker.currentClient()
+	own := queue.Ticket{ID: w.id, User: cli.JobOwner(), Job: want.Job, Slots: want.Slots, On: w.tracker.labels, Spread: w.spread, Waited: time.Since(w.since)}
+	if w.entry != nil {
+		if err = w.entry.Renew(own); errors.Is(err, cluster.ErrStopped) {
 			return turn, nil, nil, err
 		}
 	}
-	if w.place == nil || err != nil {
+	if w.entry == nil || err != nil {
 		w.Leave()
-		if w.place, err = client.Enqueue(ctx, own); errors.Is(err, cluster.ErrUsage) {
+		if w.entry, err = client.Enqueue(ctx, own); errors.Is(err, cluster.ErrUsage) {
 			err = nil // older agents have no queue, so wait without an entry
 		}
 	}
@@ -114,7 +114,7 @@ func (w *waiter) look(ctx context.Context, want launcher.Wanted) (turn queue.Tur
 		keep = append(keep, h.Name)
 		slots := turn.Kept[h.Name]
 		if want.More && h.Has(own.On) {
-			slots += openOn(open, h.Name)
+			slots += openSlots(open, h.Name)
 		}
 		if slots > 0 {
 			free = append(free, hosts.Host{Name: h.Name, Slots: slots})
@@ -127,9 +127,9 @@ func (w *waiter) look(ctx context.Context, want launcher.Wanted) (turn queue.Tur
 // another job took them first, or their host was lost.
 func (w *waiter) Outrun() bool { return w.outrun.Load() }
 
-// refused is called when a host fails to start a job agent. If the host lacked slots or was unreachable, it makes
-// Outrun return true.
-func (w *waiter) refused(err error) {
+// recordStartFailure is called when a host fails to start a job agent. If the host lacked slots or was unreachable, it
+// makes Outrun return true.
+func (w *waiter) recordStartFailure(err error) {
 	if errors.Is(err, cluster.ErrSlots) || errors.Is(err, cluster.ErrLost) || errors.Is(err, cluster.ErrNobody) {
 		w.outrun.Store(true)
 	}
@@ -137,11 +137,11 @@ func (w *waiter) refused(err error) {
 
 // Leave removes the job from the queue.
 func (w *waiter) Leave() {
-	w.place.Leave()
-	w.place = nil
+	w.entry.Leave()
+	w.entry = nil
 }
 
-func openOn(open []queue.Host, name string) int {
+func openSlots(open []queue.Host, name string) int {
 	if i := slices.IndexFunc(open, func(h queue.Host) bool { return h.Name == name }); i >= 0 {
 		return open[i].Free
 	}
@@ -161,7 +161,7 @@ type statusThrottle struct {
 }
 
 func (t *statusThrottle) allow(text string, now time.Time) bool {
-	if text == t.last || !t.at.IsZero() && now.Sub(t.at) < sayEvery {
+	if text == t.last || !t.at.IsZero() && now.Sub(t.at) < statusInterval {
 		return false
 	}
 	t.last, t.at = text, now

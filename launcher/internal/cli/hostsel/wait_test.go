@@ -16,8 +16,8 @@ func TestStatusThrottle(t *testing.T) {
 		{0, "second of 2", true},
 		{time.Minute, "second of 2", false},
 		{time.Minute, "first of 2", true},
-		{time.Minute + sayEvery/2, "first of 1", false}, // too soon
-		{time.Minute + sayEvery, "first of 1", true},
+		{time.Minute + statusInterval/2, "first of 1", false}, // too soon
+		{time.Minute + statusInterval, "first of 1", true},
 		{time.Hour, "first of 1", false},
 	} {
 		if got := said.allow(c.text, now.Add(c.after)); got != c.want {

@@ -13,9 +13,9 @@ import (
 	"github.com/gorun-ml/gorun/serving/bundle"
 )
 
-// storesEvery is the default interval at which gorun serve polls object stores and registries for changed bundles.
-// It is long because object stores charge per request.
-const storesEvery = 10 * time.Second
+// storePollInterval is the default interval at which gorun serve polls object stores and registries for changed
+// bundles. It is long because object stores charge per request.
+const storePollInterval = 10 * time.Second
 
 // fetchAll returns the local directory of each bundle in args, downloading it if necessary. Other arguments are
 // returned unchanged.
@@ -29,9 +29,9 @@ func fetchAll(ctx context.Context, args []string) (dirs []string, err error) {
 	return dirs, nil
 }
 
-// follow keeps the local copy of a bundle in an object store up to date until ctx is done. It reports a repeated
+// pollStore keeps the local copy of a bundle in an object store up to date until ctx is done. It reports a repeated
 // error only once.
-func (o *serveFlags) follow(ctx context.Context, address string) {
+func (o *serveFlags) pollStore(ctx context.Context, address string) {
 	ctx = store.KeepCredentials(ctx)
 	for said := ""; ; {
 		select {
@@ -44,13 +44,13 @@ func (o *serveFlags) follow(ctx context.Context, address string) {
 			said = ""
 		case err.Error() != said && ctx.Err() == nil:
 			said = err.Error()
-			o.say("cannot refresh the bundle: " + said)
+			o.logInfo("cannot refresh the bundle: " + said)
 		}
 	}
 }
 
-// fetchFor returns local paths for the bundle and the input of a prediction, downloading them if necessary.
-func fetchFor(ctx context.Context, env *cli.Env, model, input string) (dir, file string, err error) {
+// fetchPredictInputs returns local paths for the bundle and the input of a prediction, downloading them if necessary.
+func fetchPredictInputs(ctx context.Context, env *cli.Env, model, input string) (dir, file string, err error) {
 	if len(env.Options.Hosts) > 0 && (store.IsAddress(model) || store.IsAddress(input)) {
 		return "", "", errors.New("on several hosts, the bundle and the input must be in a shared directory; copy them there from the object store")
 	}

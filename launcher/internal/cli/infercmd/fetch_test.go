@@ -27,7 +27,7 @@ func TestPollingAssumesRoleOnce(t *testing.T) {
 		}
 		return storetest.None
 	})
-	(&serveFlags{refresh: time.Millisecond}).follow(ctx, server.Address("digits"))
+	(&serveFlags{refresh: time.Millisecond}).pollStore(ctx, server.Address("digits"))
 	if issued, _ := server.Tokens(); issued != 1 {
 		t.Errorf("the role was assumed %d times, want once", issued)
 	}

@@ -49,7 +49,7 @@ The model's generation_config.json overrides the defaults below.`,
 			if err := o.validate(cmd.Flags()); err != nil {
 				return err
 			}
-			return interruptibly(cmd.Context(), env, func(ctx context.Context) error { return o.write(ctx, args[0]) })
+			return interruptibly(cmd.Context(), env, func(ctx context.Context) error { return o.generateText(ctx, args[0]) })
 		},
 	}
 	f := cmd.Flags()
@@ -92,9 +92,9 @@ func (o *generateFlags) validate(f *pflag.FlagSet) error {
 	return nil
 }
 
-// complete fills in the sampling settings that were not given as flags, from the model's defaults or else from the
+// applyDefaults fills in the sampling settings that were not given as flags, from the model's defaults or else from the
 // flags' defaults.
-func (o *generateFlags) complete(model *generate.Model) {
+func (o *generateFlags) applyDefaults(model *generate.Model) {
 	given := o.Request
 	samples := slices.ContainsFunc([]string{"top-k", "top-p", "min-p", "seed"}, o.given)
 	if samples {
@@ -152,8 +152,8 @@ func interruptibly(ctx context.Context, env *cli.Env, work func(context.Context)
 	return nil
 }
 
-// write loads the named language model and prints its continuation of the prompt.
-func (o *generateFlags) write(ctx context.Context, name string) (err error) {
+// generateText loads the named language model and prints its continuation of the prompt.
+func (o *generateFlags) generateText(ctx context.Context, name string) (err error) {
 	if o.piped {
 		if o.Prompt, err = readPrompt(os.Stdin); err != nil {
 			return err
@@ -177,7 +177,7 @@ func (o *generateFlags) write(ctx context.Context, name string) (err error) {
 		return fmt.Errorf("%s: %w", name, err)
 	}
 	defer model.Close()
-	o.complete(model)
+	o.applyDefaults(model)
 	out := &printer{quiet: o.json, terminal: term.IsTerminal(int(os.Stdout.Fd())), began: time.Now()}
 	result, err := model.Generate(ctx, o.Request, out.print)
 	if err = cmp.Or(err, out.end()); err != nil {
@@ -205,7 +205,7 @@ func readPrompt(from io.Reader) (string, error) {
 
 // applyChatTemplate replaces the prompt with the tokens of a conversation in which it is the user's message.
 func (o *generateFlags) applyChatTemplate(ctx context.Context, file *pretrained.File) error {
-	tokens, err := chatWith(file)
+	tokens, err := newChatEncoder(file)
 	if errors.Is(err, chat.ErrNone) {
 		return fmt.Errorf("%w: omit --chat and --system, or use a model that was tuned for chat", err)
 	}

@@ -92,7 +92,7 @@ columns by name.`,
 		" (default: output; label,probabilities for a tabular classifier)")
 	f.StringSliceVar(&o.keep, "keep", nil, "copy the INPUT columns with these `NAMES`, such as an ID, to the output")
 	f.BoolVar(&o.verbatim, "verbatim-csv", false, verbatimUsage)
-	reasonFlags(f, &o.reasons)
+	explainFlags(f, &o.reasons)
 	f.StringVar(&o.key, "key", "", "require the bundle to be signed by a public key in `FILE` (PEM); see gorun bundle sign")
 	o.engine.AddFlag(f)
 	f.IntVar(&o.batch, "batch", 256, "run the model on batches of `N` rows")
@@ -107,7 +107,7 @@ func runPredict(env *cli.Env, cmd *cobra.Command, o predictFlags, bundle, input 
 	if shared && o.workers != 0 {
 		return launcher.Usage("predict: --workers applies only without -np: each rank of -np computes one batch at a time")
 	}
-	reasons, err := askedReasons(cmd.Flags(), o.reasons)
+	reasons, err := explainOptions(cmd.Flags(), o.reasons)
 	if err != nil {
 		return err
 	}
@@ -129,7 +129,7 @@ func runPredict(env *cli.Env, cmd *cobra.Command, o predictFlags, bundle, input 
 	if named && version == 0 { // in a request, 0 would mean the newest version
 		return cli.Refuse("predict", fmt.Errorf("bundle %s has no version 0", dir))
 	}
-	if dir, input, err = fetchFor(cmd.Context(), env, dir, input); err != nil {
+	if dir, input, err = fetchPredictInputs(cmd.Context(), env, dir, input); err != nil {
 		return cli.Refuse("predict", err)
 	}
 	begun := time.Now() // the reported time includes reading the input
@@ -180,7 +180,7 @@ func runPredict(env *cli.Env, cmd *cobra.Command, o predictFlags, bundle, input 
 	if shared {
 		err = predictRanks(env, cmd, plan.Output)
 	} else {
-		err = predictHere(cmd.Context(), env, w, plan, done, o.workers)
+		err = predictLocally(cmd.Context(), env, w, plan, done, o.workers)
 	}
 	if err != nil || env.Status != 0 {
 		return err
@@ -200,8 +200,8 @@ func runPredict(env *cli.Env, cmd *cobra.Command, o predictFlags, bundle, input 
 	return nil
 }
 
-// predictHere runs the prediction in this process. done is the number of rows that an earlier attempt completed.
-func predictHere(ctx context.Context, env *cli.Env, w *predict.Worker, plan *predict.Plan, done, workers int) error {
+// predictLocally runs the prediction in this process. done is the number of rows that an earlier attempt completed.
+func predictLocally(ctx context.Context, env *cli.Env, w *predict.Worker, plan *predict.Plan, done, workers int) error {
 	if workers == 0 {
 		workers = runtime.GOMAXPROCS(0)
 	}
@@ -253,13 +253,13 @@ type progressCounter struct {
 	last time.Time
 }
 
-const countEvery = 5 * time.Second
+const progressInterval = 5 * time.Second
 
 func (c *progressCounter) add(rows int) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	c.done += rows
-	if now := time.Now(); now.Sub(c.last) >= countEvery {
+	if now := time.Now(); now.Sub(c.last) >= progressInterval {
 		c.last = now
 		fmt.Fprintf(c.to, "gorun: %d of %d rows\n", c.done, c.rows)
 	}

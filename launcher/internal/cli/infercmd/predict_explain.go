@@ -8,8 +8,8 @@ import (
 	"github.com/gorun-ml/gorun/serving/predict"
 )
 
-// reasonFlags defines the feature attribution flags of gorun predict.
-func reasonFlags(f *pflag.FlagSet, r *predict.Reasons) {
+// explainFlags defines the feature attribution flags of gorun predict.
+func explainFlags(f *pflag.FlagSet, r *predict.Reasons) {
 	f.StringVar((*string)(&r.Method), "explain", "", "add feature attributions to each prediction, by `METHOD`: treeshap, gradients or occlusion")
 	f.Lookup("explain").NoOptDefVal = string(explain.Auto)
 	f.StringVar(&r.Class, "class", "", "explain the prediction for `CLASS` (default: the predicted class)")
@@ -19,8 +19,8 @@ func reasonFlags(f *pflag.FlagSet, r *predict.Reasons) {
 	f.StringVar(&r.HeatMaps, "heat-maps", "", "write a PNG heat map of each image's attributions to `DIR`")
 }
 
-// askedReasons returns the attribution options, or nil without --explain.
-func askedReasons(f *pflag.FlagSet, r predict.Reasons) (*predict.Reasons, error) {
+// explainOptions returns the attribution options, or nil without --explain.
+func explainOptions(f *pflag.FlagSet, r predict.Reasons) (*predict.Reasons, error) {
 	if f.Changed("explain") {
 		if f.Changed("strongest") && (r.Strongest < 1 || r.Strongest > 1024) {
 			return nil, launcher.Usage("predict: --strongest must be 1 to 1024")

@@ -59,7 +59,7 @@ func predictRankCommand() *cobra.Command {
 				return worker.Run(ctx, new(worker.State), func(ctx context.Context, s *worker.Session) error {
 					last := time.Now()
 					err := predict.Share(ctx, w, s.Comm(), func(parts int) {
-						if now := time.Now(); now.Sub(last) >= countEvery {
+						if now := time.Now(); now.Sub(last) >= progressInterval {
 							last = now
 							s.Log("%d of %d rows", plan.RowsDone(parts), plan.Rows)
 						}

@@ -45,10 +45,10 @@ type serveFlags struct {
 	predictionLog predictionLogFlags
 	drift         driftFlags
 	access        accessFlags
-	own           zerolog.Logger // the server's own log, as opposed to the request log
+	logger        zerolog.Logger // the server's own log, as opposed to the request log
 }
 
-func (o *serveFlags) say(line string) { o.own.Info().Msg(line) }
+func (o *serveFlags) logInfo(line string) { o.logger.Info().Msg(line) }
 
 // ServeCommand returns gorun serve. Other commands use it to parse flags that they pass to a server.
 func ServeCommand(env *cli.Env) *cobra.Command {
@@ -65,7 +65,7 @@ reloaded when it changes on disk. BUNDLE may also be:
 		Example: "  gorun serve out/mnist --port 8080",
 		RunE: func(cmd *cobra.Command, args []string) error {
 			var err error
-			if o.own, err = env.Logger(); err != nil {
+			if o.logger, err = env.Logger(); err != nil {
 				return err
 			}
 			if o.container {
@@ -74,13 +74,13 @@ reloaded when it changes on disk. BUNDLE may also be:
 			if len(args) == 0 {
 				return launcher.Usage("serve: missing bundle; usage: gorun serve BUNDLE...")
 			}
-			if args, err = o.rollouts.take(cmd, args); err != nil {
+			if args, err = o.rollouts.takeTags(cmd, args); err != nil {
 				return err
 			}
 			if os.Getenv("KUBERNETES_SERVICE_HOST") != "" && !cmd.Flags().Changed("notice") {
 				o.notice = kubernetesNotice
 			}
-			o.refresh = storesEvery
+			o.refresh = storePollInterval
 			if cmd.Flags().Changed("reload") {
 				o.refresh = o.reload
 			}

@@ -37,7 +37,7 @@ func (o *serveFlags) openEndpoints(ctx context.Context, useTLS bool) (e endpoint
 		if useTLS {
 			scheme = "https"
 		}
-		o.say(fmt.Sprintf("listening on %s://%s", scheme, e.http.Addr()))
+		o.logInfo(fmt.Sprintf("listening on %s://%s", scheme, e.http.Addr()))
 	}
 	if o.rpc != 0 {
 		if e.rpc, err = o.listen(ctx, o.rpc); err != nil {
@@ -46,7 +46,7 @@ func (o *serveFlags) openEndpoints(ctx context.Context, useTLS bool) (e endpoint
 			}
 			return endpoints{}, err
 		}
-		o.say(fmt.Sprintf("listening on grpc://%s", e.rpc.Addr()))
+		o.logInfo(fmt.Sprintf("listening on grpc://%s", e.rpc.Addr()))
 	}
 	return e, nil
 }

@@ -19,7 +19,7 @@ import (
 // loadBundles loads the followed registry tags and the bundles, which are the elements of args that are not among the
 // language models in texts. A model that fails to load is only logged, unless no model is left to serve.
 func (o *serveFlags) loadBundles(ctx context.Context, s *server.Server, l *loader.Loader, texts *textModels, args, bundles []string) error {
-	failed, err := o.startFollowing(ctx, s, l, len(args))
+	failed, err := o.loadTags(ctx, s, l, len(args))
 	if err != nil {
 		return err
 	}
@@ -42,14 +42,14 @@ func (o *serveFlags) loadBundles(ctx context.Context, s *server.Server, l *loade
 			if len(l.Models.List())+len(texts.served) == 0 {
 				return cli.Refuse("serve", err)
 			}
-			o.say("not served: " + err.Error())
+			o.logInfo("not served: " + err.Error())
 		}
 	}
 	for i, err := range failed { // one broken model must not keep the others from being served
 		if i == len(failed)-1 && len(l.Models.List())+len(texts.served) == 0 {
 			return cli.Refuse("serve", err)
 		}
-		o.say("not served until it is fixed: " + err.Error())
+		o.logInfo("not served until it is fixed: " + err.Error())
 	}
 	return nil
 }

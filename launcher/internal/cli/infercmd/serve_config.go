@@ -25,7 +25,7 @@ func (o *serveFlags) config(ctx context.Context) (config server.Config, err erro
 		if u, err := url.Parse(collector); err != nil || u.Host == "" || u.Scheme != "http" && u.Scheme != "https" {
 			return config, launcher.Usage(fmt.Sprintf("serve: invalid trace collector %q: want a URL such as http://localhost:4318", collector))
 		}
-		config.Traces = trace.New(collector, cmp.Or(os.Getenv("OTEL_SERVICE_NAME"), "gorun"), o.say)
+		config.Traces = trace.New(collector, cmp.Or(os.Getenv("OTEL_SERVICE_NAME"), "gorun"), o.logInfo)
 		headers := cmp.Or(os.Getenv("OTEL_EXPORTER_OTLP_TRACES_HEADERS"), os.Getenv("OTEL_EXPORTER_OTLP_HEADERS"))
 		if err := config.Traces.SetHeaders(headers); err != nil {
 			return config, launcher.Usage("serve: OTEL_EXPORTER_OTLP_HEADERS: " + err.Error())
@@ -51,7 +51,7 @@ func (o *serveFlags) config(ctx context.Context) (config server.Config, err erro
 		if o.cert == "" || o.key == "" {
 			return config, launcher.Usage("serve: --tls-cert and --tls-key are both required for TLS")
 		}
-		certificate := &server.Certificate{Cert: o.cert, Key: o.key, ClientCA: o.clientCA, Say: o.say}
+		certificate := &server.Certificate{Cert: o.cert, Key: o.key, ClientCA: o.clientCA, Say: o.logInfo}
 		if config.TLS, err = certificate.Config(); err != nil {
 			return config, cli.Refuse("serve: TLS", err)
 		}

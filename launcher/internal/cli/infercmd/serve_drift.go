@@ -27,9 +27,9 @@ func (o *serveFlags) watchDrift(models *repository.Repository, s *server.Server)
 		return
 	}
 	s.ShowDrift(drift.Watch(models, func(r drift.Report) {
-		event, say := "drift_ended", o.own.Info
+		event, say := "drift_ended", o.logger.Info
 		if r.Alarm {
-			event, say = "drift", o.own.Warn
+			event, say = "drift", o.logger.Warn
 		}
 		say().Msg(r.String())
 		if r.Why == "" {

@@ -98,9 +98,9 @@ func (t *rolloutFlags) check(f *pflag.FlagSet, tags bool) (err error) {
 	return err
 }
 
-// take creates a follower, which tracks a registry tag and serves its bundle, for each HOST/NAME:TAG in args. It
+// takeTags creates a follower, which tracks a registry tag and serves its bundle, for each HOST/NAME:TAG in args. It
 // returns the remaining arguments.
-func (t *rolloutFlags) take(cmd *cobra.Command, args []string) (others []string, err error) {
+func (t *rolloutFlags) takeTags(cmd *cobra.Command, args []string) (others []string, err error) {
 	others = slices.DeleteFunc(slices.Clone(args), isTag)
 	if err := t.check(cmd.Flags(), len(others) < len(args)); err != nil {
 		return nil, err
@@ -111,7 +111,7 @@ func (t *rolloutFlags) take(cmd *cobra.Command, args []string) (others []string,
 		}
 		tag, err := registry.Open(arg, modelarg.PlainHTTP(cmd, t.plain))
 		if err == nil && t.state == "" {
-			t.state, err = stateFolder()
+			t.state, err = defaultStateDir()
 		}
 		if err != nil {
 			return nil, cli.Refuse("serve", err)
@@ -125,9 +125,9 @@ func (t *rolloutFlags) take(cmd *cobra.Command, args []string) (others []string,
 	return others, nil
 }
 
-// stateFolder returns the default for --state, inside gorun's state directory. It falls back to a temporary
+// defaultStateDir returns the default for --state, inside gorun's state directory. It falls back to a temporary
 // directory, because the user in a container often has no home.
-func stateFolder() (string, error) {
+func defaultStateDir() (string, error) {
 	if dir := journal.StateFolder(os.LookupEnv); dir != "" {
 		if dir = filepath.Join(dir, "serve"); os.MkdirAll(dir, 0o700) == nil {
 			return dir, nil
@@ -141,13 +141,13 @@ func (t *rolloutFlags) has(model string) bool {
 	return slices.ContainsFunc(t.followers, func(f *follow.Follower) bool { return f.Model() == model })
 }
 
-// startFollowing loads the model version that each followed registry tag points to, and returns the errors of the
+// loadTags loads the model version that each followed registry tag points to, and returns the errors of the
 // tags that failed. others is the number of models that are served from other sources.
-func (o *serveFlags) startFollowing(ctx context.Context, s *server.Server, l *loader.Loader, others int) (failed []error, err error) {
+func (o *serveFlags) loadTags(ctx context.Context, s *server.Server, l *loader.Loader, others int) (failed []error, err error) {
 	alone := others == 0 && len(o.rollouts.followers) == 1
 	statuses := make(map[string]func() canary.Status)
 	for _, f := range o.rollouts.followers {
-		f.Loader, f.Tell, statuses[f.Model()] = l, o.rolledOut, f.Status
+		f.Loader, f.Tell, statuses[f.Model()] = l, o.reportRollout, f.Status
 		switch err := f.Start(ctx); {
 		case errors.Is(err, follow.ErrState):
 			return nil, cli.Refuse("serve", err)
@@ -163,20 +163,20 @@ func (o *serveFlags) startFollowing(ctx context.Context, s *server.Server, l *lo
 	return failed, nil
 }
 
-// keepFollowing starts one goroutine per followed registry tag, which polls the tag until ctx is done.
-func (o *serveFlags) keepFollowing(ctx context.Context, background *sync.WaitGroup) {
+// pollTags starts one goroutine per followed registry tag, which polls the tag until ctx is done.
+func (o *serveFlags) pollTags(ctx context.Context, background *sync.WaitGroup) {
 	for _, f := range o.rollouts.followers {
 		background.Go(func() { f.Run(ctx, o.refresh) })
 	}
 }
 
-// rolledOut logs an event in the rollout of a new model version. It also sends a notification if the version was
+// reportRollout logs an event in the rollout of a new model version. It also sends a notification if the version was
 // promoted, rolled back or refused.
-func (o *serveFlags) rolledOut(e follow.Event) {
+func (o *serveFlags) reportRollout(e follow.Event) {
 	if e.Kind == follow.Rollback || e.Kind == follow.Refused {
-		o.own.Warn().Msg(e.Text)
+		o.logger.Warn().Msg(e.Text)
 	} else {
-		o.say(e.Text)
+		o.logInfo(e.Text)
 	}
 	if e.Kind == follow.Promoted || e.Kind == follow.Rollback || e.Kind == follow.Refused {
 		o.notifier.send(e.Kind, e.Model, e.Version, e.Text, struct {

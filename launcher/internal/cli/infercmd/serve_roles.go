@@ -37,11 +37,11 @@ func (g *accessFlags) flags(f *pflag.FlagSet) {
 // preserves.
 const maxDigits = 15
 
-// guard adds access roles, rate limits and the audit log to a server's configuration. It keeps reloading the
-// --roles file until stop is called.
-func (o *serveFlags) guard(ctx context.Context, config *server.Config) (stop func(), err error) {
+// startAccessControl adds access roles, rate limits and the audit log to a server's configuration. It keeps reloading
+// the --roles file until stop is called.
+func (o *serveFlags) startAccessControl(ctx context.Context, config *server.Config) (stop func(), err error) {
 	g := &o.access
-	if err := g.limits(config); err != nil {
+	if err := g.applyLimits(config); err != nil {
 		return nil, err
 	}
 	var digest string
@@ -55,7 +55,7 @@ func (o *serveFlags) guard(ctx context.Context, config *server.Config) (stop fun
 		}
 	}
 	if g.audit != "" {
-		if g.log, err = audit.Open(g.audit, o.say); err != nil {
+		if g.log, err = audit.Open(g.audit, o.logInfo); err != nil {
 			return nil, cli.Refuse("serve: --audit", err)
 		}
 		config.Audit, o.notifier.audit = g.log, g.log
@@ -65,16 +65,16 @@ func (o *serveFlags) guard(ctx context.Context, config *server.Config) (stop fun
 	var watching sync.WaitGroup
 	if roles := config.Roles; roles != nil {
 		g.log.Append(audit.Entry{Event: "roles", Digest: digest})
-		watching.Go(func() { g.watch(ctx, roles, o.reload, o.say) })
+		watching.Go(func() { g.watch(ctx, roles, o.reload, o.logInfo) })
 	}
 	return func() {
 		cancel()
 		watching.Wait()
-		g.close(o.say)
+		g.close(o.logInfo)
 	}, nil
 }
 
-func (g *accessFlags) limits(config *server.Config) (err error) {
+func (g *accessFlags) applyLimits(config *server.Config) (err error) {
 	config.VerbatimCSV = g.verbatim
 	if g.rate != "" {
 		if config.Rate, err = access.ParseRate(g.rate); err != nil {
@@ -112,8 +112,8 @@ func (g *accessFlags) watch(ctx context.Context, roles *access.File, every time.
 	}
 }
 
-// follow records in the audit log when model versions are loaded and unloaded.
-func (g *accessFlags) follow(models *repository.Repository) {
+// auditModels records in the audit log when model versions are loaded and unloaded.
+func (g *accessFlags) auditModels(models *repository.Repository) {
 	if g.log == nil {
 		return
 	}

@@ -41,12 +41,12 @@ func runServe(ctx context.Context, env *cli.Env, o serveFlags, args []string, po
 	if err != nil {
 		return err
 	}
-	unguard, err := o.guard(ctx, &config)
+	stopAccessControl, err := o.startAccessControl(ctx, &config)
 	if err != nil {
 		return err
 	}
-	defer unguard()
-	if err := o.notifier.start(o.say); err != nil {
+	defer stopAccessControl()
+	if err := o.notifier.start(o.logInfo); err != nil {
 		return err
 	}
 	defer o.notifier.stop(o.grace)
@@ -65,17 +65,17 @@ func runServe(ctx context.Context, env *cli.Env, o serveFlags, args []string, po
 	}
 	models := new(repository.Repository)
 	defer models.Close()
-	o.access.follow(models)
+	o.access.auditModels(models)
 	s := server.NewWriting(models, config, texts.served...)
 	o.watchDrift(models, s)
-	stopKeeping, err := o.predictionLog.start(models, s, o.say)
+	stopPredictionLog, err := o.predictionLog.start(models, s, o.logInfo)
 	if err != nil {
 		return err
 	}
-	defer stopKeeping()
+	defer stopPredictionLog()
 	l := &loader.Loader{
 		Models: models, Open: open, Workers: o.workers, Rows: o.rows, Waiting: o.waiting, Observe: s.Observe,
-		Trusted: keys, Say: o.say,
+		Trusted: keys, Say: o.logInfo,
 	}
 	if err := o.loadBundles(ctx, s, l, texts, args, bundles); err != nil {
 		return err
@@ -98,10 +98,10 @@ func runServe(ctx context.Context, env *cli.Env, o serveFlags, args []string, po
 	reload := make(chan struct{})
 	background.Go(func() { l.Watch(ctx, o.reload, reload) })
 	background.Go(func() { o.watchSecrets(ctx, s, config.Token, l, reload) })
-	o.keepFollowing(ctx, &background)
+	o.pollTags(ctx, &background)
 	for _, address := range typed {
 		if store.IsAddress(address) {
-			background.Go(func() { o.follow(ctx, address) })
+			background.Go(func() { o.pollStore(ctx, address) })
 		}
 	}
 	env.Listen()
@@ -110,7 +110,7 @@ func runServe(ctx context.Context, env *cli.Env, o serveFlags, args []string, po
 	stopTracing()
 	background.Wait()
 	if err != nil {
-		o.own.Error().Msg(err.Error())
+		o.logger.Error().Msg(err.Error())
 		env.Status = 1
 	}
 	return nil
@@ -141,7 +141,7 @@ func (o *serveFlags) handleSignals(ctx context.Context, signals <-chan os.Signal
 		case received := <-signals:
 			if received == syscall.SIGINT { // a second SIGINT kills the process
 				signal.Reset(received)
-				o.say("shutting down after in-flight requests finish; interrupt again to abort them")
+				o.logInfo("shutting down after in-flight requests finish; interrupt again to abort them")
 			}
 			if received != syscall.SIGHUP {
 				stop()

@@ -82,11 +82,11 @@ func (o *serveFlags) reloadSecret(f *secretFile) {
 		f.problem = ""
 		if changed {
 			o.access.log.Append(audit.Entry{Event: f.flag, Status: "reloaded"})
-			o.say("--" + f.flag + ": reloaded " + f.path)
+			o.logInfo("--" + f.flag + ": reloaded " + f.path)
 		}
 	case err.Error() != f.problem:
 		f.problem = err.Error()
 		o.access.log.Append(audit.Entry{Event: f.flag, Status: "refused", Reason: f.problem})
-		o.own.Warn().Msg("--" + f.flag + " could not be reloaded, so its previous value stays in use: " + f.problem)
+		o.logger.Warn().Msg("--" + f.flag + " could not be reloaded, so its previous value stays in use: " + f.problem)
 	}
 }

@@ -41,10 +41,10 @@ func (w *textModels) has(name string) bool {
 func (o *serveFlags) openTextModels(ctx context.Context, args []string) (w *textModels, bundles []string, err error) {
 	w = &textModels{failed: make(map[string]error)}
 	for _, arg := range args {
-		name, onHub := bundle.Name(arg), hubName(arg)
+		name, onHub := bundle.Name(arg), isHubName(arg)
 		if onHub {
 			name = arg
-		} else if !textFolder(arg) {
+		} else if !isTextModelDir(arg) {
 			bundles = append(bundles, arg)
 			continue
 		}
@@ -68,7 +68,7 @@ func (o *serveFlags) openTextModels(ctx context.Context, args []string) (w *text
 
 func (o *serveFlags) openTextModel(ctx context.Context, w *textModels, arg, name string) error {
 	switch {
-	case o.trusted != "" && hubName(arg):
+	case o.trusted != "" && isHubName(arg):
 		return fmt.Errorf("%s: no such directory, and --key disables downloads from the Hub; use a signed bundle", arg)
 	case o.trusted != "":
 		return fmt.Errorf("%s is not a signed bundle, which --key requires; serve language models from a server without --key", arg)
@@ -78,7 +78,7 @@ func (o *serveFlags) openTextModel(ctx context.Context, w *textModels, arg, name
 		return err
 	}
 	w.open = append(w.open, file)
-	chats, err := chatWith(file)
+	chats, err := newChatEncoder(file)
 	if err != nil && !errors.Is(err, chat.ErrNone) {
 		return fmt.Errorf("%s: %w", arg, err)
 	}
@@ -90,15 +90,15 @@ func (o *serveFlags) openTextModel(ctx context.Context, w *textModels, arg, name
 	w.open = append(w.open, model)
 	w.served = append(w.served, server.Writer{Name: name, Places: file.Family().Places, Generate: model.Generate, Defaults: model.Defaults, Chat: chats})
 	if chats == nil {
-		o.say(fmt.Sprintf("serving %s on /v1/completions; it has no chat template", name))
+		o.logInfo(fmt.Sprintf("serving %s on /v1/completions; it has no chat template", name))
 	} else {
-		o.say(fmt.Sprintf("serving %s on /v1/completions and /v1/chat/completions", name))
+		o.logInfo(fmt.Sprintf("serving %s on /v1/completions and /v1/chat/completions", name))
 	}
 	return nil
 }
 
-// textFolder reports whether dir holds a model in the format of transformers or PEFT, and is not a bundle.
-func textFolder(dir string) bool {
+// isTextModelDir reports whether dir holds a model in the format of transformers or PEFT, and is not a bundle.
+func isTextModelDir(dir string) bool {
 	has := func(name string) bool {
 		_, err := os.Stat(filepath.Join(dir, name))
 		return err == nil
@@ -108,9 +108,9 @@ func textFolder(dir string) bool {
 
 var ownerAndName = regexp.MustCompile(`^(\w[\w.-]*)/\w[\w.-]*(@.+)?$`)
 
-// hubName reports whether arg is a Hub name, OWNER/NAME. If a directory OWNER exists, arg is considered a mistyped
+// isHubName reports whether arg is a Hub name, OWNER/NAME. If a directory OWNER exists, arg is considered a mistyped
 // path instead.
-func hubName(arg string) bool {
+func isHubName(arg string) bool {
 	parts := ownerAndName.FindStringSubmatch(arg)
 	if parts == nil {
 		return false

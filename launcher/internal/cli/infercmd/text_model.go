@@ -34,9 +34,9 @@ func (e *textEngine) load(file *pretrained.File) (*generate.Model, error) {
 // A chatEncoder converts a conversation to prompt tokens.
 type chatEncoder func(context.Context, []chat.Message) ([]int, error)
 
-// chatWith reads a language model's chat template and returns a function that converts a conversation to prompt
+// newChatEncoder reads a language model's chat template and returns a function that converts a conversation to prompt
 // tokens. The function renders the template in a separate process.
-func chatWith(file *pretrained.File) (chatEncoder, error) {
+func newChatEncoder(file *pretrained.File) (chatEncoder, error) {
 	template, err := chat.ReadFiles(file.Path)
 	if err != nil {
 		return nil, err

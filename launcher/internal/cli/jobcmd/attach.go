@@ -10,7 +10,7 @@ import (
 )
 
 func attachCommand(env *cli.Env) *cobra.Command {
-	var look jobFinder
+	var finder jobFinder
 	cmd := &cobra.Command{
 		Use: "attach [--join HOST[:PORT],...] JOB", Short: "Attach to a running job and show its live output",
 		Args: oneJob, DisableFlagsInUseLine: true, ValidArgsFunction: jobNames,
@@ -19,7 +19,7 @@ and exit with the job's exit status. Ctrl-C detaches with exit status 130 and
 leaves the job running. JOB is a name from gorun ps, or a prefix of one.`,
 		Example: "  gorun attach 7f3a",
 		RunE: func(cmd *cobra.Command, args []string) error {
-			f, err := look.one(cmd, args[0])
+			f, err := finder.one(cmd, args[0])
 			if err != nil {
 				return err
 			}
@@ -28,6 +28,6 @@ leaves the job running. JOB is a name from gorun ps, or a prefix of one.`,
 			return err
 		},
 	}
-	look.flags(cmd.Flags())
+	finder.flags(cmd.Flags())
 	return cmd
 }

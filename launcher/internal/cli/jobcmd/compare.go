@@ -26,7 +26,7 @@ const (
 func compareCommand() *cobra.Command {
 	var asJSON bool
 	var svg, metric string
-	var look jobFinder
+	var finder jobFinder
 	cmd := &cobra.Command{
 		Use: "compare [--json] [-o FILE.svg] [--metric NAME] JOB JOB...", Short: "Compare the settings and metrics of runs", DisableFlagsInUseLine: true,
 		Long: `Compare recorded runs: their code, the settings that differ, and their loss and
@@ -43,7 +43,7 @@ JOB is a name from gorun runs, or a prefix of one.`,
 			case svg != "" && !strings.EqualFold(filepath.Ext(svg), ".svg"):
 				return words.Refuse("-o %s: the plot is SVG: want a name that ends in .svg", svg)
 			}
-			c, err := look.compare(cmd, args)
+			c, err := finder.compare(cmd, args)
 			if err != nil {
 				return err
 			}
@@ -73,7 +73,7 @@ JOB is a name from gorun runs, or a prefix of one.`,
 			})
 		},
 	}
-	look.flags(cmd.Flags())
+	finder.flags(cmd.Flags())
 	f := cmd.Flags()
 	f.StringVarP(&svg, "output", "o", "", "plot all metrics to `FILE`.svg instead of plotting the first in the terminal")
 	f.StringVar(&metric, "metric", "", "show only the metric `NAME`")

@@ -22,7 +22,7 @@ import (
 )
 
 func drainCommand() *cobra.Command {
-	var look jobFinder
+	var finder jobFinder
 	var job string
 	var undo bool
 	cmd := &cobra.Command{
@@ -37,7 +37,7 @@ its agent.`,
 				return launcher.Usage("gorun drain: want one HOST, as shown by gorun ps or gorun hosts")
 			}
 			if job != "" {
-				f, err := look.one(cmd, job)
+				f, err := finder.one(cmd, job)
 				if err == nil {
 					err = steer.Drain(cmd.Context(), f, control.DrainRequest{Host: args[0], Undo: undo, By: cli.UserAtHost()}, os.Stdout, os.Stderr)
 				}
@@ -46,18 +46,18 @@ its agent.`,
 				}
 				return err
 			}
-			return look.drain(cmd, args[0], undo)
+			return finder.drain(cmd, args[0], undo)
 		},
 	}
-	look.flags(cmd.Flags())
+	finder.flags(cmd.Flags())
 	cmd.Flags().StringVar(&job, "job", "", "drain only the ranks of `JOB`; other jobs may still use the host")
 	cmd.Flags().BoolVar(&undo, "undo", false, "allow ranks on the host again")
 	return cmd
 }
 
 const (
-	vacateWithin = 15 * time.Second // how long gorun drain waits for starting or ending jobs to respond or free their slots
-	vacatePoll   = 200 * time.Millisecond
+	vacateTimeout = 15 * time.Second // how long gorun drain waits for starting or ending jobs to respond or free their slots
+	vacatePoll    = 200 * time.Millisecond
 )
 
 // drain moves all jobs off a host and keeps new jobs from starting there. If undo is set, it allows jobs on the
@@ -78,12 +78,12 @@ func (l *jobFinder) drain(cmd *cobra.Command, host string, undo bool) error {
 			reopen = func() error { return client.Drain(cmd.Context(), host, true) }
 		}
 	}
-	d := drainState{look: l, cmd: cmd, request: control.DrainRequest{Host: host, Undo: undo, Closed: client != nil && !undo, By: cli.UserAtHost()}}
+	d := drainState{finder: l, cmd: cmd, request: control.DrainRequest{Host: host, Undo: undo, Closed: client != nil && !undo, By: cli.UserAtHost()}}
 	err := d.askAll()
 	if err == nil && d.request.Closed {
 		err = d.confirm(client)
 	}
-	if d.stays {
+	if d.rejected {
 		if stuck := reopen(); stuck != nil {
 			return errors.Join(err, cli.ClusterRefusal(stuck))
 		}
@@ -116,27 +116,27 @@ func (l *jobFinder) joinOwnCluster() {
 
 // drainState tracks which jobs have left the host during one gorun drain command.
 type drainState struct {
-	look    *jobFinder
+	finder  *jobFinder
 	cmd     *cobra.Command
 	request control.DrainRequest
 
-	jobs  []steer.Found // the running jobs, as last listed
-	done  []string      // names of the jobs that have completed the drain request
-	stays bool          // some job rejected the request, so it stays on the host
+	jobs     []steer.Found // the running jobs, as last listed
+	done     []string      // names of the jobs that have completed the drain request
+	rejected bool          // some job rejected the request, so it stays on the host
 }
 
 // askAll sends the drain request to each running job that has not completed it yet. It returns the last error and
 // prints any earlier ones.
 func (d *drainState) askAll() (failed error) {
-	if d.jobs, failed = d.look.all(d.cmd); failed != nil {
+	if d.jobs, failed = d.finder.all(d.cmd); failed != nil {
 		return failed
 	}
 	for _, f := range d.jobs {
 		if slices.Contains(d.done, f.Job) || !f.Here && f.Local() && f.Launcher == "" && f.Host != d.request.Host {
 			continue // a job on the loopback address of another host has no ranks here
 		}
-		err := d.look.drainJob(d.cmd, f, d.request)
-		d.stays = d.stays || isUsage(err)
+		err := d.finder.drainJob(d.cmd, f, d.request)
+		d.rejected = d.rejected || isUsage(err)
 		switch {
 		case errors.Is(err, steer.ErrAbsent):
 		case err != nil && failed != nil:
@@ -166,7 +166,7 @@ func (d *drainState) confirm(client *cluster.Client) error {
 			return nil
 		}
 		h := holds[i]
-		if time.Since(began) > vacateWithin {
+		if time.Since(began) > vacateTimeout {
 			return &launcher.Refusal{Status: control.StatusTemporary, Text: fmt.Sprintf(
 				"host %s is not drained: job %s of %s still has %s there and cannot be told to leave; "+
 					"stop the job, or send SIGTERM to the host's agent, which moves its ranks",

@@ -10,7 +10,7 @@ import (
 
 func eventsCommand() *cobra.Command {
 	var follow, asJSON bool
-	var look jobFinder
+	var finder jobFinder
 	cmd := &cobra.Command{
 		Use: "events [-f] [--json] [--join HOST[:PORT],...] JOB", Short: "Show a job's event log",
 		Args: oneJob, DisableFlagsInUseLine: true, ValidArgsFunction: jobNames,
@@ -21,9 +21,9 @@ event, generation, size, step, rank, host and detail, plus status at the end.
 JOB is a name from gorun ps, or a prefix of one.`,
 		Example: "  gorun events -f 7f3a",
 		RunE: func(cmd *cobra.Command, args []string) error {
-			f, err := look.one(cmd, args[0])
+			f, err := finder.one(cmd, args[0])
 			if err != nil {
-				story, missing := look.past(cmd, args[0])
+				story, missing := finder.pastEvents(cmd, args[0])
 				if missing != nil {
 					return err
 				}
@@ -32,7 +32,7 @@ JOB is a name from gorun ps, or a prefix of one.`,
 			return steer.Events(cmd.Context(), f, follow, asJSON, cmd.OutOrStdout(), cmd.ErrOrStderr())
 		},
 	}
-	look.flags(cmd.Flags())
+	finder.flags(cmd.Flags())
 	f := cmd.Flags()
 	f.BoolVarP(&follow, "follow", "f", false, "keep printing events until the job ends")
 	f.BoolVar(&asJSON, "json", false, "print one JSON object per line")

@@ -12,7 +12,7 @@ import (
 
 func explainCommand() *cobra.Command {
 	var asJSON bool
-	var look jobFinder
+	var finder jobFinder
 	cmd := &cobra.Command{
 		Use: "explain [--json] [--join HOST[:PORT],...] {JOB|FILE}", Short: "Summarize a job's failures, recoveries and outcome",
 		Args: oneJob, DisableFlagsInUseLine: true, ValidArgsFunction: jobNames,
@@ -27,7 +27,7 @@ its name must contain a dot or a slash.`,
 			if strings.ContainsAny(name, "./") {
 				return steer.ExplainFile(name, asJSON, w)
 			}
-			all, err := look.all(cmd)
+			all, err := finder.all(cmd)
 			if err != nil {
 				return err
 			}
@@ -40,19 +40,19 @@ its name must contain a dot or a slash.`,
 				if err == nil {
 					return nil
 				}
-				if story, missing := look.past(cmd, name); missing == nil { // the job has ended and its coordinator is unreachable
+				if story, missing := finder.pastEvents(cmd, name); missing == nil { // the job has ended and its coordinator is unreachable
 					return steer.ExplainPast(name, bytes.NewReader(story), asJSON, w)
 				}
 				return err
 			}
-			story, err := look.past(cmd, name)
+			story, err := finder.pastEvents(cmd, name)
 			if err != nil {
-				return cmp.Or(look.notRunning(cmd.Context(), name), err)
+				return cmp.Or(finder.notRunning(cmd.Context(), name), err)
 			}
 			return steer.ExplainPast(name, bytes.NewReader(story), asJSON, w)
 		},
 	}
-	look.flags(cmd.Flags())
+	finder.flags(cmd.Flags())
 	cmd.Flags().BoolVar(&asJSON, "json", false, "print JSON")
 	return cmd
 }

@@ -120,9 +120,9 @@ func (l *jobFinder) notRunning(ctx context.Context, name string) error {
 	return nil
 }
 
-// past returns the event log of a job that has ended or was interrupted, from this host or another host of the
+// pastEvents returns the event log of a job that has ended or was interrupted, from this host or another host of the
 // cluster.
-func (l *jobFinder) past(cmd *cobra.Command, name string) (story []byte, err error) {
+func (l *jobFinder) pastEvents(cmd *cobra.Command, name string) (story []byte, err error) {
 	if story, err = cli.LocalEvents(name); err == nil {
 		return story, nil
 	}

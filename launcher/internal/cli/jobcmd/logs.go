@@ -12,7 +12,7 @@ import (
 func logsCommand() *cobra.Command {
 	var o steer.LogOptions
 	var rank, last int
-	var look jobFinder
+	var finder jobFinder
 	cmd := &cobra.Command{
 		Use: "logs [-f] [--rank N] [--tail N] [--join HOST[:PORT],...] JOB", Short: "Show the output of a job's ranks",
 		Args: oneJob, DisableFlagsInUseLine: true, ValidArgsFunction: jobNames,
@@ -35,14 +35,14 @@ gorun ps, or a prefix of one.`,
 				}
 				*n.into = &n.value
 			}
-			f, err := look.one(cmd, args[0])
+			f, err := finder.one(cmd, args[0])
 			if err != nil {
 				return err
 			}
 			return steer.Logs(cmd.Context(), f, o, cmd.OutOrStdout(), cmd.ErrOrStderr())
 		},
 	}
-	look.flags(cmd.Flags())
+	finder.flags(cmd.Flags())
 	f := cmd.Flags()
 	f.BoolVarP(&o.Follow, "follow", "f", false, "keep printing output until the job ends")
 	f.IntVar(&rank, "rank", 0, "show only the output of rank `N`")

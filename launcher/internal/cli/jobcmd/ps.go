@@ -19,7 +19,7 @@ import (
 
 func psCommand() *cobra.Command {
 	var asJSON bool
-	var look jobFinder
+	var finder jobFinder
 	cmd := &cobra.Command{
 		Use: "ps [--json] [--join HOST[:PORT],...] [JOB]", Short: "List running and queued jobs",
 		Args: cmdline.Args(0, 1), DisableFlagsInUseLine: true, ValidArgsFunction: jobNames,
@@ -30,20 +30,20 @@ an array with one object per rank, whose fields are job, rank, host, launcher,
 pid, generation, step and, on a cluster, user.`,
 		Example: "  gorun ps --json",
 		RunE: func(cmd *cobra.Command, args []string) error {
-			found, err := look.all(cmd)
+			found, err := finder.all(cmd)
 			if err != nil {
 				return err
 			}
-			if look.client == nil { // without a cluster, all jobs are this user's
+			if finder.client == nil { // without a cluster, all jobs are this user's
 				for i := range found {
 					found[i].User = ""
 				}
 			}
 			var waiting []queue.Turn
 			var interrupted []jobstore.Assessment
-			if !asJSON && look.client != nil {
+			if !asJSON && finder.client != nil {
 				prefix := strings.Join(args, "")
-				waiting, interrupted = look.waiting(cmd.Context(), prefix), look.interrupted(cmd.Context(), prefix)
+				waiting, interrupted = finder.waiting(cmd.Context(), prefix), finder.interrupted(cmd.Context(), prefix)
 			}
 			writeIdle := func() error {
 				return errors.Join(writeInterrupted(cmd.OutOrStdout(), interrupted), cluster.WriteWaiting(cmd.OutOrStdout(), waiting))
@@ -76,7 +76,7 @@ pid, generation, step and, on a cluster, user.`,
 			return nil
 		},
 	}
-	look.flags(cmd.Flags())
+	finder.flags(cmd.Flags())
 	cmd.Flags().BoolVar(&asJSON, "json", false, "print JSON")
 	return cmd
 }

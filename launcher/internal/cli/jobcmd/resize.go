@@ -15,13 +15,13 @@ import (
 	"github.com/gorun-ml/gorun/launcher/steer"
 )
 
-// noRanks returns the error message for an invalid number of ranks.
-func noRanks(typed string) string {
+// invalidRanksMessage returns the error message for an invalid number of ranks.
+func invalidRanksMessage(typed string) string {
 	return fmt.Sprintf("gorun resize: %s: the number of ranks must be an integer of at least 1", typed)
 }
 
 func resizeCommand() *cobra.Command {
-	var look jobFinder
+	var finder jobFinder
 	cmd := &cobra.Command{
 		Use: "resize [--join HOST[:PORT],...] JOB N", Short: "Change the number of ranks of a running job",
 		DisableFlagsInUseLine: true, ValidArgsFunction: jobNames,
@@ -36,21 +36,21 @@ a prefix of one.`,
 			}
 			ranks, err := launcher.ParseRanks(args[1])
 			if err != nil {
-				return launcher.Usage(noRanks(args[1]))
+				return launcher.Usage(invalidRanksMessage(args[1]))
 			}
-			f, err := look.one(cmd, args[0])
+			f, err := finder.one(cmd, args[0])
 			if err != nil {
 				return err
 			}
 			return steer.Resize(cmd.Context(), f, ranks, cli.UserAtHost(), os.Stdout, os.Stderr)
 		},
 	}
-	look.flags(cmd.Flags())
+	finder.flags(cmd.Flags())
 	cmd.SetFlagErrorFunc(func(cmd *cobra.Command, err error) error {
 		if unknown, ok := errors.AsType[*pflag.NotExistError](err); ok {
 			digits := unknown.GetSpecifiedShortnames() // the parser takes a negative N for flags
 			if _, err := strconv.Atoi(digits); err == nil {
-				return launcher.Usage(noRanks("-" + digits))
+				return launcher.Usage(invalidRanksMessage("-" + digits))
 			}
 		}
 		return cmdline.FlagError(cmd, err)

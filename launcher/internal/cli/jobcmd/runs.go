@@ -23,7 +23,7 @@ import (
 func runsCommand() *cobra.Command {
 	var asJSON bool
 	var last int
-	var look jobFinder
+	var finder jobFinder
 	cmd := &cobra.Command{
 		Use: "runs [--json] [--last N] [--join HOST[:PORT],...]", Short: "List the run history", Args: cmdline.Args(0, 0), DisableFlagsInUseLine: true,
 		Long: `List the jobs that have run training steps on this host and its cluster, newest
@@ -34,7 +34,7 @@ and settings. Use gorun compare to see how runs differ.`,
 			if last < 0 {
 				return launcher.Usage(fmt.Sprintf("--last %d: want a number of runs, or 0 for all", last))
 			}
-			all, err := look.runs(cmd)
+			all, err := finder.runs(cmd)
 			if err != nil {
 				return err
 			}
@@ -58,7 +58,7 @@ and settings. Use gorun compare to see how runs differ.`,
 			return nil
 		},
 	}
-	look.flags(cmd.Flags())
+	finder.flags(cmd.Flags())
 	cmd.Flags().IntVar(&last, "last", 20, "list only the newest `N` runs; 0 lists all, as does --json without this flag")
 	cmd.Flags().BoolVar(&asJSON, "json", false, "print JSON")
 	return cmd

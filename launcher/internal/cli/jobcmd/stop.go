@@ -14,7 +14,7 @@ import (
 
 func stopCommand() *cobra.Command {
 	var now bool
-	var look jobFinder
+	var finder jobFinder
 	cmd := &cobra.Command{
 		Use: "stop [--now] [--join HOST[:PORT],...] JOB", Short: "Stop a job", Args: oneJob, DisableFlagsInUseLine: true, ValidArgsFunction: jobNames,
 		Long: `Stop a job, as sending SIGTERM to its launcher does, and wait until it has ended.
@@ -23,16 +23,16 @@ job is removed from the queue, and an interrupted detached job will not resume.
 JOB is a name from gorun ps, or a prefix of one.`,
 		Example: "  gorun stop 7f3a",
 		RunE: func(cmd *cobra.Command, args []string) error {
-			f, err := look.one(cmd, args[0])
+			f, err := finder.one(cmd, args[0])
 			if err != nil {
-				if stopped, err := look.stopWaiting(cmd, args[0]); stopped || err != nil {
+				if stopped, err := finder.stopWaiting(cmd, args[0]); stopped || err != nil {
 					return err
 				}
-				if stopped, err := look.stopInterrupted(cmd, args[0]); stopped || err != nil {
+				if stopped, err := finder.stopInterrupted(cmd, args[0]); stopped || err != nil {
 					return err
 				}
-				if look.client != nil {
-					f, err = look.one(cmd, args[0]) // the job may have started in the meantime
+				if finder.client != nil {
+					f, err = finder.one(cmd, args[0]) // the job may have started in the meantime
 				}
 			}
 			if err != nil {
@@ -41,7 +41,7 @@ JOB is a name from gorun ps, or a prefix of one.`,
 			return steer.Stop(cmd.Context(), f, now, cli.UserAtHost(), os.Stdout, os.Stderr)
 		},
 	}
-	look.flags(cmd.Flags())
+	finder.flags(cmd.Flags())
 	cmd.Flags().BoolVar(&now, "now", false, "kill the ranks immediately, without waiting for a checkpoint")
 	return cmd
 }

@@ -18,7 +18,7 @@ import (
 
 func traceCommand() *cobra.Command {
 	var output string
-	var look jobFinder
+	var finder jobFinder
 	cmd := &cobra.Command{
 		Use: "trace [-o FILE] [--join HOST[:PORT],...] {JOB|DIR}", Short: "Export a timeline of a job's recent activity for Perfetto",
 		Args: oneJob, DisableFlagsInUseLine: true, ValidArgsFunction: jobNames,
@@ -29,7 +29,7 @@ left flight records when it failed. DIR is a directory of one job's flight
 records, and its name must contain a dot or a slash.`,
 		Example: "  gorun trace 7f3a -o trace.json",
 		RunE: func(cmd *cobra.Command, args []string) error {
-			j, err := look.flights(cmd, args[0])
+			j, err := finder.flightRecords(cmd, args[0])
 			if err != nil {
 				return err
 			}
@@ -51,13 +51,13 @@ records, and its name must contain a dot or a slash.`,
 		},
 	}
 	cmd.Flags().StringVarP(&output, "output", "o", "trace.json", "write the trace to `FILE`; - for standard output")
-	look.flags(cmd.Flags())
+	finder.flags(cmd.Flags())
 	return cmd
 }
 
-// flights returns the flight records (each rank's log of its recent operations) that gorun trace displays. name is
-// a running or finished job or, if it contains a dot or a slash, a directory of records.
-func (l *jobFinder) flights(cmd *cobra.Command, name string) (trace.Job, error) {
+// flightRecords returns the flight records (each rank's log of its recent operations) that gorun trace displays. name
+// is a running or finished job or, if it contains a dot or a slash, a directory of records.
+func (l *jobFinder) flightRecords(cmd *cobra.Command, name string) (trace.Job, error) {
 	if strings.ContainsAny(name, "./") {
 		return steer.TraceFolder(name)
 	}
@@ -66,7 +66,7 @@ func (l *jobFinder) flights(cmd *cobra.Command, name string) (trace.Job, error) 
 	if err == nil {
 		return steer.Trace(cmd.Context(), f, state)
 	}
-	story, missing := l.past(cmd, name)
+	story, missing := l.pastEvents(cmd, name)
 	if missing != nil {
 		return trace.Job{}, err
 	}

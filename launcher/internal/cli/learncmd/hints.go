@@ -13,8 +13,8 @@ import (
 	"github.com/gorun-ml/gorun/launcher/internal/cli/cmdline"
 )
 
-// otherNames maps each flag of gorun learn to its names in XGBoost, LightGBM and scikit-learn.
-var otherNames = map[string][]string{
+// foreignFlagNames maps each flag of gorun learn to its names in XGBoost, LightGBM and scikit-learn.
+var foreignFlagNames = map[string][]string{
 	"rate":           {"learning-rate", "eta", "lr", "shrinkage-rate"},
 	"depth":          {"max-depth"},
 	"trees":          {"n-estimators", "num-boost-round", "num-round", "num-iterations", "num-trees", "rounds", "iterations", "max-iter"},
@@ -58,7 +58,7 @@ func refusedLearnFlag(cmd *cobra.Command, err error) error {
 		return launcher.Usage(fmt.Sprintf(
 			"unknown flag: --%s: omit it: all applicable metrics are reported, including AUC and log loss for classifiers", typed))
 	}
-	for own, others := range otherNames { // at most one flag of a kind matches, so the order is irrelevant
+	for own, others := range foreignFlagNames { // at most one flag of a kind matches, so the order is irrelevant
 		if slices.Contains(others, name) && cmd.Flags().Lookup(own) != nil {
 			return launcher.Usage(fmt.Sprintf("unknown flag: --%s; did you mean --%s?", typed, own))
 		}

@@ -13,23 +13,23 @@ import (
 
 // inputSummary describes how gorun learn interpreted its input files.
 type inputSummary struct {
-	Features []readColumn `json:"features"`
-	Target   *readColumn  `json:"target,omitempty"`
-	LeftOut  []string     `json:"left_out,omitempty"`
-	Skipped  int          `json:"skipped_rows,omitempty"`
+	Features []columnSummary `json:"features"`
+	Target   *columnSummary  `json:"target,omitempty"`
+	LeftOut  []string        `json:"left_out,omitempty"`
+	Skipped  int             `json:"skipped_rows,omitempty"`
 	// SkippedHeld is the number of rows without a target in the --validate file.
 	SkippedHeld int `json:"skipped_validation_rows,omitempty"`
 }
 
-// readColumn describes how one column, or all columns of a sparse table, were interpreted.
-type readColumn struct {
+// columnSummary describes how one column, or all columns of a sparse table, were interpreted.
+type columnSummary struct {
 	Name       string `json:"name"`
 	Type       string `json:"type"` // number, boolean, date, time, clock, category or class
 	Categories int    `json:"categories,omitempty"`
 	Missing    int    `json:"missing"`
 	text.Spelling
 
-	holds string // the type, for display
+	typeName string // the type, for display
 }
 
 func summarizeInput(t *table.Table) *inputSummary {
@@ -44,20 +44,20 @@ func summarizeInput(t *table.Table) *inputSummary {
 		columns = []table.Column{all}
 	}
 	for _, c := range columns {
-		r.Features = append(r.Features, readAs(c, "category", "categories"))
+		r.Features = append(r.Features, summarizeColumn(c, "category", "categories"))
 	}
 	if target, ok := t.Target(); ok {
-		r.Target = new(readAs(target, "class", "classes"))
+		r.Target = new(summarizeColumn(target, "class", "classes"))
 	}
 	return r
 }
 
-// readAs summarizes how column c was parsed. The parameters one and several are the singular and plural type names
-// to use if the column is categorical, such as "class" and "classes".
-func readAs(c table.Column, one, several string) readColumn {
-	r := readColumn{Name: c.Name, Type: one, Categories: len(c.Categories), Missing: c.Missing, Spelling: c.Spelling, holds: several}
+// summarizeColumn summarizes how column c was parsed. The parameters one and several are the singular and plural type
+// names to use if the column is categorical, such as "class" and "classes".
+func summarizeColumn(c table.Column, one, several string) columnSummary {
+	r := columnSummary{Name: c.Name, Type: one, Categories: len(c.Categories), Missing: c.Missing, Spelling: c.Spelling, typeName: several}
 	if c.Categories == nil {
-		r.holds = text.Format{Kind: text.Kind(c.Kind), Spelling: c.Spelling}.String()
+		r.typeName = text.Format{Kind: text.Kind(c.Kind), Spelling: c.Spelling}.String()
 		r.Type = string(c.Kind)
 		if c.Kind == table.Number {
 			r.Type = "number"
@@ -67,7 +67,7 @@ func readAs(c table.Column, one, several string) readColumn {
 }
 
 // String returns the column's name with its counts of categories and missing values.
-func (c readColumn) String() string {
+func (c columnSummary) String() string {
 	var counts []string
 	if c.Categories > 0 {
 		counts = append(counts, fmt.Sprint(c.Categories))
@@ -88,23 +88,23 @@ func (r *inputSummary) write(w io.Writer) {
 	var types []string
 	columns := map[string][]string{}
 	// Columns with many categories come first, as those are the likeliest to be misread.
-	for _, c := range slices.SortedStableFunc(slices.Values(r.Features), func(a, b readColumn) int { return b.Categories - a.Categories }) {
-		if columns[c.holds] == nil {
-			types = append(types, c.holds)
+	for _, c := range slices.SortedStableFunc(slices.Values(r.Features), func(a, b columnSummary) int { return b.Categories - a.Categories }) {
+		if columns[c.typeName] == nil {
+			types = append(types, c.typeName)
 		}
-		columns[c.holds] = append(columns[c.holds], c.String())
+		columns[c.typeName] = append(columns[c.typeName], c.String())
 	}
 	fmt.Fprintln(w, "columns")
 	for _, holds := range slices.Sorted(slices.Values(types)) {
 		fmt.Fprintf(w, "  %s: %s\n", holds, firstFew(columns[holds]))
 	}
 	if r.Target != nil {
-		fmt.Fprintf(w, "  target, %s: %s\n", r.Target.holds, r.Target)
+		fmt.Fprintf(w, "  target, %s: %s\n", r.Target.typeName, r.Target)
 	}
 	if r.LeftOut != nil {
 		var names []string
 		for _, name := range r.LeftOut {
-			names = append(names, readColumn{Name: name}.String())
+			names = append(names, columnSummary{Name: name}.String())
 		}
 		fmt.Fprintf(w, "  ignored: %s\n", firstFew(names))
 	}

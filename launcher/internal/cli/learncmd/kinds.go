@@ -14,7 +14,7 @@ import (
 type kind struct {
 	name, short, example string
 	predicts             bool            // supervised: has a target and can be validated
-	prepares             *encode.Options // default preprocessing; nil if the kind has no preprocessing flags
+	defaultPreprocessing *encode.Options // default preprocessing; nil if the kind has no preprocessing flags
 	newLearner           func() learner
 	mutable              []string // flags that a resumed job may change
 	memoryAdvice         string   // advice on reducing memory use
@@ -23,26 +23,26 @@ type kind struct {
 var kinds = []kind{
 	{
 		name: "trees", short: "Train gradient-boosted decision trees",
-		predicts: true, prepares: &encode.Options{}, newLearner: func() learner { return new(treesLearner) },
+		predicts: true, defaultPreprocessing: &encode.Options{}, newLearner: func() learner { return new(treesLearner) },
 		example:      "  gorun learn trees flights.csv --target delayed -o models/delays",
 		mutable:      []string{"trees", "patience"},
 		memoryAdvice: "use fewer --bins, columns (--ignore) or ranks per host (-np)",
 	},
 	{
 		name: "linear", short: "Fit a linear or logistic regression model",
-		predicts: true, prepares: new(encode.Numeric()), newLearner: func() learner { return new(linearLearner) },
+		predicts: true, defaultPreprocessing: new(encode.Numeric()), newLearner: func() learner { return new(linearLearner) },
 		example:      "  gorun learn linear clicks.svm --l1 1e-4 -o models/clicks",
 		mutable:      []string{"iterations"},
 		memoryAdvice: "use fewer columns (--ignore, --encode-width) or ranks per host (-np)",
 	},
 	{
-		name: "kmeans", short: "Cluster rows with k-means", prepares: unscaled(), newLearner: func() learner { return new(kmeansLearner) },
+		name: "kmeans", short: "Cluster rows with k-means", defaultPreprocessing: unscaled(), newLearner: func() learner { return new(kmeansLearner) },
 		example:      "  gorun learn kmeans customers.csv --k 8 -o models/groups",
 		mutable:      []string{"iterations", "starts"},
 		memoryAdvice: "use a lower --k, or fewer columns (--ignore) or ranks per host (-np)",
 	},
 	{
-		name: "pca", short: "Run principal component analysis (PCA)", prepares: unscaled(), newLearner: func() learner { return new(pcaLearner) },
+		name: "pca", short: "Run principal component analysis (PCA)", defaultPreprocessing: unscaled(), newLearner: func() learner { return new(pcaLearner) },
 		example:      "  gorun learn pca pixels.npy --components 20 -o models/small",
 		mutable:      []string{"whiten"},
 		memoryAdvice: "use fewer --components, columns (--ignore) or ranks per host (-np)",

@@ -116,7 +116,7 @@ func runLearn(env *cli.Env, cmd *cobra.Command, l *learnOptions) error {
 	var extraArgs []string // extra arguments for the ranks
 	switch {
 	case len(o.Hosts) == 0: // check files only for a local job, since other hosts may have different ones
-		err = learnHere(env, cmd, l)
+		err = prepareLocalJob(env, cmd, l)
 	case !store.IsAddress(l.output): // on a host that lacks this directory, ranks run in a temporary one
 		l.output, err = filepath.Abs(location.Path(l.output))
 		extraArgs = append(extraArgs, "--elsewhere")
@@ -143,9 +143,9 @@ func runLearn(env *cli.Env, cmd *cobra.Command, l *learnOptions) error {
 	return env.Launch()
 }
 
-// learnHere prepares a gorun learn job that runs only on this host. It checks that the input files exist and the
+// prepareLocalJob prepares a gorun learn job that runs only on this host. It checks that the input files exist and the
 // output is writable. Unless -np was given, it reduces the number of ranks for a small table.
-func learnHere(env *cli.Env, cmd *cobra.Command, l *learnOptions) error {
+func prepareLocalJob(env *cli.Env, cmd *cobra.Command, l *learnOptions) error {
 	bytes, err := sizeOf(l.files)
 	if err != nil {
 		return err

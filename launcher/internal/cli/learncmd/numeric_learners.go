@@ -17,11 +17,11 @@ import (
 // linearLearner implements gorun learn linear.
 type linearLearner struct {
 	linear.Options
-	flagged *pflag.FlagSet
+	flagSet *pflag.FlagSet
 }
 
 func (o *linearLearner) flags(f *pflag.FlagSet, _ *table.Options) {
-	o.flagged = f
+	o.flagSet = f
 	f.StringVar((*string)(&o.Loss), "objective", "", "`LOSS`: squared, huber, poisson, logistic or\nsoftmax (default: chosen from the target)")
 	f.Float64Var(&o.L1, "l1", 0, "L1 `PENALTY` on the coefficients")
 	f.Float64Var(&o.L2, "l2", 0, "L2 `PENALTY` on half the squared coefficients")
@@ -39,7 +39,7 @@ func (o *linearLearner) model(s *worker.Session, in *fitState) (*linear.Model, e
 	options := o.Options
 	options.Validation = in.held
 	m, err := linear.Fit(s, in.train, options)
-	if err != nil || !m.Loss.Classifies() || slices.ContainsFunc([]string{"l1", "l2", "iterations", "tolerance"}, o.flagged.Changed) {
+	if err != nil || !m.Loss.Classifies() || slices.ContainsFunc([]string{"l1", "l2", "iterations", "tolerance"}, o.flagSet.Changed) {
 		return m, err
 	}
 	if m.Converged && m.Metrics()["accuracy"] < 1 {

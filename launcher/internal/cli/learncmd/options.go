@@ -51,7 +51,7 @@ func newLearnOptions(k kind) *learnOptions {
 		f.StringSliceVar(&l.classes, "class-weights", nil, "class weights: balanced, or a `LIST` such as\nfraud=20,ok=1")
 	}
 	l.learner.flags(f, &l.table)
-	if k.prepares != nil {
+	if k.defaultPreprocessing != nil {
 		f.StringVar(&l.table.Weight, "weight", "", "`COLUMN` that holds the sample weights")
 	}
 	f.Uint64Var(&l.seed, "seed", 0, "use `N` as the random seed")
@@ -129,12 +129,12 @@ func (l *learnOptions) check() error {
 	_, grows := l.learner.(*treesLearner)
 	l.table.Infinite = grows && !l.preprocess.Scale && !l.preprocess.Impute && l.preprocess.Select == "" // these steps compute means
 	conventions := text.Conventions{Decimal: l.table.Decimal, DateOrder: l.table.DateOrder}
-	return cmp.Or(l.noZeros(), conventions.Check(), err, l.preprocess.check(), bundle.CheckName(l.output))
+	return cmp.Or(l.rejectZeros(), conventions.Check(), err, l.preprocess.check(), bundle.CheckName(l.output))
 }
 
-// noZeros returns an error if a numeric flag was explicitly set to 0 although the learner would silently replace 0
+// rejectZeros returns an error if a numeric flag was explicitly set to 0 although the learner would silently replace 0
 // with a default. It recognizes such flags by a nonzero default value or by "(default" in their usage text.
-func (l *learnOptions) noZeros() (err error) {
+func (l *learnOptions) rejectZeros() (err error) {
 	l.flags.VisitAll(func(f *pflag.Flag) {
 		number := f.Value.Type() == "int" || f.Value.Type() == "float64"
 		if f.Changed && number && f.Value.String() == "0" && (f.DefValue != "0" || strings.Contains(f.Usage, "(default")) {

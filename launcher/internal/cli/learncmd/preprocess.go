@@ -17,7 +17,7 @@ import (
 type preprocessFlags struct {
 	encode.Options
 	methods []string // values of --encode: METHOD or COLUMN=METHOD
-	flagged *pflag.FlagSet
+	flagSet *pflag.FlagSet
 }
 
 // unscaled returns preprocessing that leaves numbers in their original units, which is what users usually want for
@@ -29,10 +29,10 @@ func unscaled() *encode.Options {
 }
 
 func (o *preprocessFlags) flags(f *pflag.FlagSet, k kind) {
-	if k.prepares == nil {
+	if k.defaultPreprocessing == nil {
 		return
 	}
-	o.Options, o.flagged = *k.prepares, f
+	o.Options, o.flagSet = *k.defaultPreprocessing, f
 	methods, criteria := "onehot or hash", "variance"
 	if k.predicts {
 		methods, criteria = "onehot, hash or target", "variance,\ncorrelation, information or gain"
@@ -75,11 +75,11 @@ func (o *preprocessFlags) check() error {
 
 // changes reports whether preprocessing would modify t, or was explicitly requested.
 func (o *preprocessFlags) changes(t *table.Table) bool {
-	if o.flagged == nil {
+	if o.flagSet == nil {
 		return false
 	}
 	encodes := o.Categories != "" && o.Categories != encode.Keep
-	return o.Scale || o.Select != "" || len(o.Methods) > 0 || o.Impute && o.flagged.Changed("impute") ||
+	return o.Scale || o.Select != "" || len(o.Methods) > 0 || o.Impute && o.flagSet.Changed("impute") ||
 		slices.ContainsFunc(t.Columns(), func(c table.Column) bool {
 			return c.Categories != nil && encodes || c.Categories == nil && c.Missing > 0 && o.Impute
 		})

@@ -108,7 +108,7 @@ func (l *learnOptions) learn(s *worker.Session) (r report, err error) {
 		}
 	}
 	if fresh { // after opening the table, so that no checkpoint records a misspelled name
-		if err := l.keepSettings(s); err != nil {
+		if err := l.storeSettings(s); err != nil {
 			return r, err
 		}
 	}

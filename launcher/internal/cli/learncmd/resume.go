@@ -80,8 +80,8 @@ func (l *learnOptions) checkSettings(s *worker.Session) (fresh bool, err error) 
 	return false, nil
 }
 
-// keepSettings runs a step that stores the settings in the session, so that all later checkpoints include them.
-func (l *learnOptions) keepSettings(s *worker.Session) error {
+// storeSettings runs a step that stores the settings in the session, so that all later checkpoints include them.
+func (l *learnOptions) storeSettings(s *worker.Session) error {
 	text, err := json.Marshal(l.settings())
 	if err != nil {
 		return err

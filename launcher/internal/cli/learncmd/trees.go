@@ -13,11 +13,11 @@ import (
 // treesLearner implements gorun learn trees.
 type treesLearner struct {
 	trees.Options
-	flagged *pflag.FlagSet
+	flagSet *pflag.FlagSet
 }
 
 func (o *treesLearner) flags(f *pflag.FlagSet, t *table.Options) {
-	o.flagged = f
+	o.flagSet = f
 	f.IntVar(&o.Trees, "trees", 100, "run `N` boosting rounds")
 	f.IntVar(&o.Depth, "depth", 0, "limit the tree depth to `N` (default 6)")
 	f.IntVar(&o.Leaves, "leaves", 0, "grow trees best-first, up to `N` leaves")
@@ -60,7 +60,7 @@ func (o *treesLearner) check(validated bool) (table.Task, error) {
 func (o *treesLearner) fit(s *worker.Session, in *fitState) error {
 	options := o.Options
 	options.Validation, options.Seed = in.held, in.seed
-	if !o.flagged.Changed("least-weight") {
+	if !o.flagSet.Changed("least-weight") {
 		options.LeastWeight = 0 // 0 selects a default that scales with the row weights
 	}
 	m, err := trees.Fit(s, in.train, options)

@@ -32,7 +32,7 @@ func Commands(env *cli.Env) []*cobra.Command {
 type planFlags struct {
 	hosts, cores, batch int
 	memory, network     string
-	within              time.Duration
+	timeout             time.Duration
 	json                bool
 }
 
@@ -56,7 +56,7 @@ and does not train.`,
 	f.IntVar(&p.cores, "cores", 0, "`N` cores per host (default with --memory: one per rank)")
 	f.StringVar(&p.network, "network", "10g", "`NETWORK` between hosts: 1g, 10g or loopback")
 	f.IntVar(&p.batch, "batch", 0, "`N` samples per step (default: the program's)")
-	cmdline.DurationVar(f, &p.within, "start-timeout", launcher.DefaultStartTimeout, "`TIME` allowed for PROGRAM to describe its model")
+	cmdline.DurationVar(f, &p.timeout, "start-timeout", launcher.DefaultStartTimeout, "`TIME` allowed for PROGRAM to describe its model")
 	f.BoolVar(&p.json, "json", false, "print JSON, with all candidate layouts")
 	cmd.SetFlagErrorFunc(func(cmd *cobra.Command, err error) error {
 		if flag, unknown := strings.CutPrefix(err.Error(), "unknown flag: "); unknown && cmd.Flags().NArg() > 0 {
@@ -82,7 +82,7 @@ func runPlan(env *cli.Env, cmd *cobra.Command, p *planFlags, args []string) erro
 	}
 	r, first := cluster.Request(), cluster.Hosts[0]
 	r.Batch, r.Busy = p.batch, min(first.Ranks, first.Cores, launcher.Processors())
-	d, err := describeModel(cmd.Context(), env, args, r, p.within)
+	d, err := describeModel(cmd.Context(), env, args, r, p.timeout)
 	if err != nil {
 		return err
 	}
@@ -124,7 +124,7 @@ func describeModel(ctx context.Context, env *cli.Env, args []string, r sizing.Re
 	}
 	run := exec.CommandContext(ctx, program, args[1:]...)
 	run.Env, run.Stdout, run.Stderr = append(os.Environ(), sizing.Variable+"="+dir), os.Stderr, os.Stderr
-	if err := await(env, run, args[0], within); err != nil {
+	if err := runWithTimeout(env, run, args[0], within); err != nil {
 		return nil, err
 	}
 	var d sizing.Description
@@ -139,9 +139,9 @@ func describeModel(ctx context.Context, env *cli.Env, args []string, r sizing.Re
 	return &d, nil
 }
 
-// await starts the program that gorun plan is sizing and waits for it to exit. It kills the program and returns an
-// error if a signal arrives or the timeout expires first.
-func await(env *cli.Env, run *exec.Cmd, name string, within time.Duration) error {
+// runWithTimeout starts the program that gorun plan is sizing and waits for it to exit. It kills the program and
+// returns an error if a signal arrives or the timeout expires first.
+func runWithTimeout(env *cli.Env, run *exec.Cmd, name string, within time.Duration) error {
 	if err := run.Start(); err != nil {
 		return cli.Refuse(name, err)
 	}

@@ -130,7 +130,7 @@ func (p *topologyFlags) picture(f *pflag.FlagSet) (figure, error) {
 		if !f.Changed("bytes") {
 			bytes = 0 // assume free communication, as the papers do
 		}
-		return p.pipeline.priced(world, bytes, links)
+		return p.pipeline.price(world, bytes, links)
 	}
 	for _, n := range topology.Algorithms() {
 		if n.Kind.String() == p.operation {

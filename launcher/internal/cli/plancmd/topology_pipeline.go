@@ -41,9 +41,9 @@ func (p *pipeline) check(f *pflag.FlagSet) error {
 	return nil
 }
 
-// priced builds and verifies a pipeline-parallel schedule with one stage per rank, and predicts its timing. bytes
+// price builds and verifies a pipeline-parallel schedule with one stage per rank, and predicts its timing. bytes
 // is the size of each message between stages; 0 makes communication free.
-func (p *pipeline) priced(w topology.World, bytes int64, l topology.Links) (none topology.Priced, err error) {
+func (p *pipeline) price(w topology.World, bytes int64, l topology.Links) (none topology.Priced, err error) {
 	var kind topology.PipelineKind
 	if err := kind.UnmarshalText([]byte(p.kind)); err != nil {
 		return none, fmt.Errorf("--pipeline: %w", err)

@@ -15,13 +15,13 @@ import (
 	"github.com/gorun-ml/gorun/launcher/internal/cli/hostsel"
 )
 
-// flagsOfNodes are the flags that the help of gorun node shows. The command accepts all job flags.
-var flagsOfNodes = []string{"np", "min-np", "checkpoint", "checkpoint-every", "metrics", "key"}
+// nodeHelpFlags are the flags that the help of gorun node shows. The command accepts all job flags.
+var nodeHelpFlags = []string{"np", "min-np", "checkpoint", "checkpoint-every", "metrics", "key"}
 
-// withoutVariable lists the flags of gorun node that cannot be set by a GORUN_* environment variable, because the
+// flagsWithoutVariable lists the flags of gorun node that cannot be set by a GORUN_* environment variable, because the
 // variable would be ambiguous. GORUN_GRACE holds the platform's grace period rather than --grace. Names such as
 // GORUN_VERSION would mean something else in a container image.
-var withoutVariable = []string{"help", "help-all", "version", "grace", "host", "key"}
+var flagsWithoutVariable = []string{"help", "help-all", "version", "grace", "host", "key"}
 
 // nodeCommand returns the gorun node command, which a platform such as Kubernetes starts on each node. It accepts
 // all job flags.
@@ -42,7 +42,7 @@ also be set by environment variables: GORUN_MIN_NP=4 means --min-np 4.`,
 	env.JobFlags.VisitAll(func(flag *pflag.Flag) {
 		if flag.Name != "help" && flag.Name != "version" {
 			shared := *flag
-			shared.Hidden = !slices.Contains(flagsOfNodes, flag.Name)
+			shared.Hidden = !slices.Contains(nodeHelpFlags, flag.Name)
 			f.AddFlag(&shared)
 		}
 	})
@@ -66,7 +66,7 @@ func flagsFromVariables(f *pflag.FlagSet) (err error) {
 	f.VisitAll(func(flag *pflag.Flag) {
 		name := "GORUN_" + strings.ToUpper(strings.ReplaceAll(flag.Name, "-", "_"))
 		value := os.Getenv(name)
-		if value == "" || err != nil || slices.Contains(withoutVariable, flag.Name) {
+		if value == "" || err != nil || slices.Contains(flagsWithoutVariable, flag.Name) {
 			return
 		}
 		_ = os.Unsetenv(name) // never fails

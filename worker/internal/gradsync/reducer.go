@@ -4,6 +4,7 @@
 package gradsync
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 	"math"
@@ -23,8 +24,10 @@ type Binder interface {
 
 // Config configures a Reducer.
 type Config struct {
-	// Comm connects the ranks to sum over. It needs at least two lanes. Buckets use all lanes except lane 0.
-	Comm   *collective.Comm
+	// Comm connects the ranks to sum over. It needs at least two lanes. Buckets do not use lane 0.
+	Comm *collective.Comm
+	// Lanes, if not 0, keeps buckets off the lanes from that number on, which the caller uses concurrently.
+	Lanes  int
 	Layout Layout
 	// Sparse lists the parameters whose gradients are in the format of tensor.Rows. They get no place in a bucket.
 	Sparse []int
@@ -91,7 +94,7 @@ func New(c Config) (_ *Reducer, err error) {
 	if err != nil {
 		return nil, err
 	}
-	r.sums = sums{comm: c.Comm, buckets: b, handles: make([]*collective.Handle, b.Len())}
+	r.sums = sums{comm: c.Comm, lanes: min(cmp.Or(c.Lanes, math.MaxInt), c.Comm.Lanes()), buckets: b, handles: make([]*collective.Handle, b.Len())}
 	if r.route, err = r.findRoute(c.Binder != nil, layout.lossApart); err != nil {
 		return nil, errors.Join(err, b.Free())
 	}

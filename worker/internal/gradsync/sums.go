@@ -11,6 +11,7 @@ import (
 // sums all-reduces gradient buckets in host memory. Several all-reduces run concurrently, on separate lanes.
 type sums struct {
 	comm     *collective.Comm
+	lanes    int // buckets take turns on the lanes [1, lanes)
 	buckets  *Buckets
 	handles  []*collective.Handle // operations in flight, by bucket
 	deferred bool                 // start only after the backward pass, because no core is free earlier
@@ -31,9 +32,8 @@ func (s *sums) start(k int) {
 	}
 }
 
-// lane returns the communicator lane on which bucket k is all-reduced. Buckets take turns on all lanes except lane
-// 0.
-func (s *sums) lane(k int) *collective.Lane { return s.comm.Lane(1 + k%(s.comm.Lanes()-1)) }
+// lane returns the communicator lane on which bucket k is all-reduced.
+func (s *sums) lane(k int) *collective.Lane { return s.comm.Lane(1 + k%(s.lanes-1)) }
 
 // wait completes all started all-reduces, even after an error. It passes each finished bucket to arrived, if not
 // nil.

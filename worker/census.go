@@ -53,6 +53,9 @@ func (st *State) status(layout string) rankStatus {
 func (s *Session) takeCensus() (*census, error) {
 	st := s.st
 	st.boundNodes() // updates the bound nodes, since they may be sent to other ranks
+	if st.ready && st.store != nil {
+		st.store.CopyBound()
+	}
 	layout := st.layout() + s.p.guardLayout()
 	if st.SkipDataCheck {
 		layout += "SkipDataCheck set\n"

@@ -55,6 +55,20 @@ func (s *Store) Update(rate, factor float64) error {
 	return nil
 }
 
+// CopyBound copies the tensors that the program sets from the model to the backups of other coordinates. The program
+// sets them on all ranks alike, and no step updates them.
+func (s *Store) CopyBound() {
+	for _, from := range s.Model {
+		for i := 0; from.bound && from.Cut.IsZero() && i < len(s.held); i++ {
+			for _, to := range s.held[i].Weights {
+				if to != from && to.Name == from.Name {
+					to.copy(from)
+				}
+			}
+		}
+	}
+}
+
 // private yields each weight that this rank has in its own memory, once.
 func (s *Store) private() iter.Seq[*Weight] {
 	return func(yield func(*Weight) bool) {

@@ -66,10 +66,10 @@ func (p *process) openDevice(st *State) error {
 }
 
 // needsCPU reports whether the model must stay on the CPU. This is the case if the model has sparse embedding
-// tables and the optimizer runs only on the CPU, because the tables are too large to copy in each step.
+// tables and the optimizer runs only on the CPU, as a sharded one does. The tables are too large to copy in each step.
 func (st *State) needsCPU() bool {
 	_, moves := st.Optimizer.(DeviceOptimizer)
-	return !moves && len(sparseParams(st.Model)) > 0
+	return (!moves || st.sharded()) && len(sparseParams(st.Model)) > 0
 }
 
 // rounding returns the precision of matrix multiplication inputs on a GPU.
@@ -126,6 +126,8 @@ func (s *Session) placeState() error {
 	onGPU := s.Device() != control.DeviceCPU
 	switch {
 	case s.gen.ID > 1:
+	case s.st.needsCPU() && s.st.sharded():
+		s.Log("note: the whole step runs on the CPU, because ShardOptimizer cannot update embedding rows on the GPU")
 	case s.st.needsCPU():
 		s.Log("note: the whole step runs on the CPU, because %T cannot update embedding rows on the GPU", s.st.Optimizer)
 	case !onGPU:

@@ -290,3 +290,17 @@ func TestSparseGradientsAllocateNothing(t *testing.T) {
 		t.Errorf("%d steps of two ranks have allocated %d times, %d bytes", measured, n, after.TotalAlloc-before.TotalAlloc)
 	}
 }
+
+// A sharded optimizer runs on the host, so a GPU would need a copy of the whole table in each step.
+func TestSparseTableWithShardOptimizerStaysOnCPU(t *testing.T) {
+	for _, sharded := range []bool{false, true} {
+		st := &State{Model: onlySparse{}, Optimizer: struct{ DeviceOptimizer }{}, ShardOptimizer: sharded}
+		if got := st.needsCPU(); got != sharded {
+			t.Errorf("with ShardOptimizer %v, needsCPU is %v", sharded, got)
+		}
+	}
+}
+
+type onlySparse struct{ Model }
+
+func (onlySparse) SparseParams() []int { return []int{0} }

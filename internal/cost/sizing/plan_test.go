@@ -90,8 +90,8 @@ func TestMemoryIsWhatCanBeCountedByHand(t *testing.T) {
 func TestThePlainestThatFitsIsRecommended(t *testing.T) {
 	for memory, want := range map[int64]string{
 		64 << 30: "plain replicas, for which",
-		17 << 30: "worker.State{ShardOptimizer: true}\nThe whole model also fits on one rank",
-		13 << 30: "worker.State{Split: 2}\nThe whole model doesn't fit",
+		17 << 30: "worker.State{ShardOptimizer: true}\nPlain data parallelism also fits",
+		13 << 30: "worker.State{Split: 2}\nPlain data parallelism doesn't fit",
 		7 << 30:  "worker.State{Split: 4, Accumulate: 4}",
 		1 << 30:  "no division of 4 ranks fits, and the smallest (Split: 2, Stages: 2, Accumulate: 64, Recompute: true) needs 1.1 GiB",
 	} {

@@ -42,9 +42,9 @@ func (p Plan) why() (lines []string) {
 		}
 		if plain := slices.IndexFunc(p.Options, Option.plain); plain >= 0 && !r.plain() {
 			if o := p.Options[plain]; o.Fits {
-				say("The whole model also fits on one rank, and a step then takes %s.", lasting(o.Step.Total))
+				say("Plain data parallelism also fits, and a step then takes %s.", lasting(o.Step.Total))
 			} else {
-				say("The whole model doesn't fit: a rank would need at least %v.", ram.Bytes(o.Memory.Total))
+				say("Plain data parallelism doesn't fit: a rank would need at least %v.", ram.Bytes(o.Memory.Total))
 			}
 		}
 		say("It is the simplest layout that fits and is within %.0f %% of the fastest: %s per step, of which %.0f %% is compute.",

@@ -33,7 +33,7 @@ func (j *Job) MayResize(np int) error {
 	case j.fixed():
 		return errFixed
 	case np < j.least():
-		return fmt.Errorf("%s: the model is sharded across %d, so want at least as many", words.Plural(np, "rank"), j.least())
+		return fmt.Errorf("%s: one replica of the model takes %d ranks (Split × Stages): ask for %[2]d or more", words.Plural(np, "rank"), j.least())
 	case known && np+j.Spares > total && !j.Oversubscribe && !j.Joins:
 		return fmt.Errorf("%s: its hosts have slots for %d: only a job that was started with --oversubscribe may have more",
 			words.Plural(np, "rank"), total-j.Spares)

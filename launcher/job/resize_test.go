@@ -149,7 +149,7 @@ func TestADividedModelKeepsItsRanks(t *testing.T) {
 	for _, id := range []string{"0.1", "1.1", "2.1"} {
 		p.tell(Registered{rendezvous.Member{ID: id, Host: "h", Addr: "a:" + id, Least: 2}})
 	}
-	if err := p.job.MayResize(1); err == nil || !strings.Contains(err.Error(), "1 rank: the model is sharded across 2") {
+	if err := p.job.MayResize(1); err == nil || !strings.Contains(err.Error(), "1 rank: one replica of the model takes 2 ranks") {
 		t.Errorf("a resize to 1 rank: %v", err)
 	}
 	if err := p.job.MayResize(2); err != nil {

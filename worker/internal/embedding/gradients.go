@@ -1,10 +1,9 @@
 package embedding
 
 import (
-	"slices"
-
 	"github.com/gorun-ml/gorun/kernels/optim"
 	"github.com/gorun-ml/gorun/kernels/vec"
+	"github.com/gorun-ml/gorun/worker/internal/gradsync"
 	"github.com/gorun-ml/gorun/worker/internal/tensor"
 )
 
@@ -75,7 +74,7 @@ func (l *lookup) sum(in []float32) {
 func label(sum *tensor.Rows, served *servedRows) {
 	kept := sum.Packed[:0]
 	for place, row := range served.set.list {
-		if _, grad := sum.At(place); slices.ContainsFunc(grad, func(v float32) bool { return v != 0 }) {
+		if _, grad := sum.At(place); !gradsync.AllZero(grad) {
 			kept = append(append(kept, float32(row)), grad...)
 		}
 	}

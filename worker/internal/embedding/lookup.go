@@ -204,9 +204,12 @@ func (l *lookup) fetch(when byte, v shardstore.Version) error {
 		coming := 0
 		for k, table := range l.tables {
 			s := &l.served[0][k]
+			var values []float32
+			if shard := l.shards[0][k]; shard != nil {
+				values = kernels.As[float32](shard.Weights[0].Versions[v])
+			}
 			for _, place := range s.to[peer] {
 				if s.when[place] == when {
-					values := kernels.As[float32](l.shards[0][k].Weights[0].Versions[v])
 					l.rows.out = append(l.rows.out, rowAt(values, s.set.list[place], table.Width)...)
 				}
 			}

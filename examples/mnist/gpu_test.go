@@ -121,7 +121,7 @@ func TestHostsOfGPUs(t *testing.T) {
 	processors := runJob(t, 4, batch, samples, 1, nil)
 
 	onGPU(t, ofTwoHosts)
-	killed := runJob(t, 4, batch, samples, 1, func(gorun, runtime string) { kill(t, gorun, runtime, 2, 5) })
+	killed := runJob(t, 4, batch, samples, 1, &fault{rank: 2, step: 5})
 	killed.follows(t, processors, steps, 1e-5)
 	killed.check(t, 4, batch, samples, 1)
 	for _, want := range []string{"reduced on the GPUs of each host", "is skipped on all ranks: the gradient of ", "generation 2: "} {
@@ -152,7 +152,7 @@ func TestShardedOnGPU(t *testing.T) {
 	began(t, "", "-sharded")
 	processors := runJob(t, 5, batch, samples, 1, nil)
 	onGPU(t, "")
-	killed := runJob(t, 5, batch, samples, 1, func(gorun, runtime string) { kill(t, gorun, runtime, 1, 5) })
+	killed := runJob(t, 5, batch, samples, 1, &fault{rank: 1, step: 5})
 	killed.follows(t, processors, steps, 1e-5)
 	killed.check(t, 5, batch, samples, 1)
 	if !strings.Contains(killed.said, "generation 2: ") {
@@ -167,7 +167,7 @@ func TestPartsAndWireOnGPU(t *testing.T) {
 	began(t, "", "-parts", "2", "-wire", "float16")
 	processors := runJob(t, 2, batch, samples, 1, nil)
 	onGPU(t, "")
-	killed := runJob(t, 2, batch, samples, 1, func(gorun, runtime string) { kill(t, gorun, runtime, 1, 5) })
+	killed := runJob(t, 2, batch, samples, 1, &fault{rank: 1, step: 5})
 	killed.follows(t, processors, steps, 1e-3)
 	killed.check(t, 2, batch, samples, 1)
 }

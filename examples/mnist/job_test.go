@@ -54,6 +54,7 @@ func TestMain(m *testing.M) {
 	flag.IntVar(&bucket, "bucket", 0, "")
 	flag.BoolVar(&normalised, "normalised", false, "")
 	flag.BoolVar(&sharded, "sharded", false, "")
+	flag.IntVar(&doomed, "doomed", -1, "")
 	worker.Main(func(ctx context.Context) error {
 		files.TestImages, files.TestLabels = files.TrainImages, files.TrainLabels
 		return recordedTraining(ctx, dir, *samples)
@@ -72,6 +73,7 @@ var (
 	// one number.
 	normalised bool
 	sharded    bool // each rank has a part of the optimizer's memory
+	doomed     int  // the rank that the test will kill
 )
 
 // record is a line that a rank writes before a step (Samples), after it (Applied), and when
@@ -123,10 +125,15 @@ func recordedTraining(ctx context.Context, dir string, samples int) error {
 		}
 		return err
 	}
+	last := *epochs*((samples+*batch-1) / *batch) - 1
 	return worker.Run(ctx, state, func(_ context.Context, s *worker.Session) error {
 		for step := range s.Steps(worker.Sampler{Samples: samples, Batch: *batch, Epochs: *epochs, Seed: *seed}) {
 			if step.Again { // it is written down already, by the generation that has applied it
 				continue
+			}
+			if s.Rank() == doomed && s.Generation() == 1 && step.Number == last { // the job must not end before the kill
+				<-ctx.Done()
+				return context.Cause(ctx)
 			}
 			r := record{Step: step.Number, Generation: s.Generation(), Rank: s.Rank(), Samples: step.Samples}
 			if err := lines.Encode(r); err != nil {
@@ -181,9 +188,11 @@ var program = os.Args[0]
 // flags are gorun's, beside the number of ranks.
 var flags []string
 
-// runJob trains on size ranks; meddle may disturb them meanwhile, knowing the folder under
-// which gorun lists its job.
-func runJob(t *testing.T, size, batch, samples, epochs int, meddle func(gorun, runtime string)) *job {
+// A fault is the SIGKILL of a rank, at some moment after it has reached a step.
+type fault struct{ rank, step int }
+
+// runJob trains on size ranks. The fault may be nil.
+func runJob(t *testing.T, size, batch, samples, epochs int, f *fault) *job {
 	t.Helper()
 	gorun, err := buildGorun()
 	if err != nil {
@@ -193,14 +202,17 @@ func runJob(t *testing.T, size, batch, samples, epochs int, meddle func(gorun, r
 	ctx, cancel := context.WithTimeout(t.Context(), 2*time.Minute) // under the race detector too
 	defer cancel()
 	c := exec.CommandContext(ctx, gorun, jobArguments(t, size, batch, samples, epochs)...)
+	if f != nil {
+		c.Args = append(c.Args, "-doomed", fmt.Sprint(f.rank))
+	}
 	c.Env = append(os.Environ(), recordTo+"="+dir, "XDG_RUNTIME_DIR="+runtime)
 	var said strings.Builder
 	c.Stdout, c.Stderr = &said, &said
 	if err := c.Start(); err != nil {
 		t.Fatal(err)
 	}
-	if meddle != nil {
-		meddle(gorun, runtime)
+	if f != nil {
+		kill(t, gorun, runtime, f.rank, f.step)
 	}
 	if err := c.Wait(); err != nil {
 		t.Fatalf("gorun: %v\n%s", err, &said)
@@ -325,7 +337,7 @@ func TestFourRanksFollowOne(t *testing.T) {
 
 func TestKilledRankLosesNothing(t *testing.T) {
 	const batch, samples = 64, 6400
-	epochs := 10 // a second in which to be killed
+	epochs := 10
 	if testsize.Small() {
 		epochs = 2
 	}
@@ -333,7 +345,7 @@ func TestKilledRankLosesNothing(t *testing.T) {
 	undisturbed := runJob(t, 4, batch, samples, epochs, nil)
 	victim, at := rand.IntN(4), 20+rand.IntN(steps/6)
 	t.Logf("killing rank %d after step %d", victim, at)
-	disturbed := runJob(t, 4, batch, samples, epochs, func(gorun, runtime string) { kill(t, gorun, runtime, victim, at) })
+	disturbed := runJob(t, 4, batch, samples, epochs, &fault{rank: victim, step: at})
 	disturbed.follows(t, undisturbed, steps, 1e-4)
 	disturbed.check(t, 4, batch, samples, epochs)
 	if !strings.Contains(disturbed.said, "was killed by SIGKILL") || !strings.Contains(disturbed.said, "generation 2: ") {

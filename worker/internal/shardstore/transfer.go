@@ -1,6 +1,7 @@
 package shardstore
 
 import (
+	"bytes"
 	"errors"
 	"fmt"
 	"iter"
@@ -17,29 +18,40 @@ type Delivery struct {
 	store  *Store
 	shards map[mesh.Key]*Shard
 	staged [][2][]byte // pairs of a shard's memory, and the values that are to replace it
+	zeroed [][]byte    // memory that held only zeros, and so needed no staging
 }
 
 // Transfer runs this rank's moves. Other ranks may hold the only copy of a shard until all moves are complete, so
 // nothing is dropped. The received shards take effect when the caller installs them.
 //
-// Shards that live in the model's memory are received in place, unless staged is set. In that case the model keeps
-// its values until the delivery is installed. Transfer calls progress after each tensor. It is collective among the
+// Shards that live in the model's memory are received in place, unless staged is set. In that case a failed
+// transfer leaves the model's values unchanged. Transfer calls progress after each tensor. It is collective among the
 // ranks that the moves name.
 func (s *Store) Transfer(c *collective.Comm, moves []mesh.Move, staged bool, progress func()) (*Delivery, error) {
 	d := &Delivery{store: s, shards: map[mesh.Key]*Shard{}}
+	if err := d.run(c, moves, staged, progress); err != nil {
+		for _, memory := range d.zeroed {
+			clear(memory)
+		}
+		return nil, err
+	}
+	return d, nil
+}
+
+func (d *Delivery) run(c *collective.Comm, moves []mesh.Move, staged bool, progress func()) error {
 	for _, m := range moves {
 		sends, receives := m.From == c.Rank(), slices.Contains(m.To, c.Rank())
 		var from, to []tensor.Tensor
 		for _, span := range m.Spans {
 			if sends {
-				from = append(from, s.Find(span.Source).span(span.From, span.To)...)
+				from = append(from, d.store.Find(span.Source).span(span.From, span.To)...)
 			}
 			if !receives {
 				continue
 			}
 			memory, err := d.memory(span, staged)
 			if err != nil {
-				return nil, err
+				return err
 			}
 			to = append(to, memory...)
 		}
@@ -50,11 +62,11 @@ func (s *Store) Transfer(c *collective.Comm, moves []mesh.Move, staged bool, pro
 			}
 		case sends || receives:
 			if err := BroadcastAmong(c, m.From, m.To, append(from, to...), progress); err != nil {
-				return nil, fmt.Errorf("state %w", err)
+				return fmt.Errorf("state %w", err)
 			}
 		}
 	}
-	return d, nil
+	return nil
 }
 
 // memory returns the tensors in which to receive a span.
@@ -70,6 +82,10 @@ func (d *Delivery) memory(span mesh.Span, staged bool) ([]tensor.Tensor, error) 
 	tensors := shard.span(span.From, span.To)
 	for i := 0; staged && shard.inModel && i < len(tensors); i++ {
 		data := &tensors[i].Data
+		if bytes.Count(data.Bytes, []byte{0}) == len(data.Bytes) { // as the moments are before the first step
+			d.zeroed = append(d.zeroed, data.Bytes)
+			continue
+		}
 		d.staged = append(d.staged, [2][]byte{data.Bytes, Aligned(len(data.Bytes))})
 		data.Bytes = d.staged[len(d.staged)-1][1]
 	}
@@ -80,6 +96,7 @@ func (d *Delivery) memory(span mesh.Span, staged bool) ([]tensor.Tensor, error) 
 func (d *Delivery) Install() {
 	for _, pair := range d.staged {
 		copy(pair[0], pair[1])
+		discard(pair[1]) // steps allocate too little to trigger a garbage collection
 	}
 	s := d.store
 	s.held = slices.DeleteFunc(s.held, func(shard *Shard) bool { return d.shards[shard.Key] != nil })

@@ -67,6 +67,7 @@ var avx2 = assembly{
 	magnitude:  magnitudeFloat32AVX2,
 	toBlocks:   float32ToBlock8AVX2,
 	fromBlocks: block8ToFloat32AVX2,
+	checksum:   checksumAVX2,
 	stream:     streamAVX2,
 }
 

@@ -1,6 +1,7 @@
 package kernels
 
 import (
+	"bytes"
 	"hash/crc32"
 	"math/rand/v2"
 	"testing"
@@ -67,13 +68,16 @@ func FuzzCRC32C(f *testing.F) {
 }
 
 func BenchmarkCRC32C(b *testing.B) {
-	p := make([]byte, 128<<10)
-	for _, l := range levels {
-		b.Run(l.name, func(b *testing.B) {
-			b.SetBytes(int64(len(p)))
-			for b.Loop() {
-				l.checksum(0, p)
-			}
-		})
+	const piece = 128 << 10
+	for name, size := range map[string]int{"cached": piece, "uncached": 128 << 20} {
+		p := bytes.Repeat([]byte{1}, size)
+		for _, l := range levels {
+			b.Run(name+"/"+l.name, func(b *testing.B) {
+				b.SetBytes(piece)
+				for at := 0; b.Loop(); at = (at + piece) % size {
+					l.checksum(0, p[at:at+piece])
+				}
+			})
+		}
 	}
 }

@@ -21,7 +21,7 @@ type assembly struct {
 	toBlocks   func(dst *byte, src *float32, n int)
 	fromBlocks func(dst *float32, src *byte, n int)
 	magnitude  func(src *byte, n int) uint32
-	checksum   func(crc uint32, src *byte, n int) uint32 // nil if unsupported
+	checksum   func(crc uint32, src *byte, n int) uint32 // needs VPCLMULQDQ
 	stream     func(dst, src *byte, n int)
 }
 
@@ -86,7 +86,7 @@ func (s *assembly) over(l level) *level {
 		}
 		copy(dst[before+whole:], src[before+whole:])
 	}
-	if s.checksum != nil && cpu.X86.HasAVX512VPCLMULQDQ {
+	if cpu.X86.HasVPCLMULQDQ {
 		tail := l.checksum
 		l.checksum = func(crc uint32, p []byte) uint32 {
 			if whole := len(p) &^ (checked - 1); whole > 0 {

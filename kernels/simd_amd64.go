@@ -229,6 +229,11 @@ func float32ToBFloat16AVX2(dst *byte, src *byte, n int)
 //go:noescape
 func magnitudeFloat32AVX2(src *byte, n int) uint32
 
+// checksumAVX2 updates an inverted CRC32C with n bytes. n is a positive multiple of 256.
+//
+//go:noescape
+func checksumAVX2(crc uint32, src *byte, n int) uint32
+
 // streamAVX2 copies n bytes, a multiple of 64, to a 64-byte aligned dst, bypassing the caches.
 //
 //go:noescape

@@ -3438,6 +3438,148 @@ done:
 	VZEROUPPER
 	RET
 
+// func checksumAVX2(crc uint32, src *byte, n int) uint32
+// Requires: AVX, AVX2, MMX+, PCLMULQDQ, SSE4.2, VPCLMULQDQ
+TEXT ·checksumAVX2(SB), NOSPLIT, $0-28
+	MOVL         crc+0(FP), AX
+	MOVQ         src+8(FP), CX
+	MOVQ         n+16(FP), DX
+	CRC32Q       (CX), AX
+	CRC32Q       8(CX), AX
+	CRC32Q       16(CX), AX
+	CRC32Q       24(CX), AX
+	VMOVUPS      32(CX), Y0
+	VMOVD        AX, X1
+	VPXOR        Y1, Y0, Y0
+	XORL         AX, AX
+	CRC32Q       64(CX), AX
+	CRC32Q       72(CX), AX
+	CRC32Q       80(CX), AX
+	CRC32Q       88(CX), AX
+	VMOVUPS      96(CX), Y1
+	VMOVD        AX, X2
+	VPXOR        Y2, Y1, Y1
+	XORL         AX, AX
+	CRC32Q       128(CX), AX
+	CRC32Q       136(CX), AX
+	CRC32Q       144(CX), AX
+	CRC32Q       152(CX), AX
+	VMOVUPS      160(CX), Y2
+	VMOVD        AX, X3
+	VPXOR        Y3, Y2, Y2
+	XORL         AX, AX
+	CRC32Q       192(CX), AX
+	CRC32Q       200(CX), AX
+	CRC32Q       208(CX), AX
+	CRC32Q       216(CX), AX
+	VMOVUPS      224(CX), Y3
+	VMOVD        AX, X4
+	VPXOR        Y4, Y3, Y3
+	MOVQ         $0x00000000dcb17aa4, AX
+	VMOVQ        AX, X4
+	VPBROADCASTQ X4, Y4
+	MOVQ         $0x00000000b9e02b86, AX
+	VMOVQ        AX, X5
+	VPBROADCASTQ X5, Y5
+
+more:
+	ADDQ       $+256, CX
+	SUBQ       $+256, DX
+	JZ         read
+	PREFETCHT0 2048(CX)
+	XORL       AX, AX
+	CRC32Q     (CX), AX
+	CRC32Q     8(CX), AX
+	CRC32Q     16(CX), AX
+	CRC32Q     24(CX), AX
+	VMOVUPS    32(CX), Y6
+	VMOVD      AX, X7
+	VPXOR      Y7, Y6, Y6
+	VPCLMULQDQ $0x00, Y4, Y0, Y8
+	VPCLMULQDQ $0x11, Y5, Y0, Y0
+	VPXOR      Y8, Y6, Y6
+	VPXOR      Y0, Y6, Y0
+	PREFETCHT0 2112(CX)
+	XORL       AX, AX
+	CRC32Q     64(CX), AX
+	CRC32Q     72(CX), AX
+	CRC32Q     80(CX), AX
+	CRC32Q     88(CX), AX
+	VMOVUPS    96(CX), Y6
+	VMOVD      AX, X7
+	VPXOR      Y7, Y6, Y6
+	VPCLMULQDQ $0x00, Y4, Y1, Y8
+	VPCLMULQDQ $0x11, Y5, Y1, Y1
+	VPXOR      Y8, Y6, Y6
+	VPXOR      Y1, Y6, Y1
+	PREFETCHT0 2176(CX)
+	XORL       AX, AX
+	CRC32Q     128(CX), AX
+	CRC32Q     136(CX), AX
+	CRC32Q     144(CX), AX
+	CRC32Q     152(CX), AX
+	VMOVUPS    160(CX), Y6
+	VMOVD      AX, X7
+	VPXOR      Y7, Y6, Y6
+	VPCLMULQDQ $0x00, Y4, Y2, Y8
+	VPCLMULQDQ $0x11, Y5, Y2, Y2
+	VPXOR      Y8, Y6, Y6
+	VPXOR      Y2, Y6, Y2
+	PREFETCHT0 2240(CX)
+	XORL       AX, AX
+	CRC32Q     192(CX), AX
+	CRC32Q     200(CX), AX
+	CRC32Q     208(CX), AX
+	CRC32Q     216(CX), AX
+	VMOVUPS    224(CX), Y6
+	VMOVD      AX, X7
+	VPXOR      Y7, Y6, Y6
+	VPCLMULQDQ $0x00, Y4, Y3, Y8
+	VPCLMULQDQ $0x11, Y5, Y3, Y3
+	VPXOR      Y8, Y6, Y6
+	VPXOR      Y3, Y6, Y3
+	JMP        more
+
+read:
+	MOVQ         $0x00000000740eef02, AX
+	VMOVQ        AX, X4
+	VPBROADCASTQ X4, Y4
+	MOVQ         $0x000000009e4addf8, AX
+	VMOVQ        AX, X5
+	VPBROADCASTQ X5, Y5
+	VPCLMULQDQ   $0x00, Y4, Y0, Y6
+	VPCLMULQDQ   $0x11, Y5, Y0, Y0
+	VPXOR        Y6, Y1, Y1
+	VPXOR        Y0, Y1, Y1
+	VPCLMULQDQ   $0x00, Y4, Y1, Y0
+	VPCLMULQDQ   $0x11, Y5, Y1, Y1
+	VPXOR        Y0, Y2, Y2
+	VPXOR        Y1, Y2, Y2
+	VPCLMULQDQ   $0x00, Y4, Y2, Y0
+	VPCLMULQDQ   $0x11, Y5, Y2, Y1
+	VPXOR        Y0, Y3, Y3
+	VPXOR        Y1, Y3, Y3
+	MOVQ         $0x00000000f20c0dfe, AX
+	VMOVQ        AX, X0
+	VPBROADCASTQ X0, Y0
+	MOVQ         $0x000000014cd00bd6, AX
+	VMOVQ        AX, X1
+	VPBROADCASTQ X1, Y1
+	VEXTRACTI128 $0x00, Y3, X2
+	VEXTRACTI128 $0x01, Y3, X3
+	VPCLMULQDQ   $0x00, X0, X2, X0
+	VPCLMULQDQ   $0x11, X1, X2, X1
+	VPXOR        X0, X1, X0
+	VPXOR        X0, X3, X2
+	VMOVQ        X2, AX
+	VPEXTRQ      $0x01, X2, CX
+	XORQ         DX, DX
+	CRC32Q       AX, DX
+	CRC32Q       CX, DX
+	MOVL         DX, ret+24(FP)
+	VZEROUPPER
+	RET
+
 // func streamAVX2(dst *byte, src *byte, n int)
 // Requires: AVX, MMX+
 TEXT ·streamAVX2(SB), NOSPLIT, $0-24
@@ -7639,11 +7781,11 @@ TEXT ·checksumAVX512(SB), NOSPLIT, $0-28
 	MOVQ         src+8(FP), CX
 	MOVQ         n+16(FP), DX
 	VMOVUPS      (CX), Z0
+	VMOVD        AX, X1
+	VPXORQ       Z1, Z0, Z0
 	VMOVUPS      64(CX), Z1
 	VMOVUPS      128(CX), Z2
 	VMOVUPS      192(CX), Z3
-	VMOVD        AX, X4
-	VPXORQ       Z4, Z0, Z0
 	MOVQ         $0x00000000dcb17aa4, AX
 	VMOVQ        AX, X4
 	VPBROADCASTQ X4, Z4

@@ -3,7 +3,6 @@ package main
 import (
 	"math/bits"
 
-	"github.com/mmcloughlin/avo/attr"
 	"github.com/mmcloughlin/avo/operand"
 	"github.com/mmcloughlin/avo/reg"
 )
@@ -11,57 +10,58 @@ import (
 // castagnoli is the CRC32C polynomial without its x³² term, most significant bit first.
 const castagnoli = 0x1EDC6F41
 
-// checksum emits a CRC32C kernel that folds four vectors at a time with carry-less multiplication (Gopal et al.
+// line is the size of a cache line in bytes.
+const line = 64
+
+// checksum emits a CRC32C kernel that folds four cache lines at a time with carry-less multiplication (Gopal et al.
 // 2009, Fast CRC Computation for Generic Polynomials Using PCLMULQDQ). The data read so far is a polynomial.
-// Shifting it past the following vectors multiplies it by a power of x, whose remainder is a constant. Only AVX-512
-// has the instruction for a whole vector.
+// Shifting it past the following lines multiplies it by a power of x, whose remainder is a constant.
 //
-//	acc₀ acc₁ acc₂ acc₃      each · x²⁰⁴⁸ + the next four vectors, until all is read,
-//	     ↓    ↓    ↓         then · x⁵¹² + its neighbor: one vector of four parts,
+//	acc₀ acc₁ acc₂ acc₃      each · x²⁰⁴⁸ + the next four lines, until all is read,
+//	     ↓    ↓    ↓         then · x⁵¹² + its neighbor: one vector of two or four parts,
 //	     p₀ → p₁ → p₂ → p₃   each · x¹²⁸ + its neighbor: 16 bytes, for the CRC32 instruction
+//
+// The kernel reads memory in order. On data that is not in the cache, that is twice as fast as the three
+// interleaved streams of hash/crc32.
 func (w *writer) checksum() {
-	if !w.Wide() {
-		return
-	}
-	const name = "checksumAVX512"
-	w.Function(name)
-	w.Attributes(attr.NOSPLIT)
-	w.SignatureExpr("func(crc uint32, src *byte, n int) uint32")
-	w.Doc(name + " updates an inverted CRC32C with n bytes. n is a positive multiple of 256.")
-	w.Pragma("noescape")
-	crc := w.Load(w.Param("crc"), w.GP32())
-	src := w.pointer("src", w.Width)
+	w.Begin("checksum", "func(crc uint32, src *byte, n int) uint32", "updates an inverted CRC32C with n bytes. n is a positive multiple of 256.")
+	crc := w.Load(w.Param("crc"), w.GP32()).(reg.GPVirtual)
+	src := w.pointer("src", line)
 	n := w.Load(w.Param("n"), w.GP64())
 
-	var acc [4]reg.VecVirtual
-	for i := range acc {
-		acc[i] = w.load(src.at(i))
+	acc := [4]reg.VecVirtual{w.line(src.at(0), crc)}
+	for i := 1; i < len(acc); i++ {
+		acc[i] = w.line(src.at(i), nil)
 	}
-	first := w.XMM()
-	w.VMOVD(crc, first) // the rest of the register is 0
-	w.VPXORQ(first.AsZ(), acc[0], acc[0])
 
-	far := w.powers(4 * 8 * w.Width)
+	far := w.powers(4 * 8 * line)
 	w.Label("more")
-	w.ADDQ(operand.I32(4*w.Width), src.Register)
-	w.SUBQ(operand.I32(4*w.Width), n)
+	w.ADDQ(operand.I32(4*line), src.Register)
+	w.SUBQ(operand.I32(4*line), n)
 	w.JZ(operand.LabelRef("read"))
 	for i := range acc {
-		acc[i] = w.move(acc[i], acc[i], far, w.load(src.at(i)))
+		if !w.Wide() {
+			w.PREFETCHT0(src.at(i + prefetchLines))
+		}
+		w.move(acc[i], acc[i], far, w.line(src.at(i), nil))
 	}
 	w.JMP(operand.LabelRef("more"))
 
 	w.Label("read")
-	near := w.powers(8 * w.Width)
+	near := w.powers(8 * line)
 	for i := range acc[1:] {
 		w.move(acc[i+1], acc[i], near, acc[i+1])
 	}
 	within := w.powers(128)
+	extract := w.VEXTRACTI128
+	if w.Wide() {
+		extract = func(i, from, to operand.Op) { w.VEXTRACTI32X4(i, from, to) }
+	}
 	part := w.XMM()
-	w.VEXTRACTI32X4(operand.U8(0), acc[3], part)
-	for i := 1; i < 4; i++ {
+	extract(operand.U8(0), acc[3], part)
+	for i := 1; i < w.Width/16; i++ {
 		next, lo, hi := w.XMM(), w.XMM(), w.XMM()
-		w.VEXTRACTI32X4(operand.U8(i), acc[3], next)
+		extract(operand.U8(i), acc[3], next)
 		w.VPCLMULQDQ(operand.U8(0x00), within.lo.AsX(), part, lo)
 		w.VPCLMULQDQ(operand.U8(0x11), within.hi.AsX(), part, hi)
 		w.VPXOR(lo, hi, lo)
@@ -77,6 +77,40 @@ func (w *writer) checksum() {
 	w.End()
 }
 
+// prefetchLines is how far ahead the AVX2 checksum kernel prefetches.
+const prefetchLines = 32
+
+// line returns a vector that has the same remainder as the cache line at m. crc is the checksum of the preceding
+// data, or nil for 0.
+//
+// An AVX2 vector holds only half a line. The CRC32 instruction reduces the first half to four bytes, which are added
+// to the second half. That instruction and the multiplications run on separate execution units, so each does half
+// of the work at the same time.
+func (w *writer) line(m operand.Mem, crc reg.GPVirtual) reg.VecVirtual {
+	if !w.Wide() {
+		if crc == nil {
+			crc = w.GP32()
+			w.XORL(crc, crc)
+		}
+		for range line / 2 / 8 {
+			w.CRC32Q(m, crc.As64())
+			m = m.Offset(8)
+		}
+	}
+	v := w.load(m)
+	if crc == nil {
+		return v
+	}
+	first := w.XMM()
+	w.VMOVD(crc, first) // the rest of the register is 0
+	if w.Wide() {
+		w.VPXORQ(first.AsZ(), v, v)
+	} else {
+		w.VPXOR(first.AsY(), v, v)
+	}
+	return v
+}
+
 // power holds the constants that shift a 128-bit polynomial by a fixed distance, one for each 64-bit half.
 type power struct{ lo, hi reg.VecVirtual }
 
@@ -85,16 +119,20 @@ func (w *writer) powers(distance int) power {
 }
 
 // move shifts from by the given power, adds next, and stores the result in to.
-func (w *writer) move(to, from reg.VecVirtual, by power, next reg.VecVirtual) reg.VecVirtual {
+func (w *writer) move(to, from reg.VecVirtual, by power, next reg.VecVirtual) {
 	lo, hi := w.Vector(), w.Vector()
 	w.VPCLMULQDQ(operand.U8(0x00), by.lo, from, lo)
 	w.VPCLMULQDQ(operand.U8(0x11), by.hi, from, hi)
+	if !w.Wide() {
+		w.VPXOR(lo, next, next)
+		w.VPXOR(hi, next, to)
+		return
+	}
 	const sumOfThree = 0x96
 	w.VPTERNLOGQ(operand.U8(sumOfThree), lo, hi, next)
 	if to != next {
 		w.VMOVDQU64(next, to)
 	}
-	return to
 }
 
 // remainder returns xⁿ modulo the polynomial, bit-reflected and shifted as carry-less multiplication of reflected

@@ -1,5 +1,6 @@
-// Package conv implements single-threaded float32 2D convolution: the forward pass, the input gradient and the
-// filter gradient. It uses AVX-512 or AVX2 where available, and pure Go elsewhere.
+// Package conv implements float32 2D convolution: the forward pass, the input gradient and the filter gradient. It
+// uses AVX-512 or AVX2 where available, and pure Go elsewhere. In a rank or a gorun command, a large convolution runs
+// on several threads (see gorun's --threads flag). The result is the same for any number of threads.
 //
 // Tensors use PyTorch's NCHW layout. The convolution is direct and never builds an im2col matrix. Part of the input
 // is copied, with its padding, into a buffer that fits the cache. Each tile keeps its sums in registers and reads

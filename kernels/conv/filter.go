@@ -1,5 +1,7 @@
 package conv
 
+import "github.com/gorun-ml/gorun/internal/sys/parallel"
+
 // gradientFilter computes the filter gradient df from the input x and the output gradient g, a few images at a
 // time. For those images, it pads x, and transposes g so that a SIMD vector holds consecutive output channels. It
 // then computes:
@@ -10,24 +12,31 @@ package conv
 // output channels. A strip fits the L1 cache and is read sequentially.
 func (s Shape) gradientFilter(l *level, w *Workspace, x, g, df []float32) {
 	s.fit(x, df, g)
-	f := filterPass{Shape: s, l: l, w: w, in: s.In / s.Groups, out: s.Out / s.Groups, pixels: s.OutH() * s.OutW()}
+	f := filterPass{Shape: s, l: l, w: w, x: x, g: g, df: df, in: s.In / s.Groups, out: s.Out / s.Groups, pixels: s.OutH() * s.OutW()}
 	f.places = f.in * s.KH * s.KW
 	f.wide = (f.out + l.lanes - 1) / l.lanes * l.lanes
 	f.high, f.across = s.H+2*s.Padding[0], s.W+2*s.Padding[1]
 	f.chunk = min(s.Batch, (pixelsAtOnce+f.pixels-1)/f.pixels)
-	for group := range s.Groups {
-		f.sums = grow(&w.result, f.places*f.wide)
-		for first := 0; first < s.Batch; first += f.chunk {
-			f.images = min(f.chunk, s.Batch-first)
-			f.fill(x, first, group)
-			f.transposeGradient(g, first, group)
-			f.multiply(first == 0)
+	parallel.For(s.Groups, outerWork(s.Groups, parallel.Products(s.Groups*s.Batch*f.pixels*f.places*f.wide)), f, filterPass.groups)
+}
+
+// groups computes the gradient of the channel groups [lo, hi). Threads never divide the images, because that would
+// change the order of the sums.
+func (f filterPass) groups(t *parallel.Thread, lo, hi int) {
+	f.w = parallel.Scratch(t, f.w)
+	f.sums = grow(&f.w.result, f.places*f.wide)
+	f.turned = grow(&f.w.filter, f.chunk*f.pixels*f.wide)
+	f.locatePixels()
+	strips := f.strips()
+	for f.group = lo; f.group < hi; f.group++ {
+		for f.first = 0; f.first < f.Batch; f.first += f.chunk {
+			f.images = min(f.chunk, f.Batch-f.first)
+			f.fill()
+			pixels := f.images * f.pixels
+			parallel.For(strips*f.images, transposing(pixels*f.wide), f, filterPass.transposeGradient)
+			parallel.For(strips*f.tiles(), parallel.Products(pixels*f.places*f.wide), f, filterPass.multiply)
 		}
-		for o := 0; o < f.out; o += f.strip() {
-			width := f.widthOf(o)
-			to := df[(group*f.out+o)*f.places:]
-			l.transpose(to, f.places, f.sums[o*f.places:], width, f.places, min(width, f.out-o))
-		}
+		parallel.For(strips, transposing(len(f.sums)), f, filterPass.store)
 	}
 }
 
@@ -40,12 +49,15 @@ type filterPass struct {
 	Shape
 	l            *level
 	w            *Workspace
+	x, g, df     []float32
 	in, out      int // channels in a group
 	places       int // input channels times filter positions
 	pixels       int // output pixels per image
 	wide         int // out, rounded up to whole vectors
 	high, across int // height and width of the padded x
 	chunk        int // images at a time
+	group        int
+	first        int // index of this chunk's first image
 	images       int // images in this chunk
 	source       []float32
 	turned       []float32
@@ -60,30 +72,40 @@ func (f *filterPass) strip() int { return f.l.lanes * f.l.filter.vectors }
 // rounded up to whole SIMD vectors.
 func (f *filterPass) widthOf(o int) int { return min(f.strip(), f.wide-o) }
 
-// fill copies one channel group of the current images, starting at image first, from the input x into a zero-padded
-// buffer. It also records the input offset of each output pixel.
-func (f *filterPass) fill(x []float32, first, group int) {
-	places := grow(&f.w.places, f.chunk*f.pixels)
-	at := 0
-	for n := range f.images {
-		for i := range f.OutH() {
-			for j := range f.OutW() {
-				places[at] = int32(4 * ((n*f.in*f.high+i*f.Stride[0])*f.across + j*f.Stride[1]))
-				at++
+// strips returns the number of strips of output channels.
+func (f *filterPass) strips() int { return (f.out + f.strip() - 1) / f.strip() }
+
+// tiles returns the number of tiles that cover the sums of one strip.
+func (f *filterPass) tiles() int { return (f.places + f.l.filter.rows - 1) / f.l.filter.rows }
+
+// locatePixels records the offset in the padded input of each output pixel of a chunk.
+func (f *filterPass) locatePixels() {
+	places, height, width := grow(&f.w.places, f.chunk*f.pixels), f.OutH(), f.OutW()
+	for n := range f.chunk {
+		for i := range height {
+			for j := range width {
+				places[(n*height+i)*width+j] = int32(4 * ((n*f.in*f.high+i*f.Stride[0])*f.across + j*f.Stride[1]))
 			}
 		}
 	}
-	size := f.H * f.W
+}
+
+// fill sets f.source to the current channel group and images of the input, with zero padding.
+func (f *filterPass) fill() {
 	if f.Padding == [2]int{} && (f.Groups == 1 || f.chunk == 1) {
-		f.source = x[(first*f.Groups+group)*f.in*size:]
+		f.source = f.x[(f.first*f.Groups+f.group)*f.in*f.H*f.W:]
 		return
 	}
-	f.source = grow(&f.w.source, f.chunk*f.in*f.high*f.across)
-	for n := range f.images {
-		for c := range f.in {
-			from := x[(((first+n)*f.Groups+group)*f.in+c)*size:][:size]
-			f.pad(f.source[(n*f.in+c)*f.high*f.across:][:f.high*f.across], from)
-		}
+	f.source = grow(&f.w.source, f.images*f.in*f.high*f.across)
+	parallel.For(f.images*f.in, transposing(len(f.source)), *f, filterPass.padChannels)
+}
+
+// padChannels copies the channels [lo, hi), counted through the current images, into f.source.
+func (f filterPass) padChannels(_ *parallel.Thread, lo, hi int) {
+	size, padded := f.H*f.W, f.high*f.across
+	for i := lo; i < hi; i++ {
+		channel := ((f.first+i/f.in)*f.Groups+f.group)*f.in + i%f.in
+		f.pad(f.source[i*padded:][:padded], f.x[channel*size:][:size])
 	}
 }
 
@@ -99,42 +121,44 @@ func (f *filterPass) pad(to, from []float32) {
 	clear(to[(f.Padding[0]+f.H)*f.across:])
 }
 
-// transposeGradient copies the output gradient g of the current images and channel group into f.turned, transposed
-// so that output channels are contiguous.
-func (f *filterPass) transposeGradient(g []float32, first, group int) {
-	f.turned = grow(&f.w.filter, f.chunk*f.pixels*f.wide)
-	for n := range f.images {
-		from := g[((first+n)*f.Groups+group)*f.out*f.pixels:]
-		for o := 0; o < f.out; o += f.strip() {
+// transposeGradient copies the output gradient of the current images and channel group into f.turned, transposed so
+// that output channels are contiguous. It copies the parts [lo, hi), each of which is one strip of one image.
+func (f filterPass) transposeGradient(_ *parallel.Thread, lo, hi int) {
+	for i := lo; i < hi; i++ {
+		o, n := i/f.images*f.strip(), i%f.images
+		width := f.widthOf(o)
+		from := f.g[(((f.first+n)*f.Groups+f.group)*f.out+o)*f.pixels:]
+		f.l.transpose(f.turned[(o*f.images+n*width)*f.pixels:], width, from, f.pixels, min(width, f.out-o), f.pixels)
+	}
+}
+
+// multiply adds the current images' contribution to the tiles [lo, hi) of f.sums, counted through all strips. The
+// first images overwrite the sums instead.
+func (f filterPass) multiply(_ *parallel.Thread, lo, hi int) {
+	all, tiles := f.images*f.pixels, f.tiles()
+	var t filterTile
+	for p := 0; p < all; p += pixelsAtOnce {
+		t.table, t.depth = &f.w.places[p], min(pixelsAtOnce, all-p)
+		t.fresh = flagOf(f.first == 0 && p == 0)
+		for i := lo; i < hi; i++ {
+			o, k := i/tiles*f.strip(), i%tiles*f.l.filter.rows
 			width := f.widthOf(o)
-			to := f.turned[o*f.images*f.pixels+n*f.pixels*width:]
-			f.l.transpose(to, width, from[o*f.pixels:], f.pixels, min(width, f.out-o), f.pixels)
+			t.rows, t.vectors = min(f.l.filter.rows, f.places-k), width/f.l.lanes
+			t.gStep, t.cStep = 4*width, 4*width
+			for r := range t.rows {
+				t.x[r] = &f.source[f.place(k+r)]
+			}
+			t.g, t.c = &f.turned[o*all+p*width], &f.sums[o*f.places+k*width]
+			f.l.gradient(&t)
 		}
 	}
 }
 
-// multiply adds the current images' contribution to the filter gradient in f.sums. If fresh is set, it overwrites
-// f.sums instead.
-func (f *filterPass) multiply(fresh bool) {
-	all := f.images * f.pixels
-	var t filterTile
-	for p := 0; p < all; p += pixelsAtOnce {
-		t.table, t.depth = &f.w.places[p], min(pixelsAtOnce, all-p)
-		t.fresh = flagOf(fresh && p == 0)
-		for o := 0; o < f.out; o += f.strip() {
-			width := f.widthOf(o)
-			t.vectors = width / f.l.lanes
-			t.gStep, t.cStep = 4*width, 4*width
-			t.g = &f.turned[o*all+p*width]
-			for k := 0; k < f.places; k += f.l.filter.rows {
-				t.rows = min(f.l.filter.rows, f.places-k)
-				for r := range t.rows {
-					t.x[r] = &f.source[f.place(k+r)]
-				}
-				t.c = &f.sums[o*f.places+k*width]
-				f.l.gradient(&t)
-			}
-		}
+// store copies the strips [lo, hi) of f.sums to the filter gradient.
+func (f filterPass) store(_ *parallel.Thread, lo, hi int) {
+	for o := lo * f.strip(); o < hi*f.strip(); o += f.strip() {
+		width := f.widthOf(o)
+		f.l.transpose(f.df[(f.group*f.out+o)*f.places:], f.places, f.sums[o*f.places:], width, f.places, min(width, f.out-o))
 	}
 }
 

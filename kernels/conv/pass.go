@@ -1,5 +1,7 @@
 package conv
 
+import "github.com/gorun-ml/gorun/internal/sys/parallel"
+
 // A pass computes a forward convolution or an input gradient. It reads a source (the input or the output gradient)
 // and writes a result. The stride applies to the source in a forward pass, and to the result in a gradient pass. In
 // each channel group, the result has p.rows channels, and each is a sum over p.depth source channels.
@@ -59,20 +61,39 @@ func (p *pass) packFilter(l *level, w *Workspace, filter []float32, transposed b
 	}
 	weights, width := p.depth*p.places, 2*l.rows
 	blocks := (p.rows + width - 1) / width
-	packed := grow(&w.filter, p.groups*blocks*weights*width)
-	for g := range p.groups {
-		from, to := filter[g*p.rows*weights:], packed[g*blocks*weights*width:]
-		// Read the filter sequentially, because it may be larger than all caches.
-		if transposed {
-			for c := range p.depth {
-				for b := range blocks {
-					l.transpose(to[(b*weights+c*p.places)*width:], width, from[(c*p.rows+b*width)*p.places:], p.places, min(width, p.rows-b*width), p.places)
-				}
-			}
-			continue
-		}
-		for b := range blocks {
-			l.transpose(to[b*weights*width:], width, from[b*width*weights:], weights, min(width, p.rows-b*width), weights)
+	k := packing{pass: *p, l: l, from: filter, to: grow(&w.filter, p.groups*blocks*weights*width), blocks: blocks}
+	if transposed {
+		parallel.For(p.groups*p.depth, transposing(len(k.to)), k, packing.sourceChannels)
+	} else {
+		parallel.For(p.groups*blocks, transposing(len(k.to)), k, packing.resultBlocks)
+	}
+}
+
+// packing holds the arguments of packFilter's loops. They read the filter sequentially, because it may be larger
+// than all caches.
+type packing struct {
+	pass
+	l        *level
+	from, to []float32
+	blocks   int // in each group
+}
+
+// resultBlocks packs the blocks [lo, hi), counted through all groups.
+func (k packing) resultBlocks(_ *parallel.Thread, lo, hi int) {
+	weights, width := k.depth*k.places, 2*k.l.rows
+	for i := lo; i < hi; i++ {
+		group, first := i/k.blocks, i%k.blocks*width
+		k.l.transpose(k.to[i*weights*width:], width, k.from[(group*k.rows+first)*weights:], weights, min(width, k.rows-first), weights)
+	}
+}
+
+// sourceChannels packs the source channels [lo, hi) of a transposed filter, counted through all groups.
+func (k packing) sourceChannels(_ *parallel.Thread, lo, hi int) {
+	weights, width := k.depth*k.places, 2*k.l.rows
+	for i := lo; i < hi; i++ {
+		to := k.to[(i/k.depth*k.blocks*weights+i%k.depth*k.places)*width:]
+		for b := range k.blocks {
+			k.l.transpose(to[b*weights*width:], width, k.from[(i*k.rows+b*width)*k.places:], k.places, min(width, k.rows-b*width), k.places)
 		}
 	}
 }
@@ -84,8 +105,8 @@ const sourceBytes = 2 << 20
 // A slab is the part of a convolution pass that is computed from one padded copy of the source: a range of result
 // rows, for one channel group and one or several images.
 type slab struct {
-	*pass
-	w      *Workspace
+	pass
+	w      *Workspace // the caller's, with the filter and the tables
 	l      *level
 	lanes  int  // images in the copy
 	first  int  // index of the first image
@@ -93,8 +114,11 @@ type slab struct {
 	y0, y1 int  // rows of the result
 	direct bool // results are written in place
 
+	source, result []float32 // this thread's padded copy, and its results unless they are written in place
+
 	dy, dx        int // smallest offsets of any tap
-	height, width int // of the copy
+	steps         int // the largest number of result rows in each phase
+	height, width int // of the copy, for that many rows
 	rowStep       int // row stride of the copy, in elements
 	columns       int // number of pixels, one stride apart, that are stored contiguously
 	cStep         int // channel stride of the result, in bytes
@@ -110,25 +134,42 @@ const (
 	byImages
 )
 
-// run computes the whole pass. It loops over the images, the channel groups and ranges of result rows, and computes
-// each such part as a slab. f is the layout of the padded copy of the source.
+// run computes the whole pass. f is the layout of the padded copy of the source.
 func (p *pass) run(l *level, f form, w *Workspace) {
-	s := slab{pass: p, w: w, l: l, lanes: 1}
+	s := slab{pass: *p, w: w, l: l, lanes: 1}
 	if f == best {
 		f = p.best(l, w)
 	}
 	if f == byImages {
 		s.lanes = l.lanes
 	}
-	high := s.measure()
+	s.measure()
 	s.tables()
-	for s.first = 0; s.first < p.images; s.first += s.lanes {
-		for s.group = range p.groups {
-			for s.y0 = 0; s.y0 < p.to.h; s.y0 = s.y1 {
-				s.y1 = min(s.y0+high, p.to.h)
-				s.compute()
-			}
-		}
+	copies := (p.images + s.lanes - 1) / s.lanes * p.groups
+	results := p.images * p.groups * p.rows * p.to.h * p.to.w
+	work := parallel.Products(results*p.depth*len(w.taps)/len(w.phases)) + transposing(results)
+	parallel.For(copies*p.phaseRows(), work, s, slab.each)
+}
+
+// phaseRows returns the number of result rows in the largest phase.
+func (p *pass) phaseRows() int { return (p.to.h + p.toStep[0] - 1) / p.toStep[0] }
+
+// each computes the rows [lo, hi) of all phases, one slab at a time. The rows are counted through all channel groups
+// and images.
+func (s slab) each(t *parallel.Thread, lo, hi int) {
+	own, rows := parallel.Scratch(t, s.w), s.phaseRows()
+	// Leave room for a whole vector, which is loaded even if only part of it is used.
+	s.source = grow(&own.source, s.depth*s.height*s.rowStep+s.l.lanes)
+	if !s.direct {
+		s.result = grow(&own.result, s.rows*s.cStep/4)
+	}
+	for lo < hi {
+		image, row := lo/rows, lo%rows
+		n := min(s.steps, rows-row, hi-lo)
+		s.first, s.group = image/s.groups*s.lanes, image%s.groups
+		s.y0, s.y1 = row*s.toStep[0], min((row+n)*s.toStep[0], s.to.h)
+		s.compute(s.height - (s.steps-n)*s.fromStep[0])
+		lo += n
 	}
 }
 
@@ -151,9 +192,9 @@ func (p *pass) best(l *level, w *Workspace) form {
 	return byPixels
 }
 
-// measure sets the dimensions of the padded copy of the convolution's source, and sizes the workspace's buffers. It
-// returns the number of result rows that can be computed from one such copy.
-func (s *slab) measure() (high int) {
+// measure sets the dimensions of the padded copy of the convolution's source, and the number of result rows that can
+// be computed from one such copy.
+func (s *slab) measure() {
 	taps := s.w.taps
 	low, top := tap{}, tap{}
 	for i, t := range taps {
@@ -172,7 +213,7 @@ func (s *slab) measure() (high int) {
 		s.rowStep = s.columns * s.fromStep[1]
 	}
 	heightOf := func(steps int) int { return (steps-1)*s.fromStep[0] + top.dy - low.dy + 1 }
-	steps := (s.to.h + s.toStep[0] - 1) / s.toStep[0]
+	steps := s.phaseRows()
 	most := sourceBytes
 	if s.w.sourceBytes > 0 {
 		most = s.w.sourceBytes
@@ -180,18 +221,12 @@ func (s *slab) measure() (high int) {
 	for steps > 1 && s.depth*heightOf(steps)*s.rowStep*4 > most {
 		steps = (steps + 1) / 2
 	}
-	s.height = heightOf(steps)
-	high = steps * s.toStep[0]
+	s.steps, s.height = steps, heightOf(steps)
 	s.direct = s.lanes == 1 && s.toStep[1] == 1
-	s.cStep = min(high, s.to.h) * s.resultRow() * 4
+	s.cStep = min(steps*s.toStep[0], s.to.h) * s.resultRow() * 4
 	if s.direct {
 		s.cStep = s.to.h * s.to.w * 4
-	} else {
-		grow(&s.w.result, s.rows*s.cStep/4)
 	}
-	// Leave room for a whole vector, which is loaded even if only part of it is used.
-	grow(&s.w.source, s.depth*s.height*s.rowStep+s.l.lanes)
-	return high
 }
 
 // resultRow returns the number of elements per row of the result buffer.

@@ -7,13 +7,13 @@ import "unsafe"
 // L1 cache while all output channels are processed.
 const tableLength = 288
 
-// compute computes the part of the convolution's result that s covers. It makes a padded copy of the source,
-// multiplies it by the filter, and stores the results.
-func (s *slab) compute() {
+// compute computes the part of the convolution's result that s covers. It makes a padded copy of the given number
+// of source rows, multiplies it by the filter, and stores the results.
+func (s *slab) compute(height int) {
 	if s.lanes > 1 {
-		s.fillImages()
+		s.fillImages(height)
 	} else {
-		s.fillPixels()
+		s.fillPixels(height)
 	}
 	for i := range s.w.phases {
 		s.multiply(&s.w.phases[i])
@@ -45,13 +45,13 @@ func (s *slab) sourceRow() int { return s.y0/s.toStep[0]*s.fromStep[0] + s.dy }
 
 // fillPixels copies the rows of one source image that s needs into the workspace, with zero padding. It reorders
 // each row so that pixels one stride apart become adjacent.
-func (s *slab) fillPixels() {
+func (s *slab) fillPixels(height int) {
 	step := s.fromStep[1]
 	top := s.sourceRow()
 	for c := range s.depth {
 		channel := s.sourceChannel(c)
-		for i := range s.height {
-			row := s.w.source[(c*s.height+i)*s.rowStep:][:s.rowStep]
+		for i := range height {
+			row := s.source[(c*s.height+i)*s.rowStep:][:s.rowStep]
 			y := top + i
 			if y < 0 || y >= s.from.h {
 				clear(row)
@@ -83,7 +83,7 @@ func (s *slab) fillPixels() {
 
 // fillImages copies the rows of several source images that s needs into the workspace, with zero padding. It
 // interleaves the images pixel by pixel, so that each SIMD lane holds one image.
-func (s *slab) fillImages() {
+func (s *slab) fillImages(height int) {
 	images := min(s.lanes, s.images-s.first)
 	apart := s.groups * s.depth * s.from.h * s.from.w
 	top := s.sourceRow()
@@ -92,8 +92,8 @@ func (s *slab) fillImages() {
 	n := max(0, min(s.width-left, s.from.w-skip))
 	for c := range s.depth {
 		channel := s.sourceChannel(c)
-		for i := 0; i < s.height; i++ {
-			row := s.w.source[(c*s.height+i)*s.rowStep:]
+		for i := 0; i < height; i++ {
+			row := s.source[(c*s.height+i)*s.rowStep:]
 			y := top + i
 			if y < 0 || y >= s.from.h {
 				clear(row[:s.rowStep])
@@ -101,7 +101,7 @@ func (s *slab) fillImages() {
 			}
 			if n == s.width && n == s.from.w {
 				// The rows are contiguous in both the source and the copy.
-				run := min(s.height-i, s.from.h-y)
+				run := min(height-i, s.from.h-y)
 				s.l.transpose(row, s.lanes, channel[y*s.from.w:], apart, images, run*n)
 				i += run - 1
 				continue
@@ -120,7 +120,7 @@ func (s *slab) drainImages() {
 	images := min(s.lanes, s.images-s.first)
 	apart := s.groups * s.rows * s.to.h * s.to.w
 	for r := range s.rows {
-		from := s.w.result[r*s.cStep/4:]
+		from := s.result[r*s.cStep/4:]
 		s.l.transpose(s.resultChannel(r)[s.y0*s.to.w:], apart, from, s.lanes, (s.y1-s.y0)*s.to.w, images)
 	}
 }
@@ -133,7 +133,7 @@ func (s *slab) drainPixels() {
 	for r := range s.rows {
 		channel := s.resultChannel(r)
 		for y := s.y0; y < s.y1; y++ {
-			from := s.w.result[r*s.cStep/4+(y-s.y0)*width:]
+			from := s.result[r*s.cStep/4+(y-s.y0)*width:]
 			to := channel[y*s.to.w:][:s.to.w]
 			for rest := range step {
 				phase := from[rest*columns:][:columns]
@@ -175,7 +175,7 @@ func (s *slab) multiply(ph *phase) {
 // pixels form a grid, whose height and width are the arguments down and across.
 func (s *slab) tiles(t *tile, ph *phase, down, across int, biased bool) {
 	var c [maxVectors]*float32
-	source, result := s.w.source, s.w.result
+	source, result := s.source, s.result
 	if s.direct {
 		result = s.resultChannel(0)[s.y0*s.to.w:]
 	}
@@ -247,7 +247,7 @@ func (s *slab) rowsOf(t *tile, c *[maxVectors]*float32, biased bool) {
 // zero clears the result pixels of ph. It takes the place of the multiplication when no filter position contributes
 // to these pixels.
 func (s *slab) zero(ph *phase, down, across int) {
-	result := s.w.result
+	result := s.result
 	if s.direct {
 		result = s.resultChannel(0)[s.y0*s.to.w:]
 	}

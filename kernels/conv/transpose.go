@@ -1,5 +1,14 @@
 package conv
 
+import (
+	"time"
+
+	"github.com/gorun-ml/gorun/internal/sys/parallel"
+)
+
+// transposing estimates the time to transpose or transform n elements.
+func transposing(n int) time.Duration { return 2 * parallel.Elements(n) }
+
 // transpose stores the transpose of a rows × cols matrix (from) in a cols × rows matrix (to). fromStep and toStep
 // are their row strides in elements.
 func (l *level) transpose(to []float32, toStep int, from []float32, fromStep, rows, cols int) {

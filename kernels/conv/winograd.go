@@ -1,8 +1,9 @@
 package conv
 
 import (
-	"math"
+	"time"
 
+	"github.com/gorun-ml/gorun/internal/sys/parallel"
 	"github.com/gorun-ml/gorun/kernels/gemm"
 )
 
@@ -53,209 +54,150 @@ func (l *level) suits(s Shape) bool {
 func (l *level) winograd(w *Workspace, s Shape, x, filter, bias []float32, relu bool, out []float32) {
 	s.fit(x, filter, out)
 	s.fitBias(bias)
-	l.filterFor(w, s, filter)
-	l.convolve(w, s.Batch, area{s.H, s.W}, area{s.OutH(), s.OutW()}, s.Padding, s.In, s.Out, x, bias, relu, out)
+	if !w.made {
+		l.transformFilter(w, s, filter, s.In, filterTransform.forward)
+	}
+	q := l.cut(w, s.Batch, images{x, s.In, area{s.H, s.W}}, images{out, s.Out, area{s.OutH(), s.OutW()}}, s.Padding)
+	q.bias, q.relu = bias, relu
+	q.convolve()
 }
 
 // winogradX computes the input gradient with the Winograd algorithm. It convolves the output gradient with the
 // filter rotated by 180°.
 func (l *level) winogradX(w *Workspace, s Shape, g, filter, dx []float32) {
 	s.fit(dx, filter, g)
-	l.filterBack(w, s, filter)
-	l.convolve(w, s.Batch, area{s.OutH(), s.OutW()}, area{s.H, s.W}, [2]int{s.KH - 1 - s.Padding[0], s.KW - 1 - s.Padding[1]}, s.Out, s.In, g, nil, false, dx)
+	l.transformFilter(w, s, filter, s.Out, filterTransform.rotated)
+	padding := [2]int{s.KH - 1 - s.Padding[0], s.KW - 1 - s.Padding[1]}
+	q := l.cut(w, s.Batch, images{g, s.Out, area{s.OutH(), s.OutW()}}, images{dx, s.In, area{s.H, s.W}}, padding)
+	q.convolve()
 }
 
-// squares describes how the Winograd algorithm divides an image into 4×4 input squares, each of which yields 2×2
-// result pixels.
-type squares struct {
-	l        *level
-	w        *Workspace
-	of       area   // pixels of the result
-	count    [2]int // squares down and across
-	padding  [2]int
-	channels int // of the input
-}
-
-func (l *level) cut(w *Workspace, of area, padding [2]int, channels int) squares {
-	return squares{l: l, w: w, of: of, count: [2]int{(of.h + 1) / 2, (of.w + 1) / 2}, padding: padding, channels: channels}
-}
-
-func (q *squares) each() int { return q.count[0] * q.count[1] }
-
-// images returns how many images the Winograd algorithm processes at a time, for a batch with the given total.
-func (q *squares) images(all int) int { return min(all, (squaresAtOnce+q.each()-1)/q.each()) }
-
-// convolve convolves the images in x with the Winograd algorithm, and writes the results to out. depth and channels
-// are the numbers of input and output channels. w.filter must hold the transformed filter.
-func (l *level) convolve(w *Workspace, images int, from, to area, padding [2]int, depth, channels int, x, bias []float32, relu bool, out []float32) {
-	q := l.cut(w, to, padding, depth)
-	chunk := q.images(images)
-	high := q.each() * chunk
-	sums := grow(&w.sums, matrices*high*channels)
-	wide := 2 * q.count[1]
-	back := sandwich{
-		fromRow: 4 * side * high * channels, fromCol: 4 * high * channels,
-		toRow: 4 * wide * channels, toCol: 4 * channels, vectors: channels / l.lanes, least: float32(math.Inf(-1)),
-	}
-	if relu {
-		back.least = 0
-	}
-	for first := 0; first < images; first += chunk {
-		n := min(chunk, images-first)
-		q.transformInput(x[first*depth*from.h*from.w:], from, n, high)
-		for i := range matrices {
-			p := gemm.Product{
-				M: n * q.each(), N: channels, K: depth, Alpha: 1,
-				A: w.input[i*high*depth:], LDA: depth, B: w.filter[i*depth*channels:], LDB: channels, C: sums[i*high*channels:], LDC: channels,
-			}
-			if i == side+1 { // this matrix contributes exactly once to each of the four output pixels
-				p.Bias = bias
-			}
-			gemm.Multiply(&w.product, p)
-		}
-		pixels := grow(&w.source, 2*q.count[0]*wide*channels)
-		for image := range n {
-			for i := range q.each() {
-				back.from = &sums[(image*q.each()+i)*channels]
-				back.to = &pixels[(i/q.count[1]*2*wide+i%q.count[1]*2)*channels]
-				l.result(&back)
-			}
-			l.toChannelsFirst(out[(first+image)*channels*to.h*to.w:], to, pixels, wide, channels)
-		}
-	}
-}
-
-// transformInput applies the Winograd input transform to n images of x. It writes 16 matrices to the workspace, one
-// for each element of a 4×4 input tile. The last argument is the number of rows reserved for each matrix.
-func (q *squares) transformInput(x []float32, from area, n, high int) {
-	wide, tall := 2*q.count[1]+2, 2*q.count[0]+2
-	input, pixels := grow(&q.w.input, matrices*high*q.channels), grow(&q.w.source, tall*wide*q.channels)
-	s := sandwich{
-		fromRow: 4 * wide * q.channels, fromCol: 4 * q.channels,
-		toRow: 4 * side * high * q.channels, toCol: 4 * high * q.channels, vectors: q.channels / q.l.lanes,
-	}
-	clear(pixels)
-	for image := range n {
-		q.l.toChannelsLast(pixels[(q.padding[0]*wide+q.padding[1])*q.channels:], wide, x[image*q.channels*from.h*from.w:], from, q.channels)
-		for i := range q.each() {
-			s.from = &pixels[(i/q.count[1]*2*wide+i%q.count[1]*2)*q.channels]
-			s.to = &input[(image*q.each()+i)*q.channels]
-			q.l.input(&s)
-		}
-	}
-}
-
-// toChannelsLast converts an image from channels-first to channels-last layout. The argument wide is the
-// destination's row stride in pixels. It reads each group of channels sequentially, which suits the hardware
-// prefetcher.
-func (l *level) toChannelsLast(to []float32, wide int, from []float32, of area, channels int) {
-	size := of.h * of.w
-	for c := 0; c < channels; c += l.lanes {
-		if wide == of.w {
-			l.transpose(to[c:], channels, from[c*size:], size, l.lanes, size)
-			continue
-		}
-		for i := range of.h {
-			l.transpose(to[i*wide*channels+c:], channels, from[c*size+i*of.w:], size, l.lanes, of.w)
-		}
-	}
-}
-
-// toChannelsFirst is the inverse of toChannelsLast.
-func (l *level) toChannelsFirst(to []float32, of area, from []float32, wide, channels int) {
-	size := of.h * of.w
-	for c := 0; c < channels; c += l.lanes {
-		if wide == of.w {
-			l.transpose(to[c*size:], size, from[c:], channels, size, l.lanes)
-			continue
-		}
-		for i := range of.h {
-			l.transpose(to[c*size+i*of.w:], size, from[i*wide*channels+c:], channels, of.w, l.lanes)
-		}
-	}
-}
-
-// filterFor applies the Winograd transform to the filter for the forward pass. It stores 16 matrices of input
-// channels × output channels in w.filter.
-func (l *level) filterFor(w *Workspace, s Shape, filter []float32) {
-	if w.made {
-		return
-	}
-	places := s.KH * s.KW
-	turned, matrix := grow(&w.source, s.In*places*s.Out), s.In*s.Out
-	l.transpose(turned, s.Out, filter, s.In*places, s.Out, s.In*places)
-	to := grow(&w.filter, matrices*matrix)
-	t := sandwich{
-		fromRow: 4 * s.KW * s.Out, fromCol: 4 * s.Out,
-		toRow: 4 * side * matrix, toCol: 4 * matrix, vectors: s.Out / l.lanes,
-	}
-	for c := range s.In {
-		t.from, t.to = &turned[c*places*s.Out], &to[c*s.Out]
-		l.filterMatrix(&t)
-	}
-}
-
-// filterBack applies the Winograd transform to the filter, rotated by 180°. It stores 16 matrices of output
-// channels × input channels in w.filter. They map the output gradient to the input gradient.
-func (l *level) filterBack(w *Workspace, s Shape, filter []float32) {
-	places := s.KH * s.KW
-	turned, matrix := grow(&w.source, places*s.In), s.In*s.Out
-	to := grow(&w.filter, matrices*matrix)
-	t := sandwich{
-		from: &turned[(places-1)*s.In], fromRow: -4 * s.KW * s.In, fromCol: -4 * s.In,
-		toRow: 4 * side * matrix, toCol: 4 * matrix, vectors: s.In / l.lanes,
-	}
-	for c := range s.Out {
-		l.transpose(turned, s.In, filter[c*s.In*places:], places, s.In, places)
-		t.to = &to[c*s.In]
-		l.filterMatrix(&t)
-	}
-}
-
-// winogradFilter computes the filter gradient with the Winograd algorithm.
+// winogradFilter computes the filter gradient with the Winograd algorithm. It adds up the chunks of images in order.
 func (l *level) winogradFilter(w *Workspace, s Shape, x, g, df []float32) {
 	s.fit(x, df, g)
-	result, places, matrix := area{s.OutH(), s.OutW()}, s.KH*s.KW, s.In*s.Out
-	q := l.cut(w, result, s.Padding, s.In)
-	chunk := q.images(s.Batch)
-	high, wide := q.each()*chunk, 2*q.count[1]
-	given, sums := grow(&w.sums, matrices*high*s.Out), grow(&w.filter, matrices*matrix)
-	t := sandwich{
-		fromRow: 4 * wide * s.Out, fromCol: 4 * s.Out,
-		toRow: 4 * side * high * s.Out, toCol: 4 * high * s.Out, vectors: s.Out / l.lanes,
+	grow(&w.filter, matrices*s.In*s.Out)
+	q := l.cut(w, s.Batch, images{x, s.In, area{s.H, s.W}}, images{g, s.Out, area{s.OutH(), s.OutW()}}, s.Padding)
+	q.use(w)
+	for chunk := range q.chunks() {
+		q.seek(chunk)
+		parallel.For(q.n*q.down, transposing(len(q.input)+len(q.sums)), q, func(q squares, t *parallel.Thread, lo, hi int) {
+			q.transformInput(t, lo, hi)
+			q.transformGradient(t, lo, hi)
+		})
+		parallel.For(matrices, q.productTime(), q, squares.multiplyGradient)
 	}
-	for first := 0; first < s.Batch; first += chunk {
-		n := min(chunk, s.Batch-first)
-		q.transformInput(x[first*s.In*s.H*s.W:], area{s.H, s.W}, n, high)
-		pixels := grow(&w.source, 2*q.count[0]*wide*s.Out)
-		clear(pixels)
-		for image := range n {
-			l.toChannelsLast(pixels, wide, g[(first+image)*s.Out*result.h*result.w:], result, s.Out)
-			for i := range q.each() {
-				t.from = &pixels[(i/q.count[1]*2*wide+i%q.count[1]*2)*s.Out]
-				t.to = &given[(image*q.each()+i)*s.Out]
-				l.spread(&t)
-			}
+	l.transformFilter(w, s, df, s.In, filterTransform.gradient)
+}
+
+// convolve computes q.to from q.from and the transformed filter.
+func (q *squares) convolve() {
+	n := q.chunks()
+	parallel.For(n, outerWork(n, time.Duration(n)*q.productTime()), *q, squares.convolveChunks)
+}
+
+// convolveChunks computes the result for the chunks of images [lo, hi).
+func (q squares) convolveChunks(t *parallel.Thread, lo, hi int) {
+	q.use(parallel.Scratch(t, q.w))
+	for chunk := lo; chunk < hi; chunk++ {
+		q.seek(chunk)
+		parallel.For(q.n*q.down, transposing(len(q.input)), q, squares.transformInput)
+		parallel.For(matrices, q.productTime(), q, squares.multiply)
+		parallel.For(q.n*q.down, transposing(len(q.sums)), q, squares.transformResult)
+	}
+}
+
+// productTime estimates the time of a chunk's 16 matrix multiplications.
+func (q *squares) productTime() time.Duration {
+	return parallel.Products(matrices * q.high * q.from.channels * q.to.channels)
+}
+
+// multiply multiplies the matrices [lo, hi) of the input by those of the filter.
+func (q squares) multiply(t *parallel.Thread, lo, hi int) {
+	depth, channels := q.from.channels, q.to.channels
+	for i := lo; i < hi; i++ {
+		p := gemm.Product{
+			M: q.n * q.down * q.across, N: channels, K: depth, Alpha: 1,
+			A: q.input[i*q.high*depth:], LDA: depth, B: q.filter[i*depth*channels:], LDB: channels, C: q.sums[i*q.high*channels:], LDC: channels,
 		}
-		for i := range matrices {
-			p := gemm.Product{
-				M: s.In, N: s.Out, K: n * q.each(), TransA: true, Alpha: 1,
-				A: w.input[i*high*s.In:], LDA: s.In, B: given[i*high*s.Out:], LDB: s.Out, C: sums[i*matrix:], LDC: s.Out,
-			}
-			if first > 0 {
-				p.Beta = 1
-			}
-			gemm.Multiply(&w.product, p)
+		if i == side+1 { // this matrix contributes exactly once to each of the four output pixels
+			p.Bias = q.bias
+		}
+		gemm.Multiply(&parallel.Scratch(t, q.w).product, p)
+	}
+}
+
+// multiplyGradient adds the current chunk's contribution to the matrices [lo, hi) of the transformed filter gradient.
+func (q squares) multiplyGradient(t *parallel.Thread, lo, hi int) {
+	in, out := q.from.channels, q.to.channels
+	for i := lo; i < hi; i++ {
+		p := gemm.Product{
+			M: in, N: out, K: q.n * q.down * q.across, TransA: true, Alpha: 1,
+			A: q.input[i*q.high*in:], LDA: in, B: q.sums[i*q.high*out:], LDB: out, C: q.filter[i*in*out:], LDC: out,
+		}
+		if q.first > 0 {
+			p.Beta = 1
+		}
+		gemm.Multiply(&parallel.Scratch(t, q.w).product, p)
+	}
+}
+
+// A filterTransform converts between a filter and its 16 matrices in the workspace.
+type filterTransform struct {
+	l       *level
+	w       *Workspace
+	in, out int
+	filter  []float32
+}
+
+// winogradPlaces is the number of positions in a 3×3 filter.
+const winogradPlaces = 9
+
+// transformFilter runs one of filterTransform's loops for the given number of channels, one vector of them per item.
+func (l *level) transformFilter(w *Workspace, s Shape, filter []float32, channels int, loop func(filterTransform, *parallel.Thread, int, int)) {
+	size := len(grow(&w.filter, matrices*s.In*s.Out))
+	parallel.For(channels/l.lanes, transposing(size), filterTransform{l, w, s.In, s.Out, filter}, loop)
+}
+
+// forward stores 16 matrices of input channels × output channels, for the vectors [lo, hi) of input channels.
+func (f filterTransform) forward(t *parallel.Thread, lo, hi int) {
+	lanes, matrix := f.l.lanes, f.in*f.out
+	turned := grow(&parallel.Scratch(t, f.w).source, lanes*winogradPlaces*f.out)
+	s := sandwich{fromRow: 4 * 3 * f.out, fromCol: 4 * f.out, toRow: 4 * side * matrix, toCol: 4 * matrix, vectors: f.out / lanes}
+	for first := lo * lanes; first < hi*lanes; first += lanes {
+		f.l.transpose(turned, f.out, f.filter[first*winogradPlaces:], f.in*winogradPlaces, f.out, lanes*winogradPlaces)
+		for c := range lanes {
+			s.from, s.to = &turned[c*winogradPlaces*f.out], &f.w.filter[(first+c)*f.out]
+			f.l.filterMatrix(&s)
 		}
 	}
-	turned := grow(&w.source, s.In*places*s.Out)
-	back := sandwich{
-		fromRow: 4 * side * matrix, fromCol: 4 * matrix,
-		toRow: 4 * s.KW * s.Out, toCol: 4 * s.Out, vectors: s.Out / l.lanes,
+}
+
+// rotated stores 16 matrices of output channels × input channels, for the vectors [lo, hi) of output channels. They
+// are those of the filter rotated by 180°, and map the output gradient to the input gradient.
+func (f filterTransform) rotated(t *parallel.Thread, lo, hi int) {
+	lanes, matrix := f.l.lanes, f.in*f.out
+	turned := grow(&parallel.Scratch(t, f.w).source, winogradPlaces*f.in)
+	s := sandwich{
+		from: &turned[(winogradPlaces-1)*f.in], fromRow: -4 * 3 * f.in, fromCol: -4 * f.in,
+		toRow: 4 * side * matrix, toCol: 4 * matrix, vectors: f.in / lanes,
 	}
-	for c := range s.In {
-		back.from, back.to = &sums[c*s.Out], &turned[c*places*s.Out]
-		l.gather(&back)
+	for c := lo * lanes; c < hi*lanes; c++ {
+		f.l.transpose(turned, f.in, f.filter[c*f.in*winogradPlaces:], winogradPlaces, f.in, winogradPlaces)
+		s.to = &f.w.filter[c*f.in]
+		f.l.filterMatrix(&s)
 	}
-	l.transpose(df, s.In*places, turned, s.Out, s.In*places, s.Out)
+}
+
+// gradient computes the filter gradient from its 16 matrices, for the vectors [lo, hi) of input channels.
+func (f filterTransform) gradient(t *parallel.Thread, lo, hi int) {
+	lanes, matrix := f.l.lanes, f.in*f.out
+	turned := grow(&parallel.Scratch(t, f.w).source, lanes*winogradPlaces*f.out)
+	s := sandwich{fromRow: 4 * side * matrix, fromCol: 4 * matrix, toRow: 4 * 3 * f.out, toCol: 4 * f.out, vectors: f.out / lanes}
+	for first := lo * lanes; first < hi*lanes; first += lanes {
+		for c := range lanes {
+			s.from, s.to = &f.w.filter[(first+c)*f.out], &turned[c*winogradPlaces*f.out]
+			f.l.gather(&s)
+		}
+		f.l.transpose(f.filter[first*winogradPlaces:], f.in*winogradPlaces, turned, f.out, lanes*winogradPlaces, f.out)
+	}
 }

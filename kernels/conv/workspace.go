@@ -1,6 +1,11 @@
 package conv
 
-import "github.com/gorun-ml/gorun/kernels/gemm"
+import (
+	"time"
+
+	"github.com/gorun-ml/gorun/internal/sys/parallel"
+	"github.com/gorun-ml/gorun/kernels/gemm"
+)
 
 // A Workspace holds scratch memory for convolutions and grows as needed. Reuse it across calls, but for only one
 // convolution at a time. The zero value is ready to use.
@@ -22,6 +27,15 @@ type Workspace struct {
 	product     gemm.Workspace
 
 	sourceBytes int // overrides the constant, for tests
+}
+
+// outerWork returns the work to declare for a loop of n items that contain parallel loops of their own. If there are
+// too few items to keep all threads busy, it returns 0, so that the threads divide the inner loops instead.
+func outerWork(n int, work time.Duration) time.Duration {
+	if n < 4*parallel.Threads() && n%parallel.Threads() != 0 {
+		return 0
+	}
+	return work
 }
 
 // grow returns n uninitialized elements of *memory, which it reallocates only if it is too short.

@@ -3,6 +3,7 @@ package gemm
 import (
 	"unsafe"
 
+	"github.com/gorun-ml/gorun/internal/sys/parallel"
 	"github.com/gorun-ml/gorun/kernels/vec"
 )
 
@@ -45,7 +46,7 @@ func (l *level) few(w *Workspace, p *Product) bool {
 	case p.TransA || p.Alpha != 1 || p.Beta != 0 && p.Beta != 1:
 		return false
 	case p.TransB && w.FewRows:
-		l.dots(w, p)
+		parallel.For((p.N+stripCols-1)/stripCols, p.time(), job{Product: *p, l: l, w: w}, job.dotStrips)
 		return true
 	case p.TransB || l.kind != avx2 && l.kind != avx512 || p.M > fewRows || p.N < stripCols:
 		return false
@@ -53,10 +54,7 @@ func (l *level) few(w *Workspace, p *Product) bool {
 		return false
 	}
 	whole := p.N / stripCols * stripCols
-	for j := 0; j < whole; j += sweepCols {
-		part := p.Columns(j, min(j+sweepCols, whole))
-		sweep(w, &part)
-	}
+	parallel.For(p.N/stripCols, p.time(), job{Product: *p, w: w}, job.sweepStrips)
 	if whole < p.N {
 		rest := p.Columns(whole, p.N)
 		l.block(w, &rest, false)

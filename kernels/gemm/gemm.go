@@ -1,5 +1,6 @@
-// Package gemm implements single-threaded float32 matrix multiplication. It uses AVX-512 or AVX2 where available,
-// and pure Go elsewhere.
+// Package gemm implements float32 matrix multiplication. It uses AVX-512 or AVX2 where available, and pure Go
+// elsewhere. In a rank or a gorun command, a large product runs on several threads (see gorun's --threads flag). The
+// result is the same for any number of threads.
 //
 // A product is divided into tiles whose sums stay in registers (Goto and van de Geijn, Anatomy of High-Performance
 // Matrix Multiplication, 2008). Unlike in that paper, A is packed only if it is large and transposed, because a
@@ -9,7 +10,12 @@
 // Rounding differs between instruction sets. With the build tag openblas, large products use OpenBLAS.
 package gemm
 
-import "fmt"
+import (
+	"fmt"
+	"time"
+
+	"github.com/gorun-ml/gorun/internal/sys/parallel"
+)
 
 // A Product describes C = Alpha·op(A)·op(B) + Beta·C + Bias, optionally followed by ReLU. op(A) is M × K, op(B) is
 // K × N, and C is M × N. All matrices are row-major, with row strides LDA, LDB and LDC in elements. C must not
@@ -41,6 +47,16 @@ func (p Product) Columns(first, end int) Product {
 		p.Bias = p.Bias[first:]
 	}
 	p.N, p.C = end-first, p.C[first:]
+	return p
+}
+
+// rows returns the part of p that computes rows [first, end) of C.
+func (p Product) rows(first, end int) Product {
+	at := first
+	if !p.TransA {
+		at *= p.LDA
+	}
+	p.M, p.A, p.C = end-first, p.A[at:], p.C[first*p.LDC:]
 	return p
 }
 
@@ -77,16 +93,12 @@ func MultiplyUnaided(w *Workspace, p Product) { fastest.multiply(w, &p) }
 // MultiplyBatch computes count products. p describes the first, and the matrices of the following products are
 // stepA, stepB and stepC elements apart. A step of 0 reuses the same A or B.
 func MultiplyBatch(w *Workspace, p Product, count, stepA, stepB, stepC int) {
-	a, b, b16, c := p.A, p.B, p.B16, p.C
-	for i := range count {
-		p.A, p.C = a[i*stepA:], c[i*stepC:]
-		if b16 != nil {
-			p.B16 = b16[i*stepB:]
-		} else {
-			p.B = b[i*stepB:]
-		}
-		Multiply(w, p)
+	work := time.Duration(count) * p.time()
+	overlap := stepC < (p.M-1)*p.LDC+p.N
+	if overlap || count < parallel.Threads() {
+		work = 0 // run the products in order, and divide each of them
 	}
+	parallel.For(count, work, job{Product: p, w: w, stepA: stepA, stepB: stepB, stepC: stepC}, job.batch)
 }
 
 // depth is the block size along the K dimension: the maximum number of elements that a tile reads from a row of A.
@@ -105,7 +117,7 @@ const gatherFrom = 384
 // starts. A block fits in the L2 cache, and the TLB can map both it and its rows of C.
 const blockBytes = 256 << 10
 
-// multiply computes the matrix multiplication p, one block of rows of A at a time.
+// multiply computes the matrix multiplication p.
 func (l *level) multiply(w *Workspace, p *Product) {
 	p.check()
 	if p.M == 0 || p.N == 0 {
@@ -115,22 +127,24 @@ func (l *level) multiply(w *Workspace, p *Product) {
 		p.withoutProduct()
 		return
 	}
-	if l.few(w, p) {
-		return
+	if !l.few(w, p) {
+		l.tiles(w, p)
 	}
-	block := blockBytes / 4 / min(depth, p.K) / l.rows * l.rows
+}
+
+// blockRows returns the number of rows of A that fill blockBytes.
+func (l *level) blockRows(p *Product) int { return blockBytes / 4 / min(depth, p.K) / l.rows * l.rows }
+
+// blocks computes p on one thread, one block of rows of A at a time.
+func (l *level) blocks(w *Workspace, p *Product) {
+	block := l.blockRows(p)
 	gather := p.TransA && p.M > block && p.N >= gatherFrom
 	// Each block packs all of B again, which is not worthwhile for a small last block.
 	if p.TransA && !gather || p.M <= block+2*block/3 {
 		block = p.M
 	}
 	for i := 0; i < p.M; i += block {
-		part := *p
-		part.M, part.C = min(block, p.M-i), p.C[i*p.LDC:]
-		part.A = p.A[i:]
-		if !p.TransA {
-			part.A = p.A[i*p.LDA:]
-		}
+		part := p.rows(i, min(i+block, p.M))
 		l.block(w, &part, gather)
 	}
 }
@@ -139,7 +153,7 @@ func (l *level) multiply(w *Workspace, p *Product) {
 // transposed A in the order in which the tiles read it.
 func (l *level) block(w *Workspace, p *Product, gather bool) {
 	width := l.lanes * l.vectors
-	pack := p.TransB || p.B16 != nil || p.M >= packFrom*l.rows && p.N > width
+	pack := p.TransB || p.B16 != nil || p.M >= packFrom*l.rows && p.LDB > width
 	if size := min(depth, p.K) * width; pack && len(w.panel) < size {
 		w.panel = make([]float32, size)
 	}

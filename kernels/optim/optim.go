@@ -11,6 +11,8 @@ package optim
 import (
 	"fmt"
 	"iter"
+
+	"github.com/gorun-ml/gorun/internal/sys/parallel"
 )
 
 // SGD holds the coefficients of a plain gradient descent update. Its memory traffic is 12 bytes per element. For
@@ -23,9 +25,7 @@ type SGD struct{ Factor, Decay, Rate float32 }
 // Update updates the parameters p with the gradient g.
 func (u SGD) Update(p, g []float32) {
 	check("sgd", len(p), len(g))
-	for lo, hi := range pieces(len(p), maxPerCall) {
-		active.sgd(u, p[lo:hi], g[lo:hi])
-	}
+	parallel.For(len(p), traffic(12*len(p)), operands[SGD]{u: u, p: p, g: g}, sgdRange)
 }
 
 // Momentum holds the coefficients of an update by SGD with momentum. Its memory traffic is 20 bytes per element.
@@ -42,9 +42,7 @@ type Momentum struct {
 // Update updates the parameters p and the momentum m with the gradient g.
 func (u Momentum) Update(p, g, m []float32) {
 	check("momentum", len(p), len(g), len(m))
-	for lo, hi := range pieces(len(p), maxPerCall) {
-		active.momentum(u, p[lo:hi], g[lo:hi], m[lo:hi])
-	}
+	parallel.For(len(p), traffic(20*len(p)), operands[Momentum]{u: u, p: p, g: g, m: m}, momentumRange)
 }
 
 // weights returns the coefficients of the gradient (own) and of the momentum buffer (past) in the update direction.
@@ -80,9 +78,7 @@ type Adam struct {
 // Update updates the parameters p and the moments m and v with the gradient g.
 func (u Adam) Update(p, g, m, v []float32) {
 	check("adam", len(p), len(g), len(m), len(v))
-	for lo, hi := range pieces(len(p), maxPerCall) {
-		active.adam(u, p[lo:hi], g[lo:hi], m[lo:hi], v[lo:hi])
-	}
+	parallel.For(len(p), traffic(28*len(p)), operands[Adam]{u: u, p: p, g: g, m: m, v: v}, adamRange)
 }
 
 // Direction holds the coefficients for the first pass of LAMB (You et al. 2020, algorithm 2). Its memory traffic is
@@ -125,9 +121,7 @@ type Adaptive struct {
 // Update updates the parameters p and the accumulator v with the gradient g.
 func (u Adaptive) Update(p, g, v []float32) {
 	check("adaptive", len(p), len(g), len(v))
-	for lo, hi := range pieces(len(p), maxPerCall) {
-		active.adaptive(u, p[lo:hi], g[lo:hi], v[lo:hi])
-	}
+	parallel.For(len(p), traffic(20*len(p)), operands[Adaptive]{u: u, p: p, g: g, v: v}, adaptiveRange)
 }
 
 // maxPerCall is the maximum number of elements per kernel call. Assembly cannot be preempted, so longer calls would

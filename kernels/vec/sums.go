@@ -1,6 +1,10 @@
 package vec
 
-import "math"
+import (
+	"math"
+
+	"github.com/gorun-ml/gorun/internal/sys/parallel"
+)
 
 // Sum returns Σ x.
 func Sum(x []float32) float32 { return fastest.sum.of(x) }
@@ -36,9 +40,17 @@ func SumRows(dst, x []float32) {
 
 // AddRow sets dst to x with row added to each of its rows.
 func AddRow(dst, x, row []float32) {
-	for n := len(row); len(dst) > 0; dst, x = dst[n:], x[n:] {
-		fastest.add.on(dst[:n], x, row)
+	if len(dst) == 0 {
+		return
 	}
+	type operands struct{ dst, x, row []float32 }
+	rows := (len(dst) + len(row) - 1) / len(row)
+	parallel.For(rows, parallel.Elements(len(dst)), operands{dst, x, row}, func(o operands, _ *parallel.Thread, lo, hi int) {
+		n := len(o.row)
+		for i := lo * n; i < hi*n; i += n {
+			fastest.add.on(o.dst[i:][:n], o.x[i:], o.row)
+		}
+	})
 }
 
 func (f sum) of(x []float32) float32 {

@@ -1,6 +1,7 @@
 // Package vec implements the float32 kernels that training needs besides matrix multiplication: activation
-// functions and their gradients, sums, softmax, normalization and dropout. They are single-threaded and use AVX-512
-// or AVX2 where available, and pure Go elsewhere.
+// functions and their gradients, sums, softmax, normalization and dropout. They use AVX-512 or AVX2 where available,
+// and pure Go elsewhere. In a rank or a gorun command, element-wise functions divide long slices among threads (see
+// gorun's --threads flag).
 //
 // Functions write len(dst) elements and panic if an input is shorter. An input may be dst itself, but must not
 // otherwise overlap it. Rounding differs between instruction sets. exp, log, tanh, sigmoid and erf are accurate to
@@ -49,55 +50,38 @@ var levels = supported()
 
 var fastest = levels[len(levels)-1]
 
-// maxPerCall is the maximum number of elements per kernel call. Calls must be short, because assembly cannot be
-// preempted: it blocks garbage collection and occupies what may be the rank's only CPU. Even a simple kernel can be
-// slow, since the first access to new memory can take 10 µs per page.
-const maxPerCall = 1 << 18
-
-// pause is a preemption point. A call into assembly is not one, but the prologue of a non-leaf function is.
-//
-//go:noinline
-func pause() { nothing() }
-
-//go:noinline
-func nothing() {}
-
 func (f unary) on(dst, x []float32) {
-	for x = x[:len(dst)]; len(dst) > maxPerCall; dst, x = dst[maxPerCall:], x[maxPerCall:] {
-		f(&dst[0], &x[0], maxPerCall)
-		pause()
-	}
-	if len(dst) > 0 {
+	switch x = x[:len(dst)]; {
+	case len(dst) >= longFrom:
+		long{unary: f, dst: dst, x: x}.run()
+	case len(dst) > 0:
 		f(&dst[0], &x[0], len(dst))
 	}
 }
 
 func (f binary) on(dst, x, y []float32) {
-	for x, y = x[:len(dst)], y[:len(dst)]; len(dst) > maxPerCall; dst, x, y = dst[maxPerCall:], x[maxPerCall:], y[maxPerCall:] {
-		f(&dst[0], &x[0], &y[0], maxPerCall)
-		pause()
-	}
-	if len(dst) > 0 {
+	switch x, y = x[:len(dst)], y[:len(dst)]; {
+	case len(dst) >= longFrom:
+		long{binary: f, dst: dst, x: x, y: y}.run()
+	case len(dst) > 0:
 		f(&dst[0], &x[0], &y[0], len(dst))
 	}
 }
 
 func (f scaled) on(dst, x []float32, a float32) {
-	for x = x[:len(dst)]; len(dst) > maxPerCall; dst, x = dst[maxPerCall:], x[maxPerCall:] {
-		f(&dst[0], &x[0], a, maxPerCall)
-		pause()
-	}
-	if len(dst) > 0 {
+	switch x = x[:len(dst)]; {
+	case len(dst) >= longFrom:
+		long{scaled: f, dst: dst, x: x, a: a}.run()
+	case len(dst) > 0:
 		f(&dst[0], &x[0], a, len(dst))
 	}
 }
 
 func (f affine) on(dst, x []float32, scale, shift float32) {
-	for x = x[:len(dst)]; len(dst) > maxPerCall; dst, x = dst[maxPerCall:], x[maxPerCall:] {
-		f(&dst[0], &x[0], scale, shift, maxPerCall)
-		pause()
-	}
-	if len(dst) > 0 {
+	switch x = x[:len(dst)]; {
+	case len(dst) >= longFrom:
+		long{affine: f, dst: dst, x: x, a: scale, b: shift}.run()
+	case len(dst) > 0:
 		f(&dst[0], &x[0], scale, shift, len(dst))
 	}
 }

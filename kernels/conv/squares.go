@@ -1,0 +1,167 @@
+package conv
+
+import (
+	"math"
+
+	"github.com/gorun-ml/gorun/internal/sys/parallel"
+)
+
+// images is a batch of images in NCHW layout.
+type images struct {
+	data     []float32
+	channels int
+	area
+}
+
+// squares describes how the Winograd algorithm divides a batch into chunks of images, and each image into 4×4 input
+// squares that yield 2×2 result pixels each. Its transforms work on ranges of rows of squares, which are counted
+// through all images of the current chunk.
+type squares struct {
+	l            *level
+	w            *Workspace
+	from, to     images // the input, and the result or its gradient
+	padding      [2]int
+	filter, bias []float32 // the filter is transformed
+	relu         bool
+
+	batch, chunk int // images in all, and at a time
+	down, across int // squares of an image
+	high         int // squares of a full chunk
+
+	first, n    int       // images of the current chunk
+	input, sums []float32 // the 16 matrices of from and to, each of high × channels
+}
+
+// cut returns the squares of a convolution whose transformed filter is in w.
+func (l *level) cut(w *Workspace, batch int, from, to images, padding [2]int) squares {
+	q := squares{l: l, w: w, from: from, to: to, padding: padding, filter: w.filter, batch: batch, down: (to.h + 1) / 2, across: (to.w + 1) / 2}
+	each := q.down * q.across
+	q.chunk = min(batch, (squaresAtOnce+each-1)/each)
+	q.high = q.chunk * each
+	return q
+}
+
+func (q *squares) chunks() int { return (q.batch + q.chunk - 1) / q.chunk }
+
+// seek makes the given chunk the current one.
+func (q *squares) seek(chunk int) {
+	q.first = chunk * q.chunk
+	q.n = min(q.chunk, q.batch-q.first)
+}
+
+// use makes q keep its matrices in w.
+func (q *squares) use(w *Workspace) {
+	q.w = w
+	q.input = grow(&w.input, matrices*q.high*q.from.channels)
+	q.sums = grow(&w.sums, matrices*q.high*q.to.channels)
+}
+
+// A band is a range of rows of one image in channels-last layout.
+type band struct {
+	pixels     []float32
+	rows, wide int // height and width in pixels
+	image      int // index in the batch
+	top, left  int // position in the image, which is negative in the padding
+}
+
+// bands divides the rows of squares [lo, hi) by image. It calls f with the index of each part's first square, its
+// number of squares, and an uninitialized band for it. The band has the given number of channels, and is larger than
+// the part's result pixels by margin pixels in each direction.
+func (q *squares) bands(t *parallel.Thread, lo, hi, channels, margin int, f func(first, n int, b band)) {
+	wide := 2*q.across + margin
+	memory := grow(&parallel.Scratch(t, q.w).source, (2*q.down+margin)*wide*channels)
+	for lo < hi {
+		row := lo % q.down
+		n := min(q.down-row, hi-lo)
+		b := band{rows: 2*n + margin, wide: wide, image: q.first + lo/q.down, top: 2 * row}
+		b.pixels = memory[:b.rows*wide*channels]
+		f(lo*q.across, n*q.across, b)
+		lo += n
+	}
+}
+
+// corner returns the index of the top left pixel of the band's square i.
+func (q *squares) corner(b *band, i int) int { return i/q.across*2*b.wide + i%q.across*2 }
+
+// transformInput applies the input transform to the rows of squares [lo, hi).
+func (q squares) transformInput(t *parallel.Thread, lo, hi int) {
+	channels := q.from.channels
+	s := sandwich{fromCol: 4 * channels, toRow: 4 * side * q.high * channels, toCol: 4 * q.high * channels, vectors: channels / q.l.lanes}
+	q.bands(t, lo, hi, channels, side-2, func(first, n int, b band) {
+		b.top, b.left = b.top-q.padding[0], -q.padding[1]
+		q.l.toChannelsLast(&b, &q.from)
+		s.fromRow = 4 * b.wide * channels
+		for i := range n {
+			s.from, s.to = &b.pixels[q.corner(&b, i)*channels], &q.input[(first+i)*channels]
+			q.l.input(&s)
+		}
+	})
+}
+
+// transformResult computes the result pixels of the rows of squares [lo, hi) from the sums.
+func (q squares) transformResult(t *parallel.Thread, lo, hi int) {
+	channels := q.to.channels
+	s := sandwich{fromRow: 4 * side * q.high * channels, fromCol: 4 * q.high * channels, toCol: 4 * channels, vectors: channels / q.l.lanes}
+	if !q.relu {
+		s.least = float32(math.Inf(-1))
+	}
+	q.bands(t, lo, hi, channels, 0, func(first, n int, b band) {
+		s.toRow = 4 * b.wide * channels
+		for i := range n {
+			s.from, s.to = &q.sums[(first+i)*channels], &b.pixels[q.corner(&b, i)*channels]
+			q.l.result(&s)
+		}
+		q.l.toChannelsFirst(&q.to, &b)
+	})
+}
+
+// transformGradient is the transpose of transformResult: it computes the sums from the output gradient.
+func (q squares) transformGradient(t *parallel.Thread, lo, hi int) {
+	channels := q.to.channels
+	s := sandwich{fromCol: 4 * channels, toRow: 4 * side * q.high * channels, toCol: 4 * q.high * channels, vectors: channels / q.l.lanes}
+	q.bands(t, lo, hi, channels, 0, func(first, n int, b band) {
+		q.l.toChannelsLast(&b, &q.to)
+		s.fromRow = 4 * b.wide * channels
+		for i := range n {
+			s.from, s.to = &b.pixels[q.corner(&b, i)*channels], &q.sums[(first+i)*channels]
+			q.l.spread(&s)
+		}
+	})
+}
+
+// toChannelsLast fills b from its image, and with zeros outside the image. It reads each group of channels
+// sequentially, which suits the hardware prefetcher.
+func (l *level) toChannelsLast(b *band, from *images) {
+	size, channels := from.h*from.w, from.channels
+	y0, y1 := max(b.top, 0), min(b.top+b.rows, from.h)
+	if b.wide != from.w || y1-y0 != b.rows {
+		clear(b.pixels)
+	}
+	run := rowsAtOnce(b, from)
+	for c := 0; c < channels; c += l.lanes {
+		for y := y0; y < y1; y += run {
+			to := b.pixels[((y-b.top)*b.wide-b.left)*channels+c:]
+			l.transpose(to, channels, from.data[(b.image*channels+c)*size+y*from.w:], size, l.lanes, min(run, y1-y)*from.w)
+		}
+	}
+}
+
+// toChannelsFirst copies the part of b that lies within its image to that image.
+func (l *level) toChannelsFirst(to *images, b *band) {
+	size, channels := to.h*to.w, to.channels
+	end, run := min(b.top+b.rows, to.h), rowsAtOnce(b, to)
+	for c := 0; c < channels; c += l.lanes {
+		for y := b.top; y < end; y += run {
+			from := b.pixels[(y-b.top)*b.wide*channels+c:]
+			l.transpose(to.data[(b.image*channels+c)*size+y*to.w:], size, from, channels, min(run, end-y)*to.w, l.lanes)
+		}
+	}
+}
+
+// rowsAtOnce returns the number of rows that are contiguous both in b and in the images.
+func rowsAtOnce(b *band, of *images) int {
+	if b.wide == of.w {
+		return b.rows
+	}
+	return 1
+}

@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"math"
 
+	"github.com/gorun-ml/gorun/internal/sys/parallel"
 	"github.com/gorun-ml/gorun/kernels/gemm"
 	"github.com/gorun-ml/gorun/kernels/vec"
 )
@@ -75,9 +76,15 @@ func (a Attention) Backward([]Shape) Backward {
 // Run computes attention on the CPU, with two matrix multiplications per block of queries.
 func (a Attention) Run(c *Call) {
 	h := a.heads(c.In[0].Shape)
-	floats := c.Work.Floats(h.maxScores() + h.places)
+	parallel.For(h.rows*h.Heads, 2*h.productTime(), bind(h, c), attend)
+}
+
+// attend computes attention for the heads [lo, hi), which are counted through all samples.
+func attend(c bound[heads], t *parallel.Thread, lo, hi int) {
+	h, w := c.op, c.workspace(t)
+	floats := w.Floats(h.maxScores() + h.places)
 	qkv, p := c.In[0].Data, floats[:h.maxScores()]
-	h.each(c, floats[h.maxScores():], func(b block) {
+	h.each(c.Call, lo, hi, floats[h.maxScores():], func(b block) {
 		out := c.Out.Data[b.out:]
 		if b.seen == 0 {
 			for i := range b.n {
@@ -86,7 +93,7 @@ func (a Attention) Run(c *Call) {
 			clear(b.saved)
 			return
 		}
-		h.probabilities(c, p, b, func(i int, row []float32) {
+		h.probabilities(w, qkv, p, b, func(i int, row []float32) {
 			if b.bias != nil && math.IsInf(float64(vec.Max(row)), -1) {
 				b.saved[i] = 0
 				clear(row)
@@ -94,7 +101,7 @@ func (a Attention) Run(c *Call) {
 			}
 			b.saved[i] = vec.Softmax(row, row)
 		})
-		gemm.Multiply(&c.Work.Product, gemm.Product{
+		gemm.Multiply(&w.Product, gemm.Product{
 			M: b.n, N: h.size, K: b.seen, Alpha: 1,
 			A: b.drop(p, p), LDA: b.seen, B: qkv[b.v:], LDB: h.step, C: out, LDC: h.width,
 		})
@@ -111,22 +118,30 @@ func (attentionGradient) Backward(in []Shape) Backward { return constant(in) }
 
 func (a attentionGradient) Run(c *Call) {
 	h := Attention(a).heads(c.In[0].Shape)
+	parallel.For(h.rows*h.groups(), 5*h.productTime(), bind(h, c), attendBackward)
+}
+
+// attendBackward computes the gradient for the groups of heads [lo, hi), which are counted through all samples. The
+// heads of a group add to the same keys and values, so one thread computes them all.
+func attendBackward(c bound[heads], t *parallel.Thread, lo, hi int) {
+	h, w := c.op, c.workspace(t)
 	room := h.maxScores()
-	floats := c.Work.Floats(2*room + h.places)
+	floats := w.Floats(2*room + h.places)
 	p, s := floats[:room], floats[room:2*room]
 	qkv, to := c.In[0].Data, c.Out.Data
-	clear(to)
-	h.each(c, floats[2*room:], func(b block) {
+	h.clearGroups(to, lo, hi)
+	perGroup := h.Heads / h.groups()
+	h.each(c.Call, lo*perGroup, hi*perGroup, floats[2*room:], func(b block) {
 		if b.seen == 0 {
 			return
 		}
-		h.probabilities(c, p, b, func(i int, row []float32) { vec.ExpShifted(row, row, b.saved[i]) })
+		h.probabilities(w, qkv, p, b, func(i int, row []float32) { vec.ExpShifted(row, row, b.saved[i]) })
 		g := c.In[2].Data[b.out:]
-		gemm.Multiply(&c.Work.Product, gemm.Product{
+		gemm.Multiply(&w.Product, gemm.Product{
 			M: b.seen, N: h.size, K: b.n, TransA: true, Alpha: 1, Beta: 1,
 			A: b.drop(s, p), LDA: b.seen, B: g, LDB: h.width, C: to[b.v:], LDC: h.step,
 		})
-		gemm.Multiply(&c.Work.Product, gemm.Product{
+		gemm.Multiply(&w.Product, gemm.Product{
 			M: b.n, N: b.seen, K: h.size, TransB: true, Alpha: 1,
 			A: g, LDA: h.width, B: qkv[b.v:], LDB: h.step, C: s, LDC: b.seen,
 		})
@@ -136,11 +151,11 @@ func (a attentionGradient) Run(c *Call) {
 				vec.SoftmaxGradient(row, p[i*b.seen+from:], row)
 			}
 		}
-		gemm.Multiply(&c.Work.Product, gemm.Product{
+		gemm.Multiply(&w.Product, gemm.Product{
 			M: b.seen, N: h.size, K: b.n, TransA: true, Alpha: h.scale, Beta: 1,
 			A: s, LDA: b.seen, B: qkv[b.q:], LDB: h.step, C: to[b.k:], LDC: h.step,
 		})
-		gemm.Multiply(&c.Work.Product, gemm.Product{
+		gemm.Multiply(&w.Product, gemm.Product{
 			M: b.n, N: h.size, K: b.seen, Alpha: h.scale,
 			A: s, LDA: b.seen, B: qkv[b.k:], LDB: h.step, C: to[b.q:], LDC: h.step,
 		})

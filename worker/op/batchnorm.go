@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"math"
 
+	"github.com/gorun-ml/gorun/internal/sys/parallel"
 	"github.com/gorun-ml/gorun/kernels/vec"
 )
 
@@ -86,26 +87,31 @@ func (b BatchNorm) eps() float32 {
 // Run normalizes the input on the CPU, with the batch statistics in training and the running statistics in
 // evaluation.
 func (b BatchNorm) Run(c *Call) {
+	parallel.For(c.Out.Shape[1], c.passes(2), bind(b, c), normalizeChannels)
+}
+
+// normalizeChannels computes the result of BatchNorm for the channels [lo, hi).
+func normalizeChannels(c bound[BatchNorm], t *parallel.Thread, lo, hi int) {
 	rows, channels, pixels := planes(c.In[bnX].Shape)
 	gain, offset := c.In[bnGain].Data, c.In[bnOffset].Data
 	mean, variance := c.In[bnMean].Data, c.In[bnVariance].Data
-	factors := c.Work.Doubles(2 * channels)
+	factors := c.workspace(t).Doubles(2 * channels)
 	scale, shift := factors[:channels], factors[channels:]
-	for k := range channels {
-		m, dev := float64(mean[k]), 1/math.Sqrt(float64(variance[k])+float64(b.eps()))
+	for k := lo; k < hi; k++ {
+		m, dev := float64(mean[k]), 1/math.Sqrt(float64(variance[k])+float64(c.op.eps()))
 		if c.Draw.Train {
-			m, dev = deviation(c.In[bnMoments].Data, mean, k, b.eps())
+			m, dev = deviation(c.In[bnMoments].Data, mean, k, c.op.eps())
 		}
 		scale[k] = float64(gain[k]) * dev
 		shift[k] = float64(offset[k]) - m*scale[k]
 	}
-	x, out := c.In[bnX].Data, c.Out.Data
-	for range rows {
-		for k, s := range scale {
-			if b.ReLU {
-				vec.AffineReLU(out[:pixels], x, float32(s), float32(shift[k]))
+	for r := range rows {
+		x, out := c.In[bnX].Data[(r*channels+lo)*pixels:], c.Out.Data[(r*channels+lo)*pixels:]
+		for k := lo; k < hi; k++ {
+			if c.op.ReLU {
+				vec.AffineReLU(out[:pixels], x, float32(scale[k]), float32(shift[k]))
 			} else {
-				vec.Affine(out[:pixels], x, float32(s), float32(shift[k]))
+				vec.Affine(out[:pixels], x, float32(scale[k]), float32(shift[k]))
 			}
 			x, out = x[pixels:], out[pixels:]
 		}
@@ -133,16 +139,22 @@ func (batchNormSums) Shape(in []Shape) (Shape, error) { return Shape{2, in[0][1]
 func (batchNormSums) Backward(in []Shape) Backward { return constant(in) }
 
 func (o batchNormSums) Run(c *Call) {
+	parallel.For(c.Out.Shape[1], c.passes(2), bind(o, c), channelSums)
+}
+
+// channelSums computes the result of batchNormSums for the channels [lo, hi).
+func channelSums(c bound[batchNormSums], t *parallel.Thread, lo, hi int) {
 	rows, channels, pixels := planes(c.In[0].Shape)
-	x, mask, moments, shift, g := c.In[0].Data, c.In[1].Data, c.In[2].Data, c.In[3].Data, c.In[4].Data
-	factors := c.Work.Doubles(4 * channels)
+	mask, moments, shift := c.In[1].Data, c.In[2].Data, c.In[3].Data
+	factors := c.workspace(t).Doubles(4 * channels)
 	sums, mean, inverse := factors[:2*channels], factors[2*channels:3*channels], factors[3*channels:]
-	clear(sums)
-	for k := range channels {
-		mean[k], inverse[k] = deviation(moments, shift, k, o.eps)
+	clear(sums[2*lo : 2*hi])
+	for k := lo; k < hi; k++ {
+		mean[k], inverse[k] = deviation(moments, shift, k, c.op.eps)
 	}
 	for r := range rows {
-		for k := range channels {
+		x, g := c.In[0].Data[(r*channels+lo)*pixels:], c.In[4].Data[(r*channels+lo)*pixels:]
+		for k := lo; k < hi; k++ {
 			var plain, along float32
 			if mask[r] != 0 {
 				plain, along = vec.SumsAbout(x[:pixels], g, float32(mean[k]))
@@ -154,7 +166,7 @@ func (o batchNormSums) Run(c *Call) {
 			x, g = x[pixels:], g[pixels:]
 		}
 	}
-	for k := range channels {
+	for k := lo; k < hi; k++ {
 		c.Out.Data[k] = float32(sums[2*k])
 		c.Out.Data[channels+k] = float32(sums[2*k+1] * inverse[k])
 	}
@@ -185,13 +197,18 @@ func (batchNormGradX) Shape(in []Shape) (Shape, error) { return in[0], nil }
 func (batchNormGradX) Backward(in []Shape) Backward { return constant(in) }
 
 func (o batchNormGradX) Run(c *Call) {
+	parallel.For(c.Out.Shape[1], c.passes(2), bind(o, c), channelGradients)
+}
+
+// channelGradients computes the result of batchNormGradX for the channels [lo, hi).
+func channelGradients(c bound[batchNormGradX], t *parallel.Thread, lo, hi int) {
 	rows, channels, pixels := planes(c.In[0].Shape)
-	x, mask, moments, shift, g := c.In[0].Data, c.In[1].Data, c.In[2].Data, c.In[3].Data, c.In[4].Data
-	gain, sums, out := c.In[5].Data, c.In[6].Data, c.Out.Data
-	factors := c.Work.Doubles(3 * channels)
+	mask, moments, shift := c.In[1].Data, c.In[2].Data, c.In[3].Data
+	gain, sums := c.In[5].Data, c.In[6].Data
+	factors := c.workspace(t).Doubles(3 * channels)
 	ofG, ofX, plain := factors[:channels], factors[channels:2*channels], factors[2*channels:]
-	for k := range channels {
-		mean, inverse := deviation(moments, shift, k, o.eps)
+	for k := lo; k < hi; k++ {
+		mean, inverse := deviation(moments, shift, k, c.op.eps)
 		ofG[k] = float64(gain[k]) * inverse
 		if n := float64(moments[k]) * float64(pixels); n > 0 {
 			ofX[k] = -ofG[k] / n * float64(sums[channels+k]) * inverse
@@ -201,8 +218,9 @@ func (o batchNormGradX) Run(c *Call) {
 		}
 	}
 	for r := range rows {
-		weight := float64(mask[r])
-		for k := range channels {
+		weight, at := float64(mask[r]), (r*channels+lo)*pixels
+		x, g, out := c.In[0].Data[at:], c.In[4].Data[at:], c.Out.Data[at:]
+		for k := lo; k < hi; k++ {
 			if weight == 0 { // padding: x may be anything
 				vec.Scale(out[:pixels], g, float32(ofG[k]))
 			} else {

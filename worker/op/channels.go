@@ -3,6 +3,7 @@ package op
 import (
 	"fmt"
 
+	"github.com/gorun-ml/gorun/internal/sys/parallel"
 	"github.com/gorun-ml/gorun/kernels/vec"
 )
 
@@ -27,17 +28,17 @@ func (SumChannels) Backward(in []Shape) Backward { return constant(in) }
 
 // Run computes the sums in one pass.
 func (SumChannels) Run(c *Call) {
-	rows, channels, pixels := planes(c.In[0].Shape)
-	sums := c.Work.Doubles(channels)
-	clear(sums)
-	x := c.In[0].Data
-	for range rows {
-		for k := range sums {
-			sums[k] += float64(vec.Sum(x[:pixels]))
-			x = x[pixels:]
+	parallel.For(len(c.Out.Data), c.passes(1), c, func(c *Call, t *parallel.Thread, lo, hi int) {
+		rows, channels, pixels := planes(c.In[0].Shape)
+		sums := c.workspace(t).Doubles(channels)
+		clear(sums[lo:hi])
+		for r := range rows {
+			for k := lo; k < hi; k++ {
+				sums[k] += float64(vec.Sum(c.In[0].Data[(r*channels+k)*pixels:][:pixels]))
+			}
 		}
-	}
-	for k, s := range sums {
-		c.Out.Data[k] = float32(s)
-	}
+		for k := lo; k < hi; k++ {
+			c.Out.Data[k] = float32(sums[k])
+		}
+	})
 }

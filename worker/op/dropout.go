@@ -4,6 +4,7 @@ import (
 	"errors"
 	"fmt"
 
+	"github.com/gorun-ml/gorun/internal/sys/parallel"
 	"github.com/gorun-ml/gorun/kernels/vec"
 )
 
@@ -50,12 +51,14 @@ func (d Dropout) Run(c *Call) {
 	if rows == 0 {
 		return
 	}
-	key, samples, n := d.key(c.Draw), d.samples(c.Draw), len(out)/rows
-	for _, sample := range samples[:min(rows, len(samples))] {
-		vec.Dropout(out[:n], x, mix(key, uint64(sample)), d.P)
-		out, x = out[n:], x[n:]
-	}
-	clear(out)
+	samples := min(rows, len(d.samples(c.Draw)))
+	parallel.For(samples, c.passes(2), bind(d, c), func(c bound[Dropout], _ *parallel.Thread, lo, hi int) {
+		key, n := c.op.key(c.Draw), len(c.Out.Data)/c.Out.Shape[0]
+		for r := lo; r < hi; r++ {
+			vec.Dropout(c.Out.Data[r*n:][:n], c.In[0].Data[r*n:], mix(key, uint64(c.Draw.Samples[r])), c.op.P)
+		}
+	})
+	clear(out[samples*(len(out)/rows):])
 }
 
 // samples returns the sample ID of each row of the batch. It panics if the IDs were not set.

@@ -2,7 +2,9 @@ package op
 
 import (
 	"math"
+	"time"
 
+	"github.com/gorun-ml/gorun/internal/sys/parallel"
 	"github.com/gorun-ml/gorun/kernels/gemm"
 	"github.com/gorun-ml/gorun/kernels/vec"
 )
@@ -44,11 +46,31 @@ type block struct {
 	key uint64
 }
 
-// each calls f for every block of queries, in every sample and head. The slice bias is scratch space with one
-// element per position.
-func (h heads) each(c *Call, bias []float32, f func(block)) {
+// productTime estimates the time of one matrix multiplication per block, over all samples and heads.
+func (h heads) productTime() time.Duration {
+	return parallel.Products(h.rows * h.places * h.places * h.width)
+}
+
+// clearGroups zeroes the keys and values of the groups [lo, hi), which are counted through all samples. It also zeroes
+// their queries, which a block without keys does not write.
+func (h heads) clearGroups(qkv []float32, lo, hi int) {
 	groups := h.groups()
-	for r := range h.rows {
+	for r := lo / groups; r*groups < hi; r++ {
+		first, end := max(lo-r*groups, 0)*h.size, min(hi-r*groups, groups)*h.size
+		for place := range h.places {
+			row := qkv[(r*h.places+place)*h.step:]
+			clear(row[first*(h.Heads/groups) : end*(h.Heads/groups)])
+			clear(row[h.width:][first:end])
+			clear(row[h.width+groups*h.size:][first:end])
+		}
+	}
+}
+
+// each calls f for every block of queries in the heads [lo, hi), which are counted through all samples. The slice
+// bias is scratch space with one element per position.
+func (h heads) each(c *Call, lo, hi int, bias []float32, f func(block)) {
+	groups := h.groups()
+	for r := lo / h.Heads; r*h.Heads < hi; r++ {
 		var b block
 		end := h.places
 		if h.Masked {
@@ -60,7 +82,7 @@ func (h heads) each(c *Call, bias []float32, f func(block)) {
 				b.p, key = h.Dropout.P, mix(h.Dropout.key(c.Draw), uint64(samples[r]))
 			}
 		}
-		for i := range h.Heads {
+		for i := max(lo-r*h.Heads, 0); i < min(hi-r*h.Heads, h.Heads); i++ {
 			for b.first = 0; b.first < h.places; b.first += queries {
 				b.n = min(queries, h.places-b.first)
 				b.from, _ = h.span(b.first)
@@ -119,9 +141,8 @@ func (h heads) visible(scores []float32, b block, i int) (part []float32, from i
 
 // probabilities fills p with the attention scores of block b, and calls normalise on each query's row to turn it
 // into probabilities.
-func (h heads) probabilities(c *Call, p []float32, b block, normalise func(i int, row []float32)) {
-	qkv := c.In[0].Data
-	gemm.Multiply(&c.Work.Product, gemm.Product{
+func (h heads) probabilities(w *Workspace, qkv, p []float32, b block, normalise func(i int, row []float32)) {
+	gemm.Multiply(&w.Product, gemm.Product{
 		M: b.n, N: b.seen, K: h.size, TransB: true, Alpha: h.scale,
 		A: qkv[b.q:], LDA: h.step, B: qkv[b.k:], LDB: h.step, C: p, LDC: b.seen,
 	})

@@ -3,6 +3,7 @@ package op
 import (
 	"fmt"
 
+	"github.com/gorun-ml/gorun/internal/sys/parallel"
 	"github.com/gorun-ml/gorun/kernels/vec"
 )
 
@@ -30,23 +31,25 @@ func (CrossEntropyIndex) Backward([]Shape) Backward {
 
 // Run computes each row's cross-entropy loss on the CPU, in two passes over the logits.
 func (CrossEntropyIndex) Run(c *Call) {
-	classes, positions := classesAndPositions(c.In[0].Shape)
-	logits, labels := c.In[0].Data, c.In[1].Data
-	for i := range c.Out.Data {
-		var loss float64
-		var counted int
-		for range positions {
-			z, y := logits[:classes], labels[0]
-			logits, labels = logits[classes:], labels[1:]
-			if y < 0 {
-				continue
+	parallel.For(len(c.Out.Data), c.passes(3), c, func(c *Call, _ *parallel.Thread, lo, hi int) {
+		classes, positions := classesAndPositions(c.In[0].Shape)
+		logits, labels := c.In[0].Data[lo*positions*classes:], c.In[1].Data[lo*positions:]
+		for i := lo; i < hi; i++ {
+			var loss float64
+			var counted int
+			for range positions {
+				z, y := logits[:classes], labels[0]
+				logits, labels = logits[classes:], labels[1:]
+				if y < 0 {
+					continue
+				}
+				top, log := logSumExp(z)
+				loss += top + log - float64(z[class(y, classes)])
+				counted++
 			}
-			top, log := logSumExp(z)
-			loss += top + log - float64(z[class(y, classes)])
-			counted++
+			c.Out.Data[i] = float32(loss / float64(max(counted, 1)))
 		}
-		c.Out.Data[i] = float32(loss / float64(max(counted, 1)))
-	}
+	})
 }
 
 // crossEntropyIndexGradient computes softmax(logits) minus 1 at the label, and scales each row by the gradient of
@@ -58,27 +61,30 @@ func (crossEntropyIndexGradient) Shape(in []Shape) (Shape, error) { return in[0]
 func (crossEntropyIndexGradient) Backward(in []Shape) Backward { return constant(in) }
 
 func (crossEntropyIndexGradient) Run(c *Call) {
-	classes, positions := classesAndPositions(c.In[0].Shape)
-	for i, g := range c.In[2].Data {
-		logits := c.In[0].Data[i*positions*classes : (i+1)*positions*classes]
-		out := c.Out.Data[i*positions*classes : (i+1)*positions*classes]
-		labels := c.In[1].Data[i*positions : (i+1)*positions]
-		if g == 0 { // padding: its logits and labels may be anything
-			clear(out)
-			continue
-		}
-		g /= float32(max(countLabels(labels), 1))
-		for j, y := range labels {
-			z, d := logits[j*classes:(j+1)*classes], out[j*classes:(j+1)*classes]
-			if y < 0 {
-				clear(d)
+	parallel.For(len(c.In[2].Data), c.passes(5), c, func(c *Call, _ *parallel.Thread, lo, hi int) {
+		classes, positions := classesAndPositions(c.In[0].Shape)
+		for i := lo; i < hi; i++ {
+			g := c.In[2].Data[i]
+			logits := c.In[0].Data[i*positions*classes : (i+1)*positions*classes]
+			out := c.Out.Data[i*positions*classes : (i+1)*positions*classes]
+			labels := c.In[1].Data[i*positions : (i+1)*positions]
+			if g == 0 { // padding: its logits and labels may be anything
+				clear(out)
 				continue
 			}
-			vec.Softmax(d, z)
-			vec.Scale(d, d, g)
-			d[class(y, classes)] -= g
+			g /= float32(max(countLabels(labels), 1))
+			for j, y := range labels {
+				z, d := logits[j*classes:(j+1)*classes], out[j*classes:(j+1)*classes]
+				if y < 0 {
+					clear(d)
+					continue
+				}
+				vec.Softmax(d, z)
+				vec.Scale(d, d, g)
+				d[class(y, classes)] -= g
+			}
 		}
-	}
+	})
 }
 
 // countLabels returns the number of non-negative labels. The loss ignores negative ones.

@@ -1,6 +1,10 @@
 package op
 
-import "fmt"
+import (
+	"fmt"
+
+	"github.com/gorun-ml/gorun/internal/sys/parallel"
+)
 
 // MaxPool2D applies 2D max pooling to an operand of shape batch × channels × height × width. Ties go to the first
 // element, and NaN counts as the maximum.
@@ -41,19 +45,20 @@ func (p MaxPool2D) Backward(in []Shape) Backward {
 
 // Run computes the maxima. It reads x once if the windows don't overlap.
 func (p MaxPool2D) Run(c *Call) {
-	w := p.window()
-	rows, channels, _ := planes(c.In[0].Shape)
-	height, width := c.In[0].Shape[2], c.In[0].Shape[3]
-	h, across := c.Out.Shape[2], c.Out.Shape[3]
-	x, out, saved := c.In[0].Data, c.Out.Data, c.Saved
-	for range rows * channels {
-		if w.is2x2() {
-			maxOf2x2(x, out, saved, width, h, across)
-		} else {
-			w.max(x[:height*width], out, saved, height, width, h, across)
+	parallel.For(c.Out.Shape[0]*c.Out.Shape[1], c.passes(8), bind(p, c), func(c bound[MaxPool2D], _ *parallel.Thread, lo, hi int) {
+		w := c.op.window()
+		height, width := c.In[0].Shape[2], c.In[0].Shape[3]
+		h, across := c.Out.Shape[2], c.Out.Shape[3]
+		x, out, saved := c.In[0].Data[lo*height*width:], c.Out.Data[lo*h*across:], c.Saved[lo*h*across:]
+		for range hi - lo {
+			if w.is2x2() {
+				maxOf2x2(x, out, saved, width, h, across)
+			} else {
+				w.max(x[:height*width], out, saved, height, width, h, across)
+			}
+			x, out, saved = x[height*width:], out[h*across:], saved[h*across:]
 		}
-		x, out, saved = x[height*width:], out[h*across:], saved[h*across:]
-	}
+	})
 }
 
 // max applies max pooling to one channel of one sample. It writes the maxima to out and their indices to saved.
@@ -111,13 +116,16 @@ func (o maxPoolGradient) Shape(in []Shape) (Shape, error) {
 
 func (maxPoolGradient) Backward(in []Shape) Backward { return constant(in) }
 
-func (o maxPoolGradient) Run(c *Call) {
-	clear(c.Out.Data)
-	n := c.In[1].Shape[2] * c.In[1].Shape[3]
-	out, g, places := c.Out.Data, c.In[1].Data, c.Saved
-	for ; len(g) > 0; g, places, out = g[n:], places[n:], out[o.h*o.w:] {
-		for i, place := range places[:n] {
-			out[int(place)] += g[i]
+func (maxPoolGradient) Run(c *Call) {
+	parallel.For(c.Out.Shape[0]*c.Out.Shape[1], c.passes(8), c, func(c *Call, _ *parallel.Thread, lo, hi int) {
+		_, _, n := planes(c.In[1].Shape)
+		_, _, pixels := planes(c.Out.Shape)
+		for k := lo; k < hi; k++ {
+			out, g := c.Out.Data[k*pixels:][:pixels], c.In[1].Data[k*n:]
+			clear(out)
+			for i, place := range c.Saved[k*n:][:n] {
+				out[int(place)] += g[i]
+			}
 		}
-	}
+	})
 }

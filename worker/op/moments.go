@@ -3,6 +3,7 @@ package op
 import (
 	"fmt"
 
+	"github.com/gorun-ml/gorun/internal/sys/parallel"
 	"github.com/gorun-ml/gorun/kernels/vec"
 )
 
@@ -34,26 +35,30 @@ func (BatchMoments) Run(c *Call) {
 	if !c.Draw.Train {
 		return
 	}
+	parallel.For(c.In[0].Shape[1], c.passes(2), c, channelMoments)
+}
+
+// channelMoments computes the result of BatchMoments for the channels [lo, hi).
+func channelMoments(c *Call, t *parallel.Thread, lo, hi int) {
 	rows, channels, pixels := planes(c.In[0].Shape)
-	x, mask, shift := c.In[0].Data, c.In[1].Data, c.In[2].Data
-	sums := c.Work.Doubles(2 * channels)
-	clear(sums)
+	mask, shift := c.In[1].Data, c.In[2].Data
+	sums := c.workspace(t).Doubles(2 * channels)
+	clear(sums[2*lo : 2*hi])
 	var weight float64
 	for r := range rows {
 		m := float64(mask[r])
 		weight += m
 		if m == 0 { // a padding row may hold any values
-			x = x[channels*pixels:]
 			continue
 		}
 		m /= float64(pixels)
-		for k, s := range shift {
-			sums[2*k] += m * (float64(vec.Sum(x[:pixels])) - float64(pixels)*float64(s))
-			sums[2*k+1] += m * float64(vec.SumDeviations(x[:pixels], s))
-			x = x[pixels:]
+		for k := lo; k < hi; k++ {
+			x, s := c.In[0].Data[(r*channels+k)*pixels:][:pixels], shift[k]
+			sums[2*k] += m * (float64(vec.Sum(x)) - float64(pixels)*float64(s))
+			sums[2*k+1] += m * float64(vec.SumDeviations(x, s))
 		}
 	}
-	for k := range channels {
+	for k := lo; k < hi; k++ {
 		c.Out.Data[k] = float32(weight)
 		c.Out.Data[channels+k] = float32(sums[2*k])
 		c.Out.Data[2*channels+k] = float32(sums[2*k+1])

@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"math"
 
+	"github.com/gorun-ml/gorun/internal/sys/parallel"
 	"github.com/gorun-ml/gorun/kernels/vec"
 )
 
@@ -30,14 +31,16 @@ func (LayerNorm) Backward([]Shape) Backward {
 
 // Run normalizes each row on the CPU, in three passes over the row.
 func (l LayerNorm) Run(c *Call) {
-	rates, means := statistics(c, true)
-	gain, offset, n := c.In[1].Data, c.In[2].Data, last(c.Out.Shape)
-	for r := range rates {
-		x := c.In[0].Data[r*n:][:n]
-		means[r] = vec.Sum(x) / float32(n)
-		rates[r] = rate(vec.SumDeviations(x, means[r])/float32(n), l.Eps)
-		vec.Normalize(c.Out.Data[r*n:][:n], x, gain, offset, means[r], rates[r])
-	}
+	parallel.For(matrix(c.Out.Shape), c.passes(3), bind(l, c), func(c bound[LayerNorm], _ *parallel.Thread, lo, hi int) {
+		rates, means := statistics(c.Call, true)
+		gain, offset, n := c.In[1].Data, c.In[2].Data, last(c.Out.Shape)
+		for r := lo; r < hi; r++ {
+			x := c.In[0].Data[r*n:][:n]
+			means[r] = vec.Sum(x) / float32(n)
+			rates[r] = rate(vec.SumDeviations(x, means[r])/float32(n), c.op.Eps)
+			vec.Normalize(c.Out.Data[r*n:][:n], x, gain, offset, means[r], rates[r])
+		}
+	})
 }
 
 // RMSNorm normalizes over the last dimension: x/√(mean of x² + Eps)·gain (Zhang and Sennrich 2019). Its operands
@@ -61,13 +64,15 @@ func (RMSNorm) Backward([]Shape) Backward {
 
 // Run normalizes each row on the CPU, in two passes over the row.
 func (r RMSNorm) Run(c *Call) {
-	rates, _ := statistics(c, false)
-	gain, n := c.In[1].Data, last(c.Out.Shape)
-	for i := range rates {
-		x := c.In[0].Data[i*n:][:n]
-		rates[i] = rate(vec.SumSquares(x)/float32(n), r.Eps)
-		vec.Normalize(c.Out.Data[i*n:][:n], x, gain, nil, 0, rates[i])
-	}
+	parallel.For(matrix(c.Out.Shape), c.passes(2), bind(r, c), func(c bound[RMSNorm], _ *parallel.Thread, lo, hi int) {
+		rates, _ := statistics(c.Call, false)
+		gain, n := c.In[1].Data, last(c.Out.Shape)
+		for i := lo; i < hi; i++ {
+			x := c.In[0].Data[i*n:][:n]
+			rates[i] = rate(vec.SumSquares(x)/float32(n), c.op.Eps)
+			vec.Normalize(c.Out.Data[i*n:][:n], x, gain, nil, 0, rates[i])
+		}
+	})
 }
 
 // normGradX computes the gradient of a normalization's input. Its operands are the output gradient, x, the gain and
@@ -81,20 +86,22 @@ func (normGradX) Backward(in []Shape) Backward { return constant(in) }
 func (normGradX) InPlace() {}
 
 func (o normGradX) Run(c *Call) {
-	rates, means := statistics(c, o.Mean)
-	gain, n := c.In[2].Data, last(c.Out.Shape)
-	for r, rate := range rates {
-		g, x := c.In[0].Data[r*n:][:n], c.In[1].Data[r*n:][:n]
-		mean := float32(0)
-		if o.Mean {
-			mean = means[r]
+	parallel.For(matrix(c.Out.Shape), c.passes(3), bind(o, c), func(c bound[normGradX], _ *parallel.Thread, lo, hi int) {
+		rates, means := statistics(c.Call, c.op.Mean)
+		gain, n := c.In[2].Data, last(c.Out.Shape)
+		for r := lo; r < hi; r++ {
+			g, x := c.In[0].Data[r*n:][:n], c.In[1].Data[r*n:][:n]
+			mean, rate := float32(0), rates[r]
+			if c.op.Mean {
+				mean = means[r]
+			}
+			sum, product := vec.NormSums(x, gain, g, mean, rate)
+			if !c.op.Mean {
+				sum = 0
+			}
+			vec.NormGradient(c.Out.Data[r*n:][:n], x, gain, g, mean, rate, sum/float32(n), product/float32(n))
 		}
-		sum, product := vec.NormSums(x, gain, g, mean, rate)
-		if !o.Mean {
-			sum = 0
-		}
-		vec.NormGradient(c.Out.Data[r*n:][:n], x, gain, g, mean, rate, sum/float32(n), product/float32(n))
-	}
+	})
 }
 
 // normGradGain computes the gradient of a LayerNorm's or RMSNorm's gain. Its operands are the output gradient, the

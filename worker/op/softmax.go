@@ -3,6 +3,7 @@ package op
 import (
 	"fmt"
 
+	"github.com/gorun-ml/gorun/internal/sys/parallel"
 	"github.com/gorun-ml/gorun/kernels/vec"
 )
 
@@ -27,10 +28,12 @@ func (Softmax) InPlace() {}
 
 // Run computes the softmax of each row on the CPU, in three passes over the row.
 func (Softmax) Run(c *Call) {
-	out, x := c.Out.Data, c.In[0].Data
-	for n := last(c.Out.Shape); len(out) > 0; out, x = out[n:], x[n:] {
-		vec.Softmax(out[:n], x)
-	}
+	parallel.For(matrix(c.Out.Shape), c.passes(4), c, func(c *Call, _ *parallel.Thread, lo, hi int) {
+		out, x, n := c.Out.Data, c.In[0].Data, last(c.Out.Shape)
+		for r := lo; r < hi; r++ {
+			vec.Softmax(out[r*n:][:n], x[r*n:])
+		}
+	})
 }
 
 // softmaxGradient computes y·(g − Σ y·g). Its operands are the output gradient g and the forward result y.
@@ -45,10 +48,12 @@ func (softmaxGradient) Backward(in []Shape) Backward { return constant(in) }
 func (softmaxGradient) InPlace() {}
 
 func (softmaxGradient) Run(c *Call) {
-	out, g, y := c.Out.Data, c.In[0].Data, c.In[1].Data
-	for n := last(c.Out.Shape); len(out) > 0; out, g, y = out[n:], g[n:], y[n:] {
-		vec.SoftmaxGradient(out[:n], y, g)
-	}
+	parallel.For(matrix(c.Out.Shape), c.passes(2), c, func(c *Call, _ *parallel.Thread, lo, hi int) {
+		out, g, y, n := c.Out.Data, c.In[0].Data, c.In[1].Data, last(c.Out.Shape)
+		for r := lo; r < hi; r++ {
+			vec.SoftmaxGradient(out[r*n:][:n], y[r*n:], g[r*n:])
+		}
+	})
 }
 
 // last returns the size of the last dimension.

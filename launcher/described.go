@@ -51,6 +51,7 @@ func (l *launch) described(started time.Time) view.Run {
 		{"deterministic", "true", l.Deterministic},
 		{"algorithm", l.Algorithm, l.Algorithm != ""},
 		{"device", l.Device, l.Device != ""},
+		{"threads", strconv.Itoa(l.Threads), l.Threads > 0},
 		{"on-nan", l.Guards.OnNaN, l.Guards.OnNaN != "" && l.Guards.OnNaN != control.OnNaNStop},
 	} {
 		if s.asked {

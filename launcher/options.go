@@ -76,6 +76,7 @@ type Options struct {
 	Encrypt        bool         // encrypt TCP traffic between ranks
 	Deterministic  bool         // don't base any choice on measured communication costs
 	Device         string       // compute device, one of control.Devices; "" means auto
+	Threads        int          // per rank; 0 means a host's cores divided by its ranks
 	Profile        bool         // ranks time their operators
 	ScaleBatch     bool         // the program's batch size and learning rate are those of a single rank
 	Detach         bool         // run the job in the background, on the cluster's agents
@@ -255,6 +256,8 @@ func (o *Options) check() error {
 		return refuse("--transport %s: want one of %s", o.Transport, strings.Join(Transports(), ", "))
 	case !isDevice(o.Device):
 		return refuse("--device %s: want one of %s", o.Device, strings.Join(control.Devices(), ", "))
+	case control.CheckThreads(o.Threads) != nil:
+		return refuse("--threads %d: %v", o.Threads, control.CheckThreads(o.Threads))
 	case o.Detach && o.Output != "":
 		return refuse("--output and --detach: choose one: gorun logs shows the output of a detached job")
 	case o.Detach && (o.Metrics != "" && !filepath.IsAbs(strings.TrimPrefix(o.Metrics, "file://")) ||
@@ -324,6 +327,12 @@ func (o *Options) Inherit(lookup func(string) (string, bool)) error {
 			return refuse("GORUN_DEVICE=%s: want one of %s", d, strings.Join(control.Devices(), ", "))
 		}
 		o.Device = d
+	}
+	if o.Threads == 0 {
+		var err error
+		if o.Threads, err = control.ThreadsFrom(lookup); err != nil {
+			return refuse("%v", err)
+		}
 	}
 	a, _ := lookup("GORUN_ALGORITHM")
 	if o.Algorithm == "" {

@@ -39,6 +39,9 @@ func (l *launch) order(a job.Start) (process.Spec, error) {
 		"GORUN_PROFILE="+strconv.FormatBool(l.Profile),
 		"GORUN_DEVICE="+cmp.Or(l.Device, control.DeviceDefault),
 		"GORUN_SCALE_BATCH="+strconv.FormatBool(l.ScaleBatch))
+	if l.Threads > 0 {
+		own = append(own, control.ThreadsVariable+"="+strconv.Itoa(l.Threads))
+	}
 	o := process.Spec{Member: a.Member, Host: a.Place.Host, Rank: a.Slot}
 	if o.Host != l.host {
 		o.Env, o.Task = own, l.task

@@ -1,6 +1,7 @@
 package worker
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -9,6 +10,8 @@ import (
 
 	"github.com/gorun-ml/gorun/internal/control"
 	"github.com/gorun-ml/gorun/internal/rendezvous"
+	"github.com/gorun-ml/gorun/internal/sys/cgroup"
+	"github.com/gorun-ml/gorun/internal/sys/parallel"
 	"github.com/gorun-ml/gorun/kernels/cuda"
 	"github.com/gorun-ml/gorun/kernels/optim"
 	"github.com/gorun-ml/gorun/worker/device"
@@ -162,9 +165,39 @@ func usableCPUs() int {
 	return runtime.GOMAXPROCS(0)
 }
 
-// procsPerRank returns GOMAXPROCS for ranks that share a host's cores. The minimum is 2, because with one thread
-// incoming frames would not be read while the model computes.
-func procsPerRank(cores, ranks int) int { return max(2, cores/max(1, ranks)) }
+// computeCores is like usableCPUs, but returns 1 for a container that is limited to one CPU, where Go's default is 2.
+func computeCores() int {
+	defer runtime.GOMAXPROCS(runtime.GOMAXPROCS(0))
+	runtime.SetDefaultGOMAXPROCS()
+	return cgroup.Processors()
+}
+
+// threadLimits holds what decides the number of threads that a rank computes on.
+type threadLimits struct {
+	asked int // --threads; 0 for the default
+	procs int // GOMAXPROCS, if the environment sets it
+	cores int
+}
+
+// perRank returns the number of threads for each of a host's ranks.
+func (l threadLimits) perRank(ranks int) int {
+	share := max(1, l.cores/max(1, ranks))
+	return cmp.Or(l.asked, min(share, cmp.Or(l.procs, share)))
+}
+
+// useCores gives this rank its part of the cores of a host with the given number of ranks.
+func (p *process) useCores(ranks int) {
+	if p.threads.cores > 0 {
+		parallel.SetThreads(p.threads.perRank(ranks))
+	}
+	if p.share {
+		runtime.GOMAXPROCS(p.procs(ranks))
+	}
+}
+
+// procs returns GOMAXPROCS for ranks that share a host's cores. The minimum is 2, because with one thread incoming
+// frames would not be read while the model computes.
+func (p *process) procs(ranks int) int { return max(2, p.cores/max(1, ranks), p.threads.asked) }
 
 // onHost counts the members on a host.
 func onHost(members []rendezvous.Member, host string) int {
@@ -185,13 +218,18 @@ const maxReadFraction = 0.1
 // wake up in each step, such as data readers, would run on another rank's core and delay all ranks.
 //
 // The limit does not apply while the rank writes a checkpoint, or to a pipeline stage, which sends while it
-// computes.
+// computes. A rank with several threads instead gets one processor more, so that it can communicate while they compute.
 func (s *Session) limitProcs(trains bool) {
 	if !s.p.share {
 		return
 	}
-	n := procsPerRank(s.p.cores, onHost(s.gen.Members, s.p.self.Host))
-	if trains && s.stepper.late && s.st.Stages < 2 && !s.saving.open && s.stepper.ahead.Busy() < maxReadFraction {
+	ranks := onHost(s.gen.Members, s.p.self.Host)
+	n, threads := s.p.procs(ranks), s.p.threads.perRank(ranks)
+	switch {
+	case !trains:
+	case threads > 1 && s.size > 1:
+		n = max(n, threads+1)
+	case threads == 1 && s.stepper.late && s.st.Stages < 2 && !s.saving.open && s.stepper.ahead.Busy() < maxReadFraction:
 		n = 1
 	}
 	runtime.GOMAXPROCS(n)

@@ -11,7 +11,6 @@ import (
 	"net"
 	"os"
 	"path/filepath"
-	"runtime"
 	"strconv"
 	"strings"
 
@@ -41,7 +40,8 @@ func fromEnvironment(ctx context.Context, otherwise func(context.Context) (*proc
 	profile, odd := switched(os.LookupEnv, "GORUN_PROFILE")
 	scale, strange := switched(os.LookupEnv, "GORUN_SCALE_BATCH")
 	device, unknown := control.DeviceFrom(os.LookupEnv)
-	if err = cmp.Or(err, bad, unclear, odd, strange, unknown); err != nil {
+	threads, excessive := threadsFromEnvironment(os.LookupEnv)
+	if err = cmp.Or(err, bad, unclear, odd, strange, unknown, excessive); err != nil {
 		return nil, BadInput(err)
 	}
 	var p *process
@@ -62,6 +62,10 @@ func fromEnvironment(ctx context.Context, otherwise func(context.Context) (*proc
 	}
 	p.network, p.guards, p.profile, p.scale, p.device, p.lookup = network, guards, profile, scale, device, os.LookupEnv
 	p.algorithm = network.Algorithm
+	if p.planning == nil { // gorun plan times operators on one thread
+		p.threads = threads
+		p.useCores(max(p.counts.here, 1))
+	}
 	p.driver = os.Getenv("GORUN_CUDA_DRIVER")
 	if os.Getenv(control.StepsOnlyVariable) == "true" { // the program only reports steps, and manages its own state
 		p.self.Gang, p.saves, p.emergency.possible = true, control.Checkpointing{}, false
@@ -85,6 +89,20 @@ func exitPlanning(err error) {
 	os.Exit(0)
 }
 
+// threadsFromEnvironment returns the limits on this rank's compute threads.
+func threadsFromEnvironment(lookup func(string) (string, bool)) (threadLimits, error) {
+	asked, err := control.ThreadsFrom(lookup)
+	limits := threadLimits{asked: asked, cores: computeCores()}
+	text, _ := lookup("GOMAXPROCS")
+	if procs, _ := strconv.Atoi(text); procs > 0 { // the runtime also ignores other values
+		limits.procs = procs
+	}
+	if err == nil && limits.procs > 0 && asked > limits.procs {
+		err = fmt.Errorf("--threads %d (or %s) is more than GOMAXPROCS=%s allows: raise or unset GOMAXPROCS", asked, control.ThreadsVariable, text)
+	}
+	return limits, err
+}
+
 // switched parses a boolean environment variable.
 func switched(lookup func(string) (string, bool), name string) (bool, error) {
 	text, _ := lookup(name)
@@ -106,9 +124,6 @@ func fromLauncher(ctx context.Context, env control.Env) (*process, error) {
 	}
 	cores := usableCPUs()
 	_, set := os.LookupEnv("GOMAXPROCS")
-	if !set {
-		runtime.GOMAXPROCS(procsPerRank(cores, env.LocalWorldSize))
-	}
 	client, err := control.Dial(ctx, env, secret)
 	if err != nil {
 		return nil, err

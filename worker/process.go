@@ -48,6 +48,7 @@ type process struct {
 	sharing  int            // ranks on the same GPU
 	cache    string         // cache directory shared between jobs; "" for none
 	cores    int            // cores shared by this host's ranks
+	threads  threadLimits   // zero if this rank doesn't own its process
 	share    bool           // derive GOMAXPROCS from the number of local ranks
 
 	algorithm string // from the environment; Network.Algorithm overrides it for one phase

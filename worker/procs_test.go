@@ -1,12 +1,14 @@
 package worker
 
 import (
+	"fmt"
 	"runtime"
 	"testing"
 	"testing/synctest"
 	"time"
 
 	"github.com/gorun-ml/gorun/internal/rendezvous"
+	"github.com/gorun-ml/gorun/internal/sys/parallel"
 	"github.com/gorun-ml/gorun/worker/internal/input"
 )
 
@@ -56,4 +58,45 @@ func testLimitProcs(t *testing.T) {
 	s.stepper.late = true
 	s.limitProcs(true)
 	want(4, "GOMAXPROCS is set")
+}
+
+func TestThreadsFollowRanksOnHost(t *testing.T) {
+	defer runtime.GOMAXPROCS(runtime.GOMAXPROCS(0))
+	defer parallel.SetThreads(parallel.Threads())
+	for _, c := range []struct {
+		limits                threadLimits
+		ranks, threads, procs int // procs is GOMAXPROCS during training
+	}{
+		{threadLimits{cores: 8}, 1, 8, 8},
+		{threadLimits{cores: 8}, 3, 2, 3},
+		{threadLimits{cores: 8}, 16, 1, 1},
+		{threadLimits{cores: 8, asked: 3}, 8, 3, 4},
+		{threadLimits{cores: 8, procs: 2}, 2, 2, 5},
+	} {
+		runtime.GOMAXPROCS(5)
+		p := &process{cores: 8, threads: c.limits, share: c.limits.procs == 0}
+		s := &Session{st: &State{}, p: p, size: c.ranks, stepper: &stepper{late: c.ranks >= 8}}
+		s.gen.Members = make([]rendezvous.Member, c.ranks)
+		p.useCores(c.ranks)
+		s.limitProcs(true)
+		if threads, procs := parallel.Threads(), runtime.GOMAXPROCS(0); threads != c.threads || procs != c.procs {
+			t.Errorf("%+v, %d ranks: %d threads and GOMAXPROCS %d, want %d and %d", c.limits, c.ranks, threads, procs, c.threads, c.procs)
+		}
+	}
+}
+
+func TestThreadsFromEnvironment(t *testing.T) {
+	for _, c := range []struct{ threads, procs, want string }{
+		{"3", "", "<nil>"},
+		{"2", "2", "<nil>"},
+		{"3", "2", "--threads 3 (or GORUN_THREADS) is more than GOMAXPROCS=2 allows: raise or unset GOMAXPROCS"},
+		{"many", "", "GORUN_THREADS=many: want 1 to 1024, or 0 for the default"},
+	} {
+		_, err := threadsFromEnvironment(func(name string) (string, bool) {
+			return map[string]string{"GORUN_THREADS": c.threads, "GOMAXPROCS": c.procs}[name], true
+		})
+		if got := fmt.Sprint(err); got != c.want {
+			t.Errorf("GORUN_THREADS=%s GOMAXPROCS=%s: %s, want %s", c.threads, c.procs, got, c.want)
+		}
+	}
 }

@@ -5,7 +5,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"runtime"
 	"sync"
 	"time"
 
@@ -155,9 +154,7 @@ func (p *process) join(ctx context.Context, st *State, train func(context.Contex
 			gen, err = p.await(ctx, gen.ID)
 			continue
 		}
-		if p.member == 0 && p.share {
-			runtime.GOMAXPROCS(procsPerRank(p.cores, onHost(gen.Members, p.self.Host)))
-		}
+		p.useCores(onHost(gen.Members, p.self.Host))
 		p.member = gen.ID
 		if gen, err = p.generation(ctx, gen, rank, st, train); err != nil {
 			return err

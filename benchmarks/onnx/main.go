@@ -1,5 +1,5 @@
 // Command onnx compares the inference time of gorun's engine and ONNX Runtime. They run alternately, on one thread
-// each. The models are the files given as arguments or, by default, a ResNet-18 for 224 × 224 images and a
+// each by default. The models are the files given as arguments, or else a ResNet-18 for 224 × 224 images and a
 // BERT-base-sized encoder for 128 tokens. run.sh downloads ONNX Runtime and builds this command with it.
 package main
 
@@ -14,6 +14,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/gorun-ml/gorun/internal/sys/parallel"
 	"github.com/gorun-ml/gorun/serving"
 	"github.com/gorun-ml/gorun/serving/engine"
 	"github.com/gorun-ml/gorun/serving/engine/onnxruntime"
@@ -24,6 +25,7 @@ var (
 	library = flag.String("library", "", "ONNX Runtime library `FILE`")
 	rounds  = flag.Int("rounds", 10, "number of runs per batch; the fastest is reported")
 	batches = flag.String("batches", "1,8", "comma-separated batch `SIZES`")
+	threads = flag.Int("threads", 1, "number of threads for each engine")
 	lines   = flag.Bool("json", false, "print one line of JSON per measurement")
 )
 
@@ -53,7 +55,8 @@ func measure(files []string) error {
 	if err != nil {
 		return err
 	}
-	runtime, err := onnxruntime.Open(*library, 1)
+	parallel.SetThreads(*threads)
+	runtime, err := onnxruntime.Open(*library, *threads)
 	if err != nil {
 		return err
 	}

@@ -43,7 +43,7 @@ type outcome struct {
 }
 
 // job runs the part's rank function with args under gorun and waits for it. flags are passed to gorun, such as
-// "-np", "4".
+// "-np", "4". Each rank has one thread, as gorun plan assumes.
 func (b *bench) job(ctx context.Context, flags []string, args ...string) (o outcome, err error) {
 	dir, err := os.MkdirTemp("", "parallel-")
 	if err != nil {
@@ -51,7 +51,7 @@ func (b *bench) job(ctx context.Context, flags []string, args ...string) (o outc
 	}
 	defer os.RemoveAll(dir)
 	metrics := filepath.Join(dir, "metrics")
-	if o.output, err = b.call(ctx, dir, slices.Concat(flags, []string{"--metrics", metrics}), args); err != nil {
+	if o.output, err = b.call(ctx, dir, slices.Concat(flags, []string{"--threads", "1", "--metrics", metrics}), args); err != nil {
 		return o, err
 	}
 	lines, err := os.ReadFile(metrics)

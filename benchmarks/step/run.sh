@@ -24,7 +24,7 @@ gorun() { # PROGRAM RANKS FLAGS...
 	if ((n == 1)); then
 		GOMAXPROCS=1 "$program" "$@"
 	else
-		bin/gorun -np "$n" "$program" "$@" 2>&1 | sed 's/^gorun: {/{/'
+		bin/gorun -np "$n" --threads 1 "$program" "$@" 2>&1 | sed 's/^gorun: {/{/'
 	fi
 }
 torch() { # RANKS FLAGS...

@@ -1,10 +1,13 @@
 package process
 
 import (
+	"cmp"
 	"runtime"
 	"slices"
 	"strconv"
 	"strings"
+
+	"github.com/gorun-ml/gorun/internal/control"
 )
 
 // withDefaults adds environment variables that programs in other languages need to behave well as one of several
@@ -28,7 +31,8 @@ func addDefaults(env []string, processors int) []string {
 	}
 	if ranks, err := strconv.Atoi(values["LOCAL_WORLD_SIZE"]); err == nil && ranks > 0 {
 		// By default OpenMP, and so PyTorch, starts one thread per CPU in every rank.
-		defaults = append(defaults, "OMP_NUM_THREADS="+strconv.Itoa(max(1, processors/ranks)))
+		threads, _ := strconv.Atoi(values[control.ThreadsVariable]) // 0 if it is not set
+		defaults = append(defaults, "OMP_NUM_THREADS="+strconv.Itoa(max(1, cmp.Or(threads, processors/ranks))))
 	}
 	env = slices.Clone(env)
 	for _, kv := range defaults {

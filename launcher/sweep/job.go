@@ -1,12 +1,14 @@
 package sweep
 
 import (
+	"cmp"
 	"fmt"
 	"path/filepath"
 	"slices"
 	"strconv"
 	"time"
 
+	"github.com/gorun-ml/gorun/internal/control"
 	"github.com/gorun-ml/gorun/launcher/internal/subjob"
 )
 
@@ -32,11 +34,11 @@ func trialName(t *trial) string { return fmt.Sprintf("%s%03d", trialPrefix, t.nu
 // command returns the gorun arguments for a trial's job. The user's flags come after the defaults so that they
 // override them.
 func (r *runner) command(l *trialJob) []string {
-	threads, _ := r.lookup("OMP_NUM_THREADS")
-	if threads == "" {
-		threads = "1" // otherwise each job would use all CPUs of its host
+	threads, _ := r.lookup(control.ThreadsVariable)
+	flags := []string{"--grace", "30s", "--elastic-timeout", "0", "--threads", cmp.Or(threads, "1")} // trials share their hosts
+	if openMP, _ := r.lookup("OMP_NUM_THREADS"); openMP != "" {
+		flags = append(flags, "--env", "OMP_NUM_THREADS="+openMP)
 	}
-	flags := []string{"--grace", "30s", "--elastic-timeout", "0", "--env", "OMP_NUM_THREADS=" + threads}
 	if r.saves() {
 		flags = append(flags, "--checkpoint", r.checkpoints(l.trial), "--resume", "--checkpoint-keep", "1")
 	}

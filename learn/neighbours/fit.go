@@ -8,10 +8,10 @@ package neighbours
 
 import (
 	"fmt"
-	"runtime"
 
 	"github.com/gorun-ml/gorun/internal/formats/nearest"
 	"github.com/gorun-ml/gorun/internal/ml/hnsw"
+	"github.com/gorun-ml/gorun/internal/sys/parallel"
 	"github.com/gorun-ml/gorun/kernels"
 	"github.com/gorun-ml/gorun/learn/internal/memory"
 	"github.com/gorun-ml/gorun/learn/table"
@@ -61,7 +61,7 @@ func Fit(s *worker.Session, t *table.Table, o Options) (*Model, error) {
 		return nil, worker.BadInput(err)
 	}
 	lost := func() error { return s.AllSum() } // an empty sum does not block, but fails once the generation has ended
-	share := hnsw.Share{Rank: s.Rank(), Size: s.Size(), Threads: runtime.GOMAXPROCS(0), Err: lost}
+	share := hnsw.Share{Rank: s.Rank(), Size: s.Size(), Threads: parallel.Threads(), Err: lost}
 	if err := build(s, name, m.index.Graph, m.index.Graph.Builder(o.BuildEffort, share)); err != nil {
 		return nil, err
 	}

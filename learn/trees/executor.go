@@ -1,8 +1,7 @@
 package trees
 
 import (
-	"runtime"
-
+	"github.com/gorun-ml/gorun/internal/sys/parallel"
 	"github.com/gorun-ml/gorun/learn/internal/ranks"
 	"github.com/gorun-ml/gorun/worker"
 )
@@ -13,7 +12,7 @@ type executor struct {
 	threads int
 }
 
-func newExecutor(s *worker.Session) executor { return executor{s, runtime.GOMAXPROCS(0)} }
+func newExecutor(s *worker.Session) executor { return executor{s, parallel.Threads()} }
 
 // each calls f for n tasks, in parallel on this rank's threads. It stops early with an error if a rank is lost.
 func (t executor) each(n int, f func(task, thread int)) error {

@@ -6,11 +6,11 @@ import (
 	"os"
 	"path/filepath"
 	"reflect"
-	"runtime"
 	"slices"
 	"sync/atomic"
 	"testing"
 
+	"github.com/gorun-ml/gorun/internal/sys/parallel"
 	"github.com/gorun-ml/gorun/internal/testutil/testsize"
 	"github.com/gorun-ml/gorun/learn/learntest"
 	"github.com/gorun-ml/gorun/learn/table"
@@ -118,9 +118,9 @@ func TestTheSameBitsOnAnyThreadsAndSparse(t *testing.T) {
 	}
 	o := Options{Trees: 2, Depth: 3, LeastRows: 10, SampleRows: 0.9}
 	var got models
-	defer runtime.GOMAXPROCS(runtime.GOMAXPROCS(1))
+	defer parallel.SetThreads(parallel.SetThreads(1))
 	learntest.Run(t, 3, got.of(tableOf(t, m), o, usualBudget))
-	runtime.GOMAXPROCS(4)
+	parallel.SetThreads(4)
 	got.all = append(got.all, alone(t, m, o), alone(t, sparse(m), o))
 	got.alike(t, "threads")
 	if !slices.Equal(scoresOf(got.all[0], m), scoresOf(got.all[0], sparse(m))) {

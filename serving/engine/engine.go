@@ -1,5 +1,7 @@
-// Package engine runs ONNX models with gorun's own operators, on one thread and without external libraries. It is
-// the default inference engine of `gorun serve`. Start with [Open] or [Load].
+// Package engine runs ONNX models with gorun's own operators, without external libraries. It is the default
+// inference engine of `gorun serve`. Start with [Open] or [Load].
+//
+// In `gorun serve` and in the ranks of a job, a run also uses idle cores. In other programs it uses one thread.
 package engine
 
 import (

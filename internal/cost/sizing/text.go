@@ -54,6 +54,9 @@ func (p Plan) why() (lines []string) {
 			say("ShareState needs Linux, and the program must not write to the parameters during Run.")
 		}
 	}
+	if p.Crowd > 0 && p.Crowd <= 0.5 {
+		say("Times are for --threads 1. By default a rank gets %d threads, which shorten compute and update.", int(1/p.Crowd+1e-9))
+	}
 	if p.Limit != "" {
 		say("A larger Split is not possible: %s.", p.Limit)
 	}

@@ -61,8 +61,8 @@ type Config struct {
 	Stdout, Stderr *os.File
 }
 
-// threadVariables are the environment variables that limit a rank's threads, for Go and for OpenMP.
-var threadVariables = []string{"GOMAXPROCS", "OMP_NUM_THREADS"}
+// threadVariables are the environment variables that limit a rank's threads, for Go, OpenMP and gorun.
+var threadVariables = []string{"GOMAXPROCS", "OMP_NUM_THREADS", control.ThreadsVariable}
 
 // Check returns an error if the settings are invalid or the plot cannot be written.
 func (c *Config) Check() error {
@@ -128,7 +128,7 @@ func (c *Config) inherit() {
 	if c.Python {
 		variable = threadVariables[1]
 	}
-	threads, _ := strconv.Atoi(lookup(variable)) // 0 if it is not set
+	threads, _ := strconv.Atoi(cmp.Or(lookup(control.ThreadsVariable), lookup(variable))) // 0 if it is not set
 	c.Threads = cmp.Or(c.Threads, max(threads, 0))
 }
 

@@ -35,6 +35,7 @@ func (r *runner) command(j *subjob.Job, v variant, steps int) *exec.Cmd {
 		"--algorithm", cmp.Or(v.algorithm, control.AlgorithmAuto), "--log-format", "text",
 	}
 	if r.Threads > 0 {
+		flags = append(flags, "--threads", strconv.Itoa(r.Threads)) // overrides the variable in gorun's own environment
 		for _, name := range threadVariables {
 			flags = append(flags, "--env", name+"="+strconv.Itoa(r.Threads))
 		}

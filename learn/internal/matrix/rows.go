@@ -7,8 +7,8 @@ package matrix
 import (
 	"fmt"
 	"math"
-	"runtime"
 
+	"github.com/gorun-ml/gorun/internal/sys/parallel"
 	"github.com/gorun-ml/gorun/kernels"
 	"github.com/gorun-ml/gorun/learn/internal/exact"
 	"github.com/gorun-ml/gorun/learn/internal/ranks"
@@ -114,7 +114,7 @@ const threadNumbers = 1 << 23
 // number of sums that each goroutine will accumulate. If it is large, fewer goroutines are used, to bound memory
 // use.
 func (r *Rows) Threads(totals int) []*Thread {
-	threads := make([]*Thread, max(1, min(runtime.GOMAXPROCS(0), len(r.Blocks), threadNumbers/max(totals, 1))))
+	threads := make([]*Thread, max(1, min(parallel.Threads(), len(r.Blocks), threadNumbers/max(totals, 1))))
 	for i := range threads {
 		threads[i] = &Thread{Number: i}
 	}

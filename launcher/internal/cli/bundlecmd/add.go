@@ -54,7 +54,7 @@ func (o *addFlags) run(file, dir string) (string, error) {
 	if err := bundle.CheckName(dir); err != nil {
 		return "", err
 	}
-	open, err := o.engine.Opener(1)
+	open, err := o.engine.Opener(launcher.Processors())
 	if err != nil {
 		return "", err
 	}

@@ -3,7 +3,6 @@ package bundlecmd
 import (
 	"fmt"
 	"io"
-	"runtime"
 	"text/tabwriter"
 
 	"github.com/spf13/cobra"
@@ -37,7 +36,7 @@ func (t *measureFlags) flags(f *pflag.FlagSet) {
 
 // toTrial converts the flags to a quantize.Trial. Latency is measured on one core.
 func (t *measureFlags) toTrial() (quantize.Trial, error) {
-	open, err := t.engine.Opener(runtime.GOMAXPROCS(0))
+	open, err := t.engine.Opener(1)
 	return quantize.Trial{Test: t.test, Columns: t.columns, Labels: t.labels, LabelColumns: t.labelled, Open: open}, err
 }
 

@@ -151,7 +151,7 @@ func (p *promoteFlags) request(cmd *cobra.Command, version, alias string) (q pro
 	}
 	q.Warn = func(text string) { fmt.Fprintln(cmd.ErrOrStderr(), "gorun: warning:", text) }
 	q.Test = &p.set
-	p.set.Open, err = p.engine.Opener(1)
+	p.set.Open, err = p.engine.Opener(launcher.Processors())
 	return q, err
 }
 

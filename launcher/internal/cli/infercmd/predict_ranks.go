@@ -5,7 +5,6 @@ import (
 	"errors"
 	"io/fs"
 	"os"
-	"runtime"
 	"time"
 
 	"github.com/spf13/cobra"
@@ -48,7 +47,7 @@ func predictRankCommand() *cobra.Command {
 				if err != nil {
 					return worker.BadInput(err)
 				}
-				open, err := modelarg.Engine(plan.Engine).Opener(runtime.GOMAXPROCS(0))
+				open, err := modelarg.Engine(plan.Engine).Opener(1)
 				if err != nil {
 					return worker.BadInput(err)
 				}

@@ -1,6 +1,7 @@
 package infercmd
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"os"
@@ -10,6 +11,7 @@ import (
 	"syscall"
 
 	"github.com/gorun-ml/gorun/internal/storage/store"
+	"github.com/gorun-ml/gorun/internal/sys/parallel"
 	"github.com/gorun-ml/gorun/launcher"
 	"github.com/gorun-ml/gorun/launcher/internal/cli"
 	"github.com/gorun-ml/gorun/launcher/internal/cli/modelarg"
@@ -28,7 +30,9 @@ func runServe(ctx context.Context, env *cli.Env, o serveFlags, args []string, po
 		// batches.
 		o.workers = max(runtime.GOMAXPROCS(0)-1, 1)
 	}
-	open, err := o.engine.Opener(o.workers)
+	threads := cmp.Or(o.text.Threads, launcher.Processors())
+	parallel.SetThreads(threads)
+	open, err := o.engine.Opener(max(threads/o.workers, 1))
 	if err != nil {
 		return cli.Refuse("serve", err)
 	}

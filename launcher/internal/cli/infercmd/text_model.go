@@ -22,7 +22,7 @@ type textEngine struct {
 
 func (e *textEngine) flags(f *pflag.FlagSet) {
 	f.BoolVar(&e.half, "bfloat16", false, "store a language model's matrices in bfloat16, which halves their memory")
-	f.IntVar(&e.Threads, "threads", 0, "run a language model on `N` threads (default: one per core)")
+	f.IntVar(&e.Threads, "threads", 0, "run a model on up to `N` threads (default: one per core)")
 }
 
 // load prepares an open model for text generation.

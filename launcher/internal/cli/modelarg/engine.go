@@ -7,7 +7,6 @@ import (
 	"io/fs"
 	"os"
 	"path/filepath"
-	"runtime"
 	"runtime/debug"
 	"strings"
 	"syscall"
@@ -52,9 +51,9 @@ func (c *Engine) String() string { return string(*c) }
 // Type implements pflag.Value.
 func (c *Engine) Type() string { return "engine" }
 
-// Opener returns the function that loads a model into the selected inference engine. batches is the number of
-// batches that will run concurrently, among which ONNX Runtime's threads are divided.
-func (c Engine) Opener(batches int) (engine.Opener, error) {
+// Opener returns the function that loads a model into the selected inference engine. threads is the number of
+// threads on which ONNX Runtime runs each batch.
+func (c Engine) Opener(threads int) (engine.Opener, error) {
 	if c == "" {
 		return engine.Open, nil
 	}
@@ -62,7 +61,7 @@ func (c Engine) Opener(batches int) (engine.Opener, error) {
 	if !onnxruntime.Supported {
 		return nil, fmt.Errorf("--engine %s: %w", c, execDynamicBuild())
 	}
-	l, err := onnxruntime.Open(library, max(runtime.GOMAXPROCS(0)/batches, 1))
+	l, err := onnxruntime.Open(library, threads)
 	switch {
 	case err == nil:
 		return l.Load, nil

@@ -53,6 +53,7 @@ func addJobFlags(env *cli.Env, root *cobra.Command) {
 	f.BoolVar(&o.Encrypt, "encrypt", false, "encrypt TCP traffic between ranks")
 	f.BoolVar(&o.Deterministic, "deterministic", false, "disable auto-tuning that could change floating-point rounding")
 	f.StringVar(&o.Device, "device", "", "compute on `DEVICE`: auto, cpu, cuda or cuda:N")
+	f.IntVar(&o.Threads, "threads", 0, "compute on `N` threads per rank (default: a host's cores divided by its ranks)")
 	f.BoolVar(&o.Profile, "profile", false, "report the time that each operator takes in a step")
 	f.BoolVar(&o.ScaleBatch, "scale-batch", false, "use the program's batch size per rank, and scale the learning rate")
 	viewFlags(f, &o.Views)
@@ -68,7 +69,7 @@ func addJobFlags(env *cli.Env, root *cobra.Command) {
 		"oversubscribe", "encrypt", "help", "help-all", "version", "env", "file", "ssh", "key", "on", "wait",
 		"discovery-script", "nic", "spread", "checkpoint-keep", "checkpoint-keep-for", "deterministic", "start-timeout",
 		"stall", "evict-slow", "min-np", "max-np", "elastic-timeout", "spares", "grace", "bind", "transport", "on-nan",
-		"verify-every", "flight", "profile", "device", "scale-batch", "max-steps", "algorithm", "log-format", "log-level",
+		"verify-every", "flight", "profile", "device", "threads", "scale-batch", "max-steps", "algorithm", "log-format", "log-level",
 	} {
 		_ = f.MarkHidden(rare) // the flags exist
 	}

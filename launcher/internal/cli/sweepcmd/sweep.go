@@ -29,7 +29,7 @@ func Commands(env *cli.Env) []*cobra.Command {
 var trialJobFlags = []string{
 	"host", "hostfile", "join", "key", "on", "ssh", "nic", "bind", "env", "file", "device", "transport", "encrypt", "deterministic",
 	"restarts", "checkpoint-every", "on-nan", "verify-every", "stall", "start-timeout", "grace", "tensorboard", "histograms", "no-mlflow",
-	"max-steps", "algorithm",
+	"max-steps", "algorithm", "threads",
 }
 
 // sweepFlags holds the flags of gorun sweep.

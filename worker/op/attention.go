@@ -82,7 +82,7 @@ func (a Attention) Run(c *Call) {
 // attend computes attention for the heads [lo, hi), which are counted through all samples.
 func attend(c bound[heads], t *parallel.Thread, lo, hi int) {
 	h, w := c.op, c.workspace(t)
-	floats := w.Floats(h.maxScores() + h.places)
+	floats := w.Floats(h.maxScores() + h.scratch())
 	qkv, p := c.In[0].Data, floats[:h.maxScores()]
 	h.each(c.Call, lo, hi, floats[h.maxScores():], func(b block) {
 		out := c.Out.Data[b.out:]
@@ -126,7 +126,7 @@ func (a attentionGradient) Run(c *Call) {
 func attendBackward(c bound[heads], t *parallel.Thread, lo, hi int) {
 	h, w := c.op, c.workspace(t)
 	room := h.maxScores()
-	floats := w.Floats(2*room + h.places)
+	floats := w.Floats(2*room + h.scratch())
 	p, s := floats[:room], floats[room:2*room]
 	qkv, to := c.In[0].Data, c.Out.Data
 	h.clearGroups(to, lo, hi)

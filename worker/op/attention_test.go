@@ -160,3 +160,25 @@ func plainAttention(o op.Attention, in []op.View, given op.View) (out, gradient 
 	}
 	return single(given.Shape, sums), single(qkv.Shape, grads)
 }
+
+func TestAttentionDropoutDoesNotDependOnLength(t *testing.T) {
+	const width = 4
+	o := op.Attention{Heads: 2, Causal: true, Dropout: op.Dropout{P: 0.5, Layer: "a"}}
+	qkv := optest.Normal(1, 1, 100, 3*width)
+	attend := func(length int) []float32 {
+		c := op.Call{
+			In:    []op.View{{Shape: op.Shape{1, length, 3 * width}, Data: qkv.Data[:length*3*width]}},
+			Out:   op.View{Shape: op.Shape{1, length, width}, Data: make([]float32, length*width)},
+			Saved: make([]float32, o.Heads*length), Work: new(op.Workspace),
+			Draw: op.Draw{Train: true, Seed: 1, Samples: []int{7}},
+		}
+		o.Run(&c)
+		return c.Out.Data
+	}
+	want := attend(100)
+	for _, length := range []int{5, 33, 70} {
+		if d := approx.MaxDiff(attend(length), want[:length*width]); !(d <= 1e-5) {
+			t.Errorf("the outputs at length %d differ by %.2g from those at length 100", length, d)
+		}
+	}
+}

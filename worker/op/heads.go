@@ -33,6 +33,9 @@ func (a Attention) heads(qkv Shape) heads {
 // queries against all keys.
 func (h heads) maxScores() int { return min(queries, h.places) * h.places }
 
+// scratch returns the size of a block's scratch space: its bias, and one query's scores for dropout.
+func (h heads) scratch() int { return 2*h.places + dropoutGroup }
+
 // A block is the unit in which Attention is computed: a range of queries of one sample and head, together with the
 // keys that any of them attends to.
 type block struct {
@@ -42,8 +45,9 @@ type block struct {
 	saved        []float32 // log-sum-exp of each query
 	bias         []float32 // -∞ at padding positions and 0 elsewhere; nil if no key is padding
 
-	p   float32 // dropout probability; 0 in evaluation
-	key uint64
+	p   float32   // dropout probability; 0 in evaluation
+	key uint64    // dropout key of the sample and head
+	row []float32 // scratch space for drop
 }
 
 // productTime estimates the time of one matrix multiplication per block, over all samples and heads.
@@ -67,14 +71,14 @@ func (h heads) clearGroups(qkv []float32, lo, hi int) {
 }
 
 // each calls f for every block of queries in the heads [lo, hi), which are counted through all samples. The slice
-// bias is scratch space with one element per position.
-func (h heads) each(c *Call, lo, hi int, bias []float32, f func(block)) {
+// scratch has h.scratch() elements.
+func (h heads) each(c *Call, lo, hi int, scratch []float32, f func(block)) {
 	groups := h.groups()
 	for r := lo / h.Heads; r*h.Heads < hi; r++ {
-		var b block
+		b := block{row: scratch[h.places:]}
 		end := h.places
 		if h.Masked {
-			end, b.bias = padding(bias, c.In[len(c.In)-1].Data[r*h.places:][:h.places])
+			end, b.bias = padding(scratch, c.In[len(c.In)-1].Data[r*h.places:][:h.places])
 		}
 		var key uint64
 		if h.Dropout.P > 0 && c.Draw.Train {
@@ -93,7 +97,7 @@ func (h heads) each(c *Call, lo, hi int, bias []float32, f func(block)) {
 				b.v = b.k + groups*h.size
 				b.out = (r*h.places+b.first)*h.width + i*h.size
 				b.saved = c.Saved[(r*h.Heads+i)*h.places+b.first:][:b.n]
-				b.key = mix(key, uint64((h.First+i)*h.places+b.first))
+				b.key = mix(key, uint64(h.First+i))
 				f(b)
 			}
 		}
@@ -158,11 +162,20 @@ func (h heads) probabilities(w *Workspace, qkv, p []float32, b block, normalise 
 	}
 }
 
+// dropoutGroup is the number of elements that vec.Dropout processes at a time. It is much slower on a remainder.
+const dropoutGroup = 32
+
 // drop applies dropout to a block's scores x and returns the result in dst. It returns x itself if dropout is off.
+// Each query has its own random key, so the mask does not depend on the length of the sequence.
 func (b block) drop(dst, x []float32) []float32 {
 	if b.p == 0 {
 		return x
 	}
-	vec.Dropout(dst[:b.n*b.seen], x, b.key, b.p)
+	row := b.row[:(b.seen+dropoutGroup-1)/dropoutGroup*dropoutGroup]
+	for i := range b.n {
+		copy(row, x[i*b.seen:][:b.seen])
+		vec.Dropout(row, row, mix(b.key, uint64(b.first+i)), b.p)
+		copy(dst[i*b.seen:][:b.seen], row)
+	}
 	return dst
 }

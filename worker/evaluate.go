@@ -60,6 +60,8 @@ type evalPass struct {
 	values  int  // number of values that add accumulates
 	target  *int // index of the input that add gets as the target; may be nil
 	add     func(sums weightedSums, of scored)
+
+	targetsOnly bool // add reads a sequence's outputs only at the positions that have a target
 }
 
 // weightedSums holds two elements for each value of an evalPass: its weighted sum, and the sum of its weights.
@@ -157,6 +159,10 @@ func (s *Session) sums(w evalPass) ([]float64, error) {
 	}
 	if err != nil {
 		return nil, err
+	}
+	if scorer, ok := m.(interface{ ScoreTargetsOnly(only bool) }); ok && w.targetsOnly {
+		scorer.ScoreTargetsOnly(true)
+		defer scorer.ScoreTargetsOnly(false)
 	}
 	replica, replicas := s.Replica()
 	lo, hi := w.samples*replica/replicas, w.samples*min(replica+1, replicas)/replicas

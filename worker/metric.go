@@ -18,14 +18,29 @@ type Metric func(output, target []float32) float64
 // that are not ignored. For any other metric it is 1, because the metric may score the sample as a whole, as exact
 // match does.
 func (m Metric) weight(output, target []float32) float64 {
-	if len(output) == len(target) || reflect.ValueOf(m).Pointer() != reflect.ValueOf(Accuracy).Pointer() {
+	if len(output) == len(target) || !m.is(Accuracy) {
 		return 1
 	}
 	return input.CountedFraction(target)
 }
 
+// is reports whether m and other are the same function.
+func (m Metric) is(other Metric) bool {
+	return reflect.ValueOf(m).Pointer() == reflect.ValueOf(other).Pointer()
+}
+
 // Metrics maps the names under which metrics are reported to their functions.
 type Metrics map[string]Metric
+
+// onlyAccuracy reports whether there is no metric other than Accuracy, which reads no output whose target is ignored.
+func (all Metrics) onlyAccuracy() bool {
+	for _, m := range all {
+		if !m.is(Accuracy) {
+			return false
+		}
+	}
+	return true
+}
 
 // Accuracy returns 1 if the largest output is that of the target class, and 0 otherwise. The target is a class
 // index or a one-hot vector. With several class indices, such as one per token, it returns the fraction that are
@@ -176,7 +191,4 @@ func (s *Session) inferTarget() (int, error) {
 }
 
 // needsTarget reports whether m is Accuracy or AbsoluteError, which are known to read their target.
-func needsTarget(m Metric) bool {
-	code := reflect.ValueOf(m).Pointer()
-	return code == reflect.ValueOf(Accuracy).Pointer() || code == reflect.ValueOf(AbsoluteError).Pointer()
-}
+func needsTarget(m Metric) bool { return m.is(Accuracy) || m.is(AbsoluteError) }

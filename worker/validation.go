@@ -234,6 +234,7 @@ func (s *Session) validate() error {
 	_, hasLoss := s.st.Model.(Scorer)
 	values, err := s.means(evalPass{
 		samples: r.Data.Len(), read: r.Data.Row, weights: s.st.evaluated(), losses: hasLoss, values: len(r.names), target: r.target,
+		targetsOnly: r.Target == "" && r.Metrics.onlyAccuracy(),
 		add: func(sums weightedSums, of scored) {
 			for i, name := range r.names {
 				if hasLoss && i == 0 {

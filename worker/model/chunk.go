@@ -5,6 +5,7 @@ import (
 
 	"github.com/gorun-ml/gorun/worker"
 	"github.com/gorun-ml/gorun/worker/internal/autodiff"
+	"github.com/gorun-ml/gorun/worker/internal/packing"
 	"github.com/gorun-ml/gorun/worker/nn"
 	"github.com/gorun-ml/gorun/worker/op"
 	"github.com/gorun-ml/gorun/worker/program"
@@ -31,10 +32,11 @@ type chunk struct {
 	seenAt          int     // offset of those statistics in Model.Observed
 
 	forward, backward []entry
+	trim              trimmings // of the whole network
 
 	values  map[*node]program.Value // node values in the program that Reserve compiled
 	slots   []slot
-	predict [2]*Planned // inference passes without and with losses; compiled on first use
+	predict [3]*Planned // inference passes: without losses, with losses, and for targets only; compiled on first use
 }
 
 // schedule orders the forward and backward passes of the pipeline chunk c, which consists of the operators in ops.
@@ -76,7 +78,9 @@ func (t *tape) schedule(c *chunk, b *Batch, built nn.Built, o outline, ops []*no
 	}
 	forward := len(s.Entries)
 	c.forward = slices.Clip(s.Entries)
-	c.Reads = c.Reads || slices.ContainsFunc(c.forward, func(e entry) bool { return slices.Contains(t.inputs, e.Node) })
+	c.Reads = c.Reads || slices.ContainsFunc(c.forward, func(e entry) bool {
+		return slices.Contains(t.inputs, e.Node) || c.trim.train.mode(e.Node) != packing.Padded // the lengths come from the inputs
+	})
 	if len(wanted) == 0 {
 		return nil
 	}
@@ -157,7 +161,7 @@ func (t *tape) learnIn(c *chunk, b *Batch, ops []*node) {
 // write builds the chunk's program, which has three phases: forward, backward and weight gradients. If apart is not
 // set, the backward phase also computes the weight gradients, and the last phase is empty.
 func (c *chunk) write(apart bool) (*writer, error) {
-	w := newWriter()
+	w := newWriter(c.trim.train)
 	w.lend = true
 	for _, n := range c.batch {
 		w.keep(n)
@@ -214,8 +218,8 @@ func (w *writer) keep(n *node) {
 func (w *writer) pause(read ...*node) {
 	var values []program.Value
 	for _, n := range read {
-		if n != nil {
-			values = append(values, w.values[n])
+		if n != nil && w.err == nil {
+			values = append(values, w.paddedValue(n))
 		}
 	}
 	w.Pause(values...)

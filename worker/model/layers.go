@@ -152,19 +152,26 @@ func (t *tape) batch(built nn.Built, frozen bool) (*Batch, error) {
 		return nil, err
 	}
 	b.Shape, b.Sparse = outputs.shape, train.Sparse()
-	b.Scoring = func(on program.Device) (Pass, error) {
-		score := autodiff.New(t)
-		if err := score.WantAll(outputs, losses); err != nil {
-			return nil, err
+	trim := t.trimmings(built)
+	scoring := func(with *trimming) func(program.Device) (Pass, error) {
+		return func(on program.Device) (Pass, error) {
+			score := autodiff.New(t)
+			if err := score.WantAll(outputs, losses); err != nil {
+				return nil, err
+			}
+			return plan(score, on, with)
 		}
-		return plan(score, on)
+	}
+	b.Scoring = scoring(trim.score)
+	if trim.targets != nil {
+		b.scoringTargets = scoring(trim.targets)
 	}
 	b.Load = func(on program.Device) (Pass, Pass, error) {
-		first, err := plan(train, on)
+		first, err := plan(train, on, trim.train)
 		if err != nil {
 			return nil, nil, err
 		}
-		second, err := plan(predict, on)
+		second, err := plan(predict, on, trim.predict)
 		if err != nil {
 			return nil, nil, errors.Join(err, first.Close())
 		}

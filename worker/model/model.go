@@ -5,7 +5,8 @@
 //
 // The resulting [Model] implements worker.Model. It differentiates the network automatically and compiles its
 // forward and backward passes for the CPU or a GPU. It supports tensor parallelism, pipeline parallelism, parameter
-// sharding (FSDP) and activation checkpointing.
+// sharding (FSDP) and activation checkpointing. On the CPU, it skips the padding at the end of a sequence wherever
+// that cannot change a result.
 //
 // Most programs pass the model to package worker, and call few of its methods themselves: [Model.Load] reads
 // pretrained weights, [Model.Freeze] excludes layers from training, and [Model.Compile], [Model.Inputs] and
@@ -52,6 +53,7 @@ type Model struct {
 	base        *Base
 	memoryLimit int64 // memory limit of a step in bytes; 0 for no limit
 	profiling   bool
+	targetsOnly bool // set by ScoreTargetsOnly
 	sum         func(x []float32) error
 	ended       func() error
 	runSharded  func(pass worker.Loan) error
@@ -114,6 +116,8 @@ type Batch struct {
 	cuts   map[string]worker.Cut
 	uncut  []string
 	chunks []*chunk // set for a pipeline stage
+	// scoringTargets replaces Scoring after Model.ScoreTargetsOnly, unless it is nil.
+	scoringTargets func(on program.Device) (Pass, error)
 }
 
 // Learning describes how states are updated from batch statistics. For example, a batch norm updates its running
@@ -131,7 +135,7 @@ type batch struct {
 	rows    int
 	train   Pass
 	predict Pass
-	score   Pass // compiled on first use
+	scores  [2]Pass // the passes of Scoring and scoringTargets; compiled on first use
 	notice  string
 	draw    op.Draw  // for the next Backward call
 	times   *profile // nil unless profiling is enabled
@@ -275,8 +279,10 @@ func (b *batch) close() error {
 		return nil
 	}
 	err := errors.Join(b.train.Close(), b.predict.Close())
-	if b.score != nil {
-		err = errors.Join(err, b.score.Close())
+	for _, score := range b.scores {
+		if score != nil {
+			err = errors.Join(err, score.Close())
+		}
 	}
 	return err
 }

@@ -35,7 +35,7 @@ func addRecomputation(b *Batch) error {
 	backward := slices.DeleteFunc(r.entries, func(e entry) bool { return listed[e] })
 	s.Entries, s.Wanted = append(forward, r.byBlock(backward, dropped(forward, wanted), wanted)...), wanted
 	s.Entries = append(forward, recomputed(s, len(forward))...)
-	smaller, err := plan(s, dryRun{})
+	smaller, err := plan(s, dryRun{}, nil)
 	if err != nil || smaller.Program.Bytes() >= r.train.Program.Bytes() {
 		return err
 	}

@@ -69,7 +69,7 @@ func (m *Model) Reserve(slots []int, apart bool) error {
 		if err != nil {
 			return err
 		}
-		all.Programs, writers, c.slots = append(all.Programs, p), append(writers, w), nil
+		all.Programs, writers, c.slots = append(all.Programs, w.layout.Apply(p)), append(writers, w), nil
 	}
 	if needs := int64(all.Bytes()); m.memoryLimit > 0 && needs > m.memoryLimit {
 		return worker.BadInput(fmt.Errorf("%w: raise Accumulate, or set Recompute", &worker.RoomError{Needs: needs}))
@@ -142,10 +142,17 @@ func (m *Model) BackwardWeights(chunk, slot int, ready func(param int, grad []fl
 // set, the loss of each row.
 func (m *Model) PredictChunk(chunk int, in []float32, scored bool) (out, losses []float32, err error) {
 	c := m.batch.chunks[chunk]
-	pass, wanted := &c.predict[0], []*node{c.out}
+	pass, trim := &c.predict[0], c.trim.predict
+	switch {
+	case scored && m.targetsOnly && c.trim.targets != nil:
+		pass, trim = &c.predict[2], c.trim.targets
+	case scored && (c.out == nil || c.trim.score != trim):
+		pass, trim = &c.predict[1], c.trim.score
+	}
+	wanted := []*node{c.out}
 	switch {
 	case c.out == nil && scored:
-		pass, wanted = &c.predict[1], []*node{c.outputs, c.losses}
+		wanted = []*node{c.outputs, c.losses}
 	case c.out == nil:
 		wanted[0] = c.outputs
 	}
@@ -154,7 +161,7 @@ func (m *Model) PredictChunk(chunk int, in []float32, scored bool) (out, losses 
 		if err := s.WantAll(wanted...); err != nil {
 			return nil, nil, err
 		}
-		if *pass, err = plan(s, m.host); err != nil {
+		if *pass, err = plan(s, m.host, trim); err != nil {
 			return nil, nil, err
 		}
 	}

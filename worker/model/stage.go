@@ -79,6 +79,7 @@ func (t *tape) stage(built nn.Built, first []segment, params, states []worker.Te
 			return nil, nil, err
 		}
 	}
+	trim := t.trimmings(built) // before schedule cuts the graph
 	held = t.held(runs)
 	for l, given := range map[*leaves][]worker.Tensor{&t.params: params, &t.states: states} {
 		if err := l.narrow(held, given, params != nil); err != nil {
@@ -90,7 +91,7 @@ func (t *tape) stage(built nn.Built, first []segment, params, states []worker.Te
 	b.Load = func(program.Device) (Pass, Pass, error) { return partial{}, partial{}, nil }
 	b.Scoring = func(program.Device) (Pass, error) { return partial{}, nil }
 	for run := t.role.Stage; run < len(runs); run += t.role.Stages {
-		c := &chunk{}
+		c := &chunk{trim: trim}
 		if run > 0 {
 			c.in = runs[run].in[0]
 		}

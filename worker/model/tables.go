@@ -118,7 +118,7 @@ func (m *Model) Numbers() ([][]float32, error) {
 		return nil, errors.New("the model has no row-sharded embedding table, or was not compiled")
 	}
 	if l.pass == nil {
-		pass, err := plan(l.numbering, program.CPU{})
+		pass, err := plan(l.numbering, program.CPU{}, nil)
 		if err != nil {
 			return nil, fmt.Errorf("compiling the embedding IDs: %w", err)
 		}

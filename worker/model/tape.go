@@ -1,6 +1,7 @@
 package model
 
 import (
+	"cmp"
 	"fmt"
 
 	"github.com/gorun-ml/gorun/worker"
@@ -26,6 +27,8 @@ type node struct {
 	in    []*node
 	saver int // index of the operand whose operator's Saved data this node reads, or none
 	block int // the checkpointed block that contains the node, or 0
+
+	forward *node // in the backward pass: the operator whose gradient computation this node is part of, or nil
 }
 
 // call identifies an operator and its operands. It is the key for common subexpression elimination.
@@ -163,6 +166,9 @@ func (t *tape) Differentiable(n *node) []bool {
 // Differentiate records all steps of the operator's Backward and returns the operands' gradients. A program runs
 // only the steps that it needs.
 func (t *tape) Differentiate(n, grad *node) ([]*node, error) {
+	for sum := grad; sum.op != nil && sum.forward == nil; sum = sum.in[0] { // the nodes that Add made for grad
+		sum.forward = n
+	}
 	backward := n.op.Backward(shapesOf(n.in))
 	steps := make([]*node, len(backward.Steps))
 	for i, s := range backward.Steps {
@@ -187,6 +193,7 @@ func (t *tape) Differentiate(n, grad *node) ([]*node, error) {
 		if steps[i], err = t.apply(s.Op, saver, operands); err != nil {
 			return nil, fmt.Errorf("gradient of %s: %w", n.place(), err)
 		}
+		steps[i].forward = cmp.Or(steps[i].forward, n)
 	}
 	grads := make([]*node, len(n.in))
 	for i, s := range backward.Of {

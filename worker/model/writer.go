@@ -4,6 +4,8 @@ import (
 	"fmt"
 
 	"github.com/gorun-ml/gorun/worker/internal/autodiff"
+	"github.com/gorun-ml/gorun/worker/internal/packing"
+	"github.com/gorun-ml/gorun/worker/op"
 	"github.com/gorun-ml/gorun/worker/program"
 )
 
@@ -12,29 +14,40 @@ type entry = autodiff.Entry[*node]
 
 // A writer translates the entries of an autodiff schedule into a program. After the first error it ignores further
 // entries.
+//
+// With a trimming, a node has a padded value, a packed value or both. The writer converts one to the other when a
+// reader first needs it. The values that leave the program are always padded.
 type writer struct {
 	program.Builder
-	values map[*node]program.Value
+	values map[*node]program.Value     // the padded values
 	memory map[program.Value][]float32 // the buffers of the leaves
 	lend   bool                        // gradients need to be valid only during their hooks
 	err    error
+
+	trimming *trimming // nil if all positions are computed
+	packed   map[*node]program.Value
+	layout   packing.Layout
 }
 
-func newWriter() *writer {
-	return &writer{values: map[*node]program.Value{}, memory: map[program.Value][]float32{}}
+func newWriter(t *trimming) *writer {
+	return &writer{
+		values: map[*node]program.Value{}, memory: map[program.Value][]float32{},
+		trimming: t, packed: map[*node]program.Value{},
+		layout: packing.Layout{Packed: map[program.Value]bool{}, Modes: map[program.Value]packing.Mode{}},
+	}
 }
 
 func (w *writer) write(entries []entry) {
 	for _, e := range entries {
 		n := e.Node
-		switch v, written := w.values[n]; {
+		switch {
 		case w.err != nil:
 			return
 		case e.Announce && w.lend:
-			w.Lend(v, e.Param)
+			w.Lend(w.paddedValue(n), e.Param)
 		case e.Announce:
-			w.Announce(v, e.Param)
-		case written:
+			w.Announce(w.paddedValue(n), e.Param)
+		case w.written(n):
 		case n.op == nil:
 			w.values[n] = w.External(n.name, n.shape)
 			w.memory[w.values[n]] = n.data
@@ -44,32 +57,111 @@ func (w *writer) write(entries []entry) {
 	}
 }
 
+func (w *writer) written(n *node) bool {
+	_, padded := w.values[n]
+	_, packed := w.packed[n]
+	return padded || packed
+}
+
 func (w *writer) apply(n *node) {
 	in := make([]program.Value, len(n.in))
-	for i, o := range n.in {
-		in[i] = w.values[o]
+	for i, x := range n.in {
+		if w.trimming.packs(n, i) {
+			in[i] = w.packedValue(x)
+		} else {
+			in[i] = w.paddedValue(x)
+		}
 	}
-	if n.saver == none {
-		w.values[n], w.err = w.Apply(n.op, in...)
+	v := w.emit(n, n.op, n.saver, in...)
+	mode := w.trimming.mode(n)
+	w.layout.Modes[v] = mode
+	if mode != packing.Padded && w.trimming.isSequence(n) {
+		w.packed[n], w.layout.Packed[v] = v, true
 	} else {
-		w.values[n], w.err = w.ApplyTo(n.op, in[n.saver], in...)
+		w.values[n] = v
+	}
+}
+
+// emit adds an operator to the program on behalf of n. saver is the index of an operand, or none.
+func (w *writer) emit(n *node, o op.Op, saver int, in ...program.Value) (v program.Value) {
+	switch {
+	case w.err != nil:
+		return v
+	case saver == none:
+		v, w.err = w.Apply(o, in...)
+	default:
+		v, w.err = w.ApplyTo(o, in[saver], in...)
 	}
 	if w.err != nil {
 		w.err = fmt.Errorf("%s: %w", n.place(), w.err)
 	}
+	return v
 }
 
-// plan compiles a schedule and loads it on a device.
-func plan(s *autodiff.Schedule[*node], on program.Device) (*Planned, error) {
-	w := newWriter()
+// paddedValue returns the padded value of a node that has been written.
+func (w *writer) paddedValue(n *node) program.Value {
+	if _, ok := w.values[n]; !ok {
+		w.values[n] = w.emit(n, packing.Unpack{}, none, w.packed[n], w.lengths())
+	}
+	return w.values[n]
+}
+
+// packedValue returns the packed value of a node that has been written.
+func (w *writer) packedValue(n *node) program.Value {
+	if _, ok := w.packed[n]; !ok {
+		w.packed[n] = w.emit(n, packing.Pack{}, none, w.values[n], w.lengths())
+		w.layout.Packed[w.packed[n]] = true
+	}
+	return w.packed[n]
+}
+
+// lengths returns the rows' lengths. The first call adds the operators that compute them.
+func (w *writer) lengths() program.Value {
+	if w.layout.Positions == 0 {
+		for _, n := range autodiff.Postorder(new(tape), w.trimming.lengths) {
+			w.write([]entry{{Node: n}})
+		}
+		w.layout.Positions, w.layout.Lengths = w.trimming.batch[1], w.values[w.trimming.lengths]
+		w.Want(w.layout.Lengths)
+	}
+	return w.layout.Lengths
+}
+
+// plan compiles a schedule and loads it on a device. The trimming may be nil, and applies only on the CPU.
+func plan(s *autodiff.Schedule[*node], on program.Device, t *trimming) (*Planned, error) {
+	if !isCPU(on) {
+		t = nil
+	}
+	w := newWriter(t)
 	w.write(s.Entries)
+	var wanted []program.Value
+	for i := 0; i < len(s.Wanted) && w.err == nil; i++ {
+		wanted = append(wanted, w.paddedValue(s.Wanted[i]))
+		w.Want(wanted[i])
+	}
 	if w.err != nil {
 		return nil, w.err
 	}
-	var wanted []program.Value
-	for _, n := range s.Wanted {
-		w.Want(w.values[n])
-		wanted = append(wanted, w.values[n])
+	if t != nil {
+		on = packedDevice{on, w.layout}
 	}
 	return Plan(&w.Builder, w.memory, wanted, on)
+}
+
+func isCPU(d program.Device) bool {
+	switch d.(type) {
+	case program.CPU, limitedCPU:
+		return true
+	}
+	return false
+}
+
+// packedDevice is a CPU that loads a program with packed tensors.
+type packedDevice struct {
+	cpu    program.Device
+	layout packing.Layout
+}
+
+func (d packedDevice) Load(p *program.Program) (program.Step, error) {
+	return d.cpu.Load(d.layout.Apply(p))
 }

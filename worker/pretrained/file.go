@@ -33,7 +33,8 @@ const configFile = "config.json"
 
 // A File is an opened pretrained model. Its exported fields configure the network that Net returns.
 type File struct {
-	// Length is the sequence length. 0 means 256, or the model's maximum sequence length if that is less.
+	// Length is the sequence length. 0 means 256, or the model's maximum sequence length if that is less. Training
+	// on the CPU skips the padding of shorter samples.
 	Length int
 	// Classes, if set, gives the model a classification head. If the stored model has a head for the same class
 	// names, in any order, each class keeps its weights. Otherwise the head is newly initialized. If Classes is

@@ -3,6 +3,7 @@
 //
 //	go run ./benchmarks/finetune -python PYTHON                     # GPT-2: time, memory, two ranks, a kill
 //	go run ./benchmarks/finetune -python PYTHON -data reviews.tsv   # DistilBERT: accuracy
+//	go run ./benchmarks/finetune -rows 12,20,28,36                  # the cost of padding, in gorun alone
 //
 // It prints one line of JSON per run. Memory is measured only on Linux. examples/sentiment/reviews.sh creates
 // reviews.tsv.
@@ -55,7 +56,7 @@ func main() {
 	flag.StringVar(&b.python, "python", "", "Python interpreter with torch, transformers and peft; if empty, only gorun is measured")
 	flag.StringVar(&b.data, "data", "", "train a classifier on this `table`, which has the columns sentence and label")
 	flag.StringVar(&b.model, "model", "", "model directory or Hugging Face Hub name (default gpt2; with -data, distilbert)")
-	flag.StringVar(&b.loras, "lora", "", "LoRA `ranks` for c_attn; 0 trains all weights (default 8,0; with -data, 0)")
+	flag.StringVar(&b.loras, "lora", "", "LoRA `ranks` for c_attn, or with -rows for all linear layers; 0 trains all weights (default 8,0; with -data, 0)")
 	flag.IntVar(&b.length, "length", 0, "sequence length in tokens (default 256; with -data, 32)")
 	flag.IntVar(&b.batch, "batch", 0, "batch size per rank (default 1; with -data, 16)")
 	flag.IntVar(&b.steps, "steps", 0, "steps per run, including two warm-up steps (default 7; with -data, 50)")
@@ -63,11 +64,21 @@ func main() {
 	flag.IntVar(&b.test, "test", 1000, "number of test sentences")
 	flag.IntVar(&b.rounds, "rounds", 1, "number of times to repeat all runs")
 	flag.BoolVar(&b.dropout, "dropout", false, "keep the model's dropout; the two sides' losses then differ")
+	rows := flag.String("rows", "", "only measure the cost of padding, on one batch of rows with these comma-separated `lengths`")
 	picture := flag.String("plot", "", "SVG `file` for a plot of the steps")
 	flag.Parse()
 	ctx, stop := signal.NotifyContext(context.Background(), os.Interrupt, syscall.SIGTERM)
 	defer stop()
-	results, err := b.withDefaults().run(ctx, os.Stdout, os.Stderr)
+	var results []result
+	var err error
+	switch {
+	case *rows == "":
+		results, err = b.withDefaults().run(ctx, os.Stdout, os.Stderr)
+	case b.python != "" || b.data != "" || b.batch != 0 || b.ranks != 0 || *picture != "":
+		err = errors.New("-rows can't be combined with -python, -data, -batch, -ranks or -plot")
+	default:
+		err = b.withDefaults().padding(ctx, *rows, os.Stdout)
+	}
 	if err == nil && *picture != "" {
 		var svg strings.Builder
 		if err = draw(&svg, results); err == nil {

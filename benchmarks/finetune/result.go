@@ -40,6 +40,12 @@ type kill struct {
 
 func rounded(x float64) float64 { return math.Round(x*1e4) / 1e4 }
 
+// median returns the rounded median of the values.
+func median(values []float64) float64 {
+	sorted := slices.Sorted(slices.Values(values))
+	return rounded((sorted[len(sorted)/2] + sorted[(len(sorted)-1)/2]) / 2)
+}
+
 // measured returns r with the measurements from t.
 func (r result) measured(t *trial) result {
 	r.RSS, r.PSS = t.rss/1e6, t.pss/1e6
@@ -59,8 +65,7 @@ func (r result) measured(t *trial) result {
 			undisturbed++
 		}
 	}
-	sorted := slices.Sorted(slices.Values(r.Seconds[min(warm, undisturbed-1):undisturbed]))
-	r.Step = rounded((sorted[len(sorted)/2] + sorted[(len(sorted)-1)/2]) / 2)
+	r.Step = median(r.Seconds[min(warm, undisturbed-1):undisturbed])
 	if after := steps[undisturbed:]; t.killed != 0 && len(after) > 0 {
 		took := after[len(after)-1].Ended - steps[undisturbed-1].Ended
 		r.Kill = &kill{Resumed: rounded(after[0].Began - t.killed), Lost: rounded(took - float64(len(after))*r.Step)}

@@ -1,0 +1,147 @@
+package main
+
+import (
+	"context"
+	"encoding/json"
+	"fmt"
+	"io"
+	"path/filepath"
+	"slices"
+	"strconv"
+	"strings"
+	"time"
+
+	"github.com/gorun-ml/gorun/kernels"
+	"github.com/gorun-ml/gorun/worker/model"
+	"github.com/gorun-ml/gorun/worker/nn"
+	"github.com/gorun-ml/gorun/worker/pretrained"
+)
+
+// paddingResult is one line of the output of -rows. The times are medians.
+type paddingResult struct {
+	Model  string  `json:"model"`
+	LoRA   int     `json:"lora"` // on all linear layers; 0 for all weights
+	Pass   string  `json:"pass"` // train or validate
+	Rows   []int   `json:"rows"`
+	Length int     `json:"length"`
+	Padded float64 `json:"padded_s"` // the rows, padded to Length
+	Real   float64 `json:"real_s"`   // as many rows and tokens, without padding
+	Ratio  float64 `json:"ratio"`
+}
+
+// padding compares a batch of padded rows with one that has the same number of tokens and no padding. A language
+// model predicts tokens, and any other model is a classifier. The passes run in this process, with dropout and
+// without an optimizer, whose time does not depend on the rows.
+func (b bench) padding(ctx context.Context, rows string, out io.Writer) error {
+	lengths, err := integers("-rows", rows, 1, b.length)
+	if err != nil {
+		return err
+	}
+	loras, err := integers("-lora", b.loras, 0, 1024)
+	if err != nil {
+		return err
+	}
+	if b.steps <= warm {
+		return fmt.Errorf("-steps must be above %d", warm)
+	}
+	file, err := pretrained.OpenContext(ctx, b.model)
+	if err != nil {
+		return err
+	}
+	defer file.Close()
+	if !file.Family().Writes {
+		file.Classes = []string{"a", "b"}
+	}
+	tokens := 0
+	for _, n := range lengths {
+		tokens += n
+	}
+	mean := tokens / len(lengths)
+	for _, lora := range loras {
+		padded, err := withRows(file, lora, b.length, lengths)
+		if err != nil {
+			return err
+		}
+		unpadded, err := withRows(file, lora, mean, slices.Repeat([]int{mean}, len(lengths)))
+		if err != nil {
+			return err
+		}
+		for _, pass := range []string{"train", "validate"} {
+			r := paddingResult{Model: filepath.Base(b.model), LoRA: lora, Pass: pass, Rows: lengths, Length: b.length}
+			if err := r.measure(ctx, padded, unpadded, b.steps); err != nil {
+				return err
+			}
+			if err := json.NewEncoder(out).Encode(r); err != nil {
+				return err
+			}
+		}
+	}
+	return nil
+}
+
+// integers parses a flag's comma-separated list.
+func integers(flag, list string, least, most int) (all []int, err error) {
+	for word := range strings.SplitSeq(list, ",") {
+		n, err := strconv.Atoi(word)
+		if err != nil || n < least || n > most {
+			return nil, fmt.Errorf("%s %s: want comma-separated numbers from %d to %d", flag, list, least, most)
+		}
+		all = append(all, n)
+	}
+	return all, nil
+}
+
+// withRows returns a model whose inputs hold rows of the given lengths, padded to length.
+func withRows(file *pretrained.File, lora, length int, lengths []int) (*model.Model, error) {
+	var adapters []nn.LoRA
+	if lora > 0 {
+		adapters = []nn.LoRA{{Rank: lora}}
+	}
+	file.Length = length
+	m, err := model.Of(file.Net(adapters...))
+	if err != nil {
+		return nil, err
+	}
+	if err := m.Compile(len(lengths)); err != nil {
+		return nil, err
+	}
+	m.ScoreTargetsOnly(true)
+	traits := file.Family()
+	ids, targets := kernels.As[float32](m.Inputs()[0].Data), kernels.As[float32](m.Inputs()[1].Data)
+	for i := range ids {
+		token, target := traits.Pad, -1
+		if i%length < lengths[i/length] {
+			token, target = (traits.Pad+1+i%(traits.Vocabulary-1))%traits.Vocabulary, i%traits.Vocabulary
+		}
+		ids[i] = float32(token)
+		if traits.Writes {
+			targets[i] = float32(target)
+		}
+	}
+	return m, nil
+}
+
+// measure runs the pass of the two models alternately, and fills in r's times.
+func (r *paddingResult) measure(ctx context.Context, padded, unpadded *model.Model, steps int) (err error) {
+	var seconds [2][]float64
+	for range steps {
+		for i, m := range []*model.Model{padded, unpadded} {
+			began := time.Now()
+			if r.Pass == "train" {
+				_, err = m.Backward(func(int, []float32) {})
+			} else {
+				_, _, err = m.Score()
+			}
+			if err != nil {
+				return err
+			}
+			seconds[i] = append(seconds[i], time.Since(began).Seconds())
+		}
+		if ctx.Err() != nil {
+			return context.Cause(ctx)
+		}
+	}
+	r.Padded, r.Real = median(seconds[0][warm:]), median(seconds[1][warm:])
+	r.Ratio = rounded(r.Padded / r.Real)
+	return nil
+}

@@ -17,15 +17,26 @@ func TestSteadyStepAllocatesNothing(t *testing.T) {
 	t.Run("sharded", func(t *testing.T) { allocatesNothing(t, 3, kernels.Float32, true) })
 }
 
-// allocatesNothing trains a network with gradient clipping on several ranks in this process, and checks that steps
-// do not allocate after a warm-up.
+// allocatesNothing is AllocatesNothing for a network with gradient clipping.
 func allocatesNothing(t *testing.T, ranks int, wire kernels.Type, sharded bool) {
+	AllocatesNothing(t, ranks, func() (*State, error) {
+		o := &fusedBall{factors: make([]float64, 0, 960)}
+		return &State{Model: newRegression(20, 16, 1), Optimizer: o, Rate: Constant(0.01), ClipNorm: 1, Wire: wire, ShardOptimizer: sharded}, nil
+	})
+}
+
+// AllocatesNothing trains a regression with 20 features on several ranks in this process, and checks that steps do not
+// allocate after a warm-up.
+func AllocatesNothing(t *testing.T, ranks int, newState func() (*State, error)) {
 	const warm, measured = 20, 40
 	var before, after runtime.MemStats
 	var together sync.WaitGroup
 	together.Add(ranks)
 	errs, _ := RunCluster(t, ranks, control.Checkpointing{}, func(r *Rank) error {
-		state := &State{Model: newRegression(20, 16, 1), Optimizer: &fusedBall{factors: make([]float64, 0, 960)}, Rate: Constant(0.01), ClipNorm: 1, Wire: wire, ShardOptimizer: sharded}
+		state, err := newState()
+		if err != nil {
+			return err
+		}
 		data := newWaves(960, 20)
 		return r.Run(state, func(_ context.Context, s *Session) error {
 			for step := range s.Steps(Sampler{Samples: 960, Batch: 16, Epochs: 1, Seed: 1}) {

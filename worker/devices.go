@@ -16,6 +16,7 @@ import (
 	"github.com/gorun-ml/gorun/kernels/optim"
 	"github.com/gorun-ml/gorun/worker/device"
 	"github.com/gorun-ml/gorun/worker/internal/gradsync"
+	"github.com/gorun-ml/gorun/worker/internal/tensor"
 	"github.com/gorun-ml/gorun/worker/program"
 )
 
@@ -71,8 +72,12 @@ func (p *process) openDevice(st *State) error {
 // needsCPU reports whether the model must stay on the CPU. This is the case if the model has sparse embedding
 // tables and the optimizer runs only on the CPU, as a sharded one does. The tables are too large to copy in each step.
 func (st *State) needsCPU() bool {
-	_, moves := st.Optimizer.(DeviceOptimizer)
-	return (!moves || st.sharded()) && len(sparseParams(st.Model)) > 0
+	return !st.updatesOnGPU() && len(sparseParams(st.Model)) > 0
+}
+
+// updatesOnGPU reports whether the optimizer can run on a GPU. Orthogonalization has no GPU kernels.
+func (st *State) updatesOnGPU() bool {
+	return implements[DeviceOptimizer](st.Optimizer) && !st.sharded() && tensor.MatricesOf(st.Optimizer) == nil
 }
 
 // rounding returns the precision of matrix multiplication inputs on a GPU.
@@ -139,20 +144,22 @@ func (s *Session) placeState() error {
 	default:
 		s.Log("note: training on %v", p.gpu)
 	}
+	if onGPU && s.gen.ID == 1 && tensor.MatricesOf(s.st.Optimizer) != nil {
+		s.Log("note: Muon has no GPU kernels, so each step copies the gradients to the CPU for the update, and the weights back")
+	}
 	return p.placeState(s.st, onGPU)
 }
 
 // newPlacement allocates the trained state on the GPU. If the optimizer cannot run there, it returns nil: the
 // parameters stay on the host and the model uploads them in each step.
 func newPlacement(gpu *device.GPU, st *State) (*gradsync.Placement, error) {
-	o, ok := st.Optimizer.(DeviceOptimizer)
-	if !ok || st.sharded() {
+	if !st.updatesOnGPU() {
 		return nil, nil
 	}
 	frozen, _ := st.base()
 	p, err := gradsync.NewPlacement(gpu, internalTensors(slices.Concat(st.Model.Params(), st.optimizer)), internalTensors(frozen))
 	if err == nil {
-		o.RunOn(gpu)
+		st.Optimizer.(DeviceOptimizer).RunOn(gpu)
 	}
 	return p, err
 }

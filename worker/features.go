@@ -125,7 +125,7 @@ func (st *State) checkInterfaces() error {
 		return lacks("Recompute", "a Recomputer")
 	case len(st.tables) > 0 && !(implements[SparseOptimizer](st.Optimizer) && implements[ShardableOptimizer](st.Optimizer)):
 		return BadInput(fmt.Errorf("the table %s is row-sharded, which %T does not support: "+
-			"use optimizer.SGD, Adam, AdamW, RMSProp or AdaGrad, or an Embedding that is not Divided", st.tables[0].Name, st.Optimizer))
+			"use optimizer.SGD, Adam, AdamW, Muon, RMSProp or AdaGrad, or an Embedding that is not Divided", st.tables[0].Name, st.Optimizer))
 	case st.sharded() && !implements[ShardableOptimizer](st.Optimizer):
 		return BadInput(fmt.Errorf("worker.State: %s: a %T is not a ShardableOptimizer: use another optimizer, such as optimizer.AdamW",
 			st.distribution(), st.Optimizer))

@@ -286,6 +286,12 @@ type batchSized interface {
 	SetBatchSize(samples int)
 }
 
+// weightDescriber is a Model that knows which parameters are the weights of hidden layers, for optimizer.Muon.
+type weightDescriber interface {
+	// WeightUses describes the weights of the full model, even if this rank has only a part of it.
+	WeightUses() (tensor.Uses, error)
+}
+
 // nodeBinder is a model (see Observer) in which the user's program sets some of the buffers itself, such as the
 // frozen nodes of a gorgonia graph. Like other buffers, they are sent to new ranks, compared across ranks and saved
 // in checkpoints. They are left out of the averaged weights and the best weights.

@@ -14,6 +14,7 @@ import (
 	"github.com/gorun-ml/gorun/internal/cost/sizing"
 	"github.com/gorun-ml/gorun/kernels"
 	"github.com/gorun-ml/gorun/worker/internal/segment"
+	"github.com/gorun-ml/gorun/worker/internal/tensor"
 )
 
 // A describer is a Model that reports its sizes and timings without allocating its parameters.
@@ -142,8 +143,12 @@ func (st *State) describeOptimizer(d *sizing.Description, timed bool) error {
 	if timed {
 		side = 1024
 	}
+	shape := []int{side, side}
+	if tensor.MatricesOf(o) != nil { // Muon updates a vector with AdamW, which needs as much memory as a matrix's update
+		shape = []int{side * side}
+	}
 	matrix := func() []Tensor {
-		return []Tensor{{Name: "weight", Shape: []int{side, side}, Data: kernels.Of(slices.Repeat([]float32{0.01}, side*side))}}
+		return []Tensor{{Name: "weight", Shape: shape, Data: kernels.Of(slices.Repeat([]float32{0.01}, side*side))}}
 	}
 	params, grads := matrix(), matrix()
 	kept, err := o.Init(params)

@@ -119,6 +119,7 @@ func (s *Session) prepareLoop(p Sampler) (err error) {
 	if err := s.checkRate(); err != nil {
 		return err
 	}
+	s.checkMatrices()
 	replica, replicas := s.Replica()
 	if s.p.scale && !p.ScaleBatch {
 		p = s.st.scaleBatch(p, replicas)

@@ -49,11 +49,41 @@ func (st *State) describeModel() (mesh.Module, error) {
 			return m, fmt.Errorf("parameter %s is %v; only float32 can be trained", t.Name, d.Type)
 		case d.Sparse && !implements[SparseOptimizer](st.Optimizer):
 			return m, BadInput(fmt.Errorf("the gradient of %s is sparse, which %T does not support: "+
-				"use optimizer.SGD, Adam, AdamW, RMSProp or AdaGrad, or an Embedding that is not Sparse", t.Name, st.Optimizer))
+				"use optimizer.SGD, Adam, AdamW, Muon, RMSProp or AdaGrad, or an Embedding that is not Sparse", t.Name, st.Optimizer))
 		}
 		m.Tensors = append(m.Tensors, d)
 	}
-	return m, nil
+	return m, st.selectMatrices(m.Tensors[:m.Params], cuts)
+}
+
+// selectMatrices marks the parameters whose updates the optimizer orthogonalizes, if it is one such as Muon.
+func (st *State) selectMatrices(params []mesh.Tensor, cuts []Cut) (err error) {
+	o := tensor.MatricesOf(st.Optimizer)
+	if o == nil {
+		return nil
+	}
+	var uses tensor.Uses
+	if m, ok := st.Model.(weightDescriber); ok {
+		if uses, err = m.WeightUses(); err != nil {
+			return err
+		}
+	}
+	for i := range params {
+		p := &params[i]
+		switch {
+		case p.Sparse:
+		case p.Split:
+			if p.Matrix, err = o.Select(p.Name, cuts[i].Whole, uses); p.Matrix != nil {
+				p.Matrix.Cut = cuts[i]
+			}
+		default:
+			p.Matrix, err = o.Select(p.Name, p.Shape, uses)
+		}
+		if err != nil {
+			return err
+		}
+	}
+	return nil
 }
 
 // place chooses the placement of all tensors, given the part of the model at each coordinate.
@@ -109,13 +139,18 @@ func (st *State) newOptimizer(k mesh.Key, params []tensor.Tensor) (shardstore.Op
 	if !k.IsReplica() || st.coordinates() > 1 {
 		o = o.(ShardableOptimizer).Another()
 	}
+	result := shardstore.Optimizer{Matrices: tensor.MatricesOf(o)}
+	if result.Matrices != nil {
+		result.Matrices.SetMatrices(st.store.Layout.MatricesOf(k, params))
+	}
 	moments, err := o.Init(publicTensors(params))
 	if err != nil {
-		return nil, nil, fmt.Errorf("optimizer: %w", err)
+		return result, nil, fmt.Errorf("optimizer: %w", err)
 	}
-	return func(rate, factor float64, params, grads []tensor.Tensor, rows []*tensor.Rows) error {
+	result.Step = func(rate, factor float64, params, grads []tensor.Tensor, rows []*tensor.Rows) error {
 		return optimize(o, rate, factor, publicTensors(params), publicTensors(grads), publicRows(rows))
-	}, internalTensors(moments), nil
+	}
+	return result, internalTensors(moments), nil
 }
 
 // shareWithHost initializes the optimizer, and lays out the memory that the ranks of a host share.

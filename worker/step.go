@@ -13,6 +13,7 @@ import (
 	"github.com/gorun-ml/gorun/worker/internal/mesh"
 	"github.com/gorun-ml/gorun/worker/internal/shardstore"
 	"github.com/gorun-ml/gorun/worker/internal/steptime"
+	"github.com/gorun-ml/gorun/worker/internal/tensor"
 )
 
 // A stepper runs the training steps of a loop. There is one kind of step, however the state is distributed:
@@ -21,6 +22,7 @@ import (
 //	pass     forward and backward, over all micro-batches (pass.go)
 //	reduce   each holder of a shard gets its summed gradients
 //	commit   the control vector is all-reduced (commit.go)
+//	prepare  only for Muon: the ranks orthogonalize the update directions, and then commit again (update.go)
 //	update   each holder runs the optimizer, which needs no other rank (update.go)
 //	publish  ranks that cache a shard's weights receive them
 //
@@ -38,6 +40,8 @@ type stepper struct {
 	late    bool              // communicate only after the backward pass, because no core is free earlier
 	doing   *steptime.Activity
 	timings steptime.Timer
+
+	directions *shardstore.Directions // nil unless the optimizer works on whole matrices
 
 	// The model, if it implements these interfaces and this rank is not a spare.
 	observer      Observer
@@ -105,13 +109,14 @@ func (s *Session) newStepper() (x *stepper, err error) {
 	if x.tables != nil {
 		x.lookups = x.tables.NewSteps(x.feed, st.Accumulate)
 	}
-	x.planShards(s.rank)
+	x.planShards()
+	x.connectShards(s.rank)
 	x.timings.Open(x.doing)
 	return x, nil
 }
 
-// planShards works out this rank's part in the gradient norm, in publishing weights, and in feeding backups.
-func (x *stepper) planShards(rank int) {
+// planShards works out this rank's part in the gradient norm and in publishing weights.
+func (x *stepper) planShards() {
 	module, buckets := x.st.store.Module(), x.reducer.Buckets()
 	role := x.st.role(x.Coordinate)
 	for i, t := range module.Tensors[:module.Params] {
@@ -127,9 +132,10 @@ func (x *stepper) planShards(rank int) {
 			x.owned[buckets.Of(i)][x.assignment.Owners[x.Coordinate][i]] += module.Tensors[i].Len
 		}
 	}
-	if x.groups.Backup == nil {
-		return
-	}
+}
+
+// connectShards works out this rank's part in feeding backups and in computing update directions.
+func (x *stepper) connectShards(rank int) {
 	var out, in []mesh.Key
 	for _, shard := range x.assignment.Shards {
 		switch c := shard.Coordinate; {
@@ -140,7 +146,15 @@ func (x *stepper) planShards(rank int) {
 			out = append(out, shard.Key)
 		}
 	}
-	x.relay = x.st.store.NewRelay(x.groups.Backup, out, in)
+	if x.groups.Backup != nil {
+		x.relay = x.st.store.NewRelay(x.groups.Backup, out, in)
+	}
+	if o := tensor.MatricesOf(x.st.Optimizer); o != nil {
+		x.directions = x.st.store.NewDirections(shardstore.DirectionsConfig{
+			Optimizer: o, Grads: x.reducer.Grads(), Groups: x.groups, Spare: x.spare(), Owners: x.assignment.Owners[x.Coordinate],
+			Out: out, In: in, Timer: &x.timings, Activity: x.doing,
+		})
+	}
 }
 
 // overlap sets whether communication runs concurrently with the passes, and where samples come from.

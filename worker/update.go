@@ -3,11 +3,13 @@ package worker
 import (
 	"fmt"
 	"math"
-
-	"github.com/gorun-ml/gorun/worker/internal/shardstore"
+	"slices"
 
 	"github.com/gorun-ml/gorun/kernels"
+	"github.com/gorun-ml/gorun/worker/internal/mesh"
+	"github.com/gorun-ml/gorun/worker/internal/shardstore"
 	"github.com/gorun-ml/gorun/worker/internal/steptime"
+	"github.com/gorun-ml/gorun/worker/internal/tensor"
 )
 
 // An update says how to apply a step's summed gradients. The ranks keep the last one, for ranks that roll forward.
@@ -27,8 +29,8 @@ type pendingUpdate struct {
 }
 
 // apply averages and clips the gradients of a committed step and runs the optimizer, or only counts the step if it is
-// skipped. It returns the mean loss. It fails only if the optimizer does, or if the step was applied nowhere on a host
-// that shares its state.
+// skipped. It returns the mean loss. It fails only if the optimizer does, if prepare does, or if the step was applied
+// nowhere on a host that shares its state.
 func (x *stepper) apply(skipped bool) (loss float64, err error) {
 	x.timings.Record(steptime.Other)
 	defer x.timings.Record(steptime.Optimizer)
@@ -36,6 +38,9 @@ func (x *stepper) apply(skipped bool) (loss float64, err error) {
 	loss = float64(x.reducer.Loss()) * u.Factor
 	if !skipped {
 		u.Factor *= x.clip(u.Factor)
+		if err := x.prepare(u.Factor); err != nil {
+			return 0, err
+		}
 		u.Rate = st.rate(len(x.mesh.Replicas))
 	}
 	if st.host != nil {
@@ -52,6 +57,22 @@ func (x *stepper) apply(skipped bool) (loss float64, err error) {
 		st.scaling = x.scale.Next()
 	}
 	return loss, nil
+}
+
+// prepare computes the update directions of an optimizer that works on whole matrices. That needs the gradients' final
+// factor, so it follows the control vector. It needs other ranks too, so for a sharded state the step is committed
+// again, by a barrier: a rank that applies the step knows that all others can roll forward. It is collective.
+func (x *stepper) prepare(factor float64) error {
+	if x.directions == nil {
+		return nil
+	}
+	if err := x.directions.Compute(factor); err != nil || !x.st.sharded() {
+		return err
+	}
+	x.doing.Set(steptime.Waits)
+	defer x.doing.Set(steptime.Works)
+	defer x.timings.Record(steptime.Comm)
+	return x.groups.World.Barrier()
 }
 
 // rate returns the learning rate of the next step.
@@ -161,6 +182,14 @@ func (x *stepper) publish() error {
 	}
 	st.cached = true
 	return nil
+}
+
+// checkMatrices warns if an optimizer such as Muon has found no hidden matrix.
+func (s *Session) checkMatrices() {
+	found := slices.ContainsFunc(s.st.store.Layout.Modules, func(m mesh.Module) bool { return m.HasMatrices() })
+	if !found && s.st.step == 0 && tensor.MatricesOf(s.st.Optimizer) != nil {
+		s.Log("warning: Muon has found no hidden matrix in the model, so AdamW updates all parameters: set Muon.Hidden, or use optimizer.AdamW")
+	}
 }
 
 // checkRate reports an invalid initial learning rate, which would otherwise show only in later steps.

@@ -205,6 +205,7 @@ func TestOptimizersOnGPU(t *testing.T) {
 		"AdamW":   func() worker.Optimizer { return &optimizer.AdamW{} },
 		"LAMB":    func() worker.Optimizer { return &optimizer.LAMB{WeightDecay: 0.01, Exclude: optimizer.Vectors} },
 		"LARS":    func() worker.Optimizer { return &optimizer.LARS{WeightDecay: 0.01, Exclude: optimizer.Vectors} },
+		"Muon":    func() worker.Optimizer { return &optimizer.Muon{} },
 		"RMSProp": func() worker.Optimizer { return &optimizer.RMSProp{} },
 		"another": func() worker.Optimizer { return still{&optimizer.SGD{}} },
 	} {

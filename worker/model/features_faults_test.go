@@ -49,6 +49,7 @@ func randomJob(random *rand.Rand) featureJob {
 		{"", "Accumulate", "BatchNorm"},
 		{"", "SecondCopy"},
 		{"", "", "", "Recompute"},
+		{"", "Muon"},
 	} {
 		if name := choices[random.IntN(len(choices))]; name != "" {
 			names = append(names, name)

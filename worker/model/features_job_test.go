@@ -120,6 +120,10 @@ func (r *featureRun) main(ctx context.Context) error {
 	// Epsilon is about as large as a clipped gradient. The update therefore doesn't amplify rounding errors, and it
 	// shows a gradient that has the wrong scale.
 	c.Optimizer = &optimizer.AdamW{Epsilon: 1e-2}
+	if c.muon {
+		// Likewise, this Epsilon is above the norm of a matrix's momentum, and each iteration amplifies errors 3.4 times.
+		c.Optimizer = &optimizer.Muon{Epsilon: featureClipNorm, Steps: 2, AdjustRate: optimizer.Original, AdamW: optimizer.AdamW{Epsilon: 1e-2}}
+	}
 	c.Rate = func(step, _ int) float64 {
 		r.killAt(killInUpdate, step+1)
 		return 0.05 / (1 + 0.1*float64(step))

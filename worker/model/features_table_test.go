@@ -40,6 +40,7 @@ var matrixFeatures = []feature{
 	{name: "Recompute", apply: func(c *trainingConfig) { c.Recompute = true }},
 	{name: "LoRA", apply: func(c *trainingConfig) { c.lora = true }, reference: "LoRA"},
 	{name: "SecondCopy", apply: func(c *trainingConfig) { c.SecondCopy = true }},
+	{name: "Muon", apply: func(c *trainingConfig) { c.muon = true }, reference: "Muon"},
 	{name: "KeepBest", reference: "KeepBest", apply: func(c *trainingConfig) {
 		// Training lowers the loss, so an early model has the highest. Its weights must survive all that follows.
 		c.Validation = worker.Validation{Data: tokenData(13), Every: 2, KeepBest: true, Maximize: worker.ValidationLoss}
@@ -125,6 +126,7 @@ type trainingConfig struct {
 	worker.State
 	users, items    nn.Embedding
 	lora, batchNorm bool
+	muon            bool
 }
 
 func (fs featureSet) config() *trainingConfig {

@@ -46,6 +46,9 @@ var shortScenarios = []string{
 	"TestFeaturePairs/ShareState+KeepBest",
 	"TestFeaturePairs/Divided+Average",
 	"TestFeaturePairs/Average+LoRA",
+	"TestFeaturePairs/ShareState+Muon",
+	"TestFeaturesWithMuon/Split+ShardParameters+Muon",
+	"TestFeaturesWithMuon/Split+SecondCopy+Muon/rank 0 of 2",
 	"TestFeaturesIn3DParallelism/Split+Stages+ShardOptimizer/rank 0 of 8",
 	"TestFeaturesAllAtOnce/" + allFeatures,
 	"TestFeaturesWithBuffersInSecondCopy/Split+SecondCopy+ShardOptimizer+BatchNorm/rank 0 of 2",
@@ -131,6 +134,16 @@ func TestFeaturesAllAtOnce(t *testing.T) {
 	testEveryVictim(t, allFeatures, 4)
 }
 
+// Muon sends each update direction from the rank that computes it to all other holders of the matrix.
+func TestFeaturesWithMuon(t *testing.T) {
+	for _, fs := range []featureSet{"Split+ShardOptimizer+Muon", "Split+ShardParameters+Muon", allFeatures + "+Muon"} {
+		testDisturbed(t, fs)
+	}
+	testEveryVictim(t, "Split+SecondCopy+Muon", 2)
+	testEveryVictim(t, "Split+ShardOptimizer+Muon", 5) // with a spare
+	testEveryVictim(t, "Split+Stages+ShardParameters+SecondCopy+Muon", 4)
+}
+
 // On two ranks, the second copy is the only other one. It must include the batch norms' running statistics, which
 // no optimizer updates.
 func TestFeaturesWithBuffersInSecondCopy(t *testing.T) {
@@ -149,6 +162,7 @@ func TestFeaturesChangeOnResume(t *testing.T) {
 	}
 	for _, launches := range [][]launch{
 		{{"ShardOptimizer", 5}, {"Split+Stages", 4}, {"ShardParameters", 3}, {"", 1}},
+		{{"Muon", 2}, {"Split+Stages+Muon", 4}, {"ShardParameters+Muon", 3}, {"ShareState+Muon", 2}},
 		{{"Divided", 3}, {"SparseUsers", 1}, {"Divided", 2}},
 		{{"ShareState+Average+KeepBest", 2}, {"Split+Average+KeepBest", 5}, {"ShareState+Average+KeepBest", 3}},
 		{{"Split+Stages+ShardParameters", 8}, {"ShardOptimizer", 3}, {"Stages+ShardOptimizer", 6}, {"Split+ShardParameters", 6}},

@@ -26,6 +26,7 @@ import (
 	"github.com/gorun-ml/gorun/kernels"
 	"github.com/gorun-ml/gorun/kernels/gemm"
 	"github.com/gorun-ml/gorun/worker"
+	"github.com/gorun-ml/gorun/worker/internal/tensor"
 	"github.com/gorun-ml/gorun/worker/nn"
 	"github.com/gorun-ml/gorun/worker/op"
 	"github.com/gorun-ml/gorun/worker/program"
@@ -60,12 +61,13 @@ type Model struct {
 
 	network *network // nil for a Source, until Take or Recompute is called
 	// unfilled allocates and initializes the tensors. It is nil once they are allocated.
-	unfilled func(given map[string][]float32) (params, states []worker.Tensor)
-	cuts     map[string]worker.Cut
-	sumParts func(x []float32) error
-	wholeBy  func() ([]worker.Tensor, error)
-	sketched *sketch // cached two-row sketch of a Source, so that memory checks don't rebuild it
-	gathered *Model  // the full model, gathered when the user's program first calls a sharded model
+	unfilled   func(given map[string][]float32) (params, states []worker.Tensor)
+	cuts       map[string]worker.Cut
+	sumParts   func(x []float32) error
+	wholeBy    func() ([]worker.Tensor, error)
+	sketched   *sketch     // cached two-row sketch of a Source, so that memory checks don't rebuild it
+	sourceUses tensor.Uses // of a Source's weights
+	gathered   *Model      // the full model, gathered when the user's program first calls a sharded model
 }
 
 // A Source builds a network for a batch size of rows. In the first call, params and states are nil. In later calls
@@ -151,6 +153,7 @@ func New(s Source) (*Model, error) {
 	if err := m.compile(2); err != nil {
 		return nil, err
 	}
+	m.sourceUses = programUses(m.batch.predict, m.params)
 	m.batch = &batch{} // discard the two-row batch; the caller must call Compile
 	return m, nil
 }

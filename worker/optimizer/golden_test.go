@@ -34,7 +34,20 @@ var optimizers = map[string]struct {
 	"lamb excluded": {0.02, func() worker.Fused { return &LAMB{Beta1: 0.8, Beta2: 0.95, WeightDecay: 0.1, Exclude: Vectors} }},
 	"lars":          {1, func() worker.Fused { return &LARS{Trust: 0.02, WeightDecay: 0.05} }},
 	"lars excluded": {0.1, func() worker.Fused { return &LARS{WeightDecay: 0.05, Exclude: Vectors} }},
+	"muon":          {0.02, func() worker.Fused { return &Muon{Hidden: always} }},
+	"muon original": {0.02, func() worker.Fused {
+		return &Muon{Hidden: always, AdjustRate: Original, Exclude: Vectors, AdamW: AdamW{Beta1: 0.8, Beta2: 0.95}, AdamWRate: 0.25}
+	}},
+	"muon settings": {0.02, func() worker.Fused {
+		return &Muon{
+			Hidden: always, Momentum: 0.8, NoNesterov: true, WeightDecay: 0.3,
+			Steps: 7, Coefficients: [3]float64{2, -1.5, 0.5}, Epsilon: 0.8, AdjustRate: SpectralUnclamped,
+		}
+	}},
 }
+
+// muonAsShipped is the script's one other trajectory: that of "muon", with iterations in bfloat16.
+const muonAsShipped = "bfloat16 muon"
 
 // numbers is the script's generator.
 type numbers uint64
@@ -61,7 +74,8 @@ func (x *numbers) tensors() []worker.Tensor {
 	return all
 }
 
-func TestTrajectoriesAreTorchs(t *testing.T) {
+// readGolden returns the parameters of each trajectory, by step.
+func readGolden(t *testing.T) map[string]map[int][]float64 {
 	data, err := os.ReadFile("testdata/torch.json")
 	if err != nil {
 		t.Fatal(err)
@@ -70,6 +84,12 @@ func TestTrajectoriesAreTorchs(t *testing.T) {
 	if err := json.Unmarshal(data, &golden); err != nil {
 		t.Fatal(err)
 	}
+	return golden
+}
+
+func TestTrajectoriesAreTorchs(t *testing.T) {
+	golden := readGolden(t)
+	delete(golden, muonAsShipped)
 	if len(golden) != len(optimizers) {
 		t.Errorf("torch.json has %d trajectories, want %d", len(golden), len(optimizers))
 	}

@@ -62,16 +62,24 @@ func (m *memory) Relocate(move func([]float32) []float32) error {
 	return nil
 }
 
-// begin validates a step's arguments and counts the step.
-func (m *memory) begin(params, grads []worker.Tensor, rows []*worker.Rows) error {
+// checkCounts returns an error unless Init has been called, and a step has arguments for n parameters.
+func (m *memory) checkCounts(n int, params, grads []worker.Tensor, rows []*worker.Rows) error {
 	if m.steps == nil {
 		return fmt.Errorf("optimizer: Step called before Init")
 	}
-	if len(params) != len(m.sizes) || len(grads) != len(m.sizes) {
-		return fmt.Errorf("%s: a step with %d parameters and %d gradients after an Init with %d", m.name, len(params), len(grads), len(m.sizes))
+	if len(params) != n || len(grads) != n {
+		return fmt.Errorf("%s: a step with %d parameters and %d gradients after an Init with %d", m.name, len(params), len(grads), n)
 	}
-	if rows != nil && len(rows) != len(m.sizes) {
-		return fmt.Errorf("%s: a step with %d sparse gradients or nil after an Init with %d parameters", m.name, len(rows), len(m.sizes))
+	if rows != nil && len(rows) != n {
+		return fmt.Errorf("%s: a step with %d sparse gradients or nil after an Init with %d parameters", m.name, len(rows), n)
+	}
+	return nil
+}
+
+// begin validates a step's arguments and counts the step.
+func (m *memory) begin(params, grads []worker.Tensor, rows []*worker.Rows) error {
+	if err := m.checkCounts(len(m.sizes), params, grads, rows); err != nil {
+		return err
 	}
 	for i, n := range m.sizes {
 		if lazy(i, rows) {

@@ -191,6 +191,12 @@ func TestRefuses(t *testing.T) {
 		"optimizer.LARS: Trust is -1":                                         &LARS{Trust: -1},
 		"optimizer.RMSProp: Alpha is 2":                                       &RMSProp{Alpha: 2},
 		"optimizer.AdaGrad: Initial is -1":                                    &AdaGrad{Initial: -1},
+		"optimizer.Muon: Steps is 100":                                        &Muon{Steps: 100},
+		"optimizer.Muon: AdjustRate is 3":                                     &Muon{AdjustRate: 3},
+		"optimizer.Muon: Coefficients are [1 NaN 0]":                          &Muon{Coefficients: [3]float64{1, math.NaN()}},
+		"optimizer.Muon: optimizer.AdamW: Beta1 is 2":                         &Muon{Hidden: always, AdamW: AdamW{Beta1: 2}},
+		"whether w is a hidden layer's weight: set Muon.Hidden":               &Muon{},
+		"optimizer.Muon: Init was called twice":                               twice(t, &Muon{Hidden: always}),
 		"optimizer.SGD: Init was called twice":                                twice(t, &SGD{}),
 		"optimizer.AdamW: Init was called twice: every worker.State needs an": twice(t, &AdamW{}),
 	} {

@@ -7,6 +7,7 @@ import (
 
 	"github.com/gorun-ml/gorun/kernels"
 	"github.com/gorun-ml/gorun/worker"
+	"github.com/gorun-ml/gorun/worker/internal/tensor"
 )
 
 // Pruned wraps an optimizer with gradual magnitude pruning (Zhu and Gupta, To prune, or not to prune, 2017). It
@@ -52,6 +53,9 @@ func (o *Pruned) Init(params []worker.Tensor) ([]worker.Tensor, error) {
 	o.sizes = make([]float32, most)
 	return append(state, worker.Tensor{Name: "pruned.step", Shape: []int{1}, Data: kernels.Of(o.steps)}), nil
 }
+
+// Matrices returns the result of the wrapped optimizer's method (see [Muon.Matrices]), or nil if it has none.
+func (o *Pruned) Matrices() tensor.MatrixOptimizer { return tensor.MatricesOf(o.Optimizer) }
 
 // Step runs the wrapped optimizer, and then resets pruned weights to zero.
 func (o *Pruned) Step(rate float64, params, grads []worker.Tensor) error {

@@ -14,10 +14,13 @@ func lazies(t *testing.T) map[string]worker.SparseOptimizer {
 	for name, o := range optimizers {
 		if l, ok := o.make().(worker.SparseOptimizer); ok {
 			found[name] = l
+			if m, ok := l.(*Muon); ok {
+				m.Hidden = func(worker.Tensor) bool { return false } // the only matrix is a table here
+			}
 		}
 	}
-	if len(found) != 13 {
-		t.Fatalf("%d optimizers take rows, want 13", len(found))
+	if len(found) != 16 {
+		t.Fatalf("%d optimizers take rows, want 16", len(found))
 	}
 	return found
 }

@@ -28,7 +28,9 @@ func TestRowsAndGradientsReachTheirRanks(t *testing.T) {
 	shape := mesh.Shape{Stages: 1, Parts: 1}
 	layout := &mesh.Layout{Settings: mesh.Settings{Shape: shape}, Modules: make([]mesh.Module, 1), Tables: []mesh.Table{{Name: "t", Rows: rows, Width: 1}}}
 	assignment := mesh.Assign(mesh.Arrange(shape, []int{0, 1, 2, 3}, nil, make([]int, ranks), false), layout, make(mesh.Inventory, ranks))
-	noOptimizer := func(mesh.Key, []tensor.Tensor) (shardstore.Optimizer, []tensor.Tensor, error) { return nil, nil, nil }
+	noOptimizer := func(mesh.Key, []tensor.Tensor) (shardstore.Optimizer, []tensor.Tensor, error) {
+		return shardstore.Optimizer{}, nil, nil
+	}
 
 	collectivetest.Run(t, ranks, func(t testing.TB, rank int, c *collective.Comm) {
 		store := shardstore.New(shardstore.Config{NewOptimizer: noOptimizer})

@@ -73,7 +73,11 @@ func (a *Assignment) Of(rank int) []Key {
 func Assign(m *Mesh, l *Layout, has Inventory) *Assignment {
 	a := &Assignment{Owners: make([][]int, m.Size())}
 	for c := range m.Size() {
-		a.assignModule(m, c, &l.Modules[c])
+		module := &l.Modules[c]
+		if module.HasMatrices() { // all tensor-parallel shards of a matrix need their owner in the same replica
+			module = &l.Modules[c-c%m.Parts]
+		}
+		a.assignModule(m, c, module)
 	}
 	if len(l.Tables) > 0 {
 		a.assignRows(m, l, has)

@@ -5,6 +5,7 @@ import (
 	"slices"
 
 	"github.com/gorun-ml/gorun/kernels"
+	"github.com/gorun-ml/gorun/worker/internal/tensor"
 )
 
 // A Rule says how a parameter is distributed along the data axis.
@@ -35,6 +36,8 @@ type Tensor struct {
 	Split  bool `json:",omitzero"` // each rank of the tensor-parallel group has a different slice
 	Sparse bool `json:",omitzero"` // its gradient is sparse
 	Bound  bool `json:",omitzero"` // the program sets it, so it has no averaged or best version
+	// Matrix is set if the optimizer orthogonalizes the parameter's update.
+	Matrix *tensor.Matrix `json:",omitzero"`
 
 	Placement `json:"-"` // set by Place
 }
@@ -104,6 +107,10 @@ func Place(s Settings, modules []Module, tables []Table) (*Layout, error) {
 		}
 		for stage := range s.Stages {
 			m := &modules[stage*s.Parts+part]
+			if first := &modules[stage*s.Parts]; (m.HasMatrices() || first.HasMatrices()) && !m.sameParams(first) {
+				return nil, fmt.Errorf("tensor-parallel shards 1 and %d list different parameters, so the optimizer cannot gather its matrices: "+
+					"list the same ones on all shards, or use optimizer.AdamW", part+1)
+			}
 			for i := range m.Tensors {
 				t := &m.Tensors[i]
 				t.Placement = Placement{Rule: s.Rule, Stages: stages[t.Name]}

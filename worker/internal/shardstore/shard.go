@@ -42,9 +42,14 @@ func (w *Weight) Tensor(v Version) tensor.Tensor {
 	return tensor.Tensor{Name: w.Name, Shape: w.Shape, Data: w.Versions[v]}
 }
 
-// An Optimizer applies gradients, multiplied by factor, to the parameters that it was created for. If rows[i] is not
-// nil, it is the gradient of parameter i. rows is nil if all gradients are dense.
-type Optimizer func(rate, factor float64, params, grads []tensor.Tensor, rows []*tensor.Rows) error
+// An Optimizer updates the parameters that it was created for.
+type Optimizer struct {
+	// Step applies the gradients, multiplied by factor. If rows[i] is not nil, it is the gradient of parameter i. rows
+	// is nil if all gradients are dense.
+	Step func(rate, factor float64, params, grads []tensor.Tensor, rows []*tensor.Rows) error
+	// Matrices is nil unless the optimizer works on whole matrices (see Directions).
+	Matrices tensor.MatrixOptimizer
+}
 
 // A Shard is a part of the training state with its own optimizer. Each holder of a shard receives the same summed
 // gradients, and computes the same update.

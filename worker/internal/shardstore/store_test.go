@@ -22,7 +22,7 @@ func twoStages(t *testing.T, moment string) (*Store, *mesh.Layout) {
 		t.Fatal(err)
 	}
 	return New(Config{NewOptimizer: func(mesh.Key, []tensor.Tensor) (Optimizer, []tensor.Tensor, error) {
-		return nil, []tensor.Tensor{{Name: moment, Shape: []int{9}, Data: kernels.Of(make([]float32, 9))}}, nil
+		return Optimizer{}, []tensor.Tensor{{Name: moment, Shape: []int{9}, Data: kernels.Of(make([]float32, 9))}}, nil
 	}}), l
 }
 

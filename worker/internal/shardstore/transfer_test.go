@@ -56,7 +56,7 @@ func replicaIn(t testing.TB, state []float32) *Store {
 		t.Fatal(err)
 	}
 	s := New(Config{NewOptimizer: func(mesh.Key, []tensor.Tensor) (Optimizer, []tensor.Tensor, error) {
-		return nil, []tensor.Tensor{{Name: "m.w", Data: kernels.Of(state[1:2])}, {Name: "v.w", Data: kernels.Of(state[2:])}}, nil
+		return Optimizer{}, []tensor.Tensor{{Name: "m.w", Data: kernels.Of(state[1:2])}, {Name: "v.w", Data: kernels.Of(state[2:])}}, nil
 	}})
 	if err := s.SetModel(l, 0, []tensor.Tensor{{Data: kernels.Of(state[:1])}}, nil); err != nil {
 		t.Fatal(err)

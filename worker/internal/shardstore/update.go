@@ -42,8 +42,8 @@ func (s *Store) BindGradients(grads []tensor.Tensor, rows []*tensor.Rows) {
 // Update applies the summed gradients, multiplied by factor, to all held shards. It needs no other rank.
 func (s *Store) Update(rate, factor float64) error {
 	for _, shard := range s.held {
-		if shard.optimizer != nil {
-			if err := shard.optimizer(rate, factor, shard.params, shard.Grads, shard.Rows); err != nil {
+		if shard.optimizer.Step != nil {
+			if err := shard.optimizer.Step(rate, factor, shard.params, shard.Grads, shard.Rows); err != nil {
 				return err
 			}
 		}

@@ -99,3 +99,16 @@ func TestMemoryIsRead(t *testing.T) {
 		t.Errorf("RSS %d, PSS %d", seen.rss, seen.pss)
 	}
 }
+
+func TestPadding(t *testing.T) {
+	for _, name := range []string{"llama", "distilbert"} {
+		b := bench{model: "../../internal/compute/family/testdata/" + name, loras: "2,0", length: 8, steps: 3}
+		var out strings.Builder
+		if err := b.padding(t.Context(), "2,8,5", &out); err != nil || strings.Count(out.String(), `"rows":[2,8,5]`) != 4 {
+			t.Errorf("%s: %v, and the output %s: want 4 results", name, err, &out)
+		}
+		if err := b.padding(t.Context(), "2,9", &out); err == nil || !strings.Contains(err.Error(), "from 1 to 8") {
+			t.Errorf("%s: a row that is too long gives %v", name, err)
+		}
+	}
+}

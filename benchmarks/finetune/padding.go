@@ -142,6 +142,6 @@ func (r *paddingResult) measure(ctx context.Context, padded, unpadded *model.Mod
 		}
 	}
 	r.Padded, r.Real = median(seconds[0][warm:]), median(seconds[1][warm:])
-	r.Ratio = rounded(r.Padded / r.Real)
+	r.Ratio = rounded(r.Padded / max(r.Real, 1e-4)) // the times are rounded to 0.1 ms
 	return nil
 }

@@ -273,3 +273,35 @@ func TestShardsAgreeOnLengths(t *testing.T) {
 		t.Errorf("the shards all-reduce %v and %v elements", sizes[0], sizes[1])
 	}
 }
+
+// scoreSpy records whether Score has returned zeros in place of outputs.
+type scoreSpy struct {
+	*Model
+	skipped bool
+}
+
+func (s *scoreSpy) Score() (worker.Tensor, []float32, error) {
+	outputs, losses, err := s.Model.Score()
+	s.skipped = s.skipped || slices.Contains(kernels.As[float32](outputs.Data), 0)
+	return outputs, losses, err
+}
+
+func TestOnlyKnownMetricsLetValidationSkipPadding(t *testing.T) {
+	last := func(output, _ []float32) float64 { return float64(output[len(output)-1]) }
+	for _, metrics := range []worker.Metrics{nil, {"accuracy": worker.Accuracy}, {"accuracy": worker.Accuracy, "last": last}} {
+		m, err := Of(paddedDecoder())
+		must(t, err)
+		spy := &scoreSpy{Model: m}
+		st := &worker.State{Model: spy, Optimizer: &optimizer.SGD{}, Rate: worker.Constant(0.1)}
+		st.Validation = worker.Validation{Data: raggedData{}, Metrics: metrics}
+		job := &seattest.Job{Ranks: 1, Main: func(ctx context.Context) error {
+			return worker.Run(ctx, st, func(_ context.Context, s *worker.Session) error {
+				return s.Fit(worker.Sampler{Data: raggedData{}, Batch: 9, Epochs: 1})
+			})
+		}}
+		must(t, job.Run())
+		if want := metrics["last"] == nil; spy.skipped != want || m.targetsOnly {
+			t.Errorf("%d metrics: padding skipped: %v, want %v; ScoreTargetsOnly left set: %v", len(metrics), spy.skipped, want, m.targetsOnly)
+		}
+	}
+}

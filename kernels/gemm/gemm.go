@@ -193,7 +193,9 @@ func (l *level) block(w *Workspace, p *Product, gather bool) {
 			if last && p.Bias != nil {
 				t.bias = &p.Bias[j]
 			}
+			next := l.nextPanel(p, k, j)
 			for i := 0; i < p.M; i += l.rows {
+				next.prefetch(l)
 				t.rows = min(l.rows, p.M-i)
 				switch {
 				case gather:

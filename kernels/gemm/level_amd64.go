@@ -66,6 +66,15 @@ func (l *level) copyRows(dst, src []float32, dstStep, srcStep, rows int) {
 	copyRowsAVX2(&dst[0], &src[0], 4*dstStep, 4*srcStep, rows)
 }
 
+// prefetchRows prefetches rows of one tile's width that are step bytes apart. Any address is allowed.
+func (l *level) prefetchRows(src uintptr, step, rows int) {
+	if l.kind >= avx512 {
+		prefetchRowsAVX512(src, step, rows)
+		return
+	}
+	prefetchRowsAVX2(src, step, rows)
+}
+
 // widenRows converts rows of whole vectors from bfloat16 to float32.
 func widenRows(dst []float32, src []uint16, dstStep, srcStep, rows, vectors int) {
 	widenRowsAVX2(&dst[0], &src[0], 4*dstStep, 2*srcStep, rows, vectors)

@@ -18,6 +18,8 @@ func (l *level) turn(dst, src []float32, dstStep, srcStep, fours int) {}
 
 func (l *level) copyRows(dst, src []float32, dstStep, srcStep, rows int) {}
 
+func (*level) prefetchRows(uintptr, int, int) {}
+
 func widenRows(dst []float32, src []uint16, dstStep, srcStep, rows, vectors int) {}
 
 func (s *strip) sweep() {}

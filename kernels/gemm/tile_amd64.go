@@ -19,6 +19,11 @@ func turnAVX2(dst *float32, src *float32, dstStep int, srcStep int, fours int)
 //go:noescape
 func copyRowsAVX2(dst *float32, src *float32, dstStep int, srcStep int, rows int)
 
+// prefetchRowsAVX2 prefetches rows of a tile's width; the step is in bytes.
+//
+//go:noescape
+func prefetchRowsAVX2(src uintptr, step int, rows int)
+
 // widenRowsAVX2 widens rows of bfloat16; steps are in bytes.
 //
 //go:noescape
@@ -48,6 +53,11 @@ func turnAVX512(dst *float32, src *float32, dstStep int, srcStep int, fours int)
 //
 //go:noescape
 func copyRowsAVX512(dst *float32, src *float32, dstStep int, srcStep int, rows int)
+
+// prefetchRowsAVX512 prefetches rows of a tile's width; the step is in bytes.
+//
+//go:noescape
+func prefetchRowsAVX512(src uintptr, step int, rows int)
 
 // tileBFloat16 computes one tile of at most 8 rows and 3 vectors.
 //

@@ -2325,6 +2325,20 @@ row:
 	VZEROUPPER
 	RET
 
+// func prefetchRowsAVX2(src uintptr, step int, rows int)
+// Requires: MMX+
+TEXT ·prefetchRowsAVX2(SB), NOSPLIT, $0-24
+	MOVQ src+0(FP), AX
+	MOVQ step+8(FP), CX
+	MOVQ rows+16(FP), DX
+
+row:
+	PREFETCHT1 63(AX)
+	ADDQ       CX, AX
+	DECQ       DX
+	JNZ        row
+	RET
+
 // func widenRowsAVX2(dst *float32, src *uint16, dstStep int, srcStep int, rows int, vectors int)
 // Requires: AVX, AVX2
 TEXT ·widenRowsAVX2(SB), NOSPLIT, $0-48
@@ -6561,6 +6575,22 @@ row:
 	DECQ    SI
 	JNZ     row
 	VZEROUPPER
+	RET
+
+// func prefetchRowsAVX512(src uintptr, step int, rows int)
+// Requires: MMX+
+TEXT ·prefetchRowsAVX512(SB), NOSPLIT, $0-24
+	MOVQ src+0(FP), AX
+	MOVQ step+8(FP), CX
+	MOVQ rows+16(FP), DX
+
+row:
+	PREFETCHT1 63(AX)
+	PREFETCHT1 127(AX)
+	PREFETCHT1 191(AX)
+	ADDQ       CX, AX
+	DECQ       DX
+	JNZ        row
 	RET
 
 // func tileBFloat16(t *byte)

@@ -27,6 +27,7 @@ func generate() (assembly.Files, error) {
 		w.tile()
 		w.turn()
 		w.copyRows()
+		w.prefetchRows()
 		if !w.Wide() {
 			w.widenRows()
 			w.few("dots", "multiplies at most 4 rows of A by 3 rows of a transposed B.", w.dots)

@@ -20,6 +20,22 @@ func (w *writer) copyRows() {
 	w.End()
 }
 
+// prefetchRows emits a kernel that prefetches rows of one tile's width into the L2 cache. It touches the last byte
+// of each cache line's worth of a row, because the first bytes share a line with the previous panel.
+func (w *writer) prefetchRows() {
+	w.Begin("prefetchRows", "func(src uintptr, step, rows int)", "prefetches rows of a tile's width; the step is in bytes.")
+	src, step, rows := w.Argument("src"), w.Argument("step"), w.Argument("rows")
+	const line = 64
+	w.Label("row")
+	for at := line - 1; at < w.most.Vectors*w.Width; at += line {
+		w.PREFETCHT1(operand.Mem{Base: src, Disp: at})
+	}
+	w.ADDQ(step, src)
+	w.DECQ(rows)
+	w.JNZ(operand.LabelRef("row"))
+	w.RET()
+}
+
 // widenRows emits a kernel that converts rows of bfloat16 to float32.
 func (w *writer) widenRows() {
 	w.Begin("widenRows", "func(dst *float32, src *uint16, dstStep, srcStep, rows, vectors int)", "widens rows of bfloat16; steps are in bytes.")

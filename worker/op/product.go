@@ -3,6 +3,7 @@ package op
 import (
 	"fmt"
 
+	"github.com/gorun-ml/gorun/internal/sys/parallel"
 	"github.com/gorun-ml/gorun/kernels/gemm"
 )
 
@@ -87,11 +88,32 @@ func (t Transpose) Backward([]Shape) Backward {
 
 // Run computes the operator's result on the CPU, in one pass over the data.
 func (t Transpose) Run(c *Call) {
+	_, n := outermost(c.Out.Shape)
+	parallel.For(n, c.passes(2), bind(t, c), transposeRange)
+}
+
+// outermost returns the first axis of s whose size is not 1, and that size. It returns -1 and 1 if there is none.
+func outermost(s Shape) (axis, size int) {
+	for i, d := range s {
+		if d != 1 {
+			return i, d
+		}
+	}
+	return -1, 1
+}
+
+// transposeRange computes the indices [lo, hi) of the result's outermost axis.
+func transposeRange(c bound[Transpose], _ *parallel.Thread, lo, hi int) {
 	out, x := c.Out.Data, c.In[0].Data
 	var w walk
 	strideOut, strideX := stridesOf(c.Out.Shape), stridesOf(c.In[0].Shape)
+	divided, _ := outermost(c.Out.Shape)
 	for i, d := range c.Out.Shape {
-		w.add(d, strideOut[i], strideX[t.Axes.at[i]])
+		stepOut, stepX := strideOut[i], strideX[c.op.Axes.at[i]]
+		if i == divided {
+			d, out, x = hi-lo, out[lo*stepOut:], x[lo*stepX:]
+		}
+		w.add(d, stepOut, stepX)
 	}
 	n, _, stepX := w.inner()
 	w.rows(func(i, j int) {

@@ -92,6 +92,7 @@ func TestThreadsKeepBitsAndDoNotAllocate(t *testing.T) {
 		{op.Softmax{}, []op.View{text}},
 		{op.Dropout{P: 0.1, Layer: "d"}, []op.View{text}},
 		{op.CrossEntropyIndex{}, []op.View{text, whole(264, 9, 70)}},
+		{op.Transpose{Axes: op.DimsOf(2, 0, 1)}, []op.View{text}},
 		{op.GELU{}, []op.View{text}},
 		{op.Add{}, []op.View{text, gain}},
 		{op.Linear{Bias: true}, []op.View{text, uniform(264, 37), channel}},

@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"math"
 
+	"github.com/gorun-ml/gorun/internal/sys/parallel"
 	"github.com/gorun-ml/gorun/kernels"
 	"github.com/gorun-ml/gorun/serving/onnx"
 	"github.com/gorun-ml/gorun/worker/op"
@@ -79,9 +80,9 @@ func (g *graph) maxPoolValues(x Value, o op.MaxPool2D) (Value, error) {
 		return x, err
 	}
 	height, width := x.Shape[2], x.Shape[3]
-	run := func(c *op.Call) {
-		line := make([]float32, width)
-		x, out := c.In[0].Data, c.Out.Data
+	planes := func(c *op.Call, t *parallel.Thread, lo, hi int) {
+		line := parallel.Scratch(t, c.Work).Floats(width)
+		x, out := c.In[0].Data[lo*height*width:hi*height*width], c.Out.Data[lo*to[2]*to[3]:]
 		for ; len(x) > 0; x = x[height*width:] {
 			for i := range to[2] {
 				top := i*o.Stride[0] - o.Padding[0]
@@ -103,6 +104,7 @@ func (g *graph) maxPoolValues(x Value, o op.MaxPool2D) (Value, error) {
 			}
 		}
 	}
+	run := func(c *op.Call) { parallel.For(to[0]*to[1], 4*parallel.Elements(len(c.In[0].Data)), c, planes) }
 	v, err := g.compute("highest", Value{Type: x.Type, Held: Float, Shape: to}, firstOnly([]op.Shape{x.Shape}), run, x)
 	return g.line(v, err, axes)
 }

@@ -23,7 +23,7 @@ import (
 
 var (
 	library = flag.String("library", "", "ONNX Runtime library `FILE`")
-	rounds  = flag.Int("rounds", 10, "number of runs per batch; the fastest is reported")
+	rounds  = flag.Int("rounds", 10, "number of turns per engine and batch; the fastest run is reported")
 	batches = flag.String("batches", "1,8", "comma-separated batch `SIZES`")
 	threads = flag.Int("threads", 1, "number of threads for each engine")
 	lines   = flag.Bool("json", false, "print one line of JSON per measurement")
@@ -98,19 +98,25 @@ func measure(files []string) error {
 	return nil
 }
 
+// minTurn is the least time for which an engine repeats a batch before the other engine runs. ONNX Runtime's threads
+// keep spinning after a run, and slow down the first runs of the next turn.
+const minTurn = 300 * time.Millisecond
+
 // compare runs a batch on both engines alternately.
 func compare(ours, theirs serving.Engine, in []serving.Tensor) (result, error) {
 	fastest := [2]time.Duration{time.Hour, time.Hour}
 	var answers [2][]serving.Tensor
 	for range *rounds {
 		for i, e := range []serving.Engine{ours, theirs} {
-			begin := time.Now()
-			out, err := e.Run(in)
-			if err != nil {
-				return result{}, err
+			for turn := time.Now(); time.Since(turn) < minTurn; {
+				begin := time.Now()
+				out, err := e.Run(in)
+				if err != nil {
+					return result{}, err
+				}
+				fastest[i] = min(fastest[i], time.Since(begin))
+				answers[i] = out
 			}
-			fastest[i] = min(fastest[i], time.Since(begin))
-			answers[i] = out
 		}
 	}
 	r := result{Gorun: fastest[0].Seconds() * 1e3, Other: fastest[1].Seconds() * 1e3}

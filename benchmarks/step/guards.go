@@ -12,14 +12,18 @@ import (
 // step, a worker scans the gradients that are not known to be finite, and hashes 1% of the training state. guards
 // times the same work while it runs the last batch again.
 func guards(m worker.Model) (float64, error) {
-	const rounds = 21
+	const (
+		rounds = 21
+		limit  = time.Second // each round is a whole pass of the model
+	)
 	sure, _ := m.(worker.FiniteChecker)
 	params, state := m.Params(), 0
 	for _, p := range params {
 		state += 2 * len(p.Data.Bytes) // including the momentum
 	}
-	took := make([]time.Duration, rounds)
-	for i := range took {
+	var took []time.Duration
+	for i, start := 0, time.Now(); i == 0 || i < rounds && time.Since(start) < limit; i++ {
+		took = append(took, 0)
 		if _, err := m.Backward(func(_ int, grad []float32) {
 			began := time.Now()
 			_ = sure != nil && sure.FiniteGradient() || kernels.Finite(grad)
@@ -36,5 +40,5 @@ func guards(m worker.Model) (float64, error) {
 		took[i] += time.Since(began)
 	}
 	slices.Sort(took)
-	return ms(took[rounds/2]), nil
+	return ms(took[len(took)/2]), nil
 }

@@ -118,13 +118,29 @@ func (a *Array) readMapped(sample int, to []float32, tables [][256]float32) (err
 	item := a.Item(sample)
 	each := len(item) / len(tables)
 	for k := range tables {
-		table := &tables[k]
-		channel := to[k*each : (k+1)*each]
-		for i, v := range item[k*each : (k+1)*each] {
-			channel[i] = table[v]
-		}
+		lookUp(to[k*each:(k+1)*each], item[k*each:(k+1)*each], &tables[k])
 	}
 	return nil
+}
+
+// lookUp sets to[i] = table[from[i]].
+func lookUp(to []float32, from []byte, table *[256]float32) {
+	// A shuffled sample is not in the CPU's cache. A copy loads its cache lines concurrently, whereas the loops below
+	// would wait for one after the other.
+	var block [1024]byte
+	for len(from) > 0 {
+		n := copy(block[:], from)
+		i := 0
+		for ; i+8 <= n; i += 8 {
+			b, x := (*[8]byte)(block[i:]), (*[8]float32)(to[i:])
+			x[0], x[1], x[2], x[3] = table[b[0]], table[b[1]], table[b[2]], table[b[3]]
+			x[4], x[5], x[6], x[7] = table[b[4]], table[b[5]], table[b[6]], table[b[7]]
+		}
+		for ; i < n; i++ {
+			to[i] = table[block[i]]
+		}
+		to, from = to[n:], from[n:]
+	}
 }
 
 func (a *Array) convert(to []float32, b []byte) {

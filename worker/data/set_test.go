@@ -129,6 +129,20 @@ func TestNormalizeChannels(t *testing.T) {
 	}
 }
 
+func TestDivideBytesOfAnyWidth(t *testing.T) {
+	for _, width := range []int{1, 8, 15, 1024, 1025, 2061} {
+		bytes, want := make([]byte, width), make([]float32, width)
+		for i := range bytes {
+			bytes[i] = byte(1 + i%251)
+			want[i] = float32(bytes[i]) / 255
+		}
+		s := must(New(Divide(&Array{Kind: Uint8, Shape: []int{1, width}, Bytes: bytes}, 255)))(t)
+		if got := row(t, s, 0, 0)[0]; !slices.Equal(got, want) {
+			t.Errorf("width %d: got %v, want %v", width, got, want)
+		}
+	}
+}
+
 func TestSplitAndSlice(t *testing.T) {
 	s := must(New(counting(100, 1)))(t)
 	rest, taken := s.Split(0.25, 7)

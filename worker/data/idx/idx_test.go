@@ -171,7 +171,7 @@ func FuzzRead(f *testing.F) {
 	})
 }
 
-// A row of MNIST's shape: 784 bytes and a label, converted to 794 float32.
+// BenchmarkRow reads scattered rows from a data set of MNIST's size, which exceeds the CPU's cache.
 func BenchmarkRow(b *testing.B) {
 	open := func(shape []int, n int) *data.Array {
 		a, err := Open(write(b, "x", encode(data.Uint8, shape, make([]byte, n))), "")
@@ -180,14 +180,14 @@ func BenchmarkRow(b *testing.B) {
 		}
 		return a
 	}
-	s, err := data.New(data.Divide(open([]int{10000, 28, 28}, 7840000), 255), data.OneHot(open([]int{10000}, 10000), 10))
+	s, err := data.New(data.Divide(open([]int{60000, 28, 28}, 60000*784), 255), data.OneHot(open([]int{60000}, 60000), 10))
 	if err != nil {
 		b.Fatal(err)
 	}
 	x, y := make([]float32, 784), make([]float32, 10)
 	b.ReportAllocs()
 	for i := 0; b.Loop(); i++ {
-		if err := s.RowIn(0, i*7919%10000, x, y); err != nil {
+		if err := s.RowIn(0, i*7919%60000, x, y); err != nil {
 			b.Fatal(err)
 		}
 	}

@@ -26,7 +26,7 @@ var errClosed = errors.New("the loop over Steps has ended")
 // next one starts prefetching at its current step.
 type Prefetch struct {
 	read   sampleReader
-	shares *Shares // used only by the reader that is running deal
+	shares *Shares // used only by the goroutine that is running deal
 	rank   int
 	size   int
 	end    int   // one past the last step
@@ -121,12 +121,12 @@ func (a *Prefetch) reader() {
 				p.failed, p.err = failed, err
 			}
 			p.read += hi - lo
-			if p.read == len(p.samples) {
+			if p.read == p.taken {
 				a.ready.Signal()
 			}
 			continue
 		}
-		if !a.assigning && a.assigned < a.end && a.assigned < a.at+len(a.batches) {
+		if a.canDeal() {
 			a.deal()
 			continue
 		}
@@ -142,6 +142,13 @@ func (a *Prefetch) unread() *Batch {
 		}
 	}
 	return nil
+}
+
+// canDeal reports whether the next step can get its buffers. They may still be in use by a reader if an earlier step
+// did not wait for its rows, as on the inner stages of a pipeline.
+func (a *Prefetch) canDeal() bool {
+	p := a.batch(a.assigned)
+	return !a.assigning && a.assigned < min(a.end, a.at+len(a.batches)) && p.read == p.taken
 }
 
 // deal assigns samples to the next step. That is slow at the start of an epoch, so it releases the lock meanwhile.
@@ -176,8 +183,8 @@ func (a *Prefetch) fill(p *Batch, lo, hi int, cells [][]float32) (failed int, er
 	return 0, nil
 }
 
-// Step waits until step t has been assigned its samples, and returns this rank's Share. It frees the buffers of
-// earlier steps.
+// Step returns this rank's Share of step t, and frees the buffers of earlier steps. It does not wait for busy readers
+// to assign the samples, so that the wait for input happens in Batch, where it is timed.
 func (a *Prefetch) Step(t int) (Share, error) {
 	a.mu.Lock()
 	defer a.mu.Unlock()
@@ -186,7 +193,11 @@ func (a *Prefetch) Step(t int) (Share, error) {
 		a.work.Signal()
 	}
 	for a.assigned <= t && a.ended == nil {
-		a.ready.Wait()
+		if a.canDeal() {
+			a.deal()
+		} else {
+			a.ready.Wait()
+		}
 	}
 	return a.batch(t).step, a.ended
 }

@@ -150,6 +150,40 @@ func TestStepWaitsForASlowReaderOnly(t *testing.T) {
 	}
 }
 
+func TestStepDoesNotWaitForABusyReader(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		p := Sampling{Samples: 30, Batch: 10, Epochs: 1}
+		src := Source{Data: &slow{samples: 30, takes: func(int) time.Duration { return time.Second }}, Readers: 1}
+		a := NewPrefetch(t.Context(), src, NewShares(p, Position{}, nil), 0, 1, 0, fed(2, 1))
+		defer a.Close()
+		synctest.Wait() // the reader is in the first row
+		began := time.Now()
+		if share, err := a.Step(1); err != nil || share.Number != 1 || time.Since(began) != 0 {
+			t.Errorf("got step %d after %v (error %v), want step 1 at once", share.Number, time.Since(began), err)
+		}
+	})
+}
+
+// A step may leave its rows unread. Its buffers must not be reused while a reader is still filling them.
+func TestBuffersOfAnUnreadStep(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		p := Sampling{Samples: 49, Batch: 16, Epochs: 1} // step 3 has one sample, and the buffers of step 0
+		stuck := NewShares(p, Position{}, nil).Step(0, 0, 1).Samples[0]
+		src := Source{Data: &slow{samples: 49, takes: func(sample int) time.Duration {
+			if sample == stuck {
+				return time.Minute
+			}
+			return 0
+		}}}
+		a := NewPrefetch(t.Context(), src, NewShares(p, Position{}, nil), 0, 1, 0, fed(2, 1))
+		defer a.Close()
+		synctest.Wait()
+		for step := 1; step <= 3; step++ {
+			check(t, a, NewShares(p, Position{}, nil).Step(step, 0, 1))
+		}
+	})
+}
+
 // When the generation ends, a call that is waiting for rows returns the cause.
 func TestPrefetchEndsWithItsGeneration(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {

@@ -17,5 +17,7 @@ func Pages(bytes int) ([]byte, error) {
 	if off := int(uintptr(unsafe.Pointer(unsafe.SliceData(b))) % uintptr(page)); off != 0 {
 		skip = page - off
 	}
-	return b[skip : skip+bytes : skip+bytes], nil
+	b = b[skip : skip+bytes : skip+bytes]
+	useHugePages(b)
+	return b, nil
 }

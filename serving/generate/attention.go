@@ -31,7 +31,7 @@ func attentionOf(a op.Attention, width, offset int) *attention {
 // position's cache page.
 func (a *attention) cached(c *cache, group, place int) (keys, values []float32) {
 	n := pageTokens * a.size
-	both := c.pages[place/pageTokens][a.offset+2*group*n:]
+	both := c.pages[place/pageTokens].data[a.offset+2*group*n:]
 	at := place % pageTokens * a.size
 	return both[at:n], both[n+at : 2*n]
 }

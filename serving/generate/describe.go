@@ -17,6 +17,7 @@ type code struct {
 	layers               map[int]*attention // by instruction index
 	lastLayer            int                // instruction index of the last attention layer
 	pageSize             int                // floats per page
+	headSize             int                // head dimension, which all layers share
 }
 
 func (c *code) vocabulary() int { return c.Tensors[c.output].Shape.Size() }
@@ -44,7 +45,7 @@ func describe(f *pretrained.File) (*code, error) {
 				return nil, errors.New("this model's attention is not causal, so it cannot generate text: use a language model")
 			}
 			layer := attentionOf(a, c.Tensors[instruction.Out].Shape.Size(), c.pageSize)
-			c.layers[i], c.lastLayer = layer, i
+			c.layers[i], c.lastLayer, c.headSize = layer, i, layer.size
 			c.pageSize += layer.groups * 2 * pageTokens * layer.size
 		}
 	}

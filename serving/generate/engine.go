@@ -60,10 +60,12 @@ type span struct {
 // spanRows is the maximum length of a span. It limits the memory for attention scores.
 const spanRows = 16
 
-func newEngine(c *code, rows, threads int) *engine {
+func newEngine(c *code, l limits, threads int) *engine {
+	rows := l.streams + l.chunk
 	e := &engine{
 		code: c, mostRows: rows, arena: make([]float32, c.Arena*rows), tokens: make([]float32, rows), places: make([]float32, rows),
-		pool: pool{size: c.pageSize}, team: newThreadPool(threads), work: make([]op.Workspace, threads),
+		pool: pool{size: c.pageSize, head: c.headSize, most: l.pages, spare: l.spare, index: make(map[prefix][]*page)},
+		team: newThreadPool(threads), work: make([]op.Workspace, threads),
 	}
 	for i := range e.work {
 		e.work[i].Product.FewRows = true
@@ -104,7 +106,7 @@ func (e *engine) operand(v program.Value) operand {
 // add queues tokens[first:end] of one request for the next forward pass, one batch row per token. It extends the
 // request's KV cache c to hold them.
 func (e *engine) add(c *cache, tokens []int, first, end int) {
-	e.pool.extend(c, end)
+	e.pool.extend(c, tokens[:end])
 	for place := first; place < end; place++ {
 		if (place-first)%spanRows == 0 {
 			e.spans = append(e.spans, span{c, e.rows, place, min(spanRows, end-place)})

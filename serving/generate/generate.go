@@ -1,11 +1,11 @@
-// Package generate generates text with a pretrained language model, using continuous batching and a paged KV cache.
-// Call [Load], and then [Model.Generate] for each request.
+// Package generate generates text with a pretrained language model, using continuous batching, a paged KV cache
+// and a prompt cache. Call [Load], and then [Model.Generate] for each request.
 //
 // The model is built as it is for training, but with a sequence length of one. Each row of a batch is then one
 // token of some request, and attention reads that request's KV cache. A single loop forms a new batch at every
 // step, so requests can join and leave between any two tokens (Yu et al. 2022, Orca). A row's result depends
 // neither on the other rows nor on the number of threads, so a request with a given seed produces the same text
-// however it is batched.
+// however it is batched, and whether or not its prompt is cached.
 package generate
 
 import (
@@ -28,6 +28,11 @@ type Options struct {
 	Streams    int   // maximum requests per batch; 0 means 16
 	Queue      int   // additional requests that may wait; 0 means 256
 	CacheBytes int64 // KV cache limit, allocated on demand; 0 means 2 GiB
+
+	// PromptCacheBytes limits the memory that is allocated, within CacheBytes, to keep the keys and values of
+	// finished requests for later prompts that start with the same tokens. 0 means 512 MiB. If it is negative,
+	// every request computes its whole prompt.
+	PromptCacheBytes int64
 }
 
 // ErrBusy is returned when the request queue is full. The request may be retried.
@@ -101,12 +106,15 @@ func prepare(f *pretrained.File, o Options) (*Model, *engine, error) {
 		return nil, nil, fmt.Errorf("a cache of %d bytes is too small: this model needs %d per %d tokens", cacheBytes, pageBytes, pageTokens)
 	}
 	l := limits{streams: cmp.Or(o.Streams, 16), chunk: chunkRows, pages: int(min(cacheBytes/pageBytes, 1<<24))}
+	if o.PromptCacheBytes >= 0 {
+		l.reuse, l.spare = true, int(min(cmp.Or(o.PromptCacheBytes, 512<<20)/pageBytes, 1<<24))
+	}
 	m := &Model{
 		tokenizer: tokenizer, vocabulary: traits.Vocabulary, generation: generation, ends: ends, places: traits.Places,
 		limits: l, capacity: l.streams + min(cmp.Or(o.Queue, 256), 1<<30),
 		wake: make(chan struct{}, 1), stopped: make(chan struct{}),
 	}
-	return m, newEngine(code, l.streams+l.chunk, cmp.Or(o.Threads, runtime.GOMAXPROCS(0))), nil
+	return m, newEngine(code, l, cmp.Or(o.Threads, runtime.GOMAXPROCS(0))), nil
 }
 
 // maxStreams is the upper limit for Options.Streams and Options.Threads. It bounds the memory of a batch.

@@ -42,14 +42,14 @@ func TestBatchesEqualSingleRuns(t *testing.T) {
 	for _, family := range []string{"gpt2", "mistral"} {
 		var requests []Request
 		var want []Result
-		alone := started(t, family, Options{Threads: 1})
+		alone := started(t, family, Options{Threads: 1, PromptCacheBytes: -1})
 		for i := range 12 {
 			r := Request{Prompt: strings.Repeat("to be, ", i) + "or", MaxTokens: 120 - 9*i, Temperature: float64(i % 3), TopK: i % 4 * 9, TopP: 0.9, Seed: uint64(i)}
 			requests, want = append(requests, r), append(want, written(t, alone, r))
 		}
 		for _, pages := range []int{3, 100} {
-			m, e := halted(t, open(t, folder(t, family, letters)), Options{Threads: 3, Streams: 5})
-			m.limits.pages = pages
+			m, e := halted(t, open(t, folder(t, family, letters)), Options{Threads: 3, Streams: 5, PromptCacheBytes: -1})
+			m.limits.pages, e.pool.most = pages, pages
 			go m.loop(e)
 			var all sync.WaitGroup
 			for i, r := range requests {
@@ -61,7 +61,7 @@ func TestBatchesEqualSingleRuns(t *testing.T) {
 			}
 			all.Wait()
 			_ = m.Close()
-			if made := len(e.pool.free); made == 0 || made > min(pages, 2*5) {
+			if made := e.pool.idle.Len(); made != e.pool.made || made == 0 || made > min(pages, 2*5) {
 				t.Errorf("%s: %d pages were made and given back, where %d are allowed to 5 streams", family, made, pages)
 			}
 		}
@@ -133,8 +133,8 @@ func TestQueueAndCancellation(t *testing.T) {
 		}
 		m.publish(b)
 		m.gather(b)
-		if len(e.pool.free) != 1 {
-			t.Errorf("%d pages are free after the cancellation, want 1", len(e.pool.free))
+		if e.pool.idle.Len() != 1 {
+			t.Errorf("%d pages are free after the cancellation, want 1", e.pool.idle.Len())
 		}
 		ask(t.Context())
 		if len(errs) > 0 {

@@ -49,7 +49,7 @@ func (m *Model) newBatch(e *engine) *batch {
 	return b
 }
 
-// gather prepares b for the next decoding step: it frees the KV cache pages of finished requests and collects the
+// gather prepares b for the next decoding step: it releases the KV cache pages of finished requests and collects the
 // live requests. It returns false if the model is closed.
 func (m *Model) gather(b *batch) (open bool) {
 	m.mu.Lock()
@@ -71,10 +71,15 @@ func (b *batch) step(l limits) {
 	for _, s := range b.requests {
 		b.progress = append(b.progress, progress{len(s.tokens), s.cache.places})
 	}
-	b.rows = schedule(b.rows[:0], b.progress, l)
-	for _, s := range b.requests[len(b.rows):] {
+	b.progress = b.progress[:admitted(b.progress, l)]
+	for _, s := range b.requests[len(b.progress):] {
+		s.reached = max(s.reached, s.cache.places)
 		b.pool.release(&s.cache)
 	}
+	if l.reuse {
+		b.skipCached()
+	}
+	b.rows = schedule(b.rows[:0], b.progress, l)
 	b.drawing = b.drawing[:0]
 	for i, n := range b.rows {
 		if s := b.requests[i]; s.cache.places+n == len(s.tokens) {
@@ -90,14 +95,29 @@ func (b *batch) step(l limits) {
 	b.team.each(len(b.drawing), b.draw)
 }
 
+// skipCached advances the admitted requests over the tokens that are in the prompt cache. A request whose next tokens
+// an older request is about to compute gets no tokens to process in this step.
+func (b *batch) skipCached() {
+	for i, s := range b.requests[:len(b.progress)] {
+		s.recall(&b.pool)
+		b.progress[i].cached = s.cache.places
+		if slices.ContainsFunc(b.requests[:i], s.follows) {
+			b.progress[i].known = s.cache.places
+		}
+	}
+}
+
 // publish appends the tokens sampled in the last decoding step to their requests, and ends the requests that are
 // finished or have failed.
 func (m *Model) publish(b *batch) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	for row, s := range b.drawing {
+		if s.ended {
+			continue
+		}
+		s.cached = s.reused
 		switch token := b.drawn[row]; {
-		case s.ended:
 		case token == allBanned:
 			m.end(s, errAllBanned)
 		case token == notFinite:

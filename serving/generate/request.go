@@ -25,6 +25,11 @@ type Request struct {
 	// RepetitionPenalty, if above 1, makes tokens that already occur in the prompt or the generated text less
 	// likely. 0 means the model's default, and 1 means no penalty.
 	RepetitionPenalty float64
+
+	// CacheScope partitions the prompt cache: only requests with the same scope reuse each other's tokens. The
+	// latency and Result.CachedTokens reveal whether a guessed prompt is cached, so give each user who must not
+	// learn the others' prompts a scope of their own.
+	CacheScope string
 }
 
 // A Result is the output of a Request.
@@ -32,6 +37,7 @@ type Result struct {
 	Text         string // excludes the prompt, the stop word and the end token
 	Tokens       []int  // all generated tokens, including the stop word and the end token
 	PromptTokens int
+	CachedTokens int    // the prompt tokens that came from the prompt cache
 	Reason       string // "stop" at an end token or stop word; "length" at MaxTokens or the context limit
 }
 
@@ -88,10 +94,14 @@ type sequence struct {
 	penalty      float32       // repetition penalty
 	news         chan struct{} // signals a new piece or the end
 
-	cache cache // owned by the loop
+	// The loop owns these fields.
+	cache   cache
+	reused  int // positions that came from the prompt cache
+	reached int // the most positions that cache has held; recovering them after a preemption is not reuse
 
 	// The loop writes these fields while it holds the model's lock, and never after the sequence has ended.
 	tokens []int // the prompt, followed by the generated tokens
+	cached int   // reused, as of the last generated token
 	text   text
 	reason string
 	ended  bool
@@ -134,6 +144,7 @@ func (m *Model) sequence(r Request) (*sequence, error) {
 		choice:  choice{r.Temperature, r.TopP, r.MinP, r.TopK, rand.New(rand.NewPCG(r.Seed, 0x9e3779b97f4a7c15))},
 		penalty: float32(cmp.Or(r.RepetitionPenalty, *cmp.Or(m.generation.Penalty, new(1.0)))),
 		text:    text{tokenizer: m.tokenizer, stream: stream},
+		cache:   cache{scope: emptyPrefix(r.CacheScope)},
 	}
 	if r.MaxTokens > 0 {
 		s.most = s.prompt + min(r.MaxTokens, s.most-s.prompt)
@@ -159,5 +170,8 @@ func (s *sequence) accept(token int, isEnd bool) bool {
 }
 
 func (s *sequence) result() Result {
-	return Result{Text: string(s.text.bytes[:s.text.committed()]), Tokens: slices.Clone(s.tokens[s.prompt:]), PromptTokens: s.prompt, Reason: s.reason}
+	return Result{
+		Text: string(s.text.bytes[:s.text.committed()]), Tokens: slices.Clone(s.tokens[s.prompt:]),
+		PromptTokens: s.prompt, CachedTokens: s.cached, Reason: s.reason,
+	}
 }

@@ -14,11 +14,12 @@ func TestSchedule(t *testing.T) {
 	}{
 		"a long prompt stalls nobody":      {[]progress{{100, 0}, {8, 7}}, []int{10, 1}},
 		"a short prompt passes a long one": {[]progress{{100, 0}, {3, 0}}, []int{7, 3}},
+		"a follower takes no share":        {[]progress{{100, 0}, {0, 0}, {100, 0}}, []int{5, 0, 5}},
 		"a fourth request waits":           {[]progress{{2, 1}, {2, 1}, {2, 1}, {2, 0}}, []int{1, 1, 1}},
 		"the youngest gives up its pages":  {[]progress{{193, 192}, {65, 64}}, []int{1}},
 		"nobody passes one that waits":     {[]progress{{193, 192}, {65, 0}, {1, 0}}, []int{1}},
 	} {
-		if got := schedule(nil, c.requests, l); !slices.Equal(got, c.want) {
+		if got := schedule(nil, c.requests[:admitted(c.requests, l)], l); !slices.Equal(got, c.want) {
 			t.Errorf("%s: rows %v, want %v", name, got, c.want)
 		}
 	}
@@ -33,7 +34,7 @@ func TestScheduleKeepsItsLimits(t *testing.T) {
 			known := 1 + r.IntN(4*pageTokens)
 			requests[i] = progress{known, max(0, known-1-r.IntN(2)*r.IntN(300))}
 		}
-		rows, sum, pages := schedule(nil, requests, l), 0, 0
+		rows, sum, pages := schedule(nil, requests[:admitted(requests, l)], l), 0, 0
 		for i, n := range rows {
 			sum, pages = sum+n, pages+pagesFor(requests[i].cached+n)
 			if open := requests[i].known - requests[i].cached; n > open || (open == 1 || i == 0) && n == 0 {

@@ -4,10 +4,12 @@ import (
 	"cmp"
 	"context"
 	cryptorand "crypto/rand"
+	"crypto/sha256"
 	"errors"
 	"fmt"
 	"math/rand/v2"
 	"net/http"
+	"slices"
 	"sync"
 	"time"
 
@@ -25,6 +27,7 @@ type completion struct {
 	writer *Writer
 	answer openai.Answer
 	stream *stream // nil unless the response is streamed
+	scope  string  // see cacheScope
 	first  func()  // records the time to first token
 }
 
@@ -49,6 +52,7 @@ func (s *Server) complete(w http.ResponseWriter, r *http.Request) {
 		out.fail(err)
 		return
 	}
+	c.scope = cacheScope(r, c.CacheKey)
 	if c.Stream {
 		c.stream = out
 	}
@@ -66,6 +70,18 @@ func (s *Server) complete(w http.ResponseWriter, r *http.Request) {
 		out.startTimeout()
 		send(w, r, "application/json", c.answer.Whole(choices, q.tokens))
 	}
+}
+
+// cacheScope returns the part of the prompt cache that a request may use. A cache hit shows in the latency and the
+// usage, which would let a caller test guesses about other callers' prompts. Requests therefore share cached tokens
+// only if they have the same Authorization header, client certificate and prompt_cache_key.
+func cacheScope(r *http.Request, key string) string {
+	var certificate []byte
+	if r.TLS != nil && len(r.TLS.PeerCertificates) > 0 {
+		certificate = r.TLS.PeerCertificates[0].Raw
+	}
+	scope := sha256.Sum256(fmt.Appendf(nil, "%q %x %q", r.Header.Get("Authorization"), certificate, key))
+	return string(scope[:])
 }
 
 // prepare parses the body of a text generation request, looks up its model and, for a chat request, renders the
@@ -136,9 +152,15 @@ func (c *completion) write(ctx context.Context, usage *openai.Usage) ([]openai.C
 	for i, r := range results {
 		choices[i] = openai.Choice{Text: r.Text, Reason: r.Reason}
 		usage.Completion += len(r.Tokens)
-		if i%c.N == 0 {
-			usage.Prompt += r.PromptTokens
+	}
+	// A prompt counts once for all of its choices, and as cached only as far as none of them had to compute it.
+	for same := range slices.Chunk(results, c.N) {
+		cached := same[0].CachedTokens
+		for _, r := range same {
+			cached = min(cached, r.CachedTokens)
 		}
+		usage.Prompt += same[0].PromptTokens
+		usage.Cached += cached
 	}
 	return choices, err
 }
@@ -159,7 +181,7 @@ func (c *completion) choose(ctx context.Context, i int, seed uint64) (generate.R
 		return c.stream.send(event)
 	}
 	r, prompt := c.settings(), c.Prompts[i/c.N]
-	r.Prompt, r.Tokens, r.Seed = prompt.Text, prompt.Tokens, seed
+	r.Prompt, r.Tokens, r.Seed, r.CacheScope = prompt.Text, prompt.Tokens, seed, c.scope
 	result, err := c.writer.Generate(ctx, r, func(text string) error { return tell(openai.Choice{Text: text}) })
 	if err != nil {
 		return result, err

@@ -3,6 +3,8 @@ package server
 import (
 	"bytes"
 	"context"
+	"crypto/tls"
+	"crypto/x509"
 	"errors"
 	"fmt"
 	"log/slog"
@@ -10,6 +12,7 @@ import (
 	"net/http/httptest"
 	"regexp"
 	"strings"
+	"sync"
 	"testing"
 
 	"github.com/gorun-ml/gorun/serving/chat"
@@ -70,13 +73,13 @@ func TestRoutesForText(t *testing.T) {
 		{complete, `{"model":"plain","prompt":["x",[7]],"n":2,"seed":5}`, 200, `{"choices":[` +
 			`{"finish_reason":"length","index":0,"logprobs":null,"text":"x/5"},{"finish_reason":"length","index":1,"logprobs":null,"text":"x/6"},` +
 			`{"finish_reason":"length","index":2,"logprobs":null,"text":"[7]/5"},{"finish_reason":"length","index":3,"logprobs":null,"text":"[7]/6"}],` +
-			`"model":"plain","object":"text_completion","usage":{"completion_tokens":8,"prompt_tokens":6,"total_tokens":14}}`},
+			`"model":"plain","object":"text_completion","usage":{"completion_tokens":8,"prompt_tokens":6,"prompt_tokens_details":{"cached_tokens":0},"total_tokens":14}}`},
 		{converse, hello + `}`, 200, `"message":{"content":"[5]/5","refusal":null,"role":"assistant"}}],"model":"a/chatty","object":"chat.completion","usage"`},
 		{converse, hello + `,"stream":true,"stream_options":{"include_usage":true}}`, 200, `` +
 			`data: {"choices":[{"delta":{"content":"[5]","role":"assistant"},"finish_reason":null,"index":0,"logprobs":null` + chunk +
 			`data: {"choices":[{"delta":{"content":"/5"},"finish_reason":null,"index":0,"logprobs":null` + chunk +
 			`data: {"choices":[{"delta":{},"finish_reason":"length","index":0,"logprobs":null` + chunk +
-			`data: {"choices":[],"model":"a/chatty","object":"chat.completion.chunk","usage":{"completion_tokens":2,"prompt_tokens":3,"total_tokens":5}}` +
+			`data: {"choices":[],"model":"a/chatty","object":"chat.completion.chunk","usage":{"completion_tokens":2,"prompt_tokens":3,"prompt_tokens_details":{"cached_tokens":0},"total_tokens":5}}` +
 			"\n\ndata: [DONE]\n\n"},
 		{complete, `{"model":"plain","prompt":"x","stream":true}`, 200, `"text":""}],"model":"plain","object":"text_completion"}` + "\n\ndata: [DONE]\n\n"},
 		{complete, `{"model":"plain","prompt":"break","stream":true}`, 200, "\n\n" + `data: {"error":{"code":null,"message":"broken","param":null,"type":"server_error"}}`},
@@ -129,5 +132,51 @@ func TestTextIsCountedAndLogged(t *testing.T) {
 	}
 	if got := log.String(); !strings.Contains(got, `"prompt_tokens":3,"completion_tokens":1,"error":"broken"`) || strings.Contains(got, "private") {
 		t.Errorf("want tokens and errors, and no prompts, in the log:\n%s", got)
+	}
+}
+
+func TestCachedTokensAreScopedAndReported(t *testing.T) {
+	var scopes sync.Map
+	remember := func(_ context.Context, r generate.Request, _ func(string) error) (generate.Result, error) {
+		result := generate.Result{PromptTokens: 3, Reason: "stop"}
+		if _, seen := scopes.LoadOrStore(r.CacheScope, true); seen {
+			result.CachedTokens = 2
+		}
+		return result, nil
+	}
+	var log bytes.Buffer
+	config := Config{Log: slog.New(slog.NewJSONHandler(&log, nil))}
+	h := NewWriting(new(repository.Repository), config, Writer{Name: "m", Places: 8, Generate: remember}).Handler()
+	for _, c := range []struct{ authorization, certificate, more string }{
+		{},
+		{authorization: "Bearer ann"},
+		{authorization: "Bearer bob"},
+		{certificate: "ann"},
+		{certificate: "bob"},
+		{authorization: "Bearer ann", certificate: "bob"},
+		{authorization: "Bearer ann", more: `,"prompt_cache_key":"1"`},
+		{authorization: "Bearer ann", more: `,"prompt_cache_key":"2"`},
+		{authorization: "Bearer bob", more: `,"prompt_cache_key":"2"`},
+	} {
+		for _, want := range []int{0, 2} {
+			r := httptest.NewRequest("POST", completionsPath, strings.NewReader(`{"prompt":"x","n":4`+c.more+`}`))
+			r.Header.Set("Authorization", c.authorization)
+			if c.certificate != "" {
+				r.TLS = &tls.ConnectionState{PeerCertificates: []*x509.Certificate{{Raw: []byte(c.certificate)}}}
+			}
+			w := httptest.NewRecorder()
+			h.ServeHTTP(w, r)
+			if !strings.Contains(w.Body.String(), fmt.Sprintf(`"prompt_tokens":3,"prompt_tokens_details":{"cached_tokens":%d}`, want)) {
+				t.Errorf("%+v: got %s, want %d of 3 tokens cached", c, w.Body, want)
+			}
+		}
+	}
+	w := httptest.NewRecorder()
+	h.ServeHTTP(w, httptest.NewRequest("GET", "/metrics", nil))
+	if want := `gorun_cached_prompt_tokens_total{model="m",version="1"} 18` + "\n"; !strings.Contains(w.Body.String(), want) {
+		t.Errorf("the metrics lack %s", want)
+	}
+	if got := strings.Count(log.String(), `"cached_tokens":2`); got != 9 {
+		t.Errorf("%d log lines have cached tokens, want 9:\n%s", got, &log)
 	}
 }

@@ -28,6 +28,7 @@ type metrics struct {
 	computed   *prometheus.CounterVec
 	latency    *prometheus.HistogramVec
 	read       *prometheus.CounterVec
+	cached     *prometheus.CounterVec
 	written    *prometheus.CounterVec
 	firstToken *prometheus.HistogramVec
 	limited    *prometheus.CounterVec // nil if no rate limit can apply
@@ -53,7 +54,8 @@ func newMetrics(models *repository.Repository) *metrics {
 			Name: "gorun_request_seconds", Help: "Latency of successful requests, including queueing",
 			Buckets: prometheus.ExponentialBuckets(0.0001, 2, 18),
 		}, labels),
-		read:    counter("gorun_prompt_tokens_total", "Prompt tokens processed", labels...),
+		read:    counter("gorun_prompt_tokens_total", "Prompt tokens, including cached ones", labels...),
+		cached:  counter("gorun_cached_prompt_tokens_total", "Prompt tokens that came from the prompt cache", labels...),
 		written: counter("gorun_completion_tokens_total", "Tokens generated", labels...),
 		firstToken: prometheus.NewHistogramVec(prometheus.HistogramOpts{
 			Name: "gorun_first_token_seconds", Help: "Time to first token, including queueing",
@@ -61,7 +63,7 @@ func newMetrics(models *repository.Repository) *metrics {
 		}, labels),
 	}
 	m.registry.MustRegister(m.answers, m.succeeded, m.failed, m.rows, m.executions, m.duration, m.waited, m.computed,
-		m.latency, m.read, m.written, m.firstToken, pending{models})
+		m.latency, m.read, m.cached, m.written, m.firstToken, pending{models})
 	for _, code := range statuses {
 		m.answers.WithLabelValues("http", strconv.Itoa(code))
 	}
@@ -95,6 +97,7 @@ func (m *metrics) request(q *requestInfo, failure reason) {
 	}
 	if q.tokens.Prompt > 0 { // even if the client has disconnected
 		m.read.WithLabelValues(q.model, q.version).Add(float64(q.tokens.Prompt))
+		m.cached.WithLabelValues(q.model, q.version).Add(float64(q.tokens.Cached))
 		m.written.WithLabelValues(q.model, q.version).Add(float64(q.tokens.Completion))
 	}
 	if failure != "" {
@@ -167,6 +170,7 @@ func (m *metrics) begin(model, version string) {
 func (m *metrics) writer(model, version string) {
 	m.begin(model, version)
 	m.read.WithLabelValues(model, version)
+	m.cached.WithLabelValues(model, version)
 	m.written.WithLabelValues(model, version)
 	m.firstToken.WithLabelValues(model, version)
 }

@@ -64,7 +64,8 @@ func (q *requestInfo) log(ctx context.Context, to *slog.Logger, facts ...slog.At
 		facts = append(facts, slog.Int("rows", q.rows))
 	}
 	if q.tokens.Prompt > 0 {
-		facts = append(facts, slog.Int("prompt_tokens", q.tokens.Prompt), slog.Int("completion_tokens", q.tokens.Completion))
+		facts = append(facts, slog.Int("cached_tokens", q.tokens.Cached),
+			slog.Int("prompt_tokens", q.tokens.Prompt), slog.Int("completion_tokens", q.tokens.Completion))
 	}
 	if q.why != nil {
 		facts = append(facts, slog.String("error", q.why.Error()))

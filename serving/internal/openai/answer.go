@@ -21,7 +21,10 @@ type Choice struct {
 }
 
 // Usage counts the tokens of a request.
-type Usage struct{ Prompt, Completion int }
+type Usage struct {
+	Prompt, Completion int
+	Cached             int // the part of Prompt that came from the prompt cache
+}
 
 // Done is the last event of a successful stream.
 const Done = "[DONE]"
@@ -75,7 +78,10 @@ func (a Answer) body(kind string, choices []fields, u *Usage) []byte {
 		f["id"], f["object"] = "chatcmpl-"+a.ID, kind
 	}
 	if u != nil {
-		f["usage"] = fields{"prompt_tokens": u.Prompt, "completion_tokens": u.Completion, "total_tokens": u.Prompt + u.Completion}
+		f["usage"] = fields{
+			"prompt_tokens": u.Prompt, "completion_tokens": u.Completion, "total_tokens": u.Prompt + u.Completion,
+			"prompt_tokens_details": fields{"cached_tokens": u.Cached},
+		}
 	}
 	return marshal(f)
 }

@@ -25,7 +25,8 @@ type Request struct {
 	Stop        []string
 	Seed        *int64 // nil for a random seed
 	Stream      bool
-	Usage       bool // end the stream with a usage event
+	Usage       bool   // end the stream with a usage event
+	CacheKey    string // prompt_cache_key as JSON text, or "" if omitted
 }
 
 // A Prompt is either text or token IDs.
@@ -68,7 +69,7 @@ var ignoredSettings = ignorable{
 	"response_format": {`{"type":"text"}`}, "modalities": {`["text"]`},
 
 	"user": nil, "safety_identifier": nil, "metadata": nil, "store": nil, "service_tier": nil,
-	"prompt_cache_key": nil, "prompt_cache_retention": nil, "prompt_cache_options": nil, "prompt_cache_breakpoint": nil,
+	"prompt_cache_retention": nil, "prompt_cache_options": nil, "prompt_cache_breakpoint": nil,
 	"parallel_tool_calls": nil,
 }
 
@@ -105,6 +106,9 @@ func (r *Request) settings(o *object, prompts int) {
 		return len(r.Stop) <= maxStops
 	})
 	o.take("stream", &r.Stream, "true or false")
+	var key json.RawMessage
+	o.take("prompt_cache_key", &key, "")
+	r.CacheKey = string(key)
 	var raw json.RawMessage
 	if o.take("stream_options", &raw, "an object") {
 		options := read("stream_options", raw)

@@ -111,6 +111,7 @@ reloaded when it changes on disk. BUNDLE may also be:
 	o.text.flags(f)
 	f.IntVar(&o.text.Streams, "max-streams", 16, "generate at most `N` sequences concurrently per language model")
 	f.Int64Var(&o.text.CacheBytes, "max-cache", 2<<30, "limit a language model's KV cache to `BYTES`")
+	f.Int64Var(&o.text.PromptCacheBytes, "prompt-cache", 512<<20, "use up to `BYTES` of --max-cache to keep earlier prompts for reuse; 0 disables reuse")
 	f.Int64Var(&o.body, "max-body", 64<<20, "limit a request body to `BYTES`")
 	f.Int64Var(&o.bodies, "max-bodies", 1<<30, "limit the bodies of all in-flight requests to `BYTES` in total")
 	cmdline.DurationVar(f, &o.grace, "grace", 30*time.Second, "on shutdown, wait up to `TIME` for in-flight requests")

@@ -126,8 +126,8 @@ func (o *serveFlags) validate() error {
 		return launcher.Usage("serve: --max-batch, --max-waiting, --max-body, --max-bodies and --reload must be positive, " +
 			"and --workers, --grace and --notice must not be negative")
 	}
-	if o.text.Streams < 1 || o.text.CacheBytes < 1 || o.text.Threads < 0 {
-		return launcher.Usage("serve: --max-streams and --max-cache must be positive, and --threads must not be negative")
+	if o.text.Streams < 1 || o.text.CacheBytes < 1 || o.text.PromptCacheBytes < 0 || o.text.Threads < 0 {
+		return launcher.Usage("serve: --max-streams and --max-cache must be positive, and --prompt-cache and --threads must not be negative")
 	}
 	for _, port := range []int{o.port, o.rpc} {
 		if port < 0 || port > maxPort {

@@ -28,7 +28,11 @@ func (e *textEngine) flags(f *pflag.FlagSet) {
 // load prepares an open model for text generation.
 func (e *textEngine) load(file *pretrained.File) (*generate.Model, error) {
 	file.BFloat16 = e.half
-	return generate.Load(file, e.Options)
+	options := e.Options
+	if options.PromptCacheBytes == 0 { // off for the flag, but the default for Load
+		options.PromptCacheBytes = -1
+	}
+	return generate.Load(file, options)
 }
 
 // A chatEncoder converts a conversation to prompt tokens.

@@ -5,6 +5,7 @@ import (
 	"time"
 	"unsafe"
 
+	"github.com/gorun-ml/gorun/internal/sys/ram"
 	"github.com/gorun-ml/gorun/worker/op"
 )
 
@@ -180,7 +181,7 @@ func (s *step) Close() error { return nil }
 // aligned allocates n floats, aligned to 64 bytes.
 func aligned(n int) []float32 {
 	p := make([]float32, n+align)
-	largePages(p)
+	ram.UseHugePages(p)
 	skip := (align - int(uintptr(unsafe.Pointer(&p[0]))/4%align)) % align
 	return p[skip : skip+n : skip+n]
 }

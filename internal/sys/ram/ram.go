@@ -1,4 +1,4 @@
-// Package ram reports how much memory is available to a job on this host.
+// Package ram reports how much memory is available to a job on this host, and requests huge pages.
 package ram
 
 import (

@@ -1,0 +1,19 @@
+package ram
+
+import (
+	"os"
+	"unsafe"
+
+	"golang.org/x/sys/unix"
+)
+
+// UseHugePages asks Linux to back memory with 2 MiB huge pages. With small pages, matrix multiplications touch more
+// pages than the TLB holds. Call it before the memory is first written.
+func UseHugePages[T any](memory []T) {
+	p := unsafe.Slice((*byte)(unsafe.Pointer(unsafe.SliceData(memory))), int(unsafe.Sizeof(memory[0]))*len(memory))
+	page := uintptr(os.Getpagesize())
+	p = p[min(uintptr(len(p)), -uintptr(unsafe.Pointer(unsafe.SliceData(p)))&(page-1)):]
+	if p = p[:uintptr(len(p))&^(page-1)]; len(p) > 0 {
+		_ = unix.Madvise(p, unix.MADV_HUGEPAGE) // on failure, the memory keeps small pages
+	}
+}

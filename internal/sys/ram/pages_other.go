@@ -1,0 +1,6 @@
+//go:build !linux
+
+package ram
+
+// UseHugePages does nothing on this system.
+func UseHugePages[T any]([]T) {}

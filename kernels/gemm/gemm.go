@@ -76,6 +76,7 @@ type Workspace struct {
 	sums  []float32
 
 	gathered []float32 // a block of a transposed A
+	groups   []group   // A, quantized for an Int8Matrix
 }
 
 // Multiply computes the matrix multiplication p, with w as scratch memory. It panics if a matrix doesn't fit into

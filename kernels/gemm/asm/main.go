@@ -3,6 +3,7 @@
 package main
 
 import (
+	"errors"
 	"log"
 
 	"github.com/mmcloughlin/avo/reg"
@@ -11,7 +12,7 @@ import (
 )
 
 func main() {
-	if err := assembly.Write(generate()); err != nil {
+	if err := errors.Join(assembly.Write(generate()), assembly.Write(generateInt8())); err != nil {
 		log.Fatal("asm: ", err)
 	}
 }

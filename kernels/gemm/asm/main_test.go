@@ -1,13 +1,19 @@
 package main
 
-import "testing"
+import (
+	"testing"
+
+	"github.com/gorun-ml/gorun/kernels/internal/assembly"
+)
 
 func TestGeneratedFilesAreCurrent(t *testing.T) {
-	files, err := generate()
-	if err == nil {
-		err = files.Stale("..")
-	}
-	if err != nil {
-		t.Error(err)
+	for _, generate := range []func() (assembly.Files, error){generate, generateInt8} {
+		files, err := generate()
+		if err == nil {
+			err = files.Stale("..")
+		}
+		if err != nil {
+			t.Error(err)
+		}
 	}
 }

@@ -3,7 +3,9 @@ package generate
 import (
 	"errors"
 	"fmt"
+	"runtime/debug"
 
+	"github.com/gorun-ml/gorun/kernels/gemm"
 	"github.com/gorun-ml/gorun/worker/nn"
 	"github.com/gorun-ml/gorun/worker/op"
 	"github.com/gorun-ml/gorun/worker/pretrained"
@@ -23,14 +25,23 @@ type code struct {
 func (c *code) vocabulary() int { return c.Tensors[c.output].Shape.Size() }
 
 // describe compiles the pretrained model f for a batch size and sequence length of 1. Weights stored as bfloat16
-// stay in that type, which gives the same results and halves the memory traffic.
-func describe(f *pretrained.File) (*code, error) {
+// stay in that type, which gives the same results and halves the memory traffic. If f.Int8 is set, describe
+// quantizes the weights on the given number of threads.
+func describe(f *pretrained.File, threads int) (*code, error) {
+	if f.Int8 && f.BFloat16 {
+		return nil, errors.New("both Int8 and BFloat16 are set: choose one type for the weights")
+	}
 	length, half := f.Length, f.BFloat16
 	f.Length, f.BFloat16 = 1, half || f.InBFloat16()
 	defer func() { f.Length, f.BFloat16 = length, half }()
 	to := new(backend)
 	to.place = to.External("places", op.Shape{1, 1})
-	built, err := f.Frozen().Build(to, 1)
+	var builder nn.Backend = to
+	if f.Int8 {
+		builder = &int8Backend{plain: to, vocabulary: f.Family().Vocabulary, quantizer: gemm.Quantizer{Threads: threads}}
+		defer debug.FreeOSMemory() // the largest matrix in float32 would stay resident until the next collection
+	}
+	built, err := f.Frozen().Build(builder, 1)
 	if err != nil {
 		return nil, err
 	}

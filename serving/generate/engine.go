@@ -1,6 +1,7 @@
 package generate
 
 import (
+	"github.com/gorun-ml/gorun/internal/sys/parallel"
 	"github.com/gorun-ml/gorun/kernels/gemm"
 	"github.com/gorun-ml/gorun/worker/op"
 	"github.com/gorun-ml/gorun/worker/program"
@@ -17,18 +18,11 @@ type engine struct {
 	tokens, places []float32 // by row
 	instructions   []instruction
 	pool           pool
-	team           *threadPool
-	work           []op.Workspace // by thread
+	threads        int
+	work           workspace // of the thread that calls run
 
 	rows  int
 	spans []span
-
-	// The thread pool's current work and its job functions, which are created once so that a step does not
-	// allocate.
-	product           gemm.Product
-	columns           int // columns of product per task
-	current           *instruction
-	multiply, attends func(part, thread int)
 }
 
 // An instruction is one operator call of the model's program, bound to the engine's buffers for its operands and
@@ -64,27 +58,16 @@ func newEngine(c *code, l limits, threads int) *engine {
 	rows := l.streams + l.chunk
 	e := &engine{
 		code: c, mostRows: rows, arena: make([]float32, c.Arena*rows), tokens: make([]float32, rows), places: make([]float32, rows),
-		pool: pool{size: c.pageSize, head: c.headSize, most: l.pages, spare: l.spare, index: make(map[prefix][]*page)},
-		team: newThreadPool(threads), work: make([]op.Workspace, threads),
-	}
-	for i := range e.work {
-		e.work[i].Product.FewRows = true
+		pool:    pool{size: c.pageSize, head: c.headSize, most: l.pages, spare: l.spare, index: make(map[prefix][]*page)},
+		threads: threads,
 	}
 	for i, from := range c.Code {
 		to := instruction{op: from.Op, layer: c.layers[i], out: e.operand(from.Out)}
-		to.call = op.Call{Out: op.View{Shape: c.Tensors[from.Out].Shape}, Saved: make([]float32, from.Saved.Len), Work: &e.work[0]}
+		to.call = op.Call{Out: op.View{Shape: c.Tensors[from.Out].Shape}, Saved: make([]float32, from.Saved.Len), Work: e.workspace(nil)}
 		for _, v := range from.In {
 			to.in, to.call.In = append(to.in, e.operand(v)), append(to.call.In, op.View{Shape: c.Tensors[v].Shape})
 		}
 		e.instructions = append(e.instructions, to)
-	}
-	e.multiply = func(part, thread int) {
-		first := part * e.columns
-		gemm.Multiply(&e.work[thread].Product, e.product.Columns(first, min(first+e.columns, e.product.N)))
-	}
-	e.attends = func(part, thread int) {
-		i := e.current
-		i.layer.attend(&e.work[thread], e.spans[part%len(e.spans)], part/len(e.spans), i.in[0], i.out)
 	}
 	return e
 }
@@ -136,8 +119,7 @@ func (e *engine) run(wanted int) {
 				e.spans = e.spans[:len(e.spans)-1]
 			}
 		}
-		e.current = i
-		e.team.each(len(e.spans)*i.layer.groups, e.attends)
+		e.attend(i)
 	}
 	e.rows, e.spans = 0, e.spans[:0]
 }
@@ -145,28 +127,75 @@ func (e *engine) run(wanted int) {
 // logits returns a row's logits from the last run. The caller may overwrite them.
 func (e *engine) logits(row int) []float32 { return e.operand(e.output).row(row) }
 
+// A workspace is one thread's scratch memory. It has its own type so that the pool's threads don't share it with
+// other packages, whose products have other settings.
+type workspace struct{ op op.Workspace }
+
+// workspace returns the scratch memory of thread t.
+func (e *engine) workspace(t *parallel.Thread) *op.Workspace {
+	w := &parallel.Scratch(t, &e.work).op
+	w.Product.FewRows = true
+	return w
+}
+
+// A task is an instruction that the engine divides among threads.
+type task struct {
+	*engine
+	*instruction
+}
+
+// attend computes an attention instruction for all spans and KV heads.
+func (e *engine) attend(i *instruction) {
+	pairs := 0 // of a query and a key
+	for _, s := range e.spans {
+		pairs += (s.count + readRows) * (s.place + s.count - i.layer.earliest(s.place))
+	}
+	work := parallel.Products(2 * pairs * i.layer.heads * i.layer.size)
+	parallel.ForThreads(e.threads, len(e.spans)*i.layer.groups, work, task{e, i}, func(a task, t *parallel.Thread, lo, hi int) {
+		for part := lo; part < hi; part++ {
+			a.layer.attend(a.workspace(t), a.spans[part%len(a.spans)], part/len(a.spans), a.in[0], a.out)
+		}
+	})
+}
+
+// readRows is the number of rows whose products with a matrix take as long as reading the matrix from memory.
+const readRows = 4
+
+// apply runs an instruction other than attention on all rows.
 func (e *engine) apply(i *instruction) {
+	quantized, isQuantized := i.op.(int8Linear)
 	linear, isLinear := i.op.(op.Linear)
 	for r := range e.rows {
 		for j, o := range i.in {
 			i.call.In[j].Data = o.row(r)
 		}
 		i.call.Out.Data = i.out.row(r)
-		if isLinear && i.in[0].step > 0 && i.in[1].step == 0 && (!linear.Bias || i.in[2].step == 0) {
-			e.product = linear.Product(&i.call)
-			e.product.M, e.product.A, e.product.C = e.product.M*e.rows, i.in[0].data, i.out.data
-			e.columns = partColumns(&e.product, len(e.work))
-			e.team.each((e.product.N+e.columns-1)/e.columns, e.multiply)
+		switch {
+		case isQuantized && i.in[0].step > 0:
+			i.call.In[0].Data, i.call.Out.Data = i.in[0].data[:e.rows*i.in[0].step], i.out.data[:e.rows*i.out.step]
+			quantized.multiply(&i.call, e.threads)
+			return
+		case isLinear && i.in[0].step > 0 && i.in[1].step == 0 && (!linear.Bias || i.in[2].step == 0):
+			p := linear.Product(&i.call)
+			p.M, p.A, p.C = p.M*e.rows, i.in[0].data, i.out.data
+			e.multiply(p)
 			return
 		}
 		i.op.Run(&i.call)
 	}
 }
 
-// partColumns returns how many output columns of the matrix multiplication p each thread computes. It is a multiple
-// of the tile size, and large enough to justify waking a thread.
-func partColumns(p *gemm.Product, threads int) int {
-	const tile, worth = 48, 1 << 16
-	columns := max((p.N+threads-1)/threads, worth/(p.M*p.K), 1)
-	return (columns + tile - 1) / tile * tile
+// multiply computes p with an equal number of columns for each thread, rounded up to whole tiles.
+func (e *engine) multiply(p gemm.Product) {
+	const tile = 48
+	type product struct {
+		*engine
+		gemm.Product
+		width int
+	}
+	width := ((p.N+e.threads-1)/e.threads + tile - 1) / tile * tile
+	work := parallel.Products((p.M + readRows) * p.K * p.N)
+	parallel.ForThreads(e.threads, (p.N+width-1)/width, work, product{e, p, width}, func(p product, t *parallel.Thread, lo, hi int) {
+		gemm.Multiply(&p.workspace(t).Product, p.Columns(lo*p.width, min(hi*p.width, p.N)))
+	})
 }

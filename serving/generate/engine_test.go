@@ -127,7 +127,6 @@ func TestCachedLogits(t *testing.T) {
 			}
 
 			_, e = halted(t, f, Options{Threads: 3})
-			defer e.team.close()
 			for c, step := (cache{}), 0; c.places < len(tokens); step++ {
 				first := c.places
 				end := min(first+1+r.IntN(40), len(tokens))
@@ -147,7 +146,7 @@ func TestStoredBFloat16StaysSo(t *testing.T) {
 	t.Setenv("XDG_CACHE_HOME", t.TempDir())
 	dir := folder(t, "mistral", letters)
 	halves := func() bool {
-		c, err := describe(open(t, dir))
+		c, err := describe(open(t, dir), 1)
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -174,8 +173,10 @@ func TestStoredBFloat16StaysSo(t *testing.T) {
 }
 
 func TestAStepAllocatesNothing(t *testing.T) {
-	for _, family := range []string{"gpt2", "qwen3"} {
-		m, e := halted(t, open(t, folder(t, family, letters)), Options{Threads: 1})
+	for _, family := range []string{"gpt2", "qwen3", "mistral"} {
+		f := open(t, folder(t, family, letters))
+		f.Int8 = family == "mistral"
+		m, e := halted(t, f, Options{Threads: 1})
 		for _, r := range []Request{{Prompt: "one"}, {Prompt: "two", Temperature: 1, TopK: 9, TopP: 0.9}} {
 			s, err := m.sequence(r)
 			if err != nil || m.enter(s) != nil {

@@ -59,8 +59,9 @@ type Model struct {
 	closed bool
 }
 
-// Load prepares f for text generation. The model uses f's memory, so close the model before closing f. Load prints
-// a warning to standard error about generation settings that are not applied.
+// Load prepares f for text generation. The model uses f's memory, so close the model before closing f. The
+// fields BFloat16 and Int8 of f select the type of the weights. Load prints a warning to standard error about
+// generation settings that are not applied.
 func Load(f *pretrained.File, o Options) (*Model, error) {
 	m, e, err := prepare(f, o)
 	if err != nil {
@@ -93,7 +94,8 @@ func prepare(f *pretrained.File, o Options) (*Model, *engine, error) {
 	if end, ok := tokenizer.Special("eos_token"); ok { // in chat-tuned models, only the tokenizer may name the end-of-turn token
 		ends = append(ends, end)
 	}
-	code, err := describe(f)
+	threads := cmp.Or(o.Threads, runtime.GOMAXPROCS(0))
+	code, err := describe(f, threads)
 	if err != nil {
 		return nil, nil, err
 	}
@@ -114,7 +116,7 @@ func prepare(f *pretrained.File, o Options) (*Model, *engine, error) {
 		limits: l, capacity: l.streams + min(cmp.Or(o.Queue, 256), 1<<30),
 		wake: make(chan struct{}, 1), stopped: make(chan struct{}),
 	}
-	return m, newEngine(code, l, cmp.Or(o.Threads, runtime.GOMAXPROCS(0))), nil
+	return m, newEngine(code, l, threads), nil
 }
 
 // maxStreams is the upper limit for Options.Streams and Options.Threads. It bounds the memory of a batch.

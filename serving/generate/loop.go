@@ -3,6 +3,8 @@ package generate
 import (
 	"errors"
 	"slices"
+
+	"github.com/gorun-ml/gorun/internal/sys/parallel"
 )
 
 var (
@@ -13,7 +15,6 @@ var (
 // loop runs decoding steps whenever there are requests, until the model is closed.
 func (m *Model) loop(e *engine) {
 	defer close(m.stopped)
-	defer e.team.close()
 	b := m.newBatch(e)
 	for m.gather(b) {
 		if len(b.requests) == 0 {
@@ -34,19 +35,23 @@ type batch struct {
 	rows     []int
 	drawing  []*sequence // by row: the sequences that sample a token in this step
 	drawn    []int       // by row; see sampler.draw
-	samplers []sampler   // by thread
-	draw     func(row, thread int)
+	sampler  sampler     // of the loop's thread
+	model    *Model
 }
 
 func (m *Model) newBatch(e *engine) *batch {
-	b := &batch{engine: e, drawn: make([]int, e.mostRows), samplers: make([]sampler, len(e.work))}
-	b.draw = func(row, thread int) {
-		sampler, s, logits := &b.samplers[thread], b.drawing[row], e.logits(row)
+	return &batch{engine: e, model: m, drawn: make([]int, e.mostRows)}
+}
+
+// draw samples the next token for the rows [lo, hi).
+func (b *batch) draw(t *parallel.Thread, lo, hi int) {
+	sampler := parallel.Scratch(t, &b.sampler)
+	for row := lo; row < hi; row++ {
+		s, logits := b.drawing[row], b.logits(row)
 		sampler.penalize(logits, s.tokens, s.penalty)
-		sampler.banned = m.banned(sampler.banned[:0], s.tokens, s.prompt)
+		sampler.banned = b.model.banned(sampler.banned[:0], s.tokens, s.prompt)
 		b.drawn[row] = sampler.draw(logits, s.choice)
 	}
-	return b
 }
 
 // gather prepares b for the next decoding step: it releases the KV cache pages of finished requests and collects the
@@ -92,7 +97,7 @@ func (b *batch) step(l limits) {
 		b.add(&s.cache, s.tokens, from, min(from+n, len(s.tokens)-1))
 	}
 	b.run(len(b.drawing))
-	b.team.each(len(b.drawing), b.draw)
+	parallel.ForThreads(b.threads, len(b.drawing), parallel.Elements(8*len(b.drawing)*b.vocabulary()), b, (*batch).draw)
 }
 
 // skipCached advances the admitted requests over the tokens that are in the prompt cache. A request whose next tokens

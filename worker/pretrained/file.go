@@ -44,6 +44,9 @@ type File struct {
 	Image nn.Shape
 	// BFloat16 stores frozen matrices in bfloat16, which halves their memory. Computation stays in float32.
 	BFloat16 bool
+	// Int8 makes package serving/generate quantize the matrices to 8 bits, which takes about a quarter of the memory
+	// of float32. Any other use of the network fails, and so does setting BFloat16 as well.
+	Int8 bool
 
 	name    string // as passed to Open
 	dir     string // holds config.json and the weights; for adapters, the base model's directory

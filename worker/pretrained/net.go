@@ -31,6 +31,9 @@ type builtNet struct {
 // problem with the file or its fields is reported by the function that builds the network, such as model.Of.
 func (f *File) Net(adapters ...nn.LoRA) nn.Net {
 	m, err := f.describe(adapters, false)
+	if f.Int8 {
+		err = errInt8
+	}
 	if err == nil {
 		err = f.fits(m.net, int64(ram.Total()), localWorldSize())
 	}
@@ -115,7 +118,10 @@ func (f *File) fits(n nn.Net, host int64, ranks int) error {
 			frozen, halved = frozen+size, halved+size
 		}
 	}
-	if f.BFloat16 {
+	switch {
+	case f.Int8:
+		frozen = halved * 17 / 32 // 8.5 bits per weight
+	case f.BFloat16:
 		frozen = halved
 	}
 	needs := frozen + int64(ranks)*trained

@@ -98,6 +98,15 @@ func TestWrongAdapters(t *testing.T) {
 	fine(t, f.CheckFolder(filepath.Join(dir, "new", "deep")))
 }
 
+func TestInt8IsOnlyForGeneration(t *testing.T) {
+	f := opened(t, tiny("llama"))
+	f.Int8 = true
+	for _, net := range []nn.Net{f.Net(), f.Net(nn.LoRA{Rank: 1, Of: "v_proj"}), f.Frozen()} {
+		refused(t, failure(net), "File.Int8 is only for text generation")
+	}
+	fine(t, f.fits(f.Frozen(), 10<<10, 1))
+}
+
 // The tiny Llama has 8,272 numbers: 33 KiB.
 func TestMoreMemoryThanThereIs(t *testing.T) {
 	f := opened(t, tiny("llama"))

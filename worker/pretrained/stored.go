@@ -1,6 +1,7 @@
 package pretrained
 
 import (
+	"errors"
 	"fmt"
 
 	"github.com/gorun-ml/gorun/internal/compute/family"
@@ -10,10 +11,13 @@ import (
 	"github.com/gorun-ml/gorun/worker/nn"
 )
 
+var errInt8 = errors.New("File.Int8 is only for text generation: use File.BFloat16 to save memory")
+
 // stored maps the network's weight names to a file's tensors. It implements nn.Weights.
 type stored struct {
 	file    *File
 	half    bool
+	int8    bool // only Read is allowed
 	shapes  map[string]nn.Shape
 	tensors map[string]checkpoint.Tensor // each Tensor.Name is the name in the file
 	added   map[string]bool              // the tensor comes from the adapters
@@ -22,7 +26,10 @@ type stored struct {
 }
 
 func (f *File) stored(name func(string) (string, bool)) *stored {
-	s := &stored{file: f, half: f.BFloat16, shapes: map[string]nn.Shape{}, tensors: map[string]checkpoint.Tensor{}, added: map[string]bool{}}
+	s := &stored{
+		file: f, half: f.BFloat16, int8: f.Int8,
+		shapes: map[string]nn.Shape{}, tensors: map[string]checkpoint.Tensor{}, added: map[string]bool{},
+	}
 	for _, own := range f.weights.Names() {
 		if name, used := name(own); used {
 			t, _ := f.weights.Tensor(own)
@@ -58,6 +65,9 @@ func (s *stored) Read(name string, to []float32) {
 }
 
 func (s *stored) Share(name string) (x []float32, half bool, err error) {
+	if s.int8 {
+		return nil, false, errInt8
+	}
 	if s.added[name] { // these are small, except for a resized embedding
 		x = make([]float32, s.shapes[name].Size())
 		s.Read(name, x)

@@ -89,7 +89,7 @@ func (o *generateFlags) validate(f *pflag.FlagSet) error {
 			return launcher.Usage(fmt.Sprintf("generate: --%s %v: must be at least 0", name, n))
 		}
 	}
-	return nil
+	return o.engine.check("generate")
 }
 
 // applyDefaults fills in the sampling settings that were not given as flags, from the model's defaults or else from the

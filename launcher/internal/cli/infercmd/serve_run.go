@@ -134,7 +134,7 @@ func (o *serveFlags) validate() error {
 			return launcher.Usage(fmt.Sprintf("serve: invalid port %d: want 0 to %d", port, maxPort))
 		}
 	}
-	return nil
+	return o.text.check("serve")
 }
 
 // handleSignals sends on reload for each SIGHUP, and calls stop for any other signal. It returns after that, or when

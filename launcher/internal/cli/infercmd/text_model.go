@@ -7,6 +7,7 @@ import (
 	"github.com/spf13/cobra"
 	"github.com/spf13/pflag"
 
+	"github.com/gorun-ml/gorun/launcher"
 	"github.com/gorun-ml/gorun/launcher/internal/cli"
 	"github.com/gorun-ml/gorun/launcher/internal/cli/cmdline"
 	"github.com/gorun-ml/gorun/serving/chat"
@@ -17,17 +18,26 @@ import (
 // textEngine holds the flags that control how a language model is run.
 type textEngine struct {
 	generate.Options
-	half bool
+	half, int8 bool
 }
 
 func (e *textEngine) flags(f *pflag.FlagSet) {
 	f.BoolVar(&e.half, "bfloat16", false, "store a language model's matrices in bfloat16, which halves their memory")
+	f.BoolVar(&e.int8, "int8", false, "quantize a language model's matrices to 8 bits, which needs about half the memory of --bfloat16")
 	f.IntVar(&e.Threads, "threads", 0, "run a model on up to `N` threads (default: one per core)")
+}
+
+// check refuses flags that contradict each other. command is the name of the subcommand.
+func (e *textEngine) check(command string) error {
+	if e.half && e.int8 {
+		return launcher.Usage(command + ": --bfloat16 and --int8 both set the type of the weights: give only one")
+	}
+	return nil
 }
 
 // load prepares an open model for text generation.
 func (e *textEngine) load(file *pretrained.File) (*generate.Model, error) {
-	file.BFloat16 = e.half
+	file.BFloat16, file.Int8 = e.half, e.int8
 	options := e.Options
 	if options.PromptCacheBytes == 0 { // off for the flag, but the default for Load
 		options.PromptCacheBytes = -1

@@ -1,5 +1,6 @@
 // Command generate measures prompt processing and text generation throughput, and prints a line of CSV for each
-// number of concurrent streams. run.sh alternates it with Transformers and llama.cpp.
+// number of concurrent streams. run.sh alternates it with Transformers and llama.cpp. With -cache, it measures the
+// prompt cache instead.
 package main
 
 import (
@@ -8,6 +9,7 @@ import (
 	"flag"
 	"fmt"
 	"os"
+	"slices"
 	"sync"
 	"time"
 
@@ -18,6 +20,8 @@ import (
 var (
 	name    = flag.String("model", "openai-community/gpt2", "model `DIRECTORY` or Hugging Face Hub name")
 	half    = flag.Bool("bfloat16", false, "keep the weights in bfloat16")
+	eight   = flag.Bool("int8", false, "quantize the weights to 8 bits")
+	cache   = flag.Bool("cache", false, "time a second chat turn and four choices, with and without the prompt cache")
 	threads = flag.Int("threads", 1, "number of compute threads")
 	prompt  = flag.Int("prompt", 16, "prompt length in `TOKENS`")
 	tokens  = flag.Int("tokens", 24, "number of tokens to generate per stream, after the first")
@@ -42,11 +46,17 @@ func measure() error {
 		return nil
 	}
 	weights := "float32"
-	file.BFloat16 = *half
-	if *half {
+	file.BFloat16, file.Int8 = *half, *eight
+	switch {
+	case *eight:
+		weights = "int8"
+	case *half || file.InBFloat16():
 		weights = "bfloat16"
 	}
-	model, err := generate.Load(file, generate.Options{Threads: *threads})
+	if *cache {
+		return measureCache(file, weights)
+	}
+	model, err := generate.Load(file, generate.Options{Threads: *threads, PromptCacheBytes: -1})
 	if err != nil {
 		return err
 	}
@@ -69,16 +79,13 @@ func measure() error {
 }
 
 // write generates the given number of tokens on each of the concurrent streams and returns the time in seconds. It
-// uses the same prompts as peer.py.
+// uses the same prompts as peer.py. They repeat four tokens, so that the model continues without ending the text.
 func write(model *generate.Model, streams, tokens int) (float64, error) {
 	began, errs := time.Now(), make([]error, streams)
 	var all sync.WaitGroup
 	for s := range streams {
 		all.Go(func() {
-			r := generate.Request{MaxTokens: tokens}
-			for i := range *prompt {
-				r.Tokens = append(r.Tokens, 1000+100*s+i)
-			}
+			r := generate.Request{Tokens: slices.Repeat(consecutive(1000+100*s, 4), *prompt)[:*prompt], MaxTokens: tokens}
 			result, err := model.Generate(context.Background(), r, nil)
 			errs[s] = err
 			if err == nil && len(result.Tokens) != tokens {

@@ -1,7 +1,8 @@
 #!/usr/bin/env bash
-# Compares text generation with GPT-2 in gorun, transformers and llama.cpp, interleaved on one CPU core. Prints one
+# Compares text generation in gorun, transformers and llama.cpp, interleaved on one CPU core. Prints one
 # CSV line per measurement. PYTHON must have torch and transformers, LLAMA is the directory of llama-batched-bench,
-# and ROUNDS is optional. Build llama.cpp for this CPU: some packages lack AVX2 and are far slower.
+# and ROUNDS and MODEL (a GPT-2 or SmolLM2) are optional. Build llama.cpp for this CPU: some packages, such as
+# conda-forge's, lack AVX2 and are far slower.
 set -euo pipefail
 # These variables can restrict OpenBLAS, which the other engines use, to kernels for older CPUs.
 unset OPENBLAS_CORETYPE OPENBLAS_L2_SIZE
@@ -11,15 +12,16 @@ python=${PYTHON:-python3} llama=${LLAMA:+$LLAMA/}llama-batched-bench
 scratch=$(mktemp -d)
 trap 'rm -rf "$scratch"' EXIT
 CGO_ENABLED=0 "${GO:-go}" build -buildvcs=false -o "$scratch/generate" ./benchmarks/generate
-model=$("$scratch/generate" -where)
+model=$("$scratch/generate" -model "${MODEL:-openai-community/gpt2}" -where)
 PYTHONPATH=$(scripts/lib/pip "$python" gguf==0.17.1) "$python" benchmarks/generate/peer.py gguf "$model" "$scratch"
 sync "$scratch"/*.gguf
 
 echo engine,weights,streams,prompt_tokens_per_s,tokens_per_s
 for _ in $(seq "${ROUNDS:-2}"); do
-	taskset -c 0 "$scratch/generate"
+	taskset -c 0 "$scratch/generate" -model "$model"
 	taskset -c 0 "$python" benchmarks/generate/peer.py transformers "$model"
-	taskset -c 0 "$scratch/generate" -bfloat16
+	taskset -c 0 "$scratch/generate" -model "$model" -bfloat16
+	taskset -c 0 "$scratch/generate" -model "$model" -int8
 	for weights in float32 bfloat16 q8_0; do
 		taskset -c 0 "$python" benchmarks/generate/peer.py llama "$llama" "$scratch/$weights.gguf"
 	done

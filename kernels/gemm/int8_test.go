@@ -6,6 +6,8 @@ import (
 	"math/rand/v2"
 	"slices"
 	"testing"
+
+	"github.com/gorun-ml/gorun/internal/testutil/approx"
 )
 
 // spreadOut returns n random values whose magnitudes differ by factors of up to a few hundred.
@@ -52,7 +54,7 @@ func TestInt8MatrixIsCloseToItsSource(t *testing.T) {
 	for j := range n {
 		want := columns[j*k:][:k]
 		for i := range want {
-			if got := m.At(i, j); !(math.Abs(float64(got-want[i])) <= 0.004*groupLargest(want, i)) {
+			if got := m.At(i, j); !approx.Equal(got, want[i], 0.004*groupLargest(want, i)) {
 				t.Fatalf("row %d, column %d is %g, want %g", i, j, got, want[i])
 			}
 		}
@@ -85,7 +87,7 @@ func TestInt8Multiply(t *testing.T) {
 					want += float64(row[i]) * weight
 					bound += groupLargest(row, i) * math.Abs(weight) / 60000
 				}
-				if !(math.Abs(float64(got)-want) <= bound+1e-6*math.Abs(want)) {
+				if !approx.Equal(float64(got), want, bound+1e-6*math.Abs(want)) {
 					t.Fatalf("%s, %d × %d × %d: element %d is %g, want %g ± %g", l.name, rows, k, n, at, got, want, bound)
 				}
 			}

@@ -11,6 +11,7 @@ import (
 	"testing"
 
 	"github.com/gorun-ml/gorun/examples/opticks/book"
+	"github.com/gorun-ml/gorun/internal/testutil/approx"
 	"github.com/gorun-ml/gorun/kernels/vec"
 )
 
@@ -102,7 +103,7 @@ func TestRealInt8Perplexity(t *testing.T) {
 		_, e = halted(t, f, Options{})
 		got := perplexity(e, tokens)
 		t.Logf("%s: perplexity %.3f in float32, and %.3f in 8 bits (%+.2f%%)", name, want, got, 100*(got/want-1))
-		if !(math.Abs(got/want-1) <= 0.01) {
+		if !approx.Equal(got/want, 1, 0.01) {
 			t.Errorf("%s: 8-bit weights change the perplexity by more than 1%%", name)
 		}
 	}

@@ -61,7 +61,7 @@ func measure(files []string) error {
 		return err
 	}
 	if !*lines {
-		fmt.Println("model,rows,gorun_ms,onnxruntime_ms,ratio,difference")
+		fmt.Println("model,rows,threads,gorun_ms,onnxruntime_ms,ratio,difference")
 	}
 	for _, m := range models(files) {
 		file, err := m.file()
@@ -88,7 +88,7 @@ func measure(files []string) error {
 			if *lines {
 				err = json.NewEncoder(os.Stdout).Encode(r)
 			} else {
-				_, err = fmt.Printf("%s,%d,%.1f,%.1f,%.2f,%.0e\n", r.Model, r.Rows, r.Gorun, r.Other, r.Ratio, r.Off)
+				_, err = fmt.Printf("%s,%d,%d,%.1f,%.1f,%.2f,%.0e\n", r.Model, r.Rows, *threads, r.Gorun, r.Other, r.Ratio, r.Off)
 			}
 			if err != nil {
 				return err

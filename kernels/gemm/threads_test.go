@@ -22,13 +22,18 @@ func TestSameBitsForAnyThreads(t *testing.T) {
 			return q.C
 		})
 	}
-	for _, size := range [][3]int{{701, 37, 130}, {37, 301, 400}, {80, 33, 900}, {350, 390, 200}} {
+	for _, size := range [][3]int{{701, 37, 130}, {37, 301, 400}, {80, 33, 900}, {340, 390, 200}} {
+		m, n, k := size[0], size[1], size[2]
+		p := layer(r, m, n, k, false, false)
+		p.Alpha, p.Beta = 0.75, 0.25
 		for turn := range 4 {
-			p := random(r, size[0], size[1], size[2])
-			for p.TransA != (turn&1 != 0) || p.TransB != (turn&2 != 0) {
-				p = random(r, size[0], size[1], size[2])
+			p.TransA, p.LDA, p.TransB, p.LDB = false, k, false, n
+			if turn&1 != 0 {
+				p.TransA, p.LDA = true, m
 			}
-			p.Alpha = 0.75
+			if turn&2 != 0 {
+				p.TransB, p.LDB = true, k
+			}
 			same(p)
 		}
 	}

@@ -50,7 +50,7 @@ type Muon struct {
 	hidden, others group
 	directions     [][]float32 // by position in hidden
 	ready          bool        // directions are final for the next step
-	iterations     *newtonSchulz
+	iterations     newtonSchulz
 }
 
 // A RateAdjustment scales Muon's learning rate for each matrix by the matrix's shape. It is PyTorch's adjust_lr_fn.
@@ -139,7 +139,7 @@ func (o *Muon) Init(params []worker.Tensor) ([]worker.Tensor, error) {
 func (o *Muon) Another() worker.Optimizer {
 	c := *o
 	c.memory, c.AdamW.memory = o.another(), o.AdamW.another()
-	c.matrices, c.directions, c.ready, c.iterations = nil, nil, false, nil
+	c.matrices, c.directions, c.ready, c.iterations = nil, nil, false, newtonSchulz{}
 	return &c
 }
 
@@ -178,7 +178,7 @@ func (o *Muon) StepRows(rate, factor float64, params, grads []worker.Tensor, row
 		grad := floats(grads[i])
 		if !o.ready {
 			o.Matrices().Propose(i, factor, grad)
-			o.Matrices().Orthogonalize(o.matrices[i], o.directions[k])
+			o.Matrices().Orthogonalize(nil, o.matrices[i], o.directions[k])
 		}
 		o.unit.SGD(toward(factor, 1-o.Momentum), o.moments[0][k], optim.Gradient{Data: grad})
 		u := optim.SGD{Factor: float32(o.AdjustRate.factor(o.matrices[i])), Decay: float32(o.decay(k, o.WeightDecay)), Rate: float32(rate)}

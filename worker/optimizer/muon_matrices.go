@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"slices"
 
+	"github.com/gorun-ml/gorun/internal/sys/parallel"
 	"github.com/gorun-ml/gorun/worker"
 	"github.com/gorun-ml/gorun/worker/internal/tensor"
 )
@@ -36,11 +37,8 @@ func (o *muonMatrices) Select(name string, shape []int, uses tensor.Uses) (*tens
 	return m, nil
 }
 
-func (o *muonMatrices) Orthogonalize(m *tensor.Matrix, whole []float32) {
-	if o.iterations == nil {
-		o.iterations = new(newtonSchulz)
-	}
-	o.iterations.run(whole, m.Rows, m.Cols, o.Steps, o.Coefficients, o.Epsilon)
+func (o *muonMatrices) Orthogonalize(thread *parallel.Thread, m *tensor.Matrix, whole []float32) {
+	parallel.Scratch(thread, &o.iterations).run(whole, m.Rows, m.Cols, o.Steps, o.Coefficients, o.Epsilon)
 }
 
 func (o *muonMatrices) SetMatrices(matrices []*tensor.Matrix) { o.matrices = matrices }

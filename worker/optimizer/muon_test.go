@@ -9,6 +9,7 @@ import (
 	"testing"
 
 	"github.com/gorun-ml/gorun/internal/sys/parallel/paralleltest"
+	"github.com/gorun-ml/gorun/internal/testutil/approx"
 	"github.com/gorun-ml/gorun/kernels"
 	"github.com/gorun-ml/gorun/worker"
 	"github.com/gorun-ml/gorun/worker/internal/tensor"
@@ -179,7 +180,7 @@ func TestMuonUpdateDoesNotDependOnLayout(t *testing.T) {
 		}
 		got := muonUpdate(t, &Muon{AdjustRate: adjust}, []int{in, out}, tensor.Use{Hidden: true, InOut: true}, transposed)
 		for i, w := range want {
-			if g := got[i%in*out+i/in]; !(math.Abs(float64(g-w)) < 1e-5) {
+			if g := got[i%in*out+i/in]; !approx.Close(float64(g), float64(w), 1e-5) {
 				t.Fatalf("adjustment %d: element %d changes by %v if stored as in × out, and by %v as out × in", adjust, i, g, w)
 			}
 		}

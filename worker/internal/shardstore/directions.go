@@ -3,8 +3,10 @@ package shardstore
 import (
 	"cmp"
 	"fmt"
+	"math"
 	"slices"
 
+	"github.com/gorun-ml/gorun/internal/sys/parallel"
 	"github.com/gorun-ml/gorun/kernels"
 	"github.com/gorun-ml/gorun/worker/internal/groups"
 	"github.com/gorun-ml/gorun/worker/internal/mesh"
@@ -153,12 +155,12 @@ func (d *Directions) Compute(factor float64) error {
 func (d *Directions) computeOwn(factor float64) error {
 	for _, m := range d.own {
 		m.optimizer.Propose(m.param, factor, m.grad)
-		if d.Groups.Tensor == nil {
-			d.Optimizer.Orthogonalize(m.Matrix, m.direction)
-			d.Activity.Set(steptime.Works) // restarts the stall timer
-		}
 	}
-	for own := d.own; d.Groups.Tensor != nil && len(own) > 0; {
+	if d.Groups.Tensor == nil {
+		d.orthogonalizeWhole()
+		return nil
+	}
+	for own := d.own; len(own) > 0; {
 		n := min(len(own), d.Groups.Tensor.Size())
 		if err := d.orthogonalizeSplit(own[:n]); err != nil {
 			return err
@@ -166,6 +168,31 @@ func (d *Directions) computeOwn(factor float64) error {
 		own = own[n:]
 	}
 	return nil
+}
+
+// smallCost is the Cost of a 256 × 1024 matrix. The products of smaller ones are too short to divide among threads.
+const smallCost = 256 * 256 * (2*256 + 1024)
+
+// orthogonalizeWhole orthogonalizes this replica's matrices, which are not split. Threads share the products of each
+// large matrix, and take whole small ones.
+func (d *Directions) orthogonalizeWhole() {
+	small, cost := 0, 0.0
+	for _, m := range d.own {
+		if m.Matrix.Cost() <= smallCost {
+			small, cost = small+1, cost+m.Matrix.Cost()
+			continue
+		}
+		d.Optimizer.Orthogonalize(nil, m.Matrix, m.direction)
+		d.Activity.Set(steptime.Works) // restarts the stall timer
+	}
+	parallel.For(small, parallel.Products(int(min(3*cost, math.MaxInt32))), d, (*Directions).orthogonalizeSmall)
+}
+
+// orthogonalizeSmall orthogonalizes the matrices [lo, hi), counted from the cheapest one.
+func (d *Directions) orthogonalizeSmall(thread *parallel.Thread, lo, hi int) {
+	for _, m := range d.own[len(d.own)-hi : len(d.own)-lo] {
+		d.Optimizer.Orthogonalize(thread, m.Matrix, m.direction)
+	}
 }
 
 // orthogonalizeSplit orthogonalizes matrices concurrently: rank k of the tensor-parallel group takes matrices[k].
@@ -185,7 +212,7 @@ func (d *Directions) orthogonalizeSplit(matrices []matrix) error {
 	}
 	d.mark(steptime.Comm, steptime.Works)
 	if k := group.Rank(); k < len(matrices) {
-		d.Optimizer.Orthogonalize(matrices[k].Matrix, d.memory(matrices[k], k))
+		d.Optimizer.Orthogonalize(nil, matrices[k].Matrix, d.memory(matrices[k], k))
 	}
 	d.mark(steptime.Optimizer, steptime.Waits)
 	defer d.mark(steptime.Comm, steptime.Works)

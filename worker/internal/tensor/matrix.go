@@ -1,6 +1,9 @@
 package tensor
 
-import "github.com/gorun-ml/gorun/worker/internal/cut"
+import (
+	"github.com/gorun-ml/gorun/internal/sys/parallel"
+	"github.com/gorun-ml/gorun/worker/internal/cut"
+)
 
 // A Use describes a parameter that a model uses only as the weight of matrix multiplications or convolutions.
 type Use struct {
@@ -20,7 +23,7 @@ type Matrix struct {
 	Cut        cut.Cut `json:",omitzero"` // the tensor-parallel shard that the parameter holds
 }
 
-// Cost is roughly proportional to the time that orthogonalizing the matrix takes.
+// Cost is roughly a third of the multiply-adds that orthogonalizing the matrix takes.
 func (m *Matrix) Cost() float64 {
 	short, long := float64(min(m.Rows, m.Cols)), float64(max(m.Rows, m.Cols))
 	return short * short * (2*short + long)
@@ -33,8 +36,9 @@ type MatrixOptimizer interface {
 	// Select returns the Matrix of a dense parameter with the given full shape, or nil if the parameter is updated
 	// element by element. It needs no Init.
 	Select(name string, shape []int, uses Uses) (*Matrix, error)
-	// Orthogonalize replaces the direction of a full matrix with its final value. It needs no Init.
-	Orthogonalize(m *Matrix, whole []float32)
+	// Orthogonalize replaces the direction of a full matrix with its final value. It needs no Init. The
+	// threads of a parallel.For may call it concurrently; any other caller passes a nil thread.
+	Orthogonalize(thread *parallel.Thread, m *Matrix, whole []float32)
 
 	// SetMatrices gives the result of Select for each parameter. It must precede Init.
 	SetMatrices(matrices []*Matrix)

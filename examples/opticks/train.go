@@ -1,14 +1,18 @@
 // Command train trains a small character-level transformer on Newton's Opticks and then generates a sample:
 //
-//	gorun -np 2 examples/opticks/train.go --epochs 3
+//	gorun -np 2 examples/opticks/train.go
 //
 // The Opticks ship with every Go installation. Use --text to train on another book. With --split 2 --stages 2, four
-// ranks share one copy of the model through tensor and pipeline parallelism.
+// ranks share one copy of the model through tensor and pipeline parallelism. The optimizer is Muon, which needs about
+// half as many steps here as --optimizer adamw.
 package main
 
 import (
+	"cmp"
 	"context"
+	"errors"
 	"flag"
+	"fmt"
 	"math"
 	"math/rand/v2"
 
@@ -27,15 +31,19 @@ import (
 
 var (
 	text   = flag.String("text", "", "text `file` to train on (default: Newton's Opticks)")
-	epochs = flag.Int("epochs", 3, "number of training epochs")
+	epochs = flag.Int("epochs", 1, "number of training epochs")
+	steps  = flag.Int("steps", 0, "number of training steps; overrides --epochs")
 	batch  = flag.Int("batch", 32, "global batch size, across all ranks")
-	rate   = flag.Float64("rate", 2e-3, "learning rate after 50 warm-up steps; decays linearly to zero")
+	method = flag.String("optimizer", "muon", "`name` of the optimizer: muon or adamw")
+	rate   = flag.Float64("rate", 0.01, "learning rate after 50 warm-up steps; decays linearly to zero")
 	places = flag.Int("places", 64, "context length in characters")
 	width  = flag.Int("width", 128, "embedding dimension")
 	blocks = flag.Int("blocks", 3, "number of transformer blocks")
 	seed   = flag.Uint64("seed", 1, "random seed for the initial weights, the sample order and text generation")
 	length = flag.Int("write", 300, "number of characters to generate after training")
 	save   = export.Flag("save", "bundle `directory` to add the trained model to")
+
+	validate = flag.Int("validate", 0, "hold out 5% of the text, and compute its loss every `n` steps")
 
 	split     = flag.Int("split", 1, "tensor-parallel degree: the number of ranks that share each layer")
 	stages    = flag.Int("stages", 1, "number of pipeline stages")
@@ -45,6 +53,13 @@ var (
 func main() { worker.Main(train) }
 
 func train(ctx context.Context) error {
+	chosen, err := newOptimizer(*method)
+	if err != nil {
+		return worker.BadInput(err)
+	}
+	if *steps < 0 || *validate < 0 {
+		return worker.BadInput(errors.New("--steps and --validate must not be negative"))
+	}
 	characters, vocabulary, err := book.Load(*text)
 	if err != nil {
 		return worker.BadInput(err)
@@ -67,8 +82,17 @@ func train(ctx context.Context) error {
 	if err != nil {
 		return worker.BadInput(err)
 	}
+	var validation worker.Validation
+	if *validate != 0 {
+		validation.Every = *validate
+		set, validation.Data = set.Split(0.05, 0)
+	}
 	sampler := worker.Sampler{Data: set, Batch: *batch, Epochs: *epochs, Seed: *seed}
-	steps := float64(set.Len()) / float64(*batch) * float64(*epochs)
+	if *steps > 0 {
+		sampler.Epochs = 1
+		sampler.Epochs += (*steps - 1) / max(sampler.Steps(), 1)
+	}
+	total := cmp.Or(*steps, sampler.Steps())
 	trained := export.Trained{
 		Net: net, Samples: set, Digest: func() string { return book.Digest(characters, vocabulary) },
 		Preprocessing: &bundle.Preprocessing{Tokens: vocabulary.Tokens(), Labels: vocabulary.Tokens()},
@@ -77,8 +101,9 @@ func train(ctx context.Context) error {
 		Model:       model,
 		Notes:       export.Notes(trained),
 		CheckOutput: export.Check(*save, trained),
-		Optimizer:   &optimizer.AdamW{},
-		Rate:        worker.WarmUp(50, func(step, _ int) float64 { return *rate * max(0, 1-float64(step)/steps) }),
+		Optimizer:   chosen,
+		Rate:        worker.WarmUp(50, worker.Polynomial(total, 1, worker.Constant(*rate))),
+		Validation:  validation,
 		ClipNorm:    1,
 		Split:       *split,
 		Stages:      *stages,
@@ -87,6 +112,9 @@ func train(ctx context.Context) error {
 	return worker.Run(ctx, state, func(ctx context.Context, s *worker.Session) error {
 		last := 0.0
 		for step := range s.Steps(sampler) {
+			if *steps > 0 && step.Number >= *steps {
+				break
+			}
 			if last, err = s.Train(step); err != nil {
 				return err
 			}
@@ -105,6 +133,18 @@ func train(ctx context.Context) error {
 		}
 		return nil
 	})
+}
+
+// newOptimizer returns the named optimizer.
+func newOptimizer(name string) (worker.Optimizer, error) {
+	adamW := optimizer.AdamW{Beta2: 0.99}
+	switch name {
+	case "muon":
+		return &optimizer.Muon{AdamW: adamW}, nil
+	case "adamw":
+		return &adamW, nil
+	}
+	return nil, fmt.Errorf("--optimizer %s: want muon or adamw", name)
 }
 
 // fullModel returns a complete model with the trained weights, compiled for a batch of one. The model that this

@@ -1,5 +1,6 @@
 // Command draw turns all-reduce measurements into an SVG chart or a Markdown table. Its input is the CSV that all
-// the all-reduce benchmarks write: peer,np,bytes,iters,min_us,median_us,….
+// the all-reduce benchmarks write: peer,np,bytes,iters,min_us,median_us,…. With -losses, it instead draws the
+// loss curves that benchmarks/optimizers/run.sh writes.
 package main
 
 import (
@@ -34,6 +35,7 @@ func draw(args []string, out io.Writer) error {
 	ours := flags.String("ours", "gorun", "name prefix of the results to highlight")
 	limits := flags.String("limits", "", "CSV file of hardware limits: name,value,unit")
 	table := flags.Bool("table", false, "write a Markdown table instead of an SVG")
+	losses := flags.Bool("losses", false, "draw loss curves, from lines of run,seed,step,loss")
 	to := flags.String("o", "", "output file (default: standard output)")
 	err := flags.Parse(args)
 	switch {
@@ -46,6 +48,10 @@ func draw(args []string, out io.Writer) error {
 		return err
 	case flags.NArg() != 1:
 		return fmt.Errorf("%d files: want one CSV file, after the flags", flags.NArg())
+	case *losses && (*np != 0 || *limits != "" || *table):
+		return errors.New("-losses cannot be combined with -np, -limits or -table")
+	case *losses:
+		return drawLosses(flags.Arg(0), *ours, *to, out)
 	}
 	m, err := measured(flags.Arg(0), *np)
 	if err != nil {
@@ -62,14 +68,32 @@ func draw(args []string, out io.Writer) error {
 			return fmt.Errorf("%s: %w", *limits, err)
 		}
 	}
-	if *to == "" {
-		return write(out, m, *ours, best, *table)
+	return output(*to, out, func(w io.Writer) error { return write(w, m, *ours, best, *table) })
+}
+
+// output calls write with the named file, or with out if the name is empty.
+func output(name string, out io.Writer, write func(io.Writer) error) error {
+	if name == "" {
+		return write(out)
 	}
-	f, err := os.Create(*to)
+	f, err := os.Create(name)
 	if err != nil {
 		return err
 	}
-	return errors.Join(write(f, m, *ours, best, *table), f.Close())
+	return errors.Join(write(f), f.Close())
+}
+
+func drawLosses(path, ours, to string, out io.Writer) error {
+	f, err := os.Open(path)
+	if err != nil {
+		return err
+	}
+	defer f.Close()
+	chart, err := plot.Losses(f, ours)
+	if err != nil {
+		return fmt.Errorf("%s: %w", path, err)
+	}
+	return output(to, out, func(w io.Writer) error { return plot.DrawSVG(w, chart) })
 }
 
 func measured(path string, np int) (*plot.Measured, error) {

@@ -39,7 +39,7 @@ func TestShortMemoryIsSaidWithWhatWouldFit(t *testing.T) {
 		want    string
 	}{
 		{1, nil, 9, ""},
-		{1, nil, 6, "a rank needs 2.1 GiB (parameters 1.0 GiB, gradients 1.0 GiB, optimizer 0 B, activations 64 MiB), and this host has 1.5 GiB for each: Split: 4 would need 600 MiB"},
+		{1, nil, 6, "a rank needs 2.1 GiB (parameters 1.0 GiB, gradients 1.0 GiB, optimizer 0 B, activations 64 MiB, runtime 24 MiB), and this host has 1.5 GiB for each: Split: 4 would need 600 MiB"},
 		{2, nil, 6, ""},
 		{1, &Sampler{Batch: 512}, 20, "Accumulate: 8 would need 4.0 GiB"},
 		{1, nil, 1, "no division of 4 ranks fits, and the smallest (Split: 4) needs"},

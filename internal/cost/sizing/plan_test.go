@@ -88,18 +88,28 @@ func TestMemoryIsWhatCanBeCountedByHand(t *testing.T) {
 }
 
 func TestThePlainestThatFitsIsRecommended(t *testing.T) {
-	for memory, want := range map[int64]string{
-		64 << 30: "plain replicas, for which",
-		17 << 30: "worker.State{ShardOptimizer: true}\nPlain data parallelism also fits",
-		13 << 30: "worker.State{Split: 2}\nPlain data parallelism doesn't fit",
-		7 << 30:  "worker.State{Split: 4, Accumulate: 4}",
-		1 << 30:  "no division of 4 ranks fits, and the smallest (Split: 2, Stages: 2, Accumulate: 64, Recompute: true) needs 1.1 GiB",
+	for memory, wants := range map[int64][]string{
+		64 << 30: {"plain replicas, for which"},
+		17 << 30: {"Recommended: worker.State{ShardOptimizer: true}\n", "Data parallelism also fits with worker.State{"},
+		13 << 30: {"Recommended: worker.State{Split: 2}\n", "Plain data parallelism doesn't fit"},
+		7 << 30:  {"worker.State{Split: 4, Accumulate: 4}"},
+		1 << 30:  {"no division of 4 ranks fits, and the smallest (Split: 2, Stages: 2, Accumulate: 64, Recompute: true) needs 1.1 GiB"},
 	} {
 		p := decide(t, even(64, replicas), 1, Host{4, 4, memory}, topology.Links{})
 		var text strings.Builder
-		if err := p.Write(&text); err != nil || !strings.Contains(text.String()+p.Advice(), want) {
-			t.Errorf("with %d GiB: %v, want %q in:\n%s%s", memory>>30, err, want, &text, p.Advice())
+		err := p.Write(&text)
+		for _, want := range wants {
+			if err != nil || !strings.Contains(text.String()+p.Advice(), want) {
+				t.Errorf("with %d GiB: %v, want %q in:\n%s%s", memory>>30, err, want, &text, p.Advice())
+			}
 		}
+	}
+}
+
+func TestRecommendationNamesWhatItReplaces(t *testing.T) {
+	p := decide(t, even(64, Division{Split: 2, Stages: 2, Accumulate: 2}), 1, Host{4, 4, 64 << 30}, topology.Links{})
+	if want := "This replaces the program's settings (Split: 2, Stages: 2, Accumulate: 2)."; !slices.Contains(p.why(), want) {
+		t.Errorf("got %q, want the line %q", p.why(), want)
 	}
 }
 

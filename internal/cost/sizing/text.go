@@ -40,16 +40,22 @@ func (p Plan) why() (lines []string) {
 		} else {
 			say("Recommended: worker.State{%s}", r.Fields())
 		}
-		if plain := slices.IndexFunc(p.Options, Option.plain); plain >= 0 && !r.plain() {
-			if o := p.Options[plain]; o.Fits {
-				say("Plain data parallelism also fits, and a step then takes %s.", lasting(o.Step.Total))
-			} else {
-				say("Plain data parallelism doesn't fit: a rank would need at least %v.", ram.Bytes(o.Memory.Total))
-			}
-		}
 		say("It is the simplest layout that fits and is within %.0f %% of the fastest: %s per step, of which %.0f %% is compute.",
 			100*(margin-1), lasting(r.Step.Total), 100*r.Step.Compute/r.Step.Total)
 		say("A rank needs %v.", r.Memory)
+		if p.Program != nil && p.Program.Fields() != "" && p.Program.Fields() != r.Fields() {
+			say("This replaces the program's settings (%s).", p.Program.Fields())
+		}
+		if plain := slices.IndexFunc(p.Options, Option.plain); plain >= 0 && !r.plain() {
+			switch o := p.Options[plain]; {
+			case !o.Fits:
+				say("Plain data parallelism doesn't fit: a rank would need at least %v.", ram.Bytes(o.Memory.Total))
+			case o.Fields() != "":
+				say("Data parallelism also fits with worker.State{%s}, and a step then takes %s.", o.Fields(), lasting(o.Step.Total))
+			default:
+				say("Plain data parallelism also fits, and a step then takes %s.", lasting(o.Step.Total))
+			}
+		}
 		if r.ShareState {
 			say("ShareState needs Linux, and the program must not write to the parameters during Run.")
 		}
@@ -87,7 +93,7 @@ func (m Memory) String() string {
 	if m.Startup > 0 {
 		text += fmt.Sprintf(", %v more at startup", ram.Bytes(m.Startup))
 	}
-	return text + ")"
+	return text + fmt.Sprintf(", runtime %v)", ram.Bytes(runtimeBytes))
 }
 
 // lasting formats a duration in milliseconds with about three digits.

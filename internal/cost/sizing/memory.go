@@ -92,15 +92,6 @@ func (j *job) initial(w load) float64 {
 	return w.gathered
 }
 
-// staged returns the number of elements that a starting rank receives beside its own initial values, which it keeps
-// in case the sender fails. Only plain data-parallel replicas do so.
-func (j *job) staged(w load) float64 {
-	if j.replicas == 1 || j.ranks() > 1 || j.ShardOptimizer || j.ShardParameters || j.ShareState || j.model.Tables > 0 {
-		return 0
-	}
-	return w.params * float64(1+j.model.Copies)
-}
-
 // peak returns the memory of the largest rank of a stage, on a host with onHost ranks.
 func (j *job) peak(stage, onHost int) Memory {
 	w := j.stageLoad(stage)
@@ -116,7 +107,7 @@ func (j *job) peak(stage, onHost int) Memory {
 		Activations: int64(4 * (kept + temporary)), Buffers: int64(4 * j.buffers(w)),
 	}
 	inStep := m.Gradients + m.Activations + m.Buffers // allocated after the initial values are released
-	m.Startup = max(0, int64(4*(j.initial(w)+j.staged(w)))-inStep)
+	m.Startup = max(0, int64(4*j.initial(w))-inStep)
 	m.Total = runtimeBytes + m.Parameters + m.Optimizer + inStep + m.Startup
 	return m
 }

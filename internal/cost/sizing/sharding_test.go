@@ -42,10 +42,6 @@ func TestShardedMemory(t *testing.T) {
 		model func(*Description)
 		want  Memory
 	}{
-		"plain replicas receive a second copy of the weights at startup": {
-			ranks: 2, model: func(d *Description) { d.Copies = 1 },
-			want: Memory{Parameters: 2 * gib, Gradients: gib, Optimizer: 2 * gib, Startup: gib},
-		},
 		"ShardOptimizer on 2 ranks saves nothing": {
 			own: Division{ShardOptimizer: true}, ranks: 2,
 			want: Memory{Parameters: gib, Gradients: gib, Optimizer: 2 * gib},

@@ -24,9 +24,8 @@ type Delivery struct {
 // Transfer runs this rank's moves. Other ranks may hold the only copy of a shard until all moves are complete, so
 // nothing is dropped. The received shards take effect when the caller installs them.
 //
-// Shards that live in the model's memory are received in place, unless staged is set. In that case a failed
-// transfer leaves the model's values unchanged. Transfer calls progress after each tensor. It is collective among the
-// ranks that the moves name.
+// Shards that live in the model's memory are received in place. If staged is set, a failed transfer leaves their
+// values unchanged. Transfer calls progress after each tensor. It is collective among the ranks that the moves name.
 func (s *Store) Transfer(c *collective.Comm, moves []mesh.Move, staged bool, progress func()) (*Delivery, error) {
 	d := &Delivery{store: s, shards: map[mesh.Key]*Shard{}}
 	if err := d.run(c, moves, staged, progress); err != nil {
@@ -49,47 +48,63 @@ func (d *Delivery) run(c *collective.Comm, moves []mesh.Move, staged bool, progr
 			if !receives {
 				continue
 			}
-			memory, err := d.memory(span, staged)
+			shard, err := d.target(span.Target)
 			if err != nil {
 				return err
 			}
-			to = append(to, memory...)
+			to = append(to, shard.span(span.From, span.To)...)
 		}
+		var err error
 		switch {
 		case sends && receives:
 			for i, t := range to {
 				copy(t.Data.Bytes, from[i].Data.Bytes)
 			}
+		case receives && staged:
+			err = Among(c, m.From, m.To, func(c *collective.Comm, root int) error { return d.stage(c, root, to, progress) })
 		case sends || receives:
-			if err := BroadcastAmong(c, m.From, m.To, append(from, to...), progress); err != nil {
-				return fmt.Errorf("state %w", err)
-			}
+			err = BroadcastAmong(c, m.From, m.To, append(from, to...), progress)
+		}
+		if err != nil {
+			return fmt.Errorf("state %w", err)
 		}
 	}
 	return nil
 }
 
-// memory returns the tensors in which to receive a span.
-func (d *Delivery) memory(span mesh.Span, staged bool) ([]tensor.Tensor, error) {
-	shard := d.shards[span.Target]
-	if shard == nil {
-		var err error
-		if shard, err = d.store.blank(span.Target); err != nil {
-			return nil, err
-		}
-		d.shards[span.Target] = shard
+// target returns the shard in which to receive the given key.
+func (d *Delivery) target(k mesh.Key) (shard *Shard, err error) {
+	if d.shards[k] == nil {
+		d.shards[k], err = d.store.blank(k)
 	}
-	tensors := shard.span(span.From, span.To)
-	for i := 0; staged && shard.inModel && i < len(tensors); i++ {
-		data := &tensors[i].Data
-		if bytes.Count(data.Bytes, []byte{0}) == len(data.Bytes) { // as the moments are before the first step
-			d.zeroed = append(d.zeroed, data.Bytes)
-			continue
+	return d.shards[k], err
+}
+
+// stage receives new values for tensors in such a way that the old ones can be restored. That needs no second copy of
+// a tensor that is zero or does not change, and so none at all when a job starts from seeded initial values.
+func (d *Delivery) stage(c *collective.Comm, root int, tensors []tensor.Tensor, progress func()) error {
+	var scratch []byte
+	defer func() { discard(scratch) }()
+	for _, t := range tensors {
+		old, values := t.Data.Bytes, t.Data
+		if bytes.Count(old, []byte{0}) == len(old) {
+			d.zeroed = append(d.zeroed, old)
+		} else {
+			if len(scratch) < len(old) {
+				discard(scratch)
+				scratch = Aligned(len(old))
+			}
+			values.Bytes = scratch[:len(old)]
 		}
-		d.staged = append(d.staged, [2][]byte{data.Bytes, Aligned(len(data.Bytes))})
-		data.Bytes = d.staged[len(d.staged)-1][1]
+		if err := c.Broadcast(values, root); err != nil {
+			return fmt.Errorf("%s: %w", t.Name, err)
+		}
+		if !bytes.Equal(old, values.Bytes) {
+			d.staged, scratch = append(d.staged, [2][]byte{old, values.Bytes}), nil
+		}
+		progress()
 	}
-	return tensors, nil
+	return nil
 }
 
 // Install adds the received shards to the store, in place of any that have the same keys.

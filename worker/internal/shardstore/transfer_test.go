@@ -11,13 +11,13 @@ import (
 	"github.com/gorun-ml/gorun/worker/internal/tensor"
 )
 
-// The state has a weight and two moments. Rank 1 has its initial values, and receives the state from rank 0.
+// Rank 1 receives the state of rank 0. Of its own tensors, one differs, one is zero, and one is already equal.
 func TestStagedTransfer(t *testing.T) {
 	key := mesh.ReplicaKey(0)
 	moves := []mesh.Move{{From: 0, To: []int{1}, Spans: []mesh.Span{{Source: key, Target: key}}}}
 	for _, fails := range []bool{false, true} {
 		collectivetest.Run(t, 2, func(t testing.TB, rank int, c *collective.Comm) {
-			state := [][]float32{{1, 2, 3}, {42, 0, 0}}[rank]
+			state := [][]float32{{1, 2, 3}, {42, 0, 3}}[rank]
 			s := replicaIn(t, state)
 			sent := 0
 			d, err := s.Transfer(c, moves, true, func() {
@@ -29,8 +29,8 @@ func TestStagedTransfer(t *testing.T) {
 				return
 			}
 			if fails {
-				if err == nil || !slices.Equal(state, []float32{42, 0, 0}) {
-					t.Errorf("after a failed transfer: state %v, error %v; want the initial values and an error", state, err)
+				if err == nil || !slices.Equal(state, []float32{42, 0, 3}) {
+					t.Errorf("after a failed transfer: state %v, error %v; want the old values and an error", state, err)
 				}
 				return
 			}

@@ -18,8 +18,12 @@ func measureMemory(ctx context.Context, b *bench) ([][]string, error) {
 	}
 	rows := [][]string{{"replicas×split×stages", "peak_mib", "share_of_whole"}}
 	whole := 0.0
-	for _, t := range []transformer{t.on(1, 1, 1), t.on(1, 2, 1), t.on(1, 4, 1), t.on(1, 1, 2), t.on(1, 1, 4), t.on(1, 2, 2)} {
-		o, err := t.run(ctx, b)
+	layouts := []transformer{
+		t.on(1, 1, 1), t.on(1, 2, 1), t.on(1, 4, 1), t.on(1, 1, 2), t.on(1, 1, 4), t.on(1, 2, 2),
+		t.on(4, 1, 1), t.on(3, 1, 1).with("ShardOptimizer"), t.on(4, 1, 1).with("ShardOptimizer"), t.on(4, 2, 1).with("ShardOptimizer"),
+	}
+	for _, t := range layouts {
+		o, err := t.run(ctx, b, "--transport", "tcp") // with shared memory, RSS would include the peers' gradients
 		if err != nil {
 			return nil, err
 		}

@@ -66,9 +66,9 @@ func (t transformer) argument() string {
 	return string(text)
 }
 
-// run trains t as a job.
-func (t transformer) run(ctx context.Context, b *bench) (outcome, error) {
-	return b.job(ctx, []string{"-np", strconv.Itoa(t.Ranks)}, t.argument())
+// run trains t as a job, with additional flags for gorun.
+func (t transformer) run(ctx context.Context, b *bench, flags ...string) (outcome, error) {
+	return b.job(ctx, append(flags, "-np", strconv.Itoa(t.Ranks)), t.argument())
 }
 
 // transformerRank returns the ranks' program. If after is not nil, it is called after every step.

@@ -14,7 +14,7 @@ train() { # OPTIMIZER RATE STEPS
 	local seed metrics
 	for seed in ${SEEDS:-1 2 3}; do
 		metrics=$scratch/$1-$seed.jsonl
-		bin/gorun -np 1 --metrics "$metrics" "$scratch/opticks" --write 0 --seed "$seed" \
+		bin/gorun -np 1 --metrics "$metrics" "$scratch/opticks" --write 0 --beta2 0.99 --seed "$seed" \
 			--optimizer "$1" --rate "$2" --steps "$3" --validate $(($3 / 5)) >&2
 		sed -n "s/.*\"step\":\([0-9]*\),.*\"val_loss\":\([0-9]*\.[0-9]\{0,4\}\).*/$1,$seed,\1,\2/p" "$metrics"
 	done

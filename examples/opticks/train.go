@@ -1,10 +1,10 @@
 // Command train trains a small character-level transformer on Newton's Opticks and then generates a sample:
 //
-//	gorun -np 2 examples/opticks/train.go
+//	gorun -np 2 examples/opticks/train.go --epochs 3
 //
 // The Opticks ship with every Go installation. Use --text to train on another book. With --split 2 --stages 2, four
-// ranks share one copy of the model through tensor and pipeline parallelism. The optimizer is Muon, which needs about
-// half as many steps here as --optimizer adamw.
+// ranks share one copy of the model through tensor and pipeline parallelism. With --optimizer muon --rate 0.01, the
+// model needs about half as many steps as with a well-tuned AdamW.
 package main
 
 import (
@@ -31,11 +31,12 @@ import (
 
 var (
 	text   = flag.String("text", "", "text `file` to train on (default: Newton's Opticks)")
-	epochs = flag.Int("epochs", 1, "number of training epochs")
+	epochs = flag.Int("epochs", 3, "number of training epochs")
 	steps  = flag.Int("steps", 0, "number of training steps; overrides --epochs")
 	batch  = flag.Int("batch", 32, "global batch size, across all ranks")
-	method = flag.String("optimizer", "muon", "`name` of the optimizer: muon or adamw")
-	rate   = flag.Float64("rate", 0.01, "learning rate after 50 warm-up steps; decays linearly to zero")
+	method = flag.String("optimizer", "adamw", "`name` of the optimizer: adamw or muon")
+	beta2  = flag.Float64("beta2", 0.999, "decay rate of AdamW's second moment")
+	rate   = flag.Float64("rate", 2e-3, "learning rate after 50 warm-up steps; decays linearly to zero")
 	places = flag.Int("places", 64, "context length in characters")
 	width  = flag.Int("width", 128, "embedding dimension")
 	blocks = flag.Int("blocks", 3, "number of transformer blocks")
@@ -137,14 +138,14 @@ func train(ctx context.Context) error {
 
 // newOptimizer returns the named optimizer.
 func newOptimizer(name string) (worker.Optimizer, error) {
-	adamW := optimizer.AdamW{Beta2: 0.99}
+	adamW := optimizer.AdamW{Beta2: *beta2}
 	switch name {
 	case "muon":
 		return &optimizer.Muon{AdamW: adamW}, nil
 	case "adamw":
 		return &adamW, nil
 	}
-	return nil, fmt.Errorf("--optimizer %s: want muon or adamw", name)
+	return nil, fmt.Errorf("--optimizer %s: want adamw or muon", name)
 }
 
 // fullModel returns a complete model with the trained weights, compiled for a batch of one. The model that this

@@ -15,7 +15,7 @@ func TestTrain(t *testing.T) {
 	}
 	*places, *width, *blocks, *length = 8, 16, 1, 10
 	*batch, *epochs, *save = 16, 1, filepath.Join(t.TempDir(), "model")
-	*steps, *validate = 4, 2 // an epoch has 3 steps
+	*method, *steps, *validate = "muon", 4, 2 // an epoch has 3 steps
 	if err := train(t.Context()); err != nil {
 		t.Fatal(err)
 	}

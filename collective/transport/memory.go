@@ -4,6 +4,8 @@ import (
 	"fmt"
 	"os"
 	"unsafe"
+
+	"github.com/gorun-ml/gorun/internal/sys/ram"
 )
 
 // Pages returns zeroed, page-aligned private memory. Transports without shared memory use it to implement Alloc.
@@ -18,6 +20,9 @@ func Pages(bytes int) ([]byte, error) {
 		skip = page - off
 	}
 	b = b[skip : skip+bytes : skip+bytes]
-	useHugePages(b)
+	const hugePage = 2 << 20
+	if bytes >= hugePage {
+		ram.UseHugePages(b)
+	}
 	return b, nil
 }

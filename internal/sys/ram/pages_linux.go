@@ -7,8 +7,8 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// UseHugePages asks Linux to back memory with 2 MiB huge pages. With small pages, matrix multiplications touch more
-// pages than the TLB holds. Call it before the memory is first written.
+// UseHugePages asks Linux to back memory with 2 MiB huge pages. With small pages, matrix multiplications and
+// large all-reduces touch more pages than the TLB holds. Call it before the memory is first written.
 func UseHugePages[T any](memory []T) {
 	p := unsafe.Slice((*byte)(unsafe.Pointer(unsafe.SliceData(memory))), int(unsafe.Sizeof(memory[0]))*len(memory))
 	page := uintptr(os.Getpagesize())

@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"os"
 	"strconv"
+	"strings"
 	"testing"
 
 	"github.com/gorun-ml/gorun/internal/cost/sizing"
@@ -80,10 +81,10 @@ func checkEstimate(t *testing.T, row []string, estimate int64, least, measured, 
 	}
 }
 
-func TestMeasuredMemoryOfSplitAndStages(t *testing.T) {
+func TestMeasuredMemoryOfLayouts(t *testing.T) {
 	for _, row := range results(t, "memory") {
 		var replicas int
-		var own sizing.Division
+		own := sizing.Division{ShardOptimizer: strings.HasSuffix(row[0], "ShardOptimizer")}
 		if _, err := fmt.Sscanf(row[0], "%d×%d×%d", &replicas, &own.Split, &own.Stages); err != nil {
 			t.Fatal(err)
 		}
@@ -98,11 +99,7 @@ func TestMeasuredMemoryOfShardParameters(t *testing.T) {
 	for _, row := range results(t, "sharded") {
 		sharded, measured := row[1] == "sharded", cell(t, row[2])*mib
 		rank, least := estimate(t, benchmarkGPT(384, 16), 8, int(cell(t, row[0])), sizing.Division{ShardParameters: sharded})
-		if sharded {
-			checkEstimate(t, row, rank.Total-rank.Startup, least, measured, 0.3)
-		} else if !(least <= measured) { // full replicas were measured with memory that Go had not yet released
-			t.Errorf("%v: the lower bound is %.0f MiB", row, least/mib)
-		}
+		checkEstimate(t, row, rank.Total-rank.Startup, least, measured, 0.3)
 	}
 }
 

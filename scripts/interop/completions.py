@@ -78,7 +78,10 @@ def chats(client: openai.OpenAI, name: str, alone: dict[str, Any]) -> None:
         streamed = stream.current_completion_snapshot
     got = streamed.choices[0]
     expect("streamed, it is the same", (got.message.role, got.message.content), ("assistant", message.content))
-    expect("with its end and usage", (got.finish_reason, streamed.usage), (whole.choices[0].finish_reason, whole.usage))
+    expect("with the same finish reason", got.finish_reason, whole.choices[0].finish_reason)
+    assert whole.usage is not None and streamed.usage is not None
+    usage = whole.usage.to_dict() | {"prompt_tokens_details": {"cached_tokens": whole.usage.prompt_tokens - 1}}
+    expect("and the same usage, except that the prompt is cached", streamed.usage.to_dict(), usage)
     turns: list[Any] = [*QUESTION, message, *QUESTION]
     again = client.chat.completions.create(messages=turns, **settings)
     expect("an answer can be sent back", again.choices[0].message.role, "assistant")

@@ -67,6 +67,9 @@ func runServe(ctx context.Context, env *cli.Env, o serveFlags, args []string, po
 	if err != nil {
 		return cli.Refuse("serve", err)
 	}
+	if len(texts.served) == 0 && (o.text.half || o.text.int8) {
+		o.logger.Warn().Msg("--bfloat16 and --int8 have no effect, because no language model is served: to quantize a bundle, use gorun bundle quantize")
+	}
 	models := new(repository.Repository)
 	defer models.Close()
 	o.access.auditModels(models)

@@ -225,7 +225,7 @@ const maxReadFraction = 0.1
 // wake up in each step, such as data readers, would run on another rank's core and delay all ranks.
 //
 // The limit does not apply while the rank writes a checkpoint, or to a pipeline stage, which sends while it
-// computes. A rank with several threads instead gets one processor more, so that it can communicate while they compute.
+// computes. A rank with several threads gets a GOMAXPROCS above their number, so that it can communicate meanwhile.
 func (s *Session) limitProcs(trains bool) {
 	if !s.p.share {
 		return

@@ -68,9 +68,9 @@ const (
 	agentLeave     = 2 * time.Second
 )
 
-// A JobAgent runs one job's processes on one host. It starts and monitors ranks and spares on the launcher's
-// orders, and stops them all when its standard input is closed or the launcher becomes unreachable. It forwards
-// signals to the launcher.
+// A JobAgent runs one job's processes on one host. On the launcher's orders, it starts and monitors ranks and
+// spares (standby processes that can replace a rank). It stops them all when its standard input is closed or the
+// launcher becomes unreachable. It forwards the signals that it receives to the launcher.
 type JobAgent struct {
 	Version  string                         // gorun's version
 	Environ  []string                       // environment that ranks and spares inherit
@@ -151,8 +151,8 @@ func readConfig(in io.Reader) (l agentConfig, rest io.Reader, err error) {
 	return l, r, nil
 }
 
-// routed returns the IP address that the job's processes on this host listen on. Unless NICs is set, it is the
-// source address of connections to the launcher.
+// routed returns the IP address that the job's processes on this host listen on. That is the address that matches
+// l.NICs (the --nic flag) or, without that flag, the source address of connections to the launcher.
 func (l agentConfig) routed() (string, error) {
 	first, _, _ := strings.Cut(l.Broker, ",")
 	if len(l.NICs) > 0 {

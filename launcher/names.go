@@ -19,7 +19,7 @@ import (
 // All names and addresses of a host must be recognized as the same host. Its ranks share devices and memory, which
 // they index by LOCAL_RANK, and the local host needs no ssh.
 
-// A Route is the destination of a host name according to the ssh configuration.
+// A Route is where ssh connects for a given host name or alias, according to the ssh configuration.
 type Route struct {
 	Host string // name or address that ssh connects to
 	Port string // "" if ssh doesn't report it
@@ -31,7 +31,8 @@ const (
 	lookupsAtOnce = 16
 )
 
-// A destination is the route and the resolved addresses of a listed host.
+// A destination is what a name in the job's host list resolves to: its target in the ssh configuration, and that
+// target's IP addresses.
 type destination struct {
 	route Route
 	addrs []netip.Addr
@@ -129,7 +130,9 @@ func Identify(all []hosts.Host, host string, route func(string) Route) ([]hosts.
 	return identify(all, host, have, places), nil
 }
 
-// lookUp resolves names concurrently and adds them to places. It reports whether any name was new.
+// lookUp concurrently resolves the host names that are not yet in the map places, and adds the results to that map.
+// The function route looks up a name in the ssh configuration. If route is nil, lookUp does nothing. It reports
+// whether it added any name.
 func lookUp(places map[string]destination, names []string, route func(string) Route) bool {
 	if route == nil {
 		return false // a scheduler or a cluster has one name for each host
@@ -216,7 +219,7 @@ func (l *launch) unite(s *sites) error {
 	return l.place(s)
 }
 
-// addrOfName returns the address of a listed host.
+// addrOfName returns the network address for a name in the job's host list.
 func (l *launch) addrOfName(s *sites, name string) (string, error) {
 	if p, found := s.places[name]; found {
 		if p.err != nil || len(p.addrs) == 0 {

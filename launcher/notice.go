@@ -9,9 +9,9 @@ import (
 	"github.com/gorun-ml/gorun/launcher/internal/spot"
 )
 
-// watchPreemption polls this host's cloud provider for a spot instance preemption notice. If one arrives, it calls
-// goes(notice). The asked parameter is the --spot flag: if it is false, nothing is polled. Polling stops when the
-// returned function is called.
+// watchPreemption polls this host's cloud provider for a spot instance preemption notice. If one arrives, it passes
+// the notice's text to the callback goes. The parameter asked is the value of the --spot flag: if it is false,
+// nothing is polled. Polling stops when the returned function is called.
 func watchPreemption(asked bool, environ []string, warn, goes func(line string)) (end func()) {
 	if !asked {
 		return func() {}

@@ -13,22 +13,22 @@ import (
 	"github.com/gorun-ml/gorun/launcher/journal"
 )
 
-// endpoints are an engine's control plane endpoints. They receive messages from ranks and answer queries about the
-// job.
+// endpoints holds the broker connection and the servers through which an engine, the job's event loop, receives
+// messages from ranks and answers queries about the job.
 type endpoints struct {
 	nc     *nats.Conn
 	hub    *control.Hub
 	server *journal.Server
 }
 
-// An eventSink delivers an event to an engine.
+// An eventSink delivers an event to the engine, the event loop that drives the job's state machine.
 type eventSink func(job.Event) error
 
-// open connects engine e to broker b, starts serving the job's control plane, and sets the engine's dependencies.
-// From then on, the job's output is also stored in folder.
+// open connects e, the job's event loop, to the message broker b, starts serving the job's control plane, and sets
+// e's dependencies. From then on, the job's output is also stored in folder.
 //
-// The function role tells whether this process is the leader, which answers requests. Events from the job's ranks
-// go to the sink ranks. Events from commands such as gorun stop go to the sink users.
+// The callback role tells whether this process is the leader, which answers requests. The callback ranks receives
+// the events that come from the job's ranks. The callback users receives those from commands such as gorun stop.
 func (l *launch) open(e *engine, b *broker.Broker, folder string, role func() control.Role, ranks, users eventSink) (_ *endpoints, err error) {
 	d := new(endpoints)
 	defer func() {
@@ -63,7 +63,8 @@ func (l *launch) open(e *engine, b *broker.Broker, folder string, role func() co
 	return d, errors.Join(d.hub.ServeSteering(d.server.Steering()), d.hub.ServePS(e.ps))
 }
 
-// close closes the output backlog, the hub and the broker connection, skipping any that was not opened.
+// close closes the file of stored output, the control plane's message hub and the broker connection, skipping any
+// that was not opened.
 func (d *endpoints) close() {
 	if d.server != nil {
 		d.server.Backlog.Close()

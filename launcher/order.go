@@ -85,7 +85,7 @@ func (l *launch) brokersFor(host string) string {
 	return l.brokers(host)
 }
 
-// addrOf returns the address that the job listens on at a host.
+// addrOf returns the IP address on which the job's processes listen on the given host.
 func (l *launch) addrOf(host string) string {
 	if h, other := l.sites.hello[host]; other {
 		return h.Addr

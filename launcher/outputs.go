@@ -82,7 +82,8 @@ func (l *launch) stageOutputs(ctx context.Context) (err error) {
 	return nil
 }
 
-// writeVerdict atomically writes the verdict to a file or an object.
+// writeVerdict atomically writes v, the job's final result, to the --verdict location: a file or an object store
+// URL.
 func (l *launch) writeVerdict(v job.Verdict) error {
 	place, err := mirror.Resolve(l.Verdict)
 	if err != nil {

@@ -27,7 +27,8 @@ const (
 	pauseAckBuffer = 1 << 12          // buffer size for those acknowledgments
 )
 
-// pauses suspends a job and this process on job control signals.
+// pauses handles the terminal's job control signals, such as Ctrl-Z, by suspending the job's worker processes and
+// then this process.
 type pauses struct {
 	asked     <-chan os.Signal
 	continued chan os.Signal
@@ -81,7 +82,7 @@ func (p *pauses) end() {
 	signal.Reset(syscall.SIGTSTP, syscall.SIGTTIN, syscall.SIGTTOU, syscall.SIGCONT)
 }
 
-// agentsOf returns the remote agents that started the given members.
+// agentsOf returns the names of the remote agents that started the worker processes with the given member IDs.
 func (f *spawner) agentsOf(members []string) (agents []string) {
 	for _, m := range members {
 		if a := f.at[m]; a != f.host && !slices.Contains(agents, a) {

@@ -13,7 +13,8 @@ import (
 
 // This file answers other processes' queries about a running job. Its methods are safe for concurrent use.
 
-// ask calls f with mu held if the job is running, and reports whether it did.
+// ask calls f with e.mu held, so that f can read the job's state. It does so only if the job is running, and
+// reports whether it called f.
 func (e *engine) ask(f func()) (answered bool) {
 	e.mu.Lock()
 	defer e.mu.Unlock()
@@ -77,8 +78,8 @@ func (e *engine) mayDrain(q control.DrainRequest) (done bool, err error) {
 	return done, err
 }
 
-// recruits returns how many more slots the job needs from other hosts, and which slots it has released. It returns
-// the zero value on a follower replica.
+// recruits returns how many more slots (capacity for one rank each) the job needs from other hosts, and which slots
+// it has released. It returns the zero value on a coordinator replica that is not the leader.
 func (e *engine) recruits() (r job.Recruiting) {
 	e.ask(func() {
 		if e.decides() {

@@ -25,8 +25,9 @@ const (
 	helloWithin       = 5 * time.Second // time allowed for a ready agent to join the job
 )
 
-// recruit starts agents on additional hosts while the job needs slots, until ctx is done. The job learns about the
-// agents from their hello messages.
+// recruit lets a running job grow or replace lost hosts: until ctx is done, it starts agents on additional hosts
+// whenever the callback recruits says that the job needs slots for more ranks. The job learns about each new agent
+// from the hello message with which it registers.
 func (c *remoteAgents) recruit(ctx context.Context, recruits func() job.Recruiting, l agentConfig) {
 	look, spare := c.launch.Reach.Look, c.launch.Reach.spare()
 	if !c.launch.elastic() && look == nil {
@@ -80,8 +81,8 @@ type recruiter struct {
 	tries map[string]int       // consecutive failures, by host
 }
 
-// shrink notifies hosts of the slots that the job has released. A short timeout keeps it from delaying the search
-// for hosts.
+// shrink tells the cluster's hosts about the slots that the job has released, so that other jobs can use them. It
+// has a short timeout, so that it doesn't delay the search for additional hosts.
 func (s *recruiter) shrink(ctx context.Context, shares []job.Share) {
 	l := s.remote.launch
 	if l.Reach.Shrink == nil || time.Now().Before(s.retryAt) {
@@ -112,11 +113,12 @@ func (s *recruiter) look(ctx context.Context, look func(context.Context) ([]host
 	}
 }
 
-// startBatch concurrently starts agents on the first hosts in found, as many as are needed for want.Slots, and
-// returns the remaining hosts. It subtracts the slots that it gains from want.Slots.
+// startBatch concurrently starts agents on the first hosts in found, as many as are needed to provide want.Slots,
+// and returns the remaining hosts. It subtracts the slots that it gains from want.Slots.
 //
-// It waits at most recruitStagger. The slots of a slower host are not subtracted, so the caller tries other hosts
-// too. The hurry is for ranks that must move off a departing host. The job releases any surplus slots.
+// It waits at most recruitStagger for the agents, because ranks may have to move off a departing host quickly. The
+// slots of a host that takes longer are not subtracted, so the caller tries other hosts too. If that yields too
+// many slots, the job releases the surplus.
 func (s *recruiter) startBatch(ctx context.Context, found []hosts.Host, want *job.Recruiting) (rest []hosts.Host) {
 	ready := make(chan int, len(found)) // a host's slots; 0 if it could not be used
 	asked, slots := 0, want.Slots

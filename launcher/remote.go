@@ -10,8 +10,8 @@ import (
 	"github.com/gorun-ml/gorun/launcher/process"
 )
 
-// A spawner implements starter. It starts and signals each worker process on its host, through the local
-// process.Agent or a remote job agent.
+// A spawner starts and signals each of a job's worker processes on the host that it belongs on, through the local
+// process.Agent or a remote job agent. It implements the starter interface.
 type spawner struct {
 	host   string // the local host
 	own    *process.Agent

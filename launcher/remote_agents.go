@@ -82,9 +82,9 @@ const (
 
 var errNoReach = errors.New("there is no way to start an agent on it")
 
-// sourced extends err with the origin of the host list, if err is a Refusal and the user didn't type that list. The
-// list may be wrong, because a scheduler's variables can be left over from a finished job or be passed into a
-// container.
+// sourced adds to err a hint that says where the job's host list came from. It does so only if err is a [Refusal]
+// (an error for the user, with an exit status) and the user didn't type the list. Such a list may be wrong, because
+// a scheduler's variables can be left over from a finished job or be passed into a container.
 func (l *launch) sourced(err error) error {
 	r, refused := err.(*Refusal)
 	if !refused || l.HostsFrom == "" || strings.Contains(r.Text, l.HostsFrom) {

@@ -14,8 +14,9 @@ import (
 	"github.com/gorun-ml/gorun/launcher/words"
 )
 
-// startProbe sets l.probe, so that the cluster agents started next test their access to the checkpoint directory.
-// The caller must call done once they have reported.
+// startProbe prepares a test of whether agents on the cluster's hosts can access the checkpoint directory. It
+// stores the test in l.probe, which is passed to the agents that are started next. The caller must call done once
+// those agents have reported their results.
 func (l *launch) startProbe() (done func()) {
 	if l.Reach.Agents == "" || l.Checkpoint.Dir == "" || l.remoteCheckpoints() {
 		return func() {}
@@ -44,7 +45,8 @@ func (l *launch) shareCheckpoints(hello map[string]control.AgentHello) error {
 	return nil
 }
 
-// A resultFile is a file that the leading coordinator replica of a detached job writes.
+// A resultFile is a file with a detached job's results (--verdict or --metrics), and the flag that names it. The
+// leading coordinator replica writes the file.
 type resultFile struct{ flag, path string }
 
 func (o *Options) resultFiles() []resultFile {
@@ -61,7 +63,8 @@ func (o *Options) checkReadable() error {
 	return nil
 }
 
-// tryResults checks that this replica can write the job's verdict and metrics, and lets the owner read them.
+// tryResults checks that the coordinator replica on host can write the job's --verdict and --metrics files, and
+// lets the user who started the job read them.
 func (s *coordinatorSpec) tryResults(host string) error {
 	for _, f := range s.Options.resultFiles() {
 		if err := sharing.PrepareFile(f.path, f.path == s.Options.Verdict, s.UID); err != nil {

@@ -52,7 +52,9 @@ type followed struct {
 
 func (r *Resumer) store() jobstore.Store { return jobstore.Open(r.Stores, r.Host) }
 
-// Answer responds to another host's Ask with the jobs in this host's store.
+// Answer handles a query that another host sent with [Resumer.Ask]. It returns this host's stored records of
+// detached jobs, as JSON. If the query asks to stop a job that has no live coordinator replica here, Answer first
+// ends that job.
 func (r *Resumer) Answer(query []byte) []byte {
 	var q jobstore.Query
 	if json.Unmarshal(query, &q) != nil {
@@ -155,8 +157,9 @@ func (r *Resumer) log(f *followed, line string) {
 	f.lastLine = line
 }
 
-// dismiss stops this host's coordinator replica if it is waiting for a leader that will never appear. The replica
-// would otherwise wait for an hour.
+// dismiss stops this host's coordinator replica of a job if it is waiting for a Raft leader that will never appear.
+// The replica would otherwise wait for an hour. own is this host's record of the job, and the parameter a is the
+// job's state according to all hosts.
 func (r *Resumer) dismiss(own jobstore.Copy, a jobstore.Assessment) {
 	if a.State != jobstore.Ended && a.State != jobstore.Interrupted && a.Attempt == own.Attempt {
 		return

@@ -136,8 +136,8 @@ func (l *launch) detachQuietly(ctx context.Context) error {
 	return err
 }
 
-// offer makes the job's stored task, and the files that the task needs, available for the new coordinator replicas
-// to fetch.
+// offer makes the job's stored task (the description of what its hosts run) and the files that it needs available
+// for the new coordinator replicas to download.
 func (r *resumption) offer(agents *control.Agents) error {
 	agents.OfferBytes(r.task)
 	for _, path := range r.files {

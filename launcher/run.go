@@ -152,7 +152,8 @@ func (l *launch) settle() (err error) {
 	return l.listenFor(l.sites)
 }
 
-// start runs the job in this process, or detaches it.
+// start runs the job under this process's supervision or, with --detach, hands it to coordinator replicas on its
+// hosts.
 func (l *launch) start(folder string, signals <-chan os.Signal) (job.Verdict, error) {
 	if l.Detach {
 		return l.detach(signals)

@@ -10,7 +10,7 @@ import (
 	"github.com/gorun-ml/gorun/launcher/words"
 )
 
-// sites holds the job's hosts and the initial placement of its slots.
+// sites holds the hosts that a job runs on, and the initial assignment of ranks to them.
 type sites struct {
 	listed   []hosts.Host
 	names    []string // hosts with ranks, ordered by their first rank

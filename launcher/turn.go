@@ -11,7 +11,7 @@ import (
 	"github.com/gorun-ml/gorun/launcher/job"
 )
 
-// A Queue is where a job waits for a cluster's slots.
+// A Queue is the cluster's queue, in which a job waits until enough slots are free to run its ranks.
 type Queue interface {
 	// Wait blocks until it is the job's turn. It returns the hosts with the slots that the job may take, and the
 	// hosts that may run a detached job's coordinator replicas. It calls say with status updates.

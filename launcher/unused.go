@@ -6,8 +6,8 @@ import (
 	"github.com/gorun-ml/gorun/launcher/job"
 )
 
-// ignored returns a line about the flags that had no effect on a finished job, or "". idle reports whether the
-// ranks never called worker.Run.
+// ignored returns a warning about the flags that had no effect on a finished job, or "" if there are none. v is the
+// job's result, and idle is true if its ranks never called worker.Run.
 func (o *Options) ignored(v job.Verdict, idle bool) string {
 	limit := o.Guards.MaxSteps
 	switch {

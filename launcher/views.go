@@ -25,7 +25,8 @@ type Views struct {
 	Token     string // Run reads it from TokenFile
 }
 
-// viewConfig returns the configuration of the job's views. It refers to l.Views.
+// viewConfig returns the configuration of the job's views (dashboards, notifiers and the run history). The result
+// points to l.Views rather than to a copy.
 func (l *launch) viewConfig() *views.Config {
 	return &views.Config{
 		Settings: (*views.Settings)(&l.Views), Detach: l.Detach, State: l.State,
@@ -37,7 +38,8 @@ func (l *launch) viewConfig() *views.Config {
 // show. Benchmarks and built-in programs that don't train are not.
 func (l *launch) isRun() bool { return !l.Guards.Benchmark && (!l.Own || l.Learns) }
 
-// checkViews copies the views' variables from the environment and validates each view's settings.
+// checkViews validates the settings of the job's views (dashboards and notifiers), and copies the environment
+// variables that they need into l.Views.
 func (l *launch) checkViews() error {
 	l.Views.Environ = nil
 	if !l.isRun() {
@@ -59,7 +61,7 @@ func (o *Options) checkHistograms() error {
 	return nil
 }
 
-// newViews returns the views that are enabled for the job.
+// newViews returns the views (dashboards, notifiers and the run history) that are enabled for the job.
 func (l *launch) newViews(e *engine, d *endpoints) *view.Set {
 	var sources []view.Source
 	if l.isRun() {

@@ -30,8 +30,8 @@ func (v workerEvents) Saved(c control.Saved) error { return v.post(job.Saved{Sav
 // Stranded is called when a live rank has lost its connections to its peers.
 func (v workerEvents) Stranded(c control.Stranded) error { return v.post(job.Stranded{Stranded: c}) }
 
-// Current returns nil if this engine's state is up to date. A coordinator replica proves that by committing a
-// job.Tick event through Raft.
+// Current returns nil if this process's copy of the job's state is up to date. A coordinator replica proves that by
+// committing a job.Tick event through Raft.
 func (v workerEvents) Current() error { return v.post(job.Tick{}) }
 
 // Said is called with a line that a worker wants logged for the user.

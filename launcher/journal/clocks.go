@@ -9,8 +9,9 @@ const (
 	skewWindow = 30.0
 )
 
-// Clocks estimates how far each host's clock is behind the job's, by host name. An estimate is the smallest recent
-// difference between a report's timestamp and its arrival, so it includes the minimum latency.
+// Clocks estimates, by host name, how far each host's clock is behind the job's clock, which timestamps the arrival
+// of the ranks' reports. An estimate is the smallest recent difference between a report's own timestamp and its
+// arrival time, so it includes the minimum network latency.
 type Clocks map[string]*lag
 
 type lag struct {

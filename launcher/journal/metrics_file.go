@@ -84,8 +84,8 @@ func (m *MetricsFile) Begin(at time.Time) {
 	m.began = unixSeconds(at)
 }
 
-// Receipt returns an acknowledgment for ranks that names the newest step written to the file. Ranks must keep their
-// reports of later steps.
+// Receipt returns an acknowledgment that tells the ranks the newest step that has been written to the metrics file.
+// Ranks must keep their reports of later steps, in case another coordinator replica has to write them.
 func (m *MetricsFile) Receipt() control.Receipt {
 	if m == nil {
 		return control.Receipt{}
@@ -133,7 +133,8 @@ func (m *MetricsFile) HandOver() {
 	}
 }
 
-// hold buffers steps, keeping the newest maxHeld.
+// hold buffers steps while this coordinator replica is not the one that writes the metrics file. It keeps only the
+// newest maxHeld steps.
 func (m *MetricsFile) hold(steps []Metrics) {
 	m.held = append(m.held, steps...)
 	m.held = slices.Delete(m.held, 0, max(len(m.held)-maxHeld, 0))

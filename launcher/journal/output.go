@@ -181,8 +181,8 @@ func (o *Output) Lines(stderr bool, rank int, raw, prefixed []byte) {
 	o.Rank(to, rank, raw, prefixed)
 }
 
-// flow counts output lines that were dropped because the terminal is too slow. If dropped is 0, the terminal has
-// recovered, and flow logs the total.
+// flow adds dropped to the count of output lines that were discarded because the terminal is too slow. A call with
+// dropped == 0 means that the terminal has caught up: flow then logs the count and resets it.
 func (o *Output) flow(dropped int) {
 	o.mu.Lock()
 	said := 0
@@ -233,7 +233,7 @@ func (o *Output) keep(rank int, raw []byte) {
 	}
 }
 
-// remember stores lines in the backlog.
+// remember stores output lines in the job's [Backlog], from which gorun logs reads them.
 func (o *Output) remember(from control.Origin, rank int, lines []byte) {
 	if err := o.Kept.Add(from, rank, lines); err != nil {
 		o.Warn(fmt.Sprintf("%v: gorun logs will miss some lines; the job continues", err))

@@ -47,8 +47,9 @@ type follower struct {
 	seen time.Time // when it was last answered
 }
 
-// NewServer returns a server for the job called name. From now on, everything that out displays is also stored in
-// file. post passes an event to the job. checkResize checks a resize request, and checkDrain a drain request.
+// NewServer returns a server for the job called name. From now on, everything that out displays is also stored at
+// the path file. grace is how long the job may take to end after a stop request. The server forwards requests to
+// the job by calling post, after validating resize requests with checkResize and drain requests with checkDrain.
 func NewServer(
 	file, name string, out *Output, grace time.Duration, post func(job.Event) error,
 	checkResize func(np int) (int, error), checkDrain func(control.DrainRequest) (bool, error),
@@ -200,7 +201,7 @@ func (d *Server) leave(name string) {
 	d.changed = make(chan struct{})
 }
 
-// Finish publishes the job's verdict to all clients.
+// Finish publishes v, the job's final result, to all clients, and marks the end of the job's output and events.
 func (d *Server) Finish(v job.Verdict, now time.Time) {
 	d.EventLog.over(v, now)
 	d.Backlog.end()

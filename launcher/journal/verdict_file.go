@@ -8,7 +8,7 @@ import (
 	"github.com/gorun-ml/gorun/launcher/job"
 )
 
-// WriteVerdict atomically writes the verdict to a file as JSON.
+// WriteVerdict atomically writes v, a job's final result, to the file at path as JSON.
 func WriteVerdict(v job.Verdict, path string) error {
 	data, err := json.Marshal(v)
 	if err != nil {

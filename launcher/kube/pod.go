@@ -48,7 +48,8 @@ const (
 	azureIdentityLabel = "azure.workload.identity/use"
 )
 
-// A workload is a validated Pod with its final name.
+// A workload holds the validated options of a training job's or model server's pods, with their final name and the
+// labels, volumes and node selection that follow from those options.
 type workload struct {
 	Pod
 	selector Object // matches exactly this workload's pods
@@ -168,7 +169,8 @@ func (w workload) hidden() []Object {
 	return []Object{w.secret(w.hiddenName(), w.Hidden)}
 }
 
-// environment merges gorun's environment variables with the user's. Later values override earlier ones.
+// environment returns the container's environment variables, sorted by name. It merges own, the NAME=VALUE pairs
+// that gorun sets, with the user's variables, which take precedence.
 func (w workload) environment(own []string) (env []Object) {
 	all := map[string]Object{}
 	for _, pair := range slices.Concat(own, w.Env) {
@@ -194,8 +196,9 @@ func (w workload) resources() Object {
 	return Object{"requests": amounts, "limits": amounts}
 }
 
-// spec returns a pod spec for container, and adds the common settings to container. Unless the user is root, the
-// pod meets the "restricted" Pod Security Standard.
+// spec returns a pod spec that runs container, and fills in the container's image, arguments, resources,
+// environment and mounts. env and own are the variables and volumes that gorun adds to the user's. Unless the user
+// is root, the pod meets the "restricted" Pod Security Standard.
 func (w workload) spec(container Object, env []string, own ...volume) Object {
 	var volumes, mounts, from, pulls []Object
 	for _, v := range slices.Concat(own, w.volumes) {

@@ -14,7 +14,8 @@ const (
 	KServe     = "kserve"     // an InferenceService
 )
 
-// Serving describes the pods that serve a model from a bundle's image. Its Args are flags for gorun serve.
+// Serving describes the pods that serve a model, from a container image that holds the exported model (a bundle).
+// Its Args are flags for gorun serve.
 type Serving struct {
 	Pod
 	Kind        string

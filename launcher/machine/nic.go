@@ -25,8 +25,9 @@ func CheckNICs(asked []string) error {
 	return nil
 }
 
-// pick returns the address to listen on, which is the first one that matches a requested interface or subnet. If
-// like is valid, the result has the same address family. Otherwise IPv4 is preferred.
+// pick returns the address to listen on: the first of this host's addresses (have) that matches an interface name
+// or subnet in asked. If like is a valid address, the result has the same address family. Otherwise IPv4 is
+// preferred.
 func pick(asked []string, have []address.Address, like netip.Addr) (string, error) {
 	for _, six := range []bool{false, true} {
 		if like.IsValid() && six != like.Is6() {

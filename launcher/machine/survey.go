@@ -54,8 +54,9 @@ func ExamineHosts(ctx context.Context, names []string, bind string, ask Examinat
 	return all, nil
 }
 
-// judge parses the output of gorun doctor on a remote host and lists that host's problems, including clock skew and
-// an MTU that differs from the local one, mtu. asked and came are the times of the request and the response.
+// judge lists the problems of the named remote host, given out and err, the result of running gorun doctor there.
+// The problems include clock skew, and an MTU that differs from mtu, the local one. The request was sent at the
+// time asked, and the response arrived at the time came.
 func judge(name string, out []byte, err error, mtu int, asked, came time.Time) HostHealth {
 	h := HostHealth{Name: name, Problems: []string{}}
 	problem := func(format string, args ...any) { h.Problems = append(h.Problems, fmt.Sprintf(format, args...)) }

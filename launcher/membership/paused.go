@@ -11,12 +11,14 @@ import (
 	"github.com/gorun-ml/gorun/internal/rendezvous"
 )
 
-// pausedProbes detects within 4 s that the kernel of a paused host has stopped responding.
+// pausedProbes configures TCP keepalive on the connection to a host whose gorun process is paused. It detects
+// within 4 s that the host's kernel has stopped responding too.
 var pausedProbes = net.KeepAliveConfig{Enable: true, Idle: time.Second, Interval: time.Second, Count: 3}
 
-// awaitPaused reports whether an unresponsive host is only paused. If so, it marks the host as Suspect and blocks
-// until that may have changed. It holds a single connection open while waiting, because repeated probes would fill
-// the paused process's accept queue and make the host look absent.
+// awaitPaused reports whether a host that doesn't answer pings is only paused, meaning that its kernel still
+// accepts TCP connections. If so, it marks the host as Suspect, and blocks until the host answers, the connection
+// to it closes, a newer report supersedes s, or ctx is done. It holds a single connection open while waiting,
+// because repeated probes would fill the paused process's accept queue and make the host look absent.
 func (m *Membership) awaitPaused(ctx context.Context, s Sighting) bool {
 	if !m.pauses || probeTCP(ctx, s.Addr) != present {
 		return false

@@ -7,8 +7,9 @@ import (
 	"syscall"
 )
 
-// Folder returns an error unless dir is a directory that this user owns and no other user can access. Anyone who
-// controls the job list could direct gorun ps to their own broker.
+// Folder returns an error unless dir is a directory that this user owns and no other user can access. Such a
+// directory holds the list of running jobs, and anyone who could edit that list could make gorun ps connect to a
+// server of their own.
 func Folder(dir string) error {
 	info, err := os.Lstat(dir)
 	if err != nil {

@@ -5,8 +5,8 @@ import (
 	"path/filepath"
 )
 
-// Held pins an executable in case it is rebuilt during the job. A rank that starts later must run the same program
-// as the other ranks.
+// Held keeps a job's executable open and reachable through a link, in case the file is rebuilt during the job. A
+// rank that starts later must run the same program as the other ranks.
 type Held struct {
 	file *os.File // open as long as the launcher lives
 	Link string   // link to the open file, named like the program

@@ -130,9 +130,9 @@ func (s *Stream) endLine() {
 	s.pass()
 }
 
-// line appends one line, the concatenation of a and b, to both pending outputs: the raw one, and the one that has
-// rank prefixes. The parameter end is 0 if the rank terminated the line itself. Otherwise gorun is breaking the
-// line here, and end is the terminator, which is added only to the prefixed output.
+// line appends one output line, the concatenation of a and b, to both output buffers: s.raw, which holds the text
+// as the rank wrote it, and s.out, in which each line follows the rank prefix. If gorun is breaking the line here,
+// end is the terminator to add, to s.out only. If the rank terminated the line itself, end is 0.
 func (s *Stream) line(prefix string, a, b []byte, end byte) {
 	s.move()
 	if s.NoDump && s.Watch.outOfMemory() {

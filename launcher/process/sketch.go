@@ -10,8 +10,8 @@ const (
 	sketchEvery = 800 * time.Millisecond // interval between updates of a redrawn line that keeps changing
 )
 
-// A sketch is the display state of a line that a rank keeps redrawing, such as a progress bar. Its stream's mu
-// guards it.
+// A sketch is the display state of a line that a rank keeps redrawing, such as a progress bar. It is guarded by the
+// mutex of the Stream that contains it.
 type sketch struct {
 	before []byte    // the line as it was before the last carriage return
 	drawn  bool      // the line has had a carriage return

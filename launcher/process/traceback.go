@@ -41,8 +41,8 @@ func (t *traceback) line(line string) {
 	}
 }
 
-// lostPeer reports whether a process exited with an exception caused by another rank. read is closed when all of
-// its output has been read.
+// lostPeer reports whether a rank exited with an exception that only reflects the loss of another rank, judging by
+// its exit status and standard error. The channel read is closed once all of the rank's output has been read.
 func lostPeer(end job.Ending, stderr *Tailer, read <-chan struct{}) bool {
 	if end.Status != 1 && end.Signal != syscall.SIGABRT {
 		return false

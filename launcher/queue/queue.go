@@ -13,7 +13,7 @@ import (
 	"github.com/gorun-ml/gorun/launcher/hosts"
 )
 
-// A Host is a host whose slots can be allocated.
+// A Host is a cluster host whose slots can be allocated to jobs. A slot is the capacity to run one rank.
 type Host struct {
 	Name   string
 	Slots  int // 0, like Free, if the host currently accepts no jobs
@@ -65,7 +65,8 @@ type Ticket struct {
 	Host   string        `json:"-"` // host that stores the ticket
 }
 
-// A Turn is a ticket and its position in the queue. The first Place is 1.
+// A Turn is a queued job's request for slots (its Ticket), together with its position in the queue and the slots
+// that are reserved for it. Place is 1 for the first job in the queue.
 type Turn struct {
 	Ticket
 	Place int            `json:"place"`

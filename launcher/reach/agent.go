@@ -83,9 +83,11 @@ func start(name string, words, environ []string, leave time.Duration) (*Agent, e
 	return a, nil
 }
 
-// within runs f, which communicates with the agent's ssh, srun or gorun process, and stops that process if f fails
-// or ctx is done. If f failed because the process closed its pipes, the error is taken from the process's standard
-// error. Otherwise f's error is returned, because standard error may hold only a login banner.
+// within runs f, which communicates with a's child process (ssh, srun or gorun). It stops that process if f fails
+// or ctx is done.
+//
+// If f failed because the process closed its pipes, the returned error quotes the process's standard error.
+// Otherwise within returns f's error, because standard error may hold only a login banner.
 func (a *Agent) within(ctx context.Context, f func() error) error {
 	stop := context.AfterFunc(ctx, a.kill)
 	err := f()
@@ -123,7 +125,8 @@ func (f *Failure) Error() string { return f.Host + ": " + f.Text }
 // ExitCode returns the process's exit status.
 func (f *Failure) ExitCode() int { return f.Status }
 
-// serve sends the configuration and waits for the given number of agents to print Ready.
+// serve writes config to the process's standard input, and waits until the given number of agents have printed the
+// Ready line.
 func (a *Agent) serve(config []byte, agents int) error {
 	if _, err := a.in.Write(config); err != nil {
 		return fmt.Errorf("sending the agent's configuration: %w", err)

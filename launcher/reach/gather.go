@@ -19,8 +19,8 @@ const (
 	maxNamed     = 8               // missing nodes to list in a message
 )
 
-// Idle returns the nodes that can start an agent, in index order, with one slot per core. The channel is closed
-// when the result may have changed.
+// Idle returns the connected nodes that are free to start a job agent, in index order. Each is listed with one slot
+// (capacity for one rank) per CPU core. The channel is closed when the result may have changed.
 func (l *Lobby) Idle() (idle []hosts.Host, changed <-chan struct{}) {
 	l.mu.Lock()
 	defer l.mu.Unlock()

@@ -125,7 +125,8 @@ func (n Node) arrive(leave context.Context, within time.Duration, again bool) (*
 	}
 }
 
-// connect dials node 0 and exchanges the hello. until limits the dial, and ctx limits the exchange.
+// connect dials node 0, sends this node's hello message, and returns the connection and node 0's answer. The
+// context until bounds the dial, and ctx bounds the exchange that follows.
 func (n Node) connect(ctx, until context.Context) (_ *link, answer message, err error) {
 	raw, err := address.Await(until, net.Dialer{KeepAliveConfig: keepAlive}, n.first())
 	if err != nil {

@@ -21,9 +21,8 @@ import (
 // flightsWithin is the timeout for ranks to send their flight records, the logs of their recent operations.
 const flightsWithin = 5 * time.Second
 
-// Trace fetches the flight records of a job's ranks, which describe their recent activity. For a job that has
-// ended, it reads the records that the ranks wrote to the job's flight directory, by default under the state
-// directory.
+// Trace fetches the flight records (logs of recent operations) of a job's ranks. If the job has ended, it instead
+// reads the records that the ranks left on disk. By default they are under state, gorun's state directory.
 func Trace(ctx context.Context, f Found, state string) (trace.Job, error) {
 	v, err := f.Visit(ctx)
 	if err != nil {

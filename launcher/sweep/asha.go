@@ -57,8 +57,9 @@ func (s *study) promotable(rung int, closed bool) *trial {
 	return nil
 }
 
-// standings returns the trials that have reached a rung, best first, and how many of them qualify for promotion. A
-// trial that failed at this rung or a later one counts as the worst.
+// standings returns the trials that have reported a value at the given ASHA rung, best first, and how many of the
+// best qualify for promotion. Failed trials are not returned, but those that failed at this rung or a later one
+// still count as competitors when that number is computed.
 func (s *study) standings(rung int) (all []*trial, places int) {
 	all = s.sorted(
 		func(t *trial) bool { return len(t.values) > rung && !t.failed() },
@@ -80,8 +81,9 @@ func (s *study) compare(a, b float64) int {
 	return cmp.Compare(a, b)
 }
 
-// ranking returns the trials that have a value and have not failed, ordered by the rung they reached and then by
-// value. All complete trials count as having reached the last rung.
+// ranking returns the trials that have reported the metric and have not failed, best first: by the highest ASHA
+// rung that they reached, and then by the metric's value. A trial that finished training counts as having reached
+// the last rung.
 func (s *study) ranking() []*trial {
 	height := func(t *trial) int {
 		if s.complete(t) {

@@ -23,8 +23,8 @@ const (
 	maxInterruptions = 5                      // interruptions after which a trial counts as failed
 )
 
-// A runner is a sweep's event loop. It starts jobs for the trials that the study selects, and records their
-// results.
+// A runner is a sweep's event loop. It starts a job for each trial that the search algorithm (see study) selects,
+// and records the results.
 type runner struct {
 	Config
 	study   *study
@@ -179,8 +179,8 @@ func (r *runner) start(legs []*trialJob) {
 	}
 }
 
-// grow stops the job of a promoted trial if the free slots would at least double its ranks. The trial then resumes
-// from its checkpoint with those slots.
+// grow gives more ranks to a running trial that ASHA has promoted, if the free slots would at least double its
+// ranks. It only stops the trial's job. The trial later resumes from its checkpoint with the additional slots.
 func (r *runner) grow(free slots, now time.Time) {
 	ranking := r.study.ranking()
 	if slices.ContainsFunc(ranking, func(t *trial) bool { return r.jobs[t] != nil && r.jobs[t].stopped }) {

@@ -17,7 +17,7 @@ type Host struct {
 	Free  int // currently free slots, as reported by the host
 }
 
-// slots maps host names to slot counts.
+// slots maps each host name to a number of slots on that host. A slot is the capacity to run one rank.
 type slots map[string]int
 
 func (s slots) total() (n int) {
@@ -54,8 +54,9 @@ func (s slots) take(n int) slots {
 	return taken
 }
 
-// share deals the free slots in s out to trials, round-robin. Each element of the slice holds one trial's slots. A
-// trial gains slots only on the hosts that it already uses, and only up to the given maximum per trial.
+// share moves the free slots in s to running or starting trials, round-robin. Each element of among holds one
+// trial's slots, and is updated in place. A trial gains slots only on the hosts that it already uses, and only
+// until it has the number given by the parameter most.
 func (s slots) share(among []slots, most int) {
 	for dealt := true; dealt; {
 		dealt = false

@@ -107,7 +107,7 @@ func (s *study) apply(e event) error {
 	return nil
 }
 
-// complete reports whether a trial has finished or reached the last rung.
+// complete reports whether a trial's program has finished training, or the trial has reached the last ASHA rung.
 func (s *study) complete(t *trial) bool { return t.finished || len(t.values) == len(s.rungs) }
 
 // paused reports whether a trial is waiting at a rung and could be promoted.

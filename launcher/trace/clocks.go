@@ -58,8 +58,9 @@ func processes(flights []control.Flight) []*process {
 }
 
 // align returns the job's rank processes with their times shifted to a common clock. Processes on the same host
-// already share one. Each host's clock is first shifted so that its flight records were taken between j.Asked and
-// j.Answered, and then so that it is consistent with the all-reduces that it shares with other hosts.
+// already share a clock, so it shifts whole hosts, in two passes. The first makes the time at which a host's flight
+// records (logs of recent operations) were taken fall between the request for them and the response, j.Asked and
+// j.Answered. The second makes the host's times consistent with the all-reduces that it shares with other hosts.
 func align(j Job) []*process {
 	all := processes(j.Flights)
 	var clocks [][]*process

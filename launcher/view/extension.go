@@ -6,9 +6,9 @@ import (
 	"time"
 )
 
-// Extend gives the calling view at least d more time, overriding the timeouts for its current call and for the end
-// of the job. Use it for work that is known to be making progress, such as an upload. ctx must be the context that
-// was passed to the view.
+// Extend asks for more time for a [View] that is doing slow work which is known to be making progress, such as an
+// upload. For at least d from now, the view is canceled neither by the timeout for its current method call nor by
+// the timeout at the end of the job. ctx must be the context that was passed to that method.
 func Extend(ctx context.Context, d time.Duration) {
 	if l, ok := ctx.Value(extensionKey{}).(*extension); ok {
 		l.mu.Lock()

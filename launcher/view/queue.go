@@ -104,9 +104,10 @@ func (q *queue) written(m job.Mark) {
 	q.mark = q.mark.Max(m)
 }
 
-// shown returns a mark that names the newest step and event that the view has written. The mark is sent to the
-// other coordinator replicas, which discard everything up to it. Its event time is therefore always before that of
-// any event that is still queued.
+// shown returns the position of the newest step and the newest event that the view has written. The other
+// coordinator replicas receive this position and discard everything up to it. If a queued event has the same
+// timestamp as a written one, shown therefore returns a slightly earlier event time, so that the queued event is
+// kept.
 func (q *queue) shown() job.Mark {
 	q.mu.Lock()
 	defer q.mu.Unlock()

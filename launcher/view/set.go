@@ -11,7 +11,8 @@ import (
 	"github.com/gorun-ml/gorun/launcher/words"
 )
 
-// A Source describes how to open a view, and which coordinator replicas run it.
+// A Source describes how to open a [View], such as the dashboard or a notifier, and whether it runs on every
+// coordinator replica or only on the leader.
 type Source struct {
 	// Name prefixes messages about the view, for example "--notify". It must be unique within a Set.
 	Name string
@@ -62,8 +63,8 @@ func (s *Set) Begin(run Run) {
 	s.change(func() { s.run = &run })
 }
 
-// Lead tells the Set whether this process is the job's leader. Views that are not marked Everywhere run only while
-// it is.
+// Lead tells the Set whether this process is the job's leader: the launcher, or the leading coordinator replica of
+// a detached job. A view runs only on the leader, unless its [Source] sets Everywhere.
 func (s *Set) Lead(leads bool) {
 	s.change(func() { s.leads, s.inherited = leads, s.run != nil })
 }

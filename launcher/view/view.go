@@ -34,7 +34,7 @@ type Batch struct {
 	End     *job.Verdict // set in the job's final batch
 }
 
-// A Run describes a job as known before its first step.
+// A Run holds the facts about a job that are known before its first step, such as its command, settings and hosts.
 type Run struct {
 	Job      string    `json:"job"`
 	User     string    `json:"user,omitempty"`

@@ -26,7 +26,8 @@ const (
 	largeFile = 32 << 20
 )
 
-// upload stores a bundle version as the run's "model" artifact. The directory is already a valid MLflow model.
+// upload uploads the directory of b, a model that the job exported for serving, as the MLflow run's "model"
+// artifact. The directory is already a valid MLflow model.
 func (l *logger) upload(ctx context.Context, b *control.Bundle) error {
 	to, ok := l.server.artifacts(l.run.Info.Artifacts)
 	if !ok {

@@ -71,7 +71,8 @@ func (c Comparison) charts(metric string) []plot.Chart {
 	}
 }
 
-// lines returns one line per run, labeled with the job ID and as many of the differing settings as fit.
+// lines returns one chart line for each compared run's curve. Each is labeled with the job ID and with as many as
+// fit of the settings in which the runs differ. The function on gives a point's x coordinate.
 func (c Comparison) lines(curves []Curve, on axis) (all []plot.Line) {
 	for i, curve := range curves {
 		l := plot.Line{Name: c.Runs[i].Job, Marked: len(curve) <= markedPoints}

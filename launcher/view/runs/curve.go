@@ -83,7 +83,7 @@ func (c Curve) before(step int) Curve {
 	return c[:n]
 }
 
-// An axis returns a point's x coordinate.
+// An axis is a function that selects a point's x coordinate: its step or its time.
 type axis func(Point) float64
 
 func steps(p Point) float64   { return float64(p.Step) }

@@ -92,8 +92,9 @@ func (c *Curves) Flush(points []Point) []Point {
 	return points
 }
 
-// End appends the final means and the job's final metric values. If the job keeps its best model, the final values
-// belong to that model, so they may differ from the last points of their curves.
+// End appends to points the step timings of the last averaging window, and the final metric values in v, the job's
+// result. If the job keeps its best model, the final values belong to that model, so they may differ from the last
+// points of their curves.
 func (c *Curves) End(points []Point, v *job.Verdict) []Point {
 	points = c.Flush(points)
 	if v.Values != nil {

@@ -62,9 +62,9 @@ type position struct {
 	Converged            bool
 }
 
-// Fit clusters a numeric table, minimizing the weighted sum of squared distances from rows to their centers. It is
-// collective. The initialization is one session step, and so is each iteration. The model is bit-identical on any
-// number of ranks.
+// Fit clusters a numeric table, minimizing the weighted sum of squared distances from rows to their centers. All
+// ranks must call it together. The initialization counts as one training step of s, and so does each iteration. The
+// model is bit-identical on any number of ranks.
 func Fit(s *worker.Session, t *table.Table, o Options) (*Model, error) {
 	if err := cmp.Or(o.Check(), matrix.Check(t, "k-means")); err != nil {
 		return nil, err

@@ -16,9 +16,9 @@ const (
 	localIterations = 30
 )
 
-// around returns a space (a set of rows to cluster) that consists only of the rows of b. Every rank must pass the
-// same b, so that the result can be clustered locally, without communication. The weights of b must add up to the
-// total weight of s.
+// around returns a new space (a set of rows to cluster) that consists only of the rows of b, such as the candidate
+// centers that k-means|| sampled from s. Every rank must pass the same b, so that each can cluster the result
+// locally, without communication. The row weights of b must add up to the total weight of s.
 func (s *space) around(b table.Block) *space {
 	rows := *s.Rows
 	rows.Blocks = []table.Block{b}

@@ -12,7 +12,7 @@ import (
 )
 
 // A pick is a table row that was chosen as a candidate for a cluster center, in the form that is sent to all ranks.
-// Its values are shifted (see matrix.Shift).
+// The per-column offsets that preserve float32 precision (see matrix.Shift) have been subtracted from its values.
 type pick struct {
 	Row      int
 	Distance float64

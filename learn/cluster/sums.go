@@ -5,8 +5,9 @@ import (
 	"github.com/gorun-ml/gorun/learn/table"
 )
 
-// space holds the rows to cluster and their column statistics. Centers are expressed in shifted coordinates, that
-// is, after subtracting shift.
+// space holds the rows to cluster and their column statistics. The field shift holds per-column offsets that are
+// subtracted from the rows to preserve float32 precision. Cluster centers are expressed in those shifted
+// coordinates.
 type space struct {
 	*matrix.Rows
 	shift    matrix.Shift

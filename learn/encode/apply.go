@@ -128,7 +128,8 @@ func (e *Encoder) columns(from []table.Column) []table.Column {
 	return columns
 }
 
-// describeMeans sets the range of each target-encoded column to the range of its means.
+// describeMeans sets Min and Max of each target-encoded output column to the range of its per-category target
+// means, over all folds.
 func describeMeans(columns []table.Column, means [][]float32) {
 	for k := range columns {
 		c := &columns[k]

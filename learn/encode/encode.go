@@ -54,8 +54,8 @@ type coding struct {
 	means [][]float32
 }
 
-// Fit computes the statistics of t that o needs and returns the Encoder. Means, variances and selection scores use
-// the row weights. It is collective.
+// Fit computes the statistics of table t that the preprocessing options o require, and returns the fitted Encoder.
+// Means, variances and feature selection scores use the row weights. All ranks must call it together.
 func Fit(s *worker.Session, t *table.Table, o Options) (*Encoder, error) {
 	err := o.Check()
 	if err == nil {

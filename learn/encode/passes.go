@@ -27,9 +27,9 @@ type fitter struct {
 	weights [][]float64 // per categorical column, the weight of each level
 }
 
-// kept returns a statistic of n values, identified by the string argument. If the session's checkpointed state
-// already holds the statistic, as it does after a recovery, it is not recomputed. Otherwise kept computes it by
-// calling find, and adds it to that state in one session step.
+// kept returns a checkpointed statistic of the table, which has n values and is named by the parameter what. If the
+// session's checkpointed state already holds the statistic, as it does after a recovery, it is not recomputed.
+// Otherwise kept computes it by calling find, and adds it to that state, which counts as one training step.
 func (f *fitter) kept(what string, n int, find func() ([]float64, error)) ([]float64, error) {
 	f.passes++
 	name := f.name + "-" + what

@@ -43,8 +43,8 @@ func oneHot(column table.Column, rows []float64, least, width int) *coding {
 	return k
 }
 
-// hashed returns the hash encoding of a categorical column. Each category's name is hashed into one of the given
-// number of buckets. Only non-empty buckets become output columns.
+// hashed returns the hash encoding of a categorical column. rows holds the row count of each category. Each
+// category's name is hashed into one of width buckets. Only non-empty buckets become output columns.
 func hashed(column table.Column, rows []float64, width int) *coding {
 	buckets := make([]uint64, len(column.Categories))
 	var used []uint64

@@ -12,7 +12,8 @@ import (
 	"github.com/gorun-ml/gorun/worker"
 )
 
-// exact finds the components as eigenvectors of the covariance matrix, in one step. It is collective.
+// exact finds the principal components by computing the full covariance matrix and its leading eigenvectors. This
+// counts as one training step. It is collective.
 func (p *problem) exact() error {
 	d, k := p.rows.Columns, p.Components
 	covariance, err := p.covariance()

@@ -134,8 +134,8 @@ type problem struct {
 	variances []float64 // variance along each axis, as a mean over the rows
 }
 
-// Fit returns the leading components of a numeric table. It is collective, and each pass is a session step. The
-// model is bit-identical on any number of ranks.
+// Fit returns the leading principal components of a numeric table. All ranks must call it together. Each pass over
+// the table counts as one training step of s. The model is bit-identical on any number of ranks.
 func Fit(s *worker.Session, t *table.Table, o Options) (*Model, error) {
 	o, err := o.complete(t)
 	if err != nil {

@@ -75,7 +75,8 @@ func (p *problem) model() *Model {
 	return m
 }
 
-// signed returns the k axes with signs flipped so that the largest-magnitude element of each is positive.
+// signed returns a copy of axes, a row-major matrix with one principal component in each of its k columns. It flips
+// the sign of each component as needed to make its largest-magnitude element positive.
 func signed(axes []float32, k int) []float32 {
 	largest := make([]float32, k)
 	for row := range slices.Chunk(axes, k) {

@@ -26,7 +26,8 @@ type subspace struct {
 	scale       []float64 // fixed-point scale for each row of the image, followed by the scale for the projections
 }
 
-// randomised finds the components by subspace iteration, with a step for each pass. It is collective.
+// randomised finds the principal components by randomized subspace iteration. Each pass over the table counts as
+// one training step. It is collective.
 func (p *problem) randomised() error {
 	d, k := p.rows.Columns, p.Components
 	width := min((k+oversampling+7)/8*8, d) // rounding up to the SIMD width is free

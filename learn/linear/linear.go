@@ -84,9 +84,9 @@ type outcome struct {
 	Training, Valid scores
 }
 
-// Fit fits a linear model to a numeric table. It is collective, and each iteration is a session step. The model is
-// bit-identical on any number of ranks. If the solver does not converge, Fit logs a warning and still returns the
-// model.
+// Fit fits a linear model to a numeric table. All ranks must call it together. Each solver iteration counts as one
+// training step of s. The model is bit-identical on any number of ranks. If the solver does not converge, Fit logs
+// a warning and still returns the model.
 func Fit(s *worker.Session, t *table.Table, o Options) (*Model, error) {
 	o, err := o.complete(t)
 	if err != nil {

@@ -59,9 +59,10 @@ func (l Loss) suiting(target table.Column) (Loss, error) {
 	return Softmax, nil
 }
 
-// derive returns the weighted sum of the losses of a block's rows. On entry z holds the rows' scores without the
-// intercept. On return it holds the derivatives of the sum with respect to those scores. The intercept is passed
-// separately and added in float64, because targets may be far from 0.
+// derive returns the weighted sum of the losses of the rows in b, and computes its derivatives. On entry z holds
+// the rows' raw scores without the intercept. On return it holds the derivatives of the sum with respect to those
+// scores. The intercept is passed separately and added in float64, because targets may be far from 0. delta is the
+// threshold of the Huber loss.
 func (l Loss) derive(t *matrix.Thread, b *table.Block, z []float32, intercept []float64, delta float64) (sum float64) {
 	switch l {
 	case Logistic:

@@ -156,8 +156,9 @@ func (s *search) move(length float64) (promised float64) {
 	return promised
 }
 
-// line runs the line search. When the decrease is below rounding error, it uses the slope at the end of the step
-// instead (the approximate Wolfe conditions of Hager and Zhang 2005).
+// line runs a line search along the current search direction, and reports whether it found an acceptable point,
+// which it leaves in s.next. If the objective's change is below rounding error, it judges a step by the slope at
+// its end instead (the approximate Wolfe conditions of Hager and Zhang 2005).
 func (s *search) line() (found bool, err error) {
 	length, shortened := 1.0, false
 	for trial := range trials {

@@ -62,7 +62,8 @@ func refuseNegative(rows *matrix.Rows, what string) error {
 	return err
 }
 
-// average returns the weighted mean of a function of the target.
+// average returns the weighted mean of f(y) over all rows of the table, where y is a row's target. It is
+// collective.
 func (p *problem) average(f func(y float64) float64) (float64, error) {
 	totals, err := p.rows.Pass(1).Run(func(t *matrix.Thread, block int) {
 		b := &p.rows.Blocks[block]

@@ -164,8 +164,8 @@ func (s Shift) At(column int) float64 {
 	return float64(s.by[column])
 }
 
-// Shifted returns b minus the shift. The result is valid until the next call. The column indices of sparse rows may
-// be out of order.
+// Shifted returns the rows of b with the per-column offsets s subtracted. The result uses t's scratch memory, and
+// is valid until the next call. The column indices of its sparse rows may be out of order.
 func (t *Thread) Shifted(b *table.Block, s Shift) *table.Block {
 	if s.by == nil {
 		return b

@@ -50,7 +50,8 @@ func Names(t *table.Table) []string {
 	return names
 }
 
-// Alike returns an error unless t has exactly the named columns, in order.
+// Alike returns an error unless t has exactly the named columns, in order. The parameter what names t in the error
+// message.
 func Alike(t *table.Table, names []string, what string) error {
 	if len(t.Columns()) != len(names) {
 		return Refuse("%s has %d columns, want the %d of training: open it with table.Options.Like, and preprocess it the same way",

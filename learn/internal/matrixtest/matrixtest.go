@@ -97,8 +97,9 @@ func Refused[O any, M learn.Model](t testing.TB, fit Learner[O, M], m table.Memo
 	}
 }
 
-// Alike checks that the model is bit-identical to the single-rank model on 2 ranks, on more ranks than blocks, and
-// with kills and resizes. A second fit in the same session must return the same model without taking a step.
+// Alike checks that fit trains a bit-identical model on 1 rank, on 2 ranks, on more ranks than the table has blocks
+// of rows, and while ranks are killed and the job is resized. A second fit in the same session must return the same
+// model without taking a training step.
 func Alike[O any, M learn.Model](t testing.TB, fit Learner[O, M], rows *table.Table, o O) {
 	t.Helper()
 	want := Fit(t, fit, rows, o)

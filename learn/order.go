@@ -11,8 +11,9 @@ import (
 	"github.com/gorun-ml/gorun/worker"
 )
 
-// newestColumns returns the columns of the newest version of the bundle dir. It returns nil if they can't be read,
-// because that failure must not lose a trained model. The server also warns about changed columns.
+// newestColumns returns the input column names of the newest version of the bundle dir. If they can't be read, it
+// returns nil rather than an error, so that the newly trained model is still saved. The model server has its own
+// warning about changed columns.
 func newestColumns(dir string) []string {
 	versions, err := bundle.Versions(dir)
 	if err != nil || len(versions) == 0 {
@@ -79,7 +80,9 @@ func (from samples) reordered(o order) *samples {
 	return &from
 }
 
-// reportColumns logs how the new version's input columns differ from the previous version's, or from the table's.
+// reportColumns logs a warning if the input columns of a new bundle version (taken) differ from those of the
+// previous version (before). If they are the same, but the training table (columns) has them in another order, it
+// logs a note instead.
 func reportColumns(s *worker.Session, dir string, before []string, columns []table.Column, taken []string) {
 	switch {
 	case len(before) == 0:

@@ -121,7 +121,8 @@ func preprocessing(columns []table.Column, sparse bool) *bundle.Preprocessing {
 	return p
 }
 
-// spelled records the value format of a column in the training files, so that requests are parsed the same way.
+// spelled records in t the number or date format that column c had in the training files, and whether c allows
+// infinite values, so that the server parses requests the same way.
 func spelled(t *bundle.Table, c table.Column) {
 	t.Infinite = t.Infinite || c.Infinite
 	if spelling := bundle.Spelling(c.Spelling); spelling != (bundle.Spelling{}) {

@@ -24,7 +24,8 @@ type Whole struct {
 	Provenance map[string]string
 }
 
-// Save adds a version to the bundle dir, like the function Save, but is not collective.
+// Save adds w as a new version to the bundle dir, like the function [Save]. It is not collective: rank 0 writes,
+// and other ranks return immediately.
 func (w *Whole) Save(s *worker.Session, dir string) (err error) {
 	if s.Rank() != 0 {
 		return nil

@@ -71,8 +71,8 @@ func Fit(s *worker.Session, t *table.Table, o Options) (*Model, error) {
 	return m, nil
 }
 
-// build inserts the remaining rows into the HNSW graph g, one batch per session step. The session stores the
-// graph's memory directly as its checkpointed state, under name.
+// build inserts the remaining rows into the HNSW graph g. Each batch of rows is one training step. The graph's
+// memory itself serves as the session's checkpointed state, under the key name.
 func build(s *worker.Session, name string, g *hnsw.Graph, b *hnsw.Builder) error {
 	for g.Inserted() < g.Nodes() {
 		links, err := b.Search()

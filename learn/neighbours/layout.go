@@ -52,7 +52,8 @@ func newLayout(t *table.Table, o Options) (*layout, error) {
 	return l, nil
 }
 
-// bytes estimates the size of the model, assuming that all ID categories are equally frequent.
+// bytes estimates the size of the saved index for the given numbers of rows and of graph links per row. For row IDs
+// that are strings, it assumes that all IDs are equally frequent.
 func (l *layout) bytes(rows, links int) int64 {
 	row := int64(4 * (len(l.columns) + 1))
 	if l.id != nil {
@@ -113,7 +114,8 @@ func cellsOf(b table.Block, i int, room []float32) []float32 {
 	return room
 }
 
-// allGather fills in x on all ranks. Rank r contributes rows[r] rows, in rank order.
+// allGather fills in x, a row-major matrix with width columns, on all ranks. Rank r contributes rows[r] rows, in
+// rank order, and must already have stored them at their position in x.
 func allGather(s *worker.Session, x []float32, rows []int64, width int) error {
 	counts, from := make([]int, len(rows)), 0
 	for rank, n := range rows {
@@ -141,7 +143,8 @@ func (l *layout) prepare(v *hnsw.Vectors) error {
 	return nil
 }
 
-// name sets the row IDs of x from the cells of the ID column.
+// name sets the row IDs of the index x, which searches return. cells holds each row's value in the table's ID
+// column. name does nothing if there is no ID column.
 func (l *layout) name(x *nearest.Index, cells []float32) error {
 	if l.id == nil {
 		return nil

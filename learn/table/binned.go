@@ -21,8 +21,9 @@ func (t *Table) Binned(s *worker.Session, b *Bins) ([]BinnedBlock, error) {
 	return t.Arranged(s, b, "", func(in BinnedBlock) []uint8 { return in.Bins })
 }
 
-// Arranged is like Binned, for a learner that needs a custom layout: each block's Bins is the result of arrange.
-// arrange may be called concurrently. name is a cache key and must uniquely identify the function.
+// Arranged is like [Table.Binned], for a training algorithm that needs the bins in its own memory layout. The
+// function arrange converts one block's bins to that layout, and its result becomes the block's Bins field. arrange
+// may be called concurrently. name is a cache key and must uniquely identify arrange.
 func (t *Table) Arranged(s *worker.Session, b *Bins, name string, arrange func(BinnedBlock) []uint8) ([]BinnedBlock, error) {
 	searches := sync.OnceValue(b.searches)
 	made := t.made(t.id+"-"+digest(name, checksumOf(b.encode())), 1, func(in Block, _ int) ([][]byte, error) {

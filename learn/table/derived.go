@@ -7,9 +7,9 @@ import (
 	"github.com/gorun-ml/gorun/worker"
 )
 
-// Map returns a table with new features, which f computes one block at a time. f is called lazily, when a share is
-// requested, and never concurrently. Targets, weights and groups are preserved. name is a cache key and must
-// uniquely identify f.
+// Map returns a table with new features, described by columns, which f computes one block at a time. f is called
+// lazily, when a rank requests its blocks (see [Table.Share]), and never concurrently. Targets, weights and groups
+// are preserved. name is a cache key and must uniquely identify f.
 //
 // For a dense result, out.Dense is zeroed before f is called. For a sparse result, out.Starts, out.Index and
 // out.Values are empty, and f appends to them or replaces them.

@@ -60,7 +60,8 @@ const written Kind = "text"
 
 var kindOf = map[tablefile.Type]Kind{tablefile.Boolean: Boolean, tablefile.Date: Date, tablefile.Time: Time, tablefile.Text: written}
 
-// durations reports whether the file declares that a column has durations, which are read as seconds.
+// durations reports whether the file declares that the column with index at holds durations. Only Parquet files
+// can. Durations are read as seconds.
 func (f *file) durations(at int) bool {
 	return f.format == formatParquet && f.head.Types[at] == tablefile.Duration
 }

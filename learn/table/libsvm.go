@@ -17,7 +17,7 @@ import (
 // mostIndex is the largest column index that is accepted in a libsvm file.
 const mostIndex = 1 << 24
 
-// Names for the fields that precede the index:value pairs on a line.
+// The column names for the label and the query ID, which precede the index:value pairs on a line of a libsvm file.
 const (
 	labelName = "label"
 	groupName = "qid"

@@ -23,7 +23,8 @@ type manifest struct {
 	Skipped  int      `json:",omitempty"` // number of rows skipped for a missing target
 }
 
-// found records the blocks that parsing one piece of a file produced.
+// found records the result of parsing one piece (a range of rows) of an input file: the sizes of its blocks and the
+// number of its first ranking group.
 type found struct {
 	Blocks []int32 // row count of each block
 	Group  int32   // number of the first group

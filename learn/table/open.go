@@ -56,7 +56,8 @@ func Open(s *worker.Session, o Options, paths ...string) (*Table, error) {
 	})
 }
 
-// readAll returns the table and its serialized manifest.
+// readAll parses and validates the input files when a table is first opened, and caches this rank's rows on the
+// host. It returns the table and its serialized manifest, the description that checkpoints store. It is collective.
 func (src *source) readAll(s *worker.Session, c *cache) (*Table, []byte, error) {
 	mark := src.mark(c)
 	m, sc, notes, err := src.inspect(s, c)

@@ -113,7 +113,8 @@ func (f *file) convert(path, encoding string, o *Options) error {
 	return decoded.Commit(path)
 }
 
-// save copies from to a temporary file in dir, and returns that file sealed.
+// save copies the contents of the reader to a new temporary file in dir. The returned file is closed but still has
+// its temporary name, so the caller must commit or discard it.
 func save(dir string, from io.Reader) (*atomicfile.File, error) {
 	to, err := atomicfile.Create(dir, cacheFileOptions())
 	if err != nil {

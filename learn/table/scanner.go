@@ -186,7 +186,8 @@ func (sc *scanner) see(k int, what anomaly, cell string) {
 	sc.tallies[k].see(what, place{sc.at.File, sc.at.Line, cell})
 }
 
-// cell parses a cell of field k. It returns NaN if the cell is missing or of the wrong kind.
+// cell parses the text of one cell of field k, and updates the field's statistics. It returns NaN if the cell is
+// missing or does not match the field's type, such as a word in a numeric column.
 func (sc *scanner) cell(k int, cell string) float32 {
 	f, t := &sc.Fields[k], &sc.tallies[k]
 	if sc.probing && k != sc.features() {

@@ -94,7 +94,7 @@ func (o *Options) targetField(name string, kind Kind) field {
 	return field{Name: name, Kind: kind}
 }
 
-// index finds the columns of a file by their names.
+// index maps the column names of an input file to their positions.
 type index struct {
 	names  []string
 	places map[string]int
@@ -138,7 +138,7 @@ func (x index) find(name, wanted string) ([]int, error) {
 	return nil, fmt.Errorf("has no column %q, %s: its columns are %s", name, wanted, some(x.names))
 }
 
-// one returns the index of a column that must not be a list.
+// one is like find, for a column that must have a single value per row. It returns an error for a list column.
 func (x index) one(name, wanted string) (int, error) {
 	places, err := x.find(name, wanted)
 	if err != nil {

@@ -111,8 +111,8 @@ func (t *Table) Omitted() (columns []string, rows int) { return t.leftOut, t.ski
 // ID returns a digest of the table's content. It is the same on all ranks.
 func (t *Table) ID() string { return t.id }
 
-// Close releases the memory of the blocks. Their cache files remain available to later generations until the job
-// ends.
+// Close releases the memory of the table's blocks. Their cache files remain until the job ends, so that the table
+// can be reopened after a failure or resize without parsing it again.
 func (t *Table) Close() error {
 	if t.cache != nil {
 		t.files.closeReaders()

@@ -136,7 +136,8 @@ func broadcastError(s *worker.Session, rank int, failure error) error {
 	return worker.BadInput(errors.New(string(all[rank])))
 }
 
-// extremes all-reduces least with Min and greatest with Max.
+// extremes replaces least with its elementwise minimum over all ranks, and greatest with its elementwise maximum.
+// It is collective.
 func extremes(s *worker.Session, least, greatest kernels.Vector) error {
 	if len(least.Bytes) == 0 {
 		return nil

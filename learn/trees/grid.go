@@ -106,8 +106,8 @@ func (g *grid) view(b table.BinnedBlock) binned {
 	return binned{byColumn: b.Bins[:n], panels: b.Bins[n:]}
 }
 
-// cellsOf returns the histogram cells of a sparse row's stored values, in ascending order. row is its index in the
-// stretch.
+// cellsOf returns the histogram cell index of each stored value of a sparse row, in ascending order. row counts
+// from the start of the run of blocks (see stretch) that contains b.
 func (b *block) cellsOf(row uint32) []int32 {
 	return b.cells[b.Starts[row-b.begin]:b.Starts[row-b.begin+1]]
 }

@@ -123,8 +123,10 @@ func (g *grower) countDense(c *counter, j *job, stretches []stretch, spans []spa
 	j.begun = true
 }
 
-// fetch returns the number of leading rows of order that belong to the block, and prefetches them. The loop is
-// short enough for the CPU to overlap many cache misses. sum only keeps the loads from being optimized away.
+// fetch prefetches the bins (panel) and gradients (values) of one block's rows into the CPU cache. order lists row
+// numbers, and begin is the number of the block's first row. fetch returns how many leading rows of order belong to
+// the block. Its loop is short enough for the CPU to overlap many cache misses. The result sum only keeps the loads
+// from being optimized away.
 //
 //go:noinline
 func fetch(order []uint32, begin uint32, panel []uint8, width int, values []int64) (n int, sum int64) {

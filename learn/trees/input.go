@@ -12,7 +12,8 @@ import (
 	"github.com/gorun-ml/gorun/worker"
 )
 
-// objectiveFor returns the name of the objective, or an error if the options do not suit the table's schema.
+// objectiveFor returns the name of the loss function to train with: o.Objective or, if that is empty, the default
+// for the table's target. It returns an error if the options do not suit the table.
 func objectiveFor(t *table.Table, o Options) (string, error) {
 	target, ok := t.Target()
 	if !ok {

@@ -32,7 +32,7 @@ func pinball(b *table.Block, base, level float64, scores []float32, pairs []int6
 	return t
 }
 
-// refit sets each leaf to the quantile of its rows' residuals, times the rate (Friedman 2001,
+// refit sets the value of each leaf to the quantile of its rows' residuals, times the learning rate (Friedman 2001,
 // algorithm 3). It is collective.
 func (g *grower) refit(leaves []*leaf, o *objective) error {
 	levels := make([]float64, len(leaves))

@@ -79,8 +79,9 @@ func (r *ranker) dcg(gains []float64, places int) (sum float64) {
 	return sum
 }
 
-// pull accumulates the gradient of each pair of rows, weighted by the change in NDCG from swapping them. It returns
-// a normalization factor for g and h that keeps groups with many pairs from dominating.
+// pull computes the LambdaMART gradients and hessians of one query's rows, and adds them to r.g and r.h. Each pair
+// of rows is weighted by the change in NDCG from swapping them. pull returns a normalization factor for r.g and r.h
+// that keeps queries with many pairs from dominating.
 func (r *ranker) pull(scores []float32) float64 {
 	best, total := r.dcg(r.ideal, learntPlaces), 0.0
 	spread := scores[r.order[0]] != scores[r.order[len(r.order)-1]]

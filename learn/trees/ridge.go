@@ -5,7 +5,7 @@ import "math"
 // moment is a sum of gradients and a sum of hessians.
 type moment struct{ g, h float64 }
 
-// step returns Newton's step with a ridge penalty.
+// step returns the Newton step for the gradient and hessian sums in m, with the given L2 (ridge) penalty.
 func (m moment) step(penalty float64) float64 { return -m.g / (m.h + penalty) }
 
 // levelSums holds the gradient and hessian sums of one category of a high-cardinality column, by cross-validation

@@ -89,8 +89,8 @@ func (s *stretch) reset(in span) span {
 	return in
 }
 
-// partition divides a node's rows in stretch s between its children by the split n. It is stable, and returns the
-// children's spans.
+// partition applies the split of tree node n to the node's rows, which are listed in the given range of s.order. It
+// reorders that range stably, with the left child's rows first, and returns the range of each child.
 func (r *rows) partition(s *stretch, in span, n *node) (left, right span) {
 	order, done, lefts := s.order[in.begin:in.end], 0, 0
 	for j := 0; done < len(order); j++ {
@@ -108,8 +108,11 @@ func (r *rows) partition(s *stretch, in span, n *node) (left, right span) {
 	return span{in.begin, middle}, span{middle, in.end}
 }
 
-// partitionDense partitions from order[done] to the end of a block whose first row is begin. It writes each row to
-// both sides and advances only one, because a branch would be mispredicted.
+// partitionDense divides one dense block's rows between the children of a split. bins holds the block's bins in the
+// split column, begin is the number of its first row, and left is the set of bins that go left. Starting at
+// order[done], it compacts the left child's rows into order, which has lefts of them so far, and copies the others
+// to right. It returns the new values of done and lefts. Each row is written to both sides and only one side
+// advances, because a branch would be mispredicted.
 //
 //go:noinline
 func partitionDense(bins []uint8, begin uint32, left *set, order, right []uint32, done, lefts int) (int, int) {
@@ -140,7 +143,7 @@ func (g *grid) partitionSparse(b *block, n *node, order, right []uint32, done, l
 	return done, lefts
 }
 
-// raise adds a leaf's value to the score for the given output of each row in the span.
+// raise adds a leaf's value to the score, for the given model output, of each row in the given range of s.order.
 func (s *stretch) raise(in span, output int, value float32) {
 	order := s.order[in.begin:in.end]
 	for j := 0; len(order) > 0; j++ {
@@ -153,7 +156,8 @@ func (s *stretch) raise(in span, output int, value float32) {
 	}
 }
 
-// descend routes rows down a tree from node at, and adds the leaf values to their scores.
+// descend routes the rows in the given range of s.order down tree t, starting from node t[at]. It adds the value of
+// the leaf that each row reaches to the row's score for the given model output.
 func (r *rows) descend(s *stretch, in span, t tree, at int32, output int) {
 	switch n := &t[at]; {
 	case in.begin == in.end:

@@ -93,7 +93,8 @@ func (s *searcher) numbers(index int, c *column, cells, counts []int64) {
 	}
 }
 
-// heavier reports whether the left side has more weight. Values that the node has not seen go to the heavier side.
+// heavier reports whether the left child of a split has a larger hessian sum than the right child. left holds the
+// left child's packed sums (see halves). Values that none of the node's training rows had go to the heavier child.
 func (s *searcher) heavier(left int64) bool { return uint32(left) > uint32(s.cell-left) }
 
 // scan tries each split point of a column's histogram, by moving its bins to the left child one at a time. For the
@@ -122,9 +123,11 @@ func (s *searcher) scan(cells, counts []int64, left sum, direction int8) (last i
 	}
 }
 
-// promising adds cells to left, starting at i, until both sides have enough weight and might score above bar. It
-// returns the index of that cell, or len(cells). It is a division-free filter that never rejects a winning split:
-// L1 and bounds can only lower a score, and bar includes a margin for rounding.
+// promising skips the split points of a histogram that cannot be the best. Starting at cells[i], it adds each cell
+// to left, the left child's packed gradient and hessian sums, until both children have a hessian sum of at least
+// leastWeight and the split might score above bar. It returns the index of that cell, or len(cells), and the new
+// left. The test needs no division and never rejects a winning split: the L1 penalty and the bounds on leaf values
+// can only lower a score, and bar includes a margin for rounding.
 //
 //go:noinline
 func promising(cells []int64, i int, left, total int64, l2, leastWeight, bar float64) (int, int64) {

@@ -99,7 +99,8 @@ type fitter struct {
 	training, validation *rows // with the scores of the whole history; nil unless run has grown trees
 }
 
-// newFitter bins a table and loads the completed rounds. It is collective.
+// newFitter returns the state for training on t. It chooses the histogram bins, and loads any completed boosting
+// rounds from the session's checkpointed state. It is collective.
 func newFitter(tm executor, t *table.Table, o Options, b budget) (f *fitter, err error) {
 	f = &fitter{executor: tm, table: t, o: o, budget: b, digest: digestOf(t, o)}
 	if f.bins, err = t.Bins(f.Session, o.Bins); err != nil {

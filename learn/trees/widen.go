@@ -96,7 +96,8 @@ func (f *fitter) widen(t *table.Table, effects []effect, training bool) (*table.
 	})
 }
 
-// encodeEffects encodes the number of effects, followed by the column, output and values of each, as 32-bit words.
+// encodeEffects serializes target encodings (effects) for the checkpointed state, as 32-bit words: their number,
+// followed by the column, output and values of each.
 func encodeEffects(effects []effect) []byte {
 	le := binary.LittleEndian
 	out := le.AppendUint32(nil, uint32(len(effects)))

@@ -128,7 +128,8 @@ func (g *Group) Join(rank int, peers []Peer) error {
 	return nil
 }
 
-// checkAlgorithm returns an error if the ranks of mesh cannot run the all-reduce of that name.
+// checkAlgorithm returns an error if name is not a known all-reduce algorithm, or if it is "shared" and not all
+// size ranks of mesh share memory. An empty name is valid.
 func checkAlgorithm(name string, mesh transport.Mesh, size int) error {
 	switch name {
 	case "":

@@ -11,7 +11,8 @@ import (
 	"github.com/gorun-ml/gorun/kernels"
 )
 
-// Anyone, as the Peer of a receive, matches whichever rank sends first.
+// Anyone is a wildcard for the Peer of a receiving [Message], like MPI_ANY_SOURCE. It matches whichever rank sends
+// first.
 const Anyone = -1
 
 // A Message is a point-to-point send or receive. Messages with the same sender and tag are matched in the order in
@@ -175,7 +176,8 @@ func (b *mailbox) lose(peer int, cause error) {
 	})
 }
 
-// unreachable returns the error with which peer was lost, or nil. Anyone is unreachable when all other ranks are.
+// unreachable returns the error with which the connection to peer failed, or nil if it has not failed. For the
+// wildcard Anyone, it returns an error only if the connections to all other ranks have failed.
 func (b *mailbox) unreachable(peer int) (err error) {
 	if peer != Anyone {
 		return b.routes[peer].lost

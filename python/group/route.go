@@ -81,7 +81,8 @@ func (r *route) sendNotice(n notice) error {
 	return conn.Send(transport.Tag{}, frame[:])
 }
 
-// listen forwards the peer's notices to a callback until the peer leaves or the mesh closes.
+// listen receives the peer's control frames, which offer or accept messages, and passes each to hear. It returns
+// when the peer leaves or the connections are closed.
 func (r *route) listen(hear func(notice)) error {
 	conn, err := r.mesh.Conn(r.peer, noticeLane)
 	if err != nil {

@@ -149,9 +149,8 @@ func gorun_do(number C.int, c *C.gorun_call) (failed *C.char) {
 	return failed
 }
 
-// gorun_post starts to send or receive a message. data must stay valid until gorun_finished has returned id.
-//
-//export gorun_post
+// gorun_post starts a point-to-point send or receive on the group whose handle is number. The caller chooses id to
+// identify the message. data must stay valid until gorun_finished has returned that id.
 func gorun_post(number, id, send, peer, tag, element C.int64_t, data unsafe.Pointer, bytes C.int64_t, failed **C.char) {
 	g := get(number)
 	if g.Group == nil {

@@ -35,7 +35,8 @@ func encoded(v any) *C.char {
 	return C.CString(string(text))
 }
 
-// failure encodes an error as its kind, which selects the Python exception, and its message.
+// failure encodes err for Python as the JSON list [kind, message], where kind selects the exception to raise. It
+// returns NULL for a nil error.
 func failure(err error) *C.char {
 	kind := "interrupted"
 	switch {

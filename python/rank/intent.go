@@ -38,7 +38,8 @@ const (
 	intentIdle // 1 for a rank that has run out of data
 )
 
-// endOfStep is the pseudo-operation for Generation.EndStep.
+// endOfStep is a pseudo-operation that Generation.EndStep announces in place of a collective, to check that all
+// ranks are at the end of a training step.
 const endOfStep group.Kind = -1
 
 func intentOf(about string, c group.Call) intent {

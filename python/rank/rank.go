@@ -122,10 +122,12 @@ func placeOf(hosts [][]int, rank int) Place {
 	return p
 }
 
-// Generation returns the generation that Next most recently started.
+// Generation returns this rank's handle on the job's current generation (a period with fixed membership), which is
+// the one that [Rank.Next] most recently started.
 func (r *Rank) Generation() *Generation { return r.current.Load() }
 
-// A Reason states why a program leaves a generation.
+// A Reason states why a program calls [Rank.Leave] to stop working with the current set of ranks, for example
+// because training has finished or a rank was lost.
 type Reason int
 
 // The reasons that a program passes to [Rank.Leave]. Unless the reason is Finished or Interrupted, collective
@@ -138,7 +140,8 @@ const (
 	Misused                   // a usage error that would recur after a restart
 )
 
-// Leave ends the program's participation in the generation. text describes the error, if any.
+// Leave ends the program's participation in the current generation (a period with fixed membership). text describes
+// the error, if any. Call [Rank.Next] afterwards to learn whether the job continues.
 func (r *Rank) Leave(why Reason, text string) {
 	g := r.Generation()
 	var err error

@@ -94,8 +94,9 @@ func (s *side) columns(tensor string, rows []Row) (columns []Column) {
 	return columns
 }
 
-// Coarse derives a Column from the histogram, for baselines that have no Columns. It merges bins until each holds a
-// tenth of the values. The caller must set the fields that identify the tensor and statistic.
+// Coarse derives a [Column] for drift monitoring from d.Histogram, for baselines that have no Columns. It merges
+// adjacent bins until each holds at least a tenth of the values. The caller must set the fields that identify the
+// tensor and statistic.
 func (d Distribution) Coarse() Column {
 	c := Column{Rows: d.Numbers, Mean: d.Mean, Deviation: d.Deviation}
 	least, most := d.Quantiles.Least, d.Quantiles.Most

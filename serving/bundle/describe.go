@@ -113,8 +113,8 @@ func Describe(dir string, number int) (Description, error) {
 	return d, nil
 }
 
-// Ports converts an engine's input or output specs to Ports. An engine may accept or return more than the model
-// declares.
+// Ports converts an inference engine's input or output specs to Ports, for display. The result may differ from the
+// ports in a [Description], because an engine may accept or return more than the model file declares.
 func Ports(specs []serving.Spec) []Port {
 	names := map[serving.Type]string{serving.FP16: "float16", serving.BF16: "bfloat16", serving.FP32: "float32", serving.FP64: "float64", serving.BYTES: "string"}
 	out := make([]Port, len(specs))

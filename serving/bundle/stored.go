@@ -181,8 +181,9 @@ func dropStored(address string, number int) error {
 	})
 }
 
-// publish updates the stored bundle to match the SHA256SUMS in dir. before lists the objects that existed before
-// the edit.
+// publish updates the bundle in the object store to match the SHA256SUMS in the local directory dir, uploading the
+// files that have changed. before lists the objects that existed before the edit. Of those, publish deletes the
+// signature and the versions that are no longer listed.
 func (s *stored) publish(ctx context.Context, dir string, before []store.Object) error {
 	list, err := os.ReadFile(filepath.Join(dir, sums))
 	if err != nil {

@@ -32,7 +32,8 @@ func (o outcome) result() (string, error) {
 	return o.Prompt, nil
 }
 
-// size returns the bytes of the messages, plus an allowance for the text that a template adds around each.
+// size estimates the length of the rendered prompt in bytes: the length of the messages, plus an allowance for the
+// text that a template adds around each.
 func (t task) size() (n int) {
 	const around = 256
 	for _, m := range t.Messages {

@@ -59,7 +59,8 @@ func (m *model) watched(before []baseline.Distribution) (columns []column) {
 	return columns
 }
 
-// width returns the number of elements per row, or 0 if the rows cannot be monitored.
+// width returns the number of elements per row of the model input or output s. It returns 0 if s cannot be
+// monitored for drift, because of its element type or because its rows have no fixed size.
 func width(s serving.Spec) int {
 	if len(s.Shape) == 0 || !baseline.Countable(s.Type) || slices.Contains(s.Shape[1:], serving.Open) {
 		return 0

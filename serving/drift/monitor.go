@@ -136,8 +136,8 @@ func (m *Monitor) Saw(a repository.Answer) {
 	clear(w.row) // don't retain the request's memory
 }
 
-// stride returns a step that visits all n positions of a ring, evenly spread. The step is close to n divided by the
-// golden ratio, and coprime to n.
+// stride returns a step such that i·step mod n, for i from 0 to n-1, visits every index below n in an evenly
+// scattered order. The step is close to n divided by the golden ratio, and coprime to n.
 func stride(n int) int {
 	for step := int(float64(n) / math.Phi); ; step++ {
 		divisor, rest := n, step

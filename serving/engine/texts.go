@@ -18,7 +18,8 @@ type texts struct {
 // the model.
 const firstTempID = 1 << 40
 
-// read writes the IDs of the strings in data to memory and returns the number of float32 elements used.
+// read converts the strings in data, the contents of a BYTES tensor, to int64 IDs and stores them in the input
+// buffer memory. Each ID occupies two float32 elements, and read returns the number of elements used.
 func (s *texts) read(memory []float32, data []byte) (n int, err error) {
 	list, err := serving.Strings(data)
 	if err != nil {

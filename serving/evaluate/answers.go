@@ -166,8 +166,9 @@ func (s *Set) compare(a *answers, p *bundle.Preprocessing) (Scores, error) {
 	return scores, nil
 }
 
-// trueClasses returns the column of a.probabilities for each label, or -1 for an unknown label. It returns nil if
-// the model has no probabilities, or if they cannot be matched to classes.
+// trueClasses returns, for each test row, the column of a.probabilities that belongs to the row's true class, or -1
+// if the model has no such class. want holds the rows' ground-truth labels, and labels holds the model's class
+// names. It returns nil if the model has no probabilities, or if they cannot be matched to classes.
 func (a *answers) trueClasses(want []float64, labels []string) (classes []int) {
 	if a.metric != Accuracy || a.width == 0 || len(a.probabilities) != a.width*len(want) ||
 		a.names != nil && len(labels) == 0 || a.classes > 0 && a.classes != a.width {

@@ -9,7 +9,7 @@ import (
 	"github.com/gorun-ml/gorun/worker/op"
 )
 
-// hidden is added to masked attention scores. Its exponential is 0.
+// hidden is added to masked attention scores in place of -Inf, so that softmax gives them weight 0.
 const hidden = -1e30
 
 // attention expands op.Attention into basic ONNX operators. Below, T is the sequence length, d is the size of one

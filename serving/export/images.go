@@ -61,8 +61,9 @@ func writeImageOp(o op.Op) (write, bool) {
 	return nil, false
 }
 
-// convolution writes the product of Im2Col's patches and a matrix of filters as one Conv, which runtimes
-// compute faster and in less memory. It reports false for any other product.
+// convolution exports the matrix multiplication o as an ONNX Conv if it multiplies image patches (from op.Im2Col)
+// by a matrix of filters. Runtimes compute a Conv faster and in less memory. It returns the name of the result, or
+// false for any other multiplication.
 func (w *writer) convolution(o op.Product, operands []nn.Value) (string, bool) {
 	from, patches := w.origin(operands[0])
 	m, ok := from.op.(op.Im2Col)

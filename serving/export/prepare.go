@@ -18,8 +18,8 @@ type scaled interface {
 	Scalings(column int) []data.Scaling
 }
 
-// scalings returns the steps that scale the raw values of input i. They come from the samples, or else,
-// for the first input, from the Preprocessing.
+// scalings returns the normalization steps that were applied to the raw values of model input i for training. They
+// come from t.Samples or, failing that and only for the first input, from t.Preprocessing.
 func (t *Trained) scalings(d *skeleton, i int) []data.Scaling {
 	if s, ok := t.Samples.(scaled); ok && d.ports[i].Column < len(t.Samples.Widths()) {
 		if list := s.Scalings(d.ports[i].Column); list != nil {
@@ -32,8 +32,8 @@ func (t *Trained) scalings(d *skeleton, i int) []data.Scaling {
 	return nil
 }
 
-// prepare inserts the scaling steps in front of the network, so that the model takes raw values. The returned
-// Preprocessing records this, along with the samples' column names.
+// prepare builds the training data's normalization into the ONNX graph d, so that the exported model takes raw
+// values. It returns the bundle's Preprocessing, which records this along with the column names of t.Samples.
 func (t *Trained) prepare(d *skeleton) (*bundle.Preprocessing, error) {
 	var columns []string
 	if s, ok := t.Samples.(interface{ Names(column int) []string }); ok && len(d.ports) == 1 {

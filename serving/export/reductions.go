@@ -6,8 +6,8 @@ import (
 	"github.com/gorun-ml/gorun/worker/op"
 )
 
-// writeReduction returns the function that writes a sum, maximum or loss. A graph may have a loss as an output,
-// such as an autoencoder's reconstruction error.
+// writeReduction returns the function that exports o to ONNX if o is a sum, maximum or loss. Otherwise it reports
+// false. Losses are included because a model may output one, such as an autoencoder's reconstruction error.
 func writeReduction(o op.Op) (write, bool) {
 	switch o := o.(type) {
 	case op.Sum:

@@ -74,8 +74,9 @@ func (w *writer) Places(s nn.Shape) (any, error) {
 // Learn does nothing, because an exported model is not trained.
 func (w *writer) Learn(nn.Value, []nn.Value, nn.Update) error { return nil }
 
-// Op writes the nodes for an operator. An operator that cannot be exported is an error only if an output depends on
-// it, so losses need not be exportable.
+// Op implements nn.Backend. It appends the ONNX nodes for operator o and returns the name of the result. An
+// operator that cannot be exported causes an error later, and only if a model output depends on it, so losses need
+// not be exportable.
 func (w *writer) Op(o op.Op, _ nn.Shape, operands []nn.Value) (any, error) {
 	in := make([]string, len(operands))
 	for i, v := range operands {

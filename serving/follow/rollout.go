@@ -97,8 +97,8 @@ func (f *Follower) beginTrial(ctx context.Context, r *release, recorded bool) {
 	})
 }
 
-// compared returns the log text that lists the canary checks that a promoted candidate passed. They do not include
-// accuracy.
+// compared returns log text that says which canary checks a promoted version passed, and on how many requests:
+// failures, latency and, if measured, disagreement with the served version. A canary trial does not check accuracy.
 func compared(e canary.Evidence) string {
 	text := fmt.Sprintf("its failures and latency were within the limits in %d requests", e.Failed.Of)
 	if e.Disagreed.Of > 0 {

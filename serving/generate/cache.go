@@ -28,11 +28,12 @@ type page struct {
 	idle   *list.Element // in pool.idle, if users is 0
 }
 
-// A prefix identifies a cache scope and a whole number of pages of tokens. It is a cryptographic hash, so that no
-// prompt can be crafted to match the pages of another.
+// A prefix is a key in the prompt cache. It identifies a request's CacheScope and its leading tokens, up to a KV
+// cache page boundary. It is a cryptographic hash, so that no prompt can be crafted to match the pages of another.
 type prefix [sha256.Size]byte
 
-// followedBy returns the prefix that consists of p and one more page of tokens.
+// followedBy returns the prompt cache key for the tokens that p identifies followed by the given tokens, which fill
+// one KV cache page.
 func (p prefix) followedBy(tokens []int) prefix {
 	text := append(make([]byte, 0, 1+len(p)+4*pageTokens), 1)
 	text = append(text, p[:]...)
@@ -42,8 +43,8 @@ func (p prefix) followedBy(tokens []int) prefix {
 	return sha256.Sum256(text)
 }
 
-// emptyPrefix returns the prefix that precedes the first page of every request in a scope. The leading byte keeps
-// it distinct from the results of followedBy.
+// emptyPrefix returns the prompt cache key for an empty token sequence. It is the key of the first page of every
+// request with the given CacheScope. The leading byte keeps it distinct from the results of followedBy.
 func emptyPrefix(scope string) prefix { return sha256.Sum256([]byte("\x00" + scope)) }
 
 // cache is the paged KV cache of one request.
@@ -53,7 +54,8 @@ type cache struct {
 	places int // number of filled positions
 }
 
-// next returns the prefix of the page that holds, or will hold, c's first unfilled position.
+// next returns the prompt cache key of the page that c's next token will go into. The key is a hash of all tokens
+// before that page.
 func (c *cache) next() prefix {
 	if c.places == 0 {
 		return c.scope
@@ -65,8 +67,9 @@ func (c *cache) next() prefix {
 	return last.after.followedBy(last.tokens)
 }
 
-// A pool allocates KV cache pages on demand. A page that no request holds keeps its contents for later prompts (see
-// reuse) until its memory is needed. The function admitted limits how many pages are in use.
+// A pool allocates KV cache pages on demand, and also serves as the prompt cache: a page that no request uses keeps
+// its contents for later prompts (see reuse) until its memory is needed. The scheduler limits how many pages are in
+// use (see admitted).
 type pool struct {
 	size, head int // floats per page, and per position of one head
 	most       int // maximum number of pages
@@ -77,8 +80,8 @@ type pool struct {
 	index map[prefix][]*page // all pages that are not empty, by page.after
 }
 
-// extend makes c cover tokens, which must start with the tokens that it already covers. The caller fills in the keys
-// and values of the new positions.
+// extend grows a request's KV cache c to one position per element of tokens, allocating pages as needed. tokens
+// must start with the tokens that c already holds. The caller fills in the keys and values of the new positions.
 func (p *pool) extend(c *cache, tokens []int) {
 	for c.places < len(tokens) {
 		if c.places%pageTokens == 0 {
@@ -93,7 +96,8 @@ func (p *pool) extend(c *cache, tokens []int) {
 	}
 }
 
-// take returns an empty page with one user. It evicts an idle page if the pool may not grow.
+// take returns an empty KV cache page with a reference count of 1. If the pool may not grow, it evicts the least
+// recently used page that no request refers to.
 func (p *pool) take() *page {
 	if front := p.idle.Front(); front != nil {
 		oldest := front.Value.(*page)
@@ -107,7 +111,7 @@ func (p *pool) take() *page {
 	return &page{data: make([]float32, p.size), tokens: make([]int, 0, pageTokens), users: 1}
 }
 
-// forget empties a page, so that no prompt matches it.
+// forget empties KV cache page g and removes it from the prompt cache's index, so that no later prompt matches it.
 func (p *pool) forget(g *page) {
 	g.tokens = g.tokens[:0]
 	p.index[g.after] = slices.DeleteFunc(p.index[g.after], func(other *page) bool { return other == g })
@@ -116,7 +120,7 @@ func (p *pool) forget(g *page) {
 	}
 }
 
-// hold adds a user to a page.
+// hold increments the reference count of KV cache page g, which protects the page from eviction.
 func (p *pool) hold(g *page) {
 	if g.users == 0 {
 		p.idle.Remove(g.idle)
@@ -124,7 +128,8 @@ func (p *pool) hold(g *page) {
 	g.users++
 }
 
-// release gives up all of c's pages. The last page is evicted first, because a page is useless without the earlier
+// release empties a request's KV cache c and drops its references to its pages. Pages that become unused stay in
+// the prompt cache. They are queued for eviction last page first, because a page is useless without the earlier
 // ones.
 func (p *pool) release(c *cache) {
 	for _, g := range slices.Backward(c.pages) {

@@ -51,7 +51,8 @@ type span struct {
 	row, place, count int
 }
 
-// spanRows is the maximum length of a span. It limits the memory for attention scores.
+// spanRows is the maximum number of consecutive tokens of one request whose attention is computed together (see
+// span). It limits the memory for attention scores.
 const spanRows = 16
 
 func newEngine(c *code, l limits, threads int) *engine {
@@ -127,8 +128,8 @@ func (e *engine) run(wanted int) {
 // logits returns a row's logits from the last run. The caller may overwrite them.
 func (e *engine) logits(row int) []float32 { return e.operand(e.output).row(row) }
 
-// A workspace is one thread's scratch memory. It has its own type so that the pool's threads don't share it with
-// other packages, whose products have other settings.
+// A workspace is one thread's scratch memory. It is a distinct type so that the shared thread pool keeps it apart
+// from the scratch memory of other packages, which use different settings for matrix multiplication.
 type workspace struct{ op op.Workspace }
 
 // workspace returns the scratch memory of thread t.
@@ -144,7 +145,8 @@ type task struct {
 	*instruction
 }
 
-// attend computes an attention instruction for all spans and KV heads.
+// attend runs the attention instruction i for all tokens of the batch. It divides the work among threads by KV head
+// and by run of consecutive tokens (see span).
 func (e *engine) attend(i *instruction) {
 	pairs := 0 // of a query and a key
 	for _, s := range e.spans {
@@ -158,7 +160,8 @@ func (e *engine) attend(i *instruction) {
 	})
 }
 
-// readRows is the number of rows whose products with a matrix take as long as reading the matrix from memory.
+// readRows is the cost of reading a matrix from memory, expressed as the number of rows that could be multiplied by
+// the matrix in the same time. It is used to estimate work when dividing it among threads.
 const readRows = 4
 
 // apply runs an instruction other than attention on all rows.
@@ -185,7 +188,8 @@ func (e *engine) apply(i *instruction) {
 	}
 }
 
-// multiply computes p with an equal number of columns for each thread, rounded up to whole tiles.
+// multiply computes the matrix multiplication p in parallel. Each thread gets an equal number of the result's
+// columns, rounded up to a multiple of the tile width.
 func (e *engine) multiply(p gemm.Product) {
 	const tile = 48
 	type product struct {

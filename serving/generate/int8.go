@@ -10,8 +10,10 @@ import (
 	"github.com/gorun-ml/gorun/worker/program"
 )
 
-// int8Backend wraps a backend, and quantizes the matrices of linear layers and of the token embedding. It has no
-// method Stored, so it reads each matrix from the file as it is, and keeps only the quantized copy.
+// int8Backend is an nn.Backend that builds the inference program with the matrices of linear layers and of the
+// token embedding quantized to 8 bits. Unlike the backend that it wraps, it has no Stored method for using weights
+// in place. It therefore reads each matrix from the file into a temporary buffer, and keeps only the quantized
+// copy.
 type int8Backend struct {
 	plain      *backend
 	vocabulary int
@@ -22,14 +24,17 @@ type int8Backend struct {
 	normalized program.Value // that layer's result
 }
 
-// A weight is a tensor of the pretrained model. It is not read until an operator shows how it is used.
+// A weight is a tensor of the pretrained model that is loaded lazily, because the operator that uses it determines
+// whether it is quantized.
 type weight struct {
 	shape     nn.Shape
 	read      func([]float32)
 	quantized map[bool]*gemm.Int8Matrix // by whether it is transposed; a tied head shares the embedding's
 }
 
-// Tensor implements nn.Backend. LoRA adapters are small, and stay in float32.
+// Tensor implements nn.Backend. For a pretrained weight it returns a *weight, which Op later loads and may
+// quantize. Other tensors go to the wrapped backend. These include LoRA adapters, which are small and stay in
+// float32.
 func (b *int8Backend) Tensor(k nn.Kind, name string, shape nn.Shape, initial func([]float32)) (any, error) {
 	if k != nn.Constant || strings.HasSuffix(name, nn.AdapterA) || strings.HasSuffix(name, nn.AdapterB) {
 		return b.plain.Tensor(k, name, shape, initial)
@@ -43,8 +48,9 @@ func (b *int8Backend) Places(shape nn.Shape) (any, error) { return b.plain.Place
 // Learn does nothing, because the program is only for inference.
 func (b *int8Backend) Learn(nn.Value, []nn.Value, nn.Update) error { return nil }
 
-// Op implements nn.Backend. It replaces an operator that has an 8-bit form, and gives any other its weights in
-// float32. That includes a position embedding, of which a step reads only one row per token.
+// Op implements nn.Backend. It replaces linear layers and the token embedding with their 8-bit versions. All other
+// operators get float32 weights. So does a position embedding, because a decoding step reads only one of its rows
+// per token.
 func (b *int8Backend) Op(o op.Op, shape nn.Shape, operands []nn.Value) (any, error) {
 	switch o := o.(type) {
 	case op.Linear:
@@ -78,7 +84,8 @@ func (b *int8Backend) apply(o op.Op, operands []nn.Value) (program.Value, error)
 	return b.plain.Apply(o, in...)
 }
 
-// linear returns the operator that multiplies x by w.
+// linear quantizes w and returns the 8-bit linear operator that multiplies x by it. If w belongs to the model's
+// output layer, which computes the logits, the operator also corrects for outlier features (see outliers).
 func (b *int8Backend) linear(w *weight, transposed bool, x nn.Value, result nn.Shape) int8Linear {
 	l := int8Linear{int8Op: int8Op{b.quantize(w, transposed), result}}
 	if isHead := transposed && w.shape[0] == b.vocabulary && x.Of == b.normalized; isHead {
@@ -130,7 +137,8 @@ type int8Linear struct {
 // Run computes the result on one thread.
 func (l int8Linear) Run(c *op.Call) { l.multiply(c, 1) }
 
-// multiply computes the result for as many tokens as the data of c's input and output hold.
+// multiply applies the linear layer on the given number of threads. The buffers of c's input and output may hold
+// several tokens, one row each, although their shapes describe only one. multiply processes all of them.
 func (l int8Linear) multiply(c *op.Call, threads int) {
 	var bias []float32
 	if len(c.In) > 1 {

@@ -43,7 +43,7 @@ func (m *Model) newBatch(e *engine) *batch {
 	return &batch{engine: e, model: m, drawn: make([]int, e.mostRows)}
 }
 
-// draw samples the next token for the rows [lo, hi).
+// draw samples the next token of each request in the batch rows [lo, hi), and stores the tokens in b.drawn.
 func (b *batch) draw(t *parallel.Thread, lo, hi int) {
 	sampler := parallel.Scratch(t, &b.sampler)
 	for row := lo; row < hi; row++ {
@@ -100,8 +100,9 @@ func (b *batch) step(l limits) {
 	parallel.ForThreads(b.threads, len(b.drawing), parallel.Elements(8*len(b.drawing)*b.vocabulary()), b, (*batch).draw)
 }
 
-// skipCached advances the admitted requests over the tokens that are in the prompt cache. A request whose next tokens
-// an older request is about to compute gets no tokens to process in this step.
+// skipCached fills the KV cache of each request in this decoding step from the prompt cache, so that those tokens
+// are not computed again. If an older request is about to compute the same next tokens, the newer request sits out
+// this step and reuses the result afterwards.
 func (b *batch) skipCached() {
 	for i, s := range b.requests[:len(b.progress)] {
 		s.recall(&b.pool)

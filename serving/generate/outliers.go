@@ -9,9 +9,10 @@ import (
 	"github.com/gorun-ml/gorun/worker/op"
 )
 
-// outliers corrects the rounding errors of an 8-bit head for the few input features that are far larger than the
-// rest (Dettmers et al. 2022, LLM.int8()). Such a feature multiplies the errors of its weights, and the head passes
-// them straight to the logits. In GPT-2, four features are 100 to 500 times the median.
+// outliers corrects the rounding errors of a language model's 8-bit output layer (LM head) for the few input
+// features that are far larger than the rest (Dettmers et al. 2022, LLM.int8()). Such a feature magnifies the
+// rounding errors of its weights, which go straight into the logits. In GPT-2, four features are 100 to 500 times
+// the median.
 type outliers struct {
 	features []int
 	errors   *gemm.Int8Matrix // features × outputs: the exact weights minus the quantized ones
@@ -22,8 +23,9 @@ const (
 	maxOutliers = 32 // one quantization group, which costs the same however full it is
 )
 
-// outlierFeatures returns the features that a normalization layer with the given gains amplifies far more than the
-// others. Judging by the gains needs no calibration text.
+// outlierFeatures returns the indexes of the features that a normalization layer amplifies far more than the
+// others. gains holds the layer's per-feature scale weights. Using these instead of measured activations avoids the
+// need for calibration data.
 func outlierFeatures(gains []float32) []int {
 	size := func(feature int) float64 { return math.Abs(float64(gains[feature])) }
 	order := make([]int, len(gains))
@@ -38,7 +40,8 @@ func outlierFeatures(gains []float32) []int {
 	return order[:n]
 }
 
-// newOutliers returns the correction for the given features of a head. exact holds its weights, as outputs × inputs.
+// newOutliers returns the correction for the quantization errors of the model's output layer in the given input
+// features. exact holds the layer's unquantized weights, as outputs × inputs.
 func newOutliers(q *gemm.Quantizer, features []int, exact []float32, inputs int, quantized *gemm.Int8Matrix) *outliers {
 	outputs := len(exact) / inputs
 	errors := make([]float32, 0, outputs*len(features))
@@ -50,7 +53,8 @@ func newOutliers(q *gemm.Quantizer, features []int, exact []float32, inputs int,
 	return &outliers{features, q.Quantize(errors, len(features), outputs, true)}
 }
 
-// correct adds the correction for the input row x to its outputs y.
+// correct removes from y, the logits that the 8-bit output layer computed for the input row x, the quantization
+// error that is due to x's outlier features.
 func (o *outliers) correct(w *op.Workspace, y, x []float32, threads int) {
 	large := w.Floats(len(o.features))
 	for i, feature := range o.features {

@@ -7,8 +7,9 @@ import "slices"
 // page that has the same prefix, and gets the same bits as if it had computed them. Each Model has its own pages,
 // and its weights never change.
 
-// reuse extends c over as many of tokens as the pool has keys and values for. It shares full pages, and copies from
-// a page that matches only in part or that another request is still filling.
+// reuse extends a request's KV cache c with the longest prefix of tokens whose keys and values are in the prompt
+// cache. It shares full pages. It copies from a page that matches only in part, or that another request is still
+// filling.
 func (p *pool) reuse(c *cache, tokens []int) {
 	for c.places < len(tokens) {
 		filled := c.places % pageTokens
@@ -29,7 +30,9 @@ func (p *pool) reuse(c *cache, tokens []int) {
 	}
 }
 
-// longest returns the page after the given prefix that starts with the most of tokens, and their number.
+// longest searches the cached pages with the key after, a hash of all preceding tokens. It returns the page whose
+// tokens have the longest common prefix with tokens, and the length of that prefix. The page is nil if none
+// matches.
 func (p *pool) longest(after prefix, tokens []int) (best *page, most int) {
 	for _, g := range p.index[after] {
 		n := 0
@@ -43,7 +46,8 @@ func (p *pool) longest(after prefix, tokens []int) (best *page, most int) {
 	return best, most
 }
 
-// adopt makes g the last page of c. It replaces c's partly filled page, if any, whose tokens g must start with.
+// adopt appends page g from the prompt cache to a request's KV cache c, without copying. If c's last page is only
+// partly filled, g replaces it, and must start with the same tokens.
 func (p *pool) adopt(c *cache, g *page) {
 	if c.places%pageTokens > 0 {
 		last := len(c.pages) - 1
@@ -57,7 +61,8 @@ func (p *pool) adopt(c *cache, g *page) {
 	c.pages = append(c.pages, g)
 }
 
-// recall fills s's KV cache from the prompt cache. It leaves out the last token, whose logits are needed.
+// recall fills the KV cache of request s from the prompt cache. It leaves out the request's last token, which must
+// still be run through the model to get its logits.
 func (s *sequence) recall(p *pool) {
 	s.reached = max(s.reached, s.cache.places)
 	p.reuse(&s.cache, s.tokens[:len(s.tokens)-1])

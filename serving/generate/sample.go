@@ -135,8 +135,8 @@ func likeliest(all []candidate, enough float64, measure func([]candidate) float6
 	return all[:in]
 }
 
-// partition moves the middle candidate to its sorted position, with more likely candidates before it, and returns
-// that position.
+// partition is the partition step of quickselect, with the middle candidate as the pivot. It moves the more likely
+// candidates before the pivot and the others after it, and returns the pivot's new index.
 func partition(all []candidate) (at int) {
 	last := len(all) - 1
 	all[last/2], all[last] = all[last], all[last/2]

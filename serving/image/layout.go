@@ -17,7 +17,8 @@ type layout struct {
 	temp string
 }
 
-// newLayout creates the temporary directory for a layout.
+// newLayout starts writing an OCI image layout whose destination is the given path. It creates a temporary
+// directory next to that path.
 func newLayout(to string) (*layout, error) {
 	to = filepath.Clean(to) // shell completion adds a trailing slash
 	dir := filepath.Dir(to)

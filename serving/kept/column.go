@@ -106,8 +106,8 @@ func inputColumns(in []serving.Tensor, about *bundle.Preprocessing) (columns []c
 	return columns
 }
 
-// cellOf returns the Parquet type of a table column, and a function that reverses the server's encoding of its
-// cells. table may be nil.
+// cellOf returns the Parquet type for the named input column of a tabular model, and a function that converts the
+// model's float32 input back to a value of that type, such as a category name or a date. table may be nil.
 func cellOf(table *bundle.Table, name string) (parquet.Node, func(float32) parquet.Value) {
 	if table == nil {
 		table = new(bundle.Table)
@@ -149,7 +149,8 @@ func formatsOf(table *bundle.Table) string {
 	return string(encoded)
 }
 
-// withFormats stores the result of formatsOf in a file's metadata.
+// withFormats returns a writer option that stores formats, the JSON description of column formats from formatsOf,
+// in a Parquet file's metadata.
 func withFormats(formats string) parquet.WriterOption {
 	return parquet.KeyValueMetadata(text.FormatsKey, cmp.Or(formats, "{}"))
 }

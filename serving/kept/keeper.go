@@ -55,7 +55,8 @@ type Keeper struct {
 	failing bool  // the last write failed, and the failure was reported
 }
 
-// A request is a copy of an answered request and its outputs.
+// A request is a copy of the inputs and outputs of one inference request, waiting to be written to the prediction
+// log.
 type request struct {
 	version *repository.Version
 	id      string

@@ -62,7 +62,8 @@ func eachRow(f *parquet.File, do func(parquet.Row) error) error {
 	return nil
 }
 
-// each calls do for every item that next reads.
+// each calls do for every item of a stream. next fills a buffer with the following items, like io.Reader's Read,
+// and returns io.EOF at the end.
 func each[T any](next func([]T) (int, error), do func(T) error) error {
 	buffer := make([]T, 64)
 	for {

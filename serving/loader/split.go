@@ -21,8 +21,9 @@ type split struct {
 	awaited string          // the last message about versions that are named but missing
 }
 
-// Share sets a model's traffic split from a line of the form MODEL=VERSION:WEIGHT,… The model must belong to an
-// added bundle. A version that is not loaded yet is allowed, and is reported through Say.
+// Share sets how a model's requests are split among its versions, from a line of the form MODEL=VERSION:WEIGHT,…
+// The model's bundle must have been passed to [Loader.Add]. A version that is not loaded yet is allowed, but causes
+// a warning through l.Say.
 func (l *Loader) Share(line string) error {
 	model, shares, err := repository.ParseSplit(line)
 	if err != nil {

@@ -27,7 +27,9 @@ type answers struct {
 	own    int // index of the output that holds the model's own predicted label; -1 for none
 }
 
-// newAnswers returns an error unless a model with these outputs can provide the predictions in list.
+// newAnswers returns a converter from a model's outputs to the kinds of prediction in list, such as Label or
+// Probability. labels holds the class names, if known. It returns an error if a model with these outputs cannot
+// provide one of the kinds.
 func newAnswers(list, labels []string, outputs []serving.Spec) (*answers, error) {
 	a := &answers{list: list, labels: labels, of: -1, own: -1}
 	if len(list) == 0 {

@@ -15,8 +15,8 @@ import (
 	"github.com/gorun-ml/gorun/serving/tabular"
 )
 
-// cells reads the input file of a batch prediction for a tabular model, which finds its columns by name. Other
-// models use a source.
+// cells reads the input of a batch prediction for a tabular model, which looks up its columns by name. The input of
+// any other model is read through the interface source.
 type cells interface {
 	// add reads the given part (a range of up to PartRows input rows) and appends its rows to the second argument.
 	add(part int, to *tabular.Rows) error
@@ -128,7 +128,8 @@ func (p *Plan) absent(err error) error {
 	return fmt.Errorf("%s %w", p.Input, err)
 }
 
-// fillValues returns the replacements for missing values, which checkMissing has validated.
+// fillValues parses p.Missing, the replacements that the user gave for missing values. checkMissing has already
+// validated them.
 func (p *Plan) fillValues() (fill []float32) {
 	for _, m := range p.Missing {
 		v, _ := strconv.ParseFloat(m, 32)

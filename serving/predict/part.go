@@ -251,7 +251,8 @@ func write(path string, data []byte) error {
 	return atomicfile.WriteBytes(path, outputOptions(), data)
 }
 
-// outputOptions returns the options with which the plan, its parts and the output are written.
+// outputOptions returns the permissions and temporary name prefix for all files that a batch prediction job writes
+// atomically: its plan, its partial results and its output.
 func outputOptions() atomicfile.Options {
 	return atomicfile.Options{Perm: 0o644, TempPrefix: newName}
 }

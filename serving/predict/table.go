@@ -95,7 +95,8 @@ func (t *table) read(part int) ([]serving.Tensor, error) {
 	return in, nil
 }
 
-// appendValue appends v as an element of the model's type.
+// appendValue appends v to out as a tensor element of type t. It returns an error if v is not valid for t, such as
+// a fraction for an integer type.
 func appendValue(out []byte, v float32, t serving.Type) ([]byte, error) {
 	switch t {
 	case serving.FP32:

@@ -14,8 +14,9 @@ import (
 	"github.com/gorun-ml/gorun/serving/texts"
 )
 
-// RowsFor is like Rows for a bundle's model, which may name its columns or accept text. It also returns the engine
-// that takes those rows.
+// RowsFor is like [Rows], but also applies a bundle's preprocessing, which may name the input columns or tokenize
+// text. It returns the batches and the engine to run them on: m itself or, for text input, a wrapper around m that
+// tokenizes the text.
 func RowsFor(path string, columns []string, m serving.Engine, prepared *bundle.Preprocessing) (serving.Engine, [][]serving.Tensor, error) {
 	p := &Plan{Input: path, Columns: columns}
 	if prepared != nil {
@@ -134,8 +135,8 @@ func formatOf(path string) tablefile.Format {
 	return r.Format
 }
 
-// DurationColumn returns the name of a column if the input declares it as a duration, and "" otherwise. If column
-// is empty, the input's only column is used.
+// DurationColumn checks whether the input at path is Parquet and stores the given column as durations. If so, it
+// returns the column's name, and otherwise "". If column is empty, the input's only column is checked.
 func DurationColumn(path, column string) string {
 	files, _, err := tablefile.List(path)
 	p := &Plan{}

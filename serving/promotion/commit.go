@@ -10,8 +10,8 @@ import (
 	"github.com/gorun-ml/gorun/internal/net/retry"
 )
 
-// lease is how long a claim, the record of a promotion in progress, blocks other promotions of the alias. Its owner
-// gives up after half of that time, which leaves the other half for clock skew.
+// lease is how long the record of a promotion in progress (a claim) blocks other promotions of the same alias. The
+// promotion that wrote the claim gives up after half of that time, which leaves the other half for clock skew.
 const lease = time.Minute
 
 // ErrLost is wrapped by the error of a promotion that lost to a concurrent one. The losing promotion changed

@@ -15,11 +15,12 @@ import (
 // alias would refuse as incompatible.
 var ErrGate = errors.New("does not pass")
 
-// DefaultTolerance is how much a classifier's secondary metrics may decline in a promotion if [Gate.Tolerance] is
-// nil.
+// DefaultTolerance is the default for [Gate.Tolerance]: how much worse than the current version a new classifier
+// may score on metrics other than Gate.Metric, and still be promoted.
 const DefaultTolerance = 0.01
 
-// A Gate holds the quality thresholds that a version must meet to be promoted, both on all rows and in each group.
+// A Gate holds the quality thresholds that a model version must meet to be promoted. They apply to the whole test
+// set and to each group (subset) of its rows.
 type Gate struct {
 	MinAccuracy *float64 `json:"min_accuracy,omitempty"` // for classifiers
 	MaxError    *float64 `json:"max_error,omitempty"`    // for regressions
@@ -47,7 +48,8 @@ type Measured struct {
 	Others  []Figure        `json:"others,omitempty"` // the same for a classifier's other metrics, where they are defined
 }
 
-// A Figure compares the new and current versions by one metric on one group of rows.
+// A Figure is one test result of a promotion: the values of one metric for the new and the current model version,
+// on one group of test rows.
 type Figure struct {
 	Metric evaluate.Metric `json:"metric,omitempty"` // "" means Measured.Metric
 	Group  string          `json:"group,omitempty"`  // "" for all rows

@@ -18,7 +18,8 @@ import (
 // A State tells whether a promotion record has been committed.
 type State string
 
-// A record starts as Claimed. It then becomes Done, or Lost if a concurrent promotion wins.
+// The states of a promotion record. A record is Claimed while its promotion is in progress. It then becomes Done,
+// or Lost if a concurrent promotion wins.
 const (
 	Claimed State = "claimed"
 	Lost    State = "lost"
@@ -127,8 +128,8 @@ func (l ledger) read(ctx context.Context, s slot) (*Entry, error) {
 	return e, nil
 }
 
-// find returns the latest completed record that promoted the given manifest, or nil. It skips damaged records and,
-// if there are keys, untrusted records.
+// find returns the latest completed promotion record whose target is the manifest with the given digest, or nil. It
+// skips damaged records and, if the ledger has trusted keys, records that none of those keys signed.
 func (l ledger) find(ctx context.Context, all []slot, digest string) (*Entry, error) {
 	for _, s := range slices.Backward(all) {
 		if s.state != Done {

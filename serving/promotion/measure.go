@@ -89,7 +89,8 @@ func (q *Request) measure(ctx context.Context, l ledger, r *Record) (err error) 
 	return r.gateError()
 }
 
-// pull downloads a model to dir, sets m.Version and loads that version.
+// pull downloads the bundle with digest m.Digest to dir, loads the newest model version in that bundle, and stores
+// the version's number in m.Version.
 func (q *Request) pull(ctx context.Context, named *registry.Repository, m *Model, dir string, trusted signature.Keys) (*pulled, error) {
 	if q.Doing != nil {
 		q.Doing(fmt.Sprintf("testing %v", named))

@@ -133,9 +133,9 @@ func (l ledger) predecessor(ctx context.Context, all []slot, points string, sign
 	return head, nil
 }
 
-// neverSigned is called if an alias's newest promotion record is unsigned, and returns an error if any completed
-// record is signed. An unsigned record after signed ones would let anyone choose the version that the promotion
-// gate compares against.
+// neverSigned returns an error if any completed promotion record of the alias is signed. It is called when the
+// newest record (the argument unsigned) has no signature. Accepting an unsigned record after signed ones would let
+// anyone choose the version that new versions are compared against.
 func (l ledger) neverSigned(ctx context.Context, all []slot, unsigned slot) error {
 	for _, s := range slices.Backward(all) {
 		e, err := l.read(ctx, s)

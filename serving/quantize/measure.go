@@ -158,7 +158,8 @@ func argmax(run serving.Model, test [][]serving.Tensor) (classes []int, err erro
 	return classes, nil
 }
 
-// Latency is the median of up to timedRuns runs, limited by timingBudget.
+// Limits on a latency measurement, which takes the median of up to timedRuns runs and stops early after
+// timingBudget.
 const (
 	timedRuns    = 50
 	timingBudget = 300 * time.Millisecond

@@ -16,8 +16,8 @@ import (
 // span is the range of an activation tensor's values, as observed during calibration. It always includes 0.
 type span struct{ least, most float32 }
 
-// scale returns the quantization step that, with the zero point from the method zero, maps the range s to the
-// integers 0 to 255.
+// scale returns the scale for 8-bit quantization of the range s: the step size that divides s into the levels 0 to
+// 255. It returns 1 if the range is a single value.
 func (s span) scale() float32 {
 	if s.most == s.least {
 		return 1

@@ -75,8 +75,9 @@ func (r *Request) Make(tell func([]Measured) error) error {
 	return r.write(small, like, was, is)
 }
 
-// write adds the quantized model m to the output bundle, with the original's metrics, provenance and preprocessing.
-// Its other arguments are m's drift baseline and the accuracies before and after quantization.
+// write adds the quantized model m to the output bundle, with the original model's metrics, provenance and
+// preprocessing. The argument like holds m's reference distributions for drift detection. The arguments was and is
+// are the accuracies before and after quantization.
 func (r *Request) write(m *onnx.Model, like []baseline.Distribution, was, is float64) error {
 	d, err := bundle.Describe(r.Bundle, r.Version)
 	if err != nil {

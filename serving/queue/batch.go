@@ -24,8 +24,8 @@ func newBatch(q *Queue, m serving.Model) *batch {
 
 func (b *batch) begin() { b.requests, b.rows = b.requests[:0], 0 }
 
-// take adds r to the batch if there is room and its row shapes match. It reports whether r can be removed from the
-// queue, which is also true if r's caller has stopped waiting.
+// take adds request r to the batch if there is room and r's rows have the same shapes as those in the batch. It
+// reports whether r can be removed from the queue: either r was added, or its caller has stopped waiting.
 func (b *batch) take(r *request) bool {
 	if len(b.requests) > 0 && (b.q.alone || b.rows+r.rows > b.q.most || !alike(b.requests[0].in, r.in)) {
 		return false

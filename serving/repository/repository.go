@@ -34,8 +34,8 @@ type Version struct {
 	Explainer *explain.Explainer // nil if the version was not loaded from a bundle
 }
 
-// First inspects the inputs of the first successful requests to a model version, for example to warn about wrongly
-// scaled values.
+// First is a hook that inspects the inputs of a model version's first successful requests, for example to warn
+// about wrongly scaled values.
 type First interface {
 	See(in []serving.Tensor)
 }
@@ -46,7 +46,7 @@ type Texts interface {
 	Read(in []serving.Tensor) ([]serving.Tensor, error)
 }
 
-// Data is a version's metadata from its bundle.
+// Data is the metadata of a model version, such as its class and column names, as read from the model's bundle.
 type Data struct {
 	Labels        []string // a classifier's class names, in output order
 	Preprocessing []byte   // JSON description of how raw data becomes input, for clients

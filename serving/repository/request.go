@@ -42,8 +42,9 @@ func (r *Repository) Try(name string, t Trial) {
 	r.trials.Store(name, t)
 }
 
-// Ask runs an inference request and passes the result to the watchers. If the version is replaced in the meantime,
-// Ask retries with its replacement. The answer's Version is nil if no version was found.
+// Ask runs an inference request and passes the result to every registered [Watcher]. If the model version is
+// replaced in the meantime, Ask retries with its replacement, or fails with ErrUnknown if q.ReadFor is set. The
+// answer's Version is nil if no version was found.
 func (r *Repository) Ask(ctx context.Context, q Request) Answer {
 	for {
 		v := q.ReadFor

@@ -39,7 +39,8 @@ func (r *Repository) Tell(a Answer) {
 	}
 }
 
-// Answer runs a request on v without notifying the watchers.
+// Answer runs inference on model version v with the given inputs. Unlike [Repository.Ask], it does not pass the
+// result to any [Watcher].
 func (v *Version) Answer(ctx context.Context, in []serving.Tensor) Answer {
 	begin, a := time.Now(), Answer{Version: v, Asked: in}
 	var err error

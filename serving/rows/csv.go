@@ -147,7 +147,8 @@ func (c *CSV) Quote(text string) string {
 	return text
 }
 
-// CountGuarded counts the fields of a CSV file that begin with an apostrophe followed by a formula character.
+// CountGuarded counts the fields of a CSV file that are escaped against spreadsheet formula injection: those that
+// begin with an apostrophe followed by a character such as = or +.
 func CountGuarded(file *bufio.Reader) (count int, err error) {
 	quoted, at, apostrophe := false, 0, false // at is the position in the field, without quotes
 	for {

@@ -25,9 +25,9 @@ type explanation struct {
 // strongest attributions are kept.
 const maxNamed = 4096
 
-// formatExplanation converts x to its JSON form. It lists either all attributions in input order, or only the
-// strongest. Each attribution comes with its feature's name, unless all of them are listed and named is false, as
-// for a plain array.
+// formatExplanation converts x to its JSON form. It lists the q.Strongest strongest attributions with their feature
+// names or, if q.Strongest is 0, all attributions in input order. In that case feature names are included only if
+// named is set, and the list is then cut to the maxNamed strongest if it is longer.
 func (s *Server) formatExplanation(x *explain.Explanation, q explainRequest, named bool) (r explanation, err error) {
 	number := func(v float64) float32 {
 		if !(math.Abs(v) <= math.MaxFloat32) {

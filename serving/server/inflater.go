@@ -72,7 +72,8 @@ func (p *inflater) Unpack(message []byte, request any) []byte {
 	return nil
 }
 
-// Drop releases the memory counted for a request that could not be decoded.
+// Drop subtracts the decompressed message of a gRPC request from the server's count of request memory. It is called
+// if the message could not be decoded.
 func (p *inflater) Drop(request any) {
 	if all := p.take(request); all != nil {
 		p.bodies.held.Add(-all.bytes)

@@ -67,8 +67,8 @@ func (s *Server) unknown(w http.ResponseWriter, r *http.Request) {
 	}
 }
 
-// handler returns the handler for r. The paths chosen by the hosting platform take precedence over all other
-// routes.
+// handler returns the handler for r. The health and prediction paths that a hosting platform requires
+// (Config.Routes) take precedence over all other routes.
 func (s *Server) handler(r *http.Request) http.Handler {
 	switch {
 	case r.URL.Path == s.config.Routes.Health && reads(r):

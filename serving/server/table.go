@@ -69,9 +69,10 @@ func fromTensors(in []serving.Tensor) func(*table) error {
 	}
 }
 
-// askTable runs a request to a tabular model. Either the version q.ReadFor answers it, or the candidate version of
-// a canary rollout does. The callback read parses the request, and size is its length in bytes. askTable returns
-// the request as parsed for the version that answered, and that version's outputs.
+// askTable parses and runs an inference request for a tabular model. The callback read parses the request, whose
+// length in bytes is size. The request is answered by the model version q.ReadFor or, during a canary rollout,
+// possibly by the candidate version. askTable returns the request as parsed for the version that answered, and that
+// version's outputs.
 func (s *Server) askTable(ctx context.Context, q repository.Request, size int, read func(*table) error) (table, []serving.Tensor, error) {
 	t, err := readTable(q.ReadFor, read)
 	if err != nil {

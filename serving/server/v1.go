@@ -126,8 +126,9 @@ func (s *Server) predict(w http.ResponseWriter, r *http.Request, name string) {
 	send(w, r, answered.media, out)
 }
 
-// predictRows parses the rows of a request for one version and runs them on that version. It also returns the
-// format in which to encode that version's outputs.
+// predictRows looks up a version of the named model, parses the request body in format f, and runs inference on its
+// rows. It returns the outputs and the response format. That is the argument answered, with its encoder replaced if
+// the model is tabular.
 func (s *Server) predictRows(ctx context.Context, name string, body []byte, f, answered format) ([]serving.Tensor, format, error) {
 	for {
 		v, err := s.models.Lookup(name, "")

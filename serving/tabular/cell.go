@@ -95,12 +95,13 @@ func (b *Rows) observe(column int, field string) {
 	b.evidence[column].See(text.Parse(field), 0, b.rows)
 }
 
-// Settle determines how a file writes numbers and dates: each column's decimal mark and its order of day and month.
-// b must come from [Reader.Survey] and must have read the file. The formats of the training data are the starting
-// point.
+// Settle infers the number and date formats of a file: each column's decimal mark and its order of day and month. b
+// must come from [Reader.Survey], and all rows of the file must have been added to it. The formats of the training
+// data are the starting point.
 //
-// Settle returns the value for Rows.Spellings with which to read the file, and notes on its assumptions. It returns
-// an error for a cell that is still ambiguous or that contradicts its column's format.
+// To parse the file, assign the returned spellings to the Spellings field of a new Rows. The notes describe the
+// assumptions that Settle made. It returns an error for a cell that is still ambiguous or that contradicts its
+// column's format.
 func (b *Rows) Settle(given text.Conventions) (spellings map[int]text.Spelling, notes []string, err error) {
 	formats := make([]text.Format, len(b.evidence))
 	for c := range formats {

@@ -49,8 +49,8 @@ func (b *Rows) Libsvm(line string) error {
 	return nil
 }
 
-// prefix returns the prefix of the column names if they consist of a prefix and consecutive numbers, and ""
-// otherwise.
+// prefix returns the common prefix of the model's column names if they are numbered consecutively, such as "f" for
+// f0, f1, f2. Otherwise it returns "".
 func (r *Reader) prefix() string {
 	if n := r.about.Table.Numbered; n != nil {
 		return n.Prefix

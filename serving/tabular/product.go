@@ -9,8 +9,9 @@ import (
 	"github.com/gorun-ml/gorun/serving/onnx"
 )
 
-// A Product is an affine map at the start of a graph: column selection, imputation and scaling, followed by a
-// matrix multiplication. Its cost is proportional to the number of values that a sparse row sets.
+// A Product computes the first layer of an ONNX model directly on sparse rows. That layer is an affine map: column
+// selection, imputation and scaling, followed by a matrix multiplication. The cost is proportional to the number of
+// values that a row sets, not to the number of columns.
 type Product struct {
 	output  string
 	place   []int // index in terms of each input column; -1 if the column is unused
@@ -164,7 +165,8 @@ func (p *Product) add(sums []float64, j int, v float64) {
 	}
 }
 
-// Of computes the Product for rows [from, to). The result is the input for the rest of the graph.
+// Of applies the model's first layer, p, to the sparse rows [from, to) of b. The result is the input for the rest
+// of the model (see [Reader.Split]).
 func (p *Product) Of(b *Rows, from, to int) []serving.Tensor {
 	t := serving.Tensor{Name: p.output, Type: serving.FP32, Shape: []int{to - from, len(p.bias)}}
 	sums := make([]float64, len(p.bias))

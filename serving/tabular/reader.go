@@ -176,7 +176,8 @@ func (r *Reader) Find(names []string) ([]int, error) {
 	return columns, r.lacks(columns)
 }
 
-// lacks returns an *AbsentError for the model's columns that are not in found.
+// lacks returns an *AbsentError that lists the model's columns whose indexes are not in found, or nil if there are
+// none. For a sparse model, one column in found is enough.
 func (r *Reader) lacks(found []int) error {
 	there := make(map[int]bool, len(found))
 	for _, c := range found {

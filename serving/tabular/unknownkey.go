@@ -7,8 +7,9 @@ import (
 	"github.com/gorun-ml/gorun/internal/text/near"
 )
 
-// An unknownKey is a JSON key that matches no column. It may be a misspelling if some column never appears in the
-// same row. An unrelated key, such as an ID or comment, soon appears together with every column.
+// An unknownKey tracks a key in a request's JSON rows that matches no model column. The key may be a misspelling of
+// a column that is absent from every row that has the key. An unrelated key, such as an ID or comment, is ruled out
+// once each column has appeared in a row with it.
 type unknownKey struct {
 	key        string
 	row, count int   // the first row that has the key (one-based), and the number of such rows

@@ -19,7 +19,7 @@ func hashes(h bundle.Hashing) bool {
 	return h.Function == FNV1a && h.Words == Words && h.Buckets > 1 && len(h.NGrams) > 0 && slices.Min(h.NGrams) > 0 && slices.Max(h.NGrams) <= maxWords
 }
 
-// maxWords is the maximum length of an n-gram.
+// maxWords is the maximum number of words in an n-gram for feature hashing.
 const maxWords = 100
 
 // Hash applies feature hashing to text. It hashes each n-gram to a bucket number, and stores the distinct numbers

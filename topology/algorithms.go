@@ -45,15 +45,16 @@ func Find(k Kind, name string) (Named, error) {
 	return Named{}, fmt.Errorf("topology: unknown %v algorithm %q; choose one of %s", k, name, names[2:])
 }
 
-// Barrier returns a plan that no rank can finish until all ranks have started it. It is an all-reduce of a single
-// chunk, whose messages must not be skipped as empty.
+// Barrier returns a plan that no rank can finish until all ranks have started it. The plan is an all-reduce of a
+// single chunk. The caller must run it on non-empty data, because empty messages are skipped.
 func Barrier(w World, rank int) Plan { return Doubling(w, rank) }
 
 // severalRings is the ID of the multi-ring algorithm, for networks that limit each connection to a fraction of the
 // host's bandwidth.
 const severalRings = 14
 
-// parameterServer is the ID of an algorithm that exists for comparison. Select never chooses it.
+// parameterServer is the ID of the ParameterServer all-reduce, which exists only as a baseline for comparison.
+// Select never chooses it.
 const parameterServer = 15
 
 var algorithms = []Named{

@@ -29,7 +29,8 @@ func (b blocks) at(i int) Span {
 	return Span{0, b.lo + i, b.lo + i + 1}
 }
 
-// join returns the span of blocks [i, j), which must be contiguous.
+// join returns the range of chunks that the data blocks i to j-1 cover together. Those blocks must be adjacent in
+// the buffer.
 func (b blocks) join(i, j int) Span {
 	first, last := b.at(i), b.at(j-1)
 	return Span{first.Buf, first.Lo, last.Hi}

@@ -1,7 +1,7 @@
 package topology
 
-// eventQueue is the simulator's priority queue. It is a min-heap ordered by time, with ties broken by actor so that
-// simulations are deterministic.
+// eventQueue is the simulator's priority queue of pending events. It is a min-heap ordered by time. Ties are broken
+// by the events' actor numbers, so that simulations are deterministic.
 type eventQueue []moment
 
 type moment struct {

@@ -94,7 +94,8 @@ type fitter struct {
 	err    error
 }
 
-// link fits a line and subtracts the sender's and the receiver's overhead from its latency.
+// link fits a latency and a bandwidth to the measured message times. It subtracts the per-message overhead from the
+// latency twice, for the sender and for the receiver. The string what names the measurement in errors.
 func (f *fitter) link(what string, samples []Sample, overhead time.Duration) Link {
 	latency, rate := f.line(what, samples)
 	return Link{duration(max(0, latency-2*float64(overhead))), rate}

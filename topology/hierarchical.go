@@ -69,8 +69,8 @@ type level struct {
 	rails int
 }
 
-// share returns the range [lo, hi) of the inter-host groups (see rail) that a rank belongs to. pos is the rank's
-// position among the n ranks of its host.
+// share returns the range [lo, hi) of the rails that a rank belongs to. A rail is a group of one rank per host that
+// all-reduces one part of the data. pos is the rank's position among the n ranks of its host.
 func (l level) share(pos, n int) (lo, hi int) { return pos * l.rails / n, (pos + 1) * l.rails / n }
 
 // parts returns the range of chunks that each rank of a host holds after the reduce-scatter within the host. base
@@ -90,7 +90,8 @@ type rail struct {
 	group
 }
 
-// railsOf returns the inter-host groups (see rail) that the rank at position host.me of its host belongs to.
+// railsOf returns the rails that the rank at position host.me of its host belongs to. A rail is a group of one rank
+// per host that all-reduces one part of the data.
 func (l level) railsOf(host group) []rail {
 	var rails []rail
 	lo, hi := l.share(host.me, host.size())

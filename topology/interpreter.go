@@ -170,7 +170,8 @@ func (r *interpreter) cells(rank int, s Span) []expression {
 	return r.values[s.Buf][rank*r.chunks+s.Lo : rank*r.chunks+s.Hi]
 }
 
-// pass delivers a message once both the sender and the receiver have reached it.
+// pass symbolically delivers the message of the sender's current step (from) to the receiver's current step (to).
+// The message's chunks overwrite the receiver's chunks, or are reduced into them.
 func (r *interpreter) pass(from, to *actor) error {
 	out, in := &from.steps[from.pc], &to.steps[to.pc]
 	if err := r.agree(from, to, out.Send, in.Recv); err != nil {

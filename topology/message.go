@@ -26,7 +26,8 @@ func (l *Links) pieces(bytes int64) (n float64, first, last int64) {
 	return float64(count), p, bytes - (count-1)*p
 }
 
-// send simulates the next send of track n. now is when its first piece may leave.
+// send simulates the next send of track n, one of a rank's sequences of steps. The argument now is the earliest
+// time at which the message's first frame may leave.
 func (t *timeline) send(n int32, now float64) {
 	c, track, l := &t.progress[n], &t.tracks[n], t.links
 	k := track.lo + c.sends

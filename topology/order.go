@@ -51,8 +51,8 @@ type order struct {
 	last   [2][]access
 }
 
-// access records the last steps of a track that read and wrote a chunk. The values are step indices plus one, so
-// zero means none.
+// access records, for checkOrder's race detection, the last step of one track (sequence of steps) that read a chunk
+// and the last step that wrote it. The values are step indices plus one, so zero means none.
 type access struct{ read, wrote int }
 
 func (o *order) ready(after []Ref) bool {

@@ -144,8 +144,9 @@ func (f *pipelineSim) advance(stage int) error {
 	return nil
 }
 
-// channel returns the channel that a model chunk uses for the send or receive v, and the chunk at its other end.
-// run and other are chunk indices in the whole model.
+// channel returns the simulated message queue between pipeline stages that a model chunk uses for the send or
+// receive v. run is that chunk's index in the whole model, and other is the index of the chunk that it communicates
+// with.
 func (f *pipelineSim) channel(stage, run int, v Verb) (w *channel, other int) {
 	switch v {
 	case SendActivation:

@@ -125,11 +125,12 @@ func (s *script) bytes(peer int, span Span) int64 {
 	return s.bounds[span.Hi] - s.bounds[span.Lo]
 }
 
-// track converts one track of a rank's plan to the simulator's form of steps (see move), and appends it to the
-// script. It omits steps that transfer no data, unless s.keep is set.
+// track converts one track (sequence of steps) of a rank's plan to the simulator's compact form, and appends it to
+// the script. It omits steps that transfer no data, unless s.keep is set. If inline is set, each step sends first
+// and then receives.
 //
-// The result lets the caller renumber dependencies: kept[i] is how many of steps 0 through i were not omitted. It
-// is nil if the argument asked is false or s.keep is set.
+// The result lets the caller renumber dependencies between steps: kept[i] is how many of steps 0 through i were not
+// omitted. The result is nil if the argument asked is false or s.keep is set.
 func (s *script) track(rank int, steps []Step, inline, asked bool) (kept []int32) {
 	lo := len(s.moves)
 	received := s.receipts(steps)
@@ -155,7 +156,8 @@ func (s *script) track(rank int, steps []Step, inline, asked bool) (kept []int32
 	return kept
 }
 
-// move fills in m's peers, link and data dependency from the plan step, and appends m to the script.
+// move appends m, the simulator's form of one step of rank's plan, to the script. It first fills in m's peers, its
+// network link, and the earlier step that receives the data that m sends.
 func (s *script) move(rank int, step *Step, m move, received *receipts) {
 	if m.out > 0 {
 		src, dst := s.world.Hosts[rank], s.world.Hosts[step.SendTo]
@@ -183,7 +185,8 @@ func (s *script) cost(l Link) int32 {
 	return at
 }
 
-// receipts records the spans that a track has received so far.
+// receipts records which steps of one track have received which chunks so far. It is used to find the receive that
+// a later send of the same data must wait for.
 type receipts struct {
 	// If spans are narrow, chunks holds the last receipt of each chunk. Its move indices are offset by one, so zero
 	// means none.

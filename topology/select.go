@@ -23,7 +23,8 @@ type Choice struct {
 // earlier in the order of preference. Without it, small errors in the cost model would decide the choice.
 const margin = 1.1
 
-// smallWorld is the largest world for which Select builds all plans of all algorithms.
+// smallWorld is the largest number of ranks for which Select builds the plans of all ranks for every candidate
+// algorithm. In larger worlds, it first estimates lower bounds from a few ranks' plans.
 const smallWorld = 8
 
 // Select chooses an algorithm for collective c on the given number of bytes. It returns the first algorithm, in the

@@ -24,7 +24,8 @@ func simulate(w World, a Algorithm, bytes int64, l Links, limit float64) float64
 	return play(w, a, first, bytes, &l, symmetry{}).run(limit)
 }
 
-// play returns a simulation of algorithm a that is ready to run. The arguments are as for buildScript.
+// play returns a simulation of algorithm a that is ready to run. The argument first is any one rank's plan, and
+// turn selects the ranks to simulate.
 func play(w World, a Algorithm, first Plan, bytes int64, l *Links, turn symmetry) *timeline {
 	return start(buildScript(w, a, first, bytes, l, turn))
 }
@@ -45,7 +46,8 @@ func buildScript(w World, a Algorithm, first Plan, bytes int64, l *Links, turn s
 	return s
 }
 
-// complete reports whether all steps were executed. That fails only if the plans do not match each other.
+// complete reports whether the simulation has executed all steps of all ranks. After a full run, it is false only
+// if the ranks' plans do not match each other.
 func (t *timeline) complete() bool {
 	for n := range t.progress {
 		if c, length := &t.progress[n], t.tracks[n].hi-t.tracks[n].lo; c.sends < length || c.recvs < length {

@@ -39,9 +39,9 @@ func (w symmetry) number(rank int) int {
 	return w.at[rank]
 }
 
-// sends maps the two ends of a message, the sender (rank) and the receiver (to), into the simulation. The first
-// result is the simulated rank that represents the receiver. The second is the index of the rank from which that
-// representative receives the equivalent message.
+// sends maps a message from rank to the rank to into a simulation that runs only representative ranks. The result
+// stands is the simulated rank that represents the receiver. The result key is the simulation's number for the rank
+// from which that representative receives the equivalent message.
 func (w symmetry) sends(rank, to int) (stands, key int32) {
 	if w.few == 0 {
 		return int32(to), int32(rank)

@@ -66,7 +66,8 @@ type timeline struct {
 // An interval holds the simulated times of a message's first frame (head) and last frame (tail).
 type interval struct{ head, tail float64 }
 
-// trackProgress is the simulation state of one track.
+// trackProgress records how far the simulation has advanced through the sends and receives of one track, a sequence
+// of steps of one rank.
 type trackProgress struct {
 	sends, recvs         int32 // number of sends and receives simulated so far
 	sending, receiving   state // state of the next send and the next receive
@@ -76,7 +77,8 @@ type trackProgress struct {
 	read                 int
 }
 
-// state records what a send or a receive is waiting for, so that it is not rechecked too early.
+// state records what a simulated send or receive is waiting for, so that the simulator does not recheck it before
+// that wait can have ended.
 type state uint8
 
 const (
@@ -168,8 +170,8 @@ func (t *timeline) wake(n int32) {
 	}
 }
 
-// free returns the state of a simulated send or receive after a wait has ended. If s is that kind of wait (waited),
-// the result is the constant ready. Otherwise it is s.
+// free returns the new state of a simulated send or receive when the wait that the argument names has ended: ready
+// if s equals waited, and otherwise s unchanged.
 func (s state) free(waited state) state {
 	if s == waited {
 		return ready
@@ -290,7 +292,8 @@ func (t *timeline) after(rank int32, m *move, now float64) (at float64, known bo
 	return now, true
 }
 
-// recordStart records when the send (half 0) or the receive (half 1) of move k started.
+// recordStart records the simulated start time of the send (half is 0) or the receive (half is 1) of step
+// t.moves[k]. It does nothing unless start times are being collected.
 func (t *timeline) recordStart(k int32, half int, began float64) {
 	if t.begins != nil {
 		t.begins[k][half] = began

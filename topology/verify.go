@@ -52,7 +52,8 @@ func (c Collective) rooted() bool {
 	return false
 }
 
-// chunkPerRank reports whether chunk r belongs to rank r.
+// chunkPerRank reports whether the operation divides its data into one chunk per rank, with chunk r belonging to
+// rank r, as a reduce-scatter or an all-gather does.
 func (c Collective) chunkPerRank() bool {
 	switch c.Kind {
 	case ReduceScatter, AllGather, Gather, Scatter, AllToAll:

@@ -29,14 +29,16 @@ type rankStatus struct {
 	Position   [input.PositionWords]int64
 }
 
-// A census holds the status of all ranks. Recovery decides from it alone, so all ranks decide alike.
+// A census holds every rank's report of the training state that it has, gathered when the ranks start or recover.
+// All recovery decisions depend only on the census, so every rank makes the same decisions.
 type census struct {
 	status []rankStatus
 	shards mesh.Inventory // what each rank holds, at whatever step
 	leader int            // the rank whose progress the others adopt
 }
 
-// status returns this rank's entry of a census.
+// status returns the description of this rank's training state that it sends to the other ranks for recovery.
+// layout is the text that lists its tensors and settings (see State.layout).
 func (st *State) status(layout string) rankStatus {
 	s := rankStatus{
 		Ready: st.ready, Pending: st.ready && st.pending.summed, Cached: st.cached, Validating: st.record.pending(), Led: st.after.led,
@@ -49,7 +51,8 @@ func (st *State) status(layout string) rankStatus {
 	return s
 }
 
-// takeCensus exchanges the ranks' status, and fails if their tensors or settings differ. It is collective.
+// takeCensus all-gathers a description of each rank's training state, from which recovery is planned. It fails if
+// the ranks' tensors or settings differ. It is collective.
 func (s *Session) takeCensus() (*census, error) {
 	st := s.st
 	st.boundNodes() // updates the bound nodes, since they may be sent to other ranks
@@ -78,8 +81,9 @@ func (s *Session) takeCensus() (*census, error) {
 	return c, err
 }
 
-// newCensus returns the census of ranks that each hold the whole state, if they have any. The leader is the lowest
-// rank with the most steps, and preferably one that has finished validating.
+// newCensus builds a census from the ranks' statuses, assuming that the training state is replicated, not sharded.
+// It also chooses the leader, the rank whose progress the others adopt. That is the rank that has applied the most
+// steps. Ties go to a rank with no validation pending, and then to the lowest rank.
 func newCensus(status []rankStatus) *census {
 	c := &census{status: status, shards: slices.Repeat(mesh.Inventory{{mesh.ReplicaKey(0)}}, len(status))}
 	for r, s := range status {
@@ -97,17 +101,20 @@ func (c *census) ready() bool { return c.status[c.leader].Ready }
 // step returns the number of steps after which the job resumes.
 func (c *census) step() int { return int(c.status[c.leader].Step) }
 
-// current reports whether a rank has applied all of those steps.
+// current reports whether a rank's training state is up to date: it has applied every step up to the one that the
+// job resumes from.
 func (c *census) current(rank int) bool {
 	return c.status[rank].Ready && int(c.status[rank].Step) == c.step()
 }
 
-// rollsForward reports whether a rank lacks only the last step, and can apply it without help.
+// rollsForward reports whether a rank is exactly one step behind the step that the job resumes from, and already
+// has that step's summed gradients. Such a rank can catch up without data from other ranks.
 func (c *census) rollsForward(rank int) bool {
 	return c.status[rank].Pending && int(c.status[rank].Step)+1 == c.step()
 }
 
-// inventory returns the shards that count: those of the ranks that are current or can roll forward.
+// inventory returns, for each rank, the shards of the training state that recovery can use. It leaves out the
+// shards of a rank that is behind, unless that rank can apply the missing step by itself (see rollsForward).
 func (c *census) inventory() mesh.Inventory {
 	has := make(mesh.Inventory, len(c.status))
 	for r := range has {
@@ -118,7 +125,8 @@ func (c *census) inventory() mesh.Inventory {
 	return has
 }
 
-// followers returns the ranks that need the leader's progress.
+// followers returns the ranks that must adopt the training progress of the most advanced rank, c.leader. They have
+// no state, have applied fewer steps, or have not finished a validation that the leader has finished.
 func (c *census) followers() []int {
 	return slices.DeleteFunc(allRanks(len(c.status)), func(r int) bool {
 		return c.current(r) && (!c.status[r].Validating || c.status[c.leader].Validating)
@@ -128,9 +136,9 @@ func (c *census) followers() []int {
 // find returns the lowest rank for which f is true, or -1.
 func (c *census) find(f func(rank int) bool) int { return slices.IndexFunc(allRanks(len(c.status)), f) }
 
-// stage returns the point in the training loop from which all ranks resume. It is the point that the previous
-// generation's rank 0 had reached, because only that rank logs and saves. If that rank was lost, the rest of the loop
-// body runs again.
+// stage returns the point within an iteration of the training loop from which all ranks resume. It is the point
+// that rank 0 had reached before the membership change, because only that rank logs and saves. If that rank was
+// lost, the rest of the loop body runs again.
 func (c *census) stage() stage {
 	if r := c.find(func(r int) bool { return c.current(r) && c.status[r].Led }); r >= 0 {
 		return c.status[r].Stage
@@ -152,8 +160,9 @@ func allGather[T any](c *collective.Comm, own T) ([]T, error) {
 	return all, err
 }
 
-// explainLayouts returns the error for ranks whose layouts differ. The ranks exchange them, so that the error can
-// name the tensor. It is collective.
+// explainLayouts returns the error for ranks whose tensors or settings differ. own is this rank's text description
+// of them (see State.layout). The ranks exchange their descriptions, so that the error can name the first
+// difference. It is collective.
 func explainLayouts(c *collective.Comm, own string) error {
 	layouts, of, err := shardstore.Exchange(c, []byte(own))
 	if err != nil {
@@ -167,7 +176,7 @@ func explainLayouts(c *collective.Comm, own string) error {
 	return disagreement{odd, fmt.Errorf("rank %d has %s, rank %d has %s: start all ranks with the same program and flags", odd, a, reference, b)}
 }
 
-// firstDifference returns the first line in which two layouts differ.
+// firstDifference compares two texts line by line, and returns the first line that differs, as it appears in each.
 func firstDifference(a, b string) (string, string) {
 	x, y := strings.Split(a, "\n"), strings.Split(b, "\n")
 	line := func(lines []string, i int) string {

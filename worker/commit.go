@@ -9,8 +9,9 @@ import (
 	"github.com/gorun-ml/gorun/kernels/optim"
 )
 
-// A controlVector holds what ranks must know about each other before a step is applied. It is max-reduced over all
-// ranks, so that all of them take the same action after the same step.
+// A controlVector holds the flags and counters that the ranks exchange before they apply a training step, such as a
+// request to stop or to checkpoint, or a non-finite gradient. It is all-reduced with max, so that all ranks take
+// the same action after the same step.
 type controlVector [words]int64
 
 const (
@@ -33,8 +34,9 @@ const (
 // finite reports whether the loss and the gradients of all ranks, and their sums, are finite.
 func (w *controlVector) finite() bool { return w[wordNonFinite] == 0 && w[wordOverflow] == 0 }
 
-// commit adds the results of this rank's pass to its control vector w, and all-reduces that. No rank applies a step
-// before its commit has returned.
+// commit makes the ranks agree on the outcome of a training step. It adds the results of this rank's forward and
+// backward pass, such as a non-finite gradient, to the flags in w, and all-reduces w. No rank applies the step's
+// update before its call of commit has returned.
 func (x *stepper) commit(w *controlVector) error {
 	world, modelParallel := x.groups.World, x.mesh.Size() > 1
 	if x.st.ClipNorm != 0 && x.st.sharded() {
@@ -72,7 +74,8 @@ func (x *stepper) commit(w *controlVector) error {
 	return nil
 }
 
-// sumSquares sums the squares of the gradients of a sharded state over all ranks. One rank counts each element.
+// sumSquares computes the squared global gradient norm of a sharded model, for gradient clipping, and stores it in
+// x.squares. An element that several ranks hold is counted by only one of them.
 func (x *stepper) sumSquares() error {
 	squares := &x.partial
 	*squares = optim.Squares{}
@@ -126,7 +129,8 @@ func (x *stepper) nonFinite(w controlVector) *NonFiniteError {
 // The control vector reports whether any rank ignored a target. Only then are the counts summed, in a separate
 // all-reduce, because an extra element in a bucket would change the order in which its gradients are summed.
 
-// ignoredTargets counts the targets that a step ignores.
+// ignoredTargets counts the targets (labels) in a training step that the loss ignores, as with PyTorch's
+// ignore_index.
 type ignoredTargets struct {
 	count   [1]int64 // this rank's count; after sum, the count over all ranks
 	samples float64  // after sum: the count divided by the number of targets per sample

@@ -162,12 +162,12 @@ func (k kept) find(name string) int {
 	return slices.IndexFunc(k, func(e keptEntry) bool { return e.name == name })
 }
 
-// Kept returns the data that Keep stored under name, in this or an earlier generation, or nil if there is none. All
-// ranks must request the same names in the same order.
+// Kept returns the data that [Session.Keep] stored under name, even before a recovery or restart, or nil if there
+// is none. All ranks must request the same names in the same order.
 //
 // The name should encode the settings of the computation, so that a job that resumes with different settings
-// requests a different name. Kept then fails instead of mixing the results. Specifically, it fails if an unknown
-// name is requested before the name that was stored most recently.
+// requests a different name. Kept then fails instead of mixing the results. Specifically, it fails if name has no
+// entry and the program has not yet requested the name that was stored most recently.
 func (s *Session) Kept(name string) ([]byte, error) {
 	if s.err != nil {
 		return nil, s.err
@@ -208,7 +208,7 @@ func (s *Session) Keep(name string, data []byte) {
 	}
 }
 
-// including returns k with an entry for each of the names.
+// including returns k with an empty entry added at the front for each of the names that k lacks.
 func (k kept) including(names []string) kept {
 	for _, name := range names {
 		if k.find(name) < 0 {
@@ -267,7 +267,8 @@ func keptIn(m checkpoint.Meta, all []checkpoint.Tensor) (k kept, rest []checkpoi
 	return k, rest, nil
 }
 
-// broadcast returns root's k on all ranks. It does not modify k on any rank. entries is the length of root's k.
+// broadcast sends the data that rank root has stored with Session.Keep to all ranks, and returns it. It does not
+// modify k on any rank. entries is the length of k on root.
 func (k kept) broadcast(c *collective.Comm, root, entries int) (kept, error) {
 	if entries == 0 {
 		return nil, nil

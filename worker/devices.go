@@ -75,7 +75,8 @@ func (st *State) needsCPU() bool {
 	return !st.updatesOnGPU() && len(sparseParams(st.Model)) > 0
 }
 
-// updatesOnGPU reports whether the optimizer can run on a GPU. Orthogonalization has no GPU kernels.
+// updatesOnGPU reports whether the optimizer can run on a GPU. One that orthogonalizes its updates, as Muon does,
+// cannot, because there are no GPU kernels for that. Neither can a sharded optimizer.
 func (st *State) updatesOnGPU() bool {
 	return implements[DeviceOptimizer](st.Optimizer) && !st.sharded() && tensor.MatricesOf(st.Optimizer) == nil
 }
@@ -179,7 +180,7 @@ func computeCores() int {
 	return cgroup.Processors()
 }
 
-// threadLimits holds what decides the number of threads that a rank computes on.
+// threadLimits holds the settings and the core count that determine how many compute threads a rank uses.
 type threadLimits struct {
 	asked int // --threads; 0 for the default
 	procs int // GOMAXPROCS, if the environment sets it
@@ -192,7 +193,8 @@ func (l threadLimits) perRank(ranks int) int {
 	return cmp.Or(l.asked, min(share, cmp.Or(l.procs, share)))
 }
 
-// useCores gives this rank its part of the cores of a host with the given number of ranks.
+// useCores sets this process's number of compute threads and, if p.share is set, GOMAXPROCS. By default, the host's
+// cores are divided evenly among the given number of ranks.
 func (p *process) useCores(ranks int) {
 	if p.threads.cores > 0 {
 		parallel.SetThreads(p.threads.perRank(ranks))
@@ -202,11 +204,11 @@ func (p *process) useCores(ranks int) {
 	}
 }
 
-// procs returns GOMAXPROCS for ranks that share a host's cores. The minimum is 2, because with one thread incoming
-// frames would not be read while the model computes.
+// procs returns the GOMAXPROCS value for one of the given number of ranks that share a host's cores. The minimum is
+// 2, because with one thread, incoming network messages would not be read while the model computes.
 func (p *process) procs(ranks int) int { return max(2, p.cores/max(1, ranks), p.threads.asked) }
 
-// onHost counts the members on a host.
+// onHost returns how many of the job's members (ranks) run on the given host.
 func onHost(members []rendezvous.Member, host string) int {
 	n := 0
 	for _, m := range members {
@@ -217,8 +219,8 @@ func onHost(members []rendezvous.Member, host string) int {
 	return n
 }
 
-// maxReadFraction is the largest fraction of time that prefetching may take while GOMAXPROCS is 1, because waiting
-// for a file then stalls the whole process.
+// maxReadFraction is the largest fraction of its time that a rank may spend prefetching data and still run with a
+// GOMAXPROCS of 1 (see limitProcs). With that setting, waiting for a file stalls the whole process.
 const maxReadFraction = 0.1
 
 // limitProcs sets GOMAXPROCS to 1 during training if every core of the host runs a rank. Otherwise goroutines that

@@ -30,9 +30,11 @@ const (
 	claimTimeout = 2 * time.Second // timeout for storing or removing a claim in a bucket
 )
 
-// protects reports whether claim c forbids a job to remove the checkpoint with manifest m. run is that job's
-// Meta.Run. Only another job's claim can do so, and only for checkpoints written by c.writer. If the removing job
-// is that writer, just the claimed step is protected. Otherwise all of the writer's checkpoints are.
+// protects reports whether claim c, a running job's marker that a checkpoint is in use, forbids the removal of the
+// checkpoint with manifest m. run is the ID (Meta.Run) of the job that wants to remove it.
+//
+// A job's own claim never stops it. Another job's claim protects all checkpoints that were written by the job
+// c.writer. If the removing job is c.writer itself, only the checkpoint of step c.step is protected.
 func (c claim) protects(m manifest, run string) bool {
 	return c.holder != run && c.writer == m.Run && (m.Run != run || c.step == m.Step)
 }

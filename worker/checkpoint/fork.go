@@ -14,9 +14,9 @@ import (
 //	run 4bd1   100 ── 110 ── 120 ── 130     job 4bd1, then job 90d2
 //	             └─── 105 ── 110            job 07be, now run 07be
 
-// forkSuffix helps to name a fork, the new run that a job starts when another job has continued the same run
-// concurrently. A fork is normally named after the forking job's ID. If the original run already has that name, the
-// fork gets the run's name plus forkSuffix.
+// forkSuffix makes the ID of a forked run unique. When two jobs continue the same training run concurrently, one of
+// them splits off into a new run, which normally gets that job's ID. If the old run's ID already starts with the
+// job's ID, the new run gets the old run's ID plus forkSuffix instead.
 const forkSuffix = "x"
 
 // Resume declares that this archive's job continues from the checkpoint f, which Latest or Stream returned. run is
@@ -70,8 +70,9 @@ func lineageFor(m Meta, all []published, resumed time.Time) string {
 	return lineage
 }
 
-// precedes reports whether m, which another job published in the same run, is part of this job's history rather
-// than concurrent with it. run is this job's Meta.Run, and resumed is as for lineageFor.
+// precedes reports whether the checkpoint with manifest m, which another job published in the same training run,
+// belongs to the history that this job resumed from, and not to a concurrent job. run is this job's ID (Meta.Run).
+// resumed is the timestamp of the archive's newest checkpoint when this job resumed, or zero if that is not known.
 func (m manifest) precedes(run string, resumed time.Time) bool {
 	if strings.HasPrefix(m.lineage(), run) {
 		return false // the job began that run

@@ -37,8 +37,9 @@ func (m manifest) of(run string) bool {
 	return run == "" || m.lineage() == run || m.Run == run && !strings.HasPrefix(m.lineage(), run+forkSuffix)
 }
 
-// When two runs publish the same step, the later run writes manifest.json, and the earlier manifest is set aside
-// under a name that includes its run. Their data files already have different names.
+// asidePrefix and asideSuffix surround a run's ID in the file name manifest-RUN.json. When two runs publish a
+// checkpoint of the same step, the later run writes manifest.json, and the earlier run's manifest is kept under
+// that name. Their data files already have different names.
 const asidePrefix, asideSuffix = "manifest-", ".json"
 
 func asideName(lineage string) string {
@@ -95,8 +96,8 @@ func latestRun(all []published) string {
 	return last.manifest.lineage()
 }
 
-// inRun returns the checkpoints that belong to run. If a manifest doesn't identify its run, the file names are
-// used.
+// inRun returns the checkpoints that belong to the training run with the given ID, or all of them if run is "". A
+// checkpoint whose manifest doesn't identify its run is judged by the job IDs in its file names.
 func inRun(all []published, run string) []published {
 	marks := map[string]bool{strings.TrimPrefix(run, writtenByPrefix): true}
 	for _, p := range all {
@@ -136,7 +137,8 @@ func unreadable(all, selected []published, run string, named bool) (skipped []er
 	return skipped
 }
 
-// writers returns the run IDs that appear in the names of a step's files.
+// writers returns the IDs (Meta.Run) of the jobs that wrote the files in a step directory, as given in the file
+// names.
 func (c candidate) writers() (runs []string) {
 	for _, o := range c.objects {
 		_, file, _ := parseObject(o.name)

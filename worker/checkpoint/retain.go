@@ -8,8 +8,9 @@ import (
 	"time"
 )
 
-// abandoned is the age after which a data file that no manifest lists is assumed to be left over from a crash. It
-// applies if the file's name does not show that its write attempt is over (see orphan).
+// abandoned is the age after which a checkpoint data file that no manifest lists is assumed to be left over from a
+// crash, and may be removed. Files from the removing job's own finished attempts are removed without this delay
+// (see orphan).
 const abandoned = time.Hour
 
 // Retention selects the checkpoints to keep: the newest Keep, and all that are younger than For.

@@ -98,8 +98,9 @@ type Group struct {
 	Holder, Holders int // this rank's index among those ranks, and their count
 }
 
-// CutGroups is like Cut, for a state that is sharded across the ranks. groups holds this rank's shards, grouped by
-// the set of ranks that hold them. Every element of the state must be in the Group of exactly one such set. share
+// CutGroups is like [Cut], for a training state that is sharded across the ranks: it returns the part of a
+// checkpoint that one rank writes. groups holds this rank's tensor shards, grouped by the set of ranks that have
+// identical copies of them. Across all ranks, each element of the state must belong to exactly one such set. share
 // is the maximum number of bytes that any rank writes. The checkpoint's Meta.Divided must be set.
 func CutGroups(groups []Group, share int64, rank, ranks int) (*Shard, error) {
 	return cutGroups(groups, share, rank, ranks, maxFileBytes)

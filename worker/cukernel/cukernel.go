@@ -77,8 +77,8 @@ func (c Call) Function(k Kernel) (cu.Function, error) {
 	return f, nil
 }
 
-// mistake marks err as bad input, which fails the job, if it indicates a bug in the user's kernel. A replacement
-// rank would fail in the same way.
+// mistake wraps err with worker.BadInput if it indicates a bug in the user's kernel, such as invalid PTX. The job
+// then fails without replacing the rank, because a replacement would fail in the same way.
 func mistake(err error) error {
 	if s, ok := errors.AsType[*cuda.Status](err); ok {
 		switch s.Code {

@@ -78,9 +78,9 @@ func (s *Set) Row(sample int, inputs ...[]float32) error {
 // maxScanned limits the number of values that Set.Outside and Set.Classes check in a column.
 const maxScanned = 1 << 22
 
-// Outside searches a column for a value that is not a valid index, and returns the first sample that has one. A
-// valid index is an integer less than the given limit (below). Negative integers are valid only if the last
-// argument is true. Outside checks at most the first 4 million values. It reports nothing if the set has
+// Outside searches a column of indices, such as token IDs, for an invalid one, and returns the first such value and
+// its sample. A valid index is an integer less than the argument below. Negative integers are valid only if the
+// argument negative is true. Outside checks at most the first 4 million values. It finds nothing if the set has
 // augmentations, because they may change the values.
 func (s *Set) Outside(column, below int, negative bool) (sample int, value float32, found bool) {
 	if len(s.changes) > 0 || s.widths[column] == 0 {

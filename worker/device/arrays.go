@@ -10,7 +10,8 @@ import (
 	"github.com/gorun-ml/gorun/worker/program"
 )
 
-// fill writes a run's inputs and random keys to the pinned host buffer from which they are uploaded to the GPU.
+// fill prepares one run of the program s. It copies the inputs and, in training, the keys that seed random
+// operators such as dropout, to the pinned host buffer from which they are uploaded to the GPU.
 func (l *layout) fill(s *step, d op.Draw) {
 	for _, c := range l.copied {
 		x := s.bound[c.root]
@@ -25,7 +26,8 @@ func (l *layout) fill(s *step, d op.Draw) {
 	}
 }
 
-// keysOf returns the device address of an instruction's random keys.
+// keysOf returns the device address of the keys that seed an instruction's random numbers, as for dropout, or 0 if
+// the instruction has none.
 func (l *layout) keysOf(instruction int) cuda.Pointer {
 	for _, k := range l.keys {
 		if k.instruction == instruction {
@@ -46,7 +48,8 @@ func (l *layout) gradient(s *step, hook int) []float32 {
 	return s.bound[t.Root]
 }
 
-// deliver copies a downloaded gradient from the staging buffer to its bound array.
+// deliver copies a downloaded gradient from the staging buffer to the caller's host array for it (see step.Bind).
+// It does nothing if the gradient was not staged. The argument hook is the gradient's index in Program.Hooks.
 func (l *layout) deliver(s *step, hook int) {
 	t := &s.program.Tensors[s.program.Hooks[hook].Value]
 	if l.home[t.Root] >= 0 {

@@ -7,7 +7,8 @@ import (
 	"github.com/gorun-ml/gorun/kernels/cuda"
 )
 
-// align is the alignment of tensors in a block, in elements (256 bytes).
+// align is the alignment of each tensor within a shared device buffer (see block), in float32 elements. It equals
+// 256 bytes.
 const align = 64
 
 // A block is a device buffer paired with a pinned host buffer of the same size, so that all tensors in it can be

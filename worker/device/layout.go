@@ -74,7 +74,8 @@ type transfer struct {
 	arrived *cuda.Event
 }
 
-// arrange builds the step's layout for the host arrays that are currently bound to it and their GPU mirrors.
+// arrange builds s.layout, which gives a device address to each host array that is currently bound to the program.
+// An array uses its resident GPU buffer (mirror) if it has one, and otherwise gets space in a staging buffer.
 func (s *step) arrange() error {
 	if s.layout != nil {
 		if err := s.layout.close(s.gpu.device); err != nil {
@@ -180,7 +181,8 @@ func (l *layout) cut(s *step) error {
 	return l.sums.alloc(s.gpu.device)
 }
 
-// precedes reports whether next can be appended to t in a single copy. The receiver may be nil.
+// precedes reports whether the gradient download next can be merged into t as a single copy. That requires next to
+// follow t directly in both device and host memory. t may be nil.
 func (t *transfer) precedes(next *transfer) bool {
 	return t != nil && t.packed.wire.host.Type == 0 && t.mirror == next.mirror &&
 		len(t.to)+len(next.to) <= maxTransfer && t.from+cuda.Pointer(len(t.to)) == next.from &&

@@ -101,7 +101,8 @@ func (g *GPU) hold(x []byte, share bool, packed kernels.Vector) error {
 	return nil
 }
 
-// hostBuffer returns the host memory that is copied to and from w, the mirror of x.
+// hostBuffer returns the host memory that is copied to and from w, the GPU buffer for the host array x. That is w's
+// buffer for compressed gradients if it has one, and otherwise x.
 func (w *mirror) hostBuffer(x []byte) []byte {
 	if w.wire.host.Type != 0 {
 		return w.wire.host.Bytes

@@ -30,8 +30,9 @@ type peers struct {
 	sums   block // staging for this rank's reduced shares, to and from the host
 }
 
-// Expose is like Hold, for arrays that the GPUs of other ranks on this host will access. It returns the key for
-// Meet. All ranks must pass arrays of the same lengths in the same order.
+// Expose is like [GPU.Hold], but allocates the arrays' GPU buffers in memory that the GPUs of other ranks on this
+// host can access. It returns the CUDA IPC handle that those ranks pass to [GPU.Meet]. All ranks must pass arrays
+// of the same lengths in the same order.
 func (g *GPU) Expose(arrays [][]byte) (key Key, err error) {
 	leave, err := g.enter()
 	if err != nil {

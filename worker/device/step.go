@@ -96,8 +96,9 @@ func (s *step) Bind(v program.Value, data []float32) {
 // Time makes Run launch the operators one by one and wait for each, to measure its time.
 func (s *step) Time(spent []time.Duration) { s.spent = spent }
 
-// Run enqueues the whole step, and then passes gradients to ready as they arrive. The host waits earlier only at an
-// all-reduce in the middle of the step.
+// Run enqueues the whole program on the GPU, and then calls ready with each gradient's index in Program.Hooks as
+// that gradient becomes available. If the program contains an all-reduce, Run first waits for the GPU to reach it
+// and performs it on the host, before it enqueues the rest.
 func (s *step) Run(d op.Draw, ready func(hook int)) error {
 	leave, err := s.gpu.enter()
 	if err != nil {

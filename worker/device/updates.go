@@ -9,8 +9,9 @@ import (
 	"github.com/gorun-ml/gorun/kernels/optim"
 )
 
-// update enqueues an optimizer update on the mirrors of the given arrays. An error is returned by the next call
-// that waits for the device.
+// update calls queue to enqueue an optimizer update. It passes queue the device locations of the gradient d and of
+// the given host arrays' resident GPU buffers. Any error is stored, and returned by the next call that waits for
+// the device.
 func (g *GPU) update(queue func(d cuda.Gradient, at []cuda.Pointer) error, d optim.Gradient, arrays ...[]float32) {
 	if g.failed != nil {
 		return

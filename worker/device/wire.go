@@ -47,8 +47,8 @@ func (g *GPU) Unpack(x []float32, by float32) error {
 	})
 }
 
-// withWire makes the CUDA context current and calls do with the mirror of x, which must have a buffer for
-// compressed gradients.
+// withWire makes the CUDA context current and calls do with the resident GPU buffer (mirror) of the host array x.
+// It fails unless x was passed to Share with a buffer for compressed gradients.
 func (g *GPU) withWire(x []float32, do func(w *mirror) error) error {
 	leave, err := g.enter()
 	if err != nil {

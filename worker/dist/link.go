@@ -107,8 +107,8 @@ func (l *link) try(f func(session) error) (alive bool, err error) {
 	}
 }
 
-// do runs f on the worker's goroutine, and reports whether it succeeded. If f fails, do returns only once the job
-// has recovered.
+// do runs f on the goroutine of worker.Run, which owns the session, and reports whether f succeeded. If f fails, do
+// returns only once the job has recovered.
 func (l *link) do(f func(session) error) bool {
 	alive, err := l.try(f)
 	if !alive {
@@ -120,8 +120,8 @@ func (l *link) do(f func(session) error) bool {
 	return err == nil
 }
 
-// read runs f on the worker's goroutine, where it may use the session and the snapshot. f must not communicate with
-// other ranks.
+// read runs f on the goroutine of worker.Run, the only goroutine that may use the session and the snapshot of the
+// training state. f must not communicate with other ranks.
 func (l *link) read(f func(session)) {
 	l.do(func(s session) error {
 		f(s)
@@ -136,7 +136,8 @@ func (l *link) fail(err error) {
 	}
 }
 
-// abort reports err to the job, but leaves it to the program to exit.
+// abort ends this rank's worker.Run with err, which reports the failure to the job. Unlike fail, it returns, and
+// leaves it to the user's program to exit.
 func (l *link) abort(err error) { l.finish(func(session) error { return err }) }
 
 // finish sends the program's last request to the worker's goroutine, waits for worker.Run to return, and returns

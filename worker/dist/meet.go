@@ -12,7 +12,8 @@ import (
 // before the --stall timeout starts to apply to it.
 const outsideLoopGrace = time.Hour
 
-// The calls at which ranks synchronize. The Step call of solver i is callSolver + i.
+// IDs for the points in the user's program at which the ranks synchronize and check that all have reached the same
+// point (see Job.meet). The Step call of solver i has the ID callSolver + i.
 const (
 	callBegin = iota
 	callEnd

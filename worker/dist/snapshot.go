@@ -58,7 +58,8 @@ type snapshot struct {
 	leaderLost bool // no process has role 0
 }
 
-// noRole is the value of snapshot.role in a process that has not joined the job yet.
+// noRole is the value of snapshot.role, the stable rank number that Job.Rank returns outside a training loop, in a
+// process that has not joined the job yet.
 const noRole = -1
 
 // take copies tensors into the snapshot, and reuses its memory.
@@ -159,8 +160,8 @@ func (sn *snapshot) synchronize(s *worker.Session) error {
 	return sn.saveEnded(s) // in case the last generation was interrupted while it saved
 }
 
-// fillRoles replaces each noRole entry of roles with the lowest rank number that no process holds, so that a
-// replacement inherits the rank of a lost process.
+// fillRoles assigns stable rank numbers (roles) to the processes that have just joined. It replaces each noRole
+// entry with the lowest number that no process holds, so that a replacement inherits the number of a lost process.
 func fillRoles(roles []int) {
 	taken := map[int]bool{}
 	for _, role := range roles {

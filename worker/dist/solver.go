@@ -69,8 +69,9 @@ func (j *Job) Solver(solver G.Solver, learnables any) *Solver {
 	return s
 }
 
-// Set changes options of the underlying solver, for example its learning rate. Use it instead of
-// G.WithLearnRate(rate)(s), which has no effect on a type that gorgonia does not know.
+// Set changes options of the wrapped gorgonia solver, for example its learning rate. Use it instead of applying an
+// option directly, as in G.WithLearnRate(rate)(s), because gorgonia's options ignore solver types other than its
+// own.
 func (s *Solver) Set(options ...G.SolverOpt) {
 	for _, option := range options {
 		option(s.solver)

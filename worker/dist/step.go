@@ -50,7 +50,9 @@ func (l *loop) meet(s session, own signal) (signals, error) {
 	return all, err
 }
 
-// share returns this rank's weight in an average over the ranks that have a batch.
+// share returns the factor by which this rank's values are multiplied in an average over the ranks. It is 1/n if n
+// ranks have a batch in this step, and 0 on a rank without one. If gradients have been accumulated from an earlier
+// pass, all ranks count equally.
 func (l *loop) share() float64 {
 	switch {
 	case l.pass.accumulated: // every rank has gradients from an earlier pass
@@ -61,7 +63,8 @@ func (l *loop) share() float64 {
 	return 1 / float64(l.at.busy(l.job.size))
 }
 
-// average averages a solver's gradients over the ranks, and reports whether they are to be applied.
+// average averages a solver's gradients over the ranks, and reports whether the solver should apply them. It
+// reports false if a failure has interrupted the step, or if a gradient on any rank is not finite.
 func (l *loop) average(solver *Solver, model []G.ValueGrad, grads []kernels.Vector) bool {
 	p := &l.pass
 	own := signal{call: callSolver + int64(solver.number)}
@@ -106,7 +109,8 @@ func (l *loop) reduce(s session, b *buffer, vectors []kernels.Vector) error {
 	return err
 }
 
-// endStep completes a step whose body has returned. It is collective.
+// endStep completes a training step after the body of the user's loop has returned normally. It waits for all ranks
+// to get there, and then calls commit. It is collective.
 func (l *loop) endStep(s session) error {
 	if _, err := l.meet(s, signal{call: callEnd}); err != nil {
 		return err

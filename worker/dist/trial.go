@@ -15,15 +15,16 @@ import (
 // weights. They have the same weights, so their gradients must agree. If they do not, further trial passes
 // distinguish random values, such as noise, from consistent differences between the ranks.
 
-// trialPasses is the number of trial passes on the same batch in which a difference between ranks must recur before
-// the job fails.
+// trialPasses is how many times all ranks run the loop's body on the same batch before a persistent difference
+// between their results fails the job (see loop.checkData).
 const trialPasses = 8
 
 // sketchTolerance is the relative difference up to which two ranks' summaries of a tensor count as equal, to allow
 // for rounding on different CPUs.
 const sketchTolerance = 1e-4
 
-// check identifies a comparison of the ranks' data, so that loops over the same data do not repeat it.
+// check identifies one run of loop.checkData, which verifies that all ranks read the same dataset. A later loop
+// with the same job membership, sample count and batch size skips that verification.
 type check struct {
 	generation         uint64
 	samples, batchSize int
@@ -57,7 +58,8 @@ func sketchVector(name string, gradient bool, v kernels.Vector) sketch {
 	return sketchOf(name, gradient, kernels.As[float64](v))
 }
 
-// sketchValue sketches a node's value, which may be a view or hold integers.
+// sketchValue returns a compact summary of a gorgonia node's value, for comparison between ranks. The value may be
+// a tensor view, and may hold integers.
 func sketchValue(name string, v G.Value) sketch {
 	if view, ok := v.(tensor.View); ok && view.IsMaterializable() {
 		v = view.Materialize()
@@ -140,9 +142,9 @@ type comparison struct {
 	differs   []int64  // 1 + a rank whose tensor differs from rank 0's, or 0
 }
 
-// match returns, for each reference sketch, the corresponding sketch in own. Sketches are matched by name, and in
-// order among equal names. If own has no match, as when the graphs have grown differently, the reference itself is
-// used.
+// match reorders this rank's tensor summaries (own) to line up with those in reference. Summaries are matched by
+// name, and in order among equal names. If own has no match for one, as when the ranks' graphs have different
+// nodes, the result has the reference summary in its place.
 func match(reference, own []sketch) []sketch {
 	type key struct {
 		name     string

@@ -64,7 +64,8 @@ type step struct {
 	Start, Stop int
 }
 
-// flat returns the steps of a Sequence, or the step itself.
+// flat returns the steps nested in a tokenizer.json step of type Sequence, recursively. For any other type it
+// returns just s, and for a nil s it returns nil.
 func (s *step) flat() (steps []step) {
 	if s == nil {
 		return nil

@@ -89,8 +89,8 @@ func spaces(s string, end int) int {
 	return end
 }
 
-// scanRuns returns a scanner that splits a text wherever the character classes in mask change. Each character of
-// the classes in alone becomes a separate piece.
+// scanRuns returns a scanner that splits a text between adjacent characters that differ in any of the character
+// classes in mask. A character that is in one of the classes of the argument alone always becomes a separate piece.
 func scanRuns(mask, alone class) scanner {
 	return func(s string) int {
 		c, size := head(s)

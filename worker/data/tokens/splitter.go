@@ -21,7 +21,8 @@ type cut struct {
 	drop   class                                 // pieces that begin with such a character are left out
 }
 
-// split applies cuts to a text, and calls word for each resulting word.
+// split applies the pre-tokenizer passes in cuts to the text s, in order, and calls word for each resulting word.
+// The argument first is whether s is at the start of the whole text.
 func split(cuts []cut, s string, first bool, word func(string)) {
 	if s == "" {
 		return

@@ -77,8 +77,9 @@ func (s *Stream) Flush() string {
 	return s.stripped(text)
 }
 
-// characters decodes and removes the held bytes. Unless all is set, an incomplete character at the end stays held.
-// Each maximal invalid subsequence becomes one U+FFFD (Unicode, section 3.9).
+// characters decodes the Stream's buffered bytes as UTF-8 and removes them from the buffer. Unless all is set, an
+// incomplete character at the end stays in the buffer. Each maximal invalid subsequence becomes one U+FFFD
+// (Unicode, section 3.9).
 func (s *Stream) characters(all bool) string {
 	var b strings.Builder
 	rest := s.held

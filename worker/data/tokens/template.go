@@ -66,7 +66,8 @@ func newTemplates(steps []step, size int) (single, double template, err error) {
 	return single, double, nil
 }
 
-// template converts items to a template for the given number of texts.
+// template converts the items of a tokenizer.json post-processor to a template that adds special tokens around the
+// given number of texts, 1 or 2.
 func (s *step) template(items []templateItem, texts int) (template, error) {
 	var t template
 	for _, item := range items {

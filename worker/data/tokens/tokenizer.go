@@ -113,7 +113,8 @@ func (t *Tokenizer) word(to []int, word string, w *workspace) []int {
 	return to
 }
 
-// A workspace caches up to maxCachedWords words of at most maxCachedWordBytes bytes each.
+// Limits on each encoding goroutine's cache of tokenized words: the number of words, and the length of a word in
+// bytes.
 const maxCachedWords, maxCachedWordBytes = 1 << 15, 48
 
 // workspace is the scratch memory of one encoding goroutine.

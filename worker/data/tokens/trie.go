@@ -59,8 +59,8 @@ func (t *trie) child(node int32, b byte) int32 {
 	return none
 }
 
-// longest returns the value and length of the longest prefix of s that leads from node to a key. The length is 0 if
-// there is none.
+// longest walks the trie from node along the bytes of s, and returns the value of the last key that it reaches and
+// the number of bytes of s consumed up to that key. The length is 0 if it reaches no key.
 func (t *trie) longest(node int32, s string) (value int32, length int) {
 	for i := 0; i < len(s) && node != none; i++ {
 		if node = t.child(node, s[i]); node != none && t.values[node] != none {

@@ -101,7 +101,8 @@ func (b bench) withDefaults() bench {
 	return b
 }
 
-// prepare creates the task and the files that all runs share.
+// prepare returns the description of the training run that all measurements share, and writes the initial model and
+// the PyTorch script to dir.
 func (b bench) prepare(ctx context.Context, dir string) (t task, err error) {
 	if min(b.length, b.batch, b.ranks, b.test, b.rounds) < 1 || b.steps <= warm {
 		return t, fmt.Errorf("-steps must be above %d, and -length, -batch, -ranks, -test and -rounds above 0", warm)
@@ -126,7 +127,8 @@ func (b bench) prepare(ctx context.Context, dir string) (t task, err error) {
 	return t, errors.Join(saveStart(file, t.Model, b.dropout), os.WriteFile(filepath.Join(dir, "peer.py"), peer, 0o600))
 }
 
-// runs returns one result for each run to perform, in order. Only the settings are filled in.
+// runs lists the benchmark runs to perform, in order. Each is a result with its settings filled in, but no
+// measurements yet.
 func (b bench) runs() (all []result, err error) {
 	for range b.rounds {
 		for word := range strings.SplitSeq(b.loras, ",") {

@@ -29,9 +29,10 @@ type paddingResult struct {
 	Ratio  float64 `json:"ratio"`
 }
 
-// padding compares a batch of padded rows with one that has the same number of tokens and no padding. A language
-// model predicts tokens, and any other model is a classifier. The passes run in this process, with dropout and
-// without an optimizer, whose time does not depend on the rows.
+// padding measures the cost of padding. It times a batch of padded sequences, whose lengths are listed in rows,
+// against a batch with the same number of tokens and no padding. Language models run with their next-token head,
+// and other models with a classification head. The passes run in this process, with dropout. The optimizer is left
+// out, because its time does not depend on the sequences.
 func (b bench) padding(ctx context.Context, rows string, out io.Writer) error {
 	lengths, err := integers("-rows", rows, 1, b.length)
 	if err != nil {
@@ -121,7 +122,8 @@ func withRows(file *pretrained.File, lora, length int, lengths []int) (*model.Mo
 	return m, nil
 }
 
-// measure runs the pass of the two models alternately, and fills in r's times.
+// measure times the padded and the unpadded model alternately, in training or in evaluation as r.Pass selects, and
+// stores the median times in r.
 func (r *paddingResult) measure(ctx context.Context, padded, unpadded *model.Model, steps int) (err error) {
 	var seconds [2][]float64
 	for range steps {

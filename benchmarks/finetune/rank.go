@@ -14,7 +14,8 @@ import (
 	"github.com/gorun-ml/gorun/worker/pretrained"
 )
 
-// A record is a line of a task's log: one step of one rank, or the final accuracy.
+// A record is one line of the log that a training run writes: the times and loss of one step on one rank, or the
+// final accuracy.
 type record struct {
 	PID        int      `json:"pid"`
 	Rank       int      `json:"rank"`
@@ -47,7 +48,7 @@ func (s sample) fill(inputs [][]float32) error {
 	return nil
 }
 
-// rank runs the task in the given file as one rank of a job.
+// rank runs one rank of a fine-tuning job. It reads the job's description (a task) from the JSON file at path.
 func rank(ctx context.Context, path string) error {
 	var t task
 	if err := readJSON(path, &t); err != nil {

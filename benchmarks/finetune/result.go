@@ -27,7 +27,7 @@ type result struct {
 	Losses   []float64 `json:"losses"`
 }
 
-// kill holds the cost of killing a rank.
+// kill holds the recovery times of a run in which a rank was killed, in seconds.
 type kill struct {
 	// Resumed is the time from the kill until the surviving rank starts its next step.
 	Resumed float64 `json:"resumed_s"`
@@ -46,7 +46,7 @@ func median(values []float64) float64 {
 	return rounded((sorted[len(sorted)/2] + sorted[(len(sorted)-1)/2]) / 2)
 }
 
-// measured returns r with the measurements from t.
+// measured returns r with the step times, losses, memory use and recovery times filled in from the finished run t.
 func (r result) measured(t *trial) result {
 	r.RSS, r.PSS = t.rss/1e6, t.pss/1e6
 	var steps []record // of rank 0, which survives

@@ -16,7 +16,8 @@ import (
 // warm is the number of warm-up steps, which are not timed. Memory is fully allocated only in the second step.
 const warm = 2
 
-// A trial holds the observations of one run.
+// A trial holds the raw observations of one training run: its log records, its peak memory, and when a rank was
+// killed.
 type trial struct {
 	records  []record
 	rss, pss int64   // peak bytes, summed over all ranks

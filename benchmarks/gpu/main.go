@@ -19,7 +19,7 @@ var (
 	rounds  = flag.Int("rounds", 10, "`number` of timed repetitions, after one warm-up")
 )
 
-// figure is a line of output.
+// A figure is the measured time and throughput of one GPU operation. It is printed as a line of JSON.
 type figure struct {
 	What   string  `json:"what"`
 	Device string  `json:"device"`
@@ -97,7 +97,7 @@ func (b *bench) print(f figure) error {
 	return b.lines.Encode(f)
 }
 
-// products times n × n multiplications in each precision.
+// products times n × n matrix multiplications in float32, TF32 and bfloat16.
 func (b *bench) products(n int) error {
 	var of [3]cuda.Pointer
 	for i := range of {

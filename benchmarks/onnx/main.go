@@ -29,7 +29,8 @@ var (
 	lines   = flag.Bool("json", false, "print one line of JSON per measurement")
 )
 
-// result is a measurement.
+// A result compares gorun with ONNX Runtime on one model and batch size: their inference times, and how much their
+// outputs differ.
 type result struct {
 	Model string  `json:"model"`
 	Rows  int     `json:"rows"`

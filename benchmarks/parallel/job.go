@@ -42,8 +42,9 @@ type outcome struct {
 	output []byte // of gorun and its ranks
 }
 
-// job runs the part's rank function with args under gorun and waits for it. flags are passed to gorun, such as
-// "-np", "4". Each rank has one thread, as gorun plan assumes.
+// job runs the current experiment's training program under gorun, waits for it, and returns its metrics and output.
+// args are passed to the program, and flags, such as "-np", "4", to gorun. Each rank has one thread, as gorun plan
+// assumes.
 func (b *bench) job(ctx context.Context, flags []string, args ...string) (o outcome, err error) {
 	dir, err := os.MkdirTemp("", "parallel-")
 	if err != nil {

@@ -37,7 +37,8 @@ func (t transformer) on(replicas, split, stages int) transformer {
 	return t
 }
 
-// with returns t with the named sharding field of worker.State set.
+// with returns a copy of t that uses the given kind of sharding, which is the name of a worker.State field such as
+// "ShardOptimizer".
 func (t transformer) with(sharding string) transformer {
 	t.Sharding = sharding
 	return t
@@ -71,7 +72,8 @@ func (t transformer) run(ctx context.Context, b *bench, flags ...string) (outcom
 	return b.job(ctx, append(flags, "-np", strconv.Itoa(t.Ranks)), t.argument())
 }
 
-// transformerRank returns the ranks' program. If after is not nil, it is called after every step.
+// transformerRank returns the function that each rank runs to train a transformer. If the callback after is not
+// nil, it is called after every step.
 func transformerRank(after func(t transformer, s *worker.Session) error) func(context.Context, []string) error {
 	return func(ctx context.Context, args []string) error {
 		var t transformer
@@ -120,7 +122,8 @@ func (t transformer) layer() nn.Layer {
 	return append(layers, nn.LayerNorm{}, nn.Linear{Out: transformerWords, Init: nn.Normal(0.02)})
 }
 
-// sample generates a sample with counted. With a row-sharded table, it spreads the input IDs over all of the table.
+// sample fills inputs with one training sample, an arithmetic sequence (see counted). If t has a row-sharded
+// embedding table, sample adds random offsets to the input IDs, so that they cover the whole table.
 func (t transformer) sample(sample int, inputs ...[]float32) error {
 	err := counted(sample, inputs...)
 	if t.TableRows > 0 {

@@ -2,7 +2,8 @@ package plot
 
 import "fmt"
 
-// AllReduce returns a log-log chart of all-reduce time against size.
+// AllReduce returns a log-log chart of all-reduce time against message size, with one line per library and per
+// hardware limit. It highlights the libraries whose names start with the prefix ours.
 func AllReduce(m *Measured, ours string, limits []Limit) Chart {
 	c := Chart{
 		Title: fmt.Sprintf("All-reduce over %d ranks, float32 sum in place", m.Ranks),

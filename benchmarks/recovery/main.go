@@ -46,7 +46,7 @@ func main() {
 	os.Exit(status)
 }
 
-// Result is one repetition.
+// A Result holds the recovery time and the lost steps for one fault injected into one system, gorun or torchrun.
 type Result struct {
 	System     string   `json:"system"`
 	Case       string   `json:"case"`

@@ -42,7 +42,7 @@ type started struct {
 	gone chan struct{}
 }
 
-// ours measures gorun once.
+// ours runs one job under gorun, injects a fault, and measures the recovery.
 func (b *bench) ours(ctx context.Context) (r Result, err error) {
 	ctx, cancel := context.WithTimeout(ctx, b.limit+time.Minute)
 	defer cancel()
@@ -88,8 +88,8 @@ func (b *bench) ours(ctx context.Context) (r Result, err error) {
 	return r, err
 }
 
-// named returns the detection time: the seconds between the fault, at the given time, and the job's rank-lost event
-// for m.
+// named returns how many seconds gorun took to detect the fault in rank m. That is the time from the fault,
+// injected at the given time, to the job's rank-lost event for m.
 func (s *stage) named(ctx context.Context, m member, at time.Time) (*float64, error) {
 	ask := exec.CommandContext(ctx, s.gorun, "events", "--json", m.Job)
 	ask.Env = s.env
@@ -201,7 +201,8 @@ func poll(ctx context.Context, p *started, done func() (bool, error)) error {
 	}
 }
 
-// await waits until the completed steps satisfy enough, and returns them.
+// await follows the job's metrics file until the callback enough returns true for the steps completed so far, and
+// returns those steps.
 func (s *stage) await(ctx context.Context, job *started, enough func([]step) bool) (all []step, err error) {
 	path, read := filepath.Join(s.dir, "metrics"), 0
 	err = poll(ctx, job, func() (bool, error) {

@@ -57,7 +57,7 @@ func sizes(text string) ([]int64, error) {
 	return all, nil
 }
 
-// "B" comes last because it is a suffix of the other units.
+// units lists the suffixes that a size may have. "B" comes last because it is a suffix of the other units.
 var units = []struct {
 	name  string
 	bytes int64

@@ -15,8 +15,8 @@ import (
 // The input and output sizes of MNIST.
 const pixels, classes = 784, 10
 
-// saveBundle adds a perceptron to the bundle in dir. It has random initial weights, because the cost of a request
-// does not depend on them.
+// saveBundle exports a perceptron with the given hidden layer sizes as a new version in the model directory dir.
+// The weights are random, because the cost of a request does not depend on them.
 func saveBundle(dir string, hidden []int, seed uint64) (version int, err error) {
 	layers := nn.Sequential{}
 	for i, n := range hidden {

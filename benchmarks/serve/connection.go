@@ -20,7 +20,7 @@ type target struct {
 	request []byte
 }
 
-// A connection is reused across requests.
+// A connection is a persistent HTTP connection to the server, on which a client sends the same request repeatedly.
 type connection struct {
 	net.Conn
 	from    *bufio.Reader

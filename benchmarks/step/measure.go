@@ -24,7 +24,7 @@ type options struct {
 	half  bool // multiply in bfloat16
 }
 
-// wires maps the values of options.wire to types.
+// wires maps each value of the -wire flag to the element type in which gradients are sent.
 var wires = map[string]kernels.Type{
 	"": kernels.Float32, "float32": kernels.Float32,
 	"float16": kernels.Float16, "bfloat16": kernels.BFloat16, "block8": kernels.Block8,

@@ -29,7 +29,7 @@ type result struct {
 	Last      float64 `json:"loss_last"`
 }
 
-// newResult builds a result. took must be sorted.
+// newResult summarizes a run as one line of output. The argument took holds the step times, and must be sorted.
 func newResult(model, device string, ranks, batch int, took []time.Duration, allocated uint64, losses []float64) result {
 	median := ms(took[len(took)/2])
 	return result{

@@ -24,7 +24,7 @@ func (s *samples) Len() int { return s.batch }
 // Row copies a sample of the first epoch.
 func (s *samples) Row(sample int, inputs ...[]float32) error { return s.RowIn(0, sample, inputs...) }
 
-// RowIn copies a sample.
+// RowIn copies the input and the target of the given sample of an epoch into inputs[0] and inputs[1].
 func (s *samples) RowIn(epoch, sample int, inputs ...[]float32) error {
 	i := (epoch*s.batch + sample) % len(s.inputs)
 	copy(inputs[0], s.inputs[i])

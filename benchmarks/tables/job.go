@@ -15,7 +15,7 @@ import (
 	"time"
 )
 
-// ours is gorun's name among the tools.
+// ours is the name under which gorun appears in the results, next to the libraries that it is compared with.
 const ours = "gorun"
 
 // Names of the files that a gorun job writes to its task's directory.

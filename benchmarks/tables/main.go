@@ -64,7 +64,7 @@ func main() {
 	}
 }
 
-// chosen returns the parts selected by -parts.
+// chosen returns the comparisons that the -parts flag selects. It also validates -threads and -rounds.
 func (b *bench) chosen() (some []taskGroup, err error) {
 	for name := range strings.SplitSeq(b.parts, ",") {
 		at := slices.IndexFunc(parts, func(p taskGroup) bool { return p.name == name })

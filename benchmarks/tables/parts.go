@@ -7,7 +7,8 @@ import (
 	"strings"
 )
 
-// A taskGroup is a list of tasks and the way to measure them.
+// A taskGroup is one comparison that -parts can select: the models to fit, the libraries to compare gorun with, and
+// the function that measures them.
 type taskGroup struct {
 	name    string
 	measure func(ctx context.Context, b *bench, p taskGroup, t task) error

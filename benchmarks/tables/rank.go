@@ -32,7 +32,8 @@ type scorer interface {
 	Outputs() int
 }
 
-// rank runs one gorun rank. Its times are measured from its first generation.
+// rank runs one rank of a gorun job that fits the model described in the JSON file at path. Times are measured from
+// when the rank first joined the job, so they include any recovery from a failure.
 func rank(ctx context.Context, path string) error {
 	var t task
 	if err := readJSON(path, &t); err != nil {

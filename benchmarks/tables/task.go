@@ -47,7 +47,8 @@ type measured struct {
 // spent holds wall-clock seconds and total CPU seconds.
 type spent [2]float64
 
-// A search holds the neighbors found for all test rows.
+// A search holds the result of a nearest-neighbor search for all test rows at one search breadth (HNSW's ef): the
+// neighbors found and the time taken.
 type search struct {
 	Breadth int     `json:"breadth"`
 	Seconds float64 `json:"seconds"`

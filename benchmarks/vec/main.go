@@ -91,7 +91,7 @@ func measure(n, rounds, times int) (names []string, results []result) {
 	return names, results
 }
 
-// each calls f for each row of n elements.
+// each splits dst and x into rows of n elements, and calls f on each pair of rows.
 func each(dst, x []float32, n int, f func(dst, x []float32)) {
 	for ; len(dst) >= n; dst, x = dst[n:], x[n:] {
 		f(dst[:n], x[:n])

@@ -10,7 +10,8 @@ import (
 	"github.com/gorun-ml/gorun/internal/allreducebench"
 )
 
-// InProcess is an additional transport that runs all ranks as goroutines in rank 0's process.
+// InProcess is the value of Options.Transport that runs all ranks as goroutines in rank 0's process. Only the
+// benchmark offers this transport.
 const InProcess = allreducebench.InProcess
 
 // Options are the benchmark's flags.
@@ -28,7 +29,7 @@ type Options struct {
 	Explain   bool
 }
 
-// Flags declares the flags.
+// Flags defines the benchmark's command-line flags on fs. Parsing fs then fills in o.
 func (o *Options) Flags(fs *flag.FlagSet) { (*allreducebench.Options)(o).Flags(fs) }
 
 // Check validates the options.
@@ -57,7 +58,8 @@ type Result struct {
 	BusBW     float64 `json:"busbw_GBs"`
 }
 
-// An Explanation records why an algorithm was chosen for a size, and whether it was the fastest.
+// An Explanation records why an all-reduce algorithm was chosen for a message size, and whether it was the fastest
+// one measured.
 type Explanation struct {
 	Bytes     int     `json:"bytes"`
 	Chosen    string  `json:"chosen"`
@@ -70,7 +72,7 @@ type Explanation struct {
 	Tried     []Trial `json:"tried"`
 }
 
-// A Trial is the result for one algorithm.
+// A Trial holds the predicted and the measured time of one all-reduce algorithm at one message size.
 type Trial struct {
 	Algorithm string  `json:"algorithm"`
 	Predicted float64 `json:"predicted_us"`

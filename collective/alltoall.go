@@ -5,7 +5,7 @@ import (
 	"github.com/gorun-ml/gorun/kernels"
 )
 
-// AllToAll runs [Comm.AllToAll] on this lane.
+// AllToAll is like [Comm.AllToAll], but runs on l, concurrently with operations on the communicator's other lanes.
 func (l *Lane) AllToAll(dst, src kernels.Vector) error {
 	l.lock()
 	defer l.mu.Unlock()
@@ -28,7 +28,8 @@ func (l *Lane) AllToAll(dst, src kernels.Vector) error {
 	return l.exchange(&c, prog, tag, from, to)
 }
 
-// AllToAllV runs [Comm.AllToAllV] on this lane.
+// AllToAllV is like [Comm.AllToAllV], but runs on l, concurrently with operations on the communicator's other
+// lanes.
 func (l *Lane) AllToAllV(dst kernels.Vector, dstCounts []int, src kernels.Vector, srcCounts []int) error {
 	l.lock()
 	defer l.mu.Unlock()

@@ -62,8 +62,8 @@ func (c *selector) algorithm(k kind, bytes int) uint8 {
 // class returns the size class of bytes. Class n covers 0.75 to 1.5 times 2ⁿ⁻¹ bytes.
 func class(bytes int) int { return bits.Len(uint(bytes) + uint(bytes)/3) }
 
-// choose selects the algorithm for a size class, which is a range of message sizes around a power of two. It
-// assumes that the message has exactly that size.
+// choose selects the algorithm for operations of kind k in a size class, which is a range of message sizes around a
+// power of two. It decides as if the message size were exactly that power of two.
 func (c *selector) choose(k kind, class int) uint8 {
 	bytes := 1 << max(0, class-1)
 	// Small broadcasts use messages, because the root can send and continue. With shared memory it would have to

@@ -96,8 +96,10 @@ func New(m transport.Mesh, w topology.World, rank int, o Options) *Comm {
 	return newComm(core, o, w, ranks, rank, 0, start{lane: findLanes(freeLanes, need)})
 }
 
-// start holds the initial state that the ranks of a new communicator agree on: its first transport lane, and the
-// initial tick of its shared-memory clocks (see transport.Board). No rank's clock on those lanes is past that tick.
+// start holds the initial state that the ranks of a new communicator agree on. lane is the first of the transport
+// lanes (numbered connections to each peer) that the communicator reserves. tick is the initial value of the
+// counters through which its ranks synchronize in shared memory (see transport.Board). No rank's counter on those
+// lanes is past that value.
 type start struct {
 	lane int
 	tick uint32
@@ -134,7 +136,8 @@ func (c *Comm) World() topology.World { return c.world }
 // Lanes returns the number of lanes, which is the number of operations that c can run concurrently.
 func (c *Comm) Lanes() int { return len(c.lanes) }
 
-// Lane returns lane i of the communicator, for 0 <= i < c.Lanes(). Operations on different lanes run concurrently.
+// Lane returns lane i of the communicator, for 0 <= i < c.Lanes(). A lane is an ordered stream of collective
+// operations, and operations on different lanes run concurrently.
 func (c *Comm) Lane(i int) *Lane { return c.lanes[i] }
 
 // Alloc returns zeroed memory that is shared with the other ranks on this host, if the transport supports that.

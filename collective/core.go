@@ -86,8 +86,9 @@ func (c *core) release(lanes uint64) {
 	c.mu.Unlock()
 }
 
-// passed records the final tick of the shared-memory clock of a lane that is being released. A communicator that
-// reuses the lane starts no earlier than that tick.
+// passed records the final value of the shared-memory synchronization counter (see transport.Board) of a transport
+// lane that a communicator is releasing. A communicator that reuses the lane starts counting at or after that
+// value.
 func (c *core) passed(tick uint32) {
 	c.mu.Lock()
 	c.tick = later(c.tick, tick)

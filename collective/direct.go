@@ -27,8 +27,9 @@ func (s *shared) allReduce(tag transport.Tag, x kernels.Vector, op kernels.Op) e
 	}
 }
 
-// direct all-reduces vectors that are already in shared memory, without staging copies. Each rank reads its part
-// from all n vectors and writes the result back to all n, in blocks that fit in the L1 cache.
+// direct all-reduces vectors that are already in shared memory, without staging copies. Each rank is responsible
+// for an equal slice of the elements. It reduces that slice across the vectors of all ranks and writes the result
+// back to all of them, in blocks that fit in the L1 cache.
 func (s *shared) direct(x kernels.Vector, op kernels.Op) error {
 	f := reducerFor(x, op)
 	lo, end := s.part(x, s.me)

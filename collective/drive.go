@@ -113,9 +113,10 @@ func (c *cursor) nextStep() {
 	c.at = mark(c.step, 0)
 }
 
-// reached reports whether cursor c has advanced far enough to satisfy dependency w. If so, the track's other cursor
-// may transfer its message up to byte offset hi. An empty message, as in a barrier, must wait until the step that w
-// refers to is complete.
+// reached reports whether a send or receive that has dependency w may transfer its message up to byte offset hi. c
+// is the progress in the opposite direction, which w waits for: data must be received before it is forwarded, and
+// sent before it is overwritten. An empty message, as in a barrier, must wait until the step that w refers to is
+// complete.
 func (c *cursor) reached(w dependency, hi int) bool {
 	return w.step < 0 || c.step > w.step || hi > 0 && c.at >= w.mark(hi)
 }

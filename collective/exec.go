@@ -32,8 +32,9 @@ type fault struct {
 	err  error
 }
 
-// run executes the compiled plan prog on the buffers in views. Empty messages are skipped unless the flag every is
-// set. After a failure, the buffers may remain in use until pumps.settle returns.
+// run executes prog, this rank's schedule of sends and receives for one operation, on the buffers in views. It
+// skips empty messages unless the argument every is true. After a failure, background transfers may still use the
+// buffers until pumps.settle returns.
 func (e *executor) run(prog *program, tag transport.Tag, fold transport.Fold, every bool, views [2]view) fault {
 	e.prog, e.tag, e.fold, e.every, e.views = prog, tag, fold, every, views
 	f := e.drive()

@@ -22,7 +22,8 @@ const (
 	packBytes = 1 << 20
 )
 
-// AllReduceAll runs [Comm.AllReduceAll] on this lane.
+// AllReduceAll is like [Comm.AllReduceAll], but runs on l, concurrently with operations on the communicator's other
+// lanes.
 func (l *Lane) AllReduceAll(xs []Named, op kernels.Op) error {
 	l.lock()
 	defer l.mu.Unlock()
@@ -92,8 +93,9 @@ func (l *Lane) reduceShort(xs []Named, op kernels.Op, like uint16) (n int, err e
 	return n, nil
 }
 
-// fusiblePrefix returns the length of the longest prefix of xs whose short vectors have one type and fit in the
-// fusion buffer. The returned type is 0 if there are no short vectors.
+// fusiblePrefix returns the length of the longest prefix of xs whose small vectors (up to shortBytes) have the same
+// element type and together fit in the fusion buffer. It also returns that type, or 0 if there are no small
+// vectors.
 func fusiblePrefix(xs []Named) (n int, typ kernels.Type) {
 	used := 0
 	for i := range xs {

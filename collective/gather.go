@@ -4,7 +4,8 @@ import (
 	"github.com/gorun-ml/gorun/kernels"
 )
 
-// Broadcast runs [Comm.Broadcast] on this lane.
+// Broadcast is like [Comm.Broadcast], but runs on l, concurrently with operations on the communicator's other
+// lanes.
 func (l *Lane) Broadcast(x kernels.Vector, root int) error {
 	l.lock()
 	defer l.mu.Unlock()
@@ -22,7 +23,8 @@ func (l *Lane) Broadcast(x kernels.Vector, root int) error {
 	return l.end(&c, tag, l.exec.run(prog, tag, nil, false, [2]view{even(x.Bytes, x.Type.Size(), prog.chunks)}))
 }
 
-// AllGather runs [Comm.AllGather] on this lane.
+// AllGather is like [Comm.AllGather], but runs on l, concurrently with operations on the communicator's other
+// lanes.
 func (l *Lane) AllGather(dst, src kernels.Vector) error {
 	l.lock()
 	defer l.mu.Unlock()
@@ -44,7 +46,8 @@ func (l *Lane) AllGather(dst, src kernels.Vector) error {
 	return l.end(&c, tag, l.exec.run(prog, tag, nil, false, [2]view{even(dst.Bytes, src.Type.Size(), prog.chunks)}))
 }
 
-// AllGatherV runs [Comm.AllGatherV] on this lane.
+// AllGatherV is like [Comm.AllGatherV], but runs on l, concurrently with operations on the communicator's other
+// lanes.
 func (l *Lane) AllGatherV(dst kernels.Vector, counts []int, src kernels.Vector) error {
 	l.lock()
 	defer l.mu.Unlock()
@@ -73,7 +76,7 @@ func (l *Lane) AllGatherV(dst kernels.Vector, counts []int, src kernels.Vector) 
 	return l.end(&c, tag, l.exec.run(prog, tag, nil, false, [2]view{uneven(dst.Bytes, cuts)}))
 }
 
-// Gather runs [Comm.Gather] on this lane.
+// Gather is like [Comm.Gather], but runs on l, concurrently with operations on the communicator's other lanes.
 func (l *Lane) Gather(dst, src kernels.Vector, root int) error {
 	l.lock()
 	defer l.mu.Unlock()
@@ -99,7 +102,7 @@ func (l *Lane) Gather(dst, src kernels.Vector, root int) error {
 	return l.end(&c, tag, l.exec.run(prog, tag, nil, false, [2]view{v}))
 }
 
-// Scatter runs [Comm.Scatter] on this lane.
+// Scatter is like [Comm.Scatter], but runs on l, concurrently with operations on the communicator's other lanes.
 func (l *Lane) Scatter(dst, src kernels.Vector, root int) error {
 	l.lock()
 	defer l.mu.Unlock()

@@ -91,8 +91,9 @@ func (l *Lane) lock() {
 	l.mu.Lock()
 }
 
-// begin assigns the operation a sequence number, registers it with the watchdog and returns its program. The
-// program is nil if the operation runs through shared memory. The lane must be locked.
+// begin assigns operation c a sequence number and registers it with the watchdog, which detects ranks that call
+// different operations. It returns this rank's compiled schedule of sends and receives, or nil if the operation
+// runs through shared memory. The lane must be locked.
 func (l *Lane) begin(c *call) (*program, transport.Tag, error) {
 	if c.kind != barrier {
 		c.algo = l.comm.choice.algorithm(c.kind, c.size)
@@ -234,8 +235,9 @@ func (l *Lane) cut(i int, counts []int, size int) []int {
 	return cuts
 }
 
-// close shuts down the lane. It returns the final tick of the lane's shared-memory clock, and whether its transport
-// lanes can be reused.
+// close shuts down the lane. The result tick is the final value of the counter through which its ranks synchronize
+// in shared memory (see transport.Board). The result free reports whether another communicator may reuse the lane's
+// connections and shared memory.
 func (l *Lane) close() (tick uint32, free bool) {
 	l.queue.close()
 	l.mu.Lock()

@@ -81,8 +81,8 @@ func (k kind) contract() topology.Kind {
 	}
 }
 
-// sizeBits is the number of low bits of Tag.Bytes that hold the operation's size. The high bits hold a hash of the
-// counts, for operations on uneven parts.
+// sizeBits is the number of low bits of Tag.Bytes that hold the operation's size. In operations that take an
+// element count per rank, such as AllGatherV, the high bits hold a hash of the counts.
 const sizeBits = 48
 
 func sizeOf(t transport.Tag) uint64 { return t.Bytes & (1<<sizeBits - 1) }

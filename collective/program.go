@@ -62,7 +62,8 @@ type dependency struct {
 	exact bool
 }
 
-// mark returns the cursor position at which w is satisfied for the first hi bytes of the waiting message.
+// mark returns the position (see the function mark) that the awaited transfer must reach before the message that
+// has dependency w may transfer its first hi bytes.
 func (w dependency) mark(hi int) uint64 {
 	if w.exact {
 		return mark(w.step, hi)
@@ -159,8 +160,9 @@ func (g *program) span(s topology.Span) {
 	t.lo, t.hi = min(t.lo, s.Lo), max(t.hi, s.Hi)
 }
 
-// last returns a dependency on the last of steps whose span overlaps s. It compares the steps' send spans if sends
-// is set, and otherwise their receive spans.
+// last returns a dependency on the last of the given steps that accesses any of the buffer chunks in s. It
+// considers the chunks that the steps send if sends is true, and otherwise those that they receive. If no step
+// matches, the dependency's step is -1.
 func last(steps []step, s topology.Span, sends bool) dependency {
 	for k := len(steps) - 1; k >= 0; k-- {
 		conn, other := steps[k].from, steps[k].recv

@@ -7,7 +7,8 @@ import (
 	"github.com/gorun-ml/gorun/kernels"
 )
 
-// AllReduce runs [Comm.AllReduce] on this lane.
+// AllReduce is like [Comm.AllReduce], but runs on l, concurrently with operations on the communicator's other
+// lanes.
 func (l *Lane) AllReduce(x kernels.Vector, op kernels.Op) error {
 	return l.AllReduceNamed("", x, op)
 }
@@ -39,7 +40,7 @@ func (l *Lane) allReduce(c *call, x kernels.Vector) error {
 	return l.end(c, tag, f)
 }
 
-// Reduce runs [Comm.Reduce] on this lane.
+// Reduce is like [Comm.Reduce], but runs on l, concurrently with operations on the communicator's other lanes.
 func (l *Lane) Reduce(x kernels.Vector, op kernels.Op, root int) error {
 	l.lock()
 	defer l.mu.Unlock()
@@ -58,7 +59,8 @@ func (l *Lane) Reduce(x kernels.Vector, op kernels.Op, root int) error {
 	return l.end(&c, tag, f)
 }
 
-// ReduceScatter runs [Comm.ReduceScatter] on this lane.
+// ReduceScatter is like [Comm.ReduceScatter], but runs on l, concurrently with operations on the communicator's
+// other lanes.
 func (l *Lane) ReduceScatter(dst, src kernels.Vector, op kernels.Op) error {
 	l.lock()
 	defer l.mu.Unlock()
@@ -99,7 +101,7 @@ func overlapsOthers(dst, src []byte, own int) bool {
 	return d < s+uintptr(len(src)) && s < d+uintptr(len(dst)) && d != s+uintptr(own)
 }
 
-// Barrier runs [Comm.Barrier] on this lane.
+// Barrier is like [Comm.Barrier], but runs on l, concurrently with operations on the communicator's other lanes.
 func (l *Lane) Barrier() error {
 	l.lock()
 	defer l.mu.Unlock()

@@ -108,7 +108,8 @@ func newShared(w transport.Window, ranks []int, me, lane int, tick uint32) (*sha
 	return s, nil
 }
 
-// ended returns the word in shared memory that holds the clock tick at which rank r last finished an operation.
+// ended returns the variable in shared memory in which rank r stores the value of its logical clock (see
+// transport.Board) whenever it finishes an operation.
 func (s *shared) ended(r int) *atomic.Uint32 {
 	return (*atomic.Uint32)(unsafe.Pointer(&s.board.Area(s.ranks[r])[endedAt]))
 }
@@ -178,8 +179,8 @@ func (s *shared) exposed(r, n int) ([]byte, error) {
 	return s.window.Memory(s.ranks[r], at, n)
 }
 
-// loadSources sets s.sources to the n bytes that each rank passed to begin. It reports whether all of them are
-// accessible.
+// loadSources points s.sources at each rank's n bytes of input to the current operation. It reports whether all
+// inputs are in shared memory, so that this rank can read them directly.
 func (s *shared) loadSources(n int) (reached bool, err error) {
 	reached = true
 	for r := range s.ranks {

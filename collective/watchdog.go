@@ -138,7 +138,8 @@ func (w *watchdog) end(r *record, failed bool) {
 	r.mu.Unlock()
 }
 
-// tick checks the lanes periodically while any of them is busy.
+// tick is the watchdog's timer loop. While any operation is in progress, it checks for blocked operations every
+// watchInterval. It returns when the watchdog stops.
 func (w *watchdog) tick() {
 	timer := time.NewTimer(watchInterval)
 	timer.Stop()

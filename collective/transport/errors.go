@@ -117,7 +117,7 @@ func KindOf(code uint8) error {
 	return kinds[code-1]
 }
 
-// A JoinError lists the peers that failed to join a generation.
+// A JoinError reports that a [Mesh] could not be created because some peers did not connect, and lists those peers.
 type JoinError struct {
 	Generation uint64
 	Missing    []Peer

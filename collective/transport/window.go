@@ -29,10 +29,11 @@ const (
 	AreaBytes = 4 << 20
 )
 
-// A Board synchronizes the ranks of a host through shared memory, for one lane. Each rank has a logical clock and a
-// buffer, called its area, that all ranks can read. A rank writes to its area or its note and then publishes a
-// tick. A peer that has awaited that tick sees all the writes that preceded it. Within a rank, a Board is not safe
-// for concurrent use.
+// A Board synchronizes the ranks of a host through shared memory, for one lane (an independent stream of
+// operations). Each rank has a logical clock, whose values are called ticks, and two kinds of buffer that all ranks
+// can read: a large one, its area, and a small one that accompanies each tick, its note. A rank writes to its
+// buffers and then publishes the next tick. A peer that has awaited that tick sees all the writes that preceded it.
+// Within a rank, a Board is not safe for concurrent use.
 //
 // Clocks start at 0 in each generation. They are compared modulo 2³², so they may wrap around.
 type Board interface {

@@ -101,7 +101,7 @@ func (m *mesh) peer(rank int) transport.Peer {
 // Unwrap returns the underlying connection.
 func (c conn) Unwrap() transport.Conn { return c.Conn }
 
-// Send applies the plan's faults and then sends the frame.
+// Send injects the faults that the [Plan] specifies, and then sends the frame.
 func (c conn) Send(tag transport.Tag, p []byte) error {
 	if err := c.mesh.hold(c.peer, len(p)); err != nil {
 		return err

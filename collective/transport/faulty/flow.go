@@ -9,7 +9,8 @@ type flow struct {
 	let   bool // the plan has been applied to the current frame
 }
 
-// Push applies the plan's faults once per frame, and sends as much of the frame as it can.
+// Push sends as much of a frame as it can. It injects the faults that the [Plan] specifies once, at the start of
+// the frame.
 func (f *flow) Push(tag transport.Tag, p []byte) (moved int, done bool, err error) {
 	if !f.let {
 		if err := f.mesh.hold(f.peer, len(p)); err != nil {
@@ -26,7 +27,8 @@ func (f *flow) Pull(tag transport.Tag, p []byte, fold transport.Fold) (moved int
 	return f.inner.Pull(tag, p, fold)
 }
 
-// Wait unwraps the flows and delegates to the underlying mesh, which created them.
+// Wait implements transport.Waiter. It replaces each fault-injecting flow in w with the flow that it wraps, and
+// calls Wait on the underlying mesh, which created those flows.
 func (m *mesh) Wait(w *transport.Waiting) error {
 	for _, flows := range [][]transport.Flow{w.Out, w.In} {
 		for i, f := range flows {

@@ -36,7 +36,8 @@ type board struct {
 	peer   int // rank that an injected reset is attributed to
 }
 
-// Publish applies the plan's faults and then publishes tick.
+// Publish injects the faults that the [Plan] specifies, as if a frame were sent. Unless that fails or the mesh is
+// closed, it then sets this rank's shared-memory clock to tick (see transport.Board).
 func (b board) Publish(tick uint32) {
 	if b.window.hold(b.window.peer(b.peer), transport.NoteBytes) == nil && b.window.Err() == nil {
 		b.Board.Publish(tick)

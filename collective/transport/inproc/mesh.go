@@ -90,9 +90,9 @@ func (m *Mesh) conn(other *Mesh, number int) (*conn, error) {
 	return c, nil
 }
 
-// lower returns m's end of a lane to the given mesh, whose rank is higher, creating it if necessary. Unlike
-// Mesh.conn, it is called by the higher rank. It works even after m has closed, so that the frames that m sent
-// earlier can still be received.
+// lower returns m's connection to the higher-ranked mesh other on the given lane number, creating it if necessary.
+// The higher rank calls it to share that connection's pipes. Unlike Mesh.conn, it works even after m has closed, so
+// that the frames that m sent earlier can still be received.
 func (m *Mesh) lower(other *Mesh, number int) *conn {
 	key := lane{other.self, number}
 	m.mu.Lock()

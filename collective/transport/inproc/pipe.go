@@ -14,7 +14,7 @@ func (c *conn) Recv(tag transport.Tag, p []byte, fold transport.Fold) error {
 	return c.in.recv(tag, p, fold)
 }
 
-// A pipe carries the frames of a lane in one direction, through a ring buffer of slots.
+// A pipe is one direction of a connection between two ranks: a bounded FIFO queue of frames.
 type pipe struct {
 	from, to *Mesh
 
@@ -79,7 +79,7 @@ func (p *pipe) send(tag transport.Tag, data []byte) error {
 	return nil
 }
 
-// keep copies a small frame into the slot, so that the sender need not wait.
+// keep copies a small frame into queue entry s, so that the sender can return without waiting for the receiver.
 func (s *slot) keep(data []byte) {
 	if cap(s.eager) < len(data) {
 		size := 64

@@ -190,8 +190,8 @@ func (a *arena) alloc(bytes int, user bool) (block, error) {
 	return b, nil
 }
 
-// span returns the location of the page table entries for the pages in s, as a byte range of the arena. The page
-// table maps each page to the block that owns it.
+// span returns the byte range of the arena that holds the page table entries for the address range s. The arena's
+// page table maps each page to the allocated block that owns it.
 func (a *arena) span(s span) span {
 	return span{pagesAt + s.from/a.page*4, pagesAt + (s.to-1)/a.page*4 + 4}
 }

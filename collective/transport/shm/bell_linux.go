@@ -81,8 +81,9 @@ type ringer struct {
 	bells map[uint64]int // maps the peer's descriptor to the local one, or to −1 if it cannot be opened
 }
 
-// wakeAt wakes the peer by writing to its wakeup pipe, whose descriptor number the peer has published in e. If the
-// pipe cannot be opened, the peer wakes up later by timeout.
+// wakeAt wakes the peer by writing to its wakeup pipe. e is the peer's side of a connection in shared memory, where
+// the peer has published the pipe's descriptor number. If the pipe cannot be opened, the peer wakes up later by
+// timeout.
 func (r *ringer) wakeAt(e *end) {
 	number := e.bell.Load()
 	r.mu.Lock()

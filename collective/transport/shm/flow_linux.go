@@ -78,7 +78,8 @@ func (m *Mesh) sleep(w *transport.Waiting, near *localWaits) error {
 	return err
 }
 
-// localWaits holds the shared-memory lanes of a transport.Waiting.
+// localWaits holds those connections of a transport.Waiting that go through shared memory, each with the condition
+// that the caller is waiting for.
 type localWaits struct {
 	lanes [2 * transport.MaxFlows]*lane
 	calls [2 * transport.MaxFlows]*call
@@ -101,8 +102,8 @@ func (b *localWaits) find(w *transport.Waiting) {
 	}
 }
 
-// occupy marks the waits in b as accessing shared memory, or clears that mark. The memory is not unmapped while a
-// wait is marked.
+// occupy records, for each connection in b, whether the waiting goroutine is accessing its shared memory. The
+// memory is not unmapped while busy is true.
 func (b *localWaits) occupy(busy bool) {
 	for _, c := range b.calls[:b.n] {
 		c.busy.Store(busy)

@@ -54,8 +54,8 @@ func (m *memory) bytes(off uint64, n int) []byte {
 	return unsafe.Slice((*byte)(m.at(off)), n)
 }
 
-// A word is a value in shared memory whose changes peers wait for. A peer sets a flag before it sleeps on a word,
-// so that the writer knows to wake it.
+// A word is a 64-bit value in shared memory that one process writes and its peers wait on. A flag is a futex that a
+// peer sets before it goes to sleep waiting for a word to change, so that the writer knows to wake it.
 type (
 	word = atomic.Uint64
 	flag = atomic.Uint32
@@ -92,8 +92,9 @@ func (m *memory) area(lane int) []byte {
 	return m.bytes(areasAt+uint64(lane)*transport.AreaBytes, transport.AreaBytes)[:transport.AreaBytes:transport.AreaBytes]
 }
 
-// An end is one process's side of a lane to a local peer, stored in that process's shared memory. The process
-// writes the fields of type word, and the peer sets those of type flag.
+// An end is one process's side of a ring buffer connection (a lane) to a peer on the same host. It is stored in
+// that process's shared memory. The process writes the ring positions and the other fields of type word. The peer
+// sets the fields of type flag to ask for a wakeup.
 type end struct {
 	ring  word // offset of the outgoing ring, or 0 if it is not allocated yet
 	size  word // size of the outgoing ring

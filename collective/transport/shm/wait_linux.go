@@ -12,14 +12,15 @@ import (
 )
 
 // A call is the state of a goroutine that may block on shared memory. It lets a closing mesh wake that goroutine
-// and wait for it. There is one per board and one per lane direction.
+// and wait for it. Each transport.Board has one, and so does each direction of a shared-memory connection.
 type call struct {
 	busy   atomic.Bool // the caller may be accessing shared memory
 	asleep atomic.Pointer[flag]
 	until  unix.Timespec
 }
 
-// A wait is the condition that word w, in the memory of peer from, reaches target.
+// A wait describes the condition that a blocked call waits for: a counter (w) in the shared memory of a peer (from)
+// reaches the value target.
 type wait struct {
 	from   *localPeer
 	w      *word

@@ -172,7 +172,8 @@ func readMessage(r io.Reader) (h header, body []byte, err error) {
 	return h, body, nil
 }
 
-// opened dials a lane at the request of the peer, which has the lower rank and therefore does not dial.
+// opened handles a peer's request to dial the data connection that key identifies. Only the higher rank of a pair
+// dials, so the lower rank sends this request when it needs the connection.
 func (m *Mesh) opened(key laneKey) {
 	if l, first := m.lane(key); first {
 		m.begin(func() { m.open(l) })

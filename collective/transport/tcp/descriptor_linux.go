@@ -142,8 +142,8 @@ func (p *pollSet) add(l *lane, out bool) error {
 	return nil
 }
 
-// sleep blocks until a lane in the set is ready, the mesh closes, bell.Descriptor becomes readable, or bell.Limit
-// expires.
+// sleep blocks until a socket in the set is ready, the mesh closes, the extra file descriptor bell.Descriptor
+// becomes readable, or the timeout bell.Limit expires.
 func (p *pollSet) sleep(bell Bell) error {
 	n := p.n
 	if n > 0 {

@@ -87,7 +87,8 @@ func (m *Mesh) acquireHandshake(ctx context.Context) error {
 	}
 }
 
-// try makes one connection attempt and releases the caller's handshake slot. again reports whether a failure may be
+// try makes one attempt to connect to peer. The caller must have called acquireHandshake, which limits concurrent
+// handshakes, and try releases what that call acquired. The result again reports whether a failure may be
 // transient.
 func (m *Mesh) try(ctx context.Context, peer transport.Peer, lane uint16) (conn *wire, again bool, err error) {
 	greeted := sync.OnceFunc(func() { <-m.handshakes })

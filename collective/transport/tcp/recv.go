@@ -113,8 +113,9 @@ func (l *lane) pull(tag transport.Tag, p []byte, fold transport.Fold, raw bool) 
 	return moved, true, nil
 }
 
-// begin reads a header together with the data that follows it. A small payload goes to the buffer, and the start of
-// a large payload goes directly to its destination. whole reports whether the header is complete.
+// begin starts receiving a frame. It reads the header together with the data that follows it. A small payload goes
+// to the receive buffer, and the start of a large payload goes directly to its destination. The result whole
+// reports whether the complete header has arrived.
 func (l *lane) begin(tag transport.Tag, p []byte, fold transport.Fold, raw bool) (moved int, whole bool, err error) {
 	in := &l.incoming
 	direct := 0 // payload bytes read directly to their destination

@@ -128,7 +128,8 @@ func (p spinPolicy) again(w *transport.Waiting) bool {
 	return true
 }
 
-// A Bell gives [Mesh.Sleep] two more reasons to return: Descriptor becomes readable, or the timeout Limit expires.
+// A Bell lets another transport bound or interrupt [Mesh.Sleep]. Sleep returns early when the file descriptor
+// Descriptor becomes readable, or when the timeout Limit expires.
 type Bell struct {
 	Descriptor int // 0 for none
 	Limit      time.Duration

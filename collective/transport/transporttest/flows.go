@@ -150,7 +150,8 @@ func (w *world) lanesTo(one int) {
 	})
 }
 
-// flowsTo returns lane 0 from each other rank to peer. Tests call it before they inject a failure.
+// flowsTo returns every other rank's non-blocking connection to peer on lane 0, keyed by rank. Tests call it before
+// they inject a failure.
 func (w *world) flowsTo(peer int) map[int]transport.Flow {
 	w.t.Helper()
 	flows := map[int]transport.Flow{}

@@ -66,8 +66,9 @@ func testSharing(t *testing.T, s setup) {
 	}
 }
 
-// round runs one synchronization round on board b. The rank writes test data to its note and area and publishes
-// tick. It then waits for every rank and verifies that rank's data.
+// round runs one round of shared-memory synchronization on b. The rank writes test data to its two shared buffers
+// (Board.Note and Board.Area) and advances its clock to tick. It then waits for every rank to reach tick, and
+// verifies that rank's data.
 func (w *world) round(b transport.Board, rank int, tick uint32) error {
 	n := len(w.fabrics)
 	say := func(r int) []byte { return fmt.Appendf(nil, "rank %d at %d", r, tick) }

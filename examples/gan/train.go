@@ -130,7 +130,8 @@ func apply(weights G.Nodes, x *G.Node) *G.Node {
 	return x
 }
 
-// player is the graph that trains one of the two networks.
+// A player holds the gorgonia graph and tape machine that train one of the GAN's two networks, the generator or the
+// critic.
 type player struct {
 	noise, real, fake *G.Node
 	learnables        G.Nodes

@@ -66,7 +66,8 @@ func (f Files) Load(s Source) (train, test Set, err error) {
 	return f.open()
 }
 
-// complete fills in the files that have no path. It calls find with the index of each such file in f.all.
+// complete sets each of the four files in f that has no path to the result of find. The argument of find is the
+// file's index in f.all.
 func (f *Files) complete(s Source, find func(i int) (File, error)) error {
 	for i, own := range f.all() {
 		if own.Path != "" {

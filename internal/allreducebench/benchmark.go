@@ -72,7 +72,8 @@ func (b *benchmark) vector(bytes int) (x []float32, free func() error, err error
 	}, nil
 }
 
-// bench returns the duration of each timed call in seconds.
+// bench all-reduces x repeatedly for about the given number of seconds, after a warm-up, and returns the duration
+// of each call in seconds. It checks the result before and after.
 func bench(c *collective.Comm, x []float32, seconds float64) ([]float64, error) {
 	if err := check(c, x); err != nil {
 		return nil, err

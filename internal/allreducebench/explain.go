@@ -22,7 +22,8 @@ const (
 	hopeless = 10
 )
 
-// An Explanation records why an algorithm was chosen for a size, and whether it was the fastest.
+// An Explanation records why an all-reduce algorithm was chosen for a message size, and whether it was the fastest
+// one measured.
 type Explanation struct {
 	Bytes     int     `json:"bytes"`
 	Chosen    string  `json:"chosen"`
@@ -35,7 +36,7 @@ type Explanation struct {
 	Tried     []Trial `json:"tried"`
 }
 
-// A Trial is the result for one algorithm.
+// A Trial holds the predicted and the measured time of one all-reduce algorithm at one message size.
 type Trial struct {
 	Algorithm string  `json:"algorithm"`
 	Predicted float64 `json:"predicted_us"`
@@ -44,7 +45,8 @@ type Trial struct {
 	times []float64
 }
 
-// explain tries all algorithms on x.
+// explain times the all-reduce algorithms on x, except those predicted to be far slower than the best. Rank 0
+// prints how the automatically chosen algorithm compares with the others.
 func (b *benchmark) explain(x []float32) error {
 	bytes := 4 * len(x)
 	var trials []Trial
@@ -141,7 +143,7 @@ func (b *benchmark) judge(bytes int, chosen string, trials []Trial) Explanation 
 	return e
 }
 
-// why returns the reason for the choice.
+// why returns the reason that the all-reduce algorithm named chosen was selected for a message of the given size.
 func (b *benchmark) why(bytes int, chosen string) string {
 	if _, err := topology.Find(topology.AllReduce, chosen); err != nil {
 		return "all ranks reach each other's memory"

@@ -27,7 +27,8 @@ type Options struct {
 	Explain   bool
 }
 
-// InProcess is an additional transport that runs all ranks as goroutines in rank 0's process.
+// InProcess is the value of Options.Transport that runs all ranks as goroutines in rank 0's process. Only the
+// benchmark offers this transport.
 const InProcess = "inproc"
 
 // The kinds of buffer to reduce.
@@ -36,7 +37,7 @@ const (
 	allocSlice  = "slice"  // from make
 )
 
-// Flags declares the flags.
+// Flags defines the benchmark's command-line flags on fs. Parsing fs then fills in o.
 func (o *Options) Flags(fs *flag.FlagSet) {
 	fs.StringVar(&o.Sizes, "s", "4,1K,64K,1M,16M,64M", "`SIZES` in bytes")
 	fs.Float64Var(&o.Seconds, "t", 1, "`SECONDS` to measure each size for")

@@ -29,7 +29,7 @@ type AgentOrder struct {
 	Keep json.RawMessage `json:"keep,omitempty"`
 }
 
-// A StartOrder tells an agent to start a candidate, which is a process that may be assigned a rank.
+// A StartOrder tells a host's agent to start a worker process, which the launcher may later assign a rank.
 type StartOrder struct {
 	Member string `json:"member"`
 	Rank   int    `json:"rank"` // rank used to label the process's output
@@ -91,7 +91,8 @@ type AgentHello struct {
 	Access FolderAccess `json:"access,omitzero"`
 }
 
-// FolderAccess describes the checkpoint directory permissions of an agent that does not run as the job's owner.
+// FolderAccess reports what access a host's agent has to the job's checkpoint directory, when the agent runs as a
+// different user than the job's owner.
 type FolderAccess struct {
 	User   string `json:"user"`             // user that the agent and its ranks run as
 	UID    int    `json:"uid"`              // ID of User
@@ -166,7 +167,8 @@ type fileRequest struct {
 	Offset int64  `json:"offset"`
 }
 
-// The response to a fileRequest is one of these type bytes, followed by the payload.
+// The response to a request for a piece of a file (fileRequest) starts with one of these bytes, which says what the
+// rest of the response holds.
 const (
 	fileData  = 'd' // the next bytes of the file
 	fileLast  = 'l' // the final bytes of the file

@@ -24,7 +24,8 @@ const tasksProtocol = "gorun-tasks-1"
 // programs.
 const nextPortAfter = time.Second
 
-// A StepTask is one of the processes that a scheduler started together as a job step, without a launcher.
+// A StepTask describes one of the processes (tasks) that a cluster scheduler started together as a job step, as
+// Slurm's srun does. Such processes have no gorun launcher, and find each other with [DialStep].
 type StepTask struct {
 	Step         string // the scheduler's name for the job step
 	Index, Count int

@@ -8,7 +8,8 @@ const BenchmarkVariable = "GORUN_BENCHMARK"
 // cost.
 const AlgorithmAuto = "auto"
 
-// Setup describes the hardware and communication volume of a benchmark rank.
+// Setup describes the conditions under which a rank of a benchmark job runs: its host and CPU cores, the all-reduce
+// algorithm, the bytes reduced per step, and the measured network speed.
 type Setup struct {
 	Host  string `json:"host"`
 	Cores int    `json:"cores"` // CPU cores available to all ranks on the host together

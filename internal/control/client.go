@@ -155,7 +155,8 @@ func pingEvery(brokers string) time.Duration {
 // replica that could lead the job.
 const LeaseWithin = (pingsMissed+1)*pingAlone + goneAfter
 
-// listen subscribes to commands and fetches the current command.
+// listen subscribes to the launcher's commands, to leader changes and to requests to resend step reports. It then
+// fetches the last command that the launcher issued before this client connected.
 func (c *Client) listen(ctx context.Context) error {
 	_, err := c.nc.Subscribe(c.prefix+subjectCommand, func(m *nats.Msg) {
 		if o, err := decode[order](m.Data); err == nil {

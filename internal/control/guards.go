@@ -23,9 +23,9 @@ func OnNaNs() []string { return []string{OnNaNStop, OnNaNSkip, OnNaNRestore} }
 // writes the entire state in every step.
 const DefaultVerifyEvery = 100
 
-// StepsOnlyVariable is the environment variable that is "true" in a rank that connects to its job only to report
-// steps. The rank sets the variable itself. Such ranks don't use the worker API, and are all restarted together (a
-// gang).
+// StepsOnlyVariable is the name of an environment variable that a rank sets to "true" if it runs its own training
+// loop and connects to the job only to report its steps. Such ranks don't use the worker API, so they cannot
+// recover individually and are all restarted together.
 const StepsOnlyVariable = "GORUN_STEPS_ONLY"
 
 // Guards configures the protections against training that goes wrong without crashing, or runs too long.

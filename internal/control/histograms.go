@@ -17,7 +17,8 @@ type Histogram struct {
 	Counts       [Bins]uint16 // in bins of equal width from Min to Max
 }
 
-// Histograms holds the histograms of one step. Like Values, it is immutable, and structs hold it by pointer.
+// Histograms holds the histograms of a model's parameters at one training step. It must not be modified once it is
+// sent. Structs hold it by pointer, so that they stay comparable.
 type Histograms []Histogram
 
 func (h *Histogram) floats() [4]*float64 { return [...]*float64{&h.Min, &h.Max, &h.Sum, &h.Squares} }

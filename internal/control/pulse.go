@@ -44,12 +44,12 @@ type Shard struct {
 // For returns how long the rank has been in its current activity.
 func (p Pulse) For() time.Duration { return time.Duration(p.ForMS * float64(time.Millisecond)) }
 
-// StallWorks is a multiplier for the stall timeout. The product is how long a busy rank that still sends heartbeats
-// may keep its peers waiting.
+// StallWorks is how long a rank that is busy but still sends heartbeats may keep its peers waiting, as a multiple
+// of the stall timeout (--stall).
 const StallWorks = 12
 
-// StallOnlyCopy is a multiplier for the stall timeout. The product is how long the job waits for an unresponsive
-// rank or host that holds the only copy of some training state.
+// StallOnlyCopy is how long the job waits for an unresponsive rank or host that holds the only copy of some
+// training state, as a multiple of the stall timeout (--stall).
 const StallOnlyCopy = 120
 
 // PulseEvery returns the heartbeat interval for the given stall timeout. A timeout of 0 means that stall detection

@@ -31,8 +31,9 @@ func (c Receipt) covers(r *Report) bool {
 	return !c.Keep || r.Generation < c.Generation || r.Generation == c.Generation && r.Step <= c.Step
 }
 
-// A Recorder is a Handler that may crash between receiving step reports and writing them. A coordinator replica is
-// one. Ranks keep their reports until the Recorder confirms that they are written.
+// A Recorder is a [Handler] that confirms which step reports it has written to the job's metrics. A handler that
+// may crash between receiving reports and writing them, such as a coordinator replica, implements it. Ranks then
+// keep their reports until they are confirmed.
 type Recorder interface {
 	// Recorded returns a receipt for the reports written so far, and whether the handler is ready to accept
 	// reports.

@@ -16,8 +16,9 @@ const maxVisits = 1 << 10
 // ErrLater means that a request cannot be decided yet. The CLI command retries it for a few seconds.
 var ErrLater = errors.New("try again")
 
-// Steering holds the launcher's handlers for requests from CLI commands. Log and Events may block for the request's
-// Hold duration, or until ctx is done.
+// Steering holds the launcher's handlers for requests from CLI commands, which read a running job's output or
+// events, stop it, resize it or drain a host. Log and Events are long polls: they may block for the request's Hold
+// duration, or until ctx is done.
 type Steering struct {
 	Log    func(ctx context.Context, q LogRequest) LogReply
 	Events func(ctx context.Context, q EventsRequest) EventsReply

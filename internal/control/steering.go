@@ -17,7 +17,8 @@ type LogRequest struct {
 	Follower string `json:"follower,omitempty"`
 }
 
-// A LogReply holds some of the requested lines, in order.
+// A LogReply is the response to a [LogRequest]. It holds the next batch of the job's output lines, in order, and
+// the position to continue from.
 type LogReply struct {
 	Lines  []LogLines `json:"lines,omitempty"`
 	Next   uint64     `json:"next"`             // From for the next request
@@ -27,7 +28,7 @@ type LogReply struct {
 	End    *End       `json:"end,omitempty"`    // set if there will be no more lines
 }
 
-// LogLines holds complete lines from one origin.
+// LogLines holds complete lines of a job's output that one rank, or gorun itself, wrote to one stream.
 type LogLines struct {
 	Origin Origin `json:"origin"`
 	Rank   int    `json:"rank"` // -1 for gorun
@@ -67,7 +68,8 @@ type EventsRequest struct {
 	Follower string        `json:"follower,omitempty"`
 }
 
-// An EventsReply holds some of the requested events, in order.
+// An EventsReply is the response to an [EventsRequest]. It holds the next batch of entries of the job's event log,
+// in order.
 type EventsReply struct {
 	Events []Event `json:"events,omitempty"`
 	Next   uint64  `json:"next"`
@@ -127,7 +129,7 @@ type leaveRequest struct {
 	Follower string `json:"follower"`
 }
 
-// A StopReply reports how long stopping may take.
+// A StopReply is the response to a [StopRequest]. It reports how long the ranks are given to exit by themselves.
 type StopReply struct {
 	Grace time.Duration `json:"grace"` // time that ranks have to exit by themselves
 }

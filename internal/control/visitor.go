@@ -95,8 +95,9 @@ func Visit(ctx context.Context, job, brokers, seed string) (*Visitor, error) {
 	return v, nil
 }
 
-// Name returns the ID that this Visitor should put in the Follower field of streaming log and event requests. Once
-// Name has been called, Close tells the launcher that this client has left.
+// Name returns this client's ID. A client that keeps polling for output or events, such as gorun logs -f, puts the
+// ID in the Follower field of each [LogRequest] or [EventsRequest]. Once Name has been called, Close tells the
+// launcher that this client has left.
 func (v *Visitor) Name() string {
 	v.known = true
 	return v.name

@@ -155,8 +155,8 @@ type sayRequest struct {
 	Line   string `json:"line"`
 }
 
-// An order is the current Command with a sequence number. Seq increases with each command, so that clients can
-// ignore duplicates.
+// An order is the launcher's latest [Command] to the ranks, with a sequence number. Seq increases with each
+// command, so that clients can ignore duplicates.
 type order struct {
 	Seq     uint64  `json:"seq"`
 	Command Command `json:"command"`

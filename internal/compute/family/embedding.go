@@ -2,7 +2,8 @@ package family
 
 import "encoding/json"
 
-// Embedding describes a text model's token embedding, by the names of the network's weights.
+// Embedding names the weights of a text model's token embedding table and of its output layer, and says whether
+// they are tied.
 type Embedding struct {
 	Table string // vocabulary × width; "" for an image model
 	Head  string // the weight that predicts tokens

@@ -97,7 +97,8 @@ func inRange[T any](name string, value *T, want string, ok func(T) bool) error {
 	return nil
 }
 
-// texts is a setting that is a list of strings, one string, or null.
+// texts is a list of strings in a JSON configuration file, where it may also be written as a single string or as
+// null.
 type texts []string
 
 func (t *texts) UnmarshalJSON(text []byte) error {

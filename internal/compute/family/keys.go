@@ -2,7 +2,8 @@ package family
 
 import "github.com/gorun-ml/gorun/internal/ml/settings"
 
-// commonKeys classifies the keys that the config.json of any family may have.
+// commonKeys classifies the config.json keys that any architecture may have and that gorun does not apply. A key is
+// either harmless, because it never changes a result, or unsupported unless it has one of the listed values.
 var commonKeys = settings.Rules{
 	Harmless: "" +
 		// Where the file comes from, and notes for other programs.
@@ -50,8 +51,9 @@ var familyKeys = map[string]settings.Rules{
 	"vit": encoderKeys.With(settings.Rules{Harmless: "encoder_stride pooler_output_size pooler_act"}),
 }
 
-// aliases holds three sizes under BERT's config.json keys, for architectures that have their own keys for them. If
-// a file has both keys, BERT's takes precedence, as in transformers.
+// aliases holds a model's width, number of layers and number of heads under the config.json keys that BERT uses.
+// Architectures that have their own keys for these sizes accept BERT's too. If a file has both keys, BERT's takes
+// precedence, as in transformers.
 type aliases struct {
 	AliasWidth  int `json:"hidden_size"`
 	AliasLayers int `json:"num_hidden_layers"`

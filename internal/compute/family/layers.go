@@ -58,7 +58,8 @@ func reshape(b *nn.Builder, x nn.Value, to ...int) nn.Value {
 	return b.Op(op.Reshape{To: op.DimsOf(to...)}, x)
 }
 
-// compare returns 1 where the comparison "x f number" is true, and 0 elsewhere.
+// compare compares each element of x with number, using the op.Pairwise comparison named f. The result is 1 where
+// the comparison is true, and 0 elsewhere.
 func compare(b *nn.Builder, x nn.Value, f string, number int) nn.Value {
 	return b.Op(op.Pairwise{F: f}, x, b.Constant("number", func(to []float32) { to[0] = float32(number) }, 1))
 }

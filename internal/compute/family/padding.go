@@ -5,8 +5,8 @@ import (
 	"github.com/gorun-ml/gorun/worker/op"
 )
 
-// Padding describes the padding token. Opens is set if the tokenizer also puts that token at the start of every
-// text, and Closes if it puts it at the end. That happens when the pad token is the end-of-text token.
+// Padding describes a tokenizer's pad token. Opens is set if the tokenizer also puts that token at the start of
+// every text, and Closes if it puts it at the end. That happens when the pad token is the end-of-text token.
 type Padding struct {
 	Token         int
 	Opens, Closes bool

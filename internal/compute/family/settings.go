@@ -103,7 +103,8 @@ func (a activation) check(name string) error {
 	return nil
 }
 
-// numbers is a setting that is a list, one number, or null.
+// numbers is a list of integers in a JSON configuration file, where it may also be written as a single integer or
+// as null.
 type numbers []int
 
 func (n *numbers) UnmarshalJSON(text []byte) error {

@@ -55,7 +55,8 @@ var vitSpellings = [][2]string{
 	{".output.dense", ".mlp.fc2"},
 }
 
-// respell translates a name from one column of vitSpellings to the other.
+// respell converts a ViT tensor name between its form in stored files (0) and its in-memory form in transformers
+// (1). The arguments from and to are those numbers, which index the pairs in vitSpellings.
 func respell(name string, from, to int) string {
 	for _, s := range vitSpellings {
 		name = strings.Replace(name, s[from], s[to], 1)

@@ -38,7 +38,8 @@ func AllReduce(w topology.World, l topology.Links, algorithm string, bytes int64
 	return topology.Estimate(w, named.Algorithm(0), bytes, l), true
 }
 
-// Step is a training step: every rank computes, and then waits for the rest of the all-reduce.
+// Step models the time of a data-parallel training step. Every rank computes, and then waits for the part of the
+// gradient all-reduce that did not overlap with the computation.
 type Step struct {
 	Compute time.Duration
 	Overlap float64 // the fraction of Compute during which gradients are already being sent

@@ -12,8 +12,9 @@ import (
 	"github.com/gorun-ml/gorun/topology"
 )
 
-// Variable is an environment variable that names a directory. If it is set, a program does not train. It reads a
-// Request from RequestFile in that directory and writes its Description to DescriptionFile, both as JSON.
+// Variable is the environment variable through which gorun plan asks a training program to describe its model
+// instead of training. Its value is a directory. The program reads a [Request] from RequestFile in that directory
+// and writes its [Description] to DescriptionFile, both as JSON.
 const (
 	Variable        = "GORUN_PLAN"
 	RequestFile     = "request.json"
@@ -55,8 +56,8 @@ type Description struct {
 	Limit    string // why the model rejects a larger Split, if it does
 }
 
-// A Variant describes a model's layers at one tensor-parallel degree, Parts, as seen by the first tensor-parallel
-// shard.
+// A Variant holds the costs of a model's layers when the model is split into Parts tensor-parallel shards. The
+// costs are those of the first shard, which is the largest.
 type Variant struct {
 	Parts   int
 	Starts  map[int][]int // by number of chunks: the first layer of each
@@ -64,7 +65,8 @@ type Variant struct {
 	Ties    []Tie
 }
 
-// A Tie is a parameter that several layers use. Only the first of them includes it in Layer.Params.
+// A Tie is a parameter that several layers share, such as a tied embedding. Only the first of those layers counts
+// it in Layer.Params.
 type Tie struct {
 	Params     float64
 	Replicated bool  // every tensor-parallel rank holds all of it

@@ -25,7 +25,8 @@ type Division struct {
 	ShareState      bool `json:"share_state"`
 }
 
-// Fields formats the division as worker.State fields. It is empty for plain data parallelism.
+// Fields formats the parallelism layout as the worker.State fields that select it, such as "Split: 2, Recompute:
+// true". The result is empty for plain data parallelism.
 func (d Division) Fields() string {
 	var fields []string
 	add := func(set bool, name string, value any) {

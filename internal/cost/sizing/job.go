@@ -90,7 +90,8 @@ func (j *job) recomputes(run []Layer, i int) bool {
 	return run[i].Recomputes || j.Recompute && i < len(run)-1
 }
 
-// A load holds the element counts of a rank's layers.
+// A load totals the sizes of the layers that one rank holds, in elements: their parameters by kind, and their
+// embedding lookups.
 type load struct {
 	params, frozen float64
 	dense          float64 // the part of params with dense gradients
@@ -122,8 +123,9 @@ func (j *job) stageLoad(stage int) load { return j.load(slices.Concat(j.chunks(s
 // shardCopies is the number of ranks that hold each shard of the state, so that losing one loses no steps.
 const shardCopies = 2
 
-// kept returns the average fraction of a sharded tensor group that a rank holds: min(1, 2/d) for d replicas. It is 1
-// without ShardOptimizer and ShardParameters.
+// kept returns the average fraction of the sharded training state that a rank holds. Each shard is stored on two
+// ranks, so the fraction is min(1, 2/d) for d data-parallel replicas. It is 1 without ShardOptimizer and
+// ShardParameters.
 func (j *job) kept() float64 {
 	if !j.ShardOptimizer && !j.ShardParameters {
 		return 1
@@ -131,8 +133,9 @@ func (j *job) kept() float64 {
 	return min(1, shardCopies/float64(j.replicas))
 }
 
-// largestShard returns how many of the given dense elements of w the rank with the largest shard holds. Tensors are
-// never split, so some rank holds all of the largest one.
+// largestShard returns the size in elements of the largest shard, when the given number of elements from the layers
+// in w are sharded across the data-parallel replicas. Tensors are never split, so some rank holds all of the
+// largest tensor.
 func (j *job) largestShard(w load, numbers float64) float64 {
 	return max(j.kept()*numbers, min(numbers, w.largestTensors[0]))
 }
@@ -145,5 +148,6 @@ func (j *job) rowCopies() float64 {
 	return 1
 }
 
-// lookups returns the number of table elements that a rank with load w fetches in a step. A row is fetched only once.
+// lookups returns the number of elements that a rank fetches from row-sharded embedding tables in one step, given
+// the sizes w of its layers. A row is fetched only once per step.
 func (j *job) lookups(w load) float64 { return min(w.lookups*float64(j.Accumulate), j.model.Tables) }

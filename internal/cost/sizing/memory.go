@@ -11,7 +11,8 @@ import (
 // multiplication.
 const runtimeBytes = 24 << 20
 
-// usualBucketBytes stands in for the bucket size that a job derives from its network.
+// usualBucketBytes is the gradient bucket size that the estimates assume if the program sets none. A real job
+// derives the size from its network.
 const usualBucketBytes = 2 << 20
 
 // Memory is the peak memory of one rank, in bytes. Total is the sum of the other fields and the runtime overhead.
@@ -26,9 +27,10 @@ type Memory struct {
 	Startup     int64 `json:"startup"` // how much more a rank needs while it holds the initial values than in a step
 }
 
-// Needs returns the memory that the program needs with its own settings: the estimate for its largest rank, and a
-// lower bound on the bytes that all ranks of the first host need together. known is false if the settings are
-// impossible for the model or the ranks.
+// Needs estimates the memory that the training program described by d needs on cluster c, with the parallelism
+// layout that the program itself configures. rank is the estimate for its largest rank, and host is a lower bound
+// on the bytes that all ranks of the first host need together. known is false if that layout is impossible for the
+// model or the number of ranks.
 func Needs(d *Description, c Cluster) (rank Memory, host int64, known bool) {
 	s, err := settle(d, c)
 	if err != nil {
@@ -42,8 +44,9 @@ func Needs(d *Description, c Cluster) (rank Memory, host int64, known bool) {
 	return rank, j.hostMinimum(c.Hosts[0].Ranks), true
 }
 
-// memory returns the memory of the rank that needs the largest fraction of what its host has per rank, and whether
-// all ranks fit. Any rank may get any stage.
+// memory returns the peak memory of the rank that comes closest to its limit, or exceeds it most, and whether all
+// ranks fit. A rank's limit is an equal share of its host's memory. Any host may get any pipeline stage, so all
+// combinations are considered.
 func (j *job) memory() (most Memory, fits bool) {
 	fullest := -1.0
 	for _, h := range slices.Compact(slices.Clone(j.hosts)) {
@@ -61,8 +64,9 @@ func (j *job) memory() (most Memory, fits bool) {
 // A state holds the sizes of what a rank keeps between steps, in elements.
 type state struct{ weights, gradients, moments float64 }
 
-// state returns the training state of a rank with load w, on a host with onHost ranks. shard returns how many of the
-// given sharded elements the rank holds.
+// state returns the sizes of a rank's weights, gradients and optimizer state. w holds the sizes of the rank's
+// layers, and onHost is the number of ranks on its host. The callback shard returns how many of a given number of
+// sharded elements the rank holds.
 func (j *job) state(w load, onHost int, shard func(numbers float64) float64) state {
 	versions := float64(1 + j.model.Copies)
 	tables := j.model.Tables * j.rowCopies() / float64(j.Ranks)
@@ -84,7 +88,8 @@ func (j *job) state(w load, onHost int, shard func(numbers float64) float64) sta
 	return s
 }
 
-// initial returns the number of initial values that a starting rank holds in addition to its state.
+// initial returns the number of initial parameter values that a rank holds temporarily at startup, in addition to
+// its training state. w holds the sizes of the rank's layers.
 func (j *job) initial(w load) float64 {
 	if j.ShareState {
 		return w.params
@@ -142,7 +147,7 @@ func (j *job) evenness() float64 {
 	return min(1, ((whole-replicated)/float64(j.Split)+replicated)/first)
 }
 
-// buffers returns the number of elements in the communication buffers of a rank with load w.
+// buffers returns the number of elements in a rank's communication buffers, given the sizes w of its layers.
 func (j *job) buffers(w load) float64 {
 	// The window of ShardParameters holds about five buckets: weights and gradients in use, and three in transit. A
 	// tensor that exceeds the bucket size gets a bucket of its own.

@@ -85,8 +85,9 @@ func (p Plan) shown() (rows []Option) {
 	return rows
 }
 
-// needless reports whether o's sharding saves no memory that matters. That is so if a layout of the same shape with a
-// simpler sharding fits without more recomputation, or if o is too large as well and hardly smaller.
+// needless reports whether the sharding in layout o saves too little memory to be worth listing. It compares o with
+// the other layouts that have the same tensor and pipeline parallelism, and no more sharding or recomputation. The
+// sharding is needless if one of those fits in memory, or if o does not fit either and is hardly smaller.
 func (p Plan) needless(o Option) bool {
 	return slices.ContainsFunc(p.Options, func(other Option) bool {
 		if other.Split != o.Split || other.Stages != o.Stages || other.sharding() > o.sharding() || o.sharding() == unsharded {

@@ -24,8 +24,8 @@ type Step struct {
 // last bucket.
 const unhidden = 0.1
 
-// exposed returns how much of a transfer that takes ns delays a concurrent computation. A local transfer is not
-// hidden at all, because the same cores do both.
+// exposed returns the nanoseconds of a transfer that a concurrent computation does not hide. ns and computation are
+// their durations. A transfer within a host (local) is not hidden at all, because the same cores do both.
 func exposed(ns, computation float64, local bool) float64 {
 	if local {
 		return ns
@@ -33,7 +33,8 @@ func exposed(ns, computation float64, local bool) float64 {
 	return max(ns-computation, unhidden*ns)
 }
 
-// waits holds the nanoseconds of a model chunk's passes that go to communication. The fields are those of Step.
+// waits holds the nanoseconds that the forward and backward passes of a model chunk spend on communication:
+// tensor-parallel all-reduces (sums), all-gathers of sharded weights (gather), and reductions of their gradients.
 type waits struct{ sums, gather, gradients float64 }
 
 // work estimates the time of the forward and backward passes of one model chunk for one micro-batch, and the part of
@@ -134,8 +135,9 @@ func (j *job) step() (Step, error) {
 	return s, nil
 }
 
-// addUpdate adds the nanoseconds that follow the passes to s: the all-reduce of the gradients that every rank holds,
-// and the optimizer update. backward is the duration of the last backward pass, which overlaps with the all-reduce.
+// addUpdate adds to s the nanoseconds of the work that follows the backward pass: the all-reduce of the unsharded
+// gradients, and the optimizer update. crowd is the number of ranks per core. backward is the duration of the last
+// backward pass, which overlaps with the all-reduce.
 func (j *job) addUpdate(s *Step, crowd, backward float64) {
 	whole, updated := make([]float64, j.Stages), make([]float64, j.Stages)
 	for stage := range whole {

@@ -19,8 +19,8 @@ func (AllSum) Backward([]Shape) Backward {
 	return Backward{[]Step{{AllSum{}, []Ref{Given}}}, []int{0}}
 }
 
-// Random marks the result as dependent on the step, so that it is never folded into a constant. Even the sum of a
-// constant depends on the number of ranks.
+// Random marks AllSum as an operator whose result does not depend on its operand alone, so that it is never
+// constant-folded. Even the sum of a constant depends on the number of ranks.
 func (AllSum) Random() {}
 
 // InPlace marks that the result may overwrite the operand.

@@ -79,7 +79,7 @@ func (a Attention) Run(c *Call) {
 	parallel.For(h.rows*h.Heads, 2*h.productTime(), bind(h, c), attend)
 }
 
-// attend computes attention for the heads [lo, hi), which are counted through all samples.
+// attend computes attention for the heads with indices in [lo, hi). Head i of sample r has the index r·Heads + i.
 func attend(c bound[heads], t *parallel.Thread, lo, hi int) {
 	h, w := c.op, c.workspace(t)
 	floats := w.Floats(h.maxScores() + h.scratch())
@@ -121,8 +121,9 @@ func (a attentionGradient) Run(c *Call) {
 	parallel.For(h.rows*h.groups(), 5*h.productTime(), bind(h, c), attendBackward)
 }
 
-// attendBackward computes the gradient for the groups of heads [lo, hi), which are counted through all samples. The
-// heads of a group add to the same keys and values, so one thread computes them all.
+// attendBackward computes the attention gradient for the key/value head groups with indices in [lo, hi). Groups are
+// numbered consecutively over all samples of the batch. The query heads of a group add to the gradients of the same
+// keys and values, so one thread computes them all.
 func attendBackward(c bound[heads], t *parallel.Thread, lo, hi int) {
 	h, w := c.op, c.workspace(t)
 	room := h.maxScores()

@@ -172,8 +172,9 @@ func channelSums(c bound[batchNormSums], t *parallel.Thread, lo, hi int) {
 	}
 }
 
-// sumsAboutPadding returns Σ g and Σ g·(x - mean) for a padding row. Unlike vec.SumsAbout, it skips the elements
-// where g is 0, because x may hold any value there.
+// sumsAboutPadding returns Σ g and Σ g·(x - mean) for a row that only pads the batch, where x is the batch norm's
+// input and g is its output gradient. Unlike vec.SumsAbout, it skips the elements where g is 0, because x may hold
+// any value there.
 func sumsAboutPadding(x, g []float32, mean float32) (plain, along float32) {
 	for i, v := range g[:len(x)] {
 		if v != 0 {

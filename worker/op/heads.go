@@ -33,7 +33,8 @@ func (a Attention) heads(qkv Shape) heads {
 // queries against all keys.
 func (h heads) maxScores() int { return min(queries, h.places) * h.places }
 
-// scratch returns the size of a block's scratch space: its bias, and one query's scores for dropout.
+// scratch returns the number of floats of scratch space that attention needs for one block of queries. The space
+// holds the additive bias that masks padding, and one query's scores during dropout.
 func (h heads) scratch() int { return 2*h.places + dropoutGroup }
 
 // A block is the unit in which Attention is computed: a range of queries of one sample and head, together with the
@@ -55,8 +56,9 @@ func (h heads) productTime() time.Duration {
 	return parallel.Products(h.rows * h.places * h.places * h.width)
 }
 
-// clearGroups zeroes the keys and values of the groups [lo, hi), which are counted through all samples. It also zeroes
-// their queries, which a block without keys does not write.
+// clearGroups zeroes the keys, values and queries in the packed tensor qkv, for the key/value head groups with
+// indices in [lo, hi). Groups are numbered consecutively over all samples of the batch. The queries are included
+// because the backward pass does not write those that attend to no key.
 func (h heads) clearGroups(qkv []float32, lo, hi int) {
 	groups := h.groups()
 	for r := lo / groups; r*groups < hi; r++ {
@@ -70,8 +72,8 @@ func (h heads) clearGroups(qkv []float32, lo, hi int) {
 	}
 }
 
-// each calls f for every block of queries in the heads [lo, hi), which are counted through all samples. The slice
-// scratch has h.scratch() elements.
+// each calls f for every block of queries of the attention heads with indices in [lo, hi). Head i of sample r has
+// the index r·Heads + i. The slice scratch must have h.scratch() elements.
 func (h heads) each(c *Call, lo, hi int, scratch []float32, f func(block)) {
 	groups := h.groups()
 	for r := lo / h.Heads; r*h.Heads < hi; r++ {

@@ -40,7 +40,7 @@ func (e CrossEntropyPart) Backward([]Shape) Backward {
 	return Backward{[]Step{{crossEntropyPartGradient(e), []Ref{0, 1, Given, Result}}}, []int{0, None}}
 }
 
-// Random marks the result as dependent on the step, so that it is never folded into a constant.
+// Random marks the operator's result as dependent on other ranks, so that it is never constant-folded.
 func (CrossEntropyPart) Random() {}
 
 // Run computes each row's loss in two passes over the local logits, and blocks until all tensor-parallel shards

@@ -49,7 +49,8 @@ type Alias interface {
 	Alias()
 }
 
-// A Random is an Op whose result depends on Call.Draw, so the same operands can give different results.
+// A Random is an Op whose result depends on the step's random seed or on other ranks (see [Draw]), so the same
+// operands can give different results.
 type Random interface {
 	Op
 	Random()

@@ -36,11 +36,12 @@ type Leave struct{}
 // Shape returns the shape of the operand.
 func (Leave) Shape(in []Shape) (Shape, error) { return alike("sum over tensor-parallel shards", 1, in) }
 
-// Backward passes the gradient through, unlike that of AllSum. The shards share one loss, so each already has the
-// full gradient.
+// Backward passes the gradient through without an all-reduce, unlike [AllSum.Backward]. All tensor-parallel shards
+// compute the same loss, so each already has the full gradient.
 func (Leave) Backward([]Shape) Backward { return Backward{Of: []int{Same}} }
 
-// Random marks the result as dependent on the step, so that even the sum of a constant is not folded.
+// Random marks the operator's result as dependent on other ranks, so that it is not constant-folded even if its
+// operand is constant.
 func (Leave) Random() {}
 
 // InPlace marks that the result may overwrite the operand.

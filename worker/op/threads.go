@@ -10,8 +10,8 @@ import (
 // are therefore the same for any number of threads. Matrix multiplications, convolutions and element-wise functions
 // are divided by their kernels.
 
-// A bound is a Call together with its operator's attributes. It is the argument of a parallel loop, whose body
-// would be allocated if it captured them.
+// A bound pairs a Call with its operator's attributes, so that both can be passed to the body of a parallel loop as
+// one argument. A closure that captured them instead would cause a heap allocation.
 type bound[O any] struct {
 	op O
 	*Call

@@ -141,7 +141,8 @@ func run(t testing.TB, o op.Op, reads []float32, operands []op.View) (result op.
 	return c.Out, c.Saved
 }
 
-// call returns the arguments for running o.
+// call returns an op.Call that runs o on operands, with garbage in the output memory. If o is a backward operator,
+// reads is the data that the forward operator saved for it.
 func call(o op.Op, operands []op.View, reads []float32) *op.Call {
 	shapes := shapesOf(operands)
 	shape, _ := o.Shape(shapes)

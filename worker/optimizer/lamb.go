@@ -18,7 +18,8 @@ func (o *LAMB) Init(params []worker.Tensor) ([]worker.Tensor, error) {
 	return (*Adam)(o).init("optimizer.LAMB", params, 1e-6)
 }
 
-// NeedsWholeTensors marks the optimizer as a worker.NormBasedOptimizer.
+// NeedsWholeTensors marks LAMB as a [worker.NormBasedOptimizer]: its update depends on the norm of each whole
+// tensor.
 func (o *LAMB) NeedsWholeTensors() {}
 
 // Another returns a new, uninitialized optimizer with the same settings.

@@ -28,7 +28,8 @@ func (o *LARS) Init(params []worker.Tensor) ([]worker.Tensor, error) {
 	return o.create(name, params, o.Exclude, "momentum")
 }
 
-// NeedsWholeTensors marks the optimizer as a worker.NormBasedOptimizer.
+// NeedsWholeTensors marks LARS as a [worker.NormBasedOptimizer]: its update depends on the norm of each whole
+// tensor.
 func (o *LARS) NeedsWholeTensors() {}
 
 // Another returns a new, uninitialized optimizer with the same settings.

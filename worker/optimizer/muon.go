@@ -64,7 +64,7 @@ const (
 	SpectralUnclamped                       // √(fan-out/fan-in)
 )
 
-// factor returns the factor for a matrix.
+// factor returns the factor by which a multiplies the learning rate for a weight matrix with the shape of m.
 func (a RateAdjustment) factor(m *tensor.Matrix) float64 {
 	out, in := float64(m.Rows), float64(m.Cols)
 	if m.InOut {
@@ -188,7 +188,8 @@ func (o *Muon) StepRows(rate, factor float64, params, grads []worker.Tensor, row
 	return nil
 }
 
-// checkStep validates what a step's arguments must satisfy before they are divided between Muon and AdamW.
+// checkStep validates a step's arguments before they are divided between Muon and AdamW. It rejects wrong counts,
+// and hidden-layer matrices that have a sparse gradient or are tensor-parallel shards outside Session.Train.
 func (o *Muon) checkStep(params, grads []worker.Tensor, rows []*worker.Rows) error {
 	if err := o.checkCounts(len(o.slots), params, grads, rows); err != nil {
 		return err
@@ -204,7 +205,8 @@ func (o *Muon) checkStep(params, grads []worker.Tensor, rows []*worker.Rows) err
 	return nil
 }
 
-// toward returns the update x += share·(factor·g − x), which is PyTorch's lerp.
+// toward returns SGD settings whose update moves x toward the scaled gradient g: x += share·(factor·g − x), like
+// torch.lerp.
 func toward(factor, share float64) optim.SGD {
 	return optim.SGD{Factor: float32(-factor), Decay: 1, Rate: float32(share)}
 }
@@ -223,7 +225,8 @@ func (g *group) add(i int, p worker.Tensor) int {
 	return len(g.indices) - 1
 }
 
-// pick copies the group's share of a step's arguments, and returns g.
+// pick selects the entries of params, grads and rows that belong to the group's parameters, stores them in g, and
+// returns g.
 func (g *group) pick(params, grads []worker.Tensor, rows []*worker.Rows) *group {
 	for k, i := range g.indices {
 		g.params[k], g.grads[k], g.rows[k] = params[i], grads[i], nil

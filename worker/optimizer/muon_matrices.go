@@ -45,8 +45,9 @@ func (o *muonMatrices) SetMatrices(matrices []*tensor.Matrix) { o.matrices = mat
 
 func (o *muonMatrices) Direction(param int) []float32 { return o.directions[o.slots[param]] }
 
-// Propose leaves the momentum m unchanged. The step will set it to m' = μ·m + (1−μ)·g. The direction is m' or, with
-// Nesterov momentum, μ·m' + (1−μ)·g = μ²·m + (1−μ²)·g.
+// Propose computes a weight matrix's update direction, before orthogonalization, from its gradient g = factor·grad.
+// It leaves the momentum buffer m unchanged; the step later sets it to m' = μ·m + (1−μ)·g, where μ is Momentum. The
+// direction is m' or, with Nesterov momentum, μ·m' + (1−μ)·g = μ²·m + (1−μ²)·g.
 func (o *muonMatrices) Propose(param int, factor float64, grad []float32) {
 	kept := o.Momentum
 	if !o.NoNesterov {

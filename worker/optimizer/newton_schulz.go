@@ -28,12 +28,14 @@ type newtonSchulz struct {
 	work       workspace
 }
 
-// workspace is a type of its own so that helper threads don't share it with the model's products, which may round to
-// bfloat16.
+// workspace is the scratch memory for the matrix multiplications of Newton-Schulz. It is a distinct type so that
+// helper threads, which keep scratch memory by type, don't reuse the model's workspace, which may be set to round
+// to bfloat16.
 type workspace struct{ gemm.Workspace }
 
-// restartEvery is the number of iterations after which R is computed from X again. Each iteration multiplies the
-// rounding errors in R's small eigenvalues by a², which is about 12.
+// restartEvery is the number of Newton-Schulz iterations after which the Gram matrix R = X·Xᵀ is recomputed from
+// the matrix X. Each iteration multiplies the rounding errors in R's small eigenvalues by the square of the first
+// coefficient, which is about 12.
 const restartEvery = 3
 
 // run divides the rows × cols matrix x by its Frobenius norm, or by epsilon if that is larger. It then applies the
@@ -58,7 +60,8 @@ func (s *newtonSchulz) run(x []float32, rows, cols, steps int, abc [3]float64, e
 	}
 }
 
-// reserve sizes the memory for an X with the given shorter side and number of elements.
+// reserve grows the scratch memory to fit a matrix that has the given number of elements, and whose shorter side is
+// n.
 func (s *newtonSchulz) reserve(n, elements int) {
 	const line = 16 // an odd number of cache lines per row spreads a column over all sets of the cache
 	s.n, s.stride = n, ((n+line-1)/line|1)*line
@@ -68,7 +71,8 @@ func (s *newtonSchulz) reserve(n, elements int) {
 	s.copied = slices.Grow(s.copied[:0], elements)[:elements]
 }
 
-// iterate computes Q from R, for the given number of iterations.
+// iterate runs the given number of Newton-Schulz iterations on the Gram matrix R = X·Xᵀ in s.r, with the
+// coefficients abc. It stores in s.q the matrix Q for which Q·X is the result of those iterations.
 func (s *newtonSchulz) iterate(steps int, abc [3]float64) {
 	for step := range steps {
 		copy(s.z, s.r)
@@ -104,7 +108,8 @@ func (s *newtonSchulz) symmetric(p gemm.Product) {
 	parallel.For((t.strips()+1)/2, parallel.Products(p.M*p.N*p.K/2), t, triangle.pairs)
 }
 
-// A triangle is a product with a symmetric result. It is computed in strips of columns, from the diagonal down.
+// A triangle is a matrix multiplication whose result is symmetric, so that only the lower triangle is computed. The
+// work is divided into strips of columns, each from the diagonal down.
 type triangle struct {
 	gemm.Product
 	width int // of a strip
@@ -113,7 +118,8 @@ type triangle struct {
 
 func (t triangle) strips() int { return (t.N + t.width - 1) / t.width }
 
-// pairs computes the strips [lo, hi) from the left and from the right. Each such pair takes about the same time.
+// pairs computes, for each k in [lo, hi), the k-th strip of columns from the left of the symmetric result and the
+// k-th from the right. Pairing a tall strip with a short one balances the work between threads.
 func (t triangle) pairs(thread *parallel.Thread, lo, hi int) {
 	work := &parallel.Scratch(thread, t.work).Workspace
 	for left := lo; left < hi; left++ {
@@ -124,7 +130,8 @@ func (t triangle) pairs(thread *parallel.Thread, lo, hi int) {
 	}
 }
 
-// strip computes strip k, and copies it to the upper triangle.
+// strip computes the k-th strip of columns of the symmetric result, from the diagonal down, and mirrors it into the
+// upper triangle.
 func (t triangle) strip(work *gemm.Workspace, k int) {
 	first, end := k*t.width, min((k+1)*t.width, t.N)
 	p := t.Columns(first, end)

@@ -6,7 +6,7 @@ import (
 	"time"
 )
 
-// Repetition counts and limits.
+// Repetition counts and limits for timing messages between ranks.
 const (
 	pings   = 24              // round trips of small messages
 	repeats = 4               // repetitions of large messages and of concurrent measurements

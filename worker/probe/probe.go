@@ -17,8 +17,9 @@ import (
 // lane, so they reuse the connections that the probe opens.
 const lane = 0
 
-// boardLane is the lane whose transport.Board the probe uses to synchronize ranks through shared memory. It is the
-// last lane, so it does not conflict with communicators, which allocate lanes from 0.
+// boardLane selects the transport.Board (a shared-memory area) through which the probe synchronizes the ranks of a
+// host. Each lane, or independent channel of the transport, has its own. The probe uses the last lane, because
+// communicators allocate theirs from 0.
 const boardLane = transport.MaxLanes - 1
 
 // maxTransfer limits the time spent on slow links. The probe tries the next message size, which is four times

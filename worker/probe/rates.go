@@ -37,7 +37,8 @@ const (
 )
 
 // Rates measures the bandwidth of the same inter-host links as Measure, and returns the results on rank 0. Every
-// rank must call it, while no collective is running on the first lane.
+// rank must call it. It sends on the transport's first set of connections (lane 0), so no collective may be using
+// those.
 func Rates(mesh transport.Mesh, w topology.World, rank int, e Effort) (rates []Rate, err error) {
 	p := &prober{mesh: mesh, rank: rank, tree: newTree(mesh, rank, w.Size()), hosts: w.ByHost()}
 	all, err := p.tryAll(e)

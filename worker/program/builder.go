@@ -98,8 +98,9 @@ func (b *Builder) Gradients(o op.Op, result, given Value, in ...Value) ([]Value,
 	return grads, nil
 }
 
-// Announce adds a hook for v, typically a gradient. When a run reaches this point of the program, v is complete,
-// and the run calls its ready callback. The hook's Hook.ID is id.
+// Announce makes every run of the program call its ready callback at this point, to signal that v, typically a
+// gradient, is complete. The caller can then use v while the rest of the program runs. The call is recorded as a
+// [Hook] with the given id.
 func (b *Builder) Announce(v Value, id int) {
 	b.code = append(b.code, instruction{in: []Value{v}, out: none, saver: none, hook: id})
 }

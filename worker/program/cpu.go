@@ -60,7 +60,7 @@ type step struct {
 // Time makes every later run add the duration of instruction i to spent[i]. It implements Timed.
 func (s *step) Time(spent []time.Duration) { s.spent = spent }
 
-// arena returns n elements of the arena, starting at offset.
+// arena returns n elements of the program's planned memory for intermediate tensors, starting at offset.
 func (s *step) arena(offset, n int) []float32 {
 	if offset < s.program.Kept {
 		return s.kept[offset:][:n:n]
@@ -156,8 +156,8 @@ func (s *step) run(from, to int, d op.Draw, ready func(hook int)) (err error) {
 	return nil
 }
 
-// Finite reports whether v is known to contain no NaN or infinity, without reading v. It is for use in the ready
-// callback, on the value that the callback is called for.
+// Finite reports whether v is known to contain no NaN or infinity, without reading v. Call it only inside the
+// callback (ready) by which a run signals that v is complete.
 func (s *step) Finite(v Value) bool {
 	c := &s.program.Code[s.last]
 	o, ok := c.Op.(op.Bounded)

@@ -9,8 +9,9 @@ func (b *Builder) Pause(read ...Value) {
 	b.code = append(b.code, instruction{in: read, out: none, saver: none, pause: true})
 }
 
-// Lend is like Announce, but the caller may read v only during the ready callback. v can therefore stay in the
-// program's memory, and needs no separate buffer.
+// Lend makes every run call its ready callback at this point, to signal that v is complete. Unlike with
+// [Builder.Announce], the caller may read v only during that callback, so v can stay in the program's memory and
+// needs no separate buffer.
 func (b *Builder) Lend(v Value, id int) {
 	b.code = append(b.code, instruction{in: []Value{v}, out: none, saver: none, hook: id, lent: true})
 }
@@ -86,7 +87,8 @@ func (s Slots) Bytes() int {
 	return 4 * n
 }
 
-// LoadSlots loads each program once per slot. The result is indexed as steps[program][slot].
+// LoadSlots loads one instance of each program per run that can be in flight (a slot), such as a micro-batch of a
+// pipeline. All instances share their scratch memory. The result is indexed as steps[program][slot].
 func (c CPU) LoadSlots(s Slots) (steps [][]Phased) {
 	memory, work := aligned(s.Bytes()/4), c.workspace()
 	scratch, rest := memory[:s.scratch()], memory[s.scratch():]

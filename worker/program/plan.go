@@ -10,7 +10,8 @@ import (
 // align is the alignment of tensor offsets, in elements (64 bytes).
 const align = 16
 
-// A lifetime is a region of the arena, together with the inclusive range of instructions during which it is in use.
+// A lifetime is a region of the program's memory for intermediate tensors (the arena), together with the inclusive
+// range of instructions during which the region is in use.
 type lifetime struct {
 	from, to int
 	size     int

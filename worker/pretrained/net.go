@@ -98,9 +98,10 @@ func (f *File) failing(err error) nn.Net {
 	}
 }
 
-// fits returns an error if the file's weights don't match the network, or if the given number of ranks can't hold
-// it in host bytes of memory. host is 0 if unknown. fits counts weights and gradients. The job checks the memory
-// for optimizer state and activations later, once it is known.
+// fits returns an error if the file's weights don't match the network n, or if the given number of ranks on one
+// host can't hold n in memory. The argument host is the host's memory in bytes, or 0 if unknown. Only weights and
+// gradients are counted. The job checks the memory for optimizer state and activations later, once their size is
+// known.
 func (f *File) fits(n nn.Net, host int64, ranks int) error {
 	all, _, err := n.Weights()
 	if err != nil || host == 0 {

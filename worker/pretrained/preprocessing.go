@@ -5,7 +5,8 @@ import (
 	"github.com/gorun-ml/gorun/serving/bundle"
 )
 
-// Family returns the model's traits from its config.json. Pad is the tokenizer's pad token if it has one.
+// Family describes the model's inputs and outputs, according to its config.json. The field Pad of the result is the
+// tokenizer's padding token, if the tokenizer has one.
 func (f *File) Family() Traits {
 	traits := f.family.Traits
 	traits.Pad = f.padding().Token

@@ -83,8 +83,9 @@ func (g *graph) run(o op.Op, out Value, ties [][]int, in ...Value) (Value, error
 	return out, err
 }
 
-// fold evaluates o on constants. If a gorun operator is applied to the model's own constants, the result is cached
-// for the model's other programs, so that a weight is transposed only once.
+// fold performs constant folding: it evaluates o on the constant operands in. If o is an operator of package op and
+// the operands come from the model's own constants, the result is cached for all translations of the model, so that
+// a weight is transposed only once, for example.
 func (g *graph) fold(o op.Op, out Value, in []Value) (Value, error) {
 	if _, ok := o.(op.Alias); ok {
 		out.data, out.kept = in[0].data, in[0].kept

@@ -149,7 +149,7 @@ func (g *graph) either(n *onnx.Node, numbers []int64, texts []string) (*dictiona
 	return g.dictionary(from, to, g.otherwise(n, to.Type))
 }
 
-// otherwise returns n's default value for unknown keys.
+// otherwise returns the value of type t that the lookup node n, such as a LabelEncoder, outputs for unknown keys.
 func (g *graph) otherwise(n *onnx.Node, t onnx.Type) Value {
 	switch {
 	case t == onnx.String:

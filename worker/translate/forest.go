@@ -23,7 +23,7 @@ type forest[T real] struct {
 	join     aggregation
 }
 
-// aggregation is the function that combines the votes of the trees.
+// aggregation selects how a tree ensemble combines the leaf weights of its trees, as in ONNX's aggregate_function.
 type aggregation uint8
 
 const (

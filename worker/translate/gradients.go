@@ -114,7 +114,8 @@ func (g *graph) derive(name string, out Value, ties [][]int, run func(c *op.Call
 // isFloat reports whether v is floating-point, and so can have a gradient.
 func (v Value) isFloat() bool { return floating(v.Type) && v.Held <= Double }
 
-// width returns the number of float32 slots per element, for values and gradients alike.
+// width returns the number of float32 words that one element of storage type h occupies, in a value or in its
+// gradient: 2 for 64-bit types, and 1 otherwise.
 func (h Held) width() int {
 	if h.Wide() {
 		return 2

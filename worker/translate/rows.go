@@ -91,9 +91,9 @@ func (g *graph) follow(v Value, out op.Shape, ties []int) rowLayout {
 	return rowLayout(out[:ties[a]].Size() * within)
 }
 
-// axis returns the axis of s that contains the batch dimension under layout p, or -1 if no single axis does. The
-// axis may merge several dimensions, as within × rows × …, where within is the size of those that precede the
-// batch.
+// axis returns the axis of shape s that contains the batch dimension, whose position in memory is p, or -1 if no
+// single axis does. A reshape may have merged the batch with other dimensions into that axis. The result within is
+// the total size of the merged dimensions that precede the batch.
 func (g *graph) axis(s op.Shape, p rowLayout) (axis, within int) {
 	before := 1
 	for a, d := range s {

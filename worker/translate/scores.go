@@ -37,7 +37,7 @@ func (g *graph) labels(n *onnx.Node) (labels, error) {
 type decider func(sums []float64, scores []float32) (class int)
 
 // classify sets both outputs of the classifier node n: each row's label, and the given number of scores per row.
-// The decider derives them from sums, the model's raw outputs.
+// The last argument is the function that derives them from sums, the model's raw outputs.
 func (g *graph) classify(n *onnx.Node, sums Value, l labels, scores int, of decider) error {
 	rows, width := sums.Shape[0], sums.Shape[1]
 	run := func(c *op.Call) {

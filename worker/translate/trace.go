@@ -29,8 +29,8 @@ type Trace struct {
 	counted    []constant
 }
 
-// trainingLimitFactor multiplies the limit on elements per row (Numbers) in training, where the ONNX file is the
-// user's own and therefore trusted.
+// trainingLimitFactor raises the limit on the size of a model's intermediate results per sample (see Numbers) for
+// training, where the ONNX file is the user's own and therefore trusted.
 const trainingLimitFactor = 16
 
 // Trace translates the ONNX model m into differentiable operators, for the given inputs and a batch size of rows.

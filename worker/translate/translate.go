@@ -44,8 +44,8 @@ type Program struct {
 	counted []constant
 }
 
-// Numbers is the limit on the total number of elements per row in all intermediate results of a model (half a GiB).
-// A model that needs more is assumed to be crafted to exhaust memory.
+// Numbers is the maximum total number of elements in all of a model's intermediate results, per sample (half a GiB
+// of float32). A model that needs more is assumed to be crafted to exhaust memory.
 const Numbers = 1 << 27
 
 // maxIndexList is the maximum length of a precomputed list of indices.

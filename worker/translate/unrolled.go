@@ -45,7 +45,8 @@ func (u *unroller) choose(by, a, b Value) Value {
 
 func single(x float32) Value { return constantOf(onnx.Float32, nil, x) }
 
-// activate applies activation k of a direction to a gate.
+// activate applies the k-th activation function of d, one direction of a recurrent layer, to the gate values v. It
+// first clips v if the layer has a clip attribute.
 func (u *unroller) activate(d direction, k int, v Value) Value {
 	if d.clip > 0 {
 		v = u.join("min", u.join("max", v, single(-d.clip)), single(d.clip))

@@ -93,7 +93,7 @@ func floating(t onnx.Type) bool {
 	return false
 }
 
-// number is the set of Go types that correspond to the values of Held.
+// number is the set of Go types in which a program stores tensor elements, one for each storage type (see Held).
 type number interface {
 	float32 | float64 | int64 | uint64
 }
@@ -188,5 +188,6 @@ func (g *graph) scalar(n *onnx.Node, i int) (float64, error) {
 	return list[0], nil
 }
 
-// Numbers64 reinterprets the memory of a tensor whose storage type is Whole as int64 values.
+// Numbers64 reinterprets data as int64 values, without copying. It must be the memory of a tensor that is stored as
+// 64-bit integers (see [Whole]).
 func Numbers64(data []float32) []int64 { return numbers[int64](data) }

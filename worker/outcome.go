@@ -167,9 +167,10 @@ func (s *Session) reportOutcome(o Outcome, sums totals) {
 	s.release()
 }
 
-// Replicated is a Foreign state whose snapshots are identical on all ranks, as in package dist. It gets the same
-// safeguards as a Model: EndStep compares the snapshots between ranks, and --on-nan and --histograms work. Tensors
-// must alias the snapshot's memory, so that it can be repaired.
+// Replicated is the state of a program that trains with another framework (see [Foreign]) and whose snapshots are
+// identical on all ranks, as in package dist. It gets the same safeguards as a Model: EndStep compares the
+// snapshots between ranks, and --on-nan and --histograms work. The method Tensors must return the snapshot's own
+// memory, so that a snapshot that has diverged can be repaired in place.
 type Replicated interface {
 	Foreign
 	// Params returns the trained tensors of the newest snapshot, as float32.

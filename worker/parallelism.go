@@ -21,8 +21,9 @@ import (
 	"github.com/gorun-ml/gorun/worker/internal/steptime"
 )
 
-// parallelism is a rank's place on the device mesh in one generation, and the means by which its passes reach the
-// parts of the model that other ranks hold. It is zero if the State has no Model.
+// parallelism holds a rank's position on the device mesh for one generation (a period with a fixed set of ranks).
+// It also holds the process groups and the pipeline, FSDP and embedding helpers through which the forward and
+// backward passes communicate with other ranks. It is zero if the State has no Model.
 type parallelism struct {
 	mesh.Position
 	mesh       *mesh.Mesh
@@ -36,13 +37,14 @@ type parallelism struct {
 // spare reports whether this rank is left over after forming complete replicas, and so computes nothing.
 func (p *parallelism) spare() bool { return p.mesh != nil && p.Replica == len(p.mesh.Replicas) }
 
-// scores reports whether this rank counts the loss and the metrics of its replica.
+// scores reports whether this rank is the one that counts the loss and the metrics for its model replica. That is
+// the first tensor-parallel shard of the last pipeline stage.
 func (p *parallelism) scores() bool {
 	return p.mesh == nil || !p.spare() && p.Coordinate == p.mesh.Size()-p.mesh.Parts
 }
 
-// Role returns the part of the model that this rank holds in this generation. Without Split and Stages it is the
-// zero Role.
+// Role returns the tensor-parallel shard and the pipeline stage that this rank holds in this session. It returns
+// the zero Role, which means the whole model, unless [State.Split] or [State.Stages] enables model parallelism.
 func (s *Session) Role() Role {
 	if s.parallel.mesh == nil || s.st.coordinates() == 1 {
 		return Role{}
@@ -50,7 +52,8 @@ func (s *Session) Role() Role {
 	return s.st.role(s.parallel.Coordinate)
 }
 
-// role returns the Role of a coordinate.
+// role converts a mesh coordinate, which is a rank's index within its model replica, to a tensor-parallel shard and
+// a pipeline stage.
 func (st *State) role(coordinate int) Role {
 	s := st.settings()
 	r := Role{Part: coordinate % s.Parts, Parts: s.Parts, Stage: coordinate / s.Parts, Stages: s.Stages, Chunks: 1}
@@ -60,8 +63,9 @@ func (st *State) role(coordinate int) Role {
 	return r
 }
 
-// Replica returns this rank's data-parallel index and the number of replicas. Without Split and Stages they equal
-// Rank and Size. A spare rank computes no samples, and its number equals replicas.
+// Replica returns this rank's data-parallel index (number) and the data-parallel degree (replicas). Without tensor
+// or pipeline parallelism they equal Rank and Size. A rank that is left over after forming complete model replicas
+// is a spare: it computes no samples, and its number equals replicas.
 func (s *Session) Replica() (number, replicas int) {
 	if s.parallel.mesh == nil {
 		return s.rank, s.size
@@ -83,8 +87,9 @@ func (st *State) microBatches(rows int) int {
 	return sizing.MicroBatches(st.accumulate, max(st.Stages, 1), rows)
 }
 
-// lanes returns the number of communicator lanes that a session needs. Embedding lookups get their own lane, because
-// they run concurrently with the forward and backward pass.
+// lanes returns the number of collectives that a session must be able to run concurrently, each on its own
+// collective.Lane. Lookups in row-sharded embedding tables need an extra one, because they overlap with the forward
+// and backward passes.
 func (st *State) lanes() int {
 	if len(st.tables) > 0 {
 		return lanes + 1
@@ -92,7 +97,8 @@ func (st *State) lanes() int {
 	return lanes
 }
 
-// arrange returns a mesh of the given ranks, on which they keep their coordinates if possible.
+// arrange returns a device mesh of the ranks in members. If possible, each rank keeps the tensor-parallel shard and
+// pipeline stage that it currently holds according to ranks.
 func (s *Session) arrange(members []int, ranks *census) *mesh.Mesh {
 	current := make([]int, s.size)
 	for r, status := range ranks.status {
@@ -101,8 +107,8 @@ func (s *Session) arrange(members []int, ranks *census) *mesh.Mesh {
 	return mesh.Arrange(s.st.settings().Shape, members, current, s.comm.World().Hosts, s.st.SecondCopy)
 }
 
-// joinMesh puts all ranks on a mesh, reduces this rank's model to its coordinate, and opens its process groups. It is
-// collective.
+// joinMesh arranges all ranks on a device mesh, shrinks this rank's model to its tensor-parallel shard and pipeline
+// stage, and opens the rank's process groups. It is collective.
 func (s *Session) joinMesh(ranks *census) (err error) {
 	st, p := s.st, &s.parallel
 	p.mesh = s.arrange(allRanks(s.size), ranks)
@@ -134,8 +140,8 @@ func allRanks(n int) []int {
 	return ranks
 }
 
-// take reduces the model to its part at a coordinate, with initial values. The store keeps its shards. setModel must
-// be called next.
+// take shrinks the model to the tensor-parallel shard and pipeline stage of the given mesh coordinate, and resets
+// it to its initial values. The shards of training state in st.store are kept. setModel must be called next.
 func (st *State) take(coordinate int) error {
 	st.store.DetachModel()
 	st.all, st.model, st.optimizer, st.average, st.best = st.common(), nil, nil, nil, nil
@@ -145,8 +151,9 @@ func (st *State) take(coordinate int) error {
 	return nil
 }
 
-// exchangeModules all-gathers the descriptions of the model's parts, and fails if data-parallel peers disagree on
-// them. It is collective.
+// exchangeModules all-gathers descriptions of the tensors in each rank's part of the model, and returns the
+// resulting layout of the whole model. It fails if data-parallel peers have different tensors, or if the frozen
+// weights differ. It is collective.
 func (s *Session) exchangeModules() (*mesh.Layout, error) {
 	own, err := s.st.describeModel()
 	if err != nil {
@@ -176,7 +183,8 @@ func (s *Session) exchangeModules() (*mesh.Layout, error) {
 	return s.st.place(modules)
 }
 
-// connectModel lets the model's passes reach the other ranks, once this rank holds its shards. It is collective.
+// connectModel sets up the communication that the forward and backward passes need for row-sharded embedding
+// tables, FSDP, and tensor and pipeline parallelism. This rank must already hold its shards. It is collective.
 func (s *Session) connectModel() (err error) {
 	st, p := s.st, &s.parallel
 	if spares := s.size % st.coordinates(); spares > 0 {
@@ -230,7 +238,8 @@ func (s *Session) disconnectModel() (err error) {
 var errNoParameters = BadInput(errors.New("with ShardParameters no rank has all parameters: " +
 	"use Session.Evaluate, or call the model on rank 0 after the loop over Steps"))
 
-// borrow is the callback for ShardableModel.Borrow.
+// borrow runs a forward or backward pass under FSDP, gathering each parameter when the pass needs it. It is the
+// callback that is passed to ShardableModel.Borrow, and fails outside a session.
 func (st *State) borrow(pass Loan) error {
 	if st.runSharded == nil {
 		return errNoParameters
@@ -238,7 +247,8 @@ func (st *State) borrow(pass Loan) error {
 	return st.runSharded(pass)
 }
 
-// runSharded runs a pass with sharded parameters. It fails if the program has called the model directly.
+// runSharded runs a forward or backward pass under FSDP, gathering each parameter when the pass needs it. It fails
+// if the program has called the model directly instead of through the Session.
 func (s *Session) runSharded(pass Loan) error {
 	if !s.whole.working || s.parallel.fsdp == nil {
 		return errNoParameters
@@ -251,8 +261,9 @@ func (s *Session) runSharded(pass Loan) error {
 	})
 }
 
-// sumInPass all-reduces values during a forward or backward pass, for tensor parallelism or synchronized batch
-// normalization. Buckets in flight use other lanes.
+// sumInPass all-reduces x during a forward or backward pass, for tensor parallelism or synchronized batch
+// normalization. It may overlap with the all-reduces of gradient buckets, which use separate channels (see
+// collective.Lane).
 func (s *Session) sumInPass(c *collective.Comm, x []float32) error {
 	if s.stepper != nil && s.stepper.inPass {
 		s.stepper.timings.Record(steptime.Compute)
@@ -276,13 +287,15 @@ func (st *State) heldShards() []control.Shard {
 	return held
 }
 
-// joinHost connects the ranks that share their state with this one. It is collective.
+// joinHost connects this rank to the other ranks of its host, with which it keeps one copy of the parameters and
+// optimizer state in shared memory (State.ShareState). It is collective.
 func (s *Session) joinHost() error {
 	s.st.Optimizer.(DeviceOptimizer).RunOn(s.st.host.Log)
 	return s.st.host.Join(s.ctx, s.gen.ID, s.comm, &s.p.doing)
 }
 
-// unshare makes the state private to this process when Run returns.
+// unshare moves the training state out of the host's shared memory (State.ShareState) into this process's private
+// memory. It is called when Run returns.
 func (st *State) unshare() error {
 	if st.host == nil {
 		return nil
@@ -295,7 +308,8 @@ func (st *State) unshare() error {
 	return err
 }
 
-// describeChunks tells the pipeline stage, if there is one, about the model's chunks as they are compiled now.
+// describeChunks passes the description of each compiled model chunk (virtual pipeline stage) to this rank's
+// pipeline stage. It does nothing without pipeline parallelism.
 func (s *Session) describeChunks() {
 	if s.parallel.stage == nil {
 		return
@@ -307,7 +321,7 @@ func (s *Session) describeChunks() {
 	s.parallel.stage.SetChunks(chunks)
 }
 
-// describeShard names a shard in messages.
+// describeShard returns a readable name for the shard k of the training state, for log and error messages.
 func (st *State) describeShard(k mesh.Key) string {
 	l := st.store.Layout
 	switch {

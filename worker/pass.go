@@ -27,8 +27,9 @@ func (x *stepper) fetch(read Row) (err error) {
 	return x.lookups.Begin(x.step.Number, x.batch, &x.timings)
 }
 
-// pass runs the forward and backward passes of the step's micro-batches, and stores this rank's loss in the last
-// bucket. The other buckets start their all-reduce as soon as their gradients are final.
+// pass runs the forward and backward passes of the step's micro-batches. It stores this rank's loss in the last
+// gradient bucket, to be all-reduced with the gradients. The other buckets start their all-reduce as soon as their
+// gradients are final.
 func (x *stepper) pass(read Row) (err error) {
 	if m, ok := x.st.Model.(batchSized); ok {
 		m.SetBatchSize(x.step.Weight)
@@ -102,7 +103,8 @@ func (x *stepper) samples(micro int) (lo, hi int) {
 	return min(micro*rows, n), min((micro+1)*rows, n)
 }
 
-// Load writes a micro-batch into the model, or only its mask if inputs is false. It implements pipeline.Step.
+// Load copies a micro-batch into the model's inputs. If inputs is false, it sets only the mask that tells real
+// samples from padding rows. It implements pipeline.Step.
 func (x *stepper) Load(micro int, inputs bool) {
 	lo, hi := x.samples(micro)
 	switch {
@@ -119,8 +121,9 @@ func (x *stepper) Load(micro int, inputs bool) {
 	}
 }
 
-// Forwarded accumulates the statistics of a micro-batch, and counts its ignored targets if its loss was computed. It
-// implements pipeline.Step.
+// Forwarded is called after a micro-batch's forward pass, and accumulates the batch statistics that the model
+// observed, such as those of batch normalization. If the pass computed the loss (scored), Forwarded also counts the
+// targets that the loss ignored. It implements pipeline.Step.
 func (x *stepper) Forwarded(micro int, scored bool) {
 	if x.observer != nil {
 		stats := x.reducer.Stats()
@@ -133,17 +136,21 @@ func (x *stepper) Forwarded(micro int, scored bool) {
 	}
 }
 
-// Reverse implements pipeline.Step.
+// Reverse is called before a micro-batch's backward pass. It tells the lookups in row-sharded embedding tables, if
+// any, which micro-batch the next gradients belong to. It implements pipeline.Step.
 func (x *stepper) Reverse(micro int) {
 	if x.lookups != nil {
 		x.lookups.Reverse(micro)
 	}
 }
 
-// gradient is the callback of Model.Backward.
+// gradient is the callback that Model.Backward calls with each finished gradient. It passes the gradient to
+// Gradient, for the current micro-batch.
 func (x *stepper) gradient(param int, grad []float32) { x.Gradient(param, grad, x.first, x.last) }
 
-// Gradient checks one micro-batch's gradient, and passes it to the reducer. It implements pipeline.Step.
+// Gradient checks one micro-batch's gradient of a parameter for NaN and infinity, and passes it to the gradient
+// reducer. The arguments first and last mark the step's first and last contribution to that gradient. It implements
+// pipeline.Step.
 func (x *stepper) Gradient(param int, grad []float32, first, last bool) {
 	known := x.nonFiniteCode != 0 || !x.reducer.OnHost(param) || x.finiteChecker != nil && x.finiteChecker.FiniteGradient()
 	if !known && !kernels.Finite(grad) {

@@ -32,8 +32,9 @@ func (s *Session) preflightCheckpoints() error {
 	return asRefusal(s.probeCheckpoints())
 }
 
-// preflightOutput rejects a call to Run that would be unable to save its result. It runs after synchronise, which
-// determines whether any rank has trained yet. It is collective.
+// preflightOutput rejects a call to Run that would be unable to save its result. It must run after recoverState,
+// because it skips the check if the ranks already had training state from before a failure or a resize. It is
+// collective.
 func (s *Session) preflightOutput() error {
 	if s.st.inherited || s.p.planning != nil {
 		return nil

@@ -13,16 +13,17 @@ import (
 	"github.com/gorun-ml/gorun/worker/internal/shardstore"
 )
 
-// progress is the part of the state that all ranks have, whatever shards they hold: the counters, State.Extra, the
-// validation record and the data of Session.Keep. A rank that is behind receives it as a copy, and installs it only
-// together with the matching shards.
+// progress is the part of the training state that is replicated on all ranks, even if the model is sharded: the
+// step counters, State.Extra, the validation results and the data of Session.Keep. A rank that is behind receives
+// it into a separate buffer, and adopts it only together with the model and optimizer shards of the same step.
 type progress struct {
 	counters
 	tensors [][]byte // the values of State.common
 	kept    kept
 }
 
-// counters holds the State's fields that are not tensors, in a form of fixed size.
+// counters holds the State's fields that are not tensors, such as the step number and the position in the data. It
+// has a fixed size, so that it can be broadcast as bytes.
 type counters struct {
 	Step                                  int64
 	BadInRow, Skipped, Rollbacks, BadStep int64
@@ -49,8 +50,9 @@ func (st *State) counters() counters {
 	return c
 }
 
-// shareProgress sends the progress of the rank from to the ranks in to, which get it as the result. It is collective
-// among those ranks, and does nothing on others.
+// shareProgress broadcasts the step counters and the other replicated state (see progress) of the rank with number
+// from. The ranks listed in to return what they received, and all others return nil. It is collective among the
+// sender and the receivers.
 func (s *Session) shareProgress(from int, to []int) (p *progress, err error) {
 	if len(to) == 0 || s.rank != from && !slices.Contains(to, s.rank) {
 		return nil, nil
@@ -92,7 +94,8 @@ func (st *State) broadcastProgress(c *collective.Comm, root int) (*progress, err
 	return p, nil
 }
 
-// install replaces the state's progress with p, and marks the state as valid. It does nothing if p is nil.
+// install overwrites st's step counters and other replicated state with p, which was received from another rank,
+// and marks st as valid. It does nothing if p is nil.
 func (st *State) install(p *progress) {
 	if p == nil {
 		return
@@ -108,7 +111,8 @@ func (st *State) install(p *progress) {
 	st.lineage = strings.TrimRight(string(p.Lineage[:]), "\x00")
 }
 
-// installValidation takes only the validation record from p.
+// installValidation overwrites st's validation results with those in p, which was received from another rank.
+// Unlike install, it changes nothing else.
 func (st *State) installValidation(p *progress) {
 	for i, t := range st.validated {
 		copy(t.Data.Bytes, p.tensors[len(st.Extra)+i])

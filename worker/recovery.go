@@ -10,19 +10,20 @@ import (
 	"github.com/gorun-ml/gorun/worker/internal/steptime"
 )
 
-// recoverState gives each rank its part of the newest training state. It begins every generation, whether the job
-// has just started, has lost a rank or was resized, and however the state is distributed:
+// recoverState gives each rank its part of the newest training state. It runs whenever the set of ranks changes:
+// when the job has just started, has lost a rank or was resized. Its stages are the same for every kind of
+// parallelism:
 //
-//	census     the ranks exchange their steps and the shards that they hold
-//	catch up   ranks that are behind get the leader's counters, and roll forward if they can
-//	arrange    the ranks take their places on the mesh
-//	plan       mesh.Assign and mesh.Moves say which shards go where
+//	census     the ranks all-gather their step numbers and the lists of shards that they hold
+//	catch up   ranks that are behind get the counters of an up-to-date rank, and apply the missed step if they can
+//	arrange    each rank gets a position on the device mesh
+//	plan       mesh.Assign and mesh.Moves decide which shards are sent to which ranks
 //	restart    only if a shard is on no rank: all ranks load a checkpoint or the initial values
-//	transfer   the shards move, and then a barrier lets ranks drop those that they no longer need
+//	transfer   the shards are sent, and after a barrier the ranks drop those that they no longer need
 //
-// A step is applied only after all ranks have contributed to it, so the survivors of a failure differ by at most one
-// step. Recovery may itself be interrupted at any point. A rank's counters and shards change together, so each rank
-// is always at exactly one step. It is collective.
+// A step is applied only after all ranks have contributed to it, so the survivors of a failure differ by at most
+// one step. Recovery may itself be interrupted at any point. A rank's counters and shards change together, so each
+// rank is always at exactly one step. It is collective.
 func (s *Session) recoverState() error {
 	st := s.st
 	if !st.ready && st.store != nil {
@@ -69,9 +70,10 @@ func (s *Session) recoverState() error {
 	return s.connectModel()
 }
 
-// catchUp brings the ranks' progress to the newest step. A rank that has that step's summed gradients applies them.
-// Any other rank that is behind gets the progress as the result, to install when it has received its shards. It is
-// collective.
+// catchUp sends the step counters and other replicated state (see progress) of the newest step to the ranks that
+// are behind. A rank that still has that step's summed gradients applies them, and is then up to date. On any other
+// rank that is behind, catchUp returns the received state, which the caller installs once the rank's shards have
+// arrived. It is collective.
 func (s *Session) catchUp(ranks *census) (*progress, error) {
 	st := s.st
 	if !ranks.ready() {
@@ -105,8 +107,8 @@ func (s *Session) catchUp(ranks *census) (*progress, error) {
 	return nil, err
 }
 
-// planMoves assigns the shards to the ranks of the mesh. It returns the transfers that they need, and the shards that no
-// rank has.
+// planMoves decides which ranks should hold each shard of the training state. It returns the transfers that are
+// needed to get the shards there, and the shards that no rank has.
 func (s *Session) planMoves(ranks *census) (moves []mesh.Move, lost []mesh.Key) {
 	if s.st.store == nil {
 		return nil, nil
@@ -116,8 +118,9 @@ func (s *Session) planMoves(ranks *census) (moves []mesh.Move, lost []mesh.Key) 
 	return mesh.Moves(has, s.parallel.assignment.Shards)
 }
 
-// keepsWeights reports whether only optimizer state was lost, while some rank has all weights. The job then cannot
-// train, but a job that has no steps left can still save its model. It is rolled back when it needs another step.
+// keepsWeights reports whether the lost shards hold only optimizer state, while some rank still has all weights. If
+// so, it marks the state as incomplete. Such a job can still save its model, and is rolled back to a checkpoint
+// only if it has more steps to train.
 func (s *Session) keepsWeights(ranks *census, lost []mesh.Key) bool {
 	if !s.st.sharded() || s.st.partitioned() || ranks.step() == 0 || lost[0].IsReplica() || ranks.cache() < 0 {
 		return false
@@ -126,13 +129,14 @@ func (s *Session) keepsWeights(ranks *census, lost []mesh.Key) bool {
 	return true
 }
 
-// cache returns a rank that has all weights of the newest step, or -1.
+// cache returns a rank that has a full copy of the newest step's weights, including those that other ranks update
+// under a sharded optimizer. It returns -1 if there is none.
 func (c *census) cache() int {
 	return c.find(func(r int) bool { return c.current(r) && c.status[r].Cached })
 }
 
-// rollBackIncomplete makes all ranks restart from a checkpoint in the next generation, if optimizer state was lost
-// and the job has fewer than the given number of steps. It is collective.
+// rollBackIncomplete is called if optimizer state was lost. Unless the job has already applied the given total
+// number of steps, it returns an error that makes all ranks restart from a checkpoint. It is collective.
 func (s *Session) rollBackIncomplete(steps int) error {
 	if s.st.step >= steps {
 		return nil
@@ -144,7 +148,8 @@ func (s *Session) rollBackIncomplete(steps int) error {
 	return restartError{s.st.incomplete + " was lost with the ranks that held it: all ranks roll back to the latest checkpoint"}
 }
 
-// transfer runs the moves, and installs the shards and the progress that this rank has received. It is collective.
+// transfer sends shards of the training state between ranks, as listed in moves. It then installs the shards that
+// this rank has received, together with the step counters and other replicated state in received. It is collective.
 func (s *Session) transfer(ranks *census, moves []mesh.Move, received *progress) (err error) {
 	st := s.st
 	var shared *segment.Segment
@@ -181,8 +186,9 @@ func (s *Session) transfer(ranks *census, moves []mesh.Move, received *progress)
 	return nil
 }
 
-// settle ends the transfer of a sharded state. It waits until all ranks have their shards, drops this rank's other
-// shards, and refreshes its cache of the weights whose optimizer is sharded. It is collective.
+// settle finishes redistributing a sharded state. It waits until all ranks have their shards, and drops the shards
+// that are no longer assigned to this rank. With a sharded optimizer, it then refreshes this rank's copy of the
+// weights that other ranks update. It is collective.
 func (s *Session) settle(ranks *census) error {
 	st, p := s.st, &s.parallel
 	if err := s.comm.Barrier(); err != nil {

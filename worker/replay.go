@@ -53,7 +53,8 @@ func (s *Session) again(total int) (step Step, ok bool) {
 }
 
 // moveOn records that the program is about to begin another step, and so has finished the code that follows the
-// last applied step. It does nothing if the loop has no steps left, or if the last step must be yielded again.
+// last applied step. It does nothing if the loop has reached its total number of steps or stopped early, or if
+// Steps must first repeat the last step's interrupted loop body.
 func (s *Session) moveOn(total int) {
 	if _, again := s.again(total); !again && s.st.step < total && !s.st.record.stoppedEarly() {
 		s.st.after.stage = nextStep
@@ -79,8 +80,8 @@ func (s *Session) completed() {
 }
 
 // leftLoop records the end of a loop over Steps. total is the number of steps applied once that loop is complete.
-// If the job has already applied or started a later step, the code after this loop has run before, and leftLoop
-// sets s.past.
+// If the job has already applied or started a later step, the code after this loop has run before a restart.
+// leftLoop then sets s.past, so that logging and saving are not repeated.
 func (s *Session) leftLoop(epochs, total int) {
 	s.past = total < s.st.step || total == s.st.step && s.st.step > 0 && s.resumes == nextStep
 	s.loop, s.calls = epochs, 0

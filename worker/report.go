@@ -241,7 +241,8 @@ func (s *Session) finalValues() *control.Values {
 	return &final
 }
 
-// report prepares the launcher's report for a step that was applied or skipped.
+// report builds the report of an applied or skipped step, with its loss, gradient norm and timings, and queues it
+// for the launcher.
 func (s *Session) report(step Step, loss float64, skipped bool) {
 	from := s.shares.From
 	_, _, done := s.shares.Find(from, step.Number, s.replicas())

@@ -108,7 +108,8 @@ func (s *Session) prepareResize() error {
 	return s.handOver(staying)
 }
 
-// handOver gives the ranks in staying the shards that they would hold on a mesh of their own. It is collective.
+// handOver redistributes the shards of the training state before a planned resize, so that the ranks in staying
+// hold all of them. It is collective.
 func (s *Session) handOver(staying []int) error {
 	ranks, err := s.takeCensus()
 	if err != nil {

@@ -9,8 +9,8 @@ import (
 	"github.com/gorun-ml/gorun/worker/internal/mesh"
 )
 
-// errTorn ends a process that is chosen to send its initial values to all other ranks, but no longer has them. The
-// process that replaces it becomes the source instead.
+// errTorn ends a process that should broadcast the model's initial values after the job has lost its state, but has
+// already overwritten them. The process that replaces it has fresh initial values, and broadcasts those instead.
 var errTorn = errors.New("the job's state was lost with the ranks that had it, and there is no checkpoint")
 
 // lostRole is the error for a model-parallel job without checkpoints that has lost every copy of a part of the model.
@@ -67,8 +67,9 @@ func (s *Session) restart(ranks *census, lost []mesh.Key) error {
 	return st.store.Create(mesh.ReplicaKey(0))
 }
 
-// restartSharded implements restart for a state that is too large for one rank to initialize. Each rank creates the
-// shards of its own coordinate, and the table rows that it owns.
+// restartSharded initializes a sharded training state from a checkpoint or from the initial values. No rank needs
+// memory for the whole state: each creates only its own shards of the model and the optimizer, and the embedding
+// table rows that it owns.
 func (s *Session) restartSharded(ranks *census) error {
 	st, p := s.st, &s.parallel
 	trained := st.ready
@@ -104,7 +105,8 @@ func (s *Session) restartSharded(ranks *census) error {
 	return err
 }
 
-// reset returns a model-parallel state to its initial values. The model has them already, unless it was trained.
+// reset returns a model-parallel state to step 0 and its initial values. It reinitializes the model's weights only
+// if trained is set, because they are otherwise unchanged.
 func (st *State) reset(trained bool) error {
 	bad := st.bad // the limit on rollbacks must survive them
 	st.rewind()
@@ -122,8 +124,8 @@ func (st *State) reset(trained bool) error {
 	return st.setModel(layout, coordinate)
 }
 
-// initializeShards fills this rank's new shards with the initial values of the source rank's replica. It is
-// collective.
+// initializeShards fills this rank's newly created shards with initial values, when there is no checkpoint to load.
+// The values are broadcast from one data-parallel replica, so that all replicas start out equal. It is collective.
 func (s *Session) initializeShards() error {
 	st, p := s.st, &s.parallel
 	source := p.mesh.Positions[st.source].Replica

@@ -28,8 +28,9 @@ func (st *State) restore(got []checkpoint.Tensor) error {
 	return checkpoint.Restore(stored(st.all), st.withBoundNodes(got))
 }
 
-// resumeSharded is like first for a sharded state, whose ranks each keep their parts of the checkpoint. Rank 0 also
-// loads the counters. It reports whether there was a checkpoint, and is collective.
+// resumeSharded loads the checkpoint to continue from, if any, into a sharded training state. It chooses the
+// checkpoint as Session.first does. Each rank keeps only its own shards, and rank 0 also loads the step counters.
+// It reports whether there was a checkpoint, and is collective.
 func (s *Session) resumeSharded() (resumed bool, err error) {
 	st := s.st
 	if s.p.saves.Dir == "" {

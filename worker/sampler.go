@@ -80,8 +80,9 @@ func (st *State) scaleBatch(p Sampler, size int) Sampler {
 	return p
 }
 
-// enterSeries determines which series (loops over Steps that share one epoch count) a loop with sampler p belongs
-// to, and starts the series if it is new. It reports false if the state is already past that series.
+// enterSeries assigns a new loop over Steps, with sampler p, to a series. A series is a run of consecutive loops
+// that use the same samples and count their epochs together (see input.Series). enterSeries starts the series if it
+// is new, and reports false if the job has already trained past it.
 func (s *Session) enterSeries(p Sampler) (current bool) {
 	st, before := s.st, s.sampler
 	otherData := before != nil && !sameTrajectory(*before, p)
@@ -105,8 +106,8 @@ func (s *Session) enterSeries(p Sampler) (current bool) {
 	return true
 }
 
-// sampled returns the sampler that the state's current series of loops trains with, or nil if this rank has not
-// seen that sampler.
+// sampled returns the sampler of the loop over Steps that training has reached, or nil if this rank has not seen
+// that sampler. Consecutive loops that continue on the same samples count as one (see input.Series).
 func (st *State) sampled() *Sampler {
 	if st.batches == nil || st.batches.Samples == 0 || st.batchesOf != st.position.Series.Number {
 		return nil

@@ -195,7 +195,9 @@ func (s *Session) endSaving(err error) {
 	}
 }
 
-// markSaving adds this rank's checkpoint status to the control vector. Time intervals use rank 0's clock.
+// markSaving records in w, the flags that the ranks all-reduce in each step, whether this rank requests a
+// checkpoint and whether it is still writing the previous one. Only rank 0's clock decides when a time-based
+// checkpoint is due.
 func (s *Session) markSaving(w *controlVector) {
 	s.saving.early = false
 	every := s.p.saves.Interval

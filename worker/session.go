@@ -92,8 +92,8 @@ func (s *Session) Generation() uint64 { return s.gen.ID }
 // StepsDone returns the number of steps applied to the state.
 func (s *Session) StepsDone() int { return s.st.step }
 
-// Comm returns the communicator, for the program's own collectives. Between calls to Train, the session does not
-// use its lane 0 (see collective.Lane).
+// Comm returns the communicator, for the program's own collectives. Between calls to Train, the session runs
+// nothing on the communicator's default channel (lane 0; see [collective.Lane]), so the program may use it.
 func (s *Session) Comm() *collective.Comm {
 	s.p.phases.collective.Store(true)
 	return s.comm

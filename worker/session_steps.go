@@ -94,8 +94,8 @@ func (s *Session) Fit(p Sampler) error {
 	return s.err
 }
 
-// begin prepares a loop over Steps with sampler p. It reports false if the loop must be skipped, because the job
-// has already moved on to a later series of loops (see series).
+// begin prepares a loop over Steps with sampler p. It reports false if the loop must be skipped, because the
+// training function was restarted and the job has already trained past this loop (see input.Series).
 func (s *Session) begin(p Sampler) (current bool, err error) {
 	if m := s.p.planning; m != nil {
 		m.exit(m.write(p))

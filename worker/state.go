@@ -142,8 +142,8 @@ type State struct {
 // defaultRamp is the default for State.Ramp.
 const defaultRamp = 100
 
-// prepare validates the state and allocates its tensors. With Split or Stages, those are allocated once the rank has
-// a place on the mesh.
+// prepare validates the state and allocates its tensors. With tensor or pipeline parallelism, the allocation
+// happens later, once the rank knows which part of the model it holds.
 func (st *State) prepare() (err error) {
 	if st.all != nil {
 		return nil

@@ -23,7 +23,8 @@ func modelTensors(m Model) []Tensor {
 	return m.Params()
 }
 
-// cuts returns the positions of the model's tensors in the full tensors. The list may be short (see Splittable).
+// cuts returns, for each of the model's tensors, the tensor-parallel slice of the full tensor that this rank holds.
+// Tensors beyond the end of the list are replicated (see Splittable).
 func (st *State) cuts() []Cut {
 	if st.coordinates() == 1 {
 		return nil
@@ -31,7 +32,8 @@ func (st *State) cuts() []Cut {
 	return st.Model.(Splittable).Cuts()
 }
 
-// describeModel validates the part of the model that this rank has, and describes it.
+// describeModel validates this rank's part of the model, and returns the names, shapes and types of its tensors,
+// and the order in which the backward pass produces their gradients.
 func (st *State) describeModel() (mesh.Module, error) {
 	m := mesh.Module{Params: len(st.Model.Params()), Order: st.Model.BackwardOrder()}
 	_, m.Base = st.base()
@@ -86,7 +88,8 @@ func (st *State) selectMatrices(params []mesh.Tensor, cuts []Cut) (err error) {
 	return nil
 }
 
-// place chooses the placement of all tensors, given the part of the model at each coordinate.
+// place decides how each tensor is sharded or replicated over the ranks. The argument modules describes the part of
+// the model at each mesh coordinate (a tensor-parallel shard of a pipeline stage).
 func (st *State) place(modules []mesh.Module) (*mesh.Layout, error) {
 	var tables []mesh.Table
 	for _, t := range st.tables {
@@ -96,8 +99,9 @@ func (st *State) place(modules []mesh.Module) (*mesh.Layout, error) {
 	return l, BadInput(err)
 }
 
-// setModel gives the store the model's tensors, as those of a coordinate. It allocates their optimizer state and
-// their averaged and best weights, unless those are sharded.
+// setModel registers the model's tensors in st.store, as the part of the model at the given mesh coordinate (a
+// tensor-parallel shard of a pipeline stage). It allocates their optimizer state and their averaged and best
+// weights, unless those are sharded.
 func (st *State) setModel(l *mesh.Layout, coordinate int) error {
 	if err := st.store.SetModel(l, coordinate, internalTensors(modelTensors(st.Model)), st.cuts()); err != nil {
 		return err
@@ -119,7 +123,8 @@ func (st *State) setModel(l *mesh.Layout, coordinate int) error {
 	return nil
 }
 
-// listTensors updates the State's lists of tensors after the store has changed their memory.
+// listTensors rebuilds the lists st.model, st.average, st.best and st.all, after st.store has allocated or moved
+// the tensors' memory.
 func (st *State) listTensors() {
 	st.model, st.average, st.best = publicTensors(st.store.Tensors(shardstore.Trained)), nil, nil
 	if st.store.Average {
@@ -132,8 +137,9 @@ func (st *State) listTensors() {
 		publicTensors(st.store.Replicated(shardstore.Average)), publicTensors(st.store.Replicated(shardstore.Best)))
 }
 
-// newOptimizer initializes the optimizer of a shard. The program's own instance serves the parameters that all
-// ranks hold, and each other shard gets a new one.
+// newOptimizer initializes an optimizer for params, the parameters of shard k, and returns it with its state
+// tensors. State.Optimizer itself is used for the parameters that are replicated on all ranks. Every other shard
+// gets a new optimizer with the same settings.
 func (st *State) newOptimizer(k mesh.Key, params []tensor.Tensor) (shardstore.Optimizer, []tensor.Tensor, error) {
 	o := st.Optimizer
 	if !k.IsReplica() || st.coordinates() > 1 {

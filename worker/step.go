@@ -16,19 +16,21 @@ import (
 	"github.com/gorun-ml/gorun/worker/internal/tensor"
 )
 
-// A stepper runs the training steps of a loop. There is one kind of step, however the state is distributed:
+// A stepper runs the training steps of a loop over Session.Steps. A step has the same stages for every kind of
+// parallelism:
 //
-//	fetch    rows of embedding tables; sharded parameters are fetched during the pass
-//	pass     forward and backward, over all micro-batches (pass.go)
-//	reduce   each holder of a shard gets its summed gradients
-//	commit   the control vector is all-reduced (commit.go)
-//	prepare  only for Muon: the ranks orthogonalize the update directions, and then commit again (update.go)
-//	update   each holder runs the optimizer, which needs no other rank (update.go)
-//	publish  ranks that cache a shard's weights receive them
+//	fetch    get the rows of embedding tables; FSDP parameters are gathered later, during the pass
+//	pass     run forward and backward over all micro-batches (pass.go)
+//	reduce   sum each shard's gradients on the ranks that hold the shard
+//	commit   agree to apply the step, by all-reducing the ranks' status flags, the controlVector (commit.go)
+//	prepare  only for Muon: orthogonalize the update directions, and then commit again (update.go)
+//	update   run the optimizer on this rank's shards, without communication (update.go)
+//	publish  with a sharded optimizer, all-gather the updated weights
 //
 // If ranks hold different shards, no rank can give another the result of a step that it has missed. The reduction
-// therefore completes before the commit, and so the control vector proves that every rank can apply the step, if need
-// be in the next generation. If all ranks hold the same state, the reduction overlaps with the commit instead.
+// therefore completes before the commit, so a successful commit proves that every rank can apply the step, if
+// necessary during recovery from a failure. If all ranks hold the same state, the reduction overlaps with the
+// commit instead.
 type stepper struct {
 	*parallelism
 	st      *State
@@ -73,7 +75,8 @@ type stepper struct {
 	absorb func() // nil without an observer
 }
 
-// newStepper lays out the gradients of the compiled model, and connects them to the shards. It is collective.
+// newStepper returns the stepper that runs a loop's training steps. It arranges the compiled model's gradients in
+// buckets, and binds them to the shards of training state that this rank updates. It is collective.
 func (s *Session) newStepper() (x *stepper, err error) {
 	st := s.st
 	x = &stepper{parallelism: &s.parallel, st: st, doing: &s.p.doing, words: make([]int64, words+2*st.coordinates())}
@@ -115,7 +118,9 @@ func (s *Session) newStepper() (x *stepper, err error) {
 	return x, nil
 }
 
-// planShards works out this rank's part in the gradient norm and in publishing weights.
+// planShards determines which gradients this rank adds to the global gradient norm, so that each is counted once.
+// With a sharded optimizer, it also computes how many elements of each bucket every peer contributes to the
+// all-gather of the updated weights.
 func (x *stepper) planShards() {
 	module, buckets := x.st.store.Module(), x.reducer.Buckets()
 	role := x.st.role(x.Coordinate)
@@ -134,7 +139,9 @@ func (x *stepper) planShards() {
 	}
 }
 
-// connectShards works out this rank's part in feeding backups and in computing update directions.
+// connectShards sets up the exchange of gradients with backup ranks, which keep a second copy of a shard without
+// computing its gradients. For an optimizer such as Muon, it also sets up the distributed computation of the update
+// directions.
 func (x *stepper) connectShards(rank int) {
 	var out, in []mesh.Key
 	for _, shard := range x.assignment.Shards {
@@ -157,7 +164,8 @@ func (x *stepper) connectShards(rank int) {
 	}
 }
 
-// overlap sets whether communication runs concurrently with the passes, and where samples come from.
+// overlap sets whether communication runs concurrently with the forward and backward passes. It also sets the
+// prefetcher that supplies the samples (ahead), which is nil if samples are not prefetched.
 func (x *stepper) overlap(concurrent bool, ahead *input.Prefetch) {
 	x.late, x.ahead = !concurrent, ahead
 	x.reducer.SetDeferred(x.late || x.fsdp != nil) // sharded parameters need the buckets' lane during the pass
@@ -193,8 +201,9 @@ func (x *stepper) free() error {
 	return x.reducer.Close()
 }
 
-// compute runs a step up to its commit, without changing the state. It takes this rank's control vector, and returns
-// that of all ranks. After an error, closing the session's transport cancels the buckets in flight.
+// compute runs a step's forward and backward passes and sums its gradients, without applying them. The argument w
+// holds this rank's status flags, such as stop and checkpoint requests, and the result is their maximum over all
+// ranks. After an error, closing the session's transport cancels the all-reduces in flight.
 func (x *stepper) compute(step Step, read Row, w controlVector) (controlVector, error) {
 	x.step, x.norm, x.nonFiniteCode, x.ignored, x.st.pending = step, 0, 0, ignoredTargets{}, pendingUpdate{}
 	x.timings.Record(steptime.Other)
@@ -237,8 +246,10 @@ func (x *stepper) compute(step Step, read Row, w controlVector) (controlVector, 
 	return w, err
 }
 
-// reduce completes the summing of the gradients, and notes in w what became of their float16 scale. Afterwards each
-// shard that this rank holds has its sums, unless finite is false.
+// reduce finishes summing the gradients over the ranks. For gradients that are sent as float16, it records in w
+// whether they overflowed and how often their scale factor was halved. Afterwards this rank has the summed
+// gradients of every shard that it holds, unless finite is false, which means that some rank found a NaN or
+// infinity.
 func (x *stepper) reduce(w *controlVector, finite bool) error {
 	if x.lookups != nil {
 		if err := x.lookups.Finish(); err != nil {

@@ -12,15 +12,16 @@ import (
 	"github.com/gorun-ml/gorun/worker/internal/tensor"
 )
 
-// An update says how to apply a step's summed gradients. The ranks keep the last one, for ranks that roll forward.
+// An update holds the learning rate and the other values that are needed to apply a step's summed gradients. Each
+// rank keeps the last one, so that a rank that missed the step because of a failure can apply it during recovery.
 type update struct {
 	Rate, Factor float64 // the gradients are multiplied by Factor
 	Samples      int64   // in the global batch
 	Skipped      bool
 }
 
-// A pendingUpdate holds a rank's results of a step that is not applied yet. Their memory stays valid after a failure,
-// because the pool keeps the buckets until the next generation allocates its own.
+// A pendingUpdate holds a rank's gradients and batch statistics for a step that is not applied yet. Their memory
+// stays valid after a failure, because the gradient buckets are kept until the next session allocates its own.
 type pendingUpdate struct {
 	summed bool // all shards of a sharded state have their summed gradients
 	grads  []Tensor
@@ -28,9 +29,9 @@ type pendingUpdate struct {
 	stats  []float32 // for Observer.Absorb
 }
 
-// apply averages and clips the gradients of a committed step and runs the optimizer, or only counts the step if it is
-// skipped. It returns the mean loss. It fails only if the optimizer does, if prepare does, or if the step was applied
-// nowhere on a host that shares its state.
+// apply averages and clips the gradients of a step that all ranks have agreed to apply, and runs the optimizer. If
+// skipped is set, it only counts the step. It returns the mean loss. It fails only if the optimizer or
+// stepper.prepare fails or, with State.ShareState, if no rank of the host has applied the step.
 func (x *stepper) apply(skipped bool) (loss float64, err error) {
 	x.timings.Record(steptime.Other)
 	defer x.timings.Record(steptime.Optimizer)
@@ -59,9 +60,10 @@ func (x *stepper) apply(skipped bool) (loss float64, err error) {
 	return loss, nil
 }
 
-// prepare computes the update directions of an optimizer that works on whole matrices. That needs the gradients' final
-// factor, so it follows the control vector. It needs other ranks too, so for a sharded state the step is committed
-// again, by a barrier: a rank that applies the step knows that all others can roll forward. It is collective.
+// prepare computes the update directions of an optimizer that works on whole matrices, such as Muon. The argument
+// factor averages and clips the summed gradients, so it is known only after the ranks have agreed to apply the
+// step. Because prepare communicates, it ends with a barrier if the state is sharded. A rank that applies the step
+// then knows that all others can apply it too, even after a failure. It is collective.
 func (x *stepper) prepare(factor float64) error {
 	if x.directions == nil {
 		return nil
@@ -103,7 +105,8 @@ func (x *stepper) clip(factor float64) float64 {
 	return min(1, x.st.ClipNorm/(x.norm+epsilon))
 }
 
-// updateShards applies the pending step to the shards that this rank holds, and to the model's buffers.
+// updateShards runs the optimizer on the shards that this rank holds, with the summed gradients of the current
+// step. It also updates the model's buffers, such as batch norm statistics. It does nothing if the step is skipped.
 func (st *State) updateShards(u update) error {
 	if u.Skipped {
 		return nil
@@ -146,8 +149,8 @@ func optimize(o Optimizer, rate, factor float64, params, grads []Tensor, rows []
 	return err
 }
 
-// publish all-gathers the updated weights whose optimizer is sharded. It uses the gradient buckets as its buffers. If
-// it fails, the step stays applied, and recovery refreshes the weights from their holders.
+// publish all-gathers the updated weights after a step of a sharded optimizer. It uses the gradient buckets as its
+// buffers. If it fails, the step stays applied, and recovery broadcasts each weight from a rank that updated it.
 func (x *stepper) publish() error {
 	st := x.st
 	if x.owned == nil || st.cached { // the step was skipped, or no rank caches any weights
@@ -206,7 +209,8 @@ func (s *Session) checkRate() error {
 	return nil
 }
 
-// updateAverage updates the moving average of the weights that are private to this rank, after a step.
+// updateAverage updates the exponential moving average of the weights (State.Average) after a step. It skips the
+// weights that are in the host's shared memory.
 func (st *State) updateAverage() error {
 	if st.average == nil {
 		return nil
@@ -230,12 +234,14 @@ func (st *State) evaluated() shardstore.Version {
 	return shardstore.Trained
 }
 
-// bestIsCurrent reports whether the best weights are to be kept, and are those after the last step.
+// bestIsCurrent reports whether Validation.KeepBest is set and the last applied step has the best validation result
+// so far.
 func (st *State) bestIsCurrent() bool {
 	return st.best != nil && st.step > 0 && st.record.counts[bestStep] == int64(st.step)
 }
 
-// keepIfBest saves this rank's private weights as the best ones, if the last step has the best validation so far.
+// keepIfBest stores a copy of this rank's weights as the best ones, if the last step has the best validation result
+// so far. It skips the weights that are in the host's shared memory.
 func (st *State) keepIfBest() error {
 	if !st.bestIsCurrent() {
 		return nil
@@ -249,7 +255,8 @@ func (s *Session) usesBest() bool {
 	return s.loop > 0 && s.st.best != nil && s.st.record.counts[bestStep] > 0
 }
 
-// chosen returns the version of the weights that Evaluate, Save and Trained use.
+// chosen returns which weights Evaluate, Save and Trained use: the trained ones, their moving average, or those
+// with the best validation result.
 func (s *Session) chosen() shardstore.Version {
 	if s.usesBest() {
 		return shardstore.Best
@@ -257,7 +264,8 @@ func (s *Session) chosen() shardstore.Version {
 	return s.st.evaluated()
 }
 
-// weights returns a version of the model's tensors.
+// weights returns the model's tensors in version v: as trained, as their moving average, or as of the best
+// validation result.
 func (st *State) weights(v shardstore.Version) []Tensor {
 	return [...][]Tensor{shardstore.Trained: st.model, shardstore.Average: st.average, shardstore.Best: st.best}[v]
 }

@@ -271,7 +271,8 @@ func (s *Session) conclude(values []float64) error {
 	return cmp.Or(st.keepIfBest(), st.host.Interrupted())
 }
 
-// logValidation logs what the last validation has led to. before is the learning rate's factor before it.
+// logValidation logs an early stop or a learning rate reduction, if the last validation caused one. The argument
+// before is the learning rate multiplier from before that validation.
 func (s *Session) logValidation(before float64) {
 	r := s.st.record
 	switch {

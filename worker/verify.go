@@ -70,7 +70,8 @@ func (v *stateVerifier) hash(step int) int64 {
 	return int64(sum)
 }
 
-// mark puts a step's hash into a rank's control vector.
+// mark stores the hash of the state slice that is checked in step, and its complement, in w. The ranks compare
+// their hashes by max-reducing w.
 func (v *stateVerifier) mark(w *controlVector, step int) {
 	if v != nil {
 		h := v.hash(step)
@@ -184,7 +185,8 @@ func (s *Session) replaceMinority(splits []mismatch, tensors []Tensor) error {
 	return nil
 }
 
-// alike returns the groups of ranks that must have identical state: the data-parallel peers of each coordinate.
+// alike returns the groups of ranks that must have identical state. Each group consists of the data-parallel peers
+// that hold the same tensor-parallel shard and pipeline stage.
 func (s *Session) alike() [][]int {
 	m := s.parallel.mesh
 	if m == nil {
@@ -199,8 +201,9 @@ func (s *Session) alike() [][]int {
 	return groups
 }
 
-// compared reports whether a rank's copy of the state must equal that of its data-parallel peers. A spare lacks the
-// current values of sharded parameters.
+// compared reports whether a rank's copy of the state must equal that of its data-parallel peers. The exception is
+// a spare rank (one that belongs to no complete replica) if parameters or optimizer state are sharded, because it
+// lacks the current weights.
 func (st *State) compared(m *mesh.Mesh, rank int) bool {
 	return !m.Spare(rank) || !st.store.Layout.Rule.Sharded()
 }

@@ -78,7 +78,9 @@ func (v *sumVerifier) mark(w *controlVector) {
 	}
 }
 
-// watch calls apply, and hashes the state before and after the call. all is the step's reduced control vector.
+// watch calls apply, the program's callback for a step of Session.Sum, and hashes the state before and after the
+// call to learn which tensors it writes. The argument all holds the step's status flags and hashes, max-reduced
+// over all ranks.
 func (v *sumVerifier) watch(st *State, all controlVector, apply func() Progress) Progress {
 	if v == nil {
 		return apply()

@@ -23,7 +23,8 @@ const (
 	maxSlots = 1 << 12 // per node
 )
 
-// Here gives access to this node's environment, files and host names, from which it determines its index in a job.
+// Here describes the machine or container that this process runs on: its environment variables, files and host
+// names. [Find] and [FindStep] use it to determine this node's index in a job.
 type Here struct {
 	Environ []string
 	Read    func(path string) ([]byte, error)

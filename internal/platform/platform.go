@@ -119,7 +119,8 @@ func split(s string) []string {
 	return strings.FieldsFunc(s, func(r rune) bool { return strings.ContainsRune(",; ", r) })
 }
 
-// volcano sums the hosts of all Volcano tasks. Each task has its own variable.
+// volcano returns the number of hosts in a job of the Volcano scheduler, or 0 outside such a job. It adds up the
+// VC_*_HOSTS variables, each of which lists the hosts of one task.
 func volcano(env map[string]string) (n int) {
 	if env["VC_TASK_INDEX"] == "" && env["VK_TASK_INDEX"] == "" {
 		return 0

@@ -197,7 +197,8 @@ func (c Chart) colors() []int {
 	return of
 }
 
-// places returns the y position of each label: the end of its line, shifted just enough to avoid overlaps.
+// places returns the y position of each data series' label. A label is level with the last point of its series, and
+// is shifted just enough not to overlap other labels.
 func (c Chart) places(y scale) []float64 {
 	at := make([]float64, len(c.Lines))
 	order := make([]int, 0, len(c.Lines))

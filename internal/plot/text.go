@@ -29,7 +29,8 @@ type cell struct {
 	line int  // the line that was drawn here last
 }
 
-// dotBits holds the bit of each dot in a cell, by row and column.
+// dotBits holds the bit for each of the 4 × 2 dots of a Unicode Braille character, by row and column. Text charts
+// use these dots as pixels.
 var dotBits = [4][2]rune{{0x01, 0x08}, {0x02, 0x10}, {0x04, 0x20}, {0x40, 0x80}}
 
 // DrawText draws a chart as lines of text.

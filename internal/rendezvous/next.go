@@ -10,7 +10,8 @@ import (
 )
 
 // Next computes the membership of the generation after prev. It is a pure function: it reads no clock, does no I/O,
-// and does not depend on the order of the sightings. The rules are:
+// and does not depend on the order of seen, the observers' reports (sightings) about each process. A member's slot
+// is its position at launch, which a replacement process reuses. The rules are:
 //
 //   - Survivors keep their order. Newcomers follow them, sorted by slot.
 //   - A member is removed once any observer reports it as Dead or Leaving, which is final. A member that is only
@@ -77,7 +78,8 @@ type change struct {
 	finished             bool // a member of stay has finished
 }
 
-// sort classifies the members of the previous generation.
+// sort classifies each member of the previous generation as dead, leaving, released because the job has too many
+// ranks, or staying, and records the result in c. known maps member IDs to their status.
 func (c *change) sort(known map[string]memberStatus) {
 	broken := slices.ContainsFunc(c.from.Members, func(m Member) bool {
 		s := known[m.ID]
@@ -125,8 +127,9 @@ func (s memberStatus) settled(now time.Time, p Policy) bool {
 	return now.Sub(s.since) >= SettleDelay(p.Settle, s.failures)
 }
 
-// SettleDelay returns how long a newcomer waits to join a healthy job, given the number of failures of its slot. The
-// delay starts at settle and doubles with each failure, up to 64 times settle.
+// SettleDelay returns how long a new process must wait before it joins a healthy job. failures is the number of
+// earlier failures in the same slot, that is, the same position at launch. The delay starts at settle and doubles
+// with each failure, up to 64 times settle.
 func SettleDelay(settle time.Duration, failures int) time.Duration {
 	return retry.Backoff{First: settle, Max: 64 * settle}.Delay(failures + 1)
 }

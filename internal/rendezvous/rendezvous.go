@@ -60,7 +60,8 @@ const (
 	Finished                // its training function returned without error
 )
 
-// A Sighting is one observer's report about a member.
+// A Sighting is one observer's report about the state of a rank's process (a [Member]), such as that it has
+// registered or died.
 type Sighting struct {
 	Member   Member
 	By       string // name of the observer, an agent or a member
@@ -72,7 +73,8 @@ type Sighting struct {
 	Stranded uint64
 }
 
-// A Policy constrains the decisions of [Next].
+// A Policy holds the settings that [Next] applies when it decides a job's membership: the bounds on the world size,
+// and how long a new process waits before it is admitted.
 type Policy struct {
 	Min, Max int           // bounds on the world size; equal for a job of fixed size
 	Settle   time.Duration // how long a newcomer must be registered before the job is interrupted to admit it

@@ -22,7 +22,7 @@ const (
 	None    Kind = "missing"
 )
 
-// Noun returns the word that messages use for one value of the kind.
+// Noun returns the noun that messages use for one value of kind k, such as "number" or "time of day".
 func (k Kind) Noun() string {
 	if k == Clock {
 		return "time of day"
@@ -38,8 +38,8 @@ func (k Kind) Plural() string {
 	return k.Noun() + "s"
 }
 
-// Signs is a set of flags that describe how a cell is written. The signs of a column are the union of its cells'
-// signs.
+// Signs is a set of flags that describe the notation of a table cell, such as its decimal mark or the date orders
+// that it rules out. The flags of a column are the union of its cells' flags.
 type Signs uint32
 
 // The flags of Signs. The first group describes numbers, and the second describes dates that don't begin with a
@@ -175,8 +175,9 @@ func WithFlags(err error) error {
 	return err
 }
 
-// Advice returns a message suffix that explains how to export a date or time that was written as a number. It
-// returns "" for other fields and kinds.
+// Advice returns a hint to append to an error message when a column of dates or times (kind k) contains a plain
+// number (field). The hint explains how to export the column correctly. Advice returns "" for other fields and
+// kinds.
 func (k Kind) Advice(field string) string {
 	switch v, _, number := Float(field); {
 	case !number || k != Date && k != Time && k != Clock:

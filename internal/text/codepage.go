@@ -116,7 +116,8 @@ func (e *evidence) add(word []byte, line int) {
 	}
 }
 
-// fits reports whether byte i of a word is plausible in this alphabet.
+// fits reports whether the character at byte i of word, decoded with r's code page, is plausible at that position
+// in r's languages.
 func (r alphabet) fits(word []byte, i int) bool {
 	c := r.page.DecodeByte(word[i])
 	beside := func(is func(byte) bool) (n int) {

@@ -100,7 +100,8 @@ type Conventions struct {
 	DateOrder string // one of Orders
 }
 
-// Check returns an error for an unknown value. The error names the flag.
+// Check returns an error if c's decimal mark or date order is invalid. The error names the command-line flag that
+// sets it.
 func (c Conventions) Check() error {
 	if c.Decimal != "" && c.Decimal != "point" && c.Decimal != "comma" {
 		return fmt.Errorf("--decimal %.40q: want point or comma", c.Decimal)

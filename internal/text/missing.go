@@ -6,7 +6,8 @@ import (
 	"unicode"
 )
 
-// NoClass reports whether a field is missing when used as a class or group key. NA is a valid class.
+// NoClass reports whether a cell's text is a missing value in a column of class labels or group keys. Only "", #N/A
+// and NaN are. NA is a valid class.
 func NoClass(field string) bool {
 	return field == "" || field == "#N/A" || strings.EqualFold(field, "NaN")
 }

@@ -154,7 +154,8 @@ func century(year int) int {
 	return 1900 + year
 }
 
-// moment returns the seconds since 1970 of a Date or a Time.
+// moment converts the date or timestamp in cell c to seconds since 1970, using f's order of day, month and year. It
+// returns an error if the date is ambiguous or does not fit that order.
 func (f Format) moment(c Cell) (float64, error) {
 	if c.Signs == 0 {
 		return c.seconds[0], nil

@@ -98,8 +98,8 @@ const (
 // blank line.
 func (r *Rows) Keep(e Empty) { r.empty = e }
 
-// Dropped returns the number of empty rows at the end of the file that Read skipped although [Rows.Keep] told it to
-// return other empty rows.
+// Dropped returns the number of empty rows that Read skipped at the end of the file. It counts only rows that the
+// setting of [Rows.Keep] would have kept elsewhere in the file.
 func (r *Rows) Dropped() int { return r.dropped }
 
 // Read returns the next row, which is valid until the next call, or io.EOF after the last.

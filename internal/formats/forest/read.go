@@ -62,7 +62,8 @@ func (r *reader) producer(value, op string, operands int) *onnx.Node {
 	return nil
 }
 
-// integer returns the last element of an int64 constant with count elements, or -1.
+// integer returns the last element of the named tensor of the model. It returns -1 unless that tensor exists and
+// has exactly count int64 elements.
 func (r *reader) integer(name string, count int) int64 {
 	t := r.model.Tensor(name)
 	if t == nil || t.Type != onnx.Int64 || len(t.Data) != 8*count {

@@ -39,7 +39,8 @@ func (d *download) blob(ctx context.Context, f remote) error {
 	return nil
 }
 
-// receive completes this host's partial download of a file, verifies its checksum and renames it to the blob.
+// receive completes this host's partial download of the file f and verifies its checksum. It then moves the
+// download to its final path in the cache, blobs/DIGEST.
 func (d *download) receive(ctx context.Context, f remote) error {
 	file, err := os.OpenFile(d.cache.tempPath(f.digest), os.O_RDWR|os.O_CREATE|os.O_APPEND, 0o666)
 	if err != nil {

@@ -53,7 +53,8 @@ func (c cache) tempPath(digest string) string {
 	return c.path("blobs", fmt.Sprintf("%s.gorun-%x.incomplete", digest, owner[:6]))
 }
 
-// removeTemps removes all hosts' partial downloads of a complete blob.
+// removeTemps removes all hosts' partial downloads of the file with the given digest. Call it once that file is
+// complete.
 func (c cache) removeTemps(digest string) {
 	entries, _ := os.ReadDir(c.path("blobs")) // a leftover file only wastes space
 	for _, e := range entries {
@@ -107,7 +108,8 @@ func (c cache) put(text string, parts ...string) error {
 	return atomicfile.WriteBytes(path, atomicfile.Options{}, []byte(text))
 }
 
-// link adds a blob to a snapshot under the file's name.
+// link makes the downloaded file f appear under its own name in the snapshot directory of a commit. It does so by
+// linking to the file's contents, which the cache stores under blobs/DIGEST.
 func (c cache) link(commit string, f remote) error {
 	path, blob := c.path("snapshots", commit, f.name), c.path("blobs", f.digest)
 	if err := os.MkdirAll(filepath.Dir(path), 0o777); err != nil {

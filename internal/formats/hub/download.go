@@ -108,7 +108,8 @@ func (d *download) model(ctx context.Context) error {
 	return d.fetch(ctx, shards)
 }
 
-// optional fetches each named file that the commit has, and records the rest as missing.
+// optional downloads those of the named files that exist in the model's commit. It records in the cache that the
+// others don't exist.
 func (d *download) optional(ctx context.Context, names ...string) error {
 	if err := d.fetch(ctx, slices.DeleteFunc(slices.Clone(names), func(name string) bool { return !d.has(name) })); err != nil {
 		return err

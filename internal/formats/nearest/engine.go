@@ -10,14 +10,16 @@ import (
 	"github.com/gorun-ml/gorun/serving"
 )
 
-// engine computes the outputs of the index's ONNX model approximately, using the HNSW graph.
+// engine is a serving.Engine for a nearest-neighbor [Index]. It answers queries with an approximate search of the
+// HNSW graph, instead of running the exact search in the index's ONNX model.
 type engine struct {
 	index    *Index
 	searcher *hnsw.Searcher
 	query    []float32
 }
 
-// Engine returns an engine that searches the HNSW graph. It rejects queries that are not finite.
+// Engine returns an inference engine that answers nearest-neighbor queries by searching x's HNSW graph. The engine
+// rejects queries that contain a NaN or an infinity.
 func (x *Index) Engine() serving.Engine {
 	return &engine{index: x, searcher: x.Graph.Searcher(), query: make([]float32, x.Graph.Vectors().Width)}
 }

@@ -20,7 +20,8 @@ import (
 	"github.com/gorun-ml/gorun/serving/onnx"
 )
 
-// MostEffort is the maximum size of a search's candidate list, and therefore the maximum K.
+// MostEffort is the maximum size of the candidate list in an HNSW search (the parameter ef). It is therefore also
+// the maximum number of neighbors that a query can return.
 const MostEffort = 10_000
 
 // An Index is a fully built HNSW graph for nearest-neighbor search, with its search settings and row IDs.
@@ -34,7 +35,7 @@ type Index struct {
 	Names   []string
 }
 
-// The names of the model's values and metadata.
+// The names of the inputs, outputs, tensors and metadata keys in an index's ONNX model.
 const (
 	input      = "input"
 	neighbours = "neighbours"

@@ -18,7 +18,8 @@ func (b Builder) NamedBy(name func(op string, index int) string) Builder {
 	return Builder{b.nodes, name}
 }
 
-// Named returns a Builder for the same list that gives its node the given name.
+// Named returns a Builder that appends to the same list of nodes as b, but uses the given node name. Use it to add
+// a single node.
 func (b Builder) Named(name string) Builder {
 	return b.NamedBy(func(string, int) string { return name })
 }

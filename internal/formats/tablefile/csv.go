@@ -164,6 +164,6 @@ func (r *Records) Line(field int) int { return r.before + r.rows.Line(field) }
 // Place returns the file position of the row that Read last returned, from which Reader.Records can resume reading.
 func (r *Records) Place() text.Place { return r.rows.Place() }
 
-// Dropped returns the number of empty rows at the end of the file that were skipped although Options.Empty keeps
-// other empty rows.
+// Dropped returns the number of empty rows that Read skipped at the end of the file. It counts only rows that
+// Options.Empty would have kept elsewhere in the file.
 func (r *Records) Dropped() int { return r.rows.Dropped() }

@@ -109,7 +109,8 @@ func detect(head []byte, name string) (Format, error) {
 	return CSV, nil
 }
 
-// libsvmPreamble matches comments and lines without features.
+// libsvmPreamble is a regular expression for the lines that format detection skips at the start of a libsvm file:
+// comments, and lines without features.
 const libsvmPreamble = `^(?:[ \t]*(?:[-+\d.eE]*[ \t]*|#.*)\r?\n)*[ \t]*`
 
 var (

@@ -58,15 +58,14 @@ type Element struct {
 	Stored              Type // the type if the file's Arrow schema is ignored
 }
 
-// Seconds is the text.Format unit of a model's column that was trained on durations.
+// Seconds is the value of text.Format.Unit for a model input column whose training data were durations, which are
+// read as seconds.
 const Seconds = "s"
 
-// Reading returns the type to use when column k of a Parquet file is read as input for a trained model. f is the
-// format of the model's column, which is not categorical.
-//
-// If f shows that the model expects dates, times or seconds, and the file's Arrow schema declares the same, that
-// type is used and declared is true. Any other column is read as its raw stored values, on which the model was
-// trained.
+// Reading returns the type as which to read column k of a Parquet file when it is the input of a trained model. f
+// is the format that the column had in training, and must not be categorical. If the model expects dates, times or
+// seconds, and the file's Arrow schema declares the same, Reading returns the type for such values, and declared is
+// true. Otherwise it returns the type of the raw stored values, because those are what the model was trained on.
 func (h *Header) Reading(k int, f text.Format) (t Type, declared bool) {
 	switch t = h.Types[k]; {
 	case t == Duration && (f.Unit == Seconds || f.Kind == text.Clock):
@@ -104,7 +103,8 @@ func (r *Reader) Header() (*Header, error) {
 	return h, err
 }
 
-// keys returns the partition keys that become columns.
+// keys returns the Hive partition keys (key=value directories in the file's path) that are added to the table as
+// columns. Keys marked Outer are included only if Options.Outer is set.
 func (r *Reader) keys() []Key {
 	return slices.DeleteFunc(slices.Clone(r.Partition), func(k Key) bool { return k.Outer && !r.options.Outer })
 }

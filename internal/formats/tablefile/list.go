@@ -78,7 +78,8 @@ func List(paths ...string) (files []File, skipped []string, err error) {
 	return files, skipped, nil
 }
 
-// Skipped returns a note about the files that List skipped.
+// Skipped returns a message that tells the user which files [List] ignored because their extensions are not those
+// of a table format. names must not be empty.
 func Skipped(names []string) string {
 	if len(names) == 1 {
 		return fmt.Sprintf("%q is left out, because its extension is not a table's", names[0])

@@ -87,7 +87,8 @@ func (x tensor) convert(to kernels.Type) func(*encoder) error {
 	}
 }
 
-// hold converts tensors into this process's memory.
+// hold writes the data of the given tensors to newly allocated memory instead of a cache file, and adds the tensors
+// to s.
 func (s *Set) hold(tensors []pending) error {
 	var e encoder
 	for _, p := range tensors {

@@ -168,7 +168,7 @@ func zeros(old []int32, n int) []int32 {
 	return x
 }
 
-// searchers returns one Searcher per thread of share.
+// searchers returns share.Threads new Searchers, or at least one, so that each thread has its own.
 func (g *Graph) searchers(share Share) []*Searcher {
 	all := make([]*Searcher, max(share.Threads, 1))
 	for i := range all {

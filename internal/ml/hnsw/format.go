@@ -37,7 +37,8 @@ func size(rows, nodes, links int) int64 {
 // Size returns the maximum size in bytes of a graph with the given rows and links.
 func Size(rows, links int) int64 { return 4 * size(rows, rows, links) }
 
-// divide slices g.words into its sections. The header must be consistent with the length.
+// divide points g.place, g.next and g.layers at their sections of the serialized graph in g.words. The sizes in the
+// graph's header must be consistent with len(g.words).
 func (g *Graph) divide() {
 	rest, rows, links := g.words[header:], int(g.words[rowsAt]), int(g.words[linksAt])
 	take := func(n int) (part []int32) {

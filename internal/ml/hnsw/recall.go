@@ -5,8 +5,10 @@ import "slices"
 // samples is how many nodes Recall searches for.
 const samples = 100
 
-// Recall runs leave-one-out searches for a sample of a finished graph's nodes. It returns the number of true k
-// nearest neighbors that were found, and their total number. The counts cover only this rank's share of the sample.
+// Recall measures the search quality of a fully built graph. For each node in a sample, it searches for the k
+// nearest other nodes with a candidate list of size effort (HNSW's ef), and compares the result with an exact
+// search. The recall is found/nearest: the number of true neighbors found, over the number of true neighbors. The
+// sample is divided among the ranks, and both counts cover only this rank's part.
 func (g *Graph) Recall(k, effort int, share Share) (found, nearest int, err error) {
 	order := g.order()
 	k = min(k, len(order)-1)

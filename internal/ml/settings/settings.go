@@ -143,7 +143,8 @@ func fieldsOf(t reflect.Type) map[string]reflect.Type {
 	return fields
 }
 
-// inList reports whether a JSON value is null or in a JSON list. It also returns the value on one line.
+// inList reports whether the JSON value in text is null or equals an element of the JSON array in list. It also
+// returns the value as single-line JSON, for messages.
 func inList(text []byte, list string) (line []byte, ok bool) {
 	var value any
 	var values []any

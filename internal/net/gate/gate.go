@@ -30,8 +30,9 @@ func (g *Gate) Enter(c net.Conn) {
 	g.waiting = append(g.waiting, c)
 }
 
-// Prove records the outcome of c's authentication. Pass true if it succeeded. Prove reports whether c is admitted,
-// which is the case if it authenticated and the number of admitted connections is below g.Members.
+// Prove records the outcome of c's authentication: member is true if it succeeded. Prove reports whether c is
+// admitted. That is the case if c authenticated and fewer than g.Members connections are currently admitted. A
+// g.Members of 0 means no limit.
 func (g *Gate) Prove(c net.Conn, member bool) bool {
 	g.mu.Lock()
 	defer g.mu.Unlock()

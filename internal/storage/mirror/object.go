@@ -10,7 +10,8 @@ import (
 	"github.com/gorun-ml/gorun/internal/storage/store"
 )
 
-// Resolve returns text as a local path or an object store URL. It rejects other schemes.
+// Resolve validates a data location that the user gave, and converts a file:///PATH URL to its path. Local paths
+// and object store URLs are returned unchanged. Any other URL is an error.
 func Resolve(text string) (string, error) { return location.Path(text), location.CheckStore(text) }
 
 // Body returns the store.Body for uploading text.

@@ -164,9 +164,10 @@ func (s *s3) put(ctx context.Context, key string, c content, was *string) error 
 	})
 }
 
-// ifVersion calls write with the precondition headers for version was. Ceph returns ETags in quotes, but matches
-// If-Match only without them. A write that is rejected although the version is unchanged is therefore retried
-// without quotes.
+// ifVersion performs a conditional write. It calls write with HTTP headers that require the object's ETag to be
+// *was. If *was is "", the object must not exist, and if was is nil, there is no condition. Ceph returns ETags in
+// quotes, but matches If-Match only without them. A write that is rejected although the ETag is unchanged is
+// therefore retried without quotes.
 func (s *s3) ifVersion(ctx context.Context, key string, was *string, write func(header map[string]string) error) error {
 	if was == nil || *was == "" {
 		return write(conditional(map[string]string{}, was))

@@ -72,8 +72,9 @@ func WriteBytes(path string, o Options, data []byte) error {
 	})
 }
 
-// TempPrefix returns the prefix that [Write] uses by default for a file with the given name: the name between two
-// dots. A long name is shortened, so that the temporary name stays within the limits of file systems.
+// TempPrefix returns the default prefix of the temporary file that [Write] creates for a file with the given name.
+// For "a.txt" it is ".a.txt.". A long name is shortened, so that the temporary name stays within the limits of file
+// systems.
 func TempPrefix(name string) string {
 	return "." + strings.ToValidUTF8(name[:min(len(name), 100)], "") + "."
 }

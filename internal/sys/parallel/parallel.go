@@ -22,7 +22,8 @@ const (
 	minPerRange  = 4 * time.Microsecond
 )
 
-// extraThreads is the result of Threads minus 1.
+// extraThreads is the number of threads that a loop may use in addition to its caller's, so the zero value means
+// one thread.
 var extraThreads atomic.Int32
 
 // SetThreads sets the number of threads that the loops of this process may use, and returns the previous number.
@@ -80,8 +81,9 @@ type loop[A any] struct {
 
 func (l *loop[A]) do(t *Thread, lo, hi int) { l.body(l.arg, t, lo, hi) }
 
-// Scratch returns memory that only thread t uses: own if t is the thread that called For, and otherwise a T that
-// belongs to the helper. A helper's T is initially zero, and all loops in the process reuse it.
+// Scratch returns per-thread scratch memory for the body of a [For] loop. t is the Thread that the body was passed.
+// On the thread that called For, the result is own. On a helper thread, it is a T that belongs to that thread,
+// which is initially zero and is reused by all loops in the process.
 func Scratch[T any](t *Thread, own *T) *T {
 	if t == nil {
 		return own

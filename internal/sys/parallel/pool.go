@@ -23,10 +23,12 @@ type pool struct {
 	grain   int // the fewest items that a thread takes at a time
 }
 
-// A task is a loop with any type of argument.
+// A task is a parallel loop as the pool sees it, without the type parameter of its argument. do runs the items [lo,
+// hi).
 type task interface{ do(t *Thread, lo, hi int) }
 
-// A share holds the items [next, end) that no thread has taken yet.
+// A share is the range of loop items that is initially assigned to one thread. The items [next, end) have not been
+// taken by any thread yet.
 type share struct {
 	next atomic.Int64
 	end  int64
@@ -99,7 +101,7 @@ type Thread struct {
 	scratch instances
 }
 
-// The states of a helper.
+// The states of a helper thread.
 const (
 	absent  = iota // has no goroutine
 	idle           // polls for an offer
@@ -107,7 +109,8 @@ const (
 	working
 )
 
-// offer invites the helper to the current loop.
+// offer asks the helper thread t to work on the pool's current loop, and starts its goroutine if that is not
+// running.
 func (t *Thread) offer() {
 	if t.state.Swap(offered) == absent {
 		go t.start()
@@ -124,14 +127,16 @@ func (t *Thread) wait() {
 	defer t.busy.Unlock()
 }
 
-// serve accepts offers until none arrives in time.
+// serve is the goroutine of the helper thread t. It works on each loop that it is asked to join (see offer), and
+// exits when it has been idle for pollTime.
 func (t *Thread) serve() {
 	for t.poll(idle) || !t.state.CompareAndSwap(idle, absent) {
 		t.accept()
 	}
 }
 
-// accept works on the current loop, unless the offer has been withdrawn.
+// accept makes the helper thread t work on the pool's current loop, and records any panic. It does nothing if the
+// loop's caller has already withdrawn its request for help.
 func (t *Thread) accept() {
 	t.busy.Lock()
 	defer t.busy.Unlock()
@@ -145,7 +150,8 @@ func (t *Thread) accept() {
 	t.pool.work(t, t.number)
 }
 
-// Polling bridges the gaps between the loops of a step, because waking a thread takes about as long as a short loop.
+// Limits on how long a waiting thread spins. Spinning bridges the gaps between consecutive loops, because waking a
+// sleeping thread takes about as long as a short loop.
 const (
 	pollTime = 200 * time.Microsecond
 	maxPolls = 1 << 13 // ends the polling in a synctest bubble, where the clock stands still

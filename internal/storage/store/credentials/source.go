@@ -157,7 +157,8 @@ func (s *Source) refresh(ctx context.Context) (Secret, error) {
 	return s.secret, nil
 }
 
-// Reject records that a store rejected a secret. It reports whether Get may return a different one.
+// Reject records that an object store rejected the credentials was, which came from Get, so that the next Get
+// refreshes them. It reports whether s can refresh its credentials at all, and thus whether a retry may help.
 func (s *Source) Reject(was Secret) bool {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -167,8 +168,9 @@ func (s *Source) Reject(was Secret) bool {
 	return s.fetch != nil
 }
 
-// Doubt records that a secret lacks a permission, and schedules an early refresh. A new secret may have the
-// permission, for example after group memberships change or sessions are revoked.
+// Doubt records that an object store denied a permission to the credentials was, which came from Get, and schedules
+// an early refresh. New credentials may have the permission, for example after group memberships change or sessions
+// are revoked.
 func (s *Source) Doubt(was Secret) {
 	s.mu.Lock()
 	defer s.mu.Unlock()

@@ -122,8 +122,9 @@ func (e *emulator) handler() http.Handler {
 	}
 }
 
-// Bare gives benchmarks direct access to the emulator, bypassing the checks. It returns a client's environment, and
-// the curl arguments that upload an object with the given name.
+// Bare gives benchmarks direct access to the external object store emulator, bypassing the Server's validation of
+// requests. It returns the environment variables for a client, and the curl arguments that upload an object with
+// the given name.
 func (s *Server) Bare(name string) (env Environment, curl []string) {
 	at := "http://" + s.emulator.address
 	switch s.scheme {

@@ -34,7 +34,7 @@ type issuer struct {
 	down    bool
 }
 
-// Long-lived client secrets.
+// The long-lived secrets with which test clients log in to the fake credential services.
 const password, session = "password-of-tests", "session-of-tests"
 
 func newIssuer(dir string) *issuer {

@@ -5,7 +5,8 @@ import (
 	"github.com/mmcloughlin/avo/reg"
 )
 
-// A block holds 31 one-byte values, followed by their shared exponent.
+// The size of a block in the Block8 quantized format: 31 one-byte values, followed by one byte for their shared
+// exponent.
 const (
 	blockNumbers = 31
 	blockBytes   = 32
@@ -48,7 +49,8 @@ func (w *writer) blocks() {
 	w.End()
 }
 
-// spans returns the index within a block at which each vector starts.
+// spans returns the start index of each SIMD vector of float32s that is needed to cover the 31 values of a Block8
+// block. The last vector overlaps the previous one.
 func (w *writer) spans() (first []int) {
 	lanes := w.Width / 4
 	for at := 0; at < blockNumbers; at += lanes {
@@ -72,7 +74,8 @@ func (w *writer) fromBlock(m operand.Mem) (x []reg.VecVirtual) {
 	return x
 }
 
-// toBlock encodes x as a block at m, and overwrites x. unsigned is a mask that clears the sign bits.
+// toBlock emits code that quantizes the 31 float32 values in the registers x and stores them as a Block8 block at
+// address m. The code overwrites x. unsigned is a mask that clears the sign bits.
 func (w *writer) toBlock(x []reg.VecVirtual, unsigned reg.VecVirtual, m operand.Mem) {
 	most := w.and(unsigned, x[0])
 	for _, v := range x[1:] {

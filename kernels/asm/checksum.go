@@ -80,12 +80,12 @@ func (w *writer) checksum() {
 // prefetchLines is how far ahead the AVX2 checksum kernel prefetches.
 const prefetchLines = 32
 
-// line returns a vector that has the same remainder as the cache line at m. crc is the checksum of the preceding
-// data, or nil for 0.
+// line emits code that loads the cache line at m into one vector register, in a form that has the same CRC
+// (polynomial remainder) as the line. crc is the checksum of the preceding data, or nil for 0.
 //
-// An AVX2 vector holds only half a line. The CRC32 instruction reduces the first half to four bytes, which are added
-// to the second half. That instruction and the multiplications run on separate execution units, so each does half
-// of the work at the same time.
+// An AVX2 vector holds only half a line. The CRC32 instruction reduces the first half to four bytes, which are
+// added to the second half. That instruction and the carry-less multiplications run on separate execution units, so
+// each does half of the work at the same time.
 func (w *writer) line(m operand.Mem, crc reg.GPVirtual) reg.VecVirtual {
 	if !w.Wide() {
 		if crc == nil {
@@ -111,14 +111,15 @@ func (w *writer) line(m operand.Mem, crc reg.GPVirtual) reg.VecVirtual {
 	return v
 }
 
-// power holds the constants that shift a 128-bit polynomial by a fixed distance, one for each 64-bit half.
+// power holds the constants for one CRC folding step, which multiplies a 128-bit polynomial by a fixed power of x,
+// modulo the CRC polynomial. There is one constant for each 64-bit half.
 type power struct{ lo, hi reg.VecVirtual }
 
 func (w *writer) powers(distance int) power {
 	return power{w.constant64(remainder(distance + 32)), w.constant64(remainder(distance - 32))}
 }
 
-// move shifts from by the given power, adds next, and stores the result in to.
+// move emits one CRC folding step, to = from·by + next, in carry-less arithmetic. It may overwrite next.
 func (w *writer) move(to, from reg.VecVirtual, by power, next reg.VecVirtual) {
 	lo, hi := w.Vector(), w.Vector()
 	w.VPCLMULQDQ(operand.U8(0x00), by.lo, from, lo)

@@ -5,7 +5,8 @@ import (
 	"github.com/mmcloughlin/avo/reg"
 )
 
-// chunk is the number of elements that the conversions and magnitude process at a time.
+// chunk is the number of elements that the kernels for type conversion and for the maximum absolute value process
+// at a time.
 const chunk = 16
 
 // conversions emits the conversions from and to float32.
@@ -34,8 +35,8 @@ func (w *writer) conversions() {
 	w.narrowBF16()
 }
 
-// convert emits a conversion kernel. Each call of step converts per elements. from and to are the element sizes in
-// bytes.
+// convert emits a type conversion kernel. from and to are the sizes in bytes of a source and a destination element.
+// step emits the code that converts a few elements, and per is their number.
 func (w *writer) convert(name string, from, to int, step func(dst, src operand.Mem), per int) {
 	w.Begin(name, "func(dst, src *byte, n int)", "converts n elements, a multiple of 16.")
 	dst, src := w.pointer("dst", chunk*to), w.pointer("src", chunk*from)

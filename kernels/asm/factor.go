@@ -33,7 +33,9 @@ func (w *writer) factors() {
 	}
 }
 
-// factor emits a kernel that computes in float32. make emits the constants and returns the loop body.
+// factor emits a kernel that multiplies or divides a buffer in place by a scalar, computing in float32. Each
+// iteration covers step bytes. The callback receives the scalar broadcast to a vector, emits any constants that it
+// needs, and returns the function that emits the loop body.
 func (w *writer) factor(name, doc string, step int, make func(v reg.VecVirtual) func(operand.Mem)) {
 	w.Begin(name, "func(dst *byte, n int, by float64)", doc)
 	dst := w.pointer("dst", step)

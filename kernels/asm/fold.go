@@ -5,7 +5,9 @@ import (
 	"github.com/mmcloughlin/avo/reg"
 )
 
-// An operation emits x op y. Its constants were loaded into registers when it was created.
+// An operation emits the instructions for one elementwise reduction, such as a sum or a maximum, of the vectors x
+// and y. It returns the result's register. Any constants that it needs were loaded into registers when it was
+// created.
 type operation func(x, y reg.VecVirtual) reg.VecVirtual
 
 // operations holds the reductions of one element type. Each function emits its constants and returns the operation.
@@ -141,7 +143,7 @@ func (w *writer) pairs(make func() operation) func() operation {
 	}
 }
 
-// A widening extracts one BF16 of each pair as a float32.
+// A widening emits code that converts either the even or the odd bfloat16 elements of v to a vector of float32s.
 type widening func(v reg.VecVirtual) reg.VecVirtual
 
 // bothOfPairs returns a function that calls compute for the even and for the odd BF16s, as float32s, and packs the
@@ -168,7 +170,8 @@ func (w *writer) roundBF16(v, one, bias reg.VecVirtual) reg.VecVirtual {
 	return w.Binary(w.VPADDD, w.Binary(w.VPADDD, bias, last), v)
 }
 
-// productInt8 multiplies in 16 bits, the lower bytes of each pair and then the upper ones.
+// productInt8 returns the elementwise multiplication of int8 vectors. x86 has no 8-bit vector multiplication, so it
+// uses two 16-bit ones: one for the even bytes and one for the odd bytes.
 func (w *writer) productInt8() operation {
 	lower := w.constant32(0x00FF_00FF)
 	eight := operand.U8(8)

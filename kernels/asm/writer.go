@@ -31,8 +31,9 @@ func (w *writer) pointer(param string, step int) pointer {
 // at returns the address of the i-th vector after p.
 func (p pointer) at(i int) operand.Mem { return operand.Mem{Base: p.Register, Disp: i * p.step} }
 
-// loop emits a loop that runs until the count n is exhausted. Each call of body consumes unit of n and processes
-// the i-th vector after the pointers. n must be a multiple of unit.
+// loop emits a loop that counts the generated function's parameter n down to 0 and advances the pointers. Each
+// iteration subtracts unit, which must divide n. The loop is unrolled: body(i) emits the work for the i-th vector
+// after the pointers.
 func (w *writer) loop(unit int, pointers []pointer, body func(i int)) {
 	w.Loop(unit, body, func(vectors int) {
 		for _, p := range pointers {
@@ -96,7 +97,8 @@ func (w *writer) or(x, y operand.Op) reg.VecVirtual {
 // unordered is the predicate of a comparison that is true if either side is a NaN.
 const unordered = operand.U8(3)
 
-// unlessNaN32 returns v in the lanes where neither x nor y is a float32 NaN, and instead in the other lanes.
+// unlessNaN32 emits a blend of the vectors v and instead, and returns its register. A SIMD lane comes from the
+// vector instead if x or y has a float32 NaN in that lane, and otherwise from v.
 func (w *writer) unlessNaN32(x, y, v, instead reg.VecVirtual) reg.VecVirtual {
 	out := w.Vector()
 	if w.Wide() {

@@ -75,10 +75,12 @@ func (f *filterPass) widthOf(o int) int { return min(f.strip(), f.wide-o) }
 // strips returns the number of strips of output channels.
 func (f *filterPass) strips() int { return (f.out + f.strip() - 1) / f.strip() }
 
-// tiles returns the number of tiles that cover the sums of one strip.
+// tiles returns the number of kernel tiles (blocks of a few filter elements) that cover the filter gradient of one
+// strip of output channels (see filterPass.strip).
 func (f *filterPass) tiles() int { return (f.places + f.l.filter.rows - 1) / f.l.filter.rows }
 
-// locatePixels records the offset in the padded input of each output pixel of a chunk.
+// locatePixels fills the offset table f.w.places. For each output pixel of the f.chunk images that are processed at
+// a time, it stores the byte offset of that pixel's window in the padded input.
 func (f *filterPass) locatePixels() {
 	places, height, width := grow(&f.w.places, f.chunk*f.pixels), f.OutH(), f.OutW()
 	for n := range f.chunk {
@@ -100,7 +102,8 @@ func (f *filterPass) fill() {
 	parallel.For(f.images*f.in, transposing(len(f.source)), *f, filterPass.padChannels)
 }
 
-// padChannels copies the channels [lo, hi), counted through the current images, into f.source.
+// padChannels copies input channels of the current images into f.source, with zero padding. [lo, hi) is a range of
+// (image, channel) pairs, numbered image by image.
 func (f filterPass) padChannels(_ *parallel.Thread, lo, hi int) {
 	size, padded := f.H*f.W, f.high*f.across
 	for i := lo; i < hi; i++ {
@@ -132,8 +135,9 @@ func (f filterPass) transposeGradient(_ *parallel.Thread, lo, hi int) {
 	}
 }
 
-// multiply adds the current images' contribution to the tiles [lo, hi) of f.sums, counted through all strips. The
-// first images overwrite the sums instead.
+// multiply multiplies the current images by their output gradient and adds the products to f.sums, which
+// accumulates the filter gradient. The batch's first images overwrite the sums instead. [lo, hi) is a range of
+// kernel tiles, numbered consecutively across all strips of output channels (see filterPass.strip).
 func (f filterPass) multiply(_ *parallel.Thread, lo, hi int) {
 	all, tiles := f.images*f.pixels, f.tiles()
 	var t filterTile
@@ -154,7 +158,8 @@ func (f filterPass) multiply(_ *parallel.Thread, lo, hi int) {
 	}
 }
 
-// store copies the strips [lo, hi) of f.sums to the filter gradient.
+// store transposes the accumulated sums in f.sums into the filter gradient f.df. [lo, hi) is a range of strips of
+// output channels (see filterPass.strip).
 func (f filterPass) store(_ *parallel.Thread, lo, hi int) {
 	for o := lo * f.strip(); o < hi*f.strip(); o += f.strip() {
 		width := f.widthOf(o)

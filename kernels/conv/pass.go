@@ -78,7 +78,8 @@ type packing struct {
 	blocks   int // in each group
 }
 
-// resultBlocks packs the blocks [lo, hi), counted through all groups.
+// resultBlocks packs part of a filter that is not transposed. [lo, hi) is a range of blocks of result channels (see
+// pass.packFilter), numbered consecutively across all channel groups.
 func (k packing) resultBlocks(_ *parallel.Thread, lo, hi int) {
 	weights, width := k.depth*k.places, 2*k.l.rows
 	for i := lo; i < hi; i++ {
@@ -87,7 +88,8 @@ func (k packing) resultBlocks(_ *parallel.Thread, lo, hi int) {
 	}
 }
 
-// sourceChannels packs the source channels [lo, hi) of a transposed filter, counted through all groups.
+// sourceChannels packs part of a transposed filter (see pass.packFilter). [lo, hi) is a range of source channels,
+// numbered consecutively across all channel groups.
 func (k packing) sourceChannels(_ *parallel.Thread, lo, hi int) {
 	weights, width := k.depth*k.places, 2*k.l.rows
 	for i := lo; i < hi; i++ {
@@ -151,11 +153,13 @@ func (p *pass) run(l *level, f form, w *Workspace) {
 	parallel.For(copies*p.phaseRows(), work, s, slab.each)
 }
 
-// phaseRows returns the number of result rows in the largest phase.
+// phaseRows returns the result's height divided by its vertical stride, rounded up. That is the number of rows in
+// the largest phase, a set of result pixels that use the same filter positions.
 func (p *pass) phaseRows() int { return (p.to.h + p.toStep[0] - 1) / p.toStep[0] }
 
-// each computes the rows [lo, hi) of all phases, one slab at a time. The rows are counted through all channel groups
-// and images.
+// each computes part of a convolution's result, in pieces that each need one padded copy of the source. [lo, hi) is
+// a range of steps, numbered consecutively across all channel groups and images. A step covers toStep[0] result
+// rows, so it is a single row unless the result is strided.
 func (s slab) each(t *parallel.Thread, lo, hi int) {
 	own, rows := parallel.Scratch(t, s.w), s.phaseRows()
 	// Leave room for a whole vector, which is loaded even if only part of it is used.

@@ -27,13 +27,15 @@ func (s *slab) compute(height int) {
 	}
 }
 
-// sourceChannel returns source channel c of the slab's first image.
+// sourceChannel returns the convolution's source from the start of channel c, in the first image and the channel
+// group that s covers.
 func (s *slab) sourceChannel(c int) []float32 {
 	size := s.from.h * s.from.w
 	return s.x[((s.first*s.groups+s.group)*s.depth+c)*size:]
 }
 
-// resultChannel returns result channel r of the slab's first image.
+// resultChannel returns the convolution's result from the start of channel r, in the first image and the channel
+// group that s covers.
 func (s *slab) resultChannel(r int) []float32 {
 	size := s.to.h * s.to.w
 	return s.out[((s.first*s.groups+s.group)*s.rows+r)*size:]

@@ -32,7 +32,9 @@ type squares struct {
 	input, sums []float32 // the 16 matrices of from and to, each of high × channels
 }
 
-// cut returns the squares of a convolution whose transformed filter is in w.
+// cut divides a batch for the Winograd algorithm: into chunks of images that are processed together, and each image
+// into 4×4 input squares. from is the input, and to is the result or its gradient. w.filter must hold the
+// transformed filter.
 func (l *level) cut(w *Workspace, batch int, from, to images, padding [2]int) squares {
 	q := squares{l: l, w: w, from: from, to: to, padding: padding, filter: w.filter, batch: batch, down: (to.h + 1) / 2, across: (to.w + 1) / 2}
 	each := q.down * q.across
@@ -43,13 +45,13 @@ func (l *level) cut(w *Workspace, batch int, from, to images, padding [2]int) sq
 
 func (q *squares) chunks() int { return (q.batch + q.chunk - 1) / q.chunk }
 
-// seek makes the given chunk the current one.
+// seek selects the chunk of the batch's images with the given index as the one that q processes next.
 func (q *squares) seek(chunk int) {
 	q.first = chunk * q.chunk
 	q.n = min(q.chunk, q.batch-q.first)
 }
 
-// use makes q keep its matrices in w.
+// use allocates q's buffers for the Winograd-transformed input and result from the workspace w.
 func (q *squares) use(w *Workspace) {
 	q.w = w
 	q.input = grow(&w.input, matrices*q.high*q.from.channels)
@@ -64,9 +66,10 @@ type band struct {
 	top, left  int // position in the image, which is negative in the padding
 }
 
-// bands divides the rows of squares [lo, hi) by image. It calls f with the index of each part's first square, its
-// number of squares, and an uninitialized band for it. The band has the given number of channels, and is larger than
-// the part's result pixels by margin pixels in each direction.
+// bands splits a range [lo, hi) of rows of Winograd squares at image boundaries, and calls f for each part. It
+// passes the index of the part's first square, its number of squares, and an uninitialized channels-last buffer (a
+// band) for its pixels. The buffer has the given number of channels. Its height and width exceed those of the
+// part's result pixels by margin.
 func (q *squares) bands(t *parallel.Thread, lo, hi, channels, margin int, f func(first, n int, b band)) {
 	wide := 2*q.across + margin
 	memory := grow(&parallel.Scratch(t, q.w).source, (2*q.down+margin)*wide*channels)
@@ -80,10 +83,11 @@ func (q *squares) bands(t *parallel.Thread, lo, hi, channels, margin int, f func
 	}
 }
 
-// corner returns the index of the top left pixel of the band's square i.
+// corner returns the index, among the pixels of b, of the top left pixel of the i-th Winograd square in b.
 func (q *squares) corner(b *band, i int) int { return i/q.across*2*b.wide + i%q.across*2 }
 
-// transformInput applies the input transform to the rows of squares [lo, hi).
+// transformInput applies the Winograd input transform to the 4×4 input squares of the current images, and stores
+// the results in q.input. [lo, hi) is a range of rows of squares, numbered consecutively across those images.
 func (q squares) transformInput(t *parallel.Thread, lo, hi int) {
 	channels := q.from.channels
 	s := sandwich{fromCol: 4 * channels, toRow: 4 * side * q.high * channels, toCol: 4 * q.high * channels, vectors: channels / q.l.lanes}
@@ -98,7 +102,9 @@ func (q squares) transformInput(t *parallel.Thread, lo, hi int) {
 	})
 }
 
-// transformResult computes the result pixels of the rows of squares [lo, hi) from the sums.
+// transformResult applies the Winograd output transform to the matrix products in q.sums, and stores the resulting
+// pixels in q.to. [lo, hi) is a range of rows of 2×2 output squares, numbered consecutively across the current
+// images.
 func (q squares) transformResult(t *parallel.Thread, lo, hi int) {
 	channels := q.to.channels
 	s := sandwich{fromRow: 4 * side * q.high * channels, fromCol: 4 * q.high * channels, toCol: 4 * channels, vectors: channels / q.l.lanes}
@@ -115,7 +121,8 @@ func (q squares) transformResult(t *parallel.Thread, lo, hi int) {
 	})
 }
 
-// transformGradient is the transpose of transformResult: it computes the sums from the output gradient.
+// transformGradient applies the transpose of the Winograd output transform to the output gradient in q.to, and
+// stores the results in q.sums. [lo, hi) is a range of rows of 2×2 output squares, as in transformResult.
 func (q squares) transformGradient(t *parallel.Thread, lo, hi int) {
 	channels := q.to.channels
 	s := sandwich{fromCol: 4 * channels, toRow: 4 * side * q.high * channels, toCol: 4 * q.high * channels, vectors: channels / q.l.lanes}
@@ -129,8 +136,9 @@ func (q squares) transformGradient(t *parallel.Thread, lo, hi int) {
 	})
 }
 
-// toChannelsLast fills b from its image, and with zeros outside the image. It reads each group of channels
-// sequentially, which suits the hardware prefetcher.
+// toChannelsLast copies the image rows that b covers from the NCHW batch from into b, in channels-last layout.
+// Pixels of b outside the image become zero. It reads each group of channels sequentially, which suits the hardware
+// prefetcher.
 func (l *level) toChannelsLast(b *band, from *images) {
 	size, channels := from.h*from.w, from.channels
 	y0, y1 := max(b.top, 0), min(b.top+b.rows, from.h)
@@ -146,7 +154,8 @@ func (l *level) toChannelsLast(b *band, from *images) {
 	}
 }
 
-// toChannelsFirst copies the part of b that lies within its image to that image.
+// toChannelsFirst copies the channels-last pixels in b back to their image in the NCHW batch to. It skips pixels of
+// b that lie outside the image.
 func (l *level) toChannelsFirst(to *images, b *band) {
 	size, channels := to.h*to.w, to.channels
 	end, run := min(b.top+b.rows, to.h), rowsAtOnce(b, to)
@@ -158,7 +167,8 @@ func (l *level) toChannelsFirst(to *images, b *band) {
 	}
 }
 
-// rowsAtOnce returns the number of rows that are contiguous both in b and in the images.
+// rowsAtOnce returns how many pixel rows one transpose can copy between the buffer b and an image: all of b's rows
+// if both have the same width, and otherwise 1.
 func rowsAtOnce(b *band, of *images) int {
 	if b.wide == of.w {
 		return b.rows

@@ -89,7 +89,8 @@ func (l *level) winogradFilter(w *Workspace, s Shape, x, g, df []float32) {
 	l.transformFilter(w, s, df, s.In, filterTransform.gradient)
 }
 
-// convolve computes q.to from q.from and the transformed filter.
+// convolve runs the Winograd convolution for the whole batch. It reads the input q.from and the transformed filter,
+// and writes the result q.to.
 func (q *squares) convolve() {
 	n := q.chunks()
 	parallel.For(n, outerWork(n, time.Duration(n)*q.productTime()), *q, squares.convolveChunks)
@@ -106,12 +107,13 @@ func (q squares) convolveChunks(t *parallel.Thread, lo, hi int) {
 	}
 }
 
-// productTime estimates the time of a chunk's 16 matrix multiplications.
+// productTime estimates the time of the Winograd algorithm's 16 matrix multiplications for one chunk of images.
 func (q *squares) productTime() time.Duration {
 	return parallel.Products(matrices * q.high * q.from.channels * q.to.channels)
 }
 
-// multiply multiplies the matrices [lo, hi) of the input by those of the filter.
+// multiply runs the range [lo, hi) of the Winograd algorithm's 16 matrix multiplications. Each multiplies a matrix
+// of the transformed input by the corresponding matrix of the transformed filter, and stores the product in q.sums.
 func (q squares) multiply(t *parallel.Thread, lo, hi int) {
 	depth, channels := q.from.channels, q.to.channels
 	for i := lo; i < hi; i++ {
@@ -126,7 +128,8 @@ func (q squares) multiply(t *parallel.Thread, lo, hi int) {
 	}
 }
 
-// multiplyGradient adds the current chunk's contribution to the matrices [lo, hi) of the transformed filter gradient.
+// multiplyGradient adds the current images' contribution to the Winograd-transformed filter gradient in q.filter.
+// That gradient consists of 16 matrices, and [lo, hi) is a range of them.
 func (q squares) multiplyGradient(t *parallel.Thread, lo, hi int) {
 	in, out := q.from.channels, q.to.channels
 	for i := lo; i < hi; i++ {
@@ -141,7 +144,8 @@ func (q squares) multiplyGradient(t *parallel.Thread, lo, hi int) {
 	}
 }
 
-// A filterTransform converts between a filter and its 16 matrices in the workspace.
+// A filterTransform converts between a 3×3 filter and its Winograd transform, which consists of 16 matrices and is
+// stored in the workspace.
 type filterTransform struct {
 	l       *level
 	w       *Workspace
@@ -152,13 +156,16 @@ type filterTransform struct {
 // winogradPlaces is the number of positions in a 3×3 filter.
 const winogradPlaces = 9
 
-// transformFilter runs one of filterTransform's loops for the given number of channels, one vector of them per item.
+// transformFilter converts a filter to or from its Winograd transform in w.filter, on several threads. loop is the
+// filterTransform method to run. It is called for ranges of the given number of channels, in units of one SIMD
+// vector of channels.
 func (l *level) transformFilter(w *Workspace, s Shape, filter []float32, channels int, loop func(filterTransform, *parallel.Thread, int, int)) {
 	size := len(grow(&w.filter, matrices*s.In*s.Out))
 	parallel.For(channels/l.lanes, transposing(size), filterTransform{l, w, s.In, s.Out, filter}, loop)
 }
 
-// forward stores 16 matrices of input channels × output channels, for the vectors [lo, hi) of input channels.
+// forward computes the filter's Winograd transform for the forward pass: 16 matrices of input channels × output
+// channels. [lo, hi) is a range of input channels, in units of one SIMD vector.
 func (f filterTransform) forward(t *parallel.Thread, lo, hi int) {
 	lanes, matrix := f.l.lanes, f.in*f.out
 	turned := grow(&parallel.Scratch(t, f.w).source, lanes*winogradPlaces*f.out)
@@ -172,8 +179,9 @@ func (f filterTransform) forward(t *parallel.Thread, lo, hi int) {
 	}
 }
 
-// rotated stores 16 matrices of output channels × input channels, for the vectors [lo, hi) of output channels. They
-// are those of the filter rotated by 180°, and map the output gradient to the input gradient.
+// rotated computes the Winograd transform of the filter rotated by 180°, which maps the output gradient to the
+// input gradient. The transform is 16 matrices of output channels × input channels. [lo, hi) is a range of output
+// channels, in units of one SIMD vector.
 func (f filterTransform) rotated(t *parallel.Thread, lo, hi int) {
 	lanes, matrix := f.l.lanes, f.in*f.out
 	turned := grow(&parallel.Scratch(t, f.w).source, winogradPlaces*f.in)
@@ -188,7 +196,8 @@ func (f filterTransform) rotated(t *parallel.Thread, lo, hi int) {
 	}
 }
 
-// gradient computes the filter gradient from its 16 matrices, for the vectors [lo, hi) of input channels.
+// gradient converts the 16 matrices of the Winograd-transformed filter gradient back to the gradient of the 3×3
+// filter. [lo, hi) is a range of input channels, in units of one SIMD vector.
 func (f filterTransform) gradient(t *parallel.Thread, lo, hi int) {
 	lanes, matrix := f.l.lanes, f.in*f.out
 	turned := grow(&parallel.Scratch(t, f.w).source, lanes*winogradPlaces*f.out)

@@ -29,8 +29,9 @@ type Workspace struct {
 	sourceBytes int // overrides the constant, for tests
 }
 
-// outerWork returns the work to declare for a loop of n items that contain parallel loops of their own. If there are
-// too few items to keep all threads busy, it returns 0, so that the threads divide the inner loops instead.
+// outerWork returns the time estimate to pass to parallel.For for a loop of n items that contain parallel loops of
+// their own. That is normally work. If there are too few items to keep all threads busy, it is 0, so that the outer
+// loop runs on one thread and the threads divide the inner loops instead.
 func outerWork(n int, work time.Duration) time.Duration {
 	if n < 4*parallel.Threads() && n%parallel.Threads() != 0 {
 		return 0

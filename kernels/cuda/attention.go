@@ -10,7 +10,8 @@ type Heads struct {
 	Causal                    bool
 }
 
-// attention lists the kernels by the largest head size that they support.
+// attention lists the names of the forward and backward attention kernels for each head size limit, in ascending
+// order of that limit.
 var attention = []struct {
 	size                   int
 	forward, queries, keys string

@@ -13,12 +13,13 @@ type Gradient struct {
 	N, Width int
 }
 
-// SGD applies one step of gradient descent.
+// SGD applies one step of gradient descent with the settings u to the parameters p.
 func SGD(s *Stream, u optim.SGD, p Pointer, g Gradient) error {
 	return s.launch("sgd", s.over(g.N), at(p), at(g.At), size(g.N), size(g.Width), number(u.Factor), number(u.Decay), number(u.Rate))
 }
 
-// Momentum applies SGD with the momentum buffer m.
+// Momentum applies one step of SGD with momentum to the parameters p. u holds the settings, and m is the momentum
+// buffer.
 func Momentum(s *Stream, u optim.Momentum, p Pointer, g Gradient, m Pointer) error {
 	return s.launch("momentum", s.over(g.N), at(p), at(g.At), at(m), size(g.N), size(g.Width), number(u.Factor), number(u.Decay), number(u.Rate),
 		number(u.Momentum), number(u.Fresh), whether(u.Nesterov))

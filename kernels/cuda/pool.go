@@ -26,7 +26,8 @@ func MaxPool(s *Stream, dst, found, x Pointer, w Window) error {
 	return w.launch(s, "maxPool", w.results(), dst, found, x)
 }
 
-// MaxPoolGradient routes each gradient to the position of its maximum.
+// MaxPoolGradient computes the input gradient of [MaxPool] from the output gradient g. Each element of g goes to
+// the position of its window's maximum, which MaxPool stored in found.
 func MaxPoolGradient(s *Stream, dst, found, g Pointer, w Window) error {
 	return w.launch(s, "maxPoolGradient", w.pixels(), dst, found, g)
 }

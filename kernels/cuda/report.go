@@ -14,7 +14,8 @@ type report struct {
 	limit int64
 }
 
-// kinds names the error kinds, as numbered by the kernels.
+// kinds maps the code with which a kernel reports an out-of-range value to the name of that value in error
+// messages.
 var kinds = [...]string{1: "label", 2: "index"}
 
 // report returns the kernel argument that points to the buffer in which kernels report an out-of-range label or

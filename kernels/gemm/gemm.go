@@ -213,7 +213,8 @@ func (l *level) block(w *Workspace, p *Product, gather bool) {
 	}
 }
 
-// withoutProduct computes p for the case that K or Alpha is 0.
+// withoutProduct handles a p whose K or Alpha is 0, so that A and B contribute nothing. It computes C = Beta·C +
+// Bias, followed by ReLU if that is set.
 func (p *Product) withoutProduct() {
 	for i := range p.M {
 		row := p.C[i*p.LDC:][:p.N]
@@ -269,5 +270,6 @@ func (p *Product) check() {
 // faster.
 func Accelerated() bool { return fastest.kind != portable }
 
-// Rounds reports whether Workspace.BFloat16 has an effect on this CPU.
+// Rounds reports whether this CPU can multiply bfloat16 operands. If it can't, setting Workspace.BFloat16 has no
+// effect.
 func Rounds() bool { return paired != nil }

@@ -24,21 +24,23 @@ const (
 	int8Ahead   = 1024 // prefetch distance in bytes
 )
 
-// An int8Block holds one group for each column of a panel. The elements of two consecutive rows are adjacent,
-// because one instruction multiplies such pairs and adds the two products.
+// An int8Block holds 32 rows × 16 columns of an Int8Matrix: the 8-bit values, and one bfloat16 scale per column.
+// The elements of two consecutive rows are adjacent, because one instruction multiplies such pairs and adds the two
+// products.
 type int8Block struct {
 	values [groupSize / 2][int8Cols][2]int8
 	scales [int8Cols]uint16
 }
 
-// A group holds groupSize quantized values, each of which stands for itself times scale.
+// A group holds groupSize consecutive quantized values that share a scale. Element i represents values[i]·scale.
 type group struct {
 	values [groupSize]int16
 	scale  float32
 }
 
-// An int8Tile holds the arguments and the result of the kernel, which adds to sums the products of some rows of A
-// and some panels of B. The assembly depends on the field offsets.
+// An int8Tile holds the arguments and the result of the kernel for 8-bit weights. The kernel multiplies a few rows
+// of A by a few panels (16 columns each) of the Int8Matrix B, and adds the products to sums. The assembly depends
+// on the field offsets.
 type int8Tile struct {
 	a           *group
 	b           *int8Block
@@ -53,7 +55,7 @@ type int8Tile struct {
 func groupsFor(k int) int { return (k + groupSize - 1) / groupSize }
 func panelsFor(n int) int { return (n + int8Cols - 1) / int8Cols }
 
-// panel returns the blocks that hold column j.
+// panel returns the blocks, from top to bottom, of the int8Cols adjacent columns of m that include column j.
 func (m *Int8Matrix) panel(j int) []int8Block {
 	depth := groupsFor(m.k)
 	return m.blocks[j/int8Cols*depth:][:depth]
@@ -98,8 +100,9 @@ func (l *level) multiplyInt8(w *Workspace, m *Int8Matrix, c, a, bias []float32, 
 	parallel.ForThreads(threads, panelsFor(m.n), work, p, int8Product.panels)
 }
 
-// panels computes the columns of C that belong to the panels [lo, hi) of B. It divides them into int8Streams runs
-// and reads those side by side, because one core gets more memory bandwidth from several sequential streams.
+// panels computes the columns of C for the range [lo, hi) of B's panels, each of which is int8Cols columns wide. It
+// splits the range into int8Streams parts and reads those side by side, because one core gets more memory bandwidth
+// from several sequential streams.
 func (p int8Product) panels(_ *parallel.Thread, lo, hi int) {
 	const blockSize = int(unsafe.Sizeof(int8Block{}))
 	n, depth := p.b.n, groupsFor(p.b.k)
@@ -135,7 +138,7 @@ func (p int8Product) panels(_ *parallel.Thread, lo, hi int) {
 	}
 }
 
-// plain is the kernel in pure Go.
+// plain is the pure Go version of the kernel for 8-bit weights. It adds the products that t describes to t.sums.
 func (t *int8Tile) plain() {
 	a := unsafe.Slice(t.a, t.rows*t.depth)
 	for s := range t.panels {

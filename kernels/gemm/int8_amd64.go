@@ -2,7 +2,8 @@ package gemm
 
 import "unsafe"
 
-// quantizeWhole is like quantize, for an x that fills all groups of dst. There must be at least one.
+// quantizeWhole is like quantize, but does no padding: x must have groupSize values for each element of dst, and
+// dst must not be empty.
 func (l *level) quantizeWhole(dst []group, x []float32, limit float32) {
 	if l.kind == portable {
 		plainQuantize(dst, x, limit)

@@ -2,8 +2,8 @@ package gemm
 
 import "math"
 
-// pack copies the panel of op(B) that starts at row k and column j. The copy is row-major, with a stride of one
-// tile's width.
+// pack copies the depth × cols block of op(B) that starts at row k and column j into panel. The copy is row-major,
+// and its row stride is the width of the kernel's tile.
 func (l *level) pack(panel []float32, p *Product, k, depth, j, cols int) {
 	width := l.lanes * l.vectors
 	if !p.TransB {
@@ -46,7 +46,8 @@ func (l *level) pack(panel []float32, p *Product, k, depth, j, cols int) {
 	}
 }
 
-// gather packs depth rows of a transposed A, starting at row k, so that the data of each tile is contiguous.
+// gather packs the range [k, k+depth) of the K dimension of a transposed A into w.gathered, so that the elements
+// that each kernel tile reads are contiguous.
 func (l *level) gather(w *Workspace, p *Product, k, depth int) {
 	to := grown(&w.gathered, (p.M+l.rows)*depth)
 	const together = 8 // rows per pass, so that whole cache lines are written together

@@ -5,8 +5,9 @@ import "unsafe"
 // prefetchFrom is the number of elements from which B is assumed not to be in the L2 cache.
 const prefetchFrom = 1 << 16
 
-// A lookahead prefetches the next panel of B, a few rows before each tile of the current panel. The rows of a panel
-// are too far apart for the hardware prefetcher, so reading a layer's weights would otherwise wait for memory.
+// A lookahead prefetches the next panel of B (a block of columns as wide as the kernel's tile) while the current
+// panel is being multiplied. It fetches a few rows before each tile is computed. The rows of a panel are too far
+// apart for the hardware prefetcher, so reading a layer's weights would otherwise wait for memory.
 type lookahead struct {
 	at         uintptr
 	step       int // in bytes
@@ -28,7 +29,8 @@ func (l *level) nextPanel(p *Product, k, j int) lookahead {
 	return lookahead{at: uintptr(unsafe.Pointer(&p.B[k*p.LDB+j])), step: 4 * p.LDB, left: rows, each: (rows + tiles - 1) / tiles}
 }
 
-// prefetch prefetches one tile's share of the rows.
+// prefetch prefetches the next few rows of the upcoming panel of B. Calling it once per tile of the current panel
+// covers all of those rows.
 func (a *lookahead) prefetch(l *level) {
 	if n := min(a.each, a.left); n > 0 {
 		l.prefetchRows(a.at, a.step, n)

@@ -85,7 +85,8 @@ func (l *level) quantize(dst []group, x []float32, limit float32) {
 	}
 }
 
-// plainQuantize is quantizeWhole in pure Go.
+// plainQuantize is the pure Go version of quantizeWhole. It rounds each groupSize values of x to integers in
+// [-limit, limit] with a shared scale, and stores them in one element of dst.
 func plainQuantize(dst []group, x []float32, limit float32) {
 	const sign, infinity, dropped = 1 << 31, 0x7f800000, 1<<16 - 1
 	for i := range dst {

@@ -9,7 +9,7 @@ import (
 // Threads divide the rows or columns of C, and never the K dimension. The kernel is chosen for the whole product.
 // Each element of C is therefore computed in the same way for any number of threads.
 
-// A job is a product that threads compute in parts.
+// A job holds the arguments of a matrix multiplication, or a batch of them, that is divided among threads.
 type job struct {
 	Product
 	l *level
@@ -19,7 +19,8 @@ type job struct {
 	stepA, stepB, stepC int // between the products of a batch
 }
 
-// minRows is the fewest rows of C in a part. Each part packs all of B.
+// minRows is the fewest rows of C that are worth giving to a thread as a separate part of a matrix multiplication,
+// because each such part packs all of B again.
 const minRows = 48
 
 // time estimates the time of p on one thread. With few rows, that is the time to read B.
@@ -34,8 +35,9 @@ func (w *Workspace) workspace(t *parallel.Thread) *Workspace {
 	return own
 }
 
-// tiles computes p with the tile kernels. It divides the rows if there are enough, because the operators before and
-// after a product usually do so too, and a thread then finds its rows in its own cache.
+// tiles computes p on several threads with the general, register-tiled kernels. It divides the rows of C among the
+// threads if there are enough rows, and otherwise the columns. Rows are preferred because the operators before and
+// after a multiplication usually divide by rows too, so a thread finds its rows in its own cache.
 func (l *level) tiles(w *Workspace, p *Product) {
 	threads, width := parallel.Threads(), l.lanes*l.vectors
 	j := job{Product: *p, l: l, w: w}
@@ -51,7 +53,8 @@ func (l *level) tiles(w *Workspace, p *Product) {
 	parallel.For(j.parts, p.time(), j, job.tileRows)
 }
 
-// tileRows computes the parts [lo, hi) of the rows of C.
+// tileRows computes a range of rows of C. The rows are divided into j.parts parts of whole tiles, and [lo, hi) is a
+// range of those parts.
 func (j job) tileRows(t *parallel.Thread, lo, hi int) {
 	tiles := (j.M + j.l.rows - 1) / j.l.rows
 	first, end := lo*tiles/j.parts*j.l.rows, min(hi*tiles/j.parts*j.l.rows, j.M)
@@ -61,14 +64,15 @@ func (j job) tileRows(t *parallel.Thread, lo, hi int) {
 	}
 }
 
-// tileColumns computes the columns of C that belong to the panels [lo, hi) of B.
+// tileColumns computes the range [lo, hi) of C's columns, in units of the kernel's tile width.
 func (j job) tileColumns(t *parallel.Thread, lo, hi int) {
 	width := j.l.lanes * j.l.vectors
 	part := j.Columns(lo*width, min(hi*width, j.N))
 	j.l.blocks(j.w.workspace(t), &part)
 }
 
-// sweepStrips computes the strips [lo, hi) of C, each of stripCols columns, with sweep.
+// sweepStrips computes the range [lo, hi) of C's columns, in units of stripCols. It uses sweep, the kernel for an A
+// with few rows and a B that is not transposed.
 func (j job) sweepStrips(t *parallel.Thread, lo, hi int) {
 	for first := lo * stripCols; first < hi*stripCols; first += sweepCols {
 		part := j.Columns(first, min(first+sweepCols, hi*stripCols))
@@ -76,7 +80,8 @@ func (j job) sweepStrips(t *parallel.Thread, lo, hi int) {
 	}
 }
 
-// dotStrips computes the strips [lo, hi) of C with dots.
+// dotStrips computes the range [lo, hi) of C's columns, in units of stripCols. It uses dots, the kernel for an A
+// with few rows and a transposed B.
 func (j job) dotStrips(t *parallel.Thread, lo, hi int) {
 	part := j.Columns(lo*stripCols, min(hi*stripCols, j.N))
 	j.l.dots(j.w.workspace(t), &part)

@@ -21,8 +21,9 @@ const (
 	filterFresh   = 112
 )
 
-// gradient emits the kernel for one tile of the filter gradient. For each row, it loads an input pixel through an
-// offset table and multiplies it by a vector of output gradient channels.
+// gradient emits the kernel for one tile of the filter gradient, a small block whose sums fit in registers. Each
+// row of the tile is one filter element. For each row, the kernel loads an input pixel through an offset table and
+// multiplies it by a vector of output gradient channels.
 func (w *writer) gradient() {
 	w.start("gradient", "computes a tile of the gradient of a filter.")
 	w.Each(w.filter, filterRows, filterVectors, func(name string, s assembly.Size) {

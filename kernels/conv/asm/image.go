@@ -23,7 +23,8 @@ const (
 	tileMasks      = 120 // 32 bytes for each vector
 )
 
-// image emits the kernel for one tile of a convolution. It loads vectors of pixels through an offset table and
+// image emits the kernel for one tile of a convolution's output, a small block whose sums fit in registers. Each
+// row of the tile is one output channel. The kernel loads vectors of input pixels through an offset table and
 // multiplies them by one weight per row.
 func (w *writer) image() {
 	w.start("image", "computes a tile of a convolution.")
@@ -65,8 +66,8 @@ func (w *writer) image() {
 	})
 }
 
-// prefetch prefetches the outputs that the sums will be added to. Other tiles may have evicted them from the L1
-// cache.
+// prefetch emits prefetches for the output elements that a tile's sums will be added to. Computing other tiles may
+// have evicted those elements from the L1 cache.
 func (w *writer) prefetch(c []reg.GPVirtual, s assembly.Size) {
 	cStep := w.Word(tileCStep)
 	for v := range c {
@@ -78,7 +79,8 @@ func (w *writer) prefetch(c []reg.GPVirtual, s assembly.Size) {
 	}
 }
 
-// finish adds the previous outputs and the bias, stores the sums, and returns.
+// finish emits the end of the convolution kernel. That code adds the existing output values and the bias, if
+// required, to the sums in registers, stores the sums, and returns.
 func (w *writer) finish(name string, s assembly.Size, sums []reg.VecVirtual, masked bool) {
 	cStep := w.Word(tileCStep)
 	masks := make([]reg.Register, s.Vectors)

@@ -47,7 +47,8 @@ type writer struct {
 	assembly.Fields
 }
 
-// start begins a function.
+// start begins emitting an assembly function whose only argument is a pointer to a struct. does is the function's
+// doc comment, without its name.
 func (w *writer) start(name, does string) {
 	w.Begin(name, "func(t *byte)", does)
 	w.Fields = w.Writer.Fields()

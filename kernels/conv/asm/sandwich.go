@@ -38,8 +38,9 @@ func transposed(m [][]float64) [][]float64 {
 	return t
 }
 
-// sandwich emits m·x·mᵀ for a small matrix x whose elements are vectors. If least is set, the results are clamped
-// to the lower bound in the argument struct.
+// sandwich emits a kernel for the Winograd transform m·x·mᵀ, where m is constant and x is a small matrix whose
+// elements are SIMD vectors. If least is set, the kernel clamps its results to the lower bound in its argument
+// struct, which implements ReLU.
 func (w *writer) sandwich(name string, m [][]float64, least bool) {
 	w.start(name, "multiplies small matrices of vectors from both sides.")
 	var half, floor reg.VecVirtual
@@ -90,8 +91,8 @@ func (w *writer) sandwich(name string, m [][]float64, least bool) {
 	w.End()
 }
 
-// columns returns a function that addresses element j of a row. A row has at most 4 elements, and field holds their
-// stride.
+// columns returns a function that gives the address of element j of a matrix row. A row has n elements, at most 4.
+// field is the offset, in the kernel's argument struct, of the stride between them.
 func (w *writer) columns(field, n int) func(row reg.GPVirtual, j int) operand.Mem {
 	step := w.Word(field)
 	thrice := w.GP64()

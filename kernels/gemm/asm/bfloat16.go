@@ -14,16 +14,19 @@ import (
 // it needs, so placeholder instructions are used until registers have been allocated. The placeholders read and
 // write the same operands and appear nowhere else.
 
-// multiplyPairs adds the dot products of 16 pairs to 16 sums.
+// multiplyPairs emits a placeholder for the instruction VDPBF16PS. For each of 16 SIMD lanes, that instruction adds
+// the dot product of a pair of bfloat16 values in a and a pair in b to the float32 in sum.
 func (w *writer) multiplyPairs(a, b, sum reg.VecVirtual) { w.VPDPBUSD(a, b, sum) }
 
-// round converts 32 float32s to bfloat16.
+// round emits a placeholder for the instruction VCVTNE2PS2BF16, which converts the 32 float32s in low and high to
+// one vector of bfloat16 values.
 func (w *writer) round(low, high, to reg.VecVirtual) { w.VPMULTISHIFTQB(low, high, to) }
 
 var stand = regexp.MustCompile(`(VPDPBUSD|VPMULTISHIFTQB) +Z(\d+), Z(\d+), Z(\d+)`)
 
-// encode replaces the placeholders with the machine code of the real instructions (Intel 64 and IA-32 Architectures
-// Software Developer's Manual, volume 2, 2.7.1: the EVEX prefix).
+// encode replaces the placeholder instructions in the generated assembly with the machine code of VDPBF16PS and
+// VCVTNE2PS2BF16, which Go's assembler does not support (Intel 64 and IA-32 Architectures Software Developer's
+// Manual, volume 2, 2.7.1: the EVEX prefix).
 func encode(code []byte) []byte {
 	return stand.ReplaceAllFunc(code, func(found []byte) []byte {
 		part := stand.FindSubmatch(found)
@@ -45,8 +48,8 @@ func encode(code []byte) []byte {
 	})
 }
 
-// pairs emits the kernels that pack pairs, either from adjacent elements of one row or from the same column of two
-// rows.
+// pairs emits the kernels that round float32s to bfloat16 and pack them in pairs. One pairs adjacent elements of a
+// row, and the other pairs the elements in the same column of two rows.
 func (w *writer) pairs() {
 	w.BeginAlone("roundRow", "func(dst, src *float32, n int)", "rounds 32·n elements of a row.")
 	dst, src, n := w.Argument("dst"), w.Argument("src"), w.Argument("n")

@@ -23,13 +23,15 @@ const (
 	stripHalf
 )
 
-// A strip uses 12 sums, 3 vectors of B and one of A, which fills all AVX2 registers.
+// The block size of the kernels for an A with few rows: 4 rows of A by 3 vectors of B. The 12 sums, the 3 vectors
+// of B and one vector of A fill all 16 AVX2 registers.
 const (
 	fewRows    = 4
 	fewVectors = 3
 )
 
-// few emits a function with a separate loop for each row count and each element type of B.
+// few emits a matrix multiplication kernel for an A with few rows. It calls body to emit a separate loop for each
+// row count and each element size of B (2 bytes for bfloat16, 4 for float32).
 func (w *writer) few(name, does string, body func(name string, rows, size int)) {
 	w.Begin(name, "func(t *byte)", does)
 	w.Fields = w.Writer.Fields()
@@ -69,7 +71,8 @@ func (w *writer) numbers(from operand.Mem, size int) reg.VecVirtual {
 	return v
 }
 
-// spread addresses up to four rows that are step bytes apart.
+// spread holds the registers that address up to four matrix rows: pointers to the first and the fourth row, and the
+// row stride in bytes.
 type spread struct{ first, fourth, step reg.GPVirtual }
 
 func (w *writer) spread(first, step reg.GPVirtual, rows int) spread {
@@ -146,7 +149,9 @@ func (w *writer) dots(name string, rows, size int) {
 	}
 }
 
-// sweep emits a pass along several rows of B, three vectors at a time, that adds to the sums in memory.
+// sweep emits the kernel loop for an A with few rows and a B that is not transposed. The loop moves along several
+// rows of B, three vectors of columns at a time, and adds their products with A to the partial sums in memory. size
+// is the element size of B in bytes.
 func (w *writer) sweep(name string, rows, size int) {
 	to := w.spread(w.Word(stripSums), w.Word(stripSumStep), rows)
 	rowStep, bStep, column, count := w.Word(stripRowStep), w.Word(stripBStep), w.Word(stripB), w.Word(stripCount)

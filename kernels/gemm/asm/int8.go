@@ -57,8 +57,9 @@ func generateInt8() (assembly.Files, error) {
 	return w.Files("gemm", "int8tile")
 }
 
-// int8Tile emits the loop over the blocks, which alternates between the panels. The integer sums of a block stay in
-// registers. They can't overflow, because 32 · 127 · 32767 < 2³¹.
+// int8Tile emits the loop that multiplies the given number of rows of A by 8-bit weights. It advances along the K
+// dimension in blocks of 32, and at each position visits several panels (16 columns of weights each) in turn. The
+// integer sums of a block stay in registers. They can't overflow, because 32 · 127 · 32767 < 2³¹.
 func (w *writer) int8Tile(rows int) {
 	depth, rowStep := w.Word(int8Depth), w.GP64()
 	w.IMUL3Q(operand.U8(groupBytes), depth, rowStep)

@@ -29,7 +29,8 @@ const (
 	atReLU  = atBeta + 4
 )
 
-// tile emits a function with a separate loop for each tile size.
+// tile emits the kernel that computes one tile of C, a block that is small enough to be accumulated in registers.
+// The kernel has a separate loop for each tile size.
 func (w *writer) tile() {
 	does := fmt.Sprintf("computes one tile of at most %d rows and %d vectors.", w.most.Rows, w.most.Vectors)
 	if w.paired {
@@ -42,7 +43,8 @@ func (w *writer) tile() {
 	w.Each(w.most, atRows, atVectors, w.product)
 }
 
-// maskOf returns the mask for vector v of a row, or nil if the vector is complete.
+// maskOf returns the SIMD lane mask for vector v of a tile row that has the given number of vectors. Only the last
+// vector can be partly filled, so the result is nil for the others, and also if masked is false.
 func (w *writer) maskOf(v, vectors int, masked bool) reg.Register {
 	if masked && v == vectors-1 {
 		return w.mask
@@ -50,8 +52,8 @@ func (w *writer) maskOf(v, vectors int, masked bool) reg.Register {
 	return nil
 }
 
-// product emits the loop over the depth, which keeps all sums in registers, and the code that stores them. With
-// AVX2, it uses unmasked loads for as long as that is safe.
+// product emits the code for one tile of C of size s: the loop over the K dimension, which keeps all sums in
+// registers, and the code that stores them. With AVX2, it uses unmasked loads for as long as they stay within B.
 func (w *writer) product(name string, s assembly.Size) {
 	rows, vectors := s.Rows, s.Vectors
 	sums := w.Vectors(rows * vectors)
@@ -97,7 +99,8 @@ func (w *writer) operands(rows int) operands {
 	return d
 }
 
-// depth emits a loop over d.depth elements of each row of A. It counts d.depth down to 0.
+// depth emits a tile's multiply-add loop over the K dimension. The register d.depth holds the number of iterations,
+// and is counted down to 0.
 func (w *writer) depth(label string, d operands, sums []reg.VecVirtual, vectors int, masked bool) {
 	w.Label(label)
 	bs := w.Vectors(vectors)

@@ -20,7 +20,8 @@ import (
 // Linked reports whether OpenBLAS is linked in.
 const Linked = true
 
-// alone limits OpenBLAS to one thread, because a rank computes on one thread.
+// alone limits OpenBLAS to one thread on its first call. The limit applies even if the rank's other kernels use
+// several threads.
 var alone = sync.OnceFunc(func() { C.openblas_set_num_threads(1) })
 
 // Name returns the OpenBLAS version and the CPU type whose kernels it selected.

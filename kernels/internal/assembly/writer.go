@@ -43,7 +43,8 @@ func (w *Writer) Begin(name, signature, doc string) {
 	w.BeginAlone(name, signature, doc)
 }
 
-// BeginAlone starts a function that exists for only one width.
+// BeginAlone is like [Writer.Begin], for a function that is emitted for only one vector width. It uses the name
+// without a suffix.
 func (w *Writer) BeginAlone(name, signature, doc string) {
 	w.Function(name)
 	w.Attributes(attr.NOSPLIT)

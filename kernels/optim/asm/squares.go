@@ -5,11 +5,11 @@ import (
 	"github.com/mmcloughlin/avo/reg"
 )
 
-// lanes is the number of partial sums, regardless of the vector width.
+// lanes is the number of partial sums that the sum-of-squares kernel keeps. It is the same for AVX2 and AVX-512.
 const lanes = 32
 
-// squares emits a kernel that adds each element's square to its lane's sum, in float64. The square of a float32 is
-// exact in float64, so using FMA does not change the result.
+// squares emits the sum-of-squares kernel, which adds the square of element i to the float64 partial sum i mod 32.
+// The square of a float32 is exact in float64, so using FMA does not change the result.
 func (w *writer) squares() {
 	w.Begin("squares", "func(x *float32, n int, sums *float64)", "adds the squares of n elements, a multiple of 32, to 32 sums.")
 	x, at := w.Argument("x"), w.Argument("sums")

@@ -7,7 +7,8 @@ func (m memory) gradient(c constants, p reg.VecVirtual) reg.VecVirtual {
 	return m.plus(m.times(m.load("grad"), c["factor"]), m.times(p, c["decay"]))
 }
 
-// moments updates both moving averages and returns them.
+// moments emits Adam's update of the first and second moments (the slices m and v) with the gradient d. It returns
+// the registers that hold the new moments.
 func (m memory) moments(c constants, d reg.VecVirtual) (first, second reg.VecVirtual) {
 	first = m.plus(m.times(m.load("m"), c["beta1"]), m.times(d, c["fresh1"]))
 	m.store(first, "m")

@@ -13,8 +13,9 @@ import (
 // writer emits the optimizer kernels.
 type writer struct{ assembly.Writer }
 
-// update emits a kernel that takes the named slices of n elements each, and the named scalars. n must be a multiple
-// of the number of lanes.
+// update emits an optimizer kernel. Its parameters are a pointer to n float32s for each name in slices, the count
+// n, and a float32 for each name in numbers. n must be a multiple of the number of SIMD lanes. body emits the work
+// for one vector of elements.
 func (w *writer) update(name string, slices, numbers []string, body func(m memory, c constants)) {
 	w.Begin(name, fmt.Sprintf("func(%s *float32, n int, %s float32)", strings.Join(slices, ", "), strings.Join(numbers, ", ")),
 		"updates n elements, a multiple of the number of lanes.")
@@ -34,10 +35,11 @@ func (w *writer) update(name string, slices, numbers []string, body func(m memor
 	w.End()
 }
 
-// constants holds the broadcast scalars by name.
+// constants maps the name of each scalar parameter of a kernel to the vector register that it was broadcast to.
 type constants map[string]reg.VecVirtual
 
-// memory addresses the current vector of every slice.
+// memory emits loads and stores for one iteration of an optimizer kernel's loop. It holds a pointer register for
+// each of the kernel's slices, by name, and the iteration's byte offset from those pointers.
 type memory struct {
 	*writer
 	pointers map[string]reg.Register

@@ -42,7 +42,8 @@ type emergency struct {
 	running  sync.Mutex   // held during Run
 }
 
-// enter marks the start of Run, so that emergency.wait blocks. It returns a function that marks the end of Run.
+// enter marks the start of a call to [Run], and returns a function that marks its end. In between, emergency.wait
+// blocks. enter does nothing if emergency checkpoints are disabled.
 func (e *emergency) enter() (leave func()) {
 	if !e.possible {
 		return func() {}
@@ -51,11 +52,12 @@ func (e *emergency) enter() (leave func()) {
 	return e.running.Unlock
 }
 
-// wait blocks until Run is not running, if emergency checkpoints are enabled. After that, canceling the program's
-// context cannot lose a checkpoint.
+// wait blocks until any current call to [Run] has returned, if emergency checkpoints are enabled. After that,
+// canceling the program's context cannot lose a checkpoint.
 func (e *emergency) wait() { e.enter()() }
 
-// survives reports whether the process joins the next generation after its session ended with err.
+// survives reports whether the process should join the job's next generation (set of ranks), rather than exit,
+// after its session ended with err. It may join only to save an emergency checkpoint (see postpone).
 func (p *process) survives(st *State, err error) bool {
 	e := &p.emergency
 	switch {

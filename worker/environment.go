@@ -80,7 +80,8 @@ func fromEnvironment(ctx context.Context, otherwise func(context.Context) (*proc
 	return p.start(), nil
 }
 
-// exitPlanning exits a process that was started by gorun plan. err is nil if the process has described its model.
+// exitPlanning exits a process that the command "gorun plan" started to describe the model instead of training it.
+// If err is not nil, exitPlanning prints it and exits with a failure status.
 func exitPlanning(err error) {
 	if err != nil {
 		fmt.Fprintf(os.Stderr, "%s: %v\n", filepath.Base(os.Args[0]), err)

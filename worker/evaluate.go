@@ -124,8 +124,9 @@ func (s *Session) interrupted() error {
 	return s.superseded()
 }
 
-// compileForEvaluation compiles a model that has not been compiled yet. The passes of a partitioned model are
-// collective, so there all ranks take the same batch size. A rank that has just joined would otherwise have another.
+// compileForEvaluation compiles the model for an evaluation. It keeps the model's batch size, or uses a default if
+// the model has not been compiled yet. The forward pass of a partitioned model is collective, so in that case all
+// ranks use the largest of their batch sizes. A rank that has just joined would otherwise use a different size.
 func (s *Session) compileForEvaluation() error {
 	const evaluationRows = 64
 	rows := []int64{int64(s.st.Model.Rows())}
@@ -147,10 +148,8 @@ func (s *Session) compileForEvaluation() error {
 }
 
 // sums runs the model on this rank's share of the evaluation's samples, and returns the accumulated values in the
-// layout of weightedSums.
-//
-// Sharded parameters and table rows are fetched by collectives, so with those all ranks take part in as many batches
-// as the replica with the most samples has.
+// layout of weightedSums. With FSDP or row-sharded embedding tables, each batch needs collectives, so every rank
+// runs as many batches as the model replica with the most samples.
 func (s *Session) sums(w evalPass) ([]float64, error) {
 	m, p := s.st.Model, &s.parallel
 	f, err := newFeed(m)
@@ -202,8 +201,8 @@ func (s *Session) sums(w evalPass) ([]float64, error) {
 	return sums, nil
 }
 
-// predict runs the forward pass on the model's current inputs. If needed is false, this rank only serves table rows
-// to other ranks.
+// predict runs the forward pass on the model's current inputs. If needed is false, this rank skips the pass, and
+// only answers other ranks' requests for rows of sharded embedding tables.
 func (s *Session) predict(w evalPass, needed bool) (outputs, losses []float32, err error) {
 	if t := s.parallel.tables; t != nil {
 		err = t.Fetch(w.weights, needed)

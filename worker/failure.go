@@ -85,8 +85,8 @@ func lost(err error) bool {
 	return false
 }
 
-// brokenPeer returns the member to which this rank's connection broke or could not be made. It returns "" if the
-// failure was reported by another rank, or if the peer is only late.
+// brokenPeer returns the member ID of the peer that err says this rank lost its connection to, or could not connect
+// to. It returns "" if the failure was reported by another rank, or if the peer is only late.
 func brokenPeer(err error, members []rendezvous.Member) string {
 	peer, ok := errors.AsType[*transport.PeerError](err)
 	if !ok || !errors.Is(err, transport.ErrLost) || errors.Is(err, transport.ErrAborted) || peer.Rank < 0 || peer.Rank >= len(members) {

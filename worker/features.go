@@ -10,10 +10,10 @@ import (
 	"github.com/gorun-ml/gorun/worker/internal/segment"
 )
 
-// dividedTables is the name for row-sharded tables in error messages.
+// dividedTables is the phrase by which error messages refer to row-sharded embedding tables.
 const dividedTables = "an Embedding that is Divided"
 
-// settings translates the State's fields to the terms of package mesh.
+// settings returns the State's parallelism and sharding options as a mesh.Settings.
 func (st *State) settings() mesh.Settings {
 	s := mesh.Settings{Shape: mesh.Shape{Stages: max(st.Stages, 1), Parts: max(st.Split, 1)}, SecondCopy: st.SecondCopy}
 	switch {
@@ -30,7 +30,7 @@ func (st *State) settings() mesh.Settings {
 // coordinates returns the number of ranks in one replica of the model.
 func (st *State) coordinates() int { return st.settings().Size() }
 
-// dividedTables returns the model's row-sharded tables.
+// dividedTables returns the model's row-sharded embedding tables.
 func (st *State) dividedTables() []Table {
 	if m, ok := st.Model.(HasEmbeddingTables); ok {
 		return m.DividedTables()
@@ -38,7 +38,7 @@ func (st *State) dividedTables() []Table {
 	return nil
 }
 
-// partitioned reports whether no rank has all weights of the model.
+// partitioned reports whether the model's weights are divided among the ranks, so that no rank has all of them.
 func (st *State) partitioned() bool {
 	return st.Model != nil && (st.coordinates() > 1 || st.ShardParameters || len(st.tables) > 0)
 }
@@ -59,7 +59,8 @@ func (st *State) shape() string {
 	return strings.Join(axes, " × ")
 }
 
-// distribution names a feature that keeps the state from being a private copy on each rank, or returns "".
+// distribution returns the name of an enabled feature that shards the state or shares it between ranks, for error
+// messages. It returns "" if each rank has its own full copy.
 func (st *State) distribution() string {
 	switch {
 	case st.coordinates() > 1:
@@ -81,7 +82,7 @@ func incompatible(a, b string) error {
 	return BadInput(fmt.Errorf("worker.State: %s cannot be combined with %s: remove one of them", a, b))
 }
 
-// checkDivision validates Split and Stages.
+// checkDivision validates the degrees of tensor parallelism (State.Split) and pipeline parallelism (State.Stages).
 func (st *State) checkDivision() error {
 	const most = 1 << 15
 	switch {
@@ -93,7 +94,8 @@ func (st *State) checkDivision() error {
 	return nil
 }
 
-// checkShared rejects what ShareState does not support.
+// checkShared returns an error if State.ShareState is set, but cannot work with this operating system, model or
+// optimizer, or with the State's other settings.
 func (st *State) checkShared() error {
 	switch {
 	case !st.ShareState:

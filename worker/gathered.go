@@ -63,7 +63,8 @@ func (s *Session) beginWhole() {
 	s.setWholeHook(true)
 }
 
-// working sets whether the session, rather than the program, is using the model. It returns the previous value.
+// working records whether gorun's own code (now is true) or the user's program is calling the model. It returns the
+// previous setting.
 func (s *Session) working(now bool) (was bool) {
 	was, s.whole.working = s.whole.working, now
 	return was
@@ -129,7 +130,8 @@ func (s *Session) offerWhole(wanted bool) {
 	}
 }
 
-// gatherWhole gathers the trained weights, and the chosen version of them, on rank 0. It is collective.
+// gatherWhole gathers the full trained weights of a partitioned model on rank 0. If chosen is another version of
+// the weights, such as their moving average, it gathers that version too. It is collective.
 func (s *Session) gatherWhole(chosen shardstore.Version) (err error) {
 	if s.catalog == nil {
 		if s.catalog, err = s.newCatalog(); err != nil {

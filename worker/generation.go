@@ -14,7 +14,7 @@ import (
 	"github.com/gorun-ml/gorun/worker/internal/steptime"
 )
 
-// watchResult is the result of watching for the next generation.
+// watchResult is the outcome of waiting for the job's next generation (set of ranks): that generation, or an error.
 type watchResult struct {
 	gen rendezvous.Generation
 	err error

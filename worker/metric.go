@@ -32,7 +32,8 @@ func (m Metric) is(other Metric) bool {
 // Metrics maps the names under which metrics are reported to their functions.
 type Metrics map[string]Metric
 
-// onlyAccuracy reports whether there is no metric other than Accuracy, which reads no output whose target is ignored.
+// onlyAccuracy reports whether Accuracy is the only metric, if there is any. In that case no metric reads the
+// model's outputs at positions whose target is ignored.
 func (all Metrics) onlyAccuracy() bool {
 	for _, m := range all {
 		if !m.is(Accuracy) {
@@ -80,7 +81,7 @@ func AbsoluteError(output, target []float32) float64 {
 	return sum / float64(len(target))
 }
 
-// modelInput describes an input, for choosing the target of a validation.
+// modelInput describes one of the model's inputs. Validation uses it to decide which input holds the targets.
 type modelInput struct {
 	name    string
 	width   int

@@ -320,7 +320,7 @@ func (st *State) withBoundNodes(got []checkpoint.Tensor) []checkpoint.Tensor {
 	return got
 }
 
-// baseNote is the checkpoint key for the digest of the frozen weights.
+// baseNote is the key in a checkpoint's metadata for the digest of the model's frozen pretrained weights.
 const baseNote = "base"
 
 func (st *State) base() (frozen []Tensor, digest string) {

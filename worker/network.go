@@ -160,7 +160,8 @@ func whyApart(mesh transport.Mesh) string {
 	return "not on this system"
 }
 
-// satisfied returns an error if the mesh cannot provide an explicitly requested transport or algorithm.
+// satisfied returns an error if n explicitly requests a shared-memory transport or algorithm that the ranks'
+// connections (mesh) cannot provide.
 func (n Network) satisfied(mesh transport.Mesh, members []rendezvous.Member, rank int) error {
 	if n.Transport == TransportShm {
 		if r := apart(mesh, members, rank); r >= 0 {

@@ -19,7 +19,8 @@ type lowering struct {
 	recipes map[*G.Node]*recipe
 }
 
-// lower builds the program for a schedule. memory holds the inputs, parameters and states.
+// lower translates the gorgonia nodes of the schedule l into a program of package op's operators. memory maps the
+// input, parameter and state nodes to their buffers.
 func lower(l *schedule, memory map[*G.Node][]float32) (*lowering, error) {
 	low := &lowering{values: make(map[*G.Node]program.Value), memory: make(map[program.Value][]float32)}
 	for _, e := range l.Entries {

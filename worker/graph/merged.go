@@ -19,7 +19,7 @@ import (
 // A graph records how often a node was requested, but not with which arguments. If a node with such a hash may
 // have been requested twice, build is called again on a graph that merges neither that node nor its users.
 
-// Offsets of the unexported fields in which gorgonia looks up nodes.
+// Byte offsets of the unexported fields of G.Node and G.ExprGraph that gorgonia uses to look up nodes.
 var (
 	hashOffset   = fieldOffset[G.Node, uint32]("hash")
 	allOffset    = fieldOffset[G.ExprGraph, G.Nodes]("all")

@@ -57,7 +57,8 @@ func applied(nodes G.Nodes) (list []op.Op) {
 	return list
 }
 
-// builtOf returns the description of a network with these inputs and outputs.
+// builtOf returns the nn.Built for a network with the given inputs and outputs. Its Input and Output are the first
+// of each.
 func builtOf(inputs, outputs []nn.Port) nn.Built {
 	built := nn.Built{Inputs: inputs, Outputs: outputs, Output: outputs[0].Value}
 	if len(inputs) > 0 {

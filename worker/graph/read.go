@@ -18,7 +18,8 @@ type read struct {
 	key  readKey
 }
 
-// readKey identifies a call of gorgonia.Read across all graphs that have the same number of such calls.
+// readKey identifies a call of gorgonia.Read by its position among a graph's Read calls and by their total count.
+// The same call therefore has the same key each time the graph is built.
 type readKey struct{ position, count int }
 
 // findReads lists the calls of gorgonia.Read that can be supported, and adds a notice for each unsupported call.
@@ -43,8 +44,8 @@ func (d *description) findReads() {
 	}
 }
 
-// unreadable returns the reason why G.Read of n is not supported, or "" if it is. known holds the nodes that the
-// passes have anyway.
+// unreadable returns the reason why G.Read of n is not supported, or "" if it is. known holds the nodes whose
+// values the forward and backward passes have even without that G.Read.
 func unreadable(n *G.Node, known map[*G.Node]bool) string {
 	if n.Dtype() != tensor.Float32 && !isInteger(n) {
 		return fmt.Sprintf("it is %v", n.Dtype())

@@ -34,7 +34,8 @@ func newRecipe(b *program.Builder, operands ...program.Value) *recipe {
 	return &recipe{builder: b, values: slices.Clone(operands)}
 }
 
-// fail records an error, unless there is one already. It returns a term to continue with.
+// fail records an error, unless there is one already. It returns a placeholder value, so that the caller can
+// continue without checking for errors.
 func (r *recipe) fail(format string, args ...any) term {
 	if r.err == nil {
 		r.err = fmt.Errorf(format, args...)

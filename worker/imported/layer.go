@@ -76,8 +76,8 @@ func needed(t *translate.Trace) (steps []step) {
 	return steps
 }
 
-// influences returns the values that the gradient of a trace's result reaches, or would reach if every node were
-// differentiable.
+// influences returns the values of the translated ONNX graph t that a gradient can reach from the graph's output,
+// by following each operator's differentiable operands.
 func influences(t *translate.Trace) map[program.Value]bool {
 	reached := map[program.Value]bool{t.Out: true}
 	for _, s := range slices.Backward(needed(t)) {

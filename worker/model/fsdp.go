@@ -38,7 +38,8 @@ func (b *batch) before(training bool) error {
 	return b.Before(training)
 }
 
-// execute runs a pass on the embedding rows that were supplied for it.
+// execute runs a pass. If the network has row-sharded embedding tables, the pass consumes the rows that were
+// provided through Model.Supply, and fails if there are none.
 func (m *Model) execute(p Pass, d op.Draw, ready func(param int, grad []float32)) error {
 	ready, err := m.batch.lookUps.use(ready)
 	if err != nil {
@@ -47,7 +48,7 @@ func (m *Model) execute(p Pass, d op.Draw, ready func(param int, grad []float32)
 	return m.fetchAndRun(p, d, ready)
 }
 
-// fetchAndRun runs a pass, and fetches its sharded parameters meanwhile.
+// fetchAndRun runs a pass. With FSDP, it gathers each sharded parameter when the pass needs it.
 func (m *Model) fetchAndRun(p Pass, d op.Draw, ready func(param int, grad []float32)) error {
 	if m.runSharded == nil {
 		return p.Run(d, ready)

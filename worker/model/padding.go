@@ -27,13 +27,15 @@ type trimming struct {
 	lengths *node                // the number of positions to compute in each row
 }
 
-// trimmings holds the trimming of each pass of a network. It is nil for a pass that must compute all positions.
+// trimmings records which operators can skip trailing padding (see trimming) in each of a network's passes. A field
+// is nil if its pass must compute all positions.
 type trimmings struct {
 	train, predict, score *trimming
 	targets               *trimming // for Score after ScoreTargetsOnly; nil if score applies there too
 }
 
-// trimmings analyzes the passes of a network of nn layers.
+// trimmings determines which operators can skip trailing padding in the training, inference and scoring passes of a
+// network of nn layers.
 func (t *tape) trimmings(built nn.Built) (all trimmings) {
 	if input := built.Input.Shape; t.traced != nil || len(input) < 2 || input[1] < 2 {
 		return all
@@ -48,8 +50,9 @@ func (t *tape) trimmings(built nn.Built) (all trimmings) {
 	return all
 }
 
-// trimming analyzes a pass whose caller reads all positions of the values in results. It reads the values in
-// leading only at positions that the results depend on.
+// trimming determines which operators of a pass can skip trailing padding, and returns nil if none can. The pass's
+// caller reads the nodes in results at all positions. It reads the nodes in leading only at the positions that the
+// results depend on.
 func (t *tape) trimming(batch op.Shape, results []*node, leading ...*node) *trimming {
 	ops := t.live(slices.Concat(results, leading))
 	a := analysis{trimming: trimming{batch: batch, modes: map[int]packing.Mode{}}, unknown: t.unknown(ops), least: 1}
@@ -78,8 +81,9 @@ func (t *tape) trimming(batch op.Shape, results []*node, leading ...*node) *trim
 	return &a.trimming
 }
 
-// rowLengths returns the node that computes the rows' lengths. Tensor-parallel shards all-reduce packed tensors, so
-// they all take the lengths of shard 0. Their own could differ on a replica without samples, whose rows are stale.
+// rowLengths returns a node that computes each sequence's length without padding, from the labels and masks in
+// marks. Tensor-parallel shards all-reduce tensors without their padding, so they all use the lengths of shard 0.
+// Their own lengths could differ on a replica that has no samples in this step, because its inputs are stale.
 func (t *tape) rowLengths(l packing.Lengths, marks []*node) *node {
 	apply := func(o op.Op, in ...*node) *node {
 		return t.node(node{shape: marks[0].shape[:1], op: o, in: in, saver: none})
@@ -109,7 +113,8 @@ func (t *tape) unknown(ops []*node) map[*node]bool {
 	return unknown
 }
 
-// analysis is a trimming under construction, with the values that determine the rows' lengths.
+// analysis holds the working state for finding the operators that can skip padding (see trimming). It collects the
+// labels and masks that determine the sequence lengths.
 type analysis struct {
 	trimming
 	unknown       map[*node]bool
@@ -118,8 +123,8 @@ type analysis struct {
 	losses        []*node // the cross-entropies that read labels
 }
 
-// trim sets the mode of a sequence whose readers need only its leading positions. It returns false if the operator
-// needs all positions of its operands to compute those.
+// trim makes n's operator skip trailing padding, given that the readers of n need only the leading positions of
+// each sequence. It returns false if the operator needs all positions of its operands to compute those.
 func (a *analysis) trim(n *node) bool {
 	mode, ok := packing.AllTokens, true
 	switch o := n.op.(type) {
@@ -185,7 +190,8 @@ func (a *analysis) mark(list *[]*node, n *node) bool {
 // isSequence reports whether n has a vector for each position of each row.
 func (t *trimming) isSequence(n *node) bool { return len(n.shape) > 2 && n.shape[:2].Equal(t.batch) }
 
-// mode returns how the operator of n runs, in the forward or the backward pass. The trimming may be nil.
+// mode returns whether and how n's operator skips padding, in the forward or the backward pass. If t is nil, no
+// operator does.
 func (t *trimming) mode(n *node) packing.Mode {
 	if t == nil || n.op == nil {
 		return packing.Padded

@@ -22,7 +22,8 @@ type slot struct {
 	sharded []*shardedPass // by phase; nil unless parameters are sharded (FSDP)
 }
 
-// runPhase runs one phase of a slot's program, and calls ready with the gradients that it computes.
+// runPhase runs one phase (forward, backward or weight gradients) of a pipeline chunk, for the micro-batch whose
+// activations are in s. It calls ready with the gradients that the phase computes.
 func (m *Model) runPhase(s *slot, phase int, ready func(param int, grad []float32)) error {
 	ready = m.batch.lookUps.routed(ready)
 	if s.sharded == nil {
@@ -34,7 +35,8 @@ func (m *Model) runPhase(s *slot, phase int, ready func(param int, grad []float3
 	return m.runSharded(l)
 }
 
-// shard prepares each phase of the slot's program p to run with sharded parameters.
+// shard prepares each phase of the pipeline chunk's program p to run with sharded parameters (FSDP), for the
+// micro-batches that use s.
 func (s *slot) shard(p *program.Program, memory map[program.Value][]float32, params []worker.Tensor) {
 	from := 0
 	for phase, to := range p.Pauses {

@@ -24,7 +24,8 @@ func (m *Model) WeightUses() (tensor.Uses, error) {
 	return weightUses(t.live([]*node{built.Output.Of.(*node)})), nil
 }
 
-// programUses returns the uses of the given parameters in an inference pass, or nil if that is not a program.
+// programUses finds the parameters that the inference pass predict uses only as weights of matrix multiplications
+// or convolutions. It returns nil if the pass is not a compiled program.
 func programUses(predict Pass, params []worker.Tensor) tensor.Uses {
 	x, ok := predict.(*Planned)
 	if !ok {
@@ -83,7 +84,8 @@ func weightUses(ops []*node) tensor.Uses {
 	return uses
 }
 
-// weightLayout reports whether an operand of o can be a weight, and whether its first dimension is then the input's.
+// weightLayout reports in weight whether the given operand of o can be a layer's weight. If so, inOut reports
+// whether that weight is stored as in × out rather than out × in.
 func weightLayout(o op.Op, operand int) (inOut, weight bool) {
 	switch o := o.(type) {
 	case op.Linear:

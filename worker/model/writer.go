@@ -82,7 +82,8 @@ func (w *writer) apply(n *node) {
 	}
 }
 
-// emit adds an operator to the program on behalf of n. saver is the index of an operand, or none.
+// emit adds the operator o to the program, and names the node n in any error. saver is the index of the operand
+// whose operator has saved data that o reads, or the constant none.
 func (w *writer) emit(n *node, o op.Op, saver int, in ...program.Value) (v program.Value) {
 	switch {
 	case w.err != nil:
@@ -98,7 +99,8 @@ func (w *writer) emit(n *node, o op.Op, saver int, in ...program.Value) (v progr
 	return v
 }
 
-// paddedValue returns the padded value of a node that has been written.
+// paddedValue returns the program value of n with its sequence padding, and adds an operator that restores the
+// padding if necessary. n must already be in the program.
 func (w *writer) paddedValue(n *node) program.Value {
 	if _, ok := w.values[n]; !ok {
 		w.values[n] = w.emit(n, packing.Unpack{}, none, w.packed[n], w.lengths())
@@ -106,7 +108,8 @@ func (w *writer) paddedValue(n *node) program.Value {
 	return w.values[n]
 }
 
-// packedValue returns the packed value of a node that has been written.
+// packedValue returns the program value of n without its sequence padding (see package packing). n must already be
+// in the program.
 func (w *writer) packedValue(n *node) program.Value {
 	if _, ok := w.packed[n]; !ok {
 		w.packed[n] = w.emit(n, packing.Pack{}, none, w.values[n], w.lengths())
@@ -115,7 +118,8 @@ func (w *writer) packedValue(n *node) program.Value {
 	return w.packed[n]
 }
 
-// lengths returns the rows' lengths. The first call adds the operators that compute them.
+// lengths returns the program value that holds each sequence's length without padding. The first call adds the
+// operators that compute it.
 func (w *writer) lengths() program.Value {
 	if w.layout.Positions == 0 {
 		for _, n := range autodiff.Postorder(new(tape), w.trimming.lengths) {
@@ -127,7 +131,8 @@ func (w *writer) lengths() program.Value {
 	return w.layout.Lengths
 }
 
-// plan compiles a schedule and loads it on a device. The trimming may be nil, and applies only on the CPU.
+// plan compiles a schedule and loads it on a device. t says which operators can skip padding. It may be nil, and
+// applies only on the CPU.
 func plan(s *autodiff.Schedule[*node], on program.Device, t *trimming) (*Planned, error) {
 	if !isCPU(on) {
 		t = nil

@@ -1,5 +1,8 @@
-// Package embedding fetches the rows of row-sharded embedding tables for a pass, and sends their gradients back to
-// the ranks that hold them. The rows are divided into one slot per rank, whatever the rank's place on the mesh.
+// Package embedding implements lookups in embedding tables that are sharded by row. It fetches the rows that a
+// forward pass needs, and sends their gradients back to the ranks that hold them.
+//
+// Each table is divided into one contiguous range of rows per rank, called a slot, regardless of the rank's
+// pipeline stage or tensor-parallel shard. A rank may also hold a backup of another rank's slot.
 package embedding
 
 import (
@@ -14,14 +17,16 @@ import (
 	"github.com/gorun-ml/gorun/worker/internal/steptime"
 )
 
-// A Model looks up rows, as worker.HasEmbeddingTables documents it.
+// A Model is a network that looks up rows of row-sharded embedding tables. See worker.HasEmbeddingTables for
+// Numbers and Supply.
 type Model interface {
 	Rows() int
 	Numbers() ([][]float32, error)
 	Supply(ready func(table int, grad []float32)) [][]float32
 }
 
-// Config holds what Tables work with.
+// Config holds the arguments of [New]: this rank's model, its stored embedding rows and its connection to the other
+// ranks.
 type Config struct {
 	Store *shardstore.Store
 	Rank  int
@@ -34,7 +39,8 @@ type Config struct {
 	Activity *steptime.Activity
 }
 
-// Tables gives one rank access to the tables in one generation.
+// Tables gives one rank access to all rows of the row-sharded embedding tables, wherever they are stored. It is
+// valid for one generation, during which the set of ranks is fixed.
 type Tables struct {
 	Config
 	tables     []mesh.Table
@@ -43,7 +49,8 @@ type Tables struct {
 	evaluation *lookup
 }
 
-// New returns the Tables of a rank whose store holds the rows of its slots.
+// New returns the [Tables] for rank c.Rank. c.Store must already hold the ranges of embedding rows that c.Slots
+// assigns to that rank.
 func New(c Config) *Tables {
 	t := &Tables{Config: c, tables: c.Store.Layout.Tables}
 	for _, slot := range c.Slots[c.Rank] {
@@ -81,11 +88,11 @@ func (t *Tables) Fetch(v shardstore.Version, needed bool) error {
 	return err
 }
 
-// Steps fetches the rows for consecutive training steps. If samples are prefetched, so are rows, concurrently with
-// the forward and backward pass:
+// Steps fetches the rows of sharded embedding tables for consecutive training steps. If samples are prefetched, so
+// are rows, concurrently with the forward and backward pass:
 //
-//	step t      late rows of t | pass                          | gradients | control vector | update
-//	beside it                  | asks for t+1, gets early rows |
+//	step t       fetch late rows of t | forward and backward pass       | send gradients | sync ranks | update
+//	background                        | request t+1, fetch early rows   |
 //
 // A row that step t+1 needs is "late" if step t looks it up on any rank, because step t may change it. Late rows
 // are fetched only when step t+1 begins, so no row is ever stale. All other rows are "early".
@@ -112,7 +119,8 @@ type Steps struct {
 	prefetch func()
 }
 
-// NewSteps returns the Steps for a model that feed fills, with the given number of micro-batches per step.
+// NewSteps returns a [Steps], which fetches embedding rows for training steps with the given number of
+// micro-batches. feed must write samples to the inputs of t.Model.
 func (t *Tables) NewSteps(feed *input.Feed, microBatches int) *Steps {
 	s := &Steps{Tables: t, feed: feed, microBatches: microBatches, now: t.newLookup(len(t.keys)), next: t.newLookup(len(t.keys))}
 	s.ready = s.gradient
@@ -211,7 +219,8 @@ func (s *Steps) Fill(micro int) {
 	s.micro = micro
 }
 
-// Reverse names the micro-batch of the next backward pass, if that is not the one that was filled last.
+// Reverse sets the micro-batch that the next backward pass belongs to. Call it if that is not the micro-batch of
+// the last call to Fill, as in a pipeline.
 func (s *Steps) Reverse(micro int) { s.micro = micro }
 
 func (s *Steps) gradient(table int, grad []float32) {
@@ -226,7 +235,8 @@ func (s *Steps) gradient(table int, grad []float32) {
 // Join waits for the goroutine that prefetches rows.
 func (s *Steps) Join() { s.prefetching.Wait() }
 
-// Finish leaves the summed gradients of the step in the shards of both holders of each row. It is collective.
+// Finish sends the step's embedding gradients to the ranks that hold each row, its owner and any backup, which sum
+// them. It is collective.
 func (s *Steps) Finish() error {
 	s.Join()
 	if s.nextStep != 0 && s.Inline {

@@ -39,7 +39,8 @@ func (l *lookup) deliver() error {
 	return err
 }
 
-// eachShard calls f with the gradient of each shard that this rank holds, and the requests for its rows.
+// eachShard calls f for each embedding table shard that this rank holds. It passes the shard's summed gradient, and
+// the rows of the shard that the ranks have requested.
 func (l *lookup) eachShard(f func(sum *tensor.Rows, served *servedRows)) {
 	for c, shards := range l.shards {
 		for k, shard := range shards {
@@ -50,8 +51,8 @@ func (l *lookup) eachShard(f func(sum *tensor.Rows, served *servedRows)) {
 	}
 }
 
-// sum adds up the gradients that this rank received for its shards. It adds them in rank order, so that both holders
-// of a row get the same bits.
+// sum adds up the embedding gradients that this rank received for the rows that it holds. It adds them in rank
+// order, so that a row's owner and its backup get bit-identical sums.
 func (l *lookup) sum(in []float32) {
 	l.eachShard(func(sum *tensor.Rows, served *servedRows) {
 		sum.Packed = resized(sum.Packed, len(served.set.list)*(1+sum.Width))
@@ -69,8 +70,8 @@ func (l *lookup) sum(in []float32) {
 	l.eachShard(label)
 }
 
-// label gives each summed gradient its row index. As with a Sparse table, it drops the rows that are all zeros, which
-// come from padding.
+// label stores with each row of the sparse gradient sum its row index, taken from served. It drops all-zero rows,
+// which come from padding, as is done for replicated tables with sparse gradients.
 func label(sum *tensor.Rows, served *servedRows) {
 	kept := sum.Packed[:0]
 	for place, row := range served.set.list {
@@ -81,7 +82,8 @@ func label(sum *tensor.Rows, served *servedRows) {
 	sum.Packed = kept
 }
 
-// AddSquares adds the squares of the summed gradients of the rows that this rank owns.
+// AddSquares adds this rank's contribution to the global gradient norm to squares: the squared gradients of the
+// embedding rows that it owns. Backup rows are not counted.
 func (t *Tables) AddSquares(squares *optim.Squares) {
 	for _, shard := range t.shards[0] {
 		for i := 0; shard != nil && i < shard.Rows[0].Len(); i++ {

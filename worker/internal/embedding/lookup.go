@@ -36,16 +36,16 @@ type askedRows struct {
 	values, grads []float32
 }
 
-// servedRows holds the rows that all ranks request from one of this rank's slots of a table. Indices are
-// relative to the slot's first row.
+// servedRows records which rows each rank requests from one shard of an embedding table that this rank holds.
+// Indices are relative to the shard's first row.
 type servedRows struct {
 	set  rowSet
 	to   [][]int32 // by rank: positions in set
 	when []byte    // by position in set
 }
 
-// newLookup returns a lookup that sends its requests and gradients to the given number of holders of each
-// embedding row.
+// newLookup returns an empty lookup. holders is the number of ranks that receive the requests and gradients for
+// each embedding row: 1 for its owner only, or 2 to include its backup.
 func (t *Tables) newLookup(holders int) *lookup {
 	l := &lookup{Tables: t, asked: make([]askedRows, len(t.tables)), served: make([][]servedRows, holders)}
 	for k := range l.asked {
@@ -258,7 +258,8 @@ func (l *lookup) add(micro, table int, grad []float32) {
 	}
 }
 
-// slotOf returns the slot that contains a row, if the given number of rows is divided as cut.Share does.
+// slotOf returns the index of the shard (slot) that contains row, when cut.Share divides a table with the given
+// number of rows into the given number of shards.
 func slotOf(row, rows, slots int) int {
 	each, longer := rows/slots, rows%slots
 	if row < longer*(each+1) {

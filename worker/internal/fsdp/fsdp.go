@@ -15,10 +15,12 @@ import (
 	"github.com/gorun-ml/gorun/worker/internal/steptime"
 )
 
-// lane carries the collectives of a pass. Lane 0 stays free for the model's own all-reduces.
+// lane is the index of the communicator lane (an independent stream of collectives) that FSDP uses. Lane 0 stays
+// free for the model's own all-reduces.
 const lane = 1
 
-// A Pass is a forward or backward pass, as worker.Loan documents it.
+// A Pass is a model's forward or backward pass: a sequence of instructions whose parameters and gradients are
+// stored in memory that the caller provides. See worker.Loan for its methods.
 type Pass interface {
 	PlaceParam(param int, data []float32)
 	PlaceGradient(param int, data []float32)
@@ -28,7 +30,7 @@ type Pass interface {
 // A Use lists the parameters that an instruction reads, and the parameters whose gradients it accesses.
 type Use struct{ Params, Gradients []int }
 
-// Config holds what a Runner works with.
+// Config configures a [Runner].
 type Config struct {
 	Store      *shardstore.Store
 	Peers      *collective.Comm // the data-parallel group
@@ -41,7 +43,8 @@ type Config struct {
 	Activity *steptime.Activity
 }
 
-// A Runner runs the passes of one rank in one generation. Nothing else may use its lane during a pass.
+// A Runner runs one rank's forward and backward passes with sharded parameters, for as long as the set of ranks is
+// unchanged. During a pass, nothing else may run collectives on lane 1 of Config.Peers.
 type Runner struct {
 	Config
 	// Version selects the weights that the passes use.
@@ -70,10 +73,12 @@ type Runner struct {
 	done         chan error
 }
 
-// A Sum all-reduces gradients in place on a lane. The name labels them in errors.
+// A Sum is a function that all-reduces grads in place, on the communicator lane l. name identifies the gradients in
+// error messages.
 type Sum func(l *collective.Lane, name string, grads []float32) error
 
-// New returns a Runner for the parameters of the store's model that have the rule ShardParameters.
+// New returns a [Runner] for the model in c.Store. It manages the parameters that FSDP shards, which are those
+// marked mesh.ShardParameters.
 func New(c Config) *Runner {
 	module := c.Store.Module()
 	r := &Runner{Config: c, schedules: map[Pass]*passSchedule{}, summed: make([]bool, module.Params)}
@@ -86,17 +91,18 @@ func New(c Config) *Runner {
 	return r
 }
 
-// BeginStep makes the following passes accumulate their gradients in the shards, starting from zero. They use sum
-// for the all-reduce, and record their time in timer.
+// BeginStep starts a training step. The step's passes all-reduce their gradients with sum, and accumulate the
+// results in the parameter shards that this rank holds, starting from zero. They record their time in timer.
 func (r *Runner) BeginStep(sum Sum, timer *steptime.Timer) {
 	r.sum, r.timer = sum, timer
 	clear(r.summed)
 }
 
-// EndStep ends what BeginStep began.
+// EndStep ends the training step that BeginStep started, so that later passes are not timed.
 func (r *Runner) EndStep() { r.timer = nil }
 
-// AddSquares adds the squares of the summed gradients that this rank owns.
+// AddSquares adds this rank's contribution to the global gradient norm to squares: the squared all-reduced
+// gradients of the parameters that it owns.
 func (r *Runner) AddSquares(squares *optim.Squares) {
 	for _, g := range r.groups {
 		for _, i := range g.params {
@@ -130,12 +136,13 @@ func (r *Runner) growWindow(size int) (err error) {
 	return nil
 }
 
-// memory returns the part of the shared buffer that a lease reserves.
+// memory returns the part of the Runner's buffer that is reserved for l's group of parameters or gradients.
 func (r *Runner) memory(l *lease) []float32 {
 	return kernels.As[float32](kernels.Vector{Type: kernels.Float32, Bytes: r.window[4*l.at:][:4*l.size]})
 }
 
-// each calls f with each parameter of a lease, and the memory for its values or its gradient.
+// each calls f for each parameter in l's group, with the part of the Runner's buffer that holds the parameter's
+// values or its gradient.
 func (r *Runner) each(l *lease, f func(param int, data []float32)) {
 	memory := r.memory(l)
 	for _, i := range l.params {
@@ -145,8 +152,9 @@ func (r *Runner) each(l *lease, f func(param int, data []float32)) {
 	}
 }
 
-// Run executes a pass, and fetches parameters and reduces gradients between its instructions. The first run of a
-// pass calls uses for the parameters that each instruction accesses. It is collective among the peers.
+// Run executes a pass, and fetches parameters and reduces gradients between its instructions. The first time that
+// Run sees a pass, it calls the function uses to learn which parameters each instruction accesses. It is collective
+// among the data-parallel peers.
 func (r *Runner) Run(pass Pass, uses func() []Use) error {
 	if r.schedules[pass] == nil {
 		r.schedules[pass] = newPassSchedule(uses(), r.groups, r.sizes)
@@ -218,7 +226,8 @@ func (r *Runner) mark(ended steptime.Phase, next steptime.Doing) {
 	r.Activity.Set(next)
 }
 
-// communicate runs the collective of a lease.
+// communicate runs the collective for l's group of parameters: it either broadcasts their values from their owner
+// or all-reduces their gradients.
 func (r *Runner) communicate(l *lease) error {
 	name := r.Store.Model[l.params[0]].Name
 	if l.gradients {
@@ -236,7 +245,8 @@ func (r *Runner) communicate(l *lease) error {
 	return nil
 }
 
-// reduce all-reduces the gradients of a lease, and adds them to the sums of the shards that this rank holds.
+// reduce all-reduces the gradients of l's group of parameters. For each of those parameters that this rank holds,
+// it adds the result to the step's accumulated gradient.
 func (r *Runner) reduce(l *lease, name string) error {
 	if err := r.sum(r.Peers.Lane(lane), name, r.memory(l)); err != nil {
 		return err

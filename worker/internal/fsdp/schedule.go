@@ -42,7 +42,7 @@ type lease struct {
 	at          int // offset in the window
 }
 
-// startsAt returns the instruction before which the lease's collective starts.
+// startsAt returns the index of the instruction before which l's parameter broadcast or gradient all-reduce starts.
 func (l *lease) startsAt() int {
 	if l.gradients {
 		return l.last + 1

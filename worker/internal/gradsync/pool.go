@@ -80,7 +80,7 @@ func (pool *Pool) Trim() error {
 	return errors.Join(errs...)
 }
 
-// within returns the offset of p in the pool's preallocated memory, s.reserved, or -1 if p is outside it.
+// within returns the offset of p in the memory that Reserve preallocated, or -1 if p is outside it.
 func (pool *Pool) within(p []byte) int {
 	at := uintptr(unsafe.Pointer(unsafe.SliceData(p))) - uintptr(unsafe.Pointer(unsafe.SliceData(pool.reserved)))
 	if at >= uintptr(len(pool.reserved)) {

@@ -74,7 +74,8 @@ type Reducer struct {
 	activity  *steptime.Activity
 }
 
-// New allocates the buckets and chooses their route. It is collective if c.PeerAccess is set.
+// New returns a [Reducer]. It allocates the gradient buckets, and decides whether they are all-reduced in host
+// memory or between GPUs. It is collective if c.PeerAccess is set.
 func New(c Config) (_ *Reducer, err error) {
 	r := &Reducer{binder: c.Binder, placement: c.Placement, needsNorm: c.NeedsNorm, timer: c.Timer, activity: c.Activity}
 	layout := c.Layout
@@ -109,7 +110,8 @@ func New(c Config) (_ *Reducer, err error) {
 // faster if no core is free to run them.
 func (r *Reducer) SetDeferred(deferred bool) { r.deferred = deferred }
 
-// Begin starts a step. scale must be the zero Scale unless Layout.Wire is float16.
+// Begin starts a step. scale is the factor that keeps float16 gradients from underflowing. It must be the zero
+// Scale unless gradients are sent as float16 (see Layout.Wire).
 func (r *Reducer) Begin(scale Scale) {
 	r.scale, r.loose = scale, looseSums{scale: scale, buffer: r.loose.buffer}
 	r.sums.begin()
@@ -140,7 +142,8 @@ func (r *Reducer) Add(param int, grad []float32, first, last bool) error {
 // caller checks those gradients for NaN and infinity, and Inspect checks the others.
 func (r *Reducer) OnHost(param int) bool { return r.inspector == nil || r.sparse.has(param) }
 
-// Inspect returns a parameter whose gradient is on the GPU and is not finite, or -1.
+// Inspect checks the gradients that stay on the GPU for NaN and infinity. It returns the index of a parameter whose
+// gradient is not finite, or -1 if there is none.
 func (r *Reducer) Inspect() (param int, err error) {
 	if r.inspector == nil {
 		return -1, nil
@@ -154,7 +157,8 @@ func (r *Reducer) SetLoss(loss float32) { *r.buckets.loss = loss }
 // Flush starts the all-reduce of the last bucket, which holds the loss and the statistics.
 func (r *Reducer) Flush() { r.start(r.buckets.Len() - 1) }
 
-// GatherRows sums the sparse gradients over the ranks, on lane 0. It is collective if there are any.
+// GatherRows all-gathers and sums the ranks' sparse gradients, on the communicator's default lane (lane 0). It is
+// collective if the model has sparse gradients.
 func (r *Reducer) GatherRows() error { return r.sparse.gather(r.comm) }
 
 // Finish waits for all all-reduces. finite says whether the gradients of all ranks are finite, and must be the same on
@@ -200,7 +204,8 @@ func (r *Reducer) Buckets() *Buckets { return r.buckets }
 // Wire returns the type in which gradients are sent, or 0 for float32.
 func (r *Reducer) Wire() kernels.Type { return r.buckets.wire }
 
-// Scale returns the lowest scale with which this step's gradients were sent.
+// Scale returns the lowest float16 gradient scale used in this step. It is lower than the scale passed to Begin if
+// a sum overflowed.
 func (r *Reducer) Scale() Scale {
 	if r.loose.scale.Exponent < r.scale.Exponent {
 		return r.loose.scale

@@ -24,8 +24,8 @@ type route interface {
 	close() error
 }
 
-// An inspector is a route whose gradients stay on the GPU as they are computed, so that it must check them for NaN
-// and infinity itself.
+// An inspector is a gradient reduction path (see route) that leaves the gradients on the GPU. The host cannot scan
+// them for NaN and infinity, so the inspector does that itself.
 type inspector interface {
 	// inspect returns a parameter whose gradient is not finite, or -1.
 	inspect() (param int, err error)

@@ -50,8 +50,9 @@ func FitsPeerAccess(w topology.World) bool {
 
 var errOthers = errors.New("those of other ranks")
 
-// enablePeerAccess sets up peer access between the GPUs of each host. If that fails on any rank, it returns a nil route on all
-// ranks and stores the reason in the placement. It is collective.
+// enablePeerAccess lets the GPUs of each host read each other's memory, and returns the route that sums gradients
+// that way. If this fails on any rank, it returns a nil route on all ranks and records the reason for RouteNote. It
+// is collective.
 func (r *Reducer) enablePeerAccess(m mirrored) (route, error) {
 	var arrays [][]byte
 	var gradients [][]float32

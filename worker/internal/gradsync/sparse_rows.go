@@ -37,8 +37,8 @@ type sparseParam struct {
 	all  rowSum // summed over all ranks; unused with a single rank
 }
 
-// newSparseRows returns the buffers for exchanging the gradients of the parameters with the indices of among the
-// given number of ranks, or nil if there are no such parameters.
+// newSparseRows returns the buffers for exchanging sparse gradients among the given number of ranks. The second
+// argument lists the indices in params of the parameters with sparse gradients. If it is empty, the result is nil.
 func newSparseRows(params []tensor.Tensor, of []int, ranks int) (*sparseRows, error) {
 	if len(of) == 0 {
 		return nil, nil

@@ -8,7 +8,8 @@ import (
 	"github.com/gorun-ml/gorun/kernels/optim"
 )
 
-// sums all-reduces gradient buckets in host memory. Several all-reduces run concurrently, on separate lanes.
+// sums all-reduces gradient buckets in host memory. Several all-reduces run concurrently, each on its own
+// communicator lane (an independent stream of collectives).
 type sums struct {
 	comm     *collective.Comm
 	lanes    int // buckets take turns on the lanes [1, lanes)
@@ -133,7 +134,8 @@ func (b *Buckets) fit() bool {
 	return true
 }
 
-// looseSums holds what Reducer.Sum needs. It is separate from the buckets, because Sum may run on another goroutine.
+// looseSums holds the state for all-reducing gradients that are in no bucket (see Reducer.Sum). It is separate from
+// the buckets' state, because Sum may run on another goroutine.
 type looseSums struct {
 	scale      Scale
 	overflowed bool

@@ -1,5 +1,6 @@
-// Package groups opens the process groups of a rank on a mesh, and keeps the tensors that several coordinates share
-// identical: those that are tied across pipeline stages, and those that are replicated in a tensor-parallel group.
+// Package groups creates a rank's data-parallel, tensor-parallel and pipeline process groups. It also keeps two
+// kinds of tensors identical within a model replica: those that are tied across pipeline stages, and those that are
+// replicated in a tensor-parallel group.
 package groups
 
 import (
@@ -14,7 +15,7 @@ import (
 	"github.com/gorun-ml/gorun/worker/internal/tensor"
 )
 
-// Groups holds a rank's communicators in one generation.
+// Groups holds the communicators of a rank's process groups. They are valid until the job's set of ranks changes.
 type Groups struct {
 	World *collective.Comm
 	// Data is the data-parallel group, in the order of the replicas. A spare is alone in it. On a mesh with one
@@ -122,7 +123,8 @@ func (g *Groups) findShared(l *mesh.Layout, stage, part int) (stages []int) {
 	return stages
 }
 
-// Align gives the shared tensors of a replica's model the same initial values on all of its ranks.
+// Align broadcasts the model's tied tensors across pipeline stages, and its replicated tensors across the
+// tensor-parallel group, so that all copies in a model replica start with the same values.
 func (g *Groups) Align(model []tensor.Tensor) error {
 	if err := g.CopyReplicated(model); err != nil {
 		return err

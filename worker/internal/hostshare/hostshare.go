@@ -33,14 +33,16 @@ type Config struct {
 	Fenced error
 }
 
-// A Log records an optimizer step, so that ranks can execute it in pieces.
+// A Log records the operations of an optimizer step instead of executing them, so that the ranks of a host can each
+// execute a part of the step.
 type Log interface {
 	optim.Unit
 	segment.Work
 	Reset()
 }
 
-// A State is one rank's access to the state that its host shares.
+// A State is one rank's handle to the parameters and optimizer state that the ranks of its host keep in shared
+// memory.
 type State struct {
 	// Log is the unit on which the optimizer must run.
 	Log Log
@@ -70,7 +72,7 @@ type State struct {
 	before      []byte         // the counters before the step
 }
 
-// placed is a shared tensor and its offset in the window.
+// placed is a tensor in the host's shared memory, with its byte offset there.
 type placed struct {
 	values []float32
 	at     int
@@ -92,7 +94,8 @@ func New(c Config) *State {
 	return h
 }
 
-// place appends a section with the float32 tensors to the window, and returns its offset.
+// place lays out the float32 tensors among the given ones as a new section at the end of the shared memory, and
+// returns the section's byte offset.
 func (h *State) place(tensors []tensor.Tensor) (begin int) {
 	const cacheLine = 64
 	begin = h.bytes
@@ -118,8 +121,8 @@ func (h *State) find(first unsafe.Pointer) int {
 	return slices.IndexFunc(h.shared, func(p placed) bool { return unsafe.Pointer(&p.values[0]) == first })
 }
 
-// Create copies this rank's values into a new segment of shared memory, which no other rank has opened yet, and
-// switches to it.
+// Create copies this rank's parameters and optimizer state into new shared memory, and makes the rank use that
+// copy. No other rank has opened the memory yet.
 func (h *State) Create() error {
 	fresh, err := segment.Create(h.bytes, func(data []byte) error {
 		for _, p := range h.shared {
@@ -133,8 +136,8 @@ func (h *State) Create() error {
 	return h.Adopt(fresh)
 }
 
-// Adopt switches this rank to the state in a segment, and takes ownership of the segment. It does nothing if that is
-// nil.
+// Adopt makes this rank use the parameters and optimizer state in the shared memory next, and takes ownership of
+// next. It does nothing if next is nil.
 func (h *State) Adopt(next *segment.Segment) (err error) {
 	if next == nil {
 		return nil
@@ -156,7 +159,8 @@ func (h *State) Adopt(next *segment.Segment) (err error) {
 	return errors.Join(err, old.Close(), h.fence())
 }
 
-// moveToWindow switches all references to the shared tensors from private memory to the window.
+// moveToWindow repoints the model's and the optimizer's tensors from private memory to the address range where the
+// shared memory is mapped.
 func (h *State) moveToWindow() error {
 	err := h.relocate(func(x []float32) []float32 {
 		if i := h.find(unsafe.Pointer(unsafe.SliceData(x))); i >= 0 && len(x) > 0 {
@@ -178,8 +182,8 @@ func (h *State) floats(at, bytes int) []float32 {
 	return kernels.As[float32](kernels.Vector{Type: kernels.Float32, Bytes: h.window.Bytes[at:][:bytes:bytes]})
 }
 
-// Show makes the model's parameters show a version of the weights on this rank. Other ranks may still be reading the
-// parameters, so it changes the rank's memory mapping and not the values.
+// Show makes this rank's model see version v of the weights (trained, averaged or best) as its parameters. Other
+// ranks may still be reading the parameters, so Show changes this rank's memory mapping instead of copying values.
 func (h *State) Show(v shardstore.Version) error {
 	return h.window.Show(h.segment, h.sections[v], h.block)
 }

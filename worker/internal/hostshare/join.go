@@ -21,8 +21,9 @@ const (
 	messageBytes = 64 << 20         // bytes of a segment per broadcast
 )
 
-// Join connects the ranks of this host for a generation, and rolls forward a change that a lost rank left
-// unfinished. It is collective. Call Leave afterwards, even if it fails.
+// Join connects the ranks of this host at the start of a generation (a new set of ranks). If a rank was lost in the
+// middle of an update of the shared state, Join completes that update. It is collective. Call Leave afterwards,
+// even if Join fails.
 func (h *State) Join(ctx context.Context, generation uint64, world *collective.Comm, a *steptime.Activity) (err error) {
 	h.ctx, h.generation, h.world, h.local, h.activity, h.interrupted = ctx, generation, world, world, a, nil
 	if mates := h.mates(); len(mates) < world.Size() {
@@ -82,11 +83,12 @@ func (h *State) fence() error {
 	return h.segment.Fence(ctx, h.generation)
 }
 
-// Transfer gives each host one copy of the newest state. current reports whether a rank has that state, as the rank
-// source does. It is collective.
+// Transfer gives each host one copy of the newest shared state. The function current reports whether a rank already
+// has that state. source is one such rank, and sends the state to the hosts that have none. Transfer is collective.
 //
-// A rank that is not current gets a segment, or nil if it already maps the right one. It must pass the segment to
-// Adopt once it has also received the matching private state, or else close it.
+// On a rank that is not current, it returns the shared memory that holds the state, or nil if the rank already maps
+// that memory. The rank must pass the result to Adopt once it has also received the matching private state, or else
+// close it.
 func (h *State) Transfer(source int, current func(rank int) bool) (next *segment.Segment, err error) {
 	rank := h.world.Rank()
 	if current(rank) && h.segment == nil { // its state is from an earlier Run

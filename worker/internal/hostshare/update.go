@@ -73,9 +73,10 @@ func (h *State) Interrupted() error {
 	return h.interrupted
 }
 
-// Update applies a step. It calls optimize, which must run the optimizer and so records the update in Log, or do
-// nothing for a skipped step. It then commits the update, and moves the averaged weights by the fraction share. An
-// error means that nothing changed. It is collective on the host.
+// Update applies an optimizer step to the shared state. It first calls optimize, which must either run the
+// optimizer, and so record the update in h.Log, or do nothing for a skipped step. It then commits that update, and
+// moves the averaged weights toward the new weights by the fraction share. An error means that nothing changed. It
+// is collective on the host.
 func (h *State) Update(optimize func() error, share float32) error {
 	h.before = h.before[:0]
 	for _, t := range h.counters {
@@ -97,7 +98,8 @@ func (h *State) Update(optimize func() error, share float32) error {
 	return err
 }
 
-// KeepBest copies a version of the weights to the best weights. It is collective on the host.
+// KeepBest saves the given version of the weights (trained or averaged) as the best weights so far. It is
+// collective on the host.
 func (h *State) KeepBest(from shardstore.Version) error {
 	to := h.floats(h.sections[shardstore.Best], h.block)
 	return h.commit([...]segment.Work{&blending{to: to, from: h.floats(h.sections[from], h.block), copies: true}, nil})

@@ -133,7 +133,8 @@ func (f *Feed) Fill(samples []int, read ReadFunc) error {
 	return nil
 }
 
-// Load reads samples into b, which may be more than the model has rows. It overwrites the model's inputs.
+// Load reads the given samples into b. There may be more samples than the model's batch size. Load uses the model's
+// inputs as scratch space, and so overwrites them.
 func (f *Feed) Load(b *Batch, samples []int, read ReadFunc) error {
 	if b.inputs == nil {
 		b.inputs = make([][]float32, len(f.inputs))

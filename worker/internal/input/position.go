@@ -33,7 +33,8 @@ func (p Sampling) Find(from Position, t, size int) (epoch, used, done int) {
 	return from.Epoch + 1 + t/per, t % per * p.global(size), t % per
 }
 
-// StepsInEpoch returns the number of steps in an epoch.
+// StepsInEpoch returns the number of steps in the given epoch, for a job that has had size ranks since the position
+// from.
 func (p Sampling) StepsInEpoch(from Position, epoch, size int) int {
 	if epoch == from.Epoch {
 		return from.Done + p.steps(p.Samples-from.Used, size)
@@ -41,7 +42,7 @@ func (p Sampling) StepsInEpoch(from Position, epoch, size int) int {
 	return p.steps(p.Samples, size)
 }
 
-// Total returns the number of steps in all epochs.
+// Total returns the number of steps in all epochs, for a job that has had size ranks since the position from.
 func (p Sampling) Total(from Position, size int) int {
 	return from.Step + p.steps(p.Samples-from.Used, size) + (p.Epochs-1-from.Epoch)*p.steps(p.Samples, size)
 }

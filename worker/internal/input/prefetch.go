@@ -67,8 +67,9 @@ type Source struct {
 	Readers int // 0 means DefaultReaders
 }
 
-// NewPrefetch starts reading the samples of the given rank, one of size ranks, beginning with step at. The samples
-// must fit f. The Prefetch uses s until it is closed, and stops when ctx ends.
+// NewPrefetch starts reading samples from src in the background, for the given rank in a job of size ranks. The
+// argument at is the first step to read. The samples must fit the model inputs that f fills. The Prefetch uses s to
+// assign samples to steps until it is closed, and stops when ctx ends.
 func NewPrefetch(ctx context.Context, src Source, s *Shares, rank, size, at int, f *Feed) *Prefetch {
 	readers := src.Readers
 	if readers == 0 {
@@ -183,8 +184,9 @@ func (a *Prefetch) fill(p *Batch, lo, hi int, cells [][]float32) (failed int, er
 	return 0, nil
 }
 
-// Step returns this rank's Share of step t, and frees the buffers of earlier steps. It does not wait for busy readers
-// to assign the samples, so that the wait for input happens in Batch, where it is timed.
+// Step returns this rank's part of the global batch of step t, and frees the buffers of earlier steps. If the
+// step's samples have not been assigned yet, Step assigns them itself instead of waiting for a busy reader
+// goroutine. The wait for input then happens in [Prefetch.Batch], where it is timed.
 func (a *Prefetch) Step(t int) (Share, error) {
 	a.mu.Lock()
 	defer a.mu.Unlock()

@@ -43,8 +43,9 @@ type Shares struct {
 	samples []int // this rank's samples in the current step
 }
 
-// NewShares returns the shares for p. If possible, it reuses the epoch order cached in was, which is from an
-// earlier session and may be nil.
+// NewShares returns a [Shares] that divides the samples of p among the ranks, counting steps from the given
+// position. If possible, it reuses the shuffled epoch order of was, which is the Shares of an earlier session or
+// nil.
 func NewShares(p Sampling, from Position, was *Shares) *Shares {
 	s := &Shares{Sampling: p, From: from}
 	if was != nil && was.Samples == p.Samples && was.Seed == p.Seed {

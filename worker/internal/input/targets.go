@@ -21,7 +21,8 @@ func (f *Feed) IgnoredIn(lo, hi int) int {
 	return negatives(f.targets.data[lo*f.targets.width : hi*f.targets.width])
 }
 
-// LossWeight returns the weight of a row's loss.
+// LossWeight returns the weight of a row's loss: the fraction of its targets that are not ignored, or 1 if the
+// model ignores no targets.
 func (f *Feed) LossWeight(row int) float64 {
 	if f.targets.width == 0 {
 		return 1

@@ -32,7 +32,8 @@ type Generation struct {
 	First   bool // it is the job's first generation
 }
 
-// Options says where costs may come from.
+// Options controls whether [Monitor.Costs] measures the communication costs, reads them from a cache or uses
+// defaults.
 type Options struct {
 	Transport     string // describes the transport; costs are cached separately for each description
 	Cache         string // directory shared between jobs; "" for none

@@ -2,19 +2,22 @@ package linkmon
 
 import "time"
 
-// A slowdown must last at least this long, and for at least this many steps.
+// A slowdown of the all-reduces must last at least this long, and for at least this many steps, before the links
+// between hosts are measured again.
 const (
 	minObservation   = time.Second
 	minObservedSteps = 3
 )
 
-// A wait is much longer than another if it exceeds it by this factor, plus this margin.
+// One all-reduce wait time counts as much longer than another if it exceeds longerFactor times the other, plus
+// longerMargin.
 const (
 	longerFactor = 3
 	longerMargin = time.Millisecond
 )
 
-// The pauses after a measurement. The factors are multiples of its duration.
+// The minimum pauses between two measurements of the links between hosts. The factors multiply the time that the
+// last measurement took.
 const (
 	pauseFactor       = 20  // if step times change
 	repeatFactor      = 200 // if steps stay equally slow

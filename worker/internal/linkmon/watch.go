@@ -63,7 +63,8 @@ func (w *Watch) Step(waited time.Duration, now time.Time) {
 	}
 }
 
-// Due reports whether recent steps call for a measurement. Only rank 0 can report true, and must tell the others.
+// Due reports whether the wait times of recent steps call for measuring the links between hosts. It can be true
+// only on rank 0, which must then tell the other ranks.
 func (w *Watch) Due() bool { return w != nil && w.trigger.due }
 
 // Measure measures the bandwidth between hosts, and reports whether it has changed so that the ranks should

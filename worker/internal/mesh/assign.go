@@ -15,20 +15,23 @@ type Key struct {
 	From, To   int // the rows of a table; 0 and 1 for the other kinds
 }
 
-// ReplicaKey identifies the tensors that all data-parallel peers of a coordinate hold: the parameters that are not
-// sharded, and the buffers.
+// ReplicaKey returns the key for the replicated tensors at a coordinate (a pipeline stage and tensor-parallel
+// shard). These are the buffers and the unsharded parameters, which all of the coordinate's data-parallel peers
+// hold.
 func ReplicaKey(coordinate int) Key { return Key{coordinate, None, 0, 1} }
 
-// ParamKey identifies one sharded parameter of a coordinate.
+// ParamKey returns the key for one sharded parameter of the model at a coordinate (a pipeline stage and
+// tensor-parallel shard).
 func ParamKey(coordinate, param int) Key { return Key{coordinate, param, 0, 1} }
 
-// RowKey identifies one slot of a table whose rows are divided into the given number of slots. It may have no rows.
+// RowKey returns the key for one range of rows of an embedding table. The table is divided evenly into slots
+// ranges, and slot is the index of the wanted one. The range may be empty.
 func (l *Layout) RowKey(table, slot, slots int) Key {
 	from, to := cut.Share(l.Tables[table].Rows, slot, slots)
 	return Key{None, table, from, to}
 }
 
-// IsRows reports whether k identifies rows of a table.
+// IsRows reports whether k identifies a range of rows of a row-sharded embedding table.
 func (k Key) IsRows() bool { return k.Coordinate == None }
 
 // IsReplica reports whether k identifies the replicated tensors of a coordinate.
@@ -67,8 +70,9 @@ func (a *Assignment) Of(rank int) []Key {
 	return append(owned, others...)
 }
 
-// Assign distributes the state over a mesh. Wherever there are enough ranks, each shard gets at least two holders,
-// on different hosts if possible. Ranks keep the table rows that they own according to has, if the number of ranks
+// Assign decides which ranks of the mesh m must hold each shard of the training state. Wherever there are enough
+// ranks, each shard gets at least two holders, on different hosts if possible. The argument has lists the shards
+// that each rank holds now. Ranks keep the embedding table rows that they already own, if the number of ranks
 // allows it.
 func Assign(m *Mesh, l *Layout, has Inventory) *Assignment {
 	a := &Assignment{Owners: make([][]int, m.Size())}
@@ -85,7 +89,9 @@ func Assign(m *Mesh, l *Layout, has Inventory) *Assignment {
 	return a
 }
 
-// assignModule assigns the shards of one coordinate. Each peer owns consecutive parameters of about equal size.
+// assignModule chooses the holders of the tensors at coordinate c (a pipeline stage and tensor-parallel shard).
+// Each data-parallel peer owns a consecutive range of the sharded parameters, and the ranges have about equal
+// sizes.
 func (a *Assignment) assignModule(m *Mesh, c int, module *Module) {
 	peers, backup := m.Peers(c), m.Backups[c]
 	all := slices.Clone(peers)
@@ -112,7 +118,8 @@ func (a *Assignment) assignModule(m *Mesh, c int, module *Module) {
 	}
 }
 
-// assignRows divides each table into one slot per member of the mesh.
+// assignRows divides each embedding table into one range of rows (slot) per rank of the mesh, and chooses the
+// holders of each range.
 func (a *Assignment) assignRows(m *Mesh, l *Layout, has Inventory) {
 	n := len(m.Members)
 	owners := l.slotOwners(m.Members, has)
@@ -133,8 +140,8 @@ func (a *Assignment) assignRows(m *Mesh, l *Layout, has Inventory) {
 	}
 }
 
-// slotOwners returns the rank that owns each slot of the tables. A member keeps the slot that it has, which it
-// lists first in its inventory.
+// slotOwners returns the rank that owns each range of rows (slot) of the embedding tables. If possible, a rank
+// keeps the range that it owns now, which is the first one listed for it in the argument has.
 func (l *Layout) slotOwners(members []int, has Inventory) []int {
 	largest := slices.Index(l.Tables, slices.MaxFunc(l.Tables, func(a, b Table) int { return cmp.Compare(a.Rows, b.Rows) }))
 	slots := map[Key]int{}

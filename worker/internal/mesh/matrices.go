@@ -7,14 +7,16 @@ import (
 	"github.com/gorun-ml/gorun/worker/internal/tensor"
 )
 
-// HasMatrices reports whether the update of any parameter of the module is orthogonalized.
+// HasMatrices reports whether the optimizer orthogonalizes the update of any of m's parameters, as Muon does for
+// weight matrices.
 func (m *Module) HasMatrices() bool {
 	return slices.ContainsFunc(m.Tensors, func(t Tensor) bool { return t.Matrix != nil })
 }
 
-// Matrices returns the parameters whose update is orthogonalized, the most expensive first, and the replica that
-// orthogonalizes each one. For a sharded parameter that is its owner, as given by owners. Each other parameter goes to
-// the replica that has the least work so far. All tensor-parallel shards of a stage get the same result.
+// Matrices divides the work of an optimizer such as Muon among the data-parallel replicas. It returns the
+// parameters whose updates must be orthogonalized, the most expensive first, and the replica that does so for each.
+// A sharded parameter goes to its owner, as given by owners. Any other parameter goes to the replica that has the
+// least work so far. All tensor-parallel shards of a stage get the same result.
 func (m *Module) Matrices(replicas int, owners []int) (params, computedBy []int) {
 	for i, t := range m.Tensors {
 		if t.Matrix != nil {
@@ -34,7 +36,8 @@ func (m *Module) Matrices(replicas int, owners []int) (params, computedBy []int)
 	return params, computedBy
 }
 
-// MatricesOf returns the Matrix, or nil, of each of a shard's parameters.
+// MatricesOf returns one entry for each of params, the parameters of shard k. The entry describes the parameter's
+// matrix if the optimizer orthogonalizes its update, as Muon does, and is nil otherwise.
 func (l *Layout) MatricesOf(k Key, params []tensor.Tensor) []*tensor.Matrix {
 	matrices := make([]*tensor.Matrix, len(params))
 	for i := 0; i < len(params) && !k.IsRows(); i++ {

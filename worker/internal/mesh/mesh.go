@@ -6,7 +6,8 @@
 //	Assign    lists the shards of the state, and the ranks that must hold each one
 //	Moves     lists the transfers that lead from the current holders to those ranks
 //
-// Plain data parallelism is the simplest case: a mesh with one coordinate, and one shard that all ranks hold.
+// A coordinate is a position within one replica of the model: a pipeline stage and a tensor-parallel shard. Plain
+// data parallelism is the simplest case: a mesh with one coordinate, and one shard that all ranks hold.
 package mesh
 
 import "slices"
@@ -87,7 +88,8 @@ func Arrange(s Shape, members, current, hosts []int, secondCopy bool) *Mesh {
 	return m
 }
 
-// crowd forms one replica from too few ranks. Coordinates stay with the ranks that have them.
+// crowd forms one model replica when there are fewer ranks than it needs, by giving some ranks several coordinates.
+// Each rank r keeps current[r], the coordinate whose state it already has.
 func (m *Mesh) crowd(current []int) {
 	ranks := make([]int, m.Size())
 	for c := range ranks {
@@ -101,8 +103,9 @@ func (m *Mesh) crowd(current []int) {
 	m.Replicas = [][]int{ranks}
 }
 
-// pair chooses a backup for each coordinate of a single replica that no spare backs up, on another host if
-// possible. It orders the hosts by their coordinates and not by rank, so that the choice survives renumbering.
+// pair chooses backup ranks on a mesh with a single model replica. Each coordinate that no spare rank backs up gets
+// a rank of the replica as its backup, on another host if possible. pair orders the hosts by their coordinates and
+// not by rank, so that the choice stays the same when ranks are renumbered.
 func (m *Mesh) pair() {
 	ranks := m.Replicas[0]
 	hosts := make([]int, len(ranks))

@@ -27,10 +27,9 @@ type holding struct {
 	key  Key
 }
 
-// Moves returns the transfers that give each shard in want to all of its holders, and the shards that cannot be
-// completed because no rank has them, or some of their rows.
-//
-// Each rank must run its moves in the order given. Moves among disjoint sets of ranks can then overlap.
+// Moves returns the transfers that bring each shard in want to all ranks that must hold it, given the shards that
+// each rank has now. It also returns the shards that are lost, because no rank has them or some of their rows. Each
+// rank must run its moves in the order given. Moves among disjoint sets of ranks can then overlap.
 func Moves(has Inventory, want []Shard) (moves []Move, lost []Key) {
 	held, sources := map[holding]bool{}, map[Key][]holding{}
 	for rank, keys := range has {
@@ -64,8 +63,8 @@ func Moves(has Inventory, want []Shard) (moves []Move, lost []Key) {
 // whole returns the key without its range of rows.
 func (k Key) whole() Key { return Key{Coordinate: k.Coordinate, Index: k.Index} }
 
-// cover returns the moves that assemble the shard target on the ranks in takers, with one span each. It reports
-// false if the sources lack a part of the shard.
+// cover returns the transfers that assemble the shard target on the ranks in takers, from the copies listed in
+// sources. Each transfer carries one contiguous range. It reports false if no source has some part of the shard.
 func cover(target Key, takers []int, sources []holding) (moves []Move, ok bool) {
 	for at := target.From; at < target.To; {
 		var from []holding
@@ -120,7 +119,8 @@ func inRounds(moves []Move, ranks int) []Move {
 	return moves
 }
 
-// An Interval is a range [From, To) of the whole state, which is [0, 1).
+// An Interval identifies a part of the training state as a range [From, To), on a scale where the whole state is
+// [0, 1).
 type Interval struct{ From, To float64 }
 
 // Intervals returns the given shards as sorted, disjoint intervals. They do not depend on the number of ranks, so

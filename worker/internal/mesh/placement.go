@@ -8,7 +8,7 @@ import (
 	"github.com/gorun-ml/gorun/worker/internal/tensor"
 )
 
-// A Rule says how a parameter is distributed along the data axis.
+// A Rule says whether a parameter and its optimizer state are replicated or sharded across the data-parallel ranks.
 type Rule int
 
 const (
@@ -24,7 +24,8 @@ const (
 	ShardParameters
 )
 
-// Sharded reports whether a parameter with this rule is a shard of its own.
+// Sharded reports whether a parameter with this rule has its optimizer state, and possibly its values, sharded
+// across the data-parallel ranks. Each such parameter is stored as a separate [Shard].
 func (r Rule) Sharded() bool { return r >= ShardOptimizer }
 
 // A Tensor describes a parameter or a buffer of the model at one coordinate.
@@ -48,7 +49,7 @@ type Placement struct {
 	Stages []int // along the pipeline axis: the stages that have the tensor; several if it is tied
 }
 
-// A Module is the part of the model at one coordinate.
+// A Module describes the part of the model at one mesh coordinate: one tensor-parallel shard of one pipeline stage.
 type Module struct {
 	Tensors []Tensor // parameters, then buffers
 	Params  int      // number of parameters
@@ -66,7 +67,8 @@ func (m *Module) With(rule Rule) []int {
 	return slices.DeleteFunc(slices.Clone(m.Order), func(i int) bool { return m.Tensors[i].Rule != rule })
 }
 
-// sharded returns the parameters that are shards of their own, in the order of the backward pass.
+// sharded returns the parameters whose optimizer state or values are sharded across the data-parallel ranks, in the
+// order of the backward pass.
 func (m *Module) sharded() []int {
 	return slices.DeleteFunc(slices.Clone(m.Order), func(i int) bool { return !m.Tensors[i].Rule.Sharded() })
 }

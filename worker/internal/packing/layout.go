@@ -7,7 +7,7 @@ import (
 	"github.com/gorun-ml/gorun/worker/program"
 )
 
-// A Mode says how an operator runs.
+// A Mode says how an operator runs on a batch of padded sequences: on all positions, or without the padding.
 type Mode uint8
 
 // The modes of an operator.
@@ -22,7 +22,8 @@ const (
 	ByRow
 )
 
-// A Layout describes the packed part of a program.
+// A Layout says which tensors of a program are packed (stored without their sequences' padding), and how each
+// operator runs on them.
 type Layout struct {
 	Positions int                    // T, the padded length
 	Lengths   program.Value          // must be an output of the program, so that it stays in memory
@@ -30,7 +31,8 @@ type Layout struct {
 	Modes     map[program.Value]Mode // by the operator's result
 }
 
-// Apply returns a copy of p in which each operator runs in its mode. Only a program.CPU can run the copy.
+// Apply returns a copy of p whose operators skip the padding, each as its entry in l.Modes specifies. Only a
+// program.CPU can run the copy.
 func (l Layout) Apply(p *program.Program) *program.Program {
 	applied := *p
 	applied.Code = slices.Clone(p.Code)
@@ -47,8 +49,8 @@ func (l Layout) Apply(p *program.Program) *program.Program {
 	return &applied
 }
 
-// trimmed runs an operator on views of its packed tensors that have no padding. It takes the lengths as an extra
-// last operand.
+// trimmed wraps an operator so that it computes only the real tokens of its sequences, and skips the padding. It
+// takes the sequence lengths as an extra last operand.
 type trimmed struct {
 	op.Op
 	mode      Mode
@@ -74,7 +76,8 @@ type span struct {
 // String names the operator in error messages.
 func (t *trimmed) String() string { return "(" + op.Name(t.Op) + ")" }
 
-// Run runs the operator in its mode. A batch without padding is its own packed form.
+// Run calls the wrapped operator once on all tokens or once per row, depending on t.mode. If the batch has no
+// padding, Run passes it to the operator unchanged.
 func (t *trimmed) Run(c *op.Call) {
 	lengths := c.In[len(t.in)].Data
 	tokens, capacity := total(lengths), len(lengths)*t.positions
@@ -94,8 +97,9 @@ func (t *trimmed) Run(c *op.Call) {
 	}
 }
 
-// run calls the operator on a span, as a batch of one row. capacity is B·T. The data that an operator saves for its
-// backward pass must be proportional to the number of tokens.
+// run calls the wrapped operator on the tokens that s selects, as a batch of one row. capacity is the batch size
+// times the padded sequence length. The data that an operator saves for its backward pass must be proportional to
+// the number of tokens.
 func (t *trimmed) run(c *op.Call, s span, capacity int) {
 	t.call = *c
 	for i := range t.in {
@@ -125,7 +129,8 @@ func (t *trimmed) view(x tensor, v op.View, s span) op.View {
 	return v
 }
 
-// Finite implements op.Bounded for an operator that does.
+// Finite implements op.Bounded. It reports whether the wrapped operator knows that its last result is finite. It is
+// always false for an operator that runs once per row.
 func (t *trimmed) Finite(*op.Call) bool {
 	bounded, ok := t.Op.(op.Bounded)
 	return ok && t.mode == AllTokens && bounded.Finite(&t.call)

@@ -18,8 +18,9 @@ import (
 	"github.com/gorun-ml/gorun/worker/op"
 )
 
-// Lengths computes the number of leading positions of each row that must be computed. Each operand has B rows of T
-// elements, and marks positions as needed.
+// Lengths is an operator that returns the length of each sequence without its trailing padding. Each operand has
+// shape batch × sequence, such as labels or an attention mask, and marks the positions that must be computed. A
+// sequence ends at its last marked position.
 type Lengths struct {
 	Labels int // the first Labels operands mark a position unless they are negative there; the others unless they are 0
 	Least  int // the minimum length; at least 1
@@ -53,7 +54,8 @@ func (l Lengths) Run(c *op.Call) {
 	}
 }
 
-// Pack converts a padded tensor to a packed one. Its second operand is the lengths.
+// Pack is an operator that removes the padding from a batch of sequences, and stores them back to back. Its second
+// operand holds the sequence lengths.
 type Pack struct{ conversion }
 
 // Run moves the rows together, starting with the first.
@@ -65,7 +67,8 @@ func (Pack) Run(c *op.Call) {
 	}
 }
 
-// Unpack converts a packed tensor to a padded one, with zeros as padding. Its second operand is the lengths.
+// Unpack is an operator that reverses [Pack]: it pads each sequence to the full length with zeros. Its second
+// operand holds the sequence lengths.
 type Unpack struct{ conversion }
 
 // Run moves the rows apart, starting with the last.

@@ -31,7 +31,8 @@ type Chunk struct {
 	Reads           bool
 }
 
-// A Step is the training step on whose behalf a stage runs.
+// A Step holds the callbacks through which a pipeline stage loads the micro-batches of a training step and delivers
+// their gradients.
 type Step interface {
 	// Load prepares the model for the forward pass of a micro-batch. The samples are needed only if inputs is set.
 	Load(micro int, inputs bool)

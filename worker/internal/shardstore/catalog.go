@@ -46,8 +46,9 @@ type claim struct {
 	Weight bool    `json:",omitzero"`
 }
 
-// NewCatalog exchanges the descriptions of the ranks' parts. own holds this rank's, with at most one per tensor.
-// isWeight selects the tensors that Gather returns. It is collective.
+// NewCatalog builds a [Catalog] by exchanging descriptions of the tensor shards that the ranks of c hold. own lists
+// this rank's shards, with at most one per tensor. isWeight selects the tensors that Gather returns. It is
+// collective.
 func NewCatalog(c *collective.Comm, own []checkpoint.Part, isWeight func(name string) bool, a *steptime.Activity) (*Catalog, error) {
 	claims := make([]claim, len(own))
 	for i, p := range own {

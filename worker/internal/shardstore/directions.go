@@ -14,7 +14,7 @@ import (
 	"github.com/gorun-ml/gorun/worker/internal/tensor"
 )
 
-// DirectionsConfig holds what Directions works with.
+// DirectionsConfig configures [Directions], which computes the updates of a matrix optimizer such as Muon.
 type DirectionsConfig struct {
 	// Optimizer is the program's own instance. It orthogonalizes, and it updates the parameters with the rule PerHost.
 	Optimizer tensor.MatrixOptimizer
@@ -46,7 +46,7 @@ type Directions struct {
 	whole, rest []float32 // the full matrix that this rank orthogonalizes, and scratch for any other matrix
 }
 
-// A matrix is a parameter of the model whose direction is orthogonalized.
+// A matrix is a weight matrix of the model whose update direction the optimizer orthogonalizes, as Muon does.
 type matrix struct {
 	*mesh.Tensor
 	owner int // the replica that computes the direction
@@ -57,7 +57,8 @@ type matrix struct {
 	grad, direction []float32
 }
 
-// NewDirections returns the Directions of this rank. BindGradients must have been called.
+// NewDirections returns the [Directions] that computes this rank's part of the orthogonalized updates for an
+// optimizer such as Muon. BindGradients must have been called.
 func (s *Store) NewDirections(c DirectionsConfig) *Directions {
 	d := &Directions{DirectionsConfig: c}
 	if s.Layout.Rule == mesh.PerHost {
@@ -110,7 +111,8 @@ func (s *Store) findMatrix(i int, c DirectionsConfig) matrix {
 	return m
 }
 
-// directions lists the directions of the given shards, in the form that a Relay sends.
+// directions returns the buffers for the orthogonalized update directions of the given shards' matrices. They are
+// wrapped as gradients, so that a Relay can send them to a backup rank.
 func (s *Store) directions(keys []mesh.Key) (all []gradient) {
 	for _, key := range keys {
 		shard := s.Find(key)
@@ -123,7 +125,8 @@ func (s *Store) directions(keys []mesh.Key) (all []gradient) {
 	return all
 }
 
-// Compute computes the directions for the summed gradients, multiplied by factor. It is collective.
+// Compute computes the orthogonalized update direction of each weight matrix from its summed gradient times factor,
+// and sends it to all ranks that hold the matrix. It is collective.
 func (d *Directions) Compute(factor float64) error {
 	if err := d.computeOwn(factor); err != nil {
 		return err
@@ -170,7 +173,8 @@ func (d *Directions) computeOwn(factor float64) error {
 	return nil
 }
 
-// smallCost is the Cost of a 256 × 1024 matrix. The products of smaller ones are too short to divide among threads.
+// smallCost is the cost (see tensor.Matrix.Cost) of orthogonalizing a 256 × 1024 matrix. For smaller matrices, the
+// matrix multiplications are too short to divide among threads.
 const smallCost = 256 * 256 * (2*256 + 1024)
 
 // orthogonalizeWhole orthogonalizes this replica's matrices, which are not split. Threads share the products of each

@@ -105,7 +105,8 @@ func (l *loader) receive() (found bool, err error) {
 	}
 }
 
-// share broadcasts the data of a piece whose header was sent, and copies what belongs to this rank's part.
+// share broadcasts the data of one piece of a checkpoint tensor, after its header. Each rank copies the elements
+// that belong to its own shard of that tensor.
 func (l *loader) share(tensor int, p checkpoint.Piece) error {
 	l.overwriting()
 	l.activity.Set(steptime.Waits) // restarts the stall timer, since there was progress

@@ -12,8 +12,8 @@ import (
 	"github.com/gorun-ml/gorun/worker/internal/tensor"
 )
 
-// primary returns the shards that this rank saves in checkpoints and loads from them: those of the model's
-// coordinate, and the first range of rows of each table.
+// primary returns the shards that this rank saves in checkpoints and loads from them: those of its own pipeline
+// stage and tensor-parallel shard, and the first range of rows that it holds of each embedding table.
 func (s *Store) primary() []*Shard {
 	var shards []*Shard
 	tables := map[int]bool{}
@@ -72,8 +72,9 @@ func (s *Store) cutOf(shard *Shard, index map[string]int, t tensor.Tensor) (c cu
 	return cut.Cut{}, false
 }
 
-// CopyCounters copies each tensor that Parts lists to the tensors of the same name in the other shards. It
-// completes the loading of a checkpoint.
+// CopyCounters completes the loading of a checkpoint. A checkpoint stores each optimizer counter, such as a step
+// count, only once (see Parts). CopyCounters copies the loaded value to the counters of the same name in the other
+// shards.
 func (s *Store) CopyCounters() {
 	first := map[string][]byte{}
 	for _, shard := range s.primary() {
@@ -87,8 +88,8 @@ func (s *Store) CopyCounters() {
 	}
 }
 
-// IsWeight reports whether a name is that of a parameter, a buffer or a table, and not of optimizer state or of
-// another version.
+// IsWeight reports whether name is the checkpoint name of a parameter, a buffer or an embedding table. It is false
+// for optimizer state, and for the averaged and best copies of the weights.
 func (s *Store) IsWeight(name string) bool {
 	return s.Module().Find(name) >= 0 || slices.ContainsFunc(s.Layout.Tables, func(t mesh.Table) bool { return t.Name == name })
 }

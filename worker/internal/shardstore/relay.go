@@ -27,9 +27,9 @@ type gradient struct {
 	rows  *tensor.Rows
 }
 
-// NewRelay returns the relay of a rank that sends the gradients of the shards in out, and receives those of the
-// shards in in. Both ends must list the shards in the same order. BindGradients must have been called. The pipe
-// needs two buffers.
+// NewRelay returns a [Relay] that sends gradients to this rank's backup, and receives those of the rank that it
+// backs up. The lists out and in name the shards to send and to receive. Both ends must list the shards in the same
+// order. BindGradients must have been called. The pipe needs two buffers.
 func (s *Store) NewRelay(pipe *collective.Pipe, out, in []mesh.Key) *Relay {
 	r := &Relay{pipe: pipe}
 	r.out, r.model = s.gradients(out)

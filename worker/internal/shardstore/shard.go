@@ -9,7 +9,7 @@ import (
 	"github.com/gorun-ml/gorun/worker/internal/tensor"
 )
 
-// A Version is one of the sets of values that are kept for the model's tensors.
+// A Version selects one copy of the model's weights: the trained weights, their moving average or the best so far.
 type Version int
 
 const (
@@ -80,7 +80,8 @@ func (s *Shard) Tensors() []tensor.Tensor {
 	return slices.Concat(all, named(s.Weights, Average), named(s.Weights, Best))
 }
 
-// named returns one version of the weights that have it, with the names that checkpoints use.
+// named returns the tensors for version v of the weights, with the names that checkpoints use. It skips weights for
+// which that version is not kept.
 func named(weights []*Weight, v Version) (all []tensor.Tensor) {
 	for _, w := range weights {
 		if t := w.Tensor(v); t.Data.Type != 0 && (v == Trained || !w.bound) {
@@ -91,7 +92,8 @@ func named(weights []*Weight, v Version) (all []tensor.Tensor) {
 	return all
 }
 
-// span returns the shard's memory for the range [from, to) of its key. A range of rows includes the counters.
+// span returns the shard's tensors for a transfer. If the shard holds embedding table rows, the weights and moments
+// are narrowed to the table's rows [from, to). Other tensors, such as optimizer counters, are returned whole.
 func (s *Shard) span(from, to int) []tensor.Tensor {
 	all := s.Tensors()
 	for i, t := range all {

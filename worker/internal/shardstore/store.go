@@ -43,12 +43,13 @@ type Store struct {
 // New returns a store that has no model and no shards.
 func New(c Config) *Store { return &Store{Config: c, Coordinate: mesh.None} }
 
-// Module describes the model's tensors.
+// Module returns the description of the tensors in this rank's part of the model.
 func (s *Store) Module() *mesh.Module { return &s.Layout.Modules[s.Coordinate] }
 
-// SetModel gives the store the memory of the model at a coordinate. cuts[i] is the position of tensors[i] in the
-// full tensor, and may be missing for a tensor that is not split. Held shards of that coordinate move into the
-// model's memory.
+// SetModel attaches this rank's model to the store. The arguments are the model's mesh coordinate (its pipeline
+// stage and tensor-parallel shard) and its tensors. cuts[i] is the position of tensors[i] in the full tensor, and
+// may be missing for a tensor that is not split. Shards of that coordinate that the store already holds are moved
+// into the model's memory.
 func (s *Store) SetModel(l *mesh.Layout, coordinate int, tensors []tensor.Tensor, cuts []cut.Cut) (err error) {
 	s.Layout, s.Coordinate, s.Model, s.Replica, s.released = l, coordinate, nil, nil, false
 	for i, t := range s.Module().Tensors {
@@ -80,8 +81,8 @@ func (s *Store) SetModel(l *mesh.Layout, coordinate int, tensors []tensor.Tensor
 	return err
 }
 
-// DetachModel makes the held shards independent of the model's memory, so that the model can move to another
-// coordinate. They may be the only copies.
+// DetachModel copies the shards that live in the model's memory into memory of their own, because no other rank may
+// have them. The model can then switch to another pipeline stage or tensor-parallel shard.
 func (s *Store) DetachModel() {
 	for _, shard := range s.held {
 		if !shard.inModel {
@@ -99,7 +100,7 @@ func (s *Store) DetachModel() {
 	s.Coordinate, s.Model, s.Replica = mesh.None, nil, nil
 }
 
-// addVersions allocates the versions that are kept besides the trained weights.
+// addVersions allocates the moving average and the best-so-far copy of w, if the store is configured to keep them.
 func (s *Store) addVersions(w *Weight) {
 	for v, kept := range [versions]bool{Average: s.Average, Best: s.Best} {
 		if !kept {
@@ -139,8 +140,8 @@ func (s *Store) newWeight(t mesh.Tensor, c cut.Cut) *Weight {
 	return w
 }
 
-// blank returns a shard that is not held yet. Its optimizer is new, and its weights have no meaningful values unless
-// they are the model's.
+// blank returns an unfilled shard for the key k, without adding it to the store. Its optimizer is new, and its
+// weights have no meaningful values unless they live in the model's memory.
 func (s *Store) blank(k mesh.Key) (*Shard, error) {
 	if s.Replica != nil && k == s.Replica.Key {
 		return s.Replica, nil
@@ -166,7 +167,8 @@ func (s *Store) blank(k mesh.Key) (*Shard, error) {
 	return shard, shard.checkRows()
 }
 
-// moduleWeights finds the tensors of a module that belong to a new shard, and returns memory for them.
+// moduleWeights records which of the model's parameters and buffers belong to a new shard, and returns their
+// weights. These use the model's memory if the shard lives there, and new memory otherwise.
 func (s *Store) moduleWeights(shard *Shard) (weights []*Weight) {
 	module := &s.Layout.Modules[shard.Coordinate]
 	for i, t := range module.Tensors {
@@ -237,7 +239,8 @@ func (s *Store) Keep(keys []mesh.Key) {
 	s.held = kept
 }
 
-// Release returns the model's memory for parameters with the rule ShardParameters to the operating system.
+// Release returns the model's own memory for FSDP-sharded parameters (mesh.ShardParameters) to the operating
+// system.
 func (s *Store) Release() {
 	bytes := 0
 	for _, i := range s.Module().With(mesh.ShardParameters) {
@@ -257,7 +260,8 @@ func (s *Store) Release() {
 // Released reports whether Release has destroyed initial values of the model.
 func (s *Store) Released() bool { return s.released }
 
-// Tensors returns a version of the model's tensors. A parameter with the rule ShardParameters has no memory.
+// Tensors returns the model's tensors with the values of version v (trained, averaged or best). FSDP-sharded
+// parameters have no data.
 func (s *Store) Tensors(v Version) []tensor.Tensor {
 	all := make([]tensor.Tensor, len(s.Model))
 	for i, w := range s.Model {
@@ -269,8 +273,9 @@ func (s *Store) Tensors(v Version) []tensor.Tensor {
 	return all
 }
 
-// Replicated returns a version of the model's tensors that all data-parallel peers have, with the names that
-// checkpoints use. It includes the cached weights of parameters whose optimizer is sharded.
+// Replicated returns version v of the model's tensors that all data-parallel peers have, with the names that
+// checkpoints use. These are all tensors except FSDP-sharded parameters. They include parameters of which only the
+// optimizer state is sharded.
 func (s *Store) Replicated(v Version) []tensor.Tensor {
 	var weights []*Weight
 	for i, w := range s.Model {
@@ -281,7 +286,8 @@ func (s *Store) Replicated(v Version) []tensor.Tensor {
 	return named(weights, v)
 }
 
-// Relocate replaces the memory of the parameters with the rule PerHost by what move returns for it.
+// Relocate replaces the memory of each parameter that the ranks of a host share (mesh.PerHost) with the slice that
+// move returns for it.
 func (s *Store) Relocate(move func([]float32) []float32) {
 	for _, i := range s.Module().With(mesh.PerHost) {
 		for v, values := range s.Model[i].Versions {

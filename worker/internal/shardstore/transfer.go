@@ -80,8 +80,9 @@ func (d *Delivery) target(k mesh.Key) (shard *Shard, err error) {
 	return d.shards[k], err
 }
 
-// stage receives new values for tensors in such a way that the old ones can be restored. That needs no second copy of
-// a tensor that is zero or does not change, and so none at all when a job starts from seeded initial values.
+// stage receives new values for tensors by broadcast from root, in such a way that a failed transfer can be undone.
+// It keeps a second copy only of a tensor that is not all zeros and whose values change. A job that starts from
+// seeded initial values therefore needs no copies.
 func (d *Delivery) stage(c *collective.Comm, root int, tensors []tensor.Tensor, progress func()) error {
 	var scratch []byte
 	defer func() { discard(scratch) }()

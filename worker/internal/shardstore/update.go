@@ -55,8 +55,9 @@ func (s *Store) Update(rate, factor float64) error {
 	return nil
 }
 
-// CopyBound copies the tensors that the program sets from the model to the backups of other coordinates. The program
-// sets them on all ranks alike, and no step updates them.
+// CopyBound copies the buffers that the user's program sets itself, such as with gorgonia.Let, from the model into
+// the backups that this rank keeps for other ranks. The program sets the same values on all ranks, and no training
+// step updates them.
 func (s *Store) CopyBound() {
 	for _, from := range s.Model {
 		for i := 0; from.bound && from.Cut.IsZero() && i < len(s.held); i++ {
@@ -105,7 +106,7 @@ func Approach(mean, now []float32, share float32) {
 	}
 }
 
-// KeepBest copies a version of the weights to the version Best.
+// KeepBest saves the given version of the weights (trained or averaged) as the best weights so far.
 func (s *Store) KeepBest(from Version) {
 	for w := range s.private() {
 		copy(w.Versions[Best].Bytes, w.Versions[from].Bytes)

@@ -58,8 +58,9 @@ func (t *Timer) recordUntil(p Phase, until time.Time) {
 	t.at = until
 }
 
-// Work returns the nanoseconds from the last synchronization to the end of this rank's backward pass, for the control
-// vector. All ranks synchronize at the same moment, up to message latency, so their clocks need not be compared.
+// Work returns the nanoseconds from the ranks' last synchronization to the end of this rank's backward pass. The
+// ranks exchange this value in each step to find the slowest one (see SplitWait). All ranks synchronize at the same
+// moment, up to message latency, so their clocks need not be compared.
 func (t *Timer) Work() int64 {
 	if t.synced.IsZero() {
 		return 0
@@ -86,7 +87,8 @@ func (t *Timer) SplitCompute(comm, optimizer, wait time.Duration) {
 	t.spent[Compute] = max(t.spent[Compute]-comm-optimizer-wait, 0)
 }
 
-// Blocked returns the sum of this step's Wait and Comm, and the last recorded moment.
+// Blocked returns the time that this step has spent waiting for other ranks and communicating (the phases Wait and
+// Comm), and the moment up to which the step has been timed.
 func (t *Timer) Blocked() (d time.Duration, until time.Time) {
 	return t.spent[Wait] + t.spent[Comm], t.at
 }

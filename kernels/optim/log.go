@@ -1,7 +1,8 @@
 package optim
 
-// PieceLength is the maximum number of parameters in one piece of a Log. A piece, its two moments and a copy of all
-// three fit the L2 cache.
+// PieceLength is the maximum number of parameters in one piece of a [Log], which splits optimizer updates into
+// pieces that can run independently. A piece's parameters, their two moments and a copy of all three fit the L2
+// cache.
 const PieceLength = 4096
 
 // A Log is a [Unit] that records optimizer updates instead of applying them. It splits them into pieces of at most
@@ -37,7 +38,8 @@ type logged struct {
 	arrays    [3][]float32 // the parameters and up to two moments
 }
 
-// A piece is the part of an update that covers len(g) parameters, starting at from.
+// A piece is an independently runnable part of a recorded optimizer update. It covers len(g) parameters, starting
+// at the index in the field from.
 type piece struct {
 	update, from int
 	g            []float32
@@ -101,8 +103,8 @@ func (l *Log) copied(scratch int, x []float32) []float32 {
 // Pieces returns the number of independent pieces that the recorded updates have been split into.
 func (l *Log) Pieces() int { return len(l.pieces) }
 
-// Changes returns the slices that Run(i) modifies: a range of the parameters, and the same range of up to two
-// optimizer state arrays.
+// Changes returns the slices that Run(i) modifies when it applies piece i of the recorded updates: a range of the
+// parameters, and the same range of up to two optimizer state arrays.
 func (l *Log) Changes(i int) (arrays [3][]float32) {
 	x := &l.pieces[i]
 	for k, a := range &l.updates[x.update].arrays {

@@ -45,7 +45,8 @@ func (u Momentum) Update(p, g, m []float32) {
 	parallel.For(len(p), traffic(20*len(p)), operands[Momentum]{u: u, p: p, g: g, m: m}, momentumRange)
 }
 
-// weights returns the coefficients of the gradient (own) and of the momentum buffer (past) in the update direction.
+// weights returns the coefficients in the update direction own·d + past·m, where d is the gradient and m the
+// momentum buffer. They select between Nesterov and classical momentum.
 func (u Momentum) weights() (own, past float32) {
 	if u.Nesterov {
 		return 1, u.Momentum

@@ -6,7 +6,8 @@ import (
 	"github.com/gorun-ml/gorun/internal/sys/parallel"
 )
 
-// operands holds the arguments of an element-wise update u, which threads apply to ranges of the parameters.
+// operands holds the arguments of an optimizer update that is divided among threads: its coefficients u, the
+// parameters p, the gradient g and the optimizer state m and v.
 type operands[U any] struct {
 	u          U
 	p, g, m, v []float32

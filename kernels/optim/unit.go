@@ -15,7 +15,7 @@ type Unit interface {
 	LARS(u Momentum, trust float32, p, g, m []float32)
 }
 
-// Processor is the Unit that runs on the CPU.
+// Processor is the [Unit] that applies optimizer updates immediately, on the CPU.
 type Processor struct{ ofP, ofG Squares }
 
 // SGD applies an SGD update to the parameters p, or to the rows of p that a sparse g covers.

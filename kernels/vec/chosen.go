@@ -31,7 +31,8 @@ func (f chosen) on(dst, x, rows []float32, which []int32) {
 	}
 }
 
-// portableChosen builds a kernel from a function that compares x with one row.
+// portableChosen returns a pure Go kernel that applies compare, such as a dot product, to the vector x and each
+// selected row of a matrix.
 func portableChosen(compare func(x, y *float32, n int) float32) chosen {
 	return func(dst, x, rows *float32, which *int32, count, n int) {
 		out := slice(dst, count)

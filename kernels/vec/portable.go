@@ -127,7 +127,8 @@ func normal(x float64) float64 { return math.Erfc(-x*math.Sqrt2/2) / 2 }
 func finite(x float64) float64      { return min(finiteBelow(x), math.MaxFloat32) }
 func finiteBelow(x float64) float64 { return max(x, -math.MaxFloat32) }
 
-// In the tanh approximation of GELU, ½(1 + tanh u) = σ(2u), where 2u = x(a + bx²).
+// The coefficients a and b of the tanh approximation of GELU, x·½(1 + tanh u). It is computed with the sigmoid σ,
+// as ½(1 + tanh u) = σ(2u), where 2u = x(a + bx²).
 const (
 	geluA = 1.5957691216057308 // 2·√(2/π)
 	geluB = geluA * 0.044715

@@ -34,7 +34,8 @@ func ExpShifted(dst, x []float32, shift float32) float32 {
 	return fastest.expShifted(&dst[0], &x[:len(dst)][0], shift, len(dst))
 }
 
-// logOf returns the logarithm of sum·e^most.
+// logOf completes a log-sum-exp. Given most = max(x) and sum = Σ exp(x − most), it returns most + log(sum), or most
+// if that is infinite.
 func logOf(most, sum float32) float32 {
 	if math.IsInf(float64(most), 0) {
 		return most

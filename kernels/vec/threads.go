@@ -10,7 +10,8 @@ const longFrom = 1 << 16
 // slow, since the first access to new memory can take 10 µs per page.
 const maxPerCall = 1 << 18
 
-// pause is a preemption point. A call into assembly is not one, but the prologue of a non-leaf function is.
+// pause lets the Go scheduler preempt the calling goroutine between kernel calls. A call into assembly is not a
+// preemption point, but the prologue of a non-leaf function such as pause is.
 //
 //go:noinline
 func pause() { nothing() }
@@ -21,7 +22,8 @@ func nothing() {}
 // blockLength is the unit in which threads divide the elements. It is a whole number of vectors and cache lines.
 const blockLength = 1 << 10
 
-// A long is a call of an element-wise kernel on long slices. Exactly one of the kernels is set.
+// A long holds an element-wise kernel and its arguments, for slices that are long enough to be divided among
+// threads. Exactly one of the kernel fields is set.
 type long struct {
 	unary     unary
 	binary    binary

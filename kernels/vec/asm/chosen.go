@@ -5,11 +5,12 @@ import (
 	"github.com/mmcloughlin/avo/reg"
 )
 
-// together is the number of selected rows that a kernel reads at a time. They share the loads of x, and their
-// memory latencies overlap.
+// together is the number of matrix rows that the dot product and squared distance kernels process at a time. Those
+// rows share the loads of the vector that they are compared with, and their memory latencies overlap.
 const together = 4
 
-// chosen emits the kernels that compare one array with arbitrary rows of a matrix.
+// chosen emits the kernels that compute the dot products and squared distances between one vector and selected rows
+// of a matrix.
 func (w *writer) chosen() {
 	w.eachChosen("dots", "adds up x·row for each chosen row.", func(x, row, acc vector) { w.VFMADD231PS(x, row, acc) })
 	w.eachChosen("squaredDistances", "adds up (x − row)² for each chosen row.", func(x, row, acc vector) {
@@ -18,8 +19,10 @@ func (w *writer) chosen() {
 	})
 }
 
-// eachChosen emits a kernel that sums a term over each selected row while it prefetches the next rows. Indices past
-// the end repeat the last row, so that every row is summed in the same order.
+// eachChosen emits a kernel that computes one sum for each selected row of a matrix, such as the row's dot product
+// with a vector x. term emits the code that adds one SIMD vector's contribution to acc. The kernel processes rows
+// in groups and prefetches the next group. It pads the last group by repeating the last row, so that every row is
+// summed in the same order.
 func (w *writer) eachChosen(name, doc string, term func(x, row, acc vector)) {
 	w.Begin(name, "func(dst, x, rows *float32, which *int32, count, n int)", doc)
 	x, first := w.Argument("x"), w.GP64()

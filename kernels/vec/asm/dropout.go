@@ -36,14 +36,16 @@ func (w *writer) dropout() {
 	w.End()
 }
 
-// drop keeps or zeroes each element according to its random bits.
+// drop emits dropout for the SIMD vector at loop position p. It stores x·scale to dst in the lanes where the upper
+// 24 bits of random are less than keep, and 0 in the others. It overwrites random.
 func (w *writer) drop(random, keep, scale vector, x, dst reg.GPVirtual, p place) {
 	w.VPSRLD(operand.U8(8), random, random)
 	w.VCVTDQ2PS(random, random)
 	w.store(w.where(w.compare(random, less, keep), w.mul(w.load(x, p), scale)), dst, p)
 }
 
-// threefry returns both output words for a counter whose upper half is 0.
+// threefry emits the Threefry-2×32 random number generator, and returns its two 32-bit output words for each lane.
+// counter holds the lower half of the 64-bit counter, whose upper half is 0.
 func (w *writer) threefry(key [3]vector, counter vector) (a, b vector) {
 	a, b = w.addInts(counter, key[0]), w.copy(key[1])
 	for round := range 13 {
@@ -73,7 +75,7 @@ func (w *writer) rotate(x vector, by int) vector {
 	return w.or(v, right)
 }
 
-// iota returns the address of the integers 0, 1, 2, ….
+// iota returns the address of a constant table of the 32-bit integers 0 to 15.
 func (w *writer) iota() operand.Mem {
 	m, ok := w.constants[iotaKey]
 	if !ok {
@@ -87,5 +89,6 @@ func (w *writer) iota() operand.Mem {
 	return m
 }
 
-// iotaKey is the key of the iota table in writer.constants, next to stepsKey.
+// iotaKey is the key in writer.constants of the table of the integers 0 to 15. Like stepsKey, it is a NaN bit
+// pattern, so it doesn't collide with a float constant.
 const iotaKey = stepsKey - 1

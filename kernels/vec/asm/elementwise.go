@@ -55,7 +55,8 @@ func (w *writer) elementwise() {
 	}
 }
 
-// scaled emits the kernels that take a scalar factor, and addRows.
+// scaled emits the kernels scale (dst = a·x), addScaled (dst += a·x) and addRows, which adds the rows of a matrix
+// to dst.
 func (w *writer) scaled() {
 	w.Begin("scale", "func(dst, x *float32, a float32, n int)", "computes a·x.")
 	dst, x, a := w.Argument("dst"), w.Argument("x"), w.Copies("a")

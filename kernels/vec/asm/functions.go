@@ -9,7 +9,7 @@ import (
 // The coefficients of exp, log, erf and tanh are Norbert Juffa's minimax approximations for
 // single precision with fused multiply–add.
 
-// exp is eˣ = 2ⁱ·eʳ where |r| ≤ ½ log 2.
+// exp emits code that computes eˣ as 2ⁱ·eʳ, where i is an integer and |r| ≤ ½ log 2.
 func (w *writer) exp(x vector) vector {
 	// Beyond these bounds, the results are ∞ and 0. Without clamping, an infinite x would produce NaN.
 	x = w.max(w.min(x, w.number(89)), w.number(-105))
@@ -49,7 +49,8 @@ func (w *writer) round(x vector) vector {
 	return v
 }
 
-// log splits x into m·2ⁱ with ⅔ ≤ m < 4/3, and approximates log m by a polynomial in m − 1.
+// log emits code that computes the natural logarithm. It splits its argument into m·2ⁱ with ⅔ ≤ m < 4/3, and
+// approximates log m by a polynomial in m − 1.
 func (w *writer) log(a vector) vector {
 	tiny := w.compare(a, less, w.bits(0x0080_0000))
 	x := w.choose(tiny, w.mul(a, w.number(1<<23)), a)
@@ -137,7 +138,7 @@ func (w *writer) finiteBelow(x vector) vector { return w.max(x, w.number(-math.M
 // gelu is x·Φ(x) (Hendrycks and Gimpel 2016).
 func (w *writer) gelu(x vector) vector { return w.mul(w.normal(x), w.finiteBelow(x)) }
 
-// geluGradient is Φ(x) + x·φ(x).
+// geluGradient emits the derivative of GELU, Φ(x) + x·φ(x), where Φ and φ are the standard normal CDF and density.
 func (w *writer) geluGradient(x vector) vector {
 	x = w.finite(x)
 	density := w.exp(w.mul(w.mul(x, x), w.number(-0.5)))
@@ -145,7 +146,8 @@ func (w *writer) geluGradient(x vector) vector {
 	return w.fma(x, density, w.normal(x))
 }
 
-// In the tanh approximation, ½(1 + tanh u) = σ(2u), where 2u = x(a + bx²).
+// The coefficients a and b of the tanh approximation of GELU, x·½(1 + tanh u). It is computed with the sigmoid σ,
+// as ½(1 + tanh u) = σ(2u), where 2u = x(a + bx²).
 const (
 	geluA = 1.5957691216057308 // 2·√(2/π)
 	geluB = geluA * 0.044715
@@ -156,7 +158,8 @@ func (w *writer) geluTanh(x vector) vector {
 	return w.mul(w.sigmoid(u), w.finiteBelow(x))
 }
 
-// geluTanhGradient is σ + x·σ(1 − σ)·(a + 3bx²).
+// geluTanhGradient emits the derivative of the tanh approximation of GELU, σ + x·σ(1 − σ)·(a + 3bx²). σ is the
+// sigmoid of x(a + bx²), and a and b are the approximation's coefficients.
 func (w *writer) geluTanhGradient(x vector) vector {
 	x = w.clamp(x, 1e4)
 	s := w.mul(x, x)
@@ -167,7 +170,7 @@ func (w *writer) geluTanhGradient(x vector) vector {
 
 func (w *writer) silu(x vector) vector { return w.mul(w.sigmoid(x), w.finiteBelow(x)) }
 
-// siluGradient is σ·(1 + x(1 − σ)).
+// siluGradient emits the derivative of SiLU, σ·(1 + x(1 − σ)), where σ is the sigmoid of x.
 func (w *writer) siluGradient(x vector) vector {
 	x = w.finite(x)
 	sigma := w.sigmoid(x)

@@ -8,7 +8,8 @@ import (
 	"github.com/mmcloughlin/avo/reg"
 )
 
-// A place identifies a vector within an unrolled loop iteration. cut marks the partial vector at the end.
+// A place is the position of a SIMD vector within one iteration of an unrolled loop. i is the vector's index, and
+// cut is true for the partial vector at the end of the array.
 type place struct {
 	i   int
 	cut bool
@@ -88,14 +89,16 @@ func (w *writer) steps() operand.Mem {
 	return m
 }
 
-// stepsKey is the key of the steps table in writer.constants. It is a NaN pattern that no kernel uses.
+// stepsKey is the key in writer.constants of the table from which AVX2 kernels load lane masks (see steps). It is a
+// NaN bit pattern that no kernel uses as a constant.
 const stepsKey = 0xFFFF_FFFF
 
 func (w *writer) memory(base reg.GPVirtual, p place) operand.Mem {
 	return operand.Mem{Base: base, Index: w.index, Scale: 4, Disp: p.i * w.Width}
 }
 
-// load loads the vector at p. Lanes past the end are zero.
+// load emits a load of the SIMD vector at loop position p of the array at base. Lanes past the end of the array are
+// zero.
 func (w *writer) load(base reg.GPVirtual, p place) vector {
 	v := w.Vector()
 	switch m := w.memory(base, p); {
@@ -120,7 +123,7 @@ func (w *writer) store(v vector, base reg.GPVirtual, p place) {
 	}
 }
 
-// inside returns x with the lanes past the end set to zero.
+// inside returns x, the SIMD vector at loop position p, with the lanes past the end of the array set to zero.
 func (w *writer) inside(x vector, p place) vector {
 	if !p.cut {
 		return x
@@ -128,7 +131,7 @@ func (w *writer) inside(x vector, p place) vector {
 	return w.where(w.mask, x)
 }
 
-// insideOr returns x with the lanes past the end taken from y.
+// insideOr returns x, the SIMD vector at loop position p, with the lanes past the end of the array taken from y.
 func (w *writer) insideOr(x, y vector, p place) vector {
 	if !p.cut {
 		return x
@@ -178,7 +181,8 @@ func (w *writer) combine(all []vector, op func(x, y vector) vector) vector {
 // setResult stores the first lane of v as the function's result with the given index.
 func (w *writer) setResult(v vector, result int) { w.VMOVSS(v.AsX(), w.Address(w.ReturnIndex(result))) }
 
-// times emits a loop that runs body and subtracts many from rows, for as long as rows >= many.
+// times emits a loop over matrix rows, in groups whose size is the parameter many. The register rows counts the
+// remaining rows. While a whole group remains, the loop runs body and decreases that count by the group size.
 func (w *writer) times(rows reg.GPVirtual, many int, body func()) {
 	more, enough := w.label("rows"), w.label("no_rows")
 	w.Label(more)

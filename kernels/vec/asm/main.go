@@ -14,7 +14,7 @@ func main() {
 	}
 }
 
-// generate returns the files of the package.
+// generate returns the generated files of package vec, with every kernel in an AVX2 and an AVX-512 version.
 func generate() (assembly.Files, error) {
 	w := newWriter()
 	for _, width := range []int{assembly.AVX2, assembly.AVX512} {

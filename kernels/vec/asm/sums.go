@@ -38,8 +38,8 @@ func (w *writer) sums() {
 	w.End()
 }
 
-// sum emits a kernel that accumulates from 0. make loads the parameters and returns a function that adds one
-// vector's terms.
+// sum emits a kernel that returns a sum over n elements. The callback make emits the loads of the kernel's
+// arguments, and returns a function that emits the addition of one SIMD vector's terms to the accumulator acc.
 func (w *writer) sum(name, signature, doc string, make func() func(p place, acc vector)) {
 	w.Begin(name, signature, doc)
 	term := make()

@@ -87,7 +87,8 @@ func (w *writer) polynomial(x vector, c ...float32) vector {
 	return w.horner(w.number(c[0]), x, c[1:]...)
 }
 
-// horner continues evaluating the polynomial p at x with further coefficients.
+// horner continues evaluating a polynomial at x by Horner's rule. p is the value so far, and c holds the remaining
+// coefficients, from the highest power down.
 func (w *writer) horner(p, x vector, c ...float32) vector {
 	for _, c := range c {
 		next := w.number(c)
@@ -115,7 +116,7 @@ const (
 // A condition is a per-lane mask.
 type condition = reg.Register
 
-// compare returns the mask of the lanes where x predicate y holds.
+// compare compares x with y by the given predicate, such as less, and returns the mask of the lanes where it holds.
 func (w *writer) compare(x vector, predicate operand.U8, y vector) condition {
 	if w.Wide() {
 		k := w.K()

@@ -11,7 +11,8 @@ func Alone() error {
 	return Usage("this binary only trains on this host; for multi-host jobs, use bin/gorun from make build")
 }
 
-// mayUse returns an error if s lists other hosts and this binary only supports single-host training.
+// mayUse returns an error if the job's host list, s, includes other hosts although this binary only supports
+// single-host training.
 func (l *launch) mayUse(s *sites) error {
 	for _, h := range s.listed {
 		if h.Name != l.host {

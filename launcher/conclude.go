@@ -36,9 +36,9 @@ func (l *launch) refused(err error) job.Verdict {
 	return v
 }
 
-// bringBack copies the files that ranks saved in temporary directories into the working directory, and returns the
-// verdict with their new paths. firstHost is the host of rank 0. A signal cancels the copy and leaves the files on
-// their hosts.
+// bringBack copies the files that ranks saved in temporary directories on other hosts into the launcher's working
+// directory. It returns the job's result, v, with the paths of those files updated. firstHost is the host of rank
+// 0. A signal cancels the copy and leaves the files on their hosts.
 func (l *launch) bringBack(c *remoteAgents, firstHost string, v job.Verdict, signals <-chan os.Signal) job.Verdict {
 	for _, agent := range c.folders.Pending() {
 		c.agents.Order(agent, control.AgentOrder{End: true})

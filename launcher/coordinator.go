@@ -116,8 +116,8 @@ func (s coordinatorAddrs) list(port func(coordinatorAddr) int) []string {
 	return all
 }
 
-// brokers returns the comma-separated addresses of all brokers. The broker on host comes first, so that clients
-// there stay connected when another host is lost.
+// brokers returns the comma-separated addresses of the coordinator replicas' message brokers (NATS servers). The
+// broker on the given host comes first, so that clients there stay connected when another host is lost.
 func (s coordinatorAddrs) brokers(host string) string {
 	all := s.list(func(k coordinatorAddr) int { return k.Broker })
 	if i := slices.IndexFunc(s, func(k coordinatorAddr) bool { return hostOfReplica(k.Host) == host }); i > 0 {
@@ -193,8 +193,8 @@ func (a JobAgent) coordinate(l agentConfig) error {
 	return k.run(a, l, secret, at, listener, hosts, folder)
 }
 
-// spec registers this new replica with the process that started it, receives the job's description in return, and
-// fetches the job's files into folder.
+// spec registers this new coordinator replica with the process that started it, and returns the job description
+// that it receives in reply. It also downloads the job's files into folder.
 func (a JobAgent) spec(
 	l agentConfig, secret [control.SecretBytes]byte, at coordinatorAddr, folder string, stored *storedJob,
 ) (spec coordinatorSpec, err error) {

@@ -88,7 +88,8 @@ func (k *coordinator) lastLeaves() job.Event {
 	return job.DrainAsked{Host: hostOfReplica(k.self), By: "its agent was asked to stop", Leaves: true, Last: true}
 }
 
-// follow sends true on turns when this replica becomes the leader, and false when it loses leadership.
+// follow reports this replica's Raft leadership changes on the channel turns: true when it becomes the leader, and
+// false when it loses leadership. It also turns the leader-only output on and off.
 func (k *coordinator) follow(ctx context.Context, turns chan<- bool) {
 	tell := func(lead bool) bool {
 		select {
@@ -252,9 +253,12 @@ func (k *coordinator) sees() bool {
 	})
 }
 
-// brokers returns the comma-separated broker addresses for a host's agents and ranks. If the job should have
-// several replicas but only one is left, that replica's broker is listed twice. A client with a single address
-// would assume that there is always a leader, and would not give up when there is none.
+// brokers returns the comma-separated addresses of the message brokers to which a host's agents and ranks connect.
+// Each live coordinator replica runs one broker.
+//
+// If the job should have several replicas but only one is left, its address is listed twice. A client that is given
+// a single address assumes an unreplicated job, which always has a leader, and would keep waiting when there is
+// none.
 func (k *coordinator) brokers(host string) string {
 	there := *k.present.Load()
 	if len(there) == 1 && k.spec.Wanted > 1 {

@@ -47,8 +47,8 @@ type intents struct {
 	ranks     int       // number of ranks requested by gorun resize; 0 if none
 }
 
-// note records the stop, shutdown or resize request in log record r, if it has one. decided is whether the job
-// acted on r.
+// note remembers the stop, shutdown or resize request in the replicated log record r, if r has one. A resize counts
+// only if the job's state machine acted on it, which the parameter "decided" reports.
 func (i *intents) note(r job.Record, decided bool) {
 	switch {
 	case r.Signal != nil:
@@ -91,9 +91,9 @@ func (s *storedJob) claim(spec *coordinatorSpec, host string) error {
 	return nil
 }
 
-// write writes r to the host's job store. The first call also locks the job's entry and stores spec. That call
-// fails if the store holds a later attempt to resume the job than attempt number "newest". write is called with mu
-// held.
+// write saves the job's record r in the host's on-disk job store. The first call also locks the job's entry and
+// stores its description, spec. Attempts to resume a job are numbered, and that first call fails if the stored
+// record's attempt number is greater than newest. write is called with mu held.
 func (s *storedJob) write(spec *coordinatorSpec, r jobstore.Record, newest int) error {
 	if s.held == nil {
 		held, err := s.store.Hold(r.ID, newest)

@@ -29,7 +29,8 @@ func (k *coordinator) vacated() {
 	k.l.Reach.Vacated(ctx, k.l.job, on)
 }
 
-// conclude publishes the job's result, and writes the verdict file if this replica is the leader.
+// conclude runs on a coordinator replica when the job has ended. It stores the job's result and makes it available
+// to clients. If this replica is the leader, it also writes the --verdict file.
 func (k *coordinator) conclude() {
 	k.persist(true) // a power failure from here on must not resume a job that has ended
 	suspended := k.isSuspended()
@@ -82,7 +83,8 @@ func (k *coordinator) isFinalized() bool {
 	return k.finalized
 }
 
-// verdict returns the job's verdict. It is called with mu held.
+// verdict returns the record of how the job ended, even if it was stopped before it began. It is called with mu
+// held.
 func (k *coordinator) verdict() job.Verdict {
 	if k.job == nil {
 		return job.Verdict{
@@ -300,9 +302,9 @@ func (k *coordinator) waitsFor() []string {
 	return missing
 }
 
-// missing returns the hosts whose agents must still register before the detached job can start. An empty result
-// makes the launcher exit. Before it returns one, missing therefore records in the job store that the job has
-// begun.
+// missing returns the hosts whose agents must still register before the detached job can start. The launcher polls
+// for this list and exits once it is empty. Before returning an empty list, missing therefore records on disk that
+// the job has begun.
 func (k *coordinator) missing() []string {
 	k.mu.Lock()
 	missing := k.waitsFor()

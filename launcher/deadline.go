@@ -31,8 +31,8 @@ func newDeadlines(o Options, tell func(job.Event)) *deadlines {
 	return &deadlines{platform: o.Deadline, slurm: o.slurm, post: tell, unasked: make(chan signalAt, 1)}
 }
 
-// stop forwards to the job a stop request caused by a signal on any host. It adds the platform's deadline, and
-// queues a query for Slurm's.
+// stop forwards to the job a stop request that a signal on any host has caused. For SIGTERM, it adds the time left
+// before the platform, such as Kubernetes, kills the job. It also makes askSlurm ask Slurm for its deadline.
 func (d *deadlines) stop(e job.StopAsked) {
 	now := time.Now()
 	if e.Signal == syscall.SIGTERM { // platforms only send SIGTERM

@@ -33,7 +33,8 @@ const (
 // releases the handle and leaves the process running.
 type Lasting interface{ Leave() error }
 
-// detach hands the job over to coordinators on its hosts, and returns once the job has started.
+// detach starts a detached job, which keeps running after the launcher exits. It hands the job over to coordinator
+// replicas on the job's hosts, and returns once the job has started.
 func (l *launch) detach(signals <-chan os.Signal) (job.Verdict, error) {
 	if err := l.checkReadable(); err != nil {
 		return job.Verdict{}, err

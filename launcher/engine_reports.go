@@ -11,9 +11,10 @@ import (
 	"github.com/gorun-ml/gorun/launcher/journal"
 )
 
-// receive handles an event from a worker or an agent. Step reports are normally replicated just once per second,
-// because they are frequent and rarely change the job's state, as when one shows that training has resumed after a
-// failure.
+// receive handles an event from a worker or an agent. Most events are committed to the job's state machine
+// immediately. Heartbeats are only recorded locally. Step reports are frequent, so they are normally replicated
+// just once per second. The rare report that changes the job's state, such as the first one after a failure, is
+// committed immediately.
 func (e *engine) receive(ev job.Event) error {
 	switch ev := ev.(type) {
 	case job.Pulsed:
@@ -35,8 +36,9 @@ func (e *engine) receive(ev job.Event) error {
 	return e.commit(e.explain(ev))
 }
 
-// explain returns ev with the stall detector's findings added. They must travel with the event, because heartbeats
-// are not replicated to other engines.
+// explain adds the stall detector's findings to ev: if ev reports that a rank could not connect, they name the peer
+// that held it up. The findings must travel with the event, because they are based on heartbeats, which are not
+// replicated to the other coordinator replicas.
 func (e *engine) explain(ev job.Event) job.Event {
 	e.mu.Lock()
 	defer e.mu.Unlock()

@@ -30,7 +30,8 @@ type claims struct {
 	lock       *os.File
 }
 
-// A claim records the slots that a job agent holds on its host.
+// A claim is the on-disk record of the slots that a job agent (the process that runs one job's ranks on a host)
+// holds. It lets a restarted daemon find out which slots are still in use.
 type claim struct {
 	queue.Hold
 	Agent   string `json:"agent,omitempty"` // the agent's name within its job
@@ -42,7 +43,8 @@ type claim struct {
 	file  *os.File // open until the job agent inherits it, or for an agent adopted from a previous daemon
 }
 
-// started is the part of a claim that is appended after the job agent has started.
+// started holds a job agent's PID. It is appended to the agent's claim file (the record of the slots that it holds)
+// once the process has started.
 type started struct {
 	PID int `json:"pid,omitempty"` // 0 if the daemon was killed before recording it
 }
@@ -121,7 +123,8 @@ func (l *claim) handOver(pid int) {
 	}
 }
 
-// agentOf returns the agent name in a job agent's configuration.
+// agentOf returns a job agent's name within its job, from the agent's JSON configuration. The name defaults to that
+// of the host.
 func agentOf(config []byte) string {
 	var of struct{ Agent, Host string }
 	_ = json.Unmarshal(config, &of) // on error, the name is empty

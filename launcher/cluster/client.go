@@ -18,7 +18,8 @@ import (
 	"github.com/gorun-ml/gorun/internal/sys/checksum"
 )
 
-// Caller describes the process that calls Find.
+// Caller describes the gorun process that connects to a cluster with [Find]: its version, its binary, and where it
+// looks for local daemons.
 type Caller struct {
 	Runtime string // directory in which the local daemon records its address
 	Version string // gorun version, for display

@@ -61,7 +61,7 @@ var (
 	ErrLost = errors.New("lost")
 )
 
-// Status returns the exit status for an error from this package.
+// Status returns the exit status with which gorun should exit after err, an error from this package.
 func Status(err error) int {
 	for _, c := range []struct {
 		cause  error

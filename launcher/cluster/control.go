@@ -261,9 +261,11 @@ func (d *Daemon) run(ctx context.Context, t *tls.Conn, r startRequest, command [
 	}
 }
 
-// supervise tells the client on connection t when job agent c is ready, and later when it has exited. It stops the
-// job agent if it isn't ready in time, if the client is done, or if ctx is done. The caller closes the channel
-// "left" when the client is done, and the channel "given" once the agent's slots are free.
+// supervise notifies the client on connection t when the job agent process c is ready, and again when it has
+// exited. It stops the job agent if it isn't ready in time, if the client no longer needs it, or if ctx is done.
+//
+// The caller signals two conditions by closing channels. Closing "left" means that the client no longer needs the
+// job agent. Closing "given" means that the agent's slots are free again, which must precede the exit notice.
 func (d *Daemon) supervise(ctx context.Context, t *tls.Conn, c *child, given, left <-chan struct{}) {
 	bound := time.NewTimer(d.o.ReadyBound)
 	defer bound.Stop()

@@ -44,15 +44,16 @@ func entryOf(config []byte) *joblist.Entry {
 	return &e
 }
 
-// unlist stops listing the job of a job agent whose launcher has ended it or is gone.
+// unlist removes the job of job agent c from the job list that this daemon reports, as to gorun ps. It is called
+// when the job's launcher has ended the agent or is gone.
 func (d *Daemon) unlist(c *child) {
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	c.job = nil
 }
 
-// withServed returns entries plus an entry for each attached job that uses slots on this host and is not listed
-// yet.
+// withServed appends to the job list entries any missing jobs that use slots on this host and are attached, that
+// is, still supervised by their launcher.
 func (d *Daemon) withServed(entries []joblist.Entry) []joblist.Entry {
 	d.mu.Lock()
 	defer d.mu.Unlock()

@@ -78,7 +78,8 @@ func (l *ledger) hold(slots queue.Hold, since time.Time) (give func()) {
 	}
 }
 
-// remember adds a finished job's usage to its user's total. The caller must hold mu.
+// remember adds the slot time that a finished job has used to its user's total, which decays over time. The caller
+// must hold mu.
 func (l *ledger) remember(u queue.Use) {
 	if l.uses == nil {
 		l.uses = map[string]timedUse{}
@@ -92,8 +93,9 @@ func (l *ledger) remember(u queue.Use) {
 	l.uses[u.User] = timedUse{u, now}
 }
 
-// wait adds or renews a queued job's request for slots, t. The first parameter identifies the client connection,
-// and the request lasts as long as that connection. wait returns ErrStopped if gorun stop has canceled the job.
+// wait adds a job's request for slots, t, to this host's queue, or renews it. The parameter "by" identifies the
+// client connection, and the request lasts as long as that connection. stoppable is whether the client supports
+// cancellation by gorun stop. wait returns ErrStopped if gorun stop has canceled the job.
 func (l *ledger) wait(by any, t queue.Ticket, stoppable bool) error {
 	t.User, t.Job = cut(plain(t.User), maxName), cut(plain(t.Job), maxName)
 	data, err := json.Marshal(t)

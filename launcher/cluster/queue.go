@@ -73,8 +73,9 @@ func (c *Client) Holds(ctx context.Context, host string) ([]queue.Hold, error) {
 	return a.Queue.Holds, nil
 }
 
-// Line returns the queued jobs in start order, and the free slots that are not reserved for any of them. It first
-// adds the caller's own slot requests, unless they are already queued.
+// Line computes the order in which the queued jobs will start. It returns the jobs in that order, and each host's
+// free slots that are not reserved for any of them. The caller's own slot requests, own, are included even if they
+// are not queued yet.
 func (q Queue) Line(own ...queue.Ticket) (turns []queue.Turn, open []queue.Host) {
 	all := slices.Clone(q.Tickets)
 	for _, t := range own {

@@ -2,7 +2,8 @@ package cluster
 
 import "context"
 
-// A runsRequest requests a job's recorded run or, if Job is "", the host's list of runs.
+// A runsRequest asks a daemon for a job's entry in the host's run history or, if Job is "", for the list of all
+// entries.
 type runsRequest struct {
 	Job string `json:"job,omitempty"`
 }

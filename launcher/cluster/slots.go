@@ -34,8 +34,8 @@ func (d *Daemon) offer(port int) offer {
 	return o
 }
 
-// acquire reserves slots for a job agent. If keeps is set, the agent belongs to a detached job and may be a
-// coordinator replica, which takes 0 slots.
+// acquire reserves slots on this host for a job agent. The parameter "keeps" is true for a process of a detached
+// job. Only such a process may request 0 slots, as a coordinator replica does.
 func (d *Daemon) acquire(slots int, keeps bool) error {
 	d.mu.Lock()
 	defer d.mu.Unlock()

@@ -9,7 +9,8 @@ import (
 	"github.com/gorun-ml/gorun/launcher/queue"
 )
 
-// A request is a message from a client. It asks for one operation, except that Queue accompanies Status.
+// A request is a message from a client to a daemon. Normally only one field is set, which selects the operation.
+// The fields Queue and Stoppable instead modify Status and Wait.
 type request struct {
 	Status bool           `json:"status,omitempty"`
 	Jobs   bool           `json:"jobs,omitempty"`
@@ -97,7 +98,8 @@ func formatStderr(lines []string) string {
 	return ": " + strings.Join(lines, " | ")
 }
 
-// A refusal is an error in wire form. Kind identifies the sentinel error that it wraps.
+// A refusal is an error as a daemon sends it to a client. Kind identifies the sentinel error that it wraps, such as
+// ErrSlots.
 type refusal struct {
 	Kind string `json:"kind"`
 	Text string `json:"text"`

@@ -306,11 +306,11 @@ func (a *Allocation) taskOf(v variables) error {
 	return nil
 }
 
-// slurmCounts returns each node's number of slots, which is its task count or, failing that, its CPU count. It
-// returns nil if neither is set.
+// slurmCounts returns each node's number of slots: its Slurm task count or, failing that, its CPU count. counts is
+// nil if Slurm has set neither.
 //
-// The result "ours" reports whether Slurm's task variables apply to the job's node list. They don't in a job step
-// with fewer nodes than the job, because they then describe only the step.
+// The result "ours" is false if SLURM_TASKS_PER_NODE doesn't match the job's number of nodes. That happens inside a
+// job step that uses only some of the nodes, where Slurm's task variables describe the step rather than the job.
 func slurmCounts(v variables, nodes int) (counts []int, ours bool, err error) {
 	var mismatch error
 	for _, name := range []string{"SLURM_TASKS_PER_NODE", "SLURM_JOB_CPUS_PER_NODE"} {

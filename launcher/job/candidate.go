@@ -55,8 +55,8 @@ type candidate struct {
 
 func (c *candidate) alive() bool { return !c.exited }
 
-// A slot is a position for one worker process in the job. It is filled by a sequence of processes (candidates), one
-// at a time.
+// A slot is a position for one worker process in the job. One process fills it at a time: when that process fails,
+// its replacement takes over the same slot.
 type slot struct {
 	site     int  // index of its host
 	retired  bool // the job has shrunk, and no candidate is started here
@@ -83,7 +83,8 @@ func backOff(failures int) time.Duration {
 	return retry.Backoff{First: 100 * time.Millisecond, Max: longestPause}.Delay(failures - 1)
 }
 
-// state returns the candidate's membership state.
+// state returns the worker process's state for the rendezvous: Dead if it has exited or reported a failure, and
+// otherwise Registered.
 func (c *candidate) state() rendezvous.State {
 	if c.exited || c.failure != nil {
 		return rendezvous.Dead

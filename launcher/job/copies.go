@@ -10,8 +10,8 @@ import (
 // Code that kills or abandons a live rank must call onlyCopy first. If it returns true, the job waits for
 // control.StallOnlyCopy times the stall timeout, or avoids giving up the rank.
 
-// onlyCopy reports whether the worker processes selected by lost hold the only copy of some training state, so that
-// killing or abandoning them would lose it.
+// onlyCopy reports whether killing or abandoning some worker processes would lose training state, because they hold
+// its only copy. The predicate "lost" selects those processes.
 func (j *Job) onlyCopy(lost func(*candidate) bool) bool {
 	holder := slices.ContainsFunc(j.candidates(), func(c *candidate) bool {
 		return lost(c) && slices.ContainsFunc(c.copies(), func(s control.Shard) bool { return s.From < s.To })
@@ -19,8 +19,9 @@ func (j *Job) onlyCopy(lost func(*candidate) bool) bool {
 	return holder && (j.fixed() || !j.survives(lost)) // a job with fixed ranks ends with any of them
 }
 
-// survives reports whether the training state is still complete without the worker processes selected by lost.
-// Ranks that were released by shrinking the job don't count, because they are about to exit.
+// survives reports whether the training state would still be complete without some worker processes. The predicate
+// "lost" selects those processes. State on ranks that were removed by shrinking the job doesn't count, because they
+// are about to exit.
 func (j *Job) survives(lost func(*candidate) bool) bool {
 	var left []control.Shard
 	for _, c := range j.candidates() {

@@ -94,8 +94,8 @@ const (
 	roomNext   = 3 * time.Second
 )
 
-// await extends the deadline for finding slots for the ranks of draining hosts, to at least roomNext from now. It
-// is called when a host has just joined, since more may follow.
+// await gives the ranks of draining hosts more time to find free slots elsewhere: it extends their deadline to at
+// least the duration roomNext from now. It is called when a new host has just joined, since more may follow.
 func (j *Job) await(now time.Time) {
 	for site, s := range j.hostRecords {
 		if next := now.Add(roomNext); s.draining && !s.roomBy.IsZero() && s.roomBy.Before(next) && j.fits(site) != nil {
@@ -121,7 +121,8 @@ func (j *Job) onNoRoom(site int, now time.Time) {
 	j.adapt(now)
 }
 
-// expects reports whether a draining host is still waiting for other hosts to join.
+// expects reports whether the drain of a host is waiting for new hosts to join, because the existing ones have too
+// few free slots for its ranks.
 func (j *Job) expects() bool {
 	for site, s := range j.hostRecords {
 		if _, gone := j.lost[site]; !gone && s.draining && !s.roomBy.IsZero() {
@@ -235,12 +236,12 @@ func (j *Job) stopWithHost(e DrainAsked, why string, now time.Time) {
 	}, now)
 }
 
-// shutFor is how long the job rejects new job agents on a host that was drained while the job was not using it. An
-// agent that registers within this time must have been started before the drain.
+// shutFor is how long the job rejects new job agents from a host that was drained while the job had no ranks on it.
+// An agent that registers within this time was launched before the drain, and must not bring the host into the job.
 const shutFor = 3 * time.Second
 
-// elsewhere reports whether ranks may be started on any host except the one with the given index. An index of -1
-// excludes no host.
+// elsewhere reports whether there is a host on which ranks may be started, other than the host with the given
+// index. An index of -1 excludes no host.
 func (j *Job) elsewhere(than int) bool {
 	for site := range j.Sites {
 		if site != than && j.usable(site) {
@@ -311,14 +312,14 @@ func (j *Job) stateDonor() string {
 	return first
 }
 
-// inherits reports whether step report r shows that the training state has been handed over, so that drained or
-// evicted ranks may leave. The first report of the current generation shows that, because every rank needs the
-// state to complete a step.
+// inherits reports whether step report r proves that replacement ranks have received the training state, so that
+// the drained or evicted ranks may exit. The first report since the last membership change proves that, because
+// every rank needs the state to complete a step.
 func (j *Job) inherits(r control.Report) bool {
 	return !j.held && r.Generation == j.gen.ID && j.drains()
 }
 
-// dismiss sends SIGTERM to a worker process that has no rank, such as a spare, and retires its slot.
+// dismiss sends SIGTERM to a worker process that has no rank, such as a spare, and ensures that it is not replaced.
 func (j *Job) dismiss(c *candidate) {
 	c.released = true
 	j.slots[c.slot].retired, j.slots[c.slot].startAt = true, time.Time{}

@@ -104,8 +104,8 @@ func (j *Job) leaving(c *candidate) bool {
 	return !c.exited && (c.evicted || s != nil && s.draining)
 }
 
-// staying returns the number of the generation's ranks that aren't leaving, including dead ones that will be
-// restarted.
+// staying returns the number of current ranks that are not being drained or evicted. It includes dead ranks that
+// will be restarted.
 func (j *Job) staying() (n int) {
 	for _, m := range j.gen.Members {
 		if c := j.members[m.ID]; !j.leaving(c) && !(c.exited && j.slots[c.slot].retired) {
@@ -296,7 +296,8 @@ type Recruiting struct {
 	Shrunk []Share         // slots that the job still holds on hosts that should free the rest
 }
 
-// Recruits returns the slots that the job is looking for. Slots is 0 if the job is at its maximum size.
+// Recruits returns how many more slots the job wants from new hosts or from its cluster, and which hosts it must
+// not use. The field Slots is 0 if the job is at its maximum size.
 func (j *Job) Recruits(now time.Time) (r Recruiting) {
 	if j.phase != training || !j.elastic() && !j.Joins || j.gen.ID == 0 {
 		return r

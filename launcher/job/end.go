@@ -79,8 +79,9 @@ func (j *Job) windDown(c control.Command, now time.Time) {
 	j.killAt = j.graceFrom(now)
 }
 
-// graceFrom returns when to kill processes that are asked to exit now. That is slightly before the grace period
-// ends, by up to a tenth of it, so that the killed processes are gone by its end.
+// graceFrom returns the time at which to kill processes that are asked to exit now. It is slightly before the end
+// of the grace period (by a tenth of the period, at most 500 ms), so that the processes are gone when the period
+// ends.
 func (j *Job) graceFrom(now time.Time) time.Time {
 	return j.beforeDeadline(now.Add(j.Grace - min(j.Grace/10, 500*time.Millisecond)))
 }
@@ -140,7 +141,8 @@ func (j *Job) announceLateExit() {
 	}
 }
 
-// blameLateExit fails a job whose program is about to be killed while still running after worker.Run.
+// blameLateExit marks the job as failed if a rank's process is about to be killed because it did not exit in time
+// after training finished, that is, after worker.Run returned.
 func (j *Job) blameLateExit() {
 	c := j.lateExit()
 	if c == nil {

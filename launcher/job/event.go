@@ -150,7 +150,7 @@ func (DrainAsked) isEvent()  {}
 func (Broken) isEvent()      {}
 func (Tick) isEvent()        {}
 
-// asked describes the origin of the stop request.
+// asked describes where the stop request came from, for messages. An example is "SIGTERM to gorun".
 func (e StopAsked) asked() string {
 	switch {
 	case e.By != "" && e.Now:

@@ -5,10 +5,10 @@ import "errors"
 // errFixed is the error for resizing or draining a job whose program can't handle membership changes.
 var errFixed = errors.New("the program needs a fixed set of ranks: a Python program can change them only inside hvd.elastic.run")
 
-// stallFixed limits how long a busy rank may keep its peers waiting, as a multiple of the heartbeat timeout. It
-// applies to programs that can't handle membership changes. It is longer than the usual limit, control.StallWorks,
-// because killing a rank ends such a job. The default comes to 30 minutes, like torch's timeout. There is no limit
-// if the waiting ranks have already finished.
+// stallFixed limits how long a busy rank may keep its peers waiting, as a multiple of the heartbeat timeout, in a
+// program that can't handle membership changes. Killing a rank ends such a job, so the limit is longer than the
+// usual one, control.StallWorks. With the default heartbeat timeout it is 30 minutes, like torch.distributed's
+// timeout. There is no limit if the waiting ranks have already finished training.
 const stallFixed = 360
 
 // fixed reports whether the program can't handle membership changes. If so, the job keeps its initial ranks, and

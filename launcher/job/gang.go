@@ -37,8 +37,8 @@ type follower struct {
 	remedy     string    // for the restart message
 }
 
-// maxRestarts returns the job's restart limit. A program that has not used the worker API so far can only be
-// restarted as a whole, so its limit is 0 unless GangRestarts allows that.
+// maxRestarts returns the job's restart limit. If the program has not used gorun's worker API so far, its ranks can
+// only be restarted all together. The limit is then 0, unless Rules.GangRestarts enables such restarts.
 func (j *Job) maxRestarts() int {
 	if j.mayBeGang() && !j.hasJoined() && !j.GangRestarts {
 		return 0
@@ -46,8 +46,9 @@ func (j *Job) maxRestarts() int {
 	return j.Restarts
 }
 
-// gangExit handles the failure of a rank in a gang, whose ranks restart together. If the rank only lost a peer, the
-// other ranks get the grace period to reveal the root cause.
+// gangExit handles the failure of rank c in a job whose ranks can only restart together (a gang). It normally stops
+// all ranks. If c failed only because it lost a peer, the job first waits up to the grace period for the rank that
+// caused the failure to exit.
 func (j *Job) gangExit(c *candidate, now time.Time) {
 	switch {
 	case !c.end.LostPeer:

@@ -136,11 +136,11 @@ func (j *Job) advance(next rendezvous.Generation, now time.Time) {
 	}
 }
 
-// wake sends SIGTERM to processes that the job no longer needs but that are still waiting to become ranks. Such a
-// process was a member of a generation so briefly that it never learned of it.
+// wake sends SIGTERM to worker processes that the job no longer needs but that are still waiting to be assigned a
+// rank. Such a process was added to the job and removed again so quickly that it never learned of either change.
 //
-// wake must not be called until the other ranks have left that generation, because a signal to one rank stops all
-// ranks of its generation.
+// wake must not be called until the other ranks have left the generation (the period with fixed membership) that
+// included the process, because signaling one rank stops all ranks of its generation.
 func (j *Job) wake() {
 	for _, c := range j.candidates() {
 		if c.released && c.alive() && !c.holds && j.phase == training {

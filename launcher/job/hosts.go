@@ -19,8 +19,9 @@ type Place struct {
 	WorldSize            int
 }
 
-// placeOf returns the Place of slot i. Local ranks follow the order of slots. Spares come after all ranks and don't
-// count toward the sizes.
+// placeOf returns the host, local rank and related values for the worker process in slot i, the job's i-th process
+// position. Local ranks follow the order of slots. Spares come after all ranks, and don't count toward the world
+// size or the local size.
 func (j *Job) placeOf(i int) Place {
 	p := Place{Host: j.Sites[j.slots[i].site], First: j.Sites[j.slots[0].site], WorldSize: j.NP}
 	met := map[int]bool{}
@@ -47,9 +48,9 @@ func (j *Job) placeOf(i int) Place {
 	return p
 }
 
-// pickHost returns the host for a spare, or for a slot whose host is lost. It picks the first host with the most
-// free slots, or else the least oversubscribed one. If all hosts are lost, the job is about to end and the result
-// doesn't matter.
+// pickHost returns the index of the host on which to start a spare or an additional process, or to replace a
+// process whose host is lost. It picks the first host with the most free slots, or else the least oversubscribed
+// one. If all hosts are lost, the job is about to end and the result doesn't matter.
 func (j *Job) pickHost() int {
 	room := make([]int, len(j.Sites))
 	copy(room, j.Capacity)

@@ -26,7 +26,8 @@ type link [2]string
 
 func (l link) String() string { return l[0] + " and " + l[1] }
 
-// linkOf returns the link between two live members. ok is false if they are on the same host.
+// linkOf returns the network link between the hosts of two worker processes, given their member IDs. ok is false if
+// they are on the same host, or if either is unknown or has exited.
 func (j *Job) linkOf(one, other string) (l link, ok bool) {
 	a, b := j.members[one], j.members[other]
 	if a == nil || b == nil || a.exited || b.exited || a.host == b.host {
@@ -52,7 +53,8 @@ func (j *Job) unlink(s control.Stranded, now time.Time) {
 	}
 }
 
-// damage warns about corrupted frames between two hosts, at the 1st, 10th, 100th occurrence and so on.
+// damage counts a rank's report of data that was corrupted in transit between two hosts. It warns at the 1st, 10th,
+// 100th occurrence and so on.
 func (j *Job) damage(s control.Stranded) {
 	if len(s.Damaged) != 2 {
 		return

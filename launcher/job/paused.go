@@ -15,7 +15,8 @@ const pauseNoticed = 2 * time.Second
 // Unanswered is the reason recorded for a host that was lost without announcing its departure.
 const Unanswered = "it doesn't answer any more"
 
-// hostPause is the job's state for a paused host.
+// hostPause records since when a host has been paused and how long the job waits for it. A host is paused when its
+// kernel responds but its agent doesn't.
 type hostPause struct {
 	since     time.Time
 	briefly   time.Time // wait at least until then, even if other hosts have its state

@@ -237,8 +237,8 @@ const maxSaid = 1024
 // maxSaved is the number of checkpoint reports (Saved records) that a History keeps.
 const maxSaved = 4096
 
-// forget makes room for one more record of a kind, given a predicate for that kind and the maximum number to keep.
-// It drops the oldest matching records.
+// forget drops the oldest records for which the predicate "kind" is true, until fewer of them remain than the limit
+// "most". That makes room for one more such record.
 func (h *History) forget(kind func(Record) bool, most int) {
 	n := 0
 	for _, r := range *h {

@@ -38,8 +38,9 @@ func (a *sameStepFailures) fails(generation uint64, tries, steps int, now time.T
 	return a.times
 }
 
-// observe handles a step report that may have arrived late. A step that was completed before the last failure is
-// not progress, so observe moves the step of that failure up to it.
+// observe handles a report of a completed step, which may arrive after the news of a later failure. If the step was
+// completed before the last failure, observe corrects the step recorded for that failure, so that the report is not
+// mistaken for progress since.
 func (a *sameStepFailures) observe(generation uint64, step int) {
 	if generation <= a.gen {
 		a.step = max(a.step, step)
@@ -52,12 +53,13 @@ func (j *Job) restart(now time.Time) {
 	j.restarted, j.restartSteps, j.recovering = now, j.steps, true
 }
 
-// sameEvent reports whether the loss of worker process c is part of the fault that caused the last restart, so that
-// it doesn't count as another restart. That is so if c was already running then and no step has completed since.
-// The loss of a process that was started later does count, so that a crash loop uses up the job's restarts.
+// sameEvent reports whether the loss of worker process c belongs to the same fault as the last restart, and so
+// doesn't count against the restart limit again. It does if c was already running at that restart and no step has
+// completed since. Losing a process that was started later is a new fault, so that a crash loop uses up the
+// restarts.
 //
-// A step may have completed unnoticed, because its report can arrive after the news of a later crash. The loss
-// therefore also counts if c exited well after the restart and a new generation has been formed since.
+// There is one exception, because a step report can arrive after the news of a later crash. If c exited well after
+// the restart and the ranks have regrouped since, a step may have completed unnoticed, and the loss is a new fault.
 func (j *Job) sameEvent(c *candidate) bool {
 	later := c.exited && c.end.lost == "" && c.stalled == "" && j.since.After(j.restarted) && c.since.Sub(j.restarted) > togetherWithin
 	return j.recovering && c.restarts < j.restarts+j.forgiven && !later
@@ -82,8 +84,8 @@ func (j *Job) forgive(now time.Time) {
 	}
 }
 
-// ownFault reports whether an exited candidate failed by itself, rather than being killed externally or losing a
-// peer or its host.
+// ownFault reports whether the exited worker process c failed by itself, rather than being killed externally or
+// losing a peer or its host.
 func (c *candidate) ownFault() bool {
 	switch {
 	case c.failure != nil:

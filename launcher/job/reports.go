@@ -11,7 +11,7 @@ import (
 	"github.com/gorun-ml/gorun/internal/rendezvous"
 )
 
-// Count updates the job's step count, epoch count and values from a rank's report.
+// Count updates the job's step count, epoch count and latest metric values from a rank's step report.
 func (j *Job) Count(r control.Report) {
 	if c := j.members[r.Member]; c != nil {
 		c.step = max(c.step, r.Step)

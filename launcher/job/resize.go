@@ -49,8 +49,8 @@ func (j *Job) least() (n int) {
 	return n
 }
 
-// needs raises an elastic job's MinNP to the given number of ranks, across which the model is sharded. It does
-// nothing if the job has fewer ranks than that, because the ranks report that error themselves.
+// needs raises an elastic job's minimum size (MinNP) to least, the number of ranks that the model is sharded
+// across. It does nothing if the job has fewer ranks than that, because the ranks report that error themselves.
 func (j *Job) needs(least int) {
 	if j.elastic() && j.MinNP < least && least <= j.NP {
 		j.note("the model is sharded across %d ranks: --min-np is %[1]d instead of %d", least, j.MinNP)
@@ -77,15 +77,17 @@ func (j *Job) resize(e ResizeAsked, now time.Time) {
 	j.trim()
 }
 
-// Lacks returns the number of slots that the job would be short of with np ranks.
+// Lacks returns how many more slots the job's hosts would need to run np ranks plus the job's spares, or 0 if they
+// have enough. Each process takes one slot.
 func (j *Job) Lacks(np int) int { return max(np+j.Spares-j.room(), 0) }
 
 // awaited returns how many more worker processes must be started for the job to have NP ranks and all of its
 // spares.
 func (j *Job) awaited() int { return j.NP - j.staying() + j.Spares - len(j.unrankedSlots()) }
 
-// vacant returns how many more worker processes fit on the job's hosts now. Slot limits are enforced only if new
-// hosts may join or a drain is in progress. Otherwise the result is the constant unbounded.
+// vacant returns how many more worker processes fit on the job's hosts now. The hosts' slot counts are enforced
+// only if new hosts may join or a drain is in progress. Otherwise there is no limit, and vacant returns a very
+// large number (unbounded).
 func (j *Job) vacant() int {
 	switch {
 	case !j.Joins && !j.drains():
@@ -125,7 +127,8 @@ func (j *Job) add(n int, now time.Time) {
 	}
 }
 
-// unrankedSlots returns the active slots that have no rank in the current generation.
+// unrankedSlots returns the indexes in j.slots of the worker processes that the job wants but that currently have
+// no rank, such as spares and processes that are about to join.
 func (j *Job) unrankedSlots() []int {
 	held := make([]bool, len(j.slots))
 	for _, m := range j.gen.Members {
@@ -140,8 +143,8 @@ func (j *Job) unrankedSlots() []int {
 	return all
 }
 
-// trim retires the slots that the job no longer needs and stops their processes. It first retires slots without a
-// running process, and then the highest-numbered slots without a rank.
+// trim reduces the job's worker processes to the number that it needs. It first cancels scheduled restarts of dead
+// ranks. It then stops processes that have no rank, starting with the last in j.slots. None of them is replaced.
 func (j *Job) trim() {
 	all := j.unrankedSlots()
 	keep := j.Spares + max(0, j.NP-j.staying())
@@ -218,8 +221,9 @@ func (j *Job) policy() rendezvous.Policy {
 	return p
 }
 
-// settledAt returns when the job stops waiting for more new processes to join together with c. It returns the zero
-// time unless c was started to grow the job and is ready to join.
+// settledAt returns the time at which the new worker process c may join the job. Until then the job waits for other
+// new processes, so that they all join in one membership change. It returns the zero time unless c was started to
+// grow the job and is ready to join.
 func (j *Job) settledAt(c *candidate) time.Time {
 	if j.phase != training || !j.grows() || !c.registered || c.exited || c.released || j.ranked(c) {
 		return time.Time{}

@@ -20,7 +20,8 @@ import (
 // Until the checkpoint is written the grace period does not apply. The wait ends only at the
 // scheduler's deadline, or after control.SavePatience without progress.
 
-// saves is the job's checkpoint state.
+// saves tracks a job's checkpoints: the newest one, the one that it resumed from, and the progress of the final one
+// when the job is ending.
 type saves struct {
 	path, run string        // of the newest checkpoint
 	step      int           // of that checkpoint

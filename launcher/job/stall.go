@@ -48,9 +48,9 @@ func (s *Stalls) Every() time.Duration {
 	return control.PulseEvery(s.limit) / 2
 }
 
-// Hear records a heartbeat. A heartbeat says how long the rank has been in its current activity, which includes any
-// time for which the job was paused. To exclude that time, Hear lets the duration grow by no more than the job's
-// clock has advanced since the previous heartbeat.
+// Hear records a rank's heartbeat. A heartbeat says how long the rank has been in its current activity. That
+// duration includes any time for which the whole job was paused, which must not count as a hang. Hear therefore
+// caps its growth since the previous heartbeat at the time elapsed on the job's clock, which stops during a pause.
 func (s *Stalls) Hear(p control.Pulse, now time.Time) {
 	h, known := s.heartbeats[p.Member]
 	if h.overdue {
@@ -156,8 +156,8 @@ func (s *Stalls) Find(j *Job, now time.Time) []Event {
 // the heartbeat timeout, so that the report arrives before the timeout has passed.
 func (s *Stalls) reportAfter() time.Duration { return s.limit * 8 / 10 }
 
-// progress checks whether the job has completed a step since the last check. If so, it resets the times for which
-// ranks count as blocked. Heartbeats from before that step describe waits that have ended.
+// progress restarts the timers that measure how long ranks have been blocked, if the job has completed a step since
+// the last call. Heartbeats from before that step describe waits that have ended.
 func (s *Stalls) progress(j *Job, now time.Time) {
 	if s.gen > 0 && (j.steps > s.steps || j.held && !s.held) {
 		s.moved = now
@@ -306,8 +306,8 @@ func (j *Job) stall(e Stalled, now time.Time) {
 	}
 }
 
-// killDue kills the candidates whose kill time has passed: hung ranks, and processes that a finished job doesn't
-// need.
+// killDue sends SIGKILL to the worker processes whose kill time has passed: hung ranks, and processes that a
+// finished job doesn't need. due reports whether a time has passed.
 func (j *Job) killDue(due func(time.Time) bool) {
 	for _, c := range j.candidates() {
 		if !c.exited && due(c.killAt) {

@@ -88,8 +88,9 @@ func (j *Job) FirstHost() string {
 	return j.Sites[j.slots[0].site]
 }
 
-// Hear records the step in a rank's report, for display only. It returns true if the report would change the job's
-// state, and must therefore also be passed to Handle.
+// Hear records the step number in a rank's step report, for display only. It returns true if the report would also
+// change the job's state, as the first report after a failure does. The caller must then pass the report to Handle
+// too.
 func (j *Job) Hear(r control.Report) (decides bool) {
 	if c := j.members[r.Member]; c != nil {
 		c.step = max(c.step, r.Step)

@@ -10,8 +10,9 @@ import (
 // idleFor is how long a job keeps slots that it doesn't need before it returns them to the cluster.
 const idleFor = 3 * time.Second
 
-// A Share is the number of slots that one job agent holds for the job on a host. It never grows: additional slots
-// need another agent.
+// A Share is the number of a host's slots that one job agent (the process that runs the job's ranks there) has
+// reserved from the cluster. The number can only shrink. To get more slots on the host, the job starts another
+// agent.
 type Share struct {
 	Host, Agent string
 	Slots       int

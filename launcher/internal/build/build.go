@@ -54,8 +54,9 @@ func withTag(ctx context.Context, dir, tag string) string {
 	return "-tags=" + tag
 }
 
-// Program resolves the program and, if it is Go source, compiles it into folder once for all ranks. If gpu is set, it
-// includes GPU support. A long build shows its progress on the sink, unless that is nil.
+// Program returns the executable for the PROGRAM argument. Go source is compiled into folder, once for all ranks,
+// with GPU support if gpu is set. A long build shows its progress on the terminal or log that sink writes to,
+// unless sink is nil.
 func Program(ctx context.Context, program, folder string, gpu bool, sink *journal.Sink) (Binary, error) {
 	t, err := resolve(ctx, program)
 	if err != nil {

@@ -61,7 +61,8 @@ func (c *Command) Interpret(environ []string) (string, error) {
 	return c.withPython(environ, script)
 }
 
-// withPython makes Python the program, with args before the program's own. It returns that Python's path.
+// withPython rewrites c to run the Python interpreter, with args followed by c's original arguments. It returns the
+// interpreter's path.
 func (c *Command) withPython(environ []string, args ...string) (string, error) {
 	program := python
 	self, _ := os.Executable() // on failure, gorun's own environment is skipped

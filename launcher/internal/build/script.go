@@ -6,8 +6,9 @@ import (
 	"strings"
 )
 
-// interpreters lists programs that take a script argument. Their names may have a version suffix, as in python3.12.
-// Each value holds the option letters that take code or a module instead of a script.
+// interpreters maps the name of each known script interpreter to the option letters with which it runs inline code
+// or a module instead of a script file, such as python's -c and -m. On a command line, the name may have a version
+// suffix, as in python3.12.
 var interpreters = map[string]string{
 	"bash": "c", "dash": "c", "fish": "c", "ksh": "c", "sh": "c", "zsh": "c",
 	"pypy": "cm", "python": "cm",

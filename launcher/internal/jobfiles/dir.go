@@ -14,7 +14,7 @@ import (
 	"github.com/gorun-ml/gorun/launcher/private"
 )
 
-// Names in a gorun process's temporary directory for a job.
+// Names of the files and subdirectories in the temporary directory that a gorun process creates for a job.
 const (
 	lockFile     = ".held"     // locked while the process lives
 	suppliedFile = ".supplied" // lists the files that gorun put into ranksFolder
@@ -62,8 +62,8 @@ func removeAbandoned(dir string) {
 	}
 }
 
-// cleanFolder removes a job's temporary directory. If ranks have saved files in it, only gorun's own files are
-// removed. These include the lock file, lockFile, without which later cleanups skip the directory.
+// cleanFolder removes a job's temporary directory. If ranks have saved files in it, it removes only the files that
+// gorun put there. That includes the lock file, so later cleanups skip the directory and the saved files survive.
 func cleanFolder(folder string) {
 	if _, err := os.Lstat(filepath.Join(folder, ranksFolder)); errors.Is(err, fs.ErrNotExist) || !hasSavedFiles(folder) {
 		_ = os.RemoveAll(folder) // leftovers are in the system's temporary directory
@@ -80,7 +80,8 @@ func cleanFolder(folder string) {
 	}
 }
 
-// ownFiles lists gorun's own entries in an agent's directory.
+// ownFiles lists the entries that gorun creates for its own use in a job's temporary directory, as opposed to those
+// that ranks write.
 var ownFiles = []string{copiesFolder, suppliedFile, lockFile}
 
 // supplied holds the digest, size and modification time of an input file that gorun copied into the ranks' working

@@ -22,8 +22,9 @@ import (
 // bundleSums is the file that identifies a directory as a bundle.
 const bundleSums = "SHA256SUMS"
 
-// A Destination is where received files are placed. An existing file is never destroyed, because a local run of the
-// program might have appended to that file or refused to overwrite it.
+// A Destination is the directory on the launcher's host into which the files that ranks saved on other hosts are
+// moved. An existing file there is never destroyed, because the program, had it run locally, might have appended to
+// that file or refused to overwrite it.
 type Destination struct {
 	Dir   string    // the launcher's working directory
 	Job   string    // the job's name

@@ -48,7 +48,8 @@ func NewReceiver(to Destination) *Receiver {
 	return &Receiver{to: to, progress: make(chan struct{}, 1)}
 }
 
-// of returns an agent's record, creating it if needed, and signals progress.
+// of returns the transfer state for the named agent's files, creating it if needed. It also tells Await that an
+// agent has been heard from, which resets the idle timeout.
 func (r *Receiver) of(agent string) *remoteFolder {
 	at := slices.IndexFunc(r.all, func(f *remoteFolder) bool { return f.agent == agent })
 	if at < 0 {

@@ -111,9 +111,10 @@ func (s *Stager) args(t *control.Task, dir string) ([]string, error) {
 	return args, nil
 }
 
-// same reports whether the file at path has the given digest. If held is true, the content must stay exactly the
-// same, so a file that has changed is hashed again. Otherwise a file that matched once keeps matching. Later ranks
-// then use the changed file, just as they would on the launcher's host.
+// same reports whether the file at path has the given digest, so that it can be used instead of a copy from the
+// launcher. The parameter "held" selects what happens if a file that matched earlier has since been modified. If it
+// is true, the file is hashed again. If it is false, the file still counts as matching, so ranks that start later
+// use the modified file, as they would on the launcher's host.
 func (s *Stager) same(path, digest string, held bool) bool {
 	info, err := os.Stat(path)
 	if err != nil || !info.Mode().IsRegular() {

@@ -88,8 +88,8 @@ func (r *Receiver) CorrectVerdict(v job.Verdict, firstHost, ownHost, dir string)
 	return v
 }
 
-// nameHost adds the host to a phrase that names a saved model, if this host has nothing at that path.
-// dir is the working directory.
+// nameHost rewrites a summary phrase such as "model saved to PATH" to "model saved to HOST:PATH" if the path does
+// not exist on this host. A relative path is resolved against dir, the working directory.
 func nameHost(phrase, host, dir string) string {
 	match := savedPhrase.FindStringSubmatch(phrase)
 	if match == nil || strings.Contains(match[2], ":") { // a URL, or already prefixed with a host

@@ -38,8 +38,8 @@ const (
 	lockPoll   = 10 * time.Millisecond
 )
 
-// ErrTaken means that another coordinator holds a job's record, or that the job has ended or started a later
-// attempt.
+// ErrTaken means that a job's stored record can't be locked: another coordinator replica holds the lock, the job
+// has ended, or a later attempt to resume it has already begun.
 var ErrTaken = errors.New("the job has ended or has another coordinator")
 
 // Folder returns the directory that holds the job stores of all hosts of a cluster. state is gorun's state

@@ -87,7 +87,7 @@ const (
 	Output = "output" // output lines of another program, printed after the message
 )
 
-// The values of the log field "kind".
+// The values of the log field "kind", which marks a record as a progress update or as a result.
 const (
 	Progress = "progress"
 	Result   = "result"

@@ -40,7 +40,7 @@ const (
 	rpcTimeout       = time.Second            // timeout for connecting and for each response
 )
 
-// Size limits.
+// Limits on Raft log entries, snapshots and network frames, and the schedule for taking snapshots.
 const (
 	maxEntry     = 1 << 20  // bytes per entry
 	maxBatch     = 32       // entries per frame

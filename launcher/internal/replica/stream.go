@@ -143,8 +143,9 @@ func (s *stream) cutOff() {
 // join waits until Raft's transport, which must be closed, has released all inbound connections.
 func (s *stream) join() { s.handled.Wait() }
 
-// A link is a connection with a limit on frame size. Raft's transport alternates between reading and writing, so
-// the bytes read since the last write are one frame plus at most part of the next.
+// A link is a connection to another Raft member that limits the size of incoming messages (frames). It does so by
+// counting the bytes read since the last write. Raft's transport alternates between reading and writing, so those
+// bytes are one frame plus at most part of the next.
 type link struct {
 	net.Conn
 	stream  *stream

@@ -129,7 +129,7 @@ func (t *transport) responsive(id raft.ServerID) bool {
 	return ok && time.Since(last) < leaderLease
 }
 
-// An indexWaiter represents a pending awaitIndex call.
+// An indexWaiter is a pending wait for the member id to store the Raft log up to index (see awaitIndex).
 type indexWaiter struct {
 	id    raft.ServerID
 	index uint64

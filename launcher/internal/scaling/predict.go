@@ -16,7 +16,8 @@ import (
 // simulation within about a second.
 const maxPredictedByDefault = 1024
 
-// A model predicts step times on hosts like the measured ones, assuming that ranks do not share cores.
+// A model is a performance model that predicts step times at job sizes that were not measured. It assumes hosts
+// like the measured ones, and ranks that do not share cores.
 type model struct {
 	scaling string
 	cluster topology.Cluster // Hosts is not used

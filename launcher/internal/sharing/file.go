@@ -9,9 +9,9 @@ import (
 	"github.com/gorun-ml/gorun/internal/sys/access"
 )
 
-// PrepareFile checks that this process can write a result file, and lets the user with the ID owner read the file and
-// directory that it creates. If replaced is true, the file will be replaced by a rename. Otherwise it will be appended
-// to.
+// PrepareFile checks that this process can write a job's result file at path. It creates the file's directory if
+// needed, and gives the job's owner, whose user ID is owner, read access to what it creates. If replaced is true,
+// the caller will replace the file by a rename. Otherwise the caller will append to it.
 func PrepareFile(path string, replaced bool, owner int) error {
 	dir := filepath.Dir(path)
 	if _, err := os.Stat(dir); errors.Is(err, fs.ErrNotExist) {

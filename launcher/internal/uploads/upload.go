@@ -16,7 +16,8 @@ import (
 	"github.com/gorun-ml/gorun/internal/sys/atomicfile"
 )
 
-// A file is uploaded whole each time, and so less often as it grows.
+// Limits on how often a growing file is uploaded to an object store. Each upload sends the whole file, so uploads
+// become less frequent as the file grows.
 const (
 	Interval   = 30 * time.Second // time between uploads of a small file
 	uploadRate = 1 << 20          // limit on a file's average upload rate, in bytes per second

@@ -71,8 +71,8 @@ func readToken(path string) (string, error) {
 	return token, nil
 }
 
-// CheckPagePort returns an error if a coordinator replica can't get the page's address, unless that is "". It retries
-// briefly, because other replicas on the host probe the port too.
+// CheckPagePort returns an error if this coordinator replica can't listen on address to serve the job's live web
+// page. It returns nil if address is "". It retries briefly, because other replicas on the host probe the port too.
 func CheckPagePort(address string) (err error) {
 	if address == "" {
 		return nil

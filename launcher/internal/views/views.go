@@ -18,7 +18,8 @@ import (
 	"github.com/gorun-ml/gorun/launcher/words"
 )
 
-// Settings holds the user's choice of views. It has the same fields as launcher.Views, which documents them.
+// Settings holds the user's choice of views (dashboards and notifiers). It has the same fields as launcher.Views,
+// which documents them.
 type Settings struct {
 	Notify      []string
 	TensorBoard string
@@ -30,7 +31,7 @@ type Settings struct {
 	Token       string
 }
 
-// Config configures the views of one launcher or coordinator replica.
+// Config configures the views (dashboards and notifiers) of one launcher or coordinator replica.
 type Config struct {
 	*Settings
 	Detach      bool                           // the job runs on coordinator replicas
@@ -40,14 +41,15 @@ type Config struct {
 	Setenv      func(name, value string) error // changes a coordinator replica's environment; nil in a launcher
 }
 
-// A Job gives views access to the running job. Views call its functions on their own goroutines.
+// A Job gives views (dashboards and notifiers) access to the running job's output and ranks. Views call its
+// functions on their own goroutines.
 type Job struct {
 	Note, Warn func(string)                                               // print a line for the user
 	Log        func(context.Context, control.LogRequest) control.LogReply // returns lines of the job's output
 	Ranks      func() []job.RankState
 }
 
-// An instance is one view of a running job.
+// An instance holds what is needed to open one view (a dashboard or notifier) of a running job.
 type instance struct {
 	*Config
 	Job
@@ -137,7 +139,8 @@ func (c *Config) Check() error {
 	return nil
 }
 
-// Sources returns the views that are enabled for the job.
+// Sources returns a [view.Source] for each view (dashboard or notifier) that is enabled for the job. A Source names
+// the view and can open it.
 func (c *Config) Sources(j Job) []view.Source {
 	var sources []view.Source
 	for _, kind := range viewKinds() {

@@ -9,7 +9,8 @@ import (
 	"github.com/gorun-ml/gorun/launcher/internal/broker"
 )
 
-// Start starts a broker and the hub of job j1. Both are closed when the test ends.
+// Start starts a message broker and a [control.Hub], the launcher's end of the control plane, for a test job named
+// j1. Both are closed when the test ends.
 func Start(t *testing.T, secret [control.SecretBytes]byte) (*broker.Broker, *control.Hub) {
 	t.Helper()
 	b, err := broker.Start(t.Context(), broker.Config{Bind: "127.0.0.1", Secret: secret})
@@ -20,7 +21,8 @@ func Start(t *testing.T, secret [control.SecretBytes]byte) (*broker.Broker, *con
 	return b, Hub(t, b, rendezvous.NewMemory())
 }
 
-// Hub starts the hub of job j1 on a broker, and closes it when the test ends. It serves the generations in store.
+// Hub connects a [control.Hub], the launcher's end of the control plane, to broker b for a test job named j1. The
+// hub serves the job's membership from store to workers, and is closed when the test ends.
 func Hub(t *testing.T, b *broker.Broker, store *rendezvous.Memory) *control.Hub {
 	t.Helper()
 	nc, err := b.Connect()

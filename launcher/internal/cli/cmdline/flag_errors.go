@@ -52,8 +52,8 @@ func UnknownFlag(cmd *cobra.Command, err *pflag.NotExistError) string {
 	return fmt.Sprintf("unknown flag: %s; gorun --help-all lists gorun's flags, and a program's flags go after PROGRAM", typed)
 }
 
-// Expected describes the values that a flag accepts. It keeps the errors of gorun's own flag types, and rewords those
-// of pflag and strconv.
+// Expected returns the message for an invalid flag value, such as "want a whole number". It keeps the messages of
+// gorun's own flag types, and rewords those of pflag and strconv.
 func Expected(err *pflag.InvalidValueError) string {
 	if number := (*strconv.NumError)(nil); !errors.As(err, &number) && !strings.HasPrefix(err.Unwrap().Error(), "must be ") { // pflag's wording
 		return err.Unwrap().Error()

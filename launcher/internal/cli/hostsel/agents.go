@@ -29,7 +29,7 @@ func QueryStored(ctx context.Context, keyFile, agent string, query []byte) map[s
 	return t.currentClient().Stored(ctx, query)
 }
 
-// A Capacity is the number of slots on a cluster host.
+// A Capacity holds a cluster host's total and free numbers of slots. A slot is room for one rank.
 type Capacity struct {
 	Host  string
 	Slots int // in total

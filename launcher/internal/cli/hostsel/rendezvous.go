@@ -99,8 +99,9 @@ func (s *Selector) joinNodes(cmd *cobra.Command, nodes platform.Nodes) (err erro
 // leaveTimeout is how long a node's ranks may take to leave or checkpoint if the platform sets no deadline.
 const leaveTimeout = 10 * time.Minute
 
-// replacementTimeout is how long a node waits for node 0 to return on platforms where giving up would fail the whole
-// job. Such a platform either moves node 0 to another machine or ends the job itself.
+// replacementTimeout is how long the other nodes wait for a lost node 0, which launches the job, to return. It
+// applies on platforms that fail the whole job if any node exits with an error. Such a platform either restarts
+// node 0 on another machine or ends the job itself.
 const replacementTimeout = time.Hour
 
 // runFollower connects to node 0 and runs the ranks that node 0 assigns to this node, until the job ends. If this

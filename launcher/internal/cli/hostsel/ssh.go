@@ -48,7 +48,7 @@ func (s *Selector) useSSH() error {
 	return s.requireSameVersion()
 }
 
-// routeOf returns a function that resolves host names as ssh does.
+// routeOf returns a function that reports how ssh would reach a host: its real name, its port and any proxy.
 func routeOf(ssh reach.SSH) func(host string) launcher.Route {
 	return func(host string) (w launcher.Route) {
 		w.Host, w.Port, w.Via = ssh.Way(host)

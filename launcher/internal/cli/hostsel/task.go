@@ -33,8 +33,8 @@ exec 3<&0
 	done
 } </dev/null >/dev/null 2>&1 &`
 
-// releaseTasksOnExit starts a background process that releases the other tasks of this Slurm step when this process
-// exits. The caller must keep the returned file open until then.
+// releaseTasksOnExit starts a background process that, when this process exits, signals the other tasks of the
+// Slurm job step so that they stop waiting and exit too. The caller must keep the returned file open until then.
 func releaseTasksOnExit(step string) (*os.File, error) {
 	r, w, err := os.Pipe()
 	if err != nil {

@@ -19,7 +19,8 @@ import (
 
 const maxPort = 1<<16 - 1
 
-// endpoints are the sources of a server's requests.
+// endpoints holds the sources from which gorun serve receives requests: its HTTP and gRPC listeners, or the AWS
+// Lambda runtime API.
 type endpoints struct {
 	lambda string       // address of the AWS Lambda runtime API, which the server polls instead of listening for HTTP
 	http   net.Listener // nil on Lambda
@@ -85,8 +86,8 @@ func (o *serveFlags) listen(ctx context.Context, port int) (net.Listener, error)
 	return l, nil
 }
 
-// containerArgs applies --container. It makes the server listen on all interfaces, unless bound says that --bind
-// was given. It returns args without the trailing "serve" that SageMaker adds.
+// containerArgs applies gorun serve --container. It makes the server listen on all interfaces, unless the parameter
+// "bound" is true, meaning that --bind was given. It returns args without the trailing "serve" that SageMaker adds.
 func (o *serveFlags) containerArgs(args []string, bound bool) []string {
 	if !bound {
 		o.bind = ""

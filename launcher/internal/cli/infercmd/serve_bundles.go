@@ -16,8 +16,9 @@ import (
 	"github.com/gorun-ml/gorun/serving/server"
 )
 
-// loadBundles loads the followed registry tags and the bundles, which are the elements of args that are not among the
-// language models in texts. A model that fails to load is only logged, unless no model is left to serve.
+// loadBundles loads the model bundles that gorun serve was given, from registry tags and from the directories in
+// bundles. args holds all model arguments other than tags, and texts the language models among them, which are
+// already loaded. A model that fails to load is only logged, unless no model is left to serve.
 func (o *serveFlags) loadBundles(ctx context.Context, s *server.Server, l *loader.Loader, texts *textModels, args, bundles []string) error {
 	failed, err := o.loadTags(ctx, s, l, len(args))
 	if err != nil {
@@ -54,7 +55,8 @@ func (o *serveFlags) loadBundles(ctx context.Context, s *server.Server, l *loade
 	return nil
 }
 
-// routeRequests checks that --default names a model, and applies --split and --split-file.
+// routeRequests checks that --default names a served model, and applies --split and --split-file, which divide a
+// model's traffic among its versions.
 func (o *serveFlags) routeRequests(l *loader.Loader, texts *textModels, bundles []string) error {
 	if o.model != "" && !texts.has(o.model) && !o.rollouts.has(o.model) &&
 		!slices.ContainsFunc(bundles, func(dir string) bool { return bundle.Name(dir) == o.model }) {

@@ -42,8 +42,9 @@ func (n *notifier) start(say func(line string)) error {
 
 func (n *notifier) stop(grace time.Duration) { n.queue.Close(grace) }
 
-// send queues an event for the --notify targets without waiting for delivery, and appends it to the audit log. It
-// does not log text. details is encoded as JSON and may be nil.
+// send queues an event about a model version for the --notify targets, without waiting for delivery, and appends it
+// to the audit log. text is the event's message, which send does not write to the server's own log. details is
+// encoded as JSON and may be nil.
 func (n *notifier) send(event, model string, version int, text string, details any) {
 	e := audit.Entry{Event: event, Model: model, Reason: text}
 	if version > 0 {

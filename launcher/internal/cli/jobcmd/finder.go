@@ -78,8 +78,8 @@ func (l *jobFinder) all(cmd *cobra.Command) ([]steer.Found, error) {
 	return l.found, nil
 }
 
-// waiting returns the jobs that are queued for slots in the cluster found by l.all, and whose names start with
-// prefix.
+// waiting returns the jobs that are queued for slots and whose names start with prefix. It queries the cluster that
+// an earlier call of the method all has found.
 func (l *jobFinder) waiting(ctx context.Context, prefix string) []queue.Turn {
 	if l.client == nil {
 		return nil

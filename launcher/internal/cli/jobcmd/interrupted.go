@@ -27,8 +27,9 @@ const (
 	relistPoll   = 200 * time.Millisecond
 )
 
-// stored returns each host's report on the detached jobs that it has stored on disk. It sends q to the cluster
-// found by l.all. Without a cluster, it reads this host's disk.
+// stored returns, by host name, each host's report on the detached jobs that it has stored on disk. It sends the
+// query q to the cluster that an earlier call of the method all has found. Without a cluster, it reads this host's
+// disk.
 func (l *jobFinder) stored(ctx context.Context, q jobstore.Query) map[string]jobstore.Report {
 	if l.client == nil {
 		return jobstore.ReportAll(journal.StateFolder(os.LookupEnv))

@@ -20,8 +20,8 @@ type preprocessFlags struct {
 	flagSet *pflag.FlagSet
 }
 
-// unscaled returns preprocessing that leaves numbers in their original units, which is what users usually want for
-// distances and variances.
+// unscaled returns feature preprocessing options that don't standardize numeric columns. Users usually want the
+// original units for models that are based on distances or variances.
 func unscaled() *encode.Options {
 	o := encode.Numeric()
 	o.Scale = false

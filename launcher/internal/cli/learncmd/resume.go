@@ -80,7 +80,8 @@ func (l *learnOptions) checkSettings(s *worker.Session) (fresh bool, err error) 
 	return false, nil
 }
 
-// storeSettings runs a step that stores the settings in the session, so that all later checkpoints include them.
+// storeSettings stores the settings of gorun learn in the worker session, so that all later checkpoints include
+// them. It does so in a collective step of its own, which does no training.
 func (l *learnOptions) storeSettings(s *worker.Session) error {
 	text, err := json.Marshal(l.settings())
 	if err != nil {

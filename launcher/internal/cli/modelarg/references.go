@@ -39,7 +39,8 @@ func InRegistry(output string) bool {
 	return nested && host != "" && host[0] != '.' && (host == "localhost" || strings.ContainsAny(host, ".:"))
 }
 
-// PlainHTTP returns when a registry may be reached without TLS. plain is the value of cmd's --plain-http flag.
+// PlainHTTP returns the policy for reaching a registry without TLS. plain is the value of cmd's --plain-http flag.
+// If the flag was not given, plain HTTP is allowed only for loopback addresses.
 func PlainHTTP(cmd *cobra.Command, plain bool) registry.Plain {
 	switch {
 	case !cmd.Flags().Changed("plain-http"):

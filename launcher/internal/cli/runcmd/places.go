@@ -9,8 +9,8 @@ import (
 	"github.com/gorun-ml/gorun/launcher/internal/cli"
 )
 
-// adoptPlatformDefaults applies the defaults of the platform that started this process to the flags that were not
-// given, and logs them.
+// adoptPlatformDefaults fills in the flags that were not given, such as --checkpoint, from the default paths of the
+// platform, such as SageMaker, that started this process. It logs the values that it adopts.
 func adoptPlatformDefaults(env *cli.Env, cmd *cobra.Command) error {
 	p, err := cli.Places()
 	if err != nil {

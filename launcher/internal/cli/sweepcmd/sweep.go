@@ -135,7 +135,8 @@ func (s sweepFlags) check(args []string) error {
 	return nil
 }
 
-// needsCheckpoint returns a predicate for the flags that a job rejects without --checkpoint.
+// needsCheckpoint returns a function that reports whether the named flag, with its value in cmd, is valid only
+// together with --checkpoint.
 func needsCheckpoint(cmd *cobra.Command) func(name string) bool {
 	return func(name string) bool {
 		return name == "checkpoint-every" || name == "on-nan" && cmd.Flag(name).Value.String() == "restore"

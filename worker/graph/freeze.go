@@ -6,8 +6,8 @@ import (
 	G "gorgonia.org/gorgonia"
 )
 
-// freeze moves the parameters whose names frozen reports from net.Params to net.States, so that they get no
-// gradients. It also removes the net.Learn rules that would update a frozen state.
+// freeze moves a parameter from net.Params to net.States, where it gets no gradient, if frozen returns true for its
+// name. It also removes the net.Learn rules that would update a frozen state.
 func (net *Net) freeze(frozen func(name string) bool) {
 	is := func(n *G.Node) bool { return frozen(n.Name()) }
 	for _, n := range net.Params {

@@ -54,8 +54,8 @@ func tiesOf(o op.Op, in []op.Shape) [][]int {
 	return nil
 }
 
-// identity returns the list 0, 1, …, n-1, with the excepted axes set to free. As an axis mapping (see tiesOf), it
-// ties each other axis of an operand to the same axis of the result.
+// identity returns the axis mapping (see tiesOf) in which each of an operand's n axes corresponds to the same axis of
+// the result. The axes listed in but correspond to no axis of the result.
 func identity(n int, but ...int) []int {
 	ties := make([]int, n)
 	for i := range ties {

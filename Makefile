@@ -26,13 +26,15 @@ gpu: ## build bin/gorun-gpu, which can use GPUs; needs neither CUDA nor a C comp
 onnxruntime: build ## build bin/gorun-onnxruntime, for gorun serve --engine onnxruntime
 	CGO_ENABLED=0 $(BUILD) -tags onnxruntime -o bin/gorun-onnxruntime ./launcher/gorun
 
+# The compiler and the tests would otherwise spend up to a third of their time on garbage collection. The limit
+# keeps the largest package from needing more memory to compile than it does by default.
+train test test-all race racing lint: export GOGC = 400
+train: export GOMEMLIMIT = 1GiB
+
 # The train tag leaves out serving, clusters and the clouds' credential libraries, which halves the build time.
 train: ## train MNIST on 4 ranks of this machine
 	$(BUILD) -tags train -ldflags '-s -w' -o bin/gorun-train ./launcher/gorun
 	GOFLAGS="$$($(GO) env GOFLAGS) -tags=train" bin/gorun-train -np 4 examples/mnist/train.go --epochs 3 --save out/mnist
-
-# Tests use little memory, and would otherwise spend a third of their time on garbage collection.
-test test-all race racing lint: export GOGC = 400
 
 # Compiling and linking take most of this time, so benchmarks, examples and assembly generators are left to test-all.
 test: ## run the short tests

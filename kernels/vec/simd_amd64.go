@@ -29,11 +29,6 @@ func sigmoidAVX2(dst *float32, x *float32, n int)
 //go:noescape
 func erfAVX2(dst *float32, x *float32, n int)
 
-// geluAVX2 computes x·Φ(x).
-//
-//go:noescape
-func geluAVX2(dst *float32, x *float32, n int)
-
 // geluTanhAVX2 computes x·½(1 + tanh(√(2/π)(x + 0.044715x³))).
 //
 //go:noescape
@@ -84,11 +79,6 @@ func tanhGradientAVX2(dst *float32, x *float32, y *float32, n int)
 //go:noescape
 func sigmoidGradientAVX2(dst *float32, x *float32, y *float32, n int)
 
-// geluGradientAVX2 computes y times the derivative at x.
-//
-//go:noescape
-func geluGradientAVX2(dst *float32, x *float32, y *float32, n int)
-
 // geluTanhGradientAVX2 computes y times the derivative at x.
 //
 //go:noescape
@@ -98,6 +88,16 @@ func geluTanhGradientAVX2(dst *float32, x *float32, y *float32, n int)
 //
 //go:noescape
 func siluGradientAVX2(dst *float32, x *float32, y *float32, n int)
+
+// geluAVX2 computes x·Φ(x).
+//
+//go:noescape
+func geluAVX2(dst *float32, x *float32, n int)
+
+// geluGradientAVX2 computes y times the derivative at x.
+//
+//go:noescape
+func geluGradientAVX2(dst *float32, x *float32, y *float32, n int)
 
 // scaleAVX2 computes a·x.
 //
@@ -244,11 +244,6 @@ func sigmoidAVX512(dst *float32, x *float32, n int)
 //go:noescape
 func erfAVX512(dst *float32, x *float32, n int)
 
-// geluAVX512 computes x·Φ(x).
-//
-//go:noescape
-func geluAVX512(dst *float32, x *float32, n int)
-
 // geluTanhAVX512 computes x·½(1 + tanh(√(2/π)(x + 0.044715x³))).
 //
 //go:noescape
@@ -299,11 +294,6 @@ func tanhGradientAVX512(dst *float32, x *float32, y *float32, n int)
 //go:noescape
 func sigmoidGradientAVX512(dst *float32, x *float32, y *float32, n int)
 
-// geluGradientAVX512 computes y times the derivative at x.
-//
-//go:noescape
-func geluGradientAVX512(dst *float32, x *float32, y *float32, n int)
-
 // geluTanhGradientAVX512 computes y times the derivative at x.
 //
 //go:noescape
@@ -313,6 +303,16 @@ func geluTanhGradientAVX512(dst *float32, x *float32, y *float32, n int)
 //
 //go:noescape
 func siluGradientAVX512(dst *float32, x *float32, y *float32, n int)
+
+// geluAVX512 computes x·Φ(x).
+//
+//go:noescape
+func geluAVX512(dst *float32, x *float32, n int)
+
+// geluGradientAVX512 computes y times the derivative at x.
+//
+//go:noescape
+func geluGradientAVX512(dst *float32, x *float32, y *float32, n int)
 
 // scaleAVX512 computes a·x.
 //

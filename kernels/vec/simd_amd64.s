@@ -725,6 +725,11 @@ more_13:
 	VPSLLD       $0x17, Y3, Y3
 	VPADDD       Y5, Y3, Y3
 	VMULPS       Y3, Y4, Y3
+	VBROADCASTSS bits_3f800000<>+0(SB), Y4
+	VSUBPS       Y3, Y4, Y3
+	VBROADCASTSS bits_80000000<>+0(SB), Y4
+	VANDPS       Y4, Y0, Y4
+	VORPS        Y4, Y3, Y3
 	VBROADCASTSS bits_ba1c7000<>+0(SB), Y4
 	VBROADCASTSS bits_3ba38d2c<>+0(SB), Y5
 	VFMADD231PS  Y4, Y2, Y5
@@ -738,14 +743,9 @@ more_13:
 	VFMADD231PS  Y4, Y2, Y5
 	VMOVAPS      Y0, Y2
 	VFMADD231PS  Y5, Y0, Y2
-	VBROADCASTSS bits_3f6d8000<>+0(SB), Y4
-	VCMPPS       $0x11, Y1, Y4, Y1
-	VBROADCASTSS bits_3f800000<>+0(SB), Y4
-	VSUBPS       Y3, Y4, Y3
-	VBROADCASTSS bits_80000000<>+0(SB), Y4
-	VANDPS       Y4, Y0, Y0
-	VORPS        Y0, Y3, Y0
-	VBLENDVPS    Y1, Y0, Y2, Y0
+	VBROADCASTSS bits_3f6d8000<>+0(SB), Y0
+	VCMPPS       $0x11, Y1, Y0, Y0
+	VBLENDVPS    Y0, Y3, Y2, Y0
 	VMOVUPS      Y0, (AX)(BX*4)
 	ADDQ         $+8, BX
 	SUBQ         $+8, DX
@@ -816,6 +816,11 @@ enough_14:
 	VPSLLD       $0x17, Y4, Y4
 	VPADDD       Y6, Y4, Y4
 	VMULPS       Y4, Y5, Y4
+	VBROADCASTSS bits_3f800000<>+0(SB), Y5
+	VSUBPS       Y4, Y5, Y4
+	VBROADCASTSS bits_80000000<>+0(SB), Y5
+	VANDPS       Y5, Y1, Y5
+	VORPS        Y5, Y4, Y4
 	VBROADCASTSS bits_ba1c7000<>+0(SB), Y5
 	VBROADCASTSS bits_3ba38d2c<>+0(SB), Y6
 	VFMADD231PS  Y5, Y3, Y6
@@ -829,14 +834,9 @@ enough_14:
 	VFMADD231PS  Y5, Y3, Y6
 	VMOVAPS      Y1, Y3
 	VFMADD231PS  Y6, Y1, Y3
-	VBROADCASTSS bits_3f6d8000<>+0(SB), Y5
-	VCMPPS       $0x11, Y2, Y5, Y2
-	VBROADCASTSS bits_3f800000<>+0(SB), Y5
-	VSUBPS       Y4, Y5, Y4
-	VBROADCASTSS bits_80000000<>+0(SB), Y5
-	VANDPS       Y5, Y1, Y1
-	VORPS        Y1, Y4, Y1
-	VBLENDVPS    Y2, Y1, Y3, Y1
+	VBROADCASTSS bits_3f6d8000<>+0(SB), Y1
+	VCMPPS       $0x11, Y2, Y1, Y1
+	VBLENDVPS    Y1, Y4, Y3, Y1
 	VMASKMOVPS   Y1, Y0, (AX)(BX*4)
 
 done_15:
@@ -885,221 +885,6 @@ GLOBL bits_3e0375d4<>(SB), RODATA|NOPTR, $4
 DATA bits_3f6d8000<>+0(SB)/4, $0x3f6d8000
 GLOBL bits_3f6d8000<>(SB), RODATA|NOPTR, $4
 
-// func geluAVX2(dst *float32, x *float32, n int)
-// Requires: AVX, AVX2, FMA3
-TEXT ·geluAVX2(SB), NOSPLIT, $0-24
-	MOVQ dst+0(FP), AX
-	MOVQ x+8(FP), CX
-	MOVQ n+16(FP), DX
-	XORQ BX, BX
-
-more_16:
-	CMPQ         DX, $+8
-	JL           enough_17
-	VMOVUPS      (CX)(BX*4), Y0
-	VBROADCASTSS bits_3f000000<>+0(SB), Y1
-	VBROADCASTSS bits_3f3504f3<>+0(SB), Y2
-	VMULPS       Y2, Y0, Y2
-	VBROADCASTSS bits_7fffffff<>+0(SB), Y3
-	VANDPS       Y3, Y2, Y3
-	VMULPS       Y2, Y2, Y4
-	VBROADCASTSS bits_b7910000<>+0(SB), Y5
-	VBROADCASTSS bits_39c8e7d9<>+0(SB), Y6
-	VFMADD231PS  Y5, Y3, Y6
-	VBROADCASTSS bits_bb7e8a1c<>+0(SB), Y5
-	VBROADCASTSS bits_3cc6b1a1<>+0(SB), Y7
-	VFMADD231PS  Y5, Y3, Y7
-	VMOVAPS      Y7, Y5
-	VFMADD231PS  Y6, Y4, Y5
-	VBROADCASTSS bits_bddaae5c<>+0(SB), Y6
-	VFMADD231PS  Y5, Y3, Y6
-	VBROADCASTSS bits_bf228550<>+0(SB), Y5
-	VFMADD231PS  Y6, Y3, Y5
-	VBROADCASTSS bits_be03ce86<>+0(SB), Y6
-	VFMADD231PS  Y5, Y3, Y6
-	VBROADCASTSS bits_80000000<>+0(SB), Y5
-	VXORPS       Y5, Y3, Y5
-	VMOVAPS      Y5, Y5
-	VFMADD231PS  Y6, Y3, Y5
-	VBROADCASTSS bits_42b20000<>+0(SB), Y6
-	VMINPS       Y5, Y6, Y5
-	VBROADCASTSS bits_c2d20000<>+0(SB), Y6
-	VMAXPS       Y5, Y6, Y5
-	VBROADCASTSS bits_3fb8aa3b<>+0(SB), Y6
-	VMULPS       Y6, Y5, Y6
-	VROUNDPS     $0x00, Y6, Y6
-	VBROADCASTSS bits_bf317200<>+0(SB), Y7
-	VMOVAPS      Y5, Y5
-	VFMADD231PS  Y6, Y7, Y5
-	VBROADCASTSS bits_b5bfbe8e<>+0(SB), Y7
-	VMOVAPS      Y5, Y5
-	VFMADD231PS  Y6, Y7, Y5
-	VBROADCASTSS bits_3ab4a000<>+0(SB), Y7
-	VBROADCASTSS bits_3c092f6e<>+0(SB), Y8
-	VFMADD231PS  Y7, Y5, Y8
-	VBROADCASTSS bits_3d2aadad<>+0(SB), Y7
-	VFMADD231PS  Y8, Y5, Y7
-	VBROADCASTSS bits_3e2aaa28<>+0(SB), Y8
-	VFMADD231PS  Y7, Y5, Y8
-	VBROADCASTSS bits_3efffffb<>+0(SB), Y7
-	VFMADD231PS  Y8, Y5, Y7
-	VBROADCASTSS bits_3f800000<>+0(SB), Y8
-	VFMADD231PS  Y7, Y5, Y8
-	VBROADCASTSS bits_3f800000<>+0(SB), Y7
-	VFMADD231PS  Y8, Y5, Y7
-	VCVTPS2DQ    Y6, Y5
-	VPSRAD       $0x01, Y5, Y6
-	VPSUBD       Y6, Y5, Y5
-	VBROADCASTSS bits_3f800000<>+0(SB), Y8
-	VPSLLD       $0x17, Y6, Y6
-	VPADDD       Y8, Y6, Y6
-	VMULPS       Y6, Y7, Y6
-	VBROADCASTSS bits_3f800000<>+0(SB), Y7
-	VPSLLD       $0x17, Y5, Y5
-	VPADDD       Y7, Y5, Y5
-	VMULPS       Y5, Y6, Y5
-	VBROADCASTSS bits_ba1c7000<>+0(SB), Y6
-	VBROADCASTSS bits_3ba38d2c<>+0(SB), Y7
-	VFMADD231PS  Y6, Y4, Y7
-	VBROADCASTSS bits_bcdb48d9<>+0(SB), Y6
-	VFMADD231PS  Y7, Y4, Y6
-	VBROADCASTSS bits_3de70e22<>+0(SB), Y7
-	VFMADD231PS  Y6, Y4, Y7
-	VBROADCASTSS bits_bec09380<>+0(SB), Y6
-	VFMADD231PS  Y7, Y4, Y6
-	VBROADCASTSS bits_3e0375d4<>+0(SB), Y7
-	VFMADD231PS  Y6, Y4, Y7
-	VMOVAPS      Y2, Y4
-	VFMADD231PS  Y7, Y2, Y4
-	VBROADCASTSS bits_3f6d8000<>+0(SB), Y2
-	VCMPPS       $0x11, Y3, Y2, Y2
-	VMULPS       Y1, Y5, Y3
-	VXORPS       Y5, Y5, Y5
-	VCMPPS       $0x11, Y5, Y0, Y5
-	VBROADCASTSS bits_3f800000<>+0(SB), Y6
-	VSUBPS       Y3, Y6, Y6
-	VBLENDVPS    Y5, Y3, Y6, Y3
-	VMOVAPS      Y1, Y5
-	VFMADD231PS  Y4, Y1, Y5
-	VBLENDVPS    Y2, Y3, Y5, Y1
-	VBROADCASTSS bits_ff7fffff<>+0(SB), Y2
-	VMAXPS       Y0, Y2, Y0
-	VMULPS       Y0, Y1, Y0
-	VMOVUPS      Y0, (AX)(BX*4)
-	ADDQ         $+8, BX
-	SUBQ         $+8, DX
-	JMP          more_16
-
-enough_17:
-	TESTQ        DX, DX
-	JZ           done_18
-	LEAQ         steps<>+0(SB), SI
-	NEGQ         DX
-	VMOVUPS      32(SI)(DX*4), Y0
-	VMASKMOVPS   (CX)(BX*4), Y0, Y1
-	VBROADCASTSS bits_3f000000<>+0(SB), Y2
-	VBROADCASTSS bits_3f3504f3<>+0(SB), Y3
-	VMULPS       Y3, Y1, Y3
-	VBROADCASTSS bits_7fffffff<>+0(SB), Y4
-	VANDPS       Y4, Y3, Y4
-	VMULPS       Y3, Y3, Y5
-	VBROADCASTSS bits_b7910000<>+0(SB), Y6
-	VBROADCASTSS bits_39c8e7d9<>+0(SB), Y7
-	VFMADD231PS  Y6, Y4, Y7
-	VBROADCASTSS bits_bb7e8a1c<>+0(SB), Y6
-	VBROADCASTSS bits_3cc6b1a1<>+0(SB), Y8
-	VFMADD231PS  Y6, Y4, Y8
-	VMOVAPS      Y8, Y6
-	VFMADD231PS  Y7, Y5, Y6
-	VBROADCASTSS bits_bddaae5c<>+0(SB), Y7
-	VFMADD231PS  Y6, Y4, Y7
-	VBROADCASTSS bits_bf228550<>+0(SB), Y6
-	VFMADD231PS  Y7, Y4, Y6
-	VBROADCASTSS bits_be03ce86<>+0(SB), Y7
-	VFMADD231PS  Y6, Y4, Y7
-	VBROADCASTSS bits_80000000<>+0(SB), Y6
-	VXORPS       Y6, Y4, Y6
-	VMOVAPS      Y6, Y6
-	VFMADD231PS  Y7, Y4, Y6
-	VBROADCASTSS bits_42b20000<>+0(SB), Y7
-	VMINPS       Y6, Y7, Y6
-	VBROADCASTSS bits_c2d20000<>+0(SB), Y7
-	VMAXPS       Y6, Y7, Y6
-	VBROADCASTSS bits_3fb8aa3b<>+0(SB), Y7
-	VMULPS       Y7, Y6, Y7
-	VROUNDPS     $0x00, Y7, Y7
-	VBROADCASTSS bits_bf317200<>+0(SB), Y8
-	VMOVAPS      Y6, Y6
-	VFMADD231PS  Y7, Y8, Y6
-	VBROADCASTSS bits_b5bfbe8e<>+0(SB), Y8
-	VMOVAPS      Y6, Y6
-	VFMADD231PS  Y7, Y8, Y6
-	VBROADCASTSS bits_3ab4a000<>+0(SB), Y8
-	VBROADCASTSS bits_3c092f6e<>+0(SB), Y9
-	VFMADD231PS  Y8, Y6, Y9
-	VBROADCASTSS bits_3d2aadad<>+0(SB), Y8
-	VFMADD231PS  Y9, Y6, Y8
-	VBROADCASTSS bits_3e2aaa28<>+0(SB), Y9
-	VFMADD231PS  Y8, Y6, Y9
-	VBROADCASTSS bits_3efffffb<>+0(SB), Y8
-	VFMADD231PS  Y9, Y6, Y8
-	VBROADCASTSS bits_3f800000<>+0(SB), Y9
-	VFMADD231PS  Y8, Y6, Y9
-	VBROADCASTSS bits_3f800000<>+0(SB), Y8
-	VFMADD231PS  Y9, Y6, Y8
-	VCVTPS2DQ    Y7, Y6
-	VPSRAD       $0x01, Y6, Y7
-	VPSUBD       Y7, Y6, Y6
-	VBROADCASTSS bits_3f800000<>+0(SB), Y9
-	VPSLLD       $0x17, Y7, Y7
-	VPADDD       Y9, Y7, Y7
-	VMULPS       Y7, Y8, Y7
-	VBROADCASTSS bits_3f800000<>+0(SB), Y8
-	VPSLLD       $0x17, Y6, Y6
-	VPADDD       Y8, Y6, Y6
-	VMULPS       Y6, Y7, Y6
-	VBROADCASTSS bits_ba1c7000<>+0(SB), Y7
-	VBROADCASTSS bits_3ba38d2c<>+0(SB), Y8
-	VFMADD231PS  Y7, Y5, Y8
-	VBROADCASTSS bits_bcdb48d9<>+0(SB), Y7
-	VFMADD231PS  Y8, Y5, Y7
-	VBROADCASTSS bits_3de70e22<>+0(SB), Y8
-	VFMADD231PS  Y7, Y5, Y8
-	VBROADCASTSS bits_bec09380<>+0(SB), Y7
-	VFMADD231PS  Y8, Y5, Y7
-	VBROADCASTSS bits_3e0375d4<>+0(SB), Y8
-	VFMADD231PS  Y7, Y5, Y8
-	VMOVAPS      Y3, Y5
-	VFMADD231PS  Y8, Y3, Y5
-	VBROADCASTSS bits_3f6d8000<>+0(SB), Y3
-	VCMPPS       $0x11, Y4, Y3, Y3
-	VMULPS       Y2, Y6, Y4
-	VXORPS       Y6, Y6, Y6
-	VCMPPS       $0x11, Y6, Y1, Y6
-	VBROADCASTSS bits_3f800000<>+0(SB), Y7
-	VSUBPS       Y4, Y7, Y7
-	VBLENDVPS    Y6, Y4, Y7, Y4
-	VMOVAPS      Y2, Y6
-	VFMADD231PS  Y5, Y2, Y6
-	VBLENDVPS    Y3, Y4, Y6, Y2
-	VBROADCASTSS bits_ff7fffff<>+0(SB), Y3
-	VMAXPS       Y1, Y3, Y1
-	VMULPS       Y1, Y2, Y1
-	VMASKMOVPS   Y1, Y0, (AX)(BX*4)
-
-done_18:
-	VZEROUPPER
-	RET
-
-DATA bits_3f000000<>+0(SB)/4, $0x3f000000
-GLOBL bits_3f000000<>(SB), RODATA|NOPTR, $4
-
-DATA bits_3f3504f3<>+0(SB)/4, $0x3f3504f3
-GLOBL bits_3f3504f3<>(SB), RODATA|NOPTR, $4
-
-DATA bits_ff7fffff<>+0(SB)/4, $0xff7fffff
-GLOBL bits_ff7fffff<>(SB), RODATA|NOPTR, $4
-
 // func geluTanhAVX2(dst *float32, x *float32, n int)
 // Requires: AVX, AVX2, FMA3
 TEXT ·geluTanhAVX2(SB), NOSPLIT, $0-24
@@ -1108,9 +893,9 @@ TEXT ·geluTanhAVX2(SB), NOSPLIT, $0-24
 	MOVQ n+16(FP), DX
 	XORQ BX, BX
 
-more_19:
+more_16:
 	CMPQ         DX, $+8
-	JL           enough_20
+	JL           enough_17
 	VMOVUPS      (CX)(BX*4), Y0
 	VMULPS       Y0, Y0, Y1
 	VBROADCASTSS bits_3d922279<>+0(SB), Y2
@@ -1169,11 +954,11 @@ more_19:
 	VMOVUPS      Y0, (AX)(BX*4)
 	ADDQ         $+8, BX
 	SUBQ         $+8, DX
-	JMP          more_19
+	JMP          more_16
 
-enough_20:
+enough_17:
 	TESTQ        DX, DX
-	JZ           done_21
+	JZ           done_18
 	LEAQ         steps<>+0(SB), SI
 	NEGQ         DX
 	VMOVUPS      32(SI)(DX*4), Y0
@@ -1234,7 +1019,7 @@ enough_20:
 	VMULPS       Y1, Y2, Y1
 	VMASKMOVPS   Y1, Y0, (AX)(BX*4)
 
-done_21:
+done_18:
 	VZEROUPPER
 	RET
 
@@ -1244,6 +1029,9 @@ GLOBL bits_3d922279<>(SB), RODATA|NOPTR, $4
 DATA bits_3fcc422a<>+0(SB)/4, $0x3fcc422a
 GLOBL bits_3fcc422a<>(SB), RODATA|NOPTR, $4
 
+DATA bits_ff7fffff<>+0(SB)/4, $0xff7fffff
+GLOBL bits_ff7fffff<>(SB), RODATA|NOPTR, $4
+
 // func siluAVX2(dst *float32, x *float32, n int)
 // Requires: AVX, AVX2, FMA3
 TEXT ·siluAVX2(SB), NOSPLIT, $0-24
@@ -1252,9 +1040,9 @@ TEXT ·siluAVX2(SB), NOSPLIT, $0-24
 	MOVQ n+16(FP), DX
 	XORQ BX, BX
 
-more_22:
+more_19:
 	CMPQ         DX, $+8
-	JL           enough_23
+	JL           enough_20
 	VMOVUPS      (CX)(BX*4), Y0
 	VBROADCASTSS bits_80000000<>+0(SB), Y1
 	VORPS        Y1, Y0, Y1
@@ -1308,11 +1096,11 @@ more_22:
 	VMOVUPS      Y0, (AX)(BX*4)
 	ADDQ         $+8, BX
 	SUBQ         $+8, DX
-	JMP          more_22
+	JMP          more_19
 
-enough_23:
+enough_20:
 	TESTQ        DX, DX
-	JZ           done_24
+	JZ           done_21
 	LEAQ         steps<>+0(SB), SI
 	NEGQ         DX
 	VMOVUPS      32(SI)(DX*4), Y0
@@ -1368,7 +1156,7 @@ enough_23:
 	VMULPS       Y1, Y2, Y1
 	VMASKMOVPS   Y1, Y0, (AX)(BX*4)
 
-done_24:
+done_21:
 	VZEROUPPER
 	RET
 
@@ -1380,9 +1168,9 @@ TEXT ·reluAVX2(SB), NOSPLIT, $0-24
 	MOVQ n+16(FP), DX
 	XORQ BX, BX
 
-more_25:
+more_22:
 	CMPQ    DX, $+32
-	JL      enough_26
+	JL      enough_23
 	VMOVUPS (CX)(BX*4), Y0
 	VXORPS  Y1, Y1, Y1
 	VMAXPS  Y0, Y1, Y0
@@ -1401,23 +1189,23 @@ more_25:
 	VMOVUPS Y0, 96(AX)(BX*4)
 	ADDQ    $+32, BX
 	SUBQ    $+32, DX
-	JMP     more_25
+	JMP     more_22
 
-enough_26:
-more_27:
+enough_23:
+more_24:
 	CMPQ    DX, $+8
-	JL      enough_28
+	JL      enough_25
 	VMOVUPS (CX)(BX*4), Y0
 	VXORPS  Y1, Y1, Y1
 	VMAXPS  Y0, Y1, Y0
 	VMOVUPS Y0, (AX)(BX*4)
 	ADDQ    $+8, BX
 	SUBQ    $+8, DX
-	JMP     more_27
+	JMP     more_24
 
-enough_28:
+enough_25:
 	TESTQ      DX, DX
-	JZ         done_29
+	JZ         done_26
 	LEAQ       steps<>+0(SB), SI
 	NEGQ       DX
 	VMOVUPS    32(SI)(DX*4), Y0
@@ -1426,7 +1214,7 @@ enough_28:
 	VMAXPS     Y1, Y2, Y1
 	VMASKMOVPS Y1, Y0, (AX)(BX*4)
 
-done_29:
+done_26:
 	VZEROUPPER
 	RET
 
@@ -1439,9 +1227,9 @@ TEXT ·addAVX2(SB), NOSPLIT, $0-32
 	MOVQ n+24(FP), BX
 	XORQ SI, SI
 
-more_30:
+more_27:
 	CMPQ    BX, $+32
-	JL      enough_31
+	JL      enough_28
 	VMOVUPS (CX)(SI*4), Y0
 	VMOVUPS (DX)(SI*4), Y1
 	VADDPS  Y1, Y0, Y0
@@ -1460,23 +1248,23 @@ more_30:
 	VMOVUPS Y0, 96(AX)(SI*4)
 	ADDQ    $+32, SI
 	SUBQ    $+32, BX
-	JMP     more_30
+	JMP     more_27
 
-enough_31:
-more_32:
+enough_28:
+more_29:
 	CMPQ    BX, $+8
-	JL      enough_33
+	JL      enough_30
 	VMOVUPS (CX)(SI*4), Y0
 	VMOVUPS (DX)(SI*4), Y1
 	VADDPS  Y1, Y0, Y0
 	VMOVUPS Y0, (AX)(SI*4)
 	ADDQ    $+8, SI
 	SUBQ    $+8, BX
-	JMP     more_32
+	JMP     more_29
 
-enough_33:
+enough_30:
 	TESTQ      BX, BX
-	JZ         done_34
+	JZ         done_31
 	LEAQ       steps<>+0(SB), DI
 	NEGQ       BX
 	VMOVUPS    32(DI)(BX*4), Y0
@@ -1485,7 +1273,7 @@ enough_33:
 	VADDPS     Y2, Y1, Y1
 	VMASKMOVPS Y1, Y0, (AX)(SI*4)
 
-done_34:
+done_31:
 	VZEROUPPER
 	RET
 
@@ -1498,9 +1286,9 @@ TEXT ·subAVX2(SB), NOSPLIT, $0-32
 	MOVQ n+24(FP), BX
 	XORQ SI, SI
 
-more_35:
+more_32:
 	CMPQ    BX, $+32
-	JL      enough_36
+	JL      enough_33
 	VMOVUPS (CX)(SI*4), Y0
 	VMOVUPS (DX)(SI*4), Y1
 	VSUBPS  Y1, Y0, Y0
@@ -1519,23 +1307,23 @@ more_35:
 	VMOVUPS Y0, 96(AX)(SI*4)
 	ADDQ    $+32, SI
 	SUBQ    $+32, BX
-	JMP     more_35
+	JMP     more_32
 
-enough_36:
-more_37:
+enough_33:
+more_34:
 	CMPQ    BX, $+8
-	JL      enough_38
+	JL      enough_35
 	VMOVUPS (CX)(SI*4), Y0
 	VMOVUPS (DX)(SI*4), Y1
 	VSUBPS  Y1, Y0, Y0
 	VMOVUPS Y0, (AX)(SI*4)
 	ADDQ    $+8, SI
 	SUBQ    $+8, BX
-	JMP     more_37
+	JMP     more_34
 
-enough_38:
+enough_35:
 	TESTQ      BX, BX
-	JZ         done_39
+	JZ         done_36
 	LEAQ       steps<>+0(SB), DI
 	NEGQ       BX
 	VMOVUPS    32(DI)(BX*4), Y0
@@ -1544,7 +1332,7 @@ enough_38:
 	VSUBPS     Y2, Y1, Y1
 	VMASKMOVPS Y1, Y0, (AX)(SI*4)
 
-done_39:
+done_36:
 	VZEROUPPER
 	RET
 
@@ -1557,9 +1345,9 @@ TEXT ·mulAVX2(SB), NOSPLIT, $0-32
 	MOVQ n+24(FP), BX
 	XORQ SI, SI
 
-more_40:
+more_37:
 	CMPQ    BX, $+32
-	JL      enough_41
+	JL      enough_38
 	VMOVUPS (CX)(SI*4), Y0
 	VMOVUPS (DX)(SI*4), Y1
 	VMULPS  Y1, Y0, Y0
@@ -1578,23 +1366,23 @@ more_40:
 	VMOVUPS Y0, 96(AX)(SI*4)
 	ADDQ    $+32, SI
 	SUBQ    $+32, BX
-	JMP     more_40
+	JMP     more_37
 
-enough_41:
-more_42:
+enough_38:
+more_39:
 	CMPQ    BX, $+8
-	JL      enough_43
+	JL      enough_40
 	VMOVUPS (CX)(SI*4), Y0
 	VMOVUPS (DX)(SI*4), Y1
 	VMULPS  Y1, Y0, Y0
 	VMOVUPS Y0, (AX)(SI*4)
 	ADDQ    $+8, SI
 	SUBQ    $+8, BX
-	JMP     more_42
+	JMP     more_39
 
-enough_43:
+enough_40:
 	TESTQ      BX, BX
-	JZ         done_44
+	JZ         done_41
 	LEAQ       steps<>+0(SB), DI
 	NEGQ       BX
 	VMOVUPS    32(DI)(BX*4), Y0
@@ -1603,7 +1391,7 @@ enough_43:
 	VMULPS     Y2, Y1, Y1
 	VMASKMOVPS Y1, Y0, (AX)(SI*4)
 
-done_44:
+done_41:
 	VZEROUPPER
 	RET
 
@@ -1616,9 +1404,9 @@ TEXT ·divAVX2(SB), NOSPLIT, $0-32
 	MOVQ n+24(FP), BX
 	XORQ SI, SI
 
-more_45:
+more_42:
 	CMPQ    BX, $+32
-	JL      enough_46
+	JL      enough_43
 	VMOVUPS (CX)(SI*4), Y0
 	VMOVUPS (DX)(SI*4), Y1
 	VDIVPS  Y1, Y0, Y0
@@ -1637,23 +1425,23 @@ more_45:
 	VMOVUPS Y0, 96(AX)(SI*4)
 	ADDQ    $+32, SI
 	SUBQ    $+32, BX
-	JMP     more_45
+	JMP     more_42
 
-enough_46:
-more_47:
+enough_43:
+more_44:
 	CMPQ    BX, $+8
-	JL      enough_48
+	JL      enough_45
 	VMOVUPS (CX)(SI*4), Y0
 	VMOVUPS (DX)(SI*4), Y1
 	VDIVPS  Y1, Y0, Y0
 	VMOVUPS Y0, (AX)(SI*4)
 	ADDQ    $+8, SI
 	SUBQ    $+8, BX
-	JMP     more_47
+	JMP     more_44
 
-enough_48:
+enough_45:
 	TESTQ      BX, BX
-	JZ         done_49
+	JZ         done_46
 	LEAQ       steps<>+0(SB), DI
 	NEGQ       BX
 	VMOVUPS    32(DI)(BX*4), Y0
@@ -1662,7 +1450,7 @@ enough_48:
 	VDIVPS     Y2, Y1, Y1
 	VMASKMOVPS Y1, Y0, (AX)(SI*4)
 
-done_49:
+done_46:
 	VZEROUPPER
 	RET
 
@@ -1675,9 +1463,9 @@ TEXT ·reluGradientAVX2(SB), NOSPLIT, $0-32
 	MOVQ n+24(FP), BX
 	XORQ SI, SI
 
-more_50:
+more_47:
 	CMPQ    BX, $+32
-	JL      enough_51
+	JL      enough_48
 	VMOVUPS (CX)(SI*4), Y0
 	VMOVUPS (DX)(SI*4), Y1
 	VXORPS  Y2, Y2, Y2
@@ -1704,12 +1492,12 @@ more_50:
 	VMOVUPS Y0, 96(AX)(SI*4)
 	ADDQ    $+32, SI
 	SUBQ    $+32, BX
-	JMP     more_50
+	JMP     more_47
 
-enough_51:
-more_52:
+enough_48:
+more_49:
 	CMPQ    BX, $+8
-	JL      enough_53
+	JL      enough_50
 	VMOVUPS (CX)(SI*4), Y0
 	VMOVUPS (DX)(SI*4), Y1
 	VXORPS  Y2, Y2, Y2
@@ -1718,11 +1506,11 @@ more_52:
 	VMOVUPS Y0, (AX)(SI*4)
 	ADDQ    $+8, SI
 	SUBQ    $+8, BX
-	JMP     more_52
+	JMP     more_49
 
-enough_53:
+enough_50:
 	TESTQ      BX, BX
-	JZ         done_54
+	JZ         done_51
 	LEAQ       steps<>+0(SB), DI
 	NEGQ       BX
 	VMOVUPS    32(DI)(BX*4), Y0
@@ -1733,7 +1521,7 @@ enough_53:
 	VANDPS     Y2, Y1, Y1
 	VMASKMOVPS Y1, Y0, (AX)(SI*4)
 
-done_54:
+done_51:
 	VZEROUPPER
 	RET
 
@@ -1746,9 +1534,9 @@ TEXT ·tanhGradientAVX2(SB), NOSPLIT, $0-32
 	MOVQ n+24(FP), BX
 	XORQ SI, SI
 
-more_55:
+more_52:
 	CMPQ         BX, $+32
-	JL           enough_56
+	JL           enough_53
 	VMOVUPS      (CX)(SI*4), Y0
 	VMOVUPS      (DX)(SI*4), Y1
 	VBROADCASTSS bits_3f800000<>+0(SB), Y2
@@ -1779,12 +1567,12 @@ more_55:
 	VMOVUPS      Y0, 96(AX)(SI*4)
 	ADDQ         $+32, SI
 	SUBQ         $+32, BX
-	JMP          more_55
+	JMP          more_52
 
-enough_56:
-more_57:
+enough_53:
+more_54:
 	CMPQ         BX, $+8
-	JL           enough_58
+	JL           enough_55
 	VMOVUPS      (CX)(SI*4), Y0
 	VMOVUPS      (DX)(SI*4), Y1
 	VBROADCASTSS bits_3f800000<>+0(SB), Y2
@@ -1794,11 +1582,11 @@ more_57:
 	VMOVUPS      Y0, (AX)(SI*4)
 	ADDQ         $+8, SI
 	SUBQ         $+8, BX
-	JMP          more_57
+	JMP          more_54
 
-enough_58:
+enough_55:
 	TESTQ        BX, BX
-	JZ           done_59
+	JZ           done_56
 	LEAQ         steps<>+0(SB), DI
 	NEGQ         BX
 	VMOVUPS      32(DI)(BX*4), Y0
@@ -1810,7 +1598,7 @@ enough_58:
 	VMULPS       Y1, Y2, Y1
 	VMASKMOVPS   Y1, Y0, (AX)(SI*4)
 
-done_59:
+done_56:
 	VZEROUPPER
 	RET
 
@@ -1823,9 +1611,9 @@ TEXT ·sigmoidGradientAVX2(SB), NOSPLIT, $0-32
 	MOVQ n+24(FP), BX
 	XORQ SI, SI
 
-more_60:
+more_57:
 	CMPQ         BX, $+32
-	JL           enough_61
+	JL           enough_58
 	VMOVUPS      (CX)(SI*4), Y0
 	VMOVUPS      (DX)(SI*4), Y1
 	VBROADCASTSS bits_3f800000<>+0(SB), Y2
@@ -1856,12 +1644,12 @@ more_60:
 	VMOVUPS      Y0, 96(AX)(SI*4)
 	ADDQ         $+32, SI
 	SUBQ         $+32, BX
-	JMP          more_60
+	JMP          more_57
 
-enough_61:
-more_62:
+enough_58:
+more_59:
 	CMPQ         BX, $+8
-	JL           enough_63
+	JL           enough_60
 	VMOVUPS      (CX)(SI*4), Y0
 	VMOVUPS      (DX)(SI*4), Y1
 	VBROADCASTSS bits_3f800000<>+0(SB), Y2
@@ -1871,11 +1659,11 @@ more_62:
 	VMOVUPS      Y0, (AX)(SI*4)
 	ADDQ         $+8, SI
 	SUBQ         $+8, BX
-	JMP          more_62
+	JMP          more_59
 
-enough_63:
+enough_60:
 	TESTQ        BX, BX
-	JZ           done_64
+	JZ           done_61
 	LEAQ         steps<>+0(SB), DI
 	NEGQ         BX
 	VMOVUPS      32(DI)(BX*4), Y0
@@ -1887,316 +1675,9 @@ enough_63:
 	VMULPS       Y1, Y2, Y1
 	VMASKMOVPS   Y1, Y0, (AX)(SI*4)
 
-done_64:
+done_61:
 	VZEROUPPER
 	RET
-
-// func geluGradientAVX2(dst *float32, x *float32, y *float32, n int)
-// Requires: AVX, AVX2, FMA3
-TEXT ·geluGradientAVX2(SB), NOSPLIT, $0-32
-	MOVQ dst+0(FP), AX
-	MOVQ x+8(FP), CX
-	MOVQ y+16(FP), DX
-	MOVQ n+24(FP), BX
-	XORQ SI, SI
-
-more_65:
-	CMPQ         BX, $+8
-	JL           enough_66
-	VMOVUPS      (CX)(SI*4), Y0
-	VMOVUPS      (DX)(SI*4), Y1
-	VBROADCASTSS bits_7f7fffff<>+0(SB), Y2
-	VMINPS       Y0, Y2, Y0
-	VBROADCASTSS bits_ff7fffff<>+0(SB), Y2
-	VMAXPS       Y0, Y2, Y0
-	VMULPS       Y0, Y0, Y2
-	VBROADCASTSS bits_bf000000<>+0(SB), Y3
-	VMULPS       Y3, Y2, Y2
-	VBROADCASTSS bits_42b20000<>+0(SB), Y3
-	VMINPS       Y2, Y3, Y2
-	VBROADCASTSS bits_c2d20000<>+0(SB), Y3
-	VMAXPS       Y2, Y3, Y2
-	VBROADCASTSS bits_3fb8aa3b<>+0(SB), Y3
-	VMULPS       Y3, Y2, Y3
-	VROUNDPS     $0x00, Y3, Y3
-	VBROADCASTSS bits_bf317200<>+0(SB), Y4
-	VMOVAPS      Y2, Y2
-	VFMADD231PS  Y3, Y4, Y2
-	VBROADCASTSS bits_b5bfbe8e<>+0(SB), Y4
-	VMOVAPS      Y2, Y2
-	VFMADD231PS  Y3, Y4, Y2
-	VBROADCASTSS bits_3ab4a000<>+0(SB), Y4
-	VBROADCASTSS bits_3c092f6e<>+0(SB), Y5
-	VFMADD231PS  Y4, Y2, Y5
-	VBROADCASTSS bits_3d2aadad<>+0(SB), Y4
-	VFMADD231PS  Y5, Y2, Y4
-	VBROADCASTSS bits_3e2aaa28<>+0(SB), Y5
-	VFMADD231PS  Y4, Y2, Y5
-	VBROADCASTSS bits_3efffffb<>+0(SB), Y4
-	VFMADD231PS  Y5, Y2, Y4
-	VBROADCASTSS bits_3f800000<>+0(SB), Y5
-	VFMADD231PS  Y4, Y2, Y5
-	VBROADCASTSS bits_3f800000<>+0(SB), Y4
-	VFMADD231PS  Y5, Y2, Y4
-	VCVTPS2DQ    Y3, Y2
-	VPSRAD       $0x01, Y2, Y3
-	VPSUBD       Y3, Y2, Y2
-	VBROADCASTSS bits_3f800000<>+0(SB), Y5
-	VPSLLD       $0x17, Y3, Y3
-	VPADDD       Y5, Y3, Y3
-	VMULPS       Y3, Y4, Y3
-	VBROADCASTSS bits_3f800000<>+0(SB), Y4
-	VPSLLD       $0x17, Y2, Y2
-	VPADDD       Y4, Y2, Y2
-	VMULPS       Y2, Y3, Y2
-	VBROADCASTSS bits_3ecc422a<>+0(SB), Y3
-	VMULPS       Y3, Y2, Y2
-	VBROADCASTSS bits_3f000000<>+0(SB), Y3
-	VBROADCASTSS bits_3f3504f3<>+0(SB), Y4
-	VMULPS       Y4, Y0, Y4
-	VBROADCASTSS bits_7fffffff<>+0(SB), Y5
-	VANDPS       Y5, Y4, Y5
-	VMULPS       Y4, Y4, Y6
-	VBROADCASTSS bits_b7910000<>+0(SB), Y7
-	VBROADCASTSS bits_39c8e7d9<>+0(SB), Y8
-	VFMADD231PS  Y7, Y5, Y8
-	VBROADCASTSS bits_bb7e8a1c<>+0(SB), Y7
-	VBROADCASTSS bits_3cc6b1a1<>+0(SB), Y9
-	VFMADD231PS  Y7, Y5, Y9
-	VMOVAPS      Y9, Y7
-	VFMADD231PS  Y8, Y6, Y7
-	VBROADCASTSS bits_bddaae5c<>+0(SB), Y8
-	VFMADD231PS  Y7, Y5, Y8
-	VBROADCASTSS bits_bf228550<>+0(SB), Y7
-	VFMADD231PS  Y8, Y5, Y7
-	VBROADCASTSS bits_be03ce86<>+0(SB), Y8
-	VFMADD231PS  Y7, Y5, Y8
-	VBROADCASTSS bits_80000000<>+0(SB), Y7
-	VXORPS       Y7, Y5, Y7
-	VMOVAPS      Y7, Y7
-	VFMADD231PS  Y8, Y5, Y7
-	VBROADCASTSS bits_42b20000<>+0(SB), Y8
-	VMINPS       Y7, Y8, Y7
-	VBROADCASTSS bits_c2d20000<>+0(SB), Y8
-	VMAXPS       Y7, Y8, Y7
-	VBROADCASTSS bits_3fb8aa3b<>+0(SB), Y8
-	VMULPS       Y8, Y7, Y8
-	VROUNDPS     $0x00, Y8, Y8
-	VBROADCASTSS bits_bf317200<>+0(SB), Y9
-	VMOVAPS      Y7, Y7
-	VFMADD231PS  Y8, Y9, Y7
-	VBROADCASTSS bits_b5bfbe8e<>+0(SB), Y9
-	VMOVAPS      Y7, Y7
-	VFMADD231PS  Y8, Y9, Y7
-	VBROADCASTSS bits_3ab4a000<>+0(SB), Y9
-	VBROADCASTSS bits_3c092f6e<>+0(SB), Y10
-	VFMADD231PS  Y9, Y7, Y10
-	VBROADCASTSS bits_3d2aadad<>+0(SB), Y9
-	VFMADD231PS  Y10, Y7, Y9
-	VBROADCASTSS bits_3e2aaa28<>+0(SB), Y10
-	VFMADD231PS  Y9, Y7, Y10
-	VBROADCASTSS bits_3efffffb<>+0(SB), Y9
-	VFMADD231PS  Y10, Y7, Y9
-	VBROADCASTSS bits_3f800000<>+0(SB), Y10
-	VFMADD231PS  Y9, Y7, Y10
-	VBROADCASTSS bits_3f800000<>+0(SB), Y9
-	VFMADD231PS  Y10, Y7, Y9
-	VCVTPS2DQ    Y8, Y7
-	VPSRAD       $0x01, Y7, Y8
-	VPSUBD       Y8, Y7, Y7
-	VBROADCASTSS bits_3f800000<>+0(SB), Y10
-	VPSLLD       $0x17, Y8, Y8
-	VPADDD       Y10, Y8, Y8
-	VMULPS       Y8, Y9, Y8
-	VBROADCASTSS bits_3f800000<>+0(SB), Y9
-	VPSLLD       $0x17, Y7, Y7
-	VPADDD       Y9, Y7, Y7
-	VMULPS       Y7, Y8, Y7
-	VBROADCASTSS bits_ba1c7000<>+0(SB), Y8
-	VBROADCASTSS bits_3ba38d2c<>+0(SB), Y9
-	VFMADD231PS  Y8, Y6, Y9
-	VBROADCASTSS bits_bcdb48d9<>+0(SB), Y8
-	VFMADD231PS  Y9, Y6, Y8
-	VBROADCASTSS bits_3de70e22<>+0(SB), Y9
-	VFMADD231PS  Y8, Y6, Y9
-	VBROADCASTSS bits_bec09380<>+0(SB), Y8
-	VFMADD231PS  Y9, Y6, Y8
-	VBROADCASTSS bits_3e0375d4<>+0(SB), Y9
-	VFMADD231PS  Y8, Y6, Y9
-	VMOVAPS      Y4, Y6
-	VFMADD231PS  Y9, Y4, Y6
-	VBROADCASTSS bits_3f6d8000<>+0(SB), Y4
-	VCMPPS       $0x11, Y5, Y4, Y4
-	VMULPS       Y3, Y7, Y5
-	VXORPS       Y7, Y7, Y7
-	VCMPPS       $0x11, Y7, Y0, Y7
-	VBROADCASTSS bits_3f800000<>+0(SB), Y8
-	VSUBPS       Y5, Y8, Y8
-	VBLENDVPS    Y7, Y5, Y8, Y5
-	VMOVAPS      Y3, Y7
-	VFMADD231PS  Y6, Y3, Y7
-	VBLENDVPS    Y4, Y5, Y7, Y3
-	VMOVAPS      Y3, Y3
-	VFMADD231PS  Y0, Y2, Y3
-	VMULPS       Y3, Y1, Y0
-	VMOVUPS      Y0, (AX)(SI*4)
-	ADDQ         $+8, SI
-	SUBQ         $+8, BX
-	JMP          more_65
-
-enough_66:
-	TESTQ        BX, BX
-	JZ           done_67
-	LEAQ         steps<>+0(SB), DI
-	NEGQ         BX
-	VMOVUPS      32(DI)(BX*4), Y0
-	VMASKMOVPS   (CX)(SI*4), Y0, Y1
-	VMASKMOVPS   (DX)(SI*4), Y0, Y2
-	VBROADCASTSS bits_7f7fffff<>+0(SB), Y3
-	VMINPS       Y1, Y3, Y1
-	VBROADCASTSS bits_ff7fffff<>+0(SB), Y3
-	VMAXPS       Y1, Y3, Y1
-	VMULPS       Y1, Y1, Y3
-	VBROADCASTSS bits_bf000000<>+0(SB), Y4
-	VMULPS       Y4, Y3, Y3
-	VBROADCASTSS bits_42b20000<>+0(SB), Y4
-	VMINPS       Y3, Y4, Y3
-	VBROADCASTSS bits_c2d20000<>+0(SB), Y4
-	VMAXPS       Y3, Y4, Y3
-	VBROADCASTSS bits_3fb8aa3b<>+0(SB), Y4
-	VMULPS       Y4, Y3, Y4
-	VROUNDPS     $0x00, Y4, Y4
-	VBROADCASTSS bits_bf317200<>+0(SB), Y5
-	VMOVAPS      Y3, Y3
-	VFMADD231PS  Y4, Y5, Y3
-	VBROADCASTSS bits_b5bfbe8e<>+0(SB), Y5
-	VMOVAPS      Y3, Y3
-	VFMADD231PS  Y4, Y5, Y3
-	VBROADCASTSS bits_3ab4a000<>+0(SB), Y5
-	VBROADCASTSS bits_3c092f6e<>+0(SB), Y6
-	VFMADD231PS  Y5, Y3, Y6
-	VBROADCASTSS bits_3d2aadad<>+0(SB), Y5
-	VFMADD231PS  Y6, Y3, Y5
-	VBROADCASTSS bits_3e2aaa28<>+0(SB), Y6
-	VFMADD231PS  Y5, Y3, Y6
-	VBROADCASTSS bits_3efffffb<>+0(SB), Y5
-	VFMADD231PS  Y6, Y3, Y5
-	VBROADCASTSS bits_3f800000<>+0(SB), Y6
-	VFMADD231PS  Y5, Y3, Y6
-	VBROADCASTSS bits_3f800000<>+0(SB), Y5
-	VFMADD231PS  Y6, Y3, Y5
-	VCVTPS2DQ    Y4, Y3
-	VPSRAD       $0x01, Y3, Y4
-	VPSUBD       Y4, Y3, Y3
-	VBROADCASTSS bits_3f800000<>+0(SB), Y6
-	VPSLLD       $0x17, Y4, Y4
-	VPADDD       Y6, Y4, Y4
-	VMULPS       Y4, Y5, Y4
-	VBROADCASTSS bits_3f800000<>+0(SB), Y5
-	VPSLLD       $0x17, Y3, Y3
-	VPADDD       Y5, Y3, Y3
-	VMULPS       Y3, Y4, Y3
-	VBROADCASTSS bits_3ecc422a<>+0(SB), Y4
-	VMULPS       Y4, Y3, Y3
-	VBROADCASTSS bits_3f000000<>+0(SB), Y4
-	VBROADCASTSS bits_3f3504f3<>+0(SB), Y5
-	VMULPS       Y5, Y1, Y5
-	VBROADCASTSS bits_7fffffff<>+0(SB), Y6
-	VANDPS       Y6, Y5, Y6
-	VMULPS       Y5, Y5, Y7
-	VBROADCASTSS bits_b7910000<>+0(SB), Y8
-	VBROADCASTSS bits_39c8e7d9<>+0(SB), Y9
-	VFMADD231PS  Y8, Y6, Y9
-	VBROADCASTSS bits_bb7e8a1c<>+0(SB), Y8
-	VBROADCASTSS bits_3cc6b1a1<>+0(SB), Y10
-	VFMADD231PS  Y8, Y6, Y10
-	VMOVAPS      Y10, Y8
-	VFMADD231PS  Y9, Y7, Y8
-	VBROADCASTSS bits_bddaae5c<>+0(SB), Y9
-	VFMADD231PS  Y8, Y6, Y9
-	VBROADCASTSS bits_bf228550<>+0(SB), Y8
-	VFMADD231PS  Y9, Y6, Y8
-	VBROADCASTSS bits_be03ce86<>+0(SB), Y9
-	VFMADD231PS  Y8, Y6, Y9
-	VBROADCASTSS bits_80000000<>+0(SB), Y8
-	VXORPS       Y8, Y6, Y8
-	VMOVAPS      Y8, Y8
-	VFMADD231PS  Y9, Y6, Y8
-	VBROADCASTSS bits_42b20000<>+0(SB), Y9
-	VMINPS       Y8, Y9, Y8
-	VBROADCASTSS bits_c2d20000<>+0(SB), Y9
-	VMAXPS       Y8, Y9, Y8
-	VBROADCASTSS bits_3fb8aa3b<>+0(SB), Y9
-	VMULPS       Y9, Y8, Y9
-	VROUNDPS     $0x00, Y9, Y9
-	VBROADCASTSS bits_bf317200<>+0(SB), Y10
-	VMOVAPS      Y8, Y8
-	VFMADD231PS  Y9, Y10, Y8
-	VBROADCASTSS bits_b5bfbe8e<>+0(SB), Y10
-	VMOVAPS      Y8, Y8
-	VFMADD231PS  Y9, Y10, Y8
-	VBROADCASTSS bits_3ab4a000<>+0(SB), Y10
-	VBROADCASTSS bits_3c092f6e<>+0(SB), Y11
-	VFMADD231PS  Y10, Y8, Y11
-	VBROADCASTSS bits_3d2aadad<>+0(SB), Y10
-	VFMADD231PS  Y11, Y8, Y10
-	VBROADCASTSS bits_3e2aaa28<>+0(SB), Y11
-	VFMADD231PS  Y10, Y8, Y11
-	VBROADCASTSS bits_3efffffb<>+0(SB), Y10
-	VFMADD231PS  Y11, Y8, Y10
-	VBROADCASTSS bits_3f800000<>+0(SB), Y11
-	VFMADD231PS  Y10, Y8, Y11
-	VBROADCASTSS bits_3f800000<>+0(SB), Y10
-	VFMADD231PS  Y11, Y8, Y10
-	VCVTPS2DQ    Y9, Y8
-	VPSRAD       $0x01, Y8, Y9
-	VPSUBD       Y9, Y8, Y8
-	VBROADCASTSS bits_3f800000<>+0(SB), Y11
-	VPSLLD       $0x17, Y9, Y9
-	VPADDD       Y11, Y9, Y9
-	VMULPS       Y9, Y10, Y9
-	VBROADCASTSS bits_3f800000<>+0(SB), Y10
-	VPSLLD       $0x17, Y8, Y8
-	VPADDD       Y10, Y8, Y8
-	VMULPS       Y8, Y9, Y8
-	VBROADCASTSS bits_ba1c7000<>+0(SB), Y9
-	VBROADCASTSS bits_3ba38d2c<>+0(SB), Y10
-	VFMADD231PS  Y9, Y7, Y10
-	VBROADCASTSS bits_bcdb48d9<>+0(SB), Y9
-	VFMADD231PS  Y10, Y7, Y9
-	VBROADCASTSS bits_3de70e22<>+0(SB), Y10
-	VFMADD231PS  Y9, Y7, Y10
-	VBROADCASTSS bits_bec09380<>+0(SB), Y9
-	VFMADD231PS  Y10, Y7, Y9
-	VBROADCASTSS bits_3e0375d4<>+0(SB), Y10
-	VFMADD231PS  Y9, Y7, Y10
-	VMOVAPS      Y5, Y7
-	VFMADD231PS  Y10, Y5, Y7
-	VBROADCASTSS bits_3f6d8000<>+0(SB), Y5
-	VCMPPS       $0x11, Y6, Y5, Y5
-	VMULPS       Y4, Y8, Y6
-	VXORPS       Y8, Y8, Y8
-	VCMPPS       $0x11, Y8, Y1, Y8
-	VBROADCASTSS bits_3f800000<>+0(SB), Y9
-	VSUBPS       Y6, Y9, Y9
-	VBLENDVPS    Y8, Y6, Y9, Y6
-	VMOVAPS      Y4, Y8
-	VFMADD231PS  Y7, Y4, Y8
-	VBLENDVPS    Y5, Y6, Y8, Y4
-	VMOVAPS      Y4, Y4
-	VFMADD231PS  Y1, Y3, Y4
-	VMULPS       Y4, Y2, Y1
-	VMASKMOVPS   Y1, Y0, (AX)(SI*4)
-
-done_67:
-	VZEROUPPER
-	RET
-
-DATA bits_7f7fffff<>+0(SB)/4, $0x7f7fffff
-GLOBL bits_7f7fffff<>(SB), RODATA|NOPTR, $4
-
-DATA bits_3ecc422a<>+0(SB)/4, $0x3ecc422a
-GLOBL bits_3ecc422a<>(SB), RODATA|NOPTR, $4
 
 // func geluTanhGradientAVX2(dst *float32, x *float32, y *float32, n int)
 // Requires: AVX, AVX2, FMA3
@@ -2207,9 +1688,9 @@ TEXT ·geluTanhGradientAVX2(SB), NOSPLIT, $0-32
 	MOVQ n+24(FP), BX
 	XORQ SI, SI
 
-more_68:
+more_62:
 	CMPQ         BX, $+8
-	JL           enough_69
+	JL           enough_63
 	VMOVUPS      (CX)(SI*4), Y0
 	VMOVUPS      (DX)(SI*4), Y1
 	VBROADCASTSS bits_461c4000<>+0(SB), Y2
@@ -2280,11 +1761,11 @@ more_68:
 	VMOVUPS      Y0, (AX)(SI*4)
 	ADDQ         $+8, SI
 	SUBQ         $+8, BX
-	JMP          more_68
+	JMP          more_62
 
-enough_69:
+enough_63:
 	TESTQ        BX, BX
-	JZ           done_70
+	JZ           done_64
 	LEAQ         steps<>+0(SB), DI
 	NEGQ         BX
 	VMOVUPS      32(DI)(BX*4), Y0
@@ -2357,7 +1838,7 @@ enough_69:
 	VMULPS       Y4, Y2, Y1
 	VMASKMOVPS   Y1, Y0, (AX)(SI*4)
 
-done_70:
+done_64:
 	VZEROUPPER
 	RET
 
@@ -2379,9 +1860,9 @@ TEXT ·siluGradientAVX2(SB), NOSPLIT, $0-32
 	MOVQ n+24(FP), BX
 	XORQ SI, SI
 
-more_71:
+more_65:
 	CMPQ         BX, $+8
-	JL           enough_72
+	JL           enough_66
 	VMOVUPS      (CX)(SI*4), Y0
 	VMOVUPS      (DX)(SI*4), Y1
 	VBROADCASTSS bits_7f7fffff<>+0(SB), Y2
@@ -2444,11 +1925,11 @@ more_71:
 	VMOVUPS      Y0, (AX)(SI*4)
 	ADDQ         $+8, SI
 	SUBQ         $+8, BX
-	JMP          more_71
+	JMP          more_65
 
-enough_72:
+enough_66:
 	TESTQ        BX, BX
-	JZ           done_73
+	JZ           done_67
 	LEAQ         steps<>+0(SB), DI
 	NEGQ         BX
 	VMOVUPS      32(DI)(BX*4), Y0
@@ -2513,9 +1994,756 @@ enough_72:
 	VMULPS       Y1, Y2, Y1
 	VMASKMOVPS   Y1, Y0, (AX)(SI*4)
 
-done_73:
+done_67:
 	VZEROUPPER
 	RET
+
+DATA bits_7f7fffff<>+0(SB)/4, $0x7f7fffff
+GLOBL bits_7f7fffff<>(SB), RODATA|NOPTR, $4
+
+// func geluAVX2(dst *float32, x *float32, n int)
+// Requires: AVX, AVX2, FMA3
+TEXT ·geluAVX2(SB), NOSPLIT, $0-24
+	MOVQ dst+0(FP), AX
+	MOVQ x+8(FP), CX
+	MOVQ n+16(FP), DX
+	XORQ BX, BX
+
+more_68:
+	CMPQ         DX, $+32
+	JL           enough_69
+	VMOVUPS      (CX)(BX*4), Y0
+	VBROADCASTSS bits_7fffffff<>+0(SB), Y1
+	VANDPS       Y1, Y0, Y0
+	VBROADCASTSS bits_41580000<>+0(SB), Y1
+	VMINPS       Y0, Y1, Y0
+	VMOVUPS      32(CX)(BX*4), Y1
+	VBROADCASTSS bits_7fffffff<>+0(SB), Y2
+	VANDPS       Y2, Y1, Y1
+	VBROADCASTSS bits_41580000<>+0(SB), Y2
+	VMINPS       Y1, Y2, Y1
+	VMOVUPS      64(CX)(BX*4), Y2
+	VBROADCASTSS bits_7fffffff<>+0(SB), Y3
+	VANDPS       Y3, Y2, Y2
+	VBROADCASTSS bits_41580000<>+0(SB), Y3
+	VMINPS       Y2, Y3, Y2
+	VMOVUPS      96(CX)(BX*4), Y3
+	VBROADCASTSS bits_7fffffff<>+0(SB), Y4
+	VANDPS       Y4, Y3, Y3
+	VBROADCASTSS bits_41580000<>+0(SB), Y4
+	VMINPS       Y3, Y4, Y3
+	VBROADCASTSS bits_b564a3f9<>+0(SB), Y4
+	VBROADCASTSS bits_b564a3f9<>+0(SB), Y5
+	VBROADCASTSS bits_b564a3f9<>+0(SB), Y6
+	VBROADCASTSS bits_b564a3f9<>+0(SB), Y7
+	VBROADCASTSS bits_3798947f<>+0(SB), Y8
+	VFMADD213PS  Y8, Y0, Y4
+	VFMADD213PS  Y8, Y1, Y5
+	VFMADD213PS  Y8, Y2, Y6
+	VFMADD213PS  Y8, Y3, Y7
+	VBROADCASTSS bits_b8ccd1d7<>+0(SB), Y8
+	VFMADD213PS  Y8, Y0, Y4
+	VFMADD213PS  Y8, Y1, Y5
+	VFMADD213PS  Y8, Y2, Y6
+	VFMADD213PS  Y8, Y3, Y7
+	VBROADCASTSS bits_b9a88ffc<>+0(SB), Y8
+	VFMADD213PS  Y8, Y0, Y4
+	VFMADD213PS  Y8, Y1, Y5
+	VFMADD213PS  Y8, Y2, Y6
+	VFMADD213PS  Y8, Y3, Y7
+	VBROADCASTSS bits_3bee1cc2<>+0(SB), Y8
+	VFMADD213PS  Y8, Y0, Y4
+	VFMADD213PS  Y8, Y1, Y5
+	VFMADD213PS  Y8, Y2, Y6
+	VFMADD213PS  Y8, Y3, Y7
+	VBROADCASTSS bits_bd577e65<>+0(SB), Y8
+	VFMADD213PS  Y8, Y0, Y4
+	VFMADD213PS  Y8, Y1, Y5
+	VFMADD213PS  Y8, Y2, Y6
+	VFMADD213PS  Y8, Y3, Y7
+	VBROADCASTSS bits_beeb1981<>+0(SB), Y8
+	VFMADD213PS  Y8, Y0, Y4
+	VFMADD213PS  Y8, Y1, Y5
+	VFMADD213PS  Y8, Y2, Y6
+	VFMADD213PS  Y8, Y3, Y7
+	VBROADCASTSS bits_bf93577e<>+0(SB), Y8
+	VFMADD213PS  Y8, Y0, Y4
+	VFMADD213PS  Y8, Y1, Y5
+	VFMADD213PS  Y8, Y2, Y6
+	VFMADD213PS  Y8, Y3, Y7
+	VBROADCASTSS bits_bf800000<>+0(SB), Y8
+	VFMADD213PS  Y8, Y0, Y4
+	VFMADD213PS  Y8, Y1, Y5
+	VFMADD213PS  Y8, Y2, Y6
+	VFMADD213PS  Y8, Y3, Y7
+	VBROADCASTSS bits_c2fe0000<>+0(SB), Y0
+	VMAXPS       Y4, Y0, Y0
+	VBROADCASTSS bits_4b40007f<>+0(SB), Y1
+	VADDPS       Y1, Y0, Y2
+	VSUBPS       Y1, Y2, Y1
+	VSUBPS       Y1, Y0, Y0
+	VPSLLD       $0x17, Y2, Y2
+	VBROADCASTSS bits_c2fe0000<>+0(SB), Y1
+	VMAXPS       Y5, Y1, Y1
+	VBROADCASTSS bits_4b40007f<>+0(SB), Y3
+	VADDPS       Y3, Y1, Y4
+	VSUBPS       Y3, Y4, Y3
+	VSUBPS       Y3, Y1, Y1
+	VPSLLD       $0x17, Y4, Y4
+	VBROADCASTSS bits_c2fe0000<>+0(SB), Y3
+	VMAXPS       Y6, Y3, Y3
+	VBROADCASTSS bits_4b40007f<>+0(SB), Y5
+	VADDPS       Y5, Y3, Y6
+	VSUBPS       Y5, Y6, Y5
+	VSUBPS       Y5, Y3, Y3
+	VPSLLD       $0x17, Y6, Y6
+	VBROADCASTSS bits_c2fe0000<>+0(SB), Y5
+	VMAXPS       Y7, Y5, Y5
+	VBROADCASTSS bits_4b40007f<>+0(SB), Y7
+	VADDPS       Y7, Y5, Y8
+	VSUBPS       Y7, Y8, Y7
+	VSUBPS       Y7, Y5, Y5
+	VPSLLD       $0x17, Y8, Y8
+	VBROADCASTSS bits_3aaddd45<>+0(SB), Y7
+	VBROADCASTSS bits_3aaddd45<>+0(SB), Y9
+	VBROADCASTSS bits_3aaddd45<>+0(SB), Y10
+	VBROADCASTSS bits_3aaddd45<>+0(SB), Y11
+	VBROADCASTSS bits_3c1e755f<>+0(SB), Y12
+	VFMADD213PS  Y12, Y0, Y7
+	VFMADD213PS  Y12, Y1, Y9
+	VFMADD213PS  Y12, Y3, Y10
+	VFMADD213PS  Y12, Y5, Y11
+	VBROADCASTSS bits_3d635baa<>+0(SB), Y12
+	VFMADD213PS  Y12, Y0, Y7
+	VFMADD213PS  Y12, Y1, Y9
+	VFMADD213PS  Y12, Y3, Y10
+	VFMADD213PS  Y12, Y5, Y11
+	VBROADCASTSS bits_3e75fcde<>+0(SB), Y12
+	VFMADD213PS  Y12, Y0, Y7
+	VFMADD213PS  Y12, Y1, Y9
+	VFMADD213PS  Y12, Y3, Y10
+	VFMADD213PS  Y12, Y5, Y11
+	VBROADCASTSS bits_3f317215<>+0(SB), Y12
+	VFMADD213PS  Y12, Y0, Y7
+	VFMADD213PS  Y12, Y1, Y9
+	VFMADD213PS  Y12, Y3, Y10
+	VFMADD213PS  Y12, Y5, Y11
+	VBROADCASTSS bits_3f800000<>+0(SB), Y12
+	VFMADD213PS  Y12, Y0, Y7
+	VFMADD213PS  Y12, Y1, Y9
+	VFMADD213PS  Y12, Y3, Y10
+	VFMADD213PS  Y12, Y5, Y11
+	VMULPS       Y7, Y2, Y0
+	VMULPS       Y9, Y4, Y1
+	VMULPS       Y10, Y6, Y2
+	VMULPS       Y11, Y8, Y3
+	VMOVUPS      (CX)(BX*4), Y4
+	VXORPS       Y5, Y5, Y5
+	VMAXPS       Y4, Y5, Y4
+	VMOVUPS      (CX)(BX*4), Y5
+	VBROADCASTSS bits_7fffffff<>+0(SB), Y6
+	VANDPS       Y6, Y5, Y5
+	VBROADCASTSS bits_41580000<>+0(SB), Y6
+	VMINPS       Y5, Y6, Y5
+	VFNMADD231PS Y5, Y0, Y4
+	VMOVUPS      Y4, (AX)(BX*4)
+	VMOVUPS      32(CX)(BX*4), Y0
+	VXORPS       Y4, Y4, Y4
+	VMAXPS       Y0, Y4, Y0
+	VMOVUPS      32(CX)(BX*4), Y4
+	VBROADCASTSS bits_7fffffff<>+0(SB), Y5
+	VANDPS       Y5, Y4, Y4
+	VBROADCASTSS bits_41580000<>+0(SB), Y5
+	VMINPS       Y4, Y5, Y4
+	VFNMADD231PS Y4, Y1, Y0
+	VMOVUPS      Y0, 32(AX)(BX*4)
+	VMOVUPS      64(CX)(BX*4), Y0
+	VXORPS       Y1, Y1, Y1
+	VMAXPS       Y0, Y1, Y0
+	VMOVUPS      64(CX)(BX*4), Y1
+	VBROADCASTSS bits_7fffffff<>+0(SB), Y4
+	VANDPS       Y4, Y1, Y1
+	VBROADCASTSS bits_41580000<>+0(SB), Y4
+	VMINPS       Y1, Y4, Y1
+	VFNMADD231PS Y1, Y2, Y0
+	VMOVUPS      Y0, 64(AX)(BX*4)
+	VMOVUPS      96(CX)(BX*4), Y0
+	VXORPS       Y1, Y1, Y1
+	VMAXPS       Y0, Y1, Y0
+	VMOVUPS      96(CX)(BX*4), Y1
+	VBROADCASTSS bits_7fffffff<>+0(SB), Y2
+	VANDPS       Y2, Y1, Y1
+	VBROADCASTSS bits_41580000<>+0(SB), Y2
+	VMINPS       Y1, Y2, Y1
+	VFNMADD231PS Y1, Y3, Y0
+	VMOVUPS      Y0, 96(AX)(BX*4)
+	ADDQ         $+32, BX
+	SUBQ         $+32, DX
+	JMP          more_68
+
+enough_69:
+more_70:
+	CMPQ         DX, $+8
+	JL           enough_71
+	VMOVUPS      (CX)(BX*4), Y0
+	VBROADCASTSS bits_7fffffff<>+0(SB), Y1
+	VANDPS       Y1, Y0, Y0
+	VBROADCASTSS bits_41580000<>+0(SB), Y1
+	VMINPS       Y0, Y1, Y0
+	VBROADCASTSS bits_b564a3f9<>+0(SB), Y1
+	VBROADCASTSS bits_3798947f<>+0(SB), Y2
+	VFMADD213PS  Y2, Y0, Y1
+	VBROADCASTSS bits_b8ccd1d7<>+0(SB), Y2
+	VFMADD213PS  Y2, Y0, Y1
+	VBROADCASTSS bits_b9a88ffc<>+0(SB), Y2
+	VFMADD213PS  Y2, Y0, Y1
+	VBROADCASTSS bits_3bee1cc2<>+0(SB), Y2
+	VFMADD213PS  Y2, Y0, Y1
+	VBROADCASTSS bits_bd577e65<>+0(SB), Y2
+	VFMADD213PS  Y2, Y0, Y1
+	VBROADCASTSS bits_beeb1981<>+0(SB), Y2
+	VFMADD213PS  Y2, Y0, Y1
+	VBROADCASTSS bits_bf93577e<>+0(SB), Y2
+	VFMADD213PS  Y2, Y0, Y1
+	VBROADCASTSS bits_bf800000<>+0(SB), Y2
+	VFMADD213PS  Y2, Y0, Y1
+	VBROADCASTSS bits_c2fe0000<>+0(SB), Y0
+	VMAXPS       Y1, Y0, Y0
+	VBROADCASTSS bits_4b40007f<>+0(SB), Y1
+	VADDPS       Y1, Y0, Y2
+	VSUBPS       Y1, Y2, Y1
+	VSUBPS       Y1, Y0, Y0
+	VPSLLD       $0x17, Y2, Y2
+	VBROADCASTSS bits_3aaddd45<>+0(SB), Y1
+	VBROADCASTSS bits_3c1e755f<>+0(SB), Y3
+	VFMADD213PS  Y3, Y0, Y1
+	VBROADCASTSS bits_3d635baa<>+0(SB), Y3
+	VFMADD213PS  Y3, Y0, Y1
+	VBROADCASTSS bits_3e75fcde<>+0(SB), Y3
+	VFMADD213PS  Y3, Y0, Y1
+	VBROADCASTSS bits_3f317215<>+0(SB), Y3
+	VFMADD213PS  Y3, Y0, Y1
+	VBROADCASTSS bits_3f800000<>+0(SB), Y3
+	VFMADD213PS  Y3, Y0, Y1
+	VMULPS       Y1, Y2, Y0
+	VMOVUPS      (CX)(BX*4), Y1
+	VXORPS       Y2, Y2, Y2
+	VMAXPS       Y1, Y2, Y1
+	VMOVUPS      (CX)(BX*4), Y2
+	VBROADCASTSS bits_7fffffff<>+0(SB), Y3
+	VANDPS       Y3, Y2, Y2
+	VBROADCASTSS bits_41580000<>+0(SB), Y3
+	VMINPS       Y2, Y3, Y2
+	VFNMADD231PS Y2, Y0, Y1
+	VMOVUPS      Y1, (AX)(BX*4)
+	ADDQ         $+8, BX
+	SUBQ         $+8, DX
+	JMP          more_70
+
+enough_71:
+	TESTQ        DX, DX
+	JZ           done_72
+	LEAQ         steps<>+0(SB), SI
+	NEGQ         DX
+	VMOVUPS      32(SI)(DX*4), Y0
+	VMASKMOVPS   (CX)(BX*4), Y0, Y1
+	VBROADCASTSS bits_7fffffff<>+0(SB), Y2
+	VANDPS       Y2, Y1, Y1
+	VBROADCASTSS bits_41580000<>+0(SB), Y2
+	VMINPS       Y1, Y2, Y1
+	VBROADCASTSS bits_b564a3f9<>+0(SB), Y2
+	VBROADCASTSS bits_3798947f<>+0(SB), Y3
+	VFMADD213PS  Y3, Y1, Y2
+	VBROADCASTSS bits_b8ccd1d7<>+0(SB), Y3
+	VFMADD213PS  Y3, Y1, Y2
+	VBROADCASTSS bits_b9a88ffc<>+0(SB), Y3
+	VFMADD213PS  Y3, Y1, Y2
+	VBROADCASTSS bits_3bee1cc2<>+0(SB), Y3
+	VFMADD213PS  Y3, Y1, Y2
+	VBROADCASTSS bits_bd577e65<>+0(SB), Y3
+	VFMADD213PS  Y3, Y1, Y2
+	VBROADCASTSS bits_beeb1981<>+0(SB), Y3
+	VFMADD213PS  Y3, Y1, Y2
+	VBROADCASTSS bits_bf93577e<>+0(SB), Y3
+	VFMADD213PS  Y3, Y1, Y2
+	VBROADCASTSS bits_bf800000<>+0(SB), Y3
+	VFMADD213PS  Y3, Y1, Y2
+	VBROADCASTSS bits_c2fe0000<>+0(SB), Y1
+	VMAXPS       Y2, Y1, Y1
+	VBROADCASTSS bits_4b40007f<>+0(SB), Y2
+	VADDPS       Y2, Y1, Y3
+	VSUBPS       Y2, Y3, Y2
+	VSUBPS       Y2, Y1, Y1
+	VPSLLD       $0x17, Y3, Y3
+	VBROADCASTSS bits_3aaddd45<>+0(SB), Y2
+	VBROADCASTSS bits_3c1e755f<>+0(SB), Y4
+	VFMADD213PS  Y4, Y1, Y2
+	VBROADCASTSS bits_3d635baa<>+0(SB), Y4
+	VFMADD213PS  Y4, Y1, Y2
+	VBROADCASTSS bits_3e75fcde<>+0(SB), Y4
+	VFMADD213PS  Y4, Y1, Y2
+	VBROADCASTSS bits_3f317215<>+0(SB), Y4
+	VFMADD213PS  Y4, Y1, Y2
+	VBROADCASTSS bits_3f800000<>+0(SB), Y4
+	VFMADD213PS  Y4, Y1, Y2
+	VMULPS       Y2, Y3, Y1
+	VMASKMOVPS   (CX)(BX*4), Y0, Y2
+	VXORPS       Y3, Y3, Y3
+	VMAXPS       Y2, Y3, Y2
+	VMASKMOVPS   (CX)(BX*4), Y0, Y3
+	VBROADCASTSS bits_7fffffff<>+0(SB), Y4
+	VANDPS       Y4, Y3, Y3
+	VBROADCASTSS bits_41580000<>+0(SB), Y4
+	VMINPS       Y3, Y4, Y3
+	VFNMADD231PS Y3, Y1, Y2
+	VMASKMOVPS   Y2, Y0, (AX)(BX*4)
+
+done_72:
+	VZEROUPPER
+	RET
+
+DATA bits_41580000<>+0(SB)/4, $0x41580000
+GLOBL bits_41580000<>(SB), RODATA|NOPTR, $4
+
+DATA bits_b564a3f9<>+0(SB)/4, $0xb564a3f9
+GLOBL bits_b564a3f9<>(SB), RODATA|NOPTR, $4
+
+DATA bits_3798947f<>+0(SB)/4, $0x3798947f
+GLOBL bits_3798947f<>(SB), RODATA|NOPTR, $4
+
+DATA bits_b8ccd1d7<>+0(SB)/4, $0xb8ccd1d7
+GLOBL bits_b8ccd1d7<>(SB), RODATA|NOPTR, $4
+
+DATA bits_b9a88ffc<>+0(SB)/4, $0xb9a88ffc
+GLOBL bits_b9a88ffc<>(SB), RODATA|NOPTR, $4
+
+DATA bits_3bee1cc2<>+0(SB)/4, $0x3bee1cc2
+GLOBL bits_3bee1cc2<>(SB), RODATA|NOPTR, $4
+
+DATA bits_bd577e65<>+0(SB)/4, $0xbd577e65
+GLOBL bits_bd577e65<>(SB), RODATA|NOPTR, $4
+
+DATA bits_beeb1981<>+0(SB)/4, $0xbeeb1981
+GLOBL bits_beeb1981<>(SB), RODATA|NOPTR, $4
+
+DATA bits_bf93577e<>+0(SB)/4, $0xbf93577e
+GLOBL bits_bf93577e<>(SB), RODATA|NOPTR, $4
+
+DATA bits_bf800000<>+0(SB)/4, $0xbf800000
+GLOBL bits_bf800000<>(SB), RODATA|NOPTR, $4
+
+DATA bits_c2fe0000<>+0(SB)/4, $0xc2fe0000
+GLOBL bits_c2fe0000<>(SB), RODATA|NOPTR, $4
+
+DATA bits_4b40007f<>+0(SB)/4, $0x4b40007f
+GLOBL bits_4b40007f<>(SB), RODATA|NOPTR, $4
+
+DATA bits_3aaddd45<>+0(SB)/4, $0x3aaddd45
+GLOBL bits_3aaddd45<>(SB), RODATA|NOPTR, $4
+
+DATA bits_3c1e755f<>+0(SB)/4, $0x3c1e755f
+GLOBL bits_3c1e755f<>(SB), RODATA|NOPTR, $4
+
+DATA bits_3d635baa<>+0(SB)/4, $0x3d635baa
+GLOBL bits_3d635baa<>(SB), RODATA|NOPTR, $4
+
+DATA bits_3e75fcde<>+0(SB)/4, $0x3e75fcde
+GLOBL bits_3e75fcde<>(SB), RODATA|NOPTR, $4
+
+DATA bits_3f317215<>+0(SB)/4, $0x3f317215
+GLOBL bits_3f317215<>(SB), RODATA|NOPTR, $4
+
+// func geluGradientAVX2(dst *float32, x *float32, y *float32, n int)
+// Requires: AVX, AVX2, FMA3
+TEXT ·geluGradientAVX2(SB), NOSPLIT, $0-32
+	MOVQ dst+0(FP), AX
+	MOVQ x+8(FP), CX
+	MOVQ y+16(FP), DX
+	MOVQ n+24(FP), BX
+	XORQ SI, SI
+
+more_73:
+	CMPQ         BX, $+32
+	JL           enough_74
+	VMOVUPS      (CX)(SI*4), Y0
+	VBROADCASTSS bits_7fffffff<>+0(SB), Y1
+	VANDPS       Y1, Y0, Y0
+	VBROADCASTSS bits_41580000<>+0(SB), Y1
+	VMINPS       Y0, Y1, Y0
+	VMOVUPS      32(CX)(SI*4), Y1
+	VBROADCASTSS bits_7fffffff<>+0(SB), Y2
+	VANDPS       Y2, Y1, Y1
+	VBROADCASTSS bits_41580000<>+0(SB), Y2
+	VMINPS       Y1, Y2, Y1
+	VMOVUPS      64(CX)(SI*4), Y2
+	VBROADCASTSS bits_7fffffff<>+0(SB), Y3
+	VANDPS       Y3, Y2, Y2
+	VBROADCASTSS bits_41580000<>+0(SB), Y3
+	VMINPS       Y2, Y3, Y2
+	VMOVUPS      96(CX)(SI*4), Y3
+	VBROADCASTSS bits_7fffffff<>+0(SB), Y4
+	VANDPS       Y4, Y3, Y3
+	VBROADCASTSS bits_41580000<>+0(SB), Y4
+	VMINPS       Y3, Y4, Y3
+	VMULPS       Y0, Y0, Y0
+	VBROADCASTSS bits_bf38aa3b<>+0(SB), Y4
+	VMULPS       Y4, Y0, Y0
+	VMULPS       Y1, Y1, Y1
+	VBROADCASTSS bits_bf38aa3b<>+0(SB), Y4
+	VMULPS       Y4, Y1, Y1
+	VMULPS       Y2, Y2, Y2
+	VBROADCASTSS bits_bf38aa3b<>+0(SB), Y4
+	VMULPS       Y4, Y2, Y2
+	VMULPS       Y3, Y3, Y3
+	VBROADCASTSS bits_bf38aa3b<>+0(SB), Y4
+	VMULPS       Y4, Y3, Y3
+	VBROADCASTSS bits_c2fe0000<>+0(SB), Y4
+	VMAXPS       Y0, Y4, Y0
+	VBROADCASTSS bits_4b40007f<>+0(SB), Y4
+	VADDPS       Y4, Y0, Y5
+	VSUBPS       Y4, Y5, Y4
+	VSUBPS       Y4, Y0, Y0
+	VPSLLD       $0x17, Y5, Y5
+	VBROADCASTSS bits_c2fe0000<>+0(SB), Y4
+	VMAXPS       Y1, Y4, Y1
+	VBROADCASTSS bits_4b40007f<>+0(SB), Y4
+	VADDPS       Y4, Y1, Y6
+	VSUBPS       Y4, Y6, Y4
+	VSUBPS       Y4, Y1, Y1
+	VPSLLD       $0x17, Y6, Y6
+	VBROADCASTSS bits_c2fe0000<>+0(SB), Y4
+	VMAXPS       Y2, Y4, Y2
+	VBROADCASTSS bits_4b40007f<>+0(SB), Y4
+	VADDPS       Y4, Y2, Y7
+	VSUBPS       Y4, Y7, Y4
+	VSUBPS       Y4, Y2, Y2
+	VPSLLD       $0x17, Y7, Y7
+	VBROADCASTSS bits_c2fe0000<>+0(SB), Y4
+	VMAXPS       Y3, Y4, Y3
+	VBROADCASTSS bits_4b40007f<>+0(SB), Y4
+	VADDPS       Y4, Y3, Y8
+	VSUBPS       Y4, Y8, Y4
+	VSUBPS       Y4, Y3, Y3
+	VPSLLD       $0x17, Y8, Y8
+	VBROADCASTSS bits_3aaddd45<>+0(SB), Y4
+	VBROADCASTSS bits_3aaddd45<>+0(SB), Y9
+	VBROADCASTSS bits_3aaddd45<>+0(SB), Y10
+	VBROADCASTSS bits_3aaddd45<>+0(SB), Y11
+	VBROADCASTSS bits_3c1e755f<>+0(SB), Y12
+	VFMADD213PS  Y12, Y0, Y4
+	VFMADD213PS  Y12, Y1, Y9
+	VFMADD213PS  Y12, Y2, Y10
+	VFMADD213PS  Y12, Y3, Y11
+	VBROADCASTSS bits_3d635baa<>+0(SB), Y12
+	VFMADD213PS  Y12, Y0, Y4
+	VFMADD213PS  Y12, Y1, Y9
+	VFMADD213PS  Y12, Y2, Y10
+	VFMADD213PS  Y12, Y3, Y11
+	VBROADCASTSS bits_3e75fcde<>+0(SB), Y12
+	VFMADD213PS  Y12, Y0, Y4
+	VFMADD213PS  Y12, Y1, Y9
+	VFMADD213PS  Y12, Y2, Y10
+	VFMADD213PS  Y12, Y3, Y11
+	VBROADCASTSS bits_3f317215<>+0(SB), Y12
+	VFMADD213PS  Y12, Y0, Y4
+	VFMADD213PS  Y12, Y1, Y9
+	VFMADD213PS  Y12, Y2, Y10
+	VFMADD213PS  Y12, Y3, Y11
+	VBROADCASTSS bits_3f800000<>+0(SB), Y12
+	VFMADD213PS  Y12, Y0, Y4
+	VFMADD213PS  Y12, Y1, Y9
+	VFMADD213PS  Y12, Y2, Y10
+	VFMADD213PS  Y12, Y3, Y11
+	VMULPS       Y4, Y5, Y0
+	VMULPS       Y9, Y6, Y1
+	VMULPS       Y10, Y7, Y2
+	VMULPS       Y11, Y8, Y3
+	VMOVUPS      (CX)(SI*4), Y4
+	VBROADCASTSS bits_7fffffff<>+0(SB), Y5
+	VANDPS       Y5, Y4, Y4
+	VBROADCASTSS bits_41580000<>+0(SB), Y5
+	VMINPS       Y4, Y5, Y4
+	VMOVUPS      32(CX)(SI*4), Y5
+	VBROADCASTSS bits_7fffffff<>+0(SB), Y6
+	VANDPS       Y6, Y5, Y5
+	VBROADCASTSS bits_41580000<>+0(SB), Y6
+	VMINPS       Y5, Y6, Y5
+	VMOVUPS      64(CX)(SI*4), Y6
+	VBROADCASTSS bits_7fffffff<>+0(SB), Y7
+	VANDPS       Y7, Y6, Y6
+	VBROADCASTSS bits_41580000<>+0(SB), Y7
+	VMINPS       Y6, Y7, Y6
+	VMOVUPS      96(CX)(SI*4), Y7
+	VBROADCASTSS bits_7fffffff<>+0(SB), Y8
+	VANDPS       Y8, Y7, Y7
+	VBROADCASTSS bits_41580000<>+0(SB), Y8
+	VMINPS       Y7, Y8, Y7
+	VBROADCASTSS bits_b70b7dc5<>+0(SB), Y8
+	VBROADCASTSS bits_b70b7dc5<>+0(SB), Y9
+	VBROADCASTSS bits_b70b7dc5<>+0(SB), Y10
+	VBROADCASTSS bits_b70b7dc5<>+0(SB), Y11
+	VBROADCASTSS bits_39235c26<>+0(SB), Y12
+	VFMADD213PS  Y12, Y4, Y8
+	VFMADD213PS  Y12, Y5, Y9
+	VFMADD213PS  Y12, Y6, Y10
+	VFMADD213PS  Y12, Y7, Y11
+	VBROADCASTSS bits_baa9cb40<>+0(SB), Y12
+	VFMADD213PS  Y12, Y4, Y8
+	VFMADD213PS  Y12, Y5, Y9
+	VFMADD213PS  Y12, Y6, Y10
+	VFMADD213PS  Y12, Y7, Y11
+	VBROADCASTSS bits_3bd3d347<>+0(SB), Y12
+	VFMADD213PS  Y12, Y4, Y8
+	VFMADD213PS  Y12, Y5, Y9
+	VFMADD213PS  Y12, Y6, Y10
+	VFMADD213PS  Y12, Y7, Y11
+	VBROADCASTSS bits_bcb76ae0<>+0(SB), Y12
+	VFMADD213PS  Y12, Y4, Y8
+	VFMADD213PS  Y12, Y5, Y9
+	VFMADD213PS  Y12, Y6, Y10
+	VFMADD213PS  Y12, Y7, Y11
+	VBROADCASTSS bits_3d747206<>+0(SB), Y12
+	VFMADD213PS  Y12, Y4, Y8
+	VFMADD213PS  Y12, Y5, Y9
+	VFMADD213PS  Y12, Y6, Y10
+	VFMADD213PS  Y12, Y7, Y11
+	VBROADCASTSS bits_be070ec3<>+0(SB), Y12
+	VFMADD213PS  Y12, Y4, Y8
+	VFMADD213PS  Y12, Y5, Y9
+	VFMADD213PS  Y12, Y6, Y10
+	VFMADD213PS  Y12, Y7, Y11
+	VBROADCASTSS bits_3e7fc9d5<>+0(SB), Y12
+	VFMADD213PS  Y12, Y4, Y8
+	VFMADD213PS  Y12, Y5, Y9
+	VFMADD213PS  Y12, Y6, Y10
+	VFMADD213PS  Y12, Y7, Y11
+	VBROADCASTSS bits_bf4c4148<>+0(SB), Y12
+	VFMADD213PS  Y12, Y4, Y8
+	VFMADD213PS  Y12, Y5, Y9
+	VFMADD213PS  Y12, Y6, Y10
+	VFMADD213PS  Y12, Y7, Y11
+	VBROADCASTSS bits_3f000000<>+0(SB), Y12
+	VFMADD213PS  Y12, Y4, Y8
+	VFMADD213PS  Y12, Y5, Y9
+	VFMADD213PS  Y12, Y6, Y10
+	VFMADD213PS  Y12, Y7, Y11
+	VMULPS       Y0, Y8, Y0
+	VMOVUPS      (CX)(SI*4), Y4
+	VXORPS       Y5, Y5, Y5
+	VCMPPS       $0x11, Y5, Y4, Y4
+	VBROADCASTSS bits_3f800000<>+0(SB), Y5
+	VSUBPS       Y0, Y5, Y5
+	VBLENDVPS    Y4, Y0, Y5, Y0
+	VMOVUPS      (DX)(SI*4), Y4
+	VMULPS       Y4, Y0, Y0
+	VMOVUPS      Y0, (AX)(SI*4)
+	VMULPS       Y1, Y9, Y0
+	VMOVUPS      32(CX)(SI*4), Y1
+	VXORPS       Y4, Y4, Y4
+	VCMPPS       $0x11, Y4, Y1, Y1
+	VBROADCASTSS bits_3f800000<>+0(SB), Y4
+	VSUBPS       Y0, Y4, Y4
+	VBLENDVPS    Y1, Y0, Y4, Y0
+	VMOVUPS      32(DX)(SI*4), Y1
+	VMULPS       Y1, Y0, Y0
+	VMOVUPS      Y0, 32(AX)(SI*4)
+	VMULPS       Y2, Y10, Y0
+	VMOVUPS      64(CX)(SI*4), Y1
+	VXORPS       Y2, Y2, Y2
+	VCMPPS       $0x11, Y2, Y1, Y1
+	VBROADCASTSS bits_3f800000<>+0(SB), Y2
+	VSUBPS       Y0, Y2, Y2
+	VBLENDVPS    Y1, Y0, Y2, Y0
+	VMOVUPS      64(DX)(SI*4), Y1
+	VMULPS       Y1, Y0, Y0
+	VMOVUPS      Y0, 64(AX)(SI*4)
+	VMULPS       Y3, Y11, Y0
+	VMOVUPS      96(CX)(SI*4), Y1
+	VXORPS       Y2, Y2, Y2
+	VCMPPS       $0x11, Y2, Y1, Y1
+	VBROADCASTSS bits_3f800000<>+0(SB), Y2
+	VSUBPS       Y0, Y2, Y2
+	VBLENDVPS    Y1, Y0, Y2, Y0
+	VMOVUPS      96(DX)(SI*4), Y1
+	VMULPS       Y1, Y0, Y0
+	VMOVUPS      Y0, 96(AX)(SI*4)
+	ADDQ         $+32, SI
+	SUBQ         $+32, BX
+	JMP          more_73
+
+enough_74:
+more_75:
+	CMPQ         BX, $+8
+	JL           enough_76
+	VMOVUPS      (CX)(SI*4), Y0
+	VBROADCASTSS bits_7fffffff<>+0(SB), Y1
+	VANDPS       Y1, Y0, Y0
+	VBROADCASTSS bits_41580000<>+0(SB), Y1
+	VMINPS       Y0, Y1, Y0
+	VMULPS       Y0, Y0, Y0
+	VBROADCASTSS bits_bf38aa3b<>+0(SB), Y1
+	VMULPS       Y1, Y0, Y0
+	VBROADCASTSS bits_c2fe0000<>+0(SB), Y1
+	VMAXPS       Y0, Y1, Y0
+	VBROADCASTSS bits_4b40007f<>+0(SB), Y1
+	VADDPS       Y1, Y0, Y2
+	VSUBPS       Y1, Y2, Y1
+	VSUBPS       Y1, Y0, Y0
+	VPSLLD       $0x17, Y2, Y2
+	VBROADCASTSS bits_3aaddd45<>+0(SB), Y1
+	VBROADCASTSS bits_3c1e755f<>+0(SB), Y3
+	VFMADD213PS  Y3, Y0, Y1
+	VBROADCASTSS bits_3d635baa<>+0(SB), Y3
+	VFMADD213PS  Y3, Y0, Y1
+	VBROADCASTSS bits_3e75fcde<>+0(SB), Y3
+	VFMADD213PS  Y3, Y0, Y1
+	VBROADCASTSS bits_3f317215<>+0(SB), Y3
+	VFMADD213PS  Y3, Y0, Y1
+	VBROADCASTSS bits_3f800000<>+0(SB), Y3
+	VFMADD213PS  Y3, Y0, Y1
+	VMULPS       Y1, Y2, Y0
+	VMOVUPS      (CX)(SI*4), Y1
+	VBROADCASTSS bits_7fffffff<>+0(SB), Y2
+	VANDPS       Y2, Y1, Y1
+	VBROADCASTSS bits_41580000<>+0(SB), Y2
+	VMINPS       Y1, Y2, Y1
+	VBROADCASTSS bits_b70b7dc5<>+0(SB), Y2
+	VBROADCASTSS bits_39235c26<>+0(SB), Y3
+	VFMADD213PS  Y3, Y1, Y2
+	VBROADCASTSS bits_baa9cb40<>+0(SB), Y3
+	VFMADD213PS  Y3, Y1, Y2
+	VBROADCASTSS bits_3bd3d347<>+0(SB), Y3
+	VFMADD213PS  Y3, Y1, Y2
+	VBROADCASTSS bits_bcb76ae0<>+0(SB), Y3
+	VFMADD213PS  Y3, Y1, Y2
+	VBROADCASTSS bits_3d747206<>+0(SB), Y3
+	VFMADD213PS  Y3, Y1, Y2
+	VBROADCASTSS bits_be070ec3<>+0(SB), Y3
+	VFMADD213PS  Y3, Y1, Y2
+	VBROADCASTSS bits_3e7fc9d5<>+0(SB), Y3
+	VFMADD213PS  Y3, Y1, Y2
+	VBROADCASTSS bits_bf4c4148<>+0(SB), Y3
+	VFMADD213PS  Y3, Y1, Y2
+	VBROADCASTSS bits_3f000000<>+0(SB), Y3
+	VFMADD213PS  Y3, Y1, Y2
+	VMULPS       Y0, Y2, Y0
+	VMOVUPS      (CX)(SI*4), Y1
+	VXORPS       Y2, Y2, Y2
+	VCMPPS       $0x11, Y2, Y1, Y1
+	VBROADCASTSS bits_3f800000<>+0(SB), Y2
+	VSUBPS       Y0, Y2, Y2
+	VBLENDVPS    Y1, Y0, Y2, Y0
+	VMOVUPS      (DX)(SI*4), Y1
+	VMULPS       Y1, Y0, Y0
+	VMOVUPS      Y0, (AX)(SI*4)
+	ADDQ         $+8, SI
+	SUBQ         $+8, BX
+	JMP          more_75
+
+enough_76:
+	TESTQ        BX, BX
+	JZ           done_77
+	LEAQ         steps<>+0(SB), DI
+	NEGQ         BX
+	VMOVUPS      32(DI)(BX*4), Y0
+	VMASKMOVPS   (CX)(SI*4), Y0, Y1
+	VBROADCASTSS bits_7fffffff<>+0(SB), Y2
+	VANDPS       Y2, Y1, Y1
+	VBROADCASTSS bits_41580000<>+0(SB), Y2
+	VMINPS       Y1, Y2, Y1
+	VMULPS       Y1, Y1, Y1
+	VBROADCASTSS bits_bf38aa3b<>+0(SB), Y2
+	VMULPS       Y2, Y1, Y1
+	VBROADCASTSS bits_c2fe0000<>+0(SB), Y2
+	VMAXPS       Y1, Y2, Y1
+	VBROADCASTSS bits_4b40007f<>+0(SB), Y2
+	VADDPS       Y2, Y1, Y3
+	VSUBPS       Y2, Y3, Y2
+	VSUBPS       Y2, Y1, Y1
+	VPSLLD       $0x17, Y3, Y3
+	VBROADCASTSS bits_3aaddd45<>+0(SB), Y2
+	VBROADCASTSS bits_3c1e755f<>+0(SB), Y4
+	VFMADD213PS  Y4, Y1, Y2
+	VBROADCASTSS bits_3d635baa<>+0(SB), Y4
+	VFMADD213PS  Y4, Y1, Y2
+	VBROADCASTSS bits_3e75fcde<>+0(SB), Y4
+	VFMADD213PS  Y4, Y1, Y2
+	VBROADCASTSS bits_3f317215<>+0(SB), Y4
+	VFMADD213PS  Y4, Y1, Y2
+	VBROADCASTSS bits_3f800000<>+0(SB), Y4
+	VFMADD213PS  Y4, Y1, Y2
+	VMULPS       Y2, Y3, Y1
+	VMASKMOVPS   (CX)(SI*4), Y0, Y2
+	VBROADCASTSS bits_7fffffff<>+0(SB), Y3
+	VANDPS       Y3, Y2, Y2
+	VBROADCASTSS bits_41580000<>+0(SB), Y3
+	VMINPS       Y2, Y3, Y2
+	VBROADCASTSS bits_b70b7dc5<>+0(SB), Y3
+	VBROADCASTSS bits_39235c26<>+0(SB), Y4
+	VFMADD213PS  Y4, Y2, Y3
+	VBROADCASTSS bits_baa9cb40<>+0(SB), Y4
+	VFMADD213PS  Y4, Y2, Y3
+	VBROADCASTSS bits_3bd3d347<>+0(SB), Y4
+	VFMADD213PS  Y4, Y2, Y3
+	VBROADCASTSS bits_bcb76ae0<>+0(SB), Y4
+	VFMADD213PS  Y4, Y2, Y3
+	VBROADCASTSS bits_3d747206<>+0(SB), Y4
+	VFMADD213PS  Y4, Y2, Y3
+	VBROADCASTSS bits_be070ec3<>+0(SB), Y4
+	VFMADD213PS  Y4, Y2, Y3
+	VBROADCASTSS bits_3e7fc9d5<>+0(SB), Y4
+	VFMADD213PS  Y4, Y2, Y3
+	VBROADCASTSS bits_bf4c4148<>+0(SB), Y4
+	VFMADD213PS  Y4, Y2, Y3
+	VBROADCASTSS bits_3f000000<>+0(SB), Y4
+	VFMADD213PS  Y4, Y2, Y3
+	VMULPS       Y1, Y3, Y1
+	VMASKMOVPS   (CX)(SI*4), Y0, Y2
+	VXORPS       Y3, Y3, Y3
+	VCMPPS       $0x11, Y3, Y2, Y2
+	VBROADCASTSS bits_3f800000<>+0(SB), Y3
+	VSUBPS       Y1, Y3, Y3
+	VBLENDVPS    Y2, Y1, Y3, Y1
+	VMASKMOVPS   (DX)(SI*4), Y0, Y2
+	VMULPS       Y2, Y1, Y1
+	VMASKMOVPS   Y1, Y0, (AX)(SI*4)
+
+done_77:
+	VZEROUPPER
+	RET
+
+DATA bits_bf38aa3b<>+0(SB)/4, $0xbf38aa3b
+GLOBL bits_bf38aa3b<>(SB), RODATA|NOPTR, $4
+
+DATA bits_b70b7dc5<>+0(SB)/4, $0xb70b7dc5
+GLOBL bits_b70b7dc5<>(SB), RODATA|NOPTR, $4
+
+DATA bits_39235c26<>+0(SB)/4, $0x39235c26
+GLOBL bits_39235c26<>(SB), RODATA|NOPTR, $4
+
+DATA bits_baa9cb40<>+0(SB)/4, $0xbaa9cb40
+GLOBL bits_baa9cb40<>(SB), RODATA|NOPTR, $4
+
+DATA bits_3bd3d347<>+0(SB)/4, $0x3bd3d347
+GLOBL bits_3bd3d347<>(SB), RODATA|NOPTR, $4
+
+DATA bits_bcb76ae0<>+0(SB)/4, $0xbcb76ae0
+GLOBL bits_bcb76ae0<>(SB), RODATA|NOPTR, $4
+
+DATA bits_3d747206<>+0(SB)/4, $0x3d747206
+GLOBL bits_3d747206<>(SB), RODATA|NOPTR, $4
+
+DATA bits_be070ec3<>+0(SB)/4, $0xbe070ec3
+GLOBL bits_be070ec3<>(SB), RODATA|NOPTR, $4
+
+DATA bits_3e7fc9d5<>+0(SB)/4, $0x3e7fc9d5
+GLOBL bits_3e7fc9d5<>(SB), RODATA|NOPTR, $4
+
+DATA bits_bf4c4148<>+0(SB)/4, $0xbf4c4148
+GLOBL bits_bf4c4148<>(SB), RODATA|NOPTR, $4
+
+DATA bits_3f000000<>+0(SB)/4, $0x3f000000
+GLOBL bits_3f000000<>(SB), RODATA|NOPTR, $4
 
 // func scaleAVX2(dst *float32, x *float32, a float32, n int)
 // Requires: AVX
@@ -2526,9 +2754,9 @@ TEXT ·scaleAVX2(SB), NOSPLIT, $0-32
 	MOVQ         n+24(FP), DX
 	XORQ         BX, BX
 
-more_74:
+more_78:
 	CMPQ    DX, $+32
-	JL      enough_75
+	JL      enough_79
 	VMOVUPS (CX)(BX*4), Y1
 	VMULPS  Y0, Y1, Y1
 	VMOVUPS Y1, (AX)(BX*4)
@@ -2543,22 +2771,22 @@ more_74:
 	VMOVUPS Y1, 96(AX)(BX*4)
 	ADDQ    $+32, BX
 	SUBQ    $+32, DX
-	JMP     more_74
+	JMP     more_78
 
-enough_75:
-more_76:
+enough_79:
+more_80:
 	CMPQ    DX, $+8
-	JL      enough_77
+	JL      enough_81
 	VMOVUPS (CX)(BX*4), Y1
 	VMULPS  Y0, Y1, Y1
 	VMOVUPS Y1, (AX)(BX*4)
 	ADDQ    $+8, BX
 	SUBQ    $+8, DX
-	JMP     more_76
+	JMP     more_80
 
-enough_77:
+enough_81:
 	TESTQ      DX, DX
-	JZ         done_78
+	JZ         done_82
 	LEAQ       steps<>+0(SB), SI
 	NEGQ       DX
 	VMOVUPS    32(SI)(DX*4), Y1
@@ -2566,7 +2794,7 @@ enough_77:
 	VMULPS     Y0, Y2, Y0
 	VMASKMOVPS Y0, Y1, (AX)(BX*4)
 
-done_78:
+done_82:
 	VZEROUPPER
 	RET
 
@@ -2579,9 +2807,9 @@ TEXT ·addScaledAVX2(SB), NOSPLIT, $0-32
 	MOVQ         n+24(FP), DX
 	XORQ         BX, BX
 
-more_79:
+more_83:
 	CMPQ        DX, $+32
-	JL          enough_80
+	JL          enough_84
 	VMOVUPS     (CX)(BX*4), Y1
 	VMOVUPS     (AX)(BX*4), Y2
 	VMOVAPS     Y2, Y2
@@ -2604,12 +2832,12 @@ more_79:
 	VMOVUPS     Y2, 96(AX)(BX*4)
 	ADDQ        $+32, BX
 	SUBQ        $+32, DX
-	JMP         more_79
+	JMP         more_83
 
-enough_80:
-more_81:
+enough_84:
+more_85:
 	CMPQ        DX, $+8
-	JL          enough_82
+	JL          enough_86
 	VMOVUPS     (CX)(BX*4), Y1
 	VMOVUPS     (AX)(BX*4), Y2
 	VMOVAPS     Y2, Y2
@@ -2617,11 +2845,11 @@ more_81:
 	VMOVUPS     Y2, (AX)(BX*4)
 	ADDQ        $+8, BX
 	SUBQ        $+8, DX
-	JMP         more_81
+	JMP         more_85
 
-enough_82:
+enough_86:
 	TESTQ       DX, DX
-	JZ          done_83
+	JZ          done_87
 	LEAQ        steps<>+0(SB), SI
 	NEGQ        DX
 	VMOVUPS     32(SI)(DX*4), Y1
@@ -2631,7 +2859,7 @@ enough_82:
 	VFMADD231PS Y2, Y0, Y3
 	VMASKMOVPS  Y3, Y1, (AX)(BX*4)
 
-done_83:
+done_87:
 	VZEROUPPER
 	RET
 
@@ -2643,18 +2871,18 @@ TEXT ·addRowsAVX2(SB), NOSPLIT, $0-32
 	MOVQ rows+16(FP), DX
 	MOVQ n+24(FP), BX
 
-rows_84:
+rows_88:
 	CMPQ DX, $+4
-	JL   no_rows_85
+	JL   no_rows_89
 	LEAQ (CX)(BX*4), SI
 	LEAQ (SI)(BX*4), DI
 	LEAQ (DI)(BX*4), R8
 	XORQ R9, R9
 	MOVQ BX, R10
 
-more_86:
+more_90:
 	CMPQ    R10, $+32
-	JL      enough_87
+	JL      enough_91
 	VMOVUPS (CX)(R9*4), Y0
 	VMOVUPS (SI)(R9*4), Y1
 	VADDPS  Y1, Y0, Y0
@@ -2697,12 +2925,12 @@ more_86:
 	VMOVUPS Y0, 96(AX)(R9*4)
 	ADDQ    $+32, R9
 	SUBQ    $+32, R10
-	JMP     more_86
+	JMP     more_90
 
-enough_87:
-more_88:
+enough_91:
+more_92:
 	CMPQ    R10, $+8
-	JL      enough_89
+	JL      enough_93
 	VMOVUPS (CX)(R9*4), Y0
 	VMOVUPS (SI)(R9*4), Y1
 	VADDPS  Y1, Y0, Y0
@@ -2715,11 +2943,11 @@ more_88:
 	VMOVUPS Y0, (AX)(R9*4)
 	ADDQ    $+8, R9
 	SUBQ    $+8, R10
-	JMP     more_88
+	JMP     more_92
 
-enough_89:
+enough_93:
 	TESTQ      R10, R10
-	JZ         done_90
+	JZ         done_94
 	LEAQ       steps<>+0(SB), R11
 	NEGQ       R10
 	VMOVUPS    32(R11)(R10*4), Y0
@@ -2734,21 +2962,21 @@ enough_89:
 	VADDPS     Y1, Y3, Y1
 	VMASKMOVPS Y1, Y0, (AX)(R9*4)
 
-done_90:
+done_94:
 	LEAQ (R8)(BX*4), CX
 	SUBQ $+4, DX
-	JMP  rows_84
+	JMP  rows_88
 
-no_rows_85:
-rows_91:
+no_rows_89:
+rows_95:
 	CMPQ DX, $+1
-	JL   no_rows_92
+	JL   no_rows_96
 	XORQ SI, SI
 	MOVQ BX, DI
 
-more_93:
+more_97:
 	CMPQ    DI, $+32
-	JL      enough_94
+	JL      enough_98
 	VMOVUPS (AX)(SI*4), Y0
 	VMOVUPS (CX)(SI*4), Y1
 	VADDPS  Y1, Y0, Y0
@@ -2767,23 +2995,23 @@ more_93:
 	VMOVUPS Y0, 96(AX)(SI*4)
 	ADDQ    $+32, SI
 	SUBQ    $+32, DI
-	JMP     more_93
+	JMP     more_97
 
-enough_94:
-more_95:
+enough_98:
+more_99:
 	CMPQ    DI, $+8
-	JL      enough_96
+	JL      enough_100
 	VMOVUPS (AX)(SI*4), Y0
 	VMOVUPS (CX)(SI*4), Y1
 	VADDPS  Y1, Y0, Y0
 	VMOVUPS Y0, (AX)(SI*4)
 	ADDQ    $+8, SI
 	SUBQ    $+8, DI
-	JMP     more_95
+	JMP     more_99
 
-enough_96:
+enough_100:
 	TESTQ      DI, DI
-	JZ         done_97
+	JZ         done_101
 	LEAQ       steps<>+0(SB), R8
 	NEGQ       DI
 	VMOVUPS    32(R8)(DI*4), Y0
@@ -2792,12 +3020,12 @@ enough_96:
 	VADDPS     Y2, Y1, Y1
 	VMASKMOVPS Y1, Y0, (AX)(SI*4)
 
-done_97:
+done_101:
 	LEAQ (CX)(BX*4), CX
 	SUBQ $+1, DX
-	JMP  rows_91
+	JMP  rows_95
 
-no_rows_92:
+no_rows_96:
 	VZEROUPPER
 	RET
 
@@ -2813,9 +3041,9 @@ TEXT ·sumAVX2(SB), NOSPLIT, $0-20
 	MOVQ    n+8(FP), CX
 	XORQ    DX, DX
 
-more_98:
+more_102:
 	CMPQ    CX, $+32
-	JL      enough_99
+	JL      enough_103
 	VMOVUPS (AX)(DX*4), Y4
 	VADDPS  Y4, Y1, Y1
 	VMOVUPS 32(AX)(DX*4), Y4
@@ -2826,28 +3054,28 @@ more_98:
 	VADDPS  Y4, Y0, Y0
 	ADDQ    $+32, DX
 	SUBQ    $+32, CX
-	JMP     more_98
+	JMP     more_102
 
-enough_99:
-more_100:
+enough_103:
+more_104:
 	CMPQ    CX, $+8
-	JL      enough_101
+	JL      enough_105
 	VMOVUPS (AX)(DX*4), Y4
 	VADDPS  Y4, Y1, Y1
 	ADDQ    $+8, DX
 	SUBQ    $+8, CX
-	JMP     more_100
+	JMP     more_104
 
-enough_101:
+enough_105:
 	TESTQ      CX, CX
-	JZ         done_102
+	JZ         done_106
 	LEAQ       steps<>+0(SB), BX
 	NEGQ       CX
 	VMOVUPS    32(BX)(CX*4), Y4
 	VMASKMOVPS (AX)(DX*4), Y4, Y4
 	VADDPS     Y4, Y1, Y1
 
-done_102:
+done_106:
 	VADDPS     Y3, Y1, Y1
 	VADDPS     Y0, Y2, Y0
 	VADDPS     Y0, Y1, Y0
@@ -2873,9 +3101,9 @@ TEXT ·sumSquaresAVX2(SB), NOSPLIT, $0-20
 	MOVQ    n+8(FP), CX
 	XORQ    DX, DX
 
-more_103:
+more_107:
 	CMPQ        CX, $+32
-	JL          enough_104
+	JL          enough_108
 	VMOVUPS     (AX)(DX*4), Y4
 	VFMADD231PS Y4, Y4, Y1
 	VMOVUPS     32(AX)(DX*4), Y4
@@ -2886,28 +3114,28 @@ more_103:
 	VFMADD231PS Y4, Y4, Y0
 	ADDQ        $+32, DX
 	SUBQ        $+32, CX
-	JMP         more_103
+	JMP         more_107
 
-enough_104:
-more_105:
+enough_108:
+more_109:
 	CMPQ        CX, $+8
-	JL          enough_106
+	JL          enough_110
 	VMOVUPS     (AX)(DX*4), Y4
 	VFMADD231PS Y4, Y4, Y1
 	ADDQ        $+8, DX
 	SUBQ        $+8, CX
-	JMP         more_105
+	JMP         more_109
 
-enough_106:
+enough_110:
 	TESTQ       CX, CX
-	JZ          done_107
+	JZ          done_111
 	LEAQ        steps<>+0(SB), BX
 	NEGQ        CX
 	VMOVUPS     32(BX)(CX*4), Y4
 	VMASKMOVPS  (AX)(DX*4), Y4, Y4
 	VFMADD231PS Y4, Y4, Y1
 
-done_107:
+done_111:
 	VADDPS     Y3, Y1, Y1
 	VADDPS     Y0, Y2, Y0
 	VADDPS     Y0, Y1, Y0
@@ -2934,9 +3162,9 @@ TEXT ·sumDeviationsAVX2(SB), NOSPLIT, $0-28
 	MOVQ         n+16(FP), CX
 	XORQ         DX, DX
 
-more_108:
+more_112:
 	CMPQ        CX, $+32
-	JL          enough_109
+	JL          enough_113
 	VMOVUPS     (AX)(DX*4), Y5
 	VSUBPS      Y0, Y5, Y5
 	VFMADD231PS Y5, Y5, Y2
@@ -2951,22 +3179,22 @@ more_108:
 	VFMADD231PS Y5, Y5, Y1
 	ADDQ        $+32, DX
 	SUBQ        $+32, CX
-	JMP         more_108
+	JMP         more_112
 
-enough_109:
-more_110:
+enough_113:
+more_114:
 	CMPQ        CX, $+8
-	JL          enough_111
+	JL          enough_115
 	VMOVUPS     (AX)(DX*4), Y5
 	VSUBPS      Y0, Y5, Y5
 	VFMADD231PS Y5, Y5, Y2
 	ADDQ        $+8, DX
 	SUBQ        $+8, CX
-	JMP         more_110
+	JMP         more_114
 
-enough_111:
+enough_115:
 	TESTQ       CX, CX
-	JZ          done_112
+	JZ          done_116
 	LEAQ        steps<>+0(SB), BX
 	NEGQ        CX
 	VMOVUPS     32(BX)(CX*4), Y5
@@ -2975,7 +3203,7 @@ enough_111:
 	VANDPS      Y0, Y5, Y0
 	VFMADD231PS Y0, Y0, Y2
 
-done_112:
+done_116:
 	VADDPS     Y4, Y2, Y0
 	VADDPS     Y1, Y3, Y1
 	VADDPS     Y1, Y0, Y0
@@ -3002,9 +3230,9 @@ TEXT ·dotAVX2(SB), NOSPLIT, $0-28
 	MOVQ    n+16(FP), DX
 	XORQ    BX, BX
 
-more_113:
+more_117:
 	CMPQ        DX, $+32
-	JL          enough_114
+	JL          enough_118
 	VMOVUPS     (CX)(BX*4), Y4
 	VMOVUPS     (AX)(BX*4), Y5
 	VFMADD231PS Y4, Y5, Y1
@@ -3019,22 +3247,22 @@ more_113:
 	VFMADD231PS Y4, Y5, Y0
 	ADDQ        $+32, BX
 	SUBQ        $+32, DX
-	JMP         more_113
+	JMP         more_117
 
-enough_114:
-more_115:
+enough_118:
+more_119:
 	CMPQ        DX, $+8
-	JL          enough_116
+	JL          enough_120
 	VMOVUPS     (CX)(BX*4), Y4
 	VMOVUPS     (AX)(BX*4), Y5
 	VFMADD231PS Y4, Y5, Y1
 	ADDQ        $+8, BX
 	SUBQ        $+8, DX
-	JMP         more_115
+	JMP         more_119
 
-enough_116:
+enough_120:
 	TESTQ       DX, DX
-	JZ          done_117
+	JZ          done_121
 	LEAQ        steps<>+0(SB), SI
 	NEGQ        DX
 	VMOVUPS     32(SI)(DX*4), Y4
@@ -3042,7 +3270,7 @@ enough_116:
 	VMASKMOVPS  (AX)(BX*4), Y4, Y4
 	VFMADD231PS Y5, Y4, Y1
 
-done_117:
+done_121:
 	VADDPS     Y3, Y1, Y1
 	VADDPS     Y0, Y2, Y0
 	VADDPS     Y0, Y1, Y0
@@ -3068,9 +3296,9 @@ TEXT ·largestAVX2(SB), NOSPLIT, $0-20
 	VMOVAPS      Y0, Y4
 	XORQ         DX, DX
 
-more_118:
+more_122:
 	CMPQ      CX, $+32
-	JL        enough_119
+	JL        enough_123
 	VMOVUPS   (AX)(DX*4), Y5
 	VCMPPS    $0x03, Y1, Y5, Y6
 	VADDPS    Y1, Y5, Y7
@@ -3097,12 +3325,12 @@ more_118:
 	VMOVAPS   Y4, Y4
 	ADDQ      $+32, DX
 	SUBQ      $+32, CX
-	JMP       more_118
+	JMP       more_122
 
-enough_119:
-more_120:
+enough_123:
+more_124:
 	CMPQ      CX, $+8
-	JL        enough_121
+	JL        enough_125
 	VMOVUPS   (AX)(DX*4), Y5
 	VCMPPS    $0x03, Y1, Y5, Y6
 	VADDPS    Y1, Y5, Y7
@@ -3111,11 +3339,11 @@ more_120:
 	VMOVAPS   Y1, Y1
 	ADDQ      $+8, DX
 	SUBQ      $+8, CX
-	JMP       more_120
+	JMP       more_124
 
-enough_121:
+enough_125:
 	TESTQ      CX, CX
-	JZ         done_122
+	JZ         done_126
 	LEAQ       steps<>+0(SB), BX
 	NEGQ       CX
 	VMOVUPS    32(BX)(CX*4), Y5
@@ -3127,7 +3355,7 @@ enough_121:
 	VBLENDVPS  Y5, Y6, Y0, Y0
 	VMOVAPS    Y0, Y1
 
-done_122:
+done_126:
 	VCMPPS     $0x03, Y3, Y1, Y0
 	VADDPS     Y3, Y1, Y5
 	VMAXPS     Y1, Y3, Y1
@@ -3173,9 +3401,9 @@ TEXT ·softmaxAVX2(SB), NOSPLIT, $0-32
 	XORQ         BX, BX
 	MOVQ         DX, SI
 
-more_123:
+more_127:
 	CMPQ      SI, $+32
-	JL        enough_124
+	JL        enough_128
 	VMOVUPS   (CX)(BX*4), Y5
 	VCMPPS    $0x03, Y1, Y5, Y6
 	VADDPS    Y1, Y5, Y7
@@ -3202,12 +3430,12 @@ more_123:
 	VMOVAPS   Y4, Y4
 	ADDQ      $+32, BX
 	SUBQ      $+32, SI
-	JMP       more_123
+	JMP       more_127
 
-enough_124:
-more_125:
+enough_128:
+more_129:
 	CMPQ      SI, $+8
-	JL        enough_126
+	JL        enough_130
 	VMOVUPS   (CX)(BX*4), Y5
 	VCMPPS    $0x03, Y1, Y5, Y6
 	VADDPS    Y1, Y5, Y7
@@ -3216,11 +3444,11 @@ more_125:
 	VMOVAPS   Y1, Y1
 	ADDQ      $+8, BX
 	SUBQ      $+8, SI
-	JMP       more_125
+	JMP       more_129
 
-enough_126:
+enough_130:
 	TESTQ      SI, SI
-	JZ         done_127
+	JZ         done_131
 	LEAQ       steps<>+0(SB), DI
 	NEGQ       SI
 	VMOVUPS    32(DI)(SI*4), Y5
@@ -3232,7 +3460,7 @@ enough_126:
 	VBLENDVPS  Y5, Y6, Y0, Y0
 	VMOVAPS    Y0, Y1
 
-done_127:
+done_131:
 	VCMPPS     $0x03, Y3, Y1, Y0
 	VADDPS     Y3, Y1, Y5
 	VMAXPS     Y1, Y3, Y1
@@ -3265,9 +3493,9 @@ done_127:
 	XORQ       BX, BX
 	MOVQ       DX, SI
 
-more_128:
+more_132:
 	CMPQ         SI, $+8
-	JL           enough_129
+	JL           enough_133
 	VMOVUPS      (CX)(BX*4), Y2
 	VSUBPS       Y0, Y2, Y2
 	VBROADCASTSS bits_42b20000<>+0(SB), Y3
@@ -3311,11 +3539,11 @@ more_128:
 	VADDPS       Y2, Y1, Y1
 	ADDQ         $+8, BX
 	SUBQ         $+8, SI
-	JMP          more_128
+	JMP          more_132
 
-enough_129:
+enough_133:
 	TESTQ        SI, SI
-	JZ           done_130
+	JZ           done_134
 	LEAQ         steps<>+0(SB), DI
 	NEGQ         SI
 	VMOVUPS      32(DI)(SI*4), Y2
@@ -3362,7 +3590,7 @@ enough_129:
 	VANDPS       Y0, Y2, Y0
 	VADDPS       Y0, Y1, Y1
 
-done_130:
+done_134:
 	VPERM2F128   $0x01, Y1, Y1, Y0
 	VADDPS       Y0, Y1, Y0
 	VSHUFPS      $0x4e, Y0, Y0, Y1
@@ -3374,9 +3602,9 @@ done_130:
 	VDIVPS       Y0, Y1, Y0
 	XORQ         CX, CX
 
-more_131:
+more_135:
 	CMPQ    DX, $+32
-	JL      enough_132
+	JL      enough_136
 	VMOVUPS (AX)(CX*4), Y1
 	VMULPS  Y0, Y1, Y1
 	VMOVUPS Y1, (AX)(CX*4)
@@ -3391,22 +3619,22 @@ more_131:
 	VMOVUPS Y1, 96(AX)(CX*4)
 	ADDQ    $+32, CX
 	SUBQ    $+32, DX
-	JMP     more_131
+	JMP     more_135
 
-enough_132:
-more_133:
+enough_136:
+more_137:
 	CMPQ    DX, $+8
-	JL      enough_134
+	JL      enough_138
 	VMOVUPS (AX)(CX*4), Y1
 	VMULPS  Y0, Y1, Y1
 	VMOVUPS Y1, (AX)(CX*4)
 	ADDQ    $+8, CX
 	SUBQ    $+8, DX
-	JMP     more_133
+	JMP     more_137
 
-enough_134:
+enough_138:
 	TESTQ      DX, DX
-	JZ         done_135
+	JZ         done_139
 	LEAQ       steps<>+0(SB), BX
 	NEGQ       DX
 	VMOVUPS    32(BX)(DX*4), Y1
@@ -3414,7 +3642,7 @@ enough_134:
 	VMULPS     Y0, Y2, Y0
 	VMASKMOVPS Y0, Y1, (AX)(CX*4)
 
-done_135:
+done_139:
 	VZEROUPPER
 	RET
 
@@ -3428,9 +3656,9 @@ TEXT ·expShiftedAVX2(SB), NOSPLIT, $0-36
 	MOVQ         n+24(FP), DX
 	XORQ         BX, BX
 
-more_136:
+more_140:
 	CMPQ         DX, $+8
-	JL           enough_137
+	JL           enough_141
 	VMOVUPS      (CX)(BX*4), Y2
 	VSUBPS       Y0, Y2, Y2
 	VBROADCASTSS bits_42b20000<>+0(SB), Y3
@@ -3474,11 +3702,11 @@ more_136:
 	VADDPS       Y2, Y1, Y1
 	ADDQ         $+8, BX
 	SUBQ         $+8, DX
-	JMP          more_136
+	JMP          more_140
 
-enough_137:
+enough_141:
 	TESTQ        DX, DX
-	JZ           done_138
+	JZ           done_142
 	LEAQ         steps<>+0(SB), SI
 	NEGQ         DX
 	VMOVUPS      32(SI)(DX*4), Y2
@@ -3525,7 +3753,7 @@ enough_137:
 	VANDPS       Y0, Y2, Y0
 	VADDPS       Y0, Y1, Y1
 
-done_138:
+done_142:
 	VPERM2F128 $0x01, Y1, Y1, Y0
 	VADDPS     Y0, Y1, Y0
 	VSHUFPS    $0x4e, Y0, Y0, Y1
@@ -3545,9 +3773,9 @@ TEXT ·sumExpAVX2(SB), NOSPLIT, $0-28
 	MOVQ         n+16(FP), CX
 	XORQ         DX, DX
 
-more_139:
+more_143:
 	CMPQ         CX, $+8
-	JL           enough_140
+	JL           enough_144
 	VMOVUPS      (AX)(DX*4), Y2
 	VSUBPS       Y0, Y2, Y2
 	VBROADCASTSS bits_42b20000<>+0(SB), Y3
@@ -3590,11 +3818,11 @@ more_139:
 	VADDPS       Y2, Y1, Y1
 	ADDQ         $+8, DX
 	SUBQ         $+8, CX
-	JMP          more_139
+	JMP          more_143
 
-enough_140:
+enough_144:
 	TESTQ        CX, CX
-	JZ           done_141
+	JZ           done_145
 	LEAQ         steps<>+0(SB), BX
 	NEGQ         CX
 	VMOVUPS      32(BX)(CX*4), Y2
@@ -3640,7 +3868,7 @@ enough_140:
 	VANDPS       Y0, Y2, Y0
 	VADDPS       Y0, Y1, Y1
 
-done_141:
+done_145:
 	VPERM2F128 $0x01, Y1, Y1, Y0
 	VADDPS     Y0, Y1, Y0
 	VSHUFPS    $0x4e, Y0, Y0, Y1
@@ -3666,9 +3894,9 @@ TEXT ·softmaxGradientAVX2(SB), NOSPLIT, $0-32
 	XORQ    SI, SI
 	MOVQ    BX, DI
 
-more_142:
+more_146:
 	CMPQ        DI, $+32
-	JL          enough_143
+	JL          enough_147
 	VMOVUPS     (CX)(SI*4), Y4
 	VMOVUPS     (DX)(SI*4), Y5
 	VFMADD231PS Y4, Y5, Y1
@@ -3683,22 +3911,22 @@ more_142:
 	VFMADD231PS Y4, Y5, Y0
 	ADDQ        $+32, SI
 	SUBQ        $+32, DI
-	JMP         more_142
+	JMP         more_146
 
-enough_143:
-more_144:
+enough_147:
+more_148:
 	CMPQ        DI, $+8
-	JL          enough_145
+	JL          enough_149
 	VMOVUPS     (CX)(SI*4), Y4
 	VMOVUPS     (DX)(SI*4), Y5
 	VFMADD231PS Y4, Y5, Y1
 	ADDQ        $+8, SI
 	SUBQ        $+8, DI
-	JMP         more_144
+	JMP         more_148
 
-enough_145:
+enough_149:
 	TESTQ       DI, DI
-	JZ          done_146
+	JZ          done_150
 	LEAQ        steps<>+0(SB), R8
 	NEGQ        DI
 	VMOVUPS     32(R8)(DI*4), Y4
@@ -3706,7 +3934,7 @@ enough_145:
 	VMASKMOVPS  (DX)(SI*4), Y4, Y4
 	VFMADD231PS Y5, Y4, Y1
 
-done_146:
+done_150:
 	VADDPS     Y3, Y1, Y1
 	VADDPS     Y0, Y2, Y0
 	VADDPS     Y0, Y1, Y0
@@ -3718,9 +3946,9 @@ done_146:
 	VADDPS     Y1, Y0, Y0
 	XORQ       SI, SI
 
-more_147:
+more_151:
 	CMPQ    BX, $+32
-	JL      enough_148
+	JL      enough_152
 	VMOVUPS (CX)(SI*4), Y1
 	VMOVUPS (DX)(SI*4), Y2
 	VSUBPS  Y0, Y2, Y2
@@ -3743,12 +3971,12 @@ more_147:
 	VMOVUPS Y1, 96(AX)(SI*4)
 	ADDQ    $+32, SI
 	SUBQ    $+32, BX
-	JMP     more_147
+	JMP     more_151
 
-enough_148:
-more_149:
+enough_152:
+more_153:
 	CMPQ    BX, $+8
-	JL      enough_150
+	JL      enough_154
 	VMOVUPS (CX)(SI*4), Y1
 	VMOVUPS (DX)(SI*4), Y2
 	VSUBPS  Y0, Y2, Y2
@@ -3756,11 +3984,11 @@ more_149:
 	VMOVUPS Y1, (AX)(SI*4)
 	ADDQ    $+8, SI
 	SUBQ    $+8, BX
-	JMP     more_149
+	JMP     more_153
 
-enough_150:
+enough_154:
 	TESTQ      BX, BX
-	JZ         done_151
+	JZ         done_155
 	LEAQ       steps<>+0(SB), DI
 	NEGQ       BX
 	VMOVUPS    32(DI)(BX*4), Y1
@@ -3770,7 +3998,7 @@ enough_150:
 	VMULPS     Y0, Y2, Y0
 	VMASKMOVPS Y0, Y1, (AX)(SI*4)
 
-done_151:
+done_155:
 	VZEROUPPER
 	RET
 
@@ -3786,9 +4014,9 @@ TEXT ·normalizeAVX2(SB), NOSPLIT, $0-48
 	MOVQ         n+40(FP), SI
 	XORQ         DI, DI
 
-more_152:
+more_156:
 	CMPQ        SI, $+32
-	JL          enough_153
+	JL          enough_157
 	VMOVUPS     (CX)(DI*4), Y2
 	VSUBPS      Y0, Y2, Y2
 	VMULPS      Y1, Y2, Y2
@@ -3823,12 +4051,12 @@ more_152:
 	VMOVUPS     Y4, 96(AX)(DI*4)
 	ADDQ        $+32, DI
 	SUBQ        $+32, SI
-	JMP         more_152
+	JMP         more_156
 
-enough_153:
-more_154:
+enough_157:
+more_158:
 	CMPQ        SI, $+8
-	JL          enough_155
+	JL          enough_159
 	VMOVUPS     (CX)(DI*4), Y2
 	VSUBPS      Y0, Y2, Y2
 	VMULPS      Y1, Y2, Y2
@@ -3839,11 +4067,11 @@ more_154:
 	VMOVUPS     Y4, (AX)(DI*4)
 	ADDQ        $+8, DI
 	SUBQ        $+8, SI
-	JMP         more_154
+	JMP         more_158
 
-enough_155:
+enough_159:
 	TESTQ       SI, SI
-	JZ          done_156
+	JZ          done_160
 	LEAQ        steps<>+0(SB), R8
 	NEGQ        SI
 	VMOVUPS     32(R8)(SI*4), Y2
@@ -3856,7 +4084,7 @@ enough_155:
 	VFMADD231PS Y0, Y1, Y3
 	VMASKMOVPS  Y3, Y2, (AX)(DI*4)
 
-done_156:
+done_160:
 	VZEROUPPER
 	RET
 
@@ -3870,9 +4098,9 @@ TEXT ·normalizeGainAVX2(SB), NOSPLIT, $0-40
 	MOVQ         n+32(FP), BX
 	XORQ         SI, SI
 
-more_157:
+more_161:
 	CMPQ    BX, $+32
-	JL      enough_158
+	JL      enough_162
 	VMOVUPS (CX)(SI*4), Y1
 	VMULPS  Y0, Y1, Y1
 	VMOVUPS (DX)(SI*4), Y2
@@ -3895,12 +4123,12 @@ more_157:
 	VMOVUPS Y1, 96(AX)(SI*4)
 	ADDQ    $+32, SI
 	SUBQ    $+32, BX
-	JMP     more_157
+	JMP     more_161
 
-enough_158:
-more_159:
+enough_162:
+more_163:
 	CMPQ    BX, $+8
-	JL      enough_160
+	JL      enough_164
 	VMOVUPS (CX)(SI*4), Y1
 	VMULPS  Y0, Y1, Y1
 	VMOVUPS (DX)(SI*4), Y2
@@ -3908,11 +4136,11 @@ more_159:
 	VMOVUPS Y1, (AX)(SI*4)
 	ADDQ    $+8, SI
 	SUBQ    $+8, BX
-	JMP     more_159
+	JMP     more_163
 
-enough_160:
+enough_164:
 	TESTQ      BX, BX
-	JZ         done_161
+	JZ         done_165
 	LEAQ       steps<>+0(SB), DI
 	NEGQ       BX
 	VMOVUPS    32(DI)(BX*4), Y1
@@ -3922,7 +4150,7 @@ enough_160:
 	VMULPS     Y2, Y0, Y0
 	VMASKMOVPS Y0, Y1, (AX)(SI*4)
 
-done_161:
+done_165:
 	VZEROUPPER
 	RET
 
@@ -3943,9 +4171,9 @@ TEXT ·normSumsAVX2(SB), NOSPLIT, $0-48
 	MOVQ         n+32(FP), BX
 	XORQ         SI, SI
 
-more_162:
+more_166:
 	CMPQ        BX, $+16
-	JL          enough_163
+	JL          enough_167
 	VMOVUPS     (DX)(SI*4), Y6
 	VMOVUPS     (CX)(SI*4), Y7
 	VMULPS      Y7, Y6, Y6
@@ -3962,12 +4190,12 @@ more_162:
 	VFMADD231PS Y6, Y7, Y4
 	ADDQ        $+16, SI
 	SUBQ        $+16, BX
-	JMP         more_162
+	JMP         more_166
 
-enough_163:
-more_164:
+enough_167:
+more_168:
 	CMPQ        BX, $+8
-	JL          enough_165
+	JL          enough_169
 	VMOVUPS     (DX)(SI*4), Y6
 	VMOVUPS     (CX)(SI*4), Y7
 	VMULPS      Y7, Y6, Y6
@@ -3977,11 +4205,11 @@ more_164:
 	VFMADD231PS Y6, Y7, Y5
 	ADDQ        $+8, SI
 	SUBQ        $+8, BX
-	JMP         more_164
+	JMP         more_168
 
-enough_165:
+enough_169:
 	TESTQ       BX, BX
-	JZ          done_166
+	JZ          done_170
 	LEAQ        steps<>+0(SB), DI
 	NEGQ        BX
 	VMOVUPS     32(DI)(BX*4), Y6
@@ -3993,7 +4221,7 @@ enough_165:
 	VSUBPS      Y0, Y6, Y0
 	VFMADD231PS Y7, Y0, Y5
 
-done_166:
+done_170:
 	VADDPS     Y2, Y3, Y0
 	VPERM2F128 $0x01, Y0, Y0, Y2
 	VADDPS     Y2, Y0, Y0
@@ -4031,9 +4259,9 @@ TEXT ·normGradientAVX2(SB), NOSPLIT, $0-56
 	MOVQ         n+48(FP), SI
 	XORQ         DI, DI
 
-more_167:
+more_171:
 	CMPQ         SI, $+16
-	JL           enough_168
+	JL           enough_172
 	VMOVUPS      (BX)(DI*4), Y4
 	VMOVUPS      (DX)(DI*4), Y5
 	VBROADCASTSS bits_80000000<>+0(SB), Y6
@@ -4060,12 +4288,12 @@ more_167:
 	VMOVUPS      Y4, 32(AX)(DI*4)
 	ADDQ         $+16, DI
 	SUBQ         $+16, SI
-	JMP          more_167
+	JMP          more_171
 
-enough_168:
-more_169:
+enough_172:
+more_173:
 	CMPQ         SI, $+8
-	JL           enough_170
+	JL           enough_174
 	VMOVUPS      (BX)(DI*4), Y4
 	VMOVUPS      (DX)(DI*4), Y5
 	VBROADCASTSS bits_80000000<>+0(SB), Y6
@@ -4080,11 +4308,11 @@ more_169:
 	VMOVUPS      Y4, (AX)(DI*4)
 	ADDQ         $+8, DI
 	SUBQ         $+8, SI
-	JMP          more_169
+	JMP          more_173
 
-enough_170:
+enough_174:
 	TESTQ        SI, SI
-	JZ           done_171
+	JZ           done_175
 	LEAQ         steps<>+0(SB), R8
 	NEGQ         SI
 	VMOVUPS      32(R8)(SI*4), Y4
@@ -4101,7 +4329,7 @@ enough_170:
 	VMULPS       Y2, Y1, Y0
 	VMASKMOVPS   Y0, Y4, (AX)(DI*4)
 
-done_171:
+done_175:
 	VZEROUPPER
 	RET
 
@@ -4116,9 +4344,9 @@ TEXT ·addNormalizedAVX2(SB), NOSPLIT, $0-40
 	MOVQ         n+32(FP), BX
 	XORQ         SI, SI
 
-more_172:
+more_176:
 	CMPQ        BX, $+32
-	JL          enough_173
+	JL          enough_177
 	VMOVUPS     (CX)(SI*4), Y2
 	VSUBPS      Y0, Y2, Y2
 	VMULPS      Y1, Y2, Y2
@@ -4153,12 +4381,12 @@ more_172:
 	VMOVUPS     Y4, 96(AX)(SI*4)
 	ADDQ        $+32, SI
 	SUBQ        $+32, BX
-	JMP         more_172
+	JMP         more_176
 
-enough_173:
-more_174:
+enough_177:
+more_178:
 	CMPQ        BX, $+8
-	JL          enough_175
+	JL          enough_179
 	VMOVUPS     (CX)(SI*4), Y2
 	VSUBPS      Y0, Y2, Y2
 	VMULPS      Y1, Y2, Y2
@@ -4169,11 +4397,11 @@ more_174:
 	VMOVUPS     Y4, (AX)(SI*4)
 	ADDQ        $+8, SI
 	SUBQ        $+8, BX
-	JMP         more_174
+	JMP         more_178
 
-enough_175:
+enough_179:
 	TESTQ       BX, BX
-	JZ          done_176
+	JZ          done_180
 	LEAQ        steps<>+0(SB), DI
 	NEGQ        BX
 	VMOVUPS     32(DI)(BX*4), Y2
@@ -4186,7 +4414,7 @@ enough_175:
 	VFMADD231PS Y0, Y1, Y3
 	VMASKMOVPS  Y3, Y2, (AX)(SI*4)
 
-done_176:
+done_180:
 	VZEROUPPER
 	RET
 
@@ -4200,9 +4428,9 @@ TEXT ·affineAVX2(SB), NOSPLIT, $0-32
 	MOVQ         n+24(FP), DX
 	XORQ         BX, BX
 
-more_177:
+more_181:
 	CMPQ        DX, $+32
-	JL          enough_178
+	JL          enough_182
 	VMOVUPS     (CX)(BX*4), Y2
 	VMOVAPS     Y1, Y3
 	VFMADD231PS Y2, Y0, Y3
@@ -4221,23 +4449,23 @@ more_177:
 	VMOVUPS     Y3, 96(AX)(BX*4)
 	ADDQ        $+32, BX
 	SUBQ        $+32, DX
-	JMP         more_177
+	JMP         more_181
 
-enough_178:
-more_179:
+enough_182:
+more_183:
 	CMPQ        DX, $+8
-	JL          enough_180
+	JL          enough_184
 	VMOVUPS     (CX)(BX*4), Y2
 	VMOVAPS     Y1, Y3
 	VFMADD231PS Y2, Y0, Y3
 	VMOVUPS     Y3, (AX)(BX*4)
 	ADDQ        $+8, BX
 	SUBQ        $+8, DX
-	JMP         more_179
+	JMP         more_183
 
-enough_180:
+enough_184:
 	TESTQ       DX, DX
-	JZ          done_181
+	JZ          done_185
 	LEAQ        steps<>+0(SB), SI
 	NEGQ        DX
 	VMOVUPS     32(SI)(DX*4), Y2
@@ -4246,7 +4474,7 @@ enough_180:
 	VFMADD231PS Y3, Y0, Y1
 	VMASKMOVPS  Y1, Y2, (AX)(BX*4)
 
-done_181:
+done_185:
 	VZEROUPPER
 	RET
 
@@ -4260,9 +4488,9 @@ TEXT ·affineReLUAVX2(SB), NOSPLIT, $0-32
 	MOVQ         n+24(FP), DX
 	XORQ         BX, BX
 
-more_182:
+more_186:
 	CMPQ        DX, $+32
-	JL          enough_183
+	JL          enough_187
 	VMOVUPS     (CX)(BX*4), Y2
 	VMOVAPS     Y1, Y3
 	VFMADD231PS Y2, Y0, Y3
@@ -4289,12 +4517,12 @@ more_182:
 	VMOVUPS     Y2, 96(AX)(BX*4)
 	ADDQ        $+32, BX
 	SUBQ        $+32, DX
-	JMP         more_182
+	JMP         more_186
 
-enough_183:
-more_184:
+enough_187:
+more_188:
 	CMPQ        DX, $+8
-	JL          enough_185
+	JL          enough_189
 	VMOVUPS     (CX)(BX*4), Y2
 	VMOVAPS     Y1, Y3
 	VFMADD231PS Y2, Y0, Y3
@@ -4303,11 +4531,11 @@ more_184:
 	VMOVUPS     Y2, (AX)(BX*4)
 	ADDQ        $+8, BX
 	SUBQ        $+8, DX
-	JMP         more_184
+	JMP         more_188
 
-enough_185:
+enough_189:
 	TESTQ       DX, DX
-	JZ          done_186
+	JZ          done_190
 	LEAQ        steps<>+0(SB), SI
 	NEGQ        DX
 	VMOVUPS     32(SI)(DX*4), Y2
@@ -4318,7 +4546,7 @@ enough_185:
 	VMAXPS      Y1, Y0, Y0
 	VMASKMOVPS  Y0, Y2, (AX)(BX*4)
 
-done_186:
+done_190:
 	VZEROUPPER
 	RET
 
@@ -4341,9 +4569,9 @@ TEXT ·sumsAboutAVX2(SB), NOSPLIT, $0-40
 	MOVQ         n+24(FP), DX
 	XORQ         BX, BX
 
-more_187:
+more_191:
 	CMPQ        DX, $+32
-	JL          enough_188
+	JL          enough_192
 	VMOVUPS     (CX)(BX*4), Y9
 	VADDPS      Y9, Y2, Y2
 	VMOVUPS     (AX)(BX*4), Y10
@@ -4366,12 +4594,12 @@ more_187:
 	VFMADD231PS Y9, Y10, Y5
 	ADDQ        $+32, BX
 	SUBQ        $+32, DX
-	JMP         more_187
+	JMP         more_191
 
-enough_188:
-more_189:
+enough_192:
+more_193:
 	CMPQ        DX, $+8
-	JL          enough_190
+	JL          enough_194
 	VMOVUPS     (CX)(BX*4), Y9
 	VADDPS      Y9, Y2, Y2
 	VMOVUPS     (AX)(BX*4), Y10
@@ -4379,11 +4607,11 @@ more_189:
 	VFMADD231PS Y9, Y10, Y6
 	ADDQ        $+8, BX
 	SUBQ        $+8, DX
-	JMP         more_189
+	JMP         more_193
 
-enough_190:
+enough_194:
 	TESTQ       DX, DX
-	JZ          done_191
+	JZ          done_195
 	LEAQ        steps<>+0(SB), SI
 	NEGQ        DX
 	VMOVUPS     32(SI)(DX*4), Y9
@@ -4393,7 +4621,7 @@ enough_190:
 	VSUBPS      Y0, Y9, Y0
 	VFMADD231PS Y10, Y0, Y6
 
-done_191:
+done_195:
 	VADDPS     Y4, Y2, Y0
 	VADDPS     Y1, Y3, Y1
 	VADDPS     Y1, Y0, Y0
@@ -4429,9 +4657,9 @@ TEXT ·combineAVX2(SB), NOSPLIT, $0-48
 	MOVQ         n+40(FP), BX
 	XORQ         SI, SI
 
-more_192:
+more_196:
 	CMPQ        BX, $+32
-	JL          enough_193
+	JL          enough_197
 	VMOVUPS     (CX)(SI*4), Y3
 	VMOVUPS     (DX)(SI*4), Y4
 	VMOVAPS     Y2, Y5
@@ -4462,12 +4690,12 @@ more_192:
 	VMOVUPS     Y4, 96(AX)(SI*4)
 	ADDQ        $+32, SI
 	SUBQ        $+32, BX
-	JMP         more_192
+	JMP         more_196
 
-enough_193:
-more_194:
+enough_197:
+more_198:
 	CMPQ        BX, $+8
-	JL          enough_195
+	JL          enough_199
 	VMOVUPS     (CX)(SI*4), Y3
 	VMOVUPS     (DX)(SI*4), Y4
 	VMOVAPS     Y2, Y5
@@ -4477,11 +4705,11 @@ more_194:
 	VMOVUPS     Y4, (AX)(SI*4)
 	ADDQ        $+8, SI
 	SUBQ        $+8, BX
-	JMP         more_194
+	JMP         more_198
 
-enough_195:
+enough_199:
 	TESTQ       BX, BX
-	JZ          done_196
+	JZ          done_200
 	LEAQ        steps<>+0(SB), DI
 	NEGQ        BX
 	VMOVUPS     32(DI)(BX*4), Y3
@@ -4493,7 +4721,7 @@ enough_195:
 	VFMADD231PS Y4, Y0, Y1
 	VMASKMOVPS  Y1, Y3, (AX)(SI*4)
 
-done_196:
+done_200:
 	VZEROUPPER
 	RET
 
@@ -4513,9 +4741,9 @@ TEXT ·dropoutAVX2(SB), NOSPLIT, $0-40
 	XORQ         DX, DX
 	MOVQ         n+32(FP), BX
 
-rows_197:
+rows_201:
 	CMPQ         BX, $+32
-	JL           no_rows_198
+	JL           no_rows_202
 	VPADDD       Y0, Y5, Y6
 	VMOVAPS      Y1, Y7
 	VPADDD       Y7, Y6, Y6
@@ -4708,9 +4936,9 @@ rows_197:
 	VPADDD       Y6, Y5, Y5
 	ADDQ         $+32, DX
 	SUBQ         $+32, BX
-	JMP          rows_197
+	JMP          rows_201
 
-no_rows_198:
+no_rows_202:
 	VZEROUPPER
 	RET
 
@@ -4753,7 +4981,7 @@ TEXT ·dotsAVX2(SB), NOSPLIT, $0-48
 	MOVQ x+8(FP), AX
 	XORQ CX, CX
 
-more_199:
+more_203:
 	MOVQ    count+32(FP), BX
 	DECQ    BX
 	LEAQ    (CX), DX
@@ -4846,9 +5074,9 @@ more_199:
 	MOVQ    n+40(FP), R12
 	XORQ    R13, R13
 
-more_200:
+more_204:
 	CMPQ        R12, $+16
-	JL          enough_201
+	JL          enough_205
 	VMOVUPS     (AX)(R13*4), Y8
 	PREFETCHT0  (R8)(R13*4)
 	VMOVUPS     (DX)(R13*4), Y9
@@ -4873,12 +5101,12 @@ more_200:
 	VFMADD231PS Y8, Y9, Y0
 	ADDQ        $+16, R13
 	SUBQ        $+16, R12
-	JMP         more_200
+	JMP         more_204
 
-enough_201:
-more_202:
+enough_205:
+more_206:
 	CMPQ        R12, $+8
-	JL          enough_203
+	JL          enough_207
 	VMOVUPS     (AX)(R13*4), Y8
 	PREFETCHT0  (R8)(R13*4)
 	VMOVUPS     (DX)(R13*4), Y9
@@ -4894,11 +5122,11 @@ more_202:
 	VFMADD231PS Y8, Y9, Y7
 	ADDQ        $+8, R13
 	SUBQ        $+8, R12
-	JMP         more_202
+	JMP         more_206
 
-enough_203:
+enough_207:
 	TESTQ       R12, R12
-	JZ          done_204
+	JZ          done_208
 	LEAQ        steps<>+0(SB), R14
 	NEGQ        R12
 	VMOVUPS     32(R14)(R12*4), Y8
@@ -4916,7 +5144,7 @@ enough_203:
 	VMASKMOVPS  (DI)(R13*4), Y8, Y8
 	VFMADD231PS Y9, Y8, Y7
 
-done_204:
+done_208:
 	VADDPS     Y2, Y1, Y1
 	VPERM2F128 $0x01, Y1, Y1, Y2
 	VADDPS     Y2, Y1, Y1
@@ -4975,7 +5203,7 @@ done_204:
 	VMOVSS     X0, (BX)(DX*4)
 	ADDQ       $+4, CX
 	CMPQ       CX, count+32(FP)
-	JL         more_199
+	JL         more_203
 	VZEROUPPER
 	RET
 
@@ -4985,7 +5213,7 @@ TEXT ·squaredDistancesAVX2(SB), NOSPLIT, $0-48
 	MOVQ x+8(FP), AX
 	XORQ CX, CX
 
-more_205:
+more_209:
 	MOVQ    count+32(FP), BX
 	DECQ    BX
 	LEAQ    (CX), DX
@@ -5078,9 +5306,9 @@ more_205:
 	MOVQ    n+40(FP), R12
 	XORQ    R13, R13
 
-more_206:
+more_210:
 	CMPQ        R12, $+16
-	JL          enough_207
+	JL          enough_211
 	VMOVUPS     (AX)(R13*4), Y8
 	PREFETCHT0  (R8)(R13*4)
 	VMOVUPS     (DX)(R13*4), Y9
@@ -5113,12 +5341,12 @@ more_206:
 	VFMADD231PS Y8, Y8, Y0
 	ADDQ        $+16, R13
 	SUBQ        $+16, R12
-	JMP         more_206
+	JMP         more_210
 
-enough_207:
-more_208:
+enough_211:
+more_212:
 	CMPQ        R12, $+8
-	JL          enough_209
+	JL          enough_213
 	VMOVUPS     (AX)(R13*4), Y8
 	PREFETCHT0  (R8)(R13*4)
 	VMOVUPS     (DX)(R13*4), Y9
@@ -5138,11 +5366,11 @@ more_208:
 	VFMADD231PS Y8, Y8, Y7
 	ADDQ        $+8, R13
 	SUBQ        $+8, R12
-	JMP         more_208
+	JMP         more_212
 
-enough_209:
+enough_213:
 	TESTQ       R12, R12
-	JZ          done_210
+	JZ          done_214
 	LEAQ        steps<>+0(SB), R14
 	NEGQ        R12
 	VMOVUPS     32(R14)(R12*4), Y8
@@ -5164,7 +5392,7 @@ enough_209:
 	VSUBPS      Y9, Y8, Y8
 	VFMADD231PS Y8, Y8, Y7
 
-done_210:
+done_214:
 	VADDPS     Y2, Y1, Y1
 	VPERM2F128 $0x01, Y1, Y1, Y2
 	VADDPS     Y2, Y1, Y1
@@ -5223,7 +5451,7 @@ done_210:
 	VMOVSS     X0, (BX)(DX*4)
 	ADDQ       $+4, CX
 	CMPQ       CX, count+32(FP)
-	JL         more_205
+	JL         more_209
 	VZEROUPPER
 	RET
 
@@ -5235,9 +5463,9 @@ TEXT ·expAVX512(SB), NOSPLIT, $0-24
 	MOVQ n+16(FP), DX
 	XORQ BX, BX
 
-more_211:
+more_215:
 	CMPQ         DX, $+16
-	JL           enough_212
+	JL           enough_216
 	VMOVUPS      (CX)(BX*4), Z0
 	VBROADCASTSS bits_42b20000<>+0(SB), Z1
 	VMINPS       Z0, Z1, Z0
@@ -5269,11 +5497,11 @@ more_211:
 	VMOVUPS      Z0, (AX)(BX*4)
 	ADDQ         $+16, BX
 	SUBQ         $+16, DX
-	JMP          more_211
+	JMP          more_215
 
-enough_212:
+enough_216:
 	TESTQ        DX, DX
-	JZ           done_213
+	JZ           done_217
 	MOVL         $-1, SI
 	BZHIL        DX, SI, SI
 	KMOVW        SI, K1
@@ -5307,7 +5535,7 @@ enough_212:
 	VSCALEFPS    Z1, Z2, Z0
 	VMOVUPS      Z0, K1, (AX)(BX*4)
 
-done_213:
+done_217:
 	VZEROUPPER
 	RET
 
@@ -5319,9 +5547,9 @@ TEXT ·logAVX512(SB), NOSPLIT, $0-24
 	MOVQ n+16(FP), DX
 	XORQ BX, BX
 
-more_214:
+more_218:
 	CMPQ         DX, $+16
-	JL           enough_215
+	JL           enough_219
 	VMOVUPS      (CX)(BX*4), Z0
 	VBROADCASTSS bits_00800000<>+0(SB), Z1
 	VCMPPS       $0x11, Z1, Z0, K1
@@ -5381,11 +5609,11 @@ more_214:
 	VMOVUPS      Z6, (AX)(BX*4)
 	ADDQ         $+16, BX
 	SUBQ         $+16, DX
-	JMP          more_214
+	JMP          more_218
 
-enough_215:
+enough_219:
 	TESTQ        DX, DX
-	JZ           done_216
+	JZ           done_220
 	MOVL         $-1, SI
 	BZHIL        DX, SI, SI
 	KMOVW        SI, K1
@@ -5447,7 +5675,7 @@ enough_215:
 	VBLENDMPS    Z0, Z10, K2, Z11
 	VMOVUPS      Z11, K1, (AX)(BX*4)
 
-done_216:
+done_220:
 	VZEROUPPER
 	RET
 
@@ -5459,9 +5687,9 @@ TEXT ·tanhAVX512(SB), NOSPLIT, $0-24
 	MOVQ n+16(FP), DX
 	XORQ BX, BX
 
-more_217:
+more_221:
 	CMPQ         DX, $+16
-	JL           enough_218
+	JL           enough_222
 	VMOVUPS      (CX)(BX*4), Z0
 	VBROADCASTSS bits_7fffffff<>+0(SB), Z1
 	VANDPS       Z1, Z0, Z1
@@ -5519,11 +5747,11 @@ more_217:
 	VMOVUPS      Z2, (AX)(BX*4)
 	ADDQ         $+16, BX
 	SUBQ         $+16, DX
-	JMP          more_217
+	JMP          more_221
 
-enough_218:
+enough_222:
 	TESTQ        DX, DX
-	JZ           done_219
+	JZ           done_223
 	MOVL         $-1, SI
 	BZHIL        DX, SI, SI
 	KMOVW        SI, K1
@@ -5583,7 +5811,7 @@ enough_218:
 	VBLENDMPS    Z5, Z2, K2, Z3
 	VMOVUPS      Z3, K1, (AX)(BX*4)
 
-done_219:
+done_223:
 	VZEROUPPER
 	RET
 
@@ -5595,9 +5823,9 @@ TEXT ·sigmoidAVX512(SB), NOSPLIT, $0-24
 	MOVQ n+16(FP), DX
 	XORQ BX, BX
 
-more_220:
+more_224:
 	CMPQ         DX, $+16
-	JL           enough_221
+	JL           enough_225
 	VMOVUPS      (CX)(BX*4), Z0
 	VBROADCASTSS bits_80000000<>+0(SB), Z1
 	VORPS        Z1, Z0, Z1
@@ -5638,11 +5866,11 @@ more_220:
 	VMOVUPS      Z0, (AX)(BX*4)
 	ADDQ         $+16, BX
 	SUBQ         $+16, DX
-	JMP          more_220
+	JMP          more_224
 
-enough_221:
+enough_225:
 	TESTQ        DX, DX
-	JZ           done_222
+	JZ           done_226
 	MOVL         $-1, SI
 	BZHIL        DX, SI, SI
 	KMOVW        SI, K1
@@ -5685,7 +5913,7 @@ enough_221:
 	VDIVPS       Z0, Z3, Z0
 	VMOVUPS      Z0, K1, (AX)(BX*4)
 
-done_222:
+done_226:
 	VZEROUPPER
 	RET
 
@@ -5697,9 +5925,9 @@ TEXT ·erfAVX512(SB), NOSPLIT, $0-24
 	MOVQ n+16(FP), DX
 	XORQ BX, BX
 
-more_223:
+more_227:
 	CMPQ         DX, $+16
-	JL           enough_224
+	JL           enough_228
 	VMOVUPS      (CX)(BX*4), Z0
 	VBROADCASTSS bits_7fffffff<>+0(SB), Z1
 	VANDPS       Z1, Z0, Z1
@@ -5749,6 +5977,11 @@ more_223:
 	VBROADCASTSS bits_3f800000<>+0(SB), Z7
 	VFMADD231PS  Z8, Z5, Z7
 	VSCALEFPS    Z6, Z7, Z5
+	VBROADCASTSS bits_3f800000<>+0(SB), Z6
+	VSUBPS       Z5, Z6, Z5
+	VBROADCASTSS bits_80000000<>+0(SB), Z6
+	VANDPS       Z6, Z0, Z6
+	VORPS        Z6, Z5, Z5
 	VBROADCASTSS bits_ba1c7000<>+0(SB), Z6
 	VBROADCASTSS bits_3ba38d2c<>+0(SB), Z7
 	VFMADD231PS  Z6, Z4, Z7
@@ -5762,22 +5995,17 @@ more_223:
 	VFMADD231PS  Z6, Z4, Z7
 	VMOVAPS      Z0, Z4
 	VFMADD231PS  Z7, Z0, Z4
-	VBROADCASTSS bits_3f6d8000<>+0(SB), Z6
-	VCMPPS       $0x11, Z1, Z6, K1
-	VBROADCASTSS bits_3f800000<>+0(SB), Z1
-	VSUBPS       Z5, Z1, Z1
-	VBROADCASTSS bits_80000000<>+0(SB), Z5
-	VANDPS       Z5, Z0, Z0
-	VORPS        Z0, Z1, Z0
-	VBLENDMPS    Z0, Z4, K1, Z2
+	VBROADCASTSS bits_3f6d8000<>+0(SB), Z0
+	VCMPPS       $0x11, Z1, Z0, K1
+	VBLENDMPS    Z5, Z4, K1, Z2
 	VMOVUPS      Z2, (AX)(BX*4)
 	ADDQ         $+16, BX
 	SUBQ         $+16, DX
-	JMP          more_223
+	JMP          more_227
 
-enough_224:
+enough_228:
 	TESTQ        DX, DX
-	JZ           done_225
+	JZ           done_229
 	MOVL         $-1, SI
 	BZHIL        DX, SI, SI
 	KMOVW        SI, K1
@@ -5830,6 +6058,11 @@ enough_224:
 	VBROADCASTSS bits_3f800000<>+0(SB), Z6
 	VFMADD231PS  Z7, Z4, Z6
 	VSCALEFPS    Z5, Z6, Z4
+	VBROADCASTSS bits_3f800000<>+0(SB), Z5
+	VSUBPS       Z4, Z5, Z4
+	VBROADCASTSS bits_80000000<>+0(SB), Z5
+	VANDPS       Z5, Z0, Z5
+	VORPS        Z5, Z4, Z4
 	VBROADCASTSS bits_ba1c7000<>+0(SB), Z5
 	VBROADCASTSS bits_3ba38d2c<>+0(SB), Z6
 	VFMADD231PS  Z5, Z2, Z6
@@ -5843,203 +6076,12 @@ enough_224:
 	VFMADD231PS  Z5, Z2, Z6
 	VMOVAPS      Z0, Z2
 	VFMADD231PS  Z6, Z0, Z2
-	VBROADCASTSS bits_3f6d8000<>+0(SB), Z5
-	VCMPPS       $0x11, Z1, Z5, K2
-	VBROADCASTSS bits_3f800000<>+0(SB), Z1
-	VSUBPS       Z4, Z1, Z1
-	VBROADCASTSS bits_80000000<>+0(SB), Z4
-	VANDPS       Z4, Z0, Z0
-	VORPS        Z0, Z1, Z0
-	VBLENDMPS    Z0, Z2, K2, Z3
+	VBROADCASTSS bits_3f6d8000<>+0(SB), Z0
+	VCMPPS       $0x11, Z1, Z0, K2
+	VBLENDMPS    Z4, Z2, K2, Z3
 	VMOVUPS      Z3, K1, (AX)(BX*4)
 
-done_225:
-	VZEROUPPER
-	RET
-
-// func geluAVX512(dst *float32, x *float32, n int)
-// Requires: AVX, AVX512DQ, AVX512F, BMI2
-TEXT ·geluAVX512(SB), NOSPLIT, $0-24
-	MOVQ dst+0(FP), AX
-	MOVQ x+8(FP), CX
-	MOVQ n+16(FP), DX
-	XORQ BX, BX
-
-more_226:
-	CMPQ         DX, $+16
-	JL           enough_227
-	VMOVUPS      (CX)(BX*4), Z0
-	VBROADCASTSS bits_3f000000<>+0(SB), Z1
-	VBROADCASTSS bits_3f3504f3<>+0(SB), Z2
-	VMULPS       Z2, Z0, Z2
-	VBROADCASTSS bits_7fffffff<>+0(SB), Z7
-	VANDPS       Z7, Z2, Z7
-	VMULPS       Z2, Z2, Z8
-	VBROADCASTSS bits_b7910000<>+0(SB), Z9
-	VBROADCASTSS bits_39c8e7d9<>+0(SB), Z10
-	VFMADD231PS  Z9, Z7, Z10
-	VBROADCASTSS bits_bb7e8a1c<>+0(SB), Z9
-	VBROADCASTSS bits_3cc6b1a1<>+0(SB), Z11
-	VFMADD231PS  Z9, Z7, Z11
-	VMOVAPS      Z11, Z9
-	VFMADD231PS  Z10, Z8, Z9
-	VBROADCASTSS bits_bddaae5c<>+0(SB), Z10
-	VFMADD231PS  Z9, Z7, Z10
-	VBROADCASTSS bits_bf228550<>+0(SB), Z9
-	VFMADD231PS  Z10, Z7, Z9
-	VBROADCASTSS bits_be03ce86<>+0(SB), Z10
-	VFMADD231PS  Z9, Z7, Z10
-	VBROADCASTSS bits_80000000<>+0(SB), Z9
-	VXORPS       Z9, Z7, Z9
-	VMOVAPS      Z9, Z9
-	VFMADD231PS  Z10, Z7, Z9
-	VBROADCASTSS bits_42b20000<>+0(SB), Z10
-	VMINPS       Z9, Z10, Z9
-	VBROADCASTSS bits_c2d20000<>+0(SB), Z10
-	VMAXPS       Z9, Z10, Z9
-	VBROADCASTSS bits_3fb8aa3b<>+0(SB), Z10
-	VMULPS       Z10, Z9, Z10
-	VRNDSCALEPS  $0x00, Z10, Z10
-	VBROADCASTSS bits_bf317200<>+0(SB), Z11
-	VMOVAPS      Z9, Z9
-	VFMADD231PS  Z10, Z11, Z9
-	VBROADCASTSS bits_b5bfbe8e<>+0(SB), Z11
-	VMOVAPS      Z9, Z9
-	VFMADD231PS  Z10, Z11, Z9
-	VBROADCASTSS bits_3ab4a000<>+0(SB), Z11
-	VBROADCASTSS bits_3c092f6e<>+0(SB), Z12
-	VFMADD231PS  Z11, Z9, Z12
-	VBROADCASTSS bits_3d2aadad<>+0(SB), Z11
-	VFMADD231PS  Z12, Z9, Z11
-	VBROADCASTSS bits_3e2aaa28<>+0(SB), Z12
-	VFMADD231PS  Z11, Z9, Z12
-	VBROADCASTSS bits_3efffffb<>+0(SB), Z11
-	VFMADD231PS  Z12, Z9, Z11
-	VBROADCASTSS bits_3f800000<>+0(SB), Z12
-	VFMADD231PS  Z11, Z9, Z12
-	VBROADCASTSS bits_3f800000<>+0(SB), Z11
-	VFMADD231PS  Z12, Z9, Z11
-	VSCALEFPS    Z10, Z11, Z9
-	VBROADCASTSS bits_ba1c7000<>+0(SB), Z10
-	VBROADCASTSS bits_3ba38d2c<>+0(SB), Z11
-	VFMADD231PS  Z10, Z8, Z11
-	VBROADCASTSS bits_bcdb48d9<>+0(SB), Z10
-	VFMADD231PS  Z11, Z8, Z10
-	VBROADCASTSS bits_3de70e22<>+0(SB), Z11
-	VFMADD231PS  Z10, Z8, Z11
-	VBROADCASTSS bits_bec09380<>+0(SB), Z10
-	VFMADD231PS  Z11, Z8, Z10
-	VBROADCASTSS bits_3e0375d4<>+0(SB), Z11
-	VFMADD231PS  Z10, Z8, Z11
-	VMOVAPS      Z2, Z8
-	VFMADD231PS  Z11, Z2, Z8
-	VBROADCASTSS bits_3f6d8000<>+0(SB), Z2
-	VCMPPS       $0x11, Z7, Z2, K1
-	VMULPS       Z1, Z9, Z2
-	VXORPS       Z7, Z7, Z7
-	VCMPPS       $0x11, Z7, Z0, K2
-	VBROADCASTSS bits_3f800000<>+0(SB), Z7
-	VSUBPS       Z2, Z7, Z7
-	VBLENDMPS    Z2, Z7, K2, Z3
-	VMOVAPS      Z1, Z2
-	VFMADD231PS  Z8, Z1, Z2
-	VBLENDMPS    Z3, Z2, K1, Z4
-	VBROADCASTSS bits_ff7fffff<>+0(SB), Z1
-	VMAXPS       Z0, Z1, Z0
-	VMULPS       Z0, Z4, Z0
-	VMOVUPS      Z0, (AX)(BX*4)
-	ADDQ         $+16, BX
-	SUBQ         $+16, DX
-	JMP          more_226
-
-enough_227:
-	TESTQ        DX, DX
-	JZ           done_228
-	MOVL         $-1, SI
-	BZHIL        DX, SI, SI
-	KMOVW        SI, K1
-	VMOVUPS.Z    (CX)(BX*4), K1, Z0
-	VBROADCASTSS bits_3f000000<>+0(SB), Z1
-	VBROADCASTSS bits_3f3504f3<>+0(SB), Z2
-	VMULPS       Z2, Z0, Z2
-	VBROADCASTSS bits_7fffffff<>+0(SB), Z3
-	VANDPS       Z3, Z2, Z3
-	VMULPS       Z2, Z2, Z4
-	VBROADCASTSS bits_b7910000<>+0(SB), Z7
-	VBROADCASTSS bits_39c8e7d9<>+0(SB), Z8
-	VFMADD231PS  Z7, Z3, Z8
-	VBROADCASTSS bits_bb7e8a1c<>+0(SB), Z7
-	VBROADCASTSS bits_3cc6b1a1<>+0(SB), Z9
-	VFMADD231PS  Z7, Z3, Z9
-	VMOVAPS      Z9, Z7
-	VFMADD231PS  Z8, Z4, Z7
-	VBROADCASTSS bits_bddaae5c<>+0(SB), Z8
-	VFMADD231PS  Z7, Z3, Z8
-	VBROADCASTSS bits_bf228550<>+0(SB), Z7
-	VFMADD231PS  Z8, Z3, Z7
-	VBROADCASTSS bits_be03ce86<>+0(SB), Z8
-	VFMADD231PS  Z7, Z3, Z8
-	VBROADCASTSS bits_80000000<>+0(SB), Z7
-	VXORPS       Z7, Z3, Z7
-	VMOVAPS      Z7, Z7
-	VFMADD231PS  Z8, Z3, Z7
-	VBROADCASTSS bits_42b20000<>+0(SB), Z8
-	VMINPS       Z7, Z8, Z7
-	VBROADCASTSS bits_c2d20000<>+0(SB), Z8
-	VMAXPS       Z7, Z8, Z7
-	VBROADCASTSS bits_3fb8aa3b<>+0(SB), Z8
-	VMULPS       Z8, Z7, Z8
-	VRNDSCALEPS  $0x00, Z8, Z8
-	VBROADCASTSS bits_bf317200<>+0(SB), Z9
-	VMOVAPS      Z7, Z7
-	VFMADD231PS  Z8, Z9, Z7
-	VBROADCASTSS bits_b5bfbe8e<>+0(SB), Z9
-	VMOVAPS      Z7, Z7
-	VFMADD231PS  Z8, Z9, Z7
-	VBROADCASTSS bits_3ab4a000<>+0(SB), Z9
-	VBROADCASTSS bits_3c092f6e<>+0(SB), Z10
-	VFMADD231PS  Z9, Z7, Z10
-	VBROADCASTSS bits_3d2aadad<>+0(SB), Z9
-	VFMADD231PS  Z10, Z7, Z9
-	VBROADCASTSS bits_3e2aaa28<>+0(SB), Z10
-	VFMADD231PS  Z9, Z7, Z10
-	VBROADCASTSS bits_3efffffb<>+0(SB), Z9
-	VFMADD231PS  Z10, Z7, Z9
-	VBROADCASTSS bits_3f800000<>+0(SB), Z10
-	VFMADD231PS  Z9, Z7, Z10
-	VBROADCASTSS bits_3f800000<>+0(SB), Z9
-	VFMADD231PS  Z10, Z7, Z9
-	VSCALEFPS    Z8, Z9, Z7
-	VBROADCASTSS bits_ba1c7000<>+0(SB), Z8
-	VBROADCASTSS bits_3ba38d2c<>+0(SB), Z9
-	VFMADD231PS  Z8, Z4, Z9
-	VBROADCASTSS bits_bcdb48d9<>+0(SB), Z8
-	VFMADD231PS  Z9, Z4, Z8
-	VBROADCASTSS bits_3de70e22<>+0(SB), Z9
-	VFMADD231PS  Z8, Z4, Z9
-	VBROADCASTSS bits_bec09380<>+0(SB), Z8
-	VFMADD231PS  Z9, Z4, Z8
-	VBROADCASTSS bits_3e0375d4<>+0(SB), Z9
-	VFMADD231PS  Z8, Z4, Z9
-	VMOVAPS      Z2, Z4
-	VFMADD231PS  Z9, Z2, Z4
-	VBROADCASTSS bits_3f6d8000<>+0(SB), Z2
-	VCMPPS       $0x11, Z3, Z2, K2
-	VMULPS       Z1, Z7, Z2
-	VXORPS       Z3, Z3, Z3
-	VCMPPS       $0x11, Z3, Z0, K3
-	VBROADCASTSS bits_3f800000<>+0(SB), Z3
-	VSUBPS       Z2, Z3, Z3
-	VBLENDMPS    Z2, Z3, K3, Z5
-	VMOVAPS      Z1, Z2
-	VFMADD231PS  Z4, Z1, Z2
-	VBLENDMPS    Z5, Z2, K2, Z6
-	VBROADCASTSS bits_ff7fffff<>+0(SB), Z1
-	VMAXPS       Z0, Z1, Z0
-	VMULPS       Z0, Z6, Z0
-	VMOVUPS      Z0, K1, (AX)(BX*4)
-
-done_228:
+done_229:
 	VZEROUPPER
 	RET
 
@@ -6051,9 +6093,9 @@ TEXT ·geluTanhAVX512(SB), NOSPLIT, $0-24
 	MOVQ n+16(FP), DX
 	XORQ BX, BX
 
-more_229:
+more_230:
 	CMPQ         DX, $+16
-	JL           enough_230
+	JL           enough_231
 	VMOVUPS      (CX)(BX*4), Z0
 	VMULPS       Z0, Z0, Z1
 	VBROADCASTSS bits_3d922279<>+0(SB), Z2
@@ -6102,11 +6144,11 @@ more_229:
 	VMOVUPS      Z0, (AX)(BX*4)
 	ADDQ         $+16, BX
 	SUBQ         $+16, DX
-	JMP          more_229
+	JMP          more_230
 
-enough_230:
+enough_231:
 	TESTQ        DX, DX
-	JZ           done_231
+	JZ           done_232
 	MOVL         $-1, SI
 	BZHIL        DX, SI, SI
 	KMOVW        SI, K1
@@ -6157,7 +6199,7 @@ enough_230:
 	VMULPS       Z0, Z1, Z0
 	VMOVUPS      Z0, K1, (AX)(BX*4)
 
-done_231:
+done_232:
 	VZEROUPPER
 	RET
 
@@ -6169,9 +6211,9 @@ TEXT ·siluAVX512(SB), NOSPLIT, $0-24
 	MOVQ n+16(FP), DX
 	XORQ BX, BX
 
-more_232:
+more_233:
 	CMPQ         DX, $+16
-	JL           enough_233
+	JL           enough_234
 	VMOVUPS      (CX)(BX*4), Z0
 	VBROADCASTSS bits_80000000<>+0(SB), Z1
 	VORPS        Z1, Z0, Z1
@@ -6215,11 +6257,11 @@ more_232:
 	VMOVUPS      Z0, (AX)(BX*4)
 	ADDQ         $+16, BX
 	SUBQ         $+16, DX
-	JMP          more_232
+	JMP          more_233
 
-enough_233:
+enough_234:
 	TESTQ        DX, DX
-	JZ           done_234
+	JZ           done_235
 	MOVL         $-1, SI
 	BZHIL        DX, SI, SI
 	KMOVW        SI, K1
@@ -6265,7 +6307,7 @@ enough_233:
 	VMULPS       Z0, Z1, Z0
 	VMOVUPS      Z0, K1, (AX)(BX*4)
 
-done_234:
+done_235:
 	VZEROUPPER
 	RET
 
@@ -6277,9 +6319,9 @@ TEXT ·reluAVX512(SB), NOSPLIT, $0-24
 	MOVQ n+16(FP), DX
 	XORQ BX, BX
 
-more_235:
+more_236:
 	CMPQ    DX, $+64
-	JL      enough_236
+	JL      enough_237
 	VMOVUPS (CX)(BX*4), Z0
 	VXORPS  Z1, Z1, Z1
 	VMAXPS  Z0, Z1, Z0
@@ -6298,23 +6340,23 @@ more_235:
 	VMOVUPS Z0, 192(AX)(BX*4)
 	ADDQ    $+64, BX
 	SUBQ    $+64, DX
-	JMP     more_235
+	JMP     more_236
 
-enough_236:
-more_237:
+enough_237:
+more_238:
 	CMPQ    DX, $+16
-	JL      enough_238
+	JL      enough_239
 	VMOVUPS (CX)(BX*4), Z0
 	VXORPS  Z1, Z1, Z1
 	VMAXPS  Z0, Z1, Z0
 	VMOVUPS Z0, (AX)(BX*4)
 	ADDQ    $+16, BX
 	SUBQ    $+16, DX
-	JMP     more_237
+	JMP     more_238
 
-enough_238:
+enough_239:
 	TESTQ     DX, DX
-	JZ        done_239
+	JZ        done_240
 	MOVL      $-1, SI
 	BZHIL     DX, SI, SI
 	KMOVW     SI, K1
@@ -6323,7 +6365,7 @@ enough_238:
 	VMAXPS    Z0, Z1, Z0
 	VMOVUPS   Z0, K1, (AX)(BX*4)
 
-done_239:
+done_240:
 	VZEROUPPER
 	RET
 
@@ -6336,9 +6378,9 @@ TEXT ·addAVX512(SB), NOSPLIT, $0-32
 	MOVQ n+24(FP), BX
 	XORQ SI, SI
 
-more_240:
+more_241:
 	CMPQ    BX, $+64
-	JL      enough_241
+	JL      enough_242
 	VMOVUPS (CX)(SI*4), Z0
 	VMOVUPS (DX)(SI*4), Z1
 	VADDPS  Z1, Z0, Z0
@@ -6357,23 +6399,23 @@ more_240:
 	VMOVUPS Z0, 192(AX)(SI*4)
 	ADDQ    $+64, SI
 	SUBQ    $+64, BX
-	JMP     more_240
+	JMP     more_241
 
-enough_241:
-more_242:
+enough_242:
+more_243:
 	CMPQ    BX, $+16
-	JL      enough_243
+	JL      enough_244
 	VMOVUPS (CX)(SI*4), Z0
 	VMOVUPS (DX)(SI*4), Z1
 	VADDPS  Z1, Z0, Z0
 	VMOVUPS Z0, (AX)(SI*4)
 	ADDQ    $+16, SI
 	SUBQ    $+16, BX
-	JMP     more_242
+	JMP     more_243
 
-enough_243:
+enough_244:
 	TESTQ     BX, BX
-	JZ        done_244
+	JZ        done_245
 	MOVL      $-1, DI
 	BZHIL     BX, DI, DI
 	KMOVW     DI, K1
@@ -6382,7 +6424,7 @@ enough_243:
 	VADDPS    Z1, Z0, Z0
 	VMOVUPS   Z0, K1, (AX)(SI*4)
 
-done_244:
+done_245:
 	VZEROUPPER
 	RET
 
@@ -6395,9 +6437,9 @@ TEXT ·subAVX512(SB), NOSPLIT, $0-32
 	MOVQ n+24(FP), BX
 	XORQ SI, SI
 
-more_245:
+more_246:
 	CMPQ    BX, $+64
-	JL      enough_246
+	JL      enough_247
 	VMOVUPS (CX)(SI*4), Z0
 	VMOVUPS (DX)(SI*4), Z1
 	VSUBPS  Z1, Z0, Z0
@@ -6416,23 +6458,23 @@ more_245:
 	VMOVUPS Z0, 192(AX)(SI*4)
 	ADDQ    $+64, SI
 	SUBQ    $+64, BX
-	JMP     more_245
+	JMP     more_246
 
-enough_246:
-more_247:
+enough_247:
+more_248:
 	CMPQ    BX, $+16
-	JL      enough_248
+	JL      enough_249
 	VMOVUPS (CX)(SI*4), Z0
 	VMOVUPS (DX)(SI*4), Z1
 	VSUBPS  Z1, Z0, Z0
 	VMOVUPS Z0, (AX)(SI*4)
 	ADDQ    $+16, SI
 	SUBQ    $+16, BX
-	JMP     more_247
+	JMP     more_248
 
-enough_248:
+enough_249:
 	TESTQ     BX, BX
-	JZ        done_249
+	JZ        done_250
 	MOVL      $-1, DI
 	BZHIL     BX, DI, DI
 	KMOVW     DI, K1
@@ -6441,7 +6483,7 @@ enough_248:
 	VSUBPS    Z1, Z0, Z0
 	VMOVUPS   Z0, K1, (AX)(SI*4)
 
-done_249:
+done_250:
 	VZEROUPPER
 	RET
 
@@ -6454,9 +6496,9 @@ TEXT ·mulAVX512(SB), NOSPLIT, $0-32
 	MOVQ n+24(FP), BX
 	XORQ SI, SI
 
-more_250:
+more_251:
 	CMPQ    BX, $+64
-	JL      enough_251
+	JL      enough_252
 	VMOVUPS (CX)(SI*4), Z0
 	VMOVUPS (DX)(SI*4), Z1
 	VMULPS  Z1, Z0, Z0
@@ -6475,23 +6517,23 @@ more_250:
 	VMOVUPS Z0, 192(AX)(SI*4)
 	ADDQ    $+64, SI
 	SUBQ    $+64, BX
-	JMP     more_250
+	JMP     more_251
 
-enough_251:
-more_252:
+enough_252:
+more_253:
 	CMPQ    BX, $+16
-	JL      enough_253
+	JL      enough_254
 	VMOVUPS (CX)(SI*4), Z0
 	VMOVUPS (DX)(SI*4), Z1
 	VMULPS  Z1, Z0, Z0
 	VMOVUPS Z0, (AX)(SI*4)
 	ADDQ    $+16, SI
 	SUBQ    $+16, BX
-	JMP     more_252
+	JMP     more_253
 
-enough_253:
+enough_254:
 	TESTQ     BX, BX
-	JZ        done_254
+	JZ        done_255
 	MOVL      $-1, DI
 	BZHIL     BX, DI, DI
 	KMOVW     DI, K1
@@ -6500,7 +6542,7 @@ enough_253:
 	VMULPS    Z1, Z0, Z0
 	VMOVUPS   Z0, K1, (AX)(SI*4)
 
-done_254:
+done_255:
 	VZEROUPPER
 	RET
 
@@ -6513,9 +6555,9 @@ TEXT ·divAVX512(SB), NOSPLIT, $0-32
 	MOVQ n+24(FP), BX
 	XORQ SI, SI
 
-more_255:
+more_256:
 	CMPQ    BX, $+64
-	JL      enough_256
+	JL      enough_257
 	VMOVUPS (CX)(SI*4), Z0
 	VMOVUPS (DX)(SI*4), Z1
 	VDIVPS  Z1, Z0, Z0
@@ -6534,23 +6576,23 @@ more_255:
 	VMOVUPS Z0, 192(AX)(SI*4)
 	ADDQ    $+64, SI
 	SUBQ    $+64, BX
-	JMP     more_255
+	JMP     more_256
 
-enough_256:
-more_257:
+enough_257:
+more_258:
 	CMPQ    BX, $+16
-	JL      enough_258
+	JL      enough_259
 	VMOVUPS (CX)(SI*4), Z0
 	VMOVUPS (DX)(SI*4), Z1
 	VDIVPS  Z1, Z0, Z0
 	VMOVUPS Z0, (AX)(SI*4)
 	ADDQ    $+16, SI
 	SUBQ    $+16, BX
-	JMP     more_257
+	JMP     more_258
 
-enough_258:
+enough_259:
 	TESTQ     BX, BX
-	JZ        done_259
+	JZ        done_260
 	MOVL      $-1, DI
 	BZHIL     BX, DI, DI
 	KMOVW     DI, K1
@@ -6559,7 +6601,7 @@ enough_258:
 	VDIVPS    Z1, Z0, Z0
 	VMOVUPS   Z0, K1, (AX)(SI*4)
 
-done_259:
+done_260:
 	VZEROUPPER
 	RET
 
@@ -6572,9 +6614,9 @@ TEXT ·reluGradientAVX512(SB), NOSPLIT, $0-32
 	MOVQ n+24(FP), BX
 	XORQ SI, SI
 
-more_260:
+more_261:
 	CMPQ      BX, $+64
-	JL        enough_261
+	JL        enough_262
 	VMOVUPS   (CX)(SI*4), Z0
 	VMOVUPS   (DX)(SI*4), Z1
 	VXORPS    Z2, Z2, Z2
@@ -6601,12 +6643,12 @@ more_260:
 	VMOVUPS   Z0, 192(AX)(SI*4)
 	ADDQ      $+64, SI
 	SUBQ      $+64, BX
-	JMP       more_260
+	JMP       more_261
 
-enough_261:
-more_262:
+enough_262:
+more_263:
 	CMPQ      BX, $+16
-	JL        enough_263
+	JL        enough_264
 	VMOVUPS   (CX)(SI*4), Z0
 	VMOVUPS   (DX)(SI*4), Z1
 	VXORPS    Z2, Z2, Z2
@@ -6615,11 +6657,11 @@ more_262:
 	VMOVUPS   Z0, (AX)(SI*4)
 	ADDQ      $+16, SI
 	SUBQ      $+16, BX
-	JMP       more_262
+	JMP       more_263
 
-enough_263:
+enough_264:
 	TESTQ     BX, BX
-	JZ        done_264
+	JZ        done_265
 	MOVL      $-1, DI
 	BZHIL     BX, DI, DI
 	KMOVW     DI, K1
@@ -6630,7 +6672,7 @@ enough_263:
 	VMOVAPS.Z Z1, K2, Z0
 	VMOVUPS   Z0, K1, (AX)(SI*4)
 
-done_264:
+done_265:
 	VZEROUPPER
 	RET
 
@@ -6643,9 +6685,9 @@ TEXT ·tanhGradientAVX512(SB), NOSPLIT, $0-32
 	MOVQ n+24(FP), BX
 	XORQ SI, SI
 
-more_265:
+more_266:
 	CMPQ         BX, $+64
-	JL           enough_266
+	JL           enough_267
 	VMOVUPS      (CX)(SI*4), Z0
 	VMOVUPS      (DX)(SI*4), Z1
 	VBROADCASTSS bits_3f800000<>+0(SB), Z2
@@ -6676,12 +6718,12 @@ more_265:
 	VMOVUPS      Z0, 192(AX)(SI*4)
 	ADDQ         $+64, SI
 	SUBQ         $+64, BX
-	JMP          more_265
+	JMP          more_266
 
-enough_266:
-more_267:
+enough_267:
+more_268:
 	CMPQ         BX, $+16
-	JL           enough_268
+	JL           enough_269
 	VMOVUPS      (CX)(SI*4), Z0
 	VMOVUPS      (DX)(SI*4), Z1
 	VBROADCASTSS bits_3f800000<>+0(SB), Z2
@@ -6691,11 +6733,11 @@ more_267:
 	VMOVUPS      Z0, (AX)(SI*4)
 	ADDQ         $+16, SI
 	SUBQ         $+16, BX
-	JMP          more_267
+	JMP          more_268
 
-enough_268:
+enough_269:
 	TESTQ        BX, BX
-	JZ           done_269
+	JZ           done_270
 	MOVL         $-1, DI
 	BZHIL        BX, DI, DI
 	KMOVW        DI, K1
@@ -6707,7 +6749,7 @@ enough_268:
 	VMULPS       Z0, Z1, Z0
 	VMOVUPS      Z0, K1, (AX)(SI*4)
 
-done_269:
+done_270:
 	VZEROUPPER
 	RET
 
@@ -6720,9 +6762,9 @@ TEXT ·sigmoidGradientAVX512(SB), NOSPLIT, $0-32
 	MOVQ n+24(FP), BX
 	XORQ SI, SI
 
-more_270:
+more_271:
 	CMPQ         BX, $+64
-	JL           enough_271
+	JL           enough_272
 	VMOVUPS      (CX)(SI*4), Z0
 	VMOVUPS      (DX)(SI*4), Z1
 	VBROADCASTSS bits_3f800000<>+0(SB), Z2
@@ -6753,12 +6795,12 @@ more_270:
 	VMOVUPS      Z0, 192(AX)(SI*4)
 	ADDQ         $+64, SI
 	SUBQ         $+64, BX
-	JMP          more_270
+	JMP          more_271
 
-enough_271:
-more_272:
+enough_272:
+more_273:
 	CMPQ         BX, $+16
-	JL           enough_273
+	JL           enough_274
 	VMOVUPS      (CX)(SI*4), Z0
 	VMOVUPS      (DX)(SI*4), Z1
 	VBROADCASTSS bits_3f800000<>+0(SB), Z2
@@ -6768,11 +6810,11 @@ more_272:
 	VMOVUPS      Z0, (AX)(SI*4)
 	ADDQ         $+16, SI
 	SUBQ         $+16, BX
-	JMP          more_272
+	JMP          more_273
 
-enough_273:
+enough_274:
 	TESTQ        BX, BX
-	JZ           done_274
+	JZ           done_275
 	MOVL         $-1, DI
 	BZHIL        BX, DI, DI
 	KMOVW        DI, K1
@@ -6784,268 +6826,7 @@ enough_273:
 	VMULPS       Z0, Z1, Z0
 	VMOVUPS      Z0, K1, (AX)(SI*4)
 
-done_274:
-	VZEROUPPER
-	RET
-
-// func geluGradientAVX512(dst *float32, x *float32, y *float32, n int)
-// Requires: AVX, AVX512DQ, AVX512F, BMI2
-TEXT ·geluGradientAVX512(SB), NOSPLIT, $0-32
-	MOVQ dst+0(FP), AX
-	MOVQ x+8(FP), CX
-	MOVQ y+16(FP), DX
-	MOVQ n+24(FP), BX
-	XORQ SI, SI
-
-more_275:
-	CMPQ         BX, $+16
-	JL           enough_276
-	VMOVUPS      (CX)(SI*4), Z0
-	VMOVUPS      (DX)(SI*4), Z1
-	VBROADCASTSS bits_7f7fffff<>+0(SB), Z2
-	VMINPS       Z0, Z2, Z0
-	VBROADCASTSS bits_ff7fffff<>+0(SB), Z2
-	VMAXPS       Z0, Z2, Z0
-	VMULPS       Z0, Z0, Z2
-	VBROADCASTSS bits_bf000000<>+0(SB), Z7
-	VMULPS       Z7, Z2, Z2
-	VBROADCASTSS bits_42b20000<>+0(SB), Z7
-	VMINPS       Z2, Z7, Z2
-	VBROADCASTSS bits_c2d20000<>+0(SB), Z7
-	VMAXPS       Z2, Z7, Z2
-	VBROADCASTSS bits_3fb8aa3b<>+0(SB), Z7
-	VMULPS       Z7, Z2, Z7
-	VRNDSCALEPS  $0x00, Z7, Z7
-	VBROADCASTSS bits_bf317200<>+0(SB), Z8
-	VMOVAPS      Z2, Z2
-	VFMADD231PS  Z7, Z8, Z2
-	VBROADCASTSS bits_b5bfbe8e<>+0(SB), Z8
-	VMOVAPS      Z2, Z2
-	VFMADD231PS  Z7, Z8, Z2
-	VBROADCASTSS bits_3ab4a000<>+0(SB), Z8
-	VBROADCASTSS bits_3c092f6e<>+0(SB), Z9
-	VFMADD231PS  Z8, Z2, Z9
-	VBROADCASTSS bits_3d2aadad<>+0(SB), Z8
-	VFMADD231PS  Z9, Z2, Z8
-	VBROADCASTSS bits_3e2aaa28<>+0(SB), Z9
-	VFMADD231PS  Z8, Z2, Z9
-	VBROADCASTSS bits_3efffffb<>+0(SB), Z8
-	VFMADD231PS  Z9, Z2, Z8
-	VBROADCASTSS bits_3f800000<>+0(SB), Z9
-	VFMADD231PS  Z8, Z2, Z9
-	VBROADCASTSS bits_3f800000<>+0(SB), Z8
-	VFMADD231PS  Z9, Z2, Z8
-	VSCALEFPS    Z7, Z8, Z2
-	VBROADCASTSS bits_3ecc422a<>+0(SB), Z7
-	VMULPS       Z7, Z2, Z2
-	VBROADCASTSS bits_3f000000<>+0(SB), Z7
-	VBROADCASTSS bits_3f3504f3<>+0(SB), Z8
-	VMULPS       Z8, Z0, Z8
-	VBROADCASTSS bits_7fffffff<>+0(SB), Z9
-	VANDPS       Z9, Z8, Z9
-	VMULPS       Z8, Z8, Z10
-	VBROADCASTSS bits_b7910000<>+0(SB), Z11
-	VBROADCASTSS bits_39c8e7d9<>+0(SB), Z12
-	VFMADD231PS  Z11, Z9, Z12
-	VBROADCASTSS bits_bb7e8a1c<>+0(SB), Z11
-	VBROADCASTSS bits_3cc6b1a1<>+0(SB), Z13
-	VFMADD231PS  Z11, Z9, Z13
-	VMOVAPS      Z13, Z11
-	VFMADD231PS  Z12, Z10, Z11
-	VBROADCASTSS bits_bddaae5c<>+0(SB), Z12
-	VFMADD231PS  Z11, Z9, Z12
-	VBROADCASTSS bits_bf228550<>+0(SB), Z11
-	VFMADD231PS  Z12, Z9, Z11
-	VBROADCASTSS bits_be03ce86<>+0(SB), Z12
-	VFMADD231PS  Z11, Z9, Z12
-	VBROADCASTSS bits_80000000<>+0(SB), Z11
-	VXORPS       Z11, Z9, Z11
-	VMOVAPS      Z11, Z11
-	VFMADD231PS  Z12, Z9, Z11
-	VBROADCASTSS bits_42b20000<>+0(SB), Z12
-	VMINPS       Z11, Z12, Z11
-	VBROADCASTSS bits_c2d20000<>+0(SB), Z12
-	VMAXPS       Z11, Z12, Z11
-	VBROADCASTSS bits_3fb8aa3b<>+0(SB), Z12
-	VMULPS       Z12, Z11, Z12
-	VRNDSCALEPS  $0x00, Z12, Z12
-	VBROADCASTSS bits_bf317200<>+0(SB), Z13
-	VMOVAPS      Z11, Z11
-	VFMADD231PS  Z12, Z13, Z11
-	VBROADCASTSS bits_b5bfbe8e<>+0(SB), Z13
-	VMOVAPS      Z11, Z11
-	VFMADD231PS  Z12, Z13, Z11
-	VBROADCASTSS bits_3ab4a000<>+0(SB), Z13
-	VBROADCASTSS bits_3c092f6e<>+0(SB), Z14
-	VFMADD231PS  Z13, Z11, Z14
-	VBROADCASTSS bits_3d2aadad<>+0(SB), Z13
-	VFMADD231PS  Z14, Z11, Z13
-	VBROADCASTSS bits_3e2aaa28<>+0(SB), Z14
-	VFMADD231PS  Z13, Z11, Z14
-	VBROADCASTSS bits_3efffffb<>+0(SB), Z13
-	VFMADD231PS  Z14, Z11, Z13
-	VBROADCASTSS bits_3f800000<>+0(SB), Z14
-	VFMADD231PS  Z13, Z11, Z14
-	VBROADCASTSS bits_3f800000<>+0(SB), Z13
-	VFMADD231PS  Z14, Z11, Z13
-	VSCALEFPS    Z12, Z13, Z11
-	VBROADCASTSS bits_ba1c7000<>+0(SB), Z12
-	VBROADCASTSS bits_3ba38d2c<>+0(SB), Z13
-	VFMADD231PS  Z12, Z10, Z13
-	VBROADCASTSS bits_bcdb48d9<>+0(SB), Z12
-	VFMADD231PS  Z13, Z10, Z12
-	VBROADCASTSS bits_3de70e22<>+0(SB), Z13
-	VFMADD231PS  Z12, Z10, Z13
-	VBROADCASTSS bits_bec09380<>+0(SB), Z12
-	VFMADD231PS  Z13, Z10, Z12
-	VBROADCASTSS bits_3e0375d4<>+0(SB), Z13
-	VFMADD231PS  Z12, Z10, Z13
-	VMOVAPS      Z8, Z10
-	VFMADD231PS  Z13, Z8, Z10
-	VBROADCASTSS bits_3f6d8000<>+0(SB), Z8
-	VCMPPS       $0x11, Z9, Z8, K1
-	VMULPS       Z7, Z11, Z8
-	VXORPS       Z9, Z9, Z9
-	VCMPPS       $0x11, Z9, Z0, K2
-	VBROADCASTSS bits_3f800000<>+0(SB), Z9
-	VSUBPS       Z8, Z9, Z9
-	VBLENDMPS    Z8, Z9, K2, Z3
-	VMOVAPS      Z7, Z8
-	VFMADD231PS  Z10, Z7, Z8
-	VBLENDMPS    Z3, Z8, K1, Z4
-	VMOVAPS      Z4, Z7
-	VFMADD231PS  Z0, Z2, Z7
-	VMULPS       Z7, Z1, Z0
-	VMOVUPS      Z0, (AX)(SI*4)
-	ADDQ         $+16, SI
-	SUBQ         $+16, BX
-	JMP          more_275
-
-enough_276:
-	TESTQ        BX, BX
-	JZ           done_277
-	MOVL         $-1, DI
-	BZHIL        BX, DI, DI
-	KMOVW        DI, K1
-	VMOVUPS.Z    (CX)(SI*4), K1, Z0
-	VMOVUPS.Z    (DX)(SI*4), K1, Z1
-	VBROADCASTSS bits_7f7fffff<>+0(SB), Z2
-	VMINPS       Z0, Z2, Z0
-	VBROADCASTSS bits_ff7fffff<>+0(SB), Z2
-	VMAXPS       Z0, Z2, Z0
-	VMULPS       Z0, Z0, Z2
-	VBROADCASTSS bits_bf000000<>+0(SB), Z3
-	VMULPS       Z3, Z2, Z2
-	VBROADCASTSS bits_42b20000<>+0(SB), Z3
-	VMINPS       Z2, Z3, Z2
-	VBROADCASTSS bits_c2d20000<>+0(SB), Z3
-	VMAXPS       Z2, Z3, Z2
-	VBROADCASTSS bits_3fb8aa3b<>+0(SB), Z3
-	VMULPS       Z3, Z2, Z3
-	VRNDSCALEPS  $0x00, Z3, Z3
-	VBROADCASTSS bits_bf317200<>+0(SB), Z4
-	VMOVAPS      Z2, Z2
-	VFMADD231PS  Z3, Z4, Z2
-	VBROADCASTSS bits_b5bfbe8e<>+0(SB), Z4
-	VMOVAPS      Z2, Z2
-	VFMADD231PS  Z3, Z4, Z2
-	VBROADCASTSS bits_3ab4a000<>+0(SB), Z4
-	VBROADCASTSS bits_3c092f6e<>+0(SB), Z7
-	VFMADD231PS  Z4, Z2, Z7
-	VBROADCASTSS bits_3d2aadad<>+0(SB), Z4
-	VFMADD231PS  Z7, Z2, Z4
-	VBROADCASTSS bits_3e2aaa28<>+0(SB), Z7
-	VFMADD231PS  Z4, Z2, Z7
-	VBROADCASTSS bits_3efffffb<>+0(SB), Z4
-	VFMADD231PS  Z7, Z2, Z4
-	VBROADCASTSS bits_3f800000<>+0(SB), Z7
-	VFMADD231PS  Z4, Z2, Z7
-	VBROADCASTSS bits_3f800000<>+0(SB), Z4
-	VFMADD231PS  Z7, Z2, Z4
-	VSCALEFPS    Z3, Z4, Z2
-	VBROADCASTSS bits_3ecc422a<>+0(SB), Z3
-	VMULPS       Z3, Z2, Z2
-	VBROADCASTSS bits_3f000000<>+0(SB), Z3
-	VBROADCASTSS bits_3f3504f3<>+0(SB), Z4
-	VMULPS       Z4, Z0, Z4
-	VBROADCASTSS bits_7fffffff<>+0(SB), Z7
-	VANDPS       Z7, Z4, Z7
-	VMULPS       Z4, Z4, Z8
-	VBROADCASTSS bits_b7910000<>+0(SB), Z9
-	VBROADCASTSS bits_39c8e7d9<>+0(SB), Z10
-	VFMADD231PS  Z9, Z7, Z10
-	VBROADCASTSS bits_bb7e8a1c<>+0(SB), Z9
-	VBROADCASTSS bits_3cc6b1a1<>+0(SB), Z11
-	VFMADD231PS  Z9, Z7, Z11
-	VMOVAPS      Z11, Z9
-	VFMADD231PS  Z10, Z8, Z9
-	VBROADCASTSS bits_bddaae5c<>+0(SB), Z10
-	VFMADD231PS  Z9, Z7, Z10
-	VBROADCASTSS bits_bf228550<>+0(SB), Z9
-	VFMADD231PS  Z10, Z7, Z9
-	VBROADCASTSS bits_be03ce86<>+0(SB), Z10
-	VFMADD231PS  Z9, Z7, Z10
-	VBROADCASTSS bits_80000000<>+0(SB), Z9
-	VXORPS       Z9, Z7, Z9
-	VMOVAPS      Z9, Z9
-	VFMADD231PS  Z10, Z7, Z9
-	VBROADCASTSS bits_42b20000<>+0(SB), Z10
-	VMINPS       Z9, Z10, Z9
-	VBROADCASTSS bits_c2d20000<>+0(SB), Z10
-	VMAXPS       Z9, Z10, Z9
-	VBROADCASTSS bits_3fb8aa3b<>+0(SB), Z10
-	VMULPS       Z10, Z9, Z10
-	VRNDSCALEPS  $0x00, Z10, Z10
-	VBROADCASTSS bits_bf317200<>+0(SB), Z11
-	VMOVAPS      Z9, Z9
-	VFMADD231PS  Z10, Z11, Z9
-	VBROADCASTSS bits_b5bfbe8e<>+0(SB), Z11
-	VMOVAPS      Z9, Z9
-	VFMADD231PS  Z10, Z11, Z9
-	VBROADCASTSS bits_3ab4a000<>+0(SB), Z11
-	VBROADCASTSS bits_3c092f6e<>+0(SB), Z12
-	VFMADD231PS  Z11, Z9, Z12
-	VBROADCASTSS bits_3d2aadad<>+0(SB), Z11
-	VFMADD231PS  Z12, Z9, Z11
-	VBROADCASTSS bits_3e2aaa28<>+0(SB), Z12
-	VFMADD231PS  Z11, Z9, Z12
-	VBROADCASTSS bits_3efffffb<>+0(SB), Z11
-	VFMADD231PS  Z12, Z9, Z11
-	VBROADCASTSS bits_3f800000<>+0(SB), Z12
-	VFMADD231PS  Z11, Z9, Z12
-	VBROADCASTSS bits_3f800000<>+0(SB), Z11
-	VFMADD231PS  Z12, Z9, Z11
-	VSCALEFPS    Z10, Z11, Z9
-	VBROADCASTSS bits_ba1c7000<>+0(SB), Z10
-	VBROADCASTSS bits_3ba38d2c<>+0(SB), Z11
-	VFMADD231PS  Z10, Z8, Z11
-	VBROADCASTSS bits_bcdb48d9<>+0(SB), Z10
-	VFMADD231PS  Z11, Z8, Z10
-	VBROADCASTSS bits_3de70e22<>+0(SB), Z11
-	VFMADD231PS  Z10, Z8, Z11
-	VBROADCASTSS bits_bec09380<>+0(SB), Z10
-	VFMADD231PS  Z11, Z8, Z10
-	VBROADCASTSS bits_3e0375d4<>+0(SB), Z11
-	VFMADD231PS  Z10, Z8, Z11
-	VMOVAPS      Z4, Z8
-	VFMADD231PS  Z11, Z4, Z8
-	VBROADCASTSS bits_3f6d8000<>+0(SB), Z4
-	VCMPPS       $0x11, Z7, Z4, K2
-	VMULPS       Z3, Z9, Z4
-	VXORPS       Z7, Z7, Z7
-	VCMPPS       $0x11, Z7, Z0, K3
-	VBROADCASTSS bits_3f800000<>+0(SB), Z7
-	VSUBPS       Z4, Z7, Z7
-	VBLENDMPS    Z4, Z7, K3, Z5
-	VMOVAPS      Z3, Z4
-	VFMADD231PS  Z8, Z3, Z4
-	VBLENDMPS    Z5, Z4, K2, Z6
-	VMOVAPS      Z6, Z3
-	VFMADD231PS  Z0, Z2, Z3
-	VMULPS       Z3, Z1, Z0
-	VMOVUPS      Z0, K1, (AX)(SI*4)
-
-done_277:
+done_275:
 	VZEROUPPER
 	RET
 
@@ -7058,9 +6839,9 @@ TEXT ·geluTanhGradientAVX512(SB), NOSPLIT, $0-32
 	MOVQ n+24(FP), BX
 	XORQ SI, SI
 
-more_278:
+more_276:
 	CMPQ         BX, $+16
-	JL           enough_279
+	JL           enough_277
 	VMOVUPS      (CX)(SI*4), Z0
 	VMOVUPS      (DX)(SI*4), Z1
 	VBROADCASTSS bits_461c4000<>+0(SB), Z2
@@ -7121,11 +6902,11 @@ more_278:
 	VMOVUPS      Z0, (AX)(SI*4)
 	ADDQ         $+16, SI
 	SUBQ         $+16, BX
-	JMP          more_278
+	JMP          more_276
 
-enough_279:
+enough_277:
 	TESTQ        BX, BX
-	JZ           done_280
+	JZ           done_278
 	MOVL         $-1, DI
 	BZHIL        BX, DI, DI
 	KMOVW        DI, K1
@@ -7188,7 +6969,7 @@ enough_279:
 	VMULPS       Z3, Z1, Z0
 	VMOVUPS      Z0, K1, (AX)(SI*4)
 
-done_280:
+done_278:
 	VZEROUPPER
 	RET
 
@@ -7201,9 +6982,9 @@ TEXT ·siluGradientAVX512(SB), NOSPLIT, $0-32
 	MOVQ n+24(FP), BX
 	XORQ SI, SI
 
-more_281:
+more_279:
 	CMPQ         BX, $+16
-	JL           enough_282
+	JL           enough_280
 	VMOVUPS      (CX)(SI*4), Z0
 	VMOVUPS      (DX)(SI*4), Z1
 	VBROADCASTSS bits_7f7fffff<>+0(SB), Z2
@@ -7256,11 +7037,11 @@ more_281:
 	VMOVUPS      Z0, (AX)(SI*4)
 	ADDQ         $+16, SI
 	SUBQ         $+16, BX
-	JMP          more_281
+	JMP          more_279
 
-enough_282:
+enough_280:
 	TESTQ        BX, BX
-	JZ           done_283
+	JZ           done_281
 	MOVL         $-1, DI
 	BZHIL        BX, DI, DI
 	KMOVW        DI, K1
@@ -7315,7 +7096,667 @@ enough_282:
 	VMULPS       Z0, Z1, Z0
 	VMOVUPS      Z0, K1, (AX)(SI*4)
 
-done_283:
+done_281:
+	VZEROUPPER
+	RET
+
+// func geluAVX512(dst *float32, x *float32, n int)
+// Requires: AVX, AVX512DQ, AVX512F, BMI2
+TEXT ·geluAVX512(SB), NOSPLIT, $0-24
+	MOVQ dst+0(FP), AX
+	MOVQ x+8(FP), CX
+	MOVQ n+16(FP), DX
+	XORQ BX, BX
+
+more_282:
+	CMPQ         DX, $+64
+	JL           enough_283
+	VMOVUPS      (CX)(BX*4), Z0
+	VBROADCASTSS bits_7fffffff<>+0(SB), Z1
+	VANDPS       Z1, Z0, Z0
+	VBROADCASTSS bits_41580000<>+0(SB), Z1
+	VMINPS       Z0, Z1, Z0
+	VMOVUPS      64(CX)(BX*4), Z1
+	VBROADCASTSS bits_7fffffff<>+0(SB), Z2
+	VANDPS       Z2, Z1, Z1
+	VBROADCASTSS bits_41580000<>+0(SB), Z2
+	VMINPS       Z1, Z2, Z1
+	VMOVUPS      128(CX)(BX*4), Z2
+	VBROADCASTSS bits_7fffffff<>+0(SB), Z3
+	VANDPS       Z3, Z2, Z2
+	VBROADCASTSS bits_41580000<>+0(SB), Z3
+	VMINPS       Z2, Z3, Z2
+	VMOVUPS      192(CX)(BX*4), Z3
+	VBROADCASTSS bits_7fffffff<>+0(SB), Z4
+	VANDPS       Z4, Z3, Z3
+	VBROADCASTSS bits_41580000<>+0(SB), Z4
+	VMINPS       Z3, Z4, Z3
+	VBROADCASTSS bits_b564a3f9<>+0(SB), Z4
+	VBROADCASTSS bits_b564a3f9<>+0(SB), Z5
+	VBROADCASTSS bits_b564a3f9<>+0(SB), Z6
+	VBROADCASTSS bits_b564a3f9<>+0(SB), Z7
+	VBROADCASTSS bits_3798947f<>+0(SB), Z8
+	VFMADD213PS  Z8, Z0, Z4
+	VFMADD213PS  Z8, Z1, Z5
+	VFMADD213PS  Z8, Z2, Z6
+	VFMADD213PS  Z8, Z3, Z7
+	VBROADCASTSS bits_b8ccd1d7<>+0(SB), Z8
+	VFMADD213PS  Z8, Z0, Z4
+	VFMADD213PS  Z8, Z1, Z5
+	VFMADD213PS  Z8, Z2, Z6
+	VFMADD213PS  Z8, Z3, Z7
+	VBROADCASTSS bits_b9a88ffc<>+0(SB), Z8
+	VFMADD213PS  Z8, Z0, Z4
+	VFMADD213PS  Z8, Z1, Z5
+	VFMADD213PS  Z8, Z2, Z6
+	VFMADD213PS  Z8, Z3, Z7
+	VBROADCASTSS bits_3bee1cc2<>+0(SB), Z8
+	VFMADD213PS  Z8, Z0, Z4
+	VFMADD213PS  Z8, Z1, Z5
+	VFMADD213PS  Z8, Z2, Z6
+	VFMADD213PS  Z8, Z3, Z7
+	VBROADCASTSS bits_bd577e65<>+0(SB), Z8
+	VFMADD213PS  Z8, Z0, Z4
+	VFMADD213PS  Z8, Z1, Z5
+	VFMADD213PS  Z8, Z2, Z6
+	VFMADD213PS  Z8, Z3, Z7
+	VBROADCASTSS bits_beeb1981<>+0(SB), Z8
+	VFMADD213PS  Z8, Z0, Z4
+	VFMADD213PS  Z8, Z1, Z5
+	VFMADD213PS  Z8, Z2, Z6
+	VFMADD213PS  Z8, Z3, Z7
+	VBROADCASTSS bits_bf93577e<>+0(SB), Z8
+	VFMADD213PS  Z8, Z0, Z4
+	VFMADD213PS  Z8, Z1, Z5
+	VFMADD213PS  Z8, Z2, Z6
+	VFMADD213PS  Z8, Z3, Z7
+	VBROADCASTSS bits_bf800000<>+0(SB), Z8
+	VFMADD213PS  Z8, Z0, Z4
+	VFMADD213PS  Z8, Z1, Z5
+	VFMADD213PS  Z8, Z2, Z6
+	VFMADD213PS  Z8, Z3, Z7
+	VBROADCASTSS bits_c2fe0000<>+0(SB), Z0
+	VMAXPS       Z4, Z0, Z0
+	VBROADCASTSS bits_4b40007f<>+0(SB), Z1
+	VADDPS       Z1, Z0, Z2
+	VSUBPS       Z1, Z2, Z1
+	VSUBPS       Z1, Z0, Z0
+	VPSLLD       $0x17, Z2, Z2
+	VBROADCASTSS bits_c2fe0000<>+0(SB), Z1
+	VMAXPS       Z5, Z1, Z1
+	VBROADCASTSS bits_4b40007f<>+0(SB), Z3
+	VADDPS       Z3, Z1, Z4
+	VSUBPS       Z3, Z4, Z3
+	VSUBPS       Z3, Z1, Z1
+	VPSLLD       $0x17, Z4, Z4
+	VBROADCASTSS bits_c2fe0000<>+0(SB), Z3
+	VMAXPS       Z6, Z3, Z3
+	VBROADCASTSS bits_4b40007f<>+0(SB), Z5
+	VADDPS       Z5, Z3, Z6
+	VSUBPS       Z5, Z6, Z5
+	VSUBPS       Z5, Z3, Z3
+	VPSLLD       $0x17, Z6, Z6
+	VBROADCASTSS bits_c2fe0000<>+0(SB), Z5
+	VMAXPS       Z7, Z5, Z5
+	VBROADCASTSS bits_4b40007f<>+0(SB), Z7
+	VADDPS       Z7, Z5, Z8
+	VSUBPS       Z7, Z8, Z7
+	VSUBPS       Z7, Z5, Z5
+	VPSLLD       $0x17, Z8, Z8
+	VBROADCASTSS bits_3aaddd45<>+0(SB), Z7
+	VBROADCASTSS bits_3aaddd45<>+0(SB), Z9
+	VBROADCASTSS bits_3aaddd45<>+0(SB), Z10
+	VBROADCASTSS bits_3aaddd45<>+0(SB), Z11
+	VBROADCASTSS bits_3c1e755f<>+0(SB), Z12
+	VFMADD213PS  Z12, Z0, Z7
+	VFMADD213PS  Z12, Z1, Z9
+	VFMADD213PS  Z12, Z3, Z10
+	VFMADD213PS  Z12, Z5, Z11
+	VBROADCASTSS bits_3d635baa<>+0(SB), Z12
+	VFMADD213PS  Z12, Z0, Z7
+	VFMADD213PS  Z12, Z1, Z9
+	VFMADD213PS  Z12, Z3, Z10
+	VFMADD213PS  Z12, Z5, Z11
+	VBROADCASTSS bits_3e75fcde<>+0(SB), Z12
+	VFMADD213PS  Z12, Z0, Z7
+	VFMADD213PS  Z12, Z1, Z9
+	VFMADD213PS  Z12, Z3, Z10
+	VFMADD213PS  Z12, Z5, Z11
+	VBROADCASTSS bits_3f317215<>+0(SB), Z12
+	VFMADD213PS  Z12, Z0, Z7
+	VFMADD213PS  Z12, Z1, Z9
+	VFMADD213PS  Z12, Z3, Z10
+	VFMADD213PS  Z12, Z5, Z11
+	VBROADCASTSS bits_3f800000<>+0(SB), Z12
+	VFMADD213PS  Z12, Z0, Z7
+	VFMADD213PS  Z12, Z1, Z9
+	VFMADD213PS  Z12, Z3, Z10
+	VFMADD213PS  Z12, Z5, Z11
+	VMULPS       Z7, Z2, Z0
+	VMULPS       Z9, Z4, Z1
+	VMULPS       Z10, Z6, Z2
+	VMULPS       Z11, Z8, Z3
+	VMOVUPS      (CX)(BX*4), Z4
+	VXORPS       Z5, Z5, Z5
+	VMAXPS       Z4, Z5, Z4
+	VMOVUPS      (CX)(BX*4), Z5
+	VBROADCASTSS bits_7fffffff<>+0(SB), Z6
+	VANDPS       Z6, Z5, Z5
+	VBROADCASTSS bits_41580000<>+0(SB), Z6
+	VMINPS       Z5, Z6, Z5
+	VFNMADD231PS Z5, Z0, Z4
+	VMOVUPS      Z4, (AX)(BX*4)
+	VMOVUPS      64(CX)(BX*4), Z0
+	VXORPS       Z4, Z4, Z4
+	VMAXPS       Z0, Z4, Z0
+	VMOVUPS      64(CX)(BX*4), Z4
+	VBROADCASTSS bits_7fffffff<>+0(SB), Z5
+	VANDPS       Z5, Z4, Z4
+	VBROADCASTSS bits_41580000<>+0(SB), Z5
+	VMINPS       Z4, Z5, Z4
+	VFNMADD231PS Z4, Z1, Z0
+	VMOVUPS      Z0, 64(AX)(BX*4)
+	VMOVUPS      128(CX)(BX*4), Z0
+	VXORPS       Z1, Z1, Z1
+	VMAXPS       Z0, Z1, Z0
+	VMOVUPS      128(CX)(BX*4), Z1
+	VBROADCASTSS bits_7fffffff<>+0(SB), Z4
+	VANDPS       Z4, Z1, Z1
+	VBROADCASTSS bits_41580000<>+0(SB), Z4
+	VMINPS       Z1, Z4, Z1
+	VFNMADD231PS Z1, Z2, Z0
+	VMOVUPS      Z0, 128(AX)(BX*4)
+	VMOVUPS      192(CX)(BX*4), Z0
+	VXORPS       Z1, Z1, Z1
+	VMAXPS       Z0, Z1, Z0
+	VMOVUPS      192(CX)(BX*4), Z1
+	VBROADCASTSS bits_7fffffff<>+0(SB), Z2
+	VANDPS       Z2, Z1, Z1
+	VBROADCASTSS bits_41580000<>+0(SB), Z2
+	VMINPS       Z1, Z2, Z1
+	VFNMADD231PS Z1, Z3, Z0
+	VMOVUPS      Z0, 192(AX)(BX*4)
+	ADDQ         $+64, BX
+	SUBQ         $+64, DX
+	JMP          more_282
+
+enough_283:
+more_284:
+	CMPQ         DX, $+16
+	JL           enough_285
+	VMOVUPS      (CX)(BX*4), Z0
+	VBROADCASTSS bits_7fffffff<>+0(SB), Z1
+	VANDPS       Z1, Z0, Z0
+	VBROADCASTSS bits_41580000<>+0(SB), Z1
+	VMINPS       Z0, Z1, Z0
+	VBROADCASTSS bits_b564a3f9<>+0(SB), Z1
+	VBROADCASTSS bits_3798947f<>+0(SB), Z2
+	VFMADD213PS  Z2, Z0, Z1
+	VBROADCASTSS bits_b8ccd1d7<>+0(SB), Z2
+	VFMADD213PS  Z2, Z0, Z1
+	VBROADCASTSS bits_b9a88ffc<>+0(SB), Z2
+	VFMADD213PS  Z2, Z0, Z1
+	VBROADCASTSS bits_3bee1cc2<>+0(SB), Z2
+	VFMADD213PS  Z2, Z0, Z1
+	VBROADCASTSS bits_bd577e65<>+0(SB), Z2
+	VFMADD213PS  Z2, Z0, Z1
+	VBROADCASTSS bits_beeb1981<>+0(SB), Z2
+	VFMADD213PS  Z2, Z0, Z1
+	VBROADCASTSS bits_bf93577e<>+0(SB), Z2
+	VFMADD213PS  Z2, Z0, Z1
+	VBROADCASTSS bits_bf800000<>+0(SB), Z2
+	VFMADD213PS  Z2, Z0, Z1
+	VBROADCASTSS bits_c2fe0000<>+0(SB), Z0
+	VMAXPS       Z1, Z0, Z0
+	VBROADCASTSS bits_4b40007f<>+0(SB), Z1
+	VADDPS       Z1, Z0, Z2
+	VSUBPS       Z1, Z2, Z1
+	VSUBPS       Z1, Z0, Z0
+	VPSLLD       $0x17, Z2, Z2
+	VBROADCASTSS bits_3aaddd45<>+0(SB), Z1
+	VBROADCASTSS bits_3c1e755f<>+0(SB), Z3
+	VFMADD213PS  Z3, Z0, Z1
+	VBROADCASTSS bits_3d635baa<>+0(SB), Z3
+	VFMADD213PS  Z3, Z0, Z1
+	VBROADCASTSS bits_3e75fcde<>+0(SB), Z3
+	VFMADD213PS  Z3, Z0, Z1
+	VBROADCASTSS bits_3f317215<>+0(SB), Z3
+	VFMADD213PS  Z3, Z0, Z1
+	VBROADCASTSS bits_3f800000<>+0(SB), Z3
+	VFMADD213PS  Z3, Z0, Z1
+	VMULPS       Z1, Z2, Z0
+	VMOVUPS      (CX)(BX*4), Z1
+	VXORPS       Z2, Z2, Z2
+	VMAXPS       Z1, Z2, Z1
+	VMOVUPS      (CX)(BX*4), Z2
+	VBROADCASTSS bits_7fffffff<>+0(SB), Z3
+	VANDPS       Z3, Z2, Z2
+	VBROADCASTSS bits_41580000<>+0(SB), Z3
+	VMINPS       Z2, Z3, Z2
+	VFNMADD231PS Z2, Z0, Z1
+	VMOVUPS      Z1, (AX)(BX*4)
+	ADDQ         $+16, BX
+	SUBQ         $+16, DX
+	JMP          more_284
+
+enough_285:
+	TESTQ        DX, DX
+	JZ           done_286
+	MOVL         $-1, SI
+	BZHIL        DX, SI, SI
+	KMOVW        SI, K1
+	VMOVUPS.Z    (CX)(BX*4), K1, Z0
+	VBROADCASTSS bits_7fffffff<>+0(SB), Z1
+	VANDPS       Z1, Z0, Z0
+	VBROADCASTSS bits_41580000<>+0(SB), Z1
+	VMINPS       Z0, Z1, Z0
+	VBROADCASTSS bits_b564a3f9<>+0(SB), Z1
+	VBROADCASTSS bits_3798947f<>+0(SB), Z2
+	VFMADD213PS  Z2, Z0, Z1
+	VBROADCASTSS bits_b8ccd1d7<>+0(SB), Z2
+	VFMADD213PS  Z2, Z0, Z1
+	VBROADCASTSS bits_b9a88ffc<>+0(SB), Z2
+	VFMADD213PS  Z2, Z0, Z1
+	VBROADCASTSS bits_3bee1cc2<>+0(SB), Z2
+	VFMADD213PS  Z2, Z0, Z1
+	VBROADCASTSS bits_bd577e65<>+0(SB), Z2
+	VFMADD213PS  Z2, Z0, Z1
+	VBROADCASTSS bits_beeb1981<>+0(SB), Z2
+	VFMADD213PS  Z2, Z0, Z1
+	VBROADCASTSS bits_bf93577e<>+0(SB), Z2
+	VFMADD213PS  Z2, Z0, Z1
+	VBROADCASTSS bits_bf800000<>+0(SB), Z2
+	VFMADD213PS  Z2, Z0, Z1
+	VBROADCASTSS bits_c2fe0000<>+0(SB), Z0
+	VMAXPS       Z1, Z0, Z0
+	VBROADCASTSS bits_4b40007f<>+0(SB), Z1
+	VADDPS       Z1, Z0, Z2
+	VSUBPS       Z1, Z2, Z1
+	VSUBPS       Z1, Z0, Z0
+	VPSLLD       $0x17, Z2, Z2
+	VBROADCASTSS bits_3aaddd45<>+0(SB), Z1
+	VBROADCASTSS bits_3c1e755f<>+0(SB), Z3
+	VFMADD213PS  Z3, Z0, Z1
+	VBROADCASTSS bits_3d635baa<>+0(SB), Z3
+	VFMADD213PS  Z3, Z0, Z1
+	VBROADCASTSS bits_3e75fcde<>+0(SB), Z3
+	VFMADD213PS  Z3, Z0, Z1
+	VBROADCASTSS bits_3f317215<>+0(SB), Z3
+	VFMADD213PS  Z3, Z0, Z1
+	VBROADCASTSS bits_3f800000<>+0(SB), Z3
+	VFMADD213PS  Z3, Z0, Z1
+	VMULPS       Z1, Z2, Z0
+	VMOVUPS.Z    (CX)(BX*4), K1, Z1
+	VXORPS       Z2, Z2, Z2
+	VMAXPS       Z1, Z2, Z1
+	VMOVUPS.Z    (CX)(BX*4), K1, Z2
+	VBROADCASTSS bits_7fffffff<>+0(SB), Z3
+	VANDPS       Z3, Z2, Z2
+	VBROADCASTSS bits_41580000<>+0(SB), Z3
+	VMINPS       Z2, Z3, Z2
+	VFNMADD231PS Z2, Z0, Z1
+	VMOVUPS      Z1, K1, (AX)(BX*4)
+
+done_286:
+	VZEROUPPER
+	RET
+
+// func geluGradientAVX512(dst *float32, x *float32, y *float32, n int)
+// Requires: AVX, AVX512DQ, AVX512F, BMI2
+TEXT ·geluGradientAVX512(SB), NOSPLIT, $0-32
+	MOVQ dst+0(FP), AX
+	MOVQ x+8(FP), CX
+	MOVQ y+16(FP), DX
+	MOVQ n+24(FP), BX
+	XORQ SI, SI
+
+more_287:
+	CMPQ         BX, $+64
+	JL           enough_288
+	VMOVUPS      (CX)(SI*4), Z0
+	VBROADCASTSS bits_7fffffff<>+0(SB), Z1
+	VANDPS       Z1, Z0, Z0
+	VBROADCASTSS bits_41580000<>+0(SB), Z1
+	VMINPS       Z0, Z1, Z0
+	VMOVUPS      64(CX)(SI*4), Z1
+	VBROADCASTSS bits_7fffffff<>+0(SB), Z8
+	VANDPS       Z8, Z1, Z1
+	VBROADCASTSS bits_41580000<>+0(SB), Z8
+	VMINPS       Z1, Z8, Z1
+	VMOVUPS      128(CX)(SI*4), Z8
+	VBROADCASTSS bits_7fffffff<>+0(SB), Z9
+	VANDPS       Z9, Z8, Z8
+	VBROADCASTSS bits_41580000<>+0(SB), Z9
+	VMINPS       Z8, Z9, Z8
+	VMOVUPS      192(CX)(SI*4), Z9
+	VBROADCASTSS bits_7fffffff<>+0(SB), Z10
+	VANDPS       Z10, Z9, Z9
+	VBROADCASTSS bits_41580000<>+0(SB), Z10
+	VMINPS       Z9, Z10, Z9
+	VMULPS       Z0, Z0, Z0
+	VBROADCASTSS bits_bf38aa3b<>+0(SB), Z10
+	VMULPS       Z10, Z0, Z0
+	VMULPS       Z1, Z1, Z1
+	VBROADCASTSS bits_bf38aa3b<>+0(SB), Z10
+	VMULPS       Z10, Z1, Z1
+	VMULPS       Z8, Z8, Z8
+	VBROADCASTSS bits_bf38aa3b<>+0(SB), Z10
+	VMULPS       Z10, Z8, Z8
+	VMULPS       Z9, Z9, Z9
+	VBROADCASTSS bits_bf38aa3b<>+0(SB), Z10
+	VMULPS       Z10, Z9, Z9
+	VBROADCASTSS bits_c2fe0000<>+0(SB), Z10
+	VMAXPS       Z0, Z10, Z0
+	VBROADCASTSS bits_4b40007f<>+0(SB), Z10
+	VADDPS       Z10, Z0, Z11
+	VSUBPS       Z10, Z11, Z10
+	VSUBPS       Z10, Z0, Z0
+	VPSLLD       $0x17, Z11, Z11
+	VBROADCASTSS bits_c2fe0000<>+0(SB), Z10
+	VMAXPS       Z1, Z10, Z1
+	VBROADCASTSS bits_4b40007f<>+0(SB), Z10
+	VADDPS       Z10, Z1, Z12
+	VSUBPS       Z10, Z12, Z10
+	VSUBPS       Z10, Z1, Z1
+	VPSLLD       $0x17, Z12, Z12
+	VBROADCASTSS bits_c2fe0000<>+0(SB), Z10
+	VMAXPS       Z8, Z10, Z8
+	VBROADCASTSS bits_4b40007f<>+0(SB), Z10
+	VADDPS       Z10, Z8, Z13
+	VSUBPS       Z10, Z13, Z10
+	VSUBPS       Z10, Z8, Z8
+	VPSLLD       $0x17, Z13, Z13
+	VBROADCASTSS bits_c2fe0000<>+0(SB), Z10
+	VMAXPS       Z9, Z10, Z9
+	VBROADCASTSS bits_4b40007f<>+0(SB), Z10
+	VADDPS       Z10, Z9, Z14
+	VSUBPS       Z10, Z14, Z10
+	VSUBPS       Z10, Z9, Z9
+	VPSLLD       $0x17, Z14, Z14
+	VBROADCASTSS bits_3aaddd45<>+0(SB), Z10
+	VBROADCASTSS bits_3aaddd45<>+0(SB), Z15
+	VBROADCASTSS bits_3aaddd45<>+0(SB), Z16
+	VBROADCASTSS bits_3aaddd45<>+0(SB), Z17
+	VBROADCASTSS bits_3c1e755f<>+0(SB), Z18
+	VFMADD213PS  Z18, Z0, Z10
+	VFMADD213PS  Z18, Z1, Z15
+	VFMADD213PS  Z18, Z8, Z16
+	VFMADD213PS  Z18, Z9, Z17
+	VBROADCASTSS bits_3d635baa<>+0(SB), Z18
+	VFMADD213PS  Z18, Z0, Z10
+	VFMADD213PS  Z18, Z1, Z15
+	VFMADD213PS  Z18, Z8, Z16
+	VFMADD213PS  Z18, Z9, Z17
+	VBROADCASTSS bits_3e75fcde<>+0(SB), Z18
+	VFMADD213PS  Z18, Z0, Z10
+	VFMADD213PS  Z18, Z1, Z15
+	VFMADD213PS  Z18, Z8, Z16
+	VFMADD213PS  Z18, Z9, Z17
+	VBROADCASTSS bits_3f317215<>+0(SB), Z18
+	VFMADD213PS  Z18, Z0, Z10
+	VFMADD213PS  Z18, Z1, Z15
+	VFMADD213PS  Z18, Z8, Z16
+	VFMADD213PS  Z18, Z9, Z17
+	VBROADCASTSS bits_3f800000<>+0(SB), Z18
+	VFMADD213PS  Z18, Z0, Z10
+	VFMADD213PS  Z18, Z1, Z15
+	VFMADD213PS  Z18, Z8, Z16
+	VFMADD213PS  Z18, Z9, Z17
+	VMULPS       Z10, Z11, Z0
+	VMULPS       Z15, Z12, Z1
+	VMULPS       Z16, Z13, Z8
+	VMULPS       Z17, Z14, Z9
+	VMOVUPS      (CX)(SI*4), Z10
+	VBROADCASTSS bits_7fffffff<>+0(SB), Z11
+	VANDPS       Z11, Z10, Z10
+	VBROADCASTSS bits_41580000<>+0(SB), Z11
+	VMINPS       Z10, Z11, Z10
+	VMOVUPS      64(CX)(SI*4), Z11
+	VBROADCASTSS bits_7fffffff<>+0(SB), Z12
+	VANDPS       Z12, Z11, Z11
+	VBROADCASTSS bits_41580000<>+0(SB), Z12
+	VMINPS       Z11, Z12, Z11
+	VMOVUPS      128(CX)(SI*4), Z12
+	VBROADCASTSS bits_7fffffff<>+0(SB), Z13
+	VANDPS       Z13, Z12, Z12
+	VBROADCASTSS bits_41580000<>+0(SB), Z13
+	VMINPS       Z12, Z13, Z12
+	VMOVUPS      192(CX)(SI*4), Z13
+	VBROADCASTSS bits_7fffffff<>+0(SB), Z14
+	VANDPS       Z14, Z13, Z13
+	VBROADCASTSS bits_41580000<>+0(SB), Z14
+	VMINPS       Z13, Z14, Z13
+	VBROADCASTSS bits_b70b7dc5<>+0(SB), Z14
+	VBROADCASTSS bits_b70b7dc5<>+0(SB), Z15
+	VBROADCASTSS bits_b70b7dc5<>+0(SB), Z16
+	VBROADCASTSS bits_b70b7dc5<>+0(SB), Z17
+	VBROADCASTSS bits_39235c26<>+0(SB), Z18
+	VFMADD213PS  Z18, Z10, Z14
+	VFMADD213PS  Z18, Z11, Z15
+	VFMADD213PS  Z18, Z12, Z16
+	VFMADD213PS  Z18, Z13, Z17
+	VBROADCASTSS bits_baa9cb40<>+0(SB), Z18
+	VFMADD213PS  Z18, Z10, Z14
+	VFMADD213PS  Z18, Z11, Z15
+	VFMADD213PS  Z18, Z12, Z16
+	VFMADD213PS  Z18, Z13, Z17
+	VBROADCASTSS bits_3bd3d347<>+0(SB), Z18
+	VFMADD213PS  Z18, Z10, Z14
+	VFMADD213PS  Z18, Z11, Z15
+	VFMADD213PS  Z18, Z12, Z16
+	VFMADD213PS  Z18, Z13, Z17
+	VBROADCASTSS bits_bcb76ae0<>+0(SB), Z18
+	VFMADD213PS  Z18, Z10, Z14
+	VFMADD213PS  Z18, Z11, Z15
+	VFMADD213PS  Z18, Z12, Z16
+	VFMADD213PS  Z18, Z13, Z17
+	VBROADCASTSS bits_3d747206<>+0(SB), Z18
+	VFMADD213PS  Z18, Z10, Z14
+	VFMADD213PS  Z18, Z11, Z15
+	VFMADD213PS  Z18, Z12, Z16
+	VFMADD213PS  Z18, Z13, Z17
+	VBROADCASTSS bits_be070ec3<>+0(SB), Z18
+	VFMADD213PS  Z18, Z10, Z14
+	VFMADD213PS  Z18, Z11, Z15
+	VFMADD213PS  Z18, Z12, Z16
+	VFMADD213PS  Z18, Z13, Z17
+	VBROADCASTSS bits_3e7fc9d5<>+0(SB), Z18
+	VFMADD213PS  Z18, Z10, Z14
+	VFMADD213PS  Z18, Z11, Z15
+	VFMADD213PS  Z18, Z12, Z16
+	VFMADD213PS  Z18, Z13, Z17
+	VBROADCASTSS bits_bf4c4148<>+0(SB), Z18
+	VFMADD213PS  Z18, Z10, Z14
+	VFMADD213PS  Z18, Z11, Z15
+	VFMADD213PS  Z18, Z12, Z16
+	VFMADD213PS  Z18, Z13, Z17
+	VBROADCASTSS bits_3f000000<>+0(SB), Z18
+	VFMADD213PS  Z18, Z10, Z14
+	VFMADD213PS  Z18, Z11, Z15
+	VFMADD213PS  Z18, Z12, Z16
+	VFMADD213PS  Z18, Z13, Z17
+	VMULPS       Z0, Z14, Z0
+	VMOVUPS      (CX)(SI*4), Z10
+	VXORPS       Z11, Z11, Z11
+	VCMPPS       $0x11, Z11, Z10, K1
+	VBROADCASTSS bits_3f800000<>+0(SB), Z10
+	VSUBPS       Z0, Z10, Z10
+	VBLENDMPS    Z0, Z10, K1, Z2
+	VMOVUPS      (DX)(SI*4), Z0
+	VMULPS       Z0, Z2, Z0
+	VMOVUPS      Z0, (AX)(SI*4)
+	VMULPS       Z1, Z15, Z0
+	VMOVUPS      64(CX)(SI*4), Z1
+	VXORPS       Z10, Z10, Z10
+	VCMPPS       $0x11, Z10, Z1, K1
+	VBROADCASTSS bits_3f800000<>+0(SB), Z1
+	VSUBPS       Z0, Z1, Z1
+	VBLENDMPS    Z0, Z1, K1, Z3
+	VMOVUPS      64(DX)(SI*4), Z0
+	VMULPS       Z0, Z3, Z0
+	VMOVUPS      Z0, 64(AX)(SI*4)
+	VMULPS       Z8, Z16, Z0
+	VMOVUPS      128(CX)(SI*4), Z1
+	VXORPS       Z8, Z8, Z8
+	VCMPPS       $0x11, Z8, Z1, K1
+	VBROADCASTSS bits_3f800000<>+0(SB), Z1
+	VSUBPS       Z0, Z1, Z1
+	VBLENDMPS    Z0, Z1, K1, Z4
+	VMOVUPS      128(DX)(SI*4), Z0
+	VMULPS       Z0, Z4, Z0
+	VMOVUPS      Z0, 128(AX)(SI*4)
+	VMULPS       Z9, Z17, Z0
+	VMOVUPS      192(CX)(SI*4), Z1
+	VXORPS       Z8, Z8, Z8
+	VCMPPS       $0x11, Z8, Z1, K1
+	VBROADCASTSS bits_3f800000<>+0(SB), Z1
+	VSUBPS       Z0, Z1, Z1
+	VBLENDMPS    Z0, Z1, K1, Z5
+	VMOVUPS      192(DX)(SI*4), Z0
+	VMULPS       Z0, Z5, Z0
+	VMOVUPS      Z0, 192(AX)(SI*4)
+	ADDQ         $+64, SI
+	SUBQ         $+64, BX
+	JMP          more_287
+
+enough_288:
+more_289:
+	CMPQ         BX, $+16
+	JL           enough_290
+	VMOVUPS      (CX)(SI*4), Z0
+	VBROADCASTSS bits_7fffffff<>+0(SB), Z1
+	VANDPS       Z1, Z0, Z0
+	VBROADCASTSS bits_41580000<>+0(SB), Z1
+	VMINPS       Z0, Z1, Z0
+	VMULPS       Z0, Z0, Z0
+	VBROADCASTSS bits_bf38aa3b<>+0(SB), Z1
+	VMULPS       Z1, Z0, Z0
+	VBROADCASTSS bits_c2fe0000<>+0(SB), Z1
+	VMAXPS       Z0, Z1, Z0
+	VBROADCASTSS bits_4b40007f<>+0(SB), Z1
+	VADDPS       Z1, Z0, Z2
+	VSUBPS       Z1, Z2, Z1
+	VSUBPS       Z1, Z0, Z0
+	VPSLLD       $0x17, Z2, Z2
+	VBROADCASTSS bits_3aaddd45<>+0(SB), Z1
+	VBROADCASTSS bits_3c1e755f<>+0(SB), Z3
+	VFMADD213PS  Z3, Z0, Z1
+	VBROADCASTSS bits_3d635baa<>+0(SB), Z3
+	VFMADD213PS  Z3, Z0, Z1
+	VBROADCASTSS bits_3e75fcde<>+0(SB), Z3
+	VFMADD213PS  Z3, Z0, Z1
+	VBROADCASTSS bits_3f317215<>+0(SB), Z3
+	VFMADD213PS  Z3, Z0, Z1
+	VBROADCASTSS bits_3f800000<>+0(SB), Z3
+	VFMADD213PS  Z3, Z0, Z1
+	VMULPS       Z1, Z2, Z0
+	VMOVUPS      (CX)(SI*4), Z1
+	VBROADCASTSS bits_7fffffff<>+0(SB), Z2
+	VANDPS       Z2, Z1, Z1
+	VBROADCASTSS bits_41580000<>+0(SB), Z2
+	VMINPS       Z1, Z2, Z1
+	VBROADCASTSS bits_b70b7dc5<>+0(SB), Z2
+	VBROADCASTSS bits_39235c26<>+0(SB), Z3
+	VFMADD213PS  Z3, Z1, Z2
+	VBROADCASTSS bits_baa9cb40<>+0(SB), Z3
+	VFMADD213PS  Z3, Z1, Z2
+	VBROADCASTSS bits_3bd3d347<>+0(SB), Z3
+	VFMADD213PS  Z3, Z1, Z2
+	VBROADCASTSS bits_bcb76ae0<>+0(SB), Z3
+	VFMADD213PS  Z3, Z1, Z2
+	VBROADCASTSS bits_3d747206<>+0(SB), Z3
+	VFMADD213PS  Z3, Z1, Z2
+	VBROADCASTSS bits_be070ec3<>+0(SB), Z3
+	VFMADD213PS  Z3, Z1, Z2
+	VBROADCASTSS bits_3e7fc9d5<>+0(SB), Z3
+	VFMADD213PS  Z3, Z1, Z2
+	VBROADCASTSS bits_bf4c4148<>+0(SB), Z3
+	VFMADD213PS  Z3, Z1, Z2
+	VBROADCASTSS bits_3f000000<>+0(SB), Z3
+	VFMADD213PS  Z3, Z1, Z2
+	VMULPS       Z0, Z2, Z0
+	VMOVUPS      (CX)(SI*4), Z1
+	VXORPS       Z2, Z2, Z2
+	VCMPPS       $0x11, Z2, Z1, K1
+	VBROADCASTSS bits_3f800000<>+0(SB), Z1
+	VSUBPS       Z0, Z1, Z1
+	VBLENDMPS    Z0, Z1, K1, Z6
+	VMOVUPS      (DX)(SI*4), Z0
+	VMULPS       Z0, Z6, Z0
+	VMOVUPS      Z0, (AX)(SI*4)
+	ADDQ         $+16, SI
+	SUBQ         $+16, BX
+	JMP          more_289
+
+enough_290:
+	TESTQ        BX, BX
+	JZ           done_291
+	MOVL         $-1, DI
+	BZHIL        BX, DI, DI
+	KMOVW        DI, K1
+	VMOVUPS.Z    (CX)(SI*4), K1, Z0
+	VBROADCASTSS bits_7fffffff<>+0(SB), Z1
+	VANDPS       Z1, Z0, Z0
+	VBROADCASTSS bits_41580000<>+0(SB), Z1
+	VMINPS       Z0, Z1, Z0
+	VMULPS       Z0, Z0, Z0
+	VBROADCASTSS bits_bf38aa3b<>+0(SB), Z1
+	VMULPS       Z1, Z0, Z0
+	VBROADCASTSS bits_c2fe0000<>+0(SB), Z1
+	VMAXPS       Z0, Z1, Z0
+	VBROADCASTSS bits_4b40007f<>+0(SB), Z1
+	VADDPS       Z1, Z0, Z2
+	VSUBPS       Z1, Z2, Z1
+	VSUBPS       Z1, Z0, Z0
+	VPSLLD       $0x17, Z2, Z2
+	VBROADCASTSS bits_3aaddd45<>+0(SB), Z1
+	VBROADCASTSS bits_3c1e755f<>+0(SB), Z3
+	VFMADD213PS  Z3, Z0, Z1
+	VBROADCASTSS bits_3d635baa<>+0(SB), Z3
+	VFMADD213PS  Z3, Z0, Z1
+	VBROADCASTSS bits_3e75fcde<>+0(SB), Z3
+	VFMADD213PS  Z3, Z0, Z1
+	VBROADCASTSS bits_3f317215<>+0(SB), Z3
+	VFMADD213PS  Z3, Z0, Z1
+	VBROADCASTSS bits_3f800000<>+0(SB), Z3
+	VFMADD213PS  Z3, Z0, Z1
+	VMULPS       Z1, Z2, Z0
+	VMOVUPS.Z    (CX)(SI*4), K1, Z1
+	VBROADCASTSS bits_7fffffff<>+0(SB), Z2
+	VANDPS       Z2, Z1, Z1
+	VBROADCASTSS bits_41580000<>+0(SB), Z2
+	VMINPS       Z1, Z2, Z1
+	VBROADCASTSS bits_b70b7dc5<>+0(SB), Z2
+	VBROADCASTSS bits_39235c26<>+0(SB), Z3
+	VFMADD213PS  Z3, Z1, Z2
+	VBROADCASTSS bits_baa9cb40<>+0(SB), Z3
+	VFMADD213PS  Z3, Z1, Z2
+	VBROADCASTSS bits_3bd3d347<>+0(SB), Z3
+	VFMADD213PS  Z3, Z1, Z2
+	VBROADCASTSS bits_bcb76ae0<>+0(SB), Z3
+	VFMADD213PS  Z3, Z1, Z2
+	VBROADCASTSS bits_3d747206<>+0(SB), Z3
+	VFMADD213PS  Z3, Z1, Z2
+	VBROADCASTSS bits_be070ec3<>+0(SB), Z3
+	VFMADD213PS  Z3, Z1, Z2
+	VBROADCASTSS bits_3e7fc9d5<>+0(SB), Z3
+	VFMADD213PS  Z3, Z1, Z2
+	VBROADCASTSS bits_bf4c4148<>+0(SB), Z3
+	VFMADD213PS  Z3, Z1, Z2
+	VBROADCASTSS bits_3f000000<>+0(SB), Z3
+	VFMADD213PS  Z3, Z1, Z2
+	VMULPS       Z0, Z2, Z0
+	VMOVUPS.Z    (CX)(SI*4), K1, Z1
+	VXORPS       Z2, Z2, Z2
+	VCMPPS       $0x11, Z2, Z1, K2
+	VBROADCASTSS bits_3f800000<>+0(SB), Z1
+	VSUBPS       Z0, Z1, Z1
+	VBLENDMPS    Z0, Z1, K2, Z7
+	VMOVUPS.Z    (DX)(SI*4), K1, Z0
+	VMULPS       Z0, Z7, Z0
+	VMOVUPS      Z0, K1, (AX)(SI*4)
+
+done_291:
 	VZEROUPPER
 	RET
 
@@ -7328,9 +7769,9 @@ TEXT ·scaleAVX512(SB), NOSPLIT, $0-32
 	MOVQ         n+24(FP), DX
 	XORQ         BX, BX
 
-more_284:
+more_292:
 	CMPQ    DX, $+64
-	JL      enough_285
+	JL      enough_293
 	VMOVUPS (CX)(BX*4), Z1
 	VMULPS  Z0, Z1, Z1
 	VMOVUPS Z1, (AX)(BX*4)
@@ -7345,22 +7786,22 @@ more_284:
 	VMOVUPS Z1, 192(AX)(BX*4)
 	ADDQ    $+64, BX
 	SUBQ    $+64, DX
-	JMP     more_284
+	JMP     more_292
 
-enough_285:
-more_286:
+enough_293:
+more_294:
 	CMPQ    DX, $+16
-	JL      enough_287
+	JL      enough_295
 	VMOVUPS (CX)(BX*4), Z1
 	VMULPS  Z0, Z1, Z1
 	VMOVUPS Z1, (AX)(BX*4)
 	ADDQ    $+16, BX
 	SUBQ    $+16, DX
-	JMP     more_286
+	JMP     more_294
 
-enough_287:
+enough_295:
 	TESTQ     DX, DX
-	JZ        done_288
+	JZ        done_296
 	MOVL      $-1, SI
 	BZHIL     DX, SI, SI
 	KMOVW     SI, K1
@@ -7368,7 +7809,7 @@ enough_287:
 	VMULPS    Z0, Z1, Z0
 	VMOVUPS   Z0, K1, (AX)(BX*4)
 
-done_288:
+done_296:
 	VZEROUPPER
 	RET
 
@@ -7381,9 +7822,9 @@ TEXT ·addScaledAVX512(SB), NOSPLIT, $0-32
 	MOVQ         n+24(FP), DX
 	XORQ         BX, BX
 
-more_289:
+more_297:
 	CMPQ        DX, $+64
-	JL          enough_290
+	JL          enough_298
 	VMOVUPS     (CX)(BX*4), Z1
 	VMOVUPS     (AX)(BX*4), Z2
 	VMOVAPS     Z2, Z2
@@ -7406,12 +7847,12 @@ more_289:
 	VMOVUPS     Z2, 192(AX)(BX*4)
 	ADDQ        $+64, BX
 	SUBQ        $+64, DX
-	JMP         more_289
+	JMP         more_297
 
-enough_290:
-more_291:
+enough_298:
+more_299:
 	CMPQ        DX, $+16
-	JL          enough_292
+	JL          enough_300
 	VMOVUPS     (CX)(BX*4), Z1
 	VMOVUPS     (AX)(BX*4), Z2
 	VMOVAPS     Z2, Z2
@@ -7419,11 +7860,11 @@ more_291:
 	VMOVUPS     Z2, (AX)(BX*4)
 	ADDQ        $+16, BX
 	SUBQ        $+16, DX
-	JMP         more_291
+	JMP         more_299
 
-enough_292:
+enough_300:
 	TESTQ       DX, DX
-	JZ          done_293
+	JZ          done_301
 	MOVL        $-1, SI
 	BZHIL       DX, SI, SI
 	KMOVW       SI, K1
@@ -7433,7 +7874,7 @@ enough_292:
 	VFMADD231PS Z1, Z0, Z2
 	VMOVUPS     Z2, K1, (AX)(BX*4)
 
-done_293:
+done_301:
 	VZEROUPPER
 	RET
 
@@ -7445,18 +7886,18 @@ TEXT ·addRowsAVX512(SB), NOSPLIT, $0-32
 	MOVQ rows+16(FP), DX
 	MOVQ n+24(FP), BX
 
-rows_294:
+rows_302:
 	CMPQ DX, $+4
-	JL   no_rows_295
+	JL   no_rows_303
 	LEAQ (CX)(BX*4), SI
 	LEAQ (SI)(BX*4), DI
 	LEAQ (DI)(BX*4), R8
 	XORQ R9, R9
 	MOVQ BX, R10
 
-more_296:
+more_304:
 	CMPQ    R10, $+64
-	JL      enough_297
+	JL      enough_305
 	VMOVUPS (CX)(R9*4), Z0
 	VMOVUPS (SI)(R9*4), Z1
 	VADDPS  Z1, Z0, Z0
@@ -7499,12 +7940,12 @@ more_296:
 	VMOVUPS Z0, 192(AX)(R9*4)
 	ADDQ    $+64, R9
 	SUBQ    $+64, R10
-	JMP     more_296
+	JMP     more_304
 
-enough_297:
-more_298:
+enough_305:
+more_306:
 	CMPQ    R10, $+16
-	JL      enough_299
+	JL      enough_307
 	VMOVUPS (CX)(R9*4), Z0
 	VMOVUPS (SI)(R9*4), Z1
 	VADDPS  Z1, Z0, Z0
@@ -7517,11 +7958,11 @@ more_298:
 	VMOVUPS Z0, (AX)(R9*4)
 	ADDQ    $+16, R9
 	SUBQ    $+16, R10
-	JMP     more_298
+	JMP     more_306
 
-enough_299:
+enough_307:
 	TESTQ     R10, R10
-	JZ        done_300
+	JZ        done_308
 	MOVL      $-1, R11
 	BZHIL     R10, R11, R11
 	KMOVW     R11, K1
@@ -7536,21 +7977,21 @@ enough_299:
 	VADDPS    Z0, Z2, Z0
 	VMOVUPS   Z0, K1, (AX)(R9*4)
 
-done_300:
+done_308:
 	LEAQ (R8)(BX*4), CX
 	SUBQ $+4, DX
-	JMP  rows_294
+	JMP  rows_302
 
-no_rows_295:
-rows_301:
+no_rows_303:
+rows_309:
 	CMPQ DX, $+1
-	JL   no_rows_302
+	JL   no_rows_310
 	XORQ SI, SI
 	MOVQ BX, DI
 
-more_303:
+more_311:
 	CMPQ    DI, $+64
-	JL      enough_304
+	JL      enough_312
 	VMOVUPS (AX)(SI*4), Z0
 	VMOVUPS (CX)(SI*4), Z1
 	VADDPS  Z1, Z0, Z0
@@ -7569,23 +8010,23 @@ more_303:
 	VMOVUPS Z0, 192(AX)(SI*4)
 	ADDQ    $+64, SI
 	SUBQ    $+64, DI
-	JMP     more_303
+	JMP     more_311
 
-enough_304:
-more_305:
+enough_312:
+more_313:
 	CMPQ    DI, $+16
-	JL      enough_306
+	JL      enough_314
 	VMOVUPS (AX)(SI*4), Z0
 	VMOVUPS (CX)(SI*4), Z1
 	VADDPS  Z1, Z0, Z0
 	VMOVUPS Z0, (AX)(SI*4)
 	ADDQ    $+16, SI
 	SUBQ    $+16, DI
-	JMP     more_305
+	JMP     more_313
 
-enough_306:
+enough_314:
 	TESTQ     DI, DI
-	JZ        done_307
+	JZ        done_315
 	MOVL      $-1, R8
 	BZHIL     DI, R8, R8
 	KMOVW     R8, K1
@@ -7594,12 +8035,12 @@ enough_306:
 	VADDPS    Z1, Z0, Z0
 	VMOVUPS   Z0, K1, (AX)(SI*4)
 
-done_307:
+done_315:
 	LEAQ (CX)(BX*4), CX
 	SUBQ $+1, DX
-	JMP  rows_301
+	JMP  rows_309
 
-no_rows_302:
+no_rows_310:
 	VZEROUPPER
 	RET
 
@@ -7615,9 +8056,9 @@ TEXT ·sumAVX512(SB), NOSPLIT, $0-20
 	MOVQ    n+8(FP), CX
 	XORQ    DX, DX
 
-more_308:
+more_316:
 	CMPQ    CX, $+64
-	JL      enough_309
+	JL      enough_317
 	VMOVUPS (AX)(DX*4), Z4
 	VADDPS  Z4, Z1, Z1
 	VMOVUPS 64(AX)(DX*4), Z4
@@ -7628,28 +8069,28 @@ more_308:
 	VADDPS  Z4, Z0, Z0
 	ADDQ    $+64, DX
 	SUBQ    $+64, CX
-	JMP     more_308
+	JMP     more_316
 
-enough_309:
-more_310:
+enough_317:
+more_318:
 	CMPQ    CX, $+16
-	JL      enough_311
+	JL      enough_319
 	VMOVUPS (AX)(DX*4), Z4
 	VADDPS  Z4, Z1, Z1
 	ADDQ    $+16, DX
 	SUBQ    $+16, CX
-	JMP     more_310
+	JMP     more_318
 
-enough_311:
+enough_319:
 	TESTQ     CX, CX
-	JZ        done_312
+	JZ        done_320
 	MOVL      $-1, BX
 	BZHIL     CX, BX, BX
 	KMOVW     BX, K1
 	VMOVUPS.Z (AX)(DX*4), K1, Z4
 	VADDPS    Z4, Z1, Z1
 
-done_312:
+done_320:
 	VADDPS     Z3, Z1, Z1
 	VADDPS     Z0, Z2, Z0
 	VADDPS     Z0, Z1, Z0
@@ -7677,9 +8118,9 @@ TEXT ·sumSquaresAVX512(SB), NOSPLIT, $0-20
 	MOVQ    n+8(FP), CX
 	XORQ    DX, DX
 
-more_313:
+more_321:
 	CMPQ        CX, $+64
-	JL          enough_314
+	JL          enough_322
 	VMOVUPS     (AX)(DX*4), Z4
 	VFMADD231PS Z4, Z4, Z1
 	VMOVUPS     64(AX)(DX*4), Z4
@@ -7690,28 +8131,28 @@ more_313:
 	VFMADD231PS Z4, Z4, Z0
 	ADDQ        $+64, DX
 	SUBQ        $+64, CX
-	JMP         more_313
+	JMP         more_321
 
-enough_314:
-more_315:
+enough_322:
+more_323:
 	CMPQ        CX, $+16
-	JL          enough_316
+	JL          enough_324
 	VMOVUPS     (AX)(DX*4), Z4
 	VFMADD231PS Z4, Z4, Z1
 	ADDQ        $+16, DX
 	SUBQ        $+16, CX
-	JMP         more_315
+	JMP         more_323
 
-enough_316:
+enough_324:
 	TESTQ       CX, CX
-	JZ          done_317
+	JZ          done_325
 	MOVL        $-1, BX
 	BZHIL       CX, BX, BX
 	KMOVW       BX, K1
 	VMOVUPS.Z   (AX)(DX*4), K1, Z4
 	VFMADD231PS Z4, Z4, Z1
 
-done_317:
+done_325:
 	VADDPS     Z3, Z1, Z1
 	VADDPS     Z0, Z2, Z0
 	VADDPS     Z0, Z1, Z0
@@ -7740,9 +8181,9 @@ TEXT ·sumDeviationsAVX512(SB), NOSPLIT, $0-28
 	MOVQ         n+16(FP), CX
 	XORQ         DX, DX
 
-more_318:
+more_326:
 	CMPQ        CX, $+64
-	JL          enough_319
+	JL          enough_327
 	VMOVUPS     (AX)(DX*4), Z5
 	VSUBPS      Z0, Z5, Z5
 	VFMADD231PS Z5, Z5, Z2
@@ -7757,22 +8198,22 @@ more_318:
 	VFMADD231PS Z5, Z5, Z1
 	ADDQ        $+64, DX
 	SUBQ        $+64, CX
-	JMP         more_318
+	JMP         more_326
 
-enough_319:
-more_320:
+enough_327:
+more_328:
 	CMPQ        CX, $+16
-	JL          enough_321
+	JL          enough_329
 	VMOVUPS     (AX)(DX*4), Z5
 	VSUBPS      Z0, Z5, Z5
 	VFMADD231PS Z5, Z5, Z2
 	ADDQ        $+16, DX
 	SUBQ        $+16, CX
-	JMP         more_320
+	JMP         more_328
 
-enough_321:
+enough_329:
 	TESTQ       CX, CX
-	JZ          done_322
+	JZ          done_330
 	MOVL        $-1, BX
 	BZHIL       CX, BX, BX
 	KMOVW       BX, K1
@@ -7781,7 +8222,7 @@ enough_321:
 	VMOVAPS.Z   Z0, K1, Z0
 	VFMADD231PS Z0, Z0, Z2
 
-done_322:
+done_330:
 	VADDPS     Z4, Z2, Z0
 	VADDPS     Z1, Z3, Z1
 	VADDPS     Z1, Z0, Z0
@@ -7810,9 +8251,9 @@ TEXT ·dotAVX512(SB), NOSPLIT, $0-28
 	MOVQ    n+16(FP), DX
 	XORQ    BX, BX
 
-more_323:
+more_331:
 	CMPQ        DX, $+64
-	JL          enough_324
+	JL          enough_332
 	VMOVUPS     (CX)(BX*4), Z4
 	VMOVUPS     (AX)(BX*4), Z5
 	VFMADD231PS Z4, Z5, Z1
@@ -7827,22 +8268,22 @@ more_323:
 	VFMADD231PS Z4, Z5, Z0
 	ADDQ        $+64, BX
 	SUBQ        $+64, DX
-	JMP         more_323
+	JMP         more_331
 
-enough_324:
-more_325:
+enough_332:
+more_333:
 	CMPQ        DX, $+16
-	JL          enough_326
+	JL          enough_334
 	VMOVUPS     (CX)(BX*4), Z4
 	VMOVUPS     (AX)(BX*4), Z5
 	VFMADD231PS Z4, Z5, Z1
 	ADDQ        $+16, BX
 	SUBQ        $+16, DX
-	JMP         more_325
+	JMP         more_333
 
-enough_326:
+enough_334:
 	TESTQ       DX, DX
-	JZ          done_327
+	JZ          done_335
 	MOVL        $-1, SI
 	BZHIL       DX, SI, SI
 	KMOVW       SI, K1
@@ -7850,7 +8291,7 @@ enough_326:
 	VMOVUPS.Z   (AX)(BX*4), K1, Z5
 	VFMADD231PS Z4, Z5, Z1
 
-done_327:
+done_335:
 	VADDPS     Z3, Z1, Z1
 	VADDPS     Z0, Z2, Z0
 	VADDPS     Z0, Z1, Z0
@@ -7878,9 +8319,9 @@ TEXT ·largestAVX512(SB), NOSPLIT, $0-20
 	VMOVAPS      Z0, Z4
 	XORQ         DX, DX
 
-more_328:
+more_336:
 	CMPQ      CX, $+64
-	JL        enough_329
+	JL        enough_337
 	VMOVUPS   (AX)(DX*4), Z5
 	VCMPPS    $0x03, Z1, Z5, K1
 	VADDPS    Z1, Z5, Z6
@@ -7907,12 +8348,12 @@ more_328:
 	VMOVAPS   Z10, Z4
 	ADDQ      $+64, DX
 	SUBQ      $+64, CX
-	JMP       more_328
+	JMP       more_336
 
-enough_329:
-more_330:
+enough_337:
+more_338:
 	CMPQ      CX, $+16
-	JL        enough_331
+	JL        enough_339
 	VMOVUPS   (AX)(DX*4), Z5
 	VCMPPS    $0x03, Z1, Z5, K1
 	VADDPS    Z1, Z5, Z6
@@ -7921,11 +8362,11 @@ more_330:
 	VMOVAPS   Z11, Z1
 	ADDQ      $+16, DX
 	SUBQ      $+16, CX
-	JMP       more_330
+	JMP       more_338
 
-enough_331:
+enough_339:
 	TESTQ     CX, CX
-	JZ        done_332
+	JZ        done_340
 	MOVL      $-1, BX
 	BZHIL     CX, BX, BX
 	KMOVW     BX, K1
@@ -7937,7 +8378,7 @@ enough_331:
 	VBLENDMPS Z0, Z1, K1, Z13
 	VMOVAPS   Z13, Z1
 
-done_332:
+done_340:
 	VCMPPS     $0x03, Z3, Z1, K1
 	VADDPS     Z3, Z1, Z0
 	VMAXPS     Z1, Z3, Z1
@@ -7988,9 +8429,9 @@ TEXT ·softmaxAVX512(SB), NOSPLIT, $0-32
 	XORQ         BX, BX
 	MOVQ         DX, SI
 
-more_333:
+more_341:
 	CMPQ      SI, $+64
-	JL        enough_334
+	JL        enough_342
 	VMOVUPS   (CX)(BX*4), Z5
 	VCMPPS    $0x03, Z1, Z5, K1
 	VADDPS    Z1, Z5, Z6
@@ -8017,12 +8458,12 @@ more_333:
 	VMOVAPS   Z10, Z4
 	ADDQ      $+64, BX
 	SUBQ      $+64, SI
-	JMP       more_333
+	JMP       more_341
 
-enough_334:
-more_335:
+enough_342:
+more_343:
 	CMPQ      SI, $+16
-	JL        enough_336
+	JL        enough_344
 	VMOVUPS   (CX)(BX*4), Z5
 	VCMPPS    $0x03, Z1, Z5, K1
 	VADDPS    Z1, Z5, Z6
@@ -8031,11 +8472,11 @@ more_335:
 	VMOVAPS   Z11, Z1
 	ADDQ      $+16, BX
 	SUBQ      $+16, SI
-	JMP       more_335
+	JMP       more_343
 
-enough_336:
+enough_344:
 	TESTQ     SI, SI
-	JZ        done_337
+	JZ        done_345
 	MOVL      $-1, DI
 	BZHIL     SI, DI, DI
 	KMOVW     DI, K1
@@ -8047,7 +8488,7 @@ enough_336:
 	VBLENDMPS Z0, Z1, K1, Z13
 	VMOVAPS   Z13, Z1
 
-done_337:
+done_345:
 	VCMPPS     $0x03, Z3, Z1, K1
 	VADDPS     Z3, Z1, Z0
 	VMAXPS     Z1, Z3, Z1
@@ -8085,9 +8526,9 @@ done_337:
 	XORQ       BX, BX
 	MOVQ       DX, SI
 
-more_338:
+more_346:
 	CMPQ         SI, $+16
-	JL           enough_339
+	JL           enough_347
 	VMOVUPS      (CX)(BX*4), Z1
 	VSUBPS       Z20, Z1, Z1
 	VBROADCASTSS bits_42b20000<>+0(SB), Z2
@@ -8121,11 +8562,11 @@ more_338:
 	VADDPS       Z1, Z0, Z0
 	ADDQ         $+16, BX
 	SUBQ         $+16, SI
-	JMP          more_338
+	JMP          more_346
 
-enough_339:
+enough_347:
 	TESTQ        SI, SI
-	JZ           done_340
+	JZ           done_348
 	MOVL         $-1, DI
 	BZHIL        SI, DI, DI
 	KMOVW        DI, K1
@@ -8162,7 +8603,7 @@ enough_339:
 	VMOVAPS.Z    Z1, K1, Z1
 	VADDPS       Z1, Z0, Z0
 
-done_340:
+done_348:
 	VSHUFF32X4   $0x4e, Z0, Z0, Z1
 	VADDPS       Z1, Z0, Z0
 	VSHUFF32X4   $0xb1, Z0, Z0, Z1
@@ -8176,9 +8617,9 @@ done_340:
 	VDIVPS       Z0, Z1, Z0
 	XORQ         CX, CX
 
-more_341:
+more_349:
 	CMPQ    DX, $+64
-	JL      enough_342
+	JL      enough_350
 	VMOVUPS (AX)(CX*4), Z1
 	VMULPS  Z0, Z1, Z1
 	VMOVUPS Z1, (AX)(CX*4)
@@ -8193,22 +8634,22 @@ more_341:
 	VMOVUPS Z1, 192(AX)(CX*4)
 	ADDQ    $+64, CX
 	SUBQ    $+64, DX
-	JMP     more_341
+	JMP     more_349
 
-enough_342:
-more_343:
+enough_350:
+more_351:
 	CMPQ    DX, $+16
-	JL      enough_344
+	JL      enough_352
 	VMOVUPS (AX)(CX*4), Z1
 	VMULPS  Z0, Z1, Z1
 	VMOVUPS Z1, (AX)(CX*4)
 	ADDQ    $+16, CX
 	SUBQ    $+16, DX
-	JMP     more_343
+	JMP     more_351
 
-enough_344:
+enough_352:
 	TESTQ     DX, DX
-	JZ        done_345
+	JZ        done_353
 	MOVL      $-1, BX
 	BZHIL     DX, BX, BX
 	KMOVW     BX, K1
@@ -8216,7 +8657,7 @@ enough_344:
 	VMULPS    Z0, Z1, Z0
 	VMOVUPS   Z0, K1, (AX)(CX*4)
 
-done_345:
+done_353:
 	VZEROUPPER
 	RET
 
@@ -8230,9 +8671,9 @@ TEXT ·expShiftedAVX512(SB), NOSPLIT, $0-36
 	MOVQ         n+24(FP), DX
 	XORQ         BX, BX
 
-more_346:
+more_354:
 	CMPQ         DX, $+16
-	JL           enough_347
+	JL           enough_355
 	VMOVUPS      (CX)(BX*4), Z2
 	VSUBPS       Z0, Z2, Z2
 	VBROADCASTSS bits_42b20000<>+0(SB), Z3
@@ -8266,11 +8707,11 @@ more_346:
 	VADDPS       Z2, Z1, Z1
 	ADDQ         $+16, BX
 	SUBQ         $+16, DX
-	JMP          more_346
+	JMP          more_354
 
-enough_347:
+enough_355:
 	TESTQ        DX, DX
-	JZ           done_348
+	JZ           done_356
 	MOVL         $-1, SI
 	BZHIL        DX, SI, SI
 	KMOVW        SI, K1
@@ -8307,7 +8748,7 @@ enough_347:
 	VMOVAPS.Z    Z0, K1, Z0
 	VADDPS       Z0, Z1, Z1
 
-done_348:
+done_356:
 	VSHUFF32X4 $0x4e, Z1, Z1, Z0
 	VADDPS     Z0, Z1, Z0
 	VSHUFF32X4 $0xb1, Z0, Z0, Z1
@@ -8329,9 +8770,9 @@ TEXT ·sumExpAVX512(SB), NOSPLIT, $0-28
 	MOVQ         n+16(FP), CX
 	XORQ         DX, DX
 
-more_349:
+more_357:
 	CMPQ         CX, $+16
-	JL           enough_350
+	JL           enough_358
 	VMOVUPS      (AX)(DX*4), Z2
 	VSUBPS       Z0, Z2, Z2
 	VBROADCASTSS bits_42b20000<>+0(SB), Z3
@@ -8364,11 +8805,11 @@ more_349:
 	VADDPS       Z2, Z1, Z1
 	ADDQ         $+16, DX
 	SUBQ         $+16, CX
-	JMP          more_349
+	JMP          more_357
 
-enough_350:
+enough_358:
 	TESTQ        CX, CX
-	JZ           done_351
+	JZ           done_359
 	MOVL         $-1, BX
 	BZHIL        CX, BX, BX
 	KMOVW        BX, K1
@@ -8404,7 +8845,7 @@ enough_350:
 	VMOVAPS.Z    Z0, K1, Z0
 	VADDPS       Z0, Z1, Z1
 
-done_351:
+done_359:
 	VSHUFF32X4 $0x4e, Z1, Z1, Z0
 	VADDPS     Z0, Z1, Z0
 	VSHUFF32X4 $0xb1, Z0, Z0, Z1
@@ -8432,9 +8873,9 @@ TEXT ·softmaxGradientAVX512(SB), NOSPLIT, $0-32
 	XORQ    SI, SI
 	MOVQ    BX, DI
 
-more_352:
+more_360:
 	CMPQ        DI, $+64
-	JL          enough_353
+	JL          enough_361
 	VMOVUPS     (CX)(SI*4), Z4
 	VMOVUPS     (DX)(SI*4), Z5
 	VFMADD231PS Z4, Z5, Z1
@@ -8449,22 +8890,22 @@ more_352:
 	VFMADD231PS Z4, Z5, Z0
 	ADDQ        $+64, SI
 	SUBQ        $+64, DI
-	JMP         more_352
+	JMP         more_360
 
-enough_353:
-more_354:
+enough_361:
+more_362:
 	CMPQ        DI, $+16
-	JL          enough_355
+	JL          enough_363
 	VMOVUPS     (CX)(SI*4), Z4
 	VMOVUPS     (DX)(SI*4), Z5
 	VFMADD231PS Z4, Z5, Z1
 	ADDQ        $+16, SI
 	SUBQ        $+16, DI
-	JMP         more_354
+	JMP         more_362
 
-enough_355:
+enough_363:
 	TESTQ       DI, DI
-	JZ          done_356
+	JZ          done_364
 	MOVL        $-1, R8
 	BZHIL       DI, R8, R8
 	KMOVW       R8, K1
@@ -8472,7 +8913,7 @@ enough_355:
 	VMOVUPS.Z   (DX)(SI*4), K1, Z5
 	VFMADD231PS Z4, Z5, Z1
 
-done_356:
+done_364:
 	VADDPS     Z3, Z1, Z1
 	VADDPS     Z0, Z2, Z0
 	VADDPS     Z0, Z1, Z0
@@ -8486,9 +8927,9 @@ done_356:
 	VADDPS     Z1, Z0, Z0
 	XORQ       SI, SI
 
-more_357:
+more_365:
 	CMPQ    BX, $+64
-	JL      enough_358
+	JL      enough_366
 	VMOVUPS (CX)(SI*4), Z1
 	VMOVUPS (DX)(SI*4), Z2
 	VSUBPS  Z0, Z2, Z2
@@ -8511,12 +8952,12 @@ more_357:
 	VMOVUPS Z1, 192(AX)(SI*4)
 	ADDQ    $+64, SI
 	SUBQ    $+64, BX
-	JMP     more_357
+	JMP     more_365
 
-enough_358:
-more_359:
+enough_366:
+more_367:
 	CMPQ    BX, $+16
-	JL      enough_360
+	JL      enough_368
 	VMOVUPS (CX)(SI*4), Z1
 	VMOVUPS (DX)(SI*4), Z2
 	VSUBPS  Z0, Z2, Z2
@@ -8524,11 +8965,11 @@ more_359:
 	VMOVUPS Z1, (AX)(SI*4)
 	ADDQ    $+16, SI
 	SUBQ    $+16, BX
-	JMP     more_359
+	JMP     more_367
 
-enough_360:
+enough_368:
 	TESTQ     BX, BX
-	JZ        done_361
+	JZ        done_369
 	MOVL      $-1, DI
 	BZHIL     BX, DI, DI
 	KMOVW     DI, K1
@@ -8538,7 +8979,7 @@ enough_360:
 	VMULPS    Z0, Z1, Z0
 	VMOVUPS   Z0, K1, (AX)(SI*4)
 
-done_361:
+done_369:
 	VZEROUPPER
 	RET
 
@@ -8554,9 +8995,9 @@ TEXT ·normalizeAVX512(SB), NOSPLIT, $0-48
 	MOVQ         n+40(FP), SI
 	XORQ         DI, DI
 
-more_362:
+more_370:
 	CMPQ        SI, $+64
-	JL          enough_363
+	JL          enough_371
 	VMOVUPS     (CX)(DI*4), Z2
 	VSUBPS      Z0, Z2, Z2
 	VMULPS      Z1, Z2, Z2
@@ -8591,12 +9032,12 @@ more_362:
 	VMOVUPS     Z4, 192(AX)(DI*4)
 	ADDQ        $+64, DI
 	SUBQ        $+64, SI
-	JMP         more_362
+	JMP         more_370
 
-enough_363:
-more_364:
+enough_371:
+more_372:
 	CMPQ        SI, $+16
-	JL          enough_365
+	JL          enough_373
 	VMOVUPS     (CX)(DI*4), Z2
 	VSUBPS      Z0, Z2, Z2
 	VMULPS      Z1, Z2, Z2
@@ -8607,11 +9048,11 @@ more_364:
 	VMOVUPS     Z4, (AX)(DI*4)
 	ADDQ        $+16, DI
 	SUBQ        $+16, SI
-	JMP         more_364
+	JMP         more_372
 
-enough_365:
+enough_373:
 	TESTQ       SI, SI
-	JZ          done_366
+	JZ          done_374
 	MOVL        $-1, R8
 	BZHIL       SI, R8, R8
 	KMOVW       R8, K1
@@ -8624,7 +9065,7 @@ enough_365:
 	VFMADD231PS Z0, Z1, Z2
 	VMOVUPS     Z2, K1, (AX)(DI*4)
 
-done_366:
+done_374:
 	VZEROUPPER
 	RET
 
@@ -8638,9 +9079,9 @@ TEXT ·normalizeGainAVX512(SB), NOSPLIT, $0-40
 	MOVQ         n+32(FP), BX
 	XORQ         SI, SI
 
-more_367:
+more_375:
 	CMPQ    BX, $+64
-	JL      enough_368
+	JL      enough_376
 	VMOVUPS (CX)(SI*4), Z1
 	VMULPS  Z0, Z1, Z1
 	VMOVUPS (DX)(SI*4), Z2
@@ -8663,12 +9104,12 @@ more_367:
 	VMOVUPS Z1, 192(AX)(SI*4)
 	ADDQ    $+64, SI
 	SUBQ    $+64, BX
-	JMP     more_367
+	JMP     more_375
 
-enough_368:
-more_369:
+enough_376:
+more_377:
 	CMPQ    BX, $+16
-	JL      enough_370
+	JL      enough_378
 	VMOVUPS (CX)(SI*4), Z1
 	VMULPS  Z0, Z1, Z1
 	VMOVUPS (DX)(SI*4), Z2
@@ -8676,11 +9117,11 @@ more_369:
 	VMOVUPS Z1, (AX)(SI*4)
 	ADDQ    $+16, SI
 	SUBQ    $+16, BX
-	JMP     more_369
+	JMP     more_377
 
-enough_370:
+enough_378:
 	TESTQ     BX, BX
-	JZ        done_371
+	JZ        done_379
 	MOVL      $-1, DI
 	BZHIL     BX, DI, DI
 	KMOVW     DI, K1
@@ -8690,7 +9131,7 @@ enough_370:
 	VMULPS    Z1, Z0, Z0
 	VMOVUPS   Z0, K1, (AX)(SI*4)
 
-done_371:
+done_379:
 	VZEROUPPER
 	RET
 
@@ -8711,9 +9152,9 @@ TEXT ·normSumsAVX512(SB), NOSPLIT, $0-48
 	MOVQ         n+32(FP), BX
 	XORQ         SI, SI
 
-more_372:
+more_380:
 	CMPQ        BX, $+32
-	JL          enough_373
+	JL          enough_381
 	VMOVUPS     (DX)(SI*4), Z6
 	VMOVUPS     (CX)(SI*4), Z7
 	VMULPS      Z7, Z6, Z6
@@ -8730,12 +9171,12 @@ more_372:
 	VFMADD231PS Z6, Z7, Z4
 	ADDQ        $+32, SI
 	SUBQ        $+32, BX
-	JMP         more_372
+	JMP         more_380
 
-enough_373:
-more_374:
+enough_381:
+more_382:
 	CMPQ        BX, $+16
-	JL          enough_375
+	JL          enough_383
 	VMOVUPS     (DX)(SI*4), Z6
 	VMOVUPS     (CX)(SI*4), Z7
 	VMULPS      Z7, Z6, Z6
@@ -8745,11 +9186,11 @@ more_374:
 	VFMADD231PS Z6, Z7, Z5
 	ADDQ        $+16, SI
 	SUBQ        $+16, BX
-	JMP         more_374
+	JMP         more_382
 
-enough_375:
+enough_383:
 	TESTQ       BX, BX
-	JZ          done_376
+	JZ          done_384
 	MOVL        $-1, DI
 	BZHIL       BX, DI, DI
 	KMOVW       DI, K1
@@ -8761,7 +9202,7 @@ enough_375:
 	VSUBPS      Z0, Z7, Z0
 	VFMADD231PS Z6, Z0, Z5
 
-done_376:
+done_384:
 	VADDPS     Z2, Z3, Z0
 	VSHUFF32X4 $0x4e, Z0, Z0, Z2
 	VADDPS     Z2, Z0, Z0
@@ -8803,9 +9244,9 @@ TEXT ·normGradientAVX512(SB), NOSPLIT, $0-56
 	MOVQ         n+48(FP), SI
 	XORQ         DI, DI
 
-more_377:
+more_385:
 	CMPQ         SI, $+32
-	JL           enough_378
+	JL           enough_386
 	VMOVUPS      (BX)(DI*4), Z4
 	VMOVUPS      (DX)(DI*4), Z5
 	VBROADCASTSS bits_80000000<>+0(SB), Z6
@@ -8832,12 +9273,12 @@ more_377:
 	VMOVUPS      Z4, 64(AX)(DI*4)
 	ADDQ         $+32, DI
 	SUBQ         $+32, SI
-	JMP          more_377
+	JMP          more_385
 
-enough_378:
-more_379:
+enough_386:
+more_387:
 	CMPQ         SI, $+16
-	JL           enough_380
+	JL           enough_388
 	VMOVUPS      (BX)(DI*4), Z4
 	VMOVUPS      (DX)(DI*4), Z5
 	VBROADCASTSS bits_80000000<>+0(SB), Z6
@@ -8852,11 +9293,11 @@ more_379:
 	VMOVUPS      Z4, (AX)(DI*4)
 	ADDQ         $+16, DI
 	SUBQ         $+16, SI
-	JMP          more_379
+	JMP          more_387
 
-enough_380:
+enough_388:
 	TESTQ        SI, SI
-	JZ           done_381
+	JZ           done_389
 	MOVL         $-1, R8
 	BZHIL        SI, R8, R8
 	KMOVW        R8, K1
@@ -8873,7 +9314,7 @@ enough_380:
 	VMULPS       Z2, Z1, Z0
 	VMOVUPS      Z0, K1, (AX)(DI*4)
 
-done_381:
+done_389:
 	VZEROUPPER
 	RET
 
@@ -8888,9 +9329,9 @@ TEXT ·addNormalizedAVX512(SB), NOSPLIT, $0-40
 	MOVQ         n+32(FP), BX
 	XORQ         SI, SI
 
-more_382:
+more_390:
 	CMPQ        BX, $+64
-	JL          enough_383
+	JL          enough_391
 	VMOVUPS     (CX)(SI*4), Z2
 	VSUBPS      Z0, Z2, Z2
 	VMULPS      Z1, Z2, Z2
@@ -8925,12 +9366,12 @@ more_382:
 	VMOVUPS     Z4, 192(AX)(SI*4)
 	ADDQ        $+64, SI
 	SUBQ        $+64, BX
-	JMP         more_382
+	JMP         more_390
 
-enough_383:
-more_384:
+enough_391:
+more_392:
 	CMPQ        BX, $+16
-	JL          enough_385
+	JL          enough_393
 	VMOVUPS     (CX)(SI*4), Z2
 	VSUBPS      Z0, Z2, Z2
 	VMULPS      Z1, Z2, Z2
@@ -8941,11 +9382,11 @@ more_384:
 	VMOVUPS     Z4, (AX)(SI*4)
 	ADDQ        $+16, SI
 	SUBQ        $+16, BX
-	JMP         more_384
+	JMP         more_392
 
-enough_385:
+enough_393:
 	TESTQ       BX, BX
-	JZ          done_386
+	JZ          done_394
 	MOVL        $-1, DI
 	BZHIL       BX, DI, DI
 	KMOVW       DI, K1
@@ -8958,7 +9399,7 @@ enough_385:
 	VFMADD231PS Z0, Z1, Z2
 	VMOVUPS     Z2, K1, (AX)(SI*4)
 
-done_386:
+done_394:
 	VZEROUPPER
 	RET
 
@@ -8972,9 +9413,9 @@ TEXT ·affineAVX512(SB), NOSPLIT, $0-32
 	MOVQ         n+24(FP), DX
 	XORQ         BX, BX
 
-more_387:
+more_395:
 	CMPQ        DX, $+64
-	JL          enough_388
+	JL          enough_396
 	VMOVUPS     (CX)(BX*4), Z2
 	VMOVAPS     Z1, Z3
 	VFMADD231PS Z2, Z0, Z3
@@ -8993,23 +9434,23 @@ more_387:
 	VMOVUPS     Z3, 192(AX)(BX*4)
 	ADDQ        $+64, BX
 	SUBQ        $+64, DX
-	JMP         more_387
+	JMP         more_395
 
-enough_388:
-more_389:
+enough_396:
+more_397:
 	CMPQ        DX, $+16
-	JL          enough_390
+	JL          enough_398
 	VMOVUPS     (CX)(BX*4), Z2
 	VMOVAPS     Z1, Z3
 	VFMADD231PS Z2, Z0, Z3
 	VMOVUPS     Z3, (AX)(BX*4)
 	ADDQ        $+16, BX
 	SUBQ        $+16, DX
-	JMP         more_389
+	JMP         more_397
 
-enough_390:
+enough_398:
 	TESTQ       DX, DX
-	JZ          done_391
+	JZ          done_399
 	MOVL        $-1, SI
 	BZHIL       DX, SI, SI
 	KMOVW       SI, K1
@@ -9018,7 +9459,7 @@ enough_390:
 	VFMADD231PS Z2, Z0, Z1
 	VMOVUPS     Z1, K1, (AX)(BX*4)
 
-done_391:
+done_399:
 	VZEROUPPER
 	RET
 
@@ -9032,9 +9473,9 @@ TEXT ·affineReLUAVX512(SB), NOSPLIT, $0-32
 	MOVQ         n+24(FP), DX
 	XORQ         BX, BX
 
-more_392:
+more_400:
 	CMPQ        DX, $+64
-	JL          enough_393
+	JL          enough_401
 	VMOVUPS     (CX)(BX*4), Z2
 	VMOVAPS     Z1, Z3
 	VFMADD231PS Z2, Z0, Z3
@@ -9061,12 +9502,12 @@ more_392:
 	VMOVUPS     Z2, 192(AX)(BX*4)
 	ADDQ        $+64, BX
 	SUBQ        $+64, DX
-	JMP         more_392
+	JMP         more_400
 
-enough_393:
-more_394:
+enough_401:
+more_402:
 	CMPQ        DX, $+16
-	JL          enough_395
+	JL          enough_403
 	VMOVUPS     (CX)(BX*4), Z2
 	VMOVAPS     Z1, Z3
 	VFMADD231PS Z2, Z0, Z3
@@ -9075,11 +9516,11 @@ more_394:
 	VMOVUPS     Z2, (AX)(BX*4)
 	ADDQ        $+16, BX
 	SUBQ        $+16, DX
-	JMP         more_394
+	JMP         more_402
 
-enough_395:
+enough_403:
 	TESTQ       DX, DX
-	JZ          done_396
+	JZ          done_404
 	MOVL        $-1, SI
 	BZHIL       DX, SI, SI
 	KMOVW       SI, K1
@@ -9090,7 +9531,7 @@ enough_395:
 	VMAXPS      Z1, Z0, Z0
 	VMOVUPS     Z0, K1, (AX)(BX*4)
 
-done_396:
+done_404:
 	VZEROUPPER
 	RET
 
@@ -9113,9 +9554,9 @@ TEXT ·sumsAboutAVX512(SB), NOSPLIT, $0-40
 	MOVQ         n+24(FP), DX
 	XORQ         BX, BX
 
-more_397:
+more_405:
 	CMPQ        DX, $+64
-	JL          enough_398
+	JL          enough_406
 	VMOVUPS     (CX)(BX*4), Z9
 	VADDPS      Z9, Z2, Z2
 	VMOVUPS     (AX)(BX*4), Z10
@@ -9138,12 +9579,12 @@ more_397:
 	VFMADD231PS Z9, Z10, Z5
 	ADDQ        $+64, BX
 	SUBQ        $+64, DX
-	JMP         more_397
+	JMP         more_405
 
-enough_398:
-more_399:
+enough_406:
+more_407:
 	CMPQ        DX, $+16
-	JL          enough_400
+	JL          enough_408
 	VMOVUPS     (CX)(BX*4), Z9
 	VADDPS      Z9, Z2, Z2
 	VMOVUPS     (AX)(BX*4), Z10
@@ -9151,11 +9592,11 @@ more_399:
 	VFMADD231PS Z9, Z10, Z6
 	ADDQ        $+16, BX
 	SUBQ        $+16, DX
-	JMP         more_399
+	JMP         more_407
 
-enough_400:
+enough_408:
 	TESTQ       DX, DX
-	JZ          done_401
+	JZ          done_409
 	MOVL        $-1, SI
 	BZHIL       DX, SI, SI
 	KMOVW       SI, K1
@@ -9165,7 +9606,7 @@ enough_400:
 	VSUBPS      Z0, Z10, Z0
 	VFMADD231PS Z9, Z0, Z6
 
-done_401:
+done_409:
 	VADDPS     Z4, Z2, Z0
 	VADDPS     Z1, Z3, Z1
 	VADDPS     Z1, Z0, Z0
@@ -9205,9 +9646,9 @@ TEXT ·combineAVX512(SB), NOSPLIT, $0-48
 	MOVQ         n+40(FP), BX
 	XORQ         SI, SI
 
-more_402:
+more_410:
 	CMPQ        BX, $+64
-	JL          enough_403
+	JL          enough_411
 	VMOVUPS     (CX)(SI*4), Z3
 	VMOVUPS     (DX)(SI*4), Z4
 	VMOVAPS     Z2, Z5
@@ -9238,12 +9679,12 @@ more_402:
 	VMOVUPS     Z4, 192(AX)(SI*4)
 	ADDQ        $+64, SI
 	SUBQ        $+64, BX
-	JMP         more_402
+	JMP         more_410
 
-enough_403:
-more_404:
+enough_411:
+more_412:
 	CMPQ        BX, $+16
-	JL          enough_405
+	JL          enough_413
 	VMOVUPS     (CX)(SI*4), Z3
 	VMOVUPS     (DX)(SI*4), Z4
 	VMOVAPS     Z2, Z5
@@ -9253,11 +9694,11 @@ more_404:
 	VMOVUPS     Z4, (AX)(SI*4)
 	ADDQ        $+16, SI
 	SUBQ        $+16, BX
-	JMP         more_404
+	JMP         more_412
 
-enough_405:
+enough_413:
 	TESTQ       BX, BX
-	JZ          done_406
+	JZ          done_414
 	MOVL        $-1, DI
 	BZHIL       BX, DI, DI
 	KMOVW       DI, K1
@@ -9269,7 +9710,7 @@ enough_405:
 	VFMADD231PS Z3, Z0, Z1
 	VMOVUPS     Z1, K1, (AX)(SI*4)
 
-done_406:
+done_414:
 	VZEROUPPER
 	RET
 
@@ -9289,9 +9730,9 @@ TEXT ·dropoutAVX512(SB), NOSPLIT, $0-40
 	XORQ         DX, DX
 	MOVQ         n+32(FP), BX
 
-rows_407:
+rows_415:
 	CMPQ         BX, $+32
-	JL           no_rows_408
+	JL           no_rows_416
 	VPADDD       Z0, Z5, Z6
 	VMOVAPS      Z1, Z7
 	VPADDD       Z7, Z6, Z6
@@ -9363,9 +9804,9 @@ rows_407:
 	VPADDD       Z6, Z5, Z5
 	ADDQ         $+32, DX
 	SUBQ         $+32, BX
-	JMP          rows_407
+	JMP          rows_415
 
-no_rows_408:
+no_rows_416:
 	VZEROUPPER
 	RET
 
@@ -9378,7 +9819,7 @@ TEXT ·dotsAVX512(SB), NOSPLIT, $0-48
 	MOVQ x+8(FP), AX
 	XORQ CX, CX
 
-more_409:
+more_417:
 	MOVQ    count+32(FP), BX
 	DECQ    BX
 	LEAQ    (CX), DX
@@ -9471,9 +9912,9 @@ more_409:
 	MOVQ    n+40(FP), R12
 	XORQ    R13, R13
 
-more_410:
+more_418:
 	CMPQ        R12, $+32
-	JL          enough_411
+	JL          enough_419
 	VMOVUPS     (AX)(R13*4), Z8
 	PREFETCHT0  (R8)(R13*4)
 	VMOVUPS     (DX)(R13*4), Z9
@@ -9502,12 +9943,12 @@ more_410:
 	VFMADD231PS Z8, Z9, Z0
 	ADDQ        $+32, R13
 	SUBQ        $+32, R12
-	JMP         more_410
+	JMP         more_418
 
-enough_411:
-more_412:
+enough_419:
+more_420:
 	CMPQ        R12, $+16
-	JL          enough_413
+	JL          enough_421
 	VMOVUPS     (AX)(R13*4), Z8
 	PREFETCHT0  (R8)(R13*4)
 	VMOVUPS     (DX)(R13*4), Z9
@@ -9523,11 +9964,11 @@ more_412:
 	VFMADD231PS Z8, Z9, Z7
 	ADDQ        $+16, R13
 	SUBQ        $+16, R12
-	JMP         more_412
+	JMP         more_420
 
-enough_413:
+enough_421:
 	TESTQ       R12, R12
-	JZ          done_414
+	JZ          done_422
 	MOVL        $-1, R14
 	BZHIL       R12, R14, R14
 	KMOVW       R14, K1
@@ -9545,7 +9986,7 @@ enough_413:
 	VMOVUPS.Z   (DI)(R13*4), K1, Z9
 	VFMADD231PS Z8, Z9, Z7
 
-done_414:
+done_422:
 	VADDPS     Z2, Z1, Z1
 	VSHUFF32X4 $0x4e, Z1, Z1, Z2
 	VADDPS     Z2, Z1, Z1
@@ -9612,7 +10053,7 @@ done_414:
 	VMOVSS     X0, (BX)(DX*4)
 	ADDQ       $+4, CX
 	CMPQ       CX, count+32(FP)
-	JL         more_409
+	JL         more_417
 	VZEROUPPER
 	RET
 
@@ -9622,7 +10063,7 @@ TEXT ·squaredDistancesAVX512(SB), NOSPLIT, $0-48
 	MOVQ x+8(FP), AX
 	XORQ CX, CX
 
-more_415:
+more_423:
 	MOVQ    count+32(FP), BX
 	DECQ    BX
 	LEAQ    (CX), DX
@@ -9715,9 +10156,9 @@ more_415:
 	MOVQ    n+40(FP), R12
 	XORQ    R13, R13
 
-more_416:
+more_424:
 	CMPQ        R12, $+32
-	JL          enough_417
+	JL          enough_425
 	VMOVUPS     (AX)(R13*4), Z8
 	PREFETCHT0  (R8)(R13*4)
 	VMOVUPS     (DX)(R13*4), Z9
@@ -9754,12 +10195,12 @@ more_416:
 	VFMADD231PS Z8, Z8, Z0
 	ADDQ        $+32, R13
 	SUBQ        $+32, R12
-	JMP         more_416
+	JMP         more_424
 
-enough_417:
-more_418:
+enough_425:
+more_426:
 	CMPQ        R12, $+16
-	JL          enough_419
+	JL          enough_427
 	VMOVUPS     (AX)(R13*4), Z8
 	PREFETCHT0  (R8)(R13*4)
 	VMOVUPS     (DX)(R13*4), Z9
@@ -9779,11 +10220,11 @@ more_418:
 	VFMADD231PS Z8, Z8, Z7
 	ADDQ        $+16, R13
 	SUBQ        $+16, R12
-	JMP         more_418
+	JMP         more_426
 
-enough_419:
+enough_427:
 	TESTQ       R12, R12
-	JZ          done_420
+	JZ          done_428
 	MOVL        $-1, R14
 	BZHIL       R12, R14, R14
 	KMOVW       R14, K1
@@ -9805,7 +10246,7 @@ enough_419:
 	VSUBPS      Z8, Z9, Z8
 	VFMADD231PS Z8, Z8, Z7
 
-done_420:
+done_428:
 	VADDPS     Z2, Z1, Z1
 	VSHUFF32X4 $0x4e, Z1, Z1, Z2
 	VADDPS     Z2, Z1, Z1
@@ -9872,6 +10313,6 @@ done_420:
 	VMOVSS     X0, (BX)(DX*4)
 	ADDQ       $+4, CX
 	CMPQ       CX, count+32(FP)
-	JL         more_415
+	JL         more_423
 	VZEROUPPER
 	RET

@@ -15,7 +15,6 @@ func (w *writer) elementwise() {
 		{"tanh", "computes the hyperbolic tangent.", 1, w.tanh},
 		{"sigmoid", "computes 1/(1 + e⁻ˣ).", 1, w.sigmoid},
 		{"erf", "computes the error function.", 1, w.erf},
-		{"gelu", "computes x·Φ(x).", 1, w.gelu},
 		{"geluTanh", "computes x·½(1 + tanh(√(2/π)(x + 0.044715x³))).", 1, w.geluTanh},
 		{"silu", "computes x/(1 + e⁻ˣ).", 1, w.silu},
 		{"relu", "computes the larger of x and 0.", 4, func(x vector) vector { return w.max(x, w.zero()) }},
@@ -44,7 +43,6 @@ func (w *writer) elementwise() {
 		{"sigmoidGradient", "computes y·x(1 − x), where x is the forward output.", 4, func(x, y vector) vector {
 			return w.mul(y, w.mul(x, w.sub(one(), x)))
 		}},
-		{"geluGradient", "computes y times the derivative at x.", 1, func(x, y vector) vector { return w.mul(y, w.geluGradient(x)) }},
 		{"geluTanhGradient", "computes y times the derivative at x.", 1, func(x, y vector) vector { return w.mul(y, w.geluTanhGradient(x)) }},
 		{"siluGradient", "computes y times the derivative at x.", 1, func(x, y vector) vector { return w.mul(y, w.siluGradient(x)) }},
 	} {

@@ -102,31 +102,16 @@ func (w *writer) sigmoid(x vector) vector {
 
 // erf is a polynomial near 0 and 1 − e^polynomial elsewhere.
 func (w *writer) erf(x vector) vector {
-	near, far, isFar := w.erfParts(x)
-	far = w.withSign(w.sub(w.number(1), far), x)
-	return w.choose(isFar, far, near)
-}
-
-// erfParts returns erf(x) for x near 0, 1 − |erf(x)| for other x, and the mask that selects the latter.
-func (w *writer) erfParts(x vector) (near, far vector, isFar condition) {
 	t := w.abs(x)
 	s := w.mul(x, x)
-	far = w.polynomial(t, -1.72853470e-5, 3.83197126e-4)
+	far := w.polynomial(t, -1.72853470e-5, 3.83197126e-4)
 	far = w.fma(far, s, w.polynomial(t, -3.88396438e-3, 2.42546219e-2))
 	far = w.horner(far, t, -1.06777877e-1, -6.34846687e-1, -1.28717512e-1)
 	far = w.exp(w.fma(far, t, w.negative(t)))
-	near = w.polynomial(s, -5.96761703e-4, 4.99119423e-3, -2.67681349e-2, 1.12819925e-1, -3.76125336e-1, 1.28379166e-1)
+	far = w.withSign(w.sub(w.number(1), far), x)
+	near := w.polynomial(s, -5.96761703e-4, 4.99119423e-3, -2.67681349e-2, 1.12819925e-1, -3.76125336e-1, 1.28379166e-1)
 	near = w.fma(near, x, x)
-	return near, far, w.compare(w.number(475.0/512), less, t)
-}
-
-// normal computes the normal CDF, Φ(x) = ½(1 + erf(x/√2)). It avoids cancellation in the lower tail.
-func (w *writer) normal(x vector) vector {
-	half := w.number(0.5)
-	near, far, isFar := w.erfParts(w.mul(x, w.number(math.Sqrt2/2)))
-	far = w.mul(far, half)
-	far = w.choose(w.compare(x, less, w.zero()), far, w.sub(w.number(1), far))
-	return w.choose(isFar, far, w.fma(near, half, half))
+	return w.choose(w.compare(w.number(475.0/512), less, t), far, near)
 }
 
 // finite clamps x to the finite range. That prevents ∞·0 from giving NaN where the true limit is 0.
@@ -134,17 +119,6 @@ func (w *writer) finite(x vector) vector { return w.clamp(x, math.MaxFloat32) }
 
 // finiteBelow replaces −∞ with the lowest finite value.
 func (w *writer) finiteBelow(x vector) vector { return w.max(x, w.number(-math.MaxFloat32)) }
-
-// gelu is x·Φ(x) (Hendrycks and Gimpel 2016).
-func (w *writer) gelu(x vector) vector { return w.mul(w.normal(x), w.finiteBelow(x)) }
-
-// geluGradient emits the derivative of GELU, Φ(x) + x·φ(x), where Φ and φ are the standard normal CDF and density.
-func (w *writer) geluGradient(x vector) vector {
-	x = w.finite(x)
-	density := w.exp(w.mul(w.mul(x, x), w.number(-0.5)))
-	density = w.mul(density, w.number(0.3989422804014327)) // 1/√2π
-	return w.fma(x, density, w.normal(x))
-}
 
 // The coefficients a and b of the tanh approximation of GELU, x·½(1 + tanh u). It is computed with the sigmoid σ,
 // as ½(1 + tanh u) = σ(2u), where 2u = x(a + bx²).

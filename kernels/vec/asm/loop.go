@@ -24,6 +24,15 @@ func (w *writer) label(name string) string {
 // loop emits body for all n elements, one vector at a time. It is unrolled unroll times while enough elements
 // remain.
 func (w *writer) loop(n reg.GPVirtual, unroll int, body func(p place)) {
+	w.loopTogether(n, unroll, func(places []place) {
+		for _, p := range places {
+			body(p)
+		}
+	})
+}
+
+// loopTogether is like loop, but body emits all vectors of an iteration, so it can interleave their instructions.
+func (w *writer) loopTogether(n reg.GPVirtual, unroll int, body func(places []place)) {
 	w.index = w.GP64()
 	w.XORQ(w.index, w.index)
 	left := w.GP64()
@@ -33,9 +42,11 @@ func (w *writer) loop(n reg.GPVirtual, unroll int, body func(p place)) {
 		w.Label(more)
 		w.CMPQ(left, operand.I32(vectors*w.lanes()))
 		w.JL(operand.LabelRef(enough))
-		for i := range vectors {
-			body(place{i: i})
+		places := make([]place, vectors)
+		for i := range places {
+			places[i].i = i
 		}
+		body(places)
 		w.ADDQ(operand.I32(vectors*w.lanes()), w.index)
 		w.SUBQ(operand.I32(vectors*w.lanes()), left)
 		w.JMP(operand.LabelRef(more))
@@ -49,7 +60,7 @@ func (w *writer) loop(n reg.GPVirtual, unroll int, body func(p place)) {
 	w.TESTQ(left, left)
 	w.JZ(operand.LabelRef(done))
 	w.mask = w.first(left)
-	body(place{cut: true})
+	body([]place{{cut: true}})
 	w.Label(done)
 }
 

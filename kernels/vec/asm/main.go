@@ -20,6 +20,8 @@ func generate() (assembly.Files, error) {
 	for _, width := range []int{assembly.AVX2, assembly.AVX512} {
 		w.Width = width
 		w.elementwise()
+		w.gelu()
+		w.geluGradient()
 		w.scaled()
 		w.sums()
 		w.rows()
